@@ -3,7 +3,11 @@ import { setTimeout as wait } from 'node:timers/promises';
 
 import { BrokerClientError } from '@undermoon/broker-api/client';
 import type { ClusterName, NodeAddress, NodeMeta } from '@undermoon/cluster-meta';
-import { startSlotCopy, type SlotCopy } from '@undermoon/proxy-core/migration/slot-copy';
+import {
+  SharedSource,
+  startSlotCopy,
+  type SlotCopy,
+} from '@undermoon/proxy-core/migration/slot-copy';
 import { silentLogger } from '@undermoon/runtime';
 import { systemClock } from '@undermoon/runtime/node';
 import { intersectRanges } from '@undermoon/slots';
@@ -65,12 +69,15 @@ export class ImportCopies {
     this.#target = target;
     this.#servers = servers;
     const taskId = `import-${randomBytes(4).toString('hex')}`;
-    this.#parts = servers.flatMap((server) =>
-      target.nodes.flatMap((node): Part[] => {
-        const slots = intersectRanges(server.slots, slotsOf(node));
-        if (slots.length === 0) return [];
+    this.#parts = servers.flatMap((server) => {
+      const shares = target.nodes
+        .map((node) => ({ node, slots: intersectRanges(server.slots, slotsOf(node)) }))
+        .filter(({ slots }) => slots.length > 0);
+      const shared = new SharedSource(() => shares.length);
+      return shares.map(({ node, slots }) => {
         const copy = startSlotCopy({
           source: server,
+          shared,
           destination: { address: node.address, credentials: target.credentials },
           slots,
           taskId,
@@ -80,9 +87,9 @@ export class ImportCopies {
           // It would begin with the deletion of what was copied, and the source may be gone for good.
           limits: { restartsMax: 0 },
         });
-        return [{ from: server.address, to: node.address, copy }];
-      }),
-    );
+        return { from: server.address, to: node.address, copy };
+      });
+    });
   }
 
   /**

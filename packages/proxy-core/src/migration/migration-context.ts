@@ -3,6 +3,7 @@ import type { Logger } from '@undermoon/runtime';
 import type { SlotRanges } from '@undermoon/slots';
 import type { RedisCredentials } from '../replication/redis-control-client.ts';
 import type { TaskEnd } from '../core/migration/task-end.ts';
+import type { SharedSource } from './copy/shared-source.ts';
 import type { RecordStore, ServerAccess } from './record-store.ts';
 
 /** How long clients wait to learn who owns slots. After that they get errors until it is known. */
@@ -28,6 +29,7 @@ export interface MigrationContext extends ServerAccess {
   /** The process of this server whose data counts, see `ServerRuns`; undefined: any. */
   runOf(server: NodeAddress): string | null | undefined;
   storeOf(server: NodeAddress): RecordStore;
+  sharedOf(source: NodeAddress): SharedSource;
   /**
    * Resolves when no event loop uses an earlier routing table any more, and this server has answered everything that
    * clients sent before. False: that is not sure.

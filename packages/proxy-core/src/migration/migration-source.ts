@@ -277,6 +277,7 @@ export class MigrationSource {
         credentials,
         run: this.#context.runOf(meta.srcNodeAddress),
       },
+      shared: this.#context.sharedOf(meta.srcNodeAddress),
       destination: { address: meta.dstNodeAddress, credentials },
       slots,
       taskId,

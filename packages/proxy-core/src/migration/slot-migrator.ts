@@ -9,6 +9,7 @@ import { type MovedSlots, withMovedSlots } from '../core/migration/task-routes.t
 import { EMPTY_TABLE, type RoutingTable } from '../core/routing/routing-table.ts';
 import { RedisControlClient, type RedisCredentials } from '../replication/redis-control-client.ts';
 import { Leftovers } from './leftovers.ts';
+import { SharedSource } from './copy/shared-source.ts';
 import { sweepSlots } from './copy/sweep-slots.ts';
 import type { MigrationContext, Sweep } from './migration-context.ts';
 import { RecordStore, type ServerAccess } from './record-store.ts';
@@ -35,6 +36,7 @@ export class SlotMigrator {
   readonly #sources = new Map<string, MigrationSource>();
   readonly #destinations = new Map<string, MigrationDestination>();
   readonly #stores = new Map<NodeAddress, RecordStore>();
+  readonly #shared = new Map<NodeAddress, SharedSource>();
   readonly #leftovers = new Map<NodeAddress, Leftovers>();
   readonly #complaints = new Map<string, string>();
   readonly #prefix = randomBytes(6).toString('hex');
@@ -51,6 +53,7 @@ export class SlotMigrator {
         if (!this.#isTaking) options.onRoutes();
       },
       storeOf: (server) => this.#storeOf(server),
+      sharedOf: (server) => this.#sharedOf(server),
       runOf: (server) => this.#routed.runs.get(server),
       settle: (server) => this.#settle(server),
       sweep: (server, sweep) => this.#sweep(server, sweep),
@@ -198,6 +201,7 @@ export class SlotMigrator {
       this.#leftovers.delete(server);
       this.#stores.get(server)?.close();
       this.#stores.delete(server);
+      this.#shared.delete(server);
     }
     for (const server of servers) {
       const known = this.#leftovers.get(server) ?? new Leftovers(server, this.#context);
@@ -211,6 +215,16 @@ export class SlotMigrator {
       this.#stores.get(server) ??
       new RecordStore(server, this.#options, () => this.#context.runOf(server));
     this.#stores.set(server, known);
+    return known;
+  }
+
+  #sharedOf(server: NodeAddress): SharedSource {
+    const isCopied = ({ end, isSureOwner }: MigrationSource): boolean =>
+      isSureOwner && end.meta.srcNodeAddress === server;
+    const known =
+      this.#shared.get(server) ??
+      new SharedSource(() => [...this.#sources.values()].filter(isCopied).length);
+    this.#shared.set(server, known);
     return known;
   }
 

@@ -41,6 +41,18 @@ export class ReplicatedCommand {
     return Buffer.from(this.bytes.subarray(this.argStart[index], this.argEnd[index]));
   }
 
+  /** The same command with bytes of its own, which stays valid. */
+  copy(): ReplicatedCommand {
+    const { start, end, argc } = this;
+    const copy = Object.assign(new ReplicatedCommand(), this);
+    copy.bytes = Buffer.from(this.bytes.subarray(start, end));
+    copy.start = 0;
+    copy.end = end - start;
+    copy.argStart = this.argStart.subarray(0, argc).map((at) => at - start);
+    copy.argEnd = this.argEnd.subarray(0, argc).map((at) => at - start);
+    return copy;
+  }
+
   /** All words as text. For bytes that are not text, see `word`. */
   words(): string[] {
     return Array.from({ length: this.argc }, (_, index) => this.word(index).toString());

@@ -17,11 +17,13 @@ import type { CopyFault, CopyLimits, CopyProgress } from './copy-types.ts';
 import { DestinationWriter } from './destination-writer.ts';
 import { closeClient, ServerLink, silentAmong, type CopyServer } from './server-link.ts';
 import { pulseOf } from './server-pulse.ts';
-import { SourceFollower } from './source-follower.ts';
+import type { SharedSource } from './shared-source.ts';
+import { SourceFollower, type Followed } from './source-follower.ts';
 import { SourceReader } from './source-reader.ts';
 
 export interface AttemptOptions {
   readonly source: CopyServer;
+  readonly shared: SharedSource;
   readonly destination: CopyServer;
   readonly isMoving: (slot: number) => boolean;
   readonly name: string;
@@ -117,8 +119,8 @@ export class CopyAttempt implements CopyOutput<BatchValues | Piece> {
       onAnswered: () => this.#step(),
     });
     const watched = [
-      { link: this.#source, pulse: pulseOf(source, options) },
-      { link: this.#destination, pulse: pulseOf(destination, options) },
+      { link: this.#source, copies: options.shared, pulse: pulseOf(source, options) },
+      { link: this.#destination, copies: this.#destination, pulse: pulseOf(destination, options) },
     ];
     this.#rate = new CopyRate(clock, watched, () => this.#step());
     this.#follower = new SourceFollower({
@@ -170,14 +172,15 @@ export class CopyAttempt implements CopyOutput<BatchValues | Piece> {
       return this.#fail('DESTINATION_REFUSED', 'the destination expects no such copy', true);
     }
     const info = await this.#source.ask(['INFO', 'server']);
-    if (!isRightRun(info, this.#options.source))
-      return this.#fail('SOURCE_LOST', STARTED_AGAIN, false);
-    const offset = await this.#follower.open(isClusterNode(info));
-    if (!offset.ok) {
-      return this.#fail(offset.code, offset.message, offset.code === 'SOURCE_REFUSED');
+    const run = /^run_id:(\w+)/m.exec(info)?.[1] ?? '';
+    const { run: wanted = run } = this.#options.source;
+    if (run !== wanted) return this.#fail('SOURCE_LOST', STARTED_AGAIN, false);
+    const followed = await this.#follower.open(run, isClusterNode(info));
+    if (!followed.ok) {
+      return this.#fail(followed.code, followed.message, followed.code === 'SOURCE_REFUSED');
     }
     await copyFunctions(this.#source, this.#destination);
-    await this.#read(offset.value, info);
+    await this.#read(followed.value, info);
   }
 
   /** Writes everything up to the present offset of the source, then nothing more. False: that took too long. */
@@ -278,7 +281,7 @@ export class CopyAttempt implements CopyOutput<BatchValues | Piece> {
     this.#rate.count(bytes);
   }
 
-  async #read(offset: number | null, info: string): Promise<void> {
+  async #read({ offset, scan }: Followed, info: string): Promise<void> {
     const { isMoving, limits } = this.#options;
     const version = /^redis_version:(\d+)/m.exec(info)?.[1];
     const fields = await this.#source.ask(['HPEXPIRETIME', 'any', 'FIELDS', '1', 'any']);
@@ -294,6 +297,7 @@ export class CopyAttempt implements CopyOutput<BatchValues | Piece> {
     order.hasExpiringKeys = !memory.includes('maxmemory_policy:noeviction');
     this.#reader = new SourceReader({
       link: this.#source,
+      scan,
       order,
       isMoving,
       abilities: {
@@ -425,11 +429,6 @@ export class CopyAttempt implements CopyOutput<BatchValues | Piece> {
 
 function isClusterNode(info: string): boolean {
   return /^redis_mode:cluster/m.test(info);
-}
-
-/** Whether INFO comes from the process whose data counts. */
-function isRightRun(info: string, { run }: CopyServer): boolean {
-  return run === undefined || (run !== null && info.includes(`run_id:${run}`));
 }
 
 /**

@@ -24,6 +24,8 @@ const REST_MS = 50;
 
 export interface WatchedServer {
   readonly link: ServerLink;
+  /** What all known copies have sent to it. */
+  readonly copies: Pick<ServerLink, 'sentCount'>;
   readonly pulse: ServerPulse;
 }
 
@@ -155,8 +157,8 @@ export class CopyRate {
   }
 }
 
-async function loadOf({ link, pulse }: WatchedServer): Promise<ServerLoad> {
-  const own = link.sentCount + pulse.sentCount;
+async function loadOf({ link, copies, pulse }: WatchedServer): Promise<ServerLoad> {
+  const own = copies.sentCount + pulse.sentCount;
   const [time, info] = await Promise.all([link.ask(['TIME']), link.ask(['INFO', 'stats'])]);
   const reply = new Replies(Buffer.from(`${time}\r\n`, 'latin1'), 0);
   reply.header();

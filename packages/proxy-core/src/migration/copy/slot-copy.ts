@@ -8,10 +8,15 @@ import {
   type CopyProgress,
 } from './copy-types.ts';
 import type { CopyServer } from './server-link.ts';
+import { SharedSource } from './shared-source.ts';
 import { sweepSlots, type SlotSweep } from './sweep-slots.ts';
+
+export { SharedSource };
 
 export interface SlotCopyOptions {
   readonly source: CopyServer;
+  /** The same object for all copies from this source. Default: this is the only one. */
+  readonly shared?: SharedSource;
   readonly destination: CopyServer;
   readonly slots: SlotRanges;
   /** Connections to the servers are named `um-copy-`, followed by this. */
@@ -164,6 +169,7 @@ class Copy implements SlotCopy {
     if (this.#end !== null) return { ...this.#end, wasReady: false };
     const attempt = new CopyAttempt({
       source,
+      shared: this.#options.shared ?? new SharedSource(() => 1),
       destination,
       isMoving: this.#isMoving,
       name,

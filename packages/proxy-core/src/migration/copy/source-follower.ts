@@ -6,12 +6,15 @@ import { errorAt } from '../../core/migration/whole-replies.ts';
 import { ChangedKeys } from './changed-keys.ts';
 import type { CopyFault, CopyLimits, CopyProgress } from './copy-types.ts';
 import type { CopyServer, ServerLink } from './server-link.ts';
-import { SourceTail } from './source-tail.ts';
+import type { SharedScan } from './shared-scan.ts';
+import type { SharedSource } from './shared-source.ts';
+import type { TailReader } from './shared-tail.ts';
 
 export interface FollowerOptions {
   readonly server: CopyServer;
   /** The connection over which keys are listed. */
   readonly link: ServerLink;
+  readonly shared: SharedSource;
   readonly name: string;
   readonly clock: Clock;
   readonly limits: CopyLimits;
@@ -21,6 +24,14 @@ export interface FollowerOptions {
   readonly onRefused: (reason: string) => void;
 }
 
+/** Where a copy begins. */
+export interface Followed {
+  /** From this offset on all writes of the source will come. Null: only the keys that they change. */
+  readonly offset: number | null;
+  /** It lists no key before that. */
+  readonly scan: SharedScan;
+}
+
 const MINUS = 45;
 /** For how long writes may be gathered. Each by itself would wake this program and the destination. */
 const GATHER_MS = 10;
@@ -28,7 +39,7 @@ const GATHER_MS = 10;
 /** Tells a copy what clients write at its source: the writes themselves, or else which keys they change. */
 export class SourceFollower {
   readonly #options: FollowerOptions;
-  readonly #tail: SourceTail;
+  #tail: TailReader | null = null;
   /** In place of `#tail`, where the source lets nobody follow its writes. */
   #changes: ChangedKeys | null = null;
   #order: CopyOrder<unknown> | null = null;
@@ -40,14 +51,6 @@ export class SourceFollower {
 
   constructor(options: FollowerOptions) {
     this.#options = options;
-    const { server, clock, limits, onLost } = options;
-    this.#tail = new SourceTail({
-      server,
-      clock,
-      connectTimeoutMs: limits.connectTimeoutMs,
-      onCommand: (command) => this.#onCommand(command),
-      onLost,
-    });
   }
 
   get follows(): CopyProgress['follows'] {
@@ -55,23 +58,39 @@ export class SourceFollower {
   }
 
   /**
-   * Resolves with the offset from which on all writes of the source will come. Null: only the keys that they change.
+   * `run`: the source's process.
    * `isCluster`: the source has only one database, and its stream has no messages.
    */
-  async open(isCluster: boolean): Promise<Outcome<number | null, CopyFault>> {
-    const { server, name, clock, limits, onLost } = this.#options;
-    const offset = await this.#tail.open(isCluster ? null : () => this.#mark());
-    if (offset.ok || offset.code !== 'SOURCE_REFUSED') return offset;
+  async open(run: string, isCluster: boolean): Promise<Outcome<Followed, CopyFault>> {
+    const { server, name, clock, limits, link, shared, onLost } = this.#options;
+    const { tail, scan, begun } = shared.join(link, run, {
+      ...this.#options,
+      connectTimeoutMs: limits.connectTimeoutMs,
+      onCommand: (command) => this.#onCommand(command),
+    });
+    this.#tail = tail;
+    await begun;
+    if (!link.isUp) {
+      tail.close();
+      return refuse('STOPPED', 'the copy was stopped');
+    }
+    const offset = await tail.open(isCluster ? null : (channel) => this.#mark(channel));
+    if (offset.ok) return accept({ offset: offset.value, scan });
+    if (offset.code !== 'SOURCE_REFUSED' || !link.isUp) return offset;
+    // Each copy learns of changes from a moment of its own, so pages that others have asked for may be too old.
+    scan.leave(link);
     const onKeys = (keys: readonly string[] | null): void => this.#onKeys(keys);
     this.#changes = new ChangedKeys({ ...limits, server, name, clock, onDown: onLost, onKeys });
     const opened = await this.#changes.open();
-    return opened.ok ? accept(null) : refuse(offset.code, `${offset.message}; ${opened.message}`);
+    return opened.ok
+      ? accept({ offset: null, scan })
+      : refuse(offset.code, `${offset.message}; ${opened.message}`);
   }
 
   /** From now on this order is told. What came before concerns no key that it will list. */
   feed(order: CopyOrder<unknown>): void {
     this.#order = order;
-    this.#tail.resume();
+    this.#tail?.resume();
   }
 
   /** Stops the stream for a while, or lets it go on. `isGathering`: nobody needs the next writes at once. */
@@ -85,8 +104,8 @@ export class SourceFollower {
     const isStopped = this.#isHeld || (this.#isGathering && this.#isFed);
     if (isStopped === this.#isStopped) return;
     this.#isStopped = isStopped;
-    if (isStopped) this.#tail.pause();
-    else this.#tail.resume();
+    if (isStopped) this.#tail?.pause();
+    else this.#tail?.resume();
   }
 
   #noteFed(): void {
@@ -104,7 +123,7 @@ export class SourceFollower {
   }
 
   close(): void {
-    this.#tail.close();
+    this.#tail?.close();
     this.#changes?.close();
   }
 
@@ -128,12 +147,11 @@ export class SourceFollower {
     this.#options.onArrived();
   }
 
-  /** Publishes a message, which appears in the source's stream, and returns its channel. */
-  #mark(): string {
-    const { name, link, onRefused } = this.#options;
-    link.send(encodeCommand(['PUBLISH', name, 'begin']), (bytes, start) => {
+  /** Publishes a message, which appears in the source's stream. */
+  #mark(channel: string): void {
+    const { link, onRefused } = this.#options;
+    link.send(encodeCommand(['PUBLISH', channel, 'begin']), (bytes, start) => {
       if (bytes[start] === MINUS) onRefused(errorAt(bytes, start));
     });
-    return name;
   }
 }

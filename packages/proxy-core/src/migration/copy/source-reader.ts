@@ -13,9 +13,11 @@ import {
 import { errorAt, Replies } from '../../core/migration/whole-replies.ts';
 import { LargeValues } from './large-values.ts';
 import type { ServerLink } from './server-link.ts';
+import type { SharedScan } from './shared-scan.ts';
 
 export interface ReaderOptions {
   readonly link: ServerLink;
+  readonly scan: SharedScan;
   readonly order: CopyOrder<BatchValues | Piece>;
   readonly isMoving: (slot: number) => boolean;
   readonly abilities: SourceAbilities;
@@ -151,13 +153,12 @@ export class SourceReader {
   /** Asks for more keys while few listed ones are waiting. */
   #list(pagesMax: number): void {
     const { keys } = this;
-    const { link, onRefused, onAnswered } = this.#options;
+    const { link, scan, onRefused, onAnswered } = this.#options;
     while (keys.batchCount < BATCHES_LISTED_MAX && this.#pagesAsked < pagesMax) {
       const part = keys.parts.next();
       if (part === null) return;
       this.#pagesAsked += 1;
-      const question = encodeCommand(['SCAN', part.cursor, 'COUNT', `${part.pageKeys}`]);
-      link.send(question, (bytes, start) => {
+      scan.ask(link, part, (bytes, start) => {
         this.#pagesAsked -= 1;
         if (bytes[start] === MINUS) {
           onRefused(`SCAN: ${errorAt(bytes, start)}`);

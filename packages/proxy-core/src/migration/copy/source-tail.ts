@@ -13,6 +13,8 @@ import type { CopyServer } from './server-link.ts';
 
 export interface TailOptions {
   readonly server: CopyServer;
+  /** The channel of its mark, see `open`. */
+  readonly name: string;
   readonly clock: Clock;
   readonly connectTimeoutMs: number;
   readonly onCommand: (command: ReplicatedCommand) => void;
@@ -41,6 +43,8 @@ interface Mark {
 export class SourceTail {
   readonly #options: TailOptions;
   #stream: ReplicationStream | null = null;
+  /** The id of the source's replication history. */
+  #history = '';
   #isClosed = false;
   #isPaused = true;
   /** Everything before this mark is ignored. */
@@ -55,17 +59,17 @@ export class SourceTail {
   /**
    * Connects. Resolves with the offset after which commands will come. They only come after `resume`.
    *
-   * A stream that is joined does not say which database it is about. So `mark` publishes a message over a connection that
-   * uses the first database, and returns its channel: behind that message the stream is about the first one, unless it says
+   * A stream that is joined does not say which database it is about. So `publish` sends a message to a channel, over a connection that
+   * uses the first database: behind that message the stream is about the first one, unless it says
    * otherwise. Null: the source has no other.
    */
-  async open(mark: (() => string) | null): Promise<Outcome<number, CopyFault>> {
+  async open(publish: ((channel: string) => void) | null): Promise<Outcome<number, CopyFault>> {
     const helper = new BacklogMaker(this.#streamOptions());
     try {
       for (let attempt = 1; ; attempt++) {
         const result = await this.#attach('now');
         if (typeof result === 'number') {
-          return accept(mark === null ? result : await this.#awaitMark(mark()));
+          return accept(publish === null ? result : await this.#awaitMark(publish));
         }
         if (result.code !== 'NO_BACKLOG' || attempt === BACKLOG_ATTEMPTS_MAX || this.#isClosed) {
           const code = PASSING.has(result.code) ? 'SOURCE_LOST' : 'SOURCE_REFUSED';
@@ -77,6 +81,15 @@ export class SourceTail {
     } finally {
       helper.stop();
     }
+  }
+
+  /** Another tail, paused, with the writes after this one. It is lost if the source does not have them any more. */
+  branch({ offset, database }: ReplicatedCommand, options: TailOptions): SourceTail {
+    const tail = new SourceTail(options);
+    tail.#database = database;
+    const message = 'this copy fell too far behind the others';
+    void tail.#goOn(this.#history, offset, { code: 'CONNECTION_LOST', message });
+    return tail;
   }
 
   pause(): void {
@@ -110,6 +123,7 @@ export class SourceTail {
     this.#stream = stream;
     try {
       const { id, offset } = await stream.started;
+      this.#history = id;
       if (this.#isClosed) stream.destroy();
       void stream.ended.then((reason) => this.#goOn(id, stream.offset, reason));
       return offset;
@@ -119,7 +133,9 @@ export class SourceTail {
     }
   }
 
-  #awaitMark(channel: string): Promise<number> {
+  #awaitMark(publish: (channel: string) => void): Promise<number> {
+    const channel = this.#options.name;
+    publish(channel);
     return new Promise((resolve) => {
       this.#mark = { channel, resolve };
       this.resume();
@@ -138,7 +154,11 @@ export class SourceTail {
    * The connection broke. The source keeps its latest writes for a while, so the stream may go on from the same
    * place.
    */
-  async #goOn(id: string, offset: number, reason: ReplicationError): Promise<void> {
+  async #goOn(
+    id: string,
+    offset: number,
+    reason: Pick<ReplicationError, 'code' | 'message'>,
+  ): Promise<void> {
     const { clock, onLost } = this.#options;
     const position = { id, offset, database: this.#database };
     for (let attempt = 1; !this.#isClosed && PASSING.has(reason.code); attempt++) {
