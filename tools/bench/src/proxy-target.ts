@@ -18,6 +18,9 @@ import { nutcrackerConfig } from './nutcracker-config.ts';
 import { takePort } from './ports.ts';
 import { untilAnswered } from './redis-command.ts';
 
+/** A proxy counts as started when it returns a value for this key. */
+export const PROBE_KEY = 'v64:000000000000';
+
 /** A proxy before one or two Redis servers. */
 export interface ProxyInstance {
   readonly port: number;
@@ -93,7 +96,7 @@ async function startProxy(
     rmSync(folder, { recursive: true, force: true });
   };
   try {
-    await untilAnswered(port, server, ['GET', 'v64:000000000000'], (text) => text !== '');
+    await untilAnswered(port, server, ['GET', PROBE_KEY], (text) => text !== '');
   } catch (error) {
     await stop();
     throw error;

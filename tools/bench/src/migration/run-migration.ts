@@ -2,12 +2,12 @@ import { execFileSync } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { describeMachine, type Machine } from '../machine.ts';
-import { REPOSITORY } from '../programs.ts';
+import { buildProxy, REPOSITORY } from '../programs.ts';
 import { renderMarkdown, renderText } from '../render.ts';
 import type { Section } from '../report.ts';
 import { median } from '../statistics.ts';
 import { withMigrationPart } from './page-part.ts';
-import { DATA_SETS, type MoveFigures, type MoveSubject } from './subject.ts';
+import { CLIENT_GOALS, DATA_SETS, type MoveFigures, type MoveSubject } from './subject.ts';
 import { findSubjects } from './subjects.ts';
 
 /** What `bench migration` is told. */
@@ -49,6 +49,7 @@ export async function runMigration(command: MigrationCommand): Promise<number> {
   const unknown = only.find((name) => ![...all, ...DATA_SETS].some((one) => one.name === name));
   if (unknown !== undefined) throw new Error(`--only: there is no ${unknown}`);
   const subjects = all.filter(({ name }) => isWanted(all, name));
+  buildProxy(REPOSITORY);
   const rows: Row[] = [];
   for (const data of DATA_SETS.filter(({ name }) => isWanted(DATA_SETS, name))) {
     const figures = new Map<MoveSubject, MoveFigures[]>(subjects.map((subject) => [subject, []]));
@@ -63,7 +64,7 @@ export async function runMigration(command: MigrationCommand): Promise<number> {
       rows.push({ data: data.name, subject: name, title, rounds: found });
     }
   }
-  const missedGoals = missedBy(rows);
+  const missedGoals = [...missedBy(rows), ...rows.flatMap(missedByClients)];
   const report = { date: new Date().toISOString(), machine: describeMachine(), rows, missedGoals };
   process.stdout.write(isJson ? `${JSON.stringify(report, null, 2)}\n` : textOf(report));
   if (isWritten) write(report);
@@ -84,6 +85,67 @@ function missedBy(rows: readonly Row[]): string[] {
   });
 }
 
+/** What the clients of all rounds saw: medians, but the longest hold, and all errors and redirections. */
+interface Seen {
+  readonly rps: number;
+  readonly share: number;
+  readonly p99Ms: number;
+  readonly timesP99: number;
+  /** Null: it is not known. */
+  readonly heldMs: number | null;
+  readonly errors: number;
+  readonly redirections: number;
+}
+
+function seenIn({ rounds }: Row): Seen | null {
+  const all = rounds.flatMap(({ clients }) => clients ?? []);
+  if (all.length === 0) return null;
+  const held = all.flatMap(({ heldMs }) => heldMs);
+  return {
+    rps: median(all.map(({ during }) => during.rps)),
+    share: median(all.map(({ before, during }) => during.rps / before.rps)),
+    p99Ms: median(all.map(({ during }) => during.p99Ms)),
+    timesP99: median(all.map(({ before, during }) => during.p99Ms / before.p99Ms)),
+    heldMs: held.length === 0 ? null : Math.max(...held),
+    errors: all.reduce((sum, { during }) => sum + during.errors, 0),
+    redirections: all.reduce((sum, { during }) => sum + during.extraRedirections, 0),
+  };
+}
+
+function missedByClients(row: Row): string[] {
+  const seen = row.subject === 'undermoon' ? seenIn(row) : null;
+  if (seen === null) return [];
+  const { share, timesP99, heldMs, errors, redirections } = seen;
+  const checks: readonly (readonly [boolean, string])[] = [
+    [share >= CLIENT_GOALS.shareOfThroughput, `clients keep ${(100 * share).toFixed(1)} %`],
+    [timesP99 <= CLIENT_GOALS.timesP99, `p99 is ${timesP99.toFixed(2)} times that of before`],
+    [heldMs !== null && heldMs <= CLIENT_GOALS.heldMs, `commands are held for ${heldMs} ms`],
+    [errors === 0, `${errors} errors`],
+    [redirections === 0, `${redirections} extra redirections`],
+  ];
+  return checks.flatMap(([isMet, text]) => (isMet ? [] : [`${row.data}: ${text}`]));
+}
+
+const CLIENT_HEAD = [
+  'requests/s (of before)',
+  'p99 (times before)',
+  'longest hold',
+  'errors',
+  'extra redirections',
+];
+
+function clientCells(row: Row): readonly string[] {
+  const seen = seenIn(row);
+  if (seen === null) return [];
+  return [
+    `${seen.rps.toFixed(0)} (${(100 * seen.share).toFixed(0)} %)`,
+    `${seen.p99Ms.toFixed(1)} ms (${seen.timesP99.toFixed(1)})`,
+    seen.heldMs === null ? '' : `${seen.heldMs} ms`,
+    `${seen.errors}`,
+    `${seen.redirections}`,
+  ];
+}
+
 function sectionsOf({ rows }: MigrationReport): readonly Section[] {
   const cpuOf = ({ rounds }: Row): string =>
     [
@@ -93,12 +155,17 @@ function sectionsOf({ rows }: MigrationReport): readonly Section[] {
     ]
       .map((seconds) => median(seconds).toFixed(1))
       .join(' + ');
-  return DATA_SETS.map(({ name, title }) => ({
+  return DATA_SETS.map(({ name, title, clients }) => ({
     title: `Half of ${title} moved to an empty server`,
-    head: ['', 'seconds', 'CPU seconds: source + destination + program that moves'],
+    head: [
+      '',
+      'seconds',
+      'CPU seconds: source + destination + program that moves',
+      ...(clients === undefined ? [] : CLIENT_HEAD),
+    ],
     rows: rows
       .filter(({ data }) => data === name)
-      .map((row) => [row.title, secondsOf(row).toFixed(1), cpuOf(row)]),
+      .map((row) => [row.title, secondsOf(row).toFixed(1), cpuOf(row), ...clientCells(row)]),
   })).filter((section) => section.rows.length > 0);
 }
 

@@ -1,7 +1,10 @@
 import { readFileSync } from 'node:fs';
+import { setTimeout as wait } from 'node:timers/promises';
 import { until } from '@undermoon/e2e/until';
 import { textOf } from '@undermoon/resp';
+import { keySlotOf, SLOT_COUNT } from '@undermoon/slots';
 import { RawClient, startRedis, type RedisServer } from '@undermoon/testkit';
+import { ClusterLoad } from '../cluster-load.ts';
 import { parseProcessCpu } from '../proc-text.ts';
 import type { DataSet, MoveFigures } from './subject.ts';
 
@@ -10,6 +13,24 @@ export interface ServerPair {
   readonly destination: RedisServer;
 }
 
+/** What moves slots between two servers. */
+export interface Mover {
+  /** Where clients find all slots at first. Default: at the source. */
+  readonly address?: string;
+  /** Programs that take part, besides this one and its children that end. */
+  readonly pids?: readonly number[];
+  move(): Promise<void>;
+  heldMs?(): readonly number[];
+  stop?(): Promise<unknown>;
+}
+
+/** The slots up to this one move. */
+export const LAST_SLOT = 8191;
+export const MOVE_MS_MAX = 600_000;
+const WARM_UP_MS = 2000;
+const CALM_MS = 5000;
+/** Clients are watched until they have found the new owner. */
+const FOLLOW_MS = 200;
 const READY_MS = 30_000;
 const KEYS_PER_SCRIPT = 8192;
 /** Fills keys from ARGV[1] on, ARGV[2] of them. */
@@ -26,7 +47,7 @@ end`;
 export async function measureMove(
   { engine, isCluster }: { readonly engine: string | null; readonly isCluster: boolean },
   data: DataSet,
-  move: (pair: ServerPair) => Promise<void>,
+  prepare: (pair: ServerPair) => Mover | Promise<Mover>,
 ): Promise<MoveFigures> {
   const cluster = isCluster ? ['--cluster-enabled', 'yes'] : [];
   const args = ['--enable-debug-command', 'yes', '--save', '', ...cluster];
@@ -35,18 +56,52 @@ export async function measureMove(
   try {
     if (isCluster) await join(source, destination);
     await fill(source, data);
-    const before = [source.pid, destination.pid, process.pid].map(cpuOf);
-    const since = performance.now();
-    await move({ source, destination });
-    const elapsed = (performance.now() - since) / 1000;
-    const after = [source.pid, destination.pid, process.pid].map(cpuOf);
-    const [sourceCpu = 0, destinationCpu = 0, moverCpu = 0] = after.map(
-      (seconds, index) => seconds - (before[index] ?? 0),
-    );
-    return { elapsed, sourceCpu, destinationCpu, moverCpu };
+    const pair = { source, destination };
+    const mover = await prepare(pair);
+    return await measure(pair, data, mover).finally(() => mover.stop?.());
   } finally {
     await Promise.all([source.stop(), destination.stop()]);
   }
+}
+
+async function measure(pair: ServerPair, data: DataSet, mover: Mover): Promise<MoveFigures> {
+  const { address = pair.source.address, pids = [] } = mover;
+  const { clients, keys, valueBytes } = data;
+  // With clients, the time of this program is theirs.
+  const cpuNow = (): readonly number[] => [
+    cpuOf(pair.source.pid),
+    cpuOf(pair.destination.pid),
+    pids.reduce((sum, pid) => sum + cpuOf(pid), cpuOf(process.pid, clients === undefined)),
+  ];
+  if (clients === undefined) return timed(mover, cpuNow);
+  const randomKey = (): { slot: number; key: string } => {
+    const key = `key:${Math.floor(Math.random() * keys)}`;
+    return { slot: keySlotOf(key), key };
+  };
+  const owners = Array.from({ length: SLOT_COUNT }, () => address);
+  const load = new ClusterLoad({ clients, randomKey, valueBytes: valueBytes ?? 0, owners });
+  try {
+    await wait(WARM_UP_MS);
+    load.take();
+    await wait(CALM_MS);
+    const before = load.take();
+    const figures = await timed(mover, cpuNow);
+    await wait(FOLLOW_MS);
+    return { ...figures, clients: { before, during: load.take(), heldMs: mover.heldMs?.() ?? [] } };
+  } finally {
+    load.stop();
+  }
+}
+
+async function timed(mover: Mover, cpuNow: () => readonly number[]): Promise<MoveFigures> {
+  const before = cpuNow();
+  const since = performance.now();
+  await mover.move();
+  const elapsed = (performance.now() - since) / 1000;
+  const [sourceCpu = 0, destinationCpu = 0, moverCpu = 0] = cpuNow().map(
+    (seconds, index) => seconds - (before[index] ?? 0),
+  );
+  return { elapsed, sourceCpu, destinationCpu, moverCpu, clients: null };
 }
 
 async function fill(server: RedisServer, { keys, valueBytes }: DataSet): Promise<void> {
@@ -79,7 +134,7 @@ async function join(source: RedisServer, destination: RedisServer): Promise<void
 }
 
 /** Of a process and of its children that have ended: Valkey moves slots in a child. */
-function cpuOf(pid: number): number {
+function cpuOf(pid: number, isOwnCounted = true): number {
   const { ownUs, endedChildrenUs } = parseProcessCpu(readFileSync(`/proc/${pid}/stat`, 'utf8'));
-  return (ownUs + endedChildrenUs) / 1e6;
+  return ((isOwnCounted ? ownUs : 0) + endedChildrenUs) / 1e6;
 }

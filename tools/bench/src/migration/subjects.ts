@@ -7,11 +7,10 @@ import { textOf, type RespValue } from '@undermoon/resp';
 import { silentLogger } from '@undermoon/runtime';
 import { systemClock } from '@undermoon/runtime/node';
 import { findValkey, RawClient, type RedisServer } from '@undermoon/testkit';
-import { measureMove, type ServerPair } from './server-pair.ts';
-import type { MoveSubject } from './subject.ts';
+import { throughProxies } from './proxy-pair.ts';
+import { LAST_SLOT, measureMove, MOVE_MS_MAX, type Mover, type ServerPair } from './server-pair.ts';
+import type { DataSet, MoveSubject } from './subject.ts';
 
-const LAST_SLOT = 8191;
-const MOVE_MS_MAX = 600_000;
 const FINISH_MS_MAX = 10_000;
 /** redis-cli asks for each key and prints it. */
 const OUTPUT_BYTES_MAX = 2 ** 30;
@@ -25,12 +24,12 @@ export function findSubjects(): readonly MoveSubject[] {
     {
       name: 'undermoon',
       title: 'undermoon, Redis',
-      move: (data) => measureMove(plain, data, copySlots),
+      move: (data) => measureMove(plain, data, ourMover(data)),
     },
     {
       name: 'reshard',
       title: 'redis-cli --cluster reshard, Redis Cluster',
-      move: (data) => measureMove({ engine: null, isCluster: true }, data, reshard),
+      move: (data) => measureMove({ engine: null, isCluster: true }, data, by(reshard)),
     },
   ];
   if (valkey === null) return subjects;
@@ -39,14 +38,22 @@ export function findSubjects(): readonly MoveSubject[] {
     {
       name: 'undermoon-valkey',
       title: 'undermoon, Valkey',
-      move: (data) => measureMove({ engine: valkey, isCluster: false }, data, copySlots),
+      move: (data) => measureMove({ engine: valkey, isCluster: false }, data, ourMover(data)),
     },
     {
       name: 'valkey',
       title: 'CLUSTER MIGRATESLOTS, Valkey',
-      move: (data) => measureMove({ engine: valkey, isCluster: true }, data, migrateSlots),
+      move: (data) => measureMove({ engine: valkey, isCluster: true }, data, by(migrateSlots)),
     },
   ];
+}
+
+function ourMover({ clients }: DataSet): (pair: ServerPair) => Mover | Promise<Mover> {
+  return clients === undefined ? by(copySlots) : throughProxies;
+}
+
+function by(move: (pair: ServerPair) => Promise<void>): (pair: ServerPair) => Mover {
+  return (pair) => ({ move: () => move(pair) });
 }
 
 /** What a proxy does until it hands the slots over. */

@@ -14,7 +14,9 @@ import { buildApp, REPOSITORY } from '../programs.ts';
 import { renderText } from '../render.ts';
 import type { Section } from '../report.ts';
 import { median } from '../statistics.ts';
-import { ClusterLoad } from './cluster-load.ts';
+import { ClusterLoad, type LoadFigures } from '../cluster-load.ts';
+import { heldMsIn } from '../migration/proxy-pair.ts';
+import { CLIENT_GOALS } from '../migration/subject.ts';
 
 /** What `bench scaling` is told. */
 export interface ScalingCommand {
@@ -75,32 +77,21 @@ const MIB = 2 ** 20;
 
 /** What may become of clients, and of the memory of proxies. */
 const GOALS = {
-  shareOfThroughput: 0.8,
-  timesP99: 2,
-  heldMs: 20,
+  ...CLIENT_GOALS,
   /** With a large value. */
   p99Ms: 50,
   extraMiB: 200,
 };
 
-/** What clients saw in a part of a round. */
-interface Span {
-  readonly rps: number;
-  readonly p99Ms: number;
-  readonly longestMs: number;
-  readonly errors: number;
-  readonly errorTexts: readonly string[];
-}
-
 interface Round {
   readonly seconds: number;
-  readonly before: Span;
+  readonly before: LoadFigures;
   /** Until the first slots have another owner. */
-  readonly copying: Span;
+  readonly copying: LoadFigures;
   /** From then on until all have moved. */
-  readonly spreading: Span;
+  readonly spreading: LoadFigures;
   /** Nothing moves any more, and the old masters have deleted what they gave away. */
-  readonly after: Span;
+  readonly after: LoadFigures;
   /** For how long commands for slots that changed hands were held, once for each task. */
   readonly heldMs: readonly number[];
   /** The most that a proxy took beyond what it had before. */
@@ -189,10 +180,10 @@ async function grow(cluster: ProgramCluster, load: ClusterLoad, loadShare: numbe
     load.take();
     await wait(CALM_MS);
   }
-  const before = spanOf(load);
+  const before = load.take();
   const memory = cluster.proxies.map(({ pid }) => residentBytes(pid));
   const since = performance.now();
-  const copied = load.firstRedirection.then(() => spanOf(load));
+  const copied = load.firstRedirection.then(() => load.take());
   await ask(cluster, 'POST', 'migrations/auto/demo/8');
   await until('all slots have moved', () => isSettled(cluster), {
     timeoutMs: MOVE_MS_MAX,
@@ -200,7 +191,7 @@ async function grow(cluster: ProgramCluster, load: ClusterLoad, loadShare: numbe
   });
   const seconds = (performance.now() - since) / 1000;
   const copying = await copied;
-  const spreading = spanOf(load);
+  const spreading = load.take();
   const extra = cluster.proxies.map(({ pid }, index) => peakBytes(pid) - (memory[index] ?? 0));
   await until('no key is at two masters', async () => (await keyCount(cluster)) <= keys, {
     timeoutMs: READY_MS,
@@ -212,17 +203,10 @@ async function grow(cluster: ProgramCluster, load: ClusterLoad, loadShare: numbe
     before,
     copying,
     spreading,
-    after: spanOf(load),
-    heldMs: [...cluster.logs().matchAll(/"heldMs":(\d+)/g)].map(([, ms]) => Number(ms)),
+    after: load.take(),
+    heldMs: heldMsIn(cluster.logs()),
     extraMiB: Math.max(...extra) / MIB,
   };
-}
-
-/** What clients have seen since the last span. */
-function spanOf(load: ClusterLoad): Span {
-  const { rps, latencies, errors, errorTexts } = load.take();
-  const p99Ms = latencies.quantileUs(0.99) / 1000;
-  return { rps, p99Ms, longestMs: latencies.maxUs / 1000, errors, errorTexts };
 }
 
 function keyOf(tag: string | undefined, number: number): string {
@@ -304,7 +288,7 @@ type SpanName = 'before' | 'copying' | 'spreading' | 'after';
 
 function figuresOf({ rounds }: Row): Figures {
   const middle = (pick: (round: Round) => number): number => median(rounds.map(pick));
-  const each = (pick: (span: Span, round: Round) => number): Record<SpanName, number> => ({
+  const each = (pick: (span: LoadFigures, round: Round) => number): Record<SpanName, number> => ({
     before: middle((round) => pick(round.before, round)),
     copying: middle((round) => pick(round.copying, round)),
     spreading: middle((round) => pick(round.spreading, round)),
@@ -333,6 +317,10 @@ function missedBy(row: Row): string[] {
   const texts = row.rounds.flatMap(({ copying, spreading }) =>
     [copying, spreading].flatMap(({ errorTexts }) => errorTexts),
   );
+  const redirections = row.rounds.reduce(
+    (sum, { spreading }) => sum + spreading.extraRedirections,
+    0,
+  );
   const lateShare = shares.spreading / Math.min(1, shares.after);
   const times = p99Ms.copying / p99Ms.before;
   const lateTimes = p99Ms.spreading / Math.max(p99Ms.before, p99Ms.after);
@@ -348,6 +336,7 @@ function missedBy(row: Row): string[] {
     [!isLarge || worstMs <= GOALS.p99Ms, `p99 is ${worstMs.toFixed(0)} ms`],
     [heldMs <= GOALS.heldMs, `commands are held for ${heldMs} ms`],
     [extraMiB <= GOALS.extraMiB, `a proxy takes ${extraMiB.toFixed(0)} MiB more`],
+    [redirections === 0, `${redirections} extra redirections`],
     [errors === 0, `${errors} errors: ${texts.join('; ')}`],
   ];
   return checks.flatMap(([isMet, text]) => (isMet ? [] : [`${row.contents.name}: ${text}`]));

@@ -1,16 +1,21 @@
 import { connect, type Socket } from 'node:net';
 import { encodeCommand, ReplyStream } from '@undermoon/resp';
-import { LatencyHistogram } from '../latency-histogram.ts';
+import { LatencyHistogram } from './latency-histogram.ts';
 
 const READ_BYTES = 64 * 1024;
 const COMMANDS = 16_384;
 const MINUS = 0x2d;
 const TEXTS_MAX = 5;
+const ASKING = encodeCommand(['ASKING']);
+const OK_BYTES = '+OK\r\n'.length;
 
 /** What clients saw in a span of time. */
 export interface LoadFigures {
   readonly rps: number;
-  readonly latencies: LatencyHistogram;
+  readonly p99Ms: number;
+  readonly longestMs: number;
+  /** All but the one `MOVED` with which a request finds the new owner of its slot. */
+  readonly extraRedirections: number;
   readonly errors: number;
   /** Some of the errors, for people. */
   readonly errorTexts: readonly string[];
@@ -37,6 +42,7 @@ export class ClusterLoad {
   #since = performance.now();
   #errors: string[] = [];
   #errorCount = 0;
+  #extraRedirections = 0;
   /** How long a client rests between two requests; 0: it never does. */
   #intervalMs = 0;
   readonly #resting = new Set<LoadClient>();
@@ -69,7 +75,9 @@ export class ClusterLoad {
     const seconds = (performance.now() - this.#since) / 1000;
     const figures = {
       rps: this.#latencies.count / seconds,
-      latencies: this.#latencies,
+      p99Ms: this.#latencies.quantileUs(0.99) / 1000,
+      longestMs: this.#latencies.maxUs / 1000,
+      extraRedirections: this.#extraRedirections,
       errors: this.#errorCount,
       errorTexts: this.#errors,
     };
@@ -77,6 +85,7 @@ export class ClusterLoad {
     this.#since = performance.now();
     this.#errors = [];
     this.#errorCount = 0;
+    this.#extraRedirections = 0;
     return figures;
   }
 
@@ -122,6 +131,10 @@ export class ClusterLoad {
     this.#owners[slot] = owner;
   }
 
+  onExtraRedirection(): void {
+    this.#extraRedirections += 1;
+  }
+
   onError(text: string): void {
     this.#errorCount += 1;
     if (this.#errors.length < TEXTS_MAX) this.#errors.push(text);
@@ -134,6 +147,9 @@ class LoadClient {
   readonly #sockets = new Map<string, Socket>();
   #request: Request;
   #sentAt = 0;
+  #isRedirected = false;
+  /** What is still to come of the reply to ASKING. */
+  #skippedBytes = 0;
   #isOver = false;
 
   constructor(load: ClusterLoad) {
@@ -145,6 +161,7 @@ class LoadClient {
     if (this.#isOver || !this.#load.isDue(this, this.#sentAt)) return;
     this.#request = this.#load.randomRequest();
     this.#sentAt = performance.now();
+    this.#isRedirected = false;
     this.#send(this.#load.ownerOf(this.#request.slot));
   }
 
@@ -153,13 +170,15 @@ class LoadClient {
     for (const socket of this.#sockets.values()) socket.destroy();
   }
 
-  #send(owner: string): void {
+  #send(owner: string, isAsking = false): void {
     let socket = this.#sockets.get(owner);
     if (socket === undefined) {
       socket = this.#open(owner);
       this.#sockets.set(owner, socket);
     }
-    socket.write(this.#request.bytes);
+    const { bytes } = this.#request;
+    this.#skippedBytes = isAsking ? OK_BYTES : 0;
+    socket.write(isAsking ? Buffer.concat([ASKING, bytes]) : bytes);
   }
 
   #open(owner: string): Socket {
@@ -169,11 +188,14 @@ class LoadClient {
     const onread = {
       buffer,
       callback: (count: number): boolean => {
-        const isError = !replies.isActive && buffer[0] === MINUS;
+        const from = Math.min(count, this.#skippedBytes);
+        this.#skippedBytes -= from;
+        if (from === count) return true;
+        const isError = !replies.isActive && buffer[from] === MINUS;
         // There is one request under way, so all bytes belong to its reply.
-        if (replies.feed(buffer, 0, count) < 0) this.#fail(owner, 'not of the Redis protocol');
+        if (replies.feed(buffer, from, count) < 0) this.#fail(owner, 'not of the Redis protocol');
         else if (!replies.isActive)
-          this.#take(isError ? buffer.toString('latin1', 0, count) : null);
+          this.#take(isError ? buffer.toString('latin1', from, count) : null);
         return true;
       },
     };
@@ -184,12 +206,15 @@ class LoadClient {
   }
 
   #take(error: string | null): void {
-    const target = error === null ? null : /^-MOVED \d+ (\S+)/.exec(error)?.[1];
+    const target = error === null ? null : /^-(?:MOVED|ASK) \d+ (\S+)/.exec(error)?.[1];
     if (target === undefined) this.#load.onError(error?.trimEnd() ?? '');
     else if (target === null) this.#load.onReply(performance.now() - this.#sentAt);
     else {
-      this.#load.onMoved(this.#request.slot, target);
-      this.#send(target);
+      const isAsking = error?.startsWith('-ASK') === true;
+      if (isAsking || this.#isRedirected) this.#load.onExtraRedirection();
+      if (!isAsking) this.#load.onMoved(this.#request.slot, target);
+      this.#isRedirected = true;
+      this.#send(target, isAsking);
       return;
     }
     this.next();
