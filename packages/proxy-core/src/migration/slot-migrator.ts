@@ -7,6 +7,7 @@ import type { LoopAnswer, LoopQuestion } from '../core/loops/loop-question.ts';
 import { type TaskEnd, taskEndOf, taskEndsOf } from '../core/migration/task-end.ts';
 import { type MovedSlots, withMovedSlots } from '../core/migration/task-routes.ts';
 import { EMPTY_TABLE, type RoutingTable } from '../core/routing/routing-table.ts';
+import { runsOf } from '../core/routing/slot-runs.ts';
 import { RedisControlClient, type RedisCredentials } from '../replication/redis-control-client.ts';
 import { Leftovers } from './leftovers.ts';
 import { SharedSource } from './copy/shared-source.ts';
@@ -67,6 +68,8 @@ export class SlotMigrator {
   onTable(table: RoutingTable): void {
     this.#isTaking = true;
     const ends = taskEndsOf(table);
+    // They take milliseconds to find, and are needed first at the hand-over, when clients wait.
+    if (ends.length > 0) runsOf(table.slots);
     const given = new Map(this.#sources);
     const received = new Map(this.#destinations);
     this.#sources.clear();

@@ -50,6 +50,15 @@ it('slows down for clients that get all they ask for, but later', () => {
   expect(next(2).bytesPerSecond).toBeLessThan(50_000_000);
 });
 
+it('does not get faster twice by one good round', () => {
+  const after = (pace: Pace, rate: number): Pace =>
+    nextPace(pace, { busy: [served(rate)], resting: [served(10_000)], bytesPerSecond: WRITTEN });
+  const faster = after(firstPace([served(10_000)]), 10_000);
+  expect(faster.bytesPerSecond).toBe(6_000_000);
+  expect(after(faster, 8800).bytesPerSecond).toBe(6_000_000);
+  expect(after(faster, 10_000).bytesPerSecond).toBe(9_000_000);
+});
+
 it('counts by the clock of the server', () => {
   const from = { commands: 100, lately: 0, atUs: 1_000_000 };
   expect(rateOf(from, { ...from, commands: 300, atUs: 1_500_000 })).toBe(400);

@@ -66,7 +66,9 @@ export function nextPace(pace: Pace, { busy, resting, bytesPerSecond }: PaceRoun
   const shares = resting.map((service, index) => keptOf(busy[index] ?? service, service));
   const kept = (pace.kept + Math.min(1, ...shares)) / 2;
   const limit = pace.bytesPerSecond;
-  if (kept >= KEPT_HIGH) return { kept, bytesPerSecond: limit === null ? null : limit * GROWTH };
+  // What clients kept at the old pace says nothing for the new one, which has to prove itself.
+  if (kept >= KEPT_HIGH && limit !== null)
+    return { kept: KEPT_LOW, bytesPerSecond: limit * GROWTH };
   if (kept >= KEPT_LOW) return { kept, bytesPerSecond: limit };
   // Clients have come in the middle of a free copy, which may be twenty times as fast as they can bear.
   if (limit === null) return SLOW_PACE;

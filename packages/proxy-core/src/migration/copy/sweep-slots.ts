@@ -25,6 +25,7 @@ export interface SlotSweep {
   stop(): void;
 }
 
+/** So many keys are listed and deleted at a time. The server serves nobody else meanwhile. */
 const KEYS_MAX = 200;
 
 /** Deletes all keys of some slots. Nobody may write to these slots meanwhile. */
@@ -82,7 +83,7 @@ class Sweep implements SlotSweep {
   async #sweepPage(): Promise<string | null> {
     const part = this.#keys.parts.next();
     if (part === null) return null;
-    const page = await this.#link.ask(['SCAN', part.cursor, 'COUNT', `${part.pageKeys}`]);
+    const page = await this.#link.ask(['SCAN', part.cursor, 'COUNT', `${KEYS_MAX}`]);
     if (page.startsWith('-')) return `SCAN: ${page.slice(1)}`;
     this.#keys.onPage(part, Buffer.from(`${page}\r\n`, 'latin1'), 0, KEYS_MAX);
     const batches: KeyFrames[] = [];
