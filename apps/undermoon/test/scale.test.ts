@@ -100,10 +100,13 @@ it(
   { timeout: 60_000 },
   async () => {
     await createClusterOf8();
-    expect((await run('cluster', 'migrations', 'two', '--limit', '20')).stdout).toBe(
+    expect(
+      (await run('cluster', 'migrations', 'two', '--limit', '20', '--speed', '10')).stdout,
+    ).toBe(
       'no slots of cluster two are being moved; 4 of its nodes have none: ' +
         '"undermoon cluster rebalance two" gives them some, "remove-free" frees groups of four without any\n' +
-        'each proxy sends 20 MB/s at most: "--limit 0" ends that\n',
+        'each proxy sends 20 MB/s at most: "--limit 0" ends that\n' +
+        'each proxy copies 10 MB/s, whatever clients notice: "--speed 0" ends that\n',
     );
     expect((await run('cluster', 'rebalance', 'two', '--detach')).stdout).toBe(
       '2 moves planned: undermoon cluster migrations two\n',

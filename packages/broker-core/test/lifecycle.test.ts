@@ -64,6 +64,7 @@ describe('options', () => {
       splitCommands: false,
       durability: 'async',
       moveBytesPerSecond: 0,
+      moveFixedBytesPerSecond: 0,
       isMovePaused: false,
     });
   });

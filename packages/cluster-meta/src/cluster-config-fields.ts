@@ -16,6 +16,7 @@ export type ClusterConfigFieldName =
   | 'split_commands'
   | 'durability'
   | 'migration_bytes_per_second'
+  | 'migration_fixed_bytes_per_second'
   | 'migration_paused';
 
 /** One field in all forms of a configuration. */
@@ -58,6 +59,7 @@ export const ADDED_FIELDS: readonly ConfigField[] = [
   field('split_commands', 'splitCommands', SWITCH),
   field('durability', 'durability', oneOf(['async', 'replicated', 'replicated_strict'])),
   field('migration_bytes_per_second', 'moveBytesPerSecond', wholeFrom(0)),
+  field('migration_fixed_bytes_per_second', 'moveFixedBytesPerSecond', wholeFrom(0)),
   field('migration_paused', 'isMovePaused', SWITCH),
 ];
 

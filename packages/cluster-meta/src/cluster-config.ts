@@ -21,6 +21,8 @@ export interface ClusterConfig {
   readonly durability: Durability;
   /** How much a proxy sends to other servers at most while slots move; 0: as much as clients allow. Only written when it is not 0. */
   readonly moveBytesPerSecond: number;
+  /** How fast a proxy copies within that limit, whatever clients notice; 0: as they allow. Only written when it is not 0. */
+  readonly moveFixedBytesPerSecond: number;
   /** Copies of slots rest, and none are handed over. The broker says so while moves are paused; only written when it is true. */
   readonly isMovePaused: boolean;
 }
@@ -49,5 +51,6 @@ export const DEFAULT_CLUSTER_CONFIG: ClusterConfig = {
   splitCommands: false,
   durability: 'async',
   moveBytesPerSecond: 0,
+  moveFixedBytesPerSecond: 0,
   isMovePaused: false,
 };

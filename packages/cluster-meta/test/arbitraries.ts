@@ -88,6 +88,7 @@ export const clusterConfig: fc.Arbitrary<ClusterConfig> = fc.record({
   splitCommands: fc.boolean(),
   durability: fc.constantFrom('async', 'replicated', 'replicated_strict'),
   moveBytesPerSecond: fc.constantFrom(0, 1_000_000),
+  moveFixedBytesPerSecond: fc.constantFrom(0, 50_000_000),
   isMovePaused: fc.boolean(),
 });
 

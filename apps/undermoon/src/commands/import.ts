@@ -15,6 +15,7 @@ import { askBroker, clusterNameOf } from './cluster-call.ts';
 import { keysOfMasters } from './keys-of-masters.ts';
 import { loginsOf } from './logins.ts';
 import { printJson, printText } from './output.ts';
+import { bytesPerSecondOf } from './scale.ts';
 
 const LOOK_MS = 500;
 /** Large values that were written all the time are only copied now. */
@@ -39,6 +40,11 @@ export const IMPORT_COMMAND: Command = {
       name: 'cut-over',
       doc: 'When all is copied, end writes at the source, await the last, and end',
     },
+    {
+      name: 'speed',
+      value: 'MB/s',
+      doc: "How fast to copy, even if the source's clients wait longer; default: as fast as they allow",
+    },
     ...BROKER_FLAGS,
   ],
   examples: [
@@ -48,6 +54,7 @@ export const IMPORT_COMMAND: Command = {
   ],
   run: (invocation) => {
     const source = parseImportSource(invocation.words[1] ?? '');
+    const speed = bytesPerSecondOf(invocation, 'speed');
     return askBroker(invocation, async ({ broker }) => {
       const name = clusterNameOf(invocation);
       const credentials = loginsOf(invocation.env).servers;
@@ -56,6 +63,7 @@ export const IMPORT_COMMAND: Command = {
       await checkEmpty(name, nodes, credentials);
       const target = { name, nodes, credentials, masters };
       const copies = await ImportCopies.start(source, target);
+      copies.setSpeed(speed);
       await follow(copies, name, invocation);
     });
   },

@@ -6,7 +6,7 @@ import {
 } from '@undermoon/broker-api/client';
 import type { ClusterName, MigrationTask } from '@undermoon/cluster-meta';
 
-import { usage, wholeNumber, type Command } from '../command-line.ts';
+import { usage, wholeNumber, type Command, type Invocation } from '../command-line.ts';
 import { CommandError } from '../errors.ts';
 import { nodesAfterMoves } from '../sight/after-moves.ts';
 import { snapshotOf } from '../sight/inspector.ts';
@@ -23,6 +23,10 @@ import { printJson, printText } from './output.ts';
 const DRY_RUN = { name: 'dry-run', doc: 'Show what would be done, and do nothing' } as const;
 const DETACH = { name: 'detach', doc: 'Return when the moves are planned; they go on' } as const;
 const BYTES_OF_MEGABYTE = 1_000_000;
+const SPEED_FIELDS = {
+  limit: 'migration_bytes_per_second',
+  speed: 'migration_fixed_bytes_per_second',
+} as const;
 const MEGABYTES_MAX = 1_000_000;
 const NODES = { name: 'nodes', value: 'number' } as const;
 
@@ -89,12 +93,18 @@ export const SCALE_COMMANDS: readonly Command[] = [
         value: 'MB/s',
         doc: 'What each proxy sends at most, also for moves that run; 0: no limit',
       },
+      {
+        name: 'speed',
+        value: 'MB/s',
+        doc: 'How fast each proxy copies, even if clients wait longer; 0: as fast as they allow',
+      },
       ...BROKER_FLAGS,
     ],
     examples: [
       'undermoon cluster migrations demo',
       'undermoon cluster migrations demo --pause',
       'undermoon cluster migrations demo --limit 20',
+      'undermoon cluster migrations demo --speed 100',
     ],
     run: (invocation) => askBroker(invocation, migrations),
   },
@@ -231,23 +241,19 @@ async function migrations({ broker, invocation }: Call): Promise<void> {
   if (action === 'pause') await broker.pauseMigrations(name);
   if (action === 'resume') await broker.resumeMigrations(name);
   if (action === 'cancel') await broker.cancelMigrations(name);
-  if (invocation.has('limit')) {
-    const megabytes = wholeNumber(invocation, 'limit', {
-      min: 0,
-      max: MEGABYTES_MAX,
-      otherwise: 0,
-    });
-    const changes = [['migration_bytes_per_second', `${megabytes * BYTES_OF_MEGABYTE}`]] as const;
-    await broker.changeClusterConfig(name, changes);
-  }
+  const changes = Object.entries(SPEED_FIELDS)
+    .filter(([flag]) => invocation.has(flag))
+    .map(([flag, field]) => [field, `${bytesPerSecondOf(invocation, flag)}`] as const);
+  if (changes.length > 0) await broker.changeClusterConfig(name, changes);
   const [{ isPaused, migrations: planned }, cluster] = await Promise.all([
     broker.migrations(name),
     broker.cluster(name),
   ]);
   const limit = (cluster?.config.moveBytesPerSecond ?? 0) / BYTES_OF_MEGABYTE;
+  const speed = (cluster?.config.moveFixedBytesPerSecond ?? 0) / BYTES_OF_MEGABYTE;
   if (invocation.has('json')) {
     const list = planned.map(({ task, isRunning }) => ({ ...taskJson(task), isRunning }));
-    printJson({ cluster: name, isPaused, limit, migrations: list });
+    printJson({ cluster: name, isPaused, limit, speed, migrations: list });
     return;
   }
   if (planned.length === 0) printText(await noMovesText(broker, name));
@@ -261,6 +267,14 @@ async function migrations({ broker, invocation }: Call): Promise<void> {
   }
   // It stays for all later moves, whose slowness would be a riddle.
   if (limit > 0) printText(`each proxy sends ${limit} MB/s at most: "--limit 0" ends that`);
+  if (speed > 0)
+    printText(`each proxy copies ${speed} MB/s, whatever clients notice: "--speed 0" ends that`);
+}
+
+/** The value of a flag in MB/s; 0: it was not given. */
+export function bytesPerSecondOf(invocation: Invocation, flag: string): number {
+  const range = { min: 0, max: MEGABYTES_MAX, otherwise: 0 };
+  return wholeNumber(invocation, flag, range) * BYTES_OF_MEGABYTE;
 }
 
 // What a cancelled plan leaves behind.

@@ -100,6 +100,12 @@ export class ImportCopies {
     return new ImportCopies(source, await source.servers(), target);
   }
 
+  /** For all copies together; 0: as fast as the clients of the source allow. */
+  setSpeed(bytesPerSecond: number): void {
+    const fixed = bytesPerSecond / this.#parts.length;
+    for (const { copy } of this.#parts) copy.setSpeed({ fixed });
+  }
+
   get progress(): readonly ImportProgress[] {
     return this.#parts.map(({ from, to, copy }) => {
       const { phase, keysListed, keysTotal, keysCopied, bytesSent, lagBytes } = copy.progress;

@@ -54,6 +54,10 @@ export const clusterConfigShape: z.ZodType = z
       description:
         'What a proxy sends at most while slots move. Absent or 0: as much as clients allow.',
     }),
+    migration_fixed_bytes_per_second: countSchema.optional().meta({
+      description:
+        'How fast a proxy copies slots, whatever clients notice. Absent or 0: as fast as they allow.',
+    }),
     migration_paused: z
       .boolean()
       .optional()

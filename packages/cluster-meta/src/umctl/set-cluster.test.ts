@@ -309,6 +309,7 @@ describe('the CONFIG part is read leniently', () => {
       splitCommands: false,
       durability: 'async',
       moveBytesPerSecond: 0,
+      moveFixedBytesPerSecond: 0,
       isMovePaused: false,
     });
     expect(command.configWarning).toBeNull();
@@ -365,6 +366,7 @@ describe('the CONFIG part is read leniently', () => {
       splitCommands: false,
       durability: 'async',
       moveBytesPerSecond: 0,
+      moveFixedBytesPerSecond: 0,
       isMovePaused: false,
     });
     expect(command.configWarning).toBe(

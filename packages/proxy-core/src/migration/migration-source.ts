@@ -17,6 +17,7 @@ import {
 } from '../core/migration/task-source.ts';
 import { RedisControlClient } from '../replication/redis-control-client.ts';
 import { DOUBT_MS_MAX, type MigrationContext } from './migration-context.ts';
+import type { CopySpeed } from './copy/copy-types.ts';
 import { type SlotCopy, startSlotCopy } from './copy/slot-copy.ts';
 import type { MoveVerb } from './migration-destination.ts';
 
@@ -39,7 +40,7 @@ export class MigrationSource {
   readonly #peer: RedisControlClient;
   #state: SourceTask;
   #copy: SlotCopy | null = null;
-  #bytesPerSecond: number | null = null;
+  #speed: CopySpeed = {};
   /** The destination wants to see it at the hand-over. */
   #ticket = '';
   #cancelTimer: CancelTimer = () => undefined;
@@ -116,11 +117,9 @@ export class MigrationSource {
     return this.#state.phase === 'given';
   }
 
-  /** Null: the clients of both servers set the limit. */
-  setBytesPerSecond(limit: number | null): void {
-    if (this.#bytesPerSecond === limit) return;
-    this.#bytesPerSecond = limit;
-    this.#copy?.setBytesPerSecond(limit);
+  setSpeed(speed: CopySpeed): void {
+    this.#speed = speed;
+    this.#copy?.setSpeed(speed);
   }
 
   /** While it is paused no values are copied and nothing is handed over; what clients write is still passed on. */
@@ -289,7 +288,7 @@ export class MigrationSource {
       isAllowed: async () => (await this.#ask('prepare')).ticket === taskId,
     });
     this.#copy = copy;
-    copy.setBytesPerSecond(this.#bytesPerSecond);
+    copy.setSpeed(this.#speed);
     if (this.#state.isPaused) copy.pause();
     const ready = await copy.ready;
     if (ready.ok) await this.#rehearse();

@@ -78,9 +78,13 @@ export class SlotMigrator {
       if (end.side === 'source') this.#sources.set(end.id, this.#sourceOf(end, given));
       else this.#destinations.set(end.id, this.#destinationOf(end, received));
     }
-    const { moveBytesPerSecond: limit, isMovePaused } = table.config;
+    const {
+      moveBytesPerSecond: limit,
+      moveFixedBytesPerSecond: fixed,
+      isMovePaused,
+    } = table.config;
     for (const source of this.#sources.values()) {
-      source.setBytesPerSecond(limit === 0 ? null : limit / this.#sources.size);
+      source.setSpeed({ limit: limit / this.#sources.size, fixed: fixed / this.#sources.size });
       source.setPaused(isMovePaused);
     }
     const gone = [...given.values()].filter(({ end }) => !this.#sources.has(end.id));

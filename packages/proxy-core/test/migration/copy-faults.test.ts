@@ -215,7 +215,7 @@ it('keeps to the bytes per second, and reads nothing while it is paused', async 
   copy.pause();
   while (copy.progress.phase === 'connecting') await fixture.source.command('PING');
   expect(copy.progress.keysCopied).toBe(0);
-  copy.setBytesPerSecond(4_000_000);
+  copy.setSpeed({ limit: 4_000_000 });
   const startedAt = performance.now();
   copy.resume();
   await finish(copy);

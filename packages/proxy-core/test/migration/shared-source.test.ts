@@ -106,6 +106,7 @@ it('one that takes no more keys does not stop the other, and lists them later', 
   const [first, second] = startBoth();
   first.pause();
   await expectSecondExact(second);
+  expect(first.progress.keysListed).toBe(0);
   first.resume();
   await expectFirstExact(first);
 }, 60_000);
@@ -113,7 +114,7 @@ it('one that takes no more keys does not stop the other, and lists them later', 
 it('one that loses its destination fails alone', async () => {
   await fillWithLongKeys();
   const [first, second] = startBoth();
-  second.setBytesPerSecond(100_000);
+  second.setSpeed({ limit: 100_000 });
   await vi.waitUntil(() => second.progress.keysCopied > 0, 10_000);
   await third.stop();
   expect(await second.ready).toMatchObject({ code: 'DESTINATION_LOST' });

@@ -3,16 +3,23 @@ import { until } from '@undermoon/e2e/until';
 import { RawClient, type RedisServer } from '@undermoon/testkit';
 import { proxyFile, REPOSITORY } from '../programs.ts';
 import { PROBE_KEY, startUndermoon, type ProxyInstance } from '../proxy-target.ts';
+import { askRedis } from '../redis-command.ts';
 import { LAST_SLOT, MOVE_MS_MAX, type Mover, type ServerPair } from './server-pair.ts';
 
 /** Puts a proxy before each server, and tells them of the move as a coordinator would. */
-export async function throughProxies(pair: ServerPair): Promise<Mover> {
+export async function throughProxies(pair: ServerPair, bytesPerSecond = 0): Promise<Mover> {
   const from = await startBeside(pair.source);
   const to = await startBeside(pair.destination);
   return {
     address: addressOf(from),
     pids: [from.process.pid, to.process.pid],
-    move: () => moveBetween(pair, addressOf(from), addressOf(to)),
+    move: () =>
+      moveBetween(
+        pair,
+        addressOf(from),
+        addressOf(to),
+        `migration_fixed_bytes_per_second ${bytesPerSecond}`,
+      ),
     heldMs: () => heldMsIn(from.process.output),
     stop: () => Promise.all([from.stop(), to.stop()]),
   };
@@ -23,16 +30,20 @@ export function heldMsIn(log: string): readonly number[] {
   return [...log.matchAll(/"heldMs":(\d+)/g)].map(([, ms]) => Number(ms));
 }
 
-async function startBeside({ address, port }: RedisServer): Promise<ProxyInstance> {
-  await using client = await RawClient.connect(address);
-  await client.command('SET', PROBE_KEY, 'there');
+async function startBeside({ port }: RedisServer): Promise<ProxyInstance> {
+  await askRedis(port, 'SET', PROBE_KEY, 'there');
   const cores = `0-${availableParallelism() - 1}`;
   return startUndermoon({ cores, redisPorts: [port], program: proxyFile(REPOSITORY) });
 }
 
 const addressOf = ({ port }: ProxyInstance): string => `127.0.0.1:${port}`;
 
-async function moveBetween(pair: ServerPair, from: string, to: string): Promise<void> {
+async function moveBetween(
+  pair: ServerPair,
+  from: string,
+  to: string,
+  config: string,
+): Promise<void> {
   const [source, destination] = [pair.source.address, pair.destination.address];
   const task = `1 0-${LAST_SLOT} 2 ${from} ${source} ${to} ${destination}`;
   const giving = (at: string): string => `${at} 1 ${LAST_SLOT + 1}-16383 ${at} MIGRATING ${task}`;
@@ -40,7 +51,7 @@ async function moveBetween(pair: ServerPair, from: string, to: string): Promise<
   await using giver = await RawClient.connect(from);
   await using taker = await RawClient.connect(to);
   await tell(taker, `${taking(destination)} PEER ${giving(from)}`);
-  await tell(giver, `${giving(source)} PEER ${taking(to)}`);
+  await tell(giver, `${giving(source)} PEER ${taking(to)} CONFIG ${config}`);
   const isFinished = async (): Promise<boolean> => {
     const reply = await taker.command('UMCTL', 'INFOMGR');
     return reply.type === 'array' && reply.items.length > 0;

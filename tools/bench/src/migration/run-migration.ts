@@ -52,7 +52,8 @@ export async function runMigration(command: MigrationCommand): Promise<number> {
   buildProxy(REPOSITORY);
   const rows: Row[] = [];
   for (const data of DATA_SETS.filter(({ name }) => isWanted(DATA_SETS, name))) {
-    const figures = new Map<MoveSubject, MoveFigures[]>(subjects.map((subject) => [subject, []]));
+    const taking = subjects.filter((subject) => subject.only?.includes(data.name) ?? true);
+    const figures = new Map<MoveSubject, MoveFigures[]>(taking.map((subject) => [subject, []]));
     for (let round = 1; round <= rounds; round++) {
       for (const [subject, found] of figures) {
         const one = await subject.move(data);

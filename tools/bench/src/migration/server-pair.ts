@@ -53,13 +53,15 @@ export async function measureMove(
   const args = ['--enable-debug-command', 'yes', '--save', '', ...cluster];
   const options = engine === null ? { args } : { args, engine };
   const [source, destination] = await Promise.all([startRedis(options), startRedis(options)]);
+  let mover: Mover | undefined;
   try {
     if (isCluster) await join(source, destination);
     await fill(source, data);
     const pair = { source, destination };
-    const mover = await prepare(pair);
-    return await measure(pair, data, mover).finally(() => mover.stop?.());
+    mover = await prepare(pair);
+    return await measure(pair, data, mover);
   } finally {
+    await mover?.stop?.();
     await Promise.all([source.stop(), destination.stop()]);
   }
 }

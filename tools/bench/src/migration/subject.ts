@@ -49,6 +49,8 @@ export interface ClientFigures {
 export interface MoveSubject {
   readonly name: string;
   readonly title: string;
+  /** The data sets that it is measured with. Default: all. */
+  readonly only?: readonly string[];
   /** With new servers each time. */
   move(data: DataSet): Promise<MoveFigures>;
 }

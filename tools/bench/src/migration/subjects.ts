@@ -27,6 +27,12 @@ export function findSubjects(): readonly MoveSubject[] {
       move: (data) => measureMove(plain, data, ourMover(data)),
     },
     {
+      name: 'undermoon-fast',
+      title: 'undermoon with --speed 200, Redis',
+      only: ['busy'],
+      move: (data) => measureMove(plain, data, (pair) => throughProxies(pair, 200_000_000)),
+    },
+    {
       name: 'reshard',
       title: 'redis-cli --cluster reshard, Redis Cluster',
       move: (data) => measureMove({ engine: null, isCluster: true }, data, by(reshard)),
@@ -38,6 +44,7 @@ export function findSubjects(): readonly MoveSubject[] {
     {
       name: 'undermoon-valkey',
       title: 'undermoon, Valkey',
+      only: ['small', 'large', 'mixed'],
       move: (data) => measureMove({ engine: valkey, isCluster: false }, data, ourMover(data)),
     },
     {

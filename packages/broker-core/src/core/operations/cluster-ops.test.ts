@@ -130,8 +130,10 @@ describe('changeConfig', () => {
     const store = new CheckedStore(parsed.ok ? parsed.value : undefined);
     expect(store.code(change(['migration_scan_interval', '7']))).toBe('MIGRATION_RUNNING');
     store.must(change(['migration_bytes_per_second', '1000000']));
+    store.must(change(['migration_fixed_bytes_per_second', '500000']));
     const [cluster] = store.state.clusters.values();
     expect(cluster?.config.moveBytesPerSecond).toBe(1_000_000);
+    expect(cluster?.config.moveFixedBytesPerSecond).toBe(500_000);
   });
 
   test('of an unknown cluster is refused', () => {

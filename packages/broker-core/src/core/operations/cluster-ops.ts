@@ -1,6 +1,7 @@
 import type { Chunk, ConfigChanges, StoredCluster } from '@undermoon/broker-api';
 import {
   applyConfigField,
+  clusterConfigFields,
   type ClusterConfigFieldName,
   type ClusterName,
 } from '@undermoon/cluster-meta';
@@ -54,8 +55,11 @@ export function deleteCluster(state: StoreState, name: ClusterName): StoreStep {
   return done(next, [{ kind: 'cluster-deleted', name }]);
 }
 
-/** The one field that can be changed while slots move, which is when it matters. */
-const PACE_FIELD: ClusterConfigFieldName = 'migration_bytes_per_second';
+/** The fields that can be changed while slots move, which is when they matter. */
+const PACE_FIELDS: ReadonlySet<string> = new Set<ClusterConfigFieldName>([
+  'migration_bytes_per_second',
+  'migration_fixed_bytes_per_second',
+]);
 
 const PAUSE_FIELD: ClusterConfigFieldName = 'migration_paused';
 
@@ -67,7 +71,7 @@ export function changeConfig(
 ): StoreStep {
   const cluster = state.clusters.get(name);
   if (cluster === undefined) return clusterNotFound(state, name);
-  if (isMigrating(cluster) && changes.some(([key]) => key.toLowerCase() !== PACE_FIELD)) {
+  if (isMigrating(cluster) && changes.some(([key]) => !PACE_FIELDS.has(key.toLowerCase()))) {
     return refused(state, 'MIGRATION_RUNNING', `slots of cluster ${name} are being moved`);
   }
   let config = cluster.config;
@@ -104,14 +108,5 @@ function dealSlots(chunks: readonly Chunk[], weights: readonly number[]): Chunk[
 }
 
 function isSameConfig(left: StoredCluster['config'], right: StoredCluster['config']): boolean {
-  return (
-    left.compressionStrategy === right.compressionStrategy &&
-    left.splitCommands === right.splitCommands &&
-    left.durability === right.durability &&
-    left.moveBytesPerSecond === right.moveBytesPerSecond &&
-    left.migration.maxMigrationTime === right.migration.maxMigrationTime &&
-    left.migration.maxBlockingTime === right.migration.maxBlockingTime &&
-    left.migration.scanInterval === right.migration.scanInterval &&
-    left.migration.scanCount === right.migration.scanCount
-  );
+  return JSON.stringify(clusterConfigFields(left)) === JSON.stringify(clusterConfigFields(right));
 }

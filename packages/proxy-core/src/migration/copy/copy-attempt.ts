@@ -13,7 +13,7 @@ import type { Piece } from '../../core/migration/value-pieces.ts';
 import { writeBatch } from '../../core/migration/write-batch.ts';
 import { copyFunctions } from './copy-functions.ts';
 import { CopyRate } from './copy-rate.ts';
-import type { CopyFault, CopyLimits, CopyProgress } from './copy-types.ts';
+import type { CopyFault, CopyLimits, CopyProgress, CopySpeed } from './copy-types.ts';
 import { DestinationWriter } from './destination-writer.ts';
 import { closeClient, ServerLink, silentAmong, type CopyServer } from './server-link.ts';
 import { pulseOf } from './server-pulse.ts';
@@ -221,8 +221,8 @@ export class CopyAttempt implements CopyOutput<BatchValues | Piece> {
     this.#step();
   }
 
-  setBytesPerSecond(limit: number | null): void {
-    this.#rate.limit = limit;
+  setSpeed(speed: CopySpeed): void {
+    this.#rate.speed = speed;
   }
 
   /** Ends the attempt. Resolves when the destination will execute nothing more of it. */

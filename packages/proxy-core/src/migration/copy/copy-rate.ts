@@ -12,6 +12,7 @@ import {
   type Service,
 } from '../../core/migration/copy-pace.ts';
 import { Replies } from '../../core/migration/whole-replies.ts';
+import type { CopySpeed } from './copy-types.ts';
 import type { ServerLink } from './server-link.ts';
 import type { ServerPulse } from './server-pulse.ts';
 
@@ -21,6 +22,8 @@ const WORK_MS = 500;
 /** After this time the servers have finished what was asked for before. */
 const SETTLE_MS = 10;
 const REST_MS = 50;
+/** Small batches, few at a time, do not carry more bytes per second than this. */
+const GENTLE_RATE_MAX = 20_000_000;
 
 export interface WatchedServer {
   readonly link: ServerLink;
@@ -38,7 +41,8 @@ export class CopyRate {
   readonly #servers: readonly WatchedServer[];
   /** Called when more may be read. */
   readonly #onMore: () => void;
-  #limit: number | null = null;
+  #limit = 0;
+  #fixed = 0;
   #pace: Pace = FREE_PACE;
   #bytes = 0;
   #readAfter = 0;
@@ -54,10 +58,12 @@ export class CopyRate {
 
   /** Whether clients need the servers, so that each question should only take a short time. */
   get isGentle(): boolean {
-    return this.#pace.bytesPerSecond !== null;
+    return this.#pace.bytesPerSecond !== null && this.#fixed <= GENTLE_RATE_MAX;
   }
 
-  set limit(limit: number | null) {
+  set speed({ limit = 0, fixed = 0 }: CopySpeed) {
+    if (limit === this.#limit && fixed === this.#fixed) return;
+    this.#fixed = fixed;
     this.#limit = limit;
     this.#readAfter = 0;
     this.#onMore();
@@ -66,7 +72,8 @@ export class CopyRate {
   /** Has to be called with the number of bytes that were written. */
   count(bytes: number): void {
     this.#bytes += bytes;
-    const most = Math.min(this.#limit ?? Infinity, this.#pace.bytesPerSecond ?? Infinity);
+    const pace = this.#fixed > 0 && !this.#isStopped ? this.#fixed : this.#pace.bytesPerSecond;
+    const most = Math.min(this.#limit || Infinity, pace ?? Infinity);
     const now = this.#clock.monotonicMs();
     this.#readAfter = Math.max(now - CREDIT_MS, this.#readAfter) + (bytes / most) * 1000;
   }
@@ -99,7 +106,7 @@ export class CopyRate {
       const busy = await this.#watch(WORK_MS);
       const bytesPerSecond = ((this.#bytes - bytes) / WORK_MS) * 1000;
       if (isQuiet(busy)) this.#pace = FREE_PACE;
-      else if (bytesPerSecond > 0) {
+      else if (bytesPerSecond > 0 && this.#fixed === 0) {
         const resting = await this.#rest();
         this.#pace = nextPace(this.#pace, { busy, resting, bytesPerSecond });
       }

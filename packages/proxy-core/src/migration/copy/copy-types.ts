@@ -49,6 +49,14 @@ export interface CopyProgress {
   readonly silent: { readonly address: NodeAddress; readonly ms: number } | null;
 }
 
+/** What somebody has said about the speed of a copy, in bytes of values per second. */
+export interface CopySpeed {
+  /** It is never faster. Default 0: there is no limit. */
+  readonly limit?: number;
+  /** It is so fast, whatever clients notice. Default 0: it is as fast as the clients of both servers allow. */
+  readonly fixed?: number;
+}
+
 export interface CopyLimits {
   readonly connectTimeoutMs: number;
   /** How long a server may take to answer. */

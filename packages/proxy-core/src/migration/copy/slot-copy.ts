@@ -6,6 +6,7 @@ import {
   type CopyFault,
   type CopyLimits,
   type CopyProgress,
+  type CopySpeed,
 } from './copy-types.ts';
 import type { CopyServer } from './server-link.ts';
 import { SharedSource } from './shared-source.ts';
@@ -54,7 +55,7 @@ export interface SlotCopy {
   pause(): void;
   /** Goes on after `pause`, or after `finish` if the slots stay where they are. */
   resume(): void;
-  setBytesPerSecond(limit: number | null): void;
+  setSpeed(speed: CopySpeed): void;
   /** Stops the copy. Nothing is written to the destination after the promise resolves. */
   stop(): Promise<void>;
 }
@@ -76,7 +77,7 @@ class Copy implements SlotCopy {
   #cancelDelay: () => void = () => undefined;
   #restarts = 0;
   #isPaused = false;
-  #bytesPerSecond: number | null = null;
+  #speed: CopySpeed = {};
   #end: AttemptEnd | null = null;
 
   constructor(options: SlotCopyOptions) {
@@ -122,9 +123,9 @@ class Copy implements SlotCopy {
     this.#attempt?.resume();
   }
 
-  setBytesPerSecond(limit: number | null): void {
-    this.#bytesPerSecond = limit;
-    this.#attempt?.setBytesPerSecond(limit);
+  setSpeed(speed: CopySpeed): void {
+    this.#speed = speed;
+    this.#attempt?.setSpeed(speed);
   }
 
   async stop(): Promise<void> {
@@ -179,7 +180,7 @@ class Copy implements SlotCopy {
     });
     this.#attempt = attempt;
     if (this.#isPaused) attempt.pause();
-    attempt.setBytesPerSecond(this.#bytesPerSecond);
+    attempt.setSpeed(this.#speed);
     void attempt.ready.then(() => this.#settleReady(accept(undefined)));
     void attempt.begin();
     const end = await attempt.ended;
