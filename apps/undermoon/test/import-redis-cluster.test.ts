@@ -1,17 +1,24 @@
 import { parseNodeAddress } from '@undermoon/cluster-meta';
-import { freePort, RawClient, startRedis, type RedisServer } from '@undermoon/testkit';
+import { findValkey, freePort, RawClient, startRedis, type RedisServer } from '@undermoon/testkit';
 import { Cluster } from 'ioredis';
 import { expect, it } from 'vitest';
 
+import { parseImportSource } from '../src/import/import-source.ts';
 import { mastersIn } from '../src/import/redis-cluster.ts';
 import { writeUntilRefused, writtenIn } from './import-writes.ts';
 import { Ground, readyOf } from './running-up.ts';
 
 const PORT = 25_800;
 
-async function startNode(slots: readonly [string, string]): Promise<RedisServer> {
+async function startNode(
+  slots: readonly [string, string],
+  engine: string | null = null,
+): Promise<RedisServer> {
   const bus = ['--cluster-port', `${await freePort()}`];
-  const server = await startRedis({ args: ['--cluster-enabled', 'yes', ...bus] });
+  const server = await startRedis({
+    args: ['--cluster-enabled', 'yes', ...bus],
+    ...(engine === null ? {} : { engine }),
+  });
   await using client = await RawClient.connect(server.address);
   await client.command('CLUSTER', 'ADDSLOTSRANGE', ...slots);
   return server;
@@ -68,6 +75,22 @@ it(
       await Promise.all([first.stop(), second.stop()]);
     }
   },
+);
+
+const valkey = findValkey();
+
+it.skipIf(valkey === null)(
+  'finds all masters of a Valkey Cluster',
+  async () => {
+    await using first = await startNode(['0', '5000'], valkey);
+    await using second = await startNode(['5001', '16383'], valkey);
+    await join(first, second);
+    expect(await parseImportSource(`redis://${first.address}`).servers()).toMatchObject([
+      { address: first.address, slots: [[0, 5000]] },
+      { address: second.address, slots: [[5001, 16_383]] },
+    ]);
+  },
+  60_000,
 );
 
 it('finds the masters of a Redis Cluster in the order of their slots', () => {

@@ -19,7 +19,7 @@ export async function mastersAround(server: SourceServer): Promise<readonly Sour
   const probe = probeOf(server);
   try {
     const info = await probe.ask('INFO', 'server');
-    if (info === null || !/^redis_mode:cluster/m.test(info)) return null;
+    if (info === null || !/^(redis|server)_mode:cluster/m.test(info)) return null;
     const nodes = (await probe.ask('CLUSTER', 'NODES')) ?? '';
     const masters = mastersIn(nodes, address);
     const served = masters.reduce((sum, { slots }) => sum + countSlots(slots), 0);

@@ -141,6 +141,15 @@ it.skipIf(findOpenssl() === null)('a copy goes over TLS and over Unix sockets', 
 
 const valkey = findValkey();
 
+describe.skipIf(valkey === null)('a copy from a node of a Valkey Cluster', () => {
+  const fixture = new CopyFixture({ engine: valkey ?? undefined, isFromCluster: true });
+
+  it('is exact, whatever clients write', async () => {
+    const copy = await copyUnderWrites(fixture, 5000, (random) => randomWrite(random, 500, true));
+    expect(copy.progress).toMatchObject({ follows: 'writes', restarts: 0 });
+  }, 60_000);
+});
+
 describe.skipIf(valkey === null)('the same on Valkey', () => {
   const fixture = new CopyFixture({ engine: valkey ?? undefined });
 

@@ -428,7 +428,7 @@ export class CopyAttempt implements CopyOutput<BatchValues | Piece> {
 }
 
 function isClusterNode(info: string): boolean {
-  return /^redis_mode:cluster/m.test(info);
+  return /^(redis|server)_mode:cluster/m.test(info);
 }
 
 /**
