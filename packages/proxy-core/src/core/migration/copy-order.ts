@@ -4,6 +4,7 @@ import { KeyPositions, locateKeys } from '../commands/command-keys.ts';
 import { resolveCommand, type CommandFrame } from '../commands/command-lookup.ts';
 import { COMMAND_ID } from '../commands/command-table.generated.ts';
 import { RecopyQueue } from './recopy-queue.ts';
+import { popOf, withoutTrimLimit } from './restated-writes.ts';
 import {
   effectOf,
   isIdleWrite,
@@ -63,6 +64,8 @@ export interface CopyOrderOptions<Values> {
 
 /** For writes that are not sent. They only have to leave a trace, so that they are not overlooked. */
 const NO_FRAME: Buffer = Buffer.alloc(1);
+/** Clients wait while these streams are asked about, so there must not be many. */
+const CLAIMED_STREAMS_MAX = 256;
 
 interface Write {
   readonly id: number;
@@ -109,6 +112,8 @@ export class CopyOrder<Values> {
   hasExpiringFields = false;
   /** Whether a key may expire at the destination, or be evicted there. */
   hasExpiringKeys = false;
+  /** Streams from which groups have read. Redis 7.0 passes that on without the groups' counts of read entries. */
+  readonly claimedStreams: Set<string> = new Set();
 
   readonly #options: CopyOrderOptions<Values>;
   readonly #hasStream: boolean;
@@ -287,7 +292,10 @@ export class CopyOrder<Values> {
   #take(command: StreamCommand, id: number, effect: StreamEffect, keys: readonly string[]): void {
     const { bytes, start, end, offset } = command;
     const isWhole = keys.length === this.#positions.count;
-    const frame = effect === 'unsure' ? NO_FRAME : bytes.subarray(start, end);
+    const frame = effect === 'unsure' ? NO_FRAME : withoutTrimLimit(id, bytes.subarray(start, end));
+    if (id === COMMAND_ID.XCLAIM && this.claimedStreams.size < CLAIMED_STREAMS_MAX) {
+      for (const key of keys) this.claimedStreams.add(key);
+    }
     this.#order({ id, offset, effect, keys, isWhole, frame });
   }
 
@@ -360,7 +368,10 @@ export class CopyOrder<Values> {
       output.findKeys(frame);
       return;
     }
+    if (effect === 'joined' && this.#passAsPop(write)) return;
     if (this.recopies.hasPieces && this.#passToPieces(write)) return;
+    // The key will be replaced. If the write failed, the news of that could come late and spoil the next pieces.
+    if (keys.every((key) => this.recopies.awaitsPieces(key))) return;
     const isJoined = effect === 'joined' || !isWhole;
     // An earlier write may be about a key that was gone before it could be listed. And until the keys of an unknown
     // command are found, it may have changed any key.
@@ -377,17 +388,35 @@ export class CopyOrder<Values> {
     }
   }
 
+  /**
+   * Handles a move of an element out of a large list, so that only the list to which it goes is copied again. False:
+   * the write is something else.
+   */
+  #passAsPop(write: Write): boolean {
+    const { recopies } = this;
+    const [from = '', to = from] = write.keys;
+    if (from === to || !recopies.isLarge(from)) return false;
+    if (recopies.isLarge(to) && !recopies.has(from) && !recopies.has(to)) return false;
+    const pop = popOf(write.id, write.frame);
+    if (pop === null) return false;
+    this.#pass({ ...write, ...pop, effect: 'ordered', keys: [from] });
+    this.#mark(to);
+    return true;
+  }
+
   /** Handles a write to a value that is being copied in pieces. False: the write is about something else. */
   #passToPieces({ id, effect, keys, isWhole, frame }: Write): boolean {
     const [key = ''] = keys;
     const pieces = keys.length === 1 && isWhole ? this.recopies.piecesOf(key) : null;
     if (pieces === null || effect === 'unsure') return false;
-    // The last piece sets the expiry.
-    if (onlySetsExpiry(id)) return true;
+    // The last piece sets the expiry, and what is spoiled will be replaced.
+    if (onlySetsExpiry(id) || pieces.isSpoiled) return true;
     const otherwise = effect === 'plain' ? 'forward' : 'unclear';
-    const verdict = pieces.list === null ? otherwise : pieces.list.judge(id, frame);
-    if (verdict === 'forward') this.#options.output.forward(frame, keys, false);
+    const verdict = pieces.part?.judge(id, frame) ?? otherwise;
     if (verdict === 'unclear') this.#mark(key);
+    else if (verdict !== 'skip') {
+      this.#options.output.forward(verdict === 'forward' ? frame : verdict, keys, false);
+    }
     return true;
   }
 

@@ -1,10 +1,23 @@
-import type { PartialList } from './partial-list.ts';
+import type { Buffer } from 'node:buffer';
+
+/**
+ * What to do with a write at the source if only a part of its value was copied: send it to the destination, send
+ * another command in its place, leave it out because a later piece brings what it did, or copy the value again because
+ * that is not clear.
+ */
+export type Verdict = 'forward' | Buffer | 'skip' | 'unclear';
+
+/** Knows which part of a value was copied. */
+export interface PartialValue {
+  /** Takes the next write to this value, in the order of the source's stream. */
+  judge(id: number, frame: Buffer): Verdict;
+}
 
 export interface InPieces {
   /** Whether a write has made the copy wrong, so that it has to begin again. */
   isSpoiled: boolean;
-  /** For a list: which of its elements were copied. */
-  readonly list: PartialList | null;
+  /** Null: it does not matter to writes which elements were copied. */
+  readonly part: PartialValue | null;
 }
 
 /**
@@ -27,6 +40,7 @@ export class RecopyQueue {
   readonly #waiting = new Set<string>();
   readonly #onTheirWay = new Set<string>();
   readonly #inPieces = new Map<string, InPieces>();
+  readonly #large = new Set<string>();
 
   /** How many keys have to be copied again. */
   get size(): number {
@@ -50,11 +64,22 @@ export class RecopyQueue {
     return this.#inPieces.get(key) ?? null;
   }
 
+  /** Whether the key was ever set aside, so that it costs much to copy it again. */
+  isLarge(key: string): boolean {
+    return this.#large.has(key);
+  }
+
+  /** Whether the key is large, and is to be copied again but was not set aside for that yet. */
+  awaitsPieces(key: string): boolean {
+    return this.#large.has(key) && (this.#waiting.has(key) || this.#onTheirWay.has(key));
+  }
+
   /** From now on the key is copied in pieces, from its beginning. */
-  setAside(key: string, list: PartialList | null): void {
+  setAside(key: string, part: PartialValue | null): void {
+    this.#large.add(key);
     this.#waiting.delete(key);
     this.#onTheirWay.delete(key);
-    this.#inPieces.set(key, { isSpoiled: false, list });
+    this.#inPieces.set(key, { isSpoiled: false, part });
   }
 
   /** The last piece was written, or no more pieces will come. */

@@ -1,6 +1,8 @@
 import { Buffer } from 'node:buffer';
 import { encodeCommand } from '@undermoon/resp';
 import { PartialList } from './partial-list.ts';
+import { PartialStream, placeGroups } from './partial-stream.ts';
+import { readFacts, readList } from './stream-replies.ts';
 import { errorAt, readRole, Replies } from './whole-replies.ts';
 
 /** A part of a large value, as it was at one offset of the source. */
@@ -20,14 +22,22 @@ export interface SourceAbilities {
   readonly hasFieldExpiry: boolean;
 }
 
-type Kind = 'hash' | 'set' | 'zset' | 'list' | 'string';
+/** `groups`: of a stream that was copied, only how far its groups have read. */
+type Kind = 'hash' | 'set' | 'zset' | 'list' | 'string' | 'stream' | 'groups';
 
-const KINDS: ReadonlySet<string> = new Set<Kind>(['hash', 'set', 'zset', 'list', 'string']);
+const KINDS: ReadonlySet<string> = new Set<Kind>([
+  'hash',
+  'set',
+  'zset',
+  'list',
+  'string',
+  'stream',
+]);
 /** The size that a piece should have. The servers serve nobody else while they read or write it. */
 const PIECE_BYTES = 256 * 1024;
 const COUNT_MAX = 4096;
-/** Elements can be removed before the next piece is read, so it begins a little before the end of the last one. */
-const LIST_OVERLAP = 64;
+/** To keep up with clients, a piece of a list or a stream may be longer by so many times its size. */
+const CATCH_UP_MAX = 16;
 const MINUS = 45;
 
 /**
@@ -41,8 +51,16 @@ export class ValuePieces {
   /** Whether the last piece was written. */
   isEnded = false;
   /** Null: the first question is not answered yet. */
-  kind: Kind | null = null;
-  readonly list: PartialList = new PartialList();
+  kind: Kind | null;
+  readonly #list = new PartialList();
+  readonly #stream: PartialStream;
+  /** What clients have added behind the copied part: elements during the last piece, and bytes not made up for yet. */
+  #addedCount = 0;
+  #addedBytes = 0;
+  /** By how many places the elements of a list have lately moved between a question and its answer. */
+  #drift = 0;
+  #copiedWhenAsked = 0;
+  #countAsked = 0;
   #cursor = '0';
   /** For a string: how much was copied. For a list: the index from which elements were asked for. */
   #from = 0;
@@ -51,10 +69,37 @@ export class ValuePieces {
   #fields: Buffer[] = [];
   readonly #abilities: SourceAbilities;
 
-  constructor(name: string, abilities: SourceAbilities) {
+  constructor(name: string, abilities: SourceAbilities, kind: 'groups' | null = null) {
+    this.kind = kind;
+    this.#stream = new PartialStream(name);
     this.#abilities = abilities;
     this.name = name;
     this.key = Buffer.from(name, 'latin1');
+  }
+
+  /** Null: it does not matter to writes which elements were copied. */
+  get part(): PartialList | PartialStream | null {
+    if (this.kind === 'list') return this.#list;
+    return this.kind === 'stream' ? this.#stream : null;
+  }
+
+  /**
+   * How many of these written bytes count against the rate of the copy. What clients add does not, here as elsewhere,
+   * or the copy might never reach the end.
+   */
+  charge(bytes: number): number {
+    const free = Math.min(bytes, this.#addedBytes);
+    this.#addedBytes -= free;
+    return bytes - free;
+  }
+
+  /** The answer was too large, so the next piece is as small as can be. False: this one was. */
+  shrink(): boolean {
+    const wasLarger = this.#count > 1 || this.#addedCount > 0 || this.#drift !== 0;
+    this.#count = 1;
+    this.#addedCount = 0;
+    this.#drift = 0;
+    return wasLarger;
   }
 
   /** The commands that read the next piece, and how many replies come before that to EXEC. */
@@ -91,13 +136,12 @@ export class ValuePieces {
     const reply = new Replies(bytes, at);
     if (this.kind === null) return this.#begin(reply);
     const ttl = reply.integer();
-    reply.header();
-    const seconds = Number(reply.text());
-    const now = seconds * 1000 + Math.floor(Number(reply.text()) / 1000);
+    const now = reply.timeMs();
     if (ttl === -2) {
       this.isEnded = true;
       return [encodeCommand(['UNLINK', this.key])];
     }
+    this.#noteAdded();
     const writes = this.#elements(this.kind, reply, bytes);
     if (writes === null || !this.isEnded) return writes;
     const when = `${this.#abilities.hasExpireTime ? ttl : now + ttl}`;
@@ -107,12 +151,26 @@ export class ValuePieces {
     ];
   }
 
+  #noteAdded(): void {
+    const added = this.part?.added;
+    if (added === undefined) return;
+    this.#addedCount = added.count;
+    this.#addedBytes += added.bytes;
+    added.count = 0;
+    added.bytes = 0;
+  }
+
+  /** How many more elements to ask for, if clients have added or moved so many during the last piece. */
+  #margin(count: number): number {
+    return Math.min(2 * Math.max(0, count), CATCH_UP_MAX * this.#count);
+  }
+
   #begin(reply: Replies): Buffer[] | null {
     const type = reply.text();
     if (!isKind(type)) return null;
     this.kind = type;
     // This is an error if the value is not a list.
-    if (type === 'list') this.list.length = reply.integer();
+    if (type === 'list') this.#list.length = reply.integer();
     return [encodeCommand(['UNLINK', this.key])];
   }
 
@@ -130,12 +188,24 @@ export class ValuePieces {
         return [['ZSCAN', key, this.#cursor, 'COUNT', count]];
       case 'string':
         return [['GETRANGE', key, `${this.#from}`, `${this.#from + PIECE_BYTES - 1}`]];
-      case 'list':
-        this.#from = Math.max(0, this.list.copied - LIST_OVERLAP);
+      case 'list': {
+        const { copied } = this.#list;
+        this.#copiedWhenAsked = copied;
+        this.#from = Math.max(0, copied - this.#margin(-this.#drift));
+        const end =
+          copied + this.#count + this.#margin(Math.max(0, this.#drift) + this.#addedCount);
         return [
           ['LLEN', key],
-          ['LRANGE', key, `${this.#from}`, `${this.#from + LIST_OVERLAP + this.#count - 1}`],
+          ['LRANGE', key, `${this.#from}`, `${end - 1}`],
         ];
+      }
+      case 'stream':
+        this.#countAsked = this.#count + this.#margin(this.#addedCount);
+        return this.#stream
+          .questions(this.#countAsked)
+          .map((words) => words.map((word) => Buffer.from(word, 'latin1')));
+      case 'groups':
+        return [['XINFO', 'GROUPS', key]];
     }
   }
 
@@ -143,7 +213,9 @@ export class ValuePieces {
     if (bytes[reply.at] === MINUS) return null;
     if (this.#fields.length > 0) return this.#fieldExpiries(reply);
     if (kind === 'string') return this.#stringPart(reply, bytes);
-    if (kind === 'list') return this.#listPart(reply, bytes);
+    if (kind === 'stream') return this.#streamPart(reply);
+    if (kind === 'groups') return placeGroups(this.name, readList(reply, readFacts));
+    if (kind === 'list') return this.#listPart(reply);
     reply.header();
     this.#cursor = reply.text();
     this.isEnded = this.#cursor === '0';
@@ -198,22 +270,32 @@ export class ValuePieces {
     return [encodeCommand(['SETRANGE', this.key, at, bytes.subarray(reply.at, reply.at + length)])];
   }
 
-  #listPart(reply: Replies, bytes: Buffer): Buffer[] | null {
-    const { list } = this;
+  #streamPart(reply: Replies): Buffer[] {
+    const start = reply.at;
+    const hasEntries = this.#stream.stage === 'entries';
+    const writes = this.#stream.write(reply);
+    if (hasEntries) this.#adapt(this.#countAsked, reply.at - start);
+    this.isEnded = this.#stream.stage === 'ended';
+    return writes;
+  }
+
+  #listPart(reply: Replies): Buffer[] | null {
+    const list = this.#list;
     const length = reply.integer();
     if (length !== list.length) return null;
     const count = reply.header();
     const known = list.copied - this.#from;
-    // So many elements were removed in front that this answer begins too late. The next one will not.
-    if (known < 0 || known > count) return [];
-    for (let i = 0; i < known; i++) reply.skip();
-    const start = reply.at;
-    for (let i = known; i < count; i++) reply.skip();
-    list.copied += count - known;
+    const drift = list.copied - this.#copiedWhenAsked;
+    const faded = Math.trunc(this.#drift / 2);
+    this.#drift = Math.abs(drift) > Math.abs(faded) ? drift : faded;
+    // If the elements have moved too far, the answer does not join the copied part. The next one is wider.
+    const fresh = known < 0 ? 0 : Math.max(0, count - known);
+    const old = reply.raw(count - fresh);
+    const elements = reply.raw(fresh);
+    if (count > 0) this.#adapt(count, old.length + elements.length);
+    list.copied += fresh;
     this.isEnded = list.copied === list.length;
-    if (count === known) return [];
-    this.#adapt(count - known, reply.at - start);
-    return this.#command('RPUSH', count - known, bytes.subarray(start, reply.at));
+    return fresh === 0 ? [] : this.#command('RPUSH', fresh, elements);
   }
 
   #command(name: string, count: number, elements: Buffer): Buffer[] {

@@ -2,6 +2,7 @@ import type { Buffer } from 'node:buffer';
 import { scanReply } from '@undermoon/resp';
 
 const DOLLAR = 36;
+const STAR = 42;
 const MINUS = 45;
 const COLON = 58;
 const CR = 13;
@@ -19,6 +20,11 @@ export class Replies {
   constructor(bytes: Buffer, start: number) {
     this.#bytes = bytes;
     this.at = start;
+  }
+
+  /** Whether the next reply is a list. */
+  get isList(): boolean {
+    return this.#bytes[this.at] === STAR;
   }
 
   /** Reads the header of a list and returns the number of its elements. */
@@ -50,6 +56,20 @@ export class Replies {
     const from = this.at;
     this.at = from + length + 2;
     return this.#bytes.toString('latin1', from, from + length);
+  }
+
+  /** Reads the reply to TIME. */
+  timeMs(): number {
+    this.header();
+    const seconds = Number(this.text());
+    return seconds * 1000 + Math.floor(Number(this.text()) / 1000);
+  }
+
+  /** Reads so many replies and returns their bytes, which are not copied. */
+  raw(count: number): Buffer {
+    const start = this.at;
+    for (let i = 0; i < count; i++) this.skip();
+    return this.#bytes.subarray(start, this.at);
   }
 
   skip(): void {

@@ -262,7 +262,7 @@ export class CopyAttempt implements CopyOutput<BatchValues | Piece> {
   replace(batch: Batch, values: BatchValues | Piece): void {
     if ('pieces' in values) {
       for (const frame of this.#reader?.large.place(values) ?? []) {
-        this.#count(frame.length);
+        this.#count(frame.length, values.pieces.charge(frame.length));
         this.#writer.forward(frame, batch.keys, false);
       }
       return;
@@ -276,9 +276,9 @@ export class CopyAttempt implements CopyOutput<BatchValues | Piece> {
     this.#order?.onFailedWrite(write.otherKeys);
   }
 
-  #count(bytes: number): void {
+  #count(bytes: number, charged = bytes): void {
     this.#bytesSent += bytes;
-    this.#rate.count(bytes);
+    this.#rate.count(charged);
   }
 
   async #read({ offset, scan }: Followed, info: string): Promise<void> {
@@ -349,6 +349,7 @@ export class CopyAttempt implements CopyOutput<BatchValues | Piece> {
     if (!this.isReady && order.isScanned) this.#judge(order);
     const finishing = this.#finishing;
     if (finishing === null || order.arrivedOffset < finishing.offset) return;
+    if (order.isExact) this.#reader?.large.recountGroups(finishing.offset);
     if (!order.isExact || !this.#writer.isIdle) return;
     this.#isSealed = true;
     this.#restrainTail();

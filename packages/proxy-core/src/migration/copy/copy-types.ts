@@ -9,7 +9,7 @@ import type { NodeAddress } from '@undermoon/cluster-meta';
  * | `SOURCE_REFUSED`      | it answers with an error: it is no master, or wants another password or permission      |
  * | `DESTINATION_LOST`    | the destination cannot be reached                                                       |
  * | `DESTINATION_REFUSED` | it takes no writes: memory or disk full, a replica; or it does not know the type of a value |
- * | `VALUE_TOO_LARGE`     | a stream or a module's value is larger than `replyBytesMax`, and cannot be copied in pieces |
+ * | `VALUE_TOO_LARGE`     | a module's value, or one element, is larger than `replyBytesMax`, and cannot be copied in pieces |
  * | `TOO_BUSY`            | more is written at the source than can be copied                                        |
  * | `TIMED_OUT`           | `finish` took longer than it may; the copy goes on                                      |
  * | `STOPPED`             | `stop` was called                                                                       |

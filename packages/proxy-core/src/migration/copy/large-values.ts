@@ -1,6 +1,7 @@
 import type { Buffer } from 'node:buffer';
 import type { CopyOrder } from '../../core/migration/copy-order.ts';
 import type { BatchValues } from '../../core/migration/read-batch.ts';
+import type { PartialValue } from '../../core/migration/recopy-queue.ts';
 import {
   ValuePieces,
   type Piece,
@@ -18,6 +19,7 @@ export interface LargeValuesOptions {
 
 /** If writes have made so many copies of a value useless, it is copied in one piece, however long that takes. */
 const TRIES_MAX = 4;
+const NOT_BEGUN: PartialValue = { judge: () => 'skip' };
 
 /**
  * Copies large values in pieces, so that the servers are never busy for long. There is one value at a time, and one
@@ -32,6 +34,7 @@ export class LargeValues {
   readonly #tries = new Map<string, number>();
   #current: ValuePieces | null = null;
   #isAsked = false;
+  #recountedFor = -1;
 
   constructor(options: LargeValuesOptions) {
     this.#options = options;
@@ -39,36 +42,36 @@ export class LargeValues {
 
   /** Adds a key. False: its value has to be copied in one piece. */
   add(key: string): boolean {
+    const { recopies } = this.#options.order;
+    if (recopies.piecesOf(key) !== null) return true;
     const tries = (this.#tries.get(key) ?? 0) + 1;
     if (tries > TRIES_MAX) return false;
     this.#tries.set(key, tries);
-    this.#options.order.recopies.setAside(key, null);
+    recopies.setAside(key, NOT_BEGUN);
     this.#waiting.push(key);
     return true;
   }
 
   /** Asks for the next piece, unless one is on its way. */
   next(): void {
-    const { link, order, abilities, onRefused, onAnswered } = this.#options;
-    if (this.#isAsked) return;
+    const { order, abilities } = this.#options;
+    // Until all keys were copied once, a write such as LPOP would have the whole value copied again.
+    if (this.#isAsked || !order.isScanned) return;
     const key = this.#current === null ? this.#waiting.shift() : undefined;
     if (key !== undefined) this.#current = new ValuePieces(key, abilities);
     const pieces = this.#current;
     if (pieces === null) return;
     this.#isAsked = true;
-    order.begin('piece');
-    const { frame, skipped } = pieces.ask();
-    const take = (bytes: Buffer, start: number): void => {
-      const piece = pieces.read(bytes, start);
-      if (typeof piece === 'string') {
-        onRefused(piece);
-        return;
-      }
-      order.onBatch({ keys: [pieces.name], kind: 'piece' }, piece.offset, piece);
-      if (order.isHoldingValues) link.keepBytes();
-      onAnswered();
-    };
-    link.send(frame, take, skipped);
+    this.#ask(pieces);
+  }
+
+  /** Asks how far groups have read in streams of any size. It does so once for each offset at which the copy is to end. */
+  recountGroups(endOffset: number): void {
+    if (endOffset === this.#recountedFor) return;
+    this.#recountedFor = endOffset;
+    const { order, abilities } = this.#options;
+    for (const key of order.claimedStreams) this.#ask(new ValuePieces(key, abilities, 'groups'));
+    order.claimedStreams.clear();
   }
 
   /** Returns the commands for a piece, when its turn in the stream has come. */
@@ -78,9 +81,10 @@ export class LargeValues {
     const { name } = pieces;
     const isFirst = pieces.kind === null;
     const writes = pieces.write(piece);
-    if (isFirst) recopies.setAside(name, pieces.kind === 'list' ? pieces.list : null);
+    if (pieces.kind === 'groups') return writes ?? [];
+    if (isFirst) recopies.setAside(name, pieces.part);
     this.#isAsked = false;
-    // Streams and values of modules cannot be divided.
+    // Values of modules cannot be divided.
     if (isFirst && writes === null) this.#tries.set(name, TRIES_MAX);
     if (pieces.isEnded) this.copiedCount += 1;
     if (writes === null || pieces.isEnded || recopies.piecesOf(name)?.isSpoiled) {
@@ -88,5 +92,33 @@ export class LargeValues {
       this.#current = null;
     }
     return writes ?? [];
+  }
+
+  #ask(pieces: ValuePieces): void {
+    const { link, order, onRefused, onAnswered } = this.#options;
+    const batch = { keys: [pieces.name], kind: 'piece' } as const;
+    order.begin('piece');
+    const { frame, skipped } = pieces.ask();
+    const take = (bytes: Buffer, start: number): void => {
+      const piece = pieces.read(bytes, start);
+      if (typeof piece !== 'string') {
+        order.onBatch(batch, piece.offset, piece);
+        if (order.isHoldingValues) link.keepBytes();
+      } else if (piece.startsWith('TOOLARGE') && pieces === this.#current) {
+        this.#onTooLarge(pieces);
+        order.onLostBatch(batch);
+      } else onRefused(piece);
+      onAnswered();
+    };
+    link.send(frame, take, skipped);
+  }
+
+  #onTooLarge(pieces: ValuePieces): void {
+    this.#isAsked = false;
+    if (pieces.shrink()) return;
+    // The whole value may still fit, since DUMP packs it.
+    this.#tries.set(pieces.name, TRIES_MAX);
+    this.#options.order.recopies.endPieces(pieces.name, false);
+    this.#current = null;
   }
 }

@@ -257,7 +257,7 @@ export class SourceReader {
         onRefused(values.error);
         return;
       }
-      if (frames.count === 1) {
+      if (frames.count === 1 && !this.large.add(frames.key(0))) {
         const key = JSON.stringify(frames.key(0).slice(0, KEY_SHOWN_MAX));
         onTooLarge(`the value of ${key} is too large to be moved`);
         return;
