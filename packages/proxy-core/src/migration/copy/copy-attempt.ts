@@ -20,6 +20,7 @@ import { pulseOf } from './server-pulse.ts';
 import type { SharedSource } from './shared-source.ts';
 import { SourceFollower, type Followed } from './source-follower.ts';
 import { SourceReader } from './source-reader.ts';
+import { askTraits, type SourceTraits } from './source-traits.ts';
 
 export interface AttemptOptions {
   readonly source: CopyServer;
@@ -53,8 +54,6 @@ const ORDER_FAULTS: Readonly<Record<OrderFault, AttemptEnd>> = {
   },
 };
 
-/** The version of Redis that introduced PEXPIRETIME. */
-const EXPIRETIME_SINCE = 7;
 /** A copy counts as ready with no more than so many keys left, which takes a few milliseconds. */
 const READY_KEYS_MAX = 64;
 const READY_BYTES_MAX = 256 * 1024;
@@ -171,16 +170,16 @@ export class CopyAttempt implements CopyOutput<BatchValues | Piece> {
     if (!(await this.#options.isAllowed())) {
       return this.#fail('DESTINATION_REFUSED', 'the destination expects no such copy', true);
     }
-    const info = await this.#source.ask(['INFO', 'server']);
-    const run = /^run_id:(\w+)/m.exec(info)?.[1] ?? '';
+    const traits = await askTraits(this.#source);
+    const { run, isCluster } = traits;
     const { run: wanted = run } = this.#options.source;
     if (run !== wanted) return this.#fail('SOURCE_LOST', STARTED_AGAIN, false);
-    const followed = await this.#follower.open(run, isClusterNode(info));
+    const followed = await this.#follower.open(run, isCluster);
     if (!followed.ok) {
       return this.#fail(followed.code, followed.message, followed.code === 'SOURCE_REFUSED');
     }
     await copyFunctions(this.#source, this.#destination);
-    await this.#read(followed.value, info);
+    await this.#read(followed.value, traits);
   }
 
   /** Writes everything up to the present offset of the source, then nothing more. False: that took too long. */
@@ -281,12 +280,10 @@ export class CopyAttempt implements CopyOutput<BatchValues | Piece> {
     this.#rate.count(charged);
   }
 
-  async #read({ offset, scan }: Followed, info: string): Promise<void> {
+  async #read({ offset, scan }: Followed, traits: SourceTraits): Promise<void> {
     const { isMoving, limits } = this.#options;
-    const version = /^redis_version:(\d+)/m.exec(info)?.[1];
-    const fields = await this.#source.ask(['HPEXPIRETIME', 'any', 'FIELDS', '1', 'any']);
     const memory = await this.#destination.ask(['INFO', 'memory']);
-    this.#keysTotal = Number((await this.#source.ask(['DBSIZE'])).slice(1));
+    this.#keysTotal = traits.keysTotal;
     const order = new CopyOrder<BatchValues | Piece>(offset, {
       isMoving,
       output: this,
@@ -300,14 +297,7 @@ export class CopyAttempt implements CopyOutput<BatchValues | Piece> {
       scan,
       order,
       isMoving,
-      abilities: {
-        hasExpireTime: Number(version) >= EXPIRETIME_SINCE,
-        // A node of a cluster may only say that another one has this key.
-        hasFieldExpiry: !/^-(?!MOVED|CLUSTERDOWN)/.test(fields),
-      },
-      isLikeRedis: isLikeRedis(info),
-      isCluster: isClusterNode(info),
-      keysTotal: this.#keysTotal,
+      ...traits,
       valueBytesMax: limits.valueBytesMax,
       askOffset: (take) => this.#askOffset(take),
       onRefused: (reason) => this.#refuse(reason),
@@ -426,17 +416,4 @@ export class CopyAttempt implements CopyOutput<BatchValues | Piece> {
     const onDown = (reason: string): void => this.#fail(code, reason, false);
     return new ServerLink({ ...limits, server, name, clock, onDown });
   }
-}
-
-function isClusterNode(info: string): boolean {
-  return /^(redis|server)_mode:cluster/m.test(info);
-}
-
-/**
- * Whether SCAN lists keys in the order of Redis. Other servers with the same protocol tell their name. In a cluster
- * the order depends on the version.
- */
-function isLikeRedis(info: string): boolean {
-  const isOther = /^(?!redis_|valkey_|gcc_)\w+_version:/m.test(info);
-  return !isOther && /^redis_mode:standalone\r?$/m.test(info);
 }

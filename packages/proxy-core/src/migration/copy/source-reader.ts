@@ -3,7 +3,7 @@ import { encodeCommand } from '@undermoon/resp';
 import type { CopyOrder } from '../../core/migration/copy-order.ts';
 import { KeyFrames } from '../../core/migration/key-frames.ts';
 import { ListedKeys } from '../../core/migration/listed-keys.ts';
-import type { Piece, SourceAbilities } from '../../core/migration/value-pieces.ts';
+import type { Piece } from '../../core/migration/value-pieces.ts';
 import {
   askBatch,
   readBatch,
@@ -14,19 +14,13 @@ import { errorAt, Replies } from '../../core/migration/whole-replies.ts';
 import { LargeValues } from './large-values.ts';
 import type { ServerLink } from './server-link.ts';
 import type { SharedScan } from './shared-scan.ts';
+import type { SourceTraits } from './source-traits.ts';
 
-export interface ReaderOptions {
+export interface ReaderOptions extends SourceTraits {
   readonly link: ServerLink;
   readonly scan: SharedScan;
   readonly order: CopyOrder<BatchValues | Piece>;
   readonly isMoving: (slot: number) => boolean;
-  readonly abilities: SourceAbilities;
-  /** Whether SCAN lists the keys in the order of Redis. */
-  readonly isLikeRedis: boolean;
-  /** Whether the source is a node of a Redis Cluster, which reads only keys of one slot at one moment. */
-  readonly isCluster: boolean;
-  /** How many keys the server had at the beginning. */
-  readonly keysTotal: number;
   /** Larger values are copied in pieces. */
   readonly valueBytesMax: number;
   /** Asks the source for its present offset, over the same connection as for keys and values. */
