@@ -31,3 +31,5 @@ export type { InstalledFolder, PackedCommand, PackedSights } from './packed-comm
 export { ProgramGroup } from './program-group.ts';
 export { startProgram } from './program.ts';
 export type { ProgramEnd, ProgramOptions, RunningProgram } from './program.ts';
+export { startOldProxy } from './old-proxy/old-proxy.ts';
+export type { OldProxy, OldProxyOptions } from './old-proxy/old-proxy.ts';
