@@ -7,6 +7,15 @@ import type { AdminCommands, AnsweredClient, Span } from '../request/proxy-conte
 import { isInCluster } from '../request/routes.ts';
 import { written } from '../request/encode-reply.ts';
 
+/** For the commands of an event loop itself. */
+export const OWN_SESSION: ControlSession = {
+  protocol: 2,
+  isPlain: false,
+  isReplicaPort: false,
+  isAuthenticated: true,
+  fromServers: [],
+};
+
 /** Runs commands of the control side on its own event loop. */
 export class LocalAdmin implements AdminCommands {
   readonly #control: ProxyControl;
@@ -21,6 +30,15 @@ export class LocalAdmin implements AdminCommands {
     );
     if (reply === null) client.deferReply();
     else client.reply(reply);
+  }
+
+  ask(words: readonly (string | Buffer)[], take: (reply: Buffer) => void): void {
+    const reply = this.#control.begin(
+      words.map((word) => Buffer.from(word)),
+      OWN_SESSION,
+      take,
+    );
+    if (reply !== null) take(reply);
   }
 
   answerDeferred(client: AnsweredClient, frame: Buffer, fromServers: Fields): void {

@@ -15,7 +15,7 @@ import { isWhole } from './readiness.ts';
 import { executeRole } from './role-command.ts';
 import { executeUmctl, newestEpoch, yieldMaster } from './umctl-command.ts';
 import { writeError, wordAt } from './command-words.ts';
-import { answerMove, isMoveCommand } from './move-commands.ts';
+import { answerFetch, answerMove, isMoveCommand } from './move-commands.ts';
 import { masterUse } from '../core/replication/key-origin.ts';
 import { ClusterReplies } from './cluster-replies.ts';
 import type {
@@ -260,6 +260,7 @@ function moverOf(
         .filter(({ wanted }) => wanted.role === 'master')
         .map(({ wanted }) => wanted.nodeAddress),
     hasReplica: (server) => (wantedOf(server)?.peers.length ?? 0) > 0,
+    partnersOf: (server) => wantedOf(server)?.peers.map(({ proxyAddress }) => proxyAddress) ?? [],
     onRoutes,
   });
 }
@@ -279,6 +280,10 @@ function begin(
   }
   if (name === 'UMCTL') {
     if (wordAt(args, 1)?.toUpperCase() === 'YIELD') return yieldMaster(state, args, taker);
+    if (wordAt(args, 1) === 'FETCH' && session.isAuthenticated) {
+      void answerFetch(state, args).then(taker);
+      return null;
+    }
     if (isMoveCommand(args)) {
       void answerMove(state, args).then(taker);
       return null;

@@ -262,7 +262,7 @@ function cancelMigration({ mover }: ControlState, { args, writer }: ControlCall)
   else writer.simple(answer.toUpperCase());
 }
 
-/** Refuses a migration by the protocol of the original undermoon, because this proxy has no such task. */
+/** Refuses a migration by an unknown protocol. */
 function refuseSwitch({ args, writer }: ControlCall): void {
   const words = wordsFrom(args, 3);
   const task = typeof words === 'number' ? null : parseMigrationTask(words.join(' '));

@@ -2,6 +2,7 @@ import { RequestScanner, type RespLimits } from '@undermoon/resp';
 import type { Clock } from '@undermoon/runtime';
 import { CommandHeads } from '../core/commands/command-heads.ts';
 import { renderCommandList } from '../core/commands/command-reply.ts';
+import type { ArrivingKeys } from './arriving-keys.ts';
 import { ClientOutput } from './output-batch.ts';
 import { LatencyMonitor } from './latency-monitor.ts';
 import { LargeReplies } from './large-replies.ts';
@@ -33,6 +34,8 @@ export class DataLoop implements TurnEnd {
   readonly clock: Clock;
   /** It is replaced once, before the first socket is opened, by the one that the control side writes to. */
   permit: ServingPermit;
+  /** Null: no slots move from or to a proxy of undermoon 0.6. */
+  arriving: ArrivingKeys | null = null;
   readonly latency: LatencyMonitor;
   /** How much output all clients together may still have waiting beyond their own limits. */
   spareOutputBytes: number;

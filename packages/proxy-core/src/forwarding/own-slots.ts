@@ -10,6 +10,13 @@ const FOUND = new WeakMap<Int16Array, Map<number, string | null>>();
  */
 export function ownSlots({ table, isPlain }: Routes, target: number): string | null {
   if (isPlain && target >= table.peerStart) return null;
+  if (table.shared.length > 0) {
+    // Nobody fetches the keys that a script finds by itself.
+    const slots = table.slots.slice();
+    for (const [start, end] of table.shared.flatMap(({ arriving }) => arriving))
+      slots.fill(-1, start, end + 1);
+    return rangesOf(slots, target);
+  }
   let found = FOUND.get(table.slots);
   if (found === undefined) {
     found = new Map();

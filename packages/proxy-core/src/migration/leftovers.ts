@@ -93,7 +93,7 @@ export class Leftovers {
       const left = subtractRanges(settled, this.#own);
       // The record says that the server owns these slots, but the metadata names another owner. One of them is wrong,
       // so the data is kept.
-      const isDoubtful = state === 'taken' && left.length > 0;
+      const isDoubtful = state !== 'staged' && state !== 'given' && left.length > 0;
       const swept = isDoubtful ? [] : left;
       if (kept.length === 0 && swept.length === 0) continue;
       if (swept.length > 0) this.#setStrayKeys(true);

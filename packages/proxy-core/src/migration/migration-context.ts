@@ -1,4 +1,5 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
+import type { RespValue } from '@undermoon/resp';
 import type { Logger } from '@undermoon/runtime';
 import type { SlotRanges } from '@undermoon/slots';
 import type { RedisCredentials } from '../replication/redis-control-client.ts';
@@ -26,6 +27,15 @@ export interface MigrationContext extends ServerAccess {
   readonly controlCredentials?: RedisCredentials | null;
   /** Whether this server should have a replica. */
   hasReplica(server: NodeAddress): boolean;
+  /** The proxies beside the replicas of this server. */
+  partnersOf(server: NodeAddress): readonly NodeAddress[];
+  /** Turns the reply of a destination into the one that counts: see `OldDestination`. Null: there is none. */
+  relay(
+    end: TaskEnd,
+    verb: 'claim' | 'prepare' | 'take',
+    word: string,
+    reply: RespValue | null,
+  ): Promise<RespValue | null>;
   /** The process of this server whose data counts, see `ServerRuns`; undefined: any. */
   runOf(server: NodeAddress): string | null | undefined;
   storeOf(server: NodeAddress): RecordStore;
@@ -40,8 +50,12 @@ export interface MigrationContext extends ServerAccess {
   /**
    * Closes the connections through which earlier copies write to a server, and through which others delete what is left
    * of slots. Even if the server answers late, nothing of them is executed any more. False: that is not sure.
+   * `spared`: finds the tickets of copies that go on, besides those to this proxy; null: they are not known.
    */
-  endCopies(server: NodeAddress): Promise<boolean>;
+  endCopies(
+    server: NodeAddress,
+    spared?: () => Promise<readonly string[] | null>,
+  ): Promise<boolean>;
   /** Deletes keys. False: some may be left. */
   sweep(server: NodeAddress, sweep: Sweep): Promise<boolean>;
   /** A migration was given up that may just have written to the record of this server. */

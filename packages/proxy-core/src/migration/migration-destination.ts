@@ -5,6 +5,7 @@ import type { MovedSlots } from '../core/migration/task-routes.ts';
 import type { TaskEnd } from '../core/migration/task-end.ts';
 import {
   entryOf,
+  isPromised,
   isTaken,
   type MoveRecord,
   takenOver,
@@ -213,7 +214,7 @@ export class MigrationDestination {
     const isAlone = await this.#context.endCopies(server);
     if (!isAlone || this.#isStopped) return false;
     const staged = await this.#store.change((record, run) =>
-      isTaken(record, ranges)
+      isTaken(record, ranges) || isPromised(record, ranges)
         ? null
         : withRecordEntry(record, { ranges, state: 'staged', attempt: prepared.ticket, run }),
     );
@@ -269,7 +270,7 @@ export class MigrationDestination {
  * A key in one of the slots, beside the copied ones, until the hand-over. If somebody deletes all keys of the server,
  * it is gone, too, which shows that the copy is not complete.
  */
-function witnessOf(ranges: SlotRanges): string {
+export function witnessOf(ranges: SlotRanges): string {
   const [first] = ranges;
   for (let number = 0; ; number++) {
     const key = `undermoon:staged:{${number}}`;

@@ -243,11 +243,10 @@ export class MigrationSource {
   async #ask(verb: MoveVerb): Promise<PeerReply> {
     const words = encodeMigrationTask(this.end.task).split(' ');
     const word = verb === 'take' ? this.#ticket : `${this.#prefix}-${this.#state.attempt}`;
-    const opened = await this.#peer.connect();
-    if (!opened.ok) return SILENT;
     const command = ['UMCTL', SUBCOMMANDS[verb], MOVE_VERSION, ...words, word];
-    const reply = await this.#peer.request(command);
-    return reply.ok ? peerReplyOf(reply.value) : SILENT;
+    const said = await this.#peer.call(command);
+    const reply = await this.#context.relay(this.end, verb, word, said.ok ? said.value : null);
+    return reply === null ? SILENT : peerReplyOf(reply);
   }
 
   /**
@@ -341,7 +340,7 @@ interface PeerReply {
   readonly answer: PeerAnswer;
   /** The ticket of an attempt that is ready; otherwise empty. */
   readonly ticket: string;
-  /** The error of a proxy that cannot take slots, as one of undermoon 0.6; otherwise empty. */
+  /** The error of a proxy that cannot take slots; otherwise empty. */
   readonly refusal: string;
 }
 

@@ -11,6 +11,7 @@ import { runsOf } from '../core/routing/slot-runs.ts';
 import { RedisControlClient, type RedisCredentials } from '../replication/redis-control-client.ts';
 import { Leftovers } from './leftovers.ts';
 import { SharedSource } from './copy/shared-source.ts';
+import { OldPeers } from './old/old-peers.ts';
 import { sweepSlots } from './copy/sweep-slots.ts';
 import type { MigrationContext, Sweep } from './migration-context.ts';
 import { RecordStore, type ServerAccess } from './record-store.ts';
@@ -26,12 +27,14 @@ export interface SlotMigratorOptions extends ServerAccess {
   readonly masters: () => readonly NodeAddress[];
   /** Whether this server should have a replica. */
   readonly hasReplica: (server: NodeAddress) => boolean;
+  readonly partnersOf: MigrationContext['partnersOf'];
   /** The result of `routed` has changed. */
   readonly onRoutes: () => void;
 }
 
 /** All migrations that have their source or destination beside this proxy. */
 export class SlotMigrator {
+  readonly old: OldPeers;
   readonly #options: SlotMigratorOptions;
   readonly #context: MigrationContext;
   readonly #sources = new Map<string, MigrationSource>();
@@ -59,9 +62,15 @@ export class SlotMigrator {
       settle: (server) => this.#settle(server),
       sweep: (server, sweep) => this.#sweep(server, sweep),
       onGivenUp: (server) => this.#leftovers.get(server)?.lookAgain(),
-      endCopies: (server) => this.#endCopies(server),
+      endCopies: (server, spared) => this.#endCopies(server, spared),
+      relay: async ({ id }, ...asked) => this.old.destinations.get(id)?.relay(...asked) ?? null,
       complain: (end, reason) => this.#complain(end, reason),
     };
+    this.old = new OldPeers(this.#context, {
+      destinationOf: (id) => this.#destinations.get(id),
+      isGiven: (id) => this.#sources.get(id)?.owner?.kind === 'proxy',
+      table: () => this.#routed,
+    });
   }
 
   /** The metadata has changed. This is called before the event loops get the new routing table. */
@@ -70,6 +79,7 @@ export class SlotMigrator {
     const ends = taskEndsOf(table);
     // They take milliseconds to find, and are needed first at the hand-over, when clients wait.
     if (ends.length > 0) runsOf(table.slots);
+    this.old.onTable(table, ends);
     const given = new Map(this.#sources);
     const received = new Map(this.#destinations);
     this.#sources.clear();
@@ -123,23 +133,27 @@ export class SlotMigrator {
       ...this.#leftovers.values(),
     ];
     const hasStrayKeys = keepers.some((keeper) => keeper.hasStrayKeys);
-    const shown = withMovedSlots(table, moved);
+    const shown = this.old.shown(withMovedSlots(table, this.old.moved(moved)));
     return hasStrayKeys ? { ...shown, hasStrayKeys } : shown;
   }
 
   /** The migrations that the broker can complete. */
   finished(): readonly MigrationTask[] {
-    return [...this.#destinations.values()]
+    return [...this.#destinations.values(), ...this.old.destinations.values()]
       .filter(({ isFinished }) => isFinished)
       .map(({ end }) => end.task);
   }
 
-  /** The state of each migration that has its source here. */
+  /** The state of each migration that has its source here, or a source of undermoon 0.6. */
   lines(): readonly string[] {
-    return [...this.#sources.values()].map(({ line, end, owner, obstacle }) => {
-      const problem = obstacle ?? (owner === null ? this.#complaints.get(end.id) : undefined);
-      return problem === undefined ? line : `${line} problem=${problem}`;
+    const own = [...this.#sources.values()].map(({ line, end, owner, obstacle }) => {
+      const peer = this.old.destinations.get(end.id);
+      const facts = peer?.isOld === true ? `${line} old=destination` : line;
+      const problem =
+        obstacle ?? peer?.problem ?? (owner === null ? this.#complaints.get(end.id) : undefined);
+      return problem === undefined ? facts : `${facts} problem=${problem}`;
     });
+    return [...own, ...[...this.old.sources.values()].flatMap(({ line }) => line ?? [])];
   }
 
   /**
@@ -156,10 +170,15 @@ export class SlotMigrator {
   async answer(verb: MoveVerb, task: MigrationTask, word: string): Promise<MoveAnswer | null> {
     const id = taskEndOf(task)?.id;
     const destination = id === undefined ? undefined : this.#destinations.get(id);
-    return destination === undefined ? null : destination.answer(verb, word);
+    if (destination === undefined) return null;
+    return (
+      (await this.old.sources.get(destination.end.id)?.answerNew()) ??
+      destination.answer(verb, word)
+    );
   }
 
   stop(): void {
+    this.old.stop();
     for (const source of this.#sources.values()) source.stop();
     for (const destination of this.#destinations.values()) destination.stop();
     for (const leftovers of this.#leftovers.values()) leftovers.stop();
@@ -265,7 +284,10 @@ export class SlotMigrator {
     return (await done).ok && isWanted();
   }
 
-  async #endCopies(server: NodeAddress): Promise<boolean> {
+  async #endCopies(
+    server: NodeAddress,
+    spared?: () => Promise<readonly string[] | null>,
+  ): Promise<boolean> {
     const client = new RedisControlClient({
       ...this.#options,
       address: server,
@@ -273,8 +295,11 @@ export class SlotMigrator {
     });
     const opened = await client.connect();
     const listed = opened.ok ? await client.request(['CLIENT', 'LIST']) : opened;
-    const text = listed.ok && listed.value !== null ? textOf(listed.value) : null;
+    const others = spared === undefined ? [] : await spared();
+    const text =
+      others !== null && listed.ok && listed.value !== null ? textOf(listed.value) : null;
     const wanted = new Set([...this.#destinations.values()].map(({ ticket }) => ticket));
+    for (const ticket of others ?? []) wanted.add(ticket);
     let isDone = text !== null;
     for (const line of text?.split('\n') ?? []) {
       const [, id, ticket] = /^id=(\d+) .* name=um-copy-(\S+) /.exec(line) ?? [];

@@ -48,6 +48,8 @@ export interface AdminCommands {
   answerDeferred(client: AnsweredClient, frame: Buffer, fromServers: Fields): void;
   /** Sends one reply at once, however long that takes. `args[0]` is the command's name. */
   answer(client: AnsweredClient, args: readonly Buffer[]): void;
+  /** Runs a command of the event loop itself. */
+  ask(words: readonly (string | Buffer)[], take: (reply: Buffer) => void): void;
 }
 
 /** The part of a session's state that decides about the routes of its commands. */

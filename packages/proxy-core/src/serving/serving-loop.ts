@@ -16,6 +16,7 @@ import type { BackendCredentials } from '../backend/backend-greeting.ts';
 import { BackendPool, backendStatsOf } from '../backend/backend-pool.ts';
 import { ClientConnection } from '../client/client-connection.ts';
 import { type DataLoop, TICK_MS } from '../event-loop/data-loop.ts';
+import { ArrivingKeys } from '../event-loop/arriving-keys.ts';
 import type { ControlSignal } from '../event-loop/control-signal.ts';
 import { CommandMonitor } from '../commands/local/command-monitor.ts';
 import type { ClientHandover } from '../request/client-handover.ts';
@@ -104,7 +105,7 @@ export class ServingLoop {
       endpointOf: (address: NodeAddress) =>
         this.#contexts.peers.has(address)
           ? peerEndpointOf(options)
-          : { ...serverEndpointOf(options), runOf },
+          : { ...serverEndpointOf(options, loop, address), runOf },
       connectTimeoutMs: options.backendConnectTimeoutMs,
       replyTimeout,
       retryDelayMs: options.backendRetryDelayMs,
@@ -201,7 +202,11 @@ export class ServingLoop {
    * they began to wait.
    */
   useTable(table: RoutingTable): void {
-    const { clock, loop } = this.#contexts.cluster;
+    const { clock, loop, admin } = this.#contexts.cluster;
+    loop.arriving =
+      table.shared.length === 0
+        ? null
+        : new ArrivingKeys(table.shared, (words, take) => admin.ask(words, take));
     loop.permit.copies = new Set(table.replicas?.nodes);
     loop.permit.onEpoch(table.epoch);
     this.#toldMoves.prepare(table.departures, loop.nowMs);
@@ -386,11 +391,16 @@ function contextOf(
   };
 }
 
-function serverEndpointOf(options: ProxyOptions): BackendEndpoint {
+function serverEndpointOf(
+  options: ProxyOptions,
+  loop: DataLoop,
+  address: NodeAddress,
+): BackendEndpoint {
   const credentials = credentialsOf(options);
   const logins = credentials === null ? [] : [credentials];
   return {
-    socketPath: options.backendSocketPath,
+    // The socket with the port of a server on another host would lead to one of this host.
+    socketPath: loop.arriving?.isForeign(address) === true ? null : options.backendSocketPath,
     logins: () => logins,
     isPeer: false,
     request: null,

@@ -1,17 +1,19 @@
 import type { MessagePort } from 'node:worker_threads';
 import { encodeCommand, type RequestScanner, type RespLimits } from '@undermoon/resp';
 import type { Fields } from '../core/diagnostics/info.ts';
-import { sessionOf, wordsIn } from '../control/local-admin.ts';
+import { OWN_SESSION, sessionOf, wordsIn } from '../control/local-admin.ts';
 import type { LoopReport, LoopAsk } from './loop-messages.ts';
 import type { AdminCommands, AnsweredClient, Span } from '../request/proxy-context.ts';
 import type { ProxyControl } from '../control/proxy-control.ts';
 import type { LoopThread } from './loop-thread.ts';
 
+type Asker = Pick<AnsweredClient, 'replyDeferred'>;
+
 /** Passes commands for the control side on to the first event loop. The client waits for the answer. */
 export class RemoteAdmin implements AdminCommands {
   readonly #port: MessagePort;
   /** The clients by the number of their question. Each waits for only one answer at a time, which limits the size. */
-  readonly #waiting = new Map<number, AnsweredClient>();
+  readonly #waiting = new Map<number, Asker>();
   #nextAsk = 1;
 
   constructor(port: MessagePort) {
@@ -29,10 +31,17 @@ export class RemoteAdmin implements AdminCommands {
   }
 
   answerDeferred(client: AnsweredClient, bytes: Buffer, fromServers: Fields): void {
+    this.#send(client, bytes, { ...sessionOf(client), fromServers });
+  }
+
+  ask(words: readonly (string | Buffer)[], take: (reply: Buffer) => void): void {
+    this.#send({ replyDeferred: take }, encodeCommand(words), OWN_SESSION);
+  }
+
+  #send(client: Asker, bytes: Buffer, session: LoopAsk['session']): void {
     const ask = this.#nextAsk++;
     // A view of the bytes would copy all of the memory behind it.
     const frame = new Uint8Array(bytes);
-    const session = { ...sessionOf(client), fromServers };
     const report: LoopReport = { kind: 'ask', ask, frame, session };
     this.#waiting.set(ask, client);
     this.#port.postMessage(report);

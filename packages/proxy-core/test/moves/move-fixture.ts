@@ -1,5 +1,12 @@
 import type { RespValue } from '@undermoon/resp';
-import { RawClient, type RedisServer, startRedis } from '@undermoon/testkit';
+import {
+  type OldProxy,
+  type OldProxyOptions,
+  RawClient,
+  type RedisServer,
+  startOldProxy,
+  startRedis,
+} from '@undermoon/testkit';
 import type { ProxyServer, ProxyServerOptions } from '../../src/index.ts';
 import { createProxyServer } from '../program-proxy.ts';
 import { PATIENT } from '../fixture.ts';
@@ -18,6 +25,8 @@ export class MoveFixture {
   readonly redis: readonly RedisServer[];
   readonly proxies: ProxyServer[];
   readonly #options: ProxyServerOptions;
+  /** Stand-ins for undermoon 0.6 that are in the places of proxies. */
+  readonly #old = new Map<number, OldProxy>();
   epoch = 0;
   /** Fields of the cluster's configuration. */
   config: readonly string[] = [];
@@ -39,7 +48,18 @@ export class MoveFixture {
   async restart(index: number): Promise<void> {
     const { address } = this.#proxy(index);
     this.#proxy(index).destroy();
+    this.#old.get(index)?.destroy();
     this.proxies[index] = await this.#startProxy(address);
+  }
+
+  /** The same with a stand-in for undermoon 0.6. */
+  async restartOld(index: number, options: OldProxyOptions = {}): Promise<OldProxy> {
+    const { address } = this.#proxy(index);
+    this.#proxy(index).destroy();
+    this.#old.get(index)?.destroy();
+    const proxy = await startOldProxy({ ...options, address });
+    this.#old.set(index, proxy);
+    return proxy;
   }
 
   /** Tells all proxies, or these: `owners[i]` are the slots of proxy i, besides those that are moved. */
@@ -70,7 +90,7 @@ export class MoveFixture {
   }
 
   async stop(): Promise<void> {
-    for (const proxy of this.proxies) proxy.destroy();
+    for (const proxy of [...this.proxies, ...this.#old.values()]) proxy.destroy();
     await Promise.all(this.redis.map((server) => server.stop()));
   }
 

@@ -9,7 +9,7 @@ test('a destination that cannot take slots is named, and the source serves on', 
   const warnings: LogFields[] = [];
   const logger = { ...silentLogger, warn: (fields: LogFields) => void warnings.push(fields) };
   const fixture = await MoveFixture.start(1, { logger });
-  // It answers the source's question as a proxy of undermoon 0.6 does: with an error.
+  // It answers the source's question with an error.
   const other = await startRedis();
   await fixture.tell(['0-16383']);
   const [proxy = '', server = ''] = [fixture.proxies[0]?.address, fixture.redis[0]?.address];

@@ -1,9 +1,17 @@
 import { encodeCommand, type RequestScanner } from '@undermoon/resp';
 import { argumentsOf, wordAt } from '../../core/commands/command-argument.ts';
-import { isFunctionCall, isScript, isScriptText } from '../../core/commands/command-lookup.ts';
+import {
+  isFunctionCall,
+  isScript,
+  isScriptCall,
+  isScriptText,
+} from '../../core/commands/command-lookup.ts';
 import { COMMAND_ID } from '../../core/commands/command-table.generated.ts';
 import { SLOT_NONE } from '../../core/commands/command-keys.ts';
 import { farSlotOf, guardedScript } from '../../core/scripts/script-guard.ts';
+import { hasSlot } from '../../core/migration/old-protocol.ts';
+import { errorReply } from '../../core/text/replies.ts';
+import { slotsOfKeys } from '../../forwarding/shard-slots.ts';
 import { ownSlots } from '../../forwarding/own-slots.ts';
 import { loadInto } from '../../forwarding/script-loading.ts';
 import { connectionFor } from '../../forwarding/server-connection.ts';
@@ -17,6 +25,9 @@ import { digestOfScript } from './script-lookup.ts';
 const NO_DIGEST = '0'.repeat(40);
 /** A script without keys is tried at so many servers, until one has the keys that it uses. */
 const SERVERS_TRIED_MAX = 3;
+const KEYS_ARRIVE = errorReply(
+  'TRYAGAIN the script may use keys that it was not given, and its slot is still coming from a proxy of undermoon 0.6',
+);
 
 /** A command that was scanned last, and the index of its server. */
 interface ScriptCall {
@@ -45,6 +56,11 @@ export function guardScript(client: Client, call: ScriptCall): Span | Progress {
   const digest = digestIn(client, call);
   if (digest === 'waits') return 'parked';
   if (digest === null) return span;
+  if (isArriving(client, call)) {
+    session.transaction?.abort(KEYS_ARRIVE);
+    if (session.transaction?.isWhole !== true) client.reply(KEYS_ARRIVE);
+    return 'done';
+  }
   const words = { args: argumentsOf(scanner, span.bytes), id, digest, target };
   if (isAnywhere) {
     answerWith(client, runKeyless(client, words));
@@ -52,6 +68,17 @@ export function guardScript(client: Client, call: ScriptCall): Span | Progress {
   }
   const bytes = guardedCommand(client, words, own ?? '');
   return { bytes, start: 0, end: bytes.length };
+}
+
+/** Whether a source of 0.6 may still have keys in the slots of those that the script was given. */
+function isArriving({ context }: Client, { scanner, span, id, isKeyless }: ScriptCall): boolean {
+  const { shared } = context.table;
+  if (shared.length === 0 || isKeyless) return false;
+  // The client has to hear that a script is unknown, or it never sends the text.
+  if (isScriptCall(id) && context.scripts.bodyOf(wordAt(span.bytes, scanner, 1)) === null)
+    return false;
+  const slots = [...slotsOfKeys(context, scanner, span.bytes)];
+  return shared.some(({ arriving }) => slots.some((slot) => hasSlot(arriving, slot)));
 }
 
 /** Whether the script is known to use only the keys that it is given. */

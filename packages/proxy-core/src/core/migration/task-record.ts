@@ -17,6 +17,10 @@ export interface RecordEntry {
   readonly state:
     /** There may be keys of an unfinished copy. */
     | 'staged'
+    /** A source of undermoon 0.6 may move keys here, and deletes them at its own server. */
+    | 'invited'
+    /** The server owns the slots, but such a source may still have some of their keys. */
+    | 'arriving'
     /** The server owns the slots, even if the metadata does not say so yet. */
     | 'taken'
     /** The server gave the slots away, and may still have their keys. */
@@ -32,6 +36,7 @@ export type MoveRecord = readonly RecordEntry[];
 
 /** A server never takes part in so many migrations, because each has slots of its own. */
 const ENTRIES_MAX = 1024;
+const STATES = ['staged', 'invited', 'arriving', 'taken', 'given'] as const;
 
 /** The entry for exactly these ranges. */
 export function entryOf(record: MoveRecord, ranges: SlotRanges): RecordEntry | null {
@@ -42,6 +47,12 @@ export function entryOf(record: MoveRecord, ranges: SlotRanges): RecordEntry | n
 export function isTaken(record: MoveRecord, ranges: SlotRanges): boolean {
   const taken = record.filter(({ state }) => state === 'taken');
   return taken.reduce((left, entry) => subtractRanges(left, entry.ranges), ranges).length === 0;
+}
+
+/** Whether a source of undermoon 0.6 may have moved some keys of these slots here, and not all. */
+export function isPromised(record: MoveRecord, ranges: SlotRanges): boolean {
+  const state = entryOf(record, ranges)?.state;
+  return state === 'invited' || state === 'arriving';
 }
 
 /** Returns the record with this entry in the place of everything that it said about these slots. */
@@ -93,8 +104,9 @@ export function parseRecord(text: string): MoveRecord | null {
 }
 
 function parseEntry(line: string): RecordEntry | null {
-  const [state, attempt = '', run = '', list = '', ...rest] = line.split(' ');
-  if (state !== 'staged' && state !== 'taken' && state !== 'given') return null;
+  const [word, attempt = '', run = '', list = '', ...rest] = line.split(' ');
+  const state = STATES.find((known) => known === word);
+  if (state === undefined) return null;
   const ranges = list
     .split(',')
     .map(parseRange)

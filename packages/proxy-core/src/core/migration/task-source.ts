@@ -55,7 +55,7 @@ export type PeerAnswer =
   | 'ready'
   /** It does not know yet. */
   | 'later'
-  /** It cannot take part: it runs undermoon 0.6, or an older form of this protocol. */
+  /** It cannot take part: it does not know this protocol. */
   | 'unable'
   | 'silent';
 

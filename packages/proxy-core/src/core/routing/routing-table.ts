@@ -44,6 +44,15 @@ export interface ReplicaSlots {
  */
 export type ServerRuns = ReadonlyMap<NodeAddress, string | null>;
 
+/** A server that a proxy of undermoon 0.6 uses too, because slots move from that proxy or to it. */
+export interface SharedServer {
+  readonly address: NodeAddress;
+  /** Slots that are served from it although the source may still have their keys. */
+  readonly arriving: SlotRanges;
+  /** Whether it is beside that proxy. */
+  readonly isForeign: boolean;
+}
+
 /** Tells who serves each slot. It is made from metadata and never changed. New metadata replaces it as a whole. */
 export interface RoutingTable {
   readonly epoch: Epoch;
@@ -72,6 +81,7 @@ export interface RoutingTable {
   readonly departures: readonly Departure[];
   /** Whether servers beside this proxy may have keys of slots that they do not serve, because slots are moving. */
   readonly hasStrayKeys: boolean;
+  readonly shared: readonly SharedServer[];
   /** The metadata that the table was made from; null: there was none yet. */
   readonly meta: SetCluster | null;
 }
@@ -91,6 +101,7 @@ export const EMPTY_TABLE: RoutingTable = {
   handedOver: null,
   departures: [],
   hasStrayKeys: false,
+  shared: [],
   meta: null,
 };
 
