@@ -5,7 +5,13 @@ import type { ClusterName, MigrationTask, NodeAddress } from '@undermoon/cluster
 
 import { CommandError } from '../errors.ts';
 import { isSlotAt } from '../sight/after-moves.ts';
-import { heldUpText, moveProgressOf, type MoveProgress } from '../sight/move-progress.ts';
+import {
+  heldUpText,
+  moveProgressOf,
+  type MoveProgress,
+  oldEndText,
+  progressBetween,
+} from '../sight/move-progress.ts';
 import { NodeProbe } from '../sight/node-probe.ts';
 import { slotCountOf, slotText } from '../sight/slot-text.ts';
 import { plainTable } from '../sight/status-table.ts';
@@ -28,7 +34,7 @@ interface Move extends MoveProgress {
   readonly at: number;
 }
 
-const NOTHING = { done: 0, keys: 0, bytes: 0, lagBytes: 0, problem: '' };
+const NOTHING = { done: 0, keys: 0, bytes: 0, lagBytes: 0, old: '', problem: '' };
 
 /**
  * Shows how far the moves of a cluster's slots are until none is left. Throws a `CommandError` REFUSED when they were
@@ -119,7 +125,7 @@ function unfinished(reason: string, command: string): CommandError {
   return new CommandError('REFUSED', `${reason}: "undermoon ${command}" goes on`);
 }
 
-/** The proxies that slots are moved from. */
+/** The proxies that slots are moved between. */
 class Sources {
   readonly #credentials: ConstructorParameters<typeof NodeProbe>[1];
   readonly #probes = new Map<NodeAddress, NodeProbe>();
@@ -130,11 +136,16 @@ class Sources {
 
   async look({ slots }: MigrationTask, isRunning: boolean): Promise<Move> {
     const { tag } = slots;
-    const [from, to, proxy] =
+    const [from, to, proxies] =
       tag.kind === 'none'
-        ? ['', '', null]
-        : [tag.meta.srcNodeAddress, tag.meta.dstNodeAddress, tag.meta.srcProxyAddress];
-    const progress = isRunning && proxy !== null ? await this.#ask(proxy, from, to) : null;
+        ? ['', '', []]
+        : [
+            tag.meta.srcNodeAddress,
+            tag.meta.dstNodeAddress,
+            [tag.meta.srcProxyAddress, tag.meta.dstProxyAddress],
+          ];
+    const said = isRunning ? await Promise.all(proxies.map((proxy) => this.#ask(proxy))) : [];
+    const progress = progressBetween(said.flat(), from, to);
     return {
       from,
       to,
@@ -151,11 +162,10 @@ class Sources {
     for (const probe of this.#probes.values()) probe.close();
   }
 
-  async #ask(proxy: NodeAddress, from: string, to: string): Promise<MoveProgress | null> {
+  #ask(proxy: NodeAddress): Promise<readonly MoveProgress[]> {
     const probe = this.#probes.get(proxy) ?? new NodeProbe(proxy, this.#credentials);
     this.#probes.set(proxy, probe);
-    const moves = await moveProgressOf(probe);
-    return moves.find((move) => move.from === from && move.to === to) ?? null;
+    return moveProgressOf(probe);
   }
 }
 
@@ -197,6 +207,8 @@ function tellProblem(
   move: Move,
   before: readonly Move[],
 ): void {
+  const wasOld = before.some((other) => isSame(move, other) && other.old === move.old);
+  if (!isJson && move.old !== '' && !wasOld) say(screen, oldEndText(move));
   const last = before.find((other) => isSame(move, other))?.problem ?? '';
   if (!isJson && move.problem !== '' && move.problem !== last) say(screen, heldUpText(move));
 }
@@ -206,6 +218,17 @@ function say(screen: LiveScreen | null, text: string): void {
   else screen.printAbove(text);
 }
 
-function jsonOf({ from, to, slots, state, done, keys, bytes, lagBytes, problem }: Move): unknown {
-  return { from, to, slots, state, done, keys, bytes, lagBytes, problem };
+function jsonOf({
+  from,
+  to,
+  slots,
+  state,
+  done,
+  keys,
+  bytes,
+  lagBytes,
+  old,
+  problem,
+}: Move): unknown {
+  return { from, to, slots, state, done, keys, bytes, lagBytes, old, problem };
 }

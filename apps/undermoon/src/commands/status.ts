@@ -14,7 +14,7 @@ import {
   returnText,
   type Snapshot,
 } from '../sight/snapshot.ts';
-import { heldUpText } from '../sight/move-progress.ts';
+import { heldUpText, oldEndText } from '../sight/move-progress.ts';
 import { statusTable } from '../sight/status-table.ts';
 import { explainRefusals } from './broker-refusal.ts';
 import { BROKER_FLAGS, brokerTarget, withBroker, type BrokerTarget } from './broker-target.ts';
@@ -132,6 +132,7 @@ function clusterLines(snapshot: Snapshot, name: ClusterName): string[] {
       `${indent}${slotCount} slots are being moved, ${Math.floor(doneShareOf(moves) * 100)} % done: "undermoon cluster migrations ${name}" shows more`,
     );
     const heldUp = moves.flatMap(({ progress }) => (progress === null ? [] : [progress]));
+    for (const move of heldUp) if (move.old !== '') lines.push(indent + oldEndText(move));
     for (const move of heldUp) if (move.problem !== '') lines.push(indent + heldUpText(move));
   }
   return [`cluster  ${lines[0]}`, ...lines.slice(1)];

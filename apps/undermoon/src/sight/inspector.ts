@@ -64,16 +64,14 @@ export class Inspector {
   async #lookAtProxy(meta: ProxyMeta, marks: Marks, shards: Shards): Promise<ProxySight> {
     const { replicaAddress } = meta;
     const probe = this.#probeOf(meta.address, this.#logins.proxies);
-    const isSource = meta.nodes.some(({ slots }) =>
-      slots.some(({ tag }) => tag.kind === 'migrating'),
-    );
+    const isMoving = meta.nodes.some(({ slots }) => slots.some(({ tag }) => tag.kind !== 'none'));
     const [epoch, info, own, isReplicaAddressUp, nodes, progress] = await Promise.all([
       probe.askNumber('UMCTL', 'GETEPOCH'),
       probe.askFields('CLUSTER', 'INFO'),
       probe.askFields('INFO', 'undermoon'),
       replicaAddress === null ? null : this.#probeOf(replicaAddress, null).answers(),
       Promise.all(meta.nodes.map((node) => this.#lookAtNode(node, shards))),
-      isSource ? moveProgressOf(probe) : [],
+      isMoving ? moveProgressOf(probe) : [],
     ]);
     const seenMs = Number(own?.get('coordinator_seen_ms') ?? -1);
     return {

@@ -11,11 +11,13 @@ export interface MoveProgress {
   readonly keys: number;
   readonly bytes: number;
   readonly lagBytes: number;
+  /** The end that is a proxy of undermoon 0.6, `source` or `destination`; mostly empty. */
+  readonly old: string;
   /** What was last in the way of slots that are not handed over yet; mostly empty. */
   readonly problem: string;
 }
 
-/** The moves that go out from a proxy; none when it does not say. */
+/** The moves that go out from a proxy, or come to it from one of undermoon 0.6; none when it does not say. */
 export async function moveProgressOf(probe: NodeProbe): Promise<readonly MoveProgress[]> {
   const text = await probe.ask('UMCTL', 'MOVES');
   return (text ?? '')
@@ -39,8 +41,26 @@ export function parseMoveProgress(line: string): MoveProgress {
     keys: numberOf('keys'),
     bytes: numberOf('bytes'),
     lagBytes: numberOf('lag'),
+    old: fields.get('old') ?? '',
     problem,
   };
+}
+
+/** What the proxies say about one move. Of a move that undermoon 0.6 began, the destination knows most. */
+export function progressBetween(
+  said: readonly MoveProgress[],
+  from: string,
+  to: string,
+): MoveProgress | null {
+  const own = said.filter((move) => move.from === from && move.to === to);
+  return own.find(({ old }) => old === 'source') ?? own[0] ?? null;
+}
+
+/** Says that one end of a move is a proxy of undermoon 0.6. */
+export function oldEndText({ to, old }: MoveProgress): string {
+  return old === 'source'
+    ? `slots for ${to} come from undermoon 0.6, by its protocol: the ownership first, then the keys`
+    : `slots for ${to} go to undermoon 0.6: their source does the work of both ends`;
 }
 
 /** Says what was in the way of slots that move. */

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 
-import { parseMoveProgress } from './move-progress.ts';
+import { parseMoveProgress, progressBetween } from './move-progress.ts';
 import {
   brokerProblemOf,
   coordinatorProblemOf,
@@ -281,6 +281,8 @@ it('shows addresses of replicas where there are some, and moves beside the slots
   ]);
   expect(progress).toMatchObject({ state: 'copying', done: 0.25, keys: 12, problem: '' });
   expect(parseMoveProgress(`${facts} problem=a=b, no room`).problem).toBe('a=b, no room');
+  const arriving = parseMoveProgress('from=h:11 to=h:31 phase=arriving old=source');
+  expect(progressBetween([progress, arriving], 'h:11', 'h:31')).toBe(arriving);
   expect(doneShareOf(movesOf(moving, DEMO))).toBe(0.25);
   expect(movesOf(withProxy(1, {}, 0, { moves: [arrival] }), DEMO)).toEqual([]);
 });

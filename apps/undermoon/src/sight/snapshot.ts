@@ -1,7 +1,7 @@
 import type { DoubtfulReporter, WithheldFailover } from '@undermoon/broker-api/client';
 import type { ClusterName, NodeAddress, Role } from '@undermoon/cluster-meta';
 
-import type { MoveProgress } from './move-progress.ts';
+import { type MoveProgress, progressBetween } from './move-progress.ts';
 import type { SlotMove } from './slot-text.ts';
 
 /** What a Redis server says of its own replication. Null when it does not answer. */
@@ -298,14 +298,15 @@ export interface RunningMove {
 
 /** The moves of a cluster's slots that run; those that are only planned are not known here. */
 export function movesOf(snapshot: Snapshot, cluster: ClusterName): RunningMove[] {
+  const said = snapshot.proxies.flatMap(({ progress }) => progress);
   return snapshot.proxies
     .filter((proxy) => proxy.cluster === cluster)
-    .flatMap(({ nodes, progress }) =>
+    .flatMap(({ nodes }) =>
       nodes.flatMap(({ address: from, moves }) =>
         moves
           .filter(({ direction }) => direction === 'to')
           .map(({ slots, slotCount, node: to }) => {
-            const own = progress.find((move) => move.from === from && move.to === to) ?? null;
+            const own = progressBetween(said, from, to);
             return { slots, slotCount, from, to, progress: own };
           }),
       ),
