@@ -3,7 +3,6 @@ import type { Logger } from '@undermoon/runtime';
 import { type LostUnit, type Remains, sortOut } from '../core/backend/resend-rules.ts';
 import { Outage } from '../core/backend/outage.ts';
 import { type BackendCredentials, GreetingExchange } from './backend-greeting.ts';
-import { KeyGate } from './key-gate.ts';
 import { BackendOutput } from './backend-output.ts';
 import type { PushFrames } from '../core/backend/push-frames.ts';
 import type { DataLoop } from '../event-loop/data-loop.ts';
@@ -121,8 +120,6 @@ export class BackendConnection implements ConnectHandler, TurnFlush {
   readonly #greeting: GreetingExchange;
   /** Replies that wait for the replica. Null: clients see each reply as soon as it comes. */
   #held: HeldReplies | null = null;
-  /** Commands that wait for their keys. Null: the server has all keys of its slots. */
-  #gate: KeyGate | null = null;
 
   constructor(loop: DataLoop, options: BackendOptions) {
     this.#loop = loop;
@@ -130,7 +127,7 @@ export class BackendConnection implements ConnectHandler, TurnFlush {
     this.#greeting = new GreetingExchange(options);
     this.#outage = new Outage(options);
     this.reader = new Backpressure(loop.clock, options.readerWaitMs, () => this.#transport);
-    this.#output = new BackendOutput(loop.arena, options.waitMs === 0 ? 0 : options.resendBytesMax);
+    this.#output = new BackendOutput(loop, this, (size) => this.#barLarge(size));
   }
 
   get state(): State {
@@ -144,7 +141,7 @@ export class BackendConnection implements ConnectHandler, TurnFlush {
 
   /** Whether the server owes a reply, and has sent nothing for a while. */
   get isSilent(): boolean {
-    const isOwed = this.#state === 'ready' && this.#sentCount > 0;
+    const isOwed = this.#state === 'ready' && this.pending > this.#output.gatedCount;
     return isOwed && this.#loop.watchedMs - this.#progressMs >= SILENT_MS;
   }
 
@@ -173,10 +170,8 @@ export class BackendConnection implements ConnectHandler, TurnFlush {
   get isFull(): boolean {
     const { queuedBytesMax, pendingMax } = this.options;
     const queued = this.#transport === null ? 0 : this.#transport.queuedBytes;
-    const gated = this.#gate === null ? 0 : this.#gate.bytes;
-    return (
-      this.#waiting.bytes + gated + queued > queuedBytesMax || this.#demux.queue.total > pendingMax
-    );
+    const kept = this.#waiting.bytes + this.#output.gatedBytes;
+    return kept + queued > queuedBytesMax || this.#demux.queue.total > pendingMax;
   }
 
   /** Calls `waiter.onBackendRoom()` once there is room again. False: it waits for that already. */
@@ -264,7 +259,7 @@ export class BackendConnection implements ConnectHandler, TurnFlush {
     const isOwed = this.#greeting.isOn || this.#state === 'ready';
     if (!isOwed || this.pending === 0 || this.reader.holds()) return false;
     if (this.#held !== null && !this.#held.isEmpty) return false;
-    if (this.#sentCount === 0) this.noteBusy();
+    if (this.pending === this.#output.gatedCount) this.noteBusy();
     const silentMs = this.#loop.watchedMs - this.#progressMs;
     if (silentMs >= silenceMsOf(this.options) + ownMs) this.#fail('timeout');
     else return silentMs >= this.options.replyTimeout.ms;
@@ -296,7 +291,7 @@ export class BackendConnection implements ConnectHandler, TurnFlush {
     }
     if (this.#demux.deliver(this, buffer, length)) {
       this.#outage.onAnswered();
-      this.#output.settle(this.#sentCount);
+      this.#output.settle(this.#demux.queue.total);
     } else this.#fail('lost');
     this.#conclude();
   }
@@ -367,38 +362,6 @@ export class BackendConnection implements ConnectHandler, TurnFlush {
   }
 
   #append(bytes: Buffer, start: number, end: number, count: number, lostAtMs: number): void {
-    if (this.#loop.arriving === null && this.#gate === null)
-      this.#write(bytes, start, end, count, lostAtMs);
-    else this.#appendGated(bytes.subarray(start, end), count, lostAtMs);
-  }
-
-  // Cold path: only while slots move from or to a proxy of undermoon 0.6.
-  #appendGated(bytes: Buffer, count: number, lostAtMs: number): void {
-    const { address, needsPermit: isForClients } = this.options;
-    const isShared = isForClients && this.#loop.arriving?.isShared(address) === true;
-    if (isShared) {
-      this.#gate ??= new KeyGate(address, {
-        check: (size) => this.#barLarge(size),
-        send: (sent, ...facts) => this.#write(sent, 0, sent.length, ...facts),
-      });
-    } else if (this.#gate?.count === 0) this.#gate = null;
-    if (this.#gate === null) this.#write(bytes, 0, bytes.length, count, lostAtMs);
-    else this.#gate.add(bytes, count, lostAtMs, isShared ? this.#loop.arriving : null);
-  }
-
-  /** How many of the owed replies are to commands that are past the gate. */
-  get #sentCount(): number {
-    return this.#demux.queue.total - (this.#gate === null ? 0 : this.#gate.count);
-  }
-
-  #takeRemains(unsentBytes: number): Remains {
-    const remains = this.#output.remains(this.#sentCount, unsentBytes);
-    const gate = this.#gate;
-    this.#gate = null;
-    return gate === null ? remains : gate.behind(remains);
-  }
-
-  #write(bytes: Buffer, start: number, end: number, count: number, lostAtMs: number): void {
     const isFirst = this.#output.append(this.#transport!, bytes, start, end, count, lostAtMs);
     this.#loop.requests.gather(isFirst ? this : null);
   }
@@ -453,7 +416,7 @@ export class BackendConnection implements ConnectHandler, TurnFlush {
     const waitMs = isFinal || (wasReady && this.options.isOwn) ? 0 : this.options.waitMs;
     if (wasReady) this.#outage.onBroken(nowMs);
     else this.#outage.onRefused(nowMs);
-    if (wasReady) this.#settle(this.#takeRemains(unsentBytes), loss, waitMs);
+    if (wasReady) this.#settle(this.#output.remains(this.pending, unsentBytes), loss, waitMs);
     else if (waitMs === 0 || this.#isDraining) this.#settle(this.#waiting.remains(), loss, 0);
     if (this.#outage.isOn) this.#connectAgain(nowMs);
     this.#conclude();

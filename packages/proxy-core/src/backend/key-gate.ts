@@ -1,5 +1,5 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
-import type { Remains } from '../core/backend/resend-rules.ts';
+import type { CommandPiece } from '../core/backend/resend-rules.ts';
 import { NeededKeys, sentForm } from '../core/migration/needed-keys.ts';
 import type { ArrivingKeys } from '../event-loop/arriving-keys.ts';
 
@@ -53,13 +53,13 @@ export class KeyGate {
     });
   }
 
-  /** The connection broke, which is the end of this gate. Returns what is left of it with what waited here. */
-  behind({ pieces, answeredCount }: Remains): Remains {
+  /** The connection broke, which is the end of this gate. Returns what waited here. */
+  takeAll(): readonly CommandPiece[] {
     const unsent = [...this.#waiting].map(({ bytes, lostAtMs }) => {
       return { bytes, sentBytes: 0, lostAtMs, wasSent: lostAtMs >= 0 };
     });
     this.#waiting.clear();
-    return { pieces: [...pieces, ...unsent], answeredCount };
+    return unsent;
   }
 
   #open(gated: Gated, sent: Buffer): void {

@@ -11,7 +11,7 @@ import { runsOf } from '../core/routing/slot-runs.ts';
 import { RedisControlClient, type RedisCredentials } from '../replication/redis-control-client.ts';
 import { Leftovers } from './leftovers.ts';
 import { SharedSource } from './copy/shared-source.ts';
-import { OldPeers } from './old/old-peers.ts';
+import { OldPeers } from './old-peers.ts';
 import { sweepSlots } from './copy/sweep-slots.ts';
 import type { MigrationContext, Sweep } from './migration-context.ts';
 import { RecordStore, type ServerAccess } from './record-store.ts';

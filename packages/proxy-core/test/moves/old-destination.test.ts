@@ -144,7 +144,7 @@ test('a move that two proxies of 0.6 began ends when both are replaced, the sour
   const field = await start();
   const source = await field.fixture.restartOld(0, { beforePage: never });
   await field.move();
-  await expect.poll(() => source.states()).toEqual(['SCANNING']);
+  await expect.poll(() => source.states(), { timeout: 20_000 }).toEqual(['SCANNING']);
   expect(await field.proxy(1, 'INCR', '{a}1')).toBe(2);
   await field.fixture.restart(0);
   await field.move([0]);

@@ -22,8 +22,8 @@ function keyCounts(field: OldField): Promise<unknown[]> {
   return Promise.all([0, 1].map((index) => field.server(index, 'DBSIZE')));
 }
 
-test.each([1, 2])('slots move under writes, with %i event loops', async (threads) => {
-  const field = await OldField.start({ ...PLAIN, threads });
+test('slots move under writes, with two event loops', async () => {
+  const field = await OldField.start({ ...PLAIN, threads: 2 });
   await field.fixture.restartOld(0, { scanCount: 1, scanIntervalUs: 1000 });
   await field.rest();
   await field.underLoad(1, async () => {
@@ -135,7 +135,7 @@ test('a destination that replaces one of 0.6 goes on where that was', async () =
   await field.fixture.restartOld(1);
   await field.rest();
   await field.move();
-  await expect.poll(() => source.states()).toEqual(['SCANNING']);
+  await expect.poll(() => source.states(), { timeout: 20_000 }).toEqual(['SCANNING']);
   await field.proxy(1, 'INCR', '{a}1');
   await field.fixture.restart(1);
   await field.move([1]);

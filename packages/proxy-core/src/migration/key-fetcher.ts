@@ -1,7 +1,7 @@
 import type { MigrationMeta, NodeAddress } from '@undermoon/cluster-meta';
 import type { RespValue } from '@undermoon/resp';
-import { RedisControlClient } from '../../replication/redis-control-client.ts';
-import type { MigrationContext } from '../migration-context.ts';
+import { RedisControlClient } from '../replication/redis-control-client.ts';
+import type { MigrationContext } from './migration-context.ts';
 
 /** A proxy of 0.6 moves one key at a time for each connection. */
 const LANES = 16;

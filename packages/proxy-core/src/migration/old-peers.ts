@@ -1,11 +1,11 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { equalRanges, keySlot } from '@undermoon/slots';
-import { hasSlot } from '../../core/migration/old-protocol.ts';
-import type { TaskEnd } from '../../core/migration/task-end.ts';
-import type { MovedSlots } from '../../core/migration/task-routes.ts';
-import type { RoutingTable, SharedServer } from '../../core/routing/routing-table.ts';
-import type { MigrationContext } from '../migration-context.ts';
-import type { MigrationDestination } from '../migration-destination.ts';
+import { hasSlot } from '../core/migration/old-protocol.ts';
+import type { TaskEnd } from '../core/migration/task-end.ts';
+import type { MovedSlots } from '../core/migration/task-routes.ts';
+import type { RoutingTable, SharedServer } from '../core/routing/routing-table.ts';
+import type { MigrationContext } from './migration-context.ts';
+import type { MigrationDestination } from './migration-destination.ts';
 import { pause } from './old-access.ts';
 import { OldAftermath } from './old-aftermath.ts';
 import { OldDestination } from './old-destination.ts';

@@ -1,11 +1,11 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { type RespValue, textOf } from '@undermoon/resp';
 import { keySlot, type SlotRanges } from '@undermoon/slots';
-import { hasSlot, unexplained } from '../../core/migration/old-protocol.ts';
-import type { TaskEnd } from '../../core/migration/task-end.ts';
-import type { MoveRecord } from '../../core/migration/task-record.ts';
-import { RedisControlClient } from '../../replication/redis-control-client.ts';
-import type { ServerAccess } from '../record-store.ts';
+import { hasSlot, unexplained } from '../core/migration/old-protocol.ts';
+import type { TaskEnd } from '../core/migration/task-end.ts';
+import type { MoveRecord } from '../core/migration/task-record.ts';
+import { RedisControlClient } from '../replication/redis-control-client.ts';
+import type { ServerAccess } from './record-store.ts';
 
 export function pause({ clock }: ServerAccess, ms: number): Promise<void> {
   return new Promise((resolve) => {

@@ -5,17 +5,17 @@ import {
   parseOldInfo,
   withArriving,
   withOldEntry,
-} from '../../core/migration/old-protocol.ts';
-import type { TaskEnd } from '../../core/migration/task-end.ts';
+} from '../core/migration/old-protocol.ts';
+import type { TaskEnd } from '../core/migration/task-end.ts';
 import {
   entryOf,
   type MoveRecord,
   takenOver,
   withoutSlots,
-} from '../../core/migration/task-record.ts';
-import type { MigrationContext } from '../migration-context.ts';
-import { type MigrationDestination, type MoveAnswer, witnessOf } from '../migration-destination.ts';
-import { RecordStore } from '../record-store.ts';
+} from '../core/migration/task-record.ts';
+import type { MigrationContext } from './migration-context.ts';
+import { type MigrationDestination, type MoveAnswer, witnessOf } from './migration-destination.ts';
+import { RecordStore } from './record-store.ts';
 import { KeyFetcher } from './key-fetcher.ts';
 import { askProxy, listKeys, pause, sweepObstacle } from './old-access.ts';
 

@@ -1,7 +1,7 @@
 import type { RespValue } from '@undermoon/resp';
 import { intersectRanges } from '@undermoon/slots';
-import { OLD_VERSION, parseOldInfo, withOldEntry } from '../../core/migration/old-protocol.ts';
-import type { TaskEnd } from '../../core/migration/task-end.ts';
+import { OLD_VERSION, parseOldInfo, withOldEntry } from '../core/migration/old-protocol.ts';
+import type { TaskEnd } from '../core/migration/task-end.ts';
 import {
   entryOf,
   isPromised,
@@ -9,10 +9,10 @@ import {
   type MoveRecord,
   withoutSlots,
   withRecordEntry,
-} from '../../core/migration/task-record.ts';
-import type { MigrationContext } from '../migration-context.ts';
-import { MigrationDestination, type MoveAnswer, type MoveVerb } from '../migration-destination.ts';
-import { RecordStore } from '../record-store.ts';
+} from '../core/migration/task-record.ts';
+import type { MigrationContext } from './migration-context.ts';
+import { MigrationDestination, type MoveAnswer, type MoveVerb } from './migration-destination.ts';
+import { RecordStore } from './record-store.ts';
 import { askProxy, sweepObstacle } from './old-access.ts';
 
 /** A proxy of 0.6 looks at the version last, so this also tells that the migration is in its metadata. */
