@@ -63,3 +63,9 @@ export interface MigrationContext extends ServerAccess {
   /** Logs why a migration does not go on, once for each reason. */
   complain(end: TaskEnd, reason: string): void;
 }
+
+export function pause({ clock }: ServerAccess, ms: number): Promise<void> {
+  return new Promise((resolve) => {
+    clock.after(ms, resolve);
+  });
+}

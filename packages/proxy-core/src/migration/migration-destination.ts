@@ -12,7 +12,7 @@ import {
   withoutAttempt,
   withRecordEntry,
 } from '../core/migration/task-record.ts';
-import { DOUBT_MS_MAX, type MigrationContext } from './migration-context.ts';
+import { DOUBT_MS_MAX, type MigrationContext, pause } from './migration-context.ts';
 import type { RecordStore } from './record-store.ts';
 
 /** The questions of the source. */
@@ -201,9 +201,7 @@ export class MigrationDestination {
       const role = await this.#store.role();
       if (role.kind === 'master' && role.replicas.length > 0) return;
       if (this.#isStopped || this.#prepared !== prepared) return;
-      await new Promise<void>((resolve) => {
-        clock.after(RETRY_MS, resolve);
-      });
+      await pause(this.#context, RETRY_MS);
     }
   }
 

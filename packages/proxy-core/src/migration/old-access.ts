@@ -7,12 +7,6 @@ import type { MoveRecord } from '../core/migration/task-record.ts';
 import { RedisControlClient } from '../replication/redis-control-client.ts';
 import type { ServerAccess } from './record-store.ts';
 
-export function pause({ clock }: ServerAccess, ms: number): Promise<void> {
-  return new Promise((resolve) => {
-    clock.after(ms, resolve);
-  });
-}
-
 /** Asks a proxy what it tells without a login. Null: there was no answer. */
 export async function askProxy(
   access: ServerAccess,

@@ -4,9 +4,9 @@ import type { TaskEnd } from '../core/migration/task-end.ts';
 import { entryOf, withoutSlots } from '../core/migration/task-record.ts';
 import type { MovedSlots } from '../core/migration/task-routes.ts';
 import { peerIndexOf, type RoutingTable } from '../core/routing/routing-table.ts';
-import { DOUBT_MS_MAX, type MigrationContext } from './migration-context.ts';
+import { DOUBT_MS_MAX, type MigrationContext, pause } from './migration-context.ts';
 import { RecordStore } from './record-store.ts';
-import { askProxy, listKeys, pause } from './old-access.ts';
+import { askProxy, listKeys } from './old-access.ts';
 
 const LOOK_MS = 50;
 const SETTLE_MS_MAX = 250;

@@ -9,15 +9,21 @@ import {
 import type { TaskEnd } from '../core/migration/task-end.ts';
 import {
   entryOf,
+  isTaken,
   type MoveRecord,
   takenOver,
   withoutSlots,
 } from '../core/migration/task-record.ts';
-import type { MigrationContext } from './migration-context.ts';
-import { type MigrationDestination, type MoveAnswer, witnessOf } from './migration-destination.ts';
+import { type MigrationContext, pause } from './migration-context.ts';
+import {
+  type MigrationDestination,
+  type MoveAnswer,
+  type MoveVerb,
+  witnessOf,
+} from './migration-destination.ts';
 import { RecordStore } from './record-store.ts';
 import { KeyFetcher } from './key-fetcher.ts';
-import { askProxy, listKeys, pause, sweepObstacle } from './old-access.ts';
+import { askProxy, listKeys, sweepObstacle } from './old-access.ts';
 
 export type OldVerb = 'PRECHECK' | 'PRESWITCH' | 'FINALSWITCH';
 
@@ -41,6 +47,9 @@ export class OldSource {
   #problem: string | null = null;
   /** Whether one of the steps runs that take longer than the source waits for an answer. */
   #isBusy = false;
+  /** See `#lookForMovedKeys`; null: it has to be found out. */
+  #isUntouched: Promise<boolean> | null = null;
+  #hasDoubtedKeys = false;
   #isStopped = false;
   #cancelTimer: CancelTimer = () => undefined;
 
@@ -64,7 +73,7 @@ export class OldSource {
   /** The line for UMCTL MOVES; null: the source has one. */
   get line(): string | null {
     const isBegun = this.#phase !== 'unread' && this.#phase !== 'none';
-    if (!isBegun && this.#heard !== 'old') return null;
+    if (!isBegun && this.#heard !== 'old' && !this.#hasDoubtedKeys) return null;
     const { ranges, meta } = this.end;
     const slots = ranges.map((range) => range.join('-')).join(',');
     const serving = this.#fetcher?.isAlone === true ? 'collecting' : 'arriving';
@@ -92,9 +101,13 @@ export class OldSource {
   }
 
   /** Answers a source of this version that has replaced one of 0.6. Null: there was none, or all has arrived. */
-  async answerNew(): Promise<MoveAnswer | null> {
+  async answerNew(verb: MoveVerb): Promise<MoveAnswer | null> {
     this.#heard = 'new';
     if (!(await this.#read())) return 'LATER';
+    if (this.#phase === 'none' && verb === 'claim') {
+      this.#isUntouched ??= this.#lookForMovedKeys();
+      if (!(await this.#isUntouched)) return 'LATER';
+    }
     if (this.#phase === 'none' || this.#phase === 'taken') return null;
     if (!(await this.#serve())) return 'LATER';
     void this.#begin(() => this.#collect());
@@ -105,6 +118,23 @@ export class OldSource {
     this.#isStopped = true;
     this.#cancelTimer();
     this.#fetcher?.stop();
+  }
+
+  /**
+   * A source that asks who owns the slots does not know what happened before its time. Two proxies of 0.6 may have begun
+   * this move, and left no trace but the keys. True: there are none.
+   */
+  async #lookForMovedKeys(): Promise<boolean> {
+    const record = await this.#change((same) => same);
+    if (record !== null) {
+      if (isTaken(record, this.end.ranges)) return true;
+      const obstacle = await sweepObstacle(this.#context, this.end, record);
+      this.#hasDoubtedKeys = obstacle !== null;
+      if (obstacle === null) return true;
+      this.#complain(obstacle);
+    }
+    this.#isUntouched = null;
+    return false;
   }
 
   #watch(): void {

@@ -172,7 +172,7 @@ export class SlotMigrator {
     const destination = id === undefined ? undefined : this.#destinations.get(id);
     if (destination === undefined) return null;
     return (
-      (await this.old.sources.get(destination.end.id)?.answerNew()) ??
+      (await this.old.sources.get(destination.end.id)?.answerNew(verb)) ??
       destination.answer(verb, word)
     );
   }

@@ -172,3 +172,19 @@ test('a person says that such keys are the only ones', async () => {
   await field.untilFinished(1);
   expect(await keyCounts(field)).toEqual([0, KEY_COUNT + 1]);
 });
+
+test('both ends of a running move of 0.6 are replaced at once, and no key that had moved is deleted', async () => {
+  const field = await OldField.start();
+  await field.server(0, 'DEL', '{a}1');
+  await field.server(1, 'SET', '{a}1', 'moved');
+  await field.rest();
+  for (const index of [0, 1]) await field.fixture.restart(index);
+  await field.move();
+  await field.untilSaid(1, /may be the only ones/);
+  await field.untilSaid(0, /phase=asking/);
+  const task = ['test', 'MIGRATING', '1', MOVE.range, ...field.fixture.metaOf(MOVE)];
+  expect(await field.proxy(1, 'UMCTL', 'PRESWITCH', 'mgr-0.2', ...task)).toBe('OK');
+  await field.untilFinished(1);
+  expect(await keyCounts(field)).toEqual([0, KEY_COUNT]);
+  expect(await field.proxy(1, 'GET', '{a}1')).toBe('moved');
+});
