@@ -118,13 +118,13 @@ pnpm bench durability [--json] [--quick] [--rounds N] [--write] [--no-build]
 
 pnpm bench migration [--json] [--quick] [--rounds N] [--only NAME]... [--write]
   Half the slots of a server moved to an empty one: undermoon beside the resharding of Redis Cluster and the atomic migration of
-  Valkey, about 25 minutes. Ends with 1 when a goal is missed.
-  --only NAME  undermoon, undermoon-valkey, reshard or valkey; small, large or mixed; may be given more than once
+  Valkey, about 45 minutes. Ends with 1 when a goal is missed.
+  --only NAME  undermoon, undermoon-fast, undermoon-valkey, old, reshard or valkey; small, large, mixed or busy; may be given more than once
   --write      writes the tables into docs/benchmarks.md
 
 pnpm bench scaling [--json] [--quick] [--rounds N] [--only NAME]... [--write] [--no-build]
-  What 50 clients notice while a cluster gets twice as many proxies, about 5 minutes. Ends with 1 when a goal is missed.
-  --only NAME  strings or hash (one of 1 GB)
+  What 50 clients notice while a cluster gets twice as many proxies, about 45 minutes. Ends with 1 when a goal is missed.
+  --only NAME  strings, half or hash (one of 1 GB)
   --write      writes the table into docs/performance.md
 
 pnpm bench compare --base REF [--json] [--quick] [--only NAME]... [--no-build]

@@ -1,6 +1,6 @@
 import { availableParallelism } from 'node:os';
 import { until } from '@undermoon/e2e/until';
-import { RawClient, type RedisServer } from '@undermoon/testkit';
+import { RawClient, startOldProxy, type RedisServer } from '@undermoon/testkit';
 import { proxyFile, REPOSITORY } from '../programs.ts';
 import { PROBE_KEY, startUndermoon, type ProxyInstance } from '../proxy-target.ts';
 import { askRedis } from '../redis-command.ts';
@@ -22,6 +22,22 @@ export async function throughProxies(pair: ServerPair, bytesPerSecond = 0): Prom
       ),
     heldMs: () => heldMsIn(from.process.output),
     stop: () => Promise.all([from.stop(), to.stop()]),
+  };
+}
+
+/** The same with a stand-in for undermoon 0.6 as the source, which is told to be as fast as it can. */
+export async function fromOldProxy(pair: ServerPair): Promise<Mover> {
+  const from = await startOldProxy({ scanCount: 1000, scanIntervalUs: 0 });
+  const to = await startBeside(pair.destination);
+  // Such a move does not begin while the destination has keys that it cannot explain.
+  await askRedis(pair.destination.port, 'DEL', PROBE_KEY);
+  return {
+    pids: [to.process.pid],
+    move: () => moveBetween(pair, from.address, addressOf(to), 'migration_scan_count 1000'),
+    stop: () => {
+      from.destroy();
+      return to.stop();
+    },
   };
 }
 

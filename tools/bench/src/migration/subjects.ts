@@ -7,13 +7,14 @@ import { textOf, type RespValue } from '@undermoon/resp';
 import { silentLogger } from '@undermoon/runtime';
 import { systemClock } from '@undermoon/runtime/node';
 import { findValkey, RawClient, type RedisServer } from '@undermoon/testkit';
-import { throughProxies } from './proxy-pair.ts';
+import { fromOldProxy, throughProxies } from './proxy-pair.ts';
 import { LAST_SLOT, measureMove, MOVE_MS_MAX, type Mover, type ServerPair } from './server-pair.ts';
 import type { DataSet, MoveSubject } from './subject.ts';
 
 const FINISH_MS_MAX = 10_000;
 /** redis-cli asks for each key and prints it. */
 const OUTPUT_BYTES_MAX = 2 ** 30;
+const IDLE = ['small', 'large', 'mixed'];
 const run = promisify(execFile);
 
 /** All that can be measured here: those on Valkey only where there is one. */
@@ -33,6 +34,12 @@ export function findSubjects(): readonly MoveSubject[] {
       move: (data) => measureMove(plain, data, (pair) => throughProxies(pair, 200_000_000)),
     },
     {
+      name: 'old',
+      title: 'mgr-0.2 from a stand-in for 0.6, 1,000 keys a page, Redis',
+      only: IDLE,
+      move: (data) => measureMove(plain, data, fromOldProxy),
+    },
+    {
       name: 'reshard',
       title: 'redis-cli --cluster reshard, Redis Cluster',
       move: (data) => measureMove({ engine: null, isCluster: true }, data, by(reshard)),
@@ -44,7 +51,7 @@ export function findSubjects(): readonly MoveSubject[] {
     {
       name: 'undermoon-valkey',
       title: 'undermoon, Valkey',
-      only: ['small', 'large', 'mixed'],
+      only: IDLE,
       move: (data) => measureMove({ engine: valkey, isCluster: false }, data, ourMover(data)),
     },
     {
