@@ -25,7 +25,6 @@ export interface SlotSweep {
   stop(): void;
 }
 
-/** So many keys are listed and deleted at a time. The server serves nobody else meanwhile. */
 const KEYS_MAX = 200;
 
 /** Deletes all keys of some slots. Nobody may write to these slots meanwhile. */
@@ -83,7 +82,7 @@ class Sweep implements SlotSweep {
   async #sweepPage(): Promise<string | null> {
     const part = this.#keys.parts.next();
     if (part === null) return null;
-    const page = await this.#link.ask(['SCAN', part.cursor, 'COUNT', `${KEYS_MAX}`]);
+    const page = await this.#link.ask(['SCAN', part.cursor, 'COUNT', `${part.pageKeys}`]);
     if (page.startsWith('-')) return `SCAN: ${page.slice(1)}`;
     this.#keys.onPage(part, Buffer.from(`${page}\r\n`, 'latin1'), 0, KEYS_MAX);
     const batches: KeyFrames[] = [];
