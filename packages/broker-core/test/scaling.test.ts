@@ -216,6 +216,21 @@ describe('auto', () => {
     });
   });
 
+  test('shrinks after a plan that was cancelled halfway', async () => {
+    const running = await startWithProxies({
+      fetchEpoch: async () => epoch(1000),
+      askToCancel: async () => 'cancelled',
+    });
+    const { client } = running;
+    await client.scaleCluster(DEMO, 8);
+    const [first] = (await client.migrations(DEMO)).migrations;
+    await client.commitMigration(first!.task);
+    await client.cancelMigrations(DEMO);
+    await client.scaleCluster(DEMO, 4);
+    await commitAll(running);
+    expect((await client.clusterInfo(DEMO)).nodeNumberWithSlots).toBe(4);
+  });
+
   test('does not wait for a proxy that was failed over', async () => {
     const { ask, client, broker } = await startWithProxies({
       fetchEpoch: async (at) => (at === proxyAt(1) ? null : epoch(1000)),

@@ -2,6 +2,7 @@ import type { ClusterName, NodeAddress } from '@undermoon/cluster-meta';
 import type { CancelTimer, Clock } from '@undermoon/runtime';
 import { proxiesOf } from '../core/placement/allocate.ts';
 import type { StoreRefusal } from '../core/state/command.ts';
+import { isMigrating } from '../core/state/model.ts';
 import { hasIdleMaster } from '../core/operations/scale-ops.ts';
 import type { FetchEpoch } from '../options.ts';
 import { ASKED_MAX } from '../proxies/ask-proxy.ts';
@@ -74,7 +75,10 @@ export class ScaleJobs {
     const { runner } = this.#options;
     const step = await runner.run({ kind: 'scale', name, nodeNumber }, origin);
     if (!step.outcome.ok) return step.outcome;
-    if (step.state.clusters.get(name)?.chunks.some(hasIdleMaster) !== true) return { ok: true };
+    const scaled = step.state.clusters.get(name);
+    // A cluster that shrinks has its plan already, and its masters without slots are among those that leave.
+    if (scaled === undefined || isMigrating(scaled) || !scaled.chunks.some(hasIdleMaster))
+      return { ok: true };
     const synced = await this.#waitForProxies(name);
     if (!synced.ok) return synced;
     const { outcome } = await runner.run({ kind: 'expand', name }, origin);
