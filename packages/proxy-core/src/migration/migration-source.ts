@@ -99,6 +99,7 @@ export class MigrationSource {
       bytes: progress?.bytesSent ?? 0,
       lag: progress?.lagBytes ?? 0,
       follows: progress?.follows ?? 'writes',
+      large: progress?.largeBytesLeft ?? 0,
     };
     return Object.entries(facts)
       .map(([name, value]) => `${name}=${value}`)

@@ -62,6 +62,25 @@ describe('a copy during which two clients write', () => {
     expect(copy.progress.recopies).toBeGreaterThan(0);
   }, 60_000);
 
+  it('keeps its speed for a large value, however many small keys are copied again', async () => {
+    const { source } = fixture;
+    await fill(source, 3000, (index) => ['HSET', keyThatMoves, `${index}`, 'v'.repeat(1000)]);
+    const [small, other] = [`{${keyThatMoves}}small`, `other:{a}`];
+    await source.command('SET', other, 'of a slot that stays');
+    const writer = new RandomWriter(fixture.sourceServer.address, () => [
+      'COPY',
+      other,
+      small,
+      'REPLACE',
+    ]);
+    const since = performance.now();
+    const copy = fixture.startCopy();
+    copy.setSpeed({ fixed: 1_000_000 });
+    expect(await copy.ready).toMatchObject({ ok: true });
+    expect(performance.now() - since).toBeGreaterThan(1500);
+    await writer.stop();
+  });
+
   it('is exact with large values, which are copied in pieces', async () => {
     const next = (random: SeededRandom): string[] => randomLargeWrite(random, 12);
     const copy = await copyUnderWrites(fixture, 20_000, next, { valueBytesMax: 10_000 });

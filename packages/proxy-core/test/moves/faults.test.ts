@@ -172,3 +172,13 @@ test('a destination that is emptied during the copy gets everything once more', 
   expect(await countAt(from)).toBe(30_001);
   expect(await fixture.ask(0, 'KEYS', '*')).toEqual({ type: 'array', items: [] });
 });
+
+test('a copy out of a server goes on while what an earlier move has left there is deleted', async () => {
+  await moveAway();
+  fixture.config = ['migration_paused', 'true'];
+  const next = { range: '4096-8191', from: 0, to: 1, epoch: fixture.epoch + 1 };
+  await fixture.tell(['0-4095', MOVE.range], [next]);
+  await using source = await RawClient.connect(fixture.redis[0]?.address ?? '');
+  await until(async () => valueOf(await source.command('EXISTS', KEY)) === 0);
+  expect(valueOf(await fixture.ask(0, 'UMCTL', 'MOVES'))).toContain('phase=paused attempt=1 ');
+});

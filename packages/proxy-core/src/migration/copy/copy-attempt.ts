@@ -27,7 +27,9 @@ export interface AttemptOptions {
   readonly shared: SharedSource;
   readonly destination: CopyServer;
   readonly isMoving: (slot: number) => boolean;
+  /** Of the connections to the destination. Whoever ends the copies into a server closes those with such names. */
   readonly name: string;
+  readonly sourceName: string;
   readonly clock: Clock;
   readonly limits: CopyLimits;
   readonly isAllowed: () => Promise<boolean>;
@@ -109,21 +111,22 @@ export class CopyAttempt implements CopyOutput<BatchValues | Piece> {
     this.#options = options;
     this.ended = new Promise((resolve) => (this.#settleEnd = resolve));
     this.ready = new Promise((resolve) => (this.#settleReady = resolve));
-    const { source, destination, clock } = options;
-    this.#source = this.#link(source, 'SOURCE_LOST');
-    this.#destination = this.#link(destination, 'DESTINATION_LOST');
+    const { source, destination, clock, name, sourceName } = options;
+    const reading = { ...options, name: sourceName };
+    this.#source = this.#link(source, sourceName, 'SOURCE_LOST');
+    this.#destination = this.#link(destination, name, 'DESTINATION_LOST');
     this.#writer = new DestinationWriter(this.#destination, {
       onFailed: (keys) => this.#order?.onFailedWrite(keys),
       onRefused: (reason) => this.#fail('DESTINATION_REFUSED', `the destination: ${reason}`, true),
       onAnswered: () => this.#step(),
     });
     const watched = [
-      { link: this.#source, copies: options.shared, pulse: pulseOf(source, options) },
+      { link: this.#source, copies: options.shared, pulse: pulseOf(source, reading) },
       { link: this.#destination, copies: this.#destination, pulse: pulseOf(destination, options) },
     ];
     this.#rate = new CopyRate(clock, watched, () => this.#step());
     this.#follower = new SourceFollower({
-      ...options,
+      ...reading,
       server: source,
       link: this.#source,
       onArrived: () => this.#stepSoon(),
@@ -150,6 +153,7 @@ export class CopyAttempt implements CopyOutput<BatchValues | Piece> {
       follows,
       recopies: this.#recopies,
       largeValues: this.#reader?.large.copiedCount ?? 0,
+      largeBytesLeft: this.#reader?.large.bytesLeft ?? 0,
       silent: silentAmong([this.#source, this.#destination]),
     };
   }
@@ -351,7 +355,7 @@ export class CopyAttempt implements CopyOutput<BatchValues | Piece> {
     const copied = this.#recopies + (this.#reader?.large.copiedCount ?? 0);
     // The keys that wait when all were listed are mostly no strings, and were not copied at all yet.
     this.#copiedWhenReady ??= copied + recopies.size;
-    if (copied < this.#copiedWhenReady) return;
+    if (copied < this.#copiedWhenReady || this.#reader?.large.endFirstRound() === false) return;
     // From now on the copy has to be faster than the writes that make copied keys wrong.
     this.#rate.stop();
     if (recopies.hasPieces) return;
@@ -411,8 +415,8 @@ export class CopyAttempt implements CopyOutput<BatchValues | Piece> {
     this.#settleEnd({ code, message, isFinal });
   }
 
-  #link(server: CopyServer, code: CopyFault): ServerLink {
-    const { name, clock, limits } = this.#options;
+  #link(server: CopyServer, name: string, code: CopyFault): ServerLink {
+    const { clock, limits } = this.#options;
     const onDown = (reason: string): void => this.#fail(code, reason, false);
     return new ServerLink({ ...limits, server, name, clock, onDown });
   }

@@ -39,6 +39,8 @@ export interface CopyProgress {
   readonly recopies: number;
   /** How many values were copied in pieces. */
   readonly largeValues: number;
+  /** About how much is left of those that are known so far. */
+  readonly largeBytesLeft: number;
   readonly restarts: number;
   /**
    * What the source tells of its writes: the writes themselves, or only which keys they change, where it refuses replicas. Then each

@@ -29,7 +29,10 @@ export class LargeValues {
   /** How many values were copied. One that was copied twice counts twice. */
   copiedCount = 0;
   readonly #options: LargeValuesOptions;
-  readonly #waiting: string[] = [];
+  readonly #waiting: { readonly key: string; readonly bytes: number }[] = [];
+  #addedCount = 0;
+  #firstRoundCount: number | null = null;
+  #currentBytesLeft = 0;
   /** How often each value was begun. */
   readonly #tries = new Map<string, number>();
   #current: ValuePieces | null = null;
@@ -40,15 +43,29 @@ export class LargeValues {
     this.#options = options;
   }
 
-  /** Adds a key. False: its value has to be copied in one piece. */
-  add(key: string): boolean {
+  /** An estimate, by the memory that the values take at the source. */
+  get bytesLeft(): number {
+    const current = this.#current === null ? 0 : Math.max(0, this.#currentBytesLeft);
+    return this.#waiting.reduce((sum, { bytes }) => sum + bytes, current);
+  }
+
+  /** Values that are added after the first call belong to later rounds. True: each of the others has had its turn. */
+  endFirstRound(): boolean {
+    this.#firstRoundCount ??= this.#addedCount;
+    const left = this.#waiting.length + (this.#current === null ? 0 : 1);
+    return this.#addedCount - left >= this.#firstRoundCount;
+  }
+
+  /** Adds a key whose value takes about so many bytes. False: it has to be copied in one piece. */
+  add(key: string, bytes: number): boolean {
     const { recopies } = this.#options.order;
     if (recopies.piecesOf(key) !== null) return true;
     const tries = (this.#tries.get(key) ?? 0) + 1;
     if (tries > TRIES_MAX) return false;
     this.#tries.set(key, tries);
     recopies.setAside(key, NOT_BEGUN);
-    this.#waiting.push(key);
+    this.#waiting.push({ key, bytes });
+    this.#addedCount += 1;
     return true;
   }
 
@@ -57,8 +74,11 @@ export class LargeValues {
     const { order, abilities } = this.#options;
     // Until all keys were copied once, a write such as LPOP would have the whole value copied again.
     if (this.#isAsked || !order.isScanned) return;
-    const key = this.#current === null ? this.#waiting.shift() : undefined;
-    if (key !== undefined) this.#current = new ValuePieces(key, abilities);
+    const next = this.#current === null ? this.#waiting.shift() : undefined;
+    if (next !== undefined) {
+      this.#current = new ValuePieces(next.key, abilities);
+      this.#currentBytesLeft = next.bytes;
+    }
     const pieces = this.#current;
     if (pieces === null) return;
     this.#isAsked = true;
@@ -82,6 +102,7 @@ export class LargeValues {
     const isFirst = pieces.kind === null;
     const writes = pieces.write(piece);
     if (pieces.kind === 'groups') return writes ?? [];
+    for (const { length } of writes ?? []) this.#currentBytesLeft -= length;
     if (isFirst) recopies.setAside(name, pieces.part);
     this.#isAsked = false;
     // Values of modules cannot be divided.

@@ -20,7 +20,7 @@ export interface SlotCopyOptions {
   readonly shared?: SharedSource;
   readonly destination: CopyServer;
   readonly slots: SlotRanges;
-  /** Connections to the servers are named `um-copy-`, followed by this. */
+  /** Connections are named `um-copy-` at the destination and `um-read-` at the source, followed by this. */
   readonly taskId: string;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -174,6 +174,7 @@ class Copy implements SlotCopy {
       destination,
       isMoving: this.#isMoving,
       name,
+      sourceName: `um-read-${taskId}`,
       clock,
       limits: this.#limits,
       isAllowed: this.#options.isAllowed ?? (() => Promise.resolve(true)),
@@ -214,6 +215,7 @@ const NO_PROGRESS: Omit<CopyProgress, 'restarts'> = {
   lagBytes: 0,
   recopies: 0,
   largeValues: 0,
+  largeBytesLeft: 0,
   follows: 'writes',
   silent: null,
 };

@@ -209,7 +209,7 @@ export class SourceReader {
     let partBytes = 0;
     for (const [index, size] of sizes.entries()) {
       const key = frames.key(index);
-      if (size > valueBytesMax && this.large.add(key)) continue;
+      if (size > valueBytesMax && this.large.add(key, size)) continue;
       if (partBytes > 0 && partBytes + size > DUMP_BYTES_MAX) {
         order.begin(frames.kind);
         this.#ask(part, 'dumps');
@@ -251,7 +251,7 @@ export class SourceReader {
         onRefused(values.error);
         return;
       }
-      if (frames.count === 1 && !this.large.add(frames.key(0))) {
+      if (frames.count === 1 && !this.large.add(frames.key(0), this.#options.valueBytesMax)) {
         const key = JSON.stringify(frames.key(0).slice(0, KEY_SHOWN_MAX));
         onTooLarge(`the value of ${key} is too large to be moved`);
         return;

@@ -26,6 +26,8 @@ export interface SlotSweep {
 }
 
 const KEYS_MAX = 200;
+/** A page takes the server a few milliseconds. What it takes beyond that was spent waiting for others, and needs no pause. */
+const PAGE_MS_MAX = 5;
 
 /** Deletes all keys of some slots. Nobody may write to these slots meanwhile. */
 export function sweepSlots(options: SweepOptions): SlotSweep {
@@ -71,7 +73,7 @@ class Sweep implements SlotSweep {
       const startedAt = clock.monotonicMs();
       const refusal = await this.#sweepPage();
       if (refusal !== null) return refuse('REFUSED', refusal);
-      const pause = (clock.monotonicMs() - startedAt) * (1 / busyShare - 1);
+      const pause = Math.min(PAGE_MS_MAX, clock.monotonicMs() - startedAt) * (1 / busyShare - 1);
       if (pause >= 1) await new Promise<void>((resolve) => clock.after(pause, resolve));
     }
     if (this.#keys.parts.isEnded) return accept(this.#keysDeleted);
