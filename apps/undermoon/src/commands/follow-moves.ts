@@ -24,7 +24,8 @@ import { printJson, printText } from './output.ts';
 const LOOK_MS = 500;
 /** Slots move on without a broker, so one that is started again need not end the command. */
 const BROKER_AWAY_MS = 60_000;
-const HEAD = ['FROM', 'TO', 'SLOTS', 'STATE', 'DONE', 'KEYS', 'MB/S', 'LEFT'] as const;
+const HEAD = ['FROM', 'TO', 'SLOTS', 'STATE', 'DONE', 'KEYS', 'MB/S', 'LAG', 'LEFT'] as const;
+const BAR_WIDTH = 10;
 
 /** A move as it was seen last. */
 interface Move extends MoveProgress {
@@ -180,9 +181,10 @@ function rowOf(move: Move, before: readonly Move[]): string[] {
     move.to,
     String(move.slotCount),
     move.state,
-    `${Math.floor(Math.min(move.done, 1) * 100)} %`,
+    `${'█'.repeat(Math.floor(move.done * BAR_WIDTH)).padEnd(BAR_WIDTH, '░')} ${Math.floor(move.done * 100)} %`,
     String(move.keys),
     (bytesPerSecond / 1e6).toFixed(1),
+    `${Math.ceil(move.lagBytes / 1000)} kB`,
     left,
   ];
 }

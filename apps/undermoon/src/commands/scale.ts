@@ -240,7 +240,7 @@ async function migrations({ broker, invocation }: Call): Promise<void> {
   if (others.length > 0) throw usage(`--${chosen.join(' and --')} exclude each other`);
   if (action === 'pause') await broker.pauseMigrations(name);
   if (action === 'resume') await broker.resumeMigrations(name);
-  if (action === 'cancel') await broker.cancelMigrations(name);
+  if (action === 'cancel') await broker.cancelMigrations(name).catch(explainUncancelled);
   const changes = Object.entries(SPEED_FIELDS)
     .filter(([flag]) => invocation.has(flag))
     .map(([flag, field]) => [field, `${bytesPerSecondOf(invocation, flag)}`] as const);
@@ -269,6 +269,17 @@ async function migrations({ broker, invocation }: Call): Promise<void> {
   if (limit > 0) printText(`each proxy sends ${limit} MB/s at most: "--limit 0" ends that`);
   if (speed > 0)
     printText(`each proxy copies ${speed} MB/s, whatever clients notice: "--speed 0" ends that`);
+}
+
+function explainUncancelled(error: unknown): never {
+  if (!(error instanceof BrokerClientError) || error.code !== 'MIGRATION_RUNNING') throw error;
+  const reason =
+    'their slots were handed over, or their source does not answer, or runs undermoon 0.6';
+  throw new CommandError(
+    'REFUSED',
+    `the broker refused: MIGRATION_RUNNING: the moves that are left have to finish: ${reason}`,
+    { cause: error },
+  );
 }
 
 /** The value of a flag in MB/s; 0: it was not given. */

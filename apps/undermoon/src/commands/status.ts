@@ -129,9 +129,11 @@ function clusterLines(snapshot: Snapshot, name: ClusterName): string[] {
   if (moves.length > 0) {
     const slotCount = moves.reduce((sum, move) => sum + move.slotCount, 0);
     lines.push(
-      `${indent}${slotCount} slots are being moved, ${Math.floor(doneShareOf(moves) * 100)} % done: "undermoon cluster migrations ${name}" shows more`,
+      `${indent}${slotCount} slots are being moved, ${Math.floor(doneShareOf(moves) * 100)} % done: "undermoon cluster migrations ${name}" lists all moves`,
     );
     const heldUp = moves.flatMap(({ progress }) => (progress === null ? [] : [progress]));
+    if (heldUp.some(({ state }) => state === 'paused'))
+      lines.push(`${indent}the moves are paused: its --resume goes on`);
     for (const move of heldUp) if (move.old !== '') lines.push(indent + oldEndText(move));
     for (const move of heldUp) if (move.problem !== '') lines.push(indent + heldUpText(move));
   }

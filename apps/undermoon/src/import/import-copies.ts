@@ -13,6 +13,7 @@ import { systemClock } from '@undermoon/runtime/node';
 import { intersectRanges } from '@undermoon/slots';
 
 import { CommandError, type CommandErrorCode } from '../errors.ts';
+import { copiedShareOf } from '../sight/move-progress.ts';
 import type { Credentials } from '../sight/node-probe.ts';
 import { slotsOf, type ImportSource } from './import-source.ts';
 import type { SourceServer } from './source-server.ts';
@@ -59,6 +60,9 @@ export class ImportCopies {
   readonly #target: ImportTarget;
   readonly #servers: readonly SourceServer[];
   readonly #parts: readonly Part[];
+  /** Those that have not copied everything once yet. */
+  readonly #copying = new Set<SlotCopy>();
+  #bytesPerSecond = 0;
 
   private constructor(
     source: ImportSource,
@@ -87,6 +91,7 @@ export class ImportCopies {
           // It would begin with the deletion of what was copied, and the source may be gone for good.
           limits: { restartsMax: 0 },
         });
+        this.#copying.add(copy);
         return { from: server.address, to: node.address, copy };
       });
     });
@@ -102,14 +107,15 @@ export class ImportCopies {
 
   /** For all copies together; 0: as fast as the clients of the source allow. */
   setSpeed(bytesPerSecond: number): void {
-    const fixed = bytesPerSecond / this.#parts.length;
-    for (const { copy } of this.#parts) copy.setSpeed({ fixed });
+    this.#bytesPerSecond = bytesPerSecond;
+    const fixed = bytesPerSecond / this.#copying.size;
+    for (const copy of this.#copying) copy.setSpeed({ fixed });
   }
 
   get progress(): readonly ImportProgress[] {
     return this.#parts.map(({ from, to, copy }) => {
-      const { phase, keysListed, keysTotal, keysCopied, bytesSent, lagBytes } = copy.progress;
-      const done = phase === 'following' ? 1 : Math.min(1, keysListed / Math.max(1, keysTotal));
+      const { phase, keysCopied, bytesSent, lagBytes } = copy.progress;
+      const done = this.#copying.has(copy) ? copiedShareOf(copy.progress) : 1;
       return { from, to, state: phase, done, keys: keysCopied, bytes: bytesSent, lagBytes };
     });
   }
@@ -123,6 +129,8 @@ export class ImportCopies {
       this.#parts.map(async (part) => {
         const outcome = await part.copy.ready;
         if (!outcome.ok) throw await this.#failed(part, outcome.message);
+        this.#copying.delete(part.copy);
+        this.setSpeed(this.#bytesPerSecond);
       }),
     );
     await this.#checkEnds().catch(toleratePause);
@@ -217,7 +225,7 @@ export class ImportCopies {
     if (ownersIn(await this.#target.masters()) === ownersIn(nodes)) return;
     throw new CommandError(
       'IMPORT',
-      `slots of cluster ${name} move or have moved to other servers, where later writes of the source would be missing: empty the cluster when the moves are over, and begin again`,
+      `slots of cluster ${name} move or have moved to other servers, by scaling or by a failover, where later writes of the source would be missing: empty the cluster when "undermoon status" shows it healthy and without moves, and begin again`,
     );
   }
 

@@ -6,7 +6,7 @@ export interface MoveProgress {
   readonly from: string;
   readonly to: string;
   readonly state: string;
-  /** Of the keys of the source, how many were looked at, from 0 to 1. */
+  /** An estimate, from 0 to 1; 1 only after the hand-over. */
   readonly done: number;
   readonly keys: number;
   readonly bytes: number;
@@ -32,18 +32,32 @@ export function parseMoveProgress(line: string): MoveProgress {
   const fields = new Map(facts.split(' ').map(pairOf));
   const numberOf = (name: string): number => Number(fields.get(name) ?? 0) || 0;
   const phase = fields.get('phase') ?? '';
-  const listed = numberOf('listed') / Math.max(1, numberOf('total'));
+  const copied = copiedShareOf({
+    keysListed: numberOf('listed'),
+    keysTotal: numberOf('total'),
+    bytesSent: numberOf('bytes'),
+    largeBytesLeft: numberOf('large'),
+  });
   return {
     from: fields.get('from') ?? '',
     to: fields.get('to') ?? '',
     state: phase === 'given' ? 'handed over' : phase,
-    done: phase === 'given' ? 1 : Math.min(1, listed),
+    done: phase === 'given' ? 1 : copied,
     keys: numberOf('keys'),
     bytes: numberOf('bytes'),
     lagBytes: numberOf('lag'),
     old: fields.get('old') ?? '',
     problem,
   };
+}
+
+/** How far a copy is that has not ended, from 0 to 0.99. Large values come last, and may be most of the data. */
+export function copiedShareOf(
+  copy: Readonly<Record<'keysListed' | 'keysTotal' | 'bytesSent' | 'largeBytesLeft', number>>,
+): number {
+  const { keysListed, keysTotal, bytesSent, largeBytesLeft } = copy;
+  const sent = largeBytesLeft === 0 ? 1 : bytesSent / (bytesSent + largeBytesLeft);
+  return Math.min(0.99, (sent * keysListed) / Math.max(1, keysTotal));
 }
 
 /** What the proxies say about one move. Of a move that undermoon 0.6 began, the destination knows most. */
@@ -59,7 +73,7 @@ export function progressBetween(
 /** Says that one end of a move is a proxy of undermoon 0.6. */
 export function oldEndText({ to, old }: MoveProgress): string {
   return old === 'source'
-    ? `slots for ${to} come from undermoon 0.6, by its protocol: the ownership first, then the keys`
+    ? `slots for ${to} come from undermoon 0.6, by its protocol: the ownership first, then the keys; such a move cannot be paused, limited or cancelled`
     : `slots for ${to} go to undermoon 0.6: their source does the work of both ends`;
 }
 
