@@ -84,6 +84,7 @@ it('previews, adds, rebalances, pauses and cancels', { timeout: 240_000 }, async
     cluster: 'demo',
     isPaused: false,
     limit: 0,
+    speed: 0,
     migrations: [
       { from: '10.0.0.1:7001', to: '10.0.0.3:7001', slots: '4096-8191', isRunning: true },
     ],
