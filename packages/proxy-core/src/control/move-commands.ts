@@ -6,7 +6,7 @@ import { taskEndOf } from '../core/migration/task-end.ts';
 import { errorReply, REPLY_OK } from '../core/text/replies.ts';
 import type { ControlState } from './control-state.ts';
 import { wordAt, wordsFrom, writeError } from './command-words.ts';
-import { MOVE_VERSION } from '../migration/migration-source.ts';
+import { MOVE_VERSION, SUBCOMMANDS } from '../migration/migration-source.ts';
 import type { MoveVerb } from '../migration/migration-destination.ts';
 
 const VERBS: ReadonlyMap<string, MoveVerb> = new Map([
@@ -14,7 +14,6 @@ const VERBS: ReadonlyMap<string, MoveVerb> = new Map([
   ['PRESWITCH', 'prepare'],
   ['FINALSWITCH', 'take'],
 ]);
-const OLD_VERBS = { claim: 'PRECHECK', prepare: 'PRESWITCH', take: 'FINALSWITCH' } as const;
 
 /** Whether this is a question from the source of a migration, in the form of this version or of 0.6. */
 export function isMoveCommand(args: readonly Buffer[]): boolean {
@@ -35,7 +34,7 @@ export async function answerMove(
     return writer.take();
   }
   if (wordAt(args, 2) === OLD_VERSION) {
-    const isAgreed = await mover.old.answer(OLD_VERBS[verb], taskEndOf(task.value)?.id ?? '');
+    const isAgreed = await mover.old.answer(SUBCOMMANDS[verb], taskEndOf(task.value)?.id ?? '');
     if (isAgreed === null) return errorReply('TASK_NOT_FOUND');
     return isAgreed ? REPLY_OK : errorReply('NOT_READY_FOR_SWITCHING');
   }

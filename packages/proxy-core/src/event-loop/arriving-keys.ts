@@ -1,6 +1,5 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
-import { keySlot } from '@undermoon/slots';
-import { hasSlot } from '../core/migration/old-protocol.ts';
+import { hasSlot, keySlot } from '@undermoon/slots';
 import type { SharedServer } from '../core/routing/routing-table.ts';
 
 /** Beyond this the names of all keys that have arrived are forgotten, and asked for again. */

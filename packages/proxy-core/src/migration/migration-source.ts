@@ -23,7 +23,11 @@ import type { MoveVerb } from './migration-destination.ts';
 
 /** The commands are those of the original undermoon, but with a version of their own. */
 export const MOVE_VERSION = 'mgr-1.0';
-const SUBCOMMANDS = { claim: 'PRECHECK', prepare: 'PRESWITCH', take: 'FINALSWITCH' } as const;
+export const SUBCOMMANDS = {
+  claim: 'PRECHECK',
+  prepare: 'PRESWITCH',
+  take: 'FINALSWITCH',
+} as const;
 /** How long clients wait for the end of the copy. After that they go on, and the hand-over is tried again later. */
 const HOLD_MS_MAX = 250;
 /** By then the code is as quick as it gets. */

@@ -1,7 +1,7 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { type RespValue, textOf } from '@undermoon/resp';
-import { keySlot, type SlotRanges } from '@undermoon/slots';
-import { hasSlot, unexplained } from '../core/migration/old-protocol.ts';
+import { hasSlot, keySlot, type SlotRanges } from '@undermoon/slots';
+import { unexplained } from '../core/migration/old-protocol.ts';
 import type { TaskEnd } from '../core/migration/task-end.ts';
 import type { MoveRecord } from '../core/migration/task-record.ts';
 import { RedisControlClient } from '../replication/redis-control-client.ts';

@@ -1,6 +1,5 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
-import { equalRanges, keySlot } from '@undermoon/slots';
-import { hasSlot } from '../core/migration/old-protocol.ts';
+import { equalRanges, hasSlot, keySlot } from '@undermoon/slots';
 import type { TaskEnd } from '../core/migration/task-end.ts';
 import type { MovedSlots } from '../core/migration/task-routes.ts';
 import type { RoutingTable, SharedServer } from '../core/routing/routing-table.ts';

@@ -1,4 +1,5 @@
 import { encodeCommand, type RequestScanner } from '@undermoon/resp';
+import { hasSlot } from '@undermoon/slots';
 import { argumentsOf, wordAt } from '../../core/commands/command-argument.ts';
 import {
   isFunctionCall,
@@ -9,7 +10,6 @@ import {
 import { COMMAND_ID } from '../../core/commands/command-table.generated.ts';
 import { SLOT_NONE } from '../../core/commands/command-keys.ts';
 import { farSlotOf, guardedScript } from '../../core/scripts/script-guard.ts';
-import { hasSlot } from '../../core/migration/old-protocol.ts';
 import { errorReply } from '../../core/text/replies.ts';
 import { slotsOfKeys } from '../../forwarding/shard-slots.ts';
 import { ownSlots } from '../../forwarding/own-slots.ts';

@@ -76,10 +76,6 @@ export function withOldEntry(
   return withRecordEntry(record, { ranges, state, attempt: OLD_VERSION, run: '' });
 }
 
-export function hasSlot(ranges: SlotRanges, slot: number): boolean {
-  return ranges.some(([start, end]) => start <= slot && slot <= end);
-}
-
 function copiesIn(record: MoveRecord): MoveRecord {
   return record.filter(({ state }) => state === 'staged' || state === 'given');
 }
