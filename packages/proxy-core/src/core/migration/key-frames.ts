@@ -36,7 +36,7 @@ export class KeyFrames implements Batch {
   }
 
   get end(): number {
-    return this.ends[this.ends.length - 1] ?? 0;
+    return this.startOf(this.ends.length);
   }
 
   get keys(): readonly string[] {
@@ -69,7 +69,8 @@ export class KeyFrames implements Batch {
   /** Adds the key whose frame is `source[start, end)`. */
   add(source: Uint8Array, start: number, end: number): void {
     let at = this.#reserve(end - start);
-    for (let from = start; from < end; from++) this.bytes[at++] = source[from] ?? 0;
+    const { bytes } = this;
+    for (let from = start; from < end; from++) bytes[at++] = source[from] ?? 0;
     this.ends.push(at);
   }
 

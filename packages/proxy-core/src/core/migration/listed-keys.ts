@@ -29,7 +29,7 @@ export class ListedKeys {
     this.parts.onPage(part, reply.text());
     const count = reply.header();
     this.listedCount += count;
-    let batch = this.#batches[this.#batches.length - 1];
+    let batch = this.#batches.at(-1);
     for (let i = 0; i < count; i++) {
       const frameStart = reply.at;
       const length = reply.integer();

@@ -40,6 +40,13 @@ const EXPIRETIME = '*2\r\n$11\r\nPEXPIRETIME\r\n';
 const TTL = '*2\r\n$4\r\nPTTL\r\n';
 const DUMP = '*2\r\n$4\r\nDUMP\r\n';
 const EXEC = '*1\r\n$4\r\nEXEC\r\n';
+/**
+ * Valkey fetches up to so many keys of a command from memory side by side (`prefetch-batch-max-size`), and waits for each of the others in
+ * turn. With one MGET for the whole batch, reading takes it half as long again.
+ */
+const MGET_KEYS = 16;
+const mgetOf = (keys: number): string => `*${keys + 1}\r\n$4\r\nMGET\r\n`;
+const FULL_MGET = mgetOf(MGET_KEYS);
 const ITEM_BYTES_MAX = EXPIRETIME.length;
 const EXPIRES = /^db0:.*\bexpires=([1-9])/m;
 /** The first RDB type for hashes with expiring fields, which Redis 7.4 and Valkey 9 have. */
@@ -55,10 +62,10 @@ const CR = 13;
  */
 export function askBatch(frames: KeyFrames, plan: ReadPlan): { frame: Buffer; skipped: number } {
   const { count, end, bytes } = frames;
-  const mget = `*${count + 1}\r\n$4\r\nMGET\r\n`;
-  const questions = (plan.form === 'strings' ? 0 : 1) + (plan.expiry === 'none' ? 0 : 1);
+  const reads = plan.form === 'strings' ? Math.ceil(count / MGET_KEYS) : count;
+  const expiryBytes = plan.expiry === 'none' ? 0 : end + count * ITEM_BYTES_MAX;
   // Large buffers that are too large cost more in the garbage collector than all the rest.
-  const request = Buffer.allocUnsafe(end + questions * (end + count * ITEM_BYTES_MAX) + 256);
+  const request = Buffer.allocUnsafe(end + reads * ITEM_BYTES_MAX + expiryBytes + 256);
   let at = request.write(HEAD, 0, 'latin1');
   const each = (command: string): void => {
     for (let i = 0; i < count; i++) {
@@ -69,14 +76,16 @@ export function askBatch(frames: KeyFrames, plan: ReadPlan): { frame: Buffer; sk
   const asksClock = plan.expiry === 'at' ? '' : plan.expiry === 'in' ? TIME : KEYSPACE;
   at += request.write(asksClock, at, 'latin1');
   if (plan.form === 'strings') {
-    at += request.write(mget, at, 'latin1');
-    at += bytes.copy(request, at, 0, end);
+    for (let from = 0; from < count; from += MGET_KEYS) {
+      const keys = Math.min(MGET_KEYS, count - from);
+      at += request.write(keys === MGET_KEYS ? FULL_MGET : mgetOf(keys), at, 'latin1');
+      at += bytes.copy(request, at, frames.startOf(from), frames.ends[from + keys - 1]);
+    }
   } else {
     each(DUMP);
   }
   if (plan.expiry !== 'none') each(plan.expiry === 'at' ? EXPIRETIME : TTL);
   at += request.write(EXEC, at, 'latin1');
-  const reads = plan.form === 'strings' ? 1 : count;
   const skipped = 2 + (asksClock === '' ? 0 : 1) + reads + (plan.expiry === 'none' ? 0 : count);
   return { frame: request.subarray(0, at), skipped };
 }
@@ -96,11 +105,11 @@ export function readBatch(
   let now = 0;
   if (plan.expiry === 'in') now = readTime(reply);
   else if (plan.expiry === 'none' && EXPIRES.test(reply.text())) return { fault: 'expiring' };
-  if (plan.form === 'strings') reply.header();
   const { count } = frames;
   const starts = new Int32Array(count);
   const ends = new Int32Array(count);
   for (let i = 0; i < count; i++) {
+    if (plan.form === 'strings' && i % MGET_KEYS === 0 && reply.isList) reply.header();
     const from = reply.at;
     if (bytes[from] === MINUS) return { error: errorAt(bytes, from) };
     reply.skip();

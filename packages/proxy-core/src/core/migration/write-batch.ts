@@ -1,8 +1,7 @@
 import type { Buffer } from 'node:buffer';
 import type { BatchValues } from './read-batch.ts';
 
-/** For short pieces a loop is faster than a call of `copy`. */
-const LOOP_COPY_BYTES_MAX = 64;
+/** The most that a command takes besides its key and its value. */
 const COMMAND_BYTES_MAX = 96;
 const SET = '*3\r\n$3\r\nSET\r\n';
 const SET_EXPIRING = '*5\r\n$3\r\nSET\r\n';
@@ -20,42 +19,50 @@ export interface WriteFrame {
 }
 
 /**
- * The commands that write the values of a batch. Strings without an expiry are written by one MSET, which costs both
+ * The commands that write the values of a batch. Strings without an expiry are written by MSET, which costs both
  * sides least. `take`: returns a buffer of at least that size.
  */
 export function writeBatch(values: BatchValues, take: (size: number) => Buffer): WriteFrame {
-  const { frames, starts, ends, expiries } = values;
-  const { count } = frames;
-  let size = COMMAND_BYTES_MAX;
-  for (let i = 0; i < count; i++) {
-    const keyBytes = (frames.ends[i] ?? 0) - frames.startOf(i);
-    const start = starts[i] ?? -1;
-    size += keyBytes + COMMAND_BYTES_MAX + (start < 0 ? 0 : (ends[i] ?? 0) - start);
-  }
-  const out = new Output(take(size), values);
+  const { frames, starts, expiries } = values;
+  const out = new Output(values, take);
   const missing: number[] = [];
   const lasting: number[] = [];
-  for (let i = 0; i < count; i++) {
+  for (let i = 0; i < frames.count; i++) {
     const expiry = expiries?.[i] ?? -1;
     if ((starts[i] ?? -1) < 0) missing.push(i);
     else if (values.form === 'dumps') out.restore(i, expiry);
     else if (expiry < 0) lasting.push(i);
-    else out.set(i, expiry);
+    else {
+      out.setAll(lasting.splice(0));
+      out.set(i, expiry);
+    }
   }
-  if (lasting.length > 0) out.setAll(lasting);
+  out.setAll(lasting);
   if (values.form === 'dumps' && missing.length > 0) out.delete(missing);
   const otherKeys = values.form === 'strings' ? missing.map((index) => frames.key(index)) : [];
   return { bytes: out.bytes, length: out.at, commands: out.commands, otherKeys };
 }
 
+/**
+ * All values are copied at once, behind the room that keys and commands can take, and then moved to their places. A copy between two
+ * buffers makes an object, which costs more than a small value. So values have to be written in their order, or one would overwrite another.
+ */
 class Output {
   readonly bytes: Buffer;
   at = 0;
   commands = 0;
   readonly #values: BatchValues;
+  /** From the place of a value in the answer to that of its copy. */
+  readonly #shift: number;
 
-  constructor(bytes: Buffer, values: BatchValues) {
-    this.bytes = bytes;
+  constructor(values: BatchValues, take: (size: number) => Buffer) {
+    const { frames, bytes, starts, ends } = values;
+    const end = ends.at(-1) ?? 0;
+    const start = starts.find((at) => at >= 0) ?? end;
+    const room = frames.end + (frames.count + 1) * COMMAND_BYTES_MAX;
+    this.bytes = take(room + end - start);
+    bytes.copy(this.bytes, room, start, end);
+    this.#shift = room - start;
     this.#values = values;
   }
 
@@ -68,6 +75,7 @@ class Output {
   }
 
   setAll(indexes: readonly number[]): void {
+    if (indexes.length === 0) return;
     this.#text(indexes.length === 1 ? SET : `*${2 * indexes.length + 1}\r\n$4\r\nMSET\r\n`);
     for (const index of indexes) {
       this.#key(index);
@@ -92,25 +100,25 @@ class Output {
     this.commands += 1;
   }
 
+  /** For so few bytes a loop is faster than any call. */
   #key(index: number): void {
     const { frames } = this.#values;
-    this.#copy(frames.bytes, frames.startOf(index), frames.ends[index] ?? 0);
+    const from = frames.bytes;
+    const to = this.bytes;
+    const end = frames.ends[index] ?? 0;
+    let { at } = this;
+    for (let i = frames.startOf(index); i < end; i++) to[at++] = from[i] ?? 0;
+    this.at = at;
   }
 
   #value(index: number): void {
-    const { bytes, starts, ends } = this.#values;
-    this.#copy(bytes, starts[index] ?? 0, ends[index] ?? 0);
+    const start = this.#values.starts[index] ?? 0;
+    const end = this.#values.ends[index] ?? 0;
+    this.bytes.copyWithin(this.at, start + this.#shift, end + this.#shift);
+    this.at += end - start;
   }
 
   #text(text: string): void {
     this.at += this.bytes.write(text, this.at, 'latin1');
-  }
-
-  #copy(from: Buffer, start: number, end: number): void {
-    if (end - start > LOOP_COPY_BYTES_MAX) {
-      this.at += from.copy(this.bytes, this.at, start, end);
-      return;
-    }
-    for (let i = start; i < end; i++) this.bytes[this.at++] = from[i] ?? 0;
   }
 }

@@ -44,5 +44,5 @@ export async function askTraits(link: ServerLink): Promise<SourceTraits> {
  */
 function isLikeRedis(info: string): boolean {
   const isOther = /^(?!redis_|valkey_|gcc_)\w+_version:/m.test(info);
-  return !isOther && /^redis_mode:standalone\r?$/m.test(info);
+  return !isOther && /^(redis|server)_mode:standalone\r?$/m.test(info);
 }
