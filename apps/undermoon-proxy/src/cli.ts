@@ -9,6 +9,8 @@ import { PROXY_PROGRAM } from './settings.ts';
 // A proxy leaves next to nothing for the garbage collector to move, so helpers gain nothing. Where all cores are busy, the
 // event loop waits for them: 5 ms and more instead of 2 at most.
 setFlagsFromString('--no-parallel-scavenge');
+// Otherwise code that has not run for a while is compiled anew when it is needed: at a failover or a hand-over, while clients wait.
+setFlagsFromString('--no-flush-bytecode');
 
 await runProgram({
   program: PROXY_PROGRAM,

@@ -1,6 +1,6 @@
 import { encodeMigrationTask } from '@undermoon/cluster-meta';
 import type { RespValue } from '@undermoon/resp';
-import type { CancelTimer } from '@undermoon/runtime';
+import { type CancelTimer, type Outcome, refuse } from '@undermoon/runtime';
 import { SLOT_COUNT } from '@undermoon/slots';
 import type { MovedSlots } from '../core/migration/task-routes.ts';
 import type { TaskEnd } from '../core/migration/task-end.ts';
@@ -17,7 +17,7 @@ import {
 } from '../core/migration/task-source.ts';
 import { RedisControlClient } from '../replication/redis-control-client.ts';
 import { DOUBT_MS_MAX, type MigrationContext } from './migration-context.ts';
-import type { CopySpeed } from './copy/copy-types.ts';
+import type { CopyFault, CopySpeed } from './copy/copy-types.ts';
 import { type SlotCopy, startSlotCopy } from './copy/slot-copy.ts';
 import type { MoveVerb } from './migration-destination.ts';
 
@@ -28,10 +28,10 @@ export const SUBCOMMANDS = {
   prepare: 'PRESWITCH',
   take: 'FINALSWITCH',
 } as const;
-/** How long clients wait for the end of the copy. After that they go on, and the hand-over is tried again later. */
-const HOLD_MS_MAX = 250;
 /** By then the code is as quick as it gets. */
 const REHEARSALS = 10;
+/** While clients go on writing, the copy may never catch up. */
+const REHEARSAL_MS = 10;
 /** Closing the connections of a copy takes milliseconds. */
 const STOP_DELAY_MS = 100;
 
@@ -217,7 +217,8 @@ export class MigrationSource {
         this.#copy = null;
         break;
       case 'finish':
-        void this.#finish();
+        if (this.#copy === null) this.#on({ kind: 'copy-failed', attempt: this.#state.attempt });
+        else void this.#finish(this.#copy, effect.ms);
         break;
     }
   }
@@ -295,7 +296,7 @@ export class MigrationSource {
     copy.setSpeed(this.#speed);
     if (this.#state.isPaused) copy.pause();
     const ready = await copy.ready;
-    if (ready.ok) await this.#rehearse();
+    if (ready.ok) await this.#rehearse(copy);
     else if (!this.#isStopped) this.#context.complain(this.end, ready.message);
     this.#on({ kind: ready.ok ? 'copied' : 'copy-failed', attempt });
   }
@@ -304,40 +305,43 @@ export class MigrationSource {
    * Goes through the steps of the hand-over before anybody has to wait for them. Code that was not used for a while takes several times as
    * long.
    */
-  async #rehearse(): Promise<void> {
+  async #rehearse(copy: SlotCopy): Promise<void> {
     for (let count = 0; count < REHEARSALS; count++) {
       this.#context.onRoutes();
-      await this.#context.settle(null);
+      await this.#catchUp(copy, REHEARSAL_MS);
+      this.#goOn(copy);
+      if (this.#isStopped || this.#copy !== copy) return;
       const { answer } = await this.#ask('prepare');
       // The hand-over will find out what is wrong.
       if (this.#isStopped || answer !== 'ready') return;
     }
   }
 
-  async #finish(): Promise<void> {
-    const { clock } = this.#context;
+  async #finish(copy: SlotCopy, ms: number): Promise<void> {
     const { attempt } = this.#state;
-    const copy = this.#copy;
-    const until = clock.monotonicMs() + HOLD_MS_MAX;
-    const tooLate = new Promise<boolean>((resolve) => {
-      clock.after(HOLD_MS_MAX, () => resolve(false));
-    });
-    const isSettled = await Promise.race([
-      this.#context.settle(this.end.meta.srcNodeAddress),
-      tooLate,
-    ]);
-    const timeoutMs = until - clock.monotonicMs();
-    if (!isSettled || copy === null || timeoutMs <= 0) {
-      this.#on({ kind: 'late', attempt });
-      return;
-    }
-    const finished = await copy.finish({ timeoutMs });
+    const finished = await this.#catchUp(copy, ms);
     const isLate = !finished.ok && finished.code === 'TIMED_OUT';
-    if (isLate) {
-      copy.resume();
-      if (this.#state.isPaused) copy.pause();
-    } else if (!finished.ok) this.#context.complain(this.end, finished.message);
+    if (isLate) this.#goOn(copy);
+    else if (!finished.ok) this.#context.complain(this.end, finished.message);
     this.#on({ kind: finished.ok ? 'finished' : isLate ? 'late' : 'copy-failed', attempt });
+  }
+
+  /** Lets the destination get the writes of all commands that were sent to the source so far. After that the copy stands still. */
+  async #catchUp(copy: SlotCopy, ms: number): Promise<Outcome<void, CopyFault>> {
+    const { clock } = this.#context;
+    const until = clock.monotonicMs() + ms;
+    const isSettled = await new Promise<boolean>((resolve) => {
+      clock.after(ms, () => resolve(false));
+      void this.#context.settle(this.end.meta.srcNodeAddress).then(resolve);
+    });
+    const timeoutMs = until - clock.monotonicMs();
+    if (isSettled && timeoutMs > 0) return copy.finish({ timeoutMs });
+    return refuse('TIMED_OUT', 'the source has not answered all commands');
+  }
+
+  #goOn(copy: SlotCopy): void {
+    copy.resume();
+    if (this.#state.isPaused) copy.pause();
   }
 }
 

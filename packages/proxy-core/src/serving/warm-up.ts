@@ -5,6 +5,7 @@ import { keySlot } from '@undermoon/slots';
 import type { CommandHeads } from '../core/commands/command-heads.ts';
 import { isArityOk, singleKeyIndex } from '../core/commands/command-keys.ts';
 import { lookupCommand } from '../core/commands/command-lookup.ts';
+import { withMovedSlots } from '../core/migration/task-routes.ts';
 import type { SlotMarks } from '../core/routing/held-slots.ts';
 import {
   buildRoutingTable,
@@ -135,6 +136,9 @@ export function warmUpSwap(loop: TableUser): void {
   };
   // The table comes in the form in which threads pass it on.
   loop.useTable(takeTable(shareTable(table)));
-  loop.useTable(table);
+  // Clients wait for these changes when slots are handed over.
+  const ranges = [[0, 0]] as const;
+  loop.useTable(withMovedSlots(table, [{ ranges, owner: { kind: 'open' } }]));
+  loop.useTable(withMovedSlots(table, [{ ranges, owner: { kind: 'server', address } }]));
   loop.useTable(EMPTY_TABLE);
 }

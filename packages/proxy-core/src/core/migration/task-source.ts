@@ -73,11 +73,18 @@ export type SourceEffect =
   | { readonly kind: 'copy' | 'stop-copy' }
   /**
    * Waits for the commands that clients sent before, lets the destination get all of their writes, and ends the copy.
+   * After `ms` it is late.
    */
-  | { readonly kind: 'finish' };
+  | { readonly kind: 'finish'; readonly ms: number };
 
 type SourceStep = Step<SourceTask, SourceEffect>;
 
+/**
+ * How long clients wait for the end of the copy at each try. It mostly takes 2 or 3 ms. If it takes longer, some process is probably
+ * busy for a moment, and it is better to let clients go on than to have them wait for that.
+ */
+const HOLDS_MS: readonly number[] = [6, 6, 6, 12, 50];
+const HOLD_MS_MAX = 250;
 const PAUSE_MS_MIN = 10;
 const PAUSE_MS_MAX = 2000;
 const PREPARING_PAUSE_MS = 50;
@@ -174,7 +181,7 @@ function due(state: SourceTask): SourceStep {
 function hold(state: SourceTask): SourceStep {
   if (state.isPaused) return { state: { ...state, isCopied: true }, effects: [] };
   const next: SourceTask = { ...state, phase: 'holding', isCopied: false };
-  return { state: next, effects: [{ kind: 'finish' }] };
+  return { state: next, effects: [{ kind: 'finish', ms: HOLDS_MS[state.failures] ?? HOLD_MS_MAX }] };
 }
 
 function prepare(state: SourceTask): SourceStep {

@@ -189,7 +189,7 @@ export class CopyAttempt implements CopyOutput<BatchValues | Piece> {
   /** Writes everything up to the present offset of the source, then nothing more. False: that took too long. */
   async finish(timeoutMs: number): Promise<boolean> {
     const { clock } = this.#options;
-    const deadline = clock.monotonicMs() + timeoutMs;
+    let isAwaited = true;
     const isDone = new Promise<boolean>((resolve) => {
       const cancel = clock.after(timeoutMs, () => resolve(false));
       this.#askEnd((offset) => {
@@ -197,11 +197,12 @@ export class CopyAttempt implements CopyOutput<BatchValues | Piece> {
           cancel();
           resolve(true);
         };
-        if (clock.monotonicMs() < deadline) this.#finishing = { offset, settle };
+        if (isAwaited) this.#finishing = { offset, settle };
         this.#step();
       });
     });
     const result = await Promise.race([isDone, this.ended.then(() => false)]);
+    isAwaited = false;
     this.#finishing = null;
     return result;
   }
