@@ -13,6 +13,7 @@ import { lastLines } from './last-lines.ts';
 import { programFile, type ProgramName } from './programs.ts';
 import {
   type CoordinatorPart,
+  isAlive,
   type ProxyPart,
   type RunningCluster,
   startOrExplain,
@@ -143,9 +144,7 @@ export class ProgramCluster implements RunningCluster {
   /** Starts those of a proxy's Redis servers again that have ended, without data. */
   async startServers(proxyIndex: number): Promise<void> {
     const servers = this.#servers.slice(proxyIndex * 2, proxyIndex * 2 + 2);
-    await Promise.all(
-      servers.filter(({ isRunning }) => !isRunning).map((server) => server.restart()),
-    );
+    await Promise.all(servers.filter(({ pid }) => !isAlive(pid)).map((server) => server.restart()));
   }
 
   /** Kills a proxy's Redis servers and starts them again, without data. */

@@ -54,11 +54,15 @@ export async function startOrExplain<T extends RunningCluster & { start(): Promi
 }
 
 /** Sends SIGKILL to a proxy, and to its Redis servers if asked to, and waits for the end of all. Returns the time before the first signal. */
-export async function killProxy(
+export function killProxy(
   proxy: ProxyPart,
   { withRedis }: { readonly withRedis: boolean },
 ): Promise<number> {
-  const pids = [proxy.pid, ...(withRedis ? proxy.redis.map(({ pid }) => pid) : [])];
+  return killAll([proxy.pid, ...(withRedis ? proxy.redis.map(({ pid }) => pid) : [])]);
+}
+
+/** The same for any processes. */
+export async function killAll(pids: readonly number[]): Promise<number> {
   const killedAt = performance.now();
   for (const pid of pids) process.kill(pid, 'SIGKILL');
   await until('the killed processes are gone', () => !pids.some(isAlive), { timeoutMs: 5000 });

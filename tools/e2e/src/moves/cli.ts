@@ -1,9 +1,10 @@
 import { parseArgs } from 'node:util';
 import { numberArgument, parseToolArguments, refuseArguments } from '@undermoon/testkit';
-import { playSchedule, type ScheduleResult } from './schedule.ts';
+import { playSchedule, resultOf, type ScheduleResult } from './schedule.ts';
 import { SCHEDULES } from './all-schedules.ts';
+import { MANY_LISTS, playManyLists } from './many-lists.ts';
 
-const USAGE = 'usage: migration-test [T1 T2 …] [--scale N] [--json]';
+const USAGE = 'usage: migration-test [T1 T2 … lists] [--scale N] [--json]';
 
 const { values, positionals } = parseToolArguments(USAGE, (args) =>
   parseArgs({
@@ -16,15 +17,17 @@ const { values, positionals } = parseToolArguments(USAGE, (args) =>
   }),
 );
 const scale = numberArgument(USAGE, 'scale', values.scale, { isWhole: true, min: 1 });
-const unknown = positionals.find((name) => !SCHEDULES.some((schedule) => schedule.name === name));
+const plays = new Map(SCHEDULES.map((one) => [one.name, () => playSchedule(one, scale)]));
+plays.set(MANY_LISTS.name, () => resultOf(MANY_LISTS, playManyLists));
+const unknown = positionals.find((name) => !plays.has(name));
 if (unknown !== undefined) refuseArguments(USAGE, `there is no schedule ${unknown}`);
 
 const results: ScheduleResult[] = [];
-for (const schedule of SCHEDULES) {
-  if (positionals.length > 0 && !positionals.includes(schedule.name)) continue;
-  const result = await playSchedule(schedule, scale);
+for (const [name, play] of plays) {
+  if (positionals.length > 0 && !positionals.includes(name)) continue;
+  const result = await play();
   results.push(result);
-  const { name, title, outcome, seconds, reason } = result;
+  const { title, outcome, seconds, reason } = result;
   const detail = reason === '' ? '' : `\n      ${reason}`;
   if (!values.json) console.info(`${name.padEnd(4)} ${outcome} (${seconds} s): ${title}${detail}`);
 }

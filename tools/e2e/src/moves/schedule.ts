@@ -17,7 +17,7 @@ export interface ScheduleResult {
   readonly title: string;
   readonly outcome: 'passed' | 'failed' | 'not covered';
   readonly seconds: number;
-  /** What went wrong, or why it is not covered. */
+  /** What went wrong, why it is not covered, or what was counted. */
   readonly reason: string;
 }
 
@@ -33,17 +33,30 @@ export async function playSchedule(schedule: Schedule, scale: number): Promise<S
   if (typeof run === 'string') {
     return { name, title, outcome: 'not covered', seconds: 0, reason: run };
   }
+  return resultOf(schedule, async () => {
+    const field = await MoveField.start({ proxies: 2, ...schedule.field });
+    try {
+      await run(field, scale);
+      return '';
+    } finally {
+      await field.stop();
+    }
+  });
+}
+
+/** `play` throws when a promise is broken, and may return what is worth telling. */
+export async function resultOf(
+  { name, title }: Pick<Schedule, 'name' | 'title'>,
+  play: () => Promise<string>,
+): Promise<ScheduleResult> {
   const since = performance.now();
   const secondsSince = (): number => Math.round((performance.now() - since) / 100) / 10;
-  const field = await MoveField.start({ proxies: 2, ...schedule.field });
   try {
-    await run(field, scale);
-    return { name, title, outcome: 'passed', seconds: secondsSince(), reason: '' };
+    const reason = await play();
+    return { name, title, outcome: 'passed', seconds: secondsSince(), reason };
   } catch (error) {
     const reason = error instanceof Error ? error.message : String(error);
     return { name, title, outcome: 'failed', seconds: secondsSince(), reason };
-  } finally {
-    await field.stop();
   }
 }
 

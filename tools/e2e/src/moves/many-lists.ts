@@ -1,0 +1,137 @@
+import { textOf } from '@undermoon/resp';
+import { untilCopiesAreFresh, untilHealthy } from '../cluster-state.ts';
+import { openIoredis } from '../ioredis-client.ts';
+import { ask } from '../node-facts.ts';
+import { openNodeRedis } from '../node-redis-client.ts';
+import { type ProgramCluster, startProgramCluster } from '../program-cluster.ts';
+import { killAll, type ProxyPart } from '../running-cluster.ts';
+import { until, within } from '../until.ts';
+import { ListPushers } from './list-pushers.ts';
+import {
+  askAbout,
+  beginScaling,
+  revive,
+  untilNothingMoves,
+  type Victim,
+  VICTIMS,
+} from './scaling-faults.ts';
+import { demand } from './schedule.ts';
+
+export const MANY_LISTS = {
+  name: 'lists',
+  title: 'stock clients push to 50,000 lists while a cluster grows and shrinks and its parts die',
+} as const;
+
+const PORT = 27_800;
+const LISTS = 50_000;
+const PUSHES_MIN = 200_000;
+const WAIT_MS = 120_000;
+/** A victim dies when so many lists of the first move have arrived, of about 12,500. */
+const ARRIVED_LISTS = 1000;
+
+const hostOf = (proxy: ProxyPart): number[] => [proxy, ...proxy.redis].map(({ pid }) => pid);
+
+/** These stay dead until others have taken their place. */
+const REPLACED: readonly Victim[] = [
+  ["the source's host", ({ source }) => hostOf(source.proxy)],
+  ["the destination's host", ({ destination }) => hostOf(destination.proxy)],
+  ["the destination's Redis server, for good,", ({ destination }) => [destination.server.pid]],
+  ["the source's Redis server, for good,", ({ source }) => [source.server.pid]],
+];
+
+/** The cluster grows and shrinks in turn. Null: nobody dies, so no client may see an error. */
+const ROUNDS: readonly (Victim | null)[] = [
+  null,
+  null,
+  ...VICTIMS,
+  ...REPLACED,
+  ['the broker', (_, { brokerPid }) => [brokerPid]],
+];
+
+/** Throws unless every acknowledged element is at the place that its reply named. Returns what was counted. */
+export async function playManyLists(): Promise<string> {
+  const cluster = await startProgramCluster({ port: PORT, proxyCount: 6 });
+  try {
+    // Otherwise the last writes of a server die with it, whether slots move or not.
+    await askAbout(cluster, 'PATCH', `config/${cluster.clusterName}`, { durability: 'replicated' });
+    await untilWhole(cluster);
+    return await pushWhileScaling(cluster);
+  } catch (error) {
+    console.error(cluster.logTails());
+    throw error;
+  } finally {
+    await cluster.stop();
+  }
+}
+
+async function pushWhileScaling(cluster: ProgramCluster): Promise<string> {
+  const nodes = cluster.proxies.map(({ address }) => address);
+  const clients = await Promise.all([
+    openIoredis({ nodes, protocol: 2 }),
+    openNodeRedis({ nodes, protocol: 3 }),
+  ]);
+  const pushers = new ListPushers(clients, LISTS);
+  try {
+    await until('all lists are there', () => pushers.hasAllLists, { timeoutMs: WAIT_MS });
+    for (const [index, victim] of ROUNDS.entries()) {
+      await scale(cluster, pushers, index % 2 === 0 ? 8 : 4, victim);
+    }
+    const isEnough = (): boolean => pushers.acknowledgedCount >= PUSHES_MIN;
+    await until('enough was pushed', isEnough, { timeoutMs: WAIT_MS });
+    await within('every push has its reply', pushers.stop(), WAIT_MS);
+    const flaws = await pushers.findFlaws();
+    demand(flaws.length === 0, `${flaws.length} flaws: ${flaws.slice(0, 3).join('; ')}`);
+    return `${pushers.acknowledgedCount} RPUSH acknowledged, none lost; ${pushers.errorCount} errors during faults`;
+  } finally {
+    void pushers.stop();
+    await Promise.all(clients.map((client) => client.close()));
+  }
+}
+
+async function scale(
+  cluster: ProgramCluster,
+  pushers: ListPushers,
+  nodes: 4 | 8,
+  victim: Victim | null,
+): Promise<void> {
+  console.error(`      to ${nodes} nodes, and ${victim?.[0] ?? 'nobody'} dies`);
+  const ends = await beginScaling(cluster, nodes);
+  if (victim !== null) {
+    await untilListsArrive(ends.destination.server.address);
+    await pushers.during(async () => {
+      await killAll(victim[1](ends, cluster));
+      if (REPLACED.includes(victim)) await untilServed(cluster, pushers);
+      await revive(cluster);
+      for (const proxy of cluster.proxies) await cluster.register(proxy);
+      await untilServed(cluster, pushers);
+    });
+  }
+  await untilNothingMoves(cluster);
+  if (nodes === 4) await askAbout(cluster, 'DELETE', `free_nodes/${cluster.clusterName}`);
+  await untilWhole(cluster);
+}
+
+async function untilListsArrive(server: string): Promise<void> {
+  // At first it may still delete what an earlier move has left.
+  let fewest = Infinity;
+  const haveArrived = async (): Promise<boolean> => {
+    const count = Number(textOf(await ask(server, 'DBSIZE')));
+    fewest = Math.min(fewest, count);
+    return count >= fewest + ARRIVED_LISTS;
+  };
+  await until(`lists arrive at ${server}`, haveArrived, { timeoutMs: WAIT_MS, intervalMs: 10 });
+}
+
+/** Clients may need some seconds more than the cluster. */
+async function untilServed(cluster: ProgramCluster, pushers: ListPushers): Promise<void> {
+  await untilWhole(cluster);
+  const since = performance.now();
+  await until('all clients are served', () => pushers.areServedSince(since), {
+    timeoutMs: WAIT_MS,
+  });
+}
+
+async function untilWhole(cluster: ProgramCluster): Promise<void> {
+  await untilHealthy(cluster, WAIT_MS);
+  await untilCopiesAreFresh(cluster, WAIT_MS);
+}
