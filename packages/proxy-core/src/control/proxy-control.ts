@@ -10,6 +10,7 @@ import { RespWriter } from '@undermoon/resp';
 import { EMPTY_TABLE, type RoutingTable } from '../core/routing/routing-table.ts';
 import { drawnReply, executeCluster } from './cluster-command.ts';
 import { executeConfig } from './config-command.ts';
+import { FormerCluster } from './former-cluster.ts';
 import { executeInfo } from './proxy-info.ts';
 import { isWhole } from './readiness.ts';
 import { executeRole } from './role-command.ts';
@@ -84,12 +85,12 @@ export interface ProxyControl {
 /** Creates the control side. It has no metadata yet, and does nothing before `start`. */
 export function createProxyControl(options: ProxyControlOptions): ProxyControl {
   const listeners: ((table: RoutingTable) => void)[] = [];
-  const { state, routes, awaited } = createState(options, (table) => {
+  const { state, routes, watchers } = createState(options, (table) => {
     for (const listener of listeners) listener(table);
   });
   const { replication, lease, mover } = state;
   const stop = (): void => {
-    for (const part of [lease, mover, routes, replication, awaited]) part.stop();
+    for (const part of [lease, mover, routes, replication, ...watchers]) part.stop();
   };
   return {
     get table() {
@@ -122,12 +123,10 @@ export function createProxyControl(options: ProxyControlOptions): ProxyControl {
 function createState(
   options: ProxyControlOptions,
   onTable: (table: RoutingTable) => void,
-): { state: ControlState; routes: ReplicaRoutes; awaited: AwaitedMasters } {
-  const settings = { ...DEFAULT_REPLICATION, ...options.replication };
+): { state: ControlState; routes: ReplicaRoutes; watchers: readonly { stop(): void }[] } {
+  const settings = { ...options, ...DEFAULT_REPLICATION, ...options.replication };
   const { clock } = options;
-  const clusterReplies = clusterRepliesOf(options);
   const replication = new ReplicationRunner({
-    ...options,
     ...settings,
     isWatched: () => lease.isArmed,
     isAlone: () => lease.isAlone,
@@ -143,9 +142,9 @@ function createState(
     latest = table;
     const masters = new Set([...replication.awaited(), ...yielded.under(table.epoch)]);
     const served = { ...awaited.tableOf(table, masters), runs: replication.runs() };
-    onTable(mover.routed(served));
+    onTable(mover.routed({ ...served, formerPeer: former.member }));
   };
-  const mover = moverOf({ ...options, ...settings }, replication, () => {
+  const mover = moverOf(settings, replication, () => {
     state.table = mover.moved(state.metadata);
     tellLoops(latest);
   });
@@ -159,6 +158,7 @@ function createState(
     onChange: tellAgain,
   });
   const routes = new ReplicaRoutes({ ...settings, clock, onTable: tellLoops });
+  const former = new FormerCluster(clock, settings.controlCredentials ?? null, tellAgain);
   const lease = leaseOf(options, replication);
   const state: ControlState = {
     options,
@@ -168,7 +168,7 @@ function createState(
     lease,
     mover,
     yielded,
-    clusterReplies,
+    clusterReplies: clusterRepliesOf(options),
     table: EMPTY_TABLE,
     metadata: EMPTY_TABLE,
     replicationEpoch: EPOCH_ZERO,
@@ -177,17 +177,18 @@ function createState(
       state.metadata = table;
       lease.onTable(table);
       mover.onTable(table);
+      former.onTable(table, partnersOf(replication.statuses().map(({ wanted }) => wanted)));
       state.table = mover.moved(table);
       routes.setTable(table);
     },
     setRoles(entries) {
       replication.apply(entries);
-      clusterReplies.setRoles(entries);
+      state.clusterReplies.setRoles(entries);
       routes.setRoles(entries);
       routes.setCopies(replication.replicas());
     },
   };
-  return { state, routes, awaited };
+  return { state, routes, watchers: [awaited, former] };
 }
 
 /**

@@ -7,7 +7,7 @@ import {
   REPLY_KEYS_APART,
   REPLY_TRANSACTION_APART,
 } from '../core/text/replies.ts';
-import { peerIndexOf, SLOT_UNCOVERED } from '../core/routing/routing-table.ts';
+import { peerIndexOf, peerTargetOf, SLOT_UNCOVERED } from '../core/routing/routing-table.ts';
 import type { RoutingTable } from '../core/routing/routing-table.ts';
 import type { ProxyContext, Client } from '../request/proxy-context.ts';
 import { SLOT_NONE, SLOTS_DIFFER } from '../core/commands/command-keys.ts';
@@ -36,7 +36,8 @@ function refusalBy(
   if (!isPlain && table.clusterName === null && options.defaultRedirectionAddress !== null) {
     return movedReply(slot, Buffer.from(` ${options.defaultRedirectionAddress}\r\n`));
   }
-  const peer = owner === SLOT_UNCOVERED ? undefined : table.peers[peerIndexOf(owner)];
+  const former = isPlain || table.formerPeer === null ? undefined : peerTargetOf(table.formerPeer);
+  const peer = owner === SLOT_UNCOVERED ? former : table.peers[peerIndexOf(owner)];
   if (peer === undefined) return REPLY_SLOT_DOWN;
   const { clientHost } = options;
   if (clientHost === null) return movedReply(slot, peer.movedSuffix);

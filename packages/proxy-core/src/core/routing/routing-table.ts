@@ -58,6 +58,8 @@ export interface RoutingTable {
   readonly epoch: Epoch;
   /** Null: the proxy is in no cluster. */
   readonly clusterName: ClusterName | null;
+  /** A member of the cluster that this proxy has left, to which its clients are sent; null: there is none. */
+  readonly formerPeer: NodeAddress | null;
   /** For each slot an index into `localNodes`, or `SLOT_UNCOVERED`, or -2 - (an index into `peers`). */
   readonly slots: Int16Array;
   readonly localNodes: readonly NodeAddress[];
@@ -89,6 +91,7 @@ export interface RoutingTable {
 export const EMPTY_TABLE: RoutingTable = {
   epoch: EPOCH_ZERO,
   clusterName: null,
+  formerPeer: null,
   slots: new Int16Array(SLOT_COUNT).fill(SLOT_UNCOVERED),
   localNodes: [],
   peerStart: 0,
