@@ -86,12 +86,14 @@ function missedBy(rows: readonly Row[]): string[] {
   });
 }
 
-/** What the clients of all rounds saw: medians, but the longest hold, and all errors and redirections. */
+/** What the clients of all rounds saw: medians, but the longest request and hold, and all errors and redirections. */
 interface Seen {
   readonly rps: number;
   readonly share: number;
   readonly p99Ms: number;
   readonly timesP99: number;
+  /** With its redirection, and the connection to the new owner. */
+  readonly longestMs: number;
   /** Null: it is not known. */
   readonly heldMs: number | null;
   readonly errors: number;
@@ -107,6 +109,7 @@ function seenIn({ rounds }: Row): Seen | null {
     share: median(all.map(({ before, during }) => during.rps / before.rps)),
     p99Ms: median(all.map(({ during }) => during.p99Ms)),
     timesP99: median(all.map(({ before, during }) => during.p99Ms / before.p99Ms)),
+    longestMs: Math.max(...all.map(({ during }) => during.longestMs)),
     heldMs: held.length === 0 ? null : Math.max(...held),
     errors: all.reduce((sum, { during }) => sum + during.errors, 0),
     redirections: all.reduce((sum, { during }) => sum + during.extraRedirections, 0),
@@ -130,6 +133,7 @@ function missedByClients(row: Row): string[] {
 const CLIENT_HEAD = [
   'requests/s (of before)',
   'p99 (times before)',
+  'longest request',
   'longest hold',
   'errors',
   'extra redirections',
@@ -141,6 +145,7 @@ function clientCells(row: Row): readonly string[] {
   return [
     `${seen.rps.toFixed(0)} (${(100 * seen.share).toFixed(0)} %)`,
     `${seen.p99Ms.toFixed(1)} ms (${seen.timesP99.toFixed(1)})`,
+    `${seen.longestMs.toFixed(0)} ms`,
     seen.heldMs === null ? '' : `${seen.heldMs} ms`,
     `${seen.errors}`,
     `${seen.redirections}`,
