@@ -178,6 +178,20 @@ describe.skipIf(valkey === null)('the same on Valkey', () => {
     expect(copy.progress.restarts).toBe(0);
   }, 60_000);
 
+  it('finds all keys in parts, although the table grows meanwhile', async () => {
+    const { source } = fixture;
+    await fill(source, 28_000, (index) => ['SET', `old:${index}`, `${index}`]);
+    const copy = fixture.startCopy();
+    copy.setSpeed({ limit: 1000 });
+    await vi.waitUntil(() => copy.progress.keysCopied > 0, { interval: 1, timeout: 10_000 });
+    await fill(source, 30_000, (index) => ['SET', `new:{a}${index}`, 'of a slot that stays']);
+    expect(copy.progress.keysListed).toBeLessThan(28_000);
+    copy.setSpeed({});
+    expect(await copy.ready).toMatchObject({ ok: true });
+    expect(await copy.finish({ timeoutMs: 10_000 })).toMatchObject({ ok: true });
+    expect(await fixture.mismatches()).toEqual([]);
+  }, 60_000);
+
   it('keeps the expiry of fields in a hash that is copied in pieces', async () => {
     const { source, destination } = fixture;
     const key = Array.from({ length: 100 }, (_, i) => `hash:${i}`).find(isMoving) ?? '';

@@ -179,6 +179,18 @@ test('a copy that is complete is handed over only when moves are no longer pause
   expect(resumed).toMatchObject({ state: { phase: 'holding' }, effects: [{ kind: 'finish' }] });
 });
 
+test('clients are held for a short time at first, and longer only if that is never enough', () => {
+  const copying: SourceTask = { ...beginSource(true).state, phase: 'copying' };
+  const { attempt } = copying;
+  let step = stepSource(copying, { kind: 'copied', attempt });
+  for (const ms of [6, 6, 6, 12, 50, 250, 250]) {
+    expect(step.effects).toEqual([{ kind: 'finish', ms }]);
+    const { state } = stepSource(step.state, { kind: 'late', attempt });
+    expect(state.phase).toBe('copying');
+    step = stepSource(state, { kind: 'due' });
+  }
+});
+
 test('a promise to the broker is given only by who knows that it owns the slots', () => {
   const { state } = beginSource(true);
   expect(cancelSource(state)).toMatchObject({ isCancelled: true, state: { phase: 'cancelled' } });

@@ -181,7 +181,10 @@ function due(state: SourceTask): SourceStep {
 function hold(state: SourceTask): SourceStep {
   if (state.isPaused) return { state: { ...state, isCopied: true }, effects: [] };
   const next: SourceTask = { ...state, phase: 'holding', isCopied: false };
-  return { state: next, effects: [{ kind: 'finish', ms: HOLDS_MS[state.failures] ?? HOLD_MS_MAX }] };
+  return {
+    state: next,
+    effects: [{ kind: 'finish', ms: HOLDS_MS[state.failures] ?? HOLD_MS_MAX }],
+  };
 }
 
 function prepare(state: SourceTask): SourceStep {

@@ -1,6 +1,7 @@
 import { Buffer } from 'node:buffer';
 import { expect, it } from 'vitest';
 import { KeyFrames } from './key-frames.ts';
+import { frameOf } from './restated-writes.ts';
 import { writeBatch } from './write-batch.ts';
 
 it('asks for as much room as the values take, wherever in the answer there was none', () => {
@@ -29,4 +30,31 @@ it('asks for as much room as the values take, wherever in the answer there was n
   );
   expect(write.otherKeys).toEqual(['hash']);
   expect(sizes[0]).toBeLessThan(1000);
+});
+
+it('keeps each value whole where some strings expire and others do not', () => {
+  const keys = ['a', 'b', 'c', 'd'];
+  const [a = '', b = '', c = '', d = ''] = keys.map((key) => key.repeat(1000));
+  const bytes = Buffer.from([a, b, c, d].map((value) => `$1000\r\n${value}\r\n`).join(''));
+  const size = bytes.length / keys.length;
+  const values = {
+    form: 'strings' as const,
+    offset: 1,
+    frames: KeyFrames.of({ keys, kind: 'listed' }),
+    bytes,
+    starts: Int32Array.from(keys, (_, index) => index * size),
+    ends: Int32Array.from(keys, (_, index) => (index + 1) * size),
+    hasExpiringFields: false,
+    expiries: Float64Array.of(-1, -1, 7, -1),
+  };
+  const write = writeBatch(values, (count) => Buffer.alloc(count));
+  const commands = [
+    ['MSET', 'a', a, 'b', b],
+    ['SET', 'c', c, 'PXAT', '7'],
+    ['SET', 'd', d],
+  ];
+  expect(write.bytes.toString('latin1', 0, write.length)).toBe(
+    commands.map((words) => frameOf(words)).join(''),
+  );
+  expect(write.commands).toBe(commands.length);
 });
