@@ -106,6 +106,16 @@ describe('a value that is larger than a reply may be', () => {
     60_000,
   );
 
+  it('is copied once as a window of time', async () => {
+    const random = seededRandom(seed);
+    let now = 0;
+    const add = (): string[] => ['ZADD', KEY, `${now++}`, `${random.int(50_000)}`.padEnd(80)];
+    const trim = (): string[] => ['ZREMRANGEBYSCORE', KEY, '-inf', `${now - 20_000}`];
+    const place = (): string[] => ['GEOADD', KEY, '13.4', '52.5', `${now}`];
+    await fill(fixture.source, 20_000, add);
+    expect(await copyOnce(fixture, () => random.pick([add, trim, place])())).toEqual([]);
+  }, 60_000);
+
   it('is copied as a string that is the only key', async () => {
     await fixture.source.command('SETRANGE', KEY, '3000000', 'end');
     expect(await copyOnce(fixture, () => ['APPEND', KEY, 'more'])).toEqual([]);

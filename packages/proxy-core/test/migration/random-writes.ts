@@ -104,6 +104,7 @@ export function randomLargeWrite(random: SeededRandom, tags: number): string[] {
       ? [
           () => ['DEL', key(random.pick(['h', 'e', 'z', 'l', 's']))],
           () => ['ZREMRANGEBYRANK', key('z'), '0', '20'],
+          () => ['ZREMRANGEBYSCORE', key('z'), '1', number(20_000)],
           () => ['LREM', key('l'), '1', element],
         ]
       : []),

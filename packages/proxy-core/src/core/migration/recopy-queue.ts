@@ -9,6 +9,8 @@ export type Verdict = 'forward' | Buffer | 'skip' | 'unclear';
 
 /** Knows which part of a value was copied. */
 export interface PartialValue {
+  /** What clients have added behind the copied part, where later pieces have to bring that. */
+  readonly added?: { count: number; bytes: number };
   /** Takes the next write to this value, in the order of the source's stream. */
   judge(id: number, frame: Buffer): Verdict;
 }

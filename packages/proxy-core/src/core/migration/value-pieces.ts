@@ -1,7 +1,9 @@
 import { Buffer } from 'node:buffer';
 import { encodeCommand } from '@undermoon/resp';
 import { PartialList } from './partial-list.ts';
+import { PartialSortedSet } from './partial-sorted-set.ts';
 import { PartialStream, placeGroups } from './partial-stream.ts';
+import type { PartialValue } from './recopy-queue.ts';
 import { readFacts, readList } from './stream-replies.ts';
 import { errorAt, readRole, Replies } from './whole-replies.ts';
 
@@ -53,6 +55,7 @@ export class ValuePieces {
   /** Null: the first question is not answered yet. */
   kind: Kind | null;
   readonly #list = new PartialList();
+  readonly #sortedSet = new PartialSortedSet();
   readonly #stream: PartialStream;
   /** What clients have added behind the copied part: elements during the last piece, and bytes not made up for yet. */
   #addedCount = 0;
@@ -78,7 +81,8 @@ export class ValuePieces {
   }
 
   /** Null: it does not matter to writes which elements were copied. */
-  get part(): PartialList | PartialStream | null {
+  get part(): PartialValue | null {
+    if (this.kind === 'zset') return this.#sortedSet;
     if (this.kind === 'list') return this.#list;
     return this.kind === 'stream' ? this.#stream : null;
   }
