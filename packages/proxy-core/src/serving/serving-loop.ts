@@ -209,7 +209,7 @@ export class ServingLoop {
         : new ArrivingKeys(table.shared, (words, take) => admin.ask(words, take));
     loop.permit.copies = new Set(table.replicas?.nodes);
     loop.permit.onEpoch(table.epoch);
-    this.#toldMoves.prepare(table.departures, loop.nowMs);
+    this.#toldMoves.prepare(table, loop.nowMs);
     const startMs = clock.monotonicMs();
     const retain = (addresses: readonly NodeAddress[]) => this.#pool.retain(addresses);
     const addresses = this.#contexts.useTable(table, retain);

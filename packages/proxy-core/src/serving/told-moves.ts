@@ -1,4 +1,5 @@
 import { type Departure, departurePush } from '../core/routing/departures.ts';
+import type { RoutingTable } from '../core/routing/routing-table.ts';
 import type { Client } from '../request/proxy-context.ts';
 import type { PortContexts } from './port-contexts.ts';
 
@@ -23,7 +24,9 @@ export class ToldMoves {
   }
 
   /** Has to be called before the contexts get another routing table. */
-  prepare(departures: readonly Departure[], nowMs: number): void {
+  prepare({ clusterName, departures }: RoutingTable, nowMs: number): void {
+    // A proxy that has left its cluster can only redirect.
+    if (clusterName === null) this.#end();
     this.#fresh = departures.filter(({ id }) => !this.#known.has(id));
     this.#known = new Set(departures.map(({ id }) => id));
     if (this.#fresh.length === 0) return;
@@ -47,7 +50,11 @@ export class ToldMoves {
   }
 
   tick(nowMs: number): void {
-    if (this.#untilMs === 0 || nowMs < this.#untilMs) return;
+    if (nowMs >= this.#untilMs) this.#end();
+  }
+
+  #end(): void {
+    if (this.#untilMs === 0) return;
     this.#untilMs = 0;
     this.#contexts().isSendingOn = false;
     this.#route();

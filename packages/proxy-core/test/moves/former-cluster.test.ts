@@ -50,6 +50,19 @@ it('a proxy that is freed after a shrink redirects without a gap', async () => {
   expect(valueOf(reply)).toBe(`MOVED 3300 ${addressOf(1)}`);
 });
 
+it('so it does for a client whose commands it was still sending on', async () => {
+  await using client = await fixture.connect(0);
+  await client.command('HELLO', '3');
+  await client.command('CLIENT', 'MAINT_NOTIFICATIONS', 'ON');
+  const move = { range: '0-4095', from: 0, to: 1, epoch: fixture.epoch + 1 };
+  await fixture.tell([null, '4096-8191', '8192-16383'], [move]);
+  expect(await client.reply()).toMatchObject({ type: 'push' });
+  await fixture.tell([null, '0-8191', '8192-16383']);
+  await fixture.ask(0, ...wordsFor(''));
+  await expect.poll(() => replyOf(0), SOON).toMatch(/^MOVED/);
+  expect(valueOf(await client.command('GET', KEY))).toMatch(/^MOVED/);
+});
+
 it('clients are only sent to proxies that are still in that cluster', async () => {
   await fixture.ask(0, ...wordsFor(''));
   await expect.poll(() => replyOf(0), SOON).toMatch(/^MOVED/);
