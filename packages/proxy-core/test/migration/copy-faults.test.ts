@@ -223,3 +223,21 @@ it('keeps to the bytes per second, and reads nothing while it is paused', async 
   const expected = (copy.progress.bytesSent / 4_000_000) * 1000;
   expect(performance.now() - startedAt).toBeGreaterThan(expected / 2);
 });
+
+it.each([
+  ['ends if the source keeps all its keys', '0', false],
+  ['goes on if the source is a cache, too', '1gb', true],
+])('a copy to a destination that evicts %s', async (_, maxmemory, ok) => {
+  const { source, destination } = fixture;
+  const evicting = ['CONFIG', 'SET', 'maxmemory-policy', 'allkeys-random', 'maxmemory'];
+  await fill(source, 20_000, (index) => ['SET', `key:${index}`, 'v'.repeat(1000)]);
+  await source.command(...evicting, maxmemory);
+  await destination.command(...evicting, '8mb');
+  const copy = fixture.startCopy();
+  await copy.ready;
+  expect(await copy.finish({ timeoutMs: 10_000 })).toMatchObject({ ok });
+  if (ok) return;
+  await expect
+    .poll(async () => JSON.stringify(await copy.finish({ timeoutMs: 10_000 })))
+    .toMatch(/DESTINATION_REFUSED.*evicts keys/);
+});

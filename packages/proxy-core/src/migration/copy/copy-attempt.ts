@@ -15,6 +15,7 @@ import { copyFunctions } from './copy-functions.ts';
 import { CopyRate } from './copy-rate.ts';
 import type { CopyFault, CopyLimits, CopyProgress, CopySpeed } from './copy-types.ts';
 import { DestinationWriter } from './destination-writer.ts';
+import { EvictionWatch } from './eviction-watch.ts';
 import { closeClient, ServerLink, silentAmong, type CopyServer } from './server-link.ts';
 import { pulseOf } from './server-pulse.ts';
 import type { SharedSource } from './shared-source.ts';
@@ -84,6 +85,7 @@ export class CopyAttempt implements CopyOutput<BatchValues | Piece> {
   readonly #source: ServerLink;
   readonly #destination: ServerLink;
   readonly #writer: DestinationWriter;
+  readonly #evictions: EvictionWatch;
   readonly #follower: SourceFollower;
   readonly #rate: CopyRate;
   #order: CopyOrder<BatchValues | Piece> | null = null;
@@ -115,9 +117,12 @@ export class CopyAttempt implements CopyOutput<BatchValues | Piece> {
     const reading = { ...options, name: sourceName };
     this.#source = this.#link(source, sourceName, 'SOURCE_LOST');
     this.#destination = this.#link(destination, name, 'DESTINATION_LOST');
+    const onRefused = (reason: string): void =>
+      this.#fail('DESTINATION_REFUSED', `the destination: ${reason}`, true);
+    this.#evictions = new EvictionWatch(this.#destination, onRefused);
     this.#writer = new DestinationWriter(this.#destination, {
       onFailed: (keys) => this.#order?.onFailedWrite(keys),
-      onRefused: (reason) => this.#fail('DESTINATION_REFUSED', `the destination: ${reason}`, true),
+      onRefused,
       onAnswered: () => this.#step(),
     });
     const watched = [
@@ -161,14 +166,10 @@ export class CopyAttempt implements CopyOutput<BatchValues | Piece> {
   /** Connects and begins. Any failure ends the attempt. */
   async begin(): Promise<void> {
     const [from, to] = await Promise.all([this.#source.open(), this.#destination.open()]);
-    if (!from.ok) {
-      const isRefused = from.code === 'REFUSED';
-      return this.#fail(isRefused ? 'SOURCE_REFUSED' : 'SOURCE_LOST', from.message, isRefused);
-    }
-    if (!to.ok) {
-      const isRefused = to.code === 'REFUSED';
-      const code = isRefused ? 'DESTINATION_REFUSED' : 'DESTINATION_LOST';
-      return this.#fail(code, to.message, isRefused);
+    const [end, opened] = from.ok ? (['DESTINATION', to] as const) : (['SOURCE', from] as const);
+    if (!opened.ok) {
+      const isRefused = opened.code === 'REFUSED';
+      return this.#fail(`${end}_${isRefused ? 'REFUSED' : 'LOST'}`, opened.message, isRefused);
     }
     this.#clientId = (await this.#destination.ask(['CLIENT', 'ID'])).slice(1);
     if (!(await this.#options.isAllowed())) {
@@ -188,10 +189,9 @@ export class CopyAttempt implements CopyOutput<BatchValues | Piece> {
 
   /** Writes everything up to the present offset of the source, then nothing more. False: that took too long. */
   async finish(timeoutMs: number): Promise<boolean> {
-    const { clock } = this.#options;
     let isAwaited = true;
     const isDone = new Promise<boolean>((resolve) => {
-      const cancel = clock.after(timeoutMs, () => resolve(false));
+      const cancel = this.#options.clock.after(timeoutMs, () => resolve(false));
       this.#askEnd((offset) => {
         const settle = (): void => {
           cancel();
@@ -287,7 +287,7 @@ export class CopyAttempt implements CopyOutput<BatchValues | Piece> {
 
   async #read({ offset, scan }: Followed, traits: SourceTraits): Promise<void> {
     const { isMoving, limits } = this.#options;
-    const memory = await this.#destination.ask(['INFO', 'memory']);
+    const mayEvict = await this.#evictions.begin(this.#source);
     this.#keysTotal = traits.keysTotal;
     const order = new CopyOrder<BatchValues | Piece>(offset, {
       isMoving,
@@ -296,7 +296,7 @@ export class CopyAttempt implements CopyOutput<BatchValues | Piece> {
       heldBytesMax: HELD_BYTES_MAX,
       frameBytesMax: FRAME_BYTES_MAX,
     });
-    order.hasExpiringKeys = !memory.includes('maxmemory_policy:noeviction');
+    order.hasExpiringKeys = mayEvict;
     this.#reader = new SourceReader({
       link: this.#source,
       scan,
@@ -348,7 +348,7 @@ export class CopyAttempt implements CopyOutput<BatchValues | Piece> {
     if (!order.isExact || !this.#writer.isIdle) return;
     this.#isSealed = true;
     this.#restrainTail();
-    finishing.settle();
+    this.#evictions.check(finishing.settle);
   }
 
   /** Checks whether everything was copied at least once and little is left. */
@@ -397,7 +397,7 @@ export class CopyAttempt implements CopyOutput<BatchValues | Piece> {
   #followOffset(): void {
     if (this.#isEnded) return;
     // This keeps both sides from closing a connection on which nothing is written.
-    this.#destination.send(encodeCommand(['PING']), () => undefined);
+    this.#destination.send(encodeCommand(['PING']), () => this.#evictions.check());
     this.#askOffset(() => {
       this.#options.clock.after(OFFSET_INTERVAL_MS, () => this.#followOffset());
     });

@@ -1,0 +1,47 @@
+import { encodeCommand } from '@undermoon/resp';
+import type { ServerLink } from './server-link.ts';
+
+const STATS = encodeCommand(['INFO', 'stats']);
+const EVICTS = 'it evicts keys that the source would keep: raise its "maxmemory"';
+
+/**
+ * A full destination that may evict accepts every write, and drops other keys for it. That is as intended between two
+ * caches, but a loss if the source keeps all its keys.
+ */
+export class EvictionWatch {
+  readonly #destination: ServerLink;
+  readonly #onEvicted: (reason: string) => void;
+  /** How many keys the destination had evicted at first; null: that does not matter. */
+  #evicted: string | null = null;
+
+  constructor(destination: ServerLink, onEvicted: (reason: string) => void) {
+    this.#destination = destination;
+    this.#onEvicted = onEvicted;
+  }
+
+  /** Has to be awaited before the first write. Resolves with whether the destination's policy allows evictions. */
+  async begin(source: ServerLink): Promise<boolean> {
+    const [from, to, stats] = await Promise.all([
+      source.ask(['INFO', 'memory']),
+      this.#destination.ask(['INFO', 'memory']),
+      this.#destination.request(STATS),
+    ]);
+    const isCache = mayEvict(from) && /^maxmemory:[1-9]/m.test(from);
+    if (mayEvict(to) && !isCache) this.#evicted = evictedOf(stats);
+    return mayEvict(to);
+  }
+
+  /** Calls `onKept` if the writes so far have evicted nothing that matters, and otherwise `onEvicted`. */
+  check(onKept: () => void = () => undefined): void {
+    if (this.#evicted === null) return onKept();
+    this.#destination.send(STATS, (bytes, start, end) => {
+      // A busy server does not tell, and is asked again later.
+      const evicted = evictedOf(bytes.toString('latin1', start, end));
+      if (evicted === this.#evicted) onKept();
+      else if (evicted !== null) this.#onEvicted(EVICTS);
+    });
+  }
+}
+
+const mayEvict = (memory: string): boolean => !memory.includes('maxmemory_policy:noeviction');
+const evictedOf = (stats: string): string | null => /^evicted_keys:(\d+)/m.exec(stats)?.[1] ?? null;
