@@ -15,12 +15,14 @@ export class KeyFrames implements Batch {
   bytes: Buffer;
   /** Where the frame of each key ends and the next begins. */
   readonly ends: number[] = [];
+  #view: DataView;
   #strings: readonly string[] | null = null;
 
   /** `bytes`: how many the keys will probably take. */
   constructor(kind: Batch['kind'] = 'listed', bytes: number = BYTES) {
     this.kind = kind;
     this.bytes = Buffer.allocUnsafeSlow(bytes);
+    this.#view = viewOf(this.bytes);
   }
 
   /** Makes one from a batch whose keys are strings. */
@@ -52,7 +54,7 @@ export class KeyFrames implements Batch {
       const slot = keySlot(this.bytes, this.bytes.indexOf(LF, start) + 1, end - 2);
       let batch = batches.get(slot);
       if (batch === undefined) batches.set(slot, (batch = new KeyFrames(this.kind)));
-      batch.add(this.bytes, start, end);
+      batch.add(this.#view, start, end);
     }
     return batches.size > 1 ? [...batches.values()] : [this];
   }
@@ -67,11 +69,14 @@ export class KeyFrames implements Batch {
   }
 
   /** Adds the key whose frame is `source[start, end)`. */
-  add(source: Uint8Array, start: number, end: number): void {
-    let at = this.#reserve(end - start);
-    const { bytes } = this;
-    for (let from = start; from < end; from++) bytes[at++] = source[from] ?? 0;
-    this.ends.push(at);
+  add(source: DataView, start: number, end: number): void {
+    const at = this.#reserve(end - start);
+    this.ends.push(copyFrame(source, start, end, this.#view, at));
+  }
+
+  /** Writes the frame of a key to `target` at `at`, and returns where it ends there. */
+  copyTo(index: number, target: DataView, at: number): number {
+    return copyFrame(this.#view, this.startOf(index), this.ends[index] ?? 0, target, at);
   }
 
   addKey(key: string): void {
@@ -90,7 +95,20 @@ export class KeyFrames implements Batch {
       const larger = Buffer.allocUnsafeSlow(2 * (end + count));
       this.bytes.copy(larger, 0, 0, end);
       this.bytes = larger;
+      this.#view = viewOf(larger);
     }
     return end;
   }
+}
+
+export function viewOf({ buffer, byteOffset, byteLength }: Uint8Array): DataView {
+  return new DataView(buffer, byteOffset, byteLength);
+}
+
+/** Four bytes at a time, which is faster than any call. A frame has six at least, so the last four may overlap the others. */
+function copyFrame(from: DataView, start: number, end: number, to: DataView, at: number): number {
+  const last = end - start - 4;
+  for (let i = 0; i < last; i += 4) to.setInt32(at + i, from.getInt32(start + i, true), true);
+  to.setInt32(at + last, from.getInt32(start + last, true), true);
+  return at + last + 4;
 }

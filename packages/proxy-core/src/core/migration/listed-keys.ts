@@ -1,6 +1,6 @@
 import type { Buffer } from 'node:buffer';
 import { keySlot } from '@undermoon/slots';
-import { KeyFrames } from './key-frames.ts';
+import { KeyFrames, viewOf } from './key-frames.ts';
 import { ScanParts, type ScanPart } from './scan-parts.ts';
 import { Replies } from './whole-replies.ts';
 
@@ -30,6 +30,7 @@ export class ListedKeys {
     const count = reply.header();
     this.listedCount += count;
     let batch = this.#batches.at(-1);
+    const view = viewOf(bytes);
     for (let i = 0; i < count; i++) {
       const frameStart = reply.at;
       const length = reply.integer();
@@ -39,10 +40,10 @@ export class ListedKeys {
       if (!this.#isMoving(keySlot(bytes, keyStart, end))) continue;
       if (batch === undefined || batch.count >= keysMax) {
         // The next keys take about as much as the last ones.
-        batch = new KeyFrames('listed', batch?.bytes.length);
+        batch = new KeyFrames('listed', batch && batch.end + (batch.end >> 4));
         this.#batches.push(batch);
       }
-      batch.add(bytes, frameStart, end + 2);
+      batch.add(view, frameStart, end + 2);
     }
   }
 

@@ -10,6 +10,8 @@ export interface ReadPlan {
    * PEXPIRETIME. `in`: with PTTL and the server's clock, for servers before Redis 7.
    */
   readonly expiry: 'none' | 'at' | 'in';
+  /** The most keys in one MGET. */
+  readonly mgetKeys: number;
 }
 
 /** The values of a batch, all as they were at one offset of the source. */
@@ -40,13 +42,6 @@ const EXPIRETIME = '*2\r\n$11\r\nPEXPIRETIME\r\n';
 const TTL = '*2\r\n$4\r\nPTTL\r\n';
 const DUMP = '*2\r\n$4\r\nDUMP\r\n';
 const EXEC = '*1\r\n$4\r\nEXEC\r\n';
-/**
- * Valkey fetches up to so many keys of a command from memory side by side (`prefetch-batch-max-size`), and waits for each of the others in
- * turn. With one MGET for the whole batch, reading takes it half as long again.
- */
-const MGET_KEYS = 16;
-const mgetOf = (keys: number): string => `*${keys + 1}\r\n$4\r\nMGET\r\n`;
-const FULL_MGET = mgetOf(MGET_KEYS);
 const ITEM_BYTES_MAX = EXPIRETIME.length;
 const EXPIRES = /^db0:.*\bexpires=([1-9])/m;
 /** The first RDB type for hashes with expiring fields, which Redis 7.4 and Valkey 9 have. */
@@ -62,7 +57,7 @@ const CR = 13;
  */
 export function askBatch(frames: KeyFrames, plan: ReadPlan): { frame: Buffer; skipped: number } {
   const { count, end, bytes } = frames;
-  const reads = plan.form === 'strings' ? Math.ceil(count / MGET_KEYS) : count;
+  const reads = plan.form === 'strings' ? Math.ceil(count / plan.mgetKeys) : count;
   const expiryBytes = plan.expiry === 'none' ? 0 : end + count * ITEM_BYTES_MAX;
   // Large buffers that are too large cost more in the garbage collector than all the rest.
   const request = Buffer.allocUnsafe(end + reads * ITEM_BYTES_MAX + expiryBytes + 256);
@@ -76,9 +71,9 @@ export function askBatch(frames: KeyFrames, plan: ReadPlan): { frame: Buffer; sk
   const asksClock = plan.expiry === 'at' ? '' : plan.expiry === 'in' ? TIME : KEYSPACE;
   at += request.write(asksClock, at, 'latin1');
   if (plan.form === 'strings') {
-    for (let from = 0; from < count; from += MGET_KEYS) {
-      const keys = Math.min(MGET_KEYS, count - from);
-      at += request.write(keys === MGET_KEYS ? FULL_MGET : mgetOf(keys), at, 'latin1');
+    for (let from = 0; from < count; from += plan.mgetKeys) {
+      const keys = Math.min(plan.mgetKeys, count - from);
+      at += request.write(`*${keys + 1}\r\n$4\r\nMGET\r\n`, at, 'latin1');
       at += bytes.copy(request, at, frames.startOf(from), frames.ends[from + keys - 1]);
     }
   } else {
@@ -109,7 +104,7 @@ export function readBatch(
   const starts = new Int32Array(count);
   const ends = new Int32Array(count);
   for (let i = 0; i < count; i++) {
-    if (plan.form === 'strings' && i % MGET_KEYS === 0 && reply.isList) reply.header();
+    if (plan.form === 'strings' && i % plan.mgetKeys === 0 && reply.isList) reply.header();
     const from = reply.at;
     if (bytes[from] === MINUS) return { error: errorAt(bytes, from) };
     reply.skip();

@@ -1,8 +1,8 @@
 /** One part of the keys that SCAN lists. It reaches from a cursor to the beginning of the next part. */
 export interface ScanPart {
   readonly index: number;
-  /** How many keys to ask for at a time. */
-  readonly pageKeys: number;
+  /** How many keys to ask for next. */
+  pageKeys: number;
   cursor: string;
   /** Whether an answer is still to come. */
   isAsked: boolean;
@@ -25,7 +25,7 @@ const DIVIDED_KEYS_MIN = 8192;
  * answers.
  */
 const PAGES_PER_PART_MIN = 8;
-const DIVIDED_PAGE_KEYS_MAX = 128;
+const DIVIDED_PAGE_KEYS = 128;
 const PAGE_KEYS = 1000;
 
 /**
@@ -39,12 +39,13 @@ const PAGE_KEYS = 1000;
 export class ScanParts {
   #parts: ScanPart[];
   readonly #isWhole: boolean;
+  readonly #fittingKeys: number;
 
   /** `dividedKeys`: how many keys the server has, if it lists them in the order of Redis; else 0. */
   constructor(dividedKeys: number) {
     this.#isWhole = dividedKeys < DIVIDED_KEYS_MIN;
-    const fitting = Math.floor(dividedKeys / PARTS / PAGES_PER_PART_MIN);
-    const pageKeys = Math.min(DIVIDED_PAGE_KEYS_MAX, fitting);
+    const pageKeys = Math.floor(dividedKeys / PARTS / PAGES_PER_PART_MIN);
+    this.#fittingKeys = pageKeys;
     this.#parts = this.#isWhole
       ? [whole()]
       : REVERSED.map((start, index) => {
@@ -56,14 +57,15 @@ export class ScanParts {
     return this.#parts.length === 0;
   }
 
-  /** The part to ask for next; null: for each part an answer is still to come. */
-  next(): ScanPart | null {
+  /** The part to ask for next; null: for each part an answer is still to come. `keysMax`: for a page of a divided list. */
+  next(keysMax: number = DIVIDED_PAGE_KEYS): ScanPart | null {
     const [first] = this.#parts;
     if (first === undefined || first.isAsked) return null;
     // It comes again after all other parts.
     this.#parts.push(first);
     this.#parts.shift();
     first.isAsked = true;
+    if (first.index >= 0) first.pageKeys = Math.min(keysMax, this.#fittingKeys);
     return first;
   }
 

@@ -1,4 +1,5 @@
 import type { Buffer } from 'node:buffer';
+import { viewOf } from './key-frames.ts';
 import type { BatchValues } from './read-batch.ts';
 
 /** The most that a command takes besides its key and its value. */
@@ -51,6 +52,7 @@ class Output {
   readonly bytes: Buffer;
   at = 0;
   commands = 0;
+  readonly #view: DataView;
   readonly #values: BatchValues;
   /** From the place of a value in the answer to that of its copy. */
   readonly #shift: number;
@@ -62,6 +64,7 @@ class Output {
     const room = frames.end + (frames.count + 1) * COMMAND_BYTES_MAX;
     this.bytes = take(room + end - start);
     bytes.copy(this.bytes, room, start, end);
+    this.#view = viewOf(this.bytes);
     this.#shift = room - start;
     this.#values = values;
   }
@@ -100,15 +103,8 @@ class Output {
     this.commands += 1;
   }
 
-  /** For so few bytes a loop is faster than any call. */
   #key(index: number): void {
-    const { frames } = this.#values;
-    const from = frames.bytes;
-    const to = this.bytes;
-    const end = frames.ends[index] ?? 0;
-    let { at } = this;
-    for (let i = frames.startOf(index); i < end; i++) to[at++] = from[i] ?? 0;
-    this.at = at;
+    this.at = this.#values.frames.copyTo(index, this.#view, this.at);
   }
 
   #value(index: number): void {

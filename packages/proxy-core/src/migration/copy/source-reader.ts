@@ -33,18 +33,23 @@ export interface ReaderOptions extends SourceTraits {
 
 const MINUS = 45;
 const KEY_SHOWN_MAX = 100;
-/** So many batches may be asked for before the first is answered. */
-const BATCHES_ASKED_MAX = 8;
+
+/** How much the source is asked for at a time. */
+interface Appetite {
+  /** The size that a batch should have. The source serves nobody else while it reads one. */
+  readonly batchBytes: number;
+  readonly pageKeys: number;
+  /** So many batches, and pages of keys, may be asked for before the first is answered. */
+  readonly batches: number;
+  readonly pages: number;
+}
+
+/** With fewer pages the source waits for questions. With more, keys have left its processor's caches when their values are read. */
+const FULL: Appetite = { batchBytes: 256 * 1024, pageKeys: 512, batches: 8, pages: 16 };
 /** The server executes all that has come over a connection before it turns to others. */
-const GENTLE_BATCHES_ASKED_MAX = 2;
+const GENTLE: Appetite = { batchBytes: 32 * 1024, pageKeys: 128, batches: 2, pages: 2 };
 /** With so many batches of listed keys waiting, no more keys are listed. */
 const BATCHES_LISTED_MAX = 8;
-/** So many pages of keys may be asked for before the first has come. */
-const PAGES_ASKED_MAX = 64;
-const GENTLE_PAGES_ASKED_MAX = 2;
-/** The size that a batch should have. The source serves nobody else while it reads one. */
-const BATCH_BYTES = 256 * 1024;
-const GENTLE_BATCH_BYTES = 32 * 1024;
 /** Values whose sizes are known are asked for together, up to this many bytes. */
 const DUMP_BYTES_MAX = 1024 * 1024;
 const STRINGS_MAX = 512;
@@ -67,7 +72,7 @@ export class SourceReader {
   #pagesAsked = 0;
   #batchCount = 0;
   #isListEnded = false;
-  #batchBytes = BATCH_BYTES;
+  #appetite = FULL;
   /** An average over the last batches. */
   #valueBytes = 4096;
   #othersShare = 0;
@@ -83,11 +88,10 @@ export class SourceReader {
    * for less at a time, so that clients wait for a shorter time.
    */
   next(isGentle: boolean): boolean {
-    this.#batchBytes = isGentle ? GENTLE_BATCH_BYTES : BATCH_BYTES;
-    this.#list(isGentle ? GENTLE_PAGES_ASKED_MAX : PAGES_ASKED_MAX);
+    this.#appetite = isGentle ? GENTLE : FULL;
+    this.#list();
     this.large.next();
-    const batchesMax = isGentle ? GENTLE_BATCHES_ASKED_MAX : BATCHES_ASKED_MAX;
-    if (this.#batchesAsked >= batchesMax) return false;
+    if (this.#batchesAsked >= this.#appetite.batches) return false;
     // Listing and reading take turns, so that neither has to wait for ever.
     this.#batchCount += 1;
     return this.#batchCount % 2 === 0
@@ -141,15 +145,16 @@ export class SourceReader {
   }
 
   #countFor(max: number): number {
-    return Math.min(max, Math.max(1, Math.floor(this.#batchBytes / this.#valueBytes)));
+    return Math.min(max, Math.max(1, Math.floor(this.#appetite.batchBytes / this.#valueBytes)));
   }
 
   /** Asks for more keys while few listed ones are waiting. */
-  #list(pagesMax: number): void {
+  #list(): void {
+    const { pages, pageKeys } = this.#appetite;
     const { keys } = this;
     const { link, scan, onRefused, onAnswered } = this.#options;
-    while (keys.batchCount < BATCHES_LISTED_MAX && this.#pagesAsked < pagesMax) {
-      const part = keys.parts.next();
+    while (keys.batchCount < BATCHES_LISTED_MAX && this.#pagesAsked < pages) {
+      const part = keys.parts.next(pageKeys);
       if (part === null) return;
       this.#pagesAsked += 1;
       scan.ask(link, part, (bytes, start) => {
@@ -232,7 +237,7 @@ export class SourceReader {
   }
 
   #askAtOnce(frames: KeyFrames, form: ReadPlan['form']): void {
-    const plan = { form, expiry: this.#expiry };
+    const plan = { form, expiry: this.#expiry, mgetKeys: this.#options.mgetKeys };
     const { frame, skipped } = askBatch(frames, plan);
     this.#batchesAsked += 1;
     const take = (bytes: Buffer, start: number): void => {
@@ -257,7 +262,7 @@ export class SourceReader {
         return;
       }
       // These values are read one by one, so the average has to be high.
-      this.#valueBytes = BATCH_BYTES;
+      this.#valueBytes = FULL.batchBytes;
       order.onLostBatch(frames);
       return;
     }

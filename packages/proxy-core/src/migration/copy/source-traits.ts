@@ -10,12 +10,20 @@ export interface SourceTraits {
   readonly isLikeRedis: boolean;
   /** Whether it is a node of a Redis Cluster, which reads only keys of one slot at one moment. */
   readonly isCluster: boolean;
+  /** How many strings it reads best with one MGET. */
+  readonly mgetKeys: number;
   /** How many keys it had at the beginning. */
   readonly keysTotal: number;
 }
 
 /** The version of Redis that introduced PEXPIRETIME. */
 const EXPIRETIME_SINCE = 7;
+/**
+ * Valkey fetches up to so many keys of a command from memory side by side (`prefetch-batch-max-size`), and waits for each of the others in
+ * turn. For other servers fewer commands are better.
+ */
+const PREFETCHED_KEYS = 16;
+const MGET_KEYS_MAX = 1024;
 
 /** If the connection is lost, the promise never resolves. */
 export async function askTraits(link: ServerLink): Promise<SourceTraits> {
@@ -34,6 +42,7 @@ export async function askTraits(link: ServerLink): Promise<SourceTraits> {
     },
     isLikeRedis: isLikeRedis(info),
     isCluster: /^(redis|server)_mode:cluster/m.test(info),
+    mgetKeys: info.includes('valkey_version:') ? PREFETCHED_KEYS : MGET_KEYS_MAX,
     keysTotal: Number(size.slice(1)),
   };
 }
