@@ -5,12 +5,17 @@ import { type MoveField, textOfReply } from './move-field.ts';
 
 const BATCH = 500;
 
-/** Values of all types in a quarter of the slots each, some of which expire in hours. */
+/**
+ * Values of all types in a quarter of the slots each, some of which expire in hours. The strings are noise: schedules count the
+ * bytes of a copy, and DUMP would pack a repeated letter into next to nothing.
+ */
 const FILL = `
+local noise = ''
+while #noise < tonumber(ARGV[4]) do noise = noise .. redis.sha1hex(#noise) end
 for i = tonumber(ARGV[1]), tonumber(ARGV[2]) do
   local key = ARGV[3] .. i
   local kind = i % 8
-  if kind == 0 then redis.call('SET', key, string.rep('v', tonumber(ARGV[4])) .. i)
+  if kind == 0 then redis.call('SET', key, noise .. i)
   elseif kind == 1 then redis.call('HSET', key, 'a', i, 'b', 'text')
   elseif kind == 2 then redis.call('RPUSH', key, 'a', i, 'c')
   elseif kind == 3 then redis.call('SADD', key, 1, i, 3)
