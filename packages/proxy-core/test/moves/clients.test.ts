@@ -12,7 +12,7 @@ const BYTES = 3_000_000;
 let fixture: MoveFixture;
 let client: RawClient;
 beforeEach(async () => {
-  fixture = await MoveFixture.start(2);
+  fixture = await MoveFixture.start(2, { plainAddress: '127.0.0.1:0' });
   await fixture.tell(['0-16383', null]);
   client = await fixture.connect(0);
   await client.command('SET', KEY, 'old');
@@ -53,6 +53,49 @@ test('a tracked key is invalidated', async () => {
   const message = await pushed;
   expect(message.type).toBe('push');
   expect(JSON.stringify(message)).toContain(JSON.stringify(Buffer.from('invalidate')));
+});
+
+test('subscribers hear what clients do with keys, once, and nothing of the move', async () => {
+  const servers = await Promise.all(fixture.redis.map(({ address }) => RawClient.connect(address)));
+  for (const server of servers)
+    await server.command('CONFIG', 'SET', 'notify-keyspace-events', 'KEA');
+  const subscribers = await Promise.all([fixture.connect(0), fixture.connect(1)]);
+  for (const subscriber of subscribers) await subscriber.command('PSUBSCRIBE', '*');
+  const heard = subscribers.map((subscriber) => subscriber.replies(2));
+  await move(0);
+  await until(async () => valueOf((await servers[0]?.command('DBSIZE'))!) === 0);
+  await fixture.ask(0, 'SET', 'b', 'stays');
+  await fixture.ask(1, 'APPEND', KEY, 'has moved');
+  const channels = (await Promise.all(heard)).map((messages) =>
+    messages.map((message) => message.type === 'array' && valueOf(message.items[2]!)),
+  );
+  expect(channels).toEqual([
+    ['__keyspace@0__:b', '__keyevent@0__:set'],
+    [`__keyspace@0__:${KEY}`, '__keyevent@0__:append'],
+  ]);
+});
+
+test('compressed values, scripts and commands with keys on both sides work as before', async () => {
+  fixture.config = ['compression_strategy', 'set_get_only'];
+  await fixture.tell(['0-16383', null]);
+  await using plain = await RawClient.connect(fixture.proxies[0]?.plainAddress ?? '');
+  const value = 'x'.repeat(1000);
+  await plain.command('MSET', KEY, value, 'b', value);
+  const script = String(
+    valueOf(await plain.command('SCRIPT', 'LOAD', "return redis.call('EXISTS', KEYS[1])")),
+  );
+  let isMoved = false;
+  const moved = move(0).then(() => (isMoved = true));
+  for (let isLast = false; !isLast;) {
+    isLast = isMoved;
+    const values = await plain.command('MGET', 'b', KEY);
+    expect(values.type === 'array' ? values.items.map(valueOf) : values).toEqual([value, value]);
+  }
+  await moved;
+  expect(valueOf(await fixture.ask(1, 'GET', KEY))).toBe(value);
+  fixture.config = [];
+  await fixture.tell(['0-8191', '8192-16383']);
+  expect(valueOf(await fixture.ask(1, 'EVALSHA', script, '1', KEY))).toBe(1);
 });
 
 test('a shard channel is unsubscribed', async () => {

@@ -1,9 +1,19 @@
 import { keySlot } from '@undermoon/slots';
 import { RespWriter } from '@undermoon/resp';
-import { asPush, subscriptionWord, writeConfirmation } from '../../core/pubsub/pubsub-frames.ts';
-import { isClusterWide, isKeyspaceChannel, WAIT_CHANNEL } from '../../core/pubsub/pubsub-scope.ts';
+import {
+  asPush,
+  messageText,
+  subscriptionWord,
+  writeConfirmation,
+} from '../../core/pubsub/pubsub-frames.ts';
+import {
+  isAboutServedKey,
+  isClusterWide,
+  isKeyspaceChannel,
+  MARK_CHANNEL_PREFIX,
+} from '../../core/pubsub/pubsub-scope.ts';
 import { errorReply } from '../../core/text/replies.ts';
-import type { RoutingTable } from '../../core/routing/routing-table.ts';
+import { EMPTY_TABLE, type RoutingTable } from '../../core/routing/routing-table.ts';
 import { Subscriptions, type TopicKind } from '../../core/pubsub/subscriptions.ts';
 import { type Topic, TopicRegistry } from '../../core/pubsub/topic-registry.ts';
 import type { ProxyOptions } from '../../options.ts';
@@ -50,6 +60,7 @@ export class PubsubHub implements Pubsub, UpstreamsListener {
   /** How many subscriptions there are, and how many clients have one. */
   #subscriptionCount = 0;
   #clientCount = 0;
+  #table: RoutingTable = EMPTY_TABLE;
   #routes: RoutingTable | null = null;
   #groups: readonly BackendGroup[] = [];
 
@@ -85,6 +96,7 @@ export class PubsubHub implements Pubsub, UpstreamsListener {
    * other proxies are among them.
    */
   useTable(table: RoutingTable, routes: RoutingTable, groups: readonly BackendGroup[]): void {
+    this.#table = table;
     this.#routes = routes;
     this.#groups = groups;
     this.#upstreams.useTable(table);
@@ -163,10 +175,15 @@ export class PubsubHub implements Pubsub, UpstreamsListener {
     const name =
       kind === 'pattern' ? bytes.toString('latin1', parts.nameStart, parts.nameEnd) : channel;
     const topic = this.book.find(kind, name);
-    if (topic === undefined || channel === WAIT_CHANNEL) return;
-    const { isPeer } = link.options;
+    if (topic === undefined || channel.startsWith(MARK_CHANNEL_PREFIX)) return;
+    const { isPeer, address } = link.options;
+    const isEvent = kind !== 'shard' && isKeyspaceChannel(channel);
+    if (isEvent && !isPeer) {
+      const text = messageText(bytes, parts, end);
+      if (!isAboutServedKey({ channel, text }, address, this.#table)) return;
+    }
     const frames = new SharedFrame(bytes, start, end);
-    const isForeignEvent = isPeer && kind !== 'shard' && isKeyspaceChannel(channel);
+    const isForeignEvent = isEvent && isPeer;
     for (const client of topic.members) {
       if (!isForeignEvent || client.context.isPlain) client.push(frames.of(client));
     }

@@ -34,6 +34,9 @@ export interface RecordEntry {
 /** Each slot is in at most one entry. */
 export type MoveRecord = readonly RecordEntry[];
 
+/** The name of the one key that proxies put among those of clients begins with this: see `witnessOf`. */
+export const WITNESS_PREFIX = 'undermoon:staged:';
+
 /** A server never takes part in so many migrations, because each has slots of its own. */
 const ENTRIES_MAX = 1024;
 const STATES = ['staged', 'invited', 'arriving', 'taken', 'given'] as const;

@@ -82,6 +82,11 @@ export function readMessage(bytes: Buffer, start: number, out: MessageParts): bo
   return true;
 }
 
+/** What a message says that was read into `parts` and ends at `end`, with one character for each byte. */
+export function messageText(bytes: Buffer, parts: MessageParts, end: number): string {
+  return bytes.toString('latin1', headerEnd(bytes, parts.channelEnd + 2), end - 2);
+}
+
 /** Turns a frame of protocol 2 into a push of protocol 3. Only the first byte differs. */
 export function asPush(frame: Buffer): Buffer {
   const push = Buffer.from(frame);

@@ -1,7 +1,16 @@
+import { Buffer } from 'node:buffer';
+import type { NodeAddress } from '@undermoon/cluster-meta';
+import { keySlot } from '@undermoon/slots';
+import { WITNESS_PREFIX } from '../migration/task-record.ts';
+import type { RoutingTable } from '../routing/routing-table.ts';
 import type { TopicKind } from './subscriptions.ts';
 
-/** For WAIT the proxy publishes on this channel. No client must see that. */
-export const WAIT_CHANNEL = '__undermoon_wait';
+/** Proxies publish on channels that begin with this, to mark a place in a server's stream. No client must see that. */
+export const MARK_CHANNEL_PREFIX = '__undermoon_';
+export const WAIT_CHANNEL: string = `${MARK_CHANNEL_PREFIX}wait`;
+
+const KEYSPACE = '__keyspace@0__:';
+const KEYEVENT = '__keyevent@0__:';
 
 /** The facts about a subscriber that decide which servers it has to hear. */
 export interface Listener {
@@ -14,6 +23,22 @@ export interface Listener {
 /** Whether these are channels on which a server tells what happens to its keys. */
 export function isKeyspaceChannel(name: string): boolean {
   return name.startsWith('__keyspace@') || name.startsWith('__keyevent@');
+}
+
+/**
+ * Whether a message on such a channel is about a key that clients have at this server. While slots move, servers also write, expire
+ * and delete copies of keys that are served elsewhere, and the records of proxies.
+ */
+export function isAboutServedKey(
+  { channel, text }: { readonly channel: string; readonly text: string },
+  server: NodeAddress,
+  { slots, localNodes }: Pick<RoutingTable, 'slots' | 'localNodes'>,
+): boolean {
+  const isKeyspace = channel.startsWith(KEYSPACE);
+  if (!isKeyspace && !channel.startsWith(KEYEVENT)) return false;
+  const key = isKeyspace ? channel.slice(KEYSPACE.length) : text;
+  const slot = keySlot(Buffer.from(key, 'latin1'), 0, key.length);
+  return localNodes[slots[slot] ?? -1] === server && !key.startsWith(WITNESS_PREFIX);
 }
 
 /**

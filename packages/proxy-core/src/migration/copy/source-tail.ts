@@ -8,12 +8,13 @@ import {
   type ReplicationStreamOptions,
 } from '@undermoon/replication-stream';
 import { accept, refuse, type Clock, type Outcome } from '@undermoon/runtime';
+import { MARK_CHANNEL_PREFIX } from '../../core/pubsub/pubsub-scope.ts';
 import type { CopyFault } from './copy-types.ts';
 import type { CopyServer } from './server-link.ts';
 
 export interface TailOptions {
   readonly server: CopyServer;
-  /** The channel of its mark, see `open`. */
+  /** It names the channel of its mark, see `open`. */
   readonly name: string;
   readonly clock: Clock;
   readonly connectTimeoutMs: number;
@@ -134,7 +135,7 @@ export class SourceTail {
   }
 
   #awaitMark(publish: (channel: string) => void): Promise<number> {
-    const channel = this.#options.name;
+    const channel = `${MARK_CHANNEL_PREFIX}${this.#options.name}`;
     publish(channel);
     return new Promise((resolve) => {
       this.#mark = { channel, resolve };
