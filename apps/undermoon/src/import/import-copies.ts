@@ -190,6 +190,9 @@ export class ImportCopies {
       await this.catchUp(FINISH_MS_MAX);
       await this.#checkEnds();
       for (const some of writes) await some.refuse();
+      // A hold ends by itself, and all of that may have taken so long.
+      for (const { copy } of this.#parts) copy.resume();
+      await this.catchUp(FINISH_MS_MAX);
     } catch (error) {
       for (const { copy } of this.#parts) copy.resume();
       for (const some of writes) await some.allow();
