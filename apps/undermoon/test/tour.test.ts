@@ -1,6 +1,7 @@
+import { RawClient } from '@undermoon/testkit';
 import { afterAll, expect, it } from 'vitest';
 
-import { Ground } from './running-up.ts';
+import { Ground, readyOf } from './running-up.ts';
 
 const ground = new Ground({ port: 25_300, brokerPort: 25_990 });
 afterAll(() => ground.dispose());
@@ -24,3 +25,25 @@ it(
     expect(code).toBe(0);
   },
 );
+
+it('a cluster that is made smaller gives its proxies back, with empty servers', async () => {
+  const { proxies } = await readyOf(ground.up('--json', '--spare', '0', '--nodes', '8'));
+  const end = await ground.run([
+    'cluster',
+    'scale',
+    'demo',
+    '--nodes',
+    '4',
+    '--broker',
+    ground.broker,
+  ]);
+  expect(end).toMatchObject({ code: 0, stderr: '' });
+  expect(end.stdout).toMatch(/\nthe nodes without slots are free; cluster demo has 4 nodes\n$/);
+  const sizes = await Promise.all(
+    proxies.map(async ({ redis: [master] }) => {
+      await using client = await RawClient.connect(master?.address ?? '');
+      return client.command('DBSIZE');
+    }),
+  );
+  expect(sizes.filter((size) => size.type === 'integer' && size.value === 0)).toHaveLength(2);
+}, 120_000);

@@ -17,6 +17,7 @@ import { plainTable } from '../sight/status-table.ts';
 import { BROKER_FLAGS } from './broker-target.ts';
 import { askBroker, clusterNameOf, nodesOf, type Call } from './cluster-call.ts';
 import { followMoves } from './follow-moves.ts';
+import { freeNodes } from './free-nodes.ts';
 import { loginsOf } from './logins.ts';
 import { printJson, printText } from './output.ts';
 
@@ -38,6 +39,7 @@ export const SCALE_COMMANDS: readonly Command[] = [
     summary: 'Give a cluster more or fewer nodes, and move its slots there.',
     details:
       'Clients go on meanwhile. It shows how far the moves are, and ends with them; they go on without it, too.\n' +
+      'Nodes that have given all their slots away are freed in the end, once they are empty.\n' +
       '"undermoon cluster migrations <name>" pauses or cancels them.',
     flags: [
       { ...NODES, doc: 'Redis servers to have, a multiple of 4 (required)' },
@@ -137,9 +139,16 @@ async function scaleCluster(call: Call): Promise<void> {
   if (invocation.has('json')) printJson({ scaled: name, nodeNumber, migrations: count });
   else if (count === 0) printText(`cluster ${name} has ${nodeNumber} nodes`);
   else printText(plannedText(name, count));
-  if (count > 0 && !invocation.has('detach')) await followMoves(call, name);
-  const surplus = surplusLines(name, info.nodeNumber - nodeNumber);
-  if (count > 0 && surplus.length > 0 && !invocation.has('json')) printText(surplus.join('\n'));
+  if (count === 0) return;
+  const surplus = info.nodeNumber - nodeNumber;
+  if (!invocation.has('detach')) {
+    await followMoves(call, name);
+    if (surplus > 0) await freeNodes(call, name);
+  } else if (surplus > 0 && !invocation.has('json')) {
+    printText(
+      `then ${surplus} nodes have no slots: "undermoon cluster remove-free ${name}" frees them`,
+    );
+  }
 }
 
 /** Whether moves that were planned before give the cluster this many nodes: then there is nothing to plan, only to await. */
@@ -178,14 +187,6 @@ async function checkRoom(
   );
 }
 
-// Nodes stay in the cluster when they have given their slots away.
-function surplusLines(name: ClusterName, surplus: number): string[] {
-  if (surplus <= 0) return [];
-  return [
-    `then ${surplus} nodes have no slots: "undermoon cluster remove-free ${name}" frees them`,
-  ];
-}
-
 async function addNodes(call: Call): Promise<void> {
   const { broker, invocation } = call;
   const name = clusterNameOf(invocation);
@@ -201,18 +202,9 @@ async function addNodes(call: Call): Promise<void> {
 }
 
 async function removeFree(call: Call): Promise<void> {
-  const { broker, invocation } = call;
-  const name = clusterNameOf(invocation);
-  if (invocation.has('dry-run')) {
-    await preview(call, { kind: 'deleteFreeNodes', name });
-    return;
-  }
-  await broker.deleteFreeNodes(name);
-  if (invocation.has('json')) printJson({ removedFrom: name });
-  else {
-    const { nodeNumber } = await broker.clusterInfo(name);
-    printText(`the nodes without slots are free; cluster ${name} has ${nodeNumber} nodes`);
-  }
+  const name = clusterNameOf(call.invocation);
+  if (call.invocation.has('dry-run')) await preview(call, { kind: 'deleteFreeNodes', name });
+  else await freeNodes(call, name);
 }
 
 async function rebalance(call: Call): Promise<void> {
@@ -353,9 +345,8 @@ async function preview(
   if (plan.tasks.length > 0) {
     lines.push(`slots to move: ${plan.slotCount}`, plainTable(TASK_HEAD, plan.tasks.map(taskRow)));
   }
-  if (wantedNodes !== undefined) {
-    lines.push(...surplusLines(plan.clusterName, plan.nodeNumber - wantedNodes));
-  }
+  const surplus = plan.nodeNumber - (wantedNodes ?? plan.nodeNumber);
+  if (surplus > 0) lines.push(`then ${surplus} nodes have no slots, and are freed`);
   printText(lines.join('\n'));
 }
 
