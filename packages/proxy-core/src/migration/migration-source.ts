@@ -131,7 +131,8 @@ export class MigrationSource {
   setPaused(isPaused: boolean): void {
     if (this.#state.isPaused === isPaused) return;
     if (isPaused) this.#copy?.pause();
-    else this.#copy?.resume();
+    // From the hand-over on the copy must not write any more. One that fails lets it go on by itself.
+    else if (this.#state.phase === 'copying') this.#copy?.resume();
     this.#on({ kind: isPaused ? 'paused' : 'resumed' });
   }
 

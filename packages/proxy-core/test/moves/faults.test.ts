@@ -182,3 +182,17 @@ test('a copy out of a server goes on while what an earlier move has left there i
   await until(async () => valueOf(await source.command('EXISTS', KEY)) === 0);
   expect(valueOf(await fixture.ask(0, 'UMCTL', 'MOVES'))).toContain('phase=paused attempt=1 ');
 });
+
+test('a move that is resumed right after its hand-over passes nothing on any more', async () => {
+  await using source = await RawClient.connect(fixture.redis[0]?.address ?? '');
+  await fixture.tell(['0-8191', null], [MOVE]);
+  await until(async () => (await get(0)) === movedTo(1));
+  for (const isPaused of ['true', 'false']) {
+    fixture.config = ['migration_paused', isPaused];
+    await fixture.tell(['0-8191', null], [MOVE], [0]);
+  }
+  // As when the old key expires.
+  await source.command('DEL', KEY);
+  await until(async () => /connected_slaves:0/.test(String(valueOf(await source.command('INFO')))));
+  expect(await get(1)).toBe('old');
+});
