@@ -1,10 +1,12 @@
 import { randomBytes } from 'node:crypto';
+import { rmSync } from 'node:fs';
 import { textOf } from '@undermoon/resp';
 import { RawClient } from '@undermoon/testkit';
 import { describe, expect, it, vi } from 'vitest';
 import type { SlotCopy, SlotCopyOptions } from '../../src/migration/copy/slot-copy.ts';
 import { jumpingClock } from '../jumping-clock.ts';
-import { CopyFixture, fill, isMoving } from './copy-fixture.ts';
+import { addressOf, CopyFixture, fill, isMoving } from './copy-fixture.ts';
+import { withFalseOffsets } from './false-offsets.ts';
 
 const KEYS = 20_000;
 const DONE = { ok: true, value: undefined };
@@ -168,6 +170,46 @@ describe('a copy ends with the words of the server', () => {
     expect(await fixture.source.command('DBSIZE')).toMatchObject({ value: KEYS });
   });
 
+  it('when the destination cannot save', async () => {
+    const { destination } = fixture;
+    await fillSource();
+    const folder = await destination.command('CONFIG', 'GET', 'dir');
+    rmSync(textOf((folder.type === 'array' && folder.items[1]) || folder) ?? '', {
+      recursive: true,
+    });
+    await destination.command('CONFIG', 'SET', 'save', '3600 1');
+    await destination.command('BGSAVE');
+    await expect.poll(async () => (await destination.command('PING')).type).toBe('error');
+    const ready = await fixture.startCopy({ isDestinationSwept: true }).ready;
+    expect(ready).toMatchObject({ ok: false, code: 'DESTINATION_REFUSED' });
+    expect(JSON.stringify(ready)).toContain('MISCONF');
+  });
+
+  it('when a value is larger than the destination accepts', async () => {
+    await fixture.source.command('SET', moving, 'v'.repeat(3_000_000));
+    await fixture.destination.command('CONFIG', 'SET', 'proto-max-bulk-len', '1mb');
+    const ready = await fixture.startCopy({ limits: { restartsMax: 0 } }).ready;
+    // Its own words may be lost with the connection, which it closes.
+    expect(JSON.stringify(ready)).toMatch(/DESTINATION_.*proto-max-bulk-len/);
+  });
+
+  it.each([
+    ['low', -1, 'SOURCE_REFUSED'],
+    ['high', 1e9, 'SOURCE_LOST'],
+  ])('when the source tells offsets that are too %s', async (_, error, code) => {
+    const value = 'v'.repeat(10_000);
+    await fill(fixture.source, 4000, (index) => ['SET', `key:${index}`, value]);
+    const address = await withFalseOffsets(fixture.sourceServer, error);
+    const limits = { restartsMax: 0, replyTimeoutMs: 1000 };
+    const ready = await fixture.startCopy({ source: { address: addressOf({ address }) }, limits })
+      .ready;
+    expect(ready).toMatchObject({ ok: false, code });
+    expect(JSON.stringify(ready)).toContain('offset');
+    // Values that cannot be written do not pile up in memory.
+    const stats = textOf(await fixture.source.command('INFO', 'stats')) ?? '';
+    expect(Number(/total_net_output_bytes:(\d+)/.exec(stats)?.[1])).toBeLessThan(10_000_000);
+  });
+
   it('when a value is too large that has no pieces', async () => {
     // Nothing that the server could pack.
     const fields = Array.from({ length: 100 }, () => randomBytes(20_000).toString('hex'));
@@ -241,3 +283,63 @@ it.each([
     .poll(async () => JSON.stringify(await copy.finish({ timeoutMs: 10_000 })))
     .toMatch(/DESTINATION_REFUSED.*evicts keys/);
 });
+
+it.each([
+  ['strings', 'SET', []],
+  ['hashes', 'HSET', ['field']],
+])('few large %s are read while the destination does not go on', async (_, command, field) => {
+  const { source, destination } = fixture;
+  const fillAll = `for i = 1, 100 do redis.call(ARGV[1], '{${moving}}' .. i, unpack(ARGV, 2)) end`;
+  await source.command('CONFIG', 'SET', 'rdbcompression', 'no');
+  await source.command('EVAL', fillAll, '0', command, ...field, 'v'.repeat(500_000));
+  const copy = fixture.startCopy();
+  copy.pause();
+  await vi.waitUntil(() => copy.progress.phase === 'copying');
+  await destination.command('CLIENT', 'PAUSE', '500', 'WRITE');
+  copy.resume();
+  let lagBytes = 0;
+  while (copy.progress.keysCopied < 100) {
+    await source.command('PING');
+    lagBytes = Math.max(lagBytes, copy.progress.lagBytes);
+  }
+  expect(lagBytes).toBeLessThan(20_000_000);
+  await finish(copy);
+  expect(await fixture.mismatches()).toEqual([]);
+});
+
+it('a string of many megabytes among small ones is copied in pieces', async () => {
+  await fillSource();
+  await fixture.source.command('SETRANGE', moving, '20000000', 'end');
+  const copy = fixture.startCopy();
+  await finish(copy);
+  expect(copy.progress.largeValues).toBe(1);
+  expect(await fixture.mismatches()).toEqual([]);
+});
+
+it.each([
+  ['string', "redis.call('APPEND', KEYS[1], string.rep('v', 3000))"],
+  ['hash', "redis.call('HSET', KEYS[1], i, string.rep('v', 1000))"],
+])(
+  'a large %s that a cache evicts between two pieces is not left there in part',
+  async (_, write) => {
+    const { source, destination } = fixture;
+    for (const server of [source, destination]) {
+      await server.command(
+        'CONFIG',
+        'SET',
+        'maxmemory-policy',
+        'allkeys-random',
+        'maxmemory',
+        '1gb',
+      );
+    }
+    await source.command('EVAL', `for i = 1, 6000 do ${write} end`, '1', moving);
+    const copy = fixture.startCopy();
+    copy.setSpeed({ limit: 2_000_000 });
+    // Evicting a key is deleting it.
+    while (textOf(await destination.command('DEL', moving)) === '0') destination.forgetReceived();
+    copy.setSpeed({});
+    await finish(copy);
+    expect(await fixture.mismatches()).toEqual([]);
+  },
+);

@@ -29,9 +29,11 @@ async function copyUnderWrites(
   prepared: number,
   next: (random: SeededRandom) => string[],
   limits: Partial<CopyLimits> = {},
+  onFilled?: () => Promise<unknown>,
 ): Promise<SlotCopy> {
   const random = seededRandom(seed);
   await fill(fixture.source, prepared, () => next(random));
+  await onFilled?.();
   const writers = [1, 2].map((number) => {
     const own = random.fork(`${number}`);
     return new RandomWriter(fixture.sourceServer.address, () => next(own));
@@ -61,6 +63,21 @@ describe('a copy during which two clients write', () => {
     expect(copy.progress).toMatchObject({ phase: 'following', restarts: 0 });
     expect(copy.progress.recopies).toBeGreaterThan(0);
   }, 60_000);
+
+  it.each([
+    ['of all types', 30_000, {}, (random: SeededRandom) => randomWrite(random, 3000, false)],
+    [
+      'in pieces',
+      10_000,
+      { valueBytesMax: 10_000 },
+      (random: SeededRandom) => randomLargeWrite(random, 12),
+    ],
+  ])('is exact from a source that is full, with values %s', async (_, prepared, limits, next) => {
+    const copy = await copyUnderWrites(fixture, prepared, next, limits, () =>
+      fixture.source.command('CONFIG', 'SET', 'maxmemory', '1'),
+    );
+    expect(copy.progress.restarts).toBe(0);
+  });
 
   it('keeps its speed for a large value, however many small keys are copied again', async () => {
     const { source } = fixture;

@@ -47,9 +47,14 @@ export interface CopyOutput<Values> {
 
 /**
  * Why the copy cannot go on. `EVERYTHING_CHANGED`: the source was emptied, so the copy has to begin again.
- * `TOO_MANY_RECOPIES` and `STREAM_TOO_FAR_AHEAD`: a limit was reached.
+ * `TOO_MANY_RECOPIES` and `STREAM_TOO_FAR_AHEAD`: a limit was reached. `OFFSET_WENT_BACK`: the source says that it
+ * read values before writes that had come when it was asked for them.
  */
-export type OrderFault = 'EVERYTHING_CHANGED' | 'TOO_MANY_RECOPIES' | 'STREAM_TOO_FAR_AHEAD';
+export type OrderFault =
+  | 'EVERYTHING_CHANGED'
+  | 'TOO_MANY_RECOPIES'
+  | 'STREAM_TOO_FAR_AHEAD'
+  | 'OFFSET_WENT_BACK';
 
 export interface CopyOrderOptions<Values> {
   readonly isMoving: (slot: number) => boolean;
@@ -159,9 +164,9 @@ export class CopyOrder<Values> {
     return this.#listedOffset < Number.POSITIVE_INFINITY && this.#scanBatchesOpen === 0;
   }
 
-  /** Whether values wait until the stream arrives at the offset where they were read. */
-  get isHoldingValues(): boolean {
-    return this.#answers.length > 0;
+  /** How many batches wait until the stream arrives at the offset where they were read. */
+  get heldBatchCount(): number {
+    return this.#answers.length;
   }
 
   get heldBytes(): number {
@@ -211,7 +216,17 @@ export class CopyOrder<Values> {
    * Has to be called when the source is asked for a batch of listed keys, a piece of a value, or the rest of a batch.
    */
   begin(kind: Batch['kind']): void {
+    this.postpone(kind);
+    this.#ask();
+  }
+
+  /** Some keys of a batch that has begun become a batch of their own, which is asked for later. */
+  postpone(kind: Batch['kind']): void {
     if (kind === 'listed') this.#scanBatchesOpen += 1;
+  }
+
+  /** Has to be called when the source is asked for a batch that was postponed. */
+  beginPostponed(): void {
     this.#ask();
   }
 
@@ -229,6 +244,7 @@ export class CopyOrder<Values> {
    */
   onBatch(batch: Batch, offset: number, values: Values): void {
     this.#onAnswer();
+    if (this.#hasStream && offset < this.#sureOffset) this.#fail('OFFSET_WENT_BACK');
     this.#answers.push({ offset: this.#hasStream ? offset : this.arrivedOffset, batch, values });
     this.#proceed();
   }

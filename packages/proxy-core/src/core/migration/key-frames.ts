@@ -59,6 +59,13 @@ export class KeyFrames implements Batch {
     return batches.size > 1 ? [...batches.values()] : [this];
   }
 
+  /** The keys from one index up to another, which is left out. */
+  slice(from: number, to: number): KeyFrames {
+    const part = new KeyFrames(this.kind, this.startOf(to) - this.startOf(from));
+    for (let i = from; i < to; i++) part.add(this.#view, this.startOf(i), this.startOf(i + 1));
+    return part;
+  }
+
   startOf(index: number): number {
     return index === 0 ? 0 : (this.ends[index - 1] ?? 0);
   }

@@ -14,6 +14,13 @@ export interface ReadPlan {
   readonly mgetKeys: number;
 }
 
+/** `MULTI`, `ROLE`, commands that read, and `EXEC`. */
+export interface ReadTransaction {
+  readonly frame: Buffer;
+  /** How many replies come before that to EXEC. */
+  readonly skipped: number;
+}
+
 /** The values of a batch, all as they were at one offset of the source. */
 export interface BatchValues {
   readonly form: ReadPlan['form'];
@@ -51,11 +58,8 @@ const STAR = 42;
 const MINUS = 45;
 const CR = 13;
 
-/**
- * The commands that read these keys at one point of the source's stream, and how many replies come before that to
- * EXEC.
- */
-export function askBatch(frames: KeyFrames, plan: ReadPlan): { frame: Buffer; skipped: number } {
+/** The commands that read these keys at one point of the source's stream. */
+export function askBatch(frames: KeyFrames, plan: ReadPlan): ReadTransaction {
   const { count, end, bytes } = frames;
   const reads = plan.form === 'strings' ? Math.ceil(count / plan.mgetKeys) : count;
   const expiryBytes = plan.expiry === 'none' ? 0 : end + count * ITEM_BYTES_MAX;

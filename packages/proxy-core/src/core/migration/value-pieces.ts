@@ -3,7 +3,9 @@ import { encodeCommand } from '@undermoon/resp';
 import { PartialList } from './partial-list.ts';
 import { PartialSortedSet } from './partial-sorted-set.ts';
 import { PartialStream, placeGroups } from './partial-stream.ts';
+import type { ReadTransaction } from './read-batch.ts';
 import type { PartialValue } from './recopy-queue.ts';
+import { frameOf } from './restated-writes.ts';
 import { readFacts, readList } from './stream-replies.ts';
 import { errorAt, readRole, Replies } from './whole-replies.ts';
 
@@ -24,17 +26,19 @@ export interface SourceAbilities {
   readonly hasFieldExpiry: boolean;
 }
 
-/** `groups`: of a stream that was copied, only how far its groups have read. */
-type Kind = 'hash' | 'set' | 'zset' | 'list' | 'string' | 'stream' | 'groups';
+/** For each type a command whose answer is lower if a piece is missing. In a string, zeros would stand in its place. */
+const MEASURES = {
+  hash: 'HLEN',
+  set: 'SCARD',
+  zset: 'ZCARD',
+  list: 'LLEN',
+  string: 'BITCOUNT',
+  stream: 'XLEN',
+} as const;
 
-const KINDS: ReadonlySet<string> = new Set<Kind>([
-  'hash',
-  'set',
-  'zset',
-  'list',
-  'string',
-  'stream',
-]);
+/** `groups`: of a stream that was copied, only how far its groups have read. */
+type Kind = keyof typeof MEASURES | 'groups';
+
 /** The size that a piece should have. The servers serve nobody else while they read or write it. */
 const PIECE_BYTES = 256 * 1024;
 const COUNT_MAX = 4096;
@@ -80,6 +84,12 @@ export class ValuePieces {
     this.key = Buffer.from(name, 'latin1');
   }
 
+  /** A command that both servers answer alike when the value was copied whole; null: the type is not known. */
+  get measure(): Buffer | null {
+    const { kind, key } = this;
+    return kind === null || kind === 'groups' ? null : encodeCommand([MEASURES[kind], key]);
+  }
+
   /** Null: it does not matter to writes which elements were copied. */
   get part(): PartialValue | null {
     if (this.kind === 'zset') return this.#sortedSet;
@@ -106,8 +116,10 @@ export class ValuePieces {
     return wasLarger;
   }
 
-  /** The commands that read the next piece, and how many replies come before that to EXEC. */
-  ask(): { readonly frame: Buffer; readonly skipped: number } {
+  /** The commands that read the next piece; after the last one, the `measure`. */
+  ask(): ReadTransaction {
+    const { measure } = this;
+    if (this.isEnded && measure !== null) return transactionOf([measure]);
     const reads: (string | Buffer)[][] =
       this.kind === null
         ? [
@@ -119,8 +131,7 @@ export class ValuePieces {
             ['TIME'],
             ...this.#questions(this.kind),
           ];
-    const commands = [['MULTI'], ['ROLE'], ...reads, ['EXEC']];
-    return { frame: Buffer.concat(commands.map(encodeCommand)), skipped: commands.length - 1 };
+    return transactionOf(reads.map(encodeCommand));
   }
 
   /** Reads the reply to EXEC. A string as the result tells what is wrong with it. */
@@ -317,6 +328,11 @@ export class ValuePieces {
   }
 }
 
+function transactionOf(reads: readonly Buffer[]): ReadTransaction {
+  const commands = [frameOf(['MULTI']), frameOf(['ROLE']), ...reads, frameOf(['EXEC'])];
+  return { frame: Buffer.concat(commands), skipped: commands.length - 1 };
+}
+
 function isKind(type: string): type is Kind {
-  return KINDS.has(type);
+  return Object.hasOwn(MEASURES, type);
 }

@@ -55,6 +55,11 @@ const ORDER_FAULTS: Readonly<Record<OrderFault, AttemptEnd>> = {
     message: 'the source writes more than can be held while it is asked for values',
     isFinal: false,
   },
+  OFFSET_WENT_BACK: {
+    code: 'SOURCE_REFUSED',
+    message: 'the source tells an offset that its stream of writes has passed already',
+    isFinal: true,
+  },
 };
 
 /** A copy counts as ready with no more than so many keys left, which takes a few milliseconds. */
@@ -304,6 +309,7 @@ export class CopyAttempt implements CopyOutput<BatchValues | Piece> {
       isMoving,
       ...traits,
       valueBytesMax: limits.valueBytesMax,
+      evicting: this.#evictions.isTolerated ? this.#writer : null,
       askOffset: (take) => this.#askOffset(take),
       onRefused: (reason) => this.#refuse(reason),
       onTooLarge: (reason) => this.#fail('VALUE_TOO_LARGE', reason, true),
@@ -375,7 +381,7 @@ export class CopyAttempt implements CopyOutput<BatchValues | Piece> {
     if (order === null) return;
     const most = TAIL_PAUSE_WINDOWS * this.#options.limits.windowBytes;
     const isFull = order.heldBytes > HELD_PAUSE_BYTES || this.#writer.unansweredBytes > most;
-    const isAwaited = order.isHoldingValues || this.#finishing !== null || !this.#rate.isGentle;
+    const isAwaited = order.heldBatchCount > 0 || this.#finishing !== null || !this.#rate.isGentle;
     this.#follower.hold(this.#isSealed || isFull, !isAwaited);
   }
 
@@ -398,7 +404,9 @@ export class CopyAttempt implements CopyOutput<BatchValues | Piece> {
     if (this.#isEnded) return;
     // This keeps both sides from closing a connection on which nothing is written.
     this.#destination.send(encodeCommand(['PING']), () => this.#evictions.check());
-    this.#askOffset(() => {
+    this.#askOffset((offset) => {
+      const lack = this.#follower.lackBefore(offset);
+      if (lack !== null) return this.#fail('SOURCE_LOST', lack, false);
       this.#options.clock.after(OFFSET_INTERVAL_MS, () => this.#followOffset());
     });
   }
@@ -418,7 +426,8 @@ export class CopyAttempt implements CopyOutput<BatchValues | Piece> {
 
   #link(server: CopyServer, name: string, code: CopyFault): ServerLink {
     const { clock, limits } = this.#options;
-    const onDown = (reason: string): void => this.#fail(code, reason, false);
+    const onDown = (reason: string): void =>
+      this.#fail(code, code === 'DESTINATION_LOST' ? this.#writer.explain(reason) : reason, false);
     return new ServerLink({ ...limits, server, name, clock, onDown });
   }
 }

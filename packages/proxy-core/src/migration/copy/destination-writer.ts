@@ -26,7 +26,10 @@ const EXPIRY_MARGIN_MS = 1000;
 const GENERAL =
   /^(OOM|READONLY|MISCONF|NOPERM|NOAUTH|NOREPLICAS|MASTERDOWN|LOADING|MOVED|CLUSTERDOWN)\b/;
 const BUSY = /^(BUSY|TRYAGAIN)\b/;
+const MALFORMED = /^ERR Protocol error/;
 const MINUS = 45;
+/** No server can be told to accept less than this at once. */
+const ACCEPTED_BYTES_MIN = 1024 * 1024;
 const POOLED_BYTES_MIN = 4 * 1024;
 /** Larger buffers are rare, so they are not kept. */
 const POOLED_BYTES_MAX = 4 * 1024 * 1024;
@@ -43,6 +46,8 @@ export class DestinationWriter {
   #unansweredCount = 0;
   /** Writes up to this number may have used keys that were only later found to be wrong. */
   #suspectedUpTo = 0;
+  /** The sizes of unanswered writes that a server may be unable to accept, the oldest first. */
+  readonly #largeSizes: number[] = [];
 
   constructor(link: ServerLink, events: WriterEvents) {
     this.#link = link;
@@ -52,6 +57,13 @@ export class DestinationWriter {
   /** Whether the destination has executed everything. */
   get isIdle(): boolean {
     return this.#unansweredCount === 0;
+  }
+
+  /** Adds to the reason why the destination has closed the connection what else may be to blame. */
+  explain(reason: string): string {
+    const [size] = this.#largeSizes;
+    if (size === undefined) return reason;
+    return `${reason}; it was sent ${size} bytes at once: do its "proto-max-bulk-len" and "client-query-buffer-limit" allow that?`;
   }
 
   /**
@@ -65,11 +77,10 @@ export class DestinationWriter {
       this.#link.send(question, (bytes, start) => this.#onCheck(write, bytes, start));
     }
     const size = frame.length;
-    this.unansweredBytes += size;
-    this.#unansweredCount += 1;
+    this.#onSent(size);
     // The link copies small commands, but keeps larger ones as they are, so they must not be changed.
     this.#link.send(Buffer.from(frame), (bytes, start) => {
-      this.unansweredBytes -= size;
+      this.#onExecuted(size);
       this.#onForwarded(write, bytes, start);
     });
   }
@@ -78,6 +89,16 @@ export class DestinationWriter {
   forwardFunctions(frame: Buffer): void {
     this.#unansweredCount += 1;
     this.#link.send(Buffer.from(frame), () => this.#onAnswered());
+  }
+
+  /** Sends a command that only reads. Unless its reply is the one that the source gave, the keys count as wrong. */
+  compare(frame: Buffer, expected: Buffer, keys: readonly string[]): void {
+    const reply = Buffer.from(expected);
+    this.#unansweredCount += 1;
+    this.#link.send(frame, (bytes, start, end) => {
+      if (!reply.equals(bytes.subarray(start, end))) this.#fail(keys);
+      this.#onAnswered();
+    });
   }
 
   /** Returns a buffer of at least so many bytes, for `replace`. */
@@ -92,20 +113,30 @@ export class DestinationWriter {
       return;
     }
     this.#sentCount += 1;
-    this.unansweredBytes += length;
-    this.#unansweredCount += 1;
+    this.#onSent(length);
     const take = (bytes: Buffer, start: number): void => {
-      this.unansweredBytes -= length;
-      // The command was answered, so its buffer is free.
-      this.#pool.give(frame);
       if (bytes[start] === MINUS) {
         const reason = errorAt(bytes, start);
         if (BUSY.test(reason)) this.#fail(keys());
-        else this.#events.onRefused(reason);
+        else this.#events.onRefused(MALFORMED.test(reason) ? this.explain(reason) : reason);
       }
+      this.#onExecuted(length);
+      // The command was answered, so its buffer is free.
+      this.#pool.give(frame);
       this.#onAnswered();
     };
     this.#link.send(frame.subarray(0, length), take, commands - 1);
+  }
+
+  #onSent(size: number): void {
+    this.unansweredBytes += size;
+    this.#unansweredCount += 1;
+    if (size > ACCEPTED_BYTES_MIN) this.#largeSizes.push(size);
+  }
+
+  #onExecuted(size: number): void {
+    this.unansweredBytes -= size;
+    if (size > ACCEPTED_BYTES_MIN) this.#largeSizes.shift();
   }
 
   #onCheck(write: Write, bytes: Buffer, start: number): void {

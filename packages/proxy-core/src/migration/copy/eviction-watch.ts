@@ -9,6 +9,8 @@ const EVICTS = 'it evicts keys that the source would keep: raise its "maxmemory"
  * caches, but a loss if the source keeps all its keys.
  */
 export class EvictionWatch {
+  /** Whether the destination may evict keys, and the copy goes on. It is known after `begin`. */
+  isTolerated = false;
   readonly #destination: ServerLink;
   readonly #onEvicted: (reason: string) => void;
   /** How many keys the destination had evicted at first; null: that does not matter. */
@@ -27,6 +29,7 @@ export class EvictionWatch {
       this.#destination.request(STATS),
     ]);
     const isCache = mayEvict(from) && /^maxmemory:[1-9]/m.test(from);
+    this.isTolerated = mayEvict(to) && isCache;
     if (mayEvict(to) && !isCache) this.#evicted = evictedOf(stats);
     return mayEvict(to);
   }

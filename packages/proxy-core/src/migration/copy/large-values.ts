@@ -7,12 +7,17 @@ import {
   type Piece,
   type SourceAbilities,
 } from '../../core/migration/value-pieces.ts';
+import { Replies } from '../../core/migration/whole-replies.ts';
+import type { DestinationWriter } from './destination-writer.ts';
 import type { ServerLink } from './server-link.ts';
+import type { SourceTransactions } from './source-transactions.ts';
 
 export interface LargeValuesOptions {
   readonly link: ServerLink;
   readonly order: CopyOrder<BatchValues | Piece>;
   readonly abilities: SourceAbilities;
+  /** The destination, if it may drop a value between two of its pieces and the copy goes on. Then the sizes are compared in the end. */
+  readonly evicting: Pick<DestinationWriter, 'compare'> | null;
   readonly onRefused: (reason: string) => void;
   readonly onAnswered: () => void;
 }
@@ -29,6 +34,7 @@ export class LargeValues {
   /** How many values were copied. One that was copied twice counts twice. */
   copiedCount = 0;
   readonly #options: LargeValuesOptions;
+  readonly #transactions: SourceTransactions;
   readonly #waiting: { readonly key: string; readonly bytes: number }[] = [];
   #addedCount = 0;
   #firstRoundCount: number | null = null;
@@ -39,8 +45,9 @@ export class LargeValues {
   #isAsked = false;
   #recountedFor = -1;
 
-  constructor(options: LargeValuesOptions) {
+  constructor(options: LargeValuesOptions, transactions: SourceTransactions) {
     this.#options = options;
+    this.#transactions = transactions;
   }
 
   /** An estimate, by the memory that the values take at the source. */
@@ -96,9 +103,14 @@ export class LargeValues {
 
   /** Returns the commands for a piece, when its turn in the stream has come. */
   place(piece: Piece): readonly Buffer[] {
-    const { recopies } = this.#options.order;
+    const { order, evicting } = this.#options;
+    const { recopies } = order;
     const { pieces } = piece;
     const { name } = pieces;
+    if (pieces.isEnded && pieces.measure !== null) {
+      evicting?.compare(pieces.measure, new Replies(piece.bytes, piece.at).raw(1), [name]);
+      return [];
+    }
     const isFirst = pieces.kind === null;
     const writes = pieces.write(piece);
     if (pieces.kind === 'groups') return writes ?? [];
@@ -112,6 +124,7 @@ export class LargeValues {
       recopies.endPieces(name, writes !== null && pieces.isEnded);
       this.#current = null;
     }
+    if (pieces.isEnded && evicting !== null) this.#ask(pieces);
     return writes ?? [];
   }
 
@@ -119,19 +132,18 @@ export class LargeValues {
     const { link, order, onRefused, onAnswered } = this.#options;
     const batch = { keys: [pieces.name], kind: 'piece' } as const;
     order.begin('piece');
-    const { frame, skipped } = pieces.ask();
     const take = (bytes: Buffer, start: number): void => {
       const piece = pieces.read(bytes, start);
       if (typeof piece !== 'string') {
         order.onBatch(batch, piece.offset, piece);
-        if (order.isHoldingValues) link.keepBytes();
+        if (order.heldBatchCount > 0) link.keepBytes();
       } else if (piece.startsWith('TOOLARGE') && pieces === this.#current) {
         this.#onTooLarge(pieces);
         order.onLostBatch(batch);
       } else onRefused(piece);
       onAnswered();
     };
-    link.send(frame, take, skipped);
+    this.#transactions.send(pieces.ask(), take);
   }
 
   #onTooLarge(pieces: ValuePieces): void {

@@ -42,6 +42,7 @@ interface Owed {
   /** The first error among them. The caller gets it instead of the reply. */
   refusal: Buffer | null;
   readonly take: TakeReply;
+  readonly bytesMax: number;
 }
 
 const SLAB_BYTES = 1024 * 1024;
@@ -153,12 +154,12 @@ export class ServerLink {
 
   /**
    * Sends commands. `take` gets only the last reply, after `skipped` others. The bytes must not be changed any more.
-   * After the connection was lost this does nothing, and `take` is never called.
+   * After the connection was lost this does nothing, and `take` is never called. `bytesMax`: a lower `replyBytesMax`.
    */
-  send(frame: Buffer, take: TakeReply, skipped = 0): void {
+  send(frame: Buffer, take: TakeReply, skipped = 0, bytesMax: number = Infinity): void {
     if (this.#isEnded) return;
     if (this.owedCount === 0) this.readAt = this.#options.clock.monotonicMs();
-    this.#owed.push({ skipped, refusal: null, take });
+    this.#owed.push({ skipped, refusal: null, take, bytesMax });
     this.sentCount += skipped + 1;
     if (frame.length <= GATHERED_BYTES_MAX) {
       if (this.#gatheredTo + frame.length > this.#gathered.length) {
@@ -274,7 +275,11 @@ export class ServerLink {
   #next(): number {
     const start = this.#start;
     const stop = scanReply(this.#slab, start, this.#end);
-    if (stop === INCOMPLETE && this.#end - start > this.#options.replyBytesMax) {
+    const { bytesMax = Infinity } = this.#owed[this.#firstOwed] ?? {};
+    if (
+      stop === INCOMPLETE &&
+      this.#end - start > Math.min(bytesMax, this.#options.replyBytesMax)
+    ) {
       this.#passing = new ReplyStream();
       return start;
     }

@@ -48,6 +48,8 @@ export class SourceFollower {
   /** Whether writes have come less than `GATHER_MS` ago. */
   #isFed = false;
   #isStopped = false;
+  /** An offset that the source has told, and since when the stream could have arrived there. */
+  #awaited = { offset: 0, since: 0 };
 
   constructor(options: FollowerOptions) {
     this.#options = options;
@@ -95,9 +97,22 @@ export class SourceFollower {
 
   /** Stops the stream for a while, or lets it go on. `isGathering`: nobody needs the next writes at once. */
   hold(isHeld: boolean, isGathering: boolean): void {
+    if (this.#isHeld) this.#awaited = { offset: 0, since: 0 };
     this.#isHeld = isHeld;
     this.#isGathering = isGathering;
     this.#restrain();
+  }
+
+  /** Takes the offset that the source tells now and then. Returns why its stream cannot be relied on; null: it can. */
+  lackBefore(offset: number): string | null {
+    const { clock, limits } = this.#options;
+    const arrived = this.#order?.arrivedOffset ?? offset;
+    const now = clock.monotonicMs();
+    if (this.#changes !== null || this.#isHeld || arrived >= this.#awaited.offset) {
+      this.#awaited = { offset, since: now };
+    }
+    if (now - this.#awaited.since <= limits.replyTimeoutMs) return null;
+    return `the source has told the offset ${this.#awaited.offset}, but ${limits.replyTimeoutMs} ms later its stream of writes is only at ${arrived}`;
   }
 
   #restrain(): void {

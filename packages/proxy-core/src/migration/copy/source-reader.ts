@@ -11,12 +11,13 @@ import {
   type ReadPlan,
 } from '../../core/migration/read-batch.ts';
 import { errorAt, Replies } from '../../core/migration/whole-replies.ts';
-import { LargeValues } from './large-values.ts';
+import { LargeValues, type LargeValuesOptions } from './large-values.ts';
 import type { ServerLink } from './server-link.ts';
 import type { SharedScan } from './shared-scan.ts';
 import type { SourceTraits } from './source-traits.ts';
+import { SourceTransactions } from './source-transactions.ts';
 
-export interface ReaderOptions extends SourceTraits {
+export interface ReaderOptions extends SourceTraits, Pick<LargeValuesOptions, 'evicting'> {
   readonly link: ServerLink;
   readonly scan: SharedScan;
   readonly order: CopyOrder<BatchValues | Piece>;
@@ -48,10 +49,18 @@ interface Appetite {
 const FULL: Appetite = { batchBytes: 256 * 1024, pageKeys: 512, batches: 8, pages: 16 };
 /** The server executes all that has come over a connection before it turns to others. */
 const GENTLE: Appetite = { batchBytes: 32 * 1024, pageKeys: 128, batches: 2, pages: 2 };
+/** The rest of a batch that was too large for one question. */
+interface Postponed {
+  readonly frames: KeyFrames;
+  readonly form: ReadPlan['form'];
+}
+
 /** With so many batches of listed keys waiting, no more keys are listed. */
 const BATCHES_LISTED_MAX = 8;
 /** Values whose sizes are known are asked for together, up to this many bytes. */
 const DUMP_BYTES_MAX = 1024 * 1024;
+/** The sizes of strings are guessed from those before. An answer that is larger than this is dropped, and the sizes are asked for. */
+const STRINGS_BYTES_MAX = 4 * 1024 * 1024;
 const STRINGS_MAX = 512;
 const DUMPS_MAX = 256;
 /** If a larger share of the values is not strings, all are read with DUMP. */
@@ -67,6 +76,8 @@ export class SourceReader {
   readonly keys: ListedKeys;
   readonly large: LargeValues;
   readonly #options: ReaderOptions;
+  readonly #transactions: SourceTransactions;
+  readonly #postponed: Postponed[] = [];
   #expiry: ReadPlan['expiry'] = 'none';
   #batchesAsked = 0;
   #pagesAsked = 0;
@@ -75,12 +86,15 @@ export class SourceReader {
   #appetite = FULL;
   /** An average over the last batches. */
   #valueBytes = 4096;
+  /** From how many keys that average comes. */
+  #keysRead = 0;
   #othersShare = 0;
 
   constructor(options: ReaderOptions) {
     this.#options = options;
     this.keys = new ListedKeys(options.isMoving, options.isLikeRedis ? options.keysTotal : 0);
-    this.large = new LargeValues(options);
+    this.#transactions = new SourceTransactions(options.link);
+    this.large = new LargeValues(options, this.#transactions);
   }
 
   /**
@@ -91,7 +105,11 @@ export class SourceReader {
     this.#appetite = isGentle ? GENTLE : FULL;
     this.#list();
     this.large.next();
-    if (this.#batchesAsked >= this.#appetite.batches) return false;
+    const { batches } = this.#appetite;
+    // Values that have come wait in memory for as long as the stream is behind them.
+    if (this.#batchesAsked >= batches || this.#options.order.heldBatchCount >= batches)
+      return false;
+    if (this.#nextPostponed()) return true;
     // Listing and reading take turns, so that neither has to wait for ever.
     this.#batchCount += 1;
     return this.#batchCount % 2 === 0
@@ -116,6 +134,20 @@ export class SourceReader {
     });
   }
 
+  #nextPostponed(): boolean {
+    const next = this.#postponed.shift();
+    if (next === undefined) return false;
+    this.#options.order.beginPostponed();
+    if (next.form === 'strings') this.#askStrings(next.frames);
+    else this.#ask(next.frames, next.form);
+    return true;
+  }
+
+  #postpone(frames: KeyFrames, form: ReadPlan['form']): void {
+    this.#options.order.postpone(frames.kind);
+    this.#postponed.push({ frames, form });
+  }
+
   #nextAgain(): boolean {
     const { order } = this.#options;
     const countMax = this.#countFor(DUMPS_MAX);
@@ -133,8 +165,7 @@ export class SourceReader {
     const batch = this.keys.next();
     if (batch === null) return false;
     order.begin('listed');
-    if (this.#isMostlyStrings || this.#batchCount % RETRY_STRINGS === 1)
-      this.#ask(batch, 'strings');
+    if (this.#isMostlyStrings || this.#batchCount % RETRY_STRINGS === 1) this.#askStrings(batch);
     else this.#size(batch);
     this.#endList();
     return true;
@@ -202,9 +233,17 @@ export class SourceReader {
     }
   }
 
-  /** Asks for values of known sizes, in parts that are not too large. */
+  /** Keys were put into batches when they were listed, perhaps before anything was known about their values. */
+  #askStrings(frames: KeyFrames): void {
+    const { count } = frames;
+    const fitting = Math.min(1 + this.#keysRead, 2 * this.#countFor(STRINGS_MAX));
+    if (count > fitting) this.#postpone(frames.slice(fitting, count), 'strings');
+    this.#ask(count > fitting ? frames.slice(0, fitting) : frames, 'strings');
+  }
+
+  /** Asks for values of known sizes. What is too much for one question is asked for later. */
   #askDumps(frames: KeyFrames, sizes: readonly number[]): void {
-    const { order, valueBytesMax } = this.#options;
+    const { valueBytesMax } = this.#options;
     const total = sizes.reduce((sum, size) => sum + size, 0);
     if (total <= Math.min(valueBytesMax, DUMP_BYTES_MAX)) {
       this.#ask(frames, 'dumps');
@@ -216,8 +255,7 @@ export class SourceReader {
       const key = frames.key(index);
       if (size > valueBytesMax && this.large.add(key, size)) continue;
       if (partBytes > 0 && partBytes + size > DUMP_BYTES_MAX) {
-        order.begin(frames.kind);
-        this.#ask(part, 'dumps');
+        this.#postpone(part, 'dumps');
         part = new KeyFrames(frames.kind);
         partBytes = 0;
       }
@@ -238,14 +276,14 @@ export class SourceReader {
 
   #askAtOnce(frames: KeyFrames, form: ReadPlan['form']): void {
     const plan = { form, expiry: this.#expiry, mgetKeys: this.#options.mgetKeys };
-    const { frame, skipped } = askBatch(frames, plan);
     this.#batchesAsked += 1;
     const take = (bytes: Buffer, start: number): void => {
       this.#batchesAsked -= 1;
       this.#onValues(frames, plan, bytes, start);
       this.#options.onAnswered();
     };
-    this.#options.link.send(frame, take, skipped);
+    const bytesMax = form === 'strings' ? STRINGS_BYTES_MAX : Infinity;
+    this.#transactions.send(askBatch(frames, plan), take, bytesMax);
   }
 
   #onValues(frames: KeyFrames, plan: ReadPlan, bytes: Buffer, start: number): void {
@@ -263,6 +301,7 @@ export class SourceReader {
       }
       // These values are read one by one, so the average has to be high.
       this.#valueBytes = FULL.batchBytes;
+      this.#othersShare = 1;
       order.onLostBatch(frames);
       return;
     }
@@ -277,7 +316,7 @@ export class SourceReader {
     }
     this.#learn(values);
     order.onBatch(frames, values.offset, values);
-    if (order.isHoldingValues) link.keepBytes();
+    if (order.heldBatchCount > 0) link.keepBytes();
   }
 
   #learn({ form, frames, starts, ends, expiries, hasExpiringFields }: BatchValues): void {
@@ -290,6 +329,7 @@ export class SourceReader {
       if (start < 0) others += 1;
       else valueBytes += (ends[i] ?? 0) - start;
     }
+    this.#keysRead += count;
     if (expiries !== null) order.hasExpiringKeys = true;
     if (hasExpiringFields) order.hasExpiringFields = true;
     if (count > others) this.#valueBytes += (valueBytes / (count - others) - this.#valueBytes) / 4;
