@@ -11,6 +11,7 @@ import {
   takenOver,
   withoutAttempt,
   withRecordEntry,
+  WITNESS_PREFIX,
 } from '../core/migration/task-record.ts';
 import { DOUBT_MS_MAX, type MigrationContext, pause } from './migration-context.ts';
 import type { RecordStore } from './record-store.ts';
@@ -211,6 +212,9 @@ export class MigrationDestination {
     const server = meta.dstNodeAddress;
     const isAlone = await this.#context.endCopies(server);
     if (!isAlone || this.#isStopped) return false;
+    const refusal = await this.#store.refusal();
+    if (refusal !== null) this.#context.complain(this.end, refusal);
+    if (refusal !== null || this.#isStopped) return false;
     const staged = await this.#store.change((record, run) =>
       isTaken(record, ranges) || isPromised(record, ranges)
         ? null
@@ -271,7 +275,7 @@ export class MigrationDestination {
 export function witnessOf(ranges: SlotRanges): string {
   const [first] = ranges;
   for (let number = 0; ; number++) {
-    const key = `undermoon:staged:{${number}}`;
+    const key = `${WITNESS_PREFIX}{${number}}`;
     if (keySlotOf(key) === first?.[0]) return key;
   }
 }

@@ -10,19 +10,38 @@ import { runOf as processOf } from '../replication/server-facts.ts';
 const DATABASE = '1';
 const KEY = 'undermoon:moves';
 /**
- * Writes the record only if it is still as the proxy knows it, so that a late command of an earlier proxy cannot get
- * in between.
+ * A full cache evicts the record and the witness like any other key. Then what the proxy remembers counts, and a count of
+ * FLUSHALL and FLUSHDB does what the witness is for.
  */
-const REPLACE = `
-  if (redis.call('GET', KEYS[1]) or '') ~= ARGV[1] then return 0 end
+const FUNCTIONS = `
+  local function evicts()
+    return string.find(redis.call('INFO', 'memory'), 'maxmemory_policy:allkeys')
+      and string.find(redis.call('INFO', 'stats'), 'evicted_keys:[1-9]')
+  end
+  local function flushes()
+    local count = 0
+    for calls in string.gmatch(redis.call('INFO', 'commandstats'), 'cmdstat_flush%a+:calls=(%d+)') do
+      count = count + calls
+    end
+    return count
+  end`;
+const EVICTS = `${FUNCTIONS} return evicts() and 1 or 0`;
+/**
+ * Writes the record only if it is still as the proxy knows it, so that a late command of an earlier proxy cannot get
+ * in between. A script that has begun with DEL may go on writing in a server that is full.
+ */
+const REPLACE = `${FUNCTIONS}
+  if (redis.call('GET', KEYS[1]) or evicts() and ARGV[1] or '') ~= ARGV[1] then return 0 end
   if KEYS[2] then
     redis.call('SELECT', '0')
-    if redis.call('DEL', KEYS[2]) == 0 then return 0 end
+    local isWhole = redis.call('DEL', KEYS[2]) == 1 or evicts() and flushes() == tonumber(ARGV[3])
+    if not isWhole then return 0 end
     redis.call('SELECT', '${DATABASE}')
   end
+  redis.call('DEL', KEYS[1])
   redis.call('SET', KEYS[1], ARGV[2])
   return 1`;
-const PLANT = "redis.call('SELECT', '0') redis.call('SET', KEYS[1], '') return 1";
+const PLANT = `${FUNCTIONS} redis.call('SELECT', '0') redis.call('SET', KEYS[1], '') return flushes()`;
 
 /** How a proxy reaches the servers beside it. */
 export interface ServerAccess {
@@ -46,6 +65,8 @@ export class RecordStore {
   #run = '';
   /** The record as this proxy has last seen it over that connection. Null: not at all. */
   #known: string | null = null;
+  /** For each witness, how often the server had been emptied when it was planted over that connection. */
+  readonly #planted = new Map<string, string>();
   /** Changes run one after another, because each builds on the one before. */
   #tail: Promise<unknown> = Promise.resolve();
 
@@ -55,14 +76,15 @@ export class RecordStore {
     const onDown = (): void => {
       this.#run = '';
       this.#known = null;
+      this.#planted.clear();
     };
     this.#client = new RedisControlClient({ ...access, address, onDown });
   }
 
   /** Whether the server may have a record. Most servers have none. Null: the server does not tell. */
   async isThere(): Promise<boolean | null> {
-    const opened = await this.#client.connect();
-    const reply = opened.ok ? await this.#client.request(['INFO', 'keyspace']) : opened;
+    if (this.#known !== null && this.#known !== '') return true;
+    const reply = await this.#client.call(['INFO', 'keyspace']);
     if (!reply.ok || reply.value === null) return null;
     return (textOf(reply.value) ?? '').includes(`db${DATABASE}:`);
   }
@@ -87,7 +109,17 @@ export class RecordStore {
   /** Writes a key among those of clients. If all keys are deleted, it is gone, too. False: it was not written. */
   async plant(witness: string): Promise<boolean> {
     const reply = await this.#client.request(['EVAL', PLANT, '1', witness]);
-    return reply.ok && reply.value.type !== 'error';
+    if (!reply.ok || reply.value.type === 'error') return false;
+    this.#planted.set(witness, textOf(reply.value) ?? '');
+    return true;
+  }
+
+  /** Why the server takes no more data, such as that it is full; null: it does. */
+  async refusal(): Promise<string | null> {
+    // This writes nothing, because there is no such key.
+    const reply = await this.#client.call(['SET', `${KEY}:room`, '', 'XX']);
+    if (!reply.ok) return reply.message;
+    return reply.value.type === 'error' ? reply.value.value : null;
   }
 
   /** The server's role, with the offsets of its replicas. */
@@ -115,9 +147,20 @@ export class RecordStore {
     const reply = await this.#client.request(['GET', KEY]);
     if (!reply.ok) return refuse('UNREACHABLE', reply.message);
     if (reply.value.type === 'error') return refuse('REFUSED', reply.value.value);
-    this.#known = textOf(reply.value) ?? '';
-    const replaced = await this.#replace(this.#known, edit, witness);
+    const text = textOf(reply.value) ?? (await this.#evictedText());
+    if (text === null) return refuse('UNREACHABLE', 'the server does not tell whether it evicts');
+    this.#known = text;
+    const replaced = await this.#replace(text, edit, witness);
     return replaced.ok ? accept(replaced.value.record) : replaced;
+  }
+
+  /** What counts in a server that has no record. Null: that is not known. */
+  async #evictedText(): Promise<string | null> {
+    const known = this.#known ?? '';
+    if (known === '') return '';
+    const evicts = await this.#client.request(['EVAL', EVICTS, '0']);
+    if (!evicts.ok || evicts.value.type === 'error') return null;
+    return textOf(evicts.value) === '1' ? known : '';
   }
 
   /** Writes what `edit` makes of the record, if that is still `text` in the server. */
@@ -136,11 +179,13 @@ export class RecordStore {
     if (next === null || next === record) return accept({ record, isWritten: false });
     const keys = witness === null ? ['1', KEY] : ['2', KEY, witness];
     const nextText = recordText(next);
-    const written = await this.#client.request(['EVAL', REPLACE, ...keys, text, nextText]);
+    const flushes = this.#planted.get(witness ?? '') ?? '';
+    const written = await this.#client.request(['EVAL', REPLACE, ...keys, text, nextText, flushes]);
     if (!written.ok) return refuse('UNREACHABLE', written.message);
     if (written.value.type === 'error') return refuse('REFUSED', written.value.value);
     if (textOf(written.value) !== '1') return refuse('CHANGED', 'the record was changed meanwhile');
     this.#known = nextText;
+    if (witness !== null) this.#planted.delete(witness);
     return accept({ record: next, isWritten: true });
   }
 
