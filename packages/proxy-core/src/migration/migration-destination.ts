@@ -39,6 +39,10 @@ const RETRY_MS = 100;
  * After that the copy begins anyway, and the source may delete its keys.
  */
 const REPLICA_WAIT_MS = 10_000;
+/** A server that uses this share of its `maxmemory` counts as full. */
+const FULL_SHARE = 0.95;
+/** After so long a copy that had no room is tried again, because the source may have less by then. */
+const FULL_WAIT_MS = 60_000;
 
 /**
  * The destination of a migration. Whether it owns the slots is written in its server, see `MoveRecord`. This object
@@ -59,6 +63,8 @@ export class MigrationDestination {
   readonly #witness: string;
   /** The last attempt for which the server was prepared, or is being prepared. */
   #prepared: Prepared | null = null;
+  /** Whether a copy may have written to the server. */
+  #hasPlanted = false;
   #cancelTimer: CancelTimer = () => undefined;
   #isStopped = false;
   /** Whether clients have waited long enough for an answer of the server. */
@@ -212,9 +218,9 @@ export class MigrationDestination {
     const server = meta.dstNodeAddress;
     const isAlone = await this.#context.endCopies(server);
     if (!isAlone || this.#isStopped) return false;
-    const refusal = await this.#store.refusal();
-    if (refusal !== null) this.#context.complain(this.end, refusal);
-    if (refusal !== null || this.#isStopped) return false;
+    const { used, max } = await this.#store.memory();
+    const isFilled = this.#hasPlanted && used >= FULL_SHARE * max;
+    if (this.#isStopped) return false;
     const staged = await this.#store.change((record, run) =>
       isTaken(record, ranges) || isPromised(record, ranges)
         ? null
@@ -226,7 +232,32 @@ export class MigrationDestination {
     const isWanted = (): boolean => !this.#isStopped && this.#prepared === prepared;
     const { ticket } = prepared;
     const isSwept = await this.#context.sweep(server, { ranges, isWanted, busyShare: 0.5, ticket });
-    return isSwept && this.#store.plant(this.#witness);
+    if (isSwept && isFilled) await this.#untilMoreRoom(max, isWanted);
+    return isSwept && this.#plant(isWanted);
+  }
+
+  /** The last copy has filled the server, whose own clients were refused then. With the same room the next one would do that again. */
+  async #untilMoreRoom(max: number, isWanted: () => boolean): Promise<void> {
+    const { clock } = this.#context;
+    const until = clock.monotonicMs() + FULL_WAIT_MS;
+    const lacking = max - (await this.#store.memory()).used;
+    while (isWanted() && clock.monotonicMs() < until) {
+      const now = await this.#store.memory();
+      if (now.max - now.used > lacking + (1 - FULL_SHARE) * max) return;
+      await pause(this.#context, RETRY_MS);
+    }
+  }
+
+  /** Waits for as long as the server takes no writes. */
+  async #plant(isWanted: () => boolean): Promise<boolean> {
+    while (isWanted()) {
+      const planted = await this.#store.plant(this.#witness);
+      this.#hasPlanted ||= planted.ok;
+      if (planted.ok || planted.code !== 'REFUSED') return planted.ok;
+      this.#context.complain(this.end, planted.message);
+      await pause(this.#context, RETRY_MS);
+    }
+    return false;
   }
 
   #own(): void {

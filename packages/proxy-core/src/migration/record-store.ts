@@ -63,6 +63,8 @@ export class RecordStore {
   readonly #runOf: () => string | null | undefined;
   /** The process that the connection is to; empty: there is none that is ready. */
   #run = '';
+  /** The last connection that was ready, by the server's process and its number there. */
+  #connection: { readonly run: string; readonly id: string } | null = null;
   /** The record as this proxy has last seen it over that connection. Null: not at all. */
   #known: string | null = null;
   /** For each witness, how often the server had been emptied when it was planted over that connection. */
@@ -106,20 +108,24 @@ export class RecordStore {
     return changed;
   }
 
-  /** Writes a key among those of clients. If all keys are deleted, it is gone, too. False: it was not written. */
-  async plant(witness: string): Promise<boolean> {
+  /** Writes a key among those of clients. If all keys are deleted, it is gone, too. A full server refuses that. */
+  async plant(witness: string): Promise<Outcome<null, RecordFault>> {
     const reply = await this.#client.request(['EVAL', PLANT, '1', witness]);
-    if (!reply.ok || reply.value.type === 'error') return false;
+    if (!reply.ok) return refuse('UNREACHABLE', reply.message);
+    if (reply.value.type === 'error') return refuse('REFUSED', reply.value.value);
     this.#planted.set(witness, textOf(reply.value) ?? '');
-    return true;
+    return accept(null);
   }
 
-  /** Why the server takes no more data, such as that it is full; null: it does. */
-  async refusal(): Promise<string | null> {
-    // This writes nothing, because there is no such key.
-    const reply = await this.#client.call(['SET', `${KEY}:room`, '', 'XX']);
-    if (!reply.ok) return reply.message;
-    return reply.value.type === 'error' ? reply.value.value : null;
+  /** The server's memory in bytes. `max` is Infinity if it has no limit, or does not tell. */
+  async memory(): Promise<{ readonly used: number; readonly max: number }> {
+    const reply = await this.#client.call(['INFO', 'memory']);
+    const info = (reply.ok && textOf(reply.value)) || '';
+    const numberOf = (field: RegExp): number => Number(field.exec(info)?.[1] ?? 0);
+    return {
+      used: numberOf(/^used_memory:(\d+)/m),
+      max: numberOf(/^maxmemory:(\d+)/m) || Infinity,
+    };
   }
 
   /** The server's role, with the offsets of its replicas. */
@@ -200,7 +206,17 @@ export class RecordStore {
     }
     const run = await processOf(this.#client);
     if (run === null) return refuse('UNREACHABLE', 'the server does not tell its process');
+    if (!(await this.#endPrevious(run.id))) return refuse('UNREACHABLE', 'the connection was lost');
     this.#run = run.id;
     return accept(null);
+  }
+
+  /** A change may still be on its way over the last connection, and an evicted record would not stand in its way. */
+  async #endPrevious(run: string): Promise<boolean> {
+    const previous = this.#connection;
+    if (previous?.run === run) await this.#client.request(['CLIENT', 'KILL', 'ID', previous.id]);
+    const id = await this.#client.request(['CLIENT', 'ID']);
+    if (id.ok) this.#connection = { run, id: textOf(id.value) ?? '' };
+    return id.ok;
   }
 }

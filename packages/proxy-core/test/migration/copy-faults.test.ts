@@ -294,7 +294,7 @@ it.each([
   await source.command('EVAL', fillAll, '0', command, ...field, 'v'.repeat(500_000));
   const copy = fixture.startCopy();
   copy.pause();
-  await vi.waitUntil(() => copy.progress.phase === 'copying');
+  await vi.waitUntil(() => copy.progress.phase === 'copying', { timeout: 10_000 });
   await destination.command('CLIENT', 'PAUSE', '500', 'WRITE');
   copy.resume();
   let lagBytes = 0;
@@ -343,3 +343,16 @@ it.each([
     expect(await fixture.mismatches()).toEqual([]);
   },
 );
+
+it('a full source is read while the writes of its clients are paused', async () => {
+  await fillSource();
+  await fixture.source.command('CONFIG', 'SET', 'maxmemory', '1');
+  const copy = fixture.startCopy();
+  copy.pause();
+  await vi.waitUntil(() => copy.progress.phase === 'copying', { timeout: 10_000 });
+  await fixture.source.command('CLIENT', 'PAUSE', '100000', 'WRITE');
+  copy.resume();
+  await finish(copy);
+  await fixture.source.command('CLIENT', 'UNPAUSE');
+  expect(await fixture.mismatches()).toEqual([]);
+});

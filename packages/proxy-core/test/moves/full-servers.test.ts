@@ -54,6 +54,17 @@ test('a source that is started again serves its slots while the destination is f
   expect(valueOf(await fixture.ask(0, 'STRLEN', KEY))).toBe(1000);
 });
 
+test('a copy that has filled the destination is deleted, and the next one waits for more room', async () => {
+  await limit(1, 'noeviction', '8mb');
+  await fixture.tell(['0-8191', null], [MOVE]);
+  await until(async () => /problem=.*OOM/.test(await moves()));
+  await expect.poll(() => atServer(1, 'DBSIZE')).toBe(0);
+  expect(await moves()).toMatch(/phase=preparing attempt=2 .*problem=.*OOM/);
+  await limit(1, 'noeviction', '30mb');
+  await until(isFinished);
+  expect(await moves()).toContain('attempt=2 ');
+});
+
 test.each(['allkeys-lru', 'allkeys-random'])(
   'slots move between caches that evict the records of the move (%s)',
   async (policy) => {

@@ -74,6 +74,7 @@ export class ValuePieces {
   #count = 16;
   /** Fields of a hash that were copied, but whose expiry is not known yet. */
   #fields: Buffer[] = [];
+  #hasExpiringFields = false;
   readonly #abilities: SourceAbilities;
 
   constructor(name: string, abilities: SourceAbilities, kind: 'groups' | null = null) {
@@ -84,10 +85,12 @@ export class ValuePieces {
     this.key = Buffer.from(name, 'latin1');
   }
 
-  /** A command that both servers answer alike when the value was copied whole; null: the type is not known. */
+  /** A command that both servers answer alike when the value was copied whole; null: there is none. */
   get measure(): Buffer | null {
     const { kind, key } = this;
-    return kind === null || kind === 'groups' ? null : encodeCommand([MEASURES[kind], key]);
+    // Each server removes expired fields in its own time.
+    if (kind === null || kind === 'groups' || this.#hasExpiringFields) return null;
+    return encodeCommand([MEASURES[kind], key]);
   }
 
   /** Null: it does not matter to writes which elements were copied. */
@@ -257,6 +260,7 @@ export class ValuePieces {
     return Array.from({ length: count }, () => reply.integer()).flatMap((expiry, index) => {
       const field = fields[index];
       if (expiry < 0 || field === undefined) return [];
+      this.#hasExpiringFields = true;
       return [encodeCommand(['HPEXPIREAT', this.key, `${expiry}`, 'FIELDS', '1', field])];
     });
   }

@@ -124,7 +124,8 @@ export class LargeValues {
       recopies.endPieces(name, writes !== null && pieces.isEnded);
       this.#current = null;
     }
-    if (pieces.isEnded && evicting !== null) this.#ask(pieces);
+    const isRight = pieces.isEnded && !recopies.has(name);
+    if (isRight && evicting !== null && pieces.measure !== null) this.#ask(pieces);
     return writes ?? [];
   }
 

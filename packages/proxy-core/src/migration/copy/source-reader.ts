@@ -93,7 +93,8 @@ export class SourceReader {
   constructor(options: ReaderOptions) {
     this.#options = options;
     this.keys = new ListedKeys(options.isMoving, options.isLikeRedis ? options.keysTotal : 0);
-    this.#transactions = new SourceTransactions(options.link);
+    // Both commands came with Redis 7.
+    this.#transactions = new SourceTransactions(options.link, options.abilities.hasExpireTime);
     this.large = new LargeValues(options, this.#transactions);
   }
 

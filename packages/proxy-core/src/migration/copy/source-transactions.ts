@@ -26,10 +26,13 @@ const FULL = Buffer.from('-OOM ');
  */
 export class SourceTransactions {
   readonly #link: ServerLink;
+  readonly #command: 'EVAL' | 'EVAL_RO';
   #isFull = false;
 
-  constructor(link: ServerLink) {
+  /** `hasEvalRo`: whether the server knows EVAL_RO, which unlike EVAL goes on while the writes of clients are paused. */
+  constructor(link: ServerLink, hasEvalRo: boolean) {
     this.#link = link;
+    this.#command = hasEvalRo ? 'EVAL_RO' : 'EVAL';
   }
 
   /** `take` gets the reply to EXEC. `bytesMax`: see `ServerLink.send`. */
@@ -38,7 +41,7 @@ export class SourceTransactions {
     if (this.#isFull) {
       // The server counts what a script calls as commands.
       this.#link.sentCount += skipped - 1;
-      this.#link.send(asScript(transaction), take, 0, bytesMax);
+      this.#link.send(asScript(this.#command, transaction), take, 0, bytesMax);
       return;
     }
     const takeUnlessFull: TakeReply = (bytes, start, end) => {
@@ -51,7 +54,7 @@ export class SourceTransactions {
   }
 }
 
-function asScript({ frame, skipped }: ReadTransaction): Buffer {
+function asScript(command: string, { frame, skipped }: ReadTransaction): Buffer {
   const commands = new Replies(frame, 0);
   commands.raw(2);
   const parts: Buffer[] = [];
@@ -61,5 +64,5 @@ function asScript({ frame, skipped }: ReadTransaction): Buffer {
     parts.push(Buffer.from(`$${String(count).length}\r\n${count}\r\n`), commands.raw(count));
     wordCount += 1 + count;
   }
-  return frameOf(['EVAL', SCRIPT, '0'], wordCount, Buffer.concat(parts));
+  return frameOf([command, SCRIPT, '0'], wordCount, Buffer.concat(parts));
 }
