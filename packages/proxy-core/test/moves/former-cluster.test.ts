@@ -1,3 +1,4 @@
+import { Cluster } from 'ioredis';
 import { createCluster } from 'redis';
 import { afterEach, beforeEach, expect, it, onTestFinished } from 'vitest';
 import { MoveFixture, valueOf } from './move-fixture.ts';
@@ -61,6 +62,26 @@ it('so it does for a client whose commands it was still sending on', async () =>
   await fixture.ask(0, ...wordsFor(''));
   await expect.poll(() => replyOf(0), SOON).toMatch(/^MOVED/);
   expect(valueOf(await client.command('GET', KEY))).toMatch(/^MOVED/);
+});
+
+it('subscribers of ioredis go to another proxy when theirs is freed', async () => {
+  const nodes = fixture.proxies.map(({ address }) => `redis://${address}`);
+  // Each chooses one of the three by chance.
+  const subscribers = Array.from({ length: 12 }, () => new Cluster(nodes));
+  const hearing = new Set<Cluster>();
+  for (const subscriber of subscribers) {
+    onTestFinished(() => subscriber.disconnect());
+    subscriber.on('message', () => hearing.add(subscriber));
+    await subscriber.subscribe('news');
+  }
+  await fixture.tell([null, null, '0-16383']);
+  for (const index of [0, 1]) await fixture.ask(index, ...wordsFor(''));
+  const hearingCount = async (): Promise<number> => {
+    await fixture.ask(2, 'PUBLISH', 'news', 'still here');
+    return hearing.size;
+  };
+  await expect.poll(hearingCount, SOON).toBe(subscribers.length);
+  expect(valueOf(await fixture.ask(0, 'SUBSCRIBE', 'news'))).toMatch(/^CLUSTERDOWN/);
 });
 
 it('clients are only sent to proxies that are still in that cluster', async () => {

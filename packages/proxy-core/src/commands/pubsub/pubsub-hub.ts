@@ -31,6 +31,9 @@ import { Upstreams, type UpstreamsListener, type UpstreamsOptions } from './upst
 import type { PubsubStats } from '../../core/diagnostics/proxy-stats.ts';
 
 const EMPTY = Buffer.alloc(0);
+const IN_NO_CLUSTER = errorReply(
+  'CLUSTERDOWN this proxy is in no cluster: subscribe at another one',
+);
 const TOO_MANY = errorReply('ERR max number of subscriptions reached');
 const TOO_MANY_OF_CLIENT = errorReply('ERR max number of subscriptions of this client reached');
 
@@ -100,6 +103,7 @@ export class PubsubHub implements Pubsub, UpstreamsListener {
     this.#routes = routes;
     this.#groups = groups;
     this.#upstreams.useTable(table);
+    if (isFree(table)) this.#closeSubscribers();
     for (const topic of this.book.all('shard')) {
       const slot = slotOf(topic.name);
       if ((table.slots[slot] ?? -1) < 0) this.#evict(topic);
@@ -108,6 +112,11 @@ export class PubsubHub implements Pubsub, UpstreamsListener {
   }
 
   subscribe(client: Client, kind: TopicKind, names: readonly string[]): void {
+    if (isFree(this.#table)) {
+      client.reply(IN_NO_CLUSTER);
+      client.endAfterReplies();
+      return;
+    }
     const added = [...new Set(names)].filter(
       (name) => client.session.subscriptions?.[kind].has(name) !== true,
     );
@@ -197,6 +206,12 @@ export class PubsubHub implements Pubsub, UpstreamsListener {
 
   onLost(): void {
     this.#count(PUBSUB_LINKS_LOST);
+  }
+
+  /** Nothing is published here any more. Only a closed connection makes clients subscribe at another node. */
+  #closeSubscribers(): void {
+    const topics = [...this.book.all('channel'), ...this.book.all('pattern')];
+    for (const client of new Set(topics.flatMap(({ members }) => [...members]))) client.destroy();
   }
 
   #count(counter: number): void {
@@ -293,6 +308,11 @@ class SharedFrame {
   of({ session }: Client): Buffer {
     return session.protocol === 2 ? this.#frame : (this.#push ??= asPush(this.#frame));
   }
+}
+
+/** Whether the proxy was told that it is in no cluster. One that has just been started is still to be told where it is. */
+function isFree({ epoch, clusterName, localNodes }: RoutingTable): boolean {
+  return epoch > 0 && clusterName === null && localNodes.length === 0;
 }
 
 function isWide({ context, session }: Client, kind: TopicKind, name: string): boolean {
