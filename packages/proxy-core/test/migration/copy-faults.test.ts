@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import { rmSync } from 'node:fs';
 import { textOf } from '@undermoon/resp';
-import { RawClient } from '@undermoon/testkit';
+import { findValkey, RawClient, startRedis } from '@undermoon/testkit';
 import { describe, expect, it, vi } from 'vitest';
 import type { SlotCopy, SlotCopyOptions } from '../../src/migration/copy/slot-copy.ts';
 import { jumpingClock } from '../jumping-clock.ts';
@@ -185,6 +185,16 @@ describe('a copy ends with the words of the server', () => {
     expect(JSON.stringify(ready)).toContain('MISCONF');
   });
 
+  it('when the destination is older than the values', async (context) => {
+    const engine = findValkey();
+    if (engine === null) return context.skip('there is no Valkey');
+    await using newer = await startRedis({ engine });
+    await using client = await RawClient.connect(newer.address);
+    await client.command('HSET', moving, 'field', 'value');
+    const ready = await fixture.startCopy({ source: { address: addressOf(newer) } }).ready;
+    expect(JSON.stringify(ready)).toMatch(/DESTINATION_REFUSED.*older than the source/);
+  });
+
   it('when a value is larger than the destination accepts', async () => {
     await fixture.source.command('SET', moving, 'v'.repeat(3_000_000));
     await fixture.destination.command('CONFIG', 'SET', 'proto-max-bulk-len', '1mb');
@@ -267,16 +277,17 @@ it('keeps to the bytes per second, and reads nothing while it is paused', async 
 });
 
 it.each([
-  ['ends if the source keeps all its keys', '0', false],
-  ['goes on if the source is a cache, too', '1gb', true],
-])('a copy to a destination that evicts %s', async (_, maxmemory, ok) => {
+  ['ends if the source keeps all its keys', 'allkeys-lru', '0', false],
+  ['ends if the source keeps those that do not expire', 'volatile-lru', '1gb', false],
+  ['goes on if the source is a cache, too', 'allkeys-lru', '1gb', true],
+])('a copy to a destination that evicts %s', async (_, policy, maxmemory, ok) => {
   const { source, destination } = fixture;
-  const evicting = ['CONFIG', 'SET', 'maxmemory-policy', 'allkeys-random', 'maxmemory'];
+  const evicting = ['CONFIG', 'SET', 'maxmemory-policy'];
   await fill(source, 20_000, (index) => ['SET', `key:${index}`, 'v'.repeat(1000)]);
-  await source.command(...evicting, maxmemory);
-  await destination.command(...evicting, '8mb');
+  await source.command(...evicting, policy, 'maxmemory', maxmemory);
+  await destination.command(...evicting, 'allkeys-random', 'maxmemory', '8mb');
   const copy = fixture.startCopy();
-  await copy.ready;
+  expect(await copy.ready).toMatchObject({ ok });
   expect(await copy.finish({ timeoutMs: 10_000 })).toMatchObject({ ok });
   if (ok) return;
   await expect

@@ -16,7 +16,7 @@ import { CopyRate } from './copy-rate.ts';
 import type { CopyFault, CopyLimits, CopyProgress, CopySpeed } from './copy-types.ts';
 import { DestinationWriter } from './destination-writer.ts';
 import { EvictionWatch } from './eviction-watch.ts';
-import { closeClient, ServerLink, silentAmong, type CopyServer } from './server-link.ts';
+import { ServerLink, silentAmong, type CopyServer } from './server-link.ts';
 import { pulseOf } from './server-pulse.ts';
 import type { SharedSource } from './shared-source.ts';
 import { SourceFollower, type Followed } from './source-follower.ts';
@@ -78,7 +78,6 @@ const HELD_BYTES_MAX = 128 * MIB;
 const FRAME_BYTES_MAX = 4 * MIB;
 /** The stream is stopped while the destination has so many times `windowBytes` to execute. */
 const TAIL_PAUSE_WINDOWS = 2;
-const DRAIN_TIMEOUT_MS = 1000;
 
 /** One attempt to copy slots. It ends with the first failure, and sends nothing after that. */
 export class CopyAttempt implements CopyOutput<BatchValues | Piece> {
@@ -237,23 +236,7 @@ export class CopyAttempt implements CopyOutput<BatchValues | Piece> {
   /** Ends the attempt. Resolves when the destination will execute nothing more of it. */
   halt(): Promise<void> {
     this.#fail('STOPPED', 'the copy was stopped', true);
-    return (this.#halted ??= this.#leave());
-  }
-
-  async #leave(): Promise<void> {
-    const { clock, destination, limits } = this.#options;
-    const timeout = new Promise<boolean>((resolve) => {
-      clock.after(DRAIN_TIMEOUT_MS, () => resolve(false));
-    });
-    // After a complete copy nothing is under way, and clients wait for the hand-over.
-    const isDrained =
-      this.#destination.isUp &&
-      (this.#destination.owedCount === 0 ||
-        (await Promise.race([this.#destination.ask(['PING']).then(() => true), timeout])));
-    this.#destination.destroy();
-    // The destination would still execute what it has received.
-    const options = { ...limits, server: destination, name: this.#options.name, clock };
-    if (!isDrained && this.#clientId !== '') await closeClient(options, this.#clientId);
+    return (this.#halted ??= this.#destination.leave(this.#clientId));
   }
 
   forward(frame: Buffer, keys: readonly string[], isChecked: boolean): void {
@@ -368,7 +351,7 @@ export class CopyAttempt implements CopyOutput<BatchValues | Piece> {
     if (recopies.hasPieces) return;
     if (recopies.size > READY_KEYS_MAX || this.progress.lagBytes > READY_BYTES_MAX) return;
     this.isReady = true;
-    this.#settleReady();
+    this.#checkDestination();
   }
 
   #mayRead(): boolean {
@@ -403,12 +386,19 @@ export class CopyAttempt implements CopyOutput<BatchValues | Piece> {
   #followOffset(): void {
     if (this.#isEnded) return;
     // This keeps both sides from closing a connection on which nothing is written.
-    this.#destination.send(encodeCommand(['PING']), () => this.#evictions.check());
+    this.#checkDestination();
     this.#askOffset((offset) => {
       const lack = this.#follower.lackBefore(offset);
       if (lack !== null) return this.#fail('SOURCE_LOST', lack, false);
       this.#options.clock.after(OFFSET_INTERVAL_MS, () => this.#followOffset());
     });
+  }
+
+  /** A copy is only told to be ready when the destination has kept what it was sent until then. */
+  #checkDestination(): void {
+    const { isReady } = this;
+    const onKept = (): unknown => isReady && !this.#isEnded && this.#settleReady();
+    this.#destination.send(encodeCommand(['PING']), () => this.#evictions.check(onKept));
   }
 
   #refuse(reason: string): void {

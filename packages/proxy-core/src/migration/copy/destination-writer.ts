@@ -26,7 +26,6 @@ const EXPIRY_MARGIN_MS = 1000;
 const GENERAL =
   /^(OOM|READONLY|MISCONF|NOPERM|NOAUTH|NOREPLICAS|MASTERDOWN|LOADING|MOVED|CLUSTERDOWN)\b/;
 const BUSY = /^(BUSY|TRYAGAIN)\b/;
-const MALFORMED = /^ERR Protocol error/;
 const MINUS = 45;
 /** No server can be told to accept less than this at once. */
 const ACCEPTED_BYTES_MIN = 1024 * 1024;
@@ -118,7 +117,7 @@ export class DestinationWriter {
       if (bytes[start] === MINUS) {
         const reason = errorAt(bytes, start);
         if (BUSY.test(reason)) this.#fail(keys());
-        else this.#events.onRefused(MALFORMED.test(reason) ? this.explain(reason) : reason);
+        else this.#events.onRefused(this.#withAdvice(reason));
       }
       this.#onExecuted(length);
       // The command was answered, so its buffer is free.
@@ -126,6 +125,13 @@ export class DestinationWriter {
       this.#onAnswered();
     };
     this.#link.send(frame.subarray(0, length), take, commands - 1);
+  }
+
+  #withAdvice(error: string): string {
+    if (error.startsWith('ERR Protocol error')) return this.explain(error);
+    if (error.startsWith('OOM')) return `${error} Raise that, or move fewer keys there`;
+    if (!error.startsWith('ERR DUMP payload version')) return error;
+    return `${error}: it is older than the source, or of another make, and cannot read its values; give it the same server`;
   }
 
   #onSent(size: number): void {

@@ -28,7 +28,9 @@ export class EvictionWatch {
       this.#destination.ask(['INFO', 'memory']),
       this.#destination.request(STATS),
     ]);
-    const isCache = mayEvict(from) && /^maxmemory:[1-9]/m.test(from);
+    // The policies `volatile-…` evict only keys that expire.
+    const isAsFree = from.includes(':allkeys-') || (mayEvict(from) && to.includes(':volatile-'));
+    const isCache = isAsFree && /^maxmemory:[1-9]/m.test(from);
     this.isTolerated = mayEvict(to) && isCache;
     if (mayEvict(to) && !isCache) this.#evicted = evictedOf(stats);
     return mayEvict(to);

@@ -51,6 +51,7 @@ const ROOM_BYTES_MIN = 128 * 1024;
 /** Smaller commands are gathered and leave together. */
 const GATHERED_BYTES_MAX = 16 * 1024;
 const GATHER_BYTES = 64 * 1024;
+const DRAIN_TIMEOUT_MS = 1000;
 const CHECK_INTERVAL_MS = 1000;
 /** A server that works on a large value is silent as well, but not for so long. */
 const SILENT_MS_MIN = 5000;
@@ -196,6 +197,21 @@ export class ServerLink {
   /** May be called by `take`, so that the bytes of its reply stay as they are. */
   keepBytes(): void {
     this.#isSlabKept = true;
+  }
+
+  /** Closes the connection. Resolves when the server executes nothing more of it. `clientId`: its number there; empty: unknown. */
+  async leave(clientId: string): Promise<void> {
+    const timeout = new Promise<boolean>((resolve) => {
+      this.#options.clock.after(DRAIN_TIMEOUT_MS, () => resolve(false));
+    });
+    // After a complete copy nothing is under way, and clients wait for the hand-over.
+    const isDrained =
+      this.isUp &&
+      (this.owedCount === 0 ||
+        (await Promise.race([this.ask(['PING']).then(() => true), timeout])));
+    this.destroy();
+    // The server would still execute what it has received.
+    if (!isDrained && clientId !== '') await closeClient(this.#options, clientId);
   }
 
   destroy(): void {
@@ -359,10 +375,7 @@ export function silentAmong(links: readonly ServerLink[]): CopyProgress['silent'
  * Closes another connection at its server, which then executes nothing more that came over it. If the server does not
  * answer in time, that is not sure.
  */
-export async function closeClient(
-  options: Omit<LinkOptions, 'onDown'>,
-  clientId: string,
-): Promise<void> {
+async function closeClient(options: Omit<LinkOptions, 'onDown'>, clientId: string): Promise<void> {
   const replyTimeoutMs = options.connectTimeoutMs;
   const link = new ServerLink({ ...options, replyTimeoutMs, onDown: () => undefined });
   const opened = await link.open();

@@ -76,6 +76,8 @@ class Copy implements SlotCopy {
   #sweep: SlotSweep | null = null;
   #cancelDelay: () => void = () => undefined;
   #restarts = 0;
+  /** What counts while there is no attempt. */
+  #lastProgress = NO_PROGRESS;
   #isPaused = false;
   #speed: CopySpeed = {};
   #end: AttemptEnd | null = null;
@@ -91,7 +93,7 @@ class Copy implements SlotCopy {
   }
 
   get progress(): CopyProgress {
-    const progress = this.#attempt?.progress ?? NO_PROGRESS;
+    const progress = this.#attempt?.progress ?? this.#lastProgress;
     const phase = this.#end === null ? progress.phase : 'ended';
     return { ...progress, phase, restarts: this.#restarts };
   }
@@ -185,6 +187,8 @@ class Copy implements SlotCopy {
     void attempt.ready.then(() => this.#settleReady(accept(undefined)));
     void attempt.begin();
     const end = await attempt.ended;
+    // What a copy has done stays to be seen after it was stopped.
+    if (this.#end !== null) this.#lastProgress = { ...attempt.progress, lagBytes: 0, silent: null };
     this.#attempt = null;
     await attempt.halt();
     return { ...end, wasReady: attempt.isReady };
