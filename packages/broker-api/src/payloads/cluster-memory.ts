@@ -8,7 +8,7 @@ export interface ClusterMemory {
   readonly usedBytes: number;
   /** Their `maxmemory`; null: one of them has none. */
   readonly maxBytes: number | null;
-  /** Whether one of them removes keys when its memory is full. */
+  /** Whether one of them removes keys of any kind when its memory is full, not only those that expire. */
   readonly isEvicting: boolean;
 }
 

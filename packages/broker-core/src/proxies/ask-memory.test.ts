@@ -16,6 +16,7 @@ test.each([
   ['what its servers say', MEMORY, { usedBytes: 3000, maxBytes: 9000, isEvicting: false }],
   ['that they have no limit', MEMORY.replace(':9000', ':0'), { maxBytes: null }],
   ['that they remove keys', MEMORY.replace('noeviction', 'allkeys-lru'), { isEvicting: true }],
+  ['that they keep some', MEMORY.replace('noeviction', 'volatile-lru'), { isEvicting: false }],
   ['nothing', '# Memory', null],
 ])('a proxy tells %s', async (_, text, expected) => {
   const step = { expect: ['INFO', 'memory'], reply: bulk(text) };

@@ -27,7 +27,7 @@ export async function askMemory(
   return {
     usedBytes: Math.max(0, used - own),
     maxBytes: max === 0 ? null : max,
-    isEvicting: policy !== 'noeviction',
+    isEvicting: policy.startsWith('allkeys-'),
   };
 }
 
