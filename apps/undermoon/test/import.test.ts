@@ -104,6 +104,30 @@ it(
   },
 );
 
+it('a cache is copied into a smaller one, and it is said that keys were evicted', async () => {
+  const cache = ['--maxmemory', '1gb', '--maxmemory-policy', 'allkeys-lru'];
+  await using server = await startRedis({ args: cache });
+  const source = new Redis({ host: server.host, port: server.port });
+  const cluster = new Cluster([{ host: '127.0.0.1', port: PORT }]);
+  const atAll = (ask: (node: Redis) => Promise<unknown>): Promise<unknown> =>
+    Promise.all(cluster.nodes('master').map(ask));
+  try {
+    await cluster.ping();
+    await atAll((node) => node.flushall());
+    await atAll((node) => node.config('SET', 'maxmemory-policy', 'allkeys-lru'));
+    await atAll((node) => node.config('SET', 'maxmemory', '6mb'));
+    await source.eval(FILL.replace("i, 'PX'", "string.rep('v', 1000), 'PX'"), 0);
+    const words = ['import', 'demo', `redis://${server.address}`, '--cut-over'];
+    const { code, stdout } = await ground.run([...words, '--broker', ground.broker]);
+    expect(code).toBe(0);
+    expect(stdout).toMatch(/has every write, but has evicted \d+ keys for lack of memory: /);
+  } finally {
+    await atAll((node) => node.config('SET', 'maxmemory', '0'));
+    cluster.disconnect();
+    source.disconnect();
+  }
+});
+
 it(
   'a cluster of another size is copied, whose masters and slots are as its broker says; it does not get too small for its keys',
   { timeout: 180_000 },
@@ -140,8 +164,10 @@ it(
         server.disconnect();
       }
       const flags = ['--nodes', '4', '--broker', old.broker];
-      const small = await old.run(['cluster', 'scale', 'demo', ...flags]);
-      expect([small.code, small.stderr]).toEqual([1, expect.stringContaining('add --force')]);
+      for (const more of [[], ['--dry-run']]) {
+        const small = await old.run(['cluster', 'scale', 'demo', ...flags, ...more]);
+        expect([small.code, small.stderr]).toEqual([1, expect.stringContaining('add --force')]);
+      }
     } finally {
       for (const client of clients) client.disconnect();
       await Promise.all([old.dispose(), next.dispose()]);

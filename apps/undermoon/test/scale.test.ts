@@ -165,7 +165,7 @@ it(
     const last = 'then 4 nodes have no slots: "undermoon cluster remove-free three" frees them\n';
     const scale = ['cluster', 'scale', 'three', '--nodes', '4'];
     const preview = await run(...scale, '--dry-run');
-    expect(preview.stdout).toMatch(/^cluster three would have 8 nodes\nslots to move: 8192\n/);
+    expect(preview.stdout).toMatch(/^cluster three would have 4 nodes\nslots to move: 8192\n/);
     expect(preview.stdout).toMatch(/\nthen 4 nodes have no slots, and are freed\n$/);
     expect((await run(...scale, '--detach')).stdout.endsWith(last)).toBe(true);
   },

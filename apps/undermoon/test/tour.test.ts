@@ -42,8 +42,9 @@ it('a cluster that is made smaller gives its proxies back, with empty servers', 
   const sizes = await Promise.all(
     proxies.map(async ({ redis: [master] }) => {
       await using client = await RawClient.connect(master?.address ?? '');
-      return client.command('DBSIZE');
+      const size = await client.command('DBSIZE');
+      return size.type === 'integer' ? size.value : null;
     }),
   );
-  expect(sizes.filter((size) => size.type === 'integer' && size.value === 0)).toHaveLength(2);
+  expect(sizes.filter((size) => size === 0)).toHaveLength(2);
 }, 120_000);

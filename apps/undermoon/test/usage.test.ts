@@ -34,7 +34,7 @@ it('shows its help, that of a group and of a command, and its version', async ()
   expect(group.stdout).not.toMatch(/undermoon (?:up|status)$|--version|--yes/m);
   expect((await run(['help', 'cluster'])).stdout).toBe(group.stdout);
   const scale = await run(['help', 'cluster', 'scale']);
-  expect(scale.stdout).toMatch(/\n\nGive a cluster more .*\nClients go on .*\n.*\n\nUsage:\n/);
+  expect(scale.stdout).toMatch(/\n\nGive a cluster more .*\nClients go on .*\n.*\n.*\n\nUsage:\n/);
   expect((await run(['--version'])).stdout).toMatch(/^undermoon\/\d+\.\d+\.\d+\n$/);
 });
 

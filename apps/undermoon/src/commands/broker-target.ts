@@ -15,7 +15,7 @@ const BROKER_FLAG: Flag = {
 /** The flags of every command that asks a broker. */
 export const BROKER_FLAGS: readonly Flag[] = [
   BROKER_FLAG,
-  { name: 'json', doc: 'Print one JSON object' },
+  { name: 'json', doc: 'Print JSON, one object for each line' },
 ];
 
 /** A broker to ask, and how it was chosen. */

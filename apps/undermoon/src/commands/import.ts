@@ -12,7 +12,7 @@ import { LiveScreen } from '../up/live-screen.ts';
 import { takeStopSignals } from '../up/stop-signals.ts';
 import { BROKER_FLAGS } from './broker-target.ts';
 import { askBroker, clusterNameOf } from './cluster-call.ts';
-import { keysOfMasters } from './keys-of-masters.ts';
+import { evictedByMasters, keysOfMasters } from './keys-of-masters.ts';
 import { loginsOf } from './logins.ts';
 import { printJson, printText } from './output.ts';
 import { bytesPerSecondOf } from './scale.ts';
@@ -62,9 +62,12 @@ export const IMPORT_COMMAND: Command = {
       const nodes = await masters();
       await checkEmpty(name, nodes, credentials);
       const target = { name, nodes, credentials, masters };
+      const before = (await evictedByMasters(nodes, credentials)) ?? 0;
+      const evicted = async (): Promise<number> =>
+        ((await evictedByMasters(nodes, credentials)) ?? before) - before;
       const copies = await ImportCopies.start(source, target);
       copies.setSpeed(speed);
-      await follow(copies, name, invocation);
+      await follow(copies, name, invocation, evicted);
     });
   },
 };
@@ -87,44 +90,57 @@ async function checkEmpty(
   }
   const keys = await keysOfMasters(nodes, credentials);
   if (keys === 0) return;
-  const found = keys === null ? 'a Redis server does not answer' : `it has ${keys} keys`;
+  const found =
+    keys === null
+      ? 'a Redis server does not answer'
+      : `it has ${keys} keys, which FLUSHALL at each of its proxies deletes`;
   throw new CommandError('IMPORT', `cluster ${name} has to be empty: ${found}`);
 }
 
-/** Shows how far the copies are until a signal, or until clients can be switched. */
+/** Shows how far the copies are until a signal, or until clients can be switched. `evictedCount`: of keys, since the beginning. */
 async function follow(
   copies: ImportCopies,
   name: ClusterName,
   invocation: Invocation,
+  evictedCount: () => Promise<number>,
 ): Promise<void> {
   const signals = takeStopSignals();
   const over = new AbortController();
   const drawing = draw(copies, AbortSignal.any([over.signal, signals.abort]), invocation);
-  const tell = (event: string, text: string): void => {
-    if (invocation.has('json')) printJson({ event, cluster: name, copies: copies.progress });
-    else printText(text);
+  const tell = async (event: string, text: (lack: string) => string): Promise<void> => {
+    const evicted = await evictedCount();
+    if (invocation.has('json'))
+      printJson({ event, cluster: name, evicted, copies: copies.progress });
+    else printText(text(evicted > 0 ? `, but has evicted ${evicted} keys for lack of memory` : ''));
   };
   try {
     const stopped = signals.first.then(() => true);
     const isStopped = await Promise.race([copies.ready().then(() => false), stopped]);
     if (isStopped) throw new CommandError('INTERRUPTED', 'interrupted: not every key was copied');
-    tell('in-step', `cluster ${name} has every key, and follows the writes of the source`);
+    await tell(
+      'in-step',
+      (lack) => `cluster ${name} has every key${lack}, and follows the writes of the source`,
+    );
     if (!invocation.has('cut-over')) {
       await copies.follow(signals.abort);
-      tell('stopping', 'awaiting the last writes; Ctrl-C again ends this at once');
+      await tell('stopping', () => 'awaiting the last writes; Ctrl-C again ends this at once');
       const isCut = new Promise<boolean>((resolve) => signals.onFurther(() => resolve(true)));
       if (await Promise.race([copies.catchUp(STOP_MS_MAX).then(() => false), isCut])) {
         throw new CommandError('INTERRUPTED', 'interrupted: the last writes may be missing');
       }
-      tell('stopped', `cluster ${name} has every write up to now, and follows no more`);
+      await tell(
+        'stopped',
+        (lack) => `cluster ${name} has every write up to now${lack}, and follows no more`,
+      );
       return;
     }
     await copies.cutOver();
     over.abort();
     await drawing;
-    tell(
+    await tell(
       'cut-over',
-      `cluster ${name} has every write: switch the clients now. The source refuses writes until "CONFIG SET min-replicas-to-write 0"`,
+      (lack) =>
+        `cluster ${name} has every write${lack}: switch the clients now. The source refuses writes until "CONFIG SET min-replicas-to-write 0"`,
     );
   } finally {
     over.abort();

@@ -128,6 +128,7 @@ async function scaleCluster(call: Call): Promise<void> {
   const nodeNumber = nodesOf(invocation, 'cluster scale');
   if (invocation.has('dry-run')) {
     await preview(call, { kind: 'scaleCluster', name, nodeNumber }, nodeNumber);
+    if (!invocation.has('force')) await checkRoom(broker, name, nodeNumber);
     return;
   }
   if (!(await isOnItsWay(broker, name, nodeNumber))) {
@@ -183,7 +184,7 @@ async function checkRoom(
   const [used, left] = [memory.usedBytes, room].map((bytes) => Math.ceil(bytes / 1024 / 1024));
   throw new CommandError(
     'REFUSED',
-    `the keys of cluster ${name} take ${used} MB, and the masters that stay may use ${left} MB: raise "maxmemory" of their Redis servers first, or add --force`,
+    `the keys of cluster ${name} take ${used} MB, and the masters that stay may use ${left} MB, of which a tenth has to stay free: raise "maxmemory" of their Redis servers first, or add --force`,
   );
 }
 
@@ -339,7 +340,7 @@ async function preview(
     });
     return;
   }
-  const lines = [`cluster ${plan.clusterName} would have ${plan.nodeNumber} nodes`];
+  const lines = [`cluster ${plan.clusterName} would have ${wantedNodes ?? plan.nodeNumber} nodes`];
   if (plan.addedProxies.length > 0) lines.push(`joining: ${plan.addedProxies.join(' ')}`);
   if (plan.removedProxies.length > 0) lines.push(`leaving: ${plan.removedProxies.join(' ')}`);
   if (plan.tasks.length > 0) {
