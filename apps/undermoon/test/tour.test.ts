@@ -1,9 +1,11 @@
 import { RawClient } from '@undermoon/testkit';
+import { Cluster } from 'ioredis';
 import { afterAll, expect, it } from 'vitest';
 
 import { Ground, readyOf } from './running-up.ts';
 
-const ground = new Ground({ port: 25_300, brokerPort: 25_990 });
+const PORT = 25_300;
+const ground = new Ground({ port: PORT, brokerPort: 25_990 });
 afterAll(() => ground.dispose());
 
 it(
@@ -28,6 +30,9 @@ it(
 
 it('a cluster that is made smaller gives its proxies back, with empty servers', async () => {
   const { proxies } = await readyOf(ground.up('--json', '--spare', '0', '--nodes', '8'));
+  const cluster = new Cluster([{ host: '127.0.0.1', port: PORT }]);
+  await Promise.all(Array.from({ length: 1000 }, (_, i) => cluster.set(`key:${i}`, i)));
+  cluster.disconnect();
   const end = await ground.run([
     'cluster',
     'scale',
@@ -38,7 +43,9 @@ it('a cluster that is made smaller gives its proxies back, with empty servers', 
     ground.broker,
   ]);
   expect(end).toMatchObject({ code: 0, stderr: '' });
-  expect(end.stdout).toMatch(/\nthe nodes without slots are free; cluster demo has 4 nodes\n$/);
+  expect(end.stdout).toMatch(
+    / keys left\nthe nodes without slots are free; cluster demo has 4 nodes\n$/,
+  );
   const sizes = await Promise.all(
     proxies.map(async ({ redis: [master] }) => {
       await using client = await RawClient.connect(master?.address ?? '');
