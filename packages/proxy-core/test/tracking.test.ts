@@ -252,7 +252,7 @@ describe('as Redis answers', () => {
     ],
     [
       'WATCH',
-      'a: CLIENT TRACKING ON | a: WATCH k | a: GET k | b: SET k 1 | a: MULTI | a: GET k | a: EXEC | a: EXISTS sync | a: GET k | b: SET k 2 | a: EXISTS sync',
+      'a: CLIENT TRACKING ON | a: WATCH k | a: GET k | b: SET k 1 | a: EXISTS sync | a: MULTI | a: GET k | a: EXEC | a: EXISTS sync | a: GET k | b: SET k 2 | a: EXISTS sync',
     ],
     [
       'UNWATCH',
