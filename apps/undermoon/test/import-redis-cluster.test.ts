@@ -1,5 +1,12 @@
 import { parseNodeAddress } from '@undermoon/cluster-meta';
-import { findValkey, freePort, RawClient, startRedis, type RedisServer } from '@undermoon/testkit';
+import {
+  findValkey,
+  freeClusterPort,
+  freePort,
+  RawClient,
+  startRedis,
+  type RedisServer,
+} from '@undermoon/testkit';
 import { Cluster } from 'ioredis';
 import { expect, it } from 'vitest';
 
@@ -7,8 +14,6 @@ import { parseImportSource } from '../src/import/import-source.ts';
 import { mastersIn } from '../src/import/redis-cluster.ts';
 import { writeUntilRefused, writtenIn } from './import-writes.ts';
 import { Ground, readyOf } from './running-up.ts';
-
-const PORT = 25_800;
 
 async function startNode(
   slots: readonly [string, string],
@@ -45,11 +50,11 @@ it(
   'a Redis Cluster is copied from all of its masters, with all that is written meanwhile',
   { timeout: 180_000 },
   async () => {
-    const ground = new Ground({ port: PORT, brokerPort: 25_955 });
+    const ground = new Ground(await freeClusterPort());
     const first = await startNode(['0', '5000']);
     const second = await startNode(['5001', '16383']);
     const source = new Cluster([{ host: first.host, port: first.port }], { lazyConnect: true });
-    const target = new Cluster([{ host: '127.0.0.1', port: PORT }], { lazyConnect: true });
+    const target = new Cluster([{ host: '127.0.0.1', port: ground.port }], { lazyConnect: true });
     try {
       await join(first, second);
       await readyOf(ground.up('--json', '--spare', '0'));

@@ -1,6 +1,7 @@
 import {
   createAuthority,
   findOpenssl,
+  freeClusterPort,
   freePort,
   startRedis,
   type RunningProgram,
@@ -12,9 +13,8 @@ import { parseImportSource } from '../src/import/import-source.ts';
 import { writeUntilRefused, writtenIn } from './import-writes.ts';
 import { Ground, readyOf, until } from './running-up.ts';
 
-const PORT = 25_400;
 const KEYS = 20_000;
-const ground = new Ground({ port: PORT, brokerPort: 25_995 });
+const ground = new Ground(await freeClusterPort());
 beforeAll(async () => void (await readyOf(ground.up('--json', '--spare', '0'))));
 afterAll(() => ground.dispose());
 
@@ -48,7 +48,7 @@ it(
     // Whoever still writes there is told.
     const { written, refusal } = await writing;
     expect(refusal).toContain('NOREPLICAS');
-    const cluster = new Cluster([{ host: '127.0.0.1', port: PORT }]);
+    const cluster = new Cluster([{ host: '127.0.0.1', port: ground.port }]);
     try {
       expect(await writtenIn(cluster)).toEqual(Array.from({ length: written }, (_, i) => i));
       expect(await cluster.get(`text:${KEYS}`)).toBe(`${KEYS}`);
@@ -70,7 +70,7 @@ it(
     if (findOpenssl() === null) context.skip('there is no openssl');
     await using authority = await createAuthority();
     const port = await freePort();
-    const cluster = new Cluster([{ host: '127.0.0.1', port: PORT }]);
+    const cluster = new Cluster([{ host: '127.0.0.1', port: ground.port }]);
     const refused = ['PSYNC', 'CONFIG'].flatMap((name) => ['--rename-command', name, '']);
     await using server = await startRedis({
       args: [...(await authority.redisArguments(port)), ...refused],
@@ -108,7 +108,7 @@ it('a cache is copied into a smaller one, and it is said that keys were evicted'
   const cache = ['--maxmemory', '1gb', '--maxmemory-policy', 'allkeys-lru'];
   await using server = await startRedis({ args: cache });
   const source = new Redis({ host: server.host, port: server.port });
-  const cluster = new Cluster([{ host: '127.0.0.1', port: PORT }]);
+  const cluster = new Cluster([{ host: '127.0.0.1', port: ground.port }]);
   const atAll = (ask: (node: Redis) => Promise<unknown>): Promise<unknown> =>
     Promise.all(cluster.nodes('master').map(ask));
   try {
@@ -132,8 +132,8 @@ it(
   'a cluster of another size is copied, whose masters and slots are as its broker says; it does not get too small for its keys',
   { timeout: 180_000 },
   async () => {
-    const old = new Ground({ port: 25_600, brokerPort: 25_975 });
-    const next = new Ground({ port: 25_700, brokerPort: 25_965 });
+    const old = new Ground(await freeClusterPort());
+    const next = new Ground(await freeClusterPort());
     const clients: Cluster[] = [];
     const clientAt = (port: number): Cluster => {
       const client = new Cluster([{ host: '127.0.0.1', port }]);
@@ -143,7 +143,7 @@ it(
     try {
       const { proxies } = await readyOf(old.up('--json', '--spare', '0', '--nodes', '8'));
       await readyOf(next.up('--json', '--spare', '0'));
-      const [source, target] = [clientAt(25_600), clientAt(25_700)];
+      const [source, target] = [clientAt(old.port), clientAt(next.port)];
       const keys = Array.from({ length: 2000 }, (_, i) => `key:${i}`);
       await Promise.all(keys.map((key) => source.set(key, key)));
       const writing = writeUntilRefused(source);
@@ -179,7 +179,7 @@ it(
   'ends with an error when the source is gone, and what was copied stays',
   { timeout: 120_000 },
   async () => {
-    const other = new Ground({ port: 25_500, brokerPort: 25_985 });
+    const other = new Ground(await freeClusterPort());
     try {
       await readyOf(other.up('--json', '--spare', '0'));
       await using server = await startRedis();
@@ -193,7 +193,7 @@ it(
       await server.kill();
       const { code, stderr } = await program.ended;
       expect([code, stderr]).toEqual([1, expect.stringMatching(/failed|does not answer/)]);
-      const cluster = new Cluster([{ host: '127.0.0.1', port: 25_500 }]);
+      const cluster = new Cluster([{ host: '127.0.0.1', port: other.port }]);
       expect(await cluster.get('only')).toBe('copy');
       cluster.disconnect();
     } finally {

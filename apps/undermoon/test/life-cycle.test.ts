@@ -1,15 +1,18 @@
 import { chmodSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 
+import { freeClusterPort } from '@undermoon/testkit';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 
 import { Ground, living, pidsOf, readyOf, until } from './running-up.ts';
 
+const PORT = await freeClusterPort();
+const PROXIES = `127.0.0.1:${PORT} 127.0.0.1:${PORT + 1}`;
 const SMALL = ['--spare', '0'];
 
 let ground: Ground;
 beforeEach(() => {
-  ground = new Ground({ port: 24_960, brokerPort: 25_860 });
+  ground = new Ground(PORT);
 });
 afterEach(() => ground.dispose());
 
@@ -27,8 +30,8 @@ describe('undermoon up', () => {
     expect(living(pids)).toEqual([]);
     expect(end.stdout).toContain('writing and reading 10000 keys\n');
     expect(end.stdout).toMatch(/Cluster mine is ready, \d+\.\d s after the start\.\n/);
-    expect(end.stdout).toContain('  proxies       127.0.0.1:24960 127.0.0.1:24961\n');
-    expect(end.stdout).toContain('  redis-cli -c -p 24960 set greeting hello\n');
+    expect(end.stdout).toContain(`  proxies       ${PROXIES}\n`);
+    expect(end.stdout).toContain(`  redis-cli -c -p ${PORT} set greeting hello\n`);
     expect(end.stdout).not.toContain('spare');
     expect(end.stdout).toMatch(/\n\d\d:\d\d:\d\d {2}stopping \(SIGINT\)\n$/);
   });
@@ -36,9 +39,7 @@ describe('undermoon up', () => {
   it('prints the ready line only when it is to be quiet', async () => {
     const program = ground.up(...SMALL, '--quiet');
     const line = await program.firstLine;
-    expect(line).toBe(
-      'ready: cluster demo at 127.0.0.1:24960 127.0.0.1:24961, broker http://127.0.0.1:25860',
-    );
+    expect(line).toBe(`ready: cluster demo at ${PROXIES}, broker ${ground.broker}`);
     program.kill('SIGTERM');
     expect(await program.ended).toMatchObject({ code: 0, stdout: `${line}\n`, stderr: '' });
   });

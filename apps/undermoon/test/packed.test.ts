@@ -1,6 +1,6 @@
 import { fileURLToPath } from 'node:url';
 
-import { findEngine, installPacked, startProgram } from '@undermoon/testkit';
+import { findEngine, freeClusterPort, installPacked, startProgram } from '@undermoon/testkit';
 import { expect, it } from 'vitest';
 
 import { living, pidsOf, readyOf } from './running-up.ts';
@@ -19,7 +19,8 @@ it('starts a cluster from packed tarballs', { timeout: 180_000 }, async () => {
     const help = await run('--help').ended;
     expect(help).toMatchObject({ code: 0, stderr: '' });
     expect(help.stdout).toMatch(/^undermoon\/\d+\.\d+\.\d+\n/);
-    const ports = ['--port', '24980', '--broker-port', '25880'];
+    const port = await freeClusterPort();
+    const ports = ['--port', `${port}`, '--broker-port', `${port + 20}`];
     const program = run('up', '--spare', '0', '--json', ...ports);
     const info = await readyOf(program);
     expect(living(pidsOf(info))).toHaveLength(9);

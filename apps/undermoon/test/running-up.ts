@@ -20,13 +20,14 @@ const ENV = { UNDERMOON_ENGINE: findEngine().path };
 export class Ground {
   readonly directory: string;
   readonly brokerPort: number;
-  readonly #port: number;
+  readonly port: number;
   readonly #programs: RunningProgram[] = [];
 
-  constructor(ports: { readonly port: number; readonly brokerPort: number }) {
+  /** `port`: from `freeClusterPort`. */
+  constructor(port: number) {
     this.directory = mkdtempSync(path.join(tmpdir(), 'undermoon-up-'));
-    this.#port = ports.port;
-    this.brokerPort = ports.brokerPort;
+    this.port = port;
+    this.brokerPort = port + 20;
   }
 
   get broker(): string {
@@ -35,7 +36,7 @@ export class Ground {
 
   /** Starts `undermoon up` here. */
   up(...argv: string[]): RunningProgram {
-    const ports = ['--port', `${this.#port}`, '--broker-port', `${this.brokerPort}`];
+    const ports = ['--port', `${this.port}`, '--broker-port', `${this.brokerPort}`];
     const program = startProgram(CLI, ['up', ...ports, ...argv], { cwd: this.directory, env: ENV });
     this.#programs.push(program);
     return program;

@@ -1,11 +1,10 @@
-import { RawClient } from '@undermoon/testkit';
+import { freeClusterPort, RawClient } from '@undermoon/testkit';
 import { Cluster } from 'ioredis';
 import { afterAll, expect, it } from 'vitest';
 
 import { Ground, readyOf } from './running-up.ts';
 
-const PORT = 25_300;
-const ground = new Ground({ port: PORT, brokerPort: 25_990 });
+const ground = new Ground(await freeClusterPort());
 afterAll(() => ground.dispose());
 
 it(
@@ -30,7 +29,7 @@ it(
 
 it('a cluster that is made smaller gives its proxies back, with empty servers', async () => {
   const { proxies } = await readyOf(ground.up('--json', '--spare', '0', '--nodes', '8'));
-  const cluster = new Cluster([{ host: '127.0.0.1', port: PORT }]);
+  const cluster = new Cluster([{ host: '127.0.0.1', port: ground.port }]);
   await Promise.all(Array.from({ length: 1000 }, (_, i) => cluster.set(`key:${i}`, i)));
   cluster.disconnect();
   const end = await ground.run([

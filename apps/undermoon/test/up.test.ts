@@ -1,12 +1,13 @@
 import path from 'node:path';
 
-import type { RunningProgram } from '@undermoon/testkit';
+import { freeClusterPort, type RunningProgram } from '@undermoon/testkit';
 import { Cluster, Redis } from 'ioredis';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 
 import type { ReadyInfo } from '../src/up/ready-info.ts';
 import { Ground, living, pidsOf, readyOf, until } from './running-up.ts';
 
+const PORT = await freeClusterPort();
 const ANY_NUMBER: unknown = expect.any(Number);
 const ENGINE: unknown = expect.stringMatching(/^(?:Redis|Valkey) \d/);
 
@@ -44,8 +45,13 @@ function portOf(address: string): number {
   return Number(address.slice(address.lastIndexOf(':') + 1));
 }
 
+/** The address of the port that is so far above the first proxy's. */
+function at(offset: number): string {
+  return `127.0.0.1:${PORT + offset}`;
+}
+
 describe('a running cluster', () => {
-  const ground = new Ground({ port: 24_900, brokerPort: 25_800 });
+  const ground = new Ground(PORT);
   let program: RunningProgram;
   let info: ReadyInfo;
 
@@ -60,20 +66,20 @@ describe('a running cluster', () => {
   it('describes itself in one JSON object', () => {
     expect(info).toEqual({
       event: 'ready',
-      broker: 'http://127.0.0.1:25800',
+      broker: ground.broker,
       brokerPid: ANY_NUMBER,
       cluster: 'demo',
       coordinators: [
-        { address: '127.0.0.1:25801', pid: ANY_NUMBER },
-        { address: '127.0.0.1:25802', pid: ANY_NUMBER },
+        { address: at(21), pid: ANY_NUMBER },
+        { address: at(22), pid: ANY_NUMBER },
       ],
       proxies: [0, 1, 2, 3].map((index) => ({
-        address: `127.0.0.1:${24_900 + index}`,
+        address: at(index),
         pid: ANY_NUMBER,
-        replicaAddress: `127.0.0.1:${26_700 + index}`,
+        replicaAddress: at(1800 + index),
         host: `host-${index + 1}`,
         redis: [0, 1].map((which) => ({
-          address: `127.0.0.1:${25_900 + 2 * index + which}`,
+          address: at(1000 + 2 * index + which),
           pid: ANY_NUMBER,
         })),
       })),
@@ -86,7 +92,7 @@ describe('a running cluster', () => {
   });
 
   it('is used by a stock client', async () => {
-    const client = new Cluster([{ host: '127.0.0.1', port: 24_901 }]);
+    const client = new Cluster([{ host: '127.0.0.1', port: PORT + 1 }]);
     try {
       await Promise.all(Array.from({ length: 100 }, (_, i) => client.set(`key:${i}`, `${i}`)));
       expect(
@@ -98,7 +104,7 @@ describe('a running cluster', () => {
   });
 
   it('lists replicas, from which stock clients read', async () => {
-    const client = new Cluster([{ host: '127.0.0.1', port: 24_900 }], { scaleReads: 'slave' });
+    const client = new Cluster([{ host: '127.0.0.1', port: PORT }], { scaleReads: 'slave' });
     const servers = info.proxies.slice(0, 2).flatMap(({ redis }) => redis);
     const calls = () => Promise.all(servers.map(({ address }) => getCallsOf(address)));
     try {
@@ -109,7 +115,7 @@ describe('a running cluster', () => {
       expect([m1, m2, r1 + r2]).toEqual([0, 0, 100]);
       expect(Math.min(r1, r2)).toBeGreaterThan(10);
       const ports = client.nodes('slave').map(({ options }) => options.port);
-      expect(new Set(ports)).toEqual(new Set([26_700, 26_701]));
+      expect(new Set(ports)).toEqual(new Set([PORT + 1800, PORT + 1801]));
     } finally {
       client.disconnect();
     }
@@ -119,23 +125,23 @@ describe('a running cluster', () => {
     const json = await cli('status', '--json');
     expect(json).toMatchObject({ code: 0, stderr: '' });
     expect(JSON.parse(json.stdout)).toMatchObject({
-      broker: { url: 'http://127.0.0.1:25800' },
+      broker: { url: ground.broker },
       clusters: [{ name: 'demo', isHealthy: true, problems: [] }],
       proxies: [
         {
-          address: '127.0.0.1:24900',
-          replicaAddress: '127.0.0.1:26700',
+          address: at(0),
+          replicaAddress: at(1800),
           isReplicaAddressUp: true,
           cluster: 'demo',
           health: 'ok',
           nodes: [
-            { address: '127.0.0.1:25900', role: 'master', shard: 1 },
-            { address: '127.0.0.1:25901', role: 'replica', shard: 2 },
+            { address: at(1000), role: 'master', shard: 1 },
+            { address: at(1001), role: 'replica', shard: 2 },
           ],
         },
-        { address: '127.0.0.1:24901', cluster: 'demo', health: 'ok' },
-        { address: '127.0.0.1:24902', cluster: null, health: 'ok' },
-        { address: '127.0.0.1:24903', cluster: null, health: 'ok' },
+        { address: at(1), cluster: 'demo', health: 'ok' },
+        { address: at(2), cluster: null, health: 'ok' },
+        { address: at(3), cluster: null, health: 'ok' },
       ],
     });
     expect((await cli('check')).stdout).toBe('any one host may fail\n');
@@ -143,15 +149,15 @@ describe('a running cluster', () => {
     const { stdout } = await ground.run(['status']);
     expect(stdout).toContain('cluster  demo: healthy\n');
     expect(stdout).toMatch(
-      /127\.0\.0\.1:24900 +127\.0\.0\.1:26700 +demo +\d+ +ok +127\.0\.0\.1:25900 +1 +master +0-8191\n/,
+      new RegExp(`${at(0)} +${at(1800)} +demo +\\d+ +ok +${at(1000)} +1 +master +0-8191\n`),
     );
   });
 
   it('gets a second cluster and loses it again', async () => {
-    const proxies = ['127.0.0.1:24902', '127.0.0.1:24903'];
+    const proxies = [at(2), at(3)];
     const first = await cli('cluster', 'create', 'two', '--nodes', '4', '--json');
     expect(JSON.parse(first.stdout)).toEqual({ created: 'two', nodeNumber: 4, proxies, keys: 0 });
-    await writeTo('127.0.0.1:25904');
+    await writeTo(at(1004));
     await cli('cluster', 'delete', 'two', '--yes');
     const safe = ['--durability', 'replicated'];
     expect(await cli('cluster', 'create', 'two', '--nodes', '4', ...safe)).toMatchObject({
@@ -177,20 +183,18 @@ describe('a running cluster', () => {
     const parsed: unknown = JSON.parse((await cli('cluster', 'info', 'two', '--json')).stdout);
     expect(parsed).toMatchObject({ name: 'two', nodeNumber: 4 });
     expect((parsed as { nodes: unknown[] }).nodes[3]).toEqual({
-      address: '127.0.0.1:25907',
-      proxyAddress: '127.0.0.1:24903',
+      address: at(1007),
+      proxyAddress: at(3),
       role: 'replica',
       slots: '',
       moves: [],
-      peer: '127.0.0.1:25904',
+      peer: at(1004),
     });
     const asked = await cli('cluster', 'delete', 'two');
     expect(asked).toMatchObject({ code: 2, stdout: '' });
     expect(asked.stderr).toBe('undermoon: there is no terminal to ask on; --yes agrees\n');
     const deleted = await cli('cluster', 'delete', 'two', '--yes');
-    expect(deleted.stdout).toBe(
-      'cluster two deleted; free again: 127.0.0.1:24902 127.0.0.1:24903\n',
-    );
+    expect(deleted.stdout).toBe(`cluster two deleted; free again: ${proxies.join(' ')}\n`);
     expect((await cli('cluster', 'list')).stdout).toMatch(/^NAME +NODES.*\ndemo +4 +4 +no\n$/);
   });
 
@@ -232,7 +236,7 @@ describe('a running cluster', () => {
     const elsewhere = await ground.up('--dir', 'other').ended;
     expect(elsewhere).toMatchObject({ code: 1, stdout: '' });
     expect(elsewhere.stderr).toContain(
-      'undermoon: port 25800 (broker) is already in use; --broker-port moves it\n',
+      `undermoon: port ${ground.brokerPort} (broker) is already in use; --broker-port moves it\n`,
     );
     expect(living(pidsOf(info))).toHaveLength(15);
   });
@@ -256,10 +260,10 @@ describe('a running cluster', () => {
     expect(byName('cluster-unhealthy')).toHaveLength(1);
     expect(byName('failover').at(-1)).toMatchObject({
       cluster: 'demo',
-      failed: '127.0.0.1:24900',
-      promoted: ['127.0.0.1:25903'],
+      failed: at(0),
+      promoted: [at(1003)],
     });
-    expect(byName('proxy-replaced')).toMatchObject([{ removed: '127.0.0.1:24900' }]);
+    expect(byName('proxy-replaced')).toMatchObject([{ removed: at(0) }]);
     expect(byName('epoch-changed').length).toBeGreaterThan(0);
     for (const { time } of events) expect(time).toMatch(/^\d{4}-\d\d-\d\dT/);
     const status = await cli('status', '--json');
@@ -267,7 +271,7 @@ describe('a running cluster', () => {
       clusters: [{ isHealthy: true }],
       proxies: [
         {
-          address: '127.0.0.1:24900',
+          address: at(0),
           cluster: null,
           isFailed: true,
           health: 'failed',
@@ -290,8 +294,6 @@ describe('a running cluster', () => {
     expect(ground.recorded()).toEqual(new Map());
     const status = await ground.run(['status', '--broker', ground.broker]);
     expect(status).toMatchObject({ code: 1, stdout: '' });
-    expect(status.stderr).toContain(
-      'cannot reach the broker at http://127.0.0.1:25800 (from --broker)',
-    );
+    expect(status.stderr).toContain(`cannot reach the broker at ${ground.broker} (from --broker)`);
   });
 });

@@ -1,7 +1,13 @@
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
-import { findEngine, startProgram, type ProgramEnd, type RunningProgram } from '@undermoon/testkit';
+import {
+  findEngine,
+  freeClusterPort,
+  startProgram,
+  type ProgramEnd,
+  type RunningProgram,
+} from '@undermoon/testkit';
 import { untilCopiesAreSure } from './cluster-state.ts';
 import { lastLines } from './last-lines.ts';
 import { programFile } from './programs.ts';
@@ -44,8 +50,8 @@ export interface LocalClusterOptions {
 }
 
 /** Starts a cluster with the command for people, in a folder of its own, and waits until it says that it is ready. */
-export function startLocalCluster(options: LocalClusterOptions): Promise<LocalCluster> {
-  return startOrExplain(new LocalCluster(options));
+export async function startLocalCluster(flags: readonly string[] = []): Promise<LocalCluster> {
+  return startOrExplain(new LocalCluster({ port: await freeClusterPort(), flags }));
 }
 
 /** A run of `undermoon up`. */

@@ -2,6 +2,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 import {
+  freeClusterPort,
   startProgram,
   startRedis,
   type RedisServer,
@@ -41,9 +42,12 @@ export interface ProgramClusterOptions {
   readonly hasReadyPorts?: boolean;
 }
 
-/** Starts a cluster by starting and registering every program by itself, as an operator with unit files would. */
-export function startProgramCluster(options: ProgramClusterOptions): Promise<ProgramCluster> {
-  return startOrExplain(new ProgramCluster(options));
+/** Starts a cluster by starting and registering every program by itself, as an operator with unit files would. Without `port`, at free ones. */
+export async function startProgramCluster(
+  options: Partial<ProgramClusterOptions> = {},
+): Promise<ProgramCluster> {
+  const port = options.port ?? (await freeClusterPort());
+  return startOrExplain(new ProgramCluster({ ...options, port }));
 }
 
 /** A cluster whose programs are children of this process. */

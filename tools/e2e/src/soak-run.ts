@@ -18,8 +18,6 @@ const CALM_MS = 1500;
 /** How long and with what a soak runs. */
 export interface SoakOptions {
   readonly seed: number;
-  /** As `ProgramClusterOptions.port`. */
-  readonly port: number;
   readonly client: 'ioredis' | 'node-redis';
   /** Asked before each round, with the number of rounds done. */
   readonly hasMore: (rounds: number) => boolean;
@@ -45,8 +43,8 @@ const FAULTS = [
 
 /** Repeats faults on one cluster under work, repairing it after each. Fails at the first broken promise. */
 export async function runSoak(options: SoakOptions): Promise<SoakResult> {
-  const { seed, port, note } = options;
-  const cluster = await startProgramCluster({ port });
+  const { seed, note } = options;
+  const cluster = await startProgramCluster();
   try {
     return await soak(cluster, options);
   } catch (error) {

@@ -11,7 +11,7 @@ const COORDINATORS = 2;
 // the answer has come.
 const TICK_MS = 3000;
 const running = useCluster(() =>
-  startProgramCluster({ port: 26550, coordinatorFlags: ['--tick-interval', `${TICK_MS}`] }),
+  startProgramCluster({ coordinatorFlags: ['--tick-interval', `${TICK_MS}`] }),
 );
 
 async function metrics(): Promise<ReadonlyMap<string, number>> {

@@ -5,7 +5,7 @@ import { startProgramCluster } from '../src/program-cluster.ts';
 import { until } from '../src/until.ts';
 import { useCluster } from './use-cluster.ts';
 
-const running = useCluster(() => startProgramCluster({ port: 26500 }));
+const running = useCluster(startProgramCluster);
 
 /** How many slots each proxy serves by the broker's document, the moving ones counted at their source. */
 async function slots(): Promise<Record<string, number>> {

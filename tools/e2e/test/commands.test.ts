@@ -9,7 +9,7 @@ import { runTool, type ToolRun } from '../src/run-tool.ts';
 import { until } from '../src/until.ts';
 import { useCluster } from './use-cluster.ts';
 
-const running = useCluster(() => startLocalCluster({ port: 26350 }));
+const running = useCluster(startLocalCluster);
 
 interface StatusObject {
   readonly epoch: number;

@@ -8,7 +8,7 @@ import { isAlive, killProxy, type ProxyPart } from '../src/running-cluster.ts';
 import { until } from '../src/until.ts';
 import { printedSeed, useCluster } from './use-cluster.ts';
 
-const running = useCluster(() => startProgramCluster({ port: 26200 }));
+const running = useCluster(startProgramCluster);
 
 async function servingProxy(): Promise<ProxyPart> {
   const [address] = servingAddresses(await clusterDocument(running().brokerUrl, 'demo'));

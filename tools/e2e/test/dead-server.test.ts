@@ -20,7 +20,6 @@ const KEYS = 200;
 
 const running = useCluster(() =>
   startProgramCluster({
-    port: 29_100,
     proxyCount: 2,
     brokerFlags: ['--failure-quorum', '2'],
     coordinatorFlags: ['--redis-down-time', `${DOWN_MS}`],

@@ -5,7 +5,7 @@ import { startLocalCluster } from '../src/local-cluster.ts';
 import { loseThreeOfFour } from './failover-scenario.ts';
 import { startNodes, useCluster } from './use-cluster.ts';
 
-const running = useCluster(() => startLocalCluster({ port: 26050 }));
+const running = useCluster(startLocalCluster);
 
 it('ioredis goes on while proxies die with their Redis servers', { timeout: 150_000 }, async () => {
   const client = await openIoredis({ nodes: startNodes(running()), protocol: 3 });

@@ -5,7 +5,7 @@ import { startLocalCluster } from '../src/local-cluster.ts';
 import { loseThreeOfFour } from './failover-scenario.ts';
 import { useCluster } from './use-cluster.ts';
 
-const running = useCluster(() => startLocalCluster({ port: 26100 }));
+const running = useCluster(startLocalCluster);
 
 it(
   'node-redis goes on while proxies die with their Redis servers',

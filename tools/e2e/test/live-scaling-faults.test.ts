@@ -16,7 +16,7 @@ import { until } from '../src/until.ts';
 import { Workload } from '../src/workload.ts';
 import { printedSeed, startNodes, useCluster } from './use-cluster.ts';
 
-const running = useCluster(() => startProgramCluster({ port: 29_600, proxyCount: 6 }));
+const running = useCluster(() => startProgramCluster({ proxyCount: 6 }));
 
 /** Enough that a move takes a while, in steps that hold nobody up. */
 const FILL = `for i = 1, 1000 do redis.call('SET', 'fill:' .. ARGV[1] .. i, string.rep('x', 1000)) end`;

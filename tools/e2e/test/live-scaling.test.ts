@@ -9,7 +9,7 @@ import { until } from '../src/until.ts';
 import { Workload } from '../src/workload.ts';
 import { printedSeed, startNodes, useCluster } from './use-cluster.ts';
 
-const running = useCluster(() => startProgramCluster({ port: 29_500 }));
+const running = useCluster(startProgramCluster);
 
 async function ask(method: string, path: string): Promise<unknown> {
   const { status, text, json } = await askBroker(running().brokerUrl, method, `/clusters/${path}`);

@@ -27,7 +27,6 @@ const HEALTHY_MS = 60_000;
 const KEYS = 200;
 const running = useCluster(() =>
   startProgramCluster({
-    port: 29_400,
     proxyCount: 3,
     // With so few, two that are down would be taken for a fault of the coordinator's own.
     coordinatorFlags: ['--mass-failure-percent', '100'],

@@ -8,7 +8,7 @@ import { isAlive } from '../src/running-cluster.ts';
 import { within } from '../src/until.ts';
 import { useCluster } from './use-cluster.ts';
 
-const running = useCluster(() => startProgramCluster({ port: 26300, proxyCount: 2 }));
+const running = useCluster(() => startProgramCluster({ proxyCount: 2 }));
 
 let redis: RedisServer;
 beforeAll(async () => {
@@ -191,7 +191,7 @@ describe('malformed UMCTL', () => {
 });
 
 describe('malformed HTTP', () => {
-  const address = '127.0.0.1:26349';
+  const address = '127.0.0.1:27397';
   const nodes = ['127.0.0.1:27398', '127.0.0.1:27399'];
   const good = { proxy_address: address, nodes, host: 'host-9' };
   const config = '/clusters/config/demo';

@@ -25,7 +25,7 @@ const DISMISS_MS_MAX = 5000;
 // And is free to be used once it has been well for a while.
 const FREE_MS_MAX = 30_000;
 
-const running = useCluster(() => startProgramCluster({ port: 26150 }));
+const running = useCluster(startProgramCluster);
 
 /** The index of the first proxy that serves slots, and its slots' first key. */
 async function servingProxy(cluster: ProgramCluster): Promise<{ index: number; key: string }> {

@@ -13,7 +13,7 @@ const REPLY_MS = 20_000;
 // What cannot be sent waits until the proxy is there again.
 const FLAGS = ['--backend-wait-timeout', '10000'];
 const running = useCluster(() =>
-  startProgramCluster({ port: 26700, proxyCount: 2, proxyFlags: FLAGS, hasPlainPorts: true }),
+  startProgramCluster({ proxyCount: 2, proxyFlags: FLAGS, hasPlainPorts: true }),
 );
 
 it(

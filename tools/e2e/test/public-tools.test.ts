@@ -4,7 +4,7 @@ import { portOf } from '../src/running-cluster.ts';
 import { runTool, type ToolRun } from '../src/run-tool.ts';
 import { useCluster } from './use-cluster.ts';
 
-const running = useCluster(() => startLocalCluster({ port: 26250, flags: ['--spare', '0'] }));
+const running = useCluster(() => startLocalCluster(['--spare', '0']));
 
 function port(index = 0): string {
   return String(portOf(running().proxies[index]?.address ?? ''));

@@ -18,7 +18,7 @@ const HEAL_MS = 30_000;
 const NEWS = 'news';
 
 // Two chunks, and one spare proxy.
-const running = useCluster(() => startProgramCluster({ port: 26600, proxyCount: 5, nodeCount: 8 }));
+const running = useCluster(() => startProgramCluster({ proxyCount: 5, nodeCount: 8 }));
 
 const open: (() => Promise<unknown>)[] = [];
 

@@ -13,9 +13,7 @@ const WORK_MS = 3000;
 const SLOTS_TIMEOUT_MS = 20_000;
 
 // Eight nodes: keys of four masters, two of them behind proxies that the clients are not told of.
-const running = useCluster(() =>
-  startLocalCluster({ port: 26000, flags: ['--nodes', '8', '--spare', '0'] }),
-);
+const running = useCluster(() => startLocalCluster(['--nodes', '8', '--spare', '0']));
 
 const CLIENTS = [
   { name: 'ioredis RESP3', open: openIoredis, protocol: 3 },

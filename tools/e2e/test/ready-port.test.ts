@@ -1,11 +1,12 @@
 import { connect } from 'node:net';
+import { freeClusterPort } from '@undermoon/testkit';
 import { expect, it } from 'vitest';
 import { untilHealthy } from '../src/cluster-state.ts';
 import { startProgramCluster } from '../src/program-cluster.ts';
 import { until } from '../src/until.ts';
 import { useCluster } from './use-cluster.ts';
 
-const PORT = 29_200;
+const PORT = await freeClusterPort();
 const STEP_MS = 30_000;
 const running = useCluster(() =>
   startProgramCluster({ port: PORT, proxyCount: 2, hasReadyPorts: true }),

@@ -12,7 +12,7 @@ import { startNodes, useCluster } from './use-cluster.ts';
 const HEALTHY_MS = 30_000;
 const KEY_COUNT = 64;
 
-const running = useCluster(() => startLocalCluster({ port: 26650 }));
+const running = useCluster(startLocalCluster);
 
 /** A client that reads from replicas. */
 interface Reader {

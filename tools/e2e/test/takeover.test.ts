@@ -14,7 +14,7 @@ const HEALTHY_MS = 60_000;
 const MOVES = 20;
 const WRITERS = 12;
 
-const running = useCluster(() => startProgramCluster({ port: 29_300, proxyCount: 2 }));
+const running = useCluster(() => startProgramCluster({ proxyCount: 2 }));
 
 /** Writes to a counter and a list of its own, one command after another, and knows what has to be there. */
 class Writer {

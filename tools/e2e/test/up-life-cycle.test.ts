@@ -2,13 +2,14 @@ import { createServer, type Server } from 'node:net';
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import path from 'node:path';
+import { freeClusterPort } from '@undermoon/testkit';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { LocalCluster } from '../src/local-cluster.ts';
 import { listProcesses, processTree, type ListedProcess } from '../src/process-list.ts';
 import { isAlive } from '../src/running-cluster.ts';
 import { until, within } from '../src/until.ts';
 
-const PORT = 26_400;
+const PORT = await freeClusterPort();
 const READY_MS_MAX = 60_000;
 // up, its guard, a broker, two coordinators, two proxies, four Redis servers.
 const PROCESS_COUNT = 11;

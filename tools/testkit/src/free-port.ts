@@ -10,6 +10,13 @@ const FIRST_PORT = 10_000;
 const PORT_COUNT = 4000;
 const ATTEMPTS_MAX = 2000;
 
+/** Where `undermoon up` has its proxies, its Redis servers and its proxies as replicas, counted from `--port`. */
+const CLUSTER_OFFSETS = [0, 1000, 1800] as const;
+const CLUSTER_PORTS = 50;
+// Above the second ports of servers in cluster mode. With more clusters, the replicas of one would meet the servers of another.
+const FIRST_CLUSTER_PORT = 24_000;
+const CLUSTER_COUNT = 16;
+
 /** A TCP port of 127.0.0.1 that nobody listens on. It is given to nobody else while this process runs. */
 export async function freePort(): Promise<number> {
   for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
@@ -22,6 +29,24 @@ export async function freePort(): Promise<number> {
 /** `count` different free ports. */
 export function freePorts(count: number): Promise<number[]> {
   return Promise.all(Array.from({ length: count }, freePort));
+}
+
+/**
+ * The first of 50 free ports, with 50 more from 1000 and from 1800 above it: all that a cluster needs. They are given to nobody
+ * else while this process runs. A machine has 16 such places.
+ */
+export async function freeClusterPort(): Promise<number> {
+  const first = randomInt(CLUSTER_COUNT);
+  for (let step = 0; step < CLUSTER_COUNT; step++) {
+    const port = FIRST_CLUSTER_PORT + ((first + step) % CLUSTER_COUNT) * CLUSTER_PORTS;
+    const ports = CLUSTER_OFFSETS.flatMap((offset) =>
+      Array.from({ length: CLUSTER_PORTS }, (_, index) => port + offset + index),
+    );
+    if ((await isOurs(port)) && (await Promise.all(ports.map(isFree))).every(Boolean)) return port;
+  }
+  throw new Error(
+    `all ${CLUSTER_COUNT} places for clusters from port ${FIRST_CLUSTER_PORT} on are taken`,
+  );
 }
 
 /** Marks a port as taken, by its UDP port, until this process ends; false: another one is ahead. */

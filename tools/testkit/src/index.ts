@@ -14,7 +14,7 @@ export { onProcessExit } from './exit-cleanup.ts';
 export { findHelm, findValkey } from './find-program.ts';
 export { FaultRelay, startFaultRelay } from './fault-relay.ts';
 export type { Direction, FaultRelayOptions } from './fault-relay.ts';
-export { freePort, freePorts, takePort } from './free-port.ts';
+export { freeClusterPort, freePort, freePorts, takePort } from './free-port.ts';
 export type { TakenPort } from './free-port.ts';
 export { RawClient } from './raw-client.ts';
 export type { RawTarget } from './raw-client.ts';

@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { afterEach, describe, expect, it } from 'vitest';
 import { engineAt, findEngine } from './engine.ts';
-import { freePort, freePorts, portOf } from './free-port.ts';
+import { freeClusterPort, freePort, freePorts, portOf } from './free-port.ts';
 import { startRedis, type RedisServer, type RedisServerOptions } from './redis-server.ts';
 
 const started: RedisServer[] = [];
@@ -183,5 +183,17 @@ describe('freePorts', () => {
     const ports = await Promise.all(Array.from({ length: 20 }, () => freePorts(20)));
     expect(new Set(ports.flat()).size).toBe(400);
     for (const port of ports.flat()) expect(port).toBeLessThan(32_768 - 10_000);
+  });
+});
+
+describe('freeClusterPort', () => {
+  it('gives clusters no port in common, nor one that `freePort` gives or a server in cluster mode takes', async () => {
+    const firsts = await Promise.all(Array.from({ length: 4 }, freeClusterPort));
+    const ports = firsts
+      .flatMap((first) => [first, first + 1000, first + 1800])
+      .flatMap((first) => Array.from({ length: 50 }, (_, index) => first + index));
+    expect(new Set(ports).size).toBe(600);
+    expect(Math.min(...ports)).toBeGreaterThan(Math.max(...(await freePorts(20))) + 10_000);
+    expect(Math.max(...ports)).toBeLessThan(32_768);
   });
 });

@@ -22,7 +22,6 @@ export const MANY_LISTS = {
   title: 'stock clients push to 50,000 lists while a cluster grows and shrinks and its parts die',
 } as const;
 
-const PORT = 27_800;
 const LISTS = 50_000;
 const PUSHES_MIN = 200_000;
 const WAIT_MS = 120_000;
@@ -50,7 +49,7 @@ const ROUNDS: readonly (Victim | null)[] = [
 
 /** Throws unless every acknowledged element is at the place that its reply named. Returns what was counted. */
 export async function playManyLists(): Promise<string> {
-  const cluster = await startProgramCluster({ port: PORT, proxyCount: 6 });
+  const cluster = await startProgramCluster({ proxyCount: 6 });
   try {
     // Otherwise the last writes of a server die with it, whether slots move or not.
     await askAbout(cluster, 'PATCH', `config/${cluster.clusterName}`, { durability: 'replicated' });
