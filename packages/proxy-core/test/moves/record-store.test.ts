@@ -1,0 +1,50 @@
+import assert from 'node:assert/strict';
+import { parseNodeAddress } from '@undermoon/cluster-meta';
+import { systemClock } from '@undermoon/runtime/node';
+import { RawClient, startFaultRelay, startRedis } from '@undermoon/testkit';
+import { expect, onTestFinished, test } from 'vitest';
+import {
+  type MoveRecord,
+  parseRecord,
+  type RecordEntry,
+} from '../../src/core/migration/task-record.ts';
+import { RecordStore } from '../../src/migration/record-store.ts';
+import { valueOf } from './move-fixture.ts';
+
+const KEY = 'undermoon:moves';
+const ACCESS = {
+  clock: systemClock,
+  connectTimeoutMs: 10_000,
+  commandTimeoutMs: 1000,
+  credentials: null,
+};
+
+function recordOf(state: RecordEntry['state']): MoveRecord {
+  return parseRecord(`${state} - - 0-99`) ?? [];
+}
+
+test('a change that was given up does not arrive late at a cache that has evicted its record', async () => {
+  await using redis = await startRedis({ args: ['--maxmemory-policy', 'allkeys-lru'] });
+  await using relay = await startFaultRelay({ target: redis });
+  await using server = await RawClient.connect(redis.address);
+  const address = parseNodeAddress(relay.address);
+  assert(address !== null);
+  const store = new RecordStore(address, ACCESS, () => undefined);
+  onTestFinished(() => store.close());
+  await server.command('SELECT', '1');
+
+  const late = await store.change(() => {
+    relay.delay(3 * ACCESS.commandTimeoutMs, ['up']);
+    return recordOf('taken');
+  });
+  expect(late).toMatchObject({ ok: false, code: 'UNREACHABLE' });
+  relay.delay(0);
+  expect(await store.change(() => recordOf('staged'))).toMatchObject({ ok: true });
+  await server.command('CONFIG', 'SET', 'maxmemory', '1');
+  await expect.poll(async () => valueOf(await server.command('EXISTS', KEY))).toBe(0);
+  await server.command('CONFIG', 'SET', 'maxmemory', '0');
+
+  // The first connection is over when all that was sent over it has arrived.
+  await expect.poll(() => relay.connectionCount).toBe(1);
+  expect(valueOf(await server.command('GET', KEY))).toBeNull();
+});
