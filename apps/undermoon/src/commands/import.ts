@@ -122,9 +122,9 @@ async function follow(
       (lack) => `cluster ${name} has every key${lack}, and follows the writes of the source`,
     );
     if (!invocation.has('cut-over')) {
+      const isCut = new Promise<boolean>((resolve) => signals.onFurther(() => resolve(true)));
       await copies.follow(signals.abort);
       await tell('stopping', () => 'awaiting the last writes; Ctrl-C again ends this at once');
-      const isCut = new Promise<boolean>((resolve) => signals.onFurther(() => resolve(true)));
       if (await Promise.race([copies.catchUp(STOP_MS_MAX).then(() => false), isCut])) {
         throw new CommandError('INTERRUPTED', 'interrupted: the last writes may be missing');
       }
