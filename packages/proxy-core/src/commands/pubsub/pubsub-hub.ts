@@ -17,6 +17,7 @@ import { EMPTY_TABLE, type RoutingTable } from '../../core/routing/routing-table
 import { Subscriptions, type TopicKind } from '../../core/pubsub/subscriptions.ts';
 import { type Topic, TopicRegistry } from '../../core/pubsub/topic-registry.ts';
 import type { ProxyOptions } from '../../options.ts';
+import { slotOfName } from '../../core/routing/name-slot.ts';
 import type { BackendGroup } from '../../backend/backend-pool.ts';
 import type { DataLoop } from '../../event-loop/data-loop.ts';
 import {
@@ -105,7 +106,7 @@ export class PubsubHub implements Pubsub, UpstreamsListener {
     this.#upstreams.useTable(table);
     if (isFree(table)) this.#closeSubscribers();
     for (const topic of this.book.all('shard')) {
-      const slot = slotOf(topic.name);
+      const slot = slotOfName(topic.name);
       if ((table.slots[slot] ?? -1) < 0) this.#evict(topic);
       this.#upstreams.see(topic);
     }
@@ -283,7 +284,7 @@ export class PubsubHub implements Pubsub, UpstreamsListener {
     const { name } = topic;
     for (const client of [...topic.members, ...topic.links]) {
       const { subscriptions } = client.session;
-      const isHeard = client.context.isPlain || isCopiedHere(client.context, slotOf(name));
+      const isHeard = client.context.isPlain || isCopiedHere(client.context, slotOfName(name));
       if ((isHeard && !client.session.isPeerLink) || subscriptions === null) continue;
       this.#end(client, subscriptions, 'shard', name);
       const writer = new RespWriter(client.session.protocol);
@@ -319,11 +320,6 @@ function isWide({ context, session }: Client, kind: TopicKind, name: string): bo
   return isClusterWide(kind, name, { isPlain: context.isPlain, isPeerLink: session.isPeerLink });
 }
 
-function slotOf(name: string): number {
-  const channel = Buffer.from(name, 'latin1');
-  return keySlot(channel, 0, channel.length);
-}
-
 /** The slot may have moved away while the server confirmed the subscription. */
 function shardRefusal(
   { context }: Client,
@@ -331,6 +327,7 @@ function shardRefusal(
   names: readonly string[],
 ): Buffer | null {
   const [name] = names;
-  if (kind !== 'shard' || name === undefined || isCopiedHere(context, slotOf(name))) return null;
-  return slotRefusal(context, slotOf(name), true);
+  if (kind !== 'shard' || name === undefined || isCopiedHere(context, slotOfName(name)))
+    return null;
+  return slotRefusal(context, slotOfName(name), true);
 }

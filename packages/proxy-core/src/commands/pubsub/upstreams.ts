@@ -1,5 +1,5 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
-import { keySlot } from '@undermoon/slots';
+import { slotOfName } from '../../core/routing/name-slot.ts';
 import {
   peerIndexOf,
   type RoutingTable,
@@ -219,9 +219,8 @@ export class Upstreams<S> implements LinkOwner {
   }
 
   #ownerOf(name: string): NodeAddress | null {
-    const channel = Buffer.from(name, 'latin1');
     const table = this.#table;
-    const value = table?.slots[keySlot(channel, 0, channel.length)] ?? SLOT_UNCOVERED;
+    const value = table?.slots[slotOfName(name)] ?? SLOT_UNCOVERED;
     if (table === null || value === SLOT_UNCOVERED) return null;
     if (value >= 0) return table.localNodes[value] ?? null;
     return table.peers[peerIndexOf(value)]?.address ?? null;

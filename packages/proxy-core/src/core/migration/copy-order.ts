@@ -1,5 +1,6 @@
 import { Buffer } from 'node:buffer';
 import { keySlot } from '@undermoon/slots';
+import { slotOfName } from '../routing/name-slot.ts';
 import { KeyPositions, locateKeys } from '../commands/command-keys.ts';
 import { resolveCommand, type CommandFrame } from '../commands/command-lookup.ts';
 import { COMMAND_ID } from '../commands/command-table.generated.ts';
@@ -437,8 +438,7 @@ export class CopyOrder<Values> {
   }
 
   #isMoving(key: string): boolean {
-    const bytes = Buffer.from(key, 'latin1');
-    return this.#options.isMoving(keySlot(bytes, 0, bytes.length));
+    return this.#options.isMoving(slotOfName(key));
   }
 
   #mark(key: string): void {

@@ -1,7 +1,6 @@
-import { Buffer } from 'node:buffer';
 import type { NodeAddress } from '@undermoon/cluster-meta';
-import { keySlot } from '@undermoon/slots';
 import { WITNESS_PREFIX } from '../migration/task-record.ts';
+import { slotOfName } from '../routing/name-slot.ts';
 import type { RoutingTable } from '../routing/routing-table.ts';
 import type { TopicKind } from './subscriptions.ts';
 
@@ -37,8 +36,7 @@ export function isAboutServedKey(
   const isKeyspace = channel.startsWith(KEYSPACE);
   if (!isKeyspace && !channel.startsWith(KEYEVENT)) return false;
   const key = isKeyspace ? channel.slice(KEYSPACE.length) : text;
-  const slot = keySlot(Buffer.from(key, 'latin1'), 0, key.length);
-  return localNodes[slots[slot] ?? -1] === server && !key.startsWith(WITNESS_PREFIX);
+  return localNodes[slots[slotOfName(key)] ?? -1] === server && !key.startsWith(WITNESS_PREFIX);
 }
 
 /**

@@ -291,11 +291,7 @@ export class ServerLink {
   #next(): number {
     const start = this.#start;
     const stop = scanReply(this.#slab, start, this.#end);
-    const { bytesMax = Infinity } = this.#owed[this.#firstOwed] ?? {};
-    if (
-      stop === INCOMPLETE &&
-      this.#end - start > Math.min(bytesMax, this.#options.replyBytesMax)
-    ) {
+    if (stop === INCOMPLETE && this.#end - start > this.#bytesMax) {
       this.#passing = new ReplyStream();
       return start;
     }
@@ -303,6 +299,11 @@ export class ServerLink {
     this.#start = stop;
     this.#hand(this.#slab, start, stop);
     return stop;
+  }
+
+  /** The limit of the next reply. */
+  get #bytesMax(): number {
+    return Math.min(this.#owed[this.#firstOwed]?.bytesMax ?? Infinity, this.#options.replyBytesMax);
   }
 
   #pass(reply: ReplyStream): number {
