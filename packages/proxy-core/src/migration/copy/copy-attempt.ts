@@ -1,6 +1,6 @@
 import type { Buffer } from 'node:buffer';
 import { encodeCommand } from '@undermoon/resp';
-import type { Clock } from '@undermoon/runtime';
+import type { CancelTimer, Clock } from '@undermoon/runtime';
 import {
   CopyOrder,
   type Batch,
@@ -194,18 +194,16 @@ export class CopyAttempt implements CopyOutput<BatchValues | Piece> {
   /** Writes everything up to the present offset of the source, then nothing more. False: that took too long. */
   async finish(timeoutMs: number): Promise<boolean> {
     let isAwaited = true;
+    let cancel: CancelTimer | undefined;
     const isDone = new Promise<boolean>((resolve) => {
-      const cancel = this.#options.clock.after(timeoutMs, () => resolve(false));
+      cancel = this.#options.clock.after(timeoutMs, () => resolve(false));
       this.#askEnd((offset) => {
-        const settle = (): void => {
-          cancel();
-          resolve(true);
-        };
-        if (isAwaited) this.#finishing = { offset, settle };
+        if (isAwaited) this.#finishing = { offset, settle: () => resolve(true) };
         this.#step();
       });
     });
     const result = await Promise.race([isDone, this.ended.then(() => false)]);
+    cancel?.();
     isAwaited = false;
     this.#finishing = null;
     return result;
