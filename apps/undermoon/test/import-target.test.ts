@@ -1,9 +1,9 @@
 import { parseClusterName, parseNodeAddress, type NodeMeta } from '@undermoon/cluster-meta';
 import { textOf } from '@undermoon/resp';
-import { RawClient, startRedis } from '@undermoon/testkit';
+import { type FaultRelay, RawClient, startFaultRelay, startRedis } from '@undermoon/testkit';
 import { SLOT_COUNT } from '@undermoon/slots';
 import { Redis } from 'ioredis';
-import { expect, it } from 'vitest';
+import { expect, it, onTestFinished, vi } from 'vitest';
 
 import { ImportCopies } from '../src/import/import-copies.ts';
 import { parseImportSource } from '../src/import/import-source.ts';
@@ -88,6 +88,87 @@ it('a cut-over that is taken back leaves the settings of the source as they were
   expect(info.flatMap((one) => (one.type === 'array' ? one.items.map(textOf) : []))).toEqual(
     settings,
   );
+});
+
+/** Copies from a source behind a relay. `onRefusing` is called once, when a cut-over has made the source refuse writes. */
+async function startCutOver(onRefusing: (relay: FaultRelay) => void) {
+  const [source, target] = await Promise.all([startRedis(), startRedis()]);
+  const relay = await startFaultRelay({ target: source });
+  const client = new Redis({ host: source.host, port: source.port });
+  const nodes = [masterAt(target.address)];
+  let isCalled = false;
+  const copies = await ImportCopies.start(parseImportSource(`redis://${relay.address}`), {
+    name: parseClusterName('demo')!,
+    nodes,
+    credentials: null,
+    masters: async () => {
+      const [, wanted] = await client.config('GET', 'min-replicas-to-write');
+      if (wanted === '0' || isCalled) return nodes;
+      isCalled = true;
+      onRefusing(relay);
+      return [];
+    },
+  });
+  onTestFinished(async () => {
+    client.disconnect();
+    await copies.stop();
+    await Promise.all([relay.close(), source.stop(), target.stop()]);
+  });
+  await copies.ready();
+  const [interrupt, insist] = [new AbortController(), new AbortController()];
+  const cutOver = (warn: (text: string) => void): Promise<void> =>
+    copies.cutOver({ interrupted: interrupt.signal, impatient: insist.signal, warn });
+  return { relay, client, target, cutOver, interrupt, insist };
+}
+
+const ADVICE = 'may refuse all writes until it gets "CONFIG SET min-replicas-to-write 0"';
+
+it('a cut-over that fails is taken back when its source can be reached again', async () => {
+  const { relay, client, cutOver } = await startCutOver((between) => between.freeze());
+  const warn = vi.fn<(text: string) => void>(() => relay.thaw());
+  await expect(cutOver(warn)).rejects.toThrow(MOVED);
+  expect(warn.mock.calls).toEqual([[expect.stringContaining(ADVICE)]]);
+  expect(await client.incr('key')).toBe(1);
+});
+
+it('a cut-over that cannot be taken back says what the source has to be sent', async () => {
+  const { cutOver, insist } = await startCutOver((between) => between.freeze());
+  await expect(cutOver(() => insist.abort())).rejects.toThrow(ADVICE);
+});
+
+it('a cut-over that is interrupted while it waits for the cluster leaves the source as it was', async () => {
+  const { client, target, cutOver, interrupt } = await startCutOver(() => undefined);
+  process.kill(target.pid, 'SIGSTOP');
+  try {
+    await client.incr('key');
+    const over = cutOver(() => undefined);
+    await expect.poll(() => client.client('LIST')).toContain('cmd=client|pause');
+    interrupt.abort();
+    await expect(over).rejects.toThrow('interrupted: do not switch the clients');
+    expect(await client.incr('key')).toBe(2);
+  } finally {
+    process.kill(target.pid, 'SIGCONT');
+  }
+});
+
+it('a refusal of writes that was given up does not reach the source after it was taken back', async () => {
+  await using source = await startRedis();
+  await using client = await RawClient.connect(source.address);
+  await using relay = await startFaultRelay({ target: source });
+  const address = parseNodeAddress(relay.address)!;
+  const writes = new SourceWrites({ address, credentials: null, tls: null, slots: [] });
+  // Replies are slow, so that there is time to delay the question that follows the second one: the change itself.
+  relay.delay(100, ['down']);
+  const refusing = writes.refuse();
+  const calls = async (): Promise<unknown> => textOf(await client.command('INFO', 'commandstats'));
+  await expect.poll(calls, { interval: 5 }).toContain('client|id');
+  relay.delay(4000, ['up']);
+  await expect(refusing).rejects.toThrow('does not answer');
+  relay.delay(0);
+  expect(await writes.allow()).toBeNull();
+  await writes.close();
+  await expect.poll(() => relay.connectionCount).toBe(0);
+  expect(await client.command('SET', 'key', '1')).toMatchObject({ value: 'OK' });
 });
 
 function masterAt(server: string): NodeMeta {

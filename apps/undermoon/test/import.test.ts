@@ -104,6 +104,27 @@ it(
   },
 );
 
+it('a second Ctrl-C ends an import whose source does not tell its last writes', async () => {
+  await using server = await startRedis();
+  const cluster = new Cluster([{ host: '127.0.0.1', port: ground.port }]);
+  await cluster.ping();
+  await Promise.all(cluster.nodes('master').map((node) => node.flushall()));
+  cluster.disconnect();
+  const words = ['import', 'demo', `redis://${server.address}`, '--broker', ground.broker];
+  await using program = ground.start([...words, '--json']);
+  await everyKeyOf(program);
+  process.kill(server.pid, 'SIGSTOP');
+  try {
+    program.kill('SIGINT');
+    await until('it awaits the last writes', () => program.stdout.includes('"stopping"'));
+    program.kill('SIGINT');
+    const { code, stderr } = await program.ended;
+    expect([code, stderr]).toEqual([1, expect.stringContaining('the last writes may be missing')]);
+  } finally {
+    process.kill(server.pid, 'SIGCONT');
+  }
+});
+
 it('a cache is copied into a smaller one, and it is said that keys were evicted', async () => {
   const cache = ['--maxmemory', '1gb', '--maxmemory-policy', 'allkeys-lru'];
   await using server = await startRedis({ args: cache });

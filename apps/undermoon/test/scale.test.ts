@@ -43,6 +43,16 @@ async function createClusterOf8(): Promise<void> {
   await client.close();
 }
 
+// The second move waits for the first, whose proxies do not run.
+async function cancelAndCommit(cluster: string): Promise<void> {
+  const name = parseClusterName(cluster)!;
+  const client = createBrokerClient({ brokers: [broker] });
+  await client.cancelMigrations(name);
+  const [left] = (await client.migrations(name)).migrations;
+  await client.commitMigration(left!.task);
+  await client.close();
+}
+
 function proxyRequest(n: number): Parameters<BrokerClient['addProxy']>[0] {
   const [first, second] = [`10.0.0.${n}:7001`, `10.0.0.${n}:7002`].map(parseNodeAddress);
   return { proxyAddress: `10.0.0.${n}:6001`, nodes: [first!, second!] };
@@ -138,10 +148,7 @@ it(
     await program[Symbol.asyncDispose]();
     program = startBroker(broker);
     await program.firstLine;
-    // The second one waits for the first, whose proxies do not run.
-    await client.cancelMigrations(four);
-    const [left] = (await client.migrations(four)).migrations;
-    await client.commitMigration(left!.task);
+    await cancelAndCommit('four');
     const end = await following.ended;
     expect(end).toMatchObject({
       code: 1,
@@ -168,6 +175,18 @@ it(
     expect(preview.stdout).toMatch(/^cluster three would have 4 nodes\nslots to move: 8192\n/);
     expect(preview.stdout).toMatch(/\nthen 4 nodes have no slots, and are freed\n$/);
     expect((await run(...scale, '--detach')).stdout.endsWith(last)).toBe(true);
+
+    // A rebalance would undo what was moved.
+    await using following = startProgram(
+      CLI,
+      [...scale, '--json', '--broker', `http://${broker}`],
+      { cwd: directory },
+    );
+    await vi.waitFor(() => expect(following.stdout).toContain('"progress"'), { timeout: 30_000 });
+    await cancelAndCommit('three');
+    expect((await following.ended).stderr).toContain(
+      'cancelled: "undermoon cluster scale three --nodes 4" goes on',
+    );
   },
 );
 

@@ -27,24 +27,33 @@ it(
   },
 );
 
-it('a cluster that is made smaller gives its proxies back, with empty servers', async () => {
+it('a cluster that is made smaller gives its proxies back, with empty servers, also after Ctrl-C', async () => {
   const { proxies } = await readyOf(ground.up('--json', '--spare', '0', '--nodes', '8'));
   const cluster = new Cluster([{ host: '127.0.0.1', port: ground.port }]);
   await Promise.all(Array.from({ length: 1000 }, (_, i) => cluster.set(`key:${i}`, i)));
   cluster.disconnect();
-  const end = await ground.run([
-    'cluster',
-    'scale',
-    'demo',
-    '--nodes',
-    '4',
-    '--broker',
-    ground.broker,
-  ]);
+  const scale = ['cluster', 'scale', 'demo', '--nodes', '4', '--broker', ground.broker];
+  const first = ground.start(scale);
+  await expect.poll(() => first.stdout, { interval: 10 }).toContain(' keys left\n');
+  first.kill('SIGINT');
+  expect(await first.ended).toMatchObject({
+    code: 1,
+    stderr:
+      'undermoon: the nodes without slots are not free yet: "undermoon cluster remove-free demo" goes on\n',
+  });
+  // The same command goes on as well, and waits for a server that stalls.
+  const stalled = proxies[3]?.redis[0]?.pid ?? Number.NaN;
+  process.kill(stalled, 'SIGSTOP');
+  const second = ground.start([...scale, '--json']);
+  await expect.poll(() => second.stdout).toContain('{"event":"emptying","keys":null}');
+  process.kill(stalled, 'SIGCONT');
+  const end = await second.ended;
   expect(end).toMatchObject({ code: 0, stderr: '' });
-  expect(end.stdout).toMatch(
-    / keys left\nthe nodes without slots are free; cluster demo has 4 nodes\n$/,
-  );
+  expect(end.stdout.split('\n').slice(-4, -1)).toEqual([
+    '{"removedFrom":"demo","keysLeft":0}',
+    '{"scaled":"demo","nodeNumber":4,"migrations":0}',
+    '{"event":"done","cluster":"demo"}',
+  ]);
   const sizes = await Promise.all(
     proxies.map(async ({ redis: [master] }) => {
       await using client = await RawClient.connect(master?.address ?? '');

@@ -1,6 +1,5 @@
 import { setTimeout as wait } from 'node:timers/promises';
 
-import { BrokerClientError } from '@undermoon/broker-api/client';
 import type { ClusterName, MigrationTask, NodeAddress } from '@undermoon/cluster-meta';
 
 import { CommandError } from '../errors.ts';
@@ -16,14 +15,12 @@ import { NodeProbe } from '../sight/node-probe.ts';
 import { slotCountOf, slotText } from '../sight/slot-text.ts';
 import { plainTable } from '../sight/status-table.ts';
 import { LiveScreen } from '../up/live-screen.ts';
-import { takeStopSignals } from '../up/stop-signals.ts';
 import type { Call } from './cluster-call.ts';
 import { loginsOf } from './logins.ts';
+import { answerOf, untilSignal } from './long-wait.ts';
 import { printJson, printText } from './output.ts';
 
 const LOOK_MS = 500;
-/** Slots move on without a broker, so one that is started again need not end the command. */
-const BROKER_AWAY_MS = 60_000;
 const HEAD = ['FROM', 'TO', 'SLOTS', 'STATE', 'DONE', 'KEYS', 'MB/S', 'LAG', 'LEFT'] as const;
 const BAR_WIDTH = 10;
 
@@ -40,37 +37,37 @@ const NOTHING = { done: 0, keys: 0, bytes: 0, lagBytes: 0, old: '', problem: '' 
 /**
  * Shows how far the moves of a cluster's slots are until none is left. Throws a `CommandError` REFUSED when they were
  * paused, or some cancelled, and INTERRUPTED at a signal, which does not end the moves.
+ * `afterCancel`: the command that makes up for cancelled moves.
  */
-export async function followMoves(call: Call, name: ClusterName): Promise<void> {
-  const signals = takeStopSignals();
-  try {
-    await Promise.race([signals.first, follow(call, name, signals.abort)]);
-  } catch (error) {
-    // The wait that a signal ends fails, too.
-    if (!signals.abort.aborted) throw error;
-  } finally {
-    signals.ignore();
-  }
-  if (!signals.abort.aborted) return;
+export async function followMoves(
+  call: Call,
+  name: ClusterName,
+  afterCancel = `cluster rebalance ${name}`,
+): Promise<void> {
   const text = `the moves go on: "undermoon cluster migrations ${name}" shows them, and its --cancel ends them`;
-  throw new CommandError('INTERRUPTED', text);
+  const cancelled = await untilSignal(text, (signal) => follow(call, name, signal));
+  if (cancelled > 0)
+    throw unfinished(`the moves of ${cancelled} slots were cancelled`, afterCancel);
 }
 
+/** Returns the number of slots whose moves were cancelled. */
 async function follow(
   { broker, invocation }: Call,
   name: ClusterName,
   signal: AbortSignal,
-): Promise<void> {
+): Promise<number> {
   const isJson = invocation.has('json');
   const screen = process.stdout.isTTY && !isJson ? new LiveScreen(process.stdout) : null;
   const sources = new Sources(loginsOf(invocation.env).proxies);
+  const onAway = (): unknown =>
+    isJson || say(screen, 'the broker does not answer; the moves go on without it');
   let before: readonly Move[] = [];
   let cancelled = 0;
   try {
     for (;;) {
       const { isPaused, migrations } = await answerOf(
         () => broker.migrations(name),
-        () => isJson || say(screen, 'the broker does not answer; the moves go on without it'),
+        onAway,
         signal,
       );
       const tasks = migrations.map(({ task, isRunning }) => ({ task, isRunning }));
@@ -80,45 +77,22 @@ async function follow(
       // After a failover the same slots may go elsewhere.
       const open = new Set(moves.map(({ slots }) => slots));
       const ended = before.filter(({ slots }) => !open.has(slots));
-      const nodes = ended.length === 0 ? [] : ((await broker.cluster(name))?.nodes ?? []);
+      const cluster =
+        ended.length === 0 ? null : await answerOf(() => broker.cluster(name), onAway, signal);
       for (const move of ended) {
-        const isCancelled = isSlotAt(nodes, move.firstSlot, move.from);
+        const isCancelled = isSlotAt(cluster?.nodes ?? [], move.firstSlot, move.from);
         if (isCancelled) cancelled += move.slotCount;
         tell(screen, isJson, move, isCancelled);
       }
       for (const move of moves) tellProblem(screen, isJson, move, before);
       if (isJson && moves.length > 0) printJson({ event: 'progress', moves: moves.map(jsonOf) });
-      if (moves.length === 0) break;
+      if (moves.length === 0) return cancelled;
       if (isPaused) throw unfinished(`the moves are paused`, `cluster migrations ${name} --resume`);
       before = moves;
       await wait(LOOK_MS, undefined, { signal });
     }
   } finally {
     sources.close();
-  }
-  if (cancelled > 0) {
-    throw unfinished(`the moves of ${cancelled} slots were cancelled`, `cluster rebalance ${name}`);
-  }
-}
-
-/** Asks a broker that may be away for a while. `onAway`: called when it is, once. */
-async function answerOf<T>(
-  ask: () => Promise<T>,
-  onAway: () => void,
-  signal: AbortSignal,
-): Promise<T> {
-  const since = performance.now();
-  for (let isTold = false; ; isTold = true) {
-    try {
-      return await ask();
-    } catch (error) {
-      const isAway =
-        error instanceof BrokerClientError &&
-        (error.code === 'BROKER_UNREACHABLE' || error.code === 'BROKER_TIMEOUT');
-      if (!isAway || performance.now() - since > BROKER_AWAY_MS) throw error;
-      if (!isTold) onAway();
-      await wait(LOOK_MS, undefined, { signal });
-    }
   }
 }
 

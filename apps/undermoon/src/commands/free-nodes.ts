@@ -1,21 +1,33 @@
 import { setTimeout as wait } from 'node:timers/promises';
 
-import type { ClusterName } from '@undermoon/cluster-meta';
+import type { ClusterName, NodeMeta } from '@undermoon/cluster-meta';
 
+import { hasMoves } from '../sight/after-moves.ts';
 import type { Call } from './cluster-call.ts';
 import { keysOfMasters } from './keys-of-masters.ts';
 import { loginsOf } from './logins.ts';
+import { answerOf, untilSignal } from './long-wait.ts';
 import { printJson, printText } from './output.ts';
 
+export const CHUNK_NODES = 4;
 const LOOK_MS = 250;
 /** Proxies begin to delete what they have given away after a few seconds, and then go on without a break. */
 const STANDSTILL_MS_MAX = 15_000;
 const TELL_MS = 5000;
 
+/** Whether there are nodes that `freeNodes` would take out. A broker lists them chunk by chunk. */
+export function hasFreeChunk(nodes: readonly NodeMeta[]): boolean {
+  const used = nodes.flatMap(({ slots }, index) =>
+    slots.length === 0 ? [] : Math.floor(index / CHUNK_NODES),
+  );
+  return new Set(used).size * CHUNK_NODES < nodes.length;
+}
+
 /** Takes the nodes without slots out of a cluster. First they get the time to become empty, because nothing is deleted from a free server. */
 export async function freeNodes(call: Call, name: ClusterName): Promise<void> {
   const { broker, invocation } = call;
-  const keysLeft = await untilEmptied(call, name);
+  const text = `the nodes without slots are not free yet: "undermoon cluster remove-free ${name}" goes on`;
+  const keysLeft = await untilSignal(text, (signal) => untilEmptied(call, name, signal));
   await broker.deleteFreeNodes(name);
   if (invocation.has('json')) {
     printJson({ removedFrom: name, keysLeft });
@@ -32,22 +44,28 @@ export async function freeNodes(call: Call, name: ClusterName): Promise<void> {
 async function untilEmptied(
   { broker, invocation }: Call,
   name: ClusterName,
+  signal: AbortSignal,
 ): Promise<number | null> {
-  const nodes = (await broker.cluster(name))?.nodes ?? [];
-  const slotless = nodes.filter(({ slots }) => slots.length === 0);
-  let fewest = { keys: Infinity, at: 0 };
+  const isJson = invocation.has('json');
+  const onAway = (): unknown => isJson || printText('the broker does not answer; it is awaited');
+  let fewest = { keys: Infinity, at: performance.now() };
   let toldAt = -Infinity;
   for (;;) {
+    // Somebody else may give them slots again meanwhile.
+    const nodes = (await answerOf(() => broker.cluster(name), onAway, signal))?.nodes ?? [];
+    // The broker will say that none can be freed now.
+    if (hasMoves(nodes)) return null;
+    const slotless = nodes.filter(({ slots }) => slots.length === 0);
     const keys = await keysOfMasters(slotless, loginsOf(invocation.env).servers);
     const now = performance.now();
-    if (keys === null || keys === 0) return keys;
-    if (keys < fewest.keys) fewest = { keys, at: now };
-    if (now - fewest.at > STANDSTILL_MS_MAX) return keys;
+    if (keys !== null && keys < fewest.keys) fewest = { keys, at: now };
+    if (keys === 0 || now - fewest.at > STANDSTILL_MS_MAX) return keys;
     if (now - toldAt >= TELL_MS) {
       toldAt = now;
-      if (invocation.has('json')) printJson({ event: 'emptying', keys });
-      else printText(`the nodes without slots delete what they have given away: ${keys} keys left`);
+      const left = keys === null ? 'one does not say how far it is' : `${keys} keys left`;
+      if (isJson) printJson({ event: 'emptying', keys });
+      else printText(`the nodes without slots delete what they have given away: ${left}`);
     }
-    await wait(LOOK_MS);
+    await wait(LOOK_MS, undefined, { signal });
   }
 }

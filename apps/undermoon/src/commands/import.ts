@@ -7,9 +7,10 @@ import type { Command, Invocation } from '../command-line.ts';
 import { CommandError } from '../errors.ts';
 import { ImportCopies } from '../import/import-copies.ts';
 import { parseImportSource } from '../import/import-source.ts';
+import { hasMoves } from '../sight/after-moves.ts';
 import { plainTable } from '../sight/status-table.ts';
 import { LiveScreen } from '../up/live-screen.ts';
-import { takeStopSignals } from '../up/stop-signals.ts';
+import { takeStopSignals, unlessAborted } from '../up/stop-signals.ts';
 import { BROKER_FLAGS } from './broker-target.ts';
 import { askBroker, clusterNameOf } from './cluster-call.ts';
 import { evictedByMasters, keysOfMasters } from './keys-of-masters.ts';
@@ -85,7 +86,7 @@ async function checkEmpty(
   nodes: readonly NodeMeta[],
   credentials: Parameters<typeof keysOfMasters>[1],
 ): Promise<void> {
-  if (nodes.some(({ slots }) => slots.some(({ tag }) => tag.kind !== 'none'))) {
+  if (hasMoves(nodes)) {
     throw new CommandError('IMPORT', `slots of cluster ${name} are being moved`);
   }
   const keys = await keysOfMasters(nodes, credentials);
@@ -105,6 +106,8 @@ async function follow(
   evictedCount: () => Promise<number>,
 ): Promise<void> {
   const signals = takeStopSignals();
+  const again = new AbortController();
+  signals.onFurther(() => again.abort());
   const over = new AbortController();
   const drawing = draw(copies, AbortSignal.any([over.signal, signals.abort]), invocation);
   const tell = async (event: string, text: (lack: string) => string): Promise<void> => {
@@ -114,27 +117,30 @@ async function follow(
     else printText(text(evicted > 0 ? `, but has evicted ${evicted} keys for lack of memory` : ''));
   };
   try {
-    const stopped = signals.first.then(() => true);
-    const isStopped = await Promise.race([copies.ready().then(() => false), stopped]);
-    if (isStopped) throw new CommandError('INTERRUPTED', 'interrupted: not every key was copied');
+    await unlessAborted(signals.abort, 'interrupted: not every key was copied', () =>
+      copies.ready(),
+    );
     await tell(
       'in-step',
       (lack) => `cluster ${name} has every key${lack}, and follows the writes of the source`,
     );
     if (!invocation.has('cut-over')) {
-      const isCut = new Promise<boolean>((resolve) => signals.onFurther(() => resolve(true)));
       await copies.follow(signals.abort);
       await tell('stopping', () => 'awaiting the last writes; Ctrl-C again ends this at once');
-      if (await Promise.race([copies.catchUp(STOP_MS_MAX).then(() => false), isCut])) {
-        throw new CommandError('INTERRUPTED', 'interrupted: the last writes may be missing');
-      }
+      await unlessAborted(again.signal, 'interrupted: the last writes may be missing', () =>
+        copies.catchUp(STOP_MS_MAX),
+      );
       await tell(
         'stopped',
         (lack) => `cluster ${name} has every write up to now${lack}, and follows no more`,
       );
       return;
     }
-    await copies.cutOver();
+    await copies.cutOver({
+      interrupted: signals.abort,
+      impatient: again.signal,
+      warn: (text) => process.stderr.write(`undermoon: ${text}\n`),
+    });
     over.abort();
     await drawing;
     await tell(

@@ -17,7 +17,7 @@ import { plainTable } from '../sight/status-table.ts';
 import { BROKER_FLAGS } from './broker-target.ts';
 import { askBroker, clusterNameOf, nodesOf, type Call } from './cluster-call.ts';
 import { followMoves } from './follow-moves.ts';
-import { freeNodes } from './free-nodes.ts';
+import { CHUNK_NODES, freeNodes, hasFreeChunk } from './free-nodes.ts';
 import { loginsOf } from './logins.ts';
 import { printJson, printText } from './output.ts';
 
@@ -133,6 +133,10 @@ async function scaleCluster(call: Call): Promise<void> {
   }
   if (!(await isOnItsWay(broker, name, nodeNumber))) {
     if (!invocation.has('force')) await checkRoom(broker, name, nodeNumber);
+    // The broker would free them at once, with the keys that they have not deleted yet.
+    const nodes = (await broker.cluster(name))?.nodes ?? [];
+    const isFewer = nodeNumber < nodes.length && nodeNumber % CHUNK_NODES === 0;
+    if (isFewer && hasFreeChunk(nodes)) await freeNodes(call, name);
     await broker.scaleCluster(name, nodeNumber);
   }
   const [planned, info] = await Promise.all([broker.migrations(name), broker.clusterInfo(name)]);
@@ -140,11 +144,13 @@ async function scaleCluster(call: Call): Promise<void> {
   if (invocation.has('json')) printJson({ scaled: name, nodeNumber, migrations: count });
   else if (count === 0) printText(`cluster ${name} has ${nodeNumber} nodes`);
   else printText(plannedText(name, count));
-  if (count === 0) return;
-  const surplus = info.nodeNumber - nodeNumber;
+  const surplus = count === 0 ? 0 : info.nodeNumber - nodeNumber;
   if (!invocation.has('detach')) {
-    await followMoves(call, name);
-    if (surplus > 0) await freeNodes(call, name);
+    if (surplus > 0) {
+      await followMoves(call, name, `cluster scale ${name} --nodes ${nodeNumber}`);
+      await freeNodes(call, name);
+    } else if (count > 0) await followMoves(call, name);
+    tellDone(invocation, name);
   } else if (surplus > 0 && !invocation.has('json')) {
     printText(
       `then ${surplus} nodes have no slots: "undermoon cluster remove-free ${name}" frees them`,
@@ -219,7 +225,14 @@ async function rebalance(call: Call): Promise<void> {
   const count = (await broker.migrations(name)).migrations.length;
   if (invocation.has('json')) printJson({ rebalanced: name, migrations: count });
   else printText(plannedText(name, count));
-  if (count > 0 && !invocation.has('detach')) await followMoves({ broker, invocation }, name);
+  if (invocation.has('detach')) return;
+  if (count > 0) await followMoves(call, name);
+  tellDone(invocation, name);
+}
+
+/** The last line for a script. */
+function tellDone(invocation: Invocation, name: ClusterName): void {
+  if (invocation.has('json')) printJson({ event: 'done', cluster: name });
 }
 
 function plannedText(name: ClusterName, count: number): string {

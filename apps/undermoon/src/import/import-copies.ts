@@ -15,6 +15,7 @@ import { intersectRanges } from '@undermoon/slots';
 import { CommandError, type CommandErrorCode } from '../errors.ts';
 import { copiedShareOf } from '../sight/move-progress.ts';
 import type { Credentials } from '../sight/node-probe.ts';
+import { unlessAborted } from '../up/stop-signals.ts';
 import { slotsOf, type ImportSource } from './import-source.ts';
 import type { SourceServer } from './source-server.ts';
 import { SourceWrites } from './source-writes.ts';
@@ -44,6 +45,15 @@ export interface ImportProgress {
   readonly lagBytes: number;
 }
 
+/** Whoever waits for a cut-over. */
+export interface Bystander {
+  /** The cut-over is to be taken back. */
+  readonly interrupted: AbortSignal;
+  /** Not even that is to be awaited. */
+  readonly impatient: AbortSignal;
+  warn(text: string): void;
+}
+
 interface Part {
   readonly from: NodeAddress;
   readonly to: NodeAddress;
@@ -53,6 +63,10 @@ interface Part {
 const LOOK_MS = 500;
 const FINISH_MS_MAX = 8000;
 const CUT_OVERS_MAX = 5;
+const UNDO_MS_MAX = 30_000;
+const INTERRUPTED = 'interrupted: do not switch the clients, the source takes writes as before';
+const NEVER = new AbortController().signal;
+const NOBODY: Bystander = { interrupted: NEVER, impatient: NEVER, warn: () => undefined };
 
 /** Copies the keys of the source to the masters that have their slots, and follows every write. */
 export class ImportCopies {
@@ -172,31 +186,33 @@ export class ImportCopies {
   /**
    * Ends the writes at the source, and awaits the last of them here. From then on the source refuses writes, so that none can be lost.
    * What takes too long is tried again.
-   * @throws CommandError when it cannot be done; then the source takes writes as before
+   * @throws CommandError when it cannot be done, or was interrupted; then the source takes writes as before, or the error says how it will
    */
-  async cutOver(): Promise<void> {
+  async cutOver(person: Bystander = NOBODY): Promise<void> {
     for (let tries = 1; tries < CUT_OVERS_MAX; tries++) {
-      const isOver = await this.#endWrites().then(() => true, toleratePause);
+      const isOver = await this.#endWrites(person).then(() => true, toleratePause);
       if (isOver === true) return;
       await wait(LOOK_MS);
     }
-    await this.#endWrites();
+    await this.#endWrites(person);
   }
 
-  async #endWrites(): Promise<void> {
+  async #endWrites(person: Bystander): Promise<void> {
     const writes = this.#servers.map((server) => new SourceWrites(server));
+    const catchUp = (): Promise<void> =>
+      unlessAborted(person.interrupted, INTERRUPTED, () => this.catchUp(FINISH_MS_MAX));
     try {
       for (const some of writes) await some.hold();
-      await this.catchUp(FINISH_MS_MAX);
+      await catchUp();
       await this.#checkEnds();
       for (const some of writes) await some.refuse();
       // A hold ends by itself, and all of that may have taken so long.
       for (const { copy } of this.#parts) copy.resume();
-      await this.catchUp(FINISH_MS_MAX);
+      await catchUp();
     } catch (error) {
       for (const { copy } of this.#parts) copy.resume();
-      for (const some of writes) await some.allow();
-      throw error;
+      await allowAgain(writes, person, error);
+      throw person.interrupted.aborted ? new CommandError('INTERRUPTED', INTERRUPTED) : error;
     } finally {
       for (const some of writes) await some.close();
     }
@@ -240,6 +256,26 @@ export class ImportCopies {
   ): Promise<CommandError> {
     await this.#checkTarget().catch(toleratePause);
     return new CommandError(code, `the copy from ${from} to ${to} failed: ${reason}`);
+  }
+}
+
+/** Takes a cut-over back that has failed with `cause`. Throws a `CommandError` IMPORT when a source may go on refusing writes. */
+async function allowAgain(
+  writes: readonly SourceWrites[],
+  person: Bystander,
+  cause: unknown,
+): Promise<void> {
+  const deadline = performance.now() + UNDO_MS_MAX;
+  for (let isFirst = true; ; isFirst = false) {
+    const left = (await Promise.all(writes.map((some) => some.allow()))).filter(Boolean).join('\n');
+    if (left === '') return;
+    if (person.impatient.aborted || performance.now() > deadline) {
+      throw new CommandError('IMPORT', `the cut-over failed, and was not taken back: ${left}`, {
+        cause,
+      });
+    }
+    if (isFirst) person.warn(`${left}; that is tried for ${UNDO_MS_MAX / 1000} s`);
+    await wait(LOOK_MS);
   }
 }
 

@@ -13,6 +13,7 @@ import { normalizeRanges, SLOT_COUNT, type SlotRanges } from '@undermoon/slots';
 
 import { usage } from '../command-line.ts';
 import { CommandError } from '../errors.ts';
+import { hasMoves } from '../sight/after-moves.ts';
 import type { Credentials } from '../sight/node-probe.ts';
 import { mastersAround } from './redis-cluster.ts';
 import { check, problemOf, roleProblemOf, type SourceServer } from './source-server.ts';
@@ -96,7 +97,7 @@ function mastersOf(
   if (nodes === undefined || nodes.length === 0) {
     throw new CommandError('IMPORT', `the broker of the source has no cluster ${name}`);
   }
-  if (nodes.some(({ slots }) => slots.some(({ tag }) => tag.kind !== 'none'))) {
+  if (hasMoves(nodes)) {
     throw new CommandError('IMPORT', `slots of the source, cluster ${name}, are being moved`);
   }
   return nodes.map((node) => ({ address: node.address, slots: slotsOf(node) }));

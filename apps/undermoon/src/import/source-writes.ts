@@ -1,3 +1,5 @@
+import { textOf, type RespValue } from '@undermoon/resp';
+
 import { CommandError } from '../errors.ts';
 import type { NodeProbe } from '../sight/node-probe.ts';
 import { probeOf, type SourceServer } from './source-server.ts';
@@ -14,43 +16,73 @@ const REFUSING: readonly { name: string; value: string; isNeededAt: (now: string
 export class SourceWrites {
   readonly #name: string;
   readonly #probe: NodeProbe;
-  /** What the settings were that have been changed. */
+  /** What the settings were that have been changed, or may have been. */
   readonly #before = new Map<string, string>();
+  /** The server's number for the connection over which a change was sent that got no answer. */
+  #unanswered: string | null = null;
 
   constructor(server: SourceServer) {
     this.#name = server.address;
     this.#probe = probeOf(server);
   }
 
-  /** Lets them wait for a moment. Redis before 6.2 cannot, and refuses them at once. */
+  /**
+   * Lets them wait for a moment. Redis before 6.2 cannot, and refuses them at once.
+   * @throws CommandError as `refuse`
+   */
   async hold(): Promise<void> {
-    const reply = await this.#probe.ask('CLIENT', 'PAUSE', `${PAUSE_MS}`, 'WRITE');
-    if (reply !== 'OK') await this.refuse();
+    const reply = await this.#ask('CLIENT', 'PAUSE', `${PAUSE_MS}`, 'WRITE');
+    if (reply.type === 'error') await this.refuse();
   }
 
+  /** @throws CommandError IMPORT when the server does not allow it, SOURCE_SLOW when it does not answer */
   async refuse(): Promise<void> {
     for (const { name, value, isNeededAt } of REFUSING) {
-      const [, now] = await this.#probe.askTexts('CONFIG', 'GET', name);
-      if (now === undefined)
-        throw new CommandError(
-          'IMPORT',
-          `the source ${this.#name} does not answer CONFIG GET ${name}`,
-        );
-      if (!isNeededAt(now)) continue;
-      if (!this.#before.has(name)) this.#before.set(name, now);
-      if ((await this.#probe.ask('CONFIG', 'SET', name, value)) === 'OK') continue;
-      throw new CommandError('IMPORT', `the source ${this.#name} refuses CONFIG SET ${name}`);
+      const reply = await this.#ask('CONFIG', 'GET', name);
+      const setting = reply.type === 'array' ? reply.items[1] : undefined;
+      if (setting === undefined) throw this.#refused(`CONFIG GET ${name}`);
+      const now = textOf(setting) ?? '';
+      if (!isNeededAt(now) || this.#before.has(name)) continue;
+      this.#before.set(name, now);
+      if (await this.#set(name, value)) continue;
+      this.#before.delete(name);
+      throw this.#refused(`CONFIG SET ${name}`);
     }
   }
 
-  /** Takes writes as before. */
-  async allow(): Promise<void> {
-    for (const [name, value] of this.#before) await this.#probe.ask('CONFIG', 'SET', name, value);
+  /** Tries once to have it take writes as before. Returns what a person has to do about it; null: nothing. */
+  async allow(): Promise<string | null> {
+    for (const [name, value] of this.#before) {
+      if (await this.#set(name, value).catch(() => false)) this.#before.delete(name);
+    }
+    if (this.#before.size === 0) return null;
+    const commands = [...this.#before].map(([name, value]) => `"CONFIG SET ${name} ${value}"`);
+    return `the source ${this.#name} may refuse all writes until it gets ${commands.join(' and ')}`;
   }
 
   /** Ends the wait: what was held is executed or refused now. */
   async close(): Promise<void> {
     await this.#probe.ask('CLIENT', 'UNPAUSE');
     this.#probe.close();
+  }
+
+  /** False: it was refused. */
+  async #set(name: string, value: string): Promise<boolean> {
+    // An earlier change may still be on its way, and would undo this one.
+    if (this.#unanswered !== null) await this.#ask('CLIENT', 'KILL', 'ID', this.#unanswered);
+    this.#unanswered = textOf(await this.#ask('CLIENT', 'ID'));
+    const reply = await this.#ask('CONFIG', 'SET', name, value);
+    this.#unanswered = null;
+    return reply.type !== 'error';
+  }
+
+  async #ask(...words: readonly string[]): Promise<RespValue> {
+    const reply = await this.#probe.askReply(...words);
+    if (reply !== null) return reply;
+    throw new CommandError('SOURCE_SLOW', `the source ${this.#name} does not answer`);
+  }
+
+  #refused(command: string): CommandError {
+    return new CommandError('IMPORT', `the source ${this.#name} refuses ${command}`);
   }
 }

@@ -34,3 +34,8 @@ export function isSlotAt(nodes: readonly NodeMeta[], slot: number, server: strin
   if (owner === undefined) return false;
   return owner.address === server || owner.peers.some(({ nodeAddress }) => nodeAddress === server);
 }
+
+/** Whether slots of these nodes are being moved. */
+export function hasMoves(nodes: readonly NodeMeta[]): boolean {
+  return nodes.some(({ slots }) => slots.some(({ tag }) => tag.kind !== 'none'));
+}

@@ -63,18 +63,18 @@ export class NodeProbe {
 
   /** Whether somebody answers, if only with an error. */
   async answers(): Promise<boolean> {
-    return (await this.#send(['PING'])) !== null;
+    return (await this.askReply('PING')) !== null;
   }
 
   /** The text of the reply, or null when there is none in time or it is none of text. */
   async ask(...words: readonly string[]): Promise<string | null> {
-    const reply = await this.#send(words);
+    const reply = await this.askReply(...words);
     return reply === null ? null : textOf(reply);
   }
 
   /** A whole number, or null. */
   async askNumber(...words: readonly string[]): Promise<number | null> {
-    const reply = await this.#send(words);
+    const reply = await this.askReply(...words);
     return reply?.type === 'integer' ? Number(reply.value) : null;
   }
 
@@ -86,13 +86,13 @@ export class NodeProbe {
 
   /** The texts of a reply that is a list of them; none when there is no such reply. */
   async askTexts(...words: readonly string[]): Promise<readonly string[]> {
-    const reply = await this.#send(words);
+    const reply = await this.askReply(...words);
     return reply?.type === 'array' ? reply.items.map((item) => textOf(item) ?? '') : [];
   }
 
   /** The lines of a reply that is a list of lists of them; none when there is no such reply. */
   async askLists(...words: readonly string[]): Promise<readonly (readonly string[])[]> {
-    const reply = await this.#send(words);
+    const reply = await this.askReply(...words);
     const lists = reply?.type === 'array' ? reply.items : [];
     return lists.map((list) =>
       list.type === 'array' ? list.items.map((line) => textOf(line)?.trimEnd() ?? '') : [],
@@ -103,7 +103,8 @@ export class NodeProbe {
     if (this.#connection !== null) this.#drop(this.#connection);
   }
 
-  #send(words: readonly string[]): Promise<RespValue | null> {
+  /** The reply as it is, errors included; null: there is none in time. */
+  askReply(...words: readonly string[]): Promise<RespValue | null> {
     const connection = (this.#connection ??= this.#open());
     return new Promise((resolve) => {
       // A late reply must not meet a later question, so that the connection ends with the wait.

@@ -1,3 +1,5 @@
+import { CommandError } from '../errors.ts';
+
 /** The wishes of the person or the system that this program ends. */
 export interface StopSignals {
   /** The name of the first signal. */
@@ -34,4 +36,20 @@ export function takeStopSignals(): StopSignals {
       for (const signal of STOP_SIGNALS) process.off(signal, onSignal);
     },
   };
+}
+
+/** Awaits the work, or leaves it alone and throws a `CommandError` INTERRUPTED with `text` as soon as the signal is aborted. */
+export function unlessAborted<T>(
+  signal: AbortSignal,
+  text: string,
+  work: () => Promise<T>,
+): Promise<T> {
+  return new Promise((resolve, reject) => {
+    const interrupt = (): void => reject(new CommandError('INTERRUPTED', text));
+    if (signal.aborted) return interrupt();
+    signal.addEventListener('abort', interrupt);
+    void work()
+      .then(resolve, reject)
+      .finally(() => signal.removeEventListener('abort', interrupt));
+  });
 }
