@@ -141,10 +141,10 @@ it('a cut-over that is interrupted while it waits for the cluster leaves the sou
   process.kill(target.pid, 'SIGSTOP');
   try {
     await client.incr('key');
-    const over = cutOver(() => undefined);
+    const over = cutOver(() => undefined).catch(String);
     await expect.poll(() => client.client('LIST')).toContain('cmd=client|pause');
     interrupt.abort();
-    await expect(over).rejects.toThrow('interrupted: do not switch the clients');
+    expect(await over).toContain('interrupted: do not switch the clients');
     expect(await client.incr('key')).toBe(2);
   } finally {
     process.kill(target.pid, 'SIGCONT');
@@ -159,11 +159,11 @@ it('a refusal of writes that was given up does not reach the source after it was
   const writes = new SourceWrites({ address, credentials: null, tls: null, slots: [] });
   // Replies are slow, so that there is time to delay the question that follows the second one: the change itself.
   relay.delay(100, ['down']);
-  const refusing = writes.refuse();
+  const refusing = writes.refuse().catch(String);
   const calls = async (): Promise<unknown> => textOf(await client.command('INFO', 'commandstats'));
   await expect.poll(calls, { interval: 5 }).toContain('client|id');
   relay.delay(4000, ['up']);
-  await expect(refusing).rejects.toThrow('does not answer');
+  expect(await refusing).toContain('does not answer');
   relay.delay(0);
   expect(await writes.allow()).toBeNull();
   await writes.close();

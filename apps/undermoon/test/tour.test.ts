@@ -42,11 +42,10 @@ it('a cluster that is made smaller gives its proxies back, with empty servers, a
       'undermoon: the nodes without slots are not free yet: "undermoon cluster remove-free demo" goes on\n',
   });
   // The same command goes on as well, and waits for a server that stalls.
-  const stalled = proxies[3]?.redis[0]?.pid ?? Number.NaN;
-  process.kill(stalled, 'SIGSTOP');
   const second = ground.start([...scale, '--json']);
-  await expect.poll(() => second.stdout).toContain('{"event":"emptying","keys":null}');
-  process.kill(stalled, 'SIGCONT');
+  await second.firstLine;
+  await using leaving = await RawClient.connect(proxies[3]?.redis[0]?.address ?? '');
+  await leaving.command('CLIENT', 'PAUSE', '2000', 'ALL');
   const end = await second.ended;
   expect(end).toMatchObject({ code: 0, stderr: '' });
   expect(end.stdout.split('\n').slice(-4, -1)).toEqual([
