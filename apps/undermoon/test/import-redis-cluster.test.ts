@@ -11,7 +11,7 @@ import { Cluster } from 'ioredis';
 import { expect, it } from 'vitest';
 
 import { parseImportSource } from '../src/import/import-source.ts';
-import { mastersIn } from '../src/import/redis-cluster.ts';
+import { mastersAround, mastersIn } from '../src/import/redis-cluster.ts';
 import { writeUntilRefused, writtenIn } from './import-writes.ts';
 import { Ground, readyOf } from './running-up.ts';
 
@@ -81,6 +81,19 @@ it(
     }
   },
 );
+
+it('a node that stalls is not taken for a server of no cluster', async () => {
+  await using node = await startNode(['0', '16383']);
+  await using client = await RawClient.connect(node.address);
+  await client.command('CLIENT', 'PAUSE', '60000', 'ALL');
+  const server = {
+    address: parseNodeAddress(node.address)!,
+    credentials: null,
+    tls: null,
+    slots: [],
+  };
+  await expect(mastersAround(server)).rejects.toMatchObject({ code: 'SOURCE_SLOW' });
+});
 
 const valkey = findValkey();
 

@@ -7,6 +7,7 @@ import { expect, it, onTestFinished, vi } from 'vitest';
 
 import { ImportCopies } from '../src/import/import-copies.ts';
 import { parseImportSource } from '../src/import/import-source.ts';
+import type { SourceServer } from '../src/import/source-server.ts';
 import { SourceWrites } from '../src/import/source-writes.ts';
 
 const MOVED = /^slots of cluster demo move or have moved to other servers/;
@@ -37,6 +38,36 @@ it('clients are not sent to a cluster whose slots went to other servers meanwhil
     await expect(client.incr('key')).rejects.toThrow('NOREPLICAS');
   } finally {
     client.disconnect();
+    await copies.stop();
+  }
+});
+
+it('clients are not sent away from a source whose replica has taken over during the last step', async () => {
+  await using first = await startRedis();
+  await using target = await startRedis();
+  await using client = await RawClient.connect(first.address);
+  const nodes = [masterAt(target.address)];
+  const [master] = await parseImportSource(`redis://${first.address}`).servers();
+  const write = async (): Promise<string> => (await client.command('INCR', 'key')).type;
+  const servers = async (): Promise<readonly SourceServer[]> => {
+    const setting = await client.command('CONFIG', 'GET', 'min-replicas-to-write');
+    const isRefusing = setting.type === 'array' && setting.items.map(textOf).includes('1000');
+    return [isRefusing ? { ...master!, address: parseNodeAddress('10.0.0.2:6379')! } : master!];
+  };
+  const copies = await ImportCopies.start(
+    { name: 'old', servers },
+    {
+      name: parseClusterName('demo')!,
+      nodes,
+      credentials: null,
+      masters: () => Promise.resolve(nodes),
+    },
+  );
+  try {
+    await copies.ready();
+    await expect(copies.cutOver()).rejects.toThrow('old has other masters');
+    expect(await write()).toBe('integer');
+  } finally {
     await copies.stop();
   }
 });
@@ -127,7 +158,10 @@ it('a cut-over that fails is taken back when its source can be reached again', a
   const { relay, client, cutOver } = await startCutOver((between) => between.freeze());
   const warn = vi.fn<(text: string) => void>(() => relay.thaw());
   await expect(cutOver(warn)).rejects.toThrow(MOVED);
-  expect(warn.mock.calls).toEqual([[expect.stringContaining(ADVICE)]]);
+  expect(warn.mock.calls).toEqual([
+    [expect.stringContaining(ADVICE)],
+    ['the source takes writes again'],
+  ]);
   expect(await client.incr('key')).toBe(1);
 });
 

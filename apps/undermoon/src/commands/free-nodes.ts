@@ -1,5 +1,6 @@
 import { setTimeout as wait } from 'node:timers/promises';
 
+import { BrokerClientError } from '@undermoon/broker-api/client';
 import type { ClusterName, NodeMeta } from '@undermoon/cluster-meta';
 
 import { hasMoves } from '../sight/after-moves.ts';
@@ -23,12 +24,20 @@ export function hasFreeChunk(nodes: readonly NodeMeta[]): boolean {
   return new Set(used).size * CHUNK_NODES < nodes.length;
 }
 
-/** Takes the nodes without slots out of a cluster. First they get the time to become empty, because nothing is deleted from a free server. */
-export async function freeNodes(call: Call, name: ClusterName): Promise<void> {
+/**
+ * Takes the nodes without slots out of a cluster. First they get the time to become empty, because nothing is deleted from a free server.
+ * `goal`: the number of nodes that this is a step towards.
+ */
+export async function freeNodes(call: Call, name: ClusterName, goal?: number): Promise<void> {
   const { broker, invocation } = call;
-  const text = `the nodes without slots are not free yet: "undermoon cluster remove-free ${name}" goes on`;
+  const again = goal === undefined ? `remove-free ${name}` : `scale ${name} --nodes ${goal}`;
+  const text = `the nodes without slots are not free yet: "undermoon cluster ${again}" goes on`;
   const keysLeft = await untilSignal(text, (signal) => untilEmptied(call, name, signal));
-  await broker.deleteFreeNodes(name);
+  await broker.deleteFreeNodes(name).catch(async (error: unknown) => {
+    // Somebody else may have been faster.
+    const areGone = error instanceof BrokerClientError && error.code === 'FREE_NODE_NOT_FOUND';
+    if (!areGone || (await broker.clusterInfo(name)).nodeNumber !== goal) throw error;
+  });
   if (invocation.has('json')) {
     printJson({ removedFrom: name, keysLeft });
     return;

@@ -150,9 +150,9 @@ async function follow(
     );
   } finally {
     over.abort();
-    signals.ignore();
     await copies.stop();
     await drawing;
+    signals.ignore();
   }
 }
 

@@ -136,7 +136,7 @@ async function scaleCluster(call: Call): Promise<void> {
     // The broker would free them at once, with the keys that they have not deleted yet.
     const nodes = (await broker.cluster(name))?.nodes ?? [];
     const isFewer = nodeNumber < nodes.length && nodeNumber % CHUNK_NODES === 0;
-    if (isFewer && hasFreeChunk(nodes)) await freeNodes(call, name);
+    if (isFewer && hasFreeChunk(nodes)) await freeNodes(call, name, nodeNumber);
     await broker.scaleCluster(name, nodeNumber);
   }
   const [planned, info] = await Promise.all([broker.migrations(name), broker.clusterInfo(name)]);
@@ -148,7 +148,7 @@ async function scaleCluster(call: Call): Promise<void> {
   if (!invocation.has('detach')) {
     if (surplus > 0) {
       await followMoves(call, name, `cluster scale ${name} --nodes ${nodeNumber}`);
-      await freeNodes(call, name);
+      await freeNodes(call, name, nodeNumber);
     } else if (count > 0) await followMoves(call, name);
     tellDone(invocation, name);
   } else if (surplus > 0 && !invocation.has('json')) {

@@ -169,9 +169,14 @@ export class ImportCopies {
 
   /**
    * Resolves when everything is here that clients of the source had written before.
-   * @throws CommandError IMPORT when that takes too long
+   * @throws CommandError SOURCE_SLOW when that takes too long, IMPORT when writes may have gone elsewhere
    */
   async catchUp(timeoutMs: number): Promise<void> {
+    await this.#finish(timeoutMs);
+    await this.#checkEnds().catch(toleratePause);
+  }
+
+  async #finish(timeoutMs: number): Promise<void> {
     await Promise.all(
       this.#parts.map(async (part) => {
         const outcome = await part.copy.finish({ timeoutMs });
@@ -180,7 +185,6 @@ export class ImportCopies {
         throw await this.#failed(part, outcome.message, code);
       }),
     );
-    await this.#checkTarget().catch(toleratePause);
   }
 
   /**
@@ -200,11 +204,14 @@ export class ImportCopies {
   async #endWrites(person: Bystander): Promise<void> {
     const writes = this.#servers.map((server) => new SourceWrites(server));
     const catchUp = (): Promise<void> =>
-      unlessAborted(person.interrupted, INTERRUPTED, () => this.catchUp(FINISH_MS_MAX));
+      unlessAborted(person.interrupted, INTERRUPTED, async () => {
+        await this.#finish(FINISH_MS_MAX);
+        // A replica that has taken over meanwhile takes writes, and no copy follows it.
+        await this.#checkEnds();
+      });
     try {
       for (const some of writes) await some.hold();
       await catchUp();
-      await this.#checkEnds();
       for (const some of writes) await some.refuse();
       // A hold ends by itself, and all of that may have taken so long.
       for (const { copy } of this.#parts) copy.resume();
@@ -267,7 +274,8 @@ async function allowAgain(
 ): Promise<void> {
   const deadline = performance.now() + UNDO_MS_MAX;
   for (let isFirst = true; ; isFirst = false) {
-    const left = (await Promise.all(writes.map((some) => some.allow()))).filter(Boolean).join('\n');
+    const left = (await Promise.all(writes.map((some) => some.allow()))).filter(Boolean).join('; ');
+    if (left === '' && !isFirst) person.warn('the source takes writes again');
     if (left === '') return;
     if (person.impatient.aborted || performance.now() > deadline) {
       throw new CommandError('IMPORT', `the cut-over failed, and was not taken back: ${left}`, {

@@ -1,4 +1,5 @@
 import { parseNodeAddress, type NodeAddress } from '@undermoon/cluster-meta';
+import { textOf } from '@undermoon/resp';
 import {
   countSlots,
   normalizeRanges,
@@ -8,19 +9,19 @@ import {
 } from '@undermoon/slots';
 
 import { CommandError } from '../errors.ts';
-import { probeOf, type SourceServer } from './source-server.ts';
+import { askSource, probeOf, type SourceServer } from './source-server.ts';
 
 /**
  * The masters of the Redis Cluster to which a server belongs, in the order of their slots. Null: it belongs to none.
- * @throws CommandError IMPORT when some slot has no master, or is being moved
+ * @throws CommandError IMPORT when some slot has no master, or is being moved; SOURCE_SLOW when the server does not answer
  */
 export async function mastersAround(server: SourceServer): Promise<readonly SourceServer[] | null> {
   const { address } = server;
   const probe = probeOf(server);
   try {
-    const info = await probe.ask('INFO', 'server');
+    const info = textOf(await askSource(address, probe, 'INFO', 'server'));
     if (info === null || !/^(redis|server)_mode:cluster/m.test(info)) return null;
-    const nodes = (await probe.ask('CLUSTER', 'NODES')) ?? '';
+    const nodes = textOf(await askSource(address, probe, 'CLUSTER', 'NODES')) ?? '';
     const masters = mastersIn(nodes, address);
     const served = masters.reduce((sum, { slots }) => sum + countSlots(slots), 0);
     if (served < SLOT_COUNT) throw refusal(address, 'does not serve all slots');

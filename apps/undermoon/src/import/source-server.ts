@@ -1,6 +1,7 @@
 import type { ConnectionOptions } from 'node:tls';
 
 import type { NodeAddress } from '@undermoon/cluster-meta';
+import type { RespValue } from '@undermoon/resp';
 import type { SlotRanges } from '@undermoon/slots';
 
 import { CommandError } from '../errors.ts';
@@ -19,6 +20,25 @@ export const probeOf = ({ address, credentials, tls }: SourceServer): NodeProbe 
   new NodeProbe(address, credentials, tls);
 
 /**
+ * The reply of a source, errors included. Silence must not be taken for one.
+ * @throws CommandError SOURCE_SLOW when there is none in time
+ */
+export async function askSource(
+  address: NodeAddress,
+  probe: NodeProbe,
+  ...words: readonly string[]
+): Promise<RespValue> {
+  const reply = await probe.askReply(...words);
+  if (reply === null) throw silence(address, probe);
+  return reply;
+}
+
+function silence(address: NodeAddress, { failure }: NodeProbe): CommandError {
+  const reason = failure === null ? '' : `: ${failure}`;
+  return new CommandError('SOURCE_SLOW', `the source ${address} does not answer${reason}`);
+}
+
+/**
  * Makes sure that a server can be copied.
  * @throws CommandError IMPORT when it cannot, SOURCE_SLOW when it does not answer
  */
@@ -30,10 +50,7 @@ export async function check(
   const info = await probe.ask('INFO');
   probe.close();
   const name = `the source ${server.address}`;
-  if (info === null && !probe.asksPassword) {
-    const reason = probe.failure === null ? '' : `: ${probe.failure}`;
-    throw new CommandError('SOURCE_SLOW', `${name} does not answer${reason}`);
-  }
+  if (info === null && !probe.asksPassword) throw silence(server.address, probe);
   const problem = info === null ? 'wants another password' : problemIn(info);
   if (problem !== null) throw new CommandError('IMPORT', `${name} ${problem}`);
 }

@@ -1,8 +1,9 @@
+import type { NodeAddress } from '@undermoon/cluster-meta';
 import { textOf, type RespValue } from '@undermoon/resp';
 
 import { CommandError } from '../errors.ts';
 import type { NodeProbe } from '../sight/node-probe.ts';
-import { probeOf, type SourceServer } from './source-server.ts';
+import { askSource, probeOf, type SourceServer } from './source-server.ts';
 
 /** How long writes may wait for the last of them to be copied. */
 const PAUSE_MS = 10_000;
@@ -14,7 +15,7 @@ const REFUSING: readonly { name: string; value: string; isNeededAt: (now: string
 
 /** The writes of clients at one server that keys are copied from: held at first, then refused for good. */
 export class SourceWrites {
-  readonly #name: string;
+  readonly #name: NodeAddress;
   readonly #probe: NodeProbe;
   /** What the settings were that have been changed, or may have been. */
   readonly #before = new Map<string, string>();
@@ -76,10 +77,8 @@ export class SourceWrites {
     return reply.type !== 'error';
   }
 
-  async #ask(...words: readonly string[]): Promise<RespValue> {
-    const reply = await this.#probe.askReply(...words);
-    if (reply !== null) return reply;
-    throw new CommandError('SOURCE_SLOW', `the source ${this.#name} does not answer`);
+  #ask(...words: readonly string[]): Promise<RespValue> {
+    return askSource(this.#name, this.#probe, ...words);
   }
 
   #refused(command: string): CommandError {
