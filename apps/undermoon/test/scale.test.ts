@@ -190,6 +190,20 @@ it(
   },
 );
 
+it('ends with 0 when somebody else frees the nodes that it waits for', async () => {
+  const five = parseClusterName('five')!;
+  const client = createBrokerClient({ brokers: [broker] });
+  for (let n = 19; n <= 22; n++) await client.addProxy(proxyRequest(n));
+  await client.createCluster(five, 4);
+  await client.addNodes(five, 4);
+  const argv = ['cluster', 'scale', 'five', '--nodes', '4', '--broker', `http://${broker}`];
+  await using waiting = startProgram(CLI, argv, { cwd: directory });
+  expect(await waiting.firstLine).toContain('one does not say how far it is');
+  await client.deleteFreeNodes(five);
+  await client.close();
+  expect(await waiting.ended).toMatchObject({ code: 0, stderr: '' });
+});
+
 it.each([
   [['cluster', 'scale', 'demo'], 'undermoon: cluster scale needs --nodes <number>'],
   [

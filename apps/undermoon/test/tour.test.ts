@@ -41,14 +41,12 @@ it('a cluster that is made smaller gives its proxies back, with empty servers, a
     stderr:
       'undermoon: the nodes without slots are not free yet: "undermoon cluster scale demo --nodes 4" goes on\n',
   });
-  // The same command goes on, also twice at once, and waits for a server that stalls.
+  // The same command goes on, and waits for a server that stalls.
   const second = ground.start([...scale, '--json']);
   await second.firstLine;
-  const third = ground.run(scale);
   await using leaving = await RawClient.connect(proxies[3]?.redis[0]?.address ?? '');
   await leaving.command('CLIENT', 'PAUSE', '2000', 'ALL');
   const end = await second.ended;
-  expect(await third).toMatchObject({ code: 0, stderr: '' });
   expect(end).toMatchObject({ code: 0, stderr: '' });
   expect(end.stdout.split('\n').slice(-4, -1)).toEqual([
     '{"removedFrom":"demo","keysLeft":0}',
