@@ -7,7 +7,7 @@ type Reply = Awaited<ReturnType<RawClient['command']>>;
 
 /** Sends one command over a connection of its own. */
 export async function ask(address: string, ...words: readonly string[]): Promise<Reply> {
-  await using client = await RawClient.connect(address);
+  await using client = await RawClient.connect(address, ANSWER_TIMEOUT_MS);
   return await within(
     `${address}: ${words.join(' ')}`,
     client.command(...words),

@@ -24,11 +24,17 @@ export class RawClient {
   #received: Buffer[] = [];
   #end: Error | null = null;
 
-  /** Connects; rejects when the server cannot be reached. */
-  static async connect(target: RawTarget): Promise<RawClient> {
-    const socket = connect(socketTarget(target));
+  /** Connects; rejects when the server cannot be reached. Without `timeoutMs`, that takes two minutes if its host is cut off. */
+  static async connect(target: RawTarget, timeoutMs = 0): Promise<RawClient> {
+    const socket = connect({ ...socketTarget(target), timeout: timeoutMs });
     socket.setNoDelay(true);
+    socket.once('timeout', () =>
+      socket.destroy(
+        new Error(`no connection to ${JSON.stringify(target)} within ${timeoutMs} ms`),
+      ),
+    );
     await once(socket, 'connect');
+    socket.setTimeout(0);
     return new RawClient(socket);
   }
 

@@ -105,9 +105,10 @@ async function loseOne(
     await writers.untilAnswered(performance.now(), OUTAGE_MS);
     const cutAt = performance.now();
     const mend = network.isolate([second.host]);
-    await writers.untilAnswered(cutAt, OUTAGE_MS);
-    const outageMs = Math.round(writers.outageMs(cutAt));
+    // Replies that were on their way arrive after the cut, too: only those after the failover show that it is over.
     await untilReady();
+    await writers.untilAnswered(performance.now(), OUTAGE_MS);
+    const outageMs = Math.round(writers.outageMs(cutAt));
     mend();
     await writers.untilAnswered(performance.now(), OUTAGE_MS);
     await writers.stop();
