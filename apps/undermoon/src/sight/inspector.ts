@@ -1,6 +1,7 @@
 import { BrokerClientError, type BrokerClient } from '@undermoon/broker-api/client';
 import type { NodeAddress, NodeMeta, ProxyMeta } from '@undermoon/cluster-meta';
 
+import { hasMoves } from './after-moves.ts';
 import { moveProgressOf } from './move-progress.ts';
 import { NodeProbe, type Credentials } from './node-probe.ts';
 import { shardNumbers } from './shards.ts';
@@ -64,7 +65,7 @@ export class Inspector {
   async #lookAtProxy(meta: ProxyMeta, marks: Marks, shards: Shards): Promise<ProxySight> {
     const { replicaAddress } = meta;
     const probe = this.#probeOf(meta.address, this.#logins.proxies);
-    const isMoving = meta.nodes.some(({ slots }) => slots.some(({ tag }) => tag.kind !== 'none'));
+    const isMoving = hasMoves(meta.nodes);
     const [epoch, info, own, isReplicaAddressUp, nodes, progress] = await Promise.all([
       probe.askNumber('UMCTL', 'GETEPOCH'),
       probe.askFields('CLUSTER', 'INFO'),

@@ -84,12 +84,6 @@ export class NodeProbe {
     return text === null ? null : fieldsOf(text);
   }
 
-  /** The texts of a reply that is a list of them; none when there is no such reply. */
-  async askTexts(...words: readonly string[]): Promise<readonly string[]> {
-    const reply = await this.askReply(...words);
-    return reply?.type === 'array' ? reply.items.map((item) => textOf(item) ?? '') : [];
-  }
-
   /** The lines of a reply that is a list of lists of them; none when there is no such reply. */
   async askLists(...words: readonly string[]): Promise<readonly (readonly string[])[]> {
     const reply = await this.askReply(...words);
