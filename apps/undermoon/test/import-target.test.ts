@@ -5,7 +5,7 @@ import { SLOT_COUNT } from '@undermoon/slots';
 import { Redis } from 'ioredis';
 import { expect, it, onTestFinished, vi } from 'vitest';
 
-import { ImportCopies } from '../src/import/import-copies.ts';
+import { ImportCopies, type ImportTarget } from '../src/import/import-copies.ts';
 import { parseImportSource } from '../src/import/import-source.ts';
 import type { SourceServer } from '../src/import/source-server.ts';
 import { SourceWrites } from '../src/import/source-writes.ts';
@@ -19,12 +19,10 @@ it('clients are not sent to a cluster whose slots went to other servers meanwhil
   const client = new Redis({ host: source.host, port: source.port });
   const nodes = [masterAt(first.address)];
   let now = nodes;
-  const copies = await ImportCopies.start(parseImportSource(`redis://${source.address}`), {
-    name: parseClusterName('demo')!,
-    nodes,
-    credentials: null,
-    masters: () => Promise.resolve(now),
-  });
+  const copies = await ImportCopies.start(
+    parseImportSource(`redis://${source.address}`),
+    targetOf(nodes, () => Promise.resolve(now)),
+  );
   try {
     await client.set('key', 1);
     await copies.ready();
@@ -56,12 +54,7 @@ it('clients are not sent away from a source whose replica has taken over during 
   };
   const copies = await ImportCopies.start(
     { name: 'old', servers },
-    {
-      name: parseClusterName('demo')!,
-      nodes,
-      credentials: null,
-      masters: () => Promise.resolve(nodes),
-    },
+    targetOf(nodes, () => Promise.resolve(nodes)),
   );
   try {
     await copies.ready();
@@ -78,12 +71,10 @@ it('a cut-over has the writes that came after its hold had ended by itself', asy
   const [client, copy] = [source, target].map(({ host, port }) => new Redis({ host, port }));
   const nodes = [masterAt(target.address)];
   let whileAsked = (): Promise<unknown> => Promise.resolve();
-  const copies = await ImportCopies.start(parseImportSource(`redis://${source.address}`), {
-    name: parseClusterName('demo')!,
-    nodes,
-    credentials: null,
-    masters: () => whileAsked().then(() => nodes),
-  });
+  const copies = await ImportCopies.start(
+    parseImportSource(`redis://${source.address}`),
+    targetOf(nodes, () => whileAsked().then(() => nodes)),
+  );
   try {
     await copies.ready();
     whileAsked = async () => {
@@ -128,18 +119,16 @@ async function startCutOver(onRefusing: (relay: FaultRelay) => void) {
   const client = new Redis({ host: source.host, port: source.port });
   const nodes = [masterAt(target.address)];
   let isCalled = false;
-  const copies = await ImportCopies.start(parseImportSource(`redis://${relay.address}`), {
-    name: parseClusterName('demo')!,
-    nodes,
-    credentials: null,
-    masters: async () => {
+  const copies = await ImportCopies.start(
+    parseImportSource(`redis://${relay.address}`),
+    targetOf(nodes, async () => {
       const [, wanted] = await client.config('GET', 'min-replicas-to-write');
       if (wanted === '0' || isCalled) return nodes;
       isCalled = true;
       onRefusing(relay);
       return [];
-    },
-  });
+    }),
+  );
   onTestFinished(async () => {
     client.disconnect();
     await copies.stop();
@@ -204,6 +193,10 @@ it('a refusal of writes that was given up does not reach the source after it was
   await expect.poll(() => relay.connectionCount).toBe(0);
   expect(await client.command('SET', 'key', '1')).toMatchObject({ value: 'OK' });
 });
+
+function targetOf(nodes: readonly NodeMeta[], masters: ImportTarget['masters']): ImportTarget {
+  return { name: parseClusterName('demo')!, nodes, credentials: null, masters };
+}
 
 function masterAt(server: string): NodeMeta {
   const address = parseNodeAddress(server)!;

@@ -1,11 +1,15 @@
 import { freeClusterPort, RawClient } from '@undermoon/testkit';
 import { Cluster } from 'ioredis';
-import { afterAll, expect, it } from 'vitest';
+import { afterEach, beforeEach, expect, it } from 'vitest';
 
 import { Ground, readyOf } from './running-up.ts';
 
-const ground = new Ground(await freeClusterPort());
-afterAll(() => ground.dispose());
+const PORT = await freeClusterPort();
+let ground: Ground;
+beforeEach(() => {
+  ground = new Ground(PORT);
+});
+afterEach(() => ground.dispose());
 
 it(
   'a tour shows a cluster that grows, loses a host and shrinks, and clients see no error',
@@ -27,12 +31,38 @@ it(
   },
 );
 
-it('a cluster that is made smaller gives its proxies back, with empty servers, also after Ctrl-C', async () => {
+/** Starts a cluster of 8 nodes with keys. `emptyCount` counts the masters of the beginning that have none. */
+async function startWithKeys() {
   const { proxies } = await readyOf(ground.up('--json', '--spare', '0', '--nodes', '8'));
   const cluster = new Cluster([{ host: '127.0.0.1', port: ground.port }]);
   await Promise.all(Array.from({ length: 1000 }, (_, i) => cluster.set(`key:${i}`, i)));
   cluster.disconnect();
+  const emptyCount = async (): Promise<number> => {
+    const sizes = await Promise.all(
+      proxies.map(async ({ redis: [master] }) => {
+        await using client = await RawClient.connect(master?.address ?? '');
+        const size = await client.command('DBSIZE');
+        return size.type === 'integer' ? size.value : null;
+      }),
+    );
+    return sizes.filter((size) => size === 0).length;
+  };
   const scale = ['cluster', 'scale', 'demo', '--nodes', '4', '--broker', ground.broker];
+  return { proxies, scale, emptyCount };
+}
+
+it('a cluster that is made smaller gives its proxies back, with empty servers', async () => {
+  const { scale, emptyCount } = await startWithKeys();
+  const end = await ground.run(scale);
+  expect(end).toMatchObject({ code: 0, stderr: '' });
+  expect(end.stdout).toMatch(
+    / keys left\nthe nodes without slots are free; cluster demo has 4 nodes\n$/,
+  );
+  expect(await emptyCount()).toBe(2);
+}, 120_000);
+
+it('so does one whose command was interrupted and is run again', async () => {
+  const { proxies, scale, emptyCount } = await startWithKeys();
   const first = ground.start(scale);
   await expect.poll(() => first.stdout, { interval: 10 }).toContain(' keys left\n');
   first.kill('SIGINT');
@@ -53,12 +83,5 @@ it('a cluster that is made smaller gives its proxies back, with empty servers, a
     '{"scaled":"demo","nodeNumber":4,"migrations":0}',
     '{"event":"done","cluster":"demo"}',
   ]);
-  const sizes = await Promise.all(
-    proxies.map(async ({ redis: [master] }) => {
-      await using client = await RawClient.connect(master?.address ?? '');
-      const size = await client.command('DBSIZE');
-      return size.type === 'integer' ? size.value : null;
-    }),
-  );
-  expect(sizes.filter((size) => size === 0)).toHaveLength(2);
+  expect(await emptyCount()).toBe(2);
 }, 120_000);

@@ -149,7 +149,12 @@ describe('a running cluster', () => {
     const { stdout } = await ground.run(['status']);
     expect(stdout).toContain('cluster  demo: healthy\n');
     expect(stdout).toMatch(
-      new RegExp(`${at(0)} +${at(1800)} +demo +\\d+ +ok +${at(1000)} +1 +master +0-8191\n`),
+      new RegExp(
+        `${at(0)} +${at(1800)} +demo +\\d+ +ok +${at(1000)} +1 +master +0-8191\n`.replaceAll(
+          '.',
+          '\\.',
+        ),
+      ),
     );
   });
 
