@@ -168,9 +168,9 @@ importers:
       '@undermoon/cluster-meta':
         specifier: workspace:*
         version: link:../../packages/cluster-meta
-      '@undermoon/proxy-core':
+      '@undermoon/migration':
         specifier: workspace:*
-        version: link:../../packages/proxy-core
+        version: link:../../packages/migration
       '@undermoon/resp':
         specifier: workspace:*
         version: link:../../packages/resp
@@ -410,6 +410,19 @@ importers:
         specifier: 'catalog:'
         version: 4.10.2
 
+  packages/commands:
+    dependencies:
+      '@undermoon/resp':
+        specifier: workspace:*
+        version: link:../resp
+      '@undermoon/slots':
+        specifier: workspace:*
+        version: link:../slots
+    devDependencies:
+      fast-check:
+        specifier: 'catalog:'
+        version: 4.10.2
+
   packages/failover:
     dependencies:
       '@undermoon/broker-api':
@@ -445,6 +458,31 @@ importers:
         specifier: workspace:*
         version: link:../../tools/testkit
 
+  packages/migration:
+    dependencies:
+      '@undermoon/cluster-meta':
+        specifier: workspace:*
+        version: link:../cluster-meta
+      '@undermoon/commands':
+        specifier: workspace:*
+        version: link:../commands
+      '@undermoon/replication-stream':
+        specifier: workspace:*
+        version: link:../replication-stream
+      '@undermoon/resp':
+        specifier: workspace:*
+        version: link:../resp
+      '@undermoon/runtime':
+        specifier: workspace:*
+        version: link:../runtime
+      '@undermoon/slots':
+        specifier: workspace:*
+        version: link:../slots
+    devDependencies:
+      '@undermoon/testkit':
+        specifier: workspace:*
+        version: link:../../tools/testkit
+
   packages/operator-core:
     dependencies:
       '@undermoon/broker-api':
@@ -475,9 +513,12 @@ importers:
       '@undermoon/cluster-meta':
         specifier: workspace:*
         version: link:../cluster-meta
-      '@undermoon/replication-stream':
+      '@undermoon/commands':
         specifier: workspace:*
-        version: link:../replication-stream
+        version: link:../commands
+      '@undermoon/migration':
+        specifier: workspace:*
+        version: link:../migration
       '@undermoon/resp':
         specifier: workspace:*
         version: link:../resp
@@ -558,9 +599,9 @@ importers:
       '@undermoon/e2e':
         specifier: workspace:*
         version: link:../e2e
-      '@undermoon/proxy-core':
+      '@undermoon/migration':
         specifier: workspace:*
-        version: link:../../packages/proxy-core
+        version: link:../../packages/migration
       '@undermoon/resp':
         specifier: workspace:*
         version: link:../../packages/resp
@@ -753,6 +794,9 @@ importers:
       '@undermoon/resp':
         specifier: workspace:*
         version: link:../../packages/resp
+      '@undermoon/runtime':
+        specifier: workspace:*
+        version: link:../../packages/runtime
     devDependencies:
       tsx:
         specifier: 'catalog:'

@@ -1,16 +1,17 @@
 // Finding a command and its keys in a scanned request. `pnpm bench micro` runs it.
 import { Buffer } from 'node:buffer';
-import { RequestScanner, encodeCommand } from '@undermoon/resp';
-import { keySlot } from '@undermoon/slots';
 import {
+  COMMAND_NAMES,
+  COMMAND_PARENT,
   findKeys,
   isArityOk,
   KeyPositions,
+  lookupCommand,
   singleKeyIndex,
   slotOfKeys,
-} from '../src/core/commands/command-keys.ts';
-import { lookupCommand } from '../src/core/commands/command-lookup.ts';
-import { COMMAND_NAMES, COMMAND_PARENT } from '../src/core/commands/command-table.generated.ts';
+} from '@undermoon/commands';
+import { RequestScanner, encodeCommand } from '@undermoon/resp';
+import { keySlot } from '@undermoon/slots';
 import type { MicroCase } from './micro-case.ts';
 
 const CALLS = 1000;

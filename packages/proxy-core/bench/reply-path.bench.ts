@@ -1,6 +1,6 @@
 // From the bytes of a server's chunk to what each client is sent. `pnpm bench micro` runs it.
 import { systemClock } from '@undermoon/runtime/node';
-import { ReplyOrder } from '../src/core/client/reply-order.ts';
+import { ReplyOrder } from '../src/client/reply-order.ts';
 import { DataLoop } from '../src/event-loop/data-loop.ts';
 import { ReplyDemux } from '../src/backend/reply-demux.ts';
 import type { MicroCase } from './micro-case.ts';

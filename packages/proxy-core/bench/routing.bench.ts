@@ -1,11 +1,11 @@
 // From the bytes of a chunk to what is forwarded where: scan, lookup, slot, table, runs. `pnpm bench micro` runs it.
+import { KeyPositions } from '@undermoon/commands';
 import { encodeCommand, RequestScanner } from '@undermoon/resp';
 import { SLOT_COUNT } from '@undermoon/slots';
-import { CommandHeads } from '../src/core/commands/command-heads.ts';
-import { KeyPositions } from '../src/core/commands/command-keys.ts';
-import { EMPTY_TABLE } from '../src/core/routing/routing-table.ts';
-import { ScriptCache } from '../src/core/scripts/script-cache.ts';
-import { Session } from '../src/core/client/session.ts';
+import { CommandHeads } from '../src/event-loop/command-heads.ts';
+import { EMPTY_TABLE } from '../src/routing/routing-table.ts';
+import { ScriptCache } from '../src/session/script-cache.ts';
+import { Session } from '../src/session/session.ts';
 import { dispatch } from '../src/dispatch/fast-path.ts';
 import { ControlSignal } from '../src/event-loop/control-signal.ts';
 import type { Client } from '../src/request/proxy-context.ts';

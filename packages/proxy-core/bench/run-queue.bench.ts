@@ -1,5 +1,5 @@
 // The queue of who is owed the next replies. `pnpm bench micro` runs it.
-import { RunQueue } from '../src/core/backend/run-queue.ts';
+import { RunQueue } from '../src/backend/run-queue.ts';
 import type { MicroCase } from './micro-case.ts';
 
 const OPERATIONS = 1000;

@@ -1,6 +1,6 @@
 export { ProxyError } from './errors.ts';
 export type { ProxyErrorCode } from './errors.ts';
-export { PROXY_OPTIONS } from './core/options/option-table.ts';
-export type { ProxyServerOptions } from './options.ts';
+export { PROXY_OPTIONS } from './options/option-table.ts';
+export type { ProxyServerOptions } from './options/options.ts';
 export { createProxyServer } from './proxy-server.ts';
 export type { ProxyServer } from './proxy-server.ts';

@@ -6,20 +6,25 @@ import {
   setReplOf,
 } from '@undermoon/cluster-meta';
 import { RespWriter } from '@undermoon/resp';
-import type { PortKind } from './core/routing/connection-label.ts';
+import type { PortKind } from './routing/connection-label.ts';
 import { ProxyError } from './errors.ts';
-import { type ProxyOptions, type ProxyServerOptions, limitsOf, resolveOptions } from './options.ts';
+import {
+  type ProxyOptions,
+  type ProxyServerOptions,
+  limitsOf,
+  resolveOptions,
+} from './options/options.ts';
 import manifest from '../package.json' with { type: 'json' };
 import { configSourceOf } from './control/config-command.ts';
 import type { ReplicationSettings } from './control/control-state.ts';
 import { LocalAdmin } from './control/local-admin.ts';
-import { CONTROL_USER } from './core/client/secret.ts';
+import { CONTROL_USER } from './auth/secret.ts';
 import { createProxyControl, type ProxyControl } from './control/proxy-control.ts';
 import { chooseTransports } from './sockets/choose-transports.ts';
 import { DataLoop } from './event-loop/data-loop.ts';
 import { FunctionCopy } from './commands/scripts/function-copy.ts';
 import { ControlSignal } from './event-loop/control-signal.ts';
-import { LoopCounters } from './core/diagnostics/loop-counters.ts';
+import { LoopCounters } from './stats/loop-counters.ts';
 import { LoopGroup } from './threads/loop-group.ts';
 import { LoopQuestions } from './threads/ask-every-loop.ts';
 import type { LoopThread } from './threads/loop-thread.ts';
@@ -32,7 +37,7 @@ import { endThreads, type ExtraLoops, startThreads } from './threads/start-threa
 import type { AcceptedConnection, TransportFactory } from './sockets/transport.ts';
 import { warmUp, warmUpMetadata, warmUpSwap } from './serving/warm-up.ts';
 import { answerAsk } from './threads/remote-admin.ts';
-import { NO_DEDICATED, NO_PUBSUB, type ProxyStats } from './core/diagnostics/proxy-stats.ts';
+import { NO_DEDICATED, NO_PUBSUB, type ProxyStats } from './stats/proxy-stats.ts';
 
 const DEFAULT_DRAIN_MS = 5000;
 

@@ -2,10 +2,10 @@ import { connect } from 'node:net';
 import { encodeCommand } from '@undermoon/resp';
 import { systemClock } from '@undermoon/runtime/node';
 import { keySlotOf } from '@undermoon/slots';
+import { jumpingClock } from '@undermoon/testkit';
 import { expect, test } from 'vitest';
 import { createProxyServer } from './program-proxy.ts';
 import { type Fixture, startFixture } from './fixture.ts';
-import { jumpingClock } from './jumping-clock.ts';
 
 const HALVES = ['0-8191', '8192-16383'] as const;
 const onFirst = keyWhere((slot) => slot <= 8191);

@@ -1,28 +1,8 @@
 // The command table, the key finder and the COMMAND replies against a real server.
 import { Buffer } from 'node:buffer';
 import { readFileSync } from 'node:fs';
-import { encodeCommand, type RespValue, RespWriter, textOf, ValueDecoder } from '@undermoon/resp';
-import { RawClient, type RedisServer, startRedis, startScriptedPeer } from '@undermoon/testkit';
-import { Redis } from 'ioredis';
-import { createClient } from 'redis';
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import {
   BAD_ARITY,
-  findKeys,
-  isArityOk,
-  keyErrorText,
-  KeyPositions,
-  locateKeys,
-} from '../src/core/commands/command-keys.ts';
-import {
-  type CommandFrame,
-  commandName,
-  hasFlag,
-  refusalOf,
-  resolveCommand,
-} from '../src/core/commands/command-lookup.ts';
-import { writeCommandReply } from '../src/core/commands/command-reply.ts';
-import {
   COMMAND_ARITY,
   COMMAND_FLAG,
   COMMAND_GROUP,
@@ -31,11 +11,27 @@ import {
   COMMAND_KEY_FINDER,
   COMMAND_NAMES,
   COMMAND_TEXTS,
+  type CommandFrame,
+  commandName,
+  findKeys,
+  hasFlag,
+  isArityOk,
   KEY_FINDER,
   KEY_SPEC_OFFSET,
   KEY_SPECS,
   KEY_WORDS,
-} from '../src/core/commands/command-table.generated.ts';
+  keyErrorText,
+  KeyPositions,
+  locateKeys,
+  refusalOf,
+  resolveCommand,
+} from '@undermoon/commands';
+import { encodeCommand, type RespValue, RespWriter, textOf, ValueDecoder } from '@undermoon/resp';
+import { RawClient, type RedisServer, startRedis, startScriptedPeer } from '@undermoon/testkit';
+import { Redis } from 'ioredis';
+import { createClient } from 'redis';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { writeCommandReply } from '../src/protocol/command-reply.ts';
 
 const SEED = 20_240_611;
 const LISTS_PER_COMMAND = 80;

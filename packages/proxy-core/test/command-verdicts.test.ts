@@ -1,15 +1,16 @@
 // Every command of the table through a proxy: forwarded ones answer as the Redis server itself does,
 // refused ones with their reason.
 import { Buffer } from 'node:buffer';
-import { encodeCommand, type RespValue } from '@undermoon/resp';
-import { RawClient, type RedisServer, startRedis } from '@undermoon/testkit';
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { isForwarded, refusalOf } from '../src/core/commands/command-lookup.ts';
 import {
   COMMAND_ARITY,
   COMMAND_NAMES,
+  isForwarded,
+  refusalOf,
   SUBCOMMAND_COUNT,
-} from '../src/core/commands/command-table.generated.ts';
+} from '@undermoon/commands';
+import { encodeCommand, type RespValue } from '@undermoon/resp';
+import { RawClient, type RedisServer, startRedis } from '@undermoon/testkit';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { ALL_SLOTS, type Fixture, startFixture } from './fixture.ts';
 
 const LEAVES = [...COMMAND_NAMES.keys()].filter((id) => SUBCOMMAND_COUNT[id] === 0);

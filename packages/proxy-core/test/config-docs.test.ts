@@ -2,9 +2,9 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { parseNodeAddress } from '@undermoon/cluster-meta';
 import { expect, test } from 'vitest';
-import { type ConfigParameter, portParameters } from '../src/core/diagnostics/config-table.ts';
-import { SERVER_PARAMETERS, serverNameOf } from '../src/core/diagnostics/server-parameters.ts';
-import { resolveOptions } from '../src/options.ts';
+import { type ConfigParameter, portParameters } from '../src/control/config-table.ts';
+import { SERVER_PARAMETERS, serverNameOf } from '../src/control/server-parameters.ts';
+import { resolveOptions } from '../src/options/options.ts';
 import { configSourceOf } from '../src/control/config-command.ts';
 
 const PAGE = new URL('../../../docs/configuration.md', import.meta.url);

@@ -1,10 +1,9 @@
 // A reply that is larger than all that may wait for one client.
 import { encodeCommand, type RespValue } from '@undermoon/resp';
-import { RawClient } from '@undermoon/testkit';
+import { jumpingClock, RawClient } from '@undermoon/testkit';
 import { expect, test } from 'vitest';
 import type { ProxyServerOptions } from '../src/index.ts';
 import { ALL_SLOTS, type Fixture, startFixture } from './fixture.ts';
-import { jumpingClock } from './jumping-clock.ts';
 
 const VALUE = Buffer.alloc(20_000_000, 'v');
 const OUTPUT_BYTES_MAX = 2_000_000;

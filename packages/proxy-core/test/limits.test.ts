@@ -1,10 +1,9 @@
 // What clients may take of a proxy, reached one by one.
 import { encodeCommand } from '@undermoon/resp';
-import { RawClient } from '@undermoon/testkit';
+import { jumpingClock, RawClient } from '@undermoon/testkit';
 import { expect, test } from 'vitest';
 import { createProxyServer } from './program-proxy.ts';
 import { ALL_SLOTS, startFixture } from './fixture.ts';
-import { jumpingClock } from './jumping-clock.ts';
 
 async function infoOf(address: string, section: string): Promise<Map<string, string>> {
   await using client = await RawClient.connect(address);

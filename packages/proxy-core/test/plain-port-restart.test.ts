@@ -1,7 +1,7 @@
 import { keySlotOf } from '@undermoon/slots';
 import { RawClient } from '@undermoon/testkit';
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { cursorText } from '../src/core/many-servers/scan-cursor.ts';
+import { cursorText } from '../src/commands/fan-out/scan-cursor.ts';
 import type { ProxyServer, ProxyServerOptions } from '../src/index.ts';
 import { createProxyServer } from './program-proxy.ts';
 import { setCluster } from './fixture.ts';

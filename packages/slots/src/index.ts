@@ -1,5 +1,6 @@
 export { crc16 } from './crc16.ts';
 export { keySlot, keySlotOf } from './key-slot.ts';
+export { slotOfName } from './name-slot.ts';
 export { parseSlotId, SLOT_COUNT } from './slot-id.ts';
 export type { SlotId } from './slot-id.ts';
 export {

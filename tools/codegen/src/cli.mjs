@@ -9,7 +9,7 @@ const ROOT = new URL('../../../', import.meta.url);
 const isCheck = process.argv.includes('--check');
 const rows = readRows();
 const files = {
-  'packages/proxy-core/src/core/commands/command-table.generated.ts': renderTable(rows),
+  'packages/commands/src/command-table.generated.ts': renderTable(rows),
   'docs/commands.md': renderDocs(rows, readReasons()),
 };
 

@@ -1,4 +1,4 @@
-// Renders the rows as packages/proxy-core/src/core/commands/command-table.generated.ts.
+// Renders the rows as packages/commands/src/command-table.generated.ts.
 import { ACL_CATEGORIES, KEY_FLAGS, readReasons, SERVER_FLAGS } from './read-data.mjs';
 
 const VERDICT = { FORWARD: 0, ANSWER: 1, REFUSE: 2, DEDICATED: 3, FANOUT: 4 };
@@ -63,8 +63,8 @@ export function renderTable(rows) {
   const layout = specs.flatMap((spec) => specNumbers(spec, words.keywords));
   parts.push(numbers('KEY_SPEC_OFFSET', 'Uint16Array', specOffsets(rows)));
   parts.push(numbers('KEY_SPEC_FLAGS', 'Uint16Array', flags));
-  parts.push(SPEC_COMMENT + numbers('KEY_SPECS', 'Int8Array', layout));
-  return parts.join('\n');
+  parts.push(numbers('KEY_SPECS', 'Int8Array', layout));
+  return parts.map(addDocComment).join('\n');
 }
 
 function vocabularyOf(rows) {
@@ -91,10 +91,34 @@ const HEADER = `// Generated from tools/codegen/data by \`pnpm codegen\`. Change
 // All lists with one entry per command are indexed by command id; a container's subcommands follow it.
 `;
 
-const SPEC_COMMENT = `// Seven numbers per key spec:
-// begin (0 index, 1 keyword, 2 unknown), index or where to search from, index into KEY_WORDS,
-// find (0 range, 1 number of keys, 2 unknown), then last, step, limit or number index, first key, step.
-`;
+const DOC_COMMENTS = {
+  COMMAND_ID: 'Command ids by upper-case name. Subcommands are named CONTAINER_SUBCOMMAND.',
+  COMMAND_FLAG: 'Bit masks for `COMMAND_FLAGS`.',
+  FAMILY: 'Values of `COMMAND_FAMILY`. Commands of one family share a handler in the proxy.',
+  KEY_FINDER: 'Values of `COMMAND_KEY_FINDER`.',
+  ACL_CATEGORY_NAMES: 'ACL category names, in bit order.',
+  KEY_WORDS: 'Keywords that key specs search for, such as STREAMS.',
+  COMMAND_GROUPS: 'Group names, as in COMMAND DOCS.',
+  COMMAND_PARENT: "Id of each subcommand's container; -1 for top-level commands.",
+  SUBCOMMAND_COUNT: 'Number of subcommands of each command.',
+  COMMAND_ARITY: 'Argument count including the command name; -n means at least n.',
+  COMMAND_FLAGS: '`COMMAND_FLAG` bits of each command.',
+  COMMAND_FAMILY: '`FAMILY` of each command.',
+  COMMAND_GROUP: 'Index into `COMMAND_GROUPS` for each command.',
+  FIRST_KEY: 'Index of the first key argument; 0 if there is no fixed position.',
+  LAST_KEY: 'Index of the last key argument; negative values count from the end.',
+  KEY_STEP: 'Distance between consecutive key arguments.',
+  COMMAND_KEY_FINDER: '`KEY_FINDER` strategy that locates the keys of each command.',
+  KEY_SPEC_OFFSET: "Index of each command's first key spec; one extra entry marks the end.",
+  KEY_SPECS: `Seven numbers per key spec:
+ * begin (0 index, 1 keyword, 2 unknown), index or where to search from, index into KEY_WORDS,
+ * find (0 range, 1 number of keys, 2 unknown), then last, step, limit or number index, first key, step.`,
+};
+
+function addDocComment(declaration) {
+  const comment = DOC_COMMENTS[/^export const (\w+)/.exec(declaration)?.[1]];
+  return comment === undefined ? declaration : `/** ${comment} */\n${declaration}`;
+}
 
 function constantName(name) {
   return name.toUpperCase().replaceAll(/[^A-Z]/g, '_');
@@ -164,7 +188,7 @@ function texts(rows) {
   return `${TEXTS_HEAD}${lines.join('')}];\n${NAMES}`;
 }
 
-const TEXTS_HEAD = `/** What COMMAND DOCS tells. */
+const TEXTS_HEAD = `/** The COMMAND DOCS fields of each command. */
 export const COMMAND_TEXTS: readonly (readonly [
   name: string,
   summary: string,
@@ -173,6 +197,7 @@ export const COMMAND_TEXTS: readonly (readonly [
 ])[] = [
 `;
 const NAMES = `
+/** Lower-case name of each command. Subcommands are named container|subcommand. */
 export const COMMAND_NAMES: readonly string[] = COMMAND_TEXTS.map(([name]) => name);
 `;
 

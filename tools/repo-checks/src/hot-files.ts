@@ -6,7 +6,7 @@ import { lineOf, parseTypeScript, walk } from './syntax-tree.ts';
 const COLD_MARK = 'Cold path: ';
 
 /**
- * Finds what allocates or waits per command in a file of the data plane (style rule 18). What runs once, while
+ * Finds what allocates or waits per command in a file of the data plane. What runs once, while
  * the module is loaded, may do as it likes; so may a function whose comment gives a reason after "Cold path: ".
  */
 export function checkHotFile(path: string, source: string): Problem[] {

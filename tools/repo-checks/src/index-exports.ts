@@ -3,7 +3,7 @@ import { posix } from 'node:path';
 import { problem, type Problem } from './problem.ts';
 import { lineOf, parseTypeScript, walk } from './syntax-tree.ts';
 
-/** Finds `export *` anywhere, and in an index.ts anything but a list of names from other files (style rule 5). */
+/** Finds `export *` anywhere, and in an index.ts anything but a list of names from other files. */
 export function checkExports(path: string, source: string): Problem[] {
   const file = parseTypeScript(path, source);
   const problems: Problem[] = [];
@@ -27,7 +27,7 @@ export function checkExports(path: string, source: string): Problem[] {
 }
 
 /**
- * Finds names exported from an index.ts whose declaration has no doc comment (style rule 25). `read` gives the
+ * Finds names exported from an index.ts whose declaration has no doc comment. `read` gives the
  * text of a file of the repository.
  */
 export function checkExportDocs(

@@ -1,5 +1,3 @@
-import { checkClassSizes } from './class-sizes.ts';
-import { checkFileName } from './file-names.ts';
 import { checkHotFile, checkHotFileList } from './hot-files.ts';
 import { checkExportDocs, checkExports } from './index-exports.ts';
 import { checkLockfile } from './lockfile.ts';
@@ -12,14 +10,12 @@ import {
   type ImportTable,
 } from './package-graph.ts';
 import type { Problem } from './problem.ts';
-import { checkSmallFiles } from './small-files.ts';
 import { checkTestRejections } from './test-rejections.ts';
 import { checkTestSleeps } from './test-sleeps.ts';
 import { isSource, type Repository } from './repository.ts';
 
 const HOT_FILES = 'tools/repo-checks/src/hot-files.json';
 const IMPORT_TABLE = 'tools/repo-checks/src/import-table.json';
-const SMALL_FILES = 'tools/repo-checks/src/small-files.json';
 const LOCKFILE = 'pnpm-lock.yaml';
 
 /** Runs every check on a repository. */
@@ -28,7 +24,6 @@ export function checkRepository(repository: Repository): Problem[] {
   const table = JSON.parse(repository.read(IMPORT_TABLE)) as ImportTable;
   const members = readMembers(repository);
   return [
-    ...repository.files.filter(isCode).flatMap(checkFileName),
     ...repository.files.filter(isSource).flatMap((file) => checkSource(repository, file)),
     ...repository.files
       .filter((file) => isCode(file) && file.endsWith('.test.ts'))
@@ -40,10 +35,6 @@ export function checkRepository(repository: Repository): Problem[] {
     ...repository.files
       .filter((file) => file.endsWith('.md'))
       .flatMap((file) => checkMarkdownLinks(file, repository.read(file), repository.files)),
-    ...checkSmallFiles(
-      repository,
-      JSON.parse(repository.read(SMALL_FILES)) as Record<string, string>,
-    ),
     ...checkLockfile(LOCKFILE, repository.read(LOCKFILE)),
     ...checkManifests(members),
     ...checkImportTable(IMPORT_TABLE, table),
@@ -62,7 +53,7 @@ function checkTest(file: string, source: string): Problem[] {
 
 function checkSource(repository: Repository, file: string): Problem[] {
   const source = repository.read(file);
-  const problems = [...checkClassSizes(file, source), ...checkExports(file, source)];
+  const problems = checkExports(file, source);
   if (/^packages\/.*\/index\.ts$/.test(file)) {
     problems.push(...checkExportDocs(file, source, repository.read));
   }

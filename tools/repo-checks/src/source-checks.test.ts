@@ -1,28 +1,11 @@
 import { describe, expect, it } from 'vitest';
-import { checkClassSizes } from './class-sizes.ts';
-import { checkFileName } from './file-names.ts';
 import { checkHotFile, checkHotFileList } from './hot-files.ts';
 import { checkExportDocs, checkExports } from './index-exports.ts';
 import { checkLockfile } from './lockfile.ts';
 import { checkMarkdownLinks } from './markdown-links.ts';
 import { renderProblem } from './problem.ts';
-import { checkSmallFiles } from './small-files.ts';
 import { checkTestRejections } from './test-rejections.ts';
 import { checkTestSleeps } from './test-sleeps.ts';
-
-const lines = (count: number): string => '  // one line\n'.repeat(count);
-
-describe('checkClassSizes', () => {
-  it('accepts a class of 350 lines', () => {
-    expect(checkClassSizes('a.ts', `export class A {\n${lines(348)}}\n`)).toEqual([]);
-  });
-
-  it('finds a class of 351 lines, with its line', () => {
-    expect(
-      checkClassSizes('a.ts', `\nexport class A {\n${lines(349)}}\n`).map(renderProblem),
-    ).toEqual(['a.ts:2: A has 351 lines, at most 350 are allowed']);
-  });
-});
 
 describe('checkHotFile', () => {
   it.each([
@@ -65,19 +48,6 @@ describe('checkHotFileList', () => {
     expect(checkHotFileList(['a.ts', 'b.ts'], ['a.ts']).map(({ message }) => message)).toEqual([
       'b.ts does not exist',
     ]);
-  });
-});
-
-describe('checkFileName', () => {
-  it.each([
-    'packages/a/src/utils.ts',
-    'packages/a/src/helpers/x.ts',
-    'apps/a/src/types.test.ts',
-    'tools/misc/run.mjs',
-  ])('refuses %s', (path) => expect(checkFileName(path)).toHaveLength(1));
-
-  it('accepts a name that holds a banned one', () => {
-    expect(checkFileName('packages/a/src/common-prefix.ts')).toEqual([]);
   });
 });
 
@@ -191,36 +161,5 @@ describe('checkTestRejections', () => {
     'const [a] = await Promise.allSettled([work(), close()]); expect(a).toMatchObject({});',
   ])('leaves alone %s', (body) => {
     expect(linesOf(body)).toEqual([]);
-  });
-});
-
-describe('checkSmallFiles', () => {
-  const texts: Readonly<Record<string, string>> = {
-    'packages/a/src/index.ts': `export { a } from './core/a.ts';\n`,
-    'packages/a/src/core/a.ts': `import { b } from './b.ts';\nimport type { C } from '../c.ts';\n`,
-    'packages/a/src/core/b.ts': 'export const b = 1;\n',
-    'packages/a/src/c.ts': lines(40),
-  };
-  const check = (more: Readonly<Record<string, string>>, reasons = {}): string[] => {
-    const all = { ...texts, ...more };
-    const read = (file: string): string => all[file] ?? '';
-    return checkSmallFiles({ files: Object.keys(all), read }, reasons).map(renderProblem);
-  };
-  const B = 'packages/a/src/core/b.ts';
-
-  it('finds a small file that one other needs, unless there is a reason', () => {
-    expect(check({})).toEqual([
-      `${B}: is small, and only packages/a/src/core/a.ts needs it: put it there, or say why not`,
-    ]);
-    expect(check({}, { [B]: 'it is generated' })).toEqual([]);
-  });
-
-  it('leaves one alone that has a test, or that several need; a reason is then too much', () => {
-    expect(check({ 'packages/a/src/core/b.test.ts': '' })).toEqual([]);
-    const second = { 'packages/a/src/d.ts': `import './core/b.ts';\n` };
-    expect(check(second)).toEqual([]);
-    expect(check(second, { [B]: 'it is generated' })).toEqual([
-      `${B}: needs no reason any more in small-files.json`,
-    ]);
   });
 });

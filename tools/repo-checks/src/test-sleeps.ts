@@ -4,7 +4,7 @@ import { lineOf, parseTypeScript, walk } from './syntax-tree.ts';
 
 const MESSAGE = 'sleeps: await the event that the test is about';
 
-/** Finds tests that wait for time instead of an event (style rule 26). */
+/** Finds tests that wait for time instead of an event. */
 export function checkTestSleeps(path: string, source: string): Problem[] {
   const problems: Problem[] = [];
   walk(parseTypeScript(path, source), (node) => {

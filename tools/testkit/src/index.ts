@@ -33,3 +33,4 @@ export { startProgram } from './program.ts';
 export type { ProgramEnd, ProgramOptions, RunningProgram } from './program.ts';
 export { startOldProxy } from './old-proxy/old-proxy.ts';
 export type { OldProxy, OldProxyOptions } from './old-proxy/old-proxy.ts';
+export { jumpingClock } from './jumping-clock.ts';

@@ -3,11 +3,7 @@ import { setTimeout as wait } from 'node:timers/promises';
 
 import { BrokerClientError } from '@undermoon/broker-api/client';
 import type { ClusterName, NodeAddress, NodeMeta } from '@undermoon/cluster-meta';
-import {
-  SharedSource,
-  startSlotCopy,
-  type SlotCopy,
-} from '@undermoon/proxy-core/migration/slot-copy';
+import { SharedSource, startSlotCopy, type SlotCopy } from '@undermoon/migration';
 import { silentLogger } from '@undermoon/runtime';
 import { systemClock } from '@undermoon/runtime/node';
 import { intersectRanges } from '@undermoon/slots';

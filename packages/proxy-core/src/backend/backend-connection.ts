@@ -1,12 +1,12 @@
 import { hostOf, type NodeAddress, portOf } from '@undermoon/cluster-meta';
 import type { Logger } from '@undermoon/runtime';
-import { type LostUnit, type Remains, sortOut } from '../core/backend/resend-rules.ts';
-import { Outage } from '../core/backend/outage.ts';
+import { type LostUnit, type Remains, sortOut } from './resend-rules.ts';
+import { Outage } from './outage.ts';
 import { type BackendCredentials, GreetingExchange } from './backend-greeting.ts';
 import { BackendOutput } from './backend-output.ts';
-import type { PushFrames } from '../core/backend/push-frames.ts';
+import type { PushFrames } from './push-frames.ts';
 import type { DataLoop } from '../event-loop/data-loop.ts';
-import { COMMANDS_UNREACHABLE } from '../core/diagnostics/loop-counters.ts';
+import { COMMANDS_UNREACHABLE } from '../stats/loop-counters.ts';
 import {
   type BackendLoss,
   concludeLoss,

@@ -1,5 +1,5 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
-import type { Remains } from '../core/backend/resend-rules.ts';
+import type { Remains } from './resend-rules.ts';
 import type { DataLoop } from '../event-loop/data-loop.ts';
 import type { TurnFlush } from '../event-loop/turn-flush.ts';
 import { KeyGate } from './key-gate.ts';

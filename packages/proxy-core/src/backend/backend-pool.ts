@@ -6,7 +6,7 @@ import {
 } from './backend-connection.ts';
 import type { DataLoop } from '../event-loop/data-loop.ts';
 import { ReplicaAcks } from './replica-acks.ts';
-import type { BackendStats } from '../core/diagnostics/proxy-stats.ts';
+import type { BackendStats } from '../stats/proxy-stats.ts';
 
 export interface BackendPoolOptions extends Omit<
   BackendOptions,

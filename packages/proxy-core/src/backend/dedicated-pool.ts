@@ -1,5 +1,5 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
-import { errorReply } from '../core/text/replies.ts';
+import { errorReply } from '../protocol/replies.ts';
 import {
   BackendConnection,
   type BackendEndpoint,

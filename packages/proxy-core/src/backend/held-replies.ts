@@ -1,6 +1,5 @@
+import { COMMAND_FLAG, hasFlag, resolveCommand } from '@undermoon/commands';
 import { PASS_THROUGH_LIMITS, RequestScanner } from '@undermoon/resp';
-import { hasFlag, resolveCommand } from '../core/commands/command-lookup.ts';
-import { COMMAND_FLAG } from '../core/commands/command-table.generated.ts';
 
 const INITIAL_BYTES = 16_384;
 /** A larger buffer is released instead of being kept for the next replies. */

@@ -1,6 +1,6 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
-import type { CommandPiece } from '../core/backend/resend-rules.ts';
-import { NeededKeys, sentForm } from '../core/migration/needed-keys.ts';
+import type { CommandPiece } from './resend-rules.ts';
+import { NeededKeys, sentForm } from './needed-keys.ts';
 import type { ArrivingKeys } from '../event-loop/arriving-keys.ts';
 
 interface Gated {

@@ -1,4 +1,4 @@
-import { errorReply, REPLY_NOT_PERMITTED, unreachableReply } from '../core/text/replies.ts';
+import { errorReply, REPLY_NOT_PERMITTED, unreachableReply } from '../protocol/replies.ts';
 import type { BackendConnection } from './backend-connection.ts';
 import type { BackendLoss } from './lost-replies.ts';
 

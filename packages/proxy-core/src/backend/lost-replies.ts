@@ -1,11 +1,11 @@
-import type { LosingSink, LostUnit, SortedOut } from '../core/backend/resend-rules.ts';
-import type { RunQueue } from '../core/backend/run-queue.ts';
+import type { LosingSink, LostUnit, SortedOut } from './resend-rules.ts';
+import type { RunQueue } from './run-queue.ts';
 import {
   COMMANDS_LOST,
   COMMANDS_RESENT,
   COMMANDS_RETRIED,
   COMMANDS_UNREACHABLE,
-} from '../core/diagnostics/loop-counters.ts';
+} from '../stats/loop-counters.ts';
 
 /** Why replies will not come. */
 export type BackendLoss =

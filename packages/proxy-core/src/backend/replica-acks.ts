@@ -10,11 +10,11 @@
 // SWAPDB 0 0 changes nothing, but has a place in the replication stream, which is what WAIT of this connection waits for.
 
 import type { Durability, NodeAddress } from '@undermoon/cluster-meta';
+import { IDLE_WRITE } from '@undermoon/migration';
 import { encodeCommand } from '@undermoon/resp';
 import type { Logger } from '@undermoon/runtime';
-import { IDLE_WRITE } from '../core/migration/stream-effect.ts';
 import type { DataLoop } from '../event-loop/data-loop.ts';
-import { REPLICA_ACKS_MISSED } from '../core/diagnostics/loop-counters.ts';
+import { REPLICA_ACKS_MISSED } from '../stats/loop-counters.ts';
 import type { TurnFlush } from '../event-loop/turn-flush.ts';
 import type { BackendConnection, ReplySink } from './backend-connection.ts';
 import type { AckSource, HeldReplies } from './held-replies.ts';

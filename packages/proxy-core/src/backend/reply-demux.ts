@@ -1,6 +1,6 @@
 import { MALFORMED, ReplyStream, scanReply } from '@undermoon/resp';
-import { PUSH_MARKER, type PushFrames } from '../core/backend/push-frames.ts';
-import { RunQueue } from '../core/backend/run-queue.ts';
+import { PUSH_MARKER, type PushFrames } from './push-frames.ts';
+import { RunQueue } from './run-queue.ts';
 
 /** Gets the bytes of its own replies, which are only valid during the call. */
 export interface ReplyTaker<Source> {

@@ -1,4 +1,4 @@
-import type { CommandPiece, Remains } from '../core/backend/resend-rules.ts';
+import type { CommandPiece, Remains } from './resend-rules.ts';
 import type { Arena, Slab } from '../sockets/slab.ts';
 
 const INITIAL_CAPACITY = 16;

@@ -1,4 +1,4 @@
-import type { CommandPiece, Remains } from '../core/backend/resend-rules.ts';
+import type { CommandPiece, Remains } from './resend-rules.ts';
 
 /** Commands that wait for a connection. */
 export interface WaitingPiece {

@@ -1,6 +1,6 @@
 import { Buffer } from 'node:buffer';
 import { ReplyStream } from '@undermoon/resp';
-import { GatheredReply } from '../core/many-servers/gathered-reply.ts';
+import { GatheredReply } from '../protocol/gathered-reply.ts';
 import type { ProxyContext } from '../request/proxy-context.ts';
 import { roomOf, tooLargeReply } from '../request/whole-reply-sink.ts';
 

@@ -1,5 +1,5 @@
-import type { Session } from '../core/client/session.ts';
-import { PIPELINED_REPLIES } from '../core/loops/balance-policy.ts';
+import type { Session } from '../session/session.ts';
+import { PIPELINED_REPLIES } from '../event-loop/balance-policy.ts';
 import { ClientReplies } from './client-replies.ts';
 import { dispatch, failProtocol } from '../dispatch/fast-path.ts';
 import { QueryBuffer } from './query-buffer.ts';
@@ -8,7 +8,7 @@ import {
   CLIENTS_ACTIVE,
   CLIENTS_OVER_INPUT,
   NET_INPUT_BYTES,
-} from '../core/diagnostics/loop-counters.ts';
+} from '../stats/loop-counters.ts';
 import type { ClientHandover } from '../request/client-handover.ts';
 import type { Blocking, Client, ProxyContext, Watching } from '../request/proxy-context.ts';
 import type { TransportHandler } from '../sockets/transport.ts';

@@ -1,11 +1,11 @@
-import type { LostUnit } from '../core/backend/resend-rules.ts';
-import { type DueOutput, ReplyOrder } from '../core/client/reply-order.ts';
+import type { LostUnit } from '../backend/resend-rules.ts';
+import { type DueOutput, ReplyOrder } from './reply-order.ts';
 import type { BackendConnection, ReplySink } from '../backend/backend-connection.ts';
 import type { BackendGroup } from '../backend/backend-pool.ts';
 import { type Resender, resendLost } from '../forwarding/resend-lost.ts';
 import { ClientSending } from './client-sending.ts';
 import { PIECE_BYTES } from '../event-loop/large-replies.ts';
-import { ERROR_REPLIES } from '../core/diagnostics/loop-counters.ts';
+import { ERROR_REPLIES } from '../stats/loop-counters.ts';
 import type { ClientTracking } from '../request/client-tracking.ts';
 import { lossReply } from '../backend/loss-reply.ts';
 import type { BackendLoss, FailedReply } from '../backend/lost-replies.ts';

@@ -1,6 +1,6 @@
-import { SLOW_PATH, type Session } from '../core/client/session.ts';
+import { SLOW_PATH, type Session } from '../session/session.ts';
 import { LargeReply, type LargeReplyTarget } from '../event-loop/large-replies.ts';
-import { CLIENTS_OVER_OUTPUT, NET_OUTPUT_BYTES } from '../core/diagnostics/loop-counters.ts';
+import { CLIENTS_OVER_OUTPUT, NET_OUTPUT_BYTES } from '../stats/loop-counters.ts';
 import type { ProxyContext } from '../request/proxy-context.ts';
 import { ChangedReply } from './changed-reply.ts';
 import type { Backpressure } from '../backend/backpressure.ts';

@@ -1,8 +1,8 @@
 import type { RespWriter } from '@undermoon/resp';
 import { keySlot } from '@undermoon/slots';
-import { nodeHead } from '../core/cluster-replies/cluster-rendering.ts';
-import type { ClusterMember, ClusterView } from '../core/cluster-replies/cluster-view.ts';
-import { byteErrorReply, quotedBytes } from '../core/text/replies.ts';
+import { nodeHead } from './cluster-rendering.ts';
+import type { ClusterMember, ClusterView } from './cluster-view.ts';
+import { byteErrorReply, quotedBytes } from '../protocol/replies.ts';
 import type { ControlCall, ControlState } from './control-state.ts';
 import { wordAt, writeError } from './command-words.ts';
 

@@ -7,7 +7,7 @@ import {
   renderShards,
   renderSlots,
   type RespProtocol,
-} from '../core/cluster-replies/cluster-rendering.ts';
+} from './cluster-rendering.ts';
 import {
   clusterViewOf,
   isFollowing,
@@ -17,8 +17,8 @@ import {
   nodeIdOf,
   shardIdOf,
   type Sha1Hex,
-} from '../core/cluster-replies/cluster-view.ts';
-import type { RoutingTable } from '../core/routing/routing-table.ts';
+} from './cluster-view.ts';
+import type { RoutingTable } from '../routing/routing-table.ts';
 
 /**
  * Replies, or parts of them, that depend only on the metadata and the protocol. REPLICA NODES is CLUSTER NODES at the

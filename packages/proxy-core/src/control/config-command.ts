@@ -6,16 +6,16 @@ import {
   readConfig,
   readOnlyParameter,
   type ConfigSource,
-} from '../core/diagnostics/config-table.ts';
-import { fitOpenFiles } from '../core/loops/open-files-limit.ts';
-import { apartParameters, toldParameters } from '../core/diagnostics/server-parameters.ts';
-import type { LiveSettings } from '../core/loops/loop-question.ts';
-import { byteErrorReply, quotedBytes } from '../core/text/replies.ts';
+} from './config-table.ts';
+import { fitOpenFiles } from './open-files-limit.ts';
+import { apartParameters, toldParameters } from './server-parameters.ts';
+import type { LiveSettings } from '../session/loop-question.ts';
+import { byteErrorReply, quotedBytes } from '../protocol/replies.ts';
 import { CLIENTS_MAX, liveParameters } from './config-parameters.ts';
 import { openFilesMax } from './open-files.ts';
 import { KEEP_ALIVE_DELAY_MS } from '../sockets/transport.ts';
-import { PROXY_OPTIONS } from '../core/options/option-table.ts';
-import type { ProxyOptions } from '../options.ts';
+import { PROXY_OPTIONS } from '../options/option-table.ts';
+import type { ProxyOptions } from '../options/options.ts';
 import type { ControlCall, ControlSession, ControlState } from './control-state.ts';
 import { wordAt } from './command-words.ts';
 import type { OwnAddresses } from './cluster-replies.ts';

@@ -1,5 +1,5 @@
-import { type ConfigSource, integerParameter } from '../core/diagnostics/config-table.ts';
-import type { LiveSettings } from '../core/loops/loop-question.ts';
+import { type ConfigSource, integerParameter } from './config-table.ts';
+import type { LiveSettings } from '../session/loop-question.ts';
 
 /** Redis allows as many. */
 export const CLIENTS_MAX = 0xff_ff_ff_ff;

@@ -1,19 +1,19 @@
 import type { Epoch, NodeAddress, ReplEntry } from '@undermoon/cluster-meta';
 import type { RespWriter } from '@undermoon/resp';
 import type { Clock, Logger } from '@undermoon/runtime';
-import type { ConfigSource } from '../core/diagnostics/config-table.ts';
-import type { Fields } from '../core/diagnostics/info.ts';
-import type { RoutingTable } from '../core/routing/routing-table.ts';
+import type { ConfigSource } from './config-table.ts';
+import type { Fields } from '../stats/info.ts';
+import type { RoutingTable } from '../routing/routing-table.ts';
 import type { ClusterReplies } from './cluster-replies.ts';
-import type { LeaseKeeper } from '../lease/lease-keeper.ts';
-import type { YieldedMasters } from '../lease/yielded-masters.ts';
-import type { LoopAnswer, LoopQuestion } from '../core/loops/loop-question.ts';
-import type { SlotMigrator } from '../migration/slot-migrator.ts';
+import type { LeaseKeeper } from '../node/lease/lease-keeper.ts';
+import type { YieldedMasters } from '../node/lease/yielded-masters.ts';
+import type { LoopAnswer, LoopQuestion } from '../session/loop-question.ts';
+import type { SlotMigrator } from '../node/slot-migrator.ts';
 import type {
   ReplicationRunner,
   ReplicationRunnerOptions,
-} from '../replication/replication-runner.ts';
-import type { ProxyStats } from '../core/diagnostics/proxy-stats.ts';
+} from '../node/replication/replication-runner.ts';
+import type { ProxyStats } from '../stats/proxy-stats.ts';
 
 export interface ProxyControlOptions {
   /** How clients and other proxies reach this proxy. */

@@ -1,6 +1,6 @@
+import { argumentViewsOf } from '@undermoon/commands';
 import { RequestScanner, type RespLimits } from '@undermoon/resp';
-import { argumentViewsOf } from '../core/commands/command-argument.ts';
-import type { Fields } from '../core/diagnostics/info.ts';
+import type { Fields } from '../stats/info.ts';
 import type { ProxyControl } from './proxy-control.ts';
 import type { ControlSession } from './control-state.ts';
 import type { AdminCommands, AnsweredClient, Span } from '../request/proxy-context.ts';

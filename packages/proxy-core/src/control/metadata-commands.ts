@@ -5,8 +5,8 @@ import {
   type SetRepl,
 } from '@undermoon/cluster-meta';
 import type { RespWriter } from '@undermoon/resp';
-import { checkMetadata, type MetadataRefusal } from '../core/routing/metadata-epoch.ts';
-import { buildRoutingTable } from '../core/routing/routing-table.ts';
+import { checkMetadata, type MetadataRefusal } from '../routing/metadata-epoch.ts';
+import { buildRoutingTable } from '../routing/routing-table.ts';
 import type { ControlCall, ControlState } from './control-state.ts';
 import { wordsFrom, writeError } from './command-words.ts';
 

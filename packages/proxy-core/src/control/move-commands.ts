@@ -1,13 +1,13 @@
 import { Buffer } from 'node:buffer';
 import { parseMigrationTask, parseNodeAddress } from '@undermoon/cluster-meta';
 import { RespWriter } from '@undermoon/resp';
-import { OLD_VERSION } from '../core/migration/old-protocol.ts';
-import { taskEndOf } from '../core/migration/task-end.ts';
-import { errorReply, REPLY_OK } from '../core/text/replies.ts';
+import { OLD_VERSION } from '../node/migration/legacy/old-protocol.ts';
+import { taskEndOf } from '../node/migration/task-end.ts';
+import { errorReply, REPLY_OK } from '../protocol/replies.ts';
 import type { ControlState } from './control-state.ts';
 import { wordAt, wordsFrom, writeError } from './command-words.ts';
-import { MOVE_VERSION, SUBCOMMANDS } from '../migration/migration-source.ts';
-import type { MoveVerb } from '../migration/migration-destination.ts';
+import { MOVE_VERSION, SUBCOMMANDS } from '../node/migration/migration-source.ts';
+import type { MoveVerb } from '../node/migration/migration-destination.ts';
 
 const VERBS: ReadonlyMap<string, MoveVerb> = new Map([
   ['PRECHECK', 'claim'],

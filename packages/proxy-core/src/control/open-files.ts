@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
-import { fitOpenFiles, parseOpenFilesMax } from '../core/loops/open-files-limit.ts';
-import type { ProxyOptions } from '../options.ts';
+import { fitOpenFiles, parseOpenFilesMax } from './open-files-limit.ts';
+import type { ProxyOptions } from '../options/options.ts';
 
 /** How many files this process may open; Infinity if no system file tells. */
 export function openFilesMax(): number {

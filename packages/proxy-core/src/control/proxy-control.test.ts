@@ -7,12 +7,12 @@ import {
   ERROR_REPLIES,
   NET_INPUT_BYTES,
   NET_OUTPUT_BYTES,
-} from '../core/diagnostics/loop-counters.ts';
+} from '../stats/loop-counters.ts';
 import { askControl, NO_STATS } from '../../test/control/control-fixture.ts';
-import { integerParameter, readOnlyParameter } from '../core/diagnostics/config-table.ts';
-import type { RoutingTable } from '../core/routing/routing-table.ts';
+import { integerParameter, readOnlyParameter } from './config-table.ts';
+import type { RoutingTable } from '../routing/routing-table.ts';
 import { createProxyControl, type ProxyControl } from './proxy-control.ts';
-import type { ProxyStats } from '../core/diagnostics/proxy-stats.ts';
+import type { ProxyStats } from '../stats/proxy-stats.ts';
 
 const COUNTS: ReadonlyMap<number, number> = new Map([
   [COMMANDS_PROCESSED, 1234],

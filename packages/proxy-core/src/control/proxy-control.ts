@@ -7,7 +7,7 @@ import {
   type ReplEntry,
 } from '@undermoon/cluster-meta';
 import { RespWriter } from '@undermoon/resp';
-import { EMPTY_TABLE, type RoutingTable } from '../core/routing/routing-table.ts';
+import { EMPTY_TABLE, type RoutingTable } from '../routing/routing-table.ts';
 import { drawnReply, executeCluster } from './cluster-command.ts';
 import { executeConfig } from './config-command.ts';
 import { FormerCluster } from './former-cluster.ts';
@@ -17,7 +17,7 @@ import { executeRole } from './role-command.ts';
 import { executeUmctl, newestEpoch, yieldMaster } from './umctl-command.ts';
 import { writeError, wordAt } from './command-words.ts';
 import { answerFetch, answerMove, isMoveCommand } from './move-commands.ts';
-import { masterUse } from '../core/replication/key-origin.ts';
+import { masterUse } from '../node/replication/key-origin.ts';
 import { ClusterReplies } from './cluster-replies.ts';
 import type {
   ControlCall,
@@ -27,15 +27,15 @@ import type {
   ReplicationSettings,
   ReplyTaker,
 } from './control-state.ts';
-import { DONE, type LoopAnswer, type LoopQuestion } from '../core/loops/loop-question.ts';
-import { SlotMigrator } from '../migration/slot-migrator.ts';
-import { AwaitedMasters, type AwaitedMastersOptions } from '../lease/awaited-masters.ts';
-import { YieldedMasters, type YieldedMastersOptions } from '../lease/yielded-masters.ts';
-import { LeaseKeeper } from '../lease/lease-keeper.ts';
-import { partnersOf } from '../core/lease/witness.ts';
-import { ProxyCalls } from '../replication/proxy-calls.ts';
-import { ReplicaRoutes } from '../replication/replica-routes.ts';
-import { ReplicationRunner } from '../replication/replication-runner.ts';
+import { DONE, type LoopAnswer, type LoopQuestion } from '../session/loop-question.ts';
+import { SlotMigrator } from '../node/slot-migrator.ts';
+import { AwaitedMasters, type AwaitedMastersOptions } from '../node/lease/awaited-masters.ts';
+import { YieldedMasters, type YieldedMastersOptions } from '../node/lease/yielded-masters.ts';
+import { LeaseKeeper } from '../node/lease/lease-keeper.ts';
+import { partnersOf } from '../node/replication/witness.ts';
+import { ProxyCalls } from '../node/replication/proxy-calls.ts';
+import { ReplicaRoutes } from '../node/replication/replica-routes.ts';
+import { ReplicationRunner } from '../node/replication/replication-runner.ts';
 
 const DEFAULT_REPLICATION: ReplicationSettings = {
   checkIntervalMs: 1000,

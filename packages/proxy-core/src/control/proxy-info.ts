@@ -2,12 +2,12 @@ import os from 'node:os';
 import process from 'node:process';
 import { portOf } from '@undermoon/cluster-meta';
 import { SLOT_COUNT } from '@undermoon/slots';
-import { renderInfo, type LocalNodeFacts, type ProcessFacts } from '../core/diagnostics/info.ts';
-import { offsetOf, proxyRoleOf } from '../core/replication/proxy-role.ts';
+import { renderInfo, type LocalNodeFacts, type ProcessFacts } from '../stats/info.ts';
+import { offsetOf, proxyRoleOf } from '../stats/proxy-role.ts';
 import { downSlotsOf } from './cluster-command.ts';
 import type { ControlCall, ControlState } from './control-state.ts';
 import { wordAt } from './command-words.ts';
-import type { ReplicationStatus } from '../replication/replication-runner.ts';
+import type { ReplicationStatus } from '../node/replication/replication-runner.ts';
 
 export function executeInfo(state: ControlState, { args, writer, session }: ControlCall): void {
   const { options, table } = state;

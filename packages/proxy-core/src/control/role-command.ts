@@ -1,5 +1,5 @@
 import { hostOf, portOf } from '@undermoon/cluster-meta';
-import { proxyRoleOf } from '../core/replication/proxy-role.ts';
+import { proxyRoleOf } from '../stats/proxy-role.ts';
 import type { ControlCall, ControlState } from './control-state.ts';
 
 export function executeRole(state: ControlState, { writer, session }: ControlCall): void {

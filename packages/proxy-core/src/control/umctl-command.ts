@@ -7,11 +7,11 @@ import {
   parseMigrationTask,
   parseNodeAddress,
 } from '@undermoon/cluster-meta';
-import { historyWord } from '../core/replication/history.ts';
+import { historyWord } from '../node/replication/history.ts';
 import { RespWriter } from '@undermoon/resp';
-import { errorReply, REPLY_NOAUTH } from '../core/text/replies.ts';
-import { writeNodeSlots } from '../core/routing/replica-slots.ts';
-import type { MasterPosition } from '../replication/replication-runner.ts';
+import { errorReply, REPLY_NOAUTH } from '../protocol/replies.ts';
+import { writeNodeSlots } from '../routing/replica-slots.ts';
+import type { MasterPosition } from '../node/replication/replication-runner.ts';
 import type { ControlCall, ControlState, ReplyTaker } from './control-state.ts';
 import { localNodeFacts } from './proxy-info.ts';
 import { isReady } from './readiness.ts';

@@ -1,8 +1,7 @@
+import { COMMAND_FLAG, hasFlag } from '@undermoon/commands';
 import { type RequestScanner } from '@undermoon/resp';
 import { keySlot } from '@undermoon/slots';
-import { hasFlag } from '../core/commands/command-lookup.ts';
-import { COMMAND_FLAG } from '../core/commands/command-table.generated.ts';
-import type { Transaction } from '../core/client/transaction.ts';
+import type { Transaction } from '../session/transaction.ts';
 import type { BackendGroup } from '../backend/backend-pool.ts';
 import { askOver } from '../backend/reply-text.ts';
 import type { Client, Progress, Span } from '../request/proxy-context.ts';

@@ -1,17 +1,23 @@
+import {
+  argumentsOf,
+  COMMAND_FLAG,
+  COMMAND_ID,
+  commandName,
+  containerOf,
+  FAMILY,
+  hasFlag,
+} from '@undermoon/commands';
 import type { RequestScanner } from '@undermoon/resp';
-import { argumentsOf } from '../core/commands/command-argument.ts';
-import { commandName, containerOf, hasFlag } from '../core/commands/command-lookup.ts';
-import { COMMAND_FLAG, COMMAND_ID, FAMILY } from '../core/commands/command-table.generated.ts';
-import { REPLY_READONLY } from '../core/text/replies.ts';
+import { REPLY_READONLY } from '../protocol/replies.ts';
 import { connectionCommand } from '../commands/local/connection-commands.ts';
-import { forwardQuestion } from '../commands/many-servers/command-command.ts';
+import { forwardQuestion } from '../commands/fan-out/command-command.ts';
 import { isWaitingForScripts } from '../commands/scripts/script-calls.ts';
 import { scriptsCommand } from '../commands/scripts/script-commands.ts';
 import { answerCommand } from '../commands/local/local-commands.ts';
-import { takeConfigOfServers } from '../commands/many-servers/config-of-servers.ts';
-import { isAboutOneDatabase, runInDatabase } from '../commands/many-servers/database-commands.ts';
-import { runOnAll } from '../commands/many-servers/fan-out-commands.ts';
-import { takeInfo } from '../commands/many-servers/info-command.ts';
+import { takeConfigOfServers } from '../commands/fan-out/config-of-servers.ts';
+import { isAboutOneDatabase, runInDatabase } from '../commands/fan-out/database-commands.ts';
+import { runOnAll } from '../commands/fan-out/fan-out-commands.ts';
+import { takeInfo } from '../commands/fan-out/info-command.ts';
 import {
   channelSlot,
   pubsubRefusal,

@@ -1,23 +1,25 @@
 import { Buffer } from 'node:buffer';
-import type { RequestScanner } from '@undermoon/resp';
-import { isAboutOneDatabase } from '../commands/many-servers/database-commands.ts';
-import { noteText } from '../commands/scripts/script-calls.ts';
-import { digestOfScript } from '../commands/scripts/script-lookup.ts';
-import { argumentsOf, integerArgument, wordAt } from '../core/commands/command-argument.ts';
 import {
+  argumentsOf,
+  COMMAND_ID,
   commandName,
+  integerArgument,
   isFunctionCall,
   isScriptCall,
   isScriptText,
   refusalText,
   resolveCommand,
-} from '../core/commands/command-lookup.ts';
-import { COMMAND_ID } from '../core/commands/command-table.generated.ts';
-import { commandInSpace } from '../core/commands/command-in-space.ts';
-import { isDatabase } from '../core/commands/key-space.ts';
-import { keysInReply, repliesInSpace, replyInSpace } from '../core/commands/reply-in-space.ts';
-import { scriptInSpace } from '../core/scripts/script-in-space.ts';
-import { errorReply } from '../core/text/replies.ts';
+  wordAt,
+} from '@undermoon/commands';
+import type { RequestScanner } from '@undermoon/resp';
+import { isAboutOneDatabase } from '../commands/fan-out/database-commands.ts';
+import { noteText } from '../commands/scripts/script-calls.ts';
+import { digestOfScript } from '../commands/scripts/script-lookup.ts';
+import { commandInSpace } from './command-in-space.ts';
+import { isDatabase } from '../protocol/key-space.ts';
+import { keysInReply, repliesInSpace, replyInSpace } from '../protocol/reply-in-space.ts';
+import { scriptInSpace } from './script-in-space.ts';
+import { errorReply } from '../protocol/replies.ts';
 import type { Client, Span } from '../request/proxy-context.ts';
 import { isInCluster } from '../request/routes.ts';
 

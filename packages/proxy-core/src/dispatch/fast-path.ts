@@ -1,4 +1,12 @@
 import {
+  findKeys,
+  isArityOk,
+  isForwarded,
+  lookupCommand,
+  singleKeyIndex,
+  slotOfKeys,
+} from '@undermoon/commands';
+import {
   encodeCommand,
   MALFORMED,
   type RequestScanner,
@@ -6,13 +14,11 @@ import {
   UNBALANCED_QUOTES_TEXT,
 } from '@undermoon/resp';
 import { keySlot } from '@undermoon/slots';
-import { findKeys, isArityOk, singleKeyIndex, slotOfKeys } from '../core/commands/command-keys.ts';
-import { concernsValues } from '../core/commands/compressed-arguments.ts';
-import { isForwarded, lookupCommand } from '../core/commands/command-lookup.ts';
-import { errorReply } from '../core/text/replies.ts';
-import { SLOT_HELD } from '../core/routing/routing-table.ts';
+import { concernsValues } from '../protocol/compressed-arguments.ts';
+import { errorReply } from '../protocol/replies.ts';
+import { SLOT_HELD } from '../routing/routing-table.ts';
 import { forwardRun } from '../forwarding/forward-run.ts';
-import { COMMANDS_PROCESSED } from '../core/diagnostics/loop-counters.ts';
+import { COMMANDS_PROCESSED } from '../stats/loop-counters.ts';
 import { hasDatabases, inDatabase } from './databases.ts';
 import { answerOther } from './slow-path.ts';
 import type { Client, Span } from '../request/proxy-context.ts';

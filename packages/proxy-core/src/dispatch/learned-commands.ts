@@ -1,15 +1,15 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
+import { lookupCommand } from '@undermoon/commands';
 import { encodeCommand, RespProtocolError, type RespValue, ValueDecoder } from '@undermoon/resp';
 import type { Logger } from '@undermoon/runtime';
-import { renderCommandList } from '../core/commands/command-reply.ts';
-import { lookupCommand } from '../core/commands/command-lookup.ts';
+import { renderCommandList } from '../protocol/command-reply.ts';
 import {
   isCommandName,
   type LearnedByName,
   type LearnedCommand,
   parseCommandInfo,
   renamed,
-} from '../core/commands/learned-command.ts';
+} from '../protocol/learned-command.ts';
 import type { BackendConnection } from '../backend/backend-connection.ts';
 import type { BackendGroup } from '../backend/backend-pool.ts';
 import type { Client, ProxyContext, ServerCommands } from '../request/proxy-context.ts';

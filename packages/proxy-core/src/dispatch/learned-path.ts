@@ -1,13 +1,12 @@
+import { refusalText, SLOT_NONE, slotOfKeys, SLOTS_DIFFER } from '@undermoon/commands';
 import { encodeCommand, type RequestScanner, type RespValue } from '@undermoon/resp';
 import { keySlot } from '@undermoon/slots';
-import { SLOT_NONE, slotOfKeys, SLOTS_DIFFER } from '../core/commands/command-keys.ts';
-import { refusalText } from '../core/commands/command-lookup.ts';
 import {
   findLearnedKeys,
   isLearnedArityOk,
   KEYS_UNKNOWN,
   type LearnedCommand,
-} from '../core/commands/learned-command.ts';
+} from '../protocol/learned-command.ts';
 import {
   arityReply,
   errorReply,
@@ -15,8 +14,8 @@ import {
   REPLY_NOAUTH,
   REPLY_NOT_IN_MULTI,
   REPLY_SLOT_DOWN,
-} from '../core/text/replies.ts';
-import { SLOW_PATH } from '../core/client/session.ts';
+} from '../protocol/replies.ts';
+import { SLOW_PATH } from '../session/session.ts';
 import { runBlocking } from '../commands/blocking/blocking-commands.ts';
 import type { Client, Progress, Span } from '../request/proxy-context.ts';
 import { forwardOne } from '../forwarding/forward-run.ts';

@@ -1,14 +1,16 @@
-import type { RequestScanner } from '@undermoon/resp';
-import { isArityOk } from '../core/commands/command-keys.ts';
 import {
+  argumentsOf,
+  COMMAND_FLAG,
+  COMMAND_ID,
   commandName,
   hasFlag,
+  isArityOk,
   isFannedOut,
   refusalOf,
   refusalText,
   UNKNOWN_SUBCOMMAND,
-} from '../core/commands/command-lookup.ts';
-import { COMMAND_FLAG, COMMAND_ID } from '../core/commands/command-table.generated.ts';
+} from '@undermoon/commands';
+import type { RequestScanner } from '@undermoon/resp';
 import {
   arityReply,
   errorReply,
@@ -18,13 +20,12 @@ import {
   REPLY_SLOT_DOWN,
   unknownCommandReply,
   unknownSubcommandReply,
-} from '../core/text/replies.ts';
+} from '../protocol/replies.ts';
 import { isUnservedName } from '../forwarding/learned-lookup.ts';
 import type { Client } from '../request/proxy-context.ts';
 import { isInCluster } from '../request/routes.ts';
 import { isAllowedWithoutPassword } from '../commands/local/local-commands.ts';
 import { abandon, maySplit } from '../commands/transactions/transaction-commands.ts';
-import { argumentsOf } from '../core/commands/command-argument.ts';
 
 /** A Redis server without cluster mode refuses these commands. */
 const IN_CLUSTERS_ONLY: ReadonlySet<number> = new Set([

@@ -1,10 +1,15 @@
+import {
+  argumentsOf,
+  COMMAND_FAMILY,
+  COMMAND_ID,
+  lookupCommand,
+  resolveSubcommand,
+} from '@undermoon/commands';
 import { FAMILIES } from './command-families.ts';
 import { changeOfReply, hasDatabases } from './databases.ts';
 import type { CommandRunner } from '../commands/transactions/peer-transaction.ts';
 import type { RequestScanner } from '@undermoon/resp';
-import { lookupCommand, resolveSubcommand } from '../core/commands/command-lookup.ts';
-import { COMMAND_FAMILY, COMMAND_ID } from '../core/commands/command-table.generated.ts';
-import { SLOW_PATH } from '../core/client/session.ts';
+import { SLOW_PATH } from '../session/session.ts';
 import { runLearned, learnedOf } from './learned-path.ts';
 import { isUnservedName } from '../forwarding/learned-lookup.ts';
 import { endSkipWhenQuiet } from '../forwarding/paused-commands.ts';
@@ -13,7 +18,6 @@ import { endCaching } from '../commands/tracking/tracking-commands.ts';
 import { waitsForTable } from '../forwarding/waits-for-table.ts';
 import { queueLocal } from '../commands/transactions/queue-commands.ts';
 import { NO_CLUSTER, refusalBeforeRun, refuse } from './refusals.ts';
-import { argumentsOf } from '../core/commands/command-argument.ts';
 
 /** Runs every command that the fast path did not take, after checks in the order of Redis. */
 export function answerOther(client: Client, scanner: RequestScanner, span: Span): Progress {

@@ -1,20 +1,23 @@
-import type { RequestScanner } from '@undermoon/resp';
 import {
+  argumentsOf,
+  BLOCKS,
+  COMMAND_ID,
   findKeys,
+  hasPatterns,
+  isDedicated,
+  isOptionFault,
   keyErrorText,
   SCRIPT_WITHOUT_KEYS,
   SLOT_NONE,
   slotOfKeys,
   SLOTS_DIFFER,
-} from '../core/commands/command-keys.ts';
-import { isDedicated } from '../core/commands/command-lookup.ts';
-import { concernsValues } from '../core/commands/compressed-arguments.ts';
-import { BLOCKS, hasPatterns, isOptionFault } from '../core/commands/command-condition.ts';
-import { COMMAND_ID } from '../core/commands/command-table.generated.ts';
-import { errorReply } from '../core/text/replies.ts';
+} from '@undermoon/commands';
+import type { RequestScanner } from '@undermoon/resp';
+import { concernsValues } from '../protocol/compressed-arguments.ts';
+import { errorReply } from '../protocol/replies.ts';
 import { runBlocking } from '../commands/blocking/blocking-commands.ts';
-import { runSplit } from '../commands/many-servers/fan-out-commands.ts';
-import { sortAcross } from '../commands/many-servers/sort-across.ts';
+import { runSplit } from '../commands/fan-out/fan-out-commands.ts';
+import { sortAcross } from '../commands/fan-out/sort-across.ts';
 import { forwardOne } from '../forwarding/forward-run.ts';
 import { holdIfPaused } from '../forwarding/paused-commands.ts';
 import type { CommandRunner } from '../commands/transactions/peer-transaction.ts';
@@ -37,7 +40,6 @@ import { watch } from '../commands/blocking/watch-commands.ts';
 import { keysRefusal, serverRefusal } from '../forwarding/moved-reply.ts';
 import { refuse } from './refusals.ts';
 import { refuseWhatServersRefuse } from './ask-before-queueing.ts';
-import { argumentsOf } from '../core/commands/command-argument.ts';
 import { queueForwarded, queueLocal } from '../commands/transactions/queue-commands.ts';
 
 /** Handles a command for the server of its keys: it is sent, queued or redirected. */

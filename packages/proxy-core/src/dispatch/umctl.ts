@@ -1,6 +1,6 @@
+import { argumentIs, argumentsOf } from '@undermoon/commands';
 import type { RequestScanner } from '@undermoon/resp';
-import { argumentIs, argumentsOf } from '../core/commands/command-argument.ts';
-import { errorReply, REPLY_NOAUTH } from '../core/text/replies.ts';
+import { errorReply, REPLY_NOAUTH } from '../protocol/replies.ts';
 import { umctlSlowLog } from '../commands/local/slow-log-commands.ts';
 import { takePeerCommand } from '../commands/pubsub/pubsub-commands.ts';
 import { answerPeerScript } from '../commands/scripts/script-commands.ts';

@@ -1,10 +1,17 @@
+import {
+  findKeys,
+  isForwarded,
+  lookupCommand,
+  resolveSubcommand,
+  SLOT_NONE,
+  slotOfKeys,
+  SLOTS_DIFFER,
+} from '@undermoon/commands';
 import { encodeCommand, type RequestScanner } from '@undermoon/resp';
-import { findKeys, SLOT_NONE, slotOfKeys, SLOTS_DIFFER } from '../core/commands/command-keys.ts';
-import { isForwarded, lookupCommand, resolveSubcommand } from '../core/commands/command-lookup.ts';
-import { passedCommand } from '../core/commands/umforward.ts';
-import { errorReply, REPLY_TOO_MANY_HOPS } from '../core/text/replies.ts';
+import { passedCommand } from '../protocol/umforward.ts';
+import { errorReply, REPLY_TOO_MANY_HOPS } from '../protocol/replies.ts';
 import type { BackendGroup } from '../backend/backend-pool.ts';
-import { runSplit } from '../commands/many-servers/fan-out-commands.ts';
+import { runSplit } from '../commands/fan-out/fan-out-commands.ts';
 import { holdIfPaused } from '../forwarding/paused-commands.ts';
 import type { CommandRunner } from '../commands/transactions/peer-transaction.ts';
 import type { Client, Progress, ProxyContext, Span } from '../request/proxy-context.ts';

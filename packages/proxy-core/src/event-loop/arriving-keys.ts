@@ -1,6 +1,6 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { hasSlot, keySlot } from '@undermoon/slots';
-import type { SharedServer } from '../core/routing/routing-table.ts';
+import type { SharedServer } from '../routing/routing-table.ts';
 
 /** Beyond this the names of all keys that have arrived are forgotten, and asked for again. */
 const KNOWN_BYTES_MAX = 8_388_608;

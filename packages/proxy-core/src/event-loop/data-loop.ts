@@ -1,7 +1,7 @@
 import { RequestScanner, type RespLimits } from '@undermoon/resp';
 import type { Clock } from '@undermoon/runtime';
-import { CommandHeads } from '../core/commands/command-heads.ts';
-import { renderCommandList } from '../core/commands/command-reply.ts';
+import { CommandHeads } from './command-heads.ts';
+import { renderCommandList } from '../protocol/command-reply.ts';
 import type { ArrivingKeys } from './arriving-keys.ts';
 import { ClientOutput } from './output-batch.ts';
 import { LatencyMonitor } from './latency-monitor.ts';

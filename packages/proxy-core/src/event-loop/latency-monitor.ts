@@ -4,7 +4,7 @@ import {
   type LatencyEvent,
   type LatencyEventName,
   noteLatency,
-} from '../core/diagnostics/latency-events.ts';
+} from '../stats/latency-events.ts';
 
 /** Records events of one event loop that took long. */
 export class LatencyMonitor {

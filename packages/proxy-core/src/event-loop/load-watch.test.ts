@@ -8,7 +8,7 @@ import {
   LoopCounters,
   NET_INPUT_BYTES,
   REQUEST_PAUSES,
-} from '../core/diagnostics/loop-counters.ts';
+} from '../stats/loop-counters.ts';
 import { RequestGathering } from './request-batching.ts';
 
 const lanes = { usual: 2, large: 12 };

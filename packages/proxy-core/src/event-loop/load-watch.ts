@@ -1,6 +1,6 @@
-import type { ClientLoad } from '../core/loops/client-load.ts';
-import { nextLaneCount, type LaneOptions } from '../core/loops/lane-count.ts';
-import { type Pausing, nextPausing, NOT_PAUSING } from '../core/loops/pause-policy.ts';
+import type { ClientLoad } from './client-load.ts';
+import { nextLaneCount, type LaneOptions } from './lane-count.ts';
+import { type Pausing, nextPausing, NOT_PAUSING } from './pause-policy.ts';
 import { BusyMeter, type LoopTime } from './busy-meter.ts';
 import {
   CLIENT_READS,
@@ -8,7 +8,7 @@ import {
   COMMANDS_PROCESSED,
   NET_INPUT_BYTES,
   REQUEST_PAUSES,
-} from '../core/diagnostics/loop-counters.ts';
+} from '../stats/loop-counters.ts';
 import type { RequestGathering } from './request-batching.ts';
 
 /** The counters at the last look. */

@@ -1,3 +1,4 @@
+import type { CommandFrame } from '@undermoon/commands';
 import {
   type Compression,
   decodeReply,
@@ -5,10 +6,9 @@ import {
   isOnParts,
   type ValueCodec,
   valueUseOf,
-} from '../core/commands/compressed-arguments.ts';
-import type { CommandFrame } from '../core/commands/command-lookup.ts';
-import { errorReply } from '../core/text/replies.ts';
-import { SLOT_UNCOVERED } from '../core/routing/routing-table.ts';
+} from '../protocol/compressed-arguments.ts';
+import { errorReply } from '../protocol/replies.ts';
+import { SLOT_UNCOVERED } from '../routing/routing-table.ts';
 import type { BackendConnection } from '../backend/backend-connection.ts';
 import { GatheringSink, replyBytesMax, tooLargeReply } from '../request/whole-reply-sink.ts';
 import type { BackendLoss } from '../backend/lost-replies.ts';

@@ -1,6 +1,6 @@
 import { lossReply } from '../backend/loss-reply.ts';
 import { forwardOver } from './forward-over.ts';
-import { COMMANDS_PROCESSED } from '../core/diagnostics/loop-counters.ts';
+import { COMMANDS_PROCESSED } from '../stats/loop-counters.ts';
 import type { Client, Span } from '../request/proxy-context.ts';
 import { forwardSampled } from './timed-call.ts';
 

@@ -1,12 +1,6 @@
-import { wordAt } from '../core/commands/command-argument.ts';
+import { isForwarded, SLOT_NONE, slotOfKeys, wordAt } from '@undermoon/commands';
 import type { RequestScanner } from '@undermoon/resp';
-import { SLOT_NONE, slotOfKeys } from '../core/commands/command-keys.ts';
-import { isForwarded } from '../core/commands/command-lookup.ts';
-import {
-  findLearnedKeys,
-  KEYS_UNKNOWN,
-  type LearnedCommand,
-} from '../core/commands/learned-command.ts';
+import { findLearnedKeys, KEYS_UNKNOWN, type LearnedCommand } from '../protocol/learned-command.ts';
 import type { Client, ProxyContext } from '../request/proxy-context.ts';
 
 /** The name under which a command may be learned; null: the proxy knows the command itself. */

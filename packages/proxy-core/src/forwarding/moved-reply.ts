@@ -1,4 +1,5 @@
 import { portOf } from '@undermoon/cluster-meta';
+import { commandName, isDedicated, SLOT_NONE, SLOTS_DIFFER } from '@undermoon/commands';
 import {
   movedReply,
   REPLY_SLOT_DOWN,
@@ -6,12 +7,10 @@ import {
   REPLY_CROSSSLOT,
   REPLY_KEYS_APART,
   REPLY_TRANSACTION_APART,
-} from '../core/text/replies.ts';
-import { peerIndexOf, peerTargetOf, SLOT_UNCOVERED } from '../core/routing/routing-table.ts';
-import type { RoutingTable } from '../core/routing/routing-table.ts';
+} from '../protocol/replies.ts';
+import { peerIndexOf, peerTargetOf, SLOT_UNCOVERED } from '../routing/routing-table.ts';
+import type { RoutingTable } from '../routing/routing-table.ts';
 import type { ProxyContext, Client } from '../request/proxy-context.ts';
-import { SLOT_NONE, SLOTS_DIFFER } from '../core/commands/command-keys.ts';
-import { commandName, isDedicated } from '../core/commands/command-lookup.ts';
 import { isForShard, shardRefusal } from './shard-slots.ts';
 
 /**

@@ -1,10 +1,8 @@
+import { argumentsOf, COMMAND_FLAG, COMMAND_ID, hasFlag, wordAt } from '@undermoon/commands';
 import { encodeCommand } from '@undermoon/resp';
 import { askOver } from '../backend/reply-text.ts';
-import { argumentsOf, wordAt } from '../core/commands/command-argument.ts';
-import { hasFlag } from '../core/commands/command-lookup.ts';
-import { COMMAND_FLAG, COMMAND_ID } from '../core/commands/command-table.generated.ts';
-import { SLOW_PATH } from '../core/client/session.ts';
-import { isReadOnlyFunction, isReadOnlyScript } from '../core/scripts/script-flags.ts';
+import { SLOW_PATH } from '../session/session.ts';
+import { isReadOnlyFunction, isReadOnlyScript } from './script-flags.ts';
 import type { Client, Span } from '../request/proxy-context.ts';
 
 // Commands that Redis marks as "may replicate". They can write although they do not count as writes.

@@ -1,11 +1,19 @@
-import { wordAt } from '../core/commands/command-argument.ts';
+import {
+  COMMAND_FLAG,
+  COMMAND_ID,
+  findKeys,
+  hasFlag,
+  isArityOk,
+  isForwarded,
+  isScript,
+  lookupCommand,
+  slotOfKeys,
+  wordAt,
+} from '@undermoon/commands';
 import type { RequestScanner } from '@undermoon/resp';
-import { concernsValues } from '../core/commands/compressed-arguments.ts';
-import { findKeys, isArityOk, slotOfKeys } from '../core/commands/command-keys.ts';
-import { hasFlag, isForwarded, isScript, lookupCommand } from '../core/commands/command-lookup.ts';
-import { COMMAND_FLAG, COMMAND_ID } from '../core/commands/command-table.generated.ts';
-import { scriptWrites } from '../core/scripts/script-flags.ts';
-import { SLOW_PATH } from '../core/client/session.ts';
+import { concernsValues } from '../protocol/compressed-arguments.ts';
+import { scriptWrites } from './script-flags.ts';
+import { SLOW_PATH } from '../session/session.ts';
 import type { Client, AnsweredClient, Span } from '../request/proxy-context.ts';
 
 // Cold path: only for READONLY and READWRITE.

@@ -1,16 +1,21 @@
-import { wordAt } from '../core/commands/command-argument.ts';
+import {
+  COMMAND_FLAG,
+  findKeys,
+  hasFlag,
+  isScriptCall,
+  KeyPositions,
+  resolveCommand,
+  wordAt,
+} from '@undermoon/commands';
 import { RequestScanner } from '@undermoon/resp';
 import { keySlot } from '@undermoon/slots';
-import { findKeys, KeyPositions } from '../core/commands/command-keys.ts';
-import { hasFlag, isScriptCall, resolveCommand } from '../core/commands/command-lookup.ts';
-import { COMMAND_FLAG } from '../core/commands/command-table.generated.ts';
-import type { LostUnit } from '../core/backend/resend-rules.ts';
+import type { LostUnit } from '../backend/resend-rules.ts';
 import {
   execAbortReply,
   REPLY_CROSSSLOT,
   REPLY_SLOT_DOWN,
   REPLY_TRANSACTION_APART,
-} from '../core/text/replies.ts';
+} from '../protocol/replies.ts';
 import type { BackendConnection, ReplySink } from '../backend/backend-connection.ts';
 import type { BackendGroup } from '../backend/backend-pool.ts';
 import { lossReply } from '../backend/loss-reply.ts';

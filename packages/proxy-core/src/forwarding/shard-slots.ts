@@ -1,10 +1,9 @@
+import { COMMAND_ID, SLOT_NONE, SLOTS_DIFFER } from '@undermoon/commands';
 import type { RequestScanner } from '@undermoon/resp';
 import { keySlot } from '@undermoon/slots';
-import { SLOT_NONE, SLOTS_DIFFER } from '../core/commands/command-keys.ts';
-import { splitOf } from '../core/commands/split-command.ts';
-import { COMMAND_ID } from '../core/commands/command-table.generated.ts';
-import { REPLY_TRANSACTION_APART } from '../core/text/replies.ts';
-import { SLOT_HELD, SLOT_UNCOVERED } from '../core/routing/routing-table.ts';
+import { splitOf } from '../protocol/split-command.ts';
+import { REPLY_TRANSACTION_APART } from '../protocol/replies.ts';
+import { SLOT_HELD, SLOT_UNCOVERED } from '../routing/routing-table.ts';
 import type { Client, ProxyContext } from '../request/proxy-context.ts';
 import type { Routes } from '../request/routes.ts';
 

@@ -1,10 +1,10 @@
-import { COMMAND_ID } from '../core/commands/command-table.generated.ts';
-import { shortened, withoutPasswords } from '../core/diagnostics/slow-log.ts';
+import { COMMAND_ID } from '@undermoon/commands';
+import { shortened, withoutPasswords } from '../stats/slow-log.ts';
 import { lossReply } from '../backend/loss-reply.ts';
 import type { BackendConnection, ReplySink } from '../backend/backend-connection.ts';
 import type { BackendGroup } from '../backend/backend-pool.ts';
 import { forwardOver } from './forward-over.ts';
-import { COMMANDS_PROCESSED } from '../core/diagnostics/loop-counters.ts';
+import { COMMANDS_PROCESSED } from '../stats/loop-counters.ts';
 import type { BackendLoss, CommandOwner } from '../backend/lost-replies.ts';
 import type { Client, Span } from '../request/proxy-context.ts';
 

@@ -1,5 +1,4 @@
-import { isFannedOut } from '../core/commands/command-lookup.ts';
-import { COMMAND_FAMILY, COMMAND_ID, FAMILY } from '../core/commands/command-table.generated.ts';
+import { COMMAND_FAMILY, COMMAND_ID, FAMILY, isFannedOut } from '@undermoon/commands';
 import type { Client } from '../request/proxy-context.ts';
 import { isAnyHeld } from './shard-slots.ts';
 

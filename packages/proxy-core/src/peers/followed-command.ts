@@ -1,13 +1,20 @@
-import { wordAt } from '../core/commands/command-argument.ts';
+import {
+  isScriptCall,
+  locateKeys,
+  lookupCommand,
+  resolveSubcommand,
+  SLOT_NONE,
+  slotOfKeys,
+  wordAt,
+} from '@undermoon/commands';
 import {
   type Compression,
   concernsValues,
   decodeReply,
   type ValueCodec,
-} from '../core/commands/compressed-arguments.ts';
-import { isScriptCall, lookupCommand, resolveSubcommand } from '../core/commands/command-lookup.ts';
-import { type Redirection, redirectionOf } from '../core/routing/read-redirection.ts';
-import { errorReply } from '../core/text/replies.ts';
+} from '../protocol/compressed-arguments.ts';
+import { type Redirection, redirectionOf } from '../routing/read-redirection.ts';
+import { errorReply } from '../protocol/replies.ts';
 import type { BackendConnection } from '../backend/backend-connection.ts';
 import type { BackendLoss } from '../backend/lost-replies.ts';
 import type { BackendGroup } from '../backend/backend-pool.ts';
@@ -22,7 +29,6 @@ import {
   storedForm,
   valueRefusal,
 } from '../forwarding/compressed-values.ts';
-import { locateKeys, SLOT_NONE, slotOfKeys } from '../core/commands/command-keys.ts';
 import { learnedSlot } from '../forwarding/learned-lookup.ts';
 
 const ERROR_MARKER = 0x2d;

@@ -1,11 +1,11 @@
 import { ReplyStream, scanReply } from '@undermoon/resp';
-import { redirectionOf } from '../core/routing/read-redirection.ts';
-import { errorReply } from '../core/text/replies.ts';
+import { redirectionOf } from '../routing/read-redirection.ts';
+import { errorReply } from '../protocol/replies.ts';
 import type { BackendConnection, ReplySink } from '../backend/backend-connection.ts';
 import type { BackendLoss, CommandOwner } from '../backend/lost-replies.ts';
 import { lossReply } from '../backend/loss-reply.ts';
 import { followCommand, type Refused } from './followed-command.ts';
-import { CLIENTS_OVER_OUTPUT } from '../core/diagnostics/loop-counters.ts';
+import { CLIENTS_OVER_OUTPUT } from '../stats/loop-counters.ts';
 import type { Client, FinishReply } from '../request/proxy-context.ts';
 
 const ERROR_MARKER = 0x2d;

@@ -1,6 +1,6 @@
+import { argumentIs } from '@undermoon/commands';
 import type { RequestScanner } from '@undermoon/resp';
-import { argumentIs } from '../core/commands/command-argument.ts';
-import { REPLY_OK } from '../core/text/replies.ts';
+import { REPLY_OK } from '../protocol/replies.ts';
 import type { Client, Span } from '../request/proxy-context.ts';
 
 /** The first command to another proxy, so that it answers with redirections: see `takeRedirectRequest`. */

@@ -1,5 +1,5 @@
-import { isNamed, type Redirection } from '../core/routing/read-redirection.ts';
-import { errorReply, execAbortReply, REPLY_TRANSACTION_APART } from '../core/text/replies.ts';
+import { isNamed, type Redirection } from '../routing/read-redirection.ts';
+import { errorReply, execAbortReply, REPLY_TRANSACTION_APART } from '../protocol/replies.ts';
 import type { BackendConnection } from '../backend/backend-connection.ts';
 import { PeerReplies } from './followed-replies.ts';
 import type {

@@ -1,5 +1,5 @@
-import { type Redirection, redirectionOf } from '../core/routing/read-redirection.ts';
-import { errorReply } from '../core/text/replies.ts';
+import { type Redirection, redirectionOf } from '../routing/read-redirection.ts';
+import { errorReply } from '../protocol/replies.ts';
 import type { BackendConnection } from '../backend/backend-connection.ts';
 import { GatheringSink, tooLargeReply } from '../request/whole-reply-sink.ts';
 import { lossReply } from '../backend/loss-reply.ts';

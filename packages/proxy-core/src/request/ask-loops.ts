@@ -1,4 +1,4 @@
-import type { LoopAnswer, LoopQuestion } from '../core/loops/loop-question.ts';
+import type { LoopAnswer, LoopQuestion } from '../session/loop-question.ts';
 import { answerLater } from './answer-later.ts';
 import type { AnsweredClient } from './proxy-context.ts';
 

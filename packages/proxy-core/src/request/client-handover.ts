@@ -1,5 +1,5 @@
-import type { PortKind } from '../core/routing/connection-label.ts';
-import type { SessionFacts } from '../core/client/session.ts';
+import type { PortKind } from '../routing/connection-label.ts';
+import type { SessionFacts } from '../session/session.ts';
 import type { AcceptedConnection } from '../sockets/transport.ts';
 
 /** A client that moves to another event loop. */

@@ -1,9 +1,9 @@
-import type { RoutingTable } from '../core/routing/routing-table.ts';
-import type { TrackingOptions } from '../core/pubsub/tracking-options.ts';
+import type { RoutingTable } from '../routing/routing-table.ts';
+import type { TrackingOptions } from '../session/tracking-options.ts';
 import type { BackendConnection } from '../backend/backend-connection.ts';
 import type { BackendGroup } from '../backend/backend-pool.ts';
 import type { Reservation, ReservationHolder } from '../backend/dedicated-pool.ts';
-import { hasLostSlots } from '../core/routing/held-slots.ts';
+import { hasLostSlots } from '../routing/held-slots.ts';
 
 /**
  * The additional state of a client that tracks keys. It has connections of its own, so that each server knows what it

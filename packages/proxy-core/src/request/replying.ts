@@ -1,4 +1,4 @@
-import type { Session } from '../core/client/session.ts';
+import type { Session } from '../session/session.ts';
 
 /** Whoever gets the reply to a command. */
 export interface Replying {

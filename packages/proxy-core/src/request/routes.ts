@@ -1,6 +1,6 @@
-import type { Compression } from '../core/commands/compressed-arguments.ts';
-import type { PortKind } from '../core/routing/connection-label.ts';
-import type { RoutingTable } from '../core/routing/routing-table.ts';
+import type { Compression } from '../protocol/compressed-arguments.ts';
+import type { PortKind } from '../routing/connection-label.ts';
+import type { RoutingTable } from '../routing/routing-table.ts';
 import type { BackendGroup } from '../backend/backend-pool.ts';
 
 /** Where commands go. All of these fields change together, between two chunks of input. */

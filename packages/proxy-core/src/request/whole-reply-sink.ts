@@ -1,5 +1,5 @@
-import { GatheredReply, GatheringRoom } from '../core/many-servers/gathered-reply.ts';
-import { errorReply } from '../core/text/replies.ts';
+import { GatheredReply, GatheringRoom } from '../protocol/gathered-reply.ts';
+import { errorReply } from '../protocol/replies.ts';
 import type { BackendConnection, ReplySink } from '../backend/backend-connection.ts';
 import type { BackendLoss, CommandOwner } from '../backend/lost-replies.ts';
 import type { Client, ProxyContext } from './proxy-context.ts';

@@ -1,4 +1,4 @@
-import { eitherOf, type SlotMarks } from '../core/routing/held-slots.ts';
+import { eitherOf, type SlotMarks } from '../routing/held-slots.ts';
 import type { Waiting } from '../request/waiting.ts';
 
 /**

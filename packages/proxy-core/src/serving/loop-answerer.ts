@@ -6,12 +6,12 @@ import {
   type LiveSettings,
   type LoopAnswer,
   type LoopQuestion,
-} from '../core/loops/loop-question.ts';
+} from '../session/loop-question.ts';
 import type { LoopClients } from '../commands/local/client-directory.ts';
-import { invalidationFor } from '../core/pubsub/invalidation.ts';
+import { invalidationFor } from '../commands/tracking/invalidation.ts';
 import type { AllLoops, Client, ProxyContext } from '../request/proxy-context.ts';
 import { forgetScripts, noteLoaded } from '../commands/scripts/script-broadcast.ts';
-import { COMMANDS_PROCESSED } from '../core/diagnostics/loop-counters.ts';
+import { COMMANDS_PROCESSED } from '../stats/loop-counters.ts';
 
 /**
  * Answers questions to all event loops for one of them. If the proxy has a single event loop, it is also the

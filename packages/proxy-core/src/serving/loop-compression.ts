@@ -1,6 +1,6 @@
 import type { CompressionStrategy } from '@undermoon/cluster-meta';
 import type { Logger } from '@undermoon/runtime';
-import type { Compression, ValueCodec } from '../core/commands/compressed-arguments.ts';
+import type { Compression, ValueCodec } from '../protocol/compressed-arguments.ts';
 import { loadZstdCodec } from './zstd-codec.ts';
 
 /** Compression for one event loop. The codec is loaded once, when a cluster first needs it. */

@@ -1,10 +1,10 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
-import type { Compression } from '../core/commands/compressed-arguments.ts';
-import { type SlotMarks, withHeld } from '../core/routing/held-slots.ts';
-import { replicaTableOf, tableOfCopies } from '../core/routing/replica-slots.ts';
-import { peerAddressesOf, plainTableOf, type RoutingTable } from '../core/routing/routing-table.ts';
+import type { Compression } from '../protocol/compressed-arguments.ts';
+import { type SlotMarks, withHeld } from '../routing/held-slots.ts';
+import { replicaTableOf, tableOfCopies } from '../routing/replica-slots.ts';
+import { peerAddressesOf, plainTableOf, type RoutingTable } from '../routing/routing-table.ts';
 import type { BackendGroup } from '../backend/backend-pool.ts';
-import type { PortAddresses } from '../core/routing/port-addresses.ts';
+import type { PortAddresses } from '../routing/port-addresses.ts';
 import type { ProxyContext, SessionMode, Balancer } from '../request/proxy-context.ts';
 
 /** Returns the connections to these servers, in the same order. */

@@ -1,16 +1,16 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
+import { KeyPositions } from '@undermoon/commands';
 import { RequestScanner } from '@undermoon/resp';
 import type { Logger } from '@undermoon/runtime';
-import type { PortKind } from '../core/routing/connection-label.ts';
-import { KeyPositions } from '../core/commands/command-keys.ts';
-import { DeniedLogins } from '../core/diagnostics/denied-logins.ts';
-import { awaitedSlots, type SlotMarks } from '../core/routing/held-slots.ts';
-import type { PortAddresses } from '../core/routing/port-addresses.ts';
-import { EMPTY_TABLE, type RoutingTable } from '../core/routing/routing-table.ts';
-import { ScriptCache } from '../core/scripts/script-cache.ts';
-import { Session } from '../core/client/session.ts';
-import { SlowLog } from '../core/diagnostics/slow-log.ts';
-import type { ProxyOptions } from '../options.ts';
+import type { PortKind } from '../routing/connection-label.ts';
+import { DeniedLogins } from '../auth/denied-logins.ts';
+import { awaitedSlots, type SlotMarks } from '../routing/held-slots.ts';
+import type { PortAddresses } from '../routing/port-addresses.ts';
+import { EMPTY_TABLE, type RoutingTable } from '../routing/routing-table.ts';
+import { ScriptCache } from '../session/script-cache.ts';
+import { Session } from '../session/session.ts';
+import { SlowLog } from '../stats/slow-log.ts';
+import type { ProxyOptions } from '../options/options.ts';
 import type { BackendConnection, BackendEndpoint } from '../backend/backend-connection.ts';
 import type { BackendCredentials } from '../backend/backend-greeting.ts';
 import { BackendPool, backendStatsOf } from '../backend/backend-pool.ts';
@@ -27,11 +27,7 @@ import { LoopClients } from '../commands/local/client-directory.ts';
 import { HeldClients } from './held-clients.ts';
 import { LoopAnswerer } from './loop-answerer.ts';
 import { LoopCompression } from './loop-compression.ts';
-import {
-  CLIENTS_ACTIVE,
-  CLIENTS_CLOSED,
-  CLIENTS_OVER_OUTPUT,
-} from '../core/diagnostics/loop-counters.ts';
+import { CLIENTS_ACTIVE, CLIENTS_CLOSED, CLIENTS_OVER_OUTPUT } from '../stats/loop-counters.ts';
 import { PortContexts } from './port-contexts.ts';
 import { LoadWatch } from '../event-loop/load-watch.ts';
 import type {
@@ -49,7 +45,7 @@ import { Redirects } from '../peers/redirects.ts';
 import { ToldMoves } from './told-moves.ts';
 import type { AcceptedConnection } from '../sockets/transport.ts';
 import { TrackingClients } from '../request/client-tracking.ts';
-import type { BackendStats, DedicatedStats, PubsubStats } from '../core/diagnostics/proxy-stats.ts';
+import type { BackendStats, DedicatedStats, PubsubStats } from '../stats/proxy-stats.ts';
 import { RefusedClients } from '../sockets/listener.ts';
 
 export interface ServingLoopParts {

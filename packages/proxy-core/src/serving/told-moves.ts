@@ -1,5 +1,5 @@
-import { type Departure, departurePush } from '../core/routing/departures.ts';
-import type { RoutingTable } from '../core/routing/routing-table.ts';
+import { type Departure, departurePush } from '../routing/departures.ts';
+import type { RoutingTable } from '../routing/routing-table.ts';
 import type { Client } from '../request/proxy-context.ts';
 import type { PortContexts } from './port-contexts.ts';
 

@@ -1,21 +1,20 @@
 import { hash } from 'node:crypto';
 import { type NodeAddress, parseNodeAddress, parseSetCluster } from '@undermoon/cluster-meta';
+import { isArityOk, lookupCommand, singleKeyIndex } from '@undermoon/commands';
 import { encodeCommand, type RequestScanner, scanReply } from '@undermoon/resp';
 import { keySlot } from '@undermoon/slots';
-import type { CommandHeads } from '../core/commands/command-heads.ts';
-import { isArityOk, singleKeyIndex } from '../core/commands/command-keys.ts';
-import { lookupCommand } from '../core/commands/command-lookup.ts';
-import { withMovedSlots } from '../core/migration/task-routes.ts';
-import type { SlotMarks } from '../core/routing/held-slots.ts';
+import type { CommandHeads } from '../event-loop/command-heads.ts';
+import { withMovedSlots } from '../node/migration/task-routes.ts';
+import type { SlotMarks } from '../routing/held-slots.ts';
 import {
   buildRoutingTable,
   EMPTY_TABLE,
   peerTargetOf,
   type RoutingTable,
-} from '../core/routing/routing-table.ts';
+} from '../routing/routing-table.ts';
 import { ClusterReplies } from '../control/cluster-replies.ts';
 import { wordsFrom } from '../control/command-words.ts';
-import { shareTable, takeTable } from '../core/routing/shared-table.ts';
+import { shareTable, takeTable } from '../routing/shared-table.ts';
 
 interface WarmLoop {
   readonly scanner: RequestScanner;

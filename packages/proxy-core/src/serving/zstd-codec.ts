@@ -1,5 +1,5 @@
 import { Buffer } from 'node:buffer';
-import type { ValueCodec } from '../core/commands/compressed-arguments.ts';
+import type { ValueCodec } from '../protocol/compressed-arguments.ts';
 
 /** Each frame begins with these bytes (RFC 8878, section 3.1.1). */
 const MAGIC = Uint8Array.of(0x28, 0xb5, 0x2f, 0xfd);

@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import net from 'node:net';
 import os from 'node:os';
 import path from 'node:path';
-import { type ConnectionLabel, labelOf, labelText } from '../core/routing/connection-label.ts';
+import { type ConnectionLabel, labelOf, labelText } from '../routing/connection-label.ts';
 import { hasMethods, loadBinding } from './runtime-binding.ts';
 import type { AcceptedConnection } from './transport.ts';
 

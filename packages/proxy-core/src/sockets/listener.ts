@@ -9,7 +9,7 @@ import {
   IGNORING_HANDLER,
   type Transport,
 } from './transport.ts';
-import { REPLY_MAX_CLIENTS } from '../core/text/replies.ts';
+import { REPLY_MAX_CLIENTS } from '../protocol/replies.ts';
 
 /**
  * When all clients come back at the same moment, accepting several at a time lets more of their first requests share

@@ -1,7 +1,7 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
-import type { PortKind } from '../core/routing/connection-label.ts';
+import type { PortKind } from '../routing/connection-label.ts';
 import { Listener } from './listener.ts';
-import type { PortAddresses } from '../core/routing/port-addresses.ts';
+import type { PortAddresses } from '../routing/port-addresses.ts';
 import { type AcceptedConnection, IGNORING_HANDLER, type TransportFactory } from './transport.ts';
 
 /** A connection that was accepted before anybody could serve it. */

@@ -1,4 +1,4 @@
-import { type LoopAnswer, type LoopQuestion, mergeAnswers } from '../core/loops/loop-question.ts';
+import { type LoopAnswer, type LoopQuestion, mergeAnswers } from '../session/loop-question.ts';
 import type { LoopThread } from './loop-thread.ts';
 import type { AllLoops } from '../request/proxy-context.ts';
 

@@ -1,7 +1,7 @@
 import os from 'node:os';
-import { clientsToMove, needsAnotherLoop, type BalanceKind } from '../core/loops/balance-policy.ts';
+import { clientsToMove, needsAnotherLoop, type BalanceKind } from '../event-loop/balance-policy.ts';
 import { BusyMeter } from '../event-loop/busy-meter.ts';
-import { CLIENTS_CLOSED, type LoopCounters } from '../core/diagnostics/loop-counters.ts';
+import { CLIENTS_CLOSED, type LoopCounters } from '../stats/loop-counters.ts';
 import type { LoopThread } from './loop-thread.ts';
 import type { Client, Balancer } from '../request/proxy-context.ts';
 import type { RequestGathering } from '../event-loop/request-batching.ts';

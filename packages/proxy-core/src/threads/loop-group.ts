@@ -1,8 +1,8 @@
-import type { PortKind } from '../core/routing/connection-label.ts';
-import type { RoutingTable } from '../core/routing/routing-table.ts';
-import type { LoopAnswer, LoopQuestion } from '../core/loops/loop-question.ts';
+import type { PortKind } from '../routing/connection-label.ts';
+import type { RoutingTable } from '../routing/routing-table.ts';
+import type { LoopAnswer, LoopQuestion } from '../session/loop-question.ts';
 import { ClientBalancer, type ClientBalancerParts, clientsOf } from './client-balancer.ts';
-import type { LoopCounters } from '../core/diagnostics/loop-counters.ts';
+import type { LoopCounters } from '../stats/loop-counters.ts';
 import type { LoopQuestions } from './ask-every-loop.ts';
 import type { LoopThread } from './loop-thread.ts';
 import type { ServingLoop } from '../serving/serving-loop.ts';
@@ -14,7 +14,7 @@ import {
   type PubsubStats,
   addCounts,
   mergeBackends,
-} from '../core/diagnostics/proxy-stats.ts';
+} from '../stats/proxy-stats.ts';
 
 /**
  * The event loops of one proxy. The first one, on which this runs, accepts clients and makes all decisions. Each

@@ -1,13 +1,13 @@
 import type { MessagePort } from 'node:worker_threads';
 import type { LogFields } from '@undermoon/runtime';
-import type { SlotMarks } from '../core/routing/held-slots.ts';
-import type { LoopAnswer, LoopQuestion } from '../core/loops/loop-question.ts';
-import type { PortAddresses } from '../core/routing/port-addresses.ts';
-import type { ProxyOptions } from '../options.ts';
+import type { SlotMarks } from '../routing/held-slots.ts';
+import type { LoopAnswer, LoopQuestion } from '../session/loop-question.ts';
+import type { PortAddresses } from '../routing/port-addresses.ts';
+import type { ProxyOptions } from '../options/options.ts';
 import type { ControlSession } from '../control/control-state.ts';
 import type { ClientHandover } from '../request/client-handover.ts';
-import type { BackendStats, DedicatedStats, PubsubStats } from '../core/diagnostics/proxy-stats.ts';
-import type { SharedTable } from '../core/routing/shared-table.ts';
+import type { BackendStats, DedicatedStats, PubsubStats } from '../stats/proxy-stats.ts';
+import type { SharedTable } from '../routing/shared-table.ts';
 
 /** The options that another thread needs. Functions and objects with methods cannot be sent to it. */
 export type LoopOptions = Omit<ProxyOptions, 'logger' | 'clock' | 'onShutdown' | 'onFailure'>;

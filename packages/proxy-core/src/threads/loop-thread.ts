@@ -1,7 +1,7 @@
 import { MessageChannel, type MessagePort, type Transferable, Worker } from 'node:worker_threads';
 import type { Logger } from '@undermoon/runtime';
-import type { PortKind } from '../core/routing/connection-label.ts';
-import type { LoopAnswer, LoopQuestion } from '../core/loops/loop-question.ts';
+import type { PortKind } from '../routing/connection-label.ts';
+import type { LoopAnswer, LoopQuestion } from '../session/loop-question.ts';
 import { type HandleSender, openHandleChannel } from '../sockets/handle-channel.ts';
 import type {
   SignalMessage,
@@ -14,7 +14,7 @@ import type {
 import type { ClientHandover } from '../request/client-handover.ts';
 import type { AcceptedConnection, TransportFactory } from '../sockets/transport.ts';
 import { isSendingWorking } from './handle-passing-check.ts';
-import { NO_DEDICATED, NO_PUBSUB } from '../core/diagnostics/proxy-stats.ts';
+import { NO_DEDICATED, NO_PUBSUB } from '../stats/proxy-stats.ts';
 
 // It only ends threads that hang. A thread that fails reports that itself. A slow one on a busy machine is worth
 // waiting for, because without it the process would have one event loop until its end.

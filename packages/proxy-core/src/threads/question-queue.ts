@@ -1,4 +1,4 @@
-import type { LoopQuestion } from '../core/loops/loop-question.ts';
+import type { LoopQuestion } from '../session/loop-question.ts';
 
 interface Waiting {
   readonly number: number;

@@ -1,6 +1,6 @@
 import type { MessagePort } from 'node:worker_threads';
 import { encodeCommand, type RequestScanner, type RespLimits } from '@undermoon/resp';
-import type { Fields } from '../core/diagnostics/info.ts';
+import type { Fields } from '../stats/info.ts';
 import { OWN_SESSION, sessionOf, wordsIn } from '../control/local-admin.ts';
 import type { LoopReport, LoopAsk } from './loop-messages.ts';
 import type { AdminCommands, AnsweredClient, Span } from '../request/proxy-context.ts';

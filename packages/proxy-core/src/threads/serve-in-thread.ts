@@ -1,15 +1,15 @@
 import { type MessagePort, receiveMessageOnPort } from 'node:worker_threads';
 import type { LogFields, Logger } from '@undermoon/runtime';
 import { systemClock } from '@undermoon/runtime/node';
-import type { ConnectionLabel } from '../core/routing/connection-label.ts';
-import type { ProxyOptions } from '../options.ts';
+import type { ConnectionLabel } from '../routing/connection-label.ts';
+import type { ProxyOptions } from '../options/options.ts';
 import { chooseTransports } from '../sockets/choose-transports.ts';
 import { DataLoop } from '../event-loop/data-loop.ts';
 import { ServingPermit } from '../event-loop/serving-permit.ts';
 import { ControlSignal } from '../event-loop/control-signal.ts';
 import { receiveHandles } from '../sockets/handle-channel.ts';
 import type { Arrival, LoopBoot, LoopOrder, LoopReport, SignalMessage } from './loop-messages.ts';
-import { CLIENTS_CLOSED } from '../core/diagnostics/loop-counters.ts';
+import { CLIENTS_CLOSED } from '../stats/loop-counters.ts';
 import { QuestionQueue } from './question-queue.ts';
 import { RemoteQuestions } from './ask-every-loop.ts';
 import { RemoteAdmin } from './remote-admin.ts';
@@ -17,7 +17,7 @@ import { ServingLoop } from '../serving/serving-loop.ts';
 import type { AcceptedConnection } from '../sockets/transport.ts';
 import { echoTrial } from './handle-passing-check.ts';
 import { warmUp, warmUpSwap } from '../serving/warm-up.ts';
-import { takeTable } from '../core/routing/shared-table.ts';
+import { takeTable } from '../routing/shared-table.ts';
 
 const REPORT_MS = 100;
 

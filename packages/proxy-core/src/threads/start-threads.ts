@@ -1,6 +1,6 @@
 import { isMainThread } from 'node:worker_threads';
-import type { ProxyOptions } from '../options.ts';
-import { LoopCounters } from '../core/diagnostics/loop-counters.ts';
+import type { ProxyOptions } from '../options/options.ts';
+import { LoopCounters } from '../stats/loop-counters.ts';
 import type { LoopOptions } from './loop-messages.ts';
 import { LOOP_WORKER, LoopThread, type LoopThreadEvents } from './loop-thread.ts';
 import type { TransportFactory } from '../sockets/transport.ts';

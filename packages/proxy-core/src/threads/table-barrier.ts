@@ -1,17 +1,17 @@
 import type { CancelTimer, Clock, Logger } from '@undermoon/runtime';
-import { changedSlots } from '../core/routing/held-slots.ts';
-import { EMPTY_TABLE, type RoutingTable } from '../core/routing/routing-table.ts';
+import { changedSlots } from '../routing/held-slots.ts';
+import { EMPTY_TABLE, type RoutingTable } from '../routing/routing-table.ts';
 import {
   BARRIER_IDLE,
   type BarrierEffect,
   type BarrierEvent,
   type BarrierState,
   stepBarrier,
-} from '../core/loops/swap-barrier.ts';
+} from './swap-barrier.ts';
 import type { SignalMessage } from './loop-messages.ts';
 import type { LoopThread } from './loop-thread.ts';
 import type { ServingLoop } from '../serving/serving-loop.ts';
-import { shareTable } from '../core/routing/shared-table.ts';
+import { shareTable } from '../routing/shared-table.ts';
 
 export interface TableBarrierParts {
   /** The event loop on which this runs. */

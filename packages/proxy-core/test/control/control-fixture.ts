@@ -1,12 +1,12 @@
-import { COMMANDS_PROCESSED } from '../../src/core/diagnostics/loop-counters.ts';
+import { COMMANDS_PROCESSED } from '../../src/stats/loop-counters.ts';
 import { parseNodeAddress } from '@undermoon/cluster-meta';
 import { RespWriter } from '@undermoon/resp';
 import { silentLogger, type LogFields, type Logger } from '@undermoon/runtime';
 import { systemClock } from '@undermoon/runtime/node';
-import { integerParameter, readOnlyParameter } from '../../src/core/diagnostics/config-table.ts';
+import { integerParameter, readOnlyParameter } from '../../src/control/config-table.ts';
 import { createProxyControl, type ProxyControl } from '../../src/control/proxy-control.ts';
 import type { ReplicationSettings } from '../../src/control/control-state.ts';
-import type { ProxyStats } from '../../src/core/diagnostics/proxy-stats.ts';
+import type { ProxyStats } from '../../src/stats/proxy-stats.ts';
 
 /** A proxy that has hardly done anything. */
 export const NO_STATS: ProxyStats = {

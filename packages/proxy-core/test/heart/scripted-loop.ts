@@ -4,11 +4,11 @@ import { parseSetCluster } from '@undermoon/cluster-meta';
 import { encodeCommand } from '@undermoon/resp';
 import { silentLogger } from '@undermoon/runtime';
 import { LocalAdmin } from '../../src/control/local-admin.ts';
-import { buildRoutingTable } from '../../src/core/routing/routing-table.ts';
+import { buildRoutingTable } from '../../src/routing/routing-table.ts';
 import { ControlSignal } from '../../src/event-loop/control-signal.ts';
 import { DataLoop } from '../../src/event-loop/data-loop.ts';
-import { LoopCounters } from '../../src/core/diagnostics/loop-counters.ts';
-import { type ProxyServerOptions, resolveOptions } from '../../src/options.ts';
+import { LoopCounters } from '../../src/stats/loop-counters.ts';
+import { type ProxyServerOptions, resolveOptions } from '../../src/options/options.ts';
 import { ServingLoop } from '../../src/serving/serving-loop.ts';
 import type { Arena, Slab } from '../../src/sockets/slab.ts';
 import type {

@@ -7,8 +7,8 @@ import {
   type MoveRecord,
   parseRecord,
   type RecordEntry,
-} from '../../src/core/migration/task-record.ts';
-import { RecordStore } from '../../src/migration/record-store.ts';
+} from '../../src/node/migration/task-record.ts';
+import { RecordStore } from '../../src/node/migration/record-store.ts';
 import { valueOf } from './move-fixture.ts';
 
 const KEY = 'undermoon:moves';

@@ -10,13 +10,13 @@ import {
   buildRoutingTable,
   EMPTY_TABLE,
   type RoutingTable,
-} from '../../src/core/routing/routing-table.ts';
-import { resolveOptions } from '../../src/options.ts';
+} from '../../src/routing/routing-table.ts';
+import { resolveOptions } from '../../src/options/options.ts';
 import { LocalAdmin } from '../../src/control/local-admin.ts';
 import { chooseTransports } from '../../src/sockets/choose-transports.ts';
 import { DataLoop } from '../../src/event-loop/data-loop.ts';
 import { ControlSignal } from '../../src/event-loop/control-signal.ts';
-import { LoopCounters } from '../../src/core/diagnostics/loop-counters.ts';
+import { LoopCounters } from '../../src/stats/loop-counters.ts';
 import { ServingLoop } from '../../src/serving/serving-loop.ts';
 import { controlAt } from '../control/control-fixture.ts';
 

@@ -5,7 +5,7 @@ import { RawClient, startRedis } from '@undermoon/testkit';
 import { Cluster } from 'ioredis';
 import { expect, test } from 'vitest';
 import { createProxyServer } from '../program-proxy.ts';
-import { resolveOptions } from '../../src/options.ts';
+import { resolveOptions } from '../../src/options/options.ts';
 import { chooseTransports } from '../../src/sockets/choose-transports.ts';
 import { DataLoop } from '../../src/event-loop/data-loop.ts';
 import type { LoopThread } from '../../src/threads/loop-thread.ts';

@@ -2,7 +2,7 @@ import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { parseNodeAddress, type NodeAddress } from '@undermoon/cluster-meta';
 import { until } from '@undermoon/e2e/until';
-import { startSlotCopy } from '@undermoon/proxy-core/migration/slot-copy';
+import { startSlotCopy } from '@undermoon/migration';
 import { textOf, type RespValue } from '@undermoon/resp';
 import { silentLogger } from '@undermoon/runtime';
 import { systemClock } from '@undermoon/runtime/node';

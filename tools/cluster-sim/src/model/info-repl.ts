@@ -1,6 +1,6 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
-import { historyWord, type History } from '@undermoon/proxy-core/core/replication/history';
-import type { ObservedRole } from '@undermoon/proxy-core/core/replication/replication';
+import { historyWord, type History } from '@undermoon/proxy-core/internal/node/replication/history';
+import type { ObservedRole } from '@undermoon/proxy-core/internal/node/replication/replication';
 import type { RespValue } from '@undermoon/resp';
 
 /** What a proxy says of a server beside it. */

@@ -6,8 +6,8 @@ import {
   replicaSightOf,
   verdictBy,
   type MemoryVerdict,
-} from '@undermoon/proxy-core/core/replication/restarted-master';
-import type { ObservedRole } from '@undermoon/proxy-core/core/replication/replication';
+} from '@undermoon/proxy-core/internal/node/replication/restarted-master';
+import type { ObservedRole } from '@undermoon/proxy-core/internal/node/replication/replication';
 import type { RespValue } from '@undermoon/resp';
 import type { RedisServer } from './redis-server.ts';
 

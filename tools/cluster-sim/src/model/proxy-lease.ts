@@ -7,18 +7,18 @@ import {
   passTime,
   startElapsed,
   type ElapsedTime,
-} from '@undermoon/proxy-core/core/lease/elapsed-time';
+} from '@undermoon/proxy-core/internal/node/lease/elapsed-time';
 import {
   stepLease,
   UNARMED,
   type LeaseEvent,
   type LeaseState,
-} from '@undermoon/proxy-core/core/lease/lease';
+} from '@undermoon/proxy-core/internal/node/lease/lease';
 import {
   verdictOfOthers,
   verdictOfPartners,
   type Witness,
-} from '@undermoon/proxy-core/core/lease/witness';
+} from '@undermoon/proxy-core/internal/node/replication/witness';
 import type { Network, Process } from '@undermoon/sim';
 
 /** Another proxy, as far as it can be asked. */

@@ -4,8 +4,8 @@
 import type { Epoch, NodeAddress, ProxyMeta, TaggedSlots } from '@undermoon/cluster-meta';
 import { EPOCH_ZERO, setReplOf } from '@undermoon/cluster-meta';
 import type { HeldRoles } from '@undermoon/broker-core/core/state/held-roles';
-import { partnersOf } from '@undermoon/proxy-core/core/lease/witness';
-import { checkMetadata } from '@undermoon/proxy-core/core/routing/metadata-epoch';
+import { partnersOf } from '@undermoon/proxy-core/internal/node/replication/witness';
+import { checkMetadata } from '@undermoon/proxy-core/internal/routing/metadata-epoch';
 import type { RespValue } from '@undermoon/resp';
 import { Process, type Machine, type Network } from '@undermoon/sim';
 import { infoReplOf, type ServerStatus } from './info-repl.ts';

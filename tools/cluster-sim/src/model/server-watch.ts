@@ -2,21 +2,24 @@
 // metadata.
 
 import type { NodeAddress, ReplEntry, ReplPeer } from '@undermoon/cluster-meta';
-import { copyReportOf, isMasterBy } from '@undermoon/proxy-core/core/replication/replication-info';
+import {
+  copyReportOf,
+  isMasterBy,
+} from '@undermoon/proxy-core/internal/node/replication/replication-info';
 import {
   healthOf,
   masterOf,
   nextAction,
   NOT_OBSERVED,
   type ObservedRole,
-} from '@undermoon/proxy-core/core/replication/replication';
+} from '@undermoon/proxy-core/internal/node/replication/replication';
 import {
   NO_RECORD,
   recordLook,
   recordWanted,
   recordWord,
   type ServerRecord,
-} from '@undermoon/proxy-core/core/replication/server-record';
+} from '@undermoon/proxy-core/internal/node/replication/server-record';
 import type { RespValue } from '@undermoon/resp';
 import type { Process } from '@undermoon/sim';
 import type { ServerStatus } from './info-repl.ts';

@@ -7,8 +7,11 @@ import {
   type Position,
   type Takeover,
   type Yielding,
-} from '@undermoon/proxy-core/core/lease/takeover';
-import { isKnownToHalf, type Witness } from '@undermoon/proxy-core/core/lease/witness';
+} from '@undermoon/proxy-core/internal/node/replication/takeover';
+import {
+  isKnownToHalf,
+  type Witness,
+} from '@undermoon/proxy-core/internal/node/replication/witness';
 import type { Network, Process } from '@undermoon/sim';
 import type { RedisServer } from './redis-server.ts';
 import type { ServerWatch } from './server-watch.ts';

@@ -1,9 +1,7 @@
-import { blockingTimeoutMs } from '../../core/commands/blocking-timeout.ts';
-import { SLOT_NONE } from '../../core/commands/command-keys.ts';
-import { hasFlag, resolveCommand } from '../../core/commands/command-lookup.ts';
-import { COMMAND_FLAG } from '../../core/commands/command-table.generated.ts';
-import { redirectionOf } from '../../core/routing/read-redirection.ts';
-import { errorReply, REPLY_SLOT_DOWN } from '../../core/text/replies.ts';
+import { COMMAND_FLAG, hasFlag, resolveCommand, SLOT_NONE } from '@undermoon/commands';
+import { blockingTimeoutMs } from './blocking-timeout.ts';
+import { redirectionOf } from '../../routing/read-redirection.ts';
+import { errorReply, REPLY_SLOT_DOWN } from '../../protocol/replies.ts';
 import type { BackendConnection, ReplySink } from '../../backend/backend-connection.ts';
 import {
   closeConnection,

@@ -1,6 +1,6 @@
-import { REPLY_SLOT_DOWN } from '../../core/text/replies.ts';
-import { minimumOf } from '../../core/many-servers/minimum-reply.ts';
-import { WAIT_CHANNEL } from '../../core/pubsub/pubsub-scope.ts';
+import { MARK_CHANNEL_PREFIX } from '@undermoon/migration';
+import { REPLY_SLOT_DOWN } from '../../protocol/replies.ts';
+import { minimumOf } from '../../protocol/minimum-reply.ts';
 import {
   type Reservation,
   type ReservationHolder,
@@ -15,7 +15,7 @@ const LINE_END = '\r\n';
 
 // This write moves the replication offset of the connection past all earlier writes, because WAIT only waits for the
 // connection's own writes.
-const MARK_OFFSET: readonly string[] = ['PUBLISH', WAIT_CHANNEL, ''];
+const MARK_OFFSET: readonly string[] = ['PUBLISH', `${MARK_CHANNEL_PREFIX}wait`, ''];
 
 /**
  * WAIT and WAITAOF. The client's writes may have gone to any server behind the proxy, so each server waits for its

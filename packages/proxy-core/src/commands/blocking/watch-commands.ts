@@ -1,15 +1,15 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { encodeCommand, type RequestScanner } from '@undermoon/resp';
 import { keySlot } from '@undermoon/slots';
-import { redirectionOf } from '../../core/routing/read-redirection.ts';
+import { redirectionOf } from '../../routing/read-redirection.ts';
 import {
   errorReply,
   REPLY_CROSSSLOT,
   REPLY_OK,
   REPLY_SLOT_DOWN,
   REPLY_TRANSACTION_APART,
-} from '../../core/text/replies.ts';
-import { SLOW_PATH } from '../../core/client/session.ts';
+} from '../../protocol/replies.ts';
+import { SLOW_PATH } from '../../session/session.ts';
 import type { BackendConnection } from '../../backend/backend-connection.ts';
 import {
   closeConnection,

@@ -1,4 +1,5 @@
 import { createHash, randomBytes } from 'node:crypto';
+import { integerOf } from '@undermoon/commands';
 import {
   type PasswordHashes,
   USER,
@@ -6,10 +7,9 @@ import {
   writeAclDryRun,
   writeAclList,
   writeAclUser,
-} from '../../core/commands/acl-reply.ts';
-import { integerOf } from '../../core/commands/command-argument.ts';
-import { changePasswords } from '../../core/client/passwords.ts';
-import { byteErrorReply, errorReply, quotedBytes, REPLY_OK } from '../../core/text/replies.ts';
+} from './acl-reply.ts';
+import { changePasswords } from '../../auth/passwords.ts';
+import { byteErrorReply, errorReply, quotedBytes, REPLY_OK } from '../../protocol/replies.ts';
 import { askLoops } from '../../request/ask-loops.ts';
 import { aclLog } from './acl-log.ts';
 import type { AnsweredClient } from '../../request/proxy-context.ts';

@@ -1,10 +1,10 @@
-import { renderClient } from '../../core/client/client-line.ts';
-import { integerOf } from '../../core/commands/command-argument.ts';
-import type { DeniedLogin } from '../../core/diagnostics/denied-logins.ts';
-import { errorReply, quotedBytes, REPLY_OK } from '../../core/text/replies.ts';
+import { integerOf } from '@undermoon/commands';
+import { renderClient } from '../../session/client-line.ts';
+import type { DeniedLogin } from '../../auth/denied-logins.ts';
+import { errorReply, quotedBytes, REPLY_OK } from '../../protocol/replies.ts';
 import { askLoops } from '../../request/ask-loops.ts';
 import { factsOf } from './client-directory.ts';
-import { LOGINS_DENIED } from '../../core/diagnostics/loop-counters.ts';
+import { LOGINS_DENIED } from '../../stats/loop-counters.ts';
 import type { AnsweredClient } from '../../request/proxy-context.ts';
 import { written } from '../../request/encode-reply.ts';
 

@@ -1,14 +1,14 @@
+import { integerOf } from '@undermoon/commands';
 import { accept, type Outcome, refuse } from '@undermoon/runtime';
-import { integerOf } from '../../core/commands/command-argument.ts';
-import { REDIS_VERSION } from '../../core/diagnostics/info.ts';
+import { REDIS_VERSION } from '../../stats/info.ts';
 import {
   byteErrorReply,
   errorReply,
   quotedBytes,
   REPLY_OK,
   REPLY_SYNTAX,
-} from '../../core/text/replies.ts';
-import { CONTROL_USER, secretEquals } from '../../core/client/secret.ts';
+} from '../../protocol/replies.ts';
+import { CONTROL_USER, secretEquals } from '../../auth/secret.ts';
 import { noteDenied } from './acl-log.ts';
 import { BAD_CLIENT_NAME, isPrintableWord } from './client-command.ts';
 import type { AnsweredClient } from '../../request/proxy-context.ts';

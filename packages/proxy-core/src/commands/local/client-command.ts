@@ -1,13 +1,13 @@
-import { integerOf } from '../../core/commands/command-argument.ts';
+import { integerOf } from '@undermoon/commands';
 import type { Outcome } from '@undermoon/runtime';
 import {
   clientAt,
   type ClientFilter,
   parseKillFilter,
   parseListFilter,
-} from '../../core/client/client-filter.ts';
-import { renderClient } from '../../core/client/client-line.ts';
-import { clientListOf, type LoopAnswer } from '../../core/loops/loop-question.ts';
+} from '../../session/client-filter.ts';
+import { renderClient } from '../../session/client-line.ts';
+import { clientListOf, type LoopAnswer } from '../../session/loop-question.ts';
 import {
   byteErrorReply,
   clientSyntaxReply,
@@ -15,8 +15,8 @@ import {
   quotedBytes,
   REPLY_OK,
   REPLY_SYNTAX,
-} from '../../core/text/replies.ts';
-import { portAddressOf } from '../../core/routing/port-addresses.ts';
+} from '../../protocol/replies.ts';
+import { portAddressOf } from '../../routing/port-addresses.ts';
 import { askLoops } from '../../request/ask-loops.ts';
 import { factsOf } from './client-directory.ts';
 import type { AnsweredClient } from '../../request/proxy-context.ts';

@@ -1,8 +1,8 @@
-import { type ClientFilter, isWanted } from '../../core/client/client-filter.ts';
-import { type ClientFacts, renderClient } from '../../core/client/client-line.ts';
-import { portAddressOf } from '../../core/routing/port-addresses.ts';
-import type { ClientLine } from '../../core/loops/loop-question.ts';
-import { SLOW_PATH } from '../../core/client/session.ts';
+import { type ClientFilter, isWanted } from '../../session/client-filter.ts';
+import { type ClientFacts, renderClient } from '../../session/client-line.ts';
+import { portAddressOf } from '../../routing/port-addresses.ts';
+import type { ClientLine } from '../../session/loop-question.ts';
+import { SLOW_PATH } from '../../session/session.ts';
 import type {
   Client,
   ClientDirectory,

@@ -1,7 +1,7 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import type { RequestScanner } from '@undermoon/resp';
-import { REPLY_OK } from '../../core/text/replies.ts';
-import { isMonitored, monitorLine } from '../../core/diagnostics/monitor-line.ts';
+import { REPLY_OK } from '../../protocol/replies.ts';
+import { isMonitored, monitorLine } from './monitor-line.ts';
 import type { AllLoops, Client, Monitoring, ProxyContext } from '../../request/proxy-context.ts';
 import type { TurnEnd, TurnFlush } from '../../event-loop/turn-flush.ts';
 import { ScriptCalls } from './script-calls.ts';

@@ -1,7 +1,6 @@
+import { argumentsOf, COMMAND_ID } from '@undermoon/commands';
 import type { RequestScanner } from '@undermoon/resp';
-import { argumentsOf } from '../../core/commands/command-argument.ts';
-import { COMMAND_ID } from '../../core/commands/command-table.generated.ts';
-import { REPLY_OK, REPLY_RESET, REPLY_SYNTAX } from '../../core/text/replies.ts';
+import { REPLY_OK, REPLY_RESET, REPLY_SYNTAX } from '../../protocol/replies.ts';
 import { setReadonly } from '../../forwarding/readonly-mode.ts';
 import type { Client, Span } from '../../request/proxy-context.ts';
 import { sendSnapshot } from './snapshot-command.ts';

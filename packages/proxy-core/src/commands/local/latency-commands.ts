@@ -4,10 +4,10 @@ import {
   type LatencyEvent,
   latestOfServers,
   mergeLatency,
-} from '../../core/diagnostics/latency-events.ts';
+} from '../../stats/latency-events.ts';
 import type { AnsweredClient } from '../../request/proxy-context.ts';
 import { written } from '../../request/encode-reply.ts';
-import { askEverybody } from '../many-servers/ask-everybody.ts';
+import { askEverybody } from '../fan-out/ask-everybody.ts';
 
 const LATEST = ['LATENCY', 'LATEST'];
 

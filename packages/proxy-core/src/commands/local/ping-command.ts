@@ -1,6 +1,6 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { askOver } from '../../backend/reply-text.ts';
-import { arityReply, REPLY_PONG } from '../../core/text/replies.ts';
+import { arityReply, REPLY_PONG } from '../../protocol/replies.ts';
 import { answerLater } from '../../request/answer-later.ts';
 import { written } from '../../request/encode-reply.ts';
 import type { AnsweredClient } from '../../request/proxy-context.ts';

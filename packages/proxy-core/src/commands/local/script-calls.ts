@@ -1,6 +1,6 @@
 import type { Buffer } from 'node:buffer';
 import { encodeCommand, MALFORMED } from '@undermoon/resp';
-import { PushFrames } from '../../core/backend/push-frames.ts';
+import { PushFrames } from '../../backend/push-frames.ts';
 import { BackendGreeting } from '../../backend/backend-greeting.ts';
 import { type BackendOptions, connectTargetOf } from '../../backend/backend-connection.ts';
 import type { DataLoop } from '../../event-loop/data-loop.ts';

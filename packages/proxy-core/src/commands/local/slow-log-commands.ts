@@ -1,9 +1,9 @@
-import { integerOf } from '../../core/commands/command-argument.ts';
-import { errorReply, REPLY_OK } from '../../core/text/replies.ts';
-import { mergedSlowLog } from '../../core/diagnostics/merged-slow-log.ts';
-import { newestOf, slowLines, type SlowCommand } from '../../core/diagnostics/slow-log.ts';
-import type { LoopQuestion } from '../../core/loops/loop-question.ts';
-import { askEverybody } from '../many-servers/ask-everybody.ts';
+import { integerOf } from '@undermoon/commands';
+import { errorReply, REPLY_OK } from '../../protocol/replies.ts';
+import { mergedSlowLog } from './merged-slow-log.ts';
+import { newestOf, slowLines, type SlowCommand } from '../../stats/slow-log.ts';
+import type { LoopQuestion } from '../../session/loop-question.ts';
+import { askEverybody } from '../fan-out/ask-everybody.ts';
 import { askLoops } from '../../request/ask-loops.ts';
 import type { AnsweredClient } from '../../request/proxy-context.ts';
 import { written } from '../../request/encode-reply.ts';

@@ -3,7 +3,7 @@ import { encodeCommand } from '@undermoon/resp';
 import { BackendGreeting } from '../../backend/backend-greeting.ts';
 import { type BackendOptions, connectTargetOf } from '../../backend/backend-connection.ts';
 import { Backpressure } from '../../backend/backpressure.ts';
-import { errorReply, REPLY_OK, REPLY_SYNTAX } from '../../core/text/replies.ts';
+import { errorReply, REPLY_OK, REPLY_SYNTAX } from '../../protocol/replies.ts';
 import type { AnsweredClient, Blocking, Client } from '../../request/proxy-context.ts';
 import type { ConnectHandler, Transport } from '../../sockets/transport.ts';
 

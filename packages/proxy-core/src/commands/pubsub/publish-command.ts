@@ -1,7 +1,7 @@
 import { encodeCommand } from '@undermoon/resp';
-import { redirectionOf } from '../../core/routing/read-redirection.ts';
-import { REPLY_SLOT_DOWN } from '../../core/text/replies.ts';
-import type { TopicRegistry } from '../../core/pubsub/topic-registry.ts';
+import { redirectionOf } from '../../routing/read-redirection.ts';
+import { REPLY_SLOT_DOWN } from '../../protocol/replies.ts';
+import type { TopicRegistry } from '../../session/topic-registry.ts';
 import type { BackendConnection, ReplySink } from '../../backend/backend-connection.ts';
 import type { BackendGroup } from '../../backend/backend-pool.ts';
 import type { BackendLoss, CommandOwner } from '../../backend/lost-replies.ts';

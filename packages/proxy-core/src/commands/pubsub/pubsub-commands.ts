@@ -1,21 +1,22 @@
-import type { RequestScanner } from '@undermoon/resp';
-import { argumentIs } from '../../core/commands/command-argument.ts';
 import {
+  argumentIs,
+  COMMAND_ID,
+  commandName,
   locateKeys,
+  refusalText,
   SLOT_NONE,
   slotOfKeys,
   SLOTS_DIFFER,
-} from '../../core/commands/command-keys.ts';
-import { commandName, refusalText } from '../../core/commands/command-lookup.ts';
-import { COMMAND_ID } from '../../core/commands/command-table.generated.ts';
+} from '@undermoon/commands';
+import type { RequestScanner } from '@undermoon/resp';
 import {
   errorReply,
   REPLY_CROSSSLOT,
   REPLY_NOAUTH,
   REPLY_OK,
   REPLY_SLOT_DOWN,
-} from '../../core/text/replies.ts';
-import type { TopicKind } from '../../core/pubsub/subscriptions.ts';
+} from '../../protocol/replies.ts';
+import type { TopicKind } from '../../session/subscriptions.ts';
 import type { Client, Span } from '../../request/proxy-context.ts';
 import { publish, publishForPeer, publishSharded } from './publish-command.ts';
 import { shardRefusal } from '../../forwarding/shard-slots.ts';

@@ -1,35 +1,22 @@
-import { keySlot } from '@undermoon/slots';
+import { MARK_CHANNEL_PREFIX } from '@undermoon/migration';
 import { RespWriter } from '@undermoon/resp';
-import {
-  asPush,
-  messageText,
-  subscriptionWord,
-  writeConfirmation,
-} from '../../core/pubsub/pubsub-frames.ts';
-import {
-  isAboutServedKey,
-  isClusterWide,
-  isKeyspaceChannel,
-  MARK_CHANNEL_PREFIX,
-} from '../../core/pubsub/pubsub-scope.ts';
-import { errorReply } from '../../core/text/replies.ts';
-import { EMPTY_TABLE, type RoutingTable } from '../../core/routing/routing-table.ts';
-import { Subscriptions, type TopicKind } from '../../core/pubsub/subscriptions.ts';
-import { type Topic, TopicRegistry } from '../../core/pubsub/topic-registry.ts';
-import type { ProxyOptions } from '../../options.ts';
-import { slotOfName } from '../../core/routing/name-slot.ts';
+import { keySlot, slotOfName } from '@undermoon/slots';
+import { asPush, messageText, subscriptionWord, writeConfirmation } from './pubsub-frames.ts';
+import { isAboutServedKey, isClusterWide, isKeyspaceChannel } from './pubsub-scope.ts';
+import { errorReply } from '../../protocol/replies.ts';
+import { EMPTY_TABLE, type RoutingTable } from '../../routing/routing-table.ts';
+import { Subscriptions, type TopicKind } from '../../session/subscriptions.ts';
+import { type Topic, TopicRegistry } from '../../session/topic-registry.ts';
+import type { ProxyOptions } from '../../options/options.ts';
 import type { BackendGroup } from '../../backend/backend-pool.ts';
 import type { DataLoop } from '../../event-loop/data-loop.ts';
-import {
-  PUBSUB_LINKS_LOST,
-  PUBSUB_MESSAGES_DROPPED,
-} from '../../core/diagnostics/loop-counters.ts';
+import { PUBSUB_LINKS_LOST, PUBSUB_MESSAGES_DROPPED } from '../../stats/loop-counters.ts';
 import type { Client, PublishRoute, Pubsub } from '../../request/proxy-context.ts';
 import { isCopiedHere } from '../../request/routes.ts';
 import { slotRefusal } from '../../forwarding/moved-reply.ts';
 import type { MessageSpan, UpstreamLink } from './upstream-link.ts';
 import { Upstreams, type UpstreamsListener, type UpstreamsOptions } from './upstreams.ts';
-import type { PubsubStats } from '../../core/diagnostics/proxy-stats.ts';
+import type { PubsubStats } from '../../stats/proxy-stats.ts';
 
 const EMPTY = Buffer.alloc(0);
 const IN_NO_CLUSTER = errorReply(

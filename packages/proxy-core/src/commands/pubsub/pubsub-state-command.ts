@@ -1,6 +1,6 @@
 import type { RespWriter } from '@undermoon/resp';
-import { errorReply } from '../../core/text/replies.ts';
-import type { TopicKind } from '../../core/pubsub/subscriptions.ts';
+import { errorReply } from '../../protocol/replies.ts';
+import type { TopicKind } from '../../session/subscriptions.ts';
 import { askLoops } from '../../request/ask-loops.ts';
 import { integerBytes } from './publish-command.ts';
 import type { AnsweredClient } from '../../request/proxy-context.ts';

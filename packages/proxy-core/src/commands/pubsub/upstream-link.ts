@@ -1,15 +1,15 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import type { Logger } from '@undermoon/runtime';
 import { encodeCommand, ValueDecoder } from '@undermoon/resp';
-import { AnswerQueue } from '../../core/pubsub/answer-queue.ts';
-import { FrameSplitter } from '../../core/pubsub/frame-splitter.ts';
+import { AnswerQueue } from './answer-queue.ts';
+import { FrameSplitter } from './frame-splitter.ts';
 import {
   MessageParts,
   parseSubscriptionWord,
   readMessage,
   subscriptionWord,
-} from '../../core/pubsub/pubsub-frames.ts';
-import type { TopicKind } from '../../core/pubsub/subscriptions.ts';
+} from './pubsub-frames.ts';
+import type { TopicKind } from '../../session/subscriptions.ts';
 import { type BackendEndpoint, connectTargetOf } from '../../backend/backend-connection.ts';
 import { BackendGreeting, warnRefused } from '../../backend/backend-greeting.ts';
 import type { DataLoop } from '../../event-loop/data-loop.ts';

@@ -1,11 +1,7 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
-import { slotOfName } from '../../core/routing/name-slot.ts';
-import {
-  peerIndexOf,
-  type RoutingTable,
-  SLOT_UNCOVERED,
-} from '../../core/routing/routing-table.ts';
-import type { Topic, TopicRegistry } from '../../core/pubsub/topic-registry.ts';
+import { slotOfName } from '@undermoon/slots';
+import { peerIndexOf, type RoutingTable, SLOT_UNCOVERED } from '../../routing/routing-table.ts';
+import type { Topic, TopicRegistry } from '../../session/topic-registry.ts';
 import type { BackendEndpoint } from '../../backend/backend-connection.ts';
 import type { DataLoop } from '../../event-loop/data-loop.ts';
 import {

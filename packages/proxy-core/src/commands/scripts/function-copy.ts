@@ -1,8 +1,8 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import type { CancelTimer } from '@undermoon/runtime';
-import { functionSources, joinedServers } from '../../core/scripts/function-sources.ts';
-import { EMPTY_TABLE, type RoutingTable } from '../../core/routing/routing-table.ts';
-import type { ProxyOptions } from '../../options.ts';
+import { functionSources, joinedServers } from './function-sources.ts';
+import { EMPTY_TABLE, type RoutingTable } from '../../routing/routing-table.ts';
+import type { ProxyOptions } from '../../options/options.ts';
 import type { BackendConnection } from '../../backend/backend-connection.ts';
 import { askOver } from '../../backend/reply-text.ts';
 

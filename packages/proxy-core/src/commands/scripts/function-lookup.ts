@@ -1,11 +1,7 @@
 import { Buffer } from 'node:buffer';
 import { askOver } from '../../backend/reply-text.ts';
 import type { BackendGroup } from '../../backend/backend-pool.ts';
-import {
-  functionsIn,
-  type KnownFunctions,
-  scriptOfFunction,
-} from '../../core/scripts/function-scripts.ts';
+import { functionsIn, type KnownFunctions, scriptOfFunction } from './function-scripts.ts';
 import type { Client, FunctionFinder, ProxyContext } from '../../request/proxy-context.ts';
 import { digestOfScript } from './script-lookup.ts';
 

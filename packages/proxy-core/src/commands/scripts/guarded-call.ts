@@ -1,24 +1,25 @@
-import { encodeCommand, type RequestScanner } from '@undermoon/resp';
-import { hasSlot } from '@undermoon/slots';
-import { argumentsOf, wordAt } from '../../core/commands/command-argument.ts';
 import {
+  argumentsOf,
+  COMMAND_ID,
   isFunctionCall,
   isScript,
   isScriptCall,
   isScriptText,
-} from '../../core/commands/command-lookup.ts';
-import { COMMAND_ID } from '../../core/commands/command-table.generated.ts';
-import { SLOT_NONE } from '../../core/commands/command-keys.ts';
-import { farSlotOf, guardedScript } from '../../core/scripts/script-guard.ts';
-import { errorReply } from '../../core/text/replies.ts';
+  SLOT_NONE,
+  wordAt,
+} from '@undermoon/commands';
+import { encodeCommand, type RequestScanner } from '@undermoon/resp';
+import { hasSlot } from '@undermoon/slots';
+import { farSlotOf, guardedScript } from '../../session/script-guard.ts';
+import { errorReply } from '../../protocol/replies.ts';
 import { slotsOfKeys } from '../../forwarding/shard-slots.ts';
 import { ownSlots } from '../../forwarding/own-slots.ts';
 import { loadInto } from '../../forwarding/script-loading.ts';
 import { connectionFor } from '../../forwarding/server-connection.ts';
 import { waitsForTable } from '../../forwarding/waits-for-table.ts';
 import type { Client, Progress, Span } from '../../request/proxy-context.ts';
-import { answerWith } from '../many-servers/ask-server.ts';
-import { repliesTo } from '../many-servers/fan-out-call.ts';
+import { answerWith } from '../fan-out/ask-server.ts';
+import { repliesTo } from '../fan-out/fan-out-call.ts';
 import { digestOfScript } from './script-lookup.ts';
 
 /** No script has this digest, so a server answers as it does for an unknown script. */

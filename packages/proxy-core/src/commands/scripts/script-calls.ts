@@ -1,8 +1,12 @@
-import { wordAt } from '../../core/commands/command-argument.ts';
+import {
+  COMMAND_ID,
+  isFunctionCall,
+  isScriptCall,
+  isScriptText,
+  wordAt,
+} from '@undermoon/commands';
 import type { RequestScanner } from '@undermoon/resp';
-import { isFunctionCall, isScriptCall, isScriptText } from '../../core/commands/command-lookup.ts';
-import { COMMAND_ID } from '../../core/commands/command-table.generated.ts';
-import type { Transaction } from '../../core/client/transaction.ts';
+import type { Transaction } from '../../session/transaction.ts';
 import type { Client } from '../../request/proxy-context.ts';
 import { loadInto } from '../../forwarding/script-loading.ts';
 import { digestOfScript } from './script-lookup.ts';

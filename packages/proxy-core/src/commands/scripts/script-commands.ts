@@ -6,12 +6,12 @@ import {
   firstOf,
   type Merge,
   unlessError,
-} from '../../core/commands/split-command.ts';
-import { errorReply, REPLY_OK, REPLY_SLOT_DOWN } from '../../core/text/replies.ts';
-import { peerAddressesOf } from '../../core/routing/routing-table.ts';
+} from '../../protocol/split-command.ts';
+import { errorReply, REPLY_OK, REPLY_SLOT_DOWN } from '../../protocol/replies.ts';
+import { peerAddressesOf } from '../../routing/routing-table.ts';
 import type { BackendConnection } from '../../backend/backend-connection.ts';
-import { answerWith } from '../many-servers/ask-server.ts';
-import { repliesTo, sendParts } from '../many-servers/fan-out-call.ts';
+import { answerWith } from '../fan-out/ask-server.ts';
+import { repliesTo, sendParts } from '../fan-out/fan-out-call.ts';
 import { forwardOver } from '../../forwarding/forward-over.ts';
 import { askOver } from '../../backend/reply-text.ts';
 import { askLoops } from '../../request/ask-loops.ts';

@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import type { CancelTimer } from '@undermoon/runtime';
-import { peerAddressesOf } from '../../core/routing/routing-table.ts';
+import { peerAddressesOf } from '../../routing/routing-table.ts';
 import type { BackendGroup } from '../../backend/backend-pool.ts';
 import type { Client, ProxyContext, ScriptFinder } from '../../request/proxy-context.ts';
 import { askOver } from '../../backend/reply-text.ts';

@@ -1,6 +1,6 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
-import { PushFrames } from '../../core/backend/push-frames.ts';
-import { type TrackingOptions, trackingCommands } from '../../core/pubsub/tracking-options.ts';
+import { PushFrames } from '../../backend/push-frames.ts';
+import { type TrackingOptions, trackingCommands } from '../../session/tracking-options.ts';
 import type { BackendConnection } from '../../backend/backend-connection.ts';
 import type { Reservation, ReservationHolder } from '../../backend/dedicated-pool.ts';
 import type { Client } from '../../request/proxy-context.ts';

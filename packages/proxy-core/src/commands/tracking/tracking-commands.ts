@@ -1,15 +1,10 @@
-import { ALL_CLIENTS } from '../../core/client/client-filter.ts';
-import {
-  byteErrorReply,
-  errorReply,
-  REPLY_NO_TRACKING,
-  REPLY_OK,
-} from '../../core/text/replies.ts';
+import { ALL_CLIENTS } from '../../session/client-filter.ts';
+import { byteErrorReply, errorReply, REPLY_NO_TRACKING, REPLY_OK } from '../../protocol/replies.ts';
 import {
   cachingRefusal,
   parseTracking,
   type TrackingOptions,
-} from '../../core/pubsub/tracking-options.ts';
+} from '../../session/tracking-options.ts';
 import { answerLater } from '../../request/answer-later.ts';
 import type { Client, AnsweredClient } from '../../request/proxy-context.ts';
 import type { TrackingOutcome } from './tracked-server.ts';

@@ -7,10 +7,10 @@ import {
   payloadOf,
   redirectBroken,
   InvalidationBacklog,
-} from '../../core/pubsub/invalidation.ts';
-import type { RoutingTable } from '../../core/routing/routing-table.ts';
-import { SLOW_PATH } from '../../core/client/session.ts';
-import type { TrackingOptions } from '../../core/pubsub/tracking-options.ts';
+} from './invalidation.ts';
+import type { RoutingTable } from '../../routing/routing-table.ts';
+import { SLOW_PATH } from '../../session/session.ts';
+import type { TrackingOptions } from '../../session/tracking-options.ts';
 import type { BackendConnection } from '../../backend/backend-connection.ts';
 import type { BackendGroup } from '../../backend/backend-pool.ts';
 import type { Reservation, ReservationHolder } from '../../backend/dedicated-pool.ts';

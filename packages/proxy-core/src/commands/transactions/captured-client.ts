@@ -1,4 +1,4 @@
-import type { Session } from '../../core/client/session.ts';
+import type { Session } from '../../session/session.ts';
 import type { ClientTracking } from '../../request/client-tracking.ts';
 import type { AnsweredClient, Client, ProxyContext } from '../../request/proxy-context.ts';
 

@@ -1,9 +1,9 @@
 import { scanReply } from '@undermoon/resp';
-import { decodeReply } from '../../core/commands/compressed-arguments.ts';
-import { parseSubscriptionWord } from '../../core/pubsub/pubsub-frames.ts';
-import { type Redirection, redirectionOf } from '../../core/routing/read-redirection.ts';
-import { errorReply, execAbortReply, hasErrorCode } from '../../core/text/replies.ts';
-import type { Transaction } from '../../core/client/transaction.ts';
+import { decodeReply } from '../../protocol/compressed-arguments.ts';
+import { parseSubscriptionWord } from '../pubsub/pubsub-frames.ts';
+import { type Redirection, redirectionOf } from '../../routing/read-redirection.ts';
+import { errorReply, execAbortReply, hasErrorCode } from '../../protocol/replies.ts';
+import type { Transaction } from '../../session/transaction.ts';
 import type { BackendConnection, ReplySink } from '../../backend/backend-connection.ts';
 import { capturedReply } from './captured-client.ts';
 import type { BackendLoss, CommandOwner } from '../../backend/lost-replies.ts';

@@ -1,16 +1,15 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
+import { COMMAND_ID, resolveCommand } from '@undermoon/commands';
 import type { RequestScanner } from '@undermoon/resp';
-import { resolveCommand } from '../../core/commands/command-lookup.ts';
-import { COMMAND_ID } from '../../core/commands/command-table.generated.ts';
 import {
   isOneCommand,
   type PackedCommand,
   PackedCommands,
-} from '../../core/client/packed-transaction.ts';
-import { redirectionOf } from '../../core/routing/read-redirection.ts';
-import { errorReply, execAbortReply, movedReply, REPLY_NOAUTH } from '../../core/text/replies.ts';
-import { peerTargetOf } from '../../core/routing/routing-table.ts';
-import { Transaction } from '../../core/client/transaction.ts';
+} from '../../session/packed-transaction.ts';
+import { redirectionOf } from '../../routing/read-redirection.ts';
+import { errorReply, execAbortReply, movedReply, REPLY_NOAUTH } from '../../protocol/replies.ts';
+import { peerTargetOf } from '../../routing/routing-table.ts';
+import { Transaction } from '../../session/transaction.ts';
 import { holdIfPaused, type Rerun } from '../../forwarding/paused-commands.ts';
 import type { Client, Progress, Span } from '../../request/proxy-context.ts';
 import { abandon, exec, isRunAtOnce, limitsOf, maySplit } from './transaction-commands.ts';

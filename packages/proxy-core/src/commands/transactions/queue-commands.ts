@@ -1,14 +1,20 @@
-import { SLOT_NONE } from '../../core/commands/command-keys.ts';
+import {
+  argumentsOf,
+  COMMAND_FAMILY,
+  COMMAND_ID,
+  commandName,
+  FAMILY,
+  isFannedOut,
+  refusalText,
+  SLOT_NONE,
+} from '@undermoon/commands';
 import type { RequestScanner } from '@undermoon/resp';
-import { argumentsOf } from '../../core/commands/command-argument.ts';
-import { COMMAND_FAMILY, COMMAND_ID, FAMILY } from '../../core/commands/command-table.generated.ts';
-import { isAskedOfServer } from '../many-servers/config-of-servers.ts';
+import { isAskedOfServer } from '../fan-out/config-of-servers.ts';
 import { noteQueued } from '../scripts/script-calls.ts';
-import { errorReply, REPLY_QUEUED } from '../../core/text/replies.ts';
+import { errorReply, REPLY_QUEUED } from '../../protocol/replies.ts';
 import type { Client, Span } from '../../request/proxy-context.ts';
 import { limitsOf } from './transaction-commands.ts';
 import { SUBSCRIPTIONS } from '../pubsub/pubsub-commands.ts';
-import { commandName, isFannedOut, refusalText } from '../../core/commands/command-lookup.ts';
 import { mayWrite } from '../../forwarding/paused-commands.ts';
 
 const NO_MONITOR = errorReply("ERR MONITOR isn't allowed for DENY BLOCKING client");

@@ -1,7 +1,7 @@
 import { encodeCommand } from '@undermoon/resp';
-import type { Redirection } from '../../core/routing/read-redirection.ts';
-import { errorReply } from '../../core/text/replies.ts';
-import type { Transaction } from '../../core/client/transaction.ts';
+import type { Redirection } from '../../routing/read-redirection.ts';
+import { errorReply } from '../../protocol/replies.ts';
+import type { Transaction } from '../../session/transaction.ts';
 import type { BackendConnection } from '../../backend/backend-connection.ts';
 import type { BackendGroup } from '../../backend/backend-pool.ts';
 import { ExecCall, type ExecOwner } from './exec-call.ts';

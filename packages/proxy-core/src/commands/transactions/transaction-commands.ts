@@ -1,5 +1,4 @@
-import { SLOT_NONE } from '../../core/commands/command-keys.ts';
-import { COMMAND_ID } from '../../core/commands/command-table.generated.ts';
+import { COMMAND_ID, SLOT_NONE } from '@undermoon/commands';
 import {
   errorReply,
   execAbortReply,
@@ -8,8 +7,8 @@ import {
   REPLY_OK,
   REPLY_SLOT_DOWN,
   REPLY_TRANSACTION_APART,
-} from '../../core/text/replies.ts';
-import { Transaction, type TransactionLimits } from '../../core/client/transaction.ts';
+} from '../../protocol/replies.ts';
+import { Transaction, type TransactionLimits } from '../../session/transaction.ts';
 import type { BackendConnection } from '../../backend/backend-connection.ts';
 import type { BackendGroup } from '../../backend/backend-pool.ts';
 import { composeReply } from './exec-call.ts';

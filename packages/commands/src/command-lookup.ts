@@ -1,0 +1,188 @@
+import {
+  COMMAND_FLAG,
+  COMMAND_FLAGS,
+  COMMAND_ID,
+  COMMAND_NAMES,
+  COMMAND_PARENT,
+  COMMAND_REASON,
+  COMMAND_VERDICT,
+  REFUSAL_REASONS,
+  VERDICT,
+} from './command-table.generated.ts';
+
+/** The words of a request, as offsets into a buffer. A `RequestScanner` is one after each scan. */
+export interface CommandFrame {
+  readonly argc: number;
+  readonly argStart: Int32Array;
+  readonly argEnd: Int32Array;
+}
+
+export const UNKNOWN_COMMAND = -1;
+/** Returned by lookups when the container command has no subcommand of that name. */
+export const UNKNOWN_SUBCOMMAND = -2;
+
+// Open addressing over a hash of the case-folded name, filled to a fifth. Subcommands are in the same
+// table; their hash starts from their container's id, so that CLIENT INFO and CLUSTER INFO lie apart.
+const SLOT_BITS = 11;
+const SLOT_MASK = (1 << SLOT_BITS) - 1;
+const IDS: Int16Array = new Int16Array(1 << SLOT_BITS).fill(-1);
+const NAME_START: Uint16Array = new Uint16Array(COMMAND_NAMES.length);
+const NAME_LENGTH: Uint8Array = new Uint8Array(COMMAND_NAMES.length);
+const NAME_BYTES: Uint8Array = layOutNames();
+const NAME_LENGTH_MAX: number = Math.max(...NAME_LENGTH);
+// Only letters are folded: `| 0x20` for all bytes would also change '@' to '`', for instance.
+const FOLD: Uint8Array = Uint8Array.from({ length: 256 }, (_, byte) =>
+  byte >= 65 && byte <= 90 ? byte + 32 : byte,
+);
+fillIds();
+
+/** The id of the command with the name `bytes[start, end)`, regardless of case; or UNKNOWN_COMMAND. */
+export function lookupCommand(bytes: Uint8Array, start: number, end: number): number {
+  return lookup(bytes, start, end, -1);
+}
+
+/** The id of the container's subcommand with the name `bytes[start, end)`; or UNKNOWN_SUBCOMMAND. */
+export function lookupSubcommand(
+  container: number,
+  bytes: Uint8Array,
+  start: number,
+  end: number,
+): number {
+  const id = lookup(bytes, start, end, container);
+  return id < 0 ? UNKNOWN_SUBCOMMAND : id;
+}
+
+/**
+ * The id of a whole request, with its subcommand if it has one; UNKNOWN_COMMAND or UNKNOWN_SUBCOMMAND if there is
+ * none. A container without a subcommand (`OBJECT`) has its own id, and a wrong number of arguments.
+ */
+export function resolveCommand(bytes: Uint8Array, frame: CommandFrame): number {
+  if (frame.argc === 0) return UNKNOWN_COMMAND;
+  return resolveSubcommand(lookup(bytes, frame.argStart[0]!, frame.argEnd[0]!, -1), bytes, frame);
+}
+
+/** The same if the id of the first word is known already. */
+export function resolveSubcommand(id: number, bytes: Uint8Array, frame: CommandFrame): number {
+  if (id < 0 || frame.argc < 2 || (COMMAND_FLAGS[id]! & COMMAND_FLAG.HAS_SUBCOMMANDS) === 0) {
+    return id;
+  }
+  return lookupSubcommand(id, bytes, frame.argStart[1]!, frame.argEnd[1]!);
+}
+
+/** The name in lower case. A subcommand is written as `container|subcommand`, as in the errors of Redis. */
+export function commandName(id: number): string {
+  return COMMAND_NAMES[id]!;
+}
+
+/** The container of a subcommand. For any other command this is the command itself. */
+export function containerOf(id: number): number {
+  const parent = COMMAND_PARENT[id]!;
+  return parent < 0 ? id : parent;
+}
+
+/** Checks whether the command has any of the `COMMAND_FLAG` bits in `flag`. */
+export function hasFlag(id: number, flag: number): boolean {
+  return (COMMAND_FLAGS[id]! & flag) !== 0;
+}
+
+/** Whether the command goes to the Redis server of its keys. For a container: whether any subcommand does. */
+export function isForwarded(id: number): boolean {
+  return COMMAND_VERDICT[id] === VERDICT.FORWARD;
+}
+
+/** Whether the command needs a connection of its own, because it may wait at the server. */
+export function isDedicated(id: number): boolean {
+  return COMMAND_VERDICT[id] === VERDICT.DEDICATED;
+}
+
+/** Whether the command runs a script by its digest. The server may not have that script. */
+export function isScriptCall(id: number): boolean {
+  return id === COMMAND_ID.EVALSHA || id === COMMAND_ID.EVALSHA_RO;
+}
+
+/** Checks whether the command is FCALL or FCALL_RO. */
+export function isFunctionCall(id: number): boolean {
+  return id === COMMAND_ID.FCALL || id === COMMAND_ID.FCALL_RO;
+}
+
+/** Whether the command runs a script or function, which may write or not. */
+export function isScript(id: number): boolean {
+  return isScriptText(id) || isScriptCall(id) || isFunctionCall(id);
+}
+
+/** Whether the command contains the text of the script that it runs. The server knows the script from then on. */
+export function isScriptText(id: number): boolean {
+  return id === COMMAND_ID.EVAL || id === COMMAND_ID.EVAL_RO;
+}
+
+/** Whether the command goes to several servers. */
+export function isFannedOut(id: number): boolean {
+  return COMMAND_VERDICT[id] === VERDICT.FANOUT;
+}
+
+/**
+ * Whether the proxy answers the command itself. For a container: no subcommand is forwarded, and at least one is
+ * answered.
+ */
+export function isAnswered(id: number): boolean {
+  return COMMAND_VERDICT[id] === VERDICT.ANSWER;
+}
+
+/** The error for a command that is not supported, without the '-'; '' for all others. */
+export function refusalOf(id: number): string {
+  if (COMMAND_VERDICT[id] !== VERDICT.REFUSE) return '';
+  return refusalText(commandName(id), REFUSAL_REASONS[COMMAND_REASON[id]!]!);
+}
+
+/** The error that `what` is not available. `reason`: a sentence without its full stop. */
+export function refusalText(what: string, reason: string): string {
+  return `ERR '${what.replace('|', ' ')}' is not available through this proxy: ${reason}`;
+}
+
+function lookup(bytes: Uint8Array, start: number, end: number, container: number): number {
+  const length = end - start;
+  if (length > NAME_LENGTH_MAX) return -1;
+  let hash = container;
+  for (let i = start; i < end; i++) hash = (Math.imul(hash, 31) + (bytes[i]! | 0x20)) | 0;
+  let slot = (hash ^ (hash >>> SLOT_BITS)) & SLOT_MASK;
+  for (;;) {
+    const id = IDS[slot]!;
+    if (id < 0) return -1;
+    if (NAME_LENGTH[id] === length && COMMAND_PARENT[id] === container) {
+      let at = NAME_START[id]!;
+      let i = start;
+      while (i < end && FOLD[bytes[i]!] === NAME_BYTES[at]) {
+        i++;
+        at++;
+      }
+      if (i === end) return id;
+    }
+    slot = (slot + 1) & SLOT_MASK;
+  }
+}
+
+/** The names of all commands in one piece of memory. For subcommands the container's name is left out. */
+function layOutNames(): Uint8Array {
+  let text = '';
+  for (let id = 0; id < COMMAND_NAMES.length; id++) {
+    const name = COMMAND_NAMES[id]!;
+    const start = name.indexOf('|') + 1;
+    NAME_START[id] = text.length;
+    NAME_LENGTH[id] = name.length - start;
+    text += name.slice(start);
+  }
+  return new TextEncoder().encode(text);
+}
+
+function fillIds(): void {
+  for (let id = 0; id < COMMAND_NAMES.length; id++) {
+    let hash = COMMAND_PARENT[id]!;
+    const end = NAME_START[id]! + NAME_LENGTH[id]!;
+    for (let i = NAME_START[id]!; i < end; i++) {
+      hash = (Math.imul(hash, 31) + (NAME_BYTES[i]! | 0x20)) | 0;
+    }
+    let slot = (hash ^ (hash >>> SLOT_BITS)) & SLOT_MASK;
+    while (IDS[slot]! >= 0) slot = (slot + 1) & SLOT_MASK;
+    IDS[slot] = id;
+  }
+}

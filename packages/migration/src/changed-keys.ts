@@ -1,0 +1,61 @@
+import type { Buffer } from 'node:buffer';
+import { accept, refuse, type Outcome } from '@undermoon/runtime';
+import { Replies } from './whole-replies.ts';
+import { ServerLink, type LinkOptions } from './server-link.ts';
+
+export interface ChangedKeysOptions extends Omit<LinkOptions, 'onPush'> {
+  /** Clients have changed these keys, or they have expired. Null: all keys were deleted. */
+  readonly onKeys: (keys: readonly string[] | null) => void;
+}
+
+const UNDERSCORE = 95;
+
+/**
+ * Follows which keys of a server change, as a client does that caches them. It is for servers that let nobody follow their writes,
+ * as most of those that are rented.
+ */
+export class ChangedKeys {
+  readonly #link: ServerLink;
+
+  constructor({ onKeys, ...options }: ChangedKeysOptions) {
+    const onPush = (bytes: Buffer, start: number): void => {
+      const push = new Replies(bytes, start);
+      push.header();
+      if (push.text() !== 'invalidate') return;
+      if (bytes[push.at] === UNDERSCORE) onKeys(null);
+      else onKeys(Array.from({ length: push.header() }, () => push.text()));
+    };
+    this.#link = new ServerLink({ ...options, onPush });
+  }
+
+  /** From then on no change is missed. */
+  async open(): Promise<Outcome<null, 'UNREACHABLE' | 'REFUSED'>> {
+    const opened = await this.#link.open();
+    if (!opened.ok) return opened;
+    for (const command of [
+      ['HELLO', '3'],
+      ['CLIENT', 'TRACKING', 'ON', 'BCAST'],
+    ]) {
+      const reply = await this.#link.ask(command);
+      if (reply.startsWith('-'))
+        return refuse('REFUSED', `${command.join(' ')}: ${reply.slice(1)}`);
+    }
+    return accept(null);
+  }
+
+  /**
+   * Resolves when all changes are known whose writers had their answers before. The server tells of changes after each round of
+   * commands, so the first answer can be too early.
+   */
+  async settle(): Promise<void> {
+    for (let round = 1; round <= 2; round++) {
+      const reply = await this.#link.ask(['PING']);
+      // A message may have been too large to be kept.
+      if (reply !== '+PONG') this.#link.fail(reply.slice(1));
+    }
+  }
+
+  close(): void {
+    this.#link.destroy();
+  }
+}

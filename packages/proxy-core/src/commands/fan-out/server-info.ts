@@ -1,0 +1,87 @@
+import type { Buffer } from 'node:buffer';
+import { type Fields, mebibytes } from '../../stats/info.ts';
+
+/** What each server said about one field. */
+type Values = readonly string[];
+
+const NUMBER = /^-?\d{1,18}(\.\d+)?$/;
+/** Fields that cannot be added up, such as shares, times, flags, and what all servers have alike. The worst value counts. */
+const NOT_ADDED =
+  /(_ratio|_perc|_time|_sec|_age|_version|_in_progress|_enabled|_scheduled|^loading|^async_loading|^total_system_memory|^hz|^configured_hz|^arch_bits|^lru_clock|^process_id|^tcp_port|^uptime_in_\w+|^number_of_\w+|^tracking_total_prefixes)$/;
+const PERCENTILE = /^p[\d.]+$/;
+const NO_EVICTION = 'noeviction';
+
+/**
+ * Joins the answers of several servers to INFO. The result has `Section.field` and a value for each field. Counts are
+ * added up; for other fields the value that needs the most attention counts, such as the largest share or a failed
+ * save. Errors are left out.
+ */
+export function mergeInfo(replies: readonly Buffer[]): Fields {
+  const found = new Map<string, string[]>();
+  for (const reply of replies) {
+    let section = '';
+    for (const line of reply.toString('latin1').split('\r\n')) {
+      const colon = line.indexOf(':');
+      if (line.includes('# ')) section = line.slice(line.indexOf('# ') + 2);
+      else if (section !== '' && colon > 0) {
+        const name = `${section}.${line.slice(0, colon)}`;
+        const values = found.get(name);
+        if (values === undefined) found.set(name, [line.slice(colon + 1)]);
+        else values.push(line.slice(colon + 1));
+      }
+    }
+  }
+  return [...found].map(([name, values]): [string, string | number] => {
+    const isReadable = name.endsWith('_human');
+    const numbers = isReadable ? found.get(name.slice(0, -'_human'.length)) : undefined;
+    const field = name.slice(name.indexOf('.') + 1);
+    if (numbers === undefined) return [name, mergeValues(field, values)];
+    return [name, humanBytes(Number(mergeValues(field.slice(0, -'_human'.length), numbers)))];
+  });
+}
+
+function humanBytes(bytes: number): string {
+  return bytes === 0 ? '0B' : mebibytes(bytes);
+}
+
+function mergeValues(name: string, values: Values): string {
+  const [first = ''] = values;
+  if (values.length === 1) return first;
+  if (name === 'maxmemory' && values.includes('0')) return '0';
+  if (name === 'maxmemory_policy') return values.find((value) => value !== NO_EVICTION) ?? first;
+  if (values.every((value) => NUMBER.test(value))) return mergeNumbers(name, values);
+  if (first.includes('=')) return mergeLists(values);
+  return values.find((value) => value === 'err') ?? first;
+}
+
+function mergeNumbers(name: string, values: Values): string {
+  const numbers = values.map(Number);
+  const isWorst = NOT_ADDED.test(name) || PERCENTILE.test(name);
+  const merged = isWorst ? Math.max(...numbers) : numbers.reduce((sum, value) => sum + value, 0);
+  return Number.isInteger(merged) ? String(merged) : merged.toFixed(2);
+}
+
+/** Joins values such as `keys=3,expires=1,avg_ttl=1000`. */
+function mergeLists(values: Values): string {
+  const lists = values.map(
+    (value) =>
+      new Map(value.split(',').map((part) => [part.split('=')[0] ?? '', part.split('=')[1] ?? ''])),
+  );
+  const numbersOf = (name: string) => lists.map((list) => Number(list.get(name) ?? 0));
+  const average = (name: string, weight: string): number => {
+    const weights = numbersOf(weight);
+    const count = weights.reduce((sum, value) => sum + value, 0);
+    const total = numbersOf(name).reduce((sum, value, i) => sum + value * (weights[i] ?? 0), 0);
+    return count === 0 ? 0 : total / count;
+  };
+  return [...(lists[0]?.keys() ?? [])]
+    .map((name) => {
+      if (name === 'avg_ttl') return `${name}=${Math.floor(average(name, 'expires'))}`;
+      if (name === 'usec_per_call') return `${name}=${average(name, 'calls').toFixed(2)}`;
+      return `${name}=${mergeNumbers(
+        name,
+        lists.map((list) => list.get(name) ?? '0'),
+      )}`;
+    })
+    .join(',');
+}

@@ -1,0 +1,79 @@
+import {
+  ACL_CATEGORY_NAMES,
+  commandName,
+  isArityOk,
+  isInCategory,
+  listedCommands,
+  listedSubcommands,
+  lookupCommand,
+  lookupSubcommand,
+} from '@undermoon/commands';
+import type { RespWriter } from '@undermoon/resp';
+import { learnedCategories, learnedNames } from '../../protocol/command-names.ts';
+import type { LearnedByName } from '../../protocol/learned-command.ts';
+import { byteErrorReply, quotedBytes } from '../../protocol/replies.ts';
+
+export const USER = 'default';
+const RULES = '~* &* +@all';
+
+/** The passwords as SHA-256 in hexadecimal; null: none is needed. */
+export type PasswordHashes = readonly string[] | null;
+
+export function writeAclList(writer: RespWriter, hashes: PasswordHashes): void {
+  const passwords = hashes === null ? ['nopass'] : hashes.map((hash) => `#${hash}`);
+  writer.array(1).bulk(['user', USER, 'on', ...passwords, RULES].join(' '));
+}
+
+export function writeAclUser(writer: RespWriter, hashes: PasswordHashes): void {
+  const flags = ['on', ...(hashes === null ? ['nopass'] : [])];
+  writer.map(6).bulk('flags').set(flags.length);
+  for (const flag of flags) writer.bulk(flag);
+  writer.bulk('passwords').array(hashes?.length ?? 0);
+  for (const hash of hashes ?? []) writer.bulk(hash);
+  writer.bulk('commands').bulk('+@all');
+  writer.bulk('keys').bulk('~*');
+  writer.bulk('channels').bulk('&*');
+  writer.bulk('selectors').array(0);
+}
+
+/** Writes the answer to ACL CAT: all categories, or the commands of one that this proxy and its servers have. */
+export function writeAclCategories(
+  writer: RespWriter,
+  category: string | null,
+  learned: LearnedByName,
+): void {
+  const categories = [...new Set([...ACL_CATEGORY_NAMES, ...learnedCategories(learned)])];
+  const isKnown = category !== null && categories.includes(category.toLowerCase());
+  if (category !== null && !isKnown) {
+    writer.raw(byteErrorReply(`ERR Unknown category '${category}'`));
+    return;
+  }
+  const names =
+    category === null
+      ? categories
+      : listedCommands()
+          .flatMap((id) => [id, ...listedSubcommands(id)])
+          .filter((id) => isInCategory(id, category))
+          .map(commandName)
+          .concat(learnedNames(learned, category));
+  writer.array(names.length);
+  for (const name of names) writer.bulk(name);
+}
+
+/** Writes the answer to ACL DRYRUN. The only user may run every command. */
+export function writeAclDryRun(
+  writer: RespWriter,
+  user: string,
+  words: readonly Uint8Array[],
+): void {
+  const [name = new Uint8Array(), second] = words;
+  const container = lookupCommand(name, 0, name.length);
+  const sub = second === undefined ? -1 : lookupSubcommand(container, second, 0, second.length);
+  const id = sub < 0 ? container : sub;
+  if (user !== USER) writer.raw(byteErrorReply(`ERR User '${user}' not found`));
+  else if (container < 0) {
+    writer.raw(byteErrorReply(`ERR Command '${quotedBytes(name)}' not found`));
+  } else if (!isArityOk(id, words.length)) {
+    writer.error(`ERR wrong number of arguments for '${commandName(id)}' command`);
+  } else writer.simple('OK');
+}

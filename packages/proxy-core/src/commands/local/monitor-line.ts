@@ -1,0 +1,76 @@
+import { Buffer } from 'node:buffer';
+import {
+  argumentIs,
+  COMMAND_FLAG,
+  COMMAND_ID,
+  type CommandFrame,
+  hasFlag,
+  isArityOk,
+  lookupCommand,
+  refusalOf,
+  resolveSubcommand,
+} from '@undermoon/commands';
+
+const REDACTED = '"(redacted)"';
+
+/** Whether MONITOR shows a command. As in Redis, administrative and refused commands are left out. */
+export function isMonitored(bytes: Uint8Array, frame: CommandFrame, isLoggedIn: boolean): boolean {
+  if (frame.argc === 0) return false;
+  const container = lookupCommand(bytes, frame.argStart[0] ?? 0, frame.argEnd[0] ?? 0);
+  const id = resolveSubcommand(container, bytes, frame);
+  if (id < 0 || !isArityOk(id, frame.argc) || refusalOf(id) !== '') return false;
+  if (!isLoggedIn && !hasFlag(id, COMMAND_FLAG.NO_AUTH)) return false;
+  return !hasFlag(id, COMMAND_FLAG.ADMIN);
+}
+
+/** The line that clients with MONITOR get for a command. Passwords and user names are left out. */
+export function monitorLine(
+  bytes: Uint8Array,
+  frame: CommandFrame,
+  from: { readonly atMs: number; readonly peer: string; readonly database: number },
+): Buffer {
+  const id = lookupCommand(bytes, frame.argStart[0] ?? 0, frame.argEnd[0] ?? 0);
+  const secretFrom = secretsOf(id, bytes, frame);
+  const words: string[] = [];
+  for (let i = 0; i < frame.argc; i++) {
+    const isSecret = i >= secretFrom && i < secretFrom + 2;
+    words.push(
+      isSecret ? REDACTED : quotedText(bytes, frame.argStart[i] ?? 0, frame.argEnd[i] ?? 0),
+    );
+  }
+  const seconds = Math.floor(from.atMs / 1000);
+  const micros = Math.floor((from.atMs - seconds * 1000) * 1000);
+  const time = `${seconds}.${String(micros).padStart(6, '0')}`;
+  return Buffer.from(`+${time} [${from.database} ${from.peer}] ${words.join(' ')}\r\n`, 'latin1');
+}
+
+/** The index of the first secret argument: that of AUTH, also inside of HELLO. */
+function secretsOf(id: number, bytes: Uint8Array, frame: CommandFrame): number {
+  if (id === COMMAND_ID.AUTH) return 1;
+  if (id !== COMMAND_ID.HELLO) return frame.argc;
+  for (let i = 2; i < frame.argc; i++) if (argumentIs('AUTH', bytes, frame, i)) return i + 1;
+  return frame.argc;
+}
+
+const ESCAPES: ReadonlyMap<number, string> = new Map([
+  [0x5c, '\\\\'],
+  [0x22, '\\"'],
+  [0x0a, '\\n'],
+  [0x0d, '\\r'],
+  [0x09, '\\t'],
+  [0x07, '\\a'],
+  [0x08, '\\b'],
+]);
+
+/** `bytes[start, end)` in quotes. As in Redis, everything but visible ASCII is escaped. */
+function quotedText(bytes: Uint8Array, start: number, end: number): string {
+  let text = '"';
+  for (let i = start; i < end; i++) {
+    const byte = bytes[i] ?? 0;
+    const escape = ESCAPES.get(byte);
+    if (escape !== undefined) text += escape;
+    else if (byte >= 0x20 && byte < 0x7f) text += String.fromCharCode(byte);
+    else text += `\\x${byte.toString(16).padStart(2, '0')}`;
+  }
+  return `${text}"`;
+}

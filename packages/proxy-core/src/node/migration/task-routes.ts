@@ -1,0 +1,58 @@
+import type { NodeAddress } from '@undermoon/cluster-meta';
+import { SLOT_COUNT, type SlotRanges } from '@undermoon/slots';
+import type { Departure } from '../../routing/departures.ts';
+import { peerTargetOf, type RoutingTable, SLOT_UNCOVERED } from '../../routing/routing-table.ts';
+import { type SlotRun, withRuns } from '../../routing/slot-runs.ts';
+
+/** Slots of a migration whose owner is not the one in the metadata. */
+export interface MovedSlots {
+  readonly ranges: SlotRanges;
+  readonly owner:
+    | { readonly kind: 'server'; readonly address: NodeAddress }
+    /** `id`: see `Departure`. */
+    | { readonly kind: 'proxy'; readonly address: NodeAddress; readonly id: number }
+    /** The owner is changing at this moment, so commands wait. */
+    | { readonly kind: 'open' }
+    /** The owner has not been known for too long, so commands are refused. */
+    | { readonly kind: 'unknown' };
+}
+
+/** Returns the routing table with these changes, until the metadata has them. */
+export function withMovedSlots(table: RoutingTable, moved: readonly MovedSlots[]): RoutingTable {
+  if (moved.length === 0) return table;
+  const changes: SlotRun[] = [];
+  const route = (ranges: SlotRanges, value: number): void => {
+    for (const [start, end] of ranges) changes.push({ start, end: end + 1, value });
+  };
+  const localNodes = [...table.localNodes];
+  const peers = [...table.peers];
+  let handedOver: Uint8Array | null = null;
+  const departures: Departure[] = [];
+  for (const { ranges, owner } of moved) {
+    if (owner.kind === 'open') {
+      handedOver ??= new Uint8Array(SLOT_COUNT);
+      for (const [start, end] of ranges) handedOver.fill(1, start, end + 1);
+    } else if (owner.kind === 'unknown') route(ranges, SLOT_UNCOVERED);
+    else if (owner.kind === 'server') route(ranges, indexIn(localNodes, owner.address));
+    else {
+      departures.push({ id: owner.id, ranges, to: owner.address });
+      let index = peers.findIndex(({ address }) => address === owner.address);
+      if (index < 0) index = peers.push(peerTargetOf(owner.address)) - 1;
+      route(ranges, -2 - index);
+    }
+  }
+  return {
+    ...table,
+    slots: changes.length === 0 ? table.slots : withRuns(table.slots, changes),
+    localNodes,
+    peerStart: localNodes.length,
+    peers,
+    handedOver,
+    departures,
+  };
+}
+
+function indexIn(addresses: NodeAddress[], address: NodeAddress): number {
+  const index = addresses.indexOf(address);
+  return index < 0 ? addresses.push(address) - 1 : index;
+}

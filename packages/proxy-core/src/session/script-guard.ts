@@ -1,0 +1,127 @@
+import { Buffer } from 'node:buffer';
+import { COMMAND_ID, COMMAND_NAMES, lookupCommand, singleKeyIndex } from '@undermoon/commands';
+
+/** The error of Redis Cluster for a script that uses keys of other nodes. */
+const FAR_KEY = 'Script attempted to access a non local key in a cluster node';
+
+/**
+ * Commands whose first argument is their only key. They are in one string, because a Lua table would be made for each
+ * call.
+ */
+const FIRST_KEY_ONLY = ` ${COMMAND_NAMES.filter((name, id) => singleKeyIndex(id) === 1 && !name.includes('|')).join(' ')} `;
+
+/**
+ * Lua code that is put in front of a script. It replaces `redis.call` by a function that refuses keys whose slots are
+ * not in the last argument, which is hidden from the script. For keys with the hash tag of a declared key the slot
+ * does not have to be computed. If a script was given no keys and its first key is elsewhere, it ends before it has
+ * done anything, so that it can run there. All of the code is in one line, so that errors name the right line of the
+ * script.
+ */
+const GUARD: Buffer = Buffer.from(
+  `
+local redis=(function(R,K,A)
+local own,call,try,done,lost=A[#A],R.call,R.pcall,false,nil
+A[#A]=nil
+local function tag(k) return string.match(k,'^[^{]*{([^}]+)}') or k end
+local known={}
+for i=1,#K do known[tag(K[i])]=0 end
+local function far(k)
+if type(k)=='number' then k=string.format('%.17g',k) end
+local t=tag(k)
+local s=known[t]
+if s then return s>0 and s end
+s=0
+for i=1,#t do
+s=bit.bxor(s,bit.lshift(string.byte(t,i),8))
+for _=1,8 do s=bit.band(s,32768)>0 and bit.bxor(bit.lshift(s,1),4129) or bit.lshift(s,1) end
+s=bit.band(s,65535)
+end
+s=s%16384
+for a,b in string.gmatch(own,'(%d+)-(%d+)') do if s>=tonumber(a) and s<=tonumber(b) then known[t]=0 return false end end
+known[t]=s+1
+return s+1
+end
+local function check(c,k,...)
+if lost or type(c)~='string' or k==nil then return lost end
+if string.find('${FIRST_KEY_ONLY}',' '..string.lower(c)..' ',1,true) then return far(k) end
+local keys=try('COMMAND','GETKEYS',c,k,...)
+if type(keys)~='table' or keys.err then return false end
+for i=1,#keys do local s=far(keys[i]) if s then return s end end
+return false
+end
+local function refuse(s)
+if done or #K>0 then return '${FAR_KEY}' end
+lost=s
+error('${FAR_KEY} (slot '..(s-1)..')',0)
+end
+return setmetatable({
+call=function(...) local s=check(...) if s then error(refuse(s),0) end done=true return call(...) end,
+pcall=function(...) local s=check(...) if s then return {err='ERR '..refuse(s)} end done=true return try(...) end
+},{__index=R})
+end)(redis,KEYS,ARGV)
+local server=redis `.replaceAll('\n', ' '),
+);
+
+const LINE_END = 0x0a;
+
+/** Commands that have only keys as arguments. */
+const FIRST_KEYS: ReadonlySet<number> = new Set([
+  COMMAND_ID.DEL,
+  COMMAND_ID.EXISTS,
+  COMMAND_ID.MGET,
+  COMMAND_ID.TOUCH,
+  COMMAND_ID.UNLINK,
+]);
+
+export function guardedScript(body: Buffer): Buffer {
+  return beforeScript(GUARD, body);
+}
+
+/** Puts code in front of a script. */
+export function beforeScript(code: Buffer, body: Buffer): Buffer {
+  // The first line may tell which engine runs the script.
+  const start = body[0] === 0x23 ? body.indexOf(LINE_END) + 1 : 0;
+  return Buffer.concat([body.subarray(0, start), code, body.subarray(start)]);
+}
+
+/**
+ * The slot of the first key, if a guarded script without keys ended because that key is elsewhere; null: it ended for
+ * another reason.
+ */
+export function farSlotOf(reply: Buffer): number | null {
+  if (reply[0] !== 0x2d) return null;
+  const found = /non local key in a cluster node \(slot (\d+)\)/.exec(reply.toString('latin1'));
+  return found === null ? null : Number(found[1]);
+}
+
+const CALL =
+  /\bredis\s*\.\s*p?call\s*\(\s*(['"])(\w+)\1\s*,\s*(?:KEYS\s*\[\s*\w+\s*\]|(\w+))\s*([,)])/g;
+/** A name for a key that the script was given. The statement has to end behind it. */
+const NAMED_KEY = /\blocal\s+(\w+)\s*=\s*KEYS\s*\[\s*\w+\s*\]\s*(?=;|$|(?!and\b|or\b)[A-Za-z_])/g;
+const HARMLESS =
+  /\bredis\s*\.\s*(?:error_reply|status_reply|sha1hex|setresp|log|LOG_\w+)\b|\bredis\s*\.\s*call\s*\(\s*['"](?:time|TIME)['"]\s*\)|#\s*KEYS\b(?!\s*\[)/g;
+/** Everything else through which a script could use keys. */
+const SUSPECT = /\b(?:redis|server|KEYS|_G|load\w*|[gs]etfenv|rawset|rawget|debug)\b/;
+
+/** Whether a script clearly uses only the keys that it is given. For most scripts that is easy to see. */
+export function usesDeclaredKeysOnly(body: Buffer): boolean {
+  const used = new Set<string>();
+  const named = new Set<string>();
+  const rest = body
+    .toString('latin1')
+    .replace(CALL, (call, _quote, name: string, key: string | undefined, end: string) => {
+      const id = lookupCommand(Buffer.from(name), 0, name.length);
+      const isKnown = id >= 0 && (singleKeyIndex(id) === 1 || (end === ')' && FIRST_KEYS.has(id)));
+      if (isKnown && key !== undefined) used.add(key);
+      return isKnown ? end : call;
+    })
+    .replace(NAMED_KEY, (_, name: string) => {
+      named.add(name);
+      return ' ';
+    });
+  // Under that name a script could do anything else with the key.
+  const others = new Set(rest.match(/\w+/g));
+  const isGiven =
+    [...used].every((name) => named.has(name)) && [...named].every((name) => !others.has(name));
+  return isGiven && !SUSPECT.test(rest.replace(HARMLESS, ' '));
+}
