@@ -657,13 +657,10 @@ importers:
       '@undermoon/runtime':
         specifier: workspace:*
         version: link:../../packages/runtime
-      '@undermoon/sim':
-        specifier: workspace:*
-        version: link:../sim
 
   tools/codegen: {}
 
-  tools/diff-test:
+  tools/conformance:
     dependencies:
       '@undermoon/proxy-core':
         specifier: workspace:*
@@ -735,45 +732,6 @@ importers:
         specifier: 'catalog:'
         version: 4.6.7
 
-  tools/framework-test:
-    dependencies:
-      '@undermoon/diff-test':
-        specifier: workspace:*
-        version: link:../diff-test
-      tsx:
-        specifier: 'catalog:'
-        version: 4.23.15
-
-  tools/images:
-    dependencies:
-      undermoon:
-        specifier: workspace:*
-        version: link:../../apps/undermoon
-      undermoon-broker:
-        specifier: workspace:*
-        version: link:../../apps/undermoon-broker
-      undermoon-coordinator:
-        specifier: workspace:*
-        version: link:../../apps/undermoon-coordinator
-      undermoon-operator:
-        specifier: workspace:*
-        version: link:../../apps/undermoon-operator
-      undermoon-proxy:
-        specifier: workspace:*
-        version: link:../../apps/undermoon-proxy
-
-  tools/redis-suite:
-    dependencies:
-      '@undermoon/diff-test':
-        specifier: workspace:*
-        version: link:../diff-test
-      '@undermoon/testkit':
-        specifier: workspace:*
-        version: link:../testkit
-      tsx:
-        specifier: 'catalog:'
-        version: 4.23.15
-
   tools/repo-checks:
     dependencies:
       tsx:
@@ -782,12 +740,6 @@ importers:
       typescript:
         specifier: 'catalog:'
         version: '@typescript/typescript6@6.0.2'
-
-  tools/sim:
-    dependencies:
-      '@undermoon/runtime':
-        specifier: workspace:*
-        version: link:../../packages/runtime
 
   tools/testkit:
     dependencies:

@@ -111,7 +111,7 @@ function start(env, args) {
 function image(env) {
   const flags = ['--conditions=@undermoon/source', '--import', 'tsx'];
   note('building the container image');
-  process.exitCode = run('node', [...flags, 'tools/images/src/cli.ts'], env);
+  process.exitCode = run('node', [...flags, 'tools/e2e/src/image/cli.ts'], env);
 }
 
 /** @returns {NodeJS.ProcessEnv} */

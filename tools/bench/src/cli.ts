@@ -1,13 +1,9 @@
 import { runAllocation } from './allocation/run-allocation.ts';
-import { runBroker } from './broker/run-broker.ts';
 import { parseCommandLine, USAGE } from './command-line.ts';
-import { runControl } from './control/run-control.ts';
 import { runDurability } from './durability/run-durability.ts';
 import { runFailover } from './failover/run-failover.ts';
 import { runGuard } from './guard/run-guard.ts';
-import { runMicro } from './micro/run-micro.ts';
 import { runMigration } from './migration/run-migration.ts';
-import { runProfile } from './profile/run-profile.ts';
 import { runScaling } from './scaling/run-scaling.ts';
 import { runCompare } from './run-compare.ts';
 import { runProxy } from './run-proxy.ts';
@@ -22,8 +18,6 @@ async function main(argv: readonly string[]): Promise<number> {
     switch (command.kind) {
       case 'proxy':
         return await runProxy(command);
-      case 'broker':
-        return await runBroker(command);
       case 'compare':
         return await runCompare(command);
       case 'guard':
@@ -36,14 +30,8 @@ async function main(argv: readonly string[]): Promise<number> {
         return await runMigration(command);
       case 'scaling':
         return await runScaling(command);
-      case 'micro':
-        return await runMicro(command);
       case 'allocation':
         return await runAllocation(command);
-      case 'control':
-        return await runControl(command);
-      case 'profile':
-        return await runProfile(command);
       case 'help':
         process.stdout.write(USAGE);
         return 0;

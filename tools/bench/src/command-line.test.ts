@@ -21,12 +21,6 @@ it('tells the runs apart', () => {
     isBuilt: true,
     only: ['get', 'set'],
   });
-  expect(parseCommandLine(['broker', '--quick', '--no-build'])).toEqual({
-    kind: 'broker',
-    isJson: false,
-    isQuick: true,
-    isBuilt: false,
-  });
   expect(parseCommandLine(['proxy', '--write', '--no-build'])).toMatchObject({
     rounds: 5,
     isWritten: true,
@@ -40,31 +34,13 @@ it('tells the runs apart', () => {
     isBuilt: true,
     hasSites: true,
   });
-  expect(parseCommandLine(['profile', '--only', 'get', '--out', 'x'])).toEqual({
-    kind: 'profile',
-    isJson: false,
-    only: ['get'],
-    isBuilt: true,
-    isSplit: false,
-    out: 'x',
-  });
-  expect(parseCommandLine(['micro', '--base', 'main'])).toEqual({
-    kind: 'micro',
-    isJson: false,
-    base: 'main',
-  });
-  expect(parseCommandLine(['micro', '--json'])).toEqual({
-    kind: 'micro',
-    isJson: true,
-    base: null,
-  });
   expect(parseCommandLine(['guard'])).toEqual({ kind: 'guard' });
   expect(parseCommandLine(['--help'])).toEqual({ kind: 'help' });
 });
 
 it('refuses what makes no sense', () => {
   expect(() => parseCommandLine([])).toThrow(
-    'proxy, broker, failover, durability, migration, scaling, compare, guard, micro, allocation, control or profile',
+    'proxy, compare, guard, allocation, failover, durability, migration or scaling',
   );
   expect(() => parseCommandLine(['compare'])).toThrow('--base');
   expect(() => parseCommandLine(['proxy', 'twice'])).toThrow('not understood: twice');

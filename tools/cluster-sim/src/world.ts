@@ -11,7 +11,7 @@ import {
   type TaggedSlots,
 } from '@undermoon/cluster-meta';
 import { DEFAULT_SETTINGS } from '@undermoon/failover/core/settings';
-import { EventQueue, Machine, Network, SeededRandom } from '@undermoon/sim';
+import { EventQueue, Machine, Network, SeededRandom } from './engine/index.ts';
 import { Ledger } from './checks/ledger.ts';
 import { OwnerWatch } from './checks/owner-watch.ts';
 import type { Rule, Violation } from './checks/rule.ts';

@@ -1,6 +1,6 @@
 import { openIoredis } from '@undermoon/e2e/ioredis-client';
 import { WriteProbe } from '@undermoon/e2e/write-probe';
-import { timingOf } from '../broker/timing.ts';
+import { timingOf } from './timing.ts';
 import { describeMachine, type Machine } from '../machine.ts';
 import { writeMarkedTable } from '../marked-table.ts';
 import { buildApp, REPOSITORY } from '../programs.ts';

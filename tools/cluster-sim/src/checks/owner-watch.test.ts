@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { EPOCH_ZERO, nextEpoch, parseNodeAddress } from '@undermoon/cluster-meta';
-import { EventQueue, Machine, Network, SeededRandom } from '@undermoon/sim';
+import { EventQueue, Machine, Network, SeededRandom } from '../engine/index.ts';
 import { ProxyModel } from '../model/proxy.ts';
 import { RedisServer } from '../model/redis-server.ts';
 import { Ledger } from './ledger.ts';

@@ -1,7 +1,7 @@
 // Carries out faults, and ends them.
 
 import type { StoreState } from '@undermoon/broker-core/core/state/model';
-import type { Machine } from '@undermoon/sim';
+import type { Machine } from '../engine/index.ts';
 import { unreachable } from '@undermoon/runtime';
 import type { Fault, HostRole } from '../scenario.ts';
 import { CLUSTER, type Host, type World } from '../world.ts';

@@ -1,6 +1,6 @@
 // Makes a scenario out of a seed.
 
-import { SeededRandom } from '@undermoon/sim';
+import { SeededRandom } from '../engine/index.ts';
 import type { Fault, HostRole, Scenario, Trouble } from '../scenario.ts';
 
 const HOUR_MS = 3_600_000;

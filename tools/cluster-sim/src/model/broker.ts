@@ -23,7 +23,7 @@ import type { ClusterMeta, ClusterName, NodeAddress, ProxyMeta } from '@undermoo
 import { DEFAULT_CLUSTER_CONFIG, EPOCH_ZERO } from '@undermoon/cluster-meta';
 import type { CoordinatorInput } from '@undermoon/failover/core/event';
 import type { BrokerCursor } from '@undermoon/failover/core/broker-cursor';
-import { Process, type Machine, type Network } from '@undermoon/sim';
+import { Process, type Machine, type Network } from '../engine/index.ts';
 import type { ProxyModel } from './proxy.ts';
 
 type Watched = Extract<CoordinatorInput, { kind: 'watched' }>;

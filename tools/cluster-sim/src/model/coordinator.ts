@@ -15,7 +15,7 @@ import {
   type Machine,
   type Network,
   type SeededRandom,
-} from '@undermoon/sim';
+} from '../engine/index.ts';
 import { askBroker, type BrokerEffect } from './ask-broker.ts';
 import type { BrokerModel } from './broker.ts';
 import type { ProxyModel } from './proxy.ts';

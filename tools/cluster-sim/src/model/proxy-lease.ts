@@ -19,7 +19,7 @@ import {
   verdictOfPartners,
   type Witness,
 } from '@undermoon/proxy-core/internal/node/replication/witness';
-import type { Network, Process } from '@undermoon/sim';
+import type { Network, Process } from '../engine/index.ts';
 
 /** Another proxy, as far as it can be asked. */
 export interface WitnessProxy {

@@ -7,7 +7,7 @@ import type { HeldRoles } from '@undermoon/broker-core/core/state/held-roles';
 import { partnersOf } from '@undermoon/proxy-core/internal/node/replication/witness';
 import { checkMetadata } from '@undermoon/proxy-core/internal/routing/metadata-epoch';
 import type { RespValue } from '@undermoon/resp';
-import { Process, type Machine, type Network } from '@undermoon/sim';
+import { Process, type Machine, type Network } from '../engine/index.ts';
 import { infoReplOf, type ServerStatus } from './info-repl.ts';
 import { ProxyLease } from './proxy-lease.ts';
 import type { RedisServer } from './redis-server.ts';

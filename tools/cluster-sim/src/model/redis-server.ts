@@ -3,7 +3,7 @@
 
 import { hostOf, portOf, type NodeAddress } from '@undermoon/cluster-meta';
 import type { History } from '@undermoon/proxy-core/internal/node/replication/history';
-import { Process, type Machine, type Network, type SeededRandom } from '@undermoon/sim';
+import { Process, type Machine, type Network, type SeededRandom } from '../engine/index.ts';
 import { Dataset, PING, type Place, type Snapshot } from './dataset.ts';
 import { ReplicaFeeds, type Feed, type Replica } from './replica-feeds.ts';
 

@@ -1,4 +1,4 @@
-import type { Network, Process } from '@undermoon/sim';
+import type { Network, Process } from '../engine/index.ts';
 
 /** Who hangs on a feed. */
 export interface Replica {

@@ -21,7 +21,7 @@ import {
   type ServerRecord,
 } from '@undermoon/proxy-core/internal/node/replication/server-record';
 import type { RespValue } from '@undermoon/resp';
-import type { Process } from '@undermoon/sim';
+import type { Process } from '../engine/index.ts';
 import type { ServerStatus } from './info-repl.ts';
 import { MemoryGuard } from './memory-guard.ts';
 import type { ProxyLease } from './proxy-lease.ts';

@@ -12,7 +12,7 @@ import {
   isKnownToHalf,
   type Witness,
 } from '@undermoon/proxy-core/internal/node/replication/witness';
-import type { Network, Process } from '@undermoon/sim';
+import type { Network, Process } from '../engine/index.ts';
 import type { RedisServer } from './redis-server.ts';
 import type { ServerWatch } from './server-watch.ts';
 

@@ -1,8 +1,9 @@
 import { execFileSync, spawnSync } from 'node:child_process';
+import type { ContainerEngine } from '../image/engine.ts';
 
 /** What runs Compose files here. */
 export interface ComposeTool {
-  readonly engine: 'docker' | 'podman';
+  readonly engine: ContainerEngine;
   readonly words: readonly string[];
 }
 

@@ -10,7 +10,7 @@ import { until } from '../until.ts';
 import { ComposeProject, type ComposeTool } from './compose-project.ts';
 
 /** The folder with the Compose file. */
-export const REPOSITORY: string = path.resolve(import.meta.dirname, '../../../..');
+const REPOSITORY = path.resolve(import.meta.dirname, '../../../..');
 
 const START_MS = 180_000;
 const OUTAGE_MS = 60_000;

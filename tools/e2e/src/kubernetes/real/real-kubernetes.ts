@@ -6,6 +6,7 @@ import path from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { findKubernetes, onProcessExit, startControlPlane } from '@undermoon/testkit';
+import { buildImage } from '../../image/build-image.ts';
 import type { NodeSwitch } from '../target.ts';
 
 const NODES_PROGRAM = fileURLToPath(new URL('nodes.sh', import.meta.url));
@@ -105,11 +106,7 @@ function makeImages(): readonly string[] {
     execFileSync('podman', words, { stdio: ['ignore', 'ignore', 'inherit'] });
   };
   console.info('building the image of undermoon');
-  const built = execFileSync('npm', ['run', '--silent', 'image'], {
-    cwd: ROOT,
-    encoding: 'utf8',
-    stdio: ['ignore', 'pipe', 'ignore'],
-  }).trim();
+  const built = buildImage('podman');
   const images = TAGS.map((tag) => `${UNDERMOON}:${tag}`);
   for (const image of images) podman('tag', built, image);
   if (spawnSync('podman', ['image', 'exists', REDIS_IMAGE]).status !== 0) {

@@ -1,0 +1,15 @@
+/** What a number of calls took, in ms. */
+export interface Timing {
+  readonly count: number;
+  readonly p50Ms: number;
+  readonly p99Ms: number;
+  readonly maxMs: number;
+}
+
+export function timingOf(samplesMs: readonly number[]): Timing {
+  const sorted = samplesMs.toSorted((a, b) => a - b);
+  const at = (share: number): number => {
+    return sorted[Math.max(0, Math.ceil(sorted.length * share) - 1)] ?? Number.NaN;
+  };
+  return { count: sorted.length, p50Ms: at(0.5), p99Ms: at(0.99), maxMs: at(1) };
+}
