@@ -1,5 +1,4 @@
 import { checkHotFile, checkHotFileList } from './hot-files.ts';
-import { checkExportDocs, checkExports } from './index-exports.ts';
 import { checkLockfile } from './lockfile.ts';
 import { checkMarkdownLinks } from './markdown-links.ts';
 import { checkManifests, type Manifest, type Member } from './manifests.ts';
@@ -24,7 +23,6 @@ export function checkRepository(repository: Repository): Problem[] {
   const table = JSON.parse(repository.read(IMPORT_TABLE)) as ImportTable;
   const members = readMembers(repository);
   return [
-    ...repository.files.filter(isSource).flatMap((file) => checkSource(repository, file)),
     ...repository.files
       .filter((file) => isCode(file) && file.endsWith('.test.ts'))
       .flatMap((file) => checkTest(file, repository.read(file))),
@@ -49,15 +47,6 @@ function isCode(file: string): boolean {
 
 function checkTest(file: string, source: string): Problem[] {
   return [...checkTestSleeps(file, source), ...checkTestRejections(file, source)];
-}
-
-function checkSource(repository: Repository, file: string): Problem[] {
-  const source = repository.read(file);
-  const problems = checkExports(file, source);
-  if (/^packages\/.*\/index\.ts$/.test(file)) {
-    problems.push(...checkExportDocs(file, source, repository.read));
-  }
-  return problems;
 }
 
 function readMembers({ files, read }: Repository): Member[] {

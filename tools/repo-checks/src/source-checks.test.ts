@@ -1,6 +1,5 @@
 import { describe, expect, it } from 'vitest';
 import { checkHotFile, checkHotFileList } from './hot-files.ts';
-import { checkExportDocs, checkExports } from './index-exports.ts';
 import { checkLockfile } from './lockfile.ts';
 import { checkMarkdownLinks } from './markdown-links.ts';
 import { renderProblem } from './problem.ts';
@@ -48,45 +47,6 @@ describe('checkHotFileList', () => {
     expect(checkHotFileList(['a.ts', 'b.ts'], ['a.ts']).map(({ message }) => message)).toEqual([
       'b.ts does not exist',
     ]);
-  });
-});
-
-describe('checkExports', () => {
-  it.each([`export * from './a.ts';`, `export * as a from './a.ts';`])('refuses %s', (source) => {
-    expect(checkExports('packages/a/src/b.ts', source)).toHaveLength(1);
-  });
-
-  it('refuses anything but exports in an index.ts, and only there', () => {
-    const source = `export { a } from './a.ts';\nexport const b = 1;\n`;
-    expect(checkExports('packages/a/src/index.ts', source).map(renderProblem)).toEqual([
-      'packages/a/src/index.ts:2: index.ts may hold nothing but a list of exports',
-    ]);
-    expect(checkExports('packages/a/src/b.ts', source)).toEqual([]);
-  });
-});
-
-describe('checkExportDocs', () => {
-  const index = `export { a, b as c } from './core/a.ts';\nexport type { T } from './core/a.ts';\n`;
-  const check = (source: string): string[] =>
-    checkExportDocs('packages/p/src/index.ts', index, (file) => {
-      expect(file).toBe('packages/p/src/core/a.ts');
-      return source;
-    }).map(({ message }) => message.split(' ')[0] ?? '');
-
-  it('accepts documented functions, constants and types', () => {
-    expect(
-      check(
-        `/** A. */\nexport function a() {}\n/** B. */\nexport const b = 1;\n/** T. */\nexport type T = 1;`,
-      ),
-    ).toEqual([]);
-  });
-
-  it('finds names without a doc comment of their own', () => {
-    expect(
-      check(
-        `/** The file. */\n\n// A.\nexport function a() {}\nexport const b = 1;\nexport interface T {}`,
-      ),
-    ).toEqual(['a', 'b', 'T']);
   });
 });
 

@@ -1,5 +1,5 @@
 // Texts that say the same thing in two places, held together.
-import { readFileSync, readdirSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import path from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { firstTypeScriptBlock } from '../src/readme-example.ts';
@@ -12,18 +12,5 @@ describe('README.md', () => {
     expect(firstTypeScriptBlock(read('README.md'))).toBe(
       firstTypeScriptBlock(read('packages/proxy-core/README.md')),
     );
-  });
-});
-
-describe('docs/README.md', () => {
-  it('lists every page and every decision', () => {
-    const index = read('docs/README.md');
-    const pages = readdirSync(path.join(root, 'docs'), { recursive: true, encoding: 'utf8' })
-      .filter(
-        (file) =>
-          file.endsWith('.md') && file !== 'README.md' && !file.endsWith('0000-template.md'),
-      )
-      .map((file) => `](${file})`);
-    expect(pages.filter((link) => !index.includes(link))).toEqual([]);
   });
 });

@@ -1,7 +1,13 @@
 // A client of the cluster: writes one value after another, follows redirections, and goes to another proxy when one fails.
 
 import type { NodeAddress } from '@undermoon/cluster-meta';
-import { Machine, Process, type EventQueue, type Network, type SeededRandom } from '../engine/index.ts';
+import {
+  Machine,
+  Process,
+  type EventQueue,
+  type Network,
+  type SeededRandom,
+} from '../engine/index.ts';
 import type { Ledger } from '../checks/ledger.ts';
 import type { ProxyModel, WriteReply } from './proxy.ts';
 
