@@ -162,15 +162,18 @@ importers:
         specifier: 'catalog:'
         version: 4.6.7
     devDependencies:
+      '@undermoon/admin':
+        specifier: workspace:*
+        version: link:../../packages/admin
       '@undermoon/broker-api':
         specifier: workspace:*
         version: link:../../packages/broker-api
       '@undermoon/cluster-meta':
         specifier: workspace:*
         version: link:../../packages/cluster-meta
-      '@undermoon/migration':
+      '@undermoon/local-cluster':
         specifier: workspace:*
-        version: link:../../packages/migration
+        version: link:../../packages/local-cluster
       '@undermoon/resp':
         specifier: workspace:*
         version: link:../../packages/resp
@@ -320,6 +323,37 @@ importers:
         specifier: workspace:*
         version: link:../../tools/testkit
 
+  packages/admin:
+    dependencies:
+      '@undermoon/broker-api':
+        specifier: workspace:*
+        version: link:../broker-api
+      '@undermoon/cluster-meta':
+        specifier: workspace:*
+        version: link:../cluster-meta
+      '@undermoon/migration':
+        specifier: workspace:*
+        version: link:../migration
+      '@undermoon/resp':
+        specifier: workspace:*
+        version: link:../resp
+      '@undermoon/runtime':
+        specifier: workspace:*
+        version: link:../runtime
+      '@undermoon/slots':
+        specifier: workspace:*
+        version: link:../slots
+    devDependencies:
+      '@undermoon/testkit':
+        specifier: workspace:*
+        version: link:../../tools/testkit
+      fast-check:
+        specifier: 'catalog:'
+        version: 4.10.2
+      ioredis:
+        specifier: 'catalog:'
+        version: 6.0.0(supports-color@7.2.0)
+
   packages/broker-api:
     dependencies:
       '@undermoon/cluster-meta':
@@ -457,6 +491,40 @@ importers:
       '@undermoon/testkit':
         specifier: workspace:*
         version: link:../../tools/testkit
+
+  packages/local-cluster:
+    dependencies:
+      '@undermoon/admin':
+        specifier: workspace:*
+        version: link:../admin
+      '@undermoon/broker-api':
+        specifier: workspace:*
+        version: link:../broker-api
+      '@undermoon/cluster-meta':
+        specifier: workspace:*
+        version: link:../cluster-meta
+      '@undermoon/runtime':
+        specifier: workspace:*
+        version: link:../runtime
+      ioredis:
+        specifier: 'catalog:'
+        version: 6.0.0(supports-color@7.2.0)
+      undermoon-broker:
+        specifier: workspace:*
+        version: link:../../apps/undermoon-broker
+      undermoon-coordinator:
+        specifier: workspace:*
+        version: link:../../apps/undermoon-coordinator
+      undermoon-proxy:
+        specifier: workspace:*
+        version: link:../../apps/undermoon-proxy
+    devDependencies:
+      '@undermoon/testkit':
+        specifier: workspace:*
+        version: link:../../tools/testkit
+      fast-check:
+        specifier: 'catalog:'
+        version: 4.10.2
 
   packages/migration:
     dependencies:

@@ -1,4 +1,6 @@
 #!/usr/bin/env node
+import { LocalClusterError } from '@undermoon/local-cluster';
+import { AdminError } from '@undermoon/admin';
 import { EXIT_CODES, packageVersion } from '@undermoon/settings/node';
 
 import { parseCommandLine, type Command } from './command-line.ts';
@@ -10,7 +12,7 @@ import { SCALE_COMMANDS } from './commands/scale.ts';
 import { STATUS_COMMAND } from './commands/status.ts';
 import { UP_COMMAND } from './commands/up.ts';
 import { UPGRADE_COMMAND } from './commands/upgrade.ts';
-import { CommandError, errorCodeOf } from './errors.ts';
+import { CommandError, getErrorCode } from './errors.ts';
 import { printHelp } from './help.ts';
 
 const COMMANDS: readonly Command[] = [
@@ -27,7 +29,7 @@ const COMMANDS: readonly Command[] = [
 // Whoever reads the output may have gone; that must not end a cluster.
 for (const stream of [process.stdout, process.stderr]) {
   stream.on('error', (error) => {
-    if (errorCodeOf(error) !== 'EPIPE' && errorCodeOf(error) !== 'EIO') throw error;
+    if (getErrorCode(error) !== 'EPIPE' && getErrorCode(error) !== 'EIO') throw error;
   });
 }
 
@@ -47,9 +49,14 @@ async function main(argv: readonly string[]): Promise<number> {
         return await request.command.run(request.invocation);
     }
   } catch (error) {
-    if (!(error instanceof CommandError)) throw error;
+    const isExpected =
+      error instanceof CommandError ||
+      error instanceof AdminError ||
+      error instanceof LocalClusterError;
+    if (!isExpected) throw error;
     complain(error.message);
-    return error.code === 'USAGE' ? EXIT_CODES.usage : EXIT_CODES.failure;
+    const isUsage = error.code === 'USAGE' || error.code === 'INVALID_ARGUMENT';
+    return isUsage ? EXIT_CODES.usage : EXIT_CODES.failure;
   }
 }
 

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 
-import { parseCommandLine, wholeNumber, type Command, type Request } from './command-line.ts';
+import { parseCommandLine, readInteger, type Command, type Request } from './command-line.ts';
 import { CommandError } from './errors.ts';
 
 const COMMANDS: readonly Command[] = [
@@ -87,7 +87,7 @@ describe('parseCommandLine', () => {
   });
 });
 
-describe('wholeNumber', () => {
+describe('readInteger', () => {
   const bounds = { min: 4, max: 400, otherwise: 4 };
 
   it('takes numbers within bounds, and the default', () => {
@@ -97,7 +97,7 @@ describe('wholeNumber', () => {
     ] as const) {
       const request = parse(line);
       if (request.kind !== 'run') throw new Error('not a run');
-      expect(wholeNumber(request.invocation, 'nodes', bounds)).toBe(value);
+      expect(readInteger(request.invocation, 'nodes', bounds)).toBe(value);
     }
   });
 
@@ -106,7 +106,7 @@ describe('wholeNumber', () => {
     (text) => {
       const request = parse(`up --nodes=${text}`);
       if (request.kind !== 'run') throw new Error('not a run');
-      expect(() => wholeNumber(request.invocation, 'nodes', bounds)).toThrow(
+      expect(() => readInteger(request.invocation, 'nodes', bounds)).toThrow(
         `--nodes: expected a whole number from 4 to 400, got "${text}"`,
       );
     },

@@ -69,7 +69,7 @@ export function parseCommandLine(
   if (values.has('version')) return { kind: 'version' };
   if (command === null) return { kind: 'help', topic: null };
   checkWords(words, command);
-  return { kind: 'run', command, invocation: invocationOf(words, values, env) };
+  return { kind: 'run', command, invocation: createInvocation(words, values, env) };
 }
 
 interface Found {
@@ -165,18 +165,18 @@ function unknownFlag(
 function checkWords(words: readonly string[], command: Command): void {
   const missing = command.args[words.length];
   if (missing !== undefined) {
-    throw usage(`${command.name} needs ${missing}: undermoon ${usageOf(command)}`);
+    throw usage(`${command.name} needs ${missing}: undermoon ${formatUsage(command)}`);
   }
   const extra = words[command.args.length];
   if (extra !== undefined) throw usage(`unexpected argument ${JSON.stringify(extra)}`);
 }
 
 /** The command with its arguments, as in its help text. */
-export function usageOf(command: Command): string {
+export function formatUsage(command: Command): string {
   return [command.name, ...command.args.map((arg) => `<${arg}>`)].join(' ');
 }
 
-function invocationOf(
+function createInvocation(
   words: readonly string[],
   values: ReadonlyMap<string, string>,
   env: Invocation['env'],
@@ -190,7 +190,7 @@ function invocationOf(
 }
 
 /** The value of a flag as a whole number within bounds, or `otherwise` when it is not given. */
-export function wholeNumber(
+export function readInteger(
   invocation: Invocation,
   flag: string,
   bounds: {

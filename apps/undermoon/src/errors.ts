@@ -37,7 +37,7 @@ export class CommandError extends Error {
 }
 
 /** The value of `code` of a system error, or an empty text. */
-export function errorCodeOf(error: unknown): string {
+export function getErrorCode(error: unknown): string {
   if (typeof error !== 'object' || error === null || !('code' in error)) return '';
   return typeof error.code === 'string' ? error.code : '';
 }

@@ -1,6 +1,6 @@
 import { cac } from 'cac';
 
-import { COMMON_FLAGS, usageOf, type Command, type Flag, type Topic } from './command-line.ts';
+import { COMMON_FLAGS, formatUsage, type Command, type Flag, type Topic } from './command-line.ts';
 
 type Program = ReturnType<typeof cac>;
 
@@ -15,13 +15,13 @@ export function printHelp(commands: readonly Command[], topic: Topic, version: s
       ...sections.slice(1).filter(({ title }) => title?.startsWith('For more info') !== true),
     ].map((section) => ({ ...section, body: section.body.replaceAll(/ +$/gm, '') }));
   if (topic === null) describeList(cli, commands, null);
-  else if (typeof topic === 'string') describeList(cli, commandsOf(topic, commands), topic);
+  else if (typeof topic === 'string') describeList(cli, filterCommands(topic, commands), topic);
   else describeCommand(cli, topic);
   cli.outputHelp();
 }
 
 /** The commands whose first word is `group`. */
-function commandsOf(group: string, commands: readonly Command[]): readonly Command[] {
+function filterCommands(group: string, commands: readonly Command[]): readonly Command[] {
   return commands.filter(({ name }) => name.startsWith(`${group} `));
 }
 
@@ -33,7 +33,7 @@ function aboutSections(topic: Topic): { body: string }[] {
 
 function describeList(cli: Program, commands: readonly Command[], group: string | null): void {
   if (group !== null) cli.usage(`${group} <command> [options]`);
-  for (const command of commands) cli.command(usageOf(command), command.summary);
+  for (const command of commands) cli.command(formatUsage(command), command.summary);
   for (const flag of sharedFlags(commands)) cli.option(rawName(flag), flag.doc);
   for (const flag of COMMON_FLAGS) {
     // The version is asked of the program.
@@ -51,7 +51,7 @@ function sharedFlags(commands: readonly Command[]): readonly Flag[] {
 function describeCommand(cli: Program, command: Command): void {
   // The flags of all commands are listed with each of them.
   for (const flag of COMMON_FLAGS) cli.option(rawName(flag), flag.doc);
-  const entry = cli.command(usageOf(command), command.summary);
+  const entry = cli.command(formatUsage(command), command.summary);
   for (const flag of command.flags) entry.option(rawName(flag), flag.doc);
   for (const example of command.examples) entry.example(`  $ ${example}`);
   cli.matchedCommand = entry;

@@ -1,3 +1,4 @@
+import { parseImportSource, findClusterMasters, parseClusterMasters } from '@undermoon/admin';
 import { parseNodeAddress } from '@undermoon/cluster-meta';
 import {
   findValkey,
@@ -10,8 +11,6 @@ import {
 import { Cluster } from 'ioredis';
 import { expect, it } from 'vitest';
 
-import { parseImportSource } from '../src/import/import-source.ts';
-import { mastersAround, mastersIn } from '../src/import/redis-cluster.ts';
 import { writeUntilRefused, writtenIn } from './import-writes.ts';
 import { Ground, readyOf } from './running-up.ts';
 
@@ -92,7 +91,7 @@ it('a node that stalls is not taken for a server of no cluster', async () => {
     tls: null,
     slots: [],
   };
-  await expect(mastersAround(server)).rejects.toMatchObject({ code: 'SOURCE_SLOW' });
+  await expect(findClusterMasters(server)).rejects.toMatchObject({ code: 'SOURCE_SLOW' });
 });
 
 const valkey = findValkey();
@@ -118,7 +117,7 @@ b 10.0.0.2:6379@16379,host-b slave a 0 1 2 connected
 d 10.0.0.4:6379@16379 master - 0 1 4 connected
 `;
   const asked = parseNodeAddress('10.0.0.3:6379');
-  expect(asked === null ? [] : mastersIn(nodes, asked)).toEqual([
+  expect(asked === null ? [] : parseClusterMasters(nodes, asked)).toEqual([
     {
       address: '10.0.0.1:6379',
       slots: [

@@ -1,3 +1,4 @@
+import { parseImportSource } from '@undermoon/admin';
 import {
   createAuthority,
   findOpenssl,
@@ -9,7 +10,6 @@ import {
 import { Cluster, Redis } from 'ioredis';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 
-import { parseImportSource } from '../src/import/import-source.ts';
 import { writeUntilRefused, writtenIn } from './import-writes.ts';
 import { Ground, readyOf, until } from './running-up.ts';
 

@@ -4,10 +4,9 @@ import path from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 
+import { getProcessStartTime, readRunFile } from '@undermoon/local-cluster';
 import { findEngine, startProgram, type ProgramEnd, type RunningProgram } from '@undermoon/testkit';
 
-import { startOf } from '../src/up/process-identity.ts';
-import { readRunFile } from '../src/up/run-file.ts';
 import type { ReadyInfo } from '../src/up/ready-info.ts';
 
 const CLI = fileURLToPath(new URL('../src/cli.ts', import.meta.url));
@@ -65,7 +64,7 @@ export class Ground {
       const pids = [...this.recorded().values()];
       program.kill('SIGTERM');
       await program.ended;
-      for (const pid of pids) if (startOf(pid) !== null) process.kill(pid, 'SIGKILL');
+      for (const pid of pids) if (getProcessStartTime(pid) !== null) process.kill(pid, 'SIGKILL');
     }
     rmSync(this.directory, { recursive: true });
   }
@@ -91,7 +90,7 @@ export function pidsOf(info: ReadyInfo): number[] {
 
 /** Those of the processes that run. */
 export function living(pids: readonly number[]): number[] {
-  return pids.filter((pid) => startOf(pid) !== null);
+  return pids.filter((pid) => getProcessStartTime(pid) !== null);
 }
 
 /** Waits for a condition; fails with its description. */

@@ -37,7 +37,10 @@ const MEANINGS: Readonly<Partial<Record<BrokerClientError['code'], string>>> = {
 };
 
 /** Runs a command's requests; what the broker refuses, or that it cannot be asked, becomes a `CommandError`. */
-export async function explainRefusals<T>(target: BrokerTarget, run: () => Promise<T>): Promise<T> {
+export async function explainBrokerErrors<T>(
+  target: BrokerTarget,
+  run: () => Promise<T>,
+): Promise<T> {
   try {
     return await run();
   } catch (error) {

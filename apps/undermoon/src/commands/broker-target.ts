@@ -1,10 +1,10 @@
 import path from 'node:path';
 
+import { readRunFile } from '@undermoon/local-cluster';
 import { createBrokerClient, type BrokerClient } from '@undermoon/broker-api/client';
 import { parseNodeAddress, type NodeAddress } from '@undermoon/cluster-meta';
 
 import { usage, type Flag, type Invocation } from '../command-line.ts';
-import { readRunFile } from '../up/run-file.ts';
 
 const BROKER_FLAG: Flag = {
   name: 'broker',
@@ -31,19 +31,19 @@ const DEFAULT_URL = 'http://127.0.0.1:7799';
 const RUN_FOLDER = './.undermoon';
 
 /** The broker that a command is meant for. Throws a `CommandError` USAGE for what is not its URL. */
-export function brokerTarget(invocation: Invocation): BrokerTarget {
+export function resolveBrokerTarget(invocation: Invocation): BrokerTarget {
   // No flag: others on this machine could read it.
   return { ...chosenTarget(invocation), token: invocation.env['UNDERMOON_BROKER_TOKEN'] ?? null };
 }
 
 function chosenTarget(invocation: Invocation): Omit<BrokerTarget, 'token'> {
   const flag = invocation.text('broker');
-  if (flag !== null) return targetOf(flag, '--broker');
+  if (flag !== null) return parseTarget(flag, '--broker');
   const variable = invocation.env['UNDERMOON_BROKER'] ?? '';
-  if (variable !== '') return targetOf(variable, 'UNDERMOON_BROKER');
+  if (variable !== '') return parseTarget(variable, 'UNDERMOON_BROKER');
   const record = readRunFile(path.resolve(RUN_FOLDER));
-  if (typeof record !== 'string') return targetOf(record.broker, `${RUN_FOLDER}/run.json`);
-  return targetOf(DEFAULT_URL, 'the default');
+  if (typeof record !== 'string') return parseTarget(record.broker, `${RUN_FOLDER}/run.json`);
+  return parseTarget(DEFAULT_URL, 'the default');
 }
 
 /** Asks a broker and closes the connections afterwards. */
@@ -59,7 +59,7 @@ export async function withBroker<T>(
   }
 }
 
-function targetOf(text: string, chosenBy: string): Omit<BrokerTarget, 'token'> {
+function parseTarget(text: string, chosenBy: string): Omit<BrokerTarget, 'token'> {
   const withoutScheme = text.replace(/^http:\/\//, '').replace(/\/$/, '');
   const address = parseNodeAddress(withoutScheme);
   if (address !== null) return { address, url: `http://${address}`, chosenBy };

@@ -1,3 +1,11 @@
+import {
+  getOwnedSlots,
+  getNodeMigrations,
+  formatSlotsWithMigrations,
+  formatSlots,
+  type NodeMigration,
+  countKeys,
+} from '@undermoon/admin';
 import type { BrokerClient } from '@undermoon/broker-api/client';
 import {
   clusterConfigFields,
@@ -8,20 +16,12 @@ import {
 
 import { usage, type Command, type Invocation } from '../command-line.ts';
 import { CommandError } from '../errors.ts';
-import {
-  ownedSlots,
-  slotMoves,
-  slotsAndMovesText,
-  slotText,
-  type SlotMove,
-} from '../sight/slot-text.ts';
-import { plainTable } from '../sight/status-table.ts';
+import { formatTable } from '../output/status-table.ts';
 import { BROKER_FLAGS } from './broker-target.ts';
-import { askBroker, clusterNameOf, nodesOf, type Call } from './cluster-call.ts';
+import { runWithBroker, readClusterName, readNodeCount, type Call } from './cluster-call.ts';
 import { confirm } from './confirm.ts';
-import { keysOfMasters } from './keys-of-masters.ts';
-import { loginsOf } from './logins.ts';
-import { NO_CLUSTERS, printJson, printText } from './output.ts';
+import { readCredentials } from './logins.ts';
+import { NO_CLUSTERS, printJson, printText } from '../output/print.ts';
 
 const DURABILITIES = ['async', 'replicated', 'replicated_strict'];
 const KEYS_COME_BACK = 'and a cluster that is created on these proxies has them again';
@@ -34,7 +34,7 @@ export const CLUSTER_COMMANDS: readonly Command[] = [
     summary: 'List the clusters.',
     flags: BROKER_FLAGS,
     examples: ['undermoon cluster list', 'undermoon cluster list --json'],
-    run: (invocation) => askBroker(invocation, listClusters),
+    run: (invocation) => runWithBroker(invocation, listClusters),
   },
   {
     name: 'cluster info',
@@ -42,7 +42,7 @@ export const CLUSTER_COMMANDS: readonly Command[] = [
     summary: 'Show the nodes of a cluster.',
     flags: BROKER_FLAGS,
     examples: ['undermoon cluster info demo'],
-    run: (invocation) => askBroker(invocation, showCluster),
+    run: (invocation) => runWithBroker(invocation, showCluster),
   },
   {
     name: 'cluster create',
@@ -58,7 +58,7 @@ export const CLUSTER_COMMANDS: readonly Command[] = [
       ...BROKER_FLAGS,
     ],
     examples: ['undermoon cluster create mine --nodes 4'],
-    run: (invocation) => askBroker(invocation, createCluster),
+    run: (invocation) => runWithBroker(invocation, createCluster),
   },
   {
     name: 'cluster delete',
@@ -67,7 +67,7 @@ export const CLUSTER_COMMANDS: readonly Command[] = [
     details: `Its keys stay in their Redis servers, ${KEYS_COME_BACK}.`,
     flags: [{ name: 'yes', short: 'y', doc: 'Do not ask (for scripts)' }, ...BROKER_FLAGS],
     examples: ['undermoon cluster delete mine', 'undermoon cluster delete mine --yes'],
-    run: (invocation) => askBroker(invocation, deleteCluster),
+    run: (invocation) => runWithBroker(invocation, deleteCluster),
   },
 ];
 
@@ -83,12 +83,12 @@ async function listClusters({ broker, invocation }: Call): Promise<void> {
       String(info.nodeNumberWithSlots),
       info.isMigrating ? 'yes' : 'no',
     ]);
-    printText(plainTable(['NAME', 'NODES', 'WITH SLOTS', 'MIGRATING'], rows));
+    printText(formatTable(['NAME', 'NODES', 'WITH SLOTS', 'MIGRATING'], rows));
   }
 }
 
 async function showCluster({ broker, invocation }: Call): Promise<void> {
-  const name = clusterNameOf(invocation);
+  const name = readClusterName(invocation);
   const [info, meta] = await Promise.all([broker.clusterInfo(name), existingCluster(broker, name)]);
   const { epoch, nodes, config } = meta;
   if (invocation.has('json')) {
@@ -100,24 +100,24 @@ async function showCluster({ broker, invocation }: Call): Promise<void> {
   }
   const rows = nodes.map((node) => {
     const { address, proxyAddress, role, slots, moves } = nodeJson(node);
-    return [proxyAddress, address, role, slotsAndMovesText(slots, moves)];
+    return [proxyAddress, address, role, formatSlotsWithMigrations(slots, moves)];
   });
   const migrating = info.isMigrating ? ', slots are being moved' : '';
   printText(
     `${name}: ${info.nodeNumber} nodes, epoch ${epoch}, durability ${config.durability}${migrating}\n\n` +
-      plainTable(['PROXY', 'REDIS', 'ROLE', 'SLOTS'], rows),
+      formatTable(['PROXY', 'REDIS', 'ROLE', 'SLOTS'], rows),
   );
 }
 
 async function createCluster({ broker, invocation }: Call): Promise<void> {
-  const name = clusterNameOf(invocation);
-  const nodeNumber = nodesOf(invocation, 'cluster create');
+  const name = readClusterName(invocation);
+  const nodeNumber = readNodeCount(invocation, 'cluster create');
   const durability = durabilityOf(invocation);
   await broker.createCluster(name, nodeNumber);
   if (durability !== null) await broker.changeClusterConfig(name, [['durability', durability]]);
   const meta = await existingCluster(broker, name);
   const proxies = proxiesOf(meta);
-  const keys = await keysOfMasters(meta.nodes, loginsOf(invocation.env).servers);
+  const keys = await countKeys(meta.nodes, readCredentials(invocation.env).servers);
   if (invocation.has('json')) printJson({ created: name, nodeNumber, proxies, keys });
   else {
     const lines = [
@@ -140,7 +140,7 @@ function durabilityOf(invocation: Invocation): string | null {
 }
 
 async function deleteCluster({ broker, invocation }: Call): Promise<void> {
-  const name = clusterNameOf(invocation);
+  const name = readClusterName(invocation);
   const proxies = proxiesOf(await existingCluster(broker, name));
   if (!invocation.has('yes')) {
     const question = `Delete cluster ${name}? Its keys stay in its Redis servers; clients lose them, and its ${proxies.length} proxies become free.`;
@@ -169,7 +169,7 @@ interface NodeJson {
   readonly proxyAddress: string;
   readonly role: string;
   readonly slots: string;
-  readonly moves: readonly SlotMove[];
+  readonly moves: readonly NodeMigration[];
   readonly peer: string | null;
 }
 
@@ -178,8 +178,8 @@ function nodeJson({ address, proxyAddress, role, slots, peers }: NodeMeta): Node
     address,
     proxyAddress,
     role,
-    slots: slotText(ownedSlots(slots)),
-    moves: slotMoves(slots),
+    slots: formatSlots(getOwnedSlots(slots)),
+    moves: getNodeMigrations(slots),
     peer: peers[0]?.nodeAddress ?? null,
   };
 }

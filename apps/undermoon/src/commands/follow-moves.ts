@@ -1,31 +1,32 @@
 import { setTimeout as wait } from 'node:timers/promises';
 
+import {
+  isSlotOwnedBy,
+  describeMigrationProblem,
+  fetchMigrationProgress,
+  type MigrationProgress,
+  describeLegacyPeer,
+  findMigrationProgress,
+  NodeProbe,
+  countTaggedSlots,
+  formatSlots,
+} from '@undermoon/admin';
 import type { ClusterName, MigrationTask, NodeAddress } from '@undermoon/cluster-meta';
 
 import { CommandError } from '../errors.ts';
-import { isSlotAt } from '../sight/after-moves.ts';
-import {
-  heldUpText,
-  moveProgressOf,
-  type MoveProgress,
-  oldEndText,
-  progressBetween,
-} from '../sight/move-progress.ts';
-import { NodeProbe } from '../sight/node-probe.ts';
-import { slotCountOf, slotText } from '../sight/slot-text.ts';
-import { plainTable } from '../sight/status-table.ts';
-import { LiveScreen } from '../up/live-screen.ts';
+import { formatTable } from '../output/status-table.ts';
+import { LiveScreen } from '../output/live-screen.ts';
 import type { Call } from './cluster-call.ts';
-import { loginsOf } from './logins.ts';
+import { readCredentials } from './logins.ts';
 import { answerOf, untilSignal } from './long-wait.ts';
-import { printJson, printText } from './output.ts';
+import { printJson, printText } from '../output/print.ts';
 
 const LOOK_MS = 500;
 const HEAD = ['FROM', 'TO', 'SLOTS', 'STATE', 'DONE', 'KEYS', 'MB/S', 'LAG', 'LEFT'] as const;
 const BAR_WIDTH = 10;
 
 /** A move as it was seen last. */
-interface Move extends MoveProgress {
+interface Move extends MigrationProgress {
   readonly slots: string;
   readonly slotCount: number;
   readonly firstSlot: number;
@@ -58,7 +59,7 @@ async function follow(
 ): Promise<number> {
   const isJson = invocation.has('json');
   const screen = process.stdout.isTTY && !isJson ? new LiveScreen(process.stdout) : null;
-  const sources = new Sources(loginsOf(invocation.env).proxies);
+  const sources = new Sources(readCredentials(invocation.env).proxies);
   const onAway = (): unknown =>
     isJson || say(screen, 'the broker does not answer; the moves go on without it');
   let before: readonly Move[] = [];
@@ -73,14 +74,14 @@ async function follow(
       const tasks = migrations.map(({ task, isRunning }) => ({ task, isRunning }));
       const moves = await Promise.all(tasks.map((each) => sources.look(each.task, each.isRunning)));
       const rows = moves.map((move) => rowOf(move, before));
-      screen?.draw(moves.length === 0 ? [] : plainTable(HEAD, rows).split('\n'));
+      screen?.draw(moves.length === 0 ? [] : formatTable(HEAD, rows).split('\n'));
       // After a failover the same slots may go elsewhere.
       const open = new Set(moves.map(({ slots }) => slots));
       const ended = before.filter(({ slots }) => !open.has(slots));
       const cluster =
         ended.length === 0 ? null : await answerOf(() => broker.cluster(name), onAway, signal);
       for (const move of ended) {
-        const isCancelled = isSlotAt(cluster?.nodes ?? [], move.firstSlot, move.from);
+        const isCancelled = isSlotOwnedBy(cluster?.nodes ?? [], move.firstSlot, move.from);
         if (isCancelled) cancelled += move.slotCount;
         tell(screen, isJson, move, isCancelled);
       }
@@ -120,14 +121,14 @@ class Sources {
             [tag.meta.srcProxyAddress, tag.meta.dstProxyAddress],
           ];
     const said = isRunning ? await Promise.all(proxies.map((proxy) => this.#ask(proxy))) : [];
-    const progress = progressBetween(said.flat(), from, to);
+    const progress = findMigrationProgress(said.flat(), from, to);
     return {
       from,
       to,
       state: isRunning ? 'begins' : 'waits',
       ...(progress ?? NOTHING),
-      slots: slotText([slots]),
-      slotCount: slotCountOf([slots]),
+      slots: formatSlots([slots]),
+      slotCount: countTaggedSlots([slots]),
       firstSlot: slots.ranges[0]?.[0] ?? 0,
       at: performance.now(),
     };
@@ -137,10 +138,10 @@ class Sources {
     for (const probe of this.#probes.values()) probe.close();
   }
 
-  #ask(proxy: NodeAddress): Promise<readonly MoveProgress[]> {
+  #ask(proxy: NodeAddress): Promise<readonly MigrationProgress[]> {
     const probe = this.#probes.get(proxy) ?? new NodeProbe(proxy, this.#credentials);
     this.#probes.set(proxy, probe);
-    return moveProgressOf(probe);
+    return fetchMigrationProgress(probe);
   }
 }
 
@@ -184,9 +185,10 @@ function tellProblem(
   before: readonly Move[],
 ): void {
   const wasOld = before.some((other) => isSame(move, other) && other.old === move.old);
-  if (!isJson && move.old !== '' && !wasOld) say(screen, oldEndText(move));
+  if (!isJson && move.old !== '' && !wasOld) say(screen, describeLegacyPeer(move));
   const last = before.find((other) => isSame(move, other))?.problem ?? '';
-  if (!isJson && move.problem !== '' && move.problem !== last) say(screen, heldUpText(move));
+  if (!isJson && move.problem !== '' && move.problem !== last)
+    say(screen, describeMigrationProblem(move));
 }
 
 function say(screen: LiveScreen | null, text: string): void {

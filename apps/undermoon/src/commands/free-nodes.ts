@@ -1,14 +1,13 @@
 import { setTimeout as wait } from 'node:timers/promises';
 
+import { hasMigrations, countKeys } from '@undermoon/admin';
 import { BrokerClientError } from '@undermoon/broker-api/client';
 import type { ClusterName, NodeMeta } from '@undermoon/cluster-meta';
 
-import { hasMoves } from '../sight/after-moves.ts';
 import type { Call } from './cluster-call.ts';
-import { keysOfMasters } from './keys-of-masters.ts';
-import { loginsOf } from './logins.ts';
+import { readCredentials } from './logins.ts';
 import { answerOf, untilSignal } from './long-wait.ts';
-import { printJson, printText } from './output.ts';
+import { printJson, printText } from '../output/print.ts';
 
 export const CHUNK_NODES = 4;
 const LOOK_MS = 250;
@@ -63,9 +62,9 @@ async function untilEmptied(
     // Somebody else may give them slots again meanwhile.
     const nodes = (await answerOf(() => broker.cluster(name), onAway, signal))?.nodes ?? [];
     // The broker will say that none can be freed now.
-    if (hasMoves(nodes)) return null;
+    if (hasMigrations(nodes)) return null;
     const slotless = nodes.filter(({ slots }) => slots.length === 0);
-    const keys = await keysOfMasters(slotless, loginsOf(invocation.env).servers);
+    const keys = await countKeys(slotless, readCredentials(invocation.env).servers);
     const now = performance.now();
     if (keys !== null && keys < fewest.keys) fewest = { keys, at: now };
     if (keys === 0 || now - fewest.at > STANDSTILL_MS_MAX) return keys;

@@ -1,22 +1,26 @@
 import { setTimeout as wait } from 'node:timers/promises';
 
+import {
+  ImportSession,
+  parseImportSource,
+  hasMigrations,
+  unlessAborted,
+  countEvictedKeys,
+  countKeys,
+} from '@undermoon/admin';
 import type { BrokerClient } from '@undermoon/broker-api/client';
 import type { ClusterName, NodeMeta } from '@undermoon/cluster-meta';
 
 import type { Command, Invocation } from '../command-line.ts';
 import { CommandError } from '../errors.ts';
-import { ImportCopies } from '../import/import-copies.ts';
-import { parseImportSource } from '../import/import-source.ts';
-import { hasMoves } from '../sight/after-moves.ts';
-import { plainTable } from '../sight/status-table.ts';
-import { LiveScreen } from '../up/live-screen.ts';
-import { takeStopSignals, unlessAborted } from '../up/stop-signals.ts';
+import { formatTable } from '../output/status-table.ts';
+import { LiveScreen } from '../output/live-screen.ts';
+import { handleStopSignals } from '../stop-signals.ts';
 import { BROKER_FLAGS } from './broker-target.ts';
-import { askBroker, clusterNameOf } from './cluster-call.ts';
-import { evictedByMasters, keysOfMasters } from './keys-of-masters.ts';
-import { loginsOf } from './logins.ts';
-import { printJson, printText } from './output.ts';
-import { bytesPerSecondOf } from './scale.ts';
+import { runWithBroker, readClusterName } from './cluster-call.ts';
+import { readCredentials } from './logins.ts';
+import { printJson, printText } from '../output/print.ts';
+import { readBytesPerSecond } from './scale.ts';
 
 const LOOK_MS = 500;
 /** Large values that were written all the time are only copied now. */
@@ -55,18 +59,18 @@ export const IMPORT_COMMAND: Command = {
   ],
   run: (invocation) => {
     const source = parseImportSource(invocation.words[1] ?? '');
-    const speed = bytesPerSecondOf(invocation, 'speed');
-    return askBroker(invocation, async ({ broker }) => {
-      const name = clusterNameOf(invocation);
-      const credentials = loginsOf(invocation.env).servers;
+    const speed = readBytesPerSecond(invocation, 'speed');
+    return runWithBroker(invocation, async ({ broker }) => {
+      const name = readClusterName(invocation);
+      const credentials = readCredentials(invocation.env).servers;
       const masters = (): Promise<readonly NodeMeta[]> => mastersOf(broker, name);
       const nodes = await masters();
       await checkEmpty(name, nodes, credentials);
       const target = { name, nodes, credentials, masters };
-      const before = (await evictedByMasters(nodes, credentials)) ?? 0;
+      const before = (await countEvictedKeys(nodes, credentials)) ?? 0;
       const evicted = async (): Promise<number> =>
-        ((await evictedByMasters(nodes, credentials)) ?? before) - before;
-      const copies = await ImportCopies.start(source, target);
+        ((await countEvictedKeys(nodes, credentials)) ?? before) - before;
+      const copies = await ImportSession.start(source, target);
       copies.setSpeed(speed);
       await follow(copies, name, invocation, evicted);
     });
@@ -84,12 +88,12 @@ async function mastersOf(broker: BrokerClient, name: ClusterName): Promise<reado
 async function checkEmpty(
   name: ClusterName,
   nodes: readonly NodeMeta[],
-  credentials: Parameters<typeof keysOfMasters>[1],
+  credentials: Parameters<typeof countKeys>[1],
 ): Promise<void> {
-  if (hasMoves(nodes)) {
+  if (hasMigrations(nodes)) {
     throw new CommandError('IMPORT', `slots of cluster ${name} are being moved`);
   }
-  const keys = await keysOfMasters(nodes, credentials);
+  const keys = await countKeys(nodes, credentials);
   if (keys === 0) return;
   const found =
     keys === null
@@ -100,12 +104,12 @@ async function checkEmpty(
 
 /** Shows how far the copies are until a signal, or until clients can be switched. `evictedCount`: of keys, since the beginning. */
 async function follow(
-  copies: ImportCopies,
+  copies: ImportSession,
   name: ClusterName,
   invocation: Invocation,
   evictedCount: () => Promise<number>,
 ): Promise<void> {
-  const signals = takeStopSignals();
+  const signals = handleStopSignals();
   const again = new AbortController();
   signals.onFurther(() => again.abort());
   const over = new AbortController();
@@ -157,7 +161,7 @@ async function follow(
 }
 
 async function draw(
-  copies: ImportCopies,
+  copies: ImportSession,
   signal: AbortSignal,
   invocation: Invocation,
 ): Promise<void> {
@@ -176,7 +180,7 @@ async function draw(
         (bytes / 1e6).toFixed(1),
         `${lagBytes} B`,
       ]);
-      screen.draw(plainTable(HEAD, rows).split('\n'));
+      screen.draw(formatTable(HEAD, rows).split('\n'));
     }
     await wait(LOOK_MS, undefined, { signal }).catch(() => undefined);
   }

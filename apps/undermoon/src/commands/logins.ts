@@ -1,9 +1,9 @@
+import type { ClusterCredentials, Credentials } from '@undermoon/admin';
+
 import type { Invocation } from '../command-line.ts';
-import type { Logins } from '../sight/inspector.ts';
-import type { Credentials } from '../sight/node-probe.ts';
 
 /** The variables of the proxies themselves, so that one environment does for both. */
-export function loginsOf(env: Invocation['env']): Logins {
+export function readCredentials(env: Invocation['env']): ClusterCredentials {
   const servers = credentialsOf(env['UNDERMOON_BACKEND_PASSWORD']);
   const username = env['UNDERMOON_BACKEND_USERNAME'] ?? null;
   return {

@@ -1,8 +1,9 @@
 import { setTimeout as wait } from 'node:timers/promises';
 
+import { unlessAborted } from '@undermoon/admin';
 import { BrokerClientError } from '@undermoon/broker-api/client';
 
-import { takeStopSignals, unlessAborted } from '../up/stop-signals.ts';
+import { handleStopSignals } from '../stop-signals.ts';
 
 const AGAIN_MS = 500;
 /** Proxies go on without a broker, so one that is started again need not end the command. */
@@ -13,7 +14,7 @@ export async function untilSignal<T>(
   text: string,
   watch: (signal: AbortSignal) => Promise<T>,
 ): Promise<T> {
-  const signals = takeStopSignals();
+  const signals = handleStopSignals();
   try {
     return await unlessAborted(signals.abort, text, () => watch(signals.abort));
   } finally {

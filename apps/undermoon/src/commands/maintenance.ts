@@ -2,13 +2,13 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { BrokerClientError, type BrokerClient } from '@undermoon/broker-api/client';
 import type { NodeAddress } from '@undermoon/cluster-meta';
 
-import { type Command, type Invocation, wholeNumber } from '../command-line.ts';
+import { type Command, type Invocation, readInteger } from '../command-line.ts';
 import { CommandError } from '../errors.ts';
 import { BROKER_FLAGS } from './broker-target.ts';
-import { askBroker, clusterNameOf, type Call } from './cluster-call.ts';
+import { runWithBroker, readClusterName, type Call } from './cluster-call.ts';
 import { confirm } from './confirm.ts';
-import { printJson, printText } from './output.ts';
-import { addressOf } from './proxy.ts';
+import { printJson, printText } from '../output/print.ts';
+import { readProxyAddress } from './proxy.ts';
 
 const FORCE = {
   name: 'force',
@@ -36,7 +36,7 @@ export const MAINTENANCE_COMMANDS: readonly Command[] = [
       'Clients wait for some milliseconds and see no error. Coordinators do this by themselves after a while.',
     flags: [FORCE, YES, ...BROKER_FLAGS],
     examples: ['undermoon cluster balance demo'],
-    run: (invocation) => askBroker(invocation, balance),
+    run: (invocation) => runWithBroker(invocation, balance),
   },
   {
     name: 'proxy drain',
@@ -50,7 +50,7 @@ export const MAINTENANCE_COMMANDS: readonly Command[] = [
       'undermoon proxy drain 10.0.1.1:6001',
       'undermoon proxy drain 10.0.1.1:6001 --wait 60',
     ],
-    run: (invocation) => askBroker(invocation, drain),
+    run: (invocation) => runWithBroker(invocation, drain),
   },
   {
     name: 'proxy undrain',
@@ -58,7 +58,7 @@ export const MAINTENANCE_COMMANDS: readonly Command[] = [
     summary: 'Use a drained proxy again.',
     flags: BROKER_FLAGS,
     examples: ['undermoon proxy undrain 10.0.1.1:6001'],
-    run: (invocation) => askBroker(invocation, undrain),
+    run: (invocation) => runWithBroker(invocation, undrain),
   },
   {
     name: 'proxy failover',
@@ -73,7 +73,7 @@ export const MAINTENANCE_COMMANDS: readonly Command[] = [
       'undermoon proxy failover 10.0.1.1:6001',
       'undermoon proxy failover 10.0.1.1:6001 --force',
     ],
-    run: (invocation) => askBroker(invocation, failover),
+    run: (invocation) => runWithBroker(invocation, failover),
   },
   {
     name: 'recover',
@@ -85,20 +85,20 @@ export const MAINTENANCE_COMMANDS: readonly Command[] = [
       'With --force the rest is taken over, and what does not fit becomes what the broker has.',
     flags: [FORCE, YES, ...BROKER_FLAGS],
     examples: ['undermoon recover'],
-    run: (invocation) => askBroker(invocation, recover),
+    run: (invocation) => runWithBroker(invocation, recover),
   },
 ];
 
 async function balance({ broker, invocation }: Call): Promise<void> {
-  const name = clusterNameOf(invocation);
+  const name = readClusterName(invocation);
   await byForceIfWanted(invocation, (isForced) => broker.balanceCluster(name, { isForced }));
   if (invocation.has('json')) printJson({ balanced: name });
   else printText(`cluster ${name} has its masters spread over its hosts`);
 }
 
 async function drain({ broker, invocation }: Call): Promise<void> {
-  const address = addressOf(invocation);
-  const seconds = wholeNumber(invocation, 'wait', {
+  const address = readProxyAddress(invocation);
+  const seconds = readInteger(invocation, 'wait', {
     min: 0,
     max: WAIT_SECONDS_MAX,
     otherwise: 0,
@@ -132,14 +132,14 @@ async function drainUntil(
 }
 
 async function undrain({ broker, invocation }: Call): Promise<void> {
-  const address = addressOf(invocation);
+  const address = readProxyAddress(invocation);
   await broker.undrainProxy(address);
   if (invocation.has('json')) printJson({ undrained: address });
   else printText(`proxy ${address} may have masters again; coordinators give it some soon`);
 }
 
 async function failover({ broker, invocation }: Call): Promise<void> {
-  const address = addressOf(invocation);
+  const address = readProxyAddress(invocation);
   const by = await byForceIfWanted(invocation, (isForced) =>
     replacementOf(broker, address, isForced),
   );

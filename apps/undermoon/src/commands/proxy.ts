@@ -1,14 +1,13 @@
+import { withProbe, registerProxy, type Registration } from '@undermoon/admin';
 import type { MetaStore, StoredProxy } from '@undermoon/broker-api/client';
 import { hostOf, parseNodeAddress, type NodeAddress } from '@undermoon/cluster-meta';
 
-import { usage, wholeNumber, type Command, type Invocation } from '../command-line.ts';
+import { usage, readInteger, type Command, type Invocation } from '../command-line.ts';
 import { CommandError } from '../errors.ts';
-import { withProbe } from '../sight/node-probe.ts';
-import { plainTable } from '../sight/status-table.ts';
+import { formatTable } from '../output/status-table.ts';
 import { BROKER_FLAGS } from './broker-target.ts';
-import { askBroker, type Call } from './cluster-call.ts';
-import { NO_PROXIES, printJson, printText } from './output.ts';
-import { registerProxy, type Registration } from './register-proxy.ts';
+import { runWithBroker, type Call } from './cluster-call.ts';
+import { NO_PROXIES, printJson, printText } from '../output/print.ts';
 
 const WEIGHT_MAX = 1000;
 const WEIGHT_DEFAULT = 100;
@@ -22,7 +21,7 @@ export const PROXY_COMMANDS: readonly Command[] = [
     summary: 'List the proxies that the broker knows.',
     flags: BROKER_FLAGS,
     examples: ['undermoon proxy list', 'undermoon proxy list --json'],
-    run: (invocation) => askBroker(invocation, listProxies),
+    run: (invocation) => runWithBroker(invocation, listProxies),
   },
   {
     name: 'proxy add',
@@ -55,7 +54,7 @@ export const PROXY_COMMANDS: readonly Command[] = [
       'undermoon proxy add 10.0.1.1:6001 --redis 10.0.1.1:7001,10.0.1.1:7002',
       'undermoon proxy add 10.0.1.1:6001',
     ],
-    run: (invocation) => askBroker(invocation, addProxy),
+    run: (invocation) => runWithBroker(invocation, addProxy),
   },
   {
     name: 'proxy remove',
@@ -64,7 +63,7 @@ export const PROXY_COMMANDS: readonly Command[] = [
     details: 'The proxy and its Redis servers go on running, with all that they hold.',
     flags: BROKER_FLAGS,
     examples: ['undermoon proxy remove 10.0.1.1:6001'],
-    run: (invocation) => askBroker(invocation, removeProxy),
+    run: (invocation) => runWithBroker(invocation, removeProxy),
   },
 ];
 
@@ -85,7 +84,7 @@ async function listProxies({ broker, invocation }: Call): Promise<void> {
       state,
       redis.join(' '),
     ]);
-    printText(plainTable(['PROXY', 'HOST', 'ZONE', 'WEIGHT', 'CLUSTER', 'STATE', 'REDIS'], rows));
+    printText(formatTable(['PROXY', 'HOST', 'ZONE', 'WEIGHT', 'CLUSTER', 'STATE', 'REDIS'], rows));
   }
 }
 
@@ -142,9 +141,9 @@ function useOf({ cluster }: StoredProxy): string {
 }
 
 function registrationOf(invocation: Invocation): Registration {
-  const address = addressOf(invocation);
+  const address = readProxyAddress(invocation);
   const number = (flag: string, min: number, max: number): number | null =>
-    invocation.has(flag) ? wholeNumber(invocation, flag, { min, max, otherwise: min }) : null;
+    invocation.has(flag) ? readInteger(invocation, flag, { min, max, otherwise: min }) : null;
   const replica = invocation.text('replica-address');
   return {
     address,
@@ -170,7 +169,7 @@ function redisOf(invocation: Invocation): readonly [NodeAddress, NodeAddress] | 
 }
 
 async function removeProxy({ broker, invocation }: Call): Promise<void> {
-  const address = addressOf(invocation);
+  const address = readProxyAddress(invocation);
   const proxy = (await broker.store()).proxies.get(address);
   if (proxy !== undefined) checkFree(proxy);
   await broker.removeProxy(address);
@@ -213,7 +212,7 @@ function quoted(text: string): string {
 }
 
 /** The proxy that the first word names. */
-export function addressOf({ words }: Invocation): NodeAddress {
+export function readProxyAddress({ words }: Invocation): NodeAddress {
   return parseAddress('address', words[0] ?? '');
 }
 

@@ -1,4 +1,13 @@
 import {
+  countNodesAfterMigrations,
+  takeSnapshot,
+  addLastCopyRisks,
+  describeMetadataConflicts,
+  type Snapshot,
+  countTaggedSlots,
+  formatSlots,
+} from '@undermoon/admin';
+import {
   BrokerClientError,
   hasRoomIn,
   type BrokerClient,
@@ -6,20 +15,15 @@ import {
 } from '@undermoon/broker-api/client';
 import type { ClusterName, MigrationTask } from '@undermoon/cluster-meta';
 
-import { usage, wholeNumber, type Command, type Invocation } from '../command-line.ts';
+import { usage, readInteger, type Command, type Invocation } from '../command-line.ts';
 import { CommandError } from '../errors.ts';
-import { nodesAfterMoves } from '../sight/after-moves.ts';
-import { snapshotOf } from '../sight/inspector.ts';
-import { withLastCopies } from '../sight/last-copies.ts';
-import { differencesText, type Snapshot } from '../sight/snapshot.ts';
-import { slotCountOf, slotText } from '../sight/slot-text.ts';
-import { plainTable } from '../sight/status-table.ts';
+import { formatTable } from '../output/status-table.ts';
 import { BROKER_FLAGS } from './broker-target.ts';
-import { askBroker, clusterNameOf, nodesOf, type Call } from './cluster-call.ts';
+import { runWithBroker, readClusterName, readNodeCount, type Call } from './cluster-call.ts';
 import { followMoves } from './follow-moves.ts';
 import { CHUNK_NODES, freeNodes, hasFreeChunk } from './free-nodes.ts';
-import { loginsOf } from './logins.ts';
-import { printJson, printText } from './output.ts';
+import { readCredentials } from './logins.ts';
+import { printJson, printText } from '../output/print.ts';
 
 const DRY_RUN = { name: 'dry-run', doc: 'Show what would be done, and do nothing' } as const;
 const DETACH = { name: 'detach', doc: 'Return when the moves are planned; they go on' } as const;
@@ -52,7 +56,7 @@ export const SCALE_COMMANDS: readonly Command[] = [
       'undermoon cluster scale demo --nodes 8 --dry-run',
       'undermoon cluster scale demo --nodes 8',
     ],
-    run: (invocation) => askBroker(invocation, scaleCluster),
+    run: (invocation) => runWithBroker(invocation, scaleCluster),
   },
   {
     name: 'cluster add-nodes',
@@ -64,7 +68,7 @@ export const SCALE_COMMANDS: readonly Command[] = [
       ...BROKER_FLAGS,
     ],
     examples: ['undermoon cluster add-nodes demo --nodes 4'],
-    run: (invocation) => askBroker(invocation, addNodes),
+    run: (invocation) => runWithBroker(invocation, addNodes),
   },
   {
     name: 'cluster remove-free',
@@ -72,7 +76,7 @@ export const SCALE_COMMANDS: readonly Command[] = [
     summary: 'Take the nodes without slots out of a cluster; their proxies become free.',
     flags: [DRY_RUN, ...BROKER_FLAGS],
     examples: ['undermoon cluster remove-free demo'],
-    run: (invocation) => askBroker(invocation, removeFree),
+    run: (invocation) => runWithBroker(invocation, removeFree),
   },
   {
     name: 'cluster rebalance',
@@ -80,7 +84,7 @@ export const SCALE_COMMANDS: readonly Command[] = [
     summary: 'Move slots until all nodes have their share.',
     flags: [DRY_RUN, DETACH, ...BROKER_FLAGS],
     examples: ['undermoon cluster rebalance demo --dry-run'],
-    run: (invocation) => askBroker(invocation, rebalance),
+    run: (invocation) => runWithBroker(invocation, rebalance),
   },
   {
     name: 'cluster migrations',
@@ -108,7 +112,7 @@ export const SCALE_COMMANDS: readonly Command[] = [
       'undermoon cluster migrations demo --limit 20',
       'undermoon cluster migrations demo --speed 100',
     ],
-    run: (invocation) => askBroker(invocation, migrations),
+    run: (invocation) => runWithBroker(invocation, migrations),
   },
   {
     name: 'check',
@@ -118,14 +122,14 @@ export const SCALE_COMMANDS: readonly Command[] = [
       'It asks the broker where replacements would come from, and every Redis server whether it is in step.',
     flags: BROKER_FLAGS,
     examples: ['undermoon check'],
-    run: (invocation) => askBroker(invocation, check),
+    run: (invocation) => runWithBroker(invocation, check),
   },
 ];
 
 async function scaleCluster(call: Call): Promise<void> {
   const { broker, invocation } = call;
-  const name = clusterNameOf(invocation);
-  const nodeNumber = nodesOf(invocation, 'cluster scale');
+  const name = readClusterName(invocation);
+  const nodeNumber = readNodeCount(invocation, 'cluster scale');
   if (invocation.has('dry-run')) {
     await preview(call, { kind: 'scaleCluster', name, nodeNumber }, nodeNumber);
     if (!invocation.has('force')) await checkRoom(broker, name, nodeNumber);
@@ -169,7 +173,7 @@ async function isOnItsWay(
     broker.cluster(name),
   ]);
   const tasks = planned.map(({ task }) => task);
-  return tasks.length > 0 && nodesAfterMoves(cluster?.nodes ?? [], tasks) === nodeNumber;
+  return tasks.length > 0 && countNodesAfterMigrations(cluster?.nodes ?? [], tasks) === nodeNumber;
 }
 
 /** Fewer nodes have less memory: where the keys have no room, clients would be refused their writes. */
@@ -196,8 +200,8 @@ async function checkRoom(
 
 async function addNodes(call: Call): Promise<void> {
   const { broker, invocation } = call;
-  const name = clusterNameOf(invocation);
-  const nodeNumber = nodesOf(invocation, 'cluster add-nodes');
+  const name = readClusterName(invocation);
+  const nodeNumber = readNodeCount(invocation, 'cluster add-nodes');
   if (invocation.has('dry-run')) {
     await preview(call, { kind: 'addNodes', name, nodeNumber });
     return;
@@ -209,14 +213,14 @@ async function addNodes(call: Call): Promise<void> {
 }
 
 async function removeFree(call: Call): Promise<void> {
-  const name = clusterNameOf(call.invocation);
+  const name = readClusterName(call.invocation);
   if (call.invocation.has('dry-run')) await preview(call, { kind: 'deleteFreeNodes', name });
   else await freeNodes(call, name);
 }
 
 async function rebalance(call: Call): Promise<void> {
   const { broker, invocation } = call;
-  const name = clusterNameOf(invocation);
+  const name = readClusterName(invocation);
   if (invocation.has('dry-run')) {
     await preview(call, { kind: 'rebalanceCluster', name });
     return;
@@ -240,7 +244,7 @@ function plannedText(name: ClusterName, count: number): string {
 }
 
 async function migrations({ broker, invocation }: Call): Promise<void> {
-  const name = clusterNameOf(invocation);
+  const name = readClusterName(invocation);
   const chosen = (['pause', 'resume', 'cancel'] as const).filter((flag) => invocation.has(flag));
   const [action, ...others] = chosen;
   if (others.length > 0) throw usage(`--${chosen.join(' and --')} exclude each other`);
@@ -249,7 +253,7 @@ async function migrations({ broker, invocation }: Call): Promise<void> {
   if (action === 'cancel') await broker.cancelMigrations(name).catch(explainUncancelled);
   const changes = Object.entries(SPEED_FIELDS)
     .filter(([flag]) => invocation.has(flag))
-    .map(([flag, field]) => [field, `${bytesPerSecondOf(invocation, flag)}`] as const);
+    .map(([flag, field]) => [field, `${readBytesPerSecond(invocation, flag)}`] as const);
   if (changes.length > 0) await broker.changeClusterConfig(name, changes);
   const [{ isPaused, migrations: planned }, cluster] = await Promise.all([
     broker.migrations(name),
@@ -269,7 +273,7 @@ async function migrations({ broker, invocation }: Call): Promise<void> {
       ...taskRow(task),
       isRunning && !isPaused ? 'runs' : waiting,
     ]);
-    printText(plainTable([...TASK_HEAD, 'STATE'], rows));
+    printText(formatTable([...TASK_HEAD, 'STATE'], rows));
   }
   // It stays for all later moves, whose slowness would be a riddle.
   if (limit > 0) printText(`each proxy sends ${limit} MB/s at most: "--limit 0" ends that`);
@@ -289,9 +293,9 @@ function explainUncancelled(error: unknown): never {
 }
 
 /** The value of a flag in MB/s; 0: it was not given. */
-export function bytesPerSecondOf(invocation: Invocation, flag: string): number {
+export function readBytesPerSecond(invocation: Invocation, flag: string): number {
   const range = { min: 0, max: MEGABYTES_MAX, otherwise: 0 };
-  return wholeNumber(invocation, flag, range) * BYTES_OF_MEGABYTE;
+  return readInteger(invocation, flag, range) * BYTES_OF_MEGABYTE;
 }
 
 // What a cancelled plan leaves behind.
@@ -305,13 +309,14 @@ async function noMovesText(broker: BrokerClient, name: ClusterName): Promise<str
 }
 
 async function check({ broker, invocation }: Call): Promise<void> {
-  const snapshot = await snapshotOf(broker, loginsOf(invocation.env));
+  const snapshot = await takeSnapshot(broker, readCredentials(invocation.env));
   const { differences } = snapshot;
-  if (differences.length > 0) throw new CommandError('REFUSED', differencesText(differences));
+  if (differences.length > 0)
+    throw new CommandError('REFUSED', describeMetadataConflicts(differences));
   refuseUnseen(snapshot);
   const [known, store] = await Promise.all([broker.checkResources(), broker.store()]);
   const hostsOfProxies = new Map([...store.proxies].map(([address, { host }]) => [address, host]));
-  const { hostsCannotFail, clusters } = withLastCopies(known, snapshot, hostsOfProxies);
+  const { hostsCannotFail, clusters } = addLastCopyRisks(known, snapshot, hostsOfProxies);
   if (invocation.has('json')) printJson({ hostsCannotFail, clusters });
   else if (hostsCannotFail.length === 0) printText('any one host may fail');
   else {
@@ -320,7 +325,7 @@ async function check({ broker, invocation }: Call): Promise<void> {
       hosts.map(({ host, reason }) => [host, name, meanings[reason]]),
     );
     const bare = clusters.length === 0 ? hostsCannotFail.map((host) => [host, '', '']) : rows;
-    printText(plainTable(['MUST NOT FAIL', 'CLUSTER', 'REASON'], bare));
+    printText(formatTable(['MUST NOT FAIL', 'CLUSTER', 'REASON'], bare));
   }
 }
 
@@ -357,7 +362,7 @@ async function preview(
   if (plan.addedProxies.length > 0) lines.push(`joining: ${plan.addedProxies.join(' ')}`);
   if (plan.removedProxies.length > 0) lines.push(`leaving: ${plan.removedProxies.join(' ')}`);
   if (plan.tasks.length > 0) {
-    lines.push(`slots to move: ${plan.slotCount}`, plainTable(TASK_HEAD, plan.tasks.map(taskRow)));
+    lines.push(`slots to move: ${plan.slotCount}`, formatTable(TASK_HEAD, plan.tasks.map(taskRow)));
   }
   const surplus = plan.nodeNumber - (wantedNodes ?? plan.nodeNumber);
   if (surplus > 0) lines.push(`then ${surplus} nodes have no slots, and are freed`);
@@ -368,12 +373,12 @@ const TASK_HEAD: readonly string[] = ['FROM', 'TO', 'COUNT', 'SLOTS'];
 
 function taskRow(task: MigrationTask): string[] {
   const { from, to, slots } = taskJson(task);
-  return [from, to, String(slotCountOf([task.slots])), slots];
+  return [from, to, String(countTaggedSlots([task.slots])), slots];
 }
 
 function taskJson({ slots }: MigrationTask): { from: string; to: string; slots: string } {
   const { tag } = slots;
   const [from, to] =
     tag.kind === 'none' ? ['', ''] : [tag.meta.srcNodeAddress, tag.meta.dstNodeAddress];
-  return { from, to, slots: slotText([slots]) };
+  return { from, to, slots: formatSlots([slots]) };
 }

@@ -1,25 +1,32 @@
+import {
+  takeSnapshot,
+  type ClusterCredentials,
+  findBrokerProblem,
+  findCoordinatorProblem,
+  getCompletedFraction,
+  getProxyHealth,
+  describeMassFailures,
+  getRunningMigrations,
+  formatForceCommand,
+  findClusterProblems,
+  describeFailedProxy,
+  type Snapshot,
+  describeMigrationProblem,
+  describeLegacyPeer,
+} from '@undermoon/admin';
 import type { ClusterName } from '@undermoon/cluster-meta';
 
 import type { Command, Invocation } from '../command-line.ts';
-import { snapshotOf, type Logins } from '../sight/inspector.ts';
+import { formatStatusTable } from '../output/status-table.ts';
+import { explainBrokerErrors } from './broker-refusal.ts';
 import {
-  brokerProblemOf,
-  coordinatorProblemOf,
-  doneShareOf,
-  healthOf,
-  massFailureProblemsOf,
-  movesOf,
-  overrideOf,
-  problemsOf,
-  returnText,
-  type Snapshot,
-} from '../sight/snapshot.ts';
-import { heldUpText, oldEndText } from '../sight/move-progress.ts';
-import { statusTable } from '../sight/status-table.ts';
-import { explainRefusals } from './broker-refusal.ts';
-import { BROKER_FLAGS, brokerTarget, withBroker, type BrokerTarget } from './broker-target.ts';
-import { loginsOf } from './logins.ts';
-import { hasColor, NO_CLUSTERS, NO_PROXIES, printJson, printText } from './output.ts';
+  BROKER_FLAGS,
+  resolveBrokerTarget,
+  withBroker,
+  type BrokerTarget,
+} from './broker-target.ts';
+import { readCredentials } from './logins.ts';
+import { hasColor, NO_CLUSTERS, NO_PROXIES, printJson, printText } from '../output/print.ts';
 
 /** The exit code while something waits for a person, because going on by itself could lose data. */
 const DECISION_WANTED = 3;
@@ -37,45 +44,50 @@ export const STATUS_COMMAND: Command = {
   flags: BROKER_FLAGS,
   examples: ['undermoon status', 'undermoon status --broker http://10.0.0.5:7799 --json'],
   run: async (invocation) => {
-    const target = brokerTarget(invocation);
-    const { version, snapshot } = await explainRefusals(target, () =>
-      lookAt(target, loginsOf(invocation.env)),
+    const target = resolveBrokerTarget(invocation);
+    const { version, snapshot } = await explainBrokerErrors(target, () =>
+      lookAt(target, readCredentials(invocation.env)),
     );
     if (invocation.has('json')) printJson(statusJson(target, version, snapshot));
     else printText(statusText(target, version, snapshot, invocation));
     const waits =
       snapshot.withheld.length > 0 ||
       snapshot.massFailures.length > 0 ||
-      coordinatorProblemOf(snapshot) !== null ||
-      brokerProblemOf(snapshot) !== null;
+      findCoordinatorProblem(snapshot) !== null ||
+      findBrokerProblem(snapshot) !== null;
     return waits ? DECISION_WANTED : 0;
   },
 };
 
 function lookAt(
   target: BrokerTarget,
-  logins: Logins,
+  logins: ClusterCredentials,
 ): Promise<{ version: string; snapshot: Snapshot }> {
   return withBroker(target, async (broker) => {
-    const [version, snapshot] = await Promise.all([broker.version(), snapshotOf(broker, logins)]);
+    const [version, snapshot] = await Promise.all([broker.version(), takeSnapshot(broker, logins)]);
     return { version, snapshot };
   });
 }
 
 function statusJson({ url }: BrokerTarget, version: string, snapshot: Snapshot): unknown {
   const clusters = snapshot.clusters.map((name) => {
-    const problems = problemsOf(snapshot, name);
-    return { name, isHealthy: problems.length === 0, problems, moves: movesOf(snapshot, name) };
+    const problems = findClusterProblems(snapshot, name);
+    return {
+      name,
+      isHealthy: problems.length === 0,
+      problems,
+      moves: getRunningMigrations(snapshot, name),
+    };
   });
-  const proxies = snapshot.proxies.map((proxy) => ({ ...proxy, health: healthOf(proxy) }));
-  const problem = brokerProblemOf(snapshot);
+  const proxies = snapshot.proxies.map((proxy) => ({ ...proxy, health: getProxyHealth(proxy) }));
+  const problem = findBrokerProblem(snapshot);
   const withheldFailovers = snapshot.withheld.map((failover) => ({
     ...failover,
-    override: overrideOf(failover),
+    override: formatForceCommand(failover),
   }));
   const { epoch } = snapshot;
   const { massFailures } = snapshot;
-  const coordinators = { problem: coordinatorProblemOf(snapshot), massFailures };
+  const coordinators = { problem: findCoordinatorProblem(snapshot), massFailures };
   return {
     broker: { url, version, problem },
     coordinators,
@@ -93,11 +105,11 @@ function statusText(
   invocation: Invocation,
 ): string {
   const lines = [`broker   ${url} (version ${version})`, `epoch    ${snapshot.epoch}`];
-  const brokerProblem = brokerProblemOf(snapshot);
+  const brokerProblem = findBrokerProblem(snapshot);
   if (brokerProblem !== null) lines.push(`         ${brokerProblem}`);
-  const coordinatorProblem = coordinatorProblemOf(snapshot);
+  const coordinatorProblem = findCoordinatorProblem(snapshot);
   if (coordinatorProblem !== null) lines.push(`failover ${coordinatorProblem}`);
-  for (const problem of massFailureProblemsOf(snapshot)) lines.push(`failover ${problem}`);
+  for (const problem of describeMassFailures(snapshot)) lines.push(`failover ${problem}`);
   for (const name of snapshot.clusters) {
     lines.push(...clusterLines(snapshot, name));
   }
@@ -109,33 +121,34 @@ function statusText(
     if (isDrained) {
       lines.push(`drained  ${address}: no masters until "undermoon proxy undrain ${address}"`);
     }
-    if (isFailed) lines.push(`failed   ${address}: ${returnText(proxy)}`);
+    if (isFailed) lines.push(`failed   ${address}: ${describeFailedProxy(proxy)}`);
   }
   if (snapshot.proxies.length > 0) {
-    lines.push('', statusTable(snapshot, { hasColor: hasColor(invocation.env) }));
+    lines.push('', formatStatusTable(snapshot, { hasColor: hasColor(invocation.env) }));
   } else if (isWhole) lines.push(NO_PROXIES);
   return lines.join('\n');
 }
 
 function clusterLines(snapshot: Snapshot, name: ClusterName): string[] {
-  const problems = problemsOf(snapshot, name);
+  const problems = findClusterProblems(snapshot, name);
   const [only, ...others] = problems;
   const indent = ' '.repeat('cluster  '.length);
   const lines =
     others.length > 0
       ? [`${name}: ${problems.length} problems`, ...problems.map((text) => `${indent}- ${text}`)]
       : [`${name}: ${only ?? 'healthy'}`];
-  const moves = movesOf(snapshot, name);
+  const moves = getRunningMigrations(snapshot, name);
   if (moves.length > 0) {
     const slotCount = moves.reduce((sum, move) => sum + move.slotCount, 0);
     lines.push(
-      `${indent}${slotCount} slots are being moved, ${Math.floor(doneShareOf(moves) * 100)} % done: "undermoon cluster migrations ${name}" lists all moves`,
+      `${indent}${slotCount} slots are being moved, ${Math.floor(getCompletedFraction(moves) * 100)} % done: "undermoon cluster migrations ${name}" lists all moves`,
     );
     const heldUp = moves.flatMap(({ progress }) => (progress === null ? [] : [progress]));
     if (heldUp.some(({ state }) => state === 'paused'))
       lines.push(`${indent}the moves are paused: its --resume goes on`);
-    for (const move of heldUp) if (move.old !== '') lines.push(indent + oldEndText(move));
-    for (const move of heldUp) if (move.problem !== '') lines.push(indent + heldUpText(move));
+    for (const move of heldUp) if (move.old !== '') lines.push(indent + describeLegacyPeer(move));
+    for (const move of heldUp)
+      if (move.problem !== '') lines.push(indent + describeMigrationProblem(move));
   }
   return [`cluster  ${lines[0]}`, ...lines.slice(1)];
 }

@@ -1,8 +1,9 @@
 import path from 'node:path';
 
-import { wholeNumber, type Command, type Invocation } from '../command-line.ts';
-import { planCluster } from '../up/plan.ts';
-import { hasColor } from './output.ts';
+import { planCluster } from '@undermoon/local-cluster';
+
+import { readInteger, type Command, type Invocation } from '../command-line.ts';
+import { hasColor } from '../output/print.ts';
 import type { UpRequest } from '../up/run-up.ts';
 
 const DEFAULTS = { nodes: 4, spare: 1, port: 7001, brokerPort: 7799, dir: './.undermoon' } as const;
@@ -82,16 +83,16 @@ export const UP_COMMAND: Command = {
 function upRequest(invocation: Invocation): UpRequest {
   const isTour = invocation.has('tour');
   const port = (flag: string, otherwise: number): number =>
-    wholeNumber(invocation, flag, { min: 1, max: PORT_MAX, otherwise });
+    readInteger(invocation, flag, { min: 1, max: PORT_MAX, otherwise });
   const plan = planCluster({
     cluster: invocation.text('cluster') ?? 'demo',
-    nodeCount: wholeNumber(invocation, 'nodes', {
+    nodeCount: readInteger(invocation, 'nodes', {
       min: 4,
       max: NODES_MAX,
       otherwise: DEFAULTS.nodes,
       also: 'a multiple of 4',
     }),
-    sparePairCount: wholeNumber(invocation, 'spare', {
+    sparePairCount: readInteger(invocation, 'spare', {
       min: isTour ? TOUR_SPARE : 0,
       max: SPARE_MAX,
       otherwise: isTour ? TOUR_SPARE : DEFAULTS.spare,

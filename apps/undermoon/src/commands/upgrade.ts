@@ -4,19 +4,22 @@ import { constants } from 'node:os';
 import { createInterface } from 'node:readline/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
 
+import {
+  Inspector,
+  type ClusterCredentials,
+  withProbe,
+  findAvailabilityProblems,
+} from '@undermoon/admin';
 import { BrokerClientError, type BrokerClient } from '@undermoon/broker-api/client';
 import { hostOf, portOf, type ClusterName, type NodeAddress } from '@undermoon/cluster-meta';
 
-import { usage, wholeNumber, type Command, type Invocation } from '../command-line.ts';
+import { usage, readInteger, type Command, type Invocation } from '../command-line.ts';
 import { CommandError } from '../errors.ts';
-import { Inspector, type Logins } from '../sight/inspector.ts';
-import { withProbe } from '../sight/node-probe.ts';
-import { gapsOf } from '../sight/snapshot.ts';
-import { STOP_SIGNALS } from '../up/stop-signals.ts';
+import { STOP_SIGNALS } from '../stop-signals.ts';
 import { BROKER_FLAGS } from './broker-target.ts';
-import { askBroker, clusterNameOf, type Call } from './cluster-call.ts';
-import { loginsOf } from './logins.ts';
-import { printJson, printText } from './output.ts';
+import { runWithBroker, readClusterName, type Call } from './cluster-call.ts';
+import { readCredentials } from './logins.ts';
+import { printJson, printText } from '../output/print.ts';
 
 const LOOK_AGAIN_MS = 500;
 /** A copy is not sure yet; the partner was reported a moment ago; another broker begins to lead. */
@@ -51,7 +54,7 @@ export const UPGRADE_COMMAND: Command = {
     'undermoon upgrade demo',
     'undermoon upgrade demo --run "ssh {host} systemctl restart undermoon-redis undermoon-proxy"',
   ],
-  run: (invocation) => askBroker(invocation, upgrade),
+  run: (invocation) => runWithBroker(invocation, upgrade),
 };
 
 /** What the walk works with. */
@@ -59,22 +62,22 @@ interface Walk {
   readonly broker: BrokerClient;
   readonly cluster: ClusterName;
   readonly inspector: Inspector;
-  readonly logins: Logins;
+  readonly logins: ClusterCredentials;
   readonly timeoutMs: number;
   readonly tell: (step: string, address: NodeAddress | null, text: string) => void;
 }
 
 async function upgrade({ broker, invocation }: Call): Promise<void> {
-  const cluster = clusterNameOf(invocation);
+  const cluster = readClusterName(invocation);
   const done = new Set((invocation.text('done') ?? '').split(',').map((text) => text.trim()));
-  const logins = loginsOf(invocation.env);
+  const logins = readCredentials(invocation.env);
   const bounds = { min: 1, max: TIMEOUT_SECONDS_MAX, otherwise: TIMEOUT_SECONDS };
   const walk: Walk = {
     broker,
     cluster,
     logins,
     inspector: new Inspector(broker, logins),
-    timeoutMs: 1000 * wholeNumber(invocation, 'timeout', bounds),
+    timeoutMs: 1000 * readInteger(invocation, 'timeout', bounds),
     tell: (step, address, text) =>
       invocation.has('json') ? printJson({ step, address }) : printText(text),
   };
@@ -139,15 +142,15 @@ async function unlessLater(move: () => Promise<void>): Promise<string | null> {
 }
 
 async function proxiesOf({ inspector, cluster }: Walk): Promise<readonly NodeAddress[]> {
-  const { proxies } = await inspector.look();
+  const { proxies } = await inspector.snapshot();
   return proxies.filter((proxy) => proxy.cluster === cluster).map(({ address }) => address);
 }
 
 /** Waits until the cluster serves every slot and all copies are complete. */
 async function untilHealthy(walk: Walk, address: NodeAddress | null): Promise<void> {
   await until(walk, address, async () => {
-    // Not `problemsOf`: a restart may be what gives a full server more memory.
-    const gaps = gapsOf(await walk.inspector.look(), walk.cluster);
+    // Not `findClusterProblems`: a restart may be what gives a full server more memory.
+    const gaps = findAvailabilityProblems(await walk.inspector.snapshot(), walk.cluster);
     return gaps[0] ?? null;
   });
 }

@@ -1,5 +1,4 @@
-import type { LaunchedCluster } from './launch.ts';
-import type { ClusterPlan } from './plan.ts';
+import type { LaunchedCluster, ClusterPlan } from '@undermoon/local-cluster';
 
 /** A listening process. */
 export interface ReadyProcess {

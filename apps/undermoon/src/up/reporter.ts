@@ -1,9 +1,9 @@
+import type { Snapshot } from '@undermoon/admin';
 import ora, { type Ora } from 'ora';
 
-import type { Snapshot } from '../sight/snapshot.ts';
-import { statusTable, type TableStyle } from '../sight/status-table.ts';
-import { isTrouble, textOf, type UpEvent } from './events.ts';
-import { LiveScreen } from './live-screen.ts';
+import { formatStatusTable, type TableStyle } from '../output/status-table.ts';
+import { isErrorEvent, formatEvent, type UpEvent } from './events.ts';
+import { LiveScreen } from '../output/live-screen.ts';
 import { readyText, type ReadyInfo } from './ready-info.ts';
 
 /** Tells people or programs how it goes. */
@@ -47,7 +47,7 @@ function jsonReporter({ stdout, stderr, quiet }: ReporterOptions): Reporter {
     note: tell,
     ready: (info) => stdout.write(`${JSON.stringify(info)}\n`),
     event: (event) => {
-      if (quiet && !isTrouble(event)) return;
+      if (quiet && !isErrorEvent(event)) return;
       stdout.write(`${JSON.stringify({ ...event, time: new Date().toISOString() })}\n`);
     },
     look: () => undefined,
@@ -68,7 +68,7 @@ function plainReporter({ stdout, stderr, quiet, self }: ReporterOptions): Report
     },
     event: (event) => {
       if (!quiet) stdout.write(`${eventLine(event)}\n`);
-      else if (isTrouble(event)) stderr.write(`${eventLine(event)}\n`);
+      else if (isErrorEvent(event)) stderr.write(`${eventLine(event)}\n`);
     },
     look: () => undefined,
     close: () => undefined,
@@ -104,9 +104,9 @@ function terminalReporter({ stdout, hasColor, self }: ReporterOptions): Reporter
 
 function statusLines(snapshot: Snapshot | null, style: TableStyle): string[] {
   if (snapshot === null) return ['', 'the broker does not answer'];
-  return ['', ...statusTable(snapshot, style).split('\n'), '', `epoch ${snapshot.epoch}`];
+  return ['', ...formatStatusTable(snapshot, style).split('\n'), '', `epoch ${snapshot.epoch}`];
 }
 
 function eventLine(event: UpEvent): string {
-  return `${new Date().toTimeString().slice(0, 8)}  ${textOf(event)}`;
+  return `${new Date().toTimeString().slice(0, 8)}  ${formatEvent(event)}`;
 }

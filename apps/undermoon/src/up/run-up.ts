@@ -1,22 +1,26 @@
+import {
+  specFactory,
+  type Child,
+  findEngine,
+  type Engine,
+  type EngineSearch,
+  checkFreePorts,
+  launch,
+  type ClusterPlan,
+  claimRunDirectory,
+  type RunDirectory,
+  Supervisor,
+  runTour,
+  type WorkloadReport,
+} from '@undermoon/local-cluster';
+import { Inspector, watchCluster } from '@undermoon/admin';
 import { createBrokerClient, type BrokerClient } from '@undermoon/broker-api/client';
 
 import { CommandError } from '../errors.ts';
-import { Inspector } from '../sight/inspector.ts';
-import { specFactory } from './child-specs.ts';
-import type { Child } from './child.ts';
-import { findEngine, type Engine, type EngineSearch } from './engine.ts';
 import type { UpEvent } from './events.ts';
-import { checkFreePorts } from './free-ports.ts';
-import { launch } from './launch.ts';
-import type { ClusterPlan } from './plan.ts';
 import { brokerUrlOf, readyInfoOf } from './ready-info.ts';
 import type { Reporter } from './reporter.ts';
-import { claimRunFolder, type RunFolder } from './run-folder.ts';
-import { takeStopSignals, type StopSignals } from './stop-signals.ts';
-import { Supervisor } from './supervisor.ts';
-import { runTour } from './tour.ts';
-import type { ClientSight } from './tour-clients.ts';
-import { watchCluster } from './watcher.ts';
+import { handleStopSignals, type StopSignals } from '../stop-signals.ts';
 
 /** Everything that `undermoon up` was asked for. */
 export interface UpRequest {
@@ -35,10 +39,10 @@ const BROKER_TIMEOUT_MS = 2000;
 /** Starts the cluster and keeps it until a signal. Returns the exit code; a failed start throws, with nothing left running. */
 export async function runUp(request: UpRequest, reporter: Reporter): Promise<number> {
   const startedAt = Date.now();
-  const signals = takeStopSignals();
+  const signals = handleStopSignals();
   try {
     const engine = await findEngine(request.engine);
-    const folder = await claimRunFolder({ directory: request.directory, note: reporter.note });
+    const folder = await claimRunDirectory({ directory: request.directory, note: reporter.note });
     await checkFreePorts(request.plan.ports);
     folder.begin({ broker: brokerUrlOf(request.plan), cluster: request.plan.cluster });
     return await superviseRun({ request, reporter, signals, engine, folder, startedAt });
@@ -53,7 +57,7 @@ interface Run {
   readonly reporter: Reporter;
   readonly signals: StopSignals;
   readonly engine: Engine;
-  readonly folder: RunFolder;
+  readonly folder: RunDirectory;
   readonly startedAt: number;
 }
 
@@ -109,7 +113,7 @@ async function keepRunning(
   run: Run,
   parts: RunningParts,
   onReady: () => void,
-): Promise<ClientSight | null> {
+): Promise<WorkloadReport | null> {
   const { reporter, folder, startedAt } = run;
   const { inspector, signal } = parts;
   const { plan, env } = run.request;
@@ -121,7 +125,7 @@ async function keepRunning(
   try {
     const specs = specFactory({ plan, folder, engine: run.engine, env });
     const launched = await launch({ ...parts, plan, specs, deadline, progress: reporter.progress });
-    const { proxies } = await inspector.look();
+    const { proxies } = await inspector.snapshot();
     if (signal.aborted) return null;
     onReady();
     const info = readyInfoOf(plan, launched, {

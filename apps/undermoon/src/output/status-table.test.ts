@@ -1,0 +1,79 @@
+import type { NodeStatus, ProxyStatus } from '@undermoon/admin';
+import { parseClusterName, parseNodeAddress, type NodeAddress } from '@undermoon/cluster-meta';
+import { expect, it } from 'vitest';
+
+import { formatStatusTable } from './status-table.ts';
+
+const address = (port: number): NodeAddress => parseNodeAddress(`h:${port}`)!;
+
+function node(port: number, peer: number, shard: number, slots = ''): NodeStatus {
+  const role = slots === '' ? 'replica' : 'master';
+  return {
+    address: address(port),
+    role,
+    peer: address(peer),
+    shard,
+    slots,
+    slotCount: slots === '' ? 0 : 8192,
+    moves: [],
+    asksPassword: false,
+    failsToSave: false,
+    isFull: false,
+    isUnsure: false,
+    behindMs: 0,
+    replication: { role, masterAddress: address(peer), isLinkUp: true },
+  };
+}
+
+function proxy(port: number, nodes: readonly NodeStatus[]): ProxyStatus {
+  return {
+    address: address(port),
+    replicaAddress: null,
+    isReplicaAddressUp: null,
+    cluster: parseClusterName('demo'),
+    desiredEpoch: 5,
+    epoch: 5,
+    coveredSlots: 16_384,
+    coordinatorSeenMs: 200,
+    asksPassword: false,
+    isFailed: false,
+    isReported: false,
+    isDrained: false,
+    nodes,
+    progress: [],
+  };
+}
+
+const MASTER = node(11, 22, 1, '0-8191');
+const REPLICA = node(12, 21, 2);
+const FIRST = proxy(1, [MASTER, REPLICA]);
+const SECOND = proxy(2, [node(21, 12, 2, '8192-16383'), node(22, 11, 1)]);
+
+function getCells(proxies: readonly ProxyStatus[]): string[][] {
+  const text = formatStatusTable({ proxies }, { hasColor: false });
+  return text.split('\n').map((line) => line.split(/ {2,}/));
+}
+
+it('has a row for each Redis server, and colors only on request', () => {
+  expect(getCells([FIRST, SECOND])).toEqual([
+    ['PROXY', 'CLUSTER', 'EPOCH', 'HEALTH', 'REDIS', 'SHARD', 'ROLE', 'SLOTS'],
+    ['h:1', 'demo', '5', 'ok', 'h:11', '1', 'master', '0-8191'],
+    ['', 'h:12', '2', 'replica'],
+    ['h:2', 'demo', '5', 'ok', 'h:21', '2', 'master', '8192-16383'],
+    ['', 'h:22', '1', 'replica'],
+  ]);
+  expect(formatStatusTable({ proxies: [FIRST] }, { hasColor: true })).toContain(
+    '\u001B[32mok\u001B[0m',
+  );
+});
+
+it('shows replica addresses and migrating slots', () => {
+  const moves = [{ slots: '0-99', slotCount: 100, direction: 'to', node: address(31) }] as const;
+  const source = { ...FIRST, replicaAddress: address(91), nodes: [{ ...MASTER, moves }, REPLICA] };
+  expect(getCells([source, SECOND]).slice(0, 4)).toEqual([
+    ['PROXY', 'REPLICAS AT', 'CLUSTER', 'EPOCH', 'HEALTH', 'REDIS', 'SHARD', 'ROLE', 'SLOTS'],
+    ['h:1', 'h:91', 'demo', '5', 'ok', 'h:11', '1', 'master', '0-8191 (0-99 to h:31)'],
+    ['', 'h:12', '2', 'replica'],
+    ['h:2', '-', 'demo', '5', 'ok', 'h:21', '2', 'master', '8192-16383'],
+  ]);
+});

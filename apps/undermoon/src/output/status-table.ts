@@ -1,0 +1,91 @@
+import {
+  formatSlotsWithMigrations,
+  getProxyHealth,
+  isUnresponsive,
+  type NodeStatus,
+  type ProxyStatus,
+  type Snapshot,
+} from '@undermoon/admin';
+import Table from 'cli-table3';
+
+/** How a table is drawn. */
+export interface TableStyle {
+  readonly hasColor: boolean;
+}
+
+const RESET = '\u001B[0m';
+const COLORS = { good: '\u001B[32m', bad: '\u001B[31m', faint: '\u001B[2m' } as const;
+
+/** The proxies with what they are and how they are, a line for each of their Redis servers. */
+export function formatStatusTable(
+  { proxies }: Pick<Snapshot, 'proxies'>,
+  style: TableStyle,
+): string {
+  // A column less where no proxy has such an address.
+  const hasReplicas = proxies.some(({ replicaAddress }) => replicaAddress !== null);
+  const heads = ['PROXY', ...(hasReplicas ? ['REPLICAS AT'] : []), 'CLUSTER', 'EPOCH', 'HEALTH'];
+  const rows = proxies.flatMap((proxy) => proxyRows(proxy, hasReplicas, style));
+  return formatTable([...heads, 'REDIS', 'SHARD', 'ROLE', 'SLOTS'], rows);
+}
+
+/** Rows in columns without lines, as command line tools print them. */
+export function formatTable(head: readonly string[], rows: readonly (readonly string[])[]): string {
+  const table = new Table({
+    head: [...head],
+    style: { head: [], border: [], compact: true, 'padding-left': 0, 'padding-right': 2 },
+    chars: NO_LINES,
+  });
+  for (const row of rows) table.push([...row]);
+  return table
+    .toString()
+    .split('\n')
+    .map((line) => line.trimEnd())
+    .join('\n');
+}
+
+const NO_LINES = {
+  top: '',
+  'top-mid': '',
+  'top-left': '',
+  'top-right': '',
+  bottom: '',
+  'bottom-mid': '',
+  'bottom-left': '',
+  'bottom-right': '',
+  left: '',
+  'left-mid': '',
+  mid: '',
+  'mid-mid': '',
+  right: '',
+  'right-mid': '',
+  middle: '',
+} as const;
+
+function proxyRows(proxy: ProxyStatus, hasReplicas: boolean, style: TableStyle): string[][] {
+  const health = getProxyHealth(proxy);
+  const color = health === 'ok' || health === 'drained' ? COLORS.good : COLORS.bad;
+  const head = [
+    proxy.address,
+    ...(hasReplicas ? [proxy.replicaAddress ?? '-'] : []),
+    proxy.cluster ?? (proxy.isFailed ? '-' : '(spare)'),
+    proxy.epoch === null ? '-' : String(proxy.epoch),
+    paint(health, color, style),
+  ];
+  return proxy.nodes.map((node, index) => [
+    ...(index === 0 ? head : head.map(() => '')),
+    node.address,
+    ...nodeCells(proxy, node, style),
+  ]);
+}
+
+function nodeCells(proxy: ProxyStatus, node: NodeStatus, style: TableStyle): string[] {
+  if (proxy.cluster === null) {
+    return ['', proxy.isFailed ? '' : paint('free', COLORS.faint, style), ''];
+  }
+  const role = isUnresponsive(node) ? paint('no answer', COLORS.bad, style) : node.role;
+  return [String(node.shard ?? ''), role, formatSlotsWithMigrations(node.slots, node.moves)];
+}
+
+function paint(text: string, color: string, { hasColor }: TableStyle): string {
+  return hasColor ? `${color}${text}${RESET}` : text;
+}

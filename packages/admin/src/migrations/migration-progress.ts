@@ -1,0 +1,90 @@
+import type { NodeProbe } from '../node-probe.ts';
+
+/** How far the copy of some slots is, as the proxy that gives them away says. */
+export interface MigrationProgress {
+  /** Redis servers. */
+  readonly from: string;
+  readonly to: string;
+  readonly state: string;
+  /** An estimate, from 0 to 1; 1 only after the hand-over. */
+  readonly done: number;
+  readonly keys: number;
+  readonly bytes: number;
+  readonly lagBytes: number;
+  /** The end that is a proxy of undermoon 0.6, `source` or `destination`; mostly empty. */
+  readonly old: string;
+  /** What was last in the way of slots that are not handed over yet; mostly empty. */
+  readonly problem: string;
+}
+
+/** The moves that go out from a proxy, or come to it from one of undermoon 0.6; none when it does not say. */
+export async function fetchMigrationProgress(
+  probe: NodeProbe,
+): Promise<readonly MigrationProgress[]> {
+  const text = await probe.ask('UMCTL', 'MOVES');
+  return (text ?? '')
+    .split('\n')
+    .filter((line) => line.includes('phase='))
+    .map(parseMigrationProgress);
+}
+
+/** Reads a line of `name=value`. Only the last value, `problem`, may have spaces. */
+export function parseMigrationProgress(line: string): MigrationProgress {
+  const [facts = '', problem = ''] = line.split(' problem=');
+  const fields = new Map(facts.split(' ').map(parsePair));
+  const numberOf = (name: string): number => Number(fields.get(name) ?? 0) || 0;
+  const phase = fields.get('phase') ?? '';
+  const copied = estimateCopiedFraction({
+    keysListed: numberOf('listed'),
+    keysTotal: numberOf('total'),
+    bytesSent: numberOf('bytes'),
+    largeBytesLeft: numberOf('large'),
+  });
+  return {
+    from: fields.get('from') ?? '',
+    to: fields.get('to') ?? '',
+    state: phase === 'given' ? 'handed over' : phase,
+    done: phase === 'given' ? 1 : copied,
+    keys: numberOf('keys'),
+    bytes: numberOf('bytes'),
+    lagBytes: numberOf('lag'),
+    old: fields.get('old') ?? '',
+    problem,
+  };
+}
+
+/** How far a copy is that has not ended, from 0 to 0.99. Large values come last, and may be most of the data. */
+export function estimateCopiedFraction(
+  copy: Readonly<Record<'keysListed' | 'keysTotal' | 'bytesSent' | 'largeBytesLeft', number>>,
+): number {
+  const { keysListed, keysTotal, bytesSent, largeBytesLeft } = copy;
+  const sent = largeBytesLeft === 0 ? 1 : bytesSent / (bytesSent + largeBytesLeft);
+  return Math.min(0.99, (sent * keysListed) / Math.max(1, keysTotal));
+}
+
+/** What the proxies say about one move. Of a move that undermoon 0.6 began, the destination knows most. */
+export function findMigrationProgress(
+  said: readonly MigrationProgress[],
+  from: string,
+  to: string,
+): MigrationProgress | null {
+  const own = said.filter((move) => move.from === from && move.to === to);
+  return own.find(({ old }) => old === 'source') ?? own[0] ?? null;
+}
+
+/** Says that one end of a move is a proxy of undermoon 0.6. */
+export function describeLegacyPeer({ to, old }: MigrationProgress): string {
+  return old === 'source'
+    ? `slots for ${to} come from undermoon 0.6, by its protocol: the ownership first, then the keys; such a move cannot be paused, limited or cancelled`
+    : `slots for ${to} go to undermoon 0.6: their source does the work of both ends`;
+}
+
+/** Says what was in the way of slots that move. */
+export function describeMigrationProblem({ to, problem }: MigrationProgress): string {
+  return `slots for ${to} were held up: ${problem}`;
+}
+
+function parsePair(word: string): [string, string] {
+  const [name = '', value = ''] = word.split('=', 2);
+  return [name, value];
+}

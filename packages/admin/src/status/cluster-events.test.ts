@@ -1,0 +1,88 @@
+import { describe, expect, it } from 'vitest';
+
+import { DEMO, failedOver, healthyCluster } from '../../test/snapshots.ts';
+import { diffMetadata, HealthTracker } from './cluster-events.ts';
+
+describe('diffMetadata', () => {
+  it('tells nothing when nothing changed', () => {
+    expect(diffMetadata(healthyCluster(), healthyCluster(), DEMO)).toEqual([]);
+  });
+
+  it('tells a failover with its replacement', () => {
+    expect(diffMetadata(healthyCluster(), failedOver(), DEMO)).toEqual([
+      { event: 'epoch-changed', cluster: 'demo', epoch: 9, previous: 5 },
+      { event: 'failover', cluster: 'demo', failed: 'h:1', promoted: ['h:22'] },
+      { event: 'proxy-replaced', cluster: 'demo', removed: 'h:1', added: 'h:3' },
+    ]);
+  });
+
+  it('tells a failover without a spare proxy, and the replacement when it comes', () => {
+    const [first, second, spare] = healthyCluster().proxies;
+    const roles = failedOver().proxies[1]!.nodes;
+    const failed = {
+      ...first!,
+      desiredEpoch: 6,
+      nodes: first!.nodes.map((node) => ({ ...node, slotCount: 0 })),
+    };
+    const flipped = {
+      ...healthyCluster(),
+      proxies: [failed, { ...second!, desiredEpoch: 6, nodes: roles }, spare!],
+    };
+    expect(diffMetadata(healthyCluster(), flipped, DEMO).slice(1)).toEqual([
+      { event: 'failover', cluster: 'demo', failed: 'h:1', promoted: ['h:22'] },
+    ]);
+    expect(diffMetadata(flipped, failedOver(), DEMO).slice(1)).toEqual([
+      { event: 'proxy-replaced', cluster: 'demo', removed: 'h:1', added: 'h:3' },
+    ]);
+  });
+});
+
+describe('a cluster that is deleted', () => {
+  const whole = healthyCluster();
+  const deleted = {
+    ...whole,
+    clusters: [],
+    proxies: whole.proxies.map((proxy) => ({ ...proxy, cluster: null })),
+  };
+
+  it('is told as deleted and created, not as failovers', () => {
+    expect(diffMetadata(whole, deleted, DEMO)).toEqual([
+      { event: 'cluster-deleted', cluster: 'demo' },
+    ]);
+    expect(diffMetadata(deleted, deleted, DEMO)).toEqual([]);
+    expect(diffMetadata(deleted, whole, DEMO)).toEqual([
+      { event: 'cluster-created', cluster: 'demo' },
+    ]);
+  });
+
+  it('is not unhealthy', () => {
+    const health = new HealthTracker(DEMO);
+    expect(health.follow(deleted, 1000)).toEqual([]);
+    expect(health.follow(whole, 2000)).toEqual([]);
+  });
+});
+
+it('tells no failover when slots were moved to another master', () => {
+  const whole = healthyCluster();
+  const [first, second, spare] = whole.proxies;
+  const emptied = {
+    ...first!,
+    nodes: first!.nodes.map((node) => ({ ...node, slotCount: 0, slots: '' })),
+  };
+  expect(diffMetadata(whole, { ...whole, proxies: [emptied, second!, spare!] }, DEMO)).toEqual([]);
+});
+
+describe('HealthTracker', () => {
+  it('tells each change once, with the time in between', () => {
+    const whole = healthyCluster();
+    const broken = { ...whole, proxies: whole.proxies.map((proxy) => ({ ...proxy, epoch: null })) };
+    const health = new HealthTracker(DEMO);
+    expect(health.follow(whole, 1000)).toEqual([]);
+    expect(health.follow(broken, 2000)).toMatchObject([{ event: 'cluster-unhealthy' }]);
+    expect(health.follow(broken, 3000)).toEqual([]);
+    expect(health.follow(whole, 4500)).toEqual([
+      { event: 'cluster-healthy', cluster: 'demo', afterMs: 2500 },
+    ]);
+    expect(health.follow(whole, 5000)).toEqual([]);
+  });
+});

@@ -1,0 +1,109 @@
+import type { ClusterName, NodeAddress } from '@undermoon/cluster-meta';
+import type { Variants } from '@undermoon/runtime';
+
+import { findClusterProblems, type Snapshot } from './snapshot.ts';
+
+/** A change that `watchCluster` observed. */
+export type ClusterEvent = Variants<ClusterEvents, 'event'>;
+
+interface ClusterEvents {
+  'broker-unreachable': { reason: string };
+  'broker-reachable': object;
+  /** Somebody deleted the cluster, or created one of its name again. */
+  'cluster-deleted': { cluster: string };
+  'cluster-created': { cluster: string };
+  'epoch-changed': { cluster: string; epoch: number; previous: number };
+  /** The slots of a proxy's Redis servers went to their replicas. */
+  failover: { cluster: string; failed: string; promoted: readonly string[] };
+  /** Another proxy took a place in the cluster. */
+  'proxy-replaced': { cluster: string; removed: string; added: string };
+  'cluster-unhealthy': { cluster: string; problems: readonly string[] };
+  /** Every slot is served and every replica is in sync again. */
+  'cluster-healthy': { cluster: string; afterMs: number };
+}
+
+/** The changes of a cluster's metadata between two looks, oldest cause first. */
+export function diffMetadata(
+  before: Snapshot,
+  after: Snapshot,
+  cluster: ClusterName,
+): ClusterEvent[] {
+  const events: ClusterEvent[] = [];
+  const [existed, exists] = [before, after].map((seen) => getMembers(seen, cluster).length > 0);
+  if (existed && !exists) return [{ event: 'cluster-deleted', cluster }];
+  if (!existed) return exists ? [{ event: 'cluster-created', cluster }] : [];
+  const previous = getEpoch(before, cluster);
+  const epoch = getEpoch(after, cluster);
+  if (epoch !== previous) events.push({ event: 'epoch-changed', cluster, epoch, previous });
+  const mastersBefore = getMasters(before, cluster);
+  const mastersAfter = getMasters(after, cluster);
+  for (const [failed] of mastersBefore) {
+    if (mastersAfter.has(failed)) continue;
+    const known = new Set([...mastersBefore.values()].flat());
+    const promoted = [...mastersAfter.values()].flat().filter((node) => !known.has(node));
+    // Slots that were moved are at servers that had some before.
+    if (promoted.length > 0) events.push({ event: 'failover', cluster, failed, promoted });
+  }
+  const members = getMembers(before, cluster);
+  const membersNow = getMembers(after, cluster);
+  const removed = members.filter((address) => !membersNow.includes(address));
+  const added = membersNow.filter((address) => !members.includes(address));
+  for (const [index, address] of removed.entries()) {
+    const replacement = added[index];
+    if (replacement === undefined) break;
+    events.push({ event: 'proxy-replaced', cluster, removed: address, added: replacement });
+  }
+  return events;
+}
+
+/** Follows whether a cluster is whole, and tells each change once. One that is deleted is not followed. */
+export class HealthTracker {
+  readonly #cluster: ClusterName;
+  #unhealthySince: number | null = null;
+
+  constructor(cluster: ClusterName) {
+    this.#cluster = cluster;
+  }
+
+  /** `now` in milliseconds. */
+  follow(snapshot: Snapshot, now: number): ClusterEvent[] {
+    const cluster = this.#cluster;
+    if (getMembers(snapshot, cluster).length === 0) {
+      this.#unhealthySince = null;
+      return [];
+    }
+    const problems = findClusterProblems(snapshot, cluster);
+    if (problems.length > 0) {
+      if (this.#unhealthySince !== null) return [];
+      this.#unhealthySince = now;
+      return [{ event: 'cluster-unhealthy', cluster, problems }];
+    }
+    if (this.#unhealthySince === null) return [];
+    const afterMs = now - this.#unhealthySince;
+    this.#unhealthySince = null;
+    return [{ event: 'cluster-healthy', cluster, afterMs }];
+  }
+}
+
+function getEpoch(snapshot: Snapshot, cluster: ClusterName): number {
+  return snapshot.proxies.find((proxy) => proxy.cluster === cluster)?.desiredEpoch ?? 0;
+}
+
+function getMembers(snapshot: Snapshot, cluster: ClusterName): NodeAddress[] {
+  return snapshot.proxies
+    .filter((proxy) => proxy.cluster === cluster)
+    .map(({ address }) => address);
+}
+
+/** The Redis servers with slots, by proxy; proxies without are left out. */
+function getMasters(snapshot: Snapshot, cluster: ClusterName): Map<NodeAddress, NodeAddress[]> {
+  const masters = new Map<NodeAddress, NodeAddress[]>();
+  for (const proxy of snapshot.proxies) {
+    if (proxy.cluster !== cluster) continue;
+    const owners = proxy.nodes
+      .filter(({ slotCount }) => slotCount > 0)
+      .map(({ address }) => address);
+    if (owners.length > 0) masters.set(proxy.address, owners);
+  }
+  return masters;
+}

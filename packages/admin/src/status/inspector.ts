@@ -1,0 +1,200 @@
+import { BrokerClientError, type BrokerClient } from '@undermoon/broker-api/client';
+import type { NodeAddress, NodeMeta, ProxyMeta } from '@undermoon/cluster-meta';
+
+import { hasMigrations } from '../migrations/slot-ownership.ts';
+import { fetchMigrationProgress } from '../migrations/migration-progress.ts';
+import { NodeProbe, type Credentials } from '../node-probe.ts';
+import { numberShards } from './shards.ts';
+import { getOwnedSlots, countTaggedSlots, getNodeMigrations, formatSlots } from '../slot-ranges.ts';
+import {
+  parseReplicaSync,
+  hasSaveError,
+  isMemoryFull,
+  parseReplication,
+  type ReplicaSyncStatus,
+} from './server-info.ts';
+import type { NodeStatus, ProxyStatus, Snapshot } from './snapshot.ts';
+
+/** How to log in where that is needed; null for none. */
+export interface ClusterCredentials {
+  readonly proxies: Credentials | null;
+  readonly servers: Credentials | null;
+}
+
+const NO_CREDENTIALS: ClusterCredentials = { proxies: null, servers: null };
+
+/** Looks at a whole system: the broker's metadata, and what proxies and Redis servers say themselves. */
+export class Inspector {
+  readonly #broker: BrokerClient;
+  readonly #logins: ClusterCredentials;
+  readonly #probes = new Map<NodeAddress, NodeProbe>();
+
+  constructor(broker: BrokerClient, logins: ClusterCredentials = NO_CREDENTIALS) {
+    this.#broker = broker;
+    this.#logins = logins;
+  }
+
+  /** Fails with `BrokerClientError` when the broker cannot be asked; a silent proxy is part of the answer. */
+  async snapshot(): Promise<Snapshot> {
+    const broker = this.#broker;
+    const [clusters, addresses, failed, reported, drained, failovers, unreadiness] =
+      await Promise.all([
+        broker.clusterNames(),
+        broker.proxyAddresses(),
+        broker.failedProxies(),
+        broker.failures(),
+        orElse([], broker.drainedProxies()),
+        orElse({ withheld: [], massFailures: [], differences: [] }, broker.failovers()),
+        orElse(null, broker.unreadiness()),
+      ]);
+    const marks = {
+      failed: new Set(failed),
+      reported: new Set(reported),
+      drained: new Set(drained),
+    };
+    const metas = await Promise.all(
+      addresses.toSorted(byText).map((address) => broker.proxy(address)),
+    );
+    const known = metas.filter((meta) => meta !== null);
+    const shards = numberAllShards(known);
+    const proxies = await Promise.all(known.map((meta) => this.#lookAtProxy(meta, marks, shards)));
+    // Asked last, so that no proxy is ahead of the broker only because it was asked later.
+    const epoch = await broker.epoch();
+    return { epoch, unreadiness, clusters: clusters.toSorted(byText), proxies, ...failovers };
+  }
+
+  close(): void {
+    for (const probe of this.#probes.values()) probe.close();
+    this.#probes.clear();
+  }
+
+  async #lookAtProxy(meta: ProxyMeta, marks: Marks, shards: Shards): Promise<ProxyStatus> {
+    const { replicaAddress } = meta;
+    const probe = this.#createProbe(meta.address, this.#logins.proxies);
+    const isMoving = hasMigrations(meta.nodes);
+    const [epoch, info, own, isReplicaAddressUp, nodes, progress] = await Promise.all([
+      probe.askNumber('UMCTL', 'GETEPOCH'),
+      probe.askFields('CLUSTER', 'INFO'),
+      probe.askFields('INFO', 'undermoon'),
+      replicaAddress === null ? null : this.#createProbe(replicaAddress, null).answers(),
+      Promise.all(meta.nodes.map((node) => this.#lookAtNode(node, shards))),
+      isMoving ? fetchMigrationProgress(probe) : [],
+    ]);
+    const seenMs = Number(own?.get('coordinator_seen_ms') ?? -1);
+    return {
+      address: meta.address,
+      replicaAddress,
+      isReplicaAddressUp,
+      cluster: meta.clusterName,
+      desiredEpoch: meta.epoch,
+      epoch,
+      coveredSlots: info === null ? null : Number(info.get('cluster_slots_assigned') ?? 0),
+      coordinatorSeenMs: seenMs < 0 ? null : seenMs,
+      asksPassword: probe.asksPassword,
+      isFailed: marks.failed.has(meta.address),
+      isReported: marks.reported.has(meta.address),
+      isDrained: marks.drained.has(meta.address),
+      nodes,
+      progress,
+    };
+  }
+
+  async #lookAtNode(node: NodeMeta, shards: Shards): Promise<NodeStatus> {
+    const probe = this.#createProbe(node.address, this.#logins.servers);
+    const [replication, saving, memory, copy] = await Promise.all([
+      probe.askFields('INFO', 'replication'),
+      probe.askFields('INFO', 'persistence'),
+      probe.askFields('INFO', 'memory'),
+      this.#lookAtCopy(node),
+    ]);
+    const owned = getOwnedSlots(node.slots);
+    return {
+      address: node.address,
+      role: node.role,
+      peer: node.peers[0]?.nodeAddress ?? null,
+      shard: shards.get(node.address) ?? null,
+      slots: formatSlots(owned),
+      slotCount: countTaggedSlots(owned),
+      moves: getNodeMigrations(node.slots),
+      asksPassword: probe.asksPassword,
+      failsToSave: hasSaveError(saving),
+      isFull: isMemoryFull(memory),
+      replication: parseReplication(replication),
+      ...copy,
+    };
+  }
+
+  async #lookAtCopy({ address, role, proxyAddress, peers }: NodeMeta): Promise<ReplicaSyncStatus> {
+    const [master] = peers;
+    if (role === 'master' || master === undefined) return parseReplicaSync([], []);
+    const [own, masters] = await Promise.all([
+      this.#linesAbout(address, proxyAddress),
+      this.#linesAbout(master.nodeAddress, master.proxyAddress),
+    ]);
+    return parseReplicaSync(own, masters);
+  }
+
+  /** What a proxy says about the Redis server beside it; nothing if it is silent, or has not heard of it. */
+  async #linesAbout(server: NodeAddress, proxy: NodeAddress): Promise<readonly string[]> {
+    const servers = await this.#createProbe(proxy, this.#logins.proxies).askLists(
+      'UMCTL',
+      'INFOREPL',
+    );
+    return servers.find((lines) => lines.includes(`node_address:${server}`)) ?? [];
+  }
+
+  #createProbe(address: NodeAddress, credentials: Credentials | null): NodeProbe {
+    const known = this.#probes.get(address);
+    if (known !== undefined) return known;
+    const probe = new NodeProbe(address, credentials);
+    this.#probes.set(address, probe);
+    return probe;
+  }
+}
+
+/** One look at a whole system. */
+export async function takeSnapshot(
+  broker: BrokerClient,
+  logins: ClusterCredentials,
+): Promise<Snapshot> {
+  const inspector = new Inspector(broker, logins);
+  try {
+    return await inspector.snapshot();
+  } finally {
+    inspector.close();
+  }
+}
+
+type Shards = ReadonlyMap<NodeAddress, number>;
+
+function numberAllShards(metas: readonly ProxyMeta[]): Shards {
+  const clusters = new Map<string, NodeMeta[]>();
+  for (const { clusterName, nodes } of metas) {
+    if (clusterName === null) continue;
+    clusters.set(clusterName, [...(clusters.get(clusterName) ?? []), ...nodes]);
+  }
+  return new Map([...clusters.values()].flatMap((nodes) => [...numberShards(nodes)]));
+}
+
+interface Marks {
+  readonly failed: ReadonlySet<NodeAddress>;
+  readonly reported: ReadonlySet<NodeAddress>;
+  readonly drained: ReadonlySet<NodeAddress>;
+}
+
+/** A listing that brokers of earlier versions do not have. */
+async function orElse<T>(none: T, listing: Promise<T>): Promise<T> {
+  try {
+    return await listing;
+  } catch (error) {
+    const isUnknown =
+      error instanceof BrokerClientError &&
+      (error.code === 'ROUTE_NOT_FOUND' || error.code === 'METHOD_NOT_ALLOWED');
+    if (isUnknown) return none;
+    throw error;
+  }
+}
+
+function byText(a: string, b: string): number {
+  return a.localeCompare(b, 'en', { numeric: true });
+}

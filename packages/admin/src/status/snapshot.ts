@@ -1,0 +1,322 @@
+import type { DoubtfulReporter, WithheldFailover } from '@undermoon/broker-api/client';
+import type { ClusterName, NodeAddress, Role } from '@undermoon/cluster-meta';
+
+import { type MigrationProgress, findMigrationProgress } from '../migrations/migration-progress.ts';
+import type { NodeMigration } from '../slot-ranges.ts';
+
+/** What a Redis server says of its own replication. Null when it does not answer. */
+export interface Replication {
+  readonly role: Role;
+  /** The master that a replica follows. */
+  readonly masterAddress: string | null;
+  readonly isLinkUp: boolean;
+}
+
+/** One Redis server as the metadata has it, and as it is. */
+export interface NodeStatus {
+  readonly address: NodeAddress;
+  readonly role: Role;
+  /** The other server of its pair. */
+  readonly peer: NodeAddress | null;
+  /** Its shard's number in the cluster, from 1 in the order of slots; null for a server of no cluster. */
+  readonly shard: number | null;
+  /** As text, such as `0-8191`. */
+  readonly slots: string;
+  readonly slotCount: number;
+  /** Moves of slots that run, from or to this server. */
+  readonly moves: readonly NodeMigration[];
+  /** It answers, but only with a password that was not given. */
+  readonly asksPassword: boolean;
+  /** Its last attempt to write its data to the disk failed, so it may refuse what clients write. */
+  readonly failsToSave: boolean;
+  /** It has used up its `maxmemory` and evicts nothing, so a master refuses what clients write. */
+  readonly isFull: boolean;
+  /** It is a replica, and its proxy has not seen it complete since it follows its master, so it could not take over. */
+  readonly isUnsure: boolean;
+  /** For how long, in milliseconds, its master has had writes that it lacks; 0 for a master, and when nobody tells. */
+  readonly behindMs: number;
+  readonly replication: Replication | null;
+}
+
+/** One proxy as the metadata has it, and as it is. */
+export interface ProxyStatus {
+  readonly address: NodeAddress;
+  /** Where clients find it as a replica; null when it has no such address. */
+  readonly replicaAddress: NodeAddress | null;
+  /** Whether somebody answers there; null when there is nothing to ask. */
+  readonly isReplicaAddressUp: boolean | null;
+  readonly cluster: ClusterName | null;
+  /** The epoch of its metadata at the broker. */
+  readonly desiredEpoch: number;
+  /** The epoch it has; null when it does not answer. */
+  readonly epoch: number | null;
+  /** Slots that it knows an owner of; null when it does not answer that. */
+  readonly coveredSlots: number | null;
+  /** How long ago a coordinator spoke to it, in milliseconds; null when it does not tell, as when none ever did. */
+  readonly coordinatorSeenMs: number | null;
+  /** It answers, but only with a password that was not given. */
+  readonly asksPassword: boolean;
+  /** It was failed over and is not used until it is registered again. */
+  readonly isFailed: boolean;
+  /** Coordinators report that it does not answer. */
+  readonly isReported: boolean;
+  /** It is kept free of masters until somebody undrains it. */
+  readonly isDrained: boolean;
+  readonly nodes: readonly NodeStatus[];
+  /** How far the moves are for which it is the source. */
+  readonly progress: readonly MigrationProgress[];
+}
+
+/** Everything at one moment. */
+export interface Snapshot {
+  readonly epoch: number;
+  /** Why the broker cannot keep changes, as a sentence; null when it can. */
+  readonly unreadiness: string | null;
+  readonly clusters: readonly ClusterName[];
+  readonly proxies: readonly ProxyStatus[];
+  /** Proxies that are down and keep their slots, because their copies are in doubt. */
+  readonly withheld: readonly WithheldFailover[];
+  /** Coordinators that report nothing, because most proxies fail at once. */
+  readonly massFailures: readonly DoubtfulReporter[];
+  /** What keeps the broker from changing anything: its proxies have newer metadata that does not fit. */
+  readonly differences: readonly string[];
+}
+
+/** In one word or two, how a proxy is. */
+export type ProxyHealth =
+  | 'ok'
+  | 'no answer'
+  | 'failed'
+  | 'drained'
+  | 'behind'
+  | 'asks for password'
+  | 'not serving'
+  | 'no Redis'
+  | 'no replica address'
+  | 'fails to save'
+  | 'memory full'
+  | 'replica out of sync';
+
+const SLOT_COUNT = 16_384;
+
+/** How a proxy is, judged by itself and by its Redis servers. */
+export function getProxyHealth(proxy: ProxyStatus): ProxyHealth {
+  const health = getCondition(proxy);
+  return health === 'ok' && proxy.isDrained ? 'drained' : health;
+}
+
+/** What a proxy that was failed over needs to be used again. */
+export function describeFailedProxy({ address, epoch, nodes }: ProxyStatus): string {
+  if (epoch === null) return 'it does not answer';
+  const silent = nodes.filter(isUnresponsive).map((node) => node.address);
+  if (silent.length > 0) {
+    return `it answers again, and is used once its Redis servers do, too: start ${silent.join(' and ')}`;
+  }
+  return `it answers again, and is used once it has been well for a while; at once after "undermoon proxy add ${address}"`;
+}
+
+/** Whether a Redis server does not answer at all. */
+export function isUnresponsive({ replication, asksPassword }: NodeStatus): boolean {
+  return replication === null && !asksPassword;
+}
+
+function getCondition(proxy: ProxyStatus): ProxyHealth {
+  if (proxy.isFailed) return 'failed';
+  if (proxy.epoch === null) return 'no answer';
+  if (proxy.cluster === null) return proxy.nodes.some(isUnresponsive) ? 'no Redis' : 'ok';
+  if (proxy.epoch < proxy.desiredEpoch) return 'behind';
+  if (proxy.asksPassword) return 'asks for password';
+  if (proxy.coveredSlots !== SLOT_COUNT) return 'not serving';
+  if (proxy.isReplicaAddressUp === false) return 'no replica address';
+  if (proxy.nodes.some(({ asksPassword }) => asksPassword)) return 'asks for password';
+  if (proxy.nodes.some((node) => findReplicationProblem(node) !== null))
+    return 'replica out of sync';
+  if (proxy.nodes.some(({ failsToSave }) => failsToSave)) return 'fails to save';
+  return proxy.nodes.some(refusesForMemory) ? 'memory full' : 'ok';
+}
+
+/** Why a broker whose proxies know better changes nothing, and what to do about it. */
+export function describeMetadataConflicts(differences: readonly string[]): string {
+  return (
+    'the broker lost metadata that its proxies have, so it changes nothing, and nobody takes over from a proxy that fails: ' +
+    `${differences.join('; ')}. Create no cluster: its keys are there. Register all proxies of before ("undermoon proxy add"); ` +
+    '"undermoon recover" tells what is still missing'
+  );
+}
+
+/** Why the broker can change nothing, or not what its proxies have, as a sentence; null when it can. */
+export function findBrokerProblem(snapshot: Snapshot): string | null {
+  const { epoch, unreadiness, proxies, differences } = snapshot;
+  if (unreadiness !== null) {
+    return `${unreadiness}; until then nothing is changed, and nobody takes over from a proxy that fails`;
+  }
+  if (differences.length > 0) return describeMetadataConflicts(differences);
+  const ahead = proxies.filter((proxy) => proxy.epoch !== null && proxy.epoch > epoch);
+  const [first] = ahead;
+  if (first === undefined) return null;
+  const others = ahead.length > 1 ? ` and ${ahead.length - 1} more` : '';
+  return (
+    `proxy ${first.address}${others} had newer metadata (epoch ${first.epoch}) and refuses the broker's; ` +
+    '"undermoon recover" has the broker learn from its proxies'
+  );
+}
+
+/** Coordinators speak to every proxy several times a second. */
+const SILENCE_MS = 15_000;
+
+/** Whether anybody acts when a proxy fails, as a sentence; null when somebody does, or when that cannot be told. */
+export function findCoordinatorProblem({ proxies }: Snapshot): string | null {
+  const seen = proxies.flatMap(({ coordinatorSeenMs: ms }) => (ms === null ? [] : [ms]));
+  const latestMs = Math.min(...seen);
+  if (seen.length === 0 || latestMs < SILENCE_MS) return null;
+  return (
+    `no coordinator has spoken to any proxy for ${Math.round(latestMs / 1000)} s: ` +
+    'nobody acts when a proxy fails, until an undermoon-coordinator runs again'
+  );
+}
+
+/** Coordinators that act on no failure at present, why, and what to do about it, as sentences. */
+export function describeMassFailures({ massFailures }: Snapshot): string[] {
+  return massFailures.map(({ reporter, what, failing, targets }) => {
+    const count = `${failing} of ${targets} proxies`;
+    const fault =
+      what === 'proxies'
+        ? `${count} do not answer it, so it may be cut off itself: start them again, or mend the network between them and the coordinator`
+        : `${count} with masters miss one, so the fault is rather common to them: look for the cause, and start the Redis servers again`;
+    return (
+      `coordinator ${reporter} fails nothing over: ${fault}. ` +
+      'Where a proxy is lost for good, and its partner answers: "undermoon proxy failover <address>"'
+    );
+  });
+}
+
+/** What is wrong with a cluster, as sentences: what keeps it from being whole, and masters that are full. */
+export function findClusterProblems(snapshot: Snapshot, cluster: ClusterName): string[] {
+  const full = snapshot.proxies
+    .filter((proxy) => proxy.cluster === cluster)
+    .flatMap(({ nodes }) => nodes.filter(refusesForMemory))
+    .map(
+      ({ address }) =>
+        `Redis server ${address} has used up its maxmemory, and refuses writes: raise it there, remove keys, ` +
+        `or give the cluster more nodes ("undermoon cluster scale ${cluster}")`,
+    );
+  return [...findAvailabilityProblems(snapshot, cluster), ...full];
+}
+
+// A replica takes what its master has.
+function refusesForMemory({ role, isFull }: NodeStatus): boolean {
+  return role === 'master' && isFull;
+}
+
+/** What keeps a cluster from being whole, as sentences; none when it serves every slot and every replica is in sync. */
+export function findAvailabilityProblems(snapshot: Snapshot, cluster: ClusterName): string[] {
+  const proxies = snapshot.proxies.filter((proxy) => proxy.cluster === cluster);
+  if (proxies.length === 0) return [`there is no cluster ${cluster}`];
+  const owned = proxies
+    .flatMap(({ nodes }) => nodes)
+    .reduce((sum, node) => sum + node.slotCount, 0);
+  const problems = owned === SLOT_COUNT ? [] : [`${owned} of ${SLOT_COUNT} slots have an owner`];
+  const withheld = snapshot.withheld.filter((failover) => failover.cluster === cluster);
+  return [...problems, ...withheld.map(withheldProblem), ...proxies.flatMap(proxyProblems)];
+}
+
+/** The command that gives up what only the old master has. */
+export function formatForceCommand({ address }: WithheldFailover): string {
+  return `undermoon proxy failover ${address} --force`;
+}
+
+function withheldProblem(failover: WithheldFailover): string {
+  const { address, survivor, reason, message, since } = failover;
+  const time = new Date(since * 1000).toISOString().replace('.000', '');
+  return (
+    `start ${address} again if it still has its data: ${survivor} does not take over from it since ${time} (${reason}): ${message}: ` +
+    `"${formatForceCommand(failover)}"`
+  );
+}
+
+function proxyProblems(proxy: ProxyStatus): string[] {
+  const who = `proxy ${proxy.address}`;
+  if (proxy.isFailed) return [`${who} is marked as failed`];
+  if (proxy.epoch === null) return [`${who} does not answer`];
+  if (proxy.epoch < proxy.desiredEpoch) {
+    return [`${who} has metadata of epoch ${proxy.epoch}, not yet ${proxy.desiredEpoch}`];
+  }
+  const problems: string[] = [];
+  if (proxy.asksPassword) problems.push(`${who} asks for a password: UNDERMOON_PASSWORD`);
+  else if (proxy.coveredSlots !== SLOT_COUNT) {
+    problems.push(`${who} knows the owners of ${proxy.coveredSlots ?? 0} of ${SLOT_COUNT} slots`);
+  }
+  if (proxy.isReplicaAddressUp === false) {
+    problems.push(`${who} does not answer at its replica_address ${proxy.replicaAddress}`);
+  }
+  for (const node of proxy.nodes) {
+    const problem = findReplicationProblem(node);
+    if (problem !== null) problems.push(`Redis server ${node.address} ${problem}`);
+    if (node.failsToSave) problems.push(savingText(proxy, node));
+  }
+  return problems;
+}
+
+function savingText(proxy: ProxyStatus, { address, slotCount }: NodeStatus): string {
+  const text = `Redis server ${address} fails to write its data to the disk, and may refuse writes: make room there`;
+  return slotCount === 0
+    ? text
+    : `${text}; "undermoon proxy drain ${proxy.address}" has the replicas take over until then`;
+}
+
+/** What keeps a Redis server from having all of its shard's keys in the role it should have; null when nothing does. */
+export function findReplicationProblem(node: NodeStatus): string | null {
+  const actual = node.replication;
+  if (node.asksPassword) return 'asks for a password: UNDERMOON_BACKEND_PASSWORD';
+  if (actual === null) return 'does not answer';
+  if (actual.role !== node.role) return `is still a ${actual.role}, not a ${node.role}`;
+  if (node.role === 'master') return null;
+  if (actual.masterAddress !== node.peer) {
+    return `follows ${actual.masterAddress ?? 'nobody'}, not ${node.peer ?? 'anybody'}`;
+  }
+  if (!actual.isLinkUp) return `is not yet in sync with ${node.peer}`;
+  if (node.isUnsure) return 'was not seen complete yet, so it could not take over';
+  if (node.behindMs <= COPY_GAP_MS) return null;
+  return (
+    `lacks what ${node.peer} wrote in the last ${Math.round(node.behindMs / 1000)} s, so it could not take over: ` +
+    'look at the network between them, and at its load'
+  );
+}
+
+/** The usual `redis_copy_gap`: no replica that lacks more takes over by itself. */
+const COPY_GAP_MS = 10_000;
+
+/** A move of slots that runs. */
+export interface RunningMigration {
+  readonly slots: string;
+  readonly slotCount: number;
+  /** Redis servers. */
+  readonly from: NodeAddress;
+  readonly to: NodeAddress;
+  /** Null when the source does not say. */
+  readonly progress: MigrationProgress | null;
+}
+
+/** The moves of a cluster's slots that run; those that are only planned are not known here. */
+export function getRunningMigrations(snapshot: Snapshot, cluster: ClusterName): RunningMigration[] {
+  const said = snapshot.proxies.flatMap(({ progress }) => progress);
+  return snapshot.proxies
+    .filter((proxy) => proxy.cluster === cluster)
+    .flatMap(({ nodes }) =>
+      nodes.flatMap(({ address: from, moves }) =>
+        moves
+          .filter(({ direction }) => direction === 'to')
+          .map(({ slots, slotCount, node: to }) => {
+            const own = findMigrationProgress(said, from, to);
+            return { slots, slotCount, from, to, progress: own };
+          }),
+      ),
+    );
+}
+
+/** How much of these moves is done, from 0 to 1. */
+export function getCompletedFraction(moves: readonly RunningMigration[]): number {
+  const slotCount = moves.reduce((sum, move) => sum + move.slotCount, 0);
+  const done = moves.reduce((sum, move) => sum + move.slotCount * (move.progress?.done ?? 0), 0);
+  return slotCount === 0 ? 1 : done / slotCount;
+}

@@ -1,0 +1,210 @@
+import { parseClusterName, parseNodeAddress, type NodeMeta } from '@undermoon/cluster-meta';
+import { textOf } from '@undermoon/resp';
+import { type FaultRelay, RawClient, startFaultRelay, startRedis } from '@undermoon/testkit';
+import { SLOT_COUNT } from '@undermoon/slots';
+import { Redis } from 'ioredis';
+import { expect, it, onTestFinished, vi } from 'vitest';
+
+import { ImportSession, type ImportTarget } from '../src/import/import-session.ts';
+import { parseImportSource } from '../src/import/import-source.ts';
+import type { SourceServer } from '../src/import/source-server.ts';
+import { SourceWrites } from '../src/import/source-writes.ts';
+
+const MOVED = /^slots of cluster demo move or have moved to other servers/;
+
+it('clients are not sent to a cluster whose slots went to other servers meanwhile', async () => {
+  await using source = await startRedis();
+  await using first = await startRedis();
+  await using second = await startRedis();
+  const client = new Redis({ host: source.host, port: source.port });
+  const nodes = [masterAt(first.address)];
+  let now = nodes;
+  const copies = await ImportSession.start(
+    parseImportSource(`redis://${source.address}`),
+    parseTarget(nodes, () => Promise.resolve(now)),
+  );
+  try {
+    await client.set('key', 1);
+    await copies.ready();
+    now = [masterAt(second.address)];
+    await expect(copies.follow(new AbortController().signal)).rejects.toThrow(MOVED);
+    await expect(copies.cutOver()).rejects.toThrow(MOVED);
+    // The source goes on.
+    expect(await client.incr('key')).toBe(2);
+    now = nodes;
+    await copies.cutOver();
+    await expect(client.incr('key')).rejects.toThrow('NOREPLICAS');
+  } finally {
+    client.disconnect();
+    await copies.stop();
+  }
+});
+
+it('clients are not sent away from a source whose replica has taken over during the last step', async () => {
+  await using first = await startRedis();
+  await using target = await startRedis();
+  await using client = await RawClient.connect(first.address);
+  const nodes = [masterAt(target.address)];
+  const [master] = await parseImportSource(`redis://${first.address}`).servers();
+  const write = async (): Promise<string> => (await client.command('INCR', 'key')).type;
+  const servers = async (): Promise<readonly SourceServer[]> => {
+    const setting = await client.command('CONFIG', 'GET', 'min-replicas-to-write');
+    const isRefusing = setting.type === 'array' && setting.items.map(textOf).includes('1000');
+    return [isRefusing ? { ...master!, address: parseNodeAddress('10.0.0.2:6379')! } : master!];
+  };
+  const copies = await ImportSession.start(
+    { name: 'old', servers },
+    parseTarget(nodes, () => Promise.resolve(nodes)),
+  );
+  try {
+    await copies.ready();
+    await expect(copies.cutOver()).rejects.toThrow('old has other masters');
+    expect(await write()).toBe('integer');
+  } finally {
+    await copies.stop();
+  }
+});
+
+it('a cut-over has the writes that came after its hold had ended by itself', async () => {
+  await using source = await startRedis({ args: ['--min-replicas-max-lag', '0'] });
+  await using target = await startRedis();
+  const [client, copy] = [source, target].map(({ host, port }) => new Redis({ host, port }));
+  const nodes = [masterAt(target.address)];
+  let whileAsked = (): Promise<unknown> => Promise.resolve();
+  const copies = await ImportSession.start(
+    parseImportSource(`redis://${source.address}`),
+    parseTarget(nodes, () => whileAsked().then(() => nodes)),
+  );
+  try {
+    await copies.ready();
+    whileAsked = async () => {
+      await client!.call('CLIENT', 'UNPAUSE');
+      return client!.incr('key').catch(() => 'refused');
+    };
+    await copies.cutOver();
+    expect(await client!.get('key')).not.toBe(null);
+    expect(await copy!.get('key')).toBe(await client!.get('key'));
+    await expect(client!.incr('key')).rejects.toThrow('NOREPLICAS');
+  } finally {
+    client!.disconnect();
+    copy!.disconnect();
+    await copies.stop();
+  }
+});
+
+it('a cut-over that is taken back leaves the settings of the source as they were', async () => {
+  const settings = ['min-replicas-max-lag', '0', 'min-replicas-to-write', '2'];
+  await using source = await startRedis();
+  await using client = await RawClient.connect(source.address);
+  await client.command('CONFIG', 'SET', ...settings);
+  const address = parseNodeAddress(source.address)!;
+  const writes = new SourceWrites({ address, credentials: null, tls: null, slots: [] });
+  await writes.refuse();
+  await writes.refuse();
+  expect(await client.command('SET', 'key', '1')).toMatchObject({ type: 'error' });
+  await writes.allow();
+  await writes.close();
+  const info = await Promise.all(
+    [0, 2].map((at) => client.command('CONFIG', 'GET', settings[at]!)),
+  );
+  expect(info.flatMap((one) => (one.type === 'array' ? one.items.map(textOf) : []))).toEqual(
+    settings,
+  );
+});
+
+/** Copies from a source behind a relay. `onRefusing` is called once, when a cut-over has made the source refuse writes. */
+async function startCutOver(onRefusing: (relay: FaultRelay) => void) {
+  const [source, target] = await Promise.all([startRedis(), startRedis()]);
+  const relay = await startFaultRelay({ target: source });
+  const client = new Redis({ host: source.host, port: source.port });
+  const nodes = [masterAt(target.address)];
+  let isCalled = false;
+  const copies = await ImportSession.start(
+    parseImportSource(`redis://${relay.address}`),
+    parseTarget(nodes, async () => {
+      const [, wanted] = await client.config('GET', 'min-replicas-to-write');
+      if (wanted === '0' || isCalled) return nodes;
+      isCalled = true;
+      onRefusing(relay);
+      return [];
+    }),
+  );
+  onTestFinished(async () => {
+    client.disconnect();
+    await copies.stop();
+    await Promise.all([relay.close(), source.stop(), target.stop()]);
+  });
+  await copies.ready();
+  const [interrupt, insist] = [new AbortController(), new AbortController()];
+  const cutOver = (warn: (text: string) => void): Promise<void> =>
+    copies.cutOver({ interrupted: interrupt.signal, impatient: insist.signal, warn });
+  return { relay, client, target, cutOver, interrupt, insist };
+}
+
+const ADVICE = 'may refuse all writes until it gets "CONFIG SET min-replicas-to-write 0"';
+
+it('a cut-over that fails is taken back when its source can be reached again', async () => {
+  const { relay, client, cutOver } = await startCutOver((between) => between.freeze());
+  const warn = vi.fn<(text: string) => void>(() => relay.thaw());
+  await expect(cutOver(warn)).rejects.toThrow(MOVED);
+  expect(warn.mock.calls).toEqual([
+    [expect.stringContaining(ADVICE)],
+    ['the source takes writes again'],
+  ]);
+  expect(await client.incr('key')).toBe(1);
+});
+
+it('a cut-over that cannot be taken back says what the source has to be sent', async () => {
+  const { cutOver, insist } = await startCutOver((between) => between.freeze());
+  await expect(cutOver(() => insist.abort())).rejects.toThrow(ADVICE);
+});
+
+it('a cut-over that is interrupted while it waits for the cluster leaves the source as it was', async () => {
+  const { client, target, cutOver, interrupt } = await startCutOver(() => undefined);
+  process.kill(target.pid, 'SIGSTOP');
+  try {
+    await client.incr('key');
+    const over = cutOver(() => undefined).catch(String);
+    await expect.poll(() => client.client('LIST')).toContain('cmd=client|pause');
+    interrupt.abort();
+    expect(await over).toContain('interrupted: do not switch the clients');
+    expect(await client.incr('key')).toBe(2);
+  } finally {
+    process.kill(target.pid, 'SIGCONT');
+  }
+});
+
+it('a refusal of writes that was given up does not reach the source after it was taken back', async () => {
+  await using source = await startRedis();
+  await using client = await RawClient.connect(source.address);
+  await using relay = await startFaultRelay({ target: source });
+  const address = parseNodeAddress(relay.address)!;
+  const writes = new SourceWrites({ address, credentials: null, tls: null, slots: [] });
+  // Replies are slow, so that there is time to delay the question that follows the second one: the change itself.
+  relay.delay(100, ['down']);
+  const refusing = writes.refuse().catch(String);
+  const calls = async (): Promise<unknown> => textOf(await client.command('INFO', 'commandstats'));
+  await expect.poll(calls, { interval: 5 }).toContain('client|id');
+  relay.delay(4000, ['up']);
+  expect(await refusing).toContain('does not answer');
+  relay.delay(0);
+  expect(await writes.allow()).toBeNull();
+  await writes.close();
+  await expect.poll(() => relay.connectionCount).toBe(0);
+  expect(await client.command('SET', 'key', '1')).toMatchObject({ value: 'OK' });
+});
+
+function parseTarget(nodes: readonly NodeMeta[], masters: ImportTarget['masters']): ImportTarget {
+  return { name: parseClusterName('demo')!, nodes, credentials: null, masters };
+}
+
+function masterAt(server: string): NodeMeta {
+  const address = parseNodeAddress(server)!;
+  return {
+    address,
+    proxyAddress: address,
+    slots: [{ ranges: [[0, SLOT_COUNT - 1]], tag: { kind: 'none' } }],
+    role: 'master',
+    peers: [],
+  };
+}

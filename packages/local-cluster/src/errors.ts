@@ -1,0 +1,43 @@
+/** The stable `code` of a `LocalClusterError`. */
+export type LocalClusterErrorCode =
+  /** An option is unknown or malformed. */
+  | 'INVALID_ARGUMENT'
+  /** Another cluster is running in the directory. */
+  | 'FOLDER_IN_USE'
+  /** The directory contains files that do not belong to a local cluster. */
+  | 'FOLDER_FOREIGN'
+  /** The directory cannot be created or read. */
+  | 'FOLDER_UNUSABLE'
+  /** A port is not available. */
+  | 'PORT_TAKEN'
+  /** No Redis or Valkey server was found. */
+  | 'NO_ENGINE'
+  /** The proxy, broker or coordinator package is not installed or not built. */
+  | 'PROGRAM_MISSING'
+  /** A process could not be started, or exited during start-up. */
+  | 'CHILD_FAILED'
+  /** The broker rejected a request. */
+  | 'BROKER'
+  /** The cluster did not become healthy in time. */
+  | 'NOT_READY'
+  /** A cluster client could not write and read keys. */
+  | 'PROOF_FAILED'
+  /** The operation was aborted through its signal. */
+  | 'INTERRUPTED';
+
+/** An expected failure. Branch on `code`; the message is for people and may change. */
+export class LocalClusterError extends Error {
+  readonly code: LocalClusterErrorCode;
+
+  constructor(code: LocalClusterErrorCode, message: string, options?: ErrorOptions) {
+    super(message, options);
+    this.name = 'LocalClusterError';
+    this.code = code;
+  }
+}
+
+/** The value of `code` of a system error, or an empty text. */
+export function getErrorCode(error: unknown): string {
+  if (typeof error !== 'object' || error === null || !('code' in error)) return '';
+  return typeof error.code === 'string' ? error.code : '';
+}
