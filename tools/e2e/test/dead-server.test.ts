@@ -101,13 +101,12 @@ async function failedProxies(): Promise<string> {
 it(
   'a server that is started again at once is not failed over',
   { timeout: 60_000 },
-  async (context) => {
+  async () => {
     const cluster = running();
     const victim = await chooseVictim();
     const killedAt = await killServer(victim.master);
     await startAgain(victim);
-    // On a machine that is so slow it was no short restart.
-    if (performance.now() - killedAt > DOWN_MS - 500) return context.skip();
+    const restartMs = Math.round(performance.now() - killedAt);
     const states = new Set<string>();
     await until(
       'it would have been failed over',
@@ -117,7 +116,7 @@ it(
       },
       { timeoutMs: HEALTHY_MS },
     );
-    expect([...states]).toEqual(['{"addresses":[]}']);
+    expect([...states], `after a restart of ${restartMs} ms`).toEqual(['{"addresses":[]}']);
     expect(servingAddresses(await untilHealthy(cluster, HEALTHY_MS))).toContain(victim.proxy);
   },
 );

@@ -1,4 +1,3 @@
-import { availableParallelism, loadavg } from 'node:os';
 import { setTimeout as wait } from 'node:timers/promises';
 import { RawClient } from '@undermoon/testkit';
 import { keySlot } from '../../key-slot.ts';
@@ -108,23 +107,17 @@ async function compareLatency(field: MoveField, work: () => Promise<void>): Prom
   const [during] = await Promise.all([measure(() => end.signal.aborted), ending]);
   await client.close();
   await requireShortCommands(field);
-  // With other work on the machine, whoever is busy waits for it, and that says nothing about the copy.
-  if (crowding() > 1) return;
   const most = Math.max(P99_MS_MAX, GROWTH_MAX * before);
   demand(during <= most, `99 % within ${during.toFixed(1)} ms, ${before.toFixed(1)} ms before`);
-}
-
-/** How many programs want each processor of this machine, at least 1. */
-function crowding(): number {
-  const [load = 0] = loadavg();
-  return Math.max(1, load / availableParallelism());
 }
 
 /** Half of them: the longest are those during which the machine did something else. */
 async function requireShortCommands(field: MoveField): Promise<void> {
   const stats = textOfReply(await field.askServer(0, 'INFO', 'latencystats'));
-  for (const [, command, us] of stats.matchAll(/usec_([^:]+):p50=([\d.]+)/g)) {
+  const medians = [...stats.matchAll(/usec_([^:]+):p50=([\d.]+)/g)];
+  demand(medians.length > 0, 'the source reported no command latencies');
+  for (const [, command, us] of medians) {
     const ms = Number(us) / 1000;
-    demand(ms <= COMMAND_MS_MAX * crowding(), `${command} took the source ${ms.toFixed(1)} ms`);
+    demand(ms <= COMMAND_MS_MAX, `${command} took the source ${ms.toFixed(1)} ms`);
   }
 }
