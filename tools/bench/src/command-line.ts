@@ -96,9 +96,8 @@ pnpm bench compare --base REF [--json] [--quick] [--only NAME]... [--no-build]
   1 when something is, 3 when the machine was too disturbed to tell.
 
 pnpm bench guard
-  What \`npm test\` runs: a short comparison with the last commit that published docs/benchmarks.md, or with
-  the one that UNDERMOON_BENCH_BASE names. Ends with 1 when something is lost and a second, longer look
-  finds the same, else with 0; what could not be judged is said.
+  A short comparison with the commit in tools/bench/baseline.json, or the one in UNDERMOON_BENCH_BASE.
+  Exits with 0 for no regression, 1 for a regression, and 77 (skipped) if it could not judge.
 
 pnpm bench allocation [--json] [--quick] [--only NAME]... [--where] [--no-build]
   What the proxy allocates and keeps over ten million requests (--quick: a tenth of that). Ends with 0 when

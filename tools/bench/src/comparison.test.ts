@@ -39,11 +39,11 @@ describe('compareRows', () => {
     expect(compareExitCode(found)).toBe(1);
   });
 
-  it('takes noise for no loss, however large', () => {
+  it('is inconclusive when noise could hide a large loss', () => {
     const rounds = times(9, (index): [number, number] => [10, index % 3 === 0 ? 8 : 13]);
     const found = compareRows(rowsOf(rounds));
-    expect(found.map(({ outcome }) => outcome)).toEqual(['no loss', 'no loss']);
-    expect(compareExitCode(found)).toBe(0);
+    expect(found.map(({ outcome }) => outcome)).toEqual(['unknown', 'unknown']);
+    expect(compareExitCode(found)).toBe(3);
   });
 
   it('lets a sure but small loss pass', () => {

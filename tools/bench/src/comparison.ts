@@ -1,6 +1,6 @@
 import { isDisturbed } from './disturbance.ts';
 import type { Metric, Row, Sample } from './samples.ts';
-import { lowerBoundOfMedian, median } from './statistics.ts';
+import { median, medianInterval, type MedianInterval } from './statistics.ts';
 
 /** How much worse head is than base in one figure: 0.1 is 10 % more CPU, or 10 % fewer requests. */
 export interface Comparison {
@@ -16,6 +16,9 @@ export interface Comparison {
 
 /** Losses below are not worth a failed build, even when they are sure. */
 const TOLERANCE: Readonly<Partial<Record<Metric, number>>> = { proxyCpuUs: 0.03, rps: 0.03 };
+
+/** "No loss" must rule out a loss of this size. Otherwise enough noise would hide any regression. */
+const UNDETECTED_LOSS_MAX = 0.1;
 
 /** For each figure of a comparison that is looked at by a person. */
 const ERROR_PROBABILITY = 0.02;
@@ -60,16 +63,21 @@ function compareRow(
     if (own === undefined || other === undefined) return [];
     return metric === 'rps' ? other / own - 1 : own / other - 1;
   });
-  const sureLoss = lowerBoundOfMedian(losses, errorProbability);
+  const interval = medianInterval(losses, errorProbability);
   return {
     workload: head.workload,
     metric,
     loss: median(losses),
-    sureLoss,
+    sureLoss: interval?.low ?? null,
     rounds: losses.length,
-    outcome:
-      sureLoss === null ? 'unknown' : sureLoss > (TOLERANCE[metric] ?? 0) ? 'loss' : 'no loss',
+    outcome: judgeLoss(interval, TOLERANCE[metric] ?? 0),
   };
+}
+
+function judgeLoss(interval: MedianInterval | null, tolerance: number): Comparison['outcome'] {
+  if (interval === null) return 'unknown';
+  if (interval.low > tolerance) return 'loss';
+  return interval.high > UNDETECTED_LOSS_MAX ? 'unknown' : 'no loss';
 }
 
 function cleanSamples({ samples }: Row): readonly Sample[] {

@@ -98,28 +98,24 @@ async function failedProxies(): Promise<string> {
   return (await askBroker(running().brokerUrl, 'GET', '/proxies/failed/addresses')).text;
 }
 
-it(
-  'a server that is started again at once is not failed over',
-  { timeout: 60_000 },
-  async () => {
-    const cluster = running();
-    const victim = await chooseVictim();
-    const killedAt = await killServer(victim.master);
-    await startAgain(victim);
-    const restartMs = Math.round(performance.now() - killedAt);
-    const states = new Set<string>();
-    await until(
-      'it would have been failed over',
-      async () => {
-        states.add(await failedProxies());
-        return performance.now() > killedAt + 2 * DOWN_MS;
-      },
-      { timeoutMs: HEALTHY_MS },
-    );
-    expect([...states], `after a restart of ${restartMs} ms`).toEqual(['{"addresses":[]}']);
-    expect(servingAddresses(await untilHealthy(cluster, HEALTHY_MS))).toContain(victim.proxy);
-  },
-);
+it('a server that is started again at once is not failed over', { timeout: 60_000 }, async () => {
+  const cluster = running();
+  const victim = await chooseVictim();
+  const killedAt = await killServer(victim.master);
+  await startAgain(victim);
+  const restartMs = Math.round(performance.now() - killedAt);
+  const states = new Set<string>();
+  await until(
+    'it would have been failed over',
+    async () => {
+      states.add(await failedProxies());
+      return performance.now() > killedAt + 2 * DOWN_MS;
+    },
+    { timeoutMs: HEALTHY_MS },
+  );
+  expect([...states], `after a restart of ${restartMs} ms`).toEqual(['{"addresses":[]}']);
+  expect(servingAddresses(await untilHealthy(cluster, HEALTHY_MS))).toContain(victim.proxy);
+});
 
 it(
   'a server that stays away is replaced by its replica, and comes back as a replica itself',

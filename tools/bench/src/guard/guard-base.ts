@@ -1,11 +1,18 @@
 import { spawnSync } from 'node:child_process';
+import { readFileSync } from 'node:fs';
+import path from 'node:path';
 
-/** What a checkout is compared with, or why with nothing. */
+/** The commit that the speed guard compares with. */
 export type GuardBase =
-  | { readonly kind: 'commit'; readonly ref: string; readonly isPublished: boolean }
-  | { readonly kind: 'none'; readonly reason: string };
+  | {
+      readonly kind: 'commit';
+      readonly ref: string;
+      /** Whether the proxy's sources in the working tree differ from those of the commit. */
+      readonly hasChanges: boolean;
+    }
+  | { readonly kind: 'unavailable'; readonly reason: string };
 
-const PUBLISHED_PAGE = 'docs/benchmarks.md';
+const BASELINE_FILE = 'tools/bench/baseline.json';
 
 /** Everything that the built undermoon-proxy is made of. */
 const PROXY_SOURCES: readonly string[] = [
@@ -20,30 +27,33 @@ const PROXY_SOURCES: readonly string[] = [
 ];
 
 /**
- * Finds the commit to compare with: the wanted one, or else the last that published measurements. `wanted` is
- * what UNDERMOON_BENCH_BASE says; undefined or empty when it is not set.
+ * Resolves the commit pinned in baseline.json, or `override` (UNDERMOON_BENCH_BASE) if that is not empty.
+ * @throws If baseline.json is missing or does not contain a full commit hash.
  */
-export function findBase(repository: string, wanted: string | undefined): GuardBase {
+export function findBase(repository: string, override: string | undefined): GuardBase {
   const git = (...args: readonly string[]): string | null => {
     const { status, stdout } = spawnSync('git', args, { cwd: repository, encoding: 'utf8' });
     return status === 0 ? stdout.trim() : null;
   };
-  if (git('rev-parse', '--git-dir') === null) return none('this is no checkout of git');
-  const isWanted = wanted !== undefined && wanted !== '';
-  if (!isWanted && git('rev-parse', '--is-shallow-repository') === 'true') {
-    return none('the clone is shallow, so the last published measurement is not known');
+  const name = override === undefined || override === '' ? readBaseline(repository) : override;
+  if (git('rev-parse', '--git-dir') === null) {
+    return { kind: 'unavailable', reason: 'this is not a git checkout' };
   }
-  const found = isWanted ? wanted : git('log', '-1', '--format=%H', '--', PUBLISHED_PAGE);
-  if (found === null || found === '') return none(`no commit published ${PUBLISHED_PAGE} yet`);
-  const ref = git('rev-parse', '--verify', '--quiet', `${found}^{commit}`);
-  if (ref === null) return none(`${found} is not in this clone`);
-  // Against the working tree: what is not committed yet counts too.
-  if (git('diff', '--quiet', ref, '--', ...PROXY_SOURCES) !== null) {
-    return none(`the proxy is the same as in ${ref.slice(0, 10)}`);
+  const ref = git('rev-parse', '--verify', '--quiet', `${name}^{commit}`);
+  if (ref === null) {
+    const isShallow = git('rev-parse', '--is-shallow-repository') === 'true';
+    const hint = isShallow ? '; run `git fetch --unshallow`' : '';
+    return { kind: 'unavailable', reason: `the baseline ${name} is not in this clone${hint}` };
   }
-  return { kind: 'commit', ref, isPublished: !isWanted };
+  // Compares with the working tree, so uncommitted changes count too.
+  const hasChanges = git('diff', '--quiet', ref, '--', ...PROXY_SOURCES) === null;
+  return { kind: 'commit', ref, hasChanges };
 }
 
-function none(reason: string): GuardBase {
-  return { kind: 'none', reason };
+function readBaseline(repository: string): string {
+  const text = readFileSync(path.join(repository, BASELINE_FILE), 'utf8');
+  const { commit } = JSON.parse(text) as { commit?: unknown };
+  // A branch or tag name could move.
+  if (typeof commit === 'string' && /^[0-9a-f]{40}$/.test(commit)) return commit;
+  throw new Error(`${BASELINE_FILE}: "commit" must be a full commit hash`);
 }

@@ -2,10 +2,10 @@ import { expect, it } from 'vitest';
 import type { Comparison } from '../comparison.ts';
 import { lowerBoundOfMedian } from '../statistics.ts';
 import {
-  confirmed,
+  EXIT_CODES,
   FIRST_LOOK,
   GUARDED,
-  outcomeOf,
+  judgeLooks,
   SECOND_LOOK,
   suspects,
   type Look,
@@ -23,22 +23,32 @@ const cpu = comparison('get', 'proxyCpuUs', 'loss');
 const rps = comparison('get', 'rps', 'no loss');
 const other = comparison('set', 'rps', 'loss');
 
-it('looks again at workloads with a loss', () => {
-  expect(suspects([cpu, rps, other, comparison('mget', 'rps', 'unknown')])).toEqual(['get', 'set']);
+const unknown = comparison('set', 'rps', 'unknown');
+
+it('measures workloads again that show a loss or are inconclusive', () => {
+  expect(suspects([cpu, rps, unknown, comparison('mget', 'rps', 'no loss')])).toEqual([
+    'get',
+    'set',
+  ]);
 });
 
-it('fails for a loss that both looks found in the same figure', () => {
-  expect(confirmed([cpu, other], [cpu, comparison('set', 'rps', 'no loss')])).toEqual([cpu]);
-  expect(outcomeOf([cpu], [cpu])).toBe('loss');
-  expect(outcomeOf([cpu, rps], [comparison('get', 'proxyCpuUs', 'no loss'), rps])).toBe('no loss');
-  // Lost in the second look only: another figure than the one in doubt.
-  expect(outcomeOf([cpu, rps], [rps, comparison('get', 'rps', 'loss')])).toBe('no loss');
-});
-
-it('passes without a judgement when the machine did not allow one', () => {
-  expect(outcomeOf([rps, comparison('set', 'rps', 'unknown')], [])).toBe('not judged');
-  expect(outcomeOf([cpu], [comparison('get', 'proxyCpuUs', 'unknown')])).toBe('not judged');
-  expect(outcomeOf([cpu, comparison('set', 'rps', 'unknown')], [cpu])).toBe('loss');
+it.each([
+  ['no figure shows a loss', 0, [rps], []],
+  ['the second look refutes a loss', 0, [cpu, rps], [{ ...cpu, outcome: 'no loss' }, rps]],
+  [
+    'the second look clears an inconclusive figure',
+    0,
+    [unknown],
+    [{ ...unknown, outcome: 'no loss' }],
+  ],
+  ['both looks find the same loss', 1, [cpu], [cpu]],
+  ['one loss is confirmed and another figure is inconclusive', 1, [cpu, unknown], [cpu, unknown]],
+  ['a figure stays inconclusive', 77, [rps, unknown], [unknown]],
+  ['the second look at a loss is inconclusive', 77, [cpu], [{ ...cpu, outcome: 'unknown' }]],
+  ['only the second look finds a loss', 77, [unknown], [other]],
+  ['nothing was measured', 77, [], []],
+] as const)('when %s, the exit code is %i', (_, code, first, second) => {
+  expect(EXIT_CODES[judgeLooks(first, second).outcome]).toBe(code);
 });
 
 /** The least probability with which all bounds of a look may be wrong: of how many values are on one side. */

@@ -27,7 +27,7 @@ export const FIRST_LOOK: Look = {
   limitMs: 90_000,
 };
 
-/** Only for the workloads that the first look found a loss in. */
+/** Only for the workloads that the first look did not clear. */
 export const SECOND_LOOK: Look = {
   rounds: 15,
   makeUpRounds: 5,
@@ -36,17 +36,23 @@ export const SECOND_LOOK: Look = {
   limitMs: 180_000,
 };
 
-/** What the guard says in the end. */
-export type GuardOutcome = 'no loss' | 'loss' | 'not judged';
+/** The result of the guard. Its reason is printed. */
+export interface GuardResult {
+  readonly outcome: 'passed' | 'failed' | 'skipped';
+  readonly reason: string;
+}
 
-/** The workloads to look at again. */
+/** 77 is the conventional exit code of a skipped test (Automake, Meson). */
+export const EXIT_CODES = { passed: 0, failed: 1, skipped: 77 } as const;
+
+/** The workloads to measure again: those with a loss or an inconclusive result. */
 export function suspects(first: readonly Comparison[]): readonly string[] {
-  const lost = first.filter(({ outcome }) => outcome === 'loss');
-  return [...new Set(lost.map(({ workload }) => workload))];
+  const open = first.filter(({ outcome }) => outcome !== 'no loss');
+  return [...new Set(open.map(({ workload }) => workload))];
 }
 
 /** The figures that both looks found lost. */
-export function confirmed(
+function confirmed(
   first: readonly Comparison[],
   second: readonly Comparison[],
 ): readonly Comparison[] {
@@ -54,15 +60,21 @@ export function confirmed(
   return second.filter((one) => one.outcome === 'loss' && isLost.has(nameOf(one)));
 }
 
-/** A figure that the machine was too disturbed to tell does not fail the guard, nor does it pass for judged. */
-export function outcomeOf(
+/** Fails for a loss that both looks found. Passes only if the latest look at every figure rules out a loss. */
+export function judgeLooks(
   first: readonly Comparison[],
   second: readonly Comparison[],
-): GuardOutcome {
-  if (confirmed(first, second).length > 0) return 'loss';
-  return [...first, ...second].some(({ outcome }) => outcome === 'unknown')
-    ? 'not judged'
-    : 'no loss';
+): GuardResult {
+  const lost = confirmed(first, second);
+  if (lost.length > 0) {
+    return { outcome: 'failed', reason: `regression in ${lost.map(nameOf).join(', ')}` };
+  }
+  const latest = new Map([...first, ...second].map((one) => [nameOf(one), one]));
+  if (latest.size === 0) return { outcome: 'skipped', reason: 'nothing was measured' };
+  const open = [...latest.values()].filter(({ outcome }) => outcome !== 'no loss');
+  if (open.length === 0) return { outcome: 'passed', reason: 'no regression' };
+  const names = open.map(nameOf).join(', ');
+  return { outcome: 'skipped', reason: `too few or too noisy samples to judge ${names}` };
 }
 
 function nameOf({ workload, metric }: Comparison): string {

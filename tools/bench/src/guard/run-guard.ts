@@ -10,46 +10,39 @@ import { measureRounds } from '../rounds.ts';
 import { comparedWorkloads, comparisonSection } from '../run-compare.ts';
 import { findBase } from './guard-base.ts';
 import {
-  confirmed,
+  EXIT_CODES,
   FIRST_LOOK,
   GUARDED,
-  outcomeOf,
+  judgeLooks,
   SECOND_LOOK,
   suspects,
+  type GuardResult,
   type Look,
 } from './guard-looks.ts';
 
-/**
- * Runs `bench guard`: has this checkout become slower than the last published measurement? Returns 1 only for a
- * loss that two looks agree on; what cannot be judged is said and passes.
- */
-export async function runGuard(): Promise<0 | 1> {
+/** Runs `bench guard` and returns its exit code: 0 for no regression, 1 for a regression, 77 if it could not judge. */
+export async function runGuard(): Promise<number> {
+  const { outcome, reason } = await compareWithBaseline();
+  process.stdout.write(`speed guard ${outcome.toUpperCase()}: ${reason}\n`);
+  return EXIT_CODES[outcome];
+}
+
+async function compareWithBaseline(): Promise<GuardResult> {
   const base = findBase(REPOSITORY, process.env['UNDERMOON_BENCH_BASE']);
-  if (base.kind === 'none') return pass(`not judged: ${base.reason}`);
+  if (base.kind === 'unavailable') return { outcome: 'skipped', reason: base.reason };
+  const name = `baseline ${base.ref.slice(0, 10)}`;
+  if (!base.hasChanges) return { outcome: 'passed', reason: `the proxy is identical to ${name}` };
   const obstacle = findObstacle();
-  if (obstacle !== null) return pass(`not judged: ${obstacle}`);
-  const name = `${base.ref.slice(0, 10)}${base.isPublished ? ' (last published measurement)' : ''}`;
+  if (obstacle !== null) return { outcome: 'skipped', reason: obstacle };
   const builds = build(base.ref);
-  if (builds === null) return pass(`not judged: ${name} could not be built here`);
+  if (builds === null) return { outcome: 'skipped', reason: `${name} could not be built` };
   try {
     const first = await look(FIRST_LOOK, GUARDED, builds);
     print(name, first);
     const again = suspects(first);
     const second = again.length === 0 ? [] : await look(SECOND_LOOK, again, builds);
     if (again.length > 0) print(`${name}, second look`, second);
-    switch (outcomeOf(first, second)) {
-      case 'no loss':
-        return pass(`no loss against ${name}`);
-      case 'not judged':
-        return pass(
-          `no loss is known against ${name}, but the machine was too disturbed to tell all`,
-        );
-      case 'loss':
-        for (const { workload, metric } of confirmed(first, second)) {
-          say(`lost against ${name}: ${metric} of ${workload}`);
-        }
-        return 1;
-    }
+    return judgeLooks(first, second);
   } finally {
     builds.remove();
   }
@@ -87,7 +80,7 @@ function build(ref: string): Builds | null {
       throw error;
     }
   } catch (error) {
-    say(error instanceof Error ? error.message : String(error));
+    process.stderr.write(`${error instanceof Error ? error.message : String(error)}\n`);
     return null;
   }
 }
@@ -113,13 +106,4 @@ async function look(
 
 function print(base: string, comparisons: readonly Comparison[]): void {
   process.stdout.write(renderText([comparisonSection(base, comparisons)]));
-}
-
-function pass(text: string): 0 {
-  say(text);
-  return 0;
-}
-
-function say(text: string): void {
-  process.stdout.write(`speed of the proxy: ${text}\n`);
 }
