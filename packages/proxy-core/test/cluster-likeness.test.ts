@@ -107,9 +107,7 @@ describe.each(['2', '3'])('RESP%s', (protocol) => {
   describe.each(['master', 'replica'] as const)('at the %s', (node) => {
     test('CLUSTER SLOTS', async () => {
       const [ours, theirs] = await both(node, protocol, 'CLUSTER SLOTS');
-      // Nodes have an empty fourth element there, which older clients cannot read.
-      const line = JSON.stringify(drawn(theirs)).replaceAll(/,\{"(?:array|map)":\[\]\}/g, '');
-      expect(JSON.stringify(drawn(ours))).toBe(line);
+      expect(drawn(ours)).toEqual(drawn(theirs));
     });
 
     test.each(['CLUSTER MYID', 'CLUSTER KEYSLOT {a}b', 'CLUSTER COUNT-FAILURE-REPORTS <master>'])(

@@ -89,7 +89,7 @@ describe('the address as a replica', () => {
   test('is in CLUSTER SLOTS and SHARDS behind its master', async () => {
     const [{ proxy: a, replicaProxy: b }] = await startPairs();
     const client = await connect(a.address);
-    const node = (address: string): string => `[127.0.0.1 ${portAt(address)} ${sha1(address)}]`;
+    const node = (address: string): string => `[127.0.0.1 ${portAt(address)} ${sha1(address)} []]`;
     expect(await ask(client, 'CLUSTER SLOTS')).toBe(
       `[[0 8191 ${node(a.address)} ${node(replicaAt(b))}] [8192 16383 ${node(b.address)} ${node(replicaAt(a))}]]`,
     );

@@ -56,8 +56,9 @@ export function renderSlots({ ranges }: ClusterView, protocol: RespProtocol): Bu
 function slotNodes(owner: ClusterMember, protocol: RespProtocol): Buffer {
   const writer = new RespWriter(protocol);
   for (const { host, port, nodeId } of [owner, ...owner.replicas]) {
-    // Redis 7 adds a fourth element, which would be empty here. It is left out, because go-redis 8 cannot read it.
-    writer.array(3).bulk(host).integer(port).bulk(nodeId);
+    // The empty metadata map of Redis 7 must stay. go-redis 8 can parse neither it nor Redis 7's COMMAND reply, but only
+    // fails on the former: without the map it connects, knows no key positions, and sends commands to random nodes.
+    writer.array(4).bulk(host).integer(port).bulk(nodeId).map(0);
   }
   return writer.take();
 }

@@ -385,8 +385,8 @@ describe('CLUSTER', () => {
       ),
     );
     expect(ask('CLUSTER SLOTS')).toBe(
-      `*2\r\n*3\r\n:0\r\n:8000\r\n*3\r\n${bulks('127.0.0.1')}:5299\r\n${bulks(ID_5299)}` +
-        `*3\r\n:8001\r\n:16383\r\n*3\r\n${bulks('127.0.0.1')}:7000\r\n${bulks(ID_7000)}`,
+      `*2\r\n*3\r\n:0\r\n:8000\r\n*4\r\n${bulks('127.0.0.1')}:5299\r\n${bulks(ID_5299)}*0\r\n` +
+        `*3\r\n:8001\r\n:16383\r\n*4\r\n${bulks('127.0.0.1')}:7000\r\n${bulks(ID_7000)}*0\r\n`,
     );
     expect(ask('CLUSTER MYID')).toBe(bulks(ID_5299));
     expect(ask('CLUSTER INFO')).toContain('cluster_state:ok\r\ncluster_slots_assigned:16384\r\n');
@@ -436,7 +436,7 @@ describe('CLUSTER', () => {
       `UMCTL SETCLUSTER v2 1 NOFLAG c 127.0.0.1:1 IMPORTING ${task} PEER 127.0.0.1:7000 MIGRATING ${task}`,
     );
     expect(ask('CLUSTER SLOTS')).toMatch(
-      /^\*1\r\n\*3\r\n:0\r\n:9\r\n\*3\r\n\$9\r\n127.0.0.1\r\n:7000/,
+      /^\*1\r\n\*3\r\n:0\r\n:9\r\n\*4\r\n\$9\r\n127.0.0.1\r\n:7000/,
     );
   });
 
@@ -456,8 +456,8 @@ describe('CLUSTER', () => {
     const line = `${ID_7000} 127.0.0.1:7000@17000 slave ${ID_5299} 0 0 3 connected`;
     for (const { ask } of [leader, copier]) {
       expect(ask('CLUSTER SLOTS')).toBe(
-        `*1\r\n*4\r\n:0\r\n:16383\r\n*3\r\n${bulks('127.0.0.1')}:5299\r\n${bulks(ID_5299)}` +
-          `*3\r\n${bulks('127.0.0.1')}:7000\r\n${bulks(ID_7000)}`,
+        `*1\r\n*4\r\n:0\r\n:16383\r\n*4\r\n${bulks('127.0.0.1')}:5299\r\n${bulks(ID_5299)}*0\r\n` +
+          `*4\r\n${bulks('127.0.0.1')}:7000\r\n${bulks(ID_7000)}*0\r\n`,
       );
       expect(ask('CLUSTER NODES').replace('myself,', '')).toContain(
         `\r\n${ID_5299} 127.0.0.1:5299@15299 master - 0 0 3 connected 0-16383\n${line}\n\r\n`,

@@ -91,7 +91,7 @@ describe.each([2, 3] as const)('RESP%i: as Redis answers', (protocol) => {
     'INFO cluster',
   ])('%s', async (line) => {
     const { ours, theirs } = await both(line, protocol);
-    expect(ours).toBe(line === 'CLUSTER SLOTS' ? withoutHostNames(theirs) : theirs);
+    expect(ours).toBe(theirs);
   });
 
   // These do not get as far as the control side.
@@ -119,9 +119,3 @@ describe.each([2, 3] as const)('RESP%i: as Redis answers', (protocol) => {
     expect(ours).toBe(await (protocol === 2 ? probe : probe3).ask(line.split(' ')));
   });
 });
-
-/** The fourth element of nodes is empty, and older clients cannot read it. */
-function withoutHostNames(reply: string): string {
-  const node = /\*4(\r\n\$\d+\r\n[\d.]*\r\n:\d+\r\n\$40\r\n<id>\r\n)[*%]0\r\n/g;
-  return reply.replaceAll(node, '*3$1');
-}

@@ -48,14 +48,6 @@ const COMMON_DIFFERENCES: readonly KnownDifference[] = [
 const CLUSTER_DIFFERENCES: readonly KnownDifference[] = [
   ...COMMON_DIFFERENCES,
   {
-    name: 'CLUSTER SLOTS without the metadata of nodes',
-    reason: 'Redis 7 adds an element to each node, which is empty here; go-redis 8 cannot read it.',
-    request: /\[\d\] "?cluster"? "?slots/i,
-    ours: /\*3\r\n:0\r\n:16383\r\n\*3\r\n/,
-    theirs: /\*3\r\n:0\r\n:16383\r\n\*4\r\n/,
-    witness: [['CLUSTER', 'SLOTS']],
-  },
-  {
     name: 'new subscriptions in a transaction',
     reason:
       'Redis puts several confirmations, or pushes, in the place of one element, which no client can read.',
