@@ -13,6 +13,7 @@ import { SLOW_PATH } from '../session/session.ts';
 import { runLearned, learnedOf } from './learned-path.ts';
 import { isUnservedName } from '../forwarding/learned-lookup.ts';
 import { endSkipWhenQuiet } from '../forwarding/paused-commands.ts';
+import { sendDeferredNotifications } from '../request/maintenance-notifications.ts';
 import type { Client, Progress, Span } from '../request/proxy-context.ts';
 import { endCaching } from '../commands/tracking/tracking-commands.ts';
 import { waitsForTable } from '../forwarding/waits-for-table.ts';
@@ -74,6 +75,9 @@ function run(client: Client, scanner: RequestScanner, span: Span): Progress {
   const container = lookupCommand(bytes, scanner.argStart[0]!, scanner.argEnd[0]!);
   const id = resolveSubcommand(container, bytes, scanner);
   client.session.lastCommand = id;
+  if ((client.session.slowPath & SLOW_PATH.NOTIFICATIONS) !== 0) {
+    sendDeferredNotifications(client, container);
+  }
   if (id < 0) {
     const learned = learnedOf(client, scanner, bytes, container);
     if (learned === 'waits') return 'parked';

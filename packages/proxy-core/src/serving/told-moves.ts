@@ -1,5 +1,6 @@
 import { type Departure, departurePush } from '../routing/departures.ts';
 import type { RoutingTable } from '../routing/routing-table.ts';
+import { notifyClient } from '../request/maintenance-notifications.ts';
 import type { Client } from '../request/proxy-context.ts';
 import type { PortContexts } from './port-contexts.ts';
 
@@ -44,7 +45,7 @@ export class ToldMoves {
       const { options, addresses } = context;
       const self = options.announceAddress ?? addresses.address;
       for (const departure of this.#fresh) {
-        client.push(departurePush(departure, self, options.clientHost));
+        notifyClient(client, departurePush(departure, self, options.clientHost));
       }
     }
   }
@@ -58,6 +59,8 @@ export class ToldMoves {
     this.#untilMs = 0;
     this.#contexts().isSendingOn = false;
     this.#route();
+    // Clients that stayed idle get MOVED from now on, which unlike an old notification cannot be out of date.
+    for (const { session } of this.#clients()) session.drainNotifications();
   }
 
   #route(): void {

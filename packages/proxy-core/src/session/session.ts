@@ -22,6 +22,8 @@ export const SLOW_PATH = {
   CACHING: 128,
   /** Another database than 0 is selected, so keys get a prefix. */
   DATABASE: 256,
+  /** Maintenance notifications wait for the next command. */
+  NOTIFICATIONS: 512,
 } as const;
 
 /** The state that moves along when a client moves to another event loop. */
@@ -79,6 +81,7 @@ export class Session {
   libraryName = '';
   libraryVersion = '';
   readonly #needsPassword: boolean;
+  #notifications: Buffer[] | null = null;
 
   constructor(options: {
     readonly id: number;
@@ -111,6 +114,20 @@ export class Session {
   endTransaction(): void {
     this.transaction = null;
     this.slowPath &= ~SLOW_PATH.TRANSACTION;
+  }
+
+  /** Keeps a maintenance notification until the client sends its next command. */
+  deferNotification(push: Buffer): void {
+    (this.#notifications ??= []).push(push);
+    this.slowPath |= SLOW_PATH.NOTIFICATIONS;
+  }
+
+  /** Removes and returns the deferred maintenance notifications. */
+  drainNotifications(): readonly Buffer[] {
+    const notifications = this.#notifications ?? [];
+    this.#notifications = null;
+    this.slowPath &= ~SLOW_PATH.NOTIFICATIONS;
+    return notifications;
   }
 
   /** Has to be called when the subscriptions or the protocol have changed. */

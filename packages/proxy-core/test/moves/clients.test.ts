@@ -166,6 +166,7 @@ test('a client that wants to be told is not redirected until it had the time to 
   await client.command('HELLO', '3');
   const words = ['MAINT_NOTIFICATIONS', 'ON', 'moving-endpoint-type', 'internal-ip'];
   expect(valueOf(await client.command('CLIENT', ...words))).toBe('OK');
+  await client.command('CLIENT', 'SETINFO', 'LIB-NAME', 'node-redis');
   client.forgetReceived();
   const pushed = client.reply();
   const plan = { range: '8192-16383', from: 0, to: 1, epoch: fixture.epoch + 1 };
@@ -186,4 +187,19 @@ test('a client that wants to be told is not redirected until it had the time to 
   await fixture.tell(['0-8191', '8192-16383']);
   expect(valueOf(await client.command('GET', KEY))).toBe('new');
   await until(async () => String(valueOf(await client.command('GET', KEY))).startsWith(MOVED));
+});
+
+test('an idle client gets SMIGRATED only in front of a reply, never while it routes a pipeline', async () => {
+  await client.command('HELLO', '3');
+  await client.command('CLIENT', 'MAINT_NOTIFICATIONS', 'ON');
+  await move(0);
+  expect((await client.command('COMMAND', 'GETKEYS', 'GET', KEY)).type).toBe('array');
+  const [push, set, get] = await Promise.all([
+    client.command('SET', KEY, 'new'),
+    client.command('GET', KEY),
+    client.reply(),
+  ]);
+  expect(push.type).toBe('push');
+  expect([valueOf(set), valueOf(get)]).toEqual(['OK', 'new']);
+  expect(valueOf(await client.command('PING'))).toBe('PONG');
 });

@@ -57,7 +57,9 @@ it('so it does for a client whose commands it was still sending on', async () =>
   await client.command('CLIENT', 'MAINT_NOTIFICATIONS', 'ON');
   const move = { range: '0-4095', from: 0, to: 1, epoch: fixture.epoch + 1 };
   await fixture.tell([null, '4096-8191', '8192-16383'], [move]);
-  expect(await client.reply()).toMatchObject({ type: 'push' });
+  await expect.poll(() => replyOf(0), SOON).toMatch(/^MOVED/);
+  expect(await client.command('GET', KEY)).toMatchObject({ type: 'push' });
+  expect(await client.reply()).toMatchObject({ type: 'null' });
   await fixture.tell([null, '0-8191', '8192-16383']);
   await fixture.ask(0, ...wordsFor(''));
   await expect.poll(() => replyOf(0), SOON).toMatch(/^MOVED/);
