@@ -1,11 +1,17 @@
 import { randomBytes } from 'node:crypto';
 import { rmSync } from 'node:fs';
 import { textOf } from '@undermoon/resp';
-import { findValkey, jumpingClock, RawClient, startRedis } from '@undermoon/testkit';
+import {
+  findValkey,
+  type Interceptor,
+  jumpingClock,
+  RawClient,
+  startFaultRelay,
+  startRedis,
+} from '@undermoon/testkit';
 import { describe, expect, it, vi } from 'vitest';
 import type { SlotCopy, SlotCopyOptions } from '../src/slot-copy.ts';
 import { addressOf, CopyFixture, fill, isMoving } from './copy-fixture.ts';
-import { withFalseOffsets } from './false-offsets.ts';
 
 const KEYS = 20_000;
 const DONE = { ok: true, value: undefined };
@@ -208,10 +214,19 @@ describe('a copy ends with the words of the server', () => {
   ])('when the source tells offsets that are too %s', async (_, error, code) => {
     const value = 'v'.repeat(10_000);
     await fill(fixture.source, 4000, (index) => ['SET', `key:${index}`, value]);
-    const address = await withFalseOffsets(fixture.sourceServer, error);
+    const shiftOffsets: Interceptor = (bytes, direction) => {
+      if (direction === 'up') return { bytes };
+      const text = bytes
+        .toString('latin1')
+        .replaceAll(/(?<=master\r\n:)\d+(?=\r\n)/g, (offset) => `${Number(offset) + error}`);
+      return { bytes: Buffer.from(text, 'latin1') };
+    };
+    await using relay = await startFaultRelay({
+      target: fixture.sourceServer,
+      intercept: () => shiftOffsets,
+    });
     const limits = { restartsMax: 0, replyTimeoutMs: 1000 };
-    const ready = await fixture.startCopy({ source: { address: addressOf({ address }) }, limits })
-      .ready;
+    const ready = await fixture.startCopy({ source: { address: addressOf(relay) }, limits }).ready;
     expect(ready).toMatchObject({ ok: false, code });
     expect(JSON.stringify(ready)).toContain('offset');
     // Values that cannot be written do not pile up in memory.

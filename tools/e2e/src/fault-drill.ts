@@ -1,11 +1,12 @@
 import { setTimeout as wait } from 'node:timers/promises';
+import type { CheckedWriter } from '@undermoon/testkit';
 import { clusterDocument, type ClusterDocument } from './broker-http.ts';
 import { memberAddresses, servingAddresses, untilHealthy } from './cluster-state.ts';
 import type { RunningCluster } from './running-cluster.ts';
 import type { StockClient } from './stock-client.ts';
 import { until } from './until.ts';
 import { Workload } from './workload.ts';
-import { WriteProbe } from './write-probe.ts';
+import { startWriteProbe } from './writers.ts';
 
 /** The product's promise: writes succeed again this long after the death of a proxy. */
 export const RECOVERY_MS_MAX = 10_000;
@@ -52,12 +53,12 @@ export interface Fault {
 export class FaultDrill {
   readonly workload: Workload;
   readonly #cluster: RunningCluster;
-  readonly #probe: WriteProbe;
+  readonly #probe: CheckedWriter;
 
   constructor({ cluster, client, seed, label }: FaultDrillOptions) {
     this.#cluster = cluster;
     this.workload = new Workload({ client, seed, label });
-    this.#probe = new WriteProbe({ client, label });
+    this.#probe = startWriteProbe(client, label);
     this.workload.start();
   }
 
@@ -69,10 +70,12 @@ export class FaultDrill {
     await this.workload.pause();
     await this.workload.verify();
     this.workload.start();
-    const failures = this.#probe.failuresSince(from);
+    const failures = this.#probe.getErrors(from);
     const errorCount = this.workload.stats.errors - errorsBefore;
     if (failures.length > 0 || errorCount > 0) {
-      throw new Error(`failures while nothing fails: ${failures[0] ?? this.workload.summary()}`);
+      throw new Error(
+        `failures while nothing fails: ${failures[0]?.message ?? this.workload.summary()}`,
+      );
     }
     this.check();
   }
@@ -81,16 +84,15 @@ export class FaultDrill {
   async survive(fault: Fault): Promise<FaultReport> {
     this.workload.beginFault();
     const faultAt = await fault.strike();
-    const steady = { from: faultAt, goodForMs: STEADY_MS, timeoutMs: GIVE_UP_MS };
     const [recoveredAt, { document, healedMs }] = await Promise.all([
-      this.#probe.untilSteady(steady),
+      this.#probe.waitUntilStable(faultAt, STEADY_MS, GIVE_UP_MS),
       this.#untilReplaced(fault).then((replaced) => ({
         document: replaced,
         healedMs: performance.now() - faultAt,
       })),
     ]);
     await this.workload.pause();
-    const outageMs = this.#probe.outageMs(faultAt);
+    const outageMs = this.#probe.getOutageMs(faultAt);
     const times = {
       faultAt,
       recoveredAt: faultAt + outageMs,
@@ -98,8 +100,8 @@ export class FaultDrill {
     };
     const lostWrites = await this.workload.adopt(times);
     this.workload.start();
-    const late = this.#probe.failuresSince(recoveredAt + 1);
-    if (late.length > 0) throw new Error(`a write failed after the recovery: ${late[0]}`);
+    const late = this.#probe.getErrors(recoveredAt + 1);
+    if (late.length > 0) throw new Error(`a write failed after the recovery: ${late[0]?.message}`);
     this.check();
     return { outageMs, healedMs, lostWrites, document };
   }

@@ -10,7 +10,7 @@ import { ask, askFields, askText } from '../src/node-facts.ts';
 import { startProgramCluster } from '../src/program-cluster.ts';
 import { isAlive } from '../src/running-cluster.ts';
 import { until } from '../src/until.ts';
-import { WriteProbe } from '../src/write-probe.ts';
+import { startWriteProbe } from '../src/writers.ts';
 import { startNodes, useCluster } from './use-cluster.ts';
 
 const HEALTHY_MS = 30_000;
@@ -130,13 +130,12 @@ it(
     }
     expect(await askText(victim.master, 'WAIT', '1', '10000')).toBe('1');
     const client = await openIoredis({ nodes: startNodes(cluster), protocol: 3 });
-    const probe = new WriteProbe({ client, label: 'dead-server' });
+    const probe = startWriteProbe(client, 'dead-server');
     try {
-      await probe.untilSteady({ from: 0, goodForMs: 500, timeoutMs: HEALTHY_MS });
+      await probe.waitUntilStable(0, 500, HEALTHY_MS);
       await untilCopied();
       const killedAt = await killServer(victim.master);
-      const steady = { from: killedAt, goodForMs: 500, timeoutMs: HEALTHY_MS };
-      const outageMs = (await probe.untilSteady(steady)) - killedAt;
+      const outageMs = (await probe.waitUntilStable(killedAt, 500, HEALTHY_MS)) - killedAt;
       console.info(`${victim.master} killed: writes of all slots again after ${outageMs} ms`);
       expect(outageMs).toBeGreaterThan(DOWN_MS - 500);
       expect(outageMs).toBeLessThan(10_000);
@@ -185,7 +184,7 @@ it(
     const victim = await chooseVictim();
     expect(victim.proxy).toBe(serving);
     const client = await openIoredis({ nodes: startNodes(cluster), protocol: 3 });
-    const probe = new WriteProbe({ client, label: 'hanging-server' });
+    const probe = startWriteProbe(client, 'hanging-server');
     const pid = pidOf(victim.master);
     const masters = before.nodes.filter(({ slots }) => slots.length > 0);
     const keys = masters.map(({ slots }) => {
@@ -198,12 +197,11 @@ it(
       expect(await askText(address, 'WAIT', '1', '10000')).toBe('1');
     }
     try {
-      await probe.untilSteady({ from: 0, goodForMs: 500, timeoutMs: HEALTHY_MS });
+      await probe.waitUntilStable(0, 500, HEALTHY_MS);
       await untilCopied();
       const stoppedAt = performance.now();
       process.kill(pid, 'SIGSTOP');
-      const steady = { from: stoppedAt, goodForMs: 500, timeoutMs: HEALTHY_MS };
-      const outageMs = (await probe.untilSteady(steady)) - stoppedAt;
+      const outageMs = (await probe.waitUntilStable(stoppedAt, 500, HEALTHY_MS)) - stoppedAt;
       console.info(`${victim.master} stopped: writes of all slots again after ${outageMs} ms`);
       expect(outageMs).toBeGreaterThan(DOWN_MS - 500);
     } finally {

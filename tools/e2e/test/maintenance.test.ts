@@ -20,7 +20,7 @@ import { isAlive, killProxy, type ProxyPart } from '../src/running-cluster.ts';
 import { runTool, type ToolRun } from '../src/run-tool.ts';
 import type { StockClient } from '../src/stock-client.ts';
 import { until } from '../src/until.ts';
-import { WriteProbe } from '../src/write-probe.ts';
+import { startWriteProbe } from '../src/writers.ts';
 import { startNodes, useCluster } from './use-cluster.ts';
 
 const HEALTHY_MS = 60_000;
@@ -81,7 +81,7 @@ async function restartBroker(change: (file: string) => void): Promise<void> {
 it('every proxy and its servers are restarted under load, and no key is lost', async () => {
   const cluster = running();
   await write('before');
-  const probe = new WriteProbe({ client, label: 'upgrade', paceMs: 20 });
+  const probe = startWriteProbe(client, 'upgrade', 20);
   const from = performance.now();
   // Stands for whatever restarts the services of a host.
   const host = createServer((request, response) => {
@@ -106,8 +106,8 @@ it('every proxy and its servers are restarted under load, and no key is lost', a
   expect(end.stdout).toContain('cluster demo: 2 proxies were restarted\n');
   host.close();
   await probe.stop();
-  console.info(`longest write: ${Math.round(probe.longestMs(from))} ms`);
-  expect(probe.failuresSince(from)).toEqual([]);
+  console.info(`longest write: ${Math.round(probe.getMaxLatencyMs(from))} ms`);
+  expect(probe.getErrors(from)).toEqual([]);
   expect(await missing('before')).toEqual([]);
   // The spare was not needed, and both have masters again.
   const document = await clusterDocument(cluster.brokerUrl, 'demo');

@@ -5,9 +5,22 @@ import { portOf } from './free-port.ts';
 /** 'up': from the client to the target; 'down': back. */
 export type Direction = 'up' | 'down';
 
+/** What the relay delivers in place of a chunk. Chunks stay in order, whatever their delays. */
+export interface ChunkFault {
+  readonly bytes: Buffer;
+  readonly delayMs?: number;
+  /** After delivery, sends FIN to the receiver or the sender of the chunk, or resets both. */
+  readonly close?: 'receiver' | 'sender' | 'reset';
+}
+
+/** Rewrites the chunks of one connection. */
+export type Interceptor = (bytes: Buffer, direction: Direction) => ChunkFault;
+
 export interface FaultRelayOptions {
   readonly target: { readonly port: number; readonly host?: string };
   readonly port?: number;
+  /** Called once for each connection. */
+  readonly intercept?: () => Interceptor;
 }
 
 /** Starts a TCP relay on 127.0.0.1 that passes bytes on until it is told to misbehave. */
@@ -118,7 +131,11 @@ export class FaultRelay {
     // Half-open: the end of one direction is passed on in its order, after the bytes before it.
     const target = connect({ host, port, allowHalfOpen: true });
     client.allowHalfOpen = true;
-    const pipes = [new Pipe(this, 'up', client, target), new Pipe(this, 'down', target, client)];
+    const intercept = this.#options.intercept?.() ?? ((bytes: Buffer): ChunkFault => ({ bytes }));
+    const pipes = [
+      new Pipe(this, 'up', client, target, intercept),
+      new Pipe(this, 'down', target, client, intercept),
+    ];
     for (const pipe of pipes) this.#pipes.add(pipe);
     const forget = (): void => {
       if (!client.destroyed || !target.destroyed) return;
@@ -130,7 +147,7 @@ export class FaultRelay {
 }
 
 interface Held {
-  readonly bytes: Buffer | null; // null: the end of the stream
+  readonly chunk: ChunkFault | null; // null: the end of the stream
   readonly dueAt: number;
 }
 
@@ -143,13 +160,22 @@ class Pipe {
   readonly #held: Held[] = [];
   #timer: NodeJS.Timeout | null = null;
 
-  constructor(relay: FaultRelay, direction: Direction, from: Socket, to: Socket) {
+  constructor(
+    relay: FaultRelay,
+    direction: Direction,
+    from: Socket,
+    to: Socket,
+    intercept: Interceptor,
+  ) {
     this.#relay = relay;
     this.#direction = direction;
     this.#from = from;
     this.#to = to;
     from.setNoDelay(true);
-    from.on('data', (bytes: Buffer) => this.#hold(bytes));
+    from.on('data', (bytes: Buffer) => {
+      relay.receivedBytes[direction] += bytes.length;
+      this.#hold(intercept(bytes, direction));
+    });
     from.on('end', () => this.#hold(null));
     from.on('error', () => this.cut());
     from.on('close', (hadError) => {
@@ -177,7 +203,7 @@ class Pipe {
       }
       if (this.#to.writableNeedDrain) return;
       this.#held.shift();
-      this.#pass(head.bytes);
+      this.#pass(head.chunk);
     }
     this.#from.resume();
   }
@@ -187,25 +213,27 @@ class Pipe {
     this.flush();
   }
 
-  #hold(bytes: Buffer | null): void {
-    this.#relay.receivedBytes[this.#direction] += bytes?.length ?? 0;
-    this.#held.push({ bytes, dueAt: performance.now() + this.#relay.delayMs[this.#direction] });
+  #hold(chunk: ChunkFault | null): void {
+    const delayMs = this.#relay.delayMs[this.#direction] + (chunk?.delayMs ?? 0);
+    this.#held.push({ chunk, dueAt: performance.now() + delayMs });
     // What is held is bounded: the sender then meets a full window, as with a real peer that does not read.
     if (this.#held.length > 1024) this.#from.pause();
     this.flush();
   }
 
-  #pass(bytes: Buffer | null): void {
-    if (bytes === null) {
+  #pass(chunk: ChunkFault | null): void {
+    if (chunk === null) {
       this.#to.end();
       return;
     }
+    const { bytes, close } = chunk;
+    if (this.#to.writableEnded && close !== 'reset') return;
     const allowed = this.#relay.spend(this.#direction, bytes.length);
-    if (allowed === bytes.length) {
-      this.#to.write(bytes);
-      return;
-    }
-    // The bytes that may pass must arrive before the reset, which would overtake them.
-    this.#to.write(bytes.subarray(0, allowed), () => this.#relay.cut());
+    // A reset would overtake the bytes, so it waits until they are written.
+    if (allowed < bytes.length) this.#to.write(bytes.subarray(0, allowed), () => this.#relay.cut());
+    else if (close === 'reset') this.#to.write(bytes, () => this.cut());
+    else this.#to.write(bytes);
+    if (close === 'receiver') this.#to.end();
+    if (close === 'sender') this.#from.end();
   }
 }

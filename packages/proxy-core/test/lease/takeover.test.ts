@@ -1,5 +1,5 @@
 import { fileURLToPath } from 'node:url';
-import { RawClient, type RedisServer, startProgram } from '@undermoon/testkit';
+import { CheckedWriter, RawClient, type RedisServer, startProgram } from '@undermoon/testkit';
 import { describe, expect, test } from 'vitest';
 import { ask, useReplicated } from '../use-replicated.ts';
 import { ScriptedCoordinator } from './lease-fixture.ts';
@@ -67,26 +67,6 @@ async function untilServed(side: Side, count: string, epoch: number): Promise<nu
   return performance.now();
 }
 
-/** Counts up, and follows redirections. Returns how often that was acknowledged. */
-async function countUp(sides: readonly Side[], isOver: () => boolean): Promise<number> {
-  const clients = new Map<string, RawClient>();
-  let at = sides[0]?.proxy ?? '';
-  let acknowledged = 0;
-  while (!isOver()) {
-    const client = clients.get(at) ?? (await RawClient.connect(at));
-    clients.set(at, client);
-    const reply = await client.command('INCR', 'count');
-    if (reply.type === 'integer') acknowledged++;
-    else {
-      const moved = /^MOVED \d+ (\S+)$/.exec(reply.type === 'error' ? reply.value : '')?.[1];
-      if (moved === undefined) throw new Error(`a write failed: ${JSON.stringify(reply)}`);
-      at = moved;
-    }
-  }
-  for (const client of clients.values()) await client.close();
-  return acknowledged;
-}
-
 test.each([{ threads: 1 }, { threads: 3 }])(
   'with $threads event loops, a master moves ten times under load, and every write counts once',
   { timeout: 120_000 },
@@ -95,10 +75,12 @@ test.each([{ threads: 1 }, { threads: 3 }])(
     const first = { proxy: (await startProxy(options)).address, server: serverAt(0).address };
     const second = { proxy: (await startProxy(options)).address, server: serverAt(1).address };
     await join(first, second);
-    let isOver = false;
-    const work = Promise.all(
-      Array.from({ length: 8 }, () => countUp([first, second], () => isOver)),
-    );
+    await using writer = new CheckedWriter({
+      clients: { seeds: [first.proxy], retry: { errors: /^MOVED/, forMs: POLL.timeout } },
+      prefix: 'takeover',
+      workers: 8,
+      commands: ['INCR'],
+    });
     let [master, replica] = [first, second];
     for (let epoch = 2; epoch < 12; epoch++) {
       [master, replica] = [replica, master];
@@ -109,11 +91,9 @@ test.each([{ threads: 1 }, { threads: 3 }])(
       await using client = await RawClient.connect(replica.proxy);
       await expect.poll(() => ask(client, 'UMCTL INFOREPL'), POLL).toMatch(/state:ok/);
     }
-    isOver = true;
-    const acknowledged = (await work).reduce((sum, count) => sum + count, 0);
-    expect(acknowledged).toBeGreaterThan(100);
-    await using client = await RawClient.connect(master.proxy);
-    expect(await ask(client, 'GET count')).toBe(`${acknowledged}`);
+    await writer.verify();
+    expect(writer.getErrors()).toEqual([]);
+    expect(writer.acknowledged).toBeGreaterThan(100);
   },
 );
 

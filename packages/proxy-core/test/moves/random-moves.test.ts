@@ -1,5 +1,4 @@
-import { keySlotOf } from '@undermoon/slots';
-import { RawClient, seededRandom, type SeededRandom } from '@undermoon/testkit';
+import { CheckedWriter, type SeededRandom, seededRandom } from '@undermoon/testkit';
 import { expect, test } from 'vitest';
 import { MoveFixture, type PlannedMove, until, valueOf } from './move-fixture.ts';
 
@@ -71,56 +70,6 @@ class ToyBroker {
   }
 }
 
-/** Pushes numbers to lists, wherever they are, and remembers what was acknowledged. */
-class Pusher {
-  readonly key: string;
-  readonly acknowledged: string[] = [];
-  readonly errors: string[] = [];
-  readonly #fixture: MoveFixture;
-  readonly #clients = new Map<string, RawClient>();
-  #address: string;
-
-  constructor(fixture: MoveFixture, key: string) {
-    this.#fixture = fixture;
-    this.key = key;
-    this.#address = fixture.proxies[0]?.address ?? '';
-  }
-
-  async run(isOn: () => boolean): Promise<void> {
-    for (let number = 0; isOn(); number++) {
-      const reply = await this.ask('RPUSH', this.key, `${number}`);
-      if (reply?.type === 'integer') this.acknowledged.push(`${number}`);
-    }
-  }
-
-  /** Null: the connection was lost, so it may have been done or not. */
-  async ask(...words: string[]) {
-    for (let hops = 0; hops < 1000; hops++) {
-      const address = this.#address;
-      try {
-        const client = this.#clients.get(address) ?? (await RawClient.connect(address));
-        this.#clients.set(address, client);
-        const reply = await client.command(...words);
-        if (reply.type !== 'error') return reply;
-        const target = /^MOVED \d+ (.*)$/.exec(reply.value)?.[1];
-        // A proxy that was just started has no metadata.
-        const isNew = reply.value.startsWith('CLUSTERDOWN');
-        if (target === undefined && !isNew) {
-          this.errors.push(reply.value);
-          return null;
-        }
-        this.#address = target ?? this.#fixture.proxies[hops % PROXIES]?.address ?? '';
-      } catch {
-        this.#clients.delete(address);
-        this.#address = this.#fixture.proxies[hops % PROXIES]?.address ?? '';
-        return null;
-      }
-    }
-    this.errors.push('too many redirections');
-    return null;
-  }
-}
-
 test.each([1, 2, 3])(
   'whatever is moved, cancelled, planned anew and started again, no write is lost or done twice (seed %i)',
   { timeout: 120_000 },
@@ -130,10 +79,16 @@ test.each([1, 2, 3])(
     try {
       const broker = new ToyBroker(fixture, random.fork('broker'));
       await broker.tell();
-      const pushers = Array.from({ length: WORKERS }, (_, i) => new Pusher(fixture, `list:${i}`));
-      expect(new Set(pushers.map(({ key }) => keySlotOf(key) >> 12)).size).toBe(PARTS.length);
-      let isOn = true;
-      const running = pushers.map((pusher) => pusher.run(() => isOn));
+      await using writer = new CheckedWriter({
+        clients: {
+          seeds: fixture.proxies.map(({ address }) => address),
+          // A proxy that has just restarted has no metadata yet.
+          retry: { errors: /^CLUSTERDOWN/, forMs: 30_000 },
+        },
+        prefix: 'random',
+        workers: WORKERS,
+        commands: ['RPUSH'],
+      });
       for (let step = 0; step < 60; step++) {
         const action = random.int(10);
         if (action < 4) broker.plan();
@@ -148,19 +103,10 @@ test.each([1, 2, 3])(
         await broker.tell();
         return !broker.isMoving;
       });
-      isOn = false;
-      await Promise.all(running);
-      for (const pusher of pushers) {
-        const reply = await pusher.ask('LRANGE', pusher.key, '0', '-1');
-        const found =
-          reply?.type === 'array' ? reply.items.map((item) => String(valueOf(item))) : [];
-        const acknowledged = new Set(pusher.acknowledged);
-        expect(new Set(pusher.errors)).toEqual(new Set());
-        expect(new Set(found).size).toBe(found.length);
-        expect(found.filter((number) => acknowledged.has(number))).toEqual(pusher.acknowledged);
-      }
-      const total = pushers.reduce((sum, { acknowledged }) => sum + acknowledged.length, 0);
-      expect(total).toBeGreaterThan(WORKERS * 10);
+      await writer.verify(30_000);
+      for (const error of writer.getErrors())
+        expect(error).toHaveProperty('code', 'CONNECTION_FAILED');
+      expect(writer.acknowledged).toBeGreaterThan(WORKERS * 10);
     } finally {
       await fixture.stop();
     }

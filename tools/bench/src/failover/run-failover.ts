@@ -1,5 +1,5 @@
 import { openIoredis } from '@undermoon/e2e/ioredis-client';
-import { WriteProbe } from '@undermoon/e2e/write-probe';
+import { startWriteProbe } from '@undermoon/e2e/writers';
 import { timingOf } from './timing.ts';
 import { describeMachine, type Machine } from '../machine.ts';
 import { writeMarkedTable } from '../marked-table.ts';
@@ -147,17 +147,17 @@ async function measurePlanned(
   rounds: number,
 ): Promise<SubjectFigures['planned']> {
   const client = await openIoredis({ nodes: subject.addresses, protocol: 2 });
-  const probe = new WriteProbe({ client, label: 'planned', paceMs: 5 });
+  const probe = startWriteProbe(client, 'planned', 5);
   const from = performance.now();
   for (let round = 0; round < rounds; round++) {
     await subject.moveOnPurpose();
     note(
-      `${subject.name}, planned ${round + 1} of ${rounds}: ${probe.failuresSince(from).length} errors`,
+      `${subject.name}, planned ${round + 1} of ${rounds}: ${probe.getErrors(from).length} errors`,
     );
   }
   await probe.stop();
   await client.close();
-  return { errors: probe.failuresSince(from).length, longestMs: probe.longestMs(from) };
+  return { errors: probe.getErrors(from).length, longestMs: probe.getMaxLatencyMs(from) };
 }
 
 function missedBy({ faults, planned }: SubjectFigures): string[] {

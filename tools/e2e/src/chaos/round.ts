@@ -1,11 +1,11 @@
-import { seededRandom } from '@undermoon/testkit';
+import { type CheckedWriter, seededRandom, type Violation } from '@undermoon/testkit';
 import { slotTags } from '../key-slot.ts';
 import { ask } from '../node-facts.ts';
 import { until } from '../until.ts';
+import { startHostFaultWriter } from '../writers.ts';
 import type { ChaosCluster } from './chaos-cluster.ts';
 import { type Allowance, NOTHING, type Scenario, type Stage } from './scenario.ts';
 import { Stock, type StockCount } from './stock.ts';
-import { Writers } from './writers.ts';
 
 /** Writers run for so long before anything breaks. */
 const QUIET_MS = 500;
@@ -59,46 +59,43 @@ export async function playRound(options: {
   const broken: string[] = [];
   await cluster.renew({ ...scenario.cluster?.(random.fork('cluster')), isReplicated });
   const proxies = cluster.dataHosts.map((host) => host.proxyAddress);
-  const stock = new Stock(proxies, seed);
-  let writers: Writers | null = null;
-  try {
-    await stock.fill(FILL_MS);
-    writers = new Writers(proxies, seed);
-    await writers.untilAnswered(performance.now() + QUIET_MS, FILL_MS);
-    const stage: Stage = {
-      cluster,
-      random,
-      stock,
-      writers,
-      fault: () => {
-        faults.push(performance.now());
-        return faults.at(-1) ?? 0;
-      },
-      lose: async (host) => {
-        await host.kill();
-        if (!scenario.keepsData) host.loseData();
-      },
-      expect: (isKept, promise) => void (isKept || broken.push(promise)),
-    };
-    await scenario.strike(stage).catch((error: unknown) => void broken.push(String(error)));
-    await mend(cluster, writers, broken);
-    const result = await review({ scenario, stock, writers, faults, broken });
-    const seconds = (performance.now() - startedAt) / 1000;
-    return { scenario: scenario.name, seed, seconds, ...result };
-  } finally {
-    await writers?.stop();
-    writers?.close();
-    stock.close();
-  }
+  await using stock = new Stock(proxies, seed);
+  await stock.fill(FILL_MS);
+  await using writers = startHostFaultWriter(proxies, seed);
+  await writers.waitForWrites(performance.now() + QUIET_MS, FILL_MS);
+  const stage: Stage = {
+    cluster,
+    random,
+    stock,
+    writers,
+    fault: () => {
+      faults.push(performance.now());
+      return faults.at(-1) ?? 0;
+    },
+    lose: async (host) => {
+      await host.kill();
+      if (!scenario.keepsData) host.loseData();
+    },
+    expect: (isKept, promise) => void (isKept || broken.push(promise)),
+  };
+  await scenario.strike(stage).catch((error: unknown) => void broken.push(String(error)));
+  await mend(cluster, writers, broken);
+  const result = await review({ scenario, stock, writers, faults, broken });
+  const seconds = (performance.now() - startedAt) / 1000;
+  return { scenario: scenario.name, seed, seconds, ...result };
 }
 
 /** Ends every fault and waits until the cluster has taken note. */
-async function mend(cluster: ChaosCluster, writers: Writers, broken: string[]): Promise<void> {
+async function mend(
+  cluster: ChaosCluster,
+  writers: CheckedWriter,
+  broken: string[],
+): Promise<void> {
   cluster.network.mendAll();
   cluster.start();
   await cluster.configureServers('rdb-key-save-delay', '0');
   const keep = (error: unknown): void => void broken.push(String(error));
-  await writers.untilAnswered(performance.now(), SETTLE_MS).catch(keep);
+  await writers.waitForWrites(performance.now(), SETTLE_MS).catch(keep);
   await cluster.untilCopied(SETTLE_MS).catch(keep);
   await until('nobody else serves the slots', () => isAlone(cluster), {
     timeoutMs: SETTLE_MS,
@@ -121,36 +118,37 @@ async function isAlone(cluster: ChaosCluster): Promise<boolean> {
 async function review(options: {
   readonly scenario: Scenario;
   readonly stock: Stock;
-  readonly writers: Writers;
+  readonly writers: CheckedWriter;
   readonly faults: readonly number[];
   readonly broken: readonly string[];
 }): Promise<Omit<RoundResult, 'scenario' | 'seed' | 'seconds'>> {
   const { scenario, stock, writers, faults } = options;
-  const outageMs = writers.outageMs(faults[0] ?? 0);
-  await writers.stop();
-  const judged = await writers.judge(READ_MS);
-  const verdicts = judged.filter((verdict) => verdict !== null);
+  const outageMs = writers.getLongestPauseMs(faults[0] ?? 0);
+  const violations = await writers.findViolations(READ_MS);
   const keys = await stock.count(READ_MS);
-  const sum = (numbers: readonly number[]): number => numbers.reduce((all, one) => all + one, 0);
-  const lostAt = verdicts.flatMap((verdict) => verdict.lostAt);
+  const count = (kind: Violation['kind']): number =>
+    violations.filter((one) => one.kind === kind).length;
+  const lostAt = violations.filter(({ kind }) => kind === 'lost').map(({ at }) => at);
   const ages = lostAt.map((at) => ageOf(at, faults)).toSorted((left, right) => left - right);
-  const doubled = sum(verdicts.map((verdict) => verdict.doubled));
+  const doubled = count('duplicate');
   const lostWrongly = lostAt.filter((at) => !isAllowed(at, faults, scenario.allowance)).length;
   const broken = [...options.broken];
-  if (keys.unreadable > 0 || verdicts.length < judged.length) broken.push('keys cannot be read');
+  if (keys.unreadable + count('unreadable') > 0) broken.push('keys cannot be read');
   if (keys.lost > 0) broken.push('keys that were there before the fault are gone');
   if (keys.old > 0) broken.push('keys have a value from before their last one');
   if (lostWrongly > 0) broken.push('acknowledged writes are lost beyond what the fault may cost');
   if (doubled > 0) broken.push('writes were made twice');
+  if (count('reordered') > 0) broken.push('writes were reordered');
+  if (count('phantom') > 0) broken.push('rejected or unknown values were written');
   if (outageMs > scenario.outageMsMax) broken.push('writes did not succeed again in time');
   return {
     keys,
-    acknowledged: sum(verdicts.map((verdict) => verdict.acknowledged)),
+    acknowledged: writers.acknowledged,
     lost: lostAt.length,
     lostWrongly,
     lostAges: ages.length === 0 ? null : [ages[0] ?? 0, ages.at(-1) ?? 0],
     doubled,
-    earlierAnswers: sum(verdicts.map((verdict) => verdict.earlier)),
+    earlierAnswers: count('stale'),
     outageMs,
     broken,
   };

@@ -1,8 +1,7 @@
-import type { SeededRandom } from '@undermoon/testkit';
+import type { CheckedWriter, SeededRandom } from '@undermoon/testkit';
 import type { ChaosCluster, ChaosClusterOptions } from './chaos-cluster.ts';
 import type { DataHost } from './data-host.ts';
 import type { Stock } from './stock.ts';
-import type { Writers } from './writers.ts';
 
 /**
  * Time in which a write reaches the replica on a busy machine. Replication is asynchronous: when a server takes over, what its
@@ -80,7 +79,7 @@ export interface Stage {
   readonly cluster: ChaosCluster;
   readonly random: SeededRandom;
   readonly stock: Stock;
-  readonly writers: Writers;
+  readonly writers: CheckedWriter;
   /** Notes that something breaks now. Returns the time. */
   readonly fault: () => number;
   /** Ends all on a host for good. Its data is gone, unless other faults happen at the same time. */

@@ -1,6 +1,6 @@
 import { setTimeout as wait } from 'node:timers/promises';
 import { textOf, type RespValue } from '@undermoon/resp';
-import { SlotClient } from './slot-client.ts';
+import { ClusterClient } from '@undermoon/testkit';
 
 const KEYS = 10_000;
 const TIMEOUT_MS = 5000;
@@ -17,14 +17,14 @@ export interface StockCount {
 
 /** Keys that nobody touches while things break. */
 export class Stock {
-  readonly #client: SlotClient;
+  readonly #client: ClusterClient;
   readonly #keys: readonly string[];
   #edition = 0;
 
-  /** `round` is a part of each key's name, as it is for `Writers`. */
+  /** `round` is a part of each key's name, as it is for `startHostFaultWriter`. */
   constructor(proxies: readonly string[], round: number) {
     this.#keys = Array.from({ length: KEYS }, (_, index) => `stock:${round}:${index}`);
-    this.#client = new SlotClient({ seeds: proxies, first: 0, timeoutMs: TIMEOUT_MS });
+    this.#client = new ClusterClient({ seeds: proxies, timeoutMs: TIMEOUT_MS });
   }
 
   /** Gives every key a new value. */
@@ -44,8 +44,16 @@ export class Stock {
     return { lost, old, unreadable: KEYS - replies.length };
   }
 
-  close(): void {
-    this.#client.close();
+  /** Throws unless every key has its latest value. */
+  async verify(timeoutMs: number): Promise<void> {
+    const { lost, old, unreadable } = await this.count(timeoutMs);
+    if (lost + old + unreadable > 0) {
+      throw new Error(`preloaded keys: ${lost} lost, ${old} stale, ${unreadable} unreadable`);
+    }
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.#client.close();
   }
 
   async #each(
@@ -56,9 +64,11 @@ export class Stock {
     const deadline = performance.now() + timeoutMs;
     while (replies.size < KEYS && performance.now() < deadline) {
       const open = this.#keys.filter((key) => !replies.has(key));
-      const answered = await this.#client.sendEach(open, wordsFor);
-      for (const [key, reply] of answered) replies.set(key, reply);
-      if (answered.size === 0) await wait(RETRY_MS);
+      const batch = await this.#client.pipeline(open.map(wordsFor)).catch(() => []);
+      for (const [index, reply] of batch.entries()) {
+        if (reply.type !== 'error') replies.set(open[index] ?? '', reply);
+      }
+      if (replies.size + open.length === KEYS) await wait(RETRY_MS);
     }
     return [...replies.values()];
   }

@@ -1,12 +1,11 @@
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
-import { type KeyVerdict } from '../chaos/history.ts';
 import { Stock } from '../chaos/stock.ts';
-import { Writers } from '../chaos/writers.ts';
 import { areCopiesFresh } from '../cluster-state.ts';
 import { openIoredis } from '../ioredis-client.ts';
 import { until } from '../until.ts';
+import { startHostFaultWriter } from '../writers.ts';
 import { ComposeProject, type ComposeTool } from './compose-project.ts';
 
 /** The folder with the Compose file. */
@@ -66,38 +65,32 @@ async function play(project: ComposeProject): Promise<void> {
     }
   });
   await passes('ioredis writes and reads', useIoredis);
-  const stock = new Stock(PROXIES, 0);
+  await using stock = new Stock(PROXIES, 0);
   await stock.fill(READ_MS);
-  const writers = new Writers(PROXIES, 0);
-  const answered = (): Promise<void> => writers.untilAnswered(performance.now(), OUTAGE_MS);
-  try {
-    await answered();
-    await passes('everything is restarted', () => (project.restart(), healthy()));
-    await answered();
-    await untilHealthy(project);
-    const host = servingHost(project);
-    const lostAt = performance.now();
-    await passes('a host is lost: all slots take writes', () => (project.kill(host), answered()));
-    console.info(`        writes stood still for ${Math.round(writers.outageMs(lostAt))} ms`);
-    await passes('the third host takes its place', healthy);
-    await passes('the lost host is back', async () => {
-      project.start(host);
-      const isBack = (): boolean => statusOf(project).proxies.every(({ isFailed }) => !isFailed);
-      await until('no proxy is failed', isBack, { timeoutMs: START_MS, intervalMs: 1000 });
-    });
-    await answered();
-    await writers.stop();
-    await passes('nothing is lost', async () => {
-      checkVerdicts(await writers.judge(READ_MS));
-      const { lost, old, unreadable } = await stock.count(READ_MS);
-      if (lost + old + unreadable > 0)
-        throw new Error(`keys: ${lost} lost, ${old} old, ${unreadable} unreadable`);
-    });
-  } finally {
-    await writers.stop();
-    writers.close();
-    stock.close();
-  }
+  await using writers = startHostFaultWriter(PROXIES, 0);
+  const answered = (): Promise<void> => writers.waitForWrites(performance.now(), OUTAGE_MS);
+  await answered();
+  await passes('everything is restarted', () => (project.restart(), healthy()));
+  await answered();
+  await untilHealthy(project);
+  const host = servingHost(project);
+  const lostAt = performance.now();
+  await passes('a host is lost: all slots take writes', () => (project.kill(host), answered()));
+  console.info(
+    `        writes stood still for ${Math.round(writers.getLongestPauseMs(lostAt))} ms`,
+  );
+  await passes('the third host takes its place', healthy);
+  await passes('the lost host is back', async () => {
+    project.start(host);
+    const isBack = (): boolean => statusOf(project).proxies.every(({ isFailed }) => !isFailed);
+    await until('no proxy is failed', isBack, { timeoutMs: START_MS, intervalMs: 1000 });
+  });
+  await answered();
+  await passes('nothing is lost', async () => {
+    await writers.verify(READ_MS);
+    await stock.verify(READ_MS);
+    console.info(`        ${writers.acknowledged} writes acknowledged`);
+  });
 }
 
 async function passes(what: string, attempt: () => Promise<void> | void): Promise<void> {
@@ -145,15 +138,4 @@ async function useIoredis(): Promise<void> {
   } finally {
     await client.close();
   }
-}
-
-function checkVerdicts(verdicts: readonly (KeyVerdict | null)[]): void {
-  const known = verdicts.filter((verdict) => verdict !== null);
-  const count = (numbers: readonly number[]): number => numbers.reduce((all, one) => all + one, 0);
-  const acknowledged = count(known.map((verdict) => verdict.acknowledged));
-  const lost = count(known.map((verdict) => verdict.lostAt.length));
-  const doubled = count(known.map((verdict) => verdict.doubled));
-  console.info(`        ${acknowledged} writes acknowledged, ${lost} lost, ${doubled} made twice`);
-  if (known.length < verdicts.length) throw new Error('keys cannot be read');
-  if (acknowledged === 0 || lost + doubled > 0) throw new Error('the writes are not all there');
 }

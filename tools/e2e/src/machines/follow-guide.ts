@@ -3,10 +3,10 @@ import path from 'node:path';
 import { findEngine } from '@undermoon/testkit';
 import { LAB_DIR } from '../chaos/enter-lab.ts';
 import { Network } from '../chaos/network.ts';
-import { Writers } from '../chaos/writers.ts';
 import { untilCopiesAreFresh, untilHealthy } from '../cluster-state.ts';
 import { lastLines } from '../last-lines.ts';
 import { programFile, type ProgramName } from '../programs.ts';
+import { startHostFaultWriter } from '../writers.ts';
 import { readGuide, type Guide } from './guide.ts';
 import { Machine } from './machine.ts';
 
@@ -97,29 +97,19 @@ async function loseOne(
   untilReady: () => Promise<void>,
 ): Promise<void> {
   if (second === undefined || third === undefined) throw new Error('there are no machines');
-  const writers = new Writers(
+  await using writers = startHostFaultWriter(
     [second, third].map(({ host }) => `${host.ip}:6001`),
     0,
   );
-  try {
-    await writers.untilAnswered(performance.now(), OUTAGE_MS);
-    const cutAt = performance.now();
-    const mend = network.isolate([second.host]);
-    // Replies that were on their way arrive after the cut, too: only those after the failover show that it is over.
-    await untilReady();
-    await writers.untilAnswered(performance.now(), OUTAGE_MS);
-    const outageMs = Math.round(writers.outageMs(cutAt));
-    mend();
-    await writers.untilAnswered(performance.now(), OUTAGE_MS);
-    await writers.stop();
-    const verdicts = await writers.judge(READ_MS);
-    const sum = (numbers: readonly number[]): number => numbers.reduce((all, one) => all + one, 0);
-    const acknowledged = sum(verdicts.map((verdict) => verdict?.acknowledged ?? 0));
-    const lost = sum(verdicts.map((verdict) => verdict?.lostAt.length ?? Infinity));
-    console.info(`${acknowledged} writes, ${lost} lost; they stood still for ${outageMs} ms`);
-    if (acknowledged === 0 || lost > 0) throw new Error('acknowledged writes are gone');
-  } finally {
-    await writers.stop();
-    writers.close();
-  }
+  await writers.waitForWrites(performance.now(), OUTAGE_MS);
+  const cutAt = performance.now();
+  const mend = network.isolate([second.host]);
+  // Replies that were on their way arrive after the cut, too: only those after the failover show that it is over.
+  await untilReady();
+  await writers.waitForWrites(performance.now(), OUTAGE_MS);
+  const outageMs = Math.round(writers.getLongestPauseMs(cutAt));
+  mend();
+  await writers.waitForWrites(performance.now(), OUTAGE_MS);
+  await writers.verify(READ_MS);
+  console.info(`${writers.acknowledged} writes, 0 lost; longest pause ${outageMs} ms`);
 }

@@ -1,4 +1,5 @@
 import { textOf } from '@undermoon/resp';
+import { CheckedWriter } from '@undermoon/testkit';
 import { untilCopiesAreFresh, untilHealthy } from '../cluster-state.ts';
 import { openIoredis } from '../ioredis-client.ts';
 import { ask } from '../node-facts.ts';
@@ -6,7 +7,6 @@ import { openNodeRedis } from '../node-redis-client.ts';
 import { type ProgramCluster, startProgramCluster } from '../program-cluster.ts';
 import { killAll, type ProxyPart } from '../running-cluster.ts';
 import { until, within } from '../until.ts';
-import { ListPushers } from './list-pushers.ts';
 import {
   askAbout,
   beginScaling,
@@ -23,6 +23,10 @@ export const MANY_LISTS = {
 } as const;
 
 const LISTS = 50_000;
+const WORKERS = 32;
+const LISTS_PER_WORKER = Math.ceil(LISTS / WORKERS);
+/** This many consecutive lists cover all masters. */
+const SAMPLE_LISTS = 100;
 const PUSHES_MIN = 200_000;
 const WAIT_MS = 120_000;
 /** A victim dies when so many lists of the first move have arrived, of about 12,500. */
@@ -69,18 +73,26 @@ async function pushWhileScaling(cluster: ProgramCluster): Promise<string> {
     openIoredis({ nodes, protocol: 2 }),
     openNodeRedis({ nodes, protocol: 3 }),
   ]);
-  const pushers = new ListPushers(clients, LISTS);
+  const pushers = new CheckedWriter({
+    clients,
+    prefix: 'many',
+    workers: WORKERS,
+    commands: ['RPUSH'],
+    keysPerWorker: LISTS_PER_WORKER,
+    valueBytes: 32,
+  });
   try {
-    await until('all lists are there', () => pushers.hasAllLists, { timeoutMs: WAIT_MS });
+    await pushers.waitForWrites(0, WAIT_MS, LISTS_PER_WORKER);
     for (const [index, victim] of ROUNDS.entries()) {
       await scale(cluster, pushers, index % 2 === 0 ? 8 : 4, victim);
     }
-    const isEnough = (): boolean => pushers.acknowledgedCount >= PUSHES_MIN;
+    const isEnough = (): boolean => pushers.acknowledged >= PUSHES_MIN;
     await until('enough was pushed', isEnough, { timeoutMs: WAIT_MS });
     await within('every push has its reply', pushers.stop(), WAIT_MS);
-    const flaws = await pushers.findFlaws();
-    demand(flaws.length === 0, `${flaws.length} flaws: ${flaws.slice(0, 3).join('; ')}`);
-    return `${pushers.acknowledgedCount} RPUSH acknowledged, none lost; ${pushers.errorCount} errors during faults`;
+    await pushers.verify();
+    const [error] = pushers.getErrors();
+    demand(error === undefined, `a client got an error outside a fault: ${error?.message}`);
+    return `${pushers.acknowledged} RPUSH acknowledged, none lost`;
   } finally {
     void pushers.stop();
     await Promise.all(clients.map((client) => client.close()));
@@ -89,7 +101,7 @@ async function pushWhileScaling(cluster: ProgramCluster): Promise<string> {
 
 async function scale(
   cluster: ProgramCluster,
-  pushers: ListPushers,
+  pushers: CheckedWriter,
   nodes: 4 | 8,
   victim: Victim | null,
 ): Promise<void> {
@@ -97,7 +109,7 @@ async function scale(
   const ends = await beginScaling(cluster, nodes);
   if (victim !== null) {
     await untilListsArrive(ends.destination.server.address);
-    await pushers.during(async () => {
+    await pushers.duringFault(async () => {
       await killAll(victim[1](ends, cluster));
       if (REPLACED.includes(victim)) await untilServed(cluster, pushers);
       await revive(cluster);
@@ -122,12 +134,9 @@ async function untilListsArrive(server: string): Promise<void> {
 }
 
 /** Clients may need some seconds more than the cluster. */
-async function untilServed(cluster: ProgramCluster, pushers: ListPushers): Promise<void> {
+async function untilServed(cluster: ProgramCluster, pushers: CheckedWriter): Promise<void> {
   await untilWhole(cluster);
-  const since = performance.now();
-  await until('all clients are served', () => pushers.areServedSince(since), {
-    timeoutMs: WAIT_MS,
-  });
+  await pushers.waitForWrites(performance.now(), WAIT_MS, SAMPLE_LISTS);
 }
 
 async function untilWhole(cluster: ProgramCluster): Promise<void> {

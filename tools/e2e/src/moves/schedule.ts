@@ -1,7 +1,6 @@
 import { until } from '../until.ts';
 import { factsOf, fillServer } from './key-facts.ts';
 import { type FieldOptions, MoveField, newName, type PlannedMove } from './move-field.ts';
-import { SlotWriters } from './slot-writers.ts';
 
 /** A sequence of events that a move of slots has to bear. */
 export interface Schedule {
@@ -63,17 +62,6 @@ export async function resultOf(
 /** Throws with this text unless it is so. */
 export function demand(isSo: boolean, text: string): asserts isSo {
   if (!isSo) throw new Error(text);
-}
-
-/** Clients write in all slots during the events, and must find what they wrote. */
-export async function underLoad(
-  field: MoveField,
-  events: (writers: SlotWriters) => Promise<void>,
-): Promise<SlotWriters> {
-  const writers = new SlotWriters(field.addresses);
-  await events(writers);
-  await writers.finish();
-  return writers;
 }
 
 /** Fills the first server and begins to move the last quarter to the second one; the copy stands still in its middle. */

@@ -1,5 +1,5 @@
 import { encodeCommand, type RespValue } from '@undermoon/resp';
-import { RawClient, type SeededRandom } from '@undermoon/testkit';
+import { type Operation, RawClient, type SeededRandom, within } from '@undermoon/testkit';
 import { isText, judge, ListLedger, numberOf, type Verdict } from './expectation.ts';
 
 const ECHO_SCRIPT = 'return ARGV[1]';
@@ -32,8 +32,7 @@ interface Asked {
   readonly bytes: Buffer;
   readonly replyCount: number;
   readonly judge: (replies: readonly RespValue[]) => Verdict;
-  /** The value that it writes, and where. */
-  readonly written: { readonly ledger: ListLedger; readonly value: string } | null;
+  readonly push: Operation | null;
 }
 
 /** A client that sends numbered commands in pipelines and knows what each reply has to be. */
@@ -62,7 +61,7 @@ export class FaultClient {
       .send(bytes.subarray(0, cut))
       .then(() => client.send(bytes.subarray(cut)))
       .catch(() => undefined);
-    const results = await inTime(settled, patienceMs);
+    const results = await within('replies', settled, patienceMs).catch(() => null);
     if (results === null) {
       violations.push(`client ${id}: no reply within ${patienceMs} ms`);
       await client.close();
@@ -98,7 +97,8 @@ export class FaultClient {
       return;
     }
     const verdict = asked.judge(replies);
-    if (asked.written !== null) asked.written.ledger.values.set(asked.written.value, verdict);
+    if (asked.push !== null && verdict === 'right') asked.push.outcome = 'acknowledged';
+    if (asked.push !== null && verdict === 'never') asked.push.outcome = 'rejected';
     if (verdict === 'wrong') {
       const got = JSON.stringify(replies).slice(0, 300);
       violations.push(`client ${id}: ${asked.bytes.toString().slice(0, 120)} got ${got}`);
@@ -144,7 +144,6 @@ export class FaultClient {
   }
 
   #transaction(ledger: ListLedger, token: string): Asked {
-    ledger.values.set(token, null);
     const commands = [['MULTI'], ['RPUSH', ledger.key, token], ['LLEN', ledger.key], ['EXEC']];
     return {
       bytes: Buffer.concat(commands.map((words) => encodeCommand(words))),
@@ -158,7 +157,7 @@ export class FaultClient {
           return pushed === length && ledger.accepts(pushed ?? Number.NaN);
         });
       },
-      written: { ledger, value: token },
+      push: ledger.push(token),
     };
   }
 }
@@ -168,7 +167,7 @@ function single(words: readonly string[], isRight: (reply: RespValue) => boolean
     bytes: encodeCommand(words),
     replyCount: 1,
     judge: ([reply]) => (reply === undefined ? 'wrong' : judge(reply, isRight)),
-    written: null,
+    push: null,
   };
 }
 
@@ -178,17 +177,5 @@ function written(
   words: readonly string[],
   isRight: (reply: RespValue) => boolean,
 ): Asked {
-  ledger.values.set(value, null);
-  return { ...single(words, isRight), written: { ledger, value } };
-}
-
-/** Null: it took longer. */
-async function inTime<T>(promise: Promise<T>, timeoutMs: number): Promise<T | null> {
-  let timer: NodeJS.Timeout | undefined;
-  const late = new Promise<null>((resolve) => {
-    timer = setTimeout(() => resolve(null), timeoutMs);
-  });
-  const result = await Promise.race([promise, late]);
-  clearTimeout(timer);
-  return result;
+  return { ...single(words, isRight), push: ledger.push(value) };
 }

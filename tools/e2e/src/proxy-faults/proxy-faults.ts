@@ -5,14 +5,18 @@ import {
   type ProxyServerOptions,
 } from '@undermoon/proxy-core';
 import {
+  checkList,
+  type FaultRelay,
+  type Interceptor,
   RawClient,
   type RedisServer,
-  seededRandom,
   type SeededRandom,
+  seededRandom,
+  startFaultRelay,
   startRedis,
 } from '@undermoon/testkit';
-import { ChaosRelay } from './chaos-relay.ts';
 import { FaultClient, type FaultCounts } from './fault-client.ts';
+import { RandomFaults } from './random-faults.ts';
 
 const CLIENTS = 12;
 const WAIT_MS = 500;
@@ -83,17 +87,17 @@ export async function runProxyFaults({
   const info = await lossInfo(field.proxy);
   for (const client of clients) await client.close();
   await field.stop();
-  return { variant: variant.name, counts, faults: field.faults(), info, violations };
+  return { variant: variant.name, counts, faults: field.faults.counts, info, violations };
 }
 
 interface Field {
   readonly redis: readonly RedisServer[];
-  readonly relays: readonly ChaosRelay[];
+  readonly relays: readonly FaultRelay[];
+  readonly faults: RandomFaults;
   readonly proxy: ProxyServer;
   /** Tells the proxy the same slots again, as newer metadata. */
   announce(): Promise<void>;
   calm(): Promise<void>;
-  faults(): Readonly<Record<string, number>>;
   stop(): Promise<void>;
 }
 
@@ -101,8 +105,9 @@ async function startField(random: SeededRandom, options: ProxyServerOptions): Pr
   // What was written to the log survives the death of the process.
   const args = ['--appendonly', 'yes', '--appendfsync', 'no', '--save', ''];
   const redis = await Promise.all([startRedis({ args }), startRedis({ args })]);
-  const relays = redis.map(({ port }, i) => new ChaosRelay(port, random.fork(`relay ${i}`)));
-  await Promise.all(relays.map((relay) => relay.listen()));
+  const faults = new RandomFaults(random.fork('relays'));
+  const intercept = (): Interceptor => faults.createInterceptor();
+  const relays = await Promise.all(redis.map((target) => startFaultRelay({ target, intercept })));
   const proxy = createProxyServer({
     address: '127.0.0.1:0',
     plainAddress: '127.0.0.1:0',
@@ -123,21 +128,13 @@ async function startField(random: SeededRandom, options: ProxyServerOptions): Pr
   return {
     redis,
     relays,
+    faults,
     proxy,
     announce,
     async calm() {
-      for (const relay of relays) relay.calm();
+      faults.isEnabled = false;
+      for (const relay of relays) relay.cut();
       for (const server of redis) if (!server.isRunning) await server.restart();
-    },
-    faults() {
-      const all = relays.flatMap(({ counts }) => [...counts]);
-      const names = [...new Set(all.map(([name]) => name))].toSorted();
-      return Object.fromEntries(
-        names.map((name) => [
-          name,
-          all.filter(([other]) => other === name).reduce((sum, [, count]) => sum + count, 0),
-        ]),
-      );
     },
     async stop() {
       proxy.destroy();
@@ -154,12 +151,12 @@ async function strike(field: Field, random: SeededRandom, isOver: () => boolean)
     await wait(50 + random.int(250));
     const relay = random.pick(field.relays);
     const what = random.pick(['cut', 'refuse', 'kill', 'freeze', 'announce', 'outage']);
-    relay.note(what);
-    if (what === 'cut') relay.cutAll();
+    field.faults.count(what);
+    if (what === 'cut') relay.cut();
     else if (what === 'announce') await field.announce();
     else if (what === 'refuse' || what === 'outage') {
       relay.refuse(true);
-      relay.cutAll();
+      relay.cut();
       // An outage is longer than commands wait.
       await wait(what === 'refuse' ? random.int(WAIT_MS) : WAIT_MS + 300);
       relay.refuse(false);
@@ -190,7 +187,9 @@ async function storedFaults(
       if (reply.type !== 'array') throw new Error(`no list from ${server.address}`);
       for (const item of reply.items) if (item.type === 'bulk') stored.push(item.value.toString());
     }
-    faults.push(...ledger.faults(stored));
+    faults.push(
+      ...checkList(ledger.pushes, stored).map(({ message }) => `${ledger.key}: ${message}`),
+    );
   }
   return faults;
 }

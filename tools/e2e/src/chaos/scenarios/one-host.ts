@@ -29,7 +29,7 @@ export const hostLost: Scenario = {
     const { owner } = await stage.cluster.pair();
     const lostAt = stage.fault();
     await stage.lose(owner);
-    await stage.writers.untilAnswered(lostAt + TAKEN_OVER_MS, WAIT_MS);
+    await stage.writers.waitForWrites(lostAt + TAKEN_OVER_MS, WAIT_MS);
   },
 };
 

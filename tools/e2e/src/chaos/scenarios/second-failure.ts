@@ -93,7 +93,7 @@ async function untilBack({ cluster }: Stage): Promise<void> {
 }
 
 async function expectWrites({ writers, expect }: Stage, from: number): Promise<void> {
-  const isServed = await writers.untilAnswered(from + 1000, TAKE_OVER_MS).then(
+  const isServed = await writers.waitForWrites(from + 1000, TAKE_OVER_MS).then(
     () => true,
     () => false,
   );

@@ -2,16 +2,14 @@ import { setTimeout as wait } from 'node:timers/promises';
 import { until } from '../../until.ts';
 import { factsOf, requireSame } from '../key-facts.ts';
 import { type MoveField, newName, textOfReply } from '../move-field.ts';
-import { MovingClient } from '../moving-client.ts';
+import { MovingClient, underLoad } from '../moving-client.ts';
 import {
   beginHeldMove,
   demand,
   isInLastQuarter,
   LAST_QUARTER,
   type Schedule,
-  underLoad,
 } from '../schedule.ts';
-import { SlotWriters } from '../slot-writers.ts';
 
 const DELETED = 50;
 const AVAILABLE_MS_MAX = 5000;
@@ -61,7 +59,7 @@ export const DEATHS: readonly Schedule[] = [
         await field.tell([1]);
         await field.settle();
       });
-      const { hops, slowestMs } = writers;
+      const [hops, slowestMs] = [writers.maxRedirects, writers.getMaxLatencyMs()];
       demand(slowestMs < AVAILABLE_MS_MAX, `a command took ${Math.round(slowestMs)} ms`);
       demand(hops <= 4, `${hops} redirections`);
     },
@@ -94,13 +92,13 @@ export const DEATHS: readonly Schedule[] = [
       program.kill('SIGSTOP');
       goOn();
       await failOver(field, 0, 2);
-      const writers = new SlotWriters(field.addresses.slice(1));
-      await field.settle();
-      program.kill('SIGCONT');
-      field.absent.clear();
-      field.replicaOf = { 0: 2 };
-      await field.tell();
-      await writers.finish();
+      await underLoad({ addresses: field.addresses.slice(1) }, async () => {
+        await field.settle();
+        program.kill('SIGCONT');
+        field.absent.clear();
+        field.replicaOf = { 0: 2 };
+        await field.tell();
+      });
       requireSame(facts, await factsOf(field, 1, isInLastQuarter));
     },
   },
@@ -195,7 +193,7 @@ export const DEATHS: readonly Schedule[] = [
         await field.tell([1]);
         await field.settle();
       });
-      const { hops, slowestMs } = writers;
+      const [hops, slowestMs] = [writers.maxRedirects, writers.getMaxLatencyMs()];
       demand(slowestMs < AVAILABLE_MS_MAX, `a command took ${Math.round(slowestMs)} ms`);
       demand(hops === 0, 'a client was redirected');
     },

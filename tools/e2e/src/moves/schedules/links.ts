@@ -1,18 +1,16 @@
 import { setTimeout as wait } from 'node:timers/promises';
-import { findValkey, RawClient } from '@undermoon/testkit';
+import { type CheckedWriter, findValkey, RawClient } from '@undermoon/testkit';
 import { until } from '../../until.ts';
 import { factsOf, requireSame } from '../key-facts.ts';
 import { type MoveField, newName, type PlannedMove, textOfReply } from '../move-field.ts';
-import { MovingClient } from '../moving-client.ts';
+import { MovingClient, underLoad } from '../moving-client.ts';
 import {
   beginHeldMove,
   demand,
   isInLastQuarter,
   LAST_QUARTER,
   type Schedule,
-  underLoad,
 } from '../schedule.ts';
-import type { SlotWriters } from '../slot-writers.ts';
 
 const OUTAGE_MS = 2000;
 const LATE_MS = 30_000;
@@ -242,10 +240,10 @@ export const LINKS: readonly Schedule[] = [
 async function requireServedBySource(
   field: MoveField,
   move: PlannedMove,
-  writers: SlotWriters,
+  writers: CheckedWriter,
 ): Promise<void> {
-  const before = writers.answered;
+  const before = writers.acknowledged;
   await wait(OUTAGE_MS);
   demand(!(await field.isFinished(move)), 'made final without the data');
-  demand(writers.answered > before, 'clients waited');
+  demand(writers.acknowledged > before, 'clients waited');
 }

@@ -3,14 +3,13 @@ import { RawClient } from '@undermoon/testkit';
 import { until } from '../../until.ts';
 import { factsOf, fillServer, requireSame } from '../key-facts.ts';
 import { type MoveField, newName, textOfReply } from '../move-field.ts';
-import { MovingClient } from '../moving-client.ts';
+import { MovingClient, underLoad } from '../moving-client.ts';
 import {
   beginHeldMove,
   demand,
   isInLastQuarter,
   LAST_QUARTER,
   type Schedule,
-  underLoad,
   untilSwept,
 } from '../schedule.ts';
 
@@ -246,7 +245,7 @@ export const ORDINARY: readonly Schedule[] = [
         field.absent.clear();
         await field.tell();
       });
-      demand(writers.hops <= 4, `${writers.hops} redirections`);
+      demand(writers.maxRedirects <= 4, `${writers.maxRedirects} redirections`);
     },
   },
   {
