@@ -1,68 +1,34 @@
 import { parseImportSource, findClusterMasters, parseClusterMasters } from '@undermoon/admin';
 import { parseNodeAddress } from '@undermoon/cluster-meta';
-import {
-  findValkey,
-  freeClusterPort,
-  freePort,
-  RawClient,
-  startRedis,
-  type RedisServer,
-} from '@undermoon/testkit';
+import { findValkey, freeClusterPort, RawClient, startRedisCluster } from '@undermoon/testkit';
 import { Cluster } from 'ioredis';
 import { expect, it } from 'vitest';
 
 import { writeUntilRefused, writtenIn } from './import-writes.ts';
 import { Ground, readyOf } from './running-up.ts';
 
-async function startNode(
-  slots: readonly [string, string],
-  engine: string | null = null,
-): Promise<RedisServer> {
-  const bus = ['--cluster-port', `${await freePort()}`];
-  const server = await startRedis({
-    args: ['--cluster-enabled', 'yes', ...bus],
-    ...(engine === null ? {} : { engine }),
-  });
-  await using client = await RawClient.connect(server.address);
-  await client.command('CLUSTER', 'ADDSLOTSRANGE', ...slots);
-  return server;
-}
-
-/** Makes two nodes one cluster. */
-async function join(one: RedisServer, other: RedisServer): Promise<void> {
-  await using client = await RawClient.connect(one.address);
-  await using peer = await RawClient.connect(other.address);
-  const port = await peer.command('CONFIG', 'GET', 'cluster-port');
-  const bus = port.type === 'array' ? port.items[1] : undefined;
-  const busPort = bus?.type === 'bulk' ? bus.value.toString() : '';
-  await client.command('CLUSTER', 'MEET', other.host, `${other.port}`, busPort);
-  for (const node of [client, peer]) {
-    await expect
-      .poll(async () => JSON.stringify(await node.command('CLUSTER', 'SHARDS')), {
-        timeout: 60_000,
-      })
-      .toContain('16383');
-  }
-}
+const SLOTS = [
+  [0, 5000],
+  [5001, 16_383],
+];
 
 it(
   'a Redis Cluster is copied from all of its masters, with all that is written meanwhile',
   { timeout: 180_000 },
   async () => {
     const ground = new Ground(await freeClusterPort());
-    const first = await startNode(['0', '5000']);
-    const second = await startNode(['5001', '16383']);
+    await using cluster = await startRedisCluster({ slots: SLOTS });
+    const [first, second] = cluster.nodes;
     const source = new Cluster([{ host: first.host, port: first.port }], { lazyConnect: true });
     const target = new Cluster([{ host: '127.0.0.1', port: ground.port }], { lazyConnect: true });
     try {
-      await join(first, second);
       await readyOf(ground.up('--json', '--spare', '0'));
       await Promise.all([source.connect(), target.connect()]);
       const keys = Array.from({ length: 5000 }, (_, i) => `${i}`);
       await Promise.all(keys.map((key) => source.set(key, key, 'PX', 3_600_000 + Number(key))));
       await Promise.all(keys.map((key) => source.hset(`hash:${key}`, 'field', key)));
       const writing = writeUntilRefused(source);
-      const words = ['import', 'demo', `redis://${second.address}`, '--cut-over'];
+      const words = ['import', 'demo', `redis://${second!.address}`, '--cut-over'];
       const { code, stderr } = await ground.run([...words, '--broker', ground.broker]);
       expect([code, stderr]).toEqual([0, '']);
       const { written, refusal } = await writing;
@@ -76,13 +42,13 @@ it(
       source.disconnect();
       target.disconnect();
       await ground.dispose();
-      await Promise.all([first.stop(), second.stop()]);
     }
   },
 );
 
 it('a node that stalls is not taken for a server of no cluster', async () => {
-  await using node = await startNode(['0', '16383']);
+  await using cluster = await startRedisCluster();
+  const [node] = cluster.nodes;
   await using client = await RawClient.connect(node.address);
   await client.command('CLIENT', 'PAUSE', '60000', 'ALL');
   const server = {
@@ -99,12 +65,11 @@ const valkey = findValkey();
 it.skipIf(valkey === null)(
   'finds all masters of a Valkey Cluster',
   async () => {
-    await using first = await startNode(['0', '5000'], valkey);
-    await using second = await startNode(['5001', '16383'], valkey);
-    await join(first, second);
+    await using cluster = await startRedisCluster({ slots: SLOTS, engine: valkey! });
+    const [first, second] = cluster.nodes;
     expect(await parseImportSource(`redis://${first.address}`).servers()).toMatchObject([
       { address: first.address, slots: [[0, 5000]] },
-      { address: second.address, slots: [[5001, 16_383]] },
+      { address: second!.address, slots: [[5001, 16_383]] },
     ]);
   },
   60_000,

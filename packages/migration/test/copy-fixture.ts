@@ -1,10 +1,10 @@
 import { parseNodeAddress, type NodeAddress } from '@undermoon/cluster-meta';
-import { encodeCommand, textOf } from '@undermoon/resp';
+import { encodeCommand } from '@undermoon/resp';
 import { silentLogger } from '@undermoon/runtime';
 import { systemClock } from '@undermoon/runtime/node';
 import { keySlotOf } from '@undermoon/slots';
-import { freePort, RawClient, startRedis, type RedisServer } from '@undermoon/testkit';
-import { afterEach, beforeEach, vi } from 'vitest';
+import { RawClient, type RedisServer, startRedis, startRedisCluster } from '@undermoon/testkit';
+import { afterEach, beforeEach } from 'vitest';
 import { startSlotCopy, type SlotCopy, type SlotCopyOptions } from '../src/slot-copy.ts';
 import { differences, keysOf } from './compare-servers.ts';
 
@@ -28,17 +28,15 @@ export class CopyFixture {
     readonly sourceArgs?: readonly string[];
   } = {}) {
     const args = ['--enable-debug-command', 'yes'];
-    const start = (...more: string[]): Promise<RedisServer> =>
-      startRedis({ args: [...args, ...more], ...(engine === undefined ? {} : { engine }) });
+    const options = { args, ...(engine === undefined ? {} : { engine }) };
+    const sourceOptions = { ...options, args: [...args, ...sourceArgs] };
+    const startSource = async (): Promise<RedisServer> =>
+      isFromCluster ? (await startRedisCluster(sourceOptions)).nodes[0] : startRedis(sourceOptions);
     beforeEach(async () => {
-      const node = isFromCluster
-        ? ['--cluster-enabled', 'yes', '--cluster-port', `${await freePort()}`]
-        : [];
-      this.#servers = await Promise.all([start(...node, ...sourceArgs), start()]);
+      this.#servers = await Promise.all([startSource(), startRedis(options)]);
       this.#clients = await Promise.all(
         this.#servers.map(({ address }) => RawClient.connect(address)),
       );
-      if (isFromCluster) await serveAll(this.source);
     });
     afterEach(async () => {
       await Promise.all(this.#copies.splice(0).map((copy) => copy.stop()));
@@ -90,12 +88,6 @@ export class CopyFixture {
     const keys = new Set([...wanted, ...copied]);
     return differences(this.source, this.destination, keys);
   }
-}
-
-async function serveAll(client: RawClient): Promise<void> {
-  await client.command('CLUSTER', 'ADDSLOTSRANGE', '0', '16383');
-  const info = async (): Promise<string> => textOf(await client.command('CLUSTER', 'INFO')) ?? '';
-  await vi.waitUntil(async () => (await info()).includes('cluster_state:ok'), { timeout: 10_000 });
 }
 
 /** Sends so many commands, and awaits the answers to them. */

@@ -1,13 +1,18 @@
 // What CLUSTER says of a master and its replica, beside a Redis Cluster of the same shape.
 import type { RespValue } from '@undermoon/resp';
-import { RawClient, type RedisServer, startRedis } from '@undermoon/testkit';
+import {
+  RawClient,
+  type RedisCluster,
+  type RedisServer,
+  startRedis,
+  startRedisCluster,
+} from '@undermoon/testkit';
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
 import type { ProxyServer } from '../src/index.ts';
 import { createProxyServer } from './program-proxy.ts';
-import { type RealCluster, startRealCluster } from './real-cluster.ts';
 import { type Pair, tell } from './replicated.ts';
 
-let real: RealCluster;
+let real: RedisCluster;
 let servers: RedisServer[];
 let proxies: ProxyServer[];
 /** By node: the client of ours, and that of theirs. */
@@ -17,7 +22,11 @@ let known: Map<string, string>;
 type Node = 'master' | 'replica';
 
 beforeAll(async () => {
-  [real, ...servers] = await Promise.all([startRealCluster(), startRedis(), startRedis()]);
+  [real, ...servers] = await Promise.all([
+    startRedisCluster({ hasReplicas: true }),
+    startRedis(),
+    startRedis(),
+  ]);
   proxies = [1, 2].map(() => createProxyServer({ address: '127.0.0.1:0' }));
   for (const proxy of proxies) await proxy.listen();
   const [proxy, replicaProxy] = proxies as [ProxyServer, ProxyServer];
@@ -26,8 +35,8 @@ beforeAll(async () => {
   tell([pair], 1);
   const open = (address: string) => RawClient.connect(address);
   clients = {
-    master: { ours: await open(proxy.address), theirs: await open(real.master.address) },
-    replica: { ours: await open(replicaProxy.address), theirs: await open(real.replica.address) },
+    master: { ours: await open(proxy.address), theirs: await open(real.nodes[0].address) },
+    replica: { ours: await open(replicaProxy.address), theirs: await open(real.nodes[1]!.address) },
   };
   known = new Map();
   for (const side of ['ours', 'theirs'] as const) {
@@ -36,8 +45,8 @@ beforeAll(async () => {
       known.set(id, `<${node}>`);
     }
   }
-  known.set(proxy.address, '<master:port>').set(real.master.address, '<master:port>');
-  known.set(replicaProxy.address, '<replica:port>').set(real.replica.address, '<replica:port>');
+  known.set(proxy.address, '<master:port>').set(real.nodes[0].address, '<master:port>');
+  known.set(replicaProxy.address, '<replica:port>').set(real.nodes[1]!.address, '<replica:port>');
   // A replica is listed once its master has heard that it has some data.
   await clients.master.theirs.command('SET', 'k', 'v');
   for (const { theirs } of Object.values(clients)) {

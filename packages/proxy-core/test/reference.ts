@@ -1,4 +1,4 @@
-import { RawClient, type RedisServer, startRedis } from '@undermoon/testkit';
+import { RawClient, type RedisServer, startRedisCluster } from '@undermoon/testkit';
 import type { ProxyServerOptions } from '../src/index.ts';
 import { ALL_SLOTS, type Fixture, startFixture } from './fixture.ts';
 
@@ -12,17 +12,11 @@ export interface Twins {
 }
 
 export async function startTwins(options: ProxyServerOptions = {}): Promise<Twins> {
-  const [fixture, reference] = await Promise.all([
+  const [fixture, cluster] = await Promise.all([
     startFixture([ALL_SLOTS], options),
-    startRedis({ args: ['--cluster-enabled', 'yes', '--cluster-announce-ip', '127.0.0.1'] }),
+    startRedisCluster({ args: ['--cluster-announce-ip', '127.0.0.1'] }),
   ]);
-  await using admin = await RawClient.connect(reference.address);
-  await admin.command('CLUSTER', 'ADDSLOTSRANGE', '0', '16383');
-  // The server itself counts two seconds until it takes a new cluster for stable.
-  for (let text = ''; !text.includes('cluster_state:ok');) {
-    const reply = await admin.command('CLUSTER', 'INFO');
-    text = reply.type === 'bulk' ? reply.value.toString() : '';
-  }
+  const [reference] = cluster.nodes;
   return {
     fixture,
     reference,

@@ -1,11 +1,15 @@
 // Reads from copies: a proxy that holds replicas of both servers of another proxy, as after a failover.
 import { keySlotOf } from '@undermoon/slots';
-import { RawClient, type RedisServer } from '@undermoon/testkit';
+import {
+  RawClient,
+  type RedisCluster,
+  type RedisServer,
+  startRedisCluster,
+} from '@undermoon/testkit';
 import { Cluster } from 'ioredis';
 import { createCluster } from 'redis';
 import { beforeAll, afterAll, describe, expect, test } from 'vitest';
 import type { ProxyServer, ProxyServerOptions } from '../src/index.ts';
-import { startRealCluster, type RealCluster } from './real-cluster.ts';
 import { metaOf, type Pair, readerOf, tell } from './replicated.ts';
 import { ask, put, shown, useReplicated } from './use-replicated.ts';
 
@@ -272,9 +276,9 @@ test('a proxy with a master and a copy: commands without keys are for the master
 });
 
 describe('beside a replica of a Redis Cluster', () => {
-  let real: RealCluster;
+  let real: RedisCluster;
   beforeAll(async () => {
-    real = await startRealCluster();
+    real = await startRedisCluster({ hasReplicas: true });
   }, 60_000);
   afterAll(() => real.stop());
 
@@ -341,8 +345,8 @@ describe('beside a replica of a Redis Cluster', () => {
     tell([all], 2);
     const ours = await reader(all.replicaProxy, 'k');
     await ask(ours, 'READWRITE');
-    const theirs = await connect(real.replica);
-    for (const { address } of [all.master, real.master]) {
+    const theirs = await connect(real.nodes[1]!);
+    for (const { address } of [all.master, real.nodes[0]]) {
       const writer = await connect({ address });
       await ask(writer, 'SET k value');
       await ask(writer, 'RPUSH {k}list 2 1');
@@ -355,7 +359,7 @@ describe('beside a replica of a Redis Cluster', () => {
     for (const words of script) {
       for (const [i, client] of [ours, theirs].entries()) {
         const reply = await client.command(...words);
-        const master = i === 0 ? all.proxy : real.master;
+        const master = i === 0 ? all.proxy : real.nodes[0];
         const text = JSON.stringify(reply).replaceAll(master.address, 'MASTER');
         sides[i]?.push(`${words.join(' ')} -> ${words[0] === 'HELLO' ? 'hello' : text}`);
       }

@@ -1,8 +1,13 @@
 // The keys of slots, beside a node of a Redis Cluster with the same keys.
 import { keySlotOf } from '@undermoon/slots';
 import type { RespValue } from '@undermoon/resp';
-import { RawClient, type RedisServer, startRedis, startScriptedPeer } from '@undermoon/testkit';
-import { afterAll, beforeAll, expect, test, vi } from 'vitest';
+import {
+  RawClient,
+  type RedisServer,
+  startRedisCluster,
+  startScriptedPeer,
+} from '@undermoon/testkit';
+import { afterAll, beforeAll, expect, test } from 'vitest';
 import { createProxyServer } from './program-proxy.ts';
 import { type Fixture, setCluster, startFixture } from './fixture.ts';
 
@@ -17,14 +22,11 @@ let fixture: Fixture;
 let ours: RawClient;
 
 beforeAll(async () => {
-  real = await startRedis({ args: ['--cluster-enabled', 'yes'] });
+  const args = ['--cluster-require-full-coverage', 'no'];
+  [real] = (await startRedisCluster({ slots: [[0, 16_000]], args })).nodes;
   theirs = await RawClient.connect(real.address);
-  await theirs.command('CLUSTER', 'ADDSLOTSRANGE', '0', '16000');
   fixture = await startFixture(['0-7999', '8000-16000'], {}, [['10.0.0.1:1', '16001-16383']]);
   ours = await fixture.connect();
-  await theirs.command('CONFIG', 'SET', 'cluster-require-full-coverage', 'no');
-  const isUp = async () => shown(await theirs.command('CLUSTER', 'INFO')).includes('state:ok');
-  await vi.waitUntil(isUp, { timeout: 55_000 });
   for (const client of [ours, theirs]) {
     for (let i = 0; i < 40; i++) await client.command('SET', `{tag}${i}\u0000\xff`, 'x');
     for (let i = 0; i < 3000; i++) await client.command('SET', `other:${i}`, 'x');

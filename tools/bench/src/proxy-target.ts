@@ -13,9 +13,9 @@ import {
   type SetCluster,
 } from '@undermoon/cluster-meta';
 import { SLOT_COUNT } from '@undermoon/slots';
+import { freePort } from '@undermoon/testkit';
 import { startProcess, type MeasuredProcess } from './measured-process.ts';
 import { nutcrackerConfig } from './nutcracker-config.ts';
-import { takePort } from './ports.ts';
 import { untilAnswered } from './redis-command.ts';
 
 /** A proxy counts as started when it returns a value for this key. */
@@ -47,9 +47,9 @@ export interface ProxyPlan {
 
 /** Starts undermoon-proxy, with its defaults, and makes it the only member of a cluster. */
 export async function startUndermoon(plan: ProxyPlan): Promise<ProxyInstance> {
-  const clusterPort = await takePort();
+  const clusterPort = await freePort();
   const { isPlain = false } = plan;
-  const port = isPlain ? await takePort() : clusterPort;
+  const port = isPlain ? await freePort() : clusterPort;
   const address = `127.0.0.1:${clusterPort}`;
   return startProxy(port, async (folder) => {
     const { program, cores, threads = 1, nodeFlags = [], hasChannel = false } = plan;
@@ -72,11 +72,11 @@ export async function startUndermoon(plan: ProxyPlan): Promise<ProxyInstance> {
 
 /** Starts nutcracker with one pool. */
 export async function startNutcracker(plan: ProxyPlan): Promise<ProxyInstance> {
-  const port = await takePort();
+  const port = await freePort();
   return startProxy(port, async (folder) => {
     const file = path.join(folder, 'nutcracker.yml');
     writeFileSync(file, nutcrackerConfig({ port, redisPorts: plan.redisPorts }));
-    const statsPort = await takePort();
+    const statsPort = await freePort();
     const args = ['--conf-file', file, '--stats-addr', '127.0.0.1', '--stats-port', `${statsPort}`];
     // Debian's has a log file of the system as its default.
     args.push('--output', path.join(folder, 'log'));

@@ -1,9 +1,8 @@
 import { mkdtempSync, rmSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
-import { findEngine } from '@undermoon/testkit';
+import { findEngine, freePort } from '@undermoon/testkit';
 import { startProcess, type MeasuredProcess } from './measured-process.ts';
-import { takePort } from './ports.ts';
 import { KEY_COUNT } from './redis-benchmark.ts';
 import { askRedis, untilAnswered } from './redis-command.ts';
 import { PRELOADED } from './workloads.ts';
@@ -24,7 +23,7 @@ export interface RedisPlan {
 }
 
 export async function startRedisInstance(plan: RedisPlan): Promise<RedisInstance> {
-  const port = await takePort();
+  const port = await freePort();
   const folder = mkdtempSync(path.join(tmpdir(), 'undermoon-bench-redis-'));
   const server = startProcess({
     command: engineLink(folder),
@@ -68,7 +67,7 @@ async function serverArguments(
     '--save',
     '',
     // The usual port of the cluster bus would lie among those for outgoing connections.
-    ...(isCluster ? ['--cluster-enabled', 'yes', '--cluster-port', `${await takePort()}`] : []),
+    ...(isCluster ? ['--cluster-enabled', 'yes', '--cluster-port', `${await freePort()}`] : []),
   ];
 }
 

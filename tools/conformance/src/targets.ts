@@ -1,5 +1,5 @@
 import { createProxyServer, type ProxyServerOptions } from '@undermoon/proxy-core';
-import { RawClient, startRedis } from '@undermoon/testkit';
+import { RawClient, startRedis, startRedisCluster } from '@undermoon/testkit';
 import { textOf } from '@undermoon/resp';
 
 /** What clients can be sent to: Redis itself, or a port of a proxy with its servers. */
@@ -19,8 +19,6 @@ const PROXY_OPTIONS = {
   sockets: 'raw-handle',
   enableDebugCommand: true,
 } as const;
-const CLUSTER_ARGS = ['--cluster-enabled', 'yes', '--cluster-announce-ip', '127.0.0.1'];
-const CLUSTER_START_TIMEOUT_MS = 15_000;
 
 /** A Redis server without cluster mode. */
 export async function startPlainRedis(args: readonly string[] = []): Promise<Target> {
@@ -30,16 +28,9 @@ export async function startPlainRedis(args: readonly string[] = []): Promise<Tar
 
 /** A Redis server in cluster mode that owns all slots. */
 export async function startClusterRedis(): Promise<Target> {
-  const target = await startPlainRedis(CLUSTER_ARGS);
-  await using client = await RawClient.connect(target.address);
-  await expectOk(client, 'CLUSTER', 'ADDSLOTSRANGE', '0', LAST_SLOT);
-  await expectOk(client, 'CLUSTER', 'SET-CONFIG-EPOCH', '1');
-  const giveUpAt = performance.now() + CLUSTER_START_TIMEOUT_MS;
-  // A node accepts commands two seconds after its start; nothing but asking tells when.
-  while (!(textOf(await client.command('CLUSTER', 'INFO')) ?? '').includes('cluster_state:ok')) {
-    if (performance.now() > giveUpAt) throw new Error('the reference cluster did not become ready');
-  }
-  return target;
+  const args = [...DEBUG_ARGS, '--cluster-announce-ip', '127.0.0.1'];
+  const [redis] = (await startRedisCluster({ args })).nodes;
+  return { address: redis.address, redisAddresses: [redis.address], stop: () => redis.stop() };
 }
 
 /** The cluster port of a proxy that owns all slots, with one server. */

@@ -18,6 +18,8 @@ export { freeClusterPort, freePort, freePorts, takePort } from './free-port.ts';
 export type { TakenPort } from './free-port.ts';
 export { RawClient } from './raw-client.ts';
 export type { RawTarget } from './raw-client.ts';
+export { startRedisCluster } from './redis-cluster.ts';
+export type { RedisCluster } from './redis-cluster.ts';
 export { startRedis } from './redis-server.ts';
 export type { RedisServer, RedisServerOptions } from './redis-server.ts';
 export { chooseSeed, seededRandom } from './seeded-random.ts';

@@ -1,50 +1,37 @@
-import { execFile } from 'node:child_process';
-import { promisify } from 'node:util';
 import { keySlotOf } from '@undermoon/slots';
-import { until } from '@undermoon/e2e/until';
-import { RawClient, startRedis, type RedisServer } from '@undermoon/testkit';
+import {
+  RawClient,
+  type RedisCluster,
+  type RedisServer,
+  startRedisCluster,
+} from '@undermoon/testkit';
 import type { FailoverSubject, FaultKind } from './subject.ts';
 import type { LostKey } from './write-again.ts';
 
-const SERVERS = 6;
-const READY_MS = 60_000;
-const run = promisify(execFile);
+const SLOTS = [
+  [0, 5460],
+  [5461, 10_922],
+  [10_923, 16_383],
+];
 
-/** Redis Cluster with three masters and three replicas, as `redis-cli --cluster create` makes it. */
-export async function startRedisCluster(
-  port: number,
-  nodeTimeoutMs: number,
-): Promise<FailoverSubject> {
-  const servers = await Promise.all(
-    Array.from({ length: SERVERS }, (_, index) => {
-      const bus = ['--cluster-port', String(port + 100 + index)];
-      const timeout = ['--cluster-node-timeout', String(nodeTimeoutMs)];
-      const args = ['--cluster-enabled', 'yes', ...bus, ...timeout];
-      return startRedis({ port: port + index, args });
-    }),
-  );
-  const cluster = new RedisCluster(`Redis Cluster, node timeout ${nodeTimeoutMs} ms`, servers);
-  try {
-    const addresses = servers.map(({ address }) => address);
-    const create = ['--cluster', 'create', ...addresses, '--cluster-replicas', '1'];
-    await run('redis-cli', [...create, '--cluster-yes']);
-    await cluster.heal();
-    return cluster;
-  } catch (error) {
-    await cluster.stop();
-    throw error;
-  }
+/** Starts a Redis Cluster with three masters and three replicas. */
+export async function startRedisSubject(nodeTimeoutMs: number): Promise<FailoverSubject> {
+  const args = ['--cluster-node-timeout', `${nodeTimeoutMs}`];
+  const cluster = await startRedisCluster({ slots: SLOTS, hasReplicas: true, args });
+  return new RedisSubject(`Redis Cluster, node timeout ${nodeTimeoutMs} ms`, cluster);
 }
 
-class RedisCluster implements FailoverSubject {
+class RedisSubject implements FailoverSubject {
+  readonly #cluster: RedisCluster;
   readonly name: string;
   readonly #servers: readonly RedisServer[];
   #struck: RedisServer | null = null;
   #isFrozen = false;
 
-  constructor(name: string, servers: readonly RedisServer[]) {
+  constructor(name: string, cluster: RedisCluster) {
     this.name = name;
-    this.#servers = servers;
+    this.#cluster = cluster;
+    this.#servers = cluster.nodes;
   }
 
   async strike(kind: FaultKind): Promise<LostKey> {
@@ -60,7 +47,7 @@ class RedisCluster implements FailoverSubject {
     this.#struck = null;
     if (struck !== null && this.#isFrozen) await struck.kill('SIGCONT');
     else if (struck !== null) await struck.restart();
-    await until('Redis Cluster is whole', () => this.#isWhole(), { timeoutMs: READY_MS });
+    await this.#cluster.waitUntilHealthy();
   }
 
   get addresses(): readonly string[] {
@@ -81,7 +68,7 @@ class RedisCluster implements FailoverSubject {
   }
 
   async stop(): Promise<void> {
-    await Promise.all(this.#servers.map((server) => server.stop()));
+    await this.#cluster.stop();
   }
 
   #others(struck: RedisServer): readonly string[] {
@@ -114,22 +101,4 @@ class RedisCluster implements FailoverSubject {
     }
     return [];
   }
-
-  async #isWhole(): Promise<boolean> {
-    let replicas = 0;
-    for (const { address } of this.#servers) {
-      await using client = await RawClient.connect(address);
-      const info = await client.command('CLUSTER', 'INFO');
-      if (!String('value' in info ? info.value : '').includes('cluster_state:ok')) return false;
-      const role = String(textOfReply(await client.command('INFO', 'replication')));
-      if (!role.includes('role:slave')) continue;
-      if (!role.includes('master_link_status:up')) return false;
-      replicas++;
-    }
-    return replicas === SERVERS / 2;
-  }
-}
-
-function textOfReply(reply: { readonly type: string }): unknown {
-  return 'value' in reply ? reply.value : '';
 }

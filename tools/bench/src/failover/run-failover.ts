@@ -6,7 +6,7 @@ import { writeMarkedTable } from '../marked-table.ts';
 import { buildApp, REPOSITORY } from '../programs.ts';
 import { renderText } from '../render.ts';
 import type { Section } from '../report.ts';
-import { startRedisCluster } from './redis-cluster.ts';
+import { startRedisSubject } from './redis-cluster.ts';
 import { FAULT_KINDS, type FailoverSubject, type FaultKind } from './subject.ts';
 import { startUndermoon } from './undermoon-cluster.ts';
 import { writesAgainMs } from './write-again.ts';
@@ -58,8 +58,8 @@ interface Candidate {
 
 const CANDIDATES: readonly Candidate[] = [
   { name: 'undermoon', clusters: 1, start: startUndermoon },
-  { name: 'redis-2000', clusters: 2, start: (port) => startRedisCluster(port, 2000) },
-  { name: 'redis-15000', clusters: 4, start: (port) => startRedisCluster(port, 15_000) },
+  { name: 'redis-2000', clusters: 2, start: () => startRedisSubject(2000) },
+  { name: 'redis-15000', clusters: 4, start: () => startRedisSubject(15_000) },
 ];
 
 /** Of undermoon: the most that the median and the 99th percentile may be, in milliseconds. */

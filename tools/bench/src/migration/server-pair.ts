@@ -1,9 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { setTimeout as wait } from 'node:timers/promises';
-import { until } from '@undermoon/e2e/until';
-import { textOf } from '@undermoon/resp';
 import { keySlotOf, SLOT_COUNT } from '@undermoon/slots';
-import { RawClient, startRedis, type RedisServer } from '@undermoon/testkit';
+import { RawClient, type RedisServer, startRedis, startRedisCluster } from '@undermoon/testkit';
 import { ClusterLoad } from '../cluster-load.ts';
 import { parseProcessCpu } from '../proc-text.ts';
 import type { DataSet, MoveFigures } from './subject.ts';
@@ -31,7 +29,6 @@ const WARM_UP_MS = 2000;
 const CALM_MS = 5000;
 /** Clients are watched until they have found the new owner. */
 const FOLLOW_MS = 200;
-const READY_MS = 30_000;
 const KEYS_PER_SCRIPT = 8192;
 /** Fills keys from ARGV[1] on, ARGV[2] of them. */
 const MIXED = `
@@ -49,13 +46,14 @@ export async function measureMove(
   data: DataSet,
   prepare: (pair: ServerPair) => Mover | Promise<Mover>,
 ): Promise<MoveFigures> {
-  const cluster = isCluster ? ['--cluster-enabled', 'yes'] : [];
-  const args = ['--enable-debug-command', 'yes', '--save', '', ...cluster];
+  const args = ['--enable-debug-command', 'yes'];
   const options = engine === null ? { args } : { args, engine };
-  const [source, destination] = await Promise.all([startRedis(options), startRedis(options)]);
+  const [source, destination] = isCluster
+    ? (await startRedisCluster({ ...options, slots: [[0, SLOT_COUNT - 1], []] })).nodes
+    : await Promise.all([startRedis(options), startRedis(options)]);
+  if (destination === undefined) throw new Error('the cluster has only one node');
   let mover: Mover | undefined;
   try {
-    if (isCluster) await join(source, destination);
     await fill(source, data);
     const pair = { source, destination };
     mover = await prepare(pair);
@@ -115,24 +113,6 @@ async function fill(server: RedisServer, { keys, valueBytes }: DataSet): Promise
   for (let from = 0; from < keys; from += KEYS_PER_SCRIPT) {
     await client.command('EVAL', MIXED, '0', `${from}`, `${KEYS_PER_SCRIPT}`);
   }
-}
-
-/** Makes a cluster of two masters, of which the first has all slots. */
-async function join(source: RedisServer, destination: RedisServer): Promise<void> {
-  await using owner = await RawClient.connect(source.address);
-  await using other = await RawClient.connect(destination.address);
-  // With the same epoch, the one with the lower id would take another one in the middle of the move.
-  await owner.command('CLUSTER', 'SET-CONFIG-EPOCH', '1');
-  await other.command('CLUSTER', 'SET-CONFIG-EPOCH', '2');
-  await owner.command('CLUSTER', 'ADDSLOTSRANGE', '0', '16383');
-  await owner.command('CLUSTER', 'MEET', destination.host, `${destination.port}`);
-  const isReady = async (client: RawClient): Promise<boolean> => {
-    const info = textOf(await client.command('CLUSTER', 'INFO')) ?? '';
-    return info.includes('cluster_state:ok') && info.includes('cluster_known_nodes:2');
-  };
-  await until('both know the cluster', async () => (await isReady(owner)) && isReady(other), {
-    timeoutMs: READY_MS,
-  });
 }
 
 /** Of a process and of its children that have ended: Valkey moves slots in a child. */
