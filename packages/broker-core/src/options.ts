@@ -226,9 +226,11 @@ export function resolveOptions(options: BrokerOptions): ResolvedBrokerOptions {
     watchWaitMsMax: whole('watchWaitMsMax', options.watchWaitMsMax ?? 60_000, 1),
     auditEntriesMax: whole('auditEntriesMax', options.auditEntriesMax ?? 10_000, 0),
     auditFile: toAuditFile(options),
-    fetchEpoch: options.fetchEpoch ?? fetchProxyEpoch,
-    askServers: options.askServers ?? askServers,
-    askRoles: options.askRoles ?? askRoles,
+    fetchEpoch:
+      options.fetchEpoch ?? ((proxy) => fetchProxyEpoch(proxy, options.controlPassword ?? null)),
+    askServers:
+      options.askServers ?? ((proxy) => askServers(proxy, options.controlPassword ?? null)),
+    askRoles: options.askRoles ?? ((proxy) => askRoles(proxy, options.controlPassword ?? null)),
     askToCancel:
       options.askToCancel ?? ((task) => askToCancel(task, options.controlPassword ?? null)),
     askMemory: options.askMemory ?? ((proxy) => askMemory(proxy, options.controlPassword ?? null)),

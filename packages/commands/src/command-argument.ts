@@ -7,7 +7,10 @@ const MINUS = 45;
 const DIGITS_MAX = 18;
 const INT64_MAX = 9_223_372_036_854_775_807n;
 
-/** Whether argument `index` equals `word`, regardless of case. `word` has to be in upper case. */
+/**
+ * Checks whether argument `index` is the option `word`, which has to be in upper case. It compares as Redis does with
+ * `strcasecmp`: regardless of case, and only up to a zero byte. Otherwise a client could hide an option from the proxy.
+ */
 export function argumentIs(
   word: string,
   bytes: Uint8Array,
@@ -15,7 +18,9 @@ export function argumentIs(
   index: number,
 ): boolean {
   const start = frame.argStart[index] ?? 0;
-  if ((frame.argEnd[index] ?? 0) - start !== word.length) return false;
+  const length = (frame.argEnd[index] ?? 0) - start;
+  if (length < word.length || (length > word.length && bytes[start + word.length] !== 0))
+    return false;
   for (let i = 0; i < word.length; i++) {
     const byte = bytes[start + i] ?? 0;
     if ((byte >= 97 && byte <= 122 ? byte - 32 : byte) !== word.charCodeAt(i)) return false;

@@ -46,7 +46,7 @@ export async function runSmokeTest(seed: NodeAddress): Promise<void> {
 }
 
 function keyOf(index: number): string {
-  return `undermoon:proof:${index}`;
+  return `undermoon-smoke-test:${index}`;
 }
 
 function valueOf(index: number): string {

@@ -18,7 +18,7 @@ import manifest from '../package.json' with { type: 'json' };
 import { configSourceOf } from './control/config-command.ts';
 import type { ReplicationSettings } from './control/control-state.ts';
 import { LocalAdmin } from './control/local-admin.ts';
-import { CONTROL_USER } from './auth/secret.ts';
+import { getControlLogins } from './auth/proxy-logins.ts';
 import { createProxyControl, type ProxyControl } from './control/proxy-control.ts';
 import { chooseTransports } from './sockets/choose-transports.ts';
 import { DataLoop } from './event-loop/data-loop.ts';
@@ -354,11 +354,7 @@ function replicationOf(options: ProxyOptions): Partial<ReplicationSettings> {
     checkIntervalMs: options.replicationCheckIntervalMs,
     connectTimeoutMs: options.backendConnectTimeoutMs,
     credentials: credentialsOf(options),
-    peerPasswords: options.passwords,
-    controlCredentials:
-      options.controlPassword === null
-        ? null
-        : { username: CONTROL_USER, password: options.controlPassword },
+    controlCredentials: () => getControlLogins(options),
     waitMs: options.backendWaitMs,
     ackTimeoutMs: options.replicaAckTimeoutMs,
   };
@@ -378,7 +374,6 @@ function install(control: ProxyControl, meta: ProxyMeta, options: { force?: bool
         protocol: 2,
         isPlain: false,
         isReplicaPort: false,
-        isAuthenticated: true,
         fromServers: [],
       },
       writer,

@@ -122,7 +122,10 @@ test.each([
   ['*100\r\n$3\r\nSET\r\n', 'unauthenticated multibulk length'],
   ['*3\r\n$3\r\nSET\r\n$1\r\na\r\n$20000\r\n', 'unauthenticated bulk length'],
 ])('a client without the password cannot make the proxy keep much: %j', async (begin, fault) => {
-  const fixture = await startFixture(['0-16383'], { password: 'secret' });
+  const fixture = await startFixture(['0-16383'], {
+    password: 'secret',
+    allowUnauthenticatedControl: true,
+  });
   const [stranger, known] = [await fixture.connect(), await fixture.connect()];
   // All of it may come at once.
   const large = encodeCommand(['SET', 'a', Buffer.alloc(300_000, 'x')]);
@@ -131,7 +134,7 @@ test.each([
   await stranger.send(begin);
   expect(await stranger.reply()).toEqual({ type: 'error', value: `ERR Protocol error: ${fault}` });
   await stranger.closed;
-  // Coordinators have no password.
+  // Coordinators of 0.6 have no password.
   await using coordinator = await fixture.connect();
   const many = Array.from({ length: 20_000 }, () => 'x');
   const refused = await coordinator.command('UMCTL', 'SETCLUSTER', ...many);

@@ -299,13 +299,13 @@ describe.each([
   });
 });
 
-test('a password guards everything but the control commands of peers', async () => {
+test('a password guards everything, including admin commands', async () => {
   const fixture = await startFixture(['0-16383'], { password: 'secret' });
   const client = await fixture.connect();
   const first = await client.command('GET', 'a');
   expect(first).toMatchObject({ value: 'NOAUTH Authentication required.' });
   expect(await client.command('CONFIG', 'GET', '*')).toMatchObject({ type: 'error' });
-  expect(await client.command('UMCTL', 'GETEPOCH')).toMatchObject({ value: 1 });
+  expect(await client.command('UMCTL', 'GETEPOCH')).toEqual(first);
   expect(await client.command('HELLO', '3')).toMatchObject({ type: 'error' });
   expect(await client.command('AUTH', 'wrong')).toMatchObject({
     value: 'WRONGPASS invalid username-password pair or user is disabled.',

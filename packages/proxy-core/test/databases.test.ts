@@ -189,7 +189,12 @@ describe.each([
 
   test('FLUSHDB leaves what commands of other databases keep for a moment', async () => {
     const client = await connect();
-    await client.ask('SELECT 0', 'MSET a 1 undermoon:moving:1:{b} 1', 'FLUSHDB');
+    await client.ask(
+      'SELECT 0',
+      ['AUTH', 'undermoon', ''],
+      'MSET a 1 undermoon:moving:1:{b} 1',
+      'FLUSHDB',
+    );
     expect(await client.ask('KEYS *')).toEqual(['[undermoon:moving:1:{b}]']);
   });
 

@@ -1,7 +1,7 @@
 import type { RespValue } from '@undermoon/resp';
 import { RawClient, type RedisServer, startRedis } from '@undermoon/testkit';
 import type { ProxyServer, ProxyServerOptions } from '../src/index.ts';
-import { createProxyServer } from './program-proxy.ts';
+import { connectAsAdmin, createProxyServer } from './program-proxy.ts';
 
 export const ALL_SLOTS = '0-16383';
 
@@ -63,7 +63,7 @@ export async function setCluster(
 ): Promise<void> {
   const epoch = String(options.epoch ?? 1);
   const peers = options.peers ?? [];
-  const client = await RawClient.connect(proxy.address);
+  const client = await connectAsAdmin(proxy);
   const answers: RespValue[] = [];
   if (options.roles !== false) {
     const roles = local.flatMap(([address]) => ['master', 'test', address, '0']);

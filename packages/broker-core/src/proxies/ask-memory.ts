@@ -2,7 +2,7 @@ import type { ClusterMemory, StoredCluster } from '@undermoon/broker-api';
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { textOf } from '@undermoon/resp';
 import { isFree } from '../core/operations/scale-ops.ts';
-import { askEach, orderProxy } from './ask-proxy.ts';
+import { askEach, askProxy } from './ask-proxy.ts';
 
 /** Asks a proxy that has masters for the memory of these. Null: it does not tell. */
 export type AskMemory = (proxy: NodeAddress) => Promise<ClusterMemory | null>;
@@ -12,7 +12,7 @@ export async function askMemory(
   proxy: NodeAddress,
   controlPassword: string | null = null,
 ): Promise<ClusterMemory | null> {
-  const reply = await orderProxy(proxy, ['INFO', 'memory'], controlPassword);
+  const reply = await askProxy(proxy, ['INFO', 'memory'], controlPassword);
   const text = reply === null || reply.type === 'error' ? '' : (textOf(reply) ?? '');
   const fieldOf = (name: string): string | undefined =>
     new RegExp(`^${name}:(.*?)\\r?$`, 'm').exec(text)?.[1];

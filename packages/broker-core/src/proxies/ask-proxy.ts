@@ -14,11 +14,11 @@ const REPLY_LIMITS = { bulkBytesMax: 256 * 1024, arrayLengthMax: 64 * 1024, nest
  * Sends a proxy one command and returns its reply, which may be an error; one second for connecting and for each part
  * of the reply, unless connecting is given less. `login` goes ahead of it. Null when it cannot be reached, or what comes is no reply.
  */
-export function askProxy(
+function exchange(
   address: NodeAddress,
   words: readonly string[],
-  connectTimeoutMs: number = TIMEOUT_MS,
-  login: Buffer | null = null,
+  connectTimeoutMs: number,
+  login: Buffer | null,
 ): Promise<RespValue | null> {
   return new Promise((resolve) => {
     const signal = AbortSignal.timeout(REPLY_TIMEOUT_MS);
@@ -55,15 +55,20 @@ export function askProxy(
   });
 }
 
-/** Sends a proxy an order. `controlPassword`: what the proxy wants to hear before it takes orders; null: nothing. */
-export async function orderProxy(
+/**
+ * Sends a proxy one command, after logging in with `controlPassword` if there is one.
+ * @returns The reply, or `null` if the proxy is unreachable or rejects the credentials.
+ */
+export async function askProxy(
   address: NodeAddress,
   words: readonly string[],
   controlPassword: string | null,
+  connectTimeoutMs: number = TIMEOUT_MS,
 ): Promise<RespValue | null> {
-  if (controlPassword === null) return askProxy(address, words);
-  const login = encodeCommand(['AUTH', 'undermoon', controlPassword]);
-  return askProxy(address, words, TIMEOUT_MS, login);
+  const login =
+    controlPassword === null ? null : encodeCommand(['AUTH', 'undermoon', controlPassword]);
+  const reply = await exchange(address, words, connectTimeoutMs, login);
+  return reply?.type === 'error' && /^(?:NOAUTH|WRONGPASS)\b/.test(reply.value) ? null : reply;
 }
 
 /** Asks about several things, at most ASKED_MAX at a time. Answers are in the order of the questions. */

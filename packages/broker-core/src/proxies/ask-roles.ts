@@ -21,12 +21,15 @@ export type AskRoles = (proxy: NodeAddress) => Promise<HeldRoles | null>;
 const CONNECT_TIMEOUT_MS = 200;
 
 /** Asks a proxy for its epoch, the roles of its Redis servers, and their slots. */
-export async function askRoles(proxy: NodeAddress): Promise<HeldRoles | null> {
-  const epoch = await askProxy(proxy, ['UMCTL', 'GETEPOCH'], CONNECT_TIMEOUT_MS);
+export async function askRoles(
+  proxy: NodeAddress,
+  controlPassword: string | null = null,
+): Promise<HeldRoles | null> {
+  const epoch = await askProxy(proxy, ['UMCTL', 'GETEPOCH'], controlPassword, CONNECT_TIMEOUT_MS);
   if (epoch === null) return null;
   const [roles, slots] = await Promise.all([
-    askProxy(proxy, ['UMCTL', 'INFOREPL']),
-    askProxy(proxy, ['UMCTL', 'NODESLOTS']),
+    askProxy(proxy, ['UMCTL', 'INFOREPL'], controlPassword),
+    askProxy(proxy, ['UMCTL', 'NODESLOTS'], controlPassword),
   ]);
   if (roles === null || slots === null) return null;
   const served = servedSlots(slots);

@@ -10,8 +10,11 @@ export type AskServers = (proxy: NodeAddress) => Promise<readonly ServerSight[] 
  * Asks a proxy with `UMCTL INFOREPL` about the Redis servers beside it. Any other answer counts as no servers,
  * because the proxy may not have its metadata yet.
  */
-export async function askServers(proxy: NodeAddress): Promise<readonly ServerSight[] | null> {
-  const reply = await askProxy(proxy, ['UMCTL', 'INFOREPL']);
+export async function askServers(
+  proxy: NodeAddress,
+  controlPassword: string | null = null,
+): Promise<readonly ServerSight[] | null> {
+  const reply = await askProxy(proxy, ['UMCTL', 'INFOREPL'], controlPassword);
   if (reply === null) return null;
   return itemsOf(reply).flatMap((server) => sightOf(fieldsOf(server)) ?? []);
 }

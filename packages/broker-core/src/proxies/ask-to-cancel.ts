@@ -1,5 +1,5 @@
 import { encodeMigrationTask, type MigrationTask } from '@undermoon/cluster-meta';
-import { orderProxy } from './ask-proxy.ts';
+import { askProxy } from './ask-proxy.ts';
 
 /**
  * The answer of a migration's source that was asked to give it up. `cancelled`: it still has the slots, and has
@@ -16,7 +16,7 @@ export async function askToCancel(
   if (tag.kind === 'none') return 'unknown';
   const words = encodeMigrationTask(task).split(' ');
   const order = ['UMCTL', 'CANCELMGR', ...words];
-  const reply = await orderProxy(tag.meta.srcProxyAddress, order, controlPassword);
+  const reply = await askProxy(tag.meta.srcProxyAddress, order, controlPassword);
   if (reply?.type !== 'simple') return 'unknown';
   if (reply.value === 'CANCELLED') return 'cancelled';
   return reply.value === 'COMMITTED' ? 'committed' : 'unknown';

@@ -5,8 +5,11 @@ import { askEach, askProxy } from './ask-proxy.ts';
  * Asks a proxy for its epoch: `UMCTL GETEPOCH`. Null when it cannot be reached or answers something else than a
  * whole number.
  */
-export async function fetchProxyEpoch(address: NodeAddress): Promise<Epoch | null> {
-  const reply = await askProxy(address, ['UMCTL', 'GETEPOCH']);
+export async function fetchProxyEpoch(
+  address: NodeAddress,
+  controlPassword: string | null = null,
+): Promise<Epoch | null> {
+  const reply = await askProxy(address, ['UMCTL', 'GETEPOCH'], controlPassword);
   return reply?.type === 'integer' ? parseEpoch(Number(reply.value)) : null;
 }
 

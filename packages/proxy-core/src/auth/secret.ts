@@ -1,8 +1,5 @@
 import { Buffer } from 'node:buffer';
 
-/** The user name for everybody who may give the proxy orders. */
-export const CONTROL_USER = 'undermoon';
-
 /**
  * Compares two texts in a time that does not tell where they differ. The time depends only on the secret, so that a
  * password of many megabytes cannot stop the event loop.

@@ -13,6 +13,8 @@ export interface BackendCredentials {
   /** Null: the default user. */
   readonly username: string | null;
   readonly password: string;
+  /** If all logins are optional, the connection is used even if all of them fail. */
+  readonly isOptional?: boolean;
 }
 
 /** The commands that open a new server connection before any command of a client: AUTH and HELLO, as needed. */
@@ -27,7 +29,7 @@ export class BackendGreeting {
   readonly #run: string | null | undefined;
   /** How many of the commands left are logins. */
   #loginsLeft: number;
-  #isLoggedIn = false;
+  #isLoggedIn: boolean;
   readonly #isLastOptional: boolean;
 
   /**
@@ -45,6 +47,7 @@ export class BackendGreeting {
       username === null ? ['AUTH', password] : ['AUTH', username, password],
     );
     this.#loginsLeft = logins.length;
+    this.#isLoggedIn = logins.every(({ isOptional }) => isOptional === true);
     if (protocol === 3) commands.push(['HELLO', '3']);
     if (last !== null) commands.push(last);
     if (run !== undefined) commands.push(['INFO', 'server']);

@@ -1,3 +1,4 @@
+import { hasPermissions, PERMISSION } from '../auth/principal.ts';
 import type { Session } from '../session/session.ts';
 import { PIPELINED_REPLIES } from '../event-loop/balance-policy.ts';
 import { ClientReplies } from './client-replies.ts';
@@ -250,10 +251,11 @@ export class ClientConnection extends ClientReplies implements Client, Transport
 
   /** Closes the client if its unfinished command is too long, or says that it will be. */
   #limitInput(queryBuffer: QueryBuffer): void {
-    const { queryBufferBytesMax, unauthenticatedBytesMax, controlPassword } = this.context.options;
+    const { queryBufferBytesMax, unauthenticatedBytesMax } = this.context.options;
     const bytesMax = Math.min(queryBufferBytesMax, unauthenticatedBytesMax);
+    const { isAuthenticated, principal } = this.session;
     const isKnown =
-      this.session.isAuthenticated || (controlPassword === null && queryBuffer.isControl);
+      isAuthenticated || (hasPermissions(principal, PERMISSION.CONTROL) && queryBuffer.isControl);
     const fault = isKnown ? null : strangerFault(queryBuffer, bytesMax);
     if (fault === null && queryBuffer.length <= queryBufferBytesMax) return;
     this.context.counters[CLIENTS_OVER_INPUT]!++;

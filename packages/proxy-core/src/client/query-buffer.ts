@@ -30,7 +30,7 @@ export class QueryBuffer {
     return this.#neededBytes;
   }
 
-  /** Whether it begins with UMCTL. Coordinators send long commands without a password. */
+  /** Whether it begins with UMCTL. undermoon 0.6 coordinators send long commands without a password. */
   get isControl(): boolean {
     return /^\*\d+\r\n\$5\r\numctl\r/i.test(this.bytes.toString('latin1', 0, CONTROL_HEAD_BYTES));
   }

@@ -46,7 +46,6 @@ export interface ReplicationSettings extends Pick<
   | 'commandTimeoutMs'
   | 'retryMinMs'
   | 'credentials'
-  | 'peerPasswords'
   | 'controlCredentials'
 > {
   /** How long clients wait for a master that is moving. */
@@ -82,8 +81,6 @@ export interface ControlSession {
   /** The client sees one Redis server, not a cluster. */
   readonly isPlain: boolean;
   readonly isReplicaPort: boolean;
-  /** The client has given the password, or none is needed. */
-  readonly isAuthenticated: boolean;
   /** What the servers answered, which INFO or CONFIG GET needs. */
   readonly fromServers: Fields;
 }

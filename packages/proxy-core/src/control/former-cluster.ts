@@ -3,7 +3,7 @@ import { textOf } from '@undermoon/resp';
 import type { CancelTimer, Clock } from '@undermoon/runtime';
 import { peerAddressesOf, type RoutingTable } from '../routing/routing-table.ts';
 import { ProxyCalls } from '../node/replication/proxy-calls.ts';
-import type { RedisCredentials } from '../node/replication/redis-control-client.ts';
+import type { ControlCredentials } from '../node/replication/redis-control-client.ts';
 
 const CHECK_INTERVAL_MS = 1000;
 /** After so many rounds without a member the cluster counts as gone. One that was restarted has its metadata long before. */
@@ -35,7 +35,7 @@ export class FormerCluster {
   #former: Membership | null = null;
   #cancelTimer: CancelTimer = () => undefined;
 
-  constructor(clock: Clock, credentials: RedisCredentials | null, onChange: () => void) {
+  constructor(clock: Clock, credentials: ControlCredentials | null, onChange: () => void) {
     this.#clock = clock;
     this.#calls = new ProxyCalls(clock, CHECK_INTERVAL_MS, credentials);
     this.#onChange = onChange;

@@ -12,7 +12,6 @@ export const OWN_SESSION: ControlSession = {
   protocol: 2,
   isPlain: false,
   isReplicaPort: false,
-  isAuthenticated: true,
   fromServers: [],
 };
 
@@ -63,12 +62,11 @@ export function wordsIn(frame: Uint8Array, limits: RespLimits): readonly Buffer[
 }
 
 export function sessionOf({ session, context }: AnsweredClient): ControlSession {
-  const { protocol, port, isAuthenticated } = session;
+  const { protocol, port } = session;
   return {
     protocol,
     isPlain: !isInCluster({ context, session }),
     isReplicaPort: port === 'replica',
-    isAuthenticated,
     fromServers: [],
   };
 }

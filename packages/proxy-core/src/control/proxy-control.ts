@@ -43,7 +43,6 @@ const DEFAULT_REPLICATION: ReplicationSettings = {
   commandTimeoutMs: 1000,
   retryMinMs: 50,
   credentials: null,
-  peerPasswords: { all: null },
   waitMs: 1500,
   ackTimeoutMs: 3000,
   localNodesMax: 64,
@@ -212,6 +211,7 @@ function clusterRepliesOf(options: ProxyControlOptions): ClusterReplies {
 
 function leaseOf(options: ProxyControlOptions, replication: ReplicationRunner): LeaseKeeper {
   return new LeaseKeeper({
+    controlCredentials: options.replication?.controlCredentials ?? null,
     ...options,
     permitUntil: options.permitUntil ?? new Float64Array(2),
     statuses: () => replication.statuses(),
@@ -281,7 +281,7 @@ function begin(
   }
   if (name === 'UMCTL') {
     if (wordAt(args, 1)?.toUpperCase() === 'YIELD') return yieldMaster(state, args, taker);
-    if (wordAt(args, 1) === 'FETCH' && session.isAuthenticated) {
+    if (wordAt(args, 1) === 'FETCH') {
       void answerFetch(state, args).then(taker);
       return null;
     }

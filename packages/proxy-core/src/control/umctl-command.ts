@@ -9,7 +9,7 @@ import {
 } from '@undermoon/cluster-meta';
 import { historyWord } from '../node/replication/history.ts';
 import { RespWriter } from '@undermoon/resp';
-import { errorReply, REPLY_NOAUTH } from '../protocol/replies.ts';
+import { errorReply } from '../protocol/replies.ts';
 import { writeNodeSlots } from '../routing/replica-slots.ts';
 import type { MasterPosition } from '../node/replication/replication-runner.ts';
 import type { ControlCall, ControlState, ReplyTaker } from './control-state.ts';
@@ -205,12 +205,7 @@ function writeInfoRepl(state: ControlState, writer: RespWriter): void {
 }
 
 /** Tells with which name and password the replica of a master logs in there; null: as without the proxy. */
-function tellUser(state: ControlState, { args, session, writer }: ControlCall): void {
-  // Other UMCTL commands need no password, but this one opens a way to the data.
-  if (!session.isAuthenticated) {
-    writer.raw(REPLY_NOAUTH);
-    return;
-  }
+function tellUser(state: ControlState, { args, writer }: ControlCall): void {
   const master = parseNodeAddress(wordAt(args, 2) ?? '');
   const replica = parseNodeAddress(wordAt(args, 3) ?? '');
   const isYielded = master !== null && state.yielded.isTaken(master, epochOfUse(state, master));

@@ -16,11 +16,14 @@ import {
 import { keySlot } from '@undermoon/slots';
 import { concernsValues } from '../protocol/compressed-arguments.ts';
 import { errorReply } from '../protocol/replies.ts';
+import { isReservedKey } from '../protocol/reserved-names.ts';
+import { hasPermissions, PERMISSION } from '../auth/principal.ts';
 import { SLOT_HELD } from '../routing/routing-table.ts';
 import { forwardRun } from '../forwarding/forward-run.ts';
 import { COMMANDS_PROCESSED } from '../stats/loop-counters.ts';
 import { hasDatabases, inDatabase } from './databases.ts';
-import { answerOther } from './slow-path.ts';
+import { authorize } from './gate.ts';
+import { answerOther, deny } from './slow-path.ts';
 import type { Client, Span } from '../request/proxy-context.ts';
 import { readonlyTarget } from '../forwarding/readonly-mode.ts';
 import { isScriptThere } from '../commands/scripts/script-calls.ts';
@@ -97,8 +100,11 @@ function isUnobserved({ session, context }: Client): boolean {
   return session.slowPath === 0 && context.compression === null && !context.monitor.isOn;
 }
 
-function ownerOf({ context }: Client, bytes: Buffer, keyStart: number, keyEnd: number): number {
-  return context.slots[keySlot(bytes, keyStart, keyEnd)]!;
+/** The server of a command's only key. Negative: the slow path decides, which includes the gate for a reserved key. */
+function ownerOf(client: Client, bytes: Buffer, keyStart: number, keyEnd: number): number {
+  const isReserved = isReservedKey(bytes, keyStart, keyEnd);
+  if (isReserved && !hasPermissions(client.session.principal, PERMISSION.INTERNAL)) return -1;
+  return client.context.slots[keySlot(bytes, keyStart, keyEnd)]!;
 }
 
 /** The fast path: the index of the local server that serves the command's key; negative: the slow path has to look. */
@@ -109,7 +115,10 @@ function localTarget(
   start: number,
 ): number {
   if (scanner.argc === 0) return -1;
-  if (client.session.slowPath !== 0) return readonlyTarget(client, scanner, bytes);
+  if (client.session.slowPath !== 0) {
+    const target = readonlyTarget(client, scanner, bytes);
+    return target < 0 || authorize(client, scanner, bytes) === null ? target : -1;
+  }
   const id = lookupCommand(bytes, scanner.argStart[0]!, scanner.argEnd[0]!);
   client.session.lastCommand = id;
   if (id < 0 || !isArityOk(id, scanner.argc)) return -1;
@@ -126,6 +135,7 @@ function localTarget(
   const slot = slotOfKeys(bytes, scanner, keys);
   const target = slot < 0 ? -1 : slots[slot]!;
   if (target < 0) return target;
+  if (authorize(client, scanner, bytes) !== null) return -1;
   return isScriptThere(client, id, scanner, bytes, target) ? target : -1;
 }
 
@@ -140,6 +150,11 @@ function dispatchOther(client: Client, scanner: RequestScanner, span: Span): boo
   if (scanner.argc === 0) return true;
   const { counters } = client.context;
   counters[COMMANDS_PROCESSED]!++;
+  const denial = authorize(client, scanner, span.bytes);
+  if (denial !== null) {
+    deny(client, scanner, span, denial);
+    return true;
+  }
   const meant = hasDatabases(client) ? inDatabase(client, scanner, span) : span;
   if (meant !== null && answerOther(client, scanner, meant) !== 'parked') return true;
   counters[COMMANDS_PROCESSED]!--;

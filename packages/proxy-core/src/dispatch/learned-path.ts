@@ -11,7 +11,6 @@ import {
   arityReply,
   errorReply,
   REPLY_CROSSSLOT,
-  REPLY_NOAUTH,
   REPLY_NOT_IN_MULTI,
   REPLY_SLOT_DOWN,
 } from '../protocol/replies.ts';
@@ -44,12 +43,11 @@ export function learnedOf(
   bytes: Buffer,
   container: number,
 ): LearnedCommand | null | 'waits' {
-  const { context, session } = client;
+  const { context } = client;
   const name = learnedName(scanner, bytes, container);
   if (name === null) return null;
   const found = knownCommand(context, name, scanner, bytes);
   if (found !== undefined) return found;
-  if (!session.isAuthenticated) return null;
   if (!context.learned.learn(context, [name], () => client.unpark())) return null;
   client.park();
   return 'waits';
@@ -100,7 +98,6 @@ function refusalOf(
 ): Buffer | null {
   const { name, flags } = command;
   if (!isLearnedArityOk(command, argc)) return arityReply(name);
-  if (!session.isAuthenticated) return REPLY_NOAUTH;
   if (session.database > 0) return errorReply(refusalText(name, IN_FIRST_ONLY));
   if (flags.has('admin')) return errorReply(refusalText(name, FOR_ONE_SERVER));
   if (flags.has('pubsub')) return errorReply(refusalText(name, HAS_STATE));

@@ -15,7 +15,6 @@ import {
   arityReply,
   errorReply,
   execAbortReply,
-  REPLY_NOAUTH,
   REPLY_NOT_IN_MULTI,
   REPLY_SLOT_DOWN,
   unknownCommandReply,
@@ -24,7 +23,6 @@ import {
 import { isUnservedName } from '../forwarding/learned-lookup.ts';
 import type { Client } from '../request/proxy-context.ts';
 import { isInCluster } from '../request/routes.ts';
-import { isAllowedWithoutPassword } from '../commands/local/local-commands.ts';
 import { abandon, maySplit } from '../commands/transactions/transaction-commands.ts';
 
 /** A Redis server without cluster mode refuses these commands. */
@@ -55,9 +53,6 @@ export function refusalBeforeRun(
     return id === UNKNOWN_SUBCOMMAND ? unknownSubcommandReply(args) : unknownCommandReply(args);
   }
   if (!isArityOk(id, scanner.argc)) return arityReply(commandName(id));
-  if (!client.session.isAuthenticated && !isAllowedWithoutPassword(commandName(container))) {
-    return REPLY_NOAUTH;
-  }
   const { transaction } = client.session;
   if (transaction !== null && hasFlag(id, COMMAND_FLAG.NO_MULTI)) return REPLY_NOT_IN_MULTI;
   if (IN_CLUSTERS_ONLY.has(container) && !isInCluster(client)) return NO_CLUSTER;

@@ -3,10 +3,12 @@ import {
   COMMAND_FAMILY,
   COMMAND_ID,
   lookupCommand,
+  resolveCommand,
   resolveSubcommand,
 } from '@undermoon/commands';
 import { FAMILIES } from './command-families.ts';
 import { changeOfReply, hasDatabases } from './databases.ts';
+import { authorize } from './gate.ts';
 import type { CommandRunner } from '../commands/transactions/peer-transaction.ts';
 import type { RequestScanner } from '@undermoon/resp';
 import { SLOW_PATH } from '../session/session.ts';
@@ -26,6 +28,17 @@ export function answerOther(client: Client, scanner: RequestScanner, span: Span)
   const isSkipped = (client.session.slowPath & SLOW_PATH.SKIP) !== 0;
   if (change === null || isSkipped) return answerUnchanged(client, scanner, span);
   return answerChanged(client, scanner, span, change);
+}
+
+/** Replies with the error of the gate. */
+export function deny(client: Client, scanner: RequestScanner, span: Span, denial: Buffer): void {
+  const { session } = client;
+  const isSkipped = (session.slowPath & SLOW_PATH.SKIP) !== 0;
+  session.lastCommand = resolveCommand(span.bytes, scanner);
+  if (isSkipped) client.beginSkip();
+  refuse(client, session.lastCommand, denial);
+  if (isSkipped) endSkipWhenQuiet(client);
+  if ((session.slowPath & SLOW_PATH.CACHING) !== 0) endCaching(client);
 }
 
 // Cold path: only for commands whose replies name keys, in proxies with several databases.
@@ -104,5 +117,13 @@ function rerun(client: Client, command: Buffer): void {
   if (progress === 'parked') client.whenUnparked(() => rerun(client, command));
 }
 
+/** Runs a command that was wrapped in another one, and so has not passed the gate yet. */
+function runUnwrapped(client: Client, scanner: RequestScanner, span: Span): Progress {
+  const denial = authorize(client, scanner, span.bytes);
+  if (denial === null) return run(client, scanner, span);
+  deny(client, scanner, span, denial);
+  return 'done';
+}
+
 /** For commands that contain other commands, or run later. */
-const RUNNER: CommandRunner = { run, rerun };
+const RUNNER: CommandRunner = { run: runUnwrapped, rerun };

@@ -15,6 +15,7 @@ import { runSplit } from '../commands/fan-out/fan-out-commands.ts';
 import { holdIfPaused } from '../forwarding/paused-commands.ts';
 import type { CommandRunner } from '../commands/transactions/peer-transaction.ts';
 import type { Client, Progress, ProxyContext, Span } from '../request/proxy-context.ts';
+import { authorize } from './gate.ts';
 import { runAtServer } from './to-server.ts';
 import { lossReply } from '../backend/loss-reply.ts';
 
@@ -23,6 +24,7 @@ const NOT_UTF8 = errorReply('Invalid sub command');
 const BAD_TIMES = errorReply('invalid redirection times');
 const NO_COMMAND = errorReply('missing forwarded command');
 const NOT_FOR_KEYS = errorReply('ERR UMFORWARD is for commands on keys, outside of transactions');
+const ONLY_DATABASE_0 = errorReply('ERR UMFORWARD is available in database 0 only');
 const WORD = /^[!-~]*$/;
 // The original undermoon reads an unsigned 64-bit number here. More hops than these digits allow are the same as no
 // limit.
@@ -52,6 +54,11 @@ export function runForwarded(
   const routes = routesOf(context);
   if (session.transaction !== null || id < 0 || !isForwarded(id)) {
     client.reply(NOT_FOR_KEYS);
+    return 'done';
+  }
+  const denial = session.database === 0 ? authorize(client, scanner, bytes) : ONLY_DATABASE_0;
+  if (denial !== null) {
+    client.reply(denial);
     return 'done';
   }
   if (holdIfPaused(client, id, span, runner.rerun)) return 'paused';

@@ -14,7 +14,9 @@ export function learnedName(
   const own = wordAt(bytes, scanner, 0);
   // Servers describe subcommands under names with a '|', but no client can use such a name.
   if (own.includes('|')) return null;
-  return container >= 0 ? `${own}|${wordAt(bytes, scanner, 1)}` : own;
+  const name = container >= 0 ? `${own}|${wordAt(bytes, scanner, 1)}` : own;
+  // Servers compare names only up to a zero byte, so this could be an alias of any command, such as SELECT.
+  return name.includes('\0') ? null : name;
 }
 
 /** What is known about a command with this name. Null: no server knows it. Undefined: a server has to be asked. */
@@ -30,12 +32,12 @@ export function knownCommand(
 
 /** Whether the only reason for not knowing the command is that the proxy is in no cluster and has no server to ask. */
 export function isUnservedName(
-  { context, session }: Client,
+  { context }: Client,
   scanner: RequestScanner,
   bytes: Buffer,
   container: number,
 ): boolean {
-  if (context.table.clusterName !== null || !session.isAuthenticated) return false;
+  if (context.table.clusterName !== null) return false;
   const name = learnedName(scanner, bytes, container);
   return name !== null && context.learned.find(name, context.loop.nowMs) === undefined;
 }

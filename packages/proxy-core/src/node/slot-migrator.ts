@@ -9,7 +9,7 @@ import { type TaskEnd, taskEndOf, taskEndsOf } from './migration/task-end.ts';
 import { type MovedSlots, withMovedSlots } from './migration/task-routes.ts';
 import { EMPTY_TABLE, type RoutingTable } from '../routing/routing-table.ts';
 import { runsOf } from '../routing/slot-runs.ts';
-import { RedisControlClient, type RedisCredentials } from './replication/redis-control-client.ts';
+import { RedisControlClient, type ControlCredentials } from './replication/redis-control-client.ts';
 import { Leftovers } from './migration/leftovers.ts';
 import { OldPeers } from './migration/legacy/old-peers.ts';
 import type { MigrationContext, Sweep } from './migration/migration-context.ts';
@@ -23,7 +23,7 @@ import {
 
 export interface SlotMigratorOptions extends ServerAccess {
   /** The login for other proxies that have to take slots. */
-  readonly controlCredentials?: RedisCredentials | null;
+  readonly controlCredentials?: ControlCredentials | null;
   readonly logger: Logger;
   readonly askLoops: (question: LoopQuestion, take: (answer: LoopAnswer) => void) => void;
   /** The servers beside this proxy that should be masters, even without slots. */

@@ -103,6 +103,9 @@ export function resolveOptions(given: ProxyServerOptions): ProxyOptions {
     throw invalid('announceReplicaAddress', 'there is no replicaAddress to announce');
   }
   checkDatabases(table);
+  if (table.allowUnauthenticatedControl && table.controlPassword !== null) {
+    throw invalid('allowUnauthenticatedControl', 'cannot be combined with a control password');
+  }
   // The soft limit is only checked for clients that are paused.
   if (outputSoftBytes !== 0) checkInteger('outputSoftBytes', outputSoftBytes, outputPauseBytes);
   const slowLog = { slowerThanUs: 50_000, entriesMax: 1024, sampleRate: 1000, ...given.slowLog };

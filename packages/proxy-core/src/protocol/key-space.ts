@@ -1,10 +1,11 @@
 import type { Buffer } from 'node:buffer';
+import { RESERVED_KEY_PREFIX } from './reserved-names.ts';
 
 // The servers have one database for clients. The others are key spaces in it: each of their keys has a prefix, which
 // is put before the keys of a command and taken off the keys in its reply.
 
 /** The names of all keys of the databases from 1 on begin with this. */
-export const SPACES_PREFIX = 'undermoon:db:';
+export const SPACES_PREFIX: string = `${RESERVED_KEY_PREFIX}db:`;
 
 /** The options that say which databases there are. */
 export interface DatabaseOptions {

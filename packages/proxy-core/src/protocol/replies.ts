@@ -40,7 +40,6 @@ export const REPLY_SLOT_DOWN: Buffer = bytesOf('-CLUSTERDOWN Hash slot not serve
 export const REPLY_NOT_PERMITTED: Buffer = bytesOf(
   '-CLUSTERDOWN Hash slot not served: this proxy does not know whether it still owns it',
 );
-export const REPLY_NOAUTH: Buffer = bytesOf('-NOAUTH Authentication required.');
 export const REPLY_MAX_CLIENTS: Buffer = bytesOf('-ERR max number of clients reached');
 export const REPLY_SYNTAX: Buffer = bytesOf('-ERR syntax error');
 

@@ -4,6 +4,8 @@ import { RequestScanner } from '@undermoon/resp';
 import type { Logger } from '@undermoon/runtime';
 import type { PortKind } from '../routing/connection-label.ts';
 import { DeniedLogins } from '../auth/denied-logins.ts';
+import { getInitialPrincipal } from '../auth/principal.ts';
+import { getPeerLogins } from '../auth/proxy-logins.ts';
 import { awaitedSlots, type SlotMarks } from '../routing/held-slots.ts';
 import type { PortAddresses } from '../routing/port-addresses.ts';
 import { EMPTY_TABLE, type RoutingTable } from '../routing/routing-table.ts';
@@ -286,7 +288,7 @@ export class ServingLoop {
       lane: this.#acceptedCount++,
       port,
       createdMs: this.#contexts.cluster.loop.nowMs - ageMs,
-      needsPassword: this.#options.passwords.all !== null,
+      principal: getInitialPrincipal(this.#options),
     });
   }
 
@@ -404,14 +406,10 @@ function serverEndpointOf(
   };
 }
 
-/**
- * To another proxy this one is a client, so it needs the password of clients. While that changes, the other one may
- * know only one of several.
- */
-function peerEndpointOf({ passwords, activeRedirection }: ProxyOptions): BackendEndpoint {
-  const logins = () => (passwords.all ?? []).map((password) => ({ username: null, password }));
+function peerEndpointOf(options: ProxyOptions): BackendEndpoint {
+  const logins = () => getPeerLogins(options);
   // Two proxies that follow redirections for each other could wait for each other.
-  const request = activeRedirection ? REDIRECT_COMMAND : null;
+  const request = options.activeRedirection ? REDIRECT_COMMAND : null;
   return { socketPath: null, logins, isPeer: true, request, runOf: null };
 }
 

@@ -1,11 +1,12 @@
+import { hasPermissions, PERMISSION, type Principal } from '../auth/principal.ts';
 import type { PortKind } from '../routing/connection-label.ts';
 import type { Subscriptions } from './subscriptions.ts';
 import type { Transaction } from './transaction.ts';
 
 /** Reasons why the fast path must not run a session's commands. They are bits of `Session.slowPath`. */
 export const SLOW_PATH = {
-  /** The client has not given the password yet. */
-  PASSWORD: 1,
+  /** The principal may not run every data command, so each one has to pass the gate. */
+  AUTHORIZE: 1,
   /** Commands are being queued for EXEC. */
   TRANSACTION: 2,
   /** Keys are watched, so commands for their server go over the connection that watches them. */
@@ -31,7 +32,7 @@ export interface SessionFacts {
   readonly protocol: 2 | 3;
   readonly isReadonly: boolean;
   readonly isRedirected: boolean;
-  readonly isController: boolean;
+  readonly principal: Principal;
   readonly isNoEvict: boolean;
   readonly isNoTouch: boolean;
   readonly isToldMoves: boolean;
@@ -53,7 +54,7 @@ export class Session {
   readonly port: PortKind;
   protocol: 2 | 3 = 2;
   /** Bits of `SLOW_PATH`. 0: the fast path may run its commands. */
-  slowPath: number;
+  slowPath = 0;
   isReadonly = false;
   isNoEvict = false;
   isNoTouch = false;
@@ -71,8 +72,6 @@ export class Session {
   isPeerLink = false;
   /** Whether it is another proxy. It is told where keys are, even where clients never are. */
   isRedirected = false;
-  /** Whether it may give the proxy orders. */
-  isController = false;
   /** Whether it gets the commands of all clients, after MONITOR. */
   isMonitor = false;
   /** The id of its last command; negative: there was none, or the proxy does not know its name. */
@@ -80,30 +79,38 @@ export class Session {
   name = '';
   libraryName = '';
   libraryVersion = '';
-  readonly #needsPassword: boolean;
   #notifications: Buffer[] | null = null;
+  #principal: Principal;
+  readonly #initialPrincipal: Principal;
 
   constructor(options: {
     readonly id: number;
     readonly lane: number;
     readonly createdMs: number;
     readonly port: PortKind;
-    readonly needsPassword: boolean;
+    readonly principal: Principal;
   }) {
     this.id = options.id;
     this.lane = options.lane;
     this.createdMs = options.createdMs;
     this.port = options.port;
-    this.#needsPassword = options.needsPassword;
-    this.slowPath = options.needsPassword ? SLOW_PATH.PASSWORD : 0;
+    this.#initialPrincipal = options.principal;
+    this.#principal = options.principal;
+    this.logIn(options.principal);
+  }
+
+  get principal(): Principal {
+    return this.#principal;
   }
 
   get isAuthenticated(): boolean {
-    return (this.slowPath & SLOW_PATH.PASSWORD) === 0;
+    return this.#principal.user !== null;
   }
 
-  logIn(): void {
-    this.slowPath &= ~SLOW_PATH.PASSWORD;
+  logIn(principal: Principal): void {
+    this.#principal = principal;
+    if (hasPermissions(principal, PERMISSION.DATA)) this.slowPath &= ~SLOW_PATH.AUTHORIZE;
+    else this.slowPath |= SLOW_PATH.AUTHORIZE;
   }
 
   beginTransaction(transaction: Transaction): void {
@@ -151,17 +158,17 @@ export class Session {
 
   /** Only valid if `isPlain`. */
   facts(): SessionFacts {
-    const { protocol, isReadonly, isRedirected, isController, isNoEvict, isNoTouch } = this;
+    const { protocol, isReadonly, isRedirected, principal, isNoEvict, isNoTouch } = this;
     const { isToldMoves, database, keyPrefix, lastCommand } = this;
     const { name, libraryName, libraryVersion } = this;
-    const modes = { protocol, isReadonly, isRedirected, isController, isNoEvict, isNoTouch };
+    const modes = { protocol, isReadonly, isRedirected, principal, isNoEvict, isNoTouch };
     const place = { isToldMoves, database, keyPrefix };
     return { ...modes, ...place, lastCommand, name, libraryName, libraryVersion };
   }
 
   /** Gives a new session the state of another one. */
-  restore(facts: SessionFacts): void {
-    this.logIn();
+  restore({ principal, ...facts }: SessionFacts): void {
+    this.logIn(principal);
     Object.assign(this, facts);
     if (facts.isReadonly) this.slowPath |= SLOW_PATH.READONLY;
     this.select(facts.database, facts.keyPrefix);
@@ -180,13 +187,12 @@ export class Session {
     this.endTransaction();
     this.select(0, '');
     this.protocol = 2;
-    if (this.#needsPassword) this.slowPath |= SLOW_PATH.PASSWORD;
+    this.logIn(this.#initialPrincipal);
     this.slowPath &= ~SLOW_PATH.SKIP;
     this.isNoEvict = false;
     this.isNoTouch = false;
     this.isToldMoves = false;
     this.isMonitor = false;
-    this.isController = false;
     this.name = '';
     this.isPeerLink = false;
   }

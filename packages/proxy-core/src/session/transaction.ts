@@ -61,6 +61,8 @@ export class Transaction {
   isWriting = false;
   /** Whether some command needs the master of its keys. */
   needsMaster = false;
+  /** The permissions that the queued commands require. */
+  permissions = 0;
   readonly locals: QueuedLocal[] = [];
   /** How the values in its commands are compressed; undefined: there are no values. */
   compression: Compression | null | undefined = undefined;

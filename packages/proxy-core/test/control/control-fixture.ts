@@ -79,7 +79,7 @@ export function askControl(
   const args = words.map((word) => Buffer.from(word));
   control.execute(
     args,
-    { protocol, isPlain: false, isReplicaPort: false, isAuthenticated: true, fromServers: [] },
+    { protocol, isPlain: false, isReplicaPort: false, fromServers: [] },
     writer,
   );
   return writer.take().toString();

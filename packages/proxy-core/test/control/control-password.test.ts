@@ -1,12 +1,13 @@
 // A proxy that takes orders from those only who have its control password.
 import { RawClient } from '@undermoon/testkit';
 import { expect, test } from 'vitest';
+import type { ProxyServerOptions } from '../../src/index.ts';
 import { createProxyServer } from '../program-proxy.ts';
 import { wordOf } from '../plain-fixture.ts';
 
 const PASSWORD = 'for orders';
 
-async function start(options: { password?: string; controlPassword?: string }) {
+async function start(options: ProxyServerOptions) {
   const proxy = createProxyServer({ address: '127.0.0.1:0', ...options });
   await proxy.listen();
   const client = await RawClient.connect(proxy.address);
@@ -40,10 +41,27 @@ test.each([1, 2])('clients may ask but not order, with password or not: %i', asy
   await stop();
 });
 
-test('whoever gives one where none is wanted is no client without the password', async () => {
+test('without a control password, admin commands require the client password', async () => {
   const { ask, stop } = await start({ password: 'for clients' });
-  expect(await ask('AUTH', 'undermoon', 'x')).toBe('OK');
+  expect(await ask('AUTH', 'undermoon', 'x')).toMatch(/^WRONGPASS/);
+  expect(await ask(...ORDER)).toMatch(/^NOAUTH/);
+  expect(await ask('UMCTL', 'GETEPOCH')).toMatch(/^NOAUTH/);
+  expect(await ask('AUTH', 'undermoon', 'for clients')).toBe('OK');
   expect(await ask(...ORDER)).toBe('OK');
-  expect(await ask('PING')).toMatch(/^NOAUTH/);
   await stop();
+});
+
+test('allowUnauthenticatedControl admits admin commands, but no data commands', async () => {
+  const { ask, stop } = await start({ password: 'for clients', allowUnauthenticatedControl: true });
+  expect(await ask(...ORDER)).toBe('OK');
+  expect(await ask('AUTH', 'undermoon', 'x')).toBe('OK');
+  expect(await ask('UMCTL', 'GETEPOCH')).toBe('1');
+  expect(await ask('PING')).toMatch(/^NOAUTH/);
+  expect(await ask('UMCTL', 'TRANSACTION', 'x')).toMatch(/^NOAUTH/);
+  await stop();
+});
+
+test('allowUnauthenticatedControl cannot be combined with a control password', () => {
+  const options = { controlPassword: PASSWORD, allowUnauthenticatedControl: true };
+  expect(() => createProxyServer(options)).toThrow(/cannot be combined/);
 });

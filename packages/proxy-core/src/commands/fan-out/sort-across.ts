@@ -6,6 +6,7 @@ import { elementsOf, textIn } from '../../protocol/split-command.ts';
 import { keyInSlotOf } from './key-in-slot.ts';
 import { parseSort, placeOf, sortElements, type SortRequest } from './sort-elements.ts';
 import { errorReply, REPLY_OK, REPLY_SYNTAX, isError } from '../../protocol/replies.ts';
+import { isReservedKey } from '../../protocol/reserved-names.ts';
 import type { Client } from '../../request/proxy-context.ts';
 import { written } from '../../request/encode-reply.ts';
 import { answerWith, ask } from './ask-server.ts';
@@ -94,6 +95,8 @@ async function lookUp(
       const place = placeOf(pattern, element);
       if (place === null) return null;
       const { key, field } = place;
+      // In other databases the pattern has their prefix, which an element cannot escape.
+      if (client.session.database === 0 && isReservedKey(key, 0, key.length)) return null;
       const reply = await ask(client, key, field === null ? ['GET', key] : ['HGET', key, field]);
       if (!isError(reply)) return isNull(reply) ? null : textIn(reply);
       return reply.toString('latin1', 0, 11) === '-WRONGTYPE ' ? null : new Failure(reply);

@@ -8,7 +8,7 @@ import {
   REPLY_OK,
   REPLY_SYNTAX,
 } from '../../protocol/replies.ts';
-import { CONTROL_USER, secretEquals } from '../../auth/secret.ts';
+import { authenticate, DEFAULT_USER } from '../../auth/principal.ts';
 import { noteDenied } from './acl-log.ts';
 import { BAD_CLIENT_NAME, isPrintableWord } from './client-command.ts';
 import type { AnsweredClient } from '../../request/proxy-context.ts';
@@ -24,8 +24,7 @@ const HELLO_NOAUTH =
   'HELLO <proto> AUTH <user> <pass> option can be used to authenticate the client and ' +
   'select the RESP protocol version at the same time';
 
-const DEFAULT_USER = Buffer.from('default');
-const CONTROLLER = Buffer.from(CONTROL_USER);
+const USER_BYTES_MAX = 256;
 const EMPTY = Buffer.alloc(0);
 
 interface Credentials {
@@ -46,7 +45,7 @@ export function auth(client: AnsweredClient, args: readonly Buffer[]): void {
   else if (second === undefined && client.context.options.passwords.all === null) {
     client.reply(errorReply(NO_PASSWORD));
   } else {
-    const user = second === undefined ? DEFAULT_USER : first;
+    const user = second === undefined ? Buffer.from(DEFAULT_USER) : first;
     const isKnown = logIn(client, args[0], { user, password: second ?? first });
     client.reply(isKnown ? REPLY_OK : errorReply(WRONG_PASSWORD));
   }
@@ -76,30 +75,12 @@ function logIn(
   command: Buffer | undefined,
   credentials: Credentials,
 ): boolean {
-  const { passwords, controlPassword } = client.context.options;
-  if (credentials.user.equals(CONTROLLER)) {
-    // Without a control password everybody may give orders, so there is nothing to gain.
-    if (controlPassword === null) return true;
-    if (secretEquals(credentials.password, controlPassword)) {
-      client.session.isController = true;
-      client.session.logIn();
-      return true;
-    }
-    noteDenied(client, command, credentials.user);
-    return false;
-  }
-  // As in Redis, the default user accepts any password if it has none.
-  const isKnown =
-    credentials.user.equals(DEFAULT_USER) &&
-    (passwords.all === null || isOneOf(credentials.password, passwords.all));
-  if (isKnown) client.session.logIn();
-  else noteDenied(client, command, credentials.user);
-  return isKnown;
-}
-
-/** Compares with all of them, so that the time does not tell which one it was. */
-function isOneOf(given: Buffer, passwords: readonly string[]): boolean {
-  return passwords.filter((password) => secretEquals(given, password)).length > 0;
+  const { context, session } = client;
+  const user = credentials.user.toString('latin1', 0, USER_BYTES_MAX);
+  const principal = authenticate(context.options, session.principal, user, credentials.password);
+  if (principal === null) noteDenied(client, command, credentials.user);
+  else session.logIn(principal);
+  return principal !== null;
 }
 
 function greet(client: AnsweredClient, request: HelloRequest): void {

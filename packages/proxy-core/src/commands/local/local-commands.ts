@@ -21,7 +21,6 @@ type Handler = (client: AnsweredClient, args: readonly Buffer[]) => void;
 
 const BEYOND_INT32 = 'ERR value is out of range, value must between -2147483648 and 2147483647';
 const EMPTY = Buffer.alloc(0);
-const OPEN_COMMANDS: ReadonlySet<string> = new Set(['auth', 'hello', 'quit', 'reset', 'umctl']);
 
 /** What these answer is made of the command table. For PUBSUB it is the text of Redis, because nothing is left out. */
 const HELPS: ReadonlySet<string> = new Set(
@@ -50,11 +49,6 @@ const HANDLERS: ReadonlyMap<string, Handler> = new Map<string, Handler>([
   ['time', time],
   ['replconf', replconf],
 ]);
-
-/** Whether a command works before AUTH. Coordinators and other proxies send UMCTL without a password. */
-export function isAllowedWithoutPassword(name: string): boolean {
-  return OPEN_COMMANDS.has(name);
-}
 
 /**
  * Answers a command that never goes to a Redis server. `name` is in lower case, and the number of words was checked.

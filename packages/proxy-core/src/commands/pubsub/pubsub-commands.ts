@@ -9,13 +9,7 @@ import {
   SLOTS_DIFFER,
 } from '@undermoon/commands';
 import type { RequestScanner } from '@undermoon/resp';
-import {
-  errorReply,
-  REPLY_CROSSSLOT,
-  REPLY_NOAUTH,
-  REPLY_OK,
-  REPLY_SLOT_DOWN,
-} from '../../protocol/replies.ts';
+import { errorReply, REPLY_CROSSSLOT, REPLY_OK, REPLY_SLOT_DOWN } from '../../protocol/replies.ts';
 import type { TopicKind } from '../../session/subscriptions.ts';
 import type { Client, Span } from '../../request/proxy-context.ts';
 import { publish, publishForPeer, publishSharded } from './publish-command.ts';
@@ -121,8 +115,7 @@ export function takePeerCommand(client: Client, scanner: RequestScanner, { bytes
   if (!isLink && !isPublish) return false;
   const wordAt = (index: number): Buffer =>
     Buffer.from(bytes.subarray(scanner.argStart[index], scanner.argEnd[index]));
-  if (!client.session.isAuthenticated) client.reply(REPLY_NOAUTH);
-  else if (isPublish) publishForPeer(client, wordAt(3), wordAt(4));
+  if (isPublish) publishForPeer(client, wordAt(3), wordAt(4));
   else if (client.session.subscriptions !== null) client.reply(LINK_IN_USE);
   else {
     client.session.isPeerLink = true;

@@ -1,4 +1,6 @@
-import { scanReply } from '@undermoon/resp';
+import { resolveCommand } from '@undermoon/commands';
+import { encodeCommand, scanReply } from '@undermoon/resp';
+import { findDenial, getRequiredPermissions } from '../../auth/authorize.ts';
 import { decodeReply } from '../../protocol/compressed-arguments.ts';
 import { parseSubscriptionWord } from '../pubsub/pubsub-frames.ts';
 import { type Redirection, redirectionOf } from '../../routing/read-redirection.ts';
@@ -246,9 +248,18 @@ export async function composeReply(
     const run = (inner: AnsweredClient): void => {
       if (!answerUnsubscribe(client, inner, name, args)) answerCommand(inner, name, args);
     };
-    answers.push(refusal ?? (await capturedReply(client, run)));
+    answers.push(refusal ?? reauthorize(client, args) ?? (await capturedReply(client, run)));
   }
   return assembled(client, transaction, reply, answers);
+}
+
+/** A queued AUTH changes the principal in the middle of EXEC, so each local command is authorized when it runs. */
+function reauthorize({ context, session }: Client, args: readonly Buffer[]): Buffer | null {
+  const { secondScanner: frame } = context;
+  const bytes = encodeCommand(args);
+  frame.scan(bytes, 0, bytes.length);
+  const required = getRequiredPermissions(resolveCommand(bytes, frame), bytes, frame);
+  return findDenial(session.principal, required);
 }
 
 /**

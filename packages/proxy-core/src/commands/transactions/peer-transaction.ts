@@ -7,7 +7,7 @@ import {
   PackedCommands,
 } from '../../session/packed-transaction.ts';
 import { redirectionOf } from '../../routing/read-redirection.ts';
-import { errorReply, execAbortReply, movedReply, REPLY_NOAUTH } from '../../protocol/replies.ts';
+import { errorReply, execAbortReply, movedReply } from '../../protocol/replies.ts';
 import { peerTargetOf } from '../../routing/routing-table.ts';
 import { Transaction } from '../../session/transaction.ts';
 import { holdIfPaused, type Rerun } from '../../forwarding/paused-commands.ts';
@@ -15,6 +15,7 @@ import type { Client, Progress, Span } from '../../request/proxy-context.ts';
 import { abandon, exec, isRunAtOnce, limitsOf, maySplit } from './transaction-commands.ts';
 
 const NO_COMMANDS = errorReply('ERR UMCTL TRANSACTION without commands');
+const ONLY_DATABASE_0 = errorReply('ERR UMCTL TRANSACTION is available in database 0 only');
 const FOR_SERVERS = errorReply('ERR UMCTL TRANSACTION is for commands that servers execute');
 
 /** A command with more words or bytes than this is queued over several turns of the event loop. */
@@ -28,6 +29,7 @@ const ITEMS_PER_TURN = 1000;
 
 /** How to run a command, now or after a pause. */
 export interface CommandRunner {
+  /** Authorizes and runs a command that was wrapped in another one. */
   readonly run: (client: Client, scanner: RequestScanner, span: Span) => Progress;
   readonly rerun: Rerun;
 }
@@ -130,8 +132,7 @@ function execQueued(client: Client, commands: PackedCommands, runner: CommandRun
 }
 
 function refusalOf({ session }: Client, { argc }: RequestScanner): Buffer | null {
-  // Other UMCTL commands need no password, but this one runs commands of clients.
-  if (!session.isAuthenticated) return REPLY_NOAUTH;
+  if (session.database !== 0) return ONLY_DATABASE_0;
   return argc < 3 ? NO_COMMANDS : null;
 }
 

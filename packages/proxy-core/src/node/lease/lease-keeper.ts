@@ -21,6 +21,7 @@ import {
 } from '../replication/witness.ts';
 import { EMPTY_TABLE, type RoutingTable } from '../../routing/routing-table.ts';
 import { ProxyCalls } from '../replication/proxy-calls.ts';
+import type { ControlCredentials } from '../replication/redis-control-client.ts';
 import type { TakeoverView } from '../replication/takeover-runner.ts';
 import type { ReplicationStatus } from '../replication/replication-runner.ts';
 
@@ -34,6 +35,7 @@ export interface LeaseKeeperOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly announceAddress: NodeAddress;
+  readonly controlCredentials: ControlCredentials | null;
   readonly permitUntil: Float64Array;
   readonly statuses: () => readonly ReplicationStatus[];
 }
@@ -236,7 +238,11 @@ export class LeaseKeeper {
   ): Promise<readonly Witness[]> {
     const { leaseMs, epoch } = this.#state;
     if (this.#isStopped || leaseMs === 0) return [];
-    this.#calls ??= new ProxyCalls(this.#options.clock, leaseMs / 4);
+    this.#calls ??= new ProxyCalls(
+      this.#options.clock,
+      leaseMs / 4,
+      this.#options.controlCredentials,
+    );
     const calls = this.#calls;
     const words = ['UMCTL', 'WITNESS', this.#table.clusterName ?? '', `${epoch}`];
     const askedAt = this.#now();

@@ -3,7 +3,7 @@ import type { SharedSource } from '@undermoon/migration';
 import type { RespValue } from '@undermoon/resp';
 import type { Logger } from '@undermoon/runtime';
 import type { SlotRanges } from '@undermoon/slots';
-import type { RedisCredentials } from '../replication/redis-control-client.ts';
+import type { ControlCredentials } from '../replication/redis-control-client.ts';
 import type { TaskEnd } from './task-end.ts';
 import type { RecordStore, ServerAccess } from './record-store.ts';
 
@@ -24,7 +24,7 @@ export interface Sweep {
 export interface MigrationContext extends ServerAccess {
   readonly logger: Logger;
   /** The login for other proxies that have to take slots. */
-  readonly controlCredentials?: RedisCredentials | null;
+  readonly controlCredentials?: ControlCredentials | null;
   /** Whether this server should have a replica. */
   hasReplica(server: NodeAddress): boolean;
   /** The proxies beside the replicas of this server. */

@@ -63,7 +63,8 @@ export class MigrationSource {
     this.#peer = new RedisControlClient({
       ...context,
       address: end.meta.dstProxyAddress,
-      credentials: context.controlCredentials ?? null,
+      credentials: null,
+      logins: context.controlCredentials,
       onDown: () => undefined,
     });
     const { state, effects } = beginSource(isOwner);

@@ -1,17 +1,19 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { type RespValue, textOf } from '@undermoon/resp';
 import type { CancelTimer } from '@undermoon/runtime';
-import type { ClientPasswords } from '../../auth/passwords.ts';
 import { copyReportOf, type CopyReport } from './replication-info.ts';
-import { RedisControlClient, type RedisControlClientOptions } from './redis-control-client.ts';
+import {
+  type ControlCredentials,
+  RedisControlClient,
+  type RedisControlClientOptions,
+} from './redis-control-client.ts';
 
 export interface PartnerLinkOptions extends Pick<
   RedisControlClientOptions,
   'clock' | 'connectTimeoutMs' | 'commandTimeoutMs'
 > {
   readonly checkIntervalMs: number;
-  /** Those that other proxies want from proxies that ask for secrets. */
-  readonly peerPasswords: ClientPasswords;
+  readonly controlCredentials?: ControlCredentials | null;
 }
 
 /** How often to ask while no complete copy is known. */
@@ -43,12 +45,11 @@ export class PartnerLink {
   #cancelTimer: CancelTimer = () => undefined;
 
   constructor(proxy: NodeAddress, options: PartnerLinkOptions) {
-    const { clock, connectTimeoutMs, commandTimeoutMs } = options;
+    const { clock, connectTimeoutMs, commandTimeoutMs, controlCredentials: logins } = options;
     this.proxy = proxy;
     this.#options = options;
-    // It does not log in: most UMCTL commands need no password, and a proxy without one refuses any.
     const timeouts = { connectTimeoutMs, commandTimeoutMs };
-    this.#client = new RedisControlClient({ address: proxy, clock, ...timeouts });
+    this.#client = new RedisControlClient({ address: proxy, clock, logins, ...timeouts });
   }
 
   /**
@@ -81,10 +82,6 @@ export class PartnerLink {
 
   /** Asks with UMCTL REPLUSER how this replica logs in to its master. */
   async userFor(master: NodeAddress, replica: NodeAddress): Promise<UserWord> {
-    for (const password of this.#options.peerPasswords.all ?? []) {
-      const answer = await this.#request(['AUTH', password]);
-      if (answer?.type !== 'error') break;
-    }
     const reply = await this.#request(['UMCTL', 'REPLUSER', master, replica]);
     if (reply === null) return { kind: 'later' };
     if (reply.type === 'error') {

@@ -2,9 +2,9 @@ import type { NodeAddress } from '@undermoon/cluster-meta';
 import type { RespValue } from '@undermoon/resp';
 import type { Clock } from '@undermoon/runtime';
 import {
+  type ControlCredentials,
   RedisControlClient,
   type RedisControlClientOptions,
-  type RedisCredentials,
 } from './redis-control-client.ts';
 
 /** The result of a call to another proxy. `gone`: its host refuses connections, so the process is dead. */
@@ -16,12 +16,11 @@ export class ProxyCalls {
   readonly #clients = new Map<NodeAddress, RedisControlClient>();
 
   /**
-   * `timeoutMs`: for the connection, and for each answer. `credentials`: for proxies that accept orders only after a
-   * login.
+   * `timeoutMs`: for the connection, and for each answer. `logins`: for proxies that require authentication.
    */
-  constructor(clock: Clock, timeoutMs: number, credentials: RedisCredentials | null = null) {
+  constructor(clock: Clock, timeoutMs: number, logins: ControlCredentials | null = null) {
     const timeouts = { connectTimeoutMs: timeoutMs, commandTimeoutMs: timeoutMs };
-    this.#options = { clock, credentials, ...timeouts };
+    this.#options = { clock, logins, ...timeouts };
   }
 
   /** The promise never rejects. */

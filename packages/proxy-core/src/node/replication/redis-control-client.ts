@@ -18,6 +18,9 @@ export type ControlFailure =
 
 export type { RedisCredentials };
 
+/** Returns the logins to try at another proxy. They can change at run time. */
+export type ControlCredentials = () => readonly RedisCredentials[];
+
 export interface RedisControlClientOptions {
   readonly address: NodeAddress;
   readonly clock: Clock;
@@ -26,6 +29,11 @@ export interface RedisControlClientOptions {
   /** It is called when a reply is late, long before the connection is given up, because the server may only be busy. */
   readonly slow?: { readonly afterMs: number; readonly onSlow: () => void };
   readonly credentials?: RedisCredentials | null | undefined;
+  /**
+   * For connections to proxies. A failed login is tolerated, because the other proxy may not need one. A command that
+   * gets NOAUTH fails with `AUTH_REFUSED`, and the next call logs in again.
+   */
+  readonly logins?: ControlCredentials | null | undefined;
   /** It is called when a connection that was ready is lost, but not after `destroy`. */
   readonly onDown?: () => void;
 }
@@ -82,16 +90,19 @@ export class RedisControlClient {
     if (this.#isDestroyed) return refuse('NOT_CONNECTED', 'closed by the proxy');
     const opened = await this.#open();
     if (!opened.ok) return opened;
-    const { credentials = null } = this.#options;
+    const { credentials = null, logins = null } = this.#options;
+    if (logins !== null) return this.#tryLogins(logins());
     if (credentials === null) return accept(null);
-    const { username, password } = credentials;
-    const reply = await this.request(
-      username === null ? ['AUTH', password] : ['AUTH', username, password],
-    );
+    const reply = await this.request(buildAuthCommand(credentials));
     if (!reply.ok) return reply;
     if (reply.value.type !== 'error') return accept(null);
     this.#drop('AUTH_REFUSED', 'the server refused AUTH', false);
     return refuse('AUTH_REFUSED', reply.value.value);
+  }
+
+  async #tryLogins(logins: readonly RedisCredentials[]): Promise<Outcome<null, ControlFailure>> {
+    const replies = await Promise.all(logins.map((login) => this.request(buildAuthCommand(login))));
+    return replies.find((reply) => !reply.ok) ?? accept(null);
   }
 
   /** Sends one command. Resolves with the reply, or with the reason why there is none. It never rejects. */
@@ -160,6 +171,10 @@ export class RedisControlClient {
     try {
       this.#decoder.push(bytes);
       for (let reply = this.#decoder.next(); reply !== undefined; reply = this.#decoder.next()) {
+        if (this.#options.logins && reply.type === 'error' && reply.value.startsWith('NOAUTH')) {
+          this.#drop('AUTH_REFUSED', reply.value, true);
+          return;
+        }
         const command = this.#pending.shift();
         if (command === undefined) {
           this.#drop('CONNECTION_LOST', 'a reply came that nobody asked for', true);
@@ -186,4 +201,8 @@ export class RedisControlClient {
     socket?.destroy();
     if (socket !== null && isReported) this.#options.onDown?.();
   }
+}
+
+function buildAuthCommand({ username, password }: RedisCredentials): readonly string[] {
+  return username === null ? ['AUTH', password] : ['AUTH', username, password];
 }

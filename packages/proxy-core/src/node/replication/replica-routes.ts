@@ -10,7 +10,7 @@ import {
 } from '../../routing/replica-slots.ts';
 import { masterOf } from './replication.ts';
 import { EMPTY_TABLE, type ReplicaSlots, type RoutingTable } from '../../routing/routing-table.ts';
-import { RedisControlClient } from './redis-control-client.ts';
+import { type ControlCredentials, RedisControlClient } from './redis-control-client.ts';
 
 const ASK = ['UMCTL', 'NODESLOTS'] as const;
 
@@ -24,6 +24,7 @@ export interface ReplicaRoutesOptions {
    */
   readonly retryMinMs: number;
   readonly checkIntervalMs: number;
+  readonly controlCredentials?: ControlCredentials | null;
   /** Gets the routing table with the copies that can be read. */
   readonly onTable: (table: RoutingTable) => void;
 }
@@ -159,12 +160,12 @@ class SlotsAsker {
     options: ReplicaRoutesOptions,
     onSaid: (said: NodeSlots) => void,
   ) {
-    const { clock, connectTimeoutMs, commandTimeoutMs } = options;
+    const { clock, connectTimeoutMs, commandTimeoutMs, controlCredentials: logins } = options;
     this.#options = options;
     this.#onSaid = onSaid;
     this.#retryMs = options.retryMinMs;
     const timeouts = { connectTimeoutMs, commandTimeoutMs };
-    this.#client = new RedisControlClient({ address: proxy, clock, ...timeouts });
+    this.#client = new RedisControlClient({ address: proxy, clock, logins, ...timeouts });
   }
 
   /** The metadata or the roles have changed, so the proxy has to be asked again. */

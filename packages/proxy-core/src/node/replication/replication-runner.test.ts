@@ -39,7 +39,6 @@ function runnerWith(options: Partial<ReplicationRunnerOptions> = {}): {
     commandTimeoutMs: 1000,
     retryMinMs: 10,
     credentials: null,
-    peerPasswords: { all: null },
     isWatched: () => true,
     isAlone: () => false,
     ackWaitMs: () => null,

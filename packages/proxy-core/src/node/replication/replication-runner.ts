@@ -26,7 +26,6 @@ import {
   type ControlFailure,
   type RedisCredentials,
 } from './redis-control-client.ts';
-import type { ClientPasswords } from '../../auth/passwords.ts';
 import { type ServerContents, UNKNOWN_CONTENTS } from './history.ts';
 import { contentsOf } from './server-facts.ts';
 import { ServerMemory, type ServerMemoryOptions } from './server-memory.ts';
@@ -40,8 +39,6 @@ export interface ReplicationRunnerOptions extends ServerMemoryOptions, RoleHando
   /** How long to wait after the first failure. The time doubles up to `checkIntervalMs`. */
   readonly retryMinMs: number;
   readonly credentials: RedisCredentials | null;
-  /** Those that other proxies want from proxies that ask for secrets. */
-  readonly peerPasswords: ClientPasswords;
   /** The result of `replicas` has changed. */
   readonly onReplicas?: () => void;
 }

@@ -3,14 +3,14 @@ import type { Clock, Logger } from '@undermoon/runtime';
 import { isMasterBy } from './replication-info.ts';
 import { isFollowing, masterOf, type ObservedRole } from './replication.ts';
 import type { PartnerLink } from './partner-link.ts';
-import type { RedisControlClient, RedisCredentials } from './redis-control-client.ts';
+import type { RedisControlClient, ControlCredentials } from './redis-control-client.ts';
 import { TakeoverRunner, type TakeoverView } from './takeover-runner.ts';
 
 export interface RoleHandoverOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   /** The login for other proxies that have to give up a master. */
-  readonly controlCredentials?: RedisCredentials | null;
+  readonly controlCredentials?: ControlCredentials | null;
   /** The facts that a takeover depends on. */
   readonly view: () => TakeoverView;
   /** `isAwaited` has changed. */

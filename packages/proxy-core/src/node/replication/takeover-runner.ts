@@ -10,7 +10,7 @@ import {
 } from './takeover.ts';
 import { isKnownToHalf, witnessOf } from './witness.ts';
 import { ProxyCalls } from './proxy-calls.ts';
-import type { RedisControlClient, RedisCredentials } from './redis-control-client.ts';
+import type { RedisControlClient, ControlCredentials } from './redis-control-client.ts';
 
 /** What a takeover has to know about the cluster. */
 export interface TakeoverView {
@@ -25,7 +25,7 @@ export interface TakeoverView {
 export interface TakeoverParts {
   readonly clock: Clock;
   readonly logger: Logger;
-  readonly controlCredentials?: RedisCredentials | null;
+  readonly controlCredentials?: ControlCredentials | null;
   readonly view: () => TakeoverView;
   /** The connection to the replica that is to become the master. */
   readonly client: RedisControlClient;

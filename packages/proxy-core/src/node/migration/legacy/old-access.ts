@@ -4,16 +4,20 @@ import { hasSlot, keySlot, type SlotRanges } from '@undermoon/slots';
 import { unexplained } from './old-protocol.ts';
 import type { TaskEnd } from '../task-end.ts';
 import type { MoveRecord } from '../task-record.ts';
-import { RedisControlClient } from '../../replication/redis-control-client.ts';
+import {
+  type ControlCredentials,
+  RedisControlClient,
+} from '../../replication/redis-control-client.ts';
 import type { ServerAccess } from '../record-store.ts';
 
-/** Asks a proxy what it tells without a login. Null: there was no answer. */
+/** Sends UMCTL to a proxy. Null: there was no answer. */
 export async function askProxy(
-  access: ServerAccess,
+  access: ServerAccess & { readonly controlCredentials?: ControlCredentials | null },
   address: NodeAddress,
   words: readonly string[],
 ): Promise<RespValue | null> {
-  const client = new RedisControlClient({ ...access, address, credentials: null });
+  const logins = access.controlCredentials;
+  const client = new RedisControlClient({ ...access, address, credentials: null, logins });
   const reply = await client.call(['UMCTL', ...words]);
   client.destroy();
   return reply.ok ? reply.value : null;

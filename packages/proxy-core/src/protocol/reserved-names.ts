@@ -1,0 +1,24 @@
+import { MARK_CHANNEL_PREFIX } from '@undermoon/migration';
+
+/** The prefix of all keys that proxies create: emulated databases, temporary keys and migration state. */
+export const RESERVED_KEY_PREFIX = 'undermoon:';
+/** The prefix of the channels that mark positions in a replication stream. */
+export const RESERVED_CHANNEL_PREFIX: string = MARK_CHANNEL_PREFIX;
+
+/** Checks whether `bytes[start, end)` is the name of an internal key. */
+export function isReservedKey(bytes: Uint8Array, start: number, end: number): boolean {
+  return startsWith(RESERVED_KEY_PREFIX, bytes, start, end);
+}
+
+/** Checks whether `bytes[start, end)` is the name of an internal channel. */
+export function isReservedChannel(bytes: Uint8Array, start: number, end: number): boolean {
+  return startsWith(RESERVED_CHANNEL_PREFIX, bytes, start, end);
+}
+
+function startsWith(prefix: string, bytes: Uint8Array, start: number, end: number): boolean {
+  if (end - start < prefix.length) return false;
+  for (let i = 0; i < prefix.length; i++) {
+    if (bytes[start + i] !== prefix.charCodeAt(i)) return false;
+  }
+  return true;
+}

@@ -1,0 +1,351 @@
+// Sends every command of the command table down every route, as every kind of principal.
+import { COMMAND_ARITY, COMMAND_NAMES } from '@undermoon/commands';
+import { encodeCommand, type RespValue } from '@undermoon/resp';
+import { RawClient, type RedisServer, startRedis } from '@undermoon/testkit';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import type { ProxyServer } from '../../src/index.ts';
+import { ALL_SLOTS, PATIENT, setCluster } from '../fixture.ts';
+import { createProxyServer } from '../program-proxy.ts';
+import { shown } from '../use-replicated.ts';
+
+type Args = readonly string[];
+type Right = 'none' | 'data' | 'peer' | 'control' | 'internal';
+
+interface Case {
+  readonly args: Args;
+  readonly requires: Right;
+}
+
+interface Principal {
+  readonly name: string;
+  readonly login: Args | null;
+  readonly rights: readonly Right[];
+}
+
+interface Route {
+  readonly name: string;
+  readonly wrap: (args: Args) => readonly Buffer[];
+  /** What the wrapper itself requires. */
+  readonly requires?: Right;
+  /** The error for commands that this route does not carry for any principal. */
+  readonly unsupported?: RegExp;
+  readonly port?: 'plain';
+}
+
+const RESERVED_KEY = 'undermoon:db:2:k';
+/** An anonymous client is not told which module commands exist. */
+const DENIED = /\bNO(?:AUTH|PERM)\b|unknown command 'MODULE.GETDEL'/;
+
+const PRINCIPALS: readonly Principal[] = [
+  { name: 'anonymous', login: null, rights: ['none'] },
+  { name: 'client', login: ['client'], rights: ['none', 'data'] },
+  {
+    name: 'peer',
+    login: ['undermoon-peer', 'control'],
+    rights: ['none', 'data', 'peer', 'internal'],
+  },
+  {
+    name: 'control',
+    login: ['undermoon', 'control'],
+    rights: ['none', 'data', 'peer', 'internal', 'control'],
+  },
+];
+
+const encodeAll = (...commands: readonly Args[]) => commands.map((args) => encodeCommand(args));
+const DIRECT: Route = { name: 'direct', wrap: encodeAll };
+const ROUTES: readonly Route[] = [
+  DIRECT,
+  { name: 'plain port', wrap: encodeAll, port: 'plain' },
+  { name: 'inline', wrap: (args) => [Buffer.from(`${args.join(' ')}\r\n`)] },
+  { name: 'READONLY', wrap: (args) => encodeAll(['READONLY'], args), requires: 'data' },
+  {
+    name: 'another database',
+    wrap: (args) => encodeAll(['SELECT', '1'], args),
+    requires: 'data',
+    port: 'plain',
+  },
+  { name: 'MULTI', wrap: (args) => encodeAll(['MULTI'], args, ['EXEC']), requires: 'data' },
+  {
+    name: 'UMFORWARD',
+    wrap: (args) => encodeAll(['UMFORWARD', '1', ...args]),
+    requires: 'data',
+    unsupported: /UMFORWARD is for commands on keys/,
+  },
+  {
+    name: 'a peer transaction',
+    wrap: (args) => [encodeCommand(['UMCTL', 'TRANSACTION', encodeCommand(args)])],
+    requires: 'peer',
+    unsupported: /is for commands that servers execute/,
+  },
+];
+
+const UMCTL: Readonly<Record<Exclude<Right, 'none' | 'internal'>, string>> = {
+  data: 'GETEPOCH READY INFO INFOREPL INFOMGR WITNESS MOVES NODESLOTS LISTCLUSTER STATS SLOWLOG',
+  peer: 'SCRIPT PUBSUB TRANSACTION REDIRECT',
+  control:
+    'SETCLUSTER SETREPL REPLUSER SERVE LEASE LEAVE YIELD FETCH SHUTDOWN CANCELMGR PRECHECK PRESWITCH FINALSWITCH NOSUCH',
+};
+
+/** Commands whose keys or channels a server does not report for the generated arguments. */
+const INTERNAL: readonly string[] = [
+  `MSET {k}a 1 ${RESERVED_KEY} 1`,
+  `XREAD STREAMS ${RESERVED_KEY} 0`,
+  `XREADGROUP COUNT 1 GROUP STREAMS c STREAMS ${RESERVED_KEY} >`,
+  `GEORADIUS {k}a 0 0 1 km STORE {k}b STORE ${RESERVED_KEY}`,
+  `SORT a STORE ${RESERVED_KEY}`,
+  `MODULE.GETDEL ${RESERVED_KEY}`,
+  'PUBLISH __undermoon_mark 1',
+  'SPUBLISH __undermoon_mark 1',
+];
+
+let redis: RedisServer;
+let proxy: ProxyServer;
+let cases: readonly Case[];
+
+beforeAll(async () => {
+  redis = await startRedis({ args: ['--rename-command', 'getdel', 'module.getdel'] });
+  proxy = createProxyServer({
+    ...PATIENT,
+    address: '127.0.0.1:0',
+    plainAddress: '127.0.0.1:0',
+    password: 'client',
+    controlPassword: 'control',
+    databases: 4,
+    threads: 2,
+    balanceClients: 'at-once',
+    onShutdown: () => undefined,
+  });
+  await proxy.listen();
+  await setCluster(proxy, [[redis.address, ALL_SLOTS]]);
+  cases = await generateCases();
+});
+
+afterAll(async () => {
+  proxy.destroy();
+  await redis.stop();
+});
+
+/** Builds arguments of the right arity with which no command blocks. */
+function buildArgs(id: number, extra: number): string[] {
+  const name = COMMAND_NAMES[id]!;
+  const words = name.split('|');
+  const count = Math.abs(COMMAND_ARITY[id]!) + extra;
+  const args = Array.from({ length: count }, (_, i) => words[i] ?? '1');
+  if (/^b[lz]mpop$/.test(name)) args[1] = '-1';
+  else if (/^b[lrz](?:pop|move)/.test(name)) args[count - 1] = '-1';
+  return args;
+}
+
+async function generateCases(): Promise<readonly Case[]> {
+  await using server = await RawClient.connect(redis.address);
+  const generated: Case[] = INTERNAL.map((line) => ({
+    args: line.split(' '),
+    requires: 'internal',
+  }));
+  generated.push({ args: ['MODULE.GETDEL', 'k'], requires: 'data' });
+  for (const requires of ['data', 'peer', 'control'] as const) {
+    for (const name of UMCTL[requires].split(' ')) {
+      generated.push({ args: ['UMCTL', name], requires });
+    }
+  }
+  const candidates: string[][] = [];
+  for (const [id, name] of COMMAND_NAMES.entries()) {
+    // These end the pipeline of a test, or fork the server. They have a test of their own.
+    if (/^(?:quit|reset|sync|umctl|save|bgsave|bgrewriteaof)$/.test(name)) continue;
+    const isContainer = COMMAND_NAMES.some((other) => other.startsWith(`${name}|`));
+    if (isContainer && name !== 'command') continue;
+    generated.push({
+      args: buildArgs(id, 0),
+      requires: /^(?:auth|hello)$/.test(name) ? 'none' : 'data',
+    });
+    if (/^s(?:publish|subscribe|unsubscribe)$/.test(name)) continue;
+    const args = buildArgs(id, COMMAND_ARITY[id]! < 0 ? 1 : 0);
+    for (let i = 1; i < args.length; i++) candidates.push(args.with(i, RESERVED_KEY));
+  }
+  // The server says which arguments are keys, so the expectation does not come from the code under test.
+  const keys = await Promise.all(
+    candidates.map((args) => server.command('COMMAND', 'GETKEYS', ...args)),
+  );
+  for (const [i, args] of candidates.entries()) {
+    const isKey = keys[i]!.type === 'array' && shown(keys[i]!).includes(RESERVED_KEY);
+    if (isKey) generated.push({ args, requires: 'internal' });
+  }
+  return generated;
+}
+
+/** Sends the cases in one pipeline and returns the text of the replies to each. RESET separates them. */
+async function run(
+  { login }: Principal,
+  route: Route,
+  batch: readonly Case[],
+  connected?: RawClient,
+): Promise<readonly string[]> {
+  await using client =
+    connected ??
+    (await RawClient.connect(route.port === 'plain' ? proxy.plainAddress! : proxy.address));
+  const before = login === null ? [] : encodeAll(['AUTH', ...login]);
+  const after = encodeCommand(['RESET']);
+  await client.send(
+    Buffer.concat(batch.flatMap(({ args }) => [...before, ...route.wrap(args), after])),
+  );
+  const results: string[] = [];
+  let replies: RespValue[] = [];
+  while (results.length < batch.length) {
+    const reply = await client.reply();
+    if (reply.type === 'simple' && reply.value === 'RESET') {
+      results.push(replies.map(listErrors).join(' '));
+      replies = [];
+    } else replies.push(reply);
+  }
+  return results;
+}
+
+function listErrors(reply: RespValue): string {
+  if (reply.type === 'array') return reply.items.map(listErrors).join('');
+  return reply.type === 'error' ? reply.value : '';
+}
+
+/** Describes the cases whose outcome differs from the rights of the principal. */
+function findViolations(
+  { rights }: Principal,
+  route: Route,
+  batch: readonly Case[],
+  results: readonly string[],
+): readonly string[] {
+  return batch.flatMap(({ args, requires }, i) => {
+    const errors = results[i]!;
+    const isAllowed = rights.includes(requires) && rights.includes(route.requires ?? 'none');
+    // A bare HELLO is open to everyone, and reports the missing login itself.
+    if (args[0] === 'hello' || route.unsupported?.test(errors) === true) return [];
+    return DENIED.test(errors) === isAllowed ? [`${args.join(' ')} -> ${errors || 'ran'}`] : [];
+  });
+}
+
+test('the generated cases cover the command table', () => {
+  expect(cases.filter(({ requires }) => requires === 'data').length).toBeGreaterThan(300);
+  expect(cases.filter(({ requires }) => requires === 'internal').length).toBeGreaterThan(200);
+});
+
+describe.each(PRINCIPALS)('$name', (principal) => {
+  test.each(ROUTES)('gets exactly its rights through $name', async (route) => {
+    const results = await run(principal, route, cases);
+    expect(findViolations(principal, route, cases, results)).toEqual([]);
+  });
+
+  test('gets exactly its rights on both threads', async () => {
+    // Connections that are open at the same time are spread over the threads.
+    const clients = await Promise.all([1, 2].map(() => RawClient.connect(proxy.address)));
+    for (const client of clients) {
+      const results = await run(principal, DIRECT, cases, client);
+      expect(findViolations(principal, DIRECT, cases, results)).toEqual([]);
+    }
+  });
+
+  test('gets exactly its rights for commands sent during CLIENT PAUSE', async () => {
+    await using admin = await RawClient.connect(proxy.address);
+    await admin.command('AUTH', 'undermoon', 'control');
+    // A pause holds only the first command of a connection, so the cases are spread over many.
+    const batches = Array.from({ length: 64 }, (_, n) => cases.filter((__, i) => i % 64 === n));
+    const clients = await Promise.all(batches.map(() => RawClient.connect(proxy.address)));
+    const { login } = principal;
+    if (login !== null) await Promise.all(clients.map((one) => one.command('AUTH', ...login)));
+    await admin.command('CLIENT', 'PAUSE', '50', 'ALL');
+    const violations = await Promise.all(
+      batches.map(async ([first, ...rest], n) => {
+        const [held] = await run({ ...principal, login: null }, DIRECT, [first!], clients[n]);
+        const results = [held!, ...(await run(principal, DIRECT, rest))];
+        return findViolations(principal, DIRECT, [first!, ...rest], results);
+      }),
+    );
+    expect(violations.flat()).toEqual([]);
+  });
+});
+
+describe('single commands', () => {
+  async function converse(address: string, ...lines: readonly string[]): Promise<string[]> {
+    await using client = await RawClient.connect(address);
+    const replies = await Promise.all(lines.map((line) => client.command(...line.split(' '))));
+    return replies.map(shown);
+  }
+
+  test('an anonymous client can quit and reset, but cannot make the server fork', async () => {
+    const denied = [
+      'SYNC',
+      'SAVE',
+      'BGSAVE',
+      'BGREWRITEAOF',
+      'AUTH undermoon client',
+      'GET k',
+      'HELLO',
+    ];
+    expect(await converse(proxy.address, ...denied, 'RESET', 'QUIT')).toEqual([
+      ...denied.map(() => expect.stringMatching(/^(?:NOAUTH|WRONGPASS)/)),
+      'RESET',
+      'OK',
+    ]);
+  });
+
+  test('a queued command is authorized again at EXEC', async () => {
+    const lines = ['MULTI', 'UMCTL LEAVE', 'AUTH client', 'UMCTL LEAVE', 'EXEC'];
+    const replies = await converse(proxy.address, 'AUTH undermoon control', ...lines);
+    expect(replies.at(-1)).toMatch(/^\[OK OK NOAUTH .*control_password/);
+  });
+
+  test('a denied command aborts the transaction', async () => {
+    const lines = ['AUTH client', 'MULTI', 'SET aborted 1', 'UMCTL LEAVE', 'EXEC', 'GET aborted'];
+    expect((await converse(proxy.address, ...lines)).slice(-2)).toEqual([
+      expect.stringMatching(/^EXECABORT/),
+      'null',
+    ]);
+  });
+
+  test('CLIENT REPLY SKIP applies to a denial', async () => {
+    await using client = await RawClient.connect(proxy.address);
+    await client.command('AUTH', 'client');
+    await client.send(`CLIENT REPLY SKIP\r\nGET ${RESERVED_KEY}\r\n`);
+    expect(shown(await client.command('ECHO', 'next'))).toBe('next');
+  });
+
+  test('a reserved key is denied in the middle of a run of fast-path commands', async () => {
+    const lines = ['AUTH client', 'GET none', 'GET none', `GET ${RESERVED_KEY}`, 'GET none'];
+    expect(await converse(proxy.address, ...lines)).toEqual([
+      'OK',
+      'null',
+      'null',
+      expect.stringMatching(/^NOPERM/),
+      'null',
+    ]);
+  });
+
+  test('wrapped commands cannot leave the selected database', async () => {
+    const wrapped = ['UMFORWARD 1 GET k', 'UMCTL TRANSACTION x'];
+    const replies = await converse(
+      proxy.plainAddress!,
+      'AUTH undermoon control',
+      'SELECT 1',
+      ...wrapped,
+    );
+    expect(replies.slice(2)).toEqual(wrapped.map(() => expect.stringMatching(/database 0 only/)));
+  });
+
+  test('patterns and options with a zero byte do not reach other databases', async () => {
+    const plain = (...lines: string[]) => converse(proxy.plainAddress!, 'AUTH client', ...lines);
+    await plain('FLUSHDB', `RPUSH list ${RESERVED_KEY}`, 'SELECT 2', 'DEL k', 'SET k secret');
+    const replies = await plain(
+      'SORT list BY nosort GET *',
+      'SORT list BY nosort GET\0 *',
+      'SORT_RO list BY nosort GET\0x *',
+      'COPY list {list}2 DB\0 9',
+      'COPY list {list}2 REPLACE\0 DB 9',
+      'SELECT\0 9',
+    );
+    expect(replies.slice(1)).toEqual([
+      '[null]',
+      'ERR syntax error',
+      'ERR syntax error',
+      'ERR DB index is out of range',
+      'ERR DB index is out of range',
+      expect.stringMatching(/^ERR unknown command/),
+    ]);
+  });
+});
