@@ -1,7 +1,7 @@
-import { mergeConfig } from 'vitest/config';
-import base from '../../vitest.base.ts';
+import { defineTests } from '../../vitest.base.ts';
 
-export default mergeConfig(base, {
+export default defineTests(import.meta.dirname, {
   // Most tests start many processes.
-  test: { testTimeout: 120_000, hookTimeout: 120_000 },
+  testTimeout: 120_000,
+  hookTimeout: 120_000,
 });

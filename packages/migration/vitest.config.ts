@@ -1,4 +1,3 @@
-import { mergeConfig } from 'vitest/config';
-import base from '../../vitest.base.ts';
+import { defineTests } from '../../vitest.base.ts';
 
-export default mergeConfig(base, {});
+export default defineTests(import.meta.dirname);

@@ -4,11 +4,14 @@ import path from 'node:path';
 import { isInPath } from './apt.mjs';
 
 /**
- * Programs that some tests need, by their folder in .tools. `variable` names another one.
- * @type {Readonly<Record<string, { program: string, package: string, variable: string }>>}
+ * Programs that some tests need, keyed by their folder in .tools. The environment variable `variable` overrides the
+ * path. A `program` found in PATH is used instead; it is `null` where the name does not identify the version.
+ * @type {Readonly<Record<string, { program: string | null, package: string, variable: string }>>}
  */
 const TOOLS = {
   valkey: { program: 'valkey-server', package: 'valkey-server=9.1', variable: 'UNDERMOON_VALKEY' },
+  redis8: { program: null, package: 'redis-server=8.8', variable: 'UNDERMOON_REDIS8' },
+  actionlint: { program: 'actionlint', package: 'actionlint', variable: 'UNDERMOON_ACTIONLINT' },
   helm: { program: 'helm', package: 'kubernetes-helm=4', variable: 'UNDERMOON_HELM' },
 };
 
@@ -23,14 +26,15 @@ const TOOLS = {
  */
 export function fetchFromConda(name, { root, env, note }) {
   const tool = TOOLS[name];
-  if (tool === undefined) throw new Error(`nobody knows where ${name} comes from`);
+  if (tool === undefined) throw new Error(`unknown tool: ${name}`);
   const directory = path.join(root, '.tools', name);
-  if (env[tool.variable] || isInPath(tool.program, env) || existsSync(directory)) return;
+  const isInstalled = tool.program !== null && isInPath(tool.program, env);
+  if (env[tool.variable] || isInstalled || existsSync(directory)) return;
   if (!isInPath('micromamba', env)) {
-    note(`there is no ${tool.program}: its tests are skipped (${tool.variable} names one)`);
+    note(`${tool.package} not found: its tests are skipped (set ${tool.variable} to its path)`);
     return;
   }
-  note(`fetching ${tool.program} (micromamba create ${tool.package})`);
+  note(`fetching ${tool.package} from conda-forge`);
   mkdirSync(path.join(root, '.tools'), { recursive: true });
   const partial = mkdtempSync(path.join(root, '.tools', `${name}.partial-`));
   try {
@@ -39,7 +43,7 @@ export function fetchFromConda(name, { root, env, note }) {
     const channel = ['--channel', 'conda-forge', tool.package];
     const { status } = spawnSync('micromamba', [...args, ...channel], { env, encoding: 'utf8' });
     if (status !== 0) {
-      note(`micromamba could not fetch ${tool.program}: its tests are skipped`);
+      note(`micromamba could not fetch ${tool.package}: its tests are skipped`);
       return;
     }
     // Renamed when whole, so that an interrupted fetch is not taken for a finished one.

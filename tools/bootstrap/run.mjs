@@ -1,11 +1,11 @@
 #!/usr/bin/env node
-// `npm start`, `npm test` and `npm run image` on a machine that has only Node.js and npm. Fetches pnpm (and, for
+// Runs `npm start`, the test tiers and `npm run image` on a machine that has only Node.js and npm. Fetches pnpm (and, for
 // UNDERMOON_NODE=24.21.0, that Node.js) from the npm registry into .tools/, installs from the lockfile, makes
 // sure that there is a Redis server, and then builds and runs. Every later run finds these things in place.
 //
 // Uses nothing but Node.js itself: it runs before anything is installed.
 import { spawnSync } from 'node:child_process';
-import { existsSync, readFileSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import path from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { installNetworkTools } from './apt.mjs';
@@ -13,6 +13,7 @@ import { fetchFromConda } from './conda.mjs';
 import { fetchEtcd } from './etcd.mjs';
 import { ensureRedisServer } from './redis-server.mjs';
 import { runInPlace } from './run-child.mjs';
+import { FULL_STEPS, LONG_STEPS, QUICK_STEPS, SKIPPED_EXIT_CODE } from './tiers.mjs';
 import { fetchTool } from './tools.mjs';
 
 const root = path.dirname(path.dirname(path.dirname(fileURLToPath(import.meta.url))));
@@ -26,7 +27,7 @@ function note(text) {
 }
 
 /** @param {string} text @returns {never} */
-function giveUp(text) {
+function fail(text) {
   console.error(`\n${text}`);
   process.exit(1);
 }
@@ -54,55 +55,64 @@ function installDependencies(env) {
  */
 function runQuietly(command, args, env, failure) {
   const result = spawnSync(command, args, { cwd: root, env, encoding: 'utf8', maxBuffer: 1 << 28 });
-  if (result.error) giveUp(`${failure}: ${result.error.message}`);
-  if (result.status !== 0) giveUp(`${result.stdout}${result.stderr}\n${failure}`);
+  if (result.error) fail(`${failure}: ${result.error.message}`);
+  if (result.status !== 0) fail(`${result.stdout}${result.stderr}\n${failure}`);
 }
 
 /** @param {NodeJS.ProcessEnv} env */
-function test(env) {
-  const checks = [
-    ['build', 'building'],
-    ['typecheck', 'checking types'],
-    ['lint', 'linting: rules, import graph, repository checks'],
-    ['check:format', 'checking the format'],
-    ['check:packages', 'checking the packages as they would be published'],
-    ['check:unused', 'looking for unused files, exports and dependencies'],
-  ];
-  for (const [script = '', title = ''] of checks) {
+function buildCommands(env) {
+  note('building the commands');
+  const args = ['exec', 'nx', 'run-many', '-t', 'build', '-p', 'tag:type:app'];
+  runQuietly('pnpm', args, env, 'the build failed');
+}
+
+/**
+ * Runs the steps of a test tier. A failed step does not stop the rest, so one run reports every problem.
+ * @param {readonly import('./tiers.mjs').Step[]} steps @param {NodeJS.ProcessEnv} env
+ */
+function runSteps(steps, env) {
+  const summary = [];
+  for (const { title, args, tier } of steps) {
     note(title);
-    const status = run('pnpm', ['run', '--silent', script], env);
-    if (status !== 0) giveUp(`npm test: ${title} failed (to repeat it: pnpm run ${script})`);
+    const stepEnv = { ...env, UNDERMOON_TEST_BUILT: '1', UNDERMOON_TEST_TIERS: tier };
+    const status = run('pnpm', ['--silent', ...args], stepEnv);
+    if (status === SKIPPED_EXIT_CODE) summary.push(`skipped: ${title}`);
+    else if (status !== 0) {
+      const variable = tier === undefined ? '' : `UNDERMOON_TEST_TIERS=${tier} `;
+      summary.push(`FAILED: ${title} (to rerun: ${variable}pnpm ${args.join(' ')})`);
+      process.exitCode = 1;
+    }
   }
-  note('comparing the speed of the proxy with that of the last published measurement');
-  if (run('pnpm', ['run', '--silent', 'bench', 'guard'], env) !== 0) {
-    giveUp('npm test: the proxy has become slower (to repeat it: pnpm bench guard)');
-  }
-  note('running the tests');
-  // Nothing is printed after this: the last line of the output is the count of tests.
-  const testEnv = { ...env, UNDERMOON_TEST_BUILT: '1' };
-  process.exitCode = run('pnpm', ['exec', 'vitest', 'run'], testEnv);
+  for (const line of summary) note(line);
+  note(process.exitCode === 1 ? 'failed' : 'passed');
+}
+
+/** Installs the optional servers and tools of the full and long tiers. @param {NodeJS.ProcessEnv} env */
+function installTestTools(env) {
+  const setting = { root, env, note, isRoot: process.getuid?.() === 0 };
+  fetchEtcd(setting);
+  installNetworkTools(setting);
+  for (const name of ['valkey', 'redis8', 'helm', 'actionlint']) fetchFromConda(name, setting);
+}
+
+/** @param {readonly string[]} names Steps to run; all if empty. */
+function selectLongSteps(names) {
+  const known = Object.keys(LONG_STEPS);
+  return (names.length === 0 ? known : names).map(
+    (name) => LONG_STEPS[name] ?? fail(`Unknown step "${name}". Use ${known.join(', ')}.`),
+  );
 }
 
 /** @param {string} command @param {string[]} args @param {NodeJS.ProcessEnv} env @returns {number} exit code */
 function run(command, args, env) {
   const result = spawnSync(command, args, { cwd: root, env, stdio: 'inherit' });
-  if (result.error) giveUp(`${command} could not be run: ${result.error.message}`);
+  if (result.error) fail(`${command} could not be run: ${result.error.message}`);
   return result.status ?? 1;
 }
 
 /** @param {NodeJS.ProcessEnv} env @param {string[]} args */
 function start(env, args) {
-  note(
-    existsSync(path.join(root, 'apps/undermoon/dist/cli.js'))
-      ? 'building what changed'
-      : 'building',
-  );
-  runQuietly(
-    'pnpm',
-    ['exec', 'nx', 'run-many', '-t', 'build', '-p', 'tag:type:app'],
-    env,
-    'the build failed',
-  );
+  buildCommands(env);
   note(`undermoon up ${args.join(' ')}`.trimEnd());
   runInPlace('node', [path.join(root, 'apps/undermoon/dist/cli.js'), 'up', ...args], env);
 }
@@ -118,7 +128,7 @@ function image(env) {
 function prepare() {
   const [major = 0, minor = 0] = process.versions.node.split('.').map(Number);
   if (major < 20 || (major === 20 && minor < 19)) {
-    giveUp(`undermoon needs Node.js 20.19 or later; this is ${process.versions.node}`);
+    fail(`undermoon needs Node.js 20.19 or later; this is ${process.versions.node}`);
   }
   const env = { ...process.env };
   const manifest = JSON.parse(readFileSync(path.join(root, 'package.json'), 'utf8'));
@@ -136,7 +146,7 @@ function prepare() {
     fetchTool({ root, name: 'pnpm', version: pnpmVersion, env, note });
     installDependencies(env);
   } catch (error) {
-    giveUp(error instanceof Error ? error.message : String(error));
+    fail(error instanceof Error ? error.message : String(error));
   }
   return env;
 }
@@ -147,20 +157,23 @@ function prepareWithRedis() {
   try {
     ensureRedisServer({ root, env, note, isRoot: process.getuid?.() === 0 });
   } catch (error) {
-    giveUp(error instanceof Error ? error.message : String(error));
+    fail(error instanceof Error ? error.message : String(error));
   }
   return env;
 }
 
-const [what, ...rest] = process.argv.slice(2);
-if (what === 'test') {
+const [script, ...rest] = process.argv.slice(2);
+if (script === 'start') start(prepareWithRedis(), rest);
+else if (script === 'image') image(prepare());
+else if (script === 'test') {
   const env = prepareWithRedis();
-  const setting = { root, env, note, isRoot: process.getuid?.() === 0 };
-  fetchEtcd(setting);
-  installNetworkTools(setting);
-  fetchFromConda('valkey', setting);
-  fetchFromConda('helm', setting);
-  test(env);
-} else if (what === 'start') start(prepareWithRedis(), rest);
-else if (what === 'image') image(prepare());
-else giveUp('usage: node tools/bootstrap/run.mjs start|test|image');
+  buildCommands(env);
+  runSteps(QUICK_STEPS, env);
+} else if (script === 'test:full' || script === 'test:long') {
+  const steps = script === 'test:full' ? FULL_STEPS : selectLongSteps(rest);
+  const env = prepareWithRedis();
+  installTestTools(env);
+  note('building');
+  runQuietly('pnpm', ['run', 'build'], env, 'the build failed');
+  runSteps(steps, env);
+} else fail('usage: node tools/bootstrap/run.mjs start|test|test:full|test:long|image');

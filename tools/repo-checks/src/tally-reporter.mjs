@@ -1,4 +1,9 @@
-/** Prints one plain closing line: "N passed, N failed[, N skipped]". */
+import { appendFileSync } from 'node:fs';
+
+/**
+ * Prints one closing line: "N passed, N failed[, N skipped]". If UNDERMOON_TEST_TALLY names a file, the three counts
+ * are also appended to it, so that CI can add up several runs.
+ */
 export default class TallyReporter {
   /**
    * @param {ReadonlyArray<import('vitest/node').TestModule>} modules
@@ -17,6 +22,8 @@ export default class TallyReporter {
         else skipped += 1;
       }
     }
+    const tallyFile = process.env['UNDERMOON_TEST_TALLY'];
+    if (tallyFile) appendFileSync(tallyFile, `${passed} ${failed} ${skipped}\n`);
     const skips = skipped > 0 ? `, ${skipped} skipped` : '';
     // The default reporter still has its own summary to print, so this waits for the very end.
     process.on('exit', () => console.log(`${passed} passed, ${failed} failed${skips}`));

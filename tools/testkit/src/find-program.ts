@@ -24,6 +24,10 @@ function findFetched(variable: string, program: string, folder: string): string 
 export const findValkey = (): string | null =>
   findFetched('UNDERMOON_VALKEY', 'valkey-server', 'valkey');
 
+/** Finds actionlint, the checker for GitHub Actions workflows. */
+export const findActionlint = (): string | null =>
+  findFetched('UNDERMOON_ACTIONLINT', 'actionlint', 'actionlint');
+
 /** Helm, of version 4. */
 export const findHelm = (): string | null => findFetched('UNDERMOON_HELM', 'helm', 'helm');
 

@@ -11,7 +11,7 @@ export type { ObjectStore, Place, StubEvent } from './kubernetes-stub/object-sto
 export { startKubernetesStub } from './kubernetes-stub/stub-server.ts';
 export type { KubernetesStub } from './kubernetes-stub/stub-server.ts';
 export { onProcessExit } from './exit-cleanup.ts';
-export { findHelm, findValkey } from './find-program.ts';
+export { findActionlint, findHelm, findValkey } from './find-program.ts';
 export { FaultRelay, startFaultRelay } from './fault-relay.ts';
 export type { ChunkFault, Direction, FaultRelayOptions, Interceptor } from './fault-relay.ts';
 export { freeClusterPort, freePort, freePorts, takePort } from './free-port.ts';
@@ -24,7 +24,12 @@ export { startRedis } from './redis-server.ts';
 export type { RedisServer, RedisServerOptions } from './redis-server.ts';
 export { chooseSeed, seededRandom } from './seeded-random.ts';
 export type { SeededRandom } from './seeded-random.ts';
-export { numberArgument, parseToolArguments, refuseArguments } from './tool-arguments.ts';
+export {
+  numberArgument,
+  parseToolArguments,
+  refuseArguments,
+  SKIPPED_EXIT_CODE,
+} from './tool-arguments.ts';
 export type { NumberBounds } from './tool-arguments.ts';
 export { startScriptedPeer } from './scripted-peer.ts';
 export type { Request, ScriptedPeer, ScriptedPeerOptions, ScriptStep } from './scripted-peer.ts';

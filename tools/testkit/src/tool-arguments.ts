@@ -49,3 +49,6 @@ export function numberArgument(
 function isRefusal(error: TypeError): boolean {
   return 'code' in error && String(error.code).startsWith('ERR_PARSE_ARGS_');
 }
+
+/** Exit code of a tool that cannot run on this machine. The long test tier reports it as skipped, not as passed. */
+export const SKIPPED_EXIT_CODE = 77;

@@ -8,7 +8,7 @@ import { createProxyServer } from '../program-proxy.ts';
 import { resolveOptions } from '../../src/options/options.ts';
 import { chooseTransports } from '../../src/sockets/choose-transports.ts';
 import { DataLoop } from '../../src/event-loop/data-loop.ts';
-import type { LoopThread } from '../../src/threads/loop-thread.ts';
+import { LOOP_WORKER, type LoopThread } from '../../src/threads/loop-thread.ts';
 import { endThreads, startThreads } from '../../src/threads/start-threads.ts';
 import { WatchedLogger } from '../control/control-fixture.ts';
 import { ALL_SLOTS, setCluster, startFixture } from '../fixture.ts';
@@ -244,7 +244,12 @@ test('a thread that does not start leaves one loop; one that dies later is repor
     message: 'a thread cannot serve connections',
     fields: { reason: 'broken on purpose' },
   });
-  const { threads } = await start('./dying-worker.ts');
+  // The first message after start-up is the order to listen.
+  const dyingWorker = `
+    import { parentPort } from 'node:worker_threads';
+    await import(${JSON.stringify(LOOP_WORKER.href)});
+    parentPort.once('message', () => { throw new Error('dies on purpose'); });`;
+  const { threads } = await start(`data:text/javascript,${encodeURIComponent(dyingWorker)}`);
   const { address } = options;
   threads[0]?.order({ kind: 'listening', address, plainAddress: null, replicaAddress: null });
   const [thread, error] = await death;

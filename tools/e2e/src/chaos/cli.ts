@@ -4,6 +4,7 @@ import {
   numberArgument,
   parseToolArguments,
   refuseArguments,
+  SKIPPED_EXIT_CODE,
 } from '@undermoon/testkit';
 import { SCENARIOS } from './all-scenarios.ts';
 import { continueInLab, isInLab, labObstacle, settleInLab } from './enter-lab.ts';
@@ -48,7 +49,10 @@ if (values.list) {
 } else {
   const obstacle = labObstacle();
   if (obstacle === null) continueInLab();
-  else console.info(values.json ? JSON.stringify({ skipped: obstacle }) : `skipped: ${obstacle}`);
+  else {
+    console.info(values.json ? JSON.stringify({ skipped: obstacle }) : `skipped: ${obstacle}`);
+    process.exitCode = SKIPPED_EXIT_CODE;
+  }
 }
 
 async function playInLab(): Promise<never> {

@@ -1,0 +1,41 @@
+// The steps of each test tier. vitest.tiers.ts assigns test files to tiers.
+
+/**
+ * @typedef {object} Step
+ * @property {string} title
+ * @property {string[]} args Arguments for pnpm.
+ * @property {string} [tier] Value of UNDERMOON_TEST_TIERS.
+ */
+
+/** A step exits with this code when it cannot run or cannot judge on this machine (the Automake convention). */
+export const SKIPPED_EXIT_CODE = 77;
+
+/** @param {string} tier @returns {Step} */
+const vitestStep = (tier) => ({ title: `${tier} tests`, args: ['exec', 'vitest', 'run'], tier });
+
+/** `npm test`: at most 5 minutes on two cores, set-up included. @type {Step[]} */
+export const QUICK_STEPS = [vitestStep('unit'), vitestStep('smoke')];
+
+/** `npm run test:full`: at most 20 minutes on two cores. @type {Step[]} */
+export const FULL_STEPS = [
+  { title: 'type check', args: ['run', 'typecheck'] },
+  { title: 'lint, import rules and repository checks', args: ['run', 'lint'] },
+  { title: 'format check', args: ['run', 'check:format'] },
+  { title: 'package contents', args: ['run', 'check:packages'] },
+  { title: 'unused files, exports and dependencies', args: ['run', 'check:unused'] },
+  vitestStep('full'),
+];
+
+/** `npm run test:long [-- NAME...]`: hours. @type {Record<string, Step>} */
+export const LONG_STEPS = {
+  tests: vitestStep('long'),
+  guard: { title: 'performance regression guard', args: ['run', 'bench', 'guard'] },
+  simulation: { title: 'cluster simulation', args: ['run', 'sim', '--hours', '2000'] },
+  chaos: { title: 'host and network faults', args: ['run', 'chaos'] },
+  migration: { title: 'slot migration under faults', args: ['run', 'migration-test'] },
+  'broker-faults': { title: 'broker faults', args: ['run', 'fault-test', 'broker'] },
+  'proxy-faults': { title: 'proxy faults', args: ['run', 'fault-test', 'proxy'] },
+  differential: { title: 'differential test', args: ['run', 'diff-test', '--minutes', '10'] },
+  kubernetes: { title: 'Kubernetes scenarios', args: ['run', 'kubernetes-test'] },
+  compose: { title: 'Docker Compose', args: ['run', 'compose-test'] },
+};
