@@ -1,5 +1,4 @@
 #!/usr/bin/env node
-import { LocalClusterError } from '@undermoon/local-cluster';
 import { AdminError } from '@undermoon/admin';
 import { EXIT_CODES, packageVersion } from '@undermoon/settings/node';
 
@@ -49,10 +48,7 @@ async function main(argv: readonly string[]): Promise<number> {
         return await request.command.run(request.invocation);
     }
   } catch (error) {
-    const isExpected =
-      error instanceof CommandError ||
-      error instanceof AdminError ||
-      error instanceof LocalClusterError;
+    const isExpected = error instanceof CommandError || error instanceof AdminError;
     if (!isExpected) throw error;
     complain(error.message);
     const isUsage = error.code === 'USAGE' || error.code === 'INVALID_ARGUMENT';

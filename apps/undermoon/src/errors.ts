@@ -2,6 +2,7 @@
 export type CommandErrorCode =
   /** Wrong words or values on the command line. */
   | 'USAGE'
+  | 'FAILED'
   /** The folder belongs to another run, or is not one of `up`. */
   | 'FOLDER_IN_USE'
   | 'FOLDER_FOREIGN'

@@ -62,7 +62,7 @@ describe('undermoon up', () => {
     const info = await readyOf(program);
     // Halted programs do not see that their parent has gone; the guard is what would end them.
     for (const { pid } of [...info.coordinators, ...info.proxies]) process.kill(pid, 'SIGSTOP');
-    process.kill(ground.recorded().get('guard')!, 'SIGKILL');
+    process.kill(ground.recorded().get('watchdog')!, 'SIGKILL');
     program.kill('SIGKILL');
     await program.ended;
     const servers = info.proxies.flatMap(({ redis }) => redis);

@@ -24,7 +24,7 @@ it(
     expect(events.find(({ event }) => event === 'tour-ended')).toMatchObject({
       errors: 0,
       lost: 0,
-      complaint: null,
+      firstError: null,
     });
     expect(events.some(({ event }) => event === 'failover')).toBe(true);
     expect(code).toBe(0);

@@ -1,13 +1,30 @@
+import { setTimeout as delay } from 'node:timers/promises';
+
 import { AdminError } from './errors.ts';
 
-/** Awaits the work, or leaves it alone and throws a `AdminError` INTERRUPTED with `text` as soon as the signal is aborted. */
+const ABORTED = 'the operation was aborted';
+
+/** @throws AdminError INTERRUPTED */
+export function throwIfAborted(signal: AbortSignal): void {
+  if (signal.aborted) throw new AdminError('INTERRUPTED', ABORTED);
+}
+
+/** Waits for `ms`, or until the signal is aborted. Never rejects. */
+export async function sleep(ms: number, signal: AbortSignal): Promise<void> {
+  await delay(ms, undefined, { signal }).catch(() => undefined);
+}
+
+/**
+ * Waits for `work`, but stops waiting as soon as the signal is aborted. The work is not cancelled.
+ * @throws AdminError INTERRUPTED with `message`
+ */
 export function unlessAborted<T>(
   signal: AbortSignal,
-  text: string,
+  message: string,
   work: () => Promise<T>,
 ): Promise<T> {
   return new Promise((resolve, reject) => {
-    const interrupt = (): void => reject(new AdminError('INTERRUPTED', text));
+    const interrupt = (): void => reject(new AdminError('INTERRUPTED', message));
     if (signal.aborted) return interrupt();
     signal.addEventListener('abort', interrupt);
     void work()

@@ -31,7 +31,7 @@ export type { NodeMigration } from './slot-ranges.ts';
 export type { ClusterEvent } from './status/cluster-events.ts';
 export { addLastCopyRisks } from './status/host-risks.ts';
 export { Inspector, takeSnapshot } from './status/inspector.ts';
-export type { ClusterCredentials } from './status/inspector.ts';
+export type { ClusterCredentials } from './context.ts';
 export {
   describeFailedProxy,
   describeMassFailures,

@@ -1,95 +1,89 @@
 import { spawn, type ChildProcess } from 'node:child_process';
 import { closeSync, openSync, readFileSync } from 'node:fs';
 
+import type { NodeAddress } from '@undermoon/cluster-meta';
+
 import { LocalClusterError, getErrorCode } from './errors.ts';
+
+/** The program that a process runs. */
+export type ProcessKind = 'broker' | 'coordinator' | 'proxy' | 'redis';
 
 /** How a process is started. */
 export interface ChildSpec {
   readonly name: string;
-  readonly kind: 'broker' | 'coordinator' | 'proxy' | 'redis';
-  readonly address: string;
+  readonly kind: ProcessKind;
+  readonly address: NodeAddress;
   readonly file: string;
   readonly argv0?: string;
   readonly args: readonly string[];
   readonly cwd: string;
   readonly env: Readonly<Record<string, string>>;
-  /** Gets what it prints. */
   readonly logFile: string;
-  /** Prints a line with a ready event on stdout, and keeps to the end of its stdin. */
+  /** The program prints a JSON ready event on stdout, and exits when its stdin is closed. */
   readonly printsReady: boolean;
 }
 
-/** How a process ended. */
-export interface ChildEnd {
+/** How a process exited. Both fields are `null` if it could not be spawned. */
+export interface ProcessExit {
   readonly code: number | null;
   readonly signal: NodeJS.Signals | null;
 }
 
-const LOG_LINES_SHOWN = 12;
-const LOG_CHARS_SHOWN = 4000;
+const LOG_TAIL_LINES = 12;
+const LOG_TAIL_CHARS = 4000;
 const READY_CHARS_MAX = 10_000;
 
-/** A process that was started. It runs in a process group of its own, so that Ctrl-C reaches only the parent. */
+/** A spawned process. It has its own process group, so that Ctrl-C reaches only the parent. */
 export class Child {
   readonly spec: ChildSpec;
+  /** -1 if the process could not be spawned. */
   readonly pid: number;
-  /** Resolves when it ended. */
-  readonly ended: Promise<ChildEnd>;
-  /** Resolves with the ready line, at once for processes without; rejects when it ends before. */
-  readonly ready: Promise<void>;
-  #end: ChildEnd | null = null;
+  readonly exited: Promise<ProcessExit>;
   readonly #process: ChildProcess;
+  #exit: ProcessExit | null = null;
+  #stdout = '';
 
   constructor(spec: ChildSpec) {
     this.spec = spec;
     this.#process = spawnChild(spec);
     this.pid = this.#process.pid ?? -1;
-    this.ended = new Promise((resolve) => {
-      const finish = (end: ChildEnd): void => {
-        this.#end ??= end;
-        resolve(this.#end);
-      };
+    this.exited = new Promise((resolve) => {
+      const finish = (exit: ProcessExit): void => resolve((this.#exit ??= exit));
       this.#process.once('exit', (code, signal) => finish({ code, signal }));
-      // Without a process id it never ran, and there is no exit event.
+      // A process that was never spawned emits no exit event.
       this.#process.on('error', () => {
-        if (this.#process.pid === undefined) finish({ code: null, signal: null });
+        if (this.pid === -1) finish({ code: null, signal: null });
       });
     });
-    this.ready = spec.printsReady ? this.#readyLine() : Promise.resolve();
-    // Not everybody who waits for the end of a process looks at its start.
-    this.ready.catch(() => undefined);
+    this.#process.stdout?.on('data', (bytes: Buffer) => {
+      if (this.#stdout.length < READY_CHARS_MAX) this.#stdout += bytes.toString();
+    });
   }
 
-  /** How it ended, or null while it runs. */
-  get end(): ChildEnd | null {
-    return this.#end;
+  /** `null` while the process is running. */
+  get exit(): ProcessExit | null {
+    return this.#exit;
+  }
+
+  /** True once the process has printed its ready event. */
+  get isReady(): boolean {
+    return isReadyLine(this.#stdout);
   }
 
   kill(signal: NodeJS.Signals): void {
-    if (this.#end === null && this.pid !== -1) this.#process.kill(signal);
+    if (this.#exit === null && this.pid !== -1) this.#process.kill(signal);
   }
 
-  /** The error for an end that nobody asked for, with the last lines of its log. */
-  failure(): LocalClusterError {
+  /** Describes an unexpected exit, with the last lines of the log. */
+  createExitError(): LocalClusterError {
     const { name, address, logFile } = this.spec;
-    const how = this.pid === -1 ? 'could not be started' : endText(this.#end);
-    const tail = lastLines(logFile);
+    const how = this.pid === -1 ? 'could not be started' : describeExit(this.#exit);
+    const tail = readLogTail(logFile);
     const text = tail === '' ? 'its log is empty' : `the end of its log:\n${tail}`;
     return new LocalClusterError(
       'CHILD_FAILED',
       `${name} (${address}) ${how}; ${text}\nthe whole log: ${logFile}`,
     );
-  }
-
-  #readyLine(): Promise<void> {
-    return new Promise((resolve, reject) => {
-      let text = '';
-      this.#process.stdout?.on('data', (bytes: Buffer) => {
-        if (text.length < READY_CHARS_MAX) text += bytes.toString();
-        if (isReadyLine(text)) resolve();
-      });
-      void this.ended.then(() => reject(this.failure()));
-    });
   }
 }
 
@@ -125,23 +119,24 @@ function isReadyLine(text: string): boolean {
 }
 
 /** `ended with exit code 1`, `was ended by SIGKILL`. */
-function endText(end: ChildEnd | null): string {
+function describeExit(end: ProcessExit | null): string {
   if (end === null) return 'still runs';
   return end.signal === null ? `ended with exit code ${end.code}` : `was ended by ${end.signal}`;
 }
 
-function lastLines(file: string): string {
-  return textOf(file)
-    .slice(-LOG_CHARS_SHOWN)
+/** Returns the last lines of a log file, indented. */
+export function readLogTail(file: string): string {
+  return readLogFile(file)
+    .slice(-LOG_TAIL_CHARS)
     .trimEnd()
     .split('\n')
-    .slice(-LOG_LINES_SHOWN)
+    .slice(-LOG_TAIL_LINES)
     .map((line) => (line === '' ? '' : `  ${line}`))
     .join('\n');
 }
 
-/** Nothing when it cannot be read: somebody has deleted it. */
-function textOf(file: string): string {
+/** Returns an empty string if the file cannot be read, for example because it was deleted. */
+export function readLogFile(file: string): string {
   try {
     return readFileSync(file, 'utf8');
   } catch (error) {

@@ -4,20 +4,12 @@ import path from 'node:path';
 
 import { LocalClusterError, getErrorCode } from './errors.ts';
 
-/** A Redis or Valkey server. It has to be started under the name in `argv0`. */
+/** A Redis or Valkey server binary. It must be started with `argv0` as its program name. */
 export interface Engine {
   readonly file: string;
   readonly argv0: string;
   /** Such as `Redis 7.0.15`. */
   readonly version: string;
-}
-
-/** Where to look. */
-export interface EngineSearch {
-  /** The file that the person named, and by what: the option or the variable. */
-  readonly named: { readonly file: string; readonly by: string } | null;
-  /** The value of PATH. */
-  readonly path: string;
 }
 
 // Debian's redis-tools has no redis-server, but its RDB checker is the server's own binary, which looks at
@@ -33,18 +25,22 @@ const VERSION_TIMEOUT_MS = 5000;
 const VERSION_CHARS_MAX = 10_000;
 
 /**
- * Finds a server: the named one, else the first in PATH.
- * @throws LocalClusterError NO_ENGINE, with the commands that install one
+ * Finds a server: `file` if given, otherwise `UNDERMOON_ENGINE`, otherwise the first one in `PATH`.
+ * @throws LocalClusterError NO_ENGINE, with installation instructions
  */
-export async function findEngine(search: EngineSearch): Promise<Engine> {
-  if (search.named !== null) {
-    const { file, by } = search.named;
-    const engine = await probeEngine(path.resolve(file));
+export async function findEngine(
+  file: string | undefined,
+  env: Readonly<Record<string, string | undefined>>,
+): Promise<Engine> {
+  const named = file ?? env['UNDERMOON_ENGINE'] ?? '';
+  if (named !== '') {
+    const engine = await probeEngine(path.resolve(named));
     if (engine !== null) return engine;
-    throw new LocalClusterError('NO_ENGINE', `${by}: ${file} is not a Redis or Valkey server`);
+    const source = file === undefined ? 'UNDERMOON_ENGINE' : 'options.engine';
+    throw new LocalClusterError('NO_ENGINE', `${source}: ${named} is not a Redis or Valkey server`);
   }
   for (const name of CANDIDATES) {
-    for (const directory of search.path.split(path.delimiter)) {
+    for (const directory of (env['PATH'] ?? '').split(path.delimiter)) {
       if (directory === '') continue;
       const engine = await probeEngine(path.join(directory, name));
       if (engine !== null) return engine;
@@ -59,23 +55,23 @@ const INSTALL_HINT = `no Redis or Valkey server is in PATH. Install one and run 
   Fedora           sudo dnf install valkey
   macOS            brew install redis
 
-Or name one that is elsewhere: --engine /path/to/redis-server`;
+Or set options.engine to the path of one that is elsewhere.`;
 
 async function probeEngine(file: string): Promise<Engine | null> {
-  if (!isProgram(file)) return null;
+  if (!isExecutable(file)) return null;
   // Valkey's binary knows its tools by name too, and is a server under any other.
   const argv0 = path.basename(file).startsWith('valkey') ? 'valkey-server' : 'redis-server';
-  const version = serverVersion(await versionText(file, argv0));
+  const version = parseVersion(await readVersionOutput(file, argv0));
   return version === null ? null : { file, argv0, version };
 }
 
-function serverVersion(text: string): string | null {
+function parseVersion(text: string): string | null {
   const found = /^(?<name>Redis|Valkey) server v=(?<version>\S+)/m.exec(text)?.groups;
   return found === undefined ? null : `${found['name']} ${found['version']}`;
 }
 
 // A program of another kind may do anything with this flag; whatever it does, it is no server.
-function versionText(file: string, argv0: string): Promise<string> {
+function readVersionOutput(file: string, argv0: string): Promise<string> {
   return new Promise((resolve) => {
     const child = spawn(file, ['--version'], {
       argv0,
@@ -92,7 +88,7 @@ function versionText(file: string, argv0: string): Promise<string> {
   });
 }
 
-function isProgram(file: string): boolean {
+function isExecutable(file: string): boolean {
   try {
     accessSync(file, constants.X_OK);
     return statSync(file).isFile();

@@ -3,11 +3,11 @@ export type LocalClusterErrorCode =
   /** An option is unknown or malformed. */
   | 'INVALID_ARGUMENT'
   /** Another cluster is running in the directory. */
-  | 'FOLDER_IN_USE'
+  | 'DIRECTORY_IN_USE'
   /** The directory contains files that do not belong to a local cluster. */
-  | 'FOLDER_FOREIGN'
+  | 'DIRECTORY_NOT_EMPTY'
   /** The directory cannot be created or read. */
-  | 'FOLDER_UNUSABLE'
+  | 'DIRECTORY_UNUSABLE'
   /** A port is not available. */
   | 'PORT_TAKEN'
   /** No Redis or Valkey server was found. */
@@ -21,7 +21,7 @@ export type LocalClusterErrorCode =
   /** The cluster did not become healthy in time. */
   | 'NOT_READY'
   /** A cluster client could not write and read keys. */
-  | 'PROOF_FAILED'
+  | 'SMOKE_TEST_FAILED'
   /** The operation was aborted through its signal. */
   | 'INTERRUPTED';
 

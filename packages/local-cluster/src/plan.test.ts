@@ -2,40 +2,42 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 
 import { LocalClusterError } from './errors.ts';
-import { planCluster, type PlanRequest } from './plan.ts';
+import { parseTopology, type LocalClusterOptions } from './options.ts';
+import { planCluster, type ClusterPlan } from './plan.ts';
 
-const REQUEST: PlanRequest = {
-  cluster: 'demo',
-  nodeCount: 4,
-  sparePairCount: 1,
-  proxyPort: 7001,
-  brokerPort: 7799,
-};
+const FIXED: LocalClusterOptions = { spareProxies: 2, port: 7001, brokerPort: 7799 };
 
-function refusal(change: Partial<PlanRequest>): string {
+async function plan(options: LocalClusterOptions): Promise<ClusterPlan> {
+  let next = 1;
+  return planCluster(parseTopology({ ...FIXED, ...options }), () => Promise.resolve(next++));
+}
+
+async function getError(options: LocalClusterOptions): Promise<string> {
   try {
-    planCluster({ ...REQUEST, ...change });
+    await plan(options);
   } catch (error) {
     if (error instanceof LocalClusterError && error.code === 'INVALID_ARGUMENT')
       return error.message;
     throw error;
   }
-  return 'no refusal';
+  return 'no error';
 }
 
 describe('planCluster', () => {
-  it('lays out one chunk and a spare pair by default', () => {
-    const plan = planCluster(REQUEST);
-    expect(plan.broker).toEqual({ name: 'broker', address: '127.0.0.1:7799' });
-    expect(plan.coordinators).toEqual([
+  it('derives all addresses from the two fixed ports', async () => {
+    const { broker, coordinators, proxies } = await plan({});
+    expect(broker).toEqual({ name: 'broker', address: '127.0.0.1:7799' });
+    expect(coordinators).toEqual([
       { name: 'coordinator-1', address: '127.0.0.1:7800' },
       { name: 'coordinator-2', address: '127.0.0.1:7801' },
     ]);
-    expect(plan.proxies).toHaveLength(4);
-    expect(plan.proxies[1]).toEqual({
+    expect(proxies).toHaveLength(4);
+    expect(proxies[1]).toEqual({
       name: 'proxy-7002',
       address: '127.0.0.1:7002',
       replicaAddress: '127.0.0.1:8802',
+      standaloneAddress: null,
+      readyAddress: null,
       host: 'host-2',
       redis: [
         { name: 'redis-8003', address: '127.0.0.1:8003' },
@@ -44,50 +46,70 @@ describe('planCluster', () => {
     });
   });
 
-  it('gives every process a port of its own, every proxy a host of its own', () => {
-    fc.assert(
-      fc.property(fc.integer({ min: 1, max: 50 }), fc.nat(20), (chunks, sparePairCount) => {
-        const plan = planCluster({ ...REQUEST, nodeCount: 4 * chunks, sparePairCount });
-        const proxyCount = 2 * chunks + 2 * sparePairCount;
-        expect(plan.proxies).toHaveLength(proxyCount);
-        expect(new Set(plan.proxies.map(({ host }) => host)).size).toBe(proxyCount);
-        expect(new Set(plan.ports.map(({ port }) => port)).size).toBe(4 * proxyCount + 3);
-        expect(new Set(plan.ports.map(({ owner }) => owner)).size).toBe(4 * proxyCount + 3);
-      }),
+  it('reserves a port for every address that is not fixed', async () => {
+    const { broker, proxies, fixedPorts } = await plan({ port: undefined, readyPorts: true });
+    expect(broker.address).toBe('127.0.0.1:7799');
+    expect(fixedPorts).toHaveLength(3);
+    expect(proxies[0]).toMatchObject({
+      address: '127.0.0.1:1',
+      replicaAddress: '127.0.0.1:2',
+      readyAddress: '127.0.0.1:3',
+      redis: [{ name: 'redis-4' }, { name: 'redis-5' }],
+    });
+  });
+
+  it('gives every process its own port and every proxy its own host', async () => {
+    await fc.assert(
+      fc.asyncProperty(
+        fc.integer({ min: 1, max: 50 }),
+        fc.nat(40),
+        async (chunks, spareProxies) => {
+          const { proxies, fixedPorts } = await plan({ nodes: 4 * chunks, spareProxies });
+          const proxyCount = 2 * chunks + spareProxies;
+          expect(proxies).toHaveLength(proxyCount);
+          expect(new Set(proxies.map(({ host }) => host)).size).toBe(proxyCount);
+          expect(new Set(fixedPorts.map(({ port }) => port)).size).toBe(4 * proxyCount + 3);
+          expect(new Set(fixedPorts.map(({ owner }) => owner)).size).toBe(4 * proxyCount + 3);
+        },
+      ),
     );
   });
 
-  it('refuses sizes that are no whole chunks', () => {
-    for (const nodeCount of [0, 2, 6, -4]) {
-      expect(refusal({ nodeCount })).toContain(`--nodes: expected a multiple of 4`);
-    }
+  it.each([
+    [{ nodes: 2 }, 'options.nodes: expected a multiple of 4'],
+    [{ nodes: 6 }, 'options.nodes: expected a multiple of 4'],
+    [{ nodes: -4 }, 'options.nodes: expected a multiple of 4'],
+    [
+      { name: 'a b' },
+      'options.name: expected 1 to 31 characters out of A-Z a-z 0-9 @ - _, got "a b"',
+    ],
+    [{ spareProxies: 0.5 }, 'options.spareProxies: expected an integer of at least 0, got 0.5'],
+    [{ coordinators: 0 }, 'options.coordinators: expected at least 1'],
+    [{ node: 8 }, 'options.node: unknown option'],
+    [{ settings: { proxies: {} } }, 'options.settings.proxies: unknown option'],
+  ])('rejects %j', async (options, message) => {
+    expect(await getError(options as LocalClusterOptions)).toContain(message);
   });
 
-  it('refuses names that are none', () => {
-    expect(refusal({ cluster: 'a b' })).toBe(
-      '--cluster: expected 1 to 31 characters out of A-Z a-z 0-9 @ - _, got "a b"',
+  it('rejects overlapping ports and names both options', async () => {
+    expect(await getError({ brokerPort: 7002 })).toBe(
+      'port 7002 would be used by both broker (options.brokerPort) and proxy-7002 (options.port); choose others',
     );
+    expect(await getError({ nodes: 4000 })).toContain('(options.port)');
   });
 
-  it('refuses ports that meet, with both options', () => {
-    expect(refusal({ brokerPort: 7002 })).toBe(
-      'port 7002 would be used by both broker (--broker-port) and proxy-7002 (--port); choose others',
-    );
-    expect(refusal({ nodeCount: 4000 })).toContain('(--port)');
-  });
-
-  it('puts the coordinators on the next ports that nobody else has', () => {
-    const { coordinators } = planCluster({ ...REQUEST, proxyPort: 21_001, brokerPort: 21_999 });
+  it('puts the coordinators on the next unused ports', async () => {
+    const { coordinators } = await plan({ port: 21_001, brokerPort: 21_999 });
     expect(coordinators.map(({ address }) => address)).toEqual([
       '127.0.0.1:22000',
       '127.0.0.1:22009',
     ]);
   });
 
-  it('refuses ports past the last one', () => {
-    expect(refusal({ proxyPort: 64_535 })).toBe(
-      'proxy-64535 as a replica would listen on port 66335: the last port is 65535',
+  it('rejects ports above 65535', async () => {
+    expect(await getError({ port: 64_000 })).toBe(
+      'proxy-64000 as a replica would listen on port 65800: the last port is 65535',
     );
-    expect(planCluster({ ...REQUEST, proxyPort: 63_732 }).ports.at(-1)?.port).toBe(65_535);
+    expect((await plan({ port: 63_732 })).fixedPorts.at(-1)?.port).toBe(65_535);
   });
 });

@@ -1,152 +1,132 @@
 import {
-  parseClusterName,
   parseNodeAddress,
+  portOf,
   type ClusterName,
   type NodeAddress,
 } from '@undermoon/cluster-meta';
 
 import { LocalClusterError } from './errors.ts';
+import type { Topology } from './options.ts';
 
-/** What the person asks for. */
-export interface PlanRequest {
-  readonly cluster: string;
-  /** Redis servers in the cluster: a multiple of 4. */
-  readonly nodeCount: number;
-  /** Pairs of proxies, each with two Redis servers, that stand by. */
-  readonly sparePairCount: number;
-  readonly proxyPort: number;
-  readonly brokerPort: number;
-}
-
-/** One process to be started. The name is also that of its log file. */
+/** A process to start. Its name is also the name of its log file. */
 export interface PlannedProcess {
   readonly name: string;
   readonly address: NodeAddress;
 }
 
-/** A proxy with its two Redis servers on a host of its own. */
+/** A proxy and its two Redis servers. */
 export interface PlannedProxy extends PlannedProcess {
-  /** Where clients find it as a replica. */
   readonly replicaAddress: NodeAddress;
-  /** The label by which the broker keeps the two halves of a chunk apart. */
+  readonly standaloneAddress: NodeAddress | null;
+  readonly readyAddress: NodeAddress | null;
+  /** The failure domain that is registered with the broker. Every proxy has its own. */
   readonly host: string;
   readonly redis: readonly [PlannedProcess, PlannedProcess];
 }
 
-/** A port that has to be free, and the option that moves it. */
-export interface PlannedPort {
+/** A port that follows from an option, and must therefore be checked before the start. */
+export interface FixedPort {
   readonly port: number;
   readonly owner: string;
-  readonly option: '--port' | '--broker-port';
+  readonly option: 'options.port' | 'options.brokerPort';
 }
 
-/** Every process of a local cluster with its address. */
+/** Every process of a local cluster with its addresses. */
 export interface ClusterPlan {
   readonly cluster: ClusterName;
   readonly nodeCount: number;
   readonly broker: PlannedProcess;
   readonly coordinators: readonly PlannedProcess[];
   readonly proxies: readonly PlannedProxy[];
-  readonly ports: readonly PlannedPort[];
+  readonly fixedPorts: readonly FixedPort[];
 }
 
-/** How far above the first proxy's port the first Redis server's is. */
-const REDIS_PORT_OFFSET = 1000;
-/** The same of its port as a replica: above the Redis servers of the largest cluster. */
-const REPLICA_PORT_OFFSET = 1800;
+/** Returns a free port that is not in `excluded`, and never the same one twice. */
+export type ReservePort = (excluded: ReadonlySet<number>) => Promise<number>;
 
-const COORDINATOR_COUNT = 2;
+const REDIS_PORT_OFFSET = 1000;
+/** Leaves room for the Redis servers of 400 proxies. */
+const REPLICA_PORT_OFFSET = 1800;
 const PORT_MAX = 65_535;
 
 /**
- * Lays out a local cluster: who listens where.
- * @throws LocalClusterError INVALID_ARGUMENT for a wrong name or size, and for ports that meet or leave the range
+ * Assigns an address to every process: a fixed port where the topology has one, otherwise a free one.
+ * @throws LocalClusterError INVALID_ARGUMENT if fixed ports overlap or are out of range
  */
-export function planCluster(request: PlanRequest): ClusterPlan {
-  const cluster = parseClusterName(request.cluster);
-  if (cluster === null) {
-    throw new LocalClusterError(
-      'INVALID_ARGUMENT',
-      `--cluster: expected 1 to 31 characters out of A-Z a-z 0-9 @ - _, got ${JSON.stringify(request.cluster)}`,
-    );
-  }
-  if (request.nodeCount <= 0 || request.nodeCount % 4 !== 0) {
-    throw new LocalClusterError(
-      'INVALID_ARGUMENT',
-      `--nodes: expected a multiple of 4 (two proxies with two Redis servers each), got ${request.nodeCount}`,
-    );
-  }
-  const proxyCount = request.nodeCount / 2 + request.sparePairCount * 2;
-  const proxies = Array.from({ length: proxyCount }, (_, index) => plannedProxy(request, index));
-  const broker = planned('broker', request.brokerPort);
-  const coordinators = plannedCoordinators(request.brokerPort, proxies);
-  const plan = { cluster, nodeCount: request.nodeCount, broker, coordinators, proxies };
-  const ports = portsOf(plan);
-  checkPorts(ports);
-  return { ...plan, ports };
-}
+export async function planCluster(topology: Topology, reserve: ReservePort): Promise<ClusterPlan> {
+  const proxyCount = topology.nodes / 2 + topology.spareProxies;
+  const proxyPorts = Array.from({ length: proxyCount }, (_, index) =>
+    listProxyPorts(topology.port, index),
+  );
+  const controlPorts = listControlPorts(topology, proxyPorts.flat());
+  const fixedPorts = [...controlPorts, ...proxyPorts.flat()];
+  checkFixedPorts(fixedPorts);
 
-function plannedProxy(request: PlanRequest, index: number): PlannedProxy {
-  const port = request.proxyPort + index;
-  const redisPort = request.proxyPort + REDIS_PORT_OFFSET + 2 * index;
-  return {
-    ...planned(`proxy-${port}`, port),
-    replicaAddress: planned(`proxy-${port} as a replica`, port + REPLICA_PORT_OFFSET).address,
-    host: `host-${index + 1}`,
-    redis: [
-      planned(`redis-${redisPort}`, redisPort),
-      planned(`redis-${redisPort + 1}`, redisPort + 1),
-    ],
+  const excluded = new Set(fixedPorts.map(({ port }) => port));
+  const assign = async (fixed?: FixedPort): Promise<NodeAddress> =>
+    toAddress(fixed?.port ?? (await reserve(excluded)));
+  const assignNamed = async (kind: string, fixed?: FixedPort): Promise<PlannedProcess> => {
+    const address = await assign(fixed);
+    return { name: `${kind}-${portOf(address)}`, address };
   };
-}
 
-/** On the next ports after the broker's that no proxy and no Redis server has. */
-function plannedCoordinators(
-  brokerPort: number,
-  proxies: readonly PlannedProxy[],
-): readonly PlannedProcess[] {
-  const taken = new Set(proxies.flatMap(portsOfProxy).map(({ port }) => port));
+  const broker = { name: 'broker', address: await assign(controlPorts[0]) };
   const coordinators: PlannedProcess[] = [];
-  for (let port = brokerPort + 1; coordinators.length < COORDINATOR_COUNT; port++) {
-    if (!taken.has(port))
-      coordinators.push(planned(`coordinator-${coordinators.length + 1}`, port));
+  for (let number = 1; number <= topology.coordinators; number++) {
+    const address = await assign(controlPorts[number]);
+    coordinators.push({ name: `coordinator-${number}`, address });
   }
-  return coordinators;
+  const proxies: PlannedProxy[] = [];
+  for (const [proxy, firstRedis, secondRedis, replica] of proxyPorts) {
+    proxies.push({
+      ...(await assignNamed('proxy', proxy)),
+      replicaAddress: await assign(replica),
+      standaloneAddress: topology.standalonePorts ? await assign() : null,
+      readyAddress: topology.readyPorts ? await assign() : null,
+      host: `host-${proxies.length + 1}`,
+      redis: [await assignNamed('redis', firstRedis), await assignNamed('redis', secondRedis)],
+    });
+  }
+  const { name: cluster, nodes: nodeCount } = topology;
+  return { cluster, nodeCount, broker, coordinators, proxies, fixedPorts };
 }
 
-function planned(name: string, port: number): PlannedProcess {
-  const address = parseNodeAddress(`127.0.0.1:${port}`);
-  if (address !== null) return { name, address };
-  throw new LocalClusterError(
-    'INVALID_ARGUMENT',
-    `${name} would listen on port ${port}: the last port is ${PORT_MAX}`,
-  );
+/** Lists the ports of a proxy, of its two Redis servers and of its replica address, in that order. */
+function listProxyPorts(firstPort: number | null, index: number): FixedPort[] {
+  if (firstPort === null) return [];
+  const option = 'options.port';
+  const port = firstPort + index;
+  const redisPort = firstPort + REDIS_PORT_OFFSET + 2 * index;
+  return [
+    { port, owner: `proxy-${port}`, option },
+    { port: redisPort, owner: `redis-${redisPort}`, option },
+    { port: redisPort + 1, owner: `redis-${redisPort + 1}`, option },
+    { port: port + REPLICA_PORT_OFFSET, owner: `proxy-${port} as a replica`, option },
+  ];
 }
 
-function portsOf(plan: Omit<ClusterPlan, 'ports'>): PlannedPort[] {
-  const control = [plan.broker, ...plan.coordinators].map((process) =>
-    portOf(process, '--broker-port'),
-  );
-  return [...control, ...plan.proxies.flatMap(portsOfProxy)];
+/** Lists the port of the broker, then those of the coordinators, which skip the ports in `taken`. */
+function listControlPorts(topology: Topology, taken: readonly FixedPort[]): FixedPort[] {
+  const { brokerPort, coordinators } = topology;
+  if (brokerPort === null) return [];
+  const option = 'options.brokerPort';
+  const ports: FixedPort[] = [{ port: brokerPort, owner: 'broker', option }];
+  for (let port = brokerPort + 1; ports.length <= coordinators; port++) {
+    if (taken.some((other) => other.port === port)) continue;
+    ports.push({ port, owner: `coordinator-${ports.length}`, option });
+  }
+  return ports;
 }
 
-function portsOfProxy(proxy: PlannedProxy): PlannedPort[] {
-  const { name, replicaAddress, redis } = proxy;
-  const replica = { name: `${name} as a replica`, address: replicaAddress };
-  return [proxy, ...redis, replica].map((process) => portOf(process, '--port'));
-}
-
-function portOf(process: PlannedProcess, option: PlannedPort['option']): PlannedPort {
-  return { port: portNumberOf(process), owner: process.name, option };
-}
-
-function portNumberOf({ address }: PlannedProcess): number {
-  return Number(address.slice(address.lastIndexOf(':') + 1));
-}
-
-function checkPorts(ports: readonly PlannedPort[]): void {
-  const owners = new Map<number, PlannedPort>();
+function checkFixedPorts(ports: readonly FixedPort[]): void {
+  const owners = new Map<number, FixedPort>();
   for (const entry of ports) {
+    if (entry.port > PORT_MAX) {
+      throw new LocalClusterError(
+        'INVALID_ARGUMENT',
+        `${entry.owner} would listen on port ${entry.port}: the last port is ${PORT_MAX}`,
+      );
+    }
     const other = owners.get(entry.port);
     if (other !== undefined) {
       throw new LocalClusterError(
@@ -157,4 +137,10 @@ function checkPorts(ports: readonly PlannedPort[]): void {
     }
     owners.set(entry.port, entry);
   }
+}
+
+function toAddress(port: number): NodeAddress {
+  const address = parseNodeAddress(`127.0.0.1:${port}`);
+  if (address === null) throw new RangeError(`${port} is not a port`);
+  return address;
 }

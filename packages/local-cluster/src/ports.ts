@@ -1,18 +1,61 @@
+import { randomInt } from 'node:crypto';
+import { createSocket, type Socket } from 'node:dgram';
 import { once } from 'node:events';
 import { connect, createServer } from 'node:net';
 
 import { LocalClusterError, getErrorCode } from './errors.ts';
-import type { PlannedPort } from './plan.ts';
+import type { FixedPort } from './plan.ts';
 
 const TAKEN_SHOWN_MAX = 5;
+// Below the ephemeral range, so that the kernel does not give the port of a process that is
+// being restarted to an outgoing connection.
+const FIRST_PORT = 14_000;
+const LAST_PORT = 19_999;
+const ATTEMPTS_MAX = 2000;
+
+/**
+ * Picks free TCP ports. Each is locked against other local clusters, in any process, by binding
+ * the UDP port of the same number. The kernel releases the lock if this process dies.
+ */
+export class PortReservations {
+  readonly #locks: Socket[] = [];
+
+  /** @throws LocalClusterError PORT_TAKEN if no free port is found */
+  async reserve(excluded: ReadonlySet<number>): Promise<number> {
+    for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
+      const port = randomInt(FIRST_PORT, LAST_PORT + 1);
+      const lock = excluded.has(port) ? null : await tryLock(port);
+      if (lock === null) continue;
+      this.#locks.push(lock);
+      if ((await findBindProblem(port)) === null) return port;
+    }
+    throw new LocalClusterError('PORT_TAKEN', `no free port from ${FIRST_PORT} to ${LAST_PORT}`);
+  }
+
+  release(): void {
+    for (const lock of this.#locks.splice(0)) lock.close();
+  }
+}
+
+async function tryLock(port: number): Promise<Socket | null> {
+  const socket = createSocket('udp4').bind({ port, address: '127.0.0.1', exclusive: true }).unref();
+  try {
+    await once(socket, 'listening');
+    return socket;
+  } catch (error) {
+    socket.close();
+    if (getErrorCode(error) === 'EADDRINUSE') return null;
+    throw error;
+  }
+}
 
 /**
  * Makes sure that every port is free.
  * @throws LocalClusterError PORT_TAKEN, naming each taken port and the option that moves it
  */
-export async function checkFreePorts(ports: readonly PlannedPort[]): Promise<void> {
+export async function checkFreePorts(ports: readonly FixedPort[]): Promise<void> {
   const checks = await Promise.all(
-    ports.map(async (entry) => ({ entry, reason: await whyNotFree(entry.port) })),
+    ports.map(async (entry) => ({ entry, reason: await findBindProblem(entry.port) })),
   );
   const taken = checks.filter(({ reason }) => reason !== null);
   if (taken.length === 0) return;
@@ -28,8 +71,8 @@ export async function checkFreePorts(ports: readonly PlannedPort[]): Promise<voi
 
 // Some systems let a second server listen on 127.0.0.1 while another has the port on all addresses, so that
 // connecting is tried too.
-async function whyNotFree(port: number): Promise<string | null> {
-  if (await isAnswered(port)) return 'is already in use';
+async function findBindProblem(port: number): Promise<string | null> {
+  if (await acceptsConnections(port)) return 'is already in use';
   const server = createServer().listen({ port, host: '127.0.0.1', exclusive: true });
   try {
     await once(server, 'listening');
@@ -44,7 +87,7 @@ async function whyNotFree(port: number): Promise<string | null> {
   }
 }
 
-async function isAnswered(port: number): Promise<boolean> {
+async function acceptsConnections(port: number): Promise<boolean> {
   const socket = connect(port, '127.0.0.1');
   try {
     await once(socket, 'connect');

@@ -4,8 +4,8 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { getErrorCode } from './errors.ts';
 
 /**
- * When a process was started, as text that no later process with the same id has. Null when there is no such
- * process, or only what its parent has not yet collected of it.
+ * Returns an opaque start time, which distinguishes a process from a later one with the same ID.
+ * @returns `null` if the process does not exist or is a zombie.
  */
 export function getProcessStartTime(pid: number): string | null {
   return process.platform === 'linux' ? startInProc(pid) : startByPs(pid);

@@ -1,97 +1,118 @@
 import path from 'node:path';
 
-import type { ChildSpec } from './child.ts';
+import { portOf } from '@undermoon/cluster-meta';
+
+import type { ChildSpec, ProcessKind } from './child.ts';
 import type { Engine } from './engine.ts';
+import type { ClusterSettings, ProgramSettings } from './options.ts';
 import type { ClusterPlan, PlannedProcess, PlannedProxy } from './plan.ts';
-import { resolveProgram, type ProgramName } from './programs.ts';
+import { resolveProgram } from './programs.ts';
 import type { RunDirectory } from './run-directory.ts';
 
-/** How every process of a plan is started. */
+/** Builds the command line of one process. `overrides` take precedence over all other settings. */
+export type BuildSpec = (overrides: ProgramSettings) => ChildSpec;
+
+/** Creates the `BuildSpec` of each process in a plan. */
 export interface SpecFactory {
-  broker(): ChildSpec;
-  coordinator(process: PlannedProcess): ChildSpec;
-  proxy(process: PlannedProxy): ChildSpec;
-  redis(process: PlannedProcess): ChildSpec;
+  broker(): BuildSpec;
+  coordinator(planned: PlannedProcess): BuildSpec;
+  proxy(planned: PlannedProxy): BuildSpec;
+  redis(planned: PlannedProcess): BuildSpec;
 }
 
-/** What the processes have in common. */
-export interface SpecParts {
+/** What all processes of a cluster share. */
+export interface SpecContext {
   readonly plan: ClusterPlan;
-  readonly folder: RunDirectory;
+  readonly directory: RunDirectory;
   readonly engine: Engine;
+  readonly settings: ClusterSettings;
   readonly env: Readonly<Record<string, string | undefined>>;
 }
 
-/** Makes the specs. Throws a `LocalClusterError` PROGRAM_MISSING when a program is not there. */
-export function specFactory(parts: SpecParts): SpecFactory {
-  const { plan, folder } = parts;
-  const env = childEnvironment(parts.env);
+// No persistence, and a full sync starts at once instead of waiting for more replicas.
+const REDIS_DEFAULTS: ProgramSettings = {
+  bind: '127.0.0.1',
+  save: '',
+  appendonly: 'no',
+  'repl-diskless-sync': 'yes',
+  'repl-diskless-sync-delay': 0,
+  loglevel: 'notice',
+};
+
+/** @throws LocalClusterError PROGRAM_MISSING */
+export function createSpecFactory(context: SpecContext): SpecFactory {
+  const { plan, directory, engine, settings } = context;
+  const env = withoutSettings(context.env);
   const files = {
-    'undermoon-broker': resolveProgram('undermoon-broker'),
-    'undermoon-coordinator': resolveProgram('undermoon-coordinator'),
-    'undermoon-proxy': resolveProgram('undermoon-proxy'),
-  } as const satisfies Record<ProgramName, string>;
-  const common = (process: PlannedProcess) => ({
-    name: process.name,
-    address: process.address,
-    logFile: path.join(folder.logs, `${process.name}.log`),
+    broker: resolveProgram('undermoon-broker'),
+    coordinator: resolveProgram('undermoon-coordinator'),
+    proxy: resolveProgram('undermoon-proxy'),
+  };
+  const common = (kind: ProcessKind, { name, address }: PlannedProcess) => ({
+    kind,
+    name,
+    address,
+    logFile: path.join(directory.logs, `${name}.log`),
     env,
   });
-  const program = (process: PlannedProcess, name: ProgramName, args: readonly string[]) => ({
-    ...common(process),
-    file: globalThis.process.execPath,
-    args: [files[name], '--address', process.address, '--json', '--exit-with-parent', ...args],
-    cwd: folder.directory,
-    printsReady: true,
-  });
-  return {
-    broker: () => {
-      const file = path.join(folder.dataOf('broker'), 'metadata.json');
-      const storage = ['--storage-type', 'file', '--meta-filename', file];
-      return { kind: 'broker', ...program(plan.broker, 'undermoon-broker', storage) };
-    },
-    coordinator: (process) => {
-      const args = ['--broker-address', plan.broker.address, '--reporter-id', process.name];
-      return { kind: 'coordinator', ...program(process, 'undermoon-coordinator', args) };
-    },
-    proxy: (process) => {
-      const args = ['--announce-address', process.address];
-      args.push('--replica-address', process.replicaAddress);
-      return { kind: 'proxy', ...program(process, 'undermoon-proxy', args) };
-    },
-    redis: (process) => {
-      const directory = folder.dataOf(process.name);
+  const program =
+    (kind: keyof typeof files, planned: PlannedProcess, own: ProgramSettings): BuildSpec =>
+    (overrides) => {
+      const all = { address: planned.address, ...own, ...settings[kind], ...overrides };
       return {
-        kind: 'redis',
-        ...common(process),
-        file: parts.engine.file,
-        argv0: parts.engine.argv0,
-        args: redisArgs(process, directory),
-        cwd: directory,
+        ...common(kind, planned),
+        file: process.execPath,
+        args: [files[kind], '--json', '--exit-with-parent', ...formatFlags(all)],
+        cwd: directory.path,
+        printsReady: true,
+      };
+    };
+  return {
+    broker: () =>
+      program('broker', plan.broker, {
+        storage_type: 'file',
+        meta_filename: path.join(directory.createDataDirectory('broker'), 'metadata.json'),
+      }),
+    coordinator: (planned) =>
+      program('coordinator', planned, {
+        broker_address: plan.broker.address,
+        reporter_id: planned.name,
+      }),
+    proxy: (planned) =>
+      program('proxy', planned, {
+        announce_address: planned.address,
+        replica_address: planned.replicaAddress,
+        ...(planned.standaloneAddress === null ? {} : { plain_address: planned.standaloneAddress }),
+        ...(planned.readyAddress === null ? {} : { ready_address: planned.readyAddress }),
+      }),
+    redis: (planned) => (overrides) => {
+      const dir = directory.createDataDirectory(planned.name);
+      const own = { port: portOf(planned.address), dir };
+      return {
+        ...common('redis', planned),
+        file: engine.file,
+        argv0: engine.argv0,
+        args: formatRedisFlags({ ...own, ...REDIS_DEFAULTS, ...settings.redis, ...overrides }),
+        cwd: dir,
         printsReady: false,
       };
     },
   };
 }
 
-// Nothing is written to disk, and a replica's first copy starts at once instead of waiting for others.
-function redisArgs(process: PlannedProcess, directory: string): string[] {
-  const port = process.address.slice(process.address.lastIndexOf(':') + 1);
-  const options = {
-    port,
-    bind: '127.0.0.1',
-    dir: directory,
-    save: '',
-    appendonly: 'no',
-    'repl-diskless-sync': 'yes',
-    'repl-diskless-sync-delay': '0',
-    loglevel: 'notice',
-  };
-  return Object.entries(options).flatMap(([name, value]) => [`--${name}`, value]);
+function formatFlags(settings: ProgramSettings): string[] {
+  return Object.entries(settings).map(([name, value]) => `--${name.replaceAll('_', '-')}=${value}`);
 }
 
-// Settings of a person's own proxies and brokers must not reach those of this cluster.
-function childEnvironment(env: SpecParts['env']): Record<string, string> {
+function formatRedisFlags(settings: ProgramSettings): string[] {
+  return Object.entries(settings).flatMap(([name, value]) => [
+    `--${name}`,
+    typeof value === 'boolean' ? (value ? 'yes' : 'no') : String(value),
+  ]);
+}
+
+// Variables meant for the caller's own proxies and brokers must not configure this cluster.
+function withoutSettings(env: SpecContext['env']): Record<string, string> {
   const kept: Record<string, string> = {};
   for (const [name, value] of Object.entries(env)) {
     const isSetting = name.toUpperCase().startsWith('UNDERMOON_') || name === 'RUST_LOG';

@@ -1,13 +1,13 @@
 import { expect, it } from 'vitest';
 
-import { waitUntilComplete } from './readiness.ts';
+import { waitUntilReady } from './readiness.ts';
 
 const LIVE = new AbortController().signal;
 
 it('waits until nothing is missing', async () => {
   const left = [['a', 'b'], ['b'], []];
-  await waitUntilComplete({
-    missing: () => Promise.resolve(left.shift() ?? ['too late']),
+  await waitUntilReady({
+    check: () => Promise.resolve(left.shift() ?? ['too late']),
     deadline: { at: Date.now() + 10_000, limitMs: 10_000, signal: LIVE },
     intervalMs: 1,
   });
@@ -16,8 +16,8 @@ it('waits until nothing is missing', async () => {
 
 it('names what is missing at the deadline', async () => {
   const missing = Array.from({ length: 12 }, (_, index) => `proxy ${index} does not answer`);
-  const wait = waitUntilComplete({
-    missing: () => Promise.resolve(missing),
+  const wait = waitUntilReady({
+    check: () => Promise.resolve(missing),
     deadline: { at: 0, limitMs: 60_000, signal: LIVE },
   });
   await expect(wait).rejects.toMatchObject({ code: 'NOT_READY' });
@@ -27,8 +27,8 @@ it('names what is missing at the deadline', async () => {
 });
 
 it('ends when the start is given up', async () => {
-  const wait = waitUntilComplete({
-    missing: () => Promise.resolve(['something']),
+  const wait = waitUntilReady({
+    check: () => Promise.resolve(['something']),
     deadline: { at: Date.now() + 60_000, limitMs: 60_000, signal: AbortSignal.abort() },
   });
   await expect(wait).rejects.toMatchObject({ code: 'INTERRUPTED' });

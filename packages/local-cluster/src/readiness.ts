@@ -2,44 +2,45 @@ import { setTimeout as delay } from 'node:timers/promises';
 
 import { LocalClusterError } from './errors.ts';
 
-/** Something to wait for. */
-export interface Wait {
-  /** What is still missing, as sentences; none means that the wait is over. */
-  readonly missing: () => Promise<readonly string[]>;
+/** Options of `waitUntilReady`. */
+export interface PollOptions {
+  /** Returns the remaining problems. An empty list ends the wait. */
+  readonly check: () => Promise<readonly string[]>;
   readonly deadline: Deadline;
   readonly intervalMs?: number;
 }
 
-/** When a whole start has to be done. */
+/** When to stop waiting. */
 export interface Deadline {
+  /** A `Date.now()` timestamp. */
   readonly at: number;
+  /** The length of the wait, for the error message. */
   readonly limitMs: number;
-  /** Aborted when the start is given up. */
   readonly signal: AbortSignal;
 }
 
 const INTERVAL_MS = 40;
-const MISSING_SHOWN_MAX = 10;
+const PROBLEMS_SHOWN_MAX = 10;
 
 /**
- * Looks again and again until nothing is missing.
- * @throws LocalClusterError NOT_READY with what is missing at the deadline, INTERRUPTED when the start is given up
+ * Polls until `check` finds no problem.
+ * @throws LocalClusterError NOT_READY with the problems at the deadline, or INTERRUPTED
  */
-export async function waitUntilComplete({ missing, deadline, intervalMs }: Wait): Promise<void> {
+export async function waitUntilReady({ check, deadline, intervalMs }: PollOptions): Promise<void> {
   for (;;) {
-    const left = await missing();
-    if (left.length === 0) return;
     if (deadline.signal.aborted) throw new LocalClusterError('INTERRUPTED', 'interrupted');
-    if (Date.now() >= deadline.at) throw notReady(left, deadline.limitMs);
+    const problems = await check();
+    if (problems.length === 0) return;
+    if (Date.now() >= deadline.at) throw notReady(problems, deadline.limitMs);
     await delay(intervalMs ?? INTERVAL_MS);
   }
 }
 
-function notReady(left: readonly string[], limitMs: number): LocalClusterError {
-  const shown = left.slice(0, MISSING_SHOWN_MAX).map((text) => `  ${text}`);
-  if (left.length > shown.length) shown.push(`  and ${left.length - shown.length} more`);
+function notReady(problems: readonly string[], limitMs: number): LocalClusterError {
+  const shown = problems.slice(0, PROBLEMS_SHOWN_MAX).map((text) => `  ${text}`);
+  if (problems.length > shown.length) shown.push(`  and ${problems.length - shown.length} more`);
   return new LocalClusterError(
     'NOT_READY',
-    `not ready after ${limitMs / 1000} s:\n${shown.join('\n')}`,
+    `not ready after ${Math.round(limitMs / 1000)} s:\n${shown.join('\n')}`,
   );
 }

@@ -14,11 +14,11 @@ import {
   type RunRecord,
 } from './run-file.ts';
 
-/** What a new run does with what an earlier one left. */
+/** Options of `claimRunDirectory`. */
 export interface ClaimOptions {
   readonly directory: string;
-  /** Told what is cleaned, in whole sentences. */
-  readonly note: (text: string) => void;
+  /** Called with a description of what is cleaned up. */
+  readonly onWarning: (text: string) => void;
 }
 
 // Also keeps the folder out of the repository that it may lie in.
@@ -31,36 +31,36 @@ const GONE_POLL_MS = 10;
 
 /** The folder of a run: its data, its logs, and the record of its processes. */
 export class RunDirectory {
-  readonly directory: string;
+  readonly path: string;
   readonly #processes = new Map<number, RecordedProcess>();
   #self: Omit<RunRecord, 'processes'> | null = null;
 
   constructor(directory: string) {
-    this.directory = directory;
+    this.path = directory;
   }
 
   get logs(): string {
-    return path.join(this.directory, 'logs');
+    return path.join(this.path, 'logs');
   }
 
   /** Makes a folder for the data of one process and returns its path. */
-  dataOf(name: string): string {
-    const folder = path.join(this.directory, name);
+  createDataDirectory(name: string): string {
+    const folder = path.join(this.path, name);
     makeFolders(folder);
     return folder;
   }
 
   /**
    * Writes the record; from here on another run is refused.
-   * @throws LocalClusterError FOLDER_IN_USE when another run was faster
+   * @throws LocalClusterError DIRECTORY_IN_USE when another run was faster
    */
   begin(run: { readonly broker: string; readonly cluster: string }): void {
     const self = identify('up', process.pid);
     if (self === null) throw new Error('this process is not among the processes of the system');
-    if (!createRunFile(this.directory, { self, ...run, processes: [] })) {
+    if (!createRunFile(this.path, { self, ...run, processes: [] })) {
       throw new LocalClusterError(
-        'FOLDER_IN_USE',
-        `another "undermoon up" starts in ${this.directory}`,
+        'DIRECTORY_IN_USE',
+        `another "undermoon up" starts in ${this.path}`,
       );
     }
     this.#self = { self, ...run };
@@ -90,21 +90,24 @@ export class RunDirectory {
   release(): void {
     if (this.#self === null) return;
     this.#self = null;
-    rmSync(getRunFilePath(this.directory), { force: true });
+    rmSync(getRunFilePath(this.path), { force: true });
   }
 
   #write(): void {
     if (this.#self === null) return;
-    replaceRunFile(this.directory, { ...this.#self, processes: [...this.#processes.values()] });
+    replaceRunFile(this.path, { ...this.#self, processes: [...this.#processes.values()] });
   }
 }
 
 /**
  * Takes a folder for a new run: refuses it when another run lives in it, ends what a killed run left, and
  * empties it.
- * @throws LocalClusterError FOLDER_IN_USE, FOLDER_FOREIGN for a folder with other things in it, FOLDER_UNUSABLE
+ * @throws LocalClusterError DIRECTORY_IN_USE, DIRECTORY_NOT_EMPTY for a folder with other things in it, DIRECTORY_UNUSABLE
  */
-export async function claimRunDirectory({ directory, note }: ClaimOptions): Promise<RunDirectory> {
+export async function claimRunDirectory({
+  directory,
+  onWarning,
+}: ClaimOptions): Promise<RunDirectory> {
   let names: string[];
   try {
     makeFolders(directory);
@@ -112,12 +115,12 @@ export async function claimRunDirectory({ directory, note }: ClaimOptions): Prom
   } catch (error) {
     if (getErrorCode(error) === '') throw error;
     throw new LocalClusterError(
-      'FOLDER_UNUSABLE',
-      `--dir: ${directory} cannot be used: ${getErrorCode(error)}`,
+      'DIRECTORY_UNUSABLE',
+      `options.directory: ${directory} cannot be used: ${getErrorCode(error)}`,
     );
   }
   if (names.length > 0) checkOwn(directory, names);
-  await cleanLeftOver(directory, note);
+  await cleanUpPreviousRun(directory, onWarning);
   for (const name of names.filter((entry) => OWN_ENTRY.test(entry))) {
     rmSync(path.join(directory, name), { recursive: true, force: true });
   }
@@ -134,40 +137,43 @@ function checkOwn(directory: string, names: readonly string[]): void {
   const foreign = names.find((name) => !OWN_ENTRY.test(name));
   if (hasMarker && foreign === undefined) return;
   throw new LocalClusterError(
-    'FOLDER_FOREIGN',
-    `--dir: ${directory} holds other files (such as ${foreign ?? names[0]}); ` +
+    'DIRECTORY_NOT_EMPTY',
+    `options.directory: ${directory} holds other files (such as ${foreign ?? names[0]}); ` +
       'name an empty or a new folder, since "undermoon up" empties it at each start',
   );
 }
 
-async function cleanLeftOver(directory: string, note: (text: string) => void): Promise<void> {
+async function cleanUpPreviousRun(
+  directory: string,
+  onWarning: (text: string) => void,
+): Promise<void> {
   const record = readRunFile(directory);
   if (record === 'none') return;
   if (record === 'damaged') {
-    note(
+    onWarning(
       `${getRunFilePath(directory)} is damaged; processes of an earlier run can not be told from it`,
     );
     return;
   }
   if (isAlive(record.self)) {
     throw new LocalClusterError(
-      'FOLDER_IN_USE',
+      'DIRECTORY_IN_USE',
       `another "undermoon up" with process id ${record.self.pid} runs in ${directory}; ` +
-        'stop it, or choose another folder with --dir and other ports',
+        'stop it, or choose another folder with options.directory and other ports',
     );
   }
   const left = record.processes.filter(isAlive);
   if (left.length === 0) {
-    note(
+    onWarning(
       `cleaning up: the run with process id ${record.self.pid} was killed; none of its processes is left`,
     );
     return;
   }
   const list = left.map(({ name, pid }) => `${name} (${pid})`).join(', ');
-  note(
+  onWarning(
     `cleaning up: the run with process id ${record.self.pid} was killed and left ${list}; ending them`,
   );
-  for (const { pid } of left) killIfThere(pid);
+  for (const { pid } of left) killIfRunning(pid);
   await waitUntilGone(left);
 }
 
@@ -180,7 +186,7 @@ function identify(name: string, pid: number): RecordedProcess | null {
   return start === null ? null : { name, pid, start };
 }
 
-function killIfThere(pid: number): void {
+function killIfRunning(pid: number): void {
   try {
     process.kill(pid, 'SIGKILL');
   } catch (error) {
@@ -194,7 +200,7 @@ async function waitUntilGone(left: readonly RecordedProcess[]): Promise<void> {
     if (Date.now() > deadline) {
       const pids = left.filter(isAlive).map(({ pid }) => pid);
       throw new LocalClusterError(
-        'FOLDER_IN_USE',
+        'DIRECTORY_IN_USE',
         `processes of an earlier run do not end: ${pids.join(', ')}`,
       );
     }

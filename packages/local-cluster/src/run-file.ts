@@ -3,14 +3,14 @@ import path from 'node:path';
 
 import { getErrorCode } from './errors.ts';
 
-/** A process that a run started. `start` tells it from a later one with the same id. */
+/** A process in the run file. `start` distinguishes it from a later process with the same ID. */
 export interface RecordedProcess {
   readonly name: string;
   readonly pid: number;
   readonly start: string;
 }
 
-/** What a run leaves on disk while it lives: enough for the next one to clean up after it. */
+/** The content of `run.json`, which exists while a cluster runs. The next run uses it to clean up after a crash. */
 export interface RunRecord {
   readonly self: RecordedProcess;
   /** The broker's URL. */
@@ -54,7 +54,10 @@ function writeDraft(directory: string, record: RunRecord): string {
   return draft;
 }
 
-/** The record of a folder's run: `none` when there is no file, `damaged` when it is not one. */
+/**
+ * Reads the run file in a cluster's `directory`.
+ * @returns `none` if there is no such file, or `damaged` if it cannot be parsed.
+ */
 export function readRunFile(directory: string): RunRecord | 'none' | 'damaged' {
   let text: string;
   try {

@@ -1,68 +1,58 @@
-import { hostOf, portOf, type NodeAddress } from '@undermoon/cluster-meta';
-import { Cluster } from 'ioredis';
+import type { Cluster } from 'ioredis';
 
 import { LocalClusterError } from './errors.ts';
+import type { LocalCluster } from './local-cluster.ts';
 
-/** Keys that are written and read. */
+/** Number of keys that `runSmokeTest` writes. */
 export const SMOKE_TEST_KEY_COUNT = 10_000;
 
-const BATCH = 1000;
+const BATCH_SIZE = 1000;
 const COMMAND_TIMEOUT_MS = 10_000;
 
 /**
- * Writes keys over all slots through a stock cluster client that knows one proxy only, reads them back and
- * deletes them.
- * @throws LocalClusterError PROOF_FAILED, with the key
+ * Writes, reads and deletes keys all over the slot range, through a cluster client that is given
+ * only one proxy.
+ * @throws LocalClusterError SMOKE_TEST_FAILED
  */
-export async function runSmokeTest(seed: NodeAddress): Promise<void> {
-  const client = new Cluster([{ host: hostOf(seed), port: portOf(seed) }], {
+export async function runSmokeTest(cluster: LocalCluster): Promise<void> {
+  // Loaded on demand, because it is slow to load and most callers never need it.
+  const ioredis = await import('ioredis');
+  const password = cluster.credentials.proxies?.password;
+  const client = new ioredis.Cluster((await cluster.getSeeds()).slice(0, 1), {
     lazyConnect: true,
     enableAutoPipelining: true,
     slotsRefreshTimeout: COMMAND_TIMEOUT_MS,
-    redisOptions: { commandTimeout: COMMAND_TIMEOUT_MS },
+    redisOptions: { commandTimeout: COMMAND_TIMEOUT_MS, password },
   });
   client.on('error', () => undefined);
   try {
-    await client.connect();
-    await inBatches(async (index) =>
-      expectReply(keyOf(index), await client.set(keyOf(index), valueOf(index)), 'OK'),
-    );
-    await inBatches(async (index) =>
-      expectReply(keyOf(index), await client.get(keyOf(index)), valueOf(index)),
-    );
-    await inBatches(async (index) => expectReply(keyOf(index), await client.del(keyOf(index)), 1));
+    await checkCommands(client);
   } catch (error) {
-    if (error instanceof LocalClusterError || !(error instanceof Error)) throw error;
-    throw new LocalClusterError(
-      'PROOF_FAILED',
-      `a cluster client could not use the cluster: ${error.message}`,
-      {
-        cause: error,
-      },
-    );
+    if (!(error instanceof Error)) throw error;
+    const message = `a cluster client could not use the cluster: ${error.message}`;
+    throw new LocalClusterError('SMOKE_TEST_FAILED', message, { cause: error });
   } finally {
     client.disconnect();
   }
 }
 
-function keyOf(index: number): string {
-  return `undermoon-smoke-test:${index}`;
+async function checkCommands(client: Cluster): Promise<void> {
+  await client.connect();
+  await forEachKey(async (key, value) => expectReply(key, await client.set(key, value), 'OK'));
+  await forEachKey(async (key, value) => expectReply(key, await client.get(key), value));
+  await forEachKey(async (key) => expectReply(key, await client.del(key), 1));
 }
 
-function valueOf(index: number): string {
-  return `value ${index}`;
-}
-
-async function inBatches(run: (index: number) => Promise<void>): Promise<void> {
-  for (let start = 0; start < SMOKE_TEST_KEY_COUNT; start += BATCH) {
-    await Promise.all(Array.from({ length: BATCH }, (_, offset) => run(start + offset)));
+async function forEachKey(run: (key: string, value: string) => Promise<void>): Promise<void> {
+  for (let start = 0; start < SMOKE_TEST_KEY_COUNT; start += BATCH_SIZE) {
+    const indexes = Array.from({ length: BATCH_SIZE }, (_, offset) => start + offset);
+    await Promise.all(
+      indexes.map((index) => run(`undermoon-smoke-test:${index}`, `value ${index}`)),
+    );
   }
 }
 
-function expectReply(key: string, reply: string | number | null, wanted: string | number): void {
-  if (reply === wanted) return;
-  throw new LocalClusterError(
-    'PROOF_FAILED',
-    `key ${key}: expected ${JSON.stringify(wanted)}, got ${JSON.stringify(reply)}`,
-  );
+function expectReply(key: string, reply: string | number | null, expected: string | number): void {
+  if (reply === expected) return;
+  throw new Error(`key ${key}: expected ${JSON.stringify(expected)}, got ${JSON.stringify(reply)}`);
 }

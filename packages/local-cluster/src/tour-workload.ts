@@ -1,15 +1,18 @@
-import { hostOf, portOf, type NodeAddress } from '@undermoon/cluster-meta';
-import { Cluster } from 'ioredis';
+import type { Cluster } from 'ioredis';
 
-/** What clients saw. */
+import type { LocalCluster } from './local-cluster.ts';
+
+/** What the client of the tour observed. */
 export interface WorkloadReport {
+  /** Commands that succeeded. */
   readonly commands: number;
+  /** Commands that failed. */
   readonly errors: number;
-  /** Keys that did not have what was written last. */
+  /** Reads that did not return the last acknowledged write. */
   readonly lost: number;
   readonly slowestMs: number;
-  /** The first error or loss in words; null: there was none. */
-  readonly complaint: string | null;
+  /** Describes the first error or lost write; `null` if there was none. */
+  readonly firstError: string | null;
 }
 
 const WORKERS = 16;
@@ -27,31 +30,35 @@ export class TourWorkload {
   #errors = 0;
   #lost = 0;
   #slowestMs = 0;
-  #complaint: string | null = null;
+  #firstError: string | null = null;
 
-  constructor(seeds: readonly NodeAddress[]) {
-    this.#client = new Cluster(
-      seeds.map((seed) => ({ host: hostOf(seed), port: portOf(seed) })),
-      {
-        maxRedirections: ATTEMPTS_MAX,
-        retryDelayOnFailover: RETRY_MS,
-        retryDelayOnClusterDown: RETRY_MS,
-        slotsRefreshInterval: 1000,
-        slotsRefreshTimeout: 5000,
-      },
-    );
+  static async start(cluster: LocalCluster): Promise<TourWorkload> {
+    const ioredis = await import('ioredis');
+    const client = new ioredis.Cluster(await cluster.getSeeds(), {
+      maxRedirections: ATTEMPTS_MAX,
+      retryDelayOnFailover: RETRY_MS,
+      retryDelayOnClusterDown: RETRY_MS,
+      slotsRefreshInterval: 1000,
+      slotsRefreshTimeout: 5000,
+      redisOptions: { password: cluster.credentials.proxies?.password },
+    });
+    return new TourWorkload(client);
+  }
+
+  private constructor(client: Cluster) {
+    this.#client = client;
     // Commands that fail say so themselves.
     this.#client.on('error', () => undefined);
     this.#work = Promise.all(Array.from({ length: WORKERS }, (_, worker) => this.#run(worker)));
   }
 
-  get sight(): WorkloadReport {
+  get report(): WorkloadReport {
     return {
       commands: this.#commands,
       errors: this.#errors,
       lost: this.#lost,
       slowestMs: Math.round(this.#slowestMs),
-      complaint: this.#complaint,
+      firstError: this.#firstError,
     };
   }
 
@@ -59,7 +66,7 @@ export class TourWorkload {
     this.#end.abort();
     await this.#work;
     this.#client.disconnect();
-    return this.sight;
+    return this.report;
   }
 
   /** At once, whatever is under way. */
@@ -74,19 +81,19 @@ export class TourWorkload {
       const key = `tour:${worker}:${number % KEYS_PER_WORKER}`;
       const expected = written.get(key);
       const found =
-        expected === undefined ? undefined : await this.#ask(() => this.#client.get(key));
+        expected === undefined ? undefined : await this.#send(() => this.#client.get(key));
       if (found !== undefined && found !== expected) {
         this.#lost += 1;
-        this.#complaint ??= `${key} has ${found}, ${expected} was written`;
+        this.#firstError ??= `${key} has ${found}, ${expected} was written`;
       }
-      const reply = await this.#ask(() => this.#client.set(key, `${number}`));
+      const reply = await this.#send(() => this.#client.set(key, `${number}`));
       if (reply === undefined) written.delete(key);
       else written.set(key, `${number}`);
     }
   }
 
   /** Undefined: there was an error. */
-  async #ask<T>(send: () => Promise<T>): Promise<T | undefined> {
+  async #send<T>(send: () => Promise<T>): Promise<T | undefined> {
     const since = performance.now();
     try {
       const reply = await send();
@@ -96,7 +103,7 @@ export class TourWorkload {
     } catch (error) {
       if (this.#end.signal.aborted) return undefined;
       this.#errors += 1;
-      this.#complaint ??= error instanceof Error ? error.message : String(error);
+      this.#firstError ??= error instanceof Error ? error.message : String(error);
       return undefined;
     }
   }

@@ -1,8 +1,7 @@
 import { spawn, type ChildProcess } from 'node:child_process';
 
-// Redis does not notice that its parent is gone. This shell does, because its standard input ends, whatever
-// ended the parent; it then kills what is on its list. It runs in a session of its own, which signals from
-// the terminal do not reach.
+// Redis does not exit with its parent. This shell sees its stdin close however the parent died,
+// and then kills the processes on its list. It has its own session, out of reach of Ctrl-C.
 const SCRIPT = `
 pids=
 while read -r word pid; do
@@ -18,7 +17,7 @@ done
 [ -z "$pids" ] || kill -KILL $pids
 `;
 
-/** Sees to it that the processes on its list end when this process ends, even by SIGKILL. */
+/** Kills the registered processes when this process exits, even by SIGKILL. */
 export class Watchdog {
   readonly pid: number;
   readonly #shell: ChildProcess;
@@ -40,12 +39,12 @@ export class Watchdog {
     this.#shell.stdin?.write(`add ${pid}\n`);
   }
 
-  drop(pid: number): void {
+  remove(pid: number): void {
     this.#shell.stdin?.write(`drop ${pid}\n`);
   }
 
-  /** Ends the guard; what is still on its list lives on. */
-  async leave(): Promise<void> {
+  /** Stops the watchdog without killing the processes that are still registered. */
+  async stop(): Promise<void> {
     if (this.#shell.exitCode !== null || this.#shell.signalCode !== null || this.pid === -1) return;
     const ended = new Promise<void>((resolve) => {
       this.#shell.once('close', () => resolve());

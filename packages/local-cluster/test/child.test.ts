@@ -2,6 +2,7 @@ import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 
+import { parseNodeAddress } from '@undermoon/cluster-meta';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 
 import { Child } from '../src/child.ts';
@@ -18,7 +19,7 @@ function start(script: string): Child {
   return new Child({
     name: 'broker',
     kind: 'broker',
-    address: '127.0.0.1:1',
+    address: parseNodeAddress('127.0.0.1:1')!,
     file: '/bin/sh',
     args: ['-c', script],
     cwd: '/',
@@ -28,9 +29,10 @@ function start(script: string): Child {
   });
 }
 
-it('that ends before it is ready says how, with the end of its log', async () => {
+it('reports the exit code and the end of the log', async () => {
   const child = start('echo first >&2; echo last >&2; exit 3');
-  await expect(child.ready).rejects.toMatchObject({
+  await child.exited;
+  expect(child.createExitError()).toMatchObject({
     code: 'CHILD_FAILED',
     message: [
       'broker (127.0.0.1:1) ended with exit code 3; the end of its log:',
@@ -41,10 +43,10 @@ it('that ends before it is ready says how, with the end of its log', async () =>
   });
 });
 
-it('ends as well when somebody has deleted its log', async () => {
+it('reports the exit even if the log was deleted', async () => {
   const child = start('read -r line; exit 3');
   rmSync(folder, { recursive: true });
   child.kill('SIGKILL');
-  expect(await child.ended).toEqual({ code: null, signal: 'SIGKILL' });
-  await expect(child.ready).rejects.toThrow('was ended by SIGKILL; its log is empty');
+  expect(await child.exited).toEqual({ code: null, signal: 'SIGKILL' });
+  expect(child.createExitError().message).toContain('was ended by SIGKILL; its log is empty');
 });

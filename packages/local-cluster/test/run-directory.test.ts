@@ -26,7 +26,7 @@ afterEach(() => {
   rmSync(path.dirname(directory), { recursive: true });
 });
 
-const claim = () => claimRunDirectory({ directory, note: (text) => notes.push(text) });
+const claim = () => claimRunDirectory({ directory, onWarning: (text) => notes.push(text) });
 
 function sleeper(): ChildProcess & { readonly pid: number } {
   const child = spawn('sleep', ['600'], { stdio: 'ignore' });
@@ -70,7 +70,7 @@ it('goes on when somebody deletes it', async () => {
 it('refuses a folder whose run lives, with its process id', async () => {
   const folder = await claim();
   folder.begin(RUN);
-  await expect(claim()).rejects.toMatchObject({ code: 'FOLDER_IN_USE' });
+  await expect(claim()).rejects.toMatchObject({ code: 'DIRECTORY_IN_USE' });
   await expect(claim()).rejects.toThrow(`process id ${process.pid} runs in ${directory}`);
   expect(() => folder.begin(RUN)).toThrow('another "undermoon up" starts in');
 });
@@ -115,7 +115,7 @@ it('says when the record is damaged, and goes on', async () => {
 
 it('empties its own folder', async () => {
   const folder = await claim();
-  writeFileSync(path.join(folder.dataOf('redis-8001'), 'dump.rdb'), 'x');
+  writeFileSync(path.join(folder.createDataDirectory('redis-8001'), 'dump.rdb'), 'x');
   writeFileSync(path.join(folder.logs, 'broker.log'), 'x');
   await claim();
   expect(readdirSync(directory).toSorted()).toEqual(['.gitignore', 'logs']);
@@ -125,18 +125,18 @@ it('empties its own folder', async () => {
 it('refuses a folder with anything else in it, and leaves it as it is', async () => {
   mkdirSync(directory);
   writeFileSync(path.join(directory, 'thesis.txt'), 'x');
-  await expect(claim()).rejects.toMatchObject({ code: 'FOLDER_FOREIGN' });
+  await expect(claim()).rejects.toMatchObject({ code: 'DIRECTORY_NOT_EMPTY' });
   await expect(claim()).rejects.toThrow('holds other files (such as thesis.txt)');
   writeFileSync(path.join(directory, '.gitignore'), 'node_modules\n');
   rmSync(path.join(directory, 'thesis.txt'));
-  await expect(claim()).rejects.toMatchObject({ code: 'FOLDER_FOREIGN' });
+  await expect(claim()).rejects.toMatchObject({ code: 'DIRECTORY_NOT_EMPTY' });
   expect(readdirSync(directory)).toEqual(['.gitignore']);
 });
 
 it('names a folder that cannot be made', async () => {
   writeFileSync(directory, 'a file');
   await expect(claim()).rejects.toMatchObject({
-    code: 'FOLDER_UNUSABLE',
-    message: `--dir: ${directory} cannot be used: EEXIST`,
+    code: 'DIRECTORY_UNUSABLE',
+    message: `options.directory: ${directory} cannot be used: EEXIST`,
   });
 });

@@ -1,7 +1,5 @@
 import path from 'node:path';
 
-import { planCluster } from '@undermoon/local-cluster';
-
 import { readInteger, type Command, type Invocation } from '../command-line.ts';
 import { hasColor } from '../output/print.ts';
 import type { UpRequest } from '../up/run-up.ts';
@@ -73,53 +71,43 @@ export const UP_COMMAND: Command = {
       quiet: invocation.has('quiet'),
       stdout,
       stderr,
-      self: selfCommand(invocation.env['npm_command'], process.argv[1] ?? ''),
+      self: getOwnCommand(invocation.env['npm_command'], process.argv[1] ?? ''),
       hasColor: hasColor(invocation.env),
     });
-    return runUp(upRequest(invocation), reporter);
+    return runUp(readUpRequest(invocation), reporter);
   },
 };
 
-function upRequest(invocation: Invocation): UpRequest {
+function readUpRequest(invocation: Invocation): UpRequest {
   const isTour = invocation.has('tour');
   const port = (flag: string, otherwise: number): number =>
     readInteger(invocation, flag, { min: 1, max: PORT_MAX, otherwise });
-  const plan = planCluster({
-    cluster: invocation.text('cluster') ?? 'demo',
-    nodeCount: readInteger(invocation, 'nodes', {
-      min: 4,
-      max: NODES_MAX,
-      otherwise: DEFAULTS.nodes,
-      also: 'a multiple of 4',
-    }),
-    sparePairCount: readInteger(invocation, 'spare', {
-      min: isTour ? TOUR_SPARE : 0,
-      max: SPARE_MAX,
-      otherwise: isTour ? TOUR_SPARE : DEFAULTS.spare,
-    }),
-    proxyPort: port('port', DEFAULTS.port),
-    brokerPort: port('broker-port', DEFAULTS.brokerPort),
+  const nodes = readInteger(invocation, 'nodes', {
+    min: 4,
+    max: NODES_MAX,
+    otherwise: DEFAULTS.nodes,
+    also: 'a multiple of 4',
   });
-  return {
-    plan,
-    isTour,
-    directory: path.resolve(invocation.text('dir') ?? DEFAULTS.dir),
+  const sparePairs = readInteger(invocation, 'spare', {
+    min: isTour ? TOUR_SPARE : 0,
+    max: SPARE_MAX,
+    otherwise: isTour ? TOUR_SPARE : DEFAULTS.spare,
+  });
+  const options = {
+    name: invocation.text('cluster') ?? undefined,
+    nodes,
+    spareProxies: 2 * sparePairs,
+    port: port('port', DEFAULTS.port),
+    brokerPort: port('broker-port', DEFAULTS.brokerPort),
+    directory: invocation.text('dir') ?? DEFAULTS.dir,
+    engine: invocation.text('engine') ?? undefined,
     env: invocation.env,
-    engine: { named: namedEngine(invocation), path: invocation.env['PATH'] ?? '' },
   };
+  return { options, isTour };
 }
 
 // Whoever came by `npm start` or `npx` has no such program in PATH.
-function selfCommand(npmCommand: string | undefined, file: string): string {
+function getOwnCommand(npmCommand: string | undefined, file: string): string {
   if (npmCommand === 'exec') return 'npx undermoon';
   return path.basename(file) === 'undermoon' ? 'undermoon' : `node ${path.relative('.', file)}`;
-}
-
-function namedEngine(invocation: Invocation): UpRequest['engine']['named'] {
-  const flag = invocation.text('engine');
-  if (flag !== null) return { file: flag, by: '--engine' };
-  const variable = invocation.env['UNDERMOON_ENGINE'];
-  return variable === undefined || variable === ''
-    ? null
-    : { file: variable, by: 'UNDERMOON_ENGINE' };
 }

@@ -193,8 +193,8 @@ async function runIdsOf(
 ): Promise<readonly string[]> {
   const nodes = (await broker.proxy(address))?.nodes ?? [];
   const parts = [
-    { address, credentials: logins.proxies },
-    ...nodes.map((node) => ({ address: node.address, credentials: logins.servers })),
+    { address, credentials: logins.proxies ?? null },
+    ...nodes.map((node) => ({ address: node.address, credentials: logins.servers ?? null })),
   ];
   const ids = await Promise.all(
     parts.map(({ address: part, credentials }) =>

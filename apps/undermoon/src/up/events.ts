@@ -1,4 +1,4 @@
-import type { TourEvent, TourStep, WorkloadReport } from '@undermoon/local-cluster';
+import type { TourStep, WorkloadReport } from '@undermoon/local-cluster';
 import type { ClusterEvent } from '@undermoon/admin';
 import { unreachable, type Variants } from '@undermoon/runtime';
 
@@ -11,7 +11,7 @@ interface ExitFields {
 }
 
 /** What happens to a running cluster. The names of events and members are part of the `--json` output. */
-export type UpEvent = Variants<UpEvents, 'event'> | ClusterEvent | TourEvent;
+export type UpEvent = Variants<UpEvents, 'event'> | ClusterEvent;
 
 interface UpEvents {
   'proxy-exited': ExitFields;
@@ -19,12 +19,14 @@ interface UpEvents {
   'broker-exited': ExitFields;
   /** `left` counts the coordinators that still run. */
   'coordinator-exited': ExitFields & { left: number };
+  'tour-step': { cluster: string; step: TourStep };
+  'tour-ended': WorkloadReport;
   stopping: { reason: string };
 }
 
 /** Whether an event tells of something that went wrong. */
 export function isErrorEvent(event: UpEvent): boolean {
-  if (event.event === 'tour-ended') return event.complaint !== null;
+  if (event.event === 'tour-ended') return event.firstError !== null;
   return /-(?:exited|unreachable|unhealthy)$/.test(event.event);
 }
 
@@ -74,8 +76,8 @@ const TOUR_TEXTS: Readonly<Record<TourStep, string>> = {
   shrink: 'the cluster gives the new nodes back',
 };
 
-function tourText({ commands, errors, lost, slowestMs, complaint }: WorkloadReport): string {
-  const first = complaint === null ? '' : ` (${complaint})`;
+function tourText({ commands, errors, lost, slowestMs, firstError }: WorkloadReport): string {
+  const first = firstError === null ? '' : ` (${firstError})`;
   return `tour: clients sent ${commands} commands and saw ${errors} errors and ${lost} lost writes${first}; the slowest took ${slowestMs} ms`;
 }
 

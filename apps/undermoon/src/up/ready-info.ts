@@ -1,4 +1,4 @@
-import type { LaunchedCluster, ClusterPlan } from '@undermoon/local-cluster';
+import type { LocalCluster, LocalProcess } from '@undermoon/local-cluster';
 
 /** A listening process. */
 export interface ReadyProcess {
@@ -26,39 +26,37 @@ export interface ReadyInfo {
   readonly startedInMs: number;
 }
 
-/** The broker's URL. */
-export function brokerUrlOf(plan: ClusterPlan): string {
-  return `http://${plan.broker.address}`;
-}
-
-/** Describes what was started. */
-export function readyInfoOf(
-  plan: ClusterPlan,
-  launched: LaunchedCluster,
-  run: Pick<ReadyInfo, 'engine' | 'dir' | 'pid' | 'startedInMs'>,
-): ReadyInfo {
+/** Describes a cluster that has started. */
+export function createReadyInfo(cluster: LocalCluster, startedInMs: number): ReadyInfo {
   return {
     event: 'ready',
-    broker: brokerUrlOf(plan),
-    brokerPid: launched.broker.pid,
-    cluster: plan.cluster,
-    coordinators: launched.coordinators.map(processOf),
-    proxies: launched.proxies.map(({ plan: { host, replicaAddress }, child, redis }) => ({
-      ...processOf(child),
-      replicaAddress,
-      host,
-      redis: redis.map(processOf),
+    broker: cluster.brokerUrl,
+    brokerPid: cluster.broker.pid,
+    cluster: cluster.name,
+    coordinators: cluster.coordinators.map(describeProcess),
+    proxies: cluster.proxies.map((proxy) => ({
+      ...describeProcess(proxy),
+      replicaAddress: proxy.replicaAddress,
+      host: proxy.host,
+      redis: proxy.redis.map(describeProcess),
     })),
-    ...run,
+    engine: `${cluster.engine.version} (${cluster.engine.file})`,
+    dir: cluster.directory,
+    pid: process.pid,
+    startedInMs,
   };
 }
 
-function processOf({ spec, pid }: LaunchedCluster['broker']): ReadyProcess {
-  return { address: spec.address, pid };
+function describeProcess({ address, pid }: LocalProcess): ReadyProcess {
+  return { address, pid };
 }
 
 /** What a person is told when the cluster is ready. `self` is how this program is called. */
-export function readyText(info: ReadyInfo, members: readonly string[], self: string): string {
+export function formatReadyMessage(
+  info: ReadyInfo,
+  members: readonly string[],
+  self: string,
+): string {
   const seed = members[0] ?? '';
   const port = seed.slice(seed.lastIndexOf(':') + 1);
   const victim = info.proxies.find(({ address }) => address === seed);

@@ -4,7 +4,7 @@ import ora, { type Ora } from 'ora';
 import { formatStatusTable, type TableStyle } from '../output/status-table.ts';
 import { isErrorEvent, formatEvent, type UpEvent } from './events.ts';
 import { LiveScreen } from '../output/live-screen.ts';
-import { readyText, type ReadyInfo } from './ready-info.ts';
+import { formatReadyMessage, type ReadyInfo } from './ready-info.ts';
 
 /** Tells people or programs how it goes. */
 export interface Reporter {
@@ -14,7 +14,7 @@ export interface Reporter {
   readonly note: (text: string) => void;
   readonly ready: (info: ReadyInfo, members: readonly string[]) => void;
   readonly event: (event: UpEvent) => void;
-  readonly look: (snapshot: Snapshot | null) => void;
+  readonly snapshot: (snapshot: Snapshot | null) => void;
   /** Ends what is drawn in place. */
   readonly close: () => void;
 }
@@ -39,38 +39,38 @@ export function createReporter(options: ReporterOptions): Reporter {
 }
 
 function jsonReporter({ stdout, stderr, quiet }: ReporterOptions): Reporter {
-  const tell = (text: string): void => {
+  const print = (text: string): void => {
     if (!quiet) stderr.write(`${text}\n`);
   };
   return {
-    progress: tell,
-    note: tell,
+    progress: print,
+    note: print,
     ready: (info) => stdout.write(`${JSON.stringify(info)}\n`),
     event: (event) => {
       if (quiet && !isErrorEvent(event)) return;
       stdout.write(`${JSON.stringify({ ...event, time: new Date().toISOString() })}\n`);
     },
-    look: () => undefined,
+    snapshot: () => undefined,
     close: () => undefined,
   };
 }
 
 function plainReporter({ stdout, stderr, quiet, self }: ReporterOptions): Reporter {
-  const tell = (text: string): void => {
+  const print = (text: string): void => {
     if (!quiet) stdout.write(`${text}\n`);
   };
   return {
-    progress: tell,
-    note: tell,
+    progress: print,
+    note: print,
     ready: (info, members) => {
       const line = `ready: cluster ${info.cluster} at ${members.join(' ')}, broker ${info.broker}`;
-      stdout.write(`${quiet ? line : `\n${readyText(info, members, self)}\n`}\n`);
+      stdout.write(`${quiet ? line : `\n${formatReadyMessage(info, members, self)}\n`}\n`);
     },
     event: (event) => {
-      if (!quiet) stdout.write(`${eventLine(event)}\n`);
-      else if (isErrorEvent(event)) stderr.write(`${eventLine(event)}\n`);
+      if (!quiet) stdout.write(`${formatEventLine(event)}\n`);
+      else if (isErrorEvent(event)) stderr.write(`${formatEventLine(event)}\n`);
     },
-    look: () => undefined,
+    snapshot: () => undefined,
     close: () => undefined,
   };
 }
@@ -94,19 +94,19 @@ function terminalReporter({ stdout, hasColor, self }: ReporterOptions): Reporter
     },
     ready: (info, members) => {
       endSpinner();
-      stdout.write(`${readyText(info, members, self)}\n\n`);
+      stdout.write(`${formatReadyMessage(info, members, self)}\n\n`);
     },
-    event: (event) => screen.printAbove(eventLine(event)),
-    look: (snapshot) => screen.draw(statusLines(snapshot, { hasColor })),
+    event: (event) => screen.printAbove(formatEventLine(event)),
+    snapshot: (snapshot) => screen.draw(formatStatusLines(snapshot, { hasColor })),
     close: endSpinner,
   };
 }
 
-function statusLines(snapshot: Snapshot | null, style: TableStyle): string[] {
+function formatStatusLines(snapshot: Snapshot | null, style: TableStyle): string[] {
   if (snapshot === null) return ['', 'the broker does not answer'];
   return ['', ...formatStatusTable(snapshot, style).split('\n'), '', `epoch ${snapshot.epoch}`];
 }
 
-function eventLine(event: UpEvent): string {
+function formatEventLine(event: UpEvent): string {
   return `${new Date().toTimeString().slice(0, 8)}  ${formatEvent(event)}`;
 }

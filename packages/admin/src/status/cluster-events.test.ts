@@ -57,8 +57,8 @@ describe('a cluster that is deleted', () => {
 
   it('is not unhealthy', () => {
     const health = new HealthTracker(DEMO);
-    expect(health.follow(deleted, 1000)).toEqual([]);
-    expect(health.follow(whole, 2000)).toEqual([]);
+    expect(health.update(deleted, 1000)).toEqual([]);
+    expect(health.update(whole, 2000)).toEqual([]);
   });
 });
 
@@ -77,12 +77,12 @@ describe('HealthTracker', () => {
     const whole = healthyCluster();
     const broken = { ...whole, proxies: whole.proxies.map((proxy) => ({ ...proxy, epoch: null })) };
     const health = new HealthTracker(DEMO);
-    expect(health.follow(whole, 1000)).toEqual([]);
-    expect(health.follow(broken, 2000)).toMatchObject([{ event: 'cluster-unhealthy' }]);
-    expect(health.follow(broken, 3000)).toEqual([]);
-    expect(health.follow(whole, 4500)).toEqual([
+    expect(health.update(whole, 1000)).toEqual([]);
+    expect(health.update(broken, 2000)).toMatchObject([{ event: 'cluster-unhealthy' }]);
+    expect(health.update(broken, 3000)).toEqual([]);
+    expect(health.update(whole, 4500)).toEqual([
       { event: 'cluster-healthy', cluster: 'demo', afterMs: 2500 },
     ]);
-    expect(health.follow(whole, 5000)).toEqual([]);
+    expect(health.update(whole, 5000)).toEqual([]);
   });
 });

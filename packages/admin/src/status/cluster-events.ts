@@ -66,7 +66,7 @@ export class HealthTracker {
   }
 
   /** `now` in milliseconds. */
-  follow(snapshot: Snapshot, now: number): ClusterEvent[] {
+  update(snapshot: Snapshot, now: number): ClusterEvent[] {
     const cluster = this.#cluster;
     if (getMembers(snapshot, cluster).length === 0) {
       this.#unhealthySince = null;

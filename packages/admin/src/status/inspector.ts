@@ -1,6 +1,7 @@
 import { BrokerClientError, type BrokerClient } from '@undermoon/broker-api/client';
 import type { NodeAddress, NodeMeta, ProxyMeta } from '@undermoon/cluster-meta';
 
+import type { ClusterCredentials } from '../context.ts';
 import { hasMigrations } from '../migrations/slot-ownership.ts';
 import { fetchMigrationProgress } from '../migrations/migration-progress.ts';
 import { NodeProbe, type Credentials } from '../node-probe.ts';
@@ -15,21 +16,13 @@ import {
 } from './server-info.ts';
 import type { NodeStatus, ProxyStatus, Snapshot } from './snapshot.ts';
 
-/** How to log in where that is needed; null for none. */
-export interface ClusterCredentials {
-  readonly proxies: Credentials | null;
-  readonly servers: Credentials | null;
-}
-
-const NO_CREDENTIALS: ClusterCredentials = { proxies: null, servers: null };
-
 /** Looks at a whole system: the broker's metadata, and what proxies and Redis servers say themselves. */
 export class Inspector {
   readonly #broker: BrokerClient;
   readonly #logins: ClusterCredentials;
   readonly #probes = new Map<NodeAddress, NodeProbe>();
 
-  constructor(broker: BrokerClient, logins: ClusterCredentials = NO_CREDENTIALS) {
+  constructor(broker: BrokerClient, logins: ClusterCredentials = {}) {
     this.#broker = broker;
     this.#logins = logins;
   }
@@ -143,7 +136,7 @@ export class Inspector {
     return servers.find((lines) => lines.includes(`node_address:${server}`)) ?? [];
   }
 
-  #createProbe(address: NodeAddress, credentials: Credentials | null): NodeProbe {
+  #createProbe(address: NodeAddress, credentials: Credentials | null = null): NodeProbe {
     const known = this.#probes.get(address);
     if (known !== undefined) return known;
     const probe = new NodeProbe(address, credentials);

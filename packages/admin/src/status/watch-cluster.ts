@@ -1,62 +1,61 @@
-import { setTimeout as delay } from 'node:timers/promises';
-
 import { BrokerClientError } from '@undermoon/broker-api/client';
-import type { ClusterName } from '@undermoon/cluster-meta';
 
-import type { Inspector } from './inspector.ts';
+import { sleep, unlessAborted } from '../abort.ts';
+import { runOperation, toClusterName, type ClusterOptions } from '../context.ts';
+import { AdminError } from '../errors.ts';
+import { diffMetadata, HealthTracker, type ClusterEvent } from './cluster-events.ts';
+import { Inspector } from './inspector.ts';
 import type { Snapshot } from './snapshot.ts';
-import { HealthTracker, diffMetadata, type ClusterEvent } from './cluster-events.ts';
 
-/** What a watch needs. */
-export interface WatchParts {
-  readonly inspector: Inspector;
-  readonly cluster: ClusterName;
+/** Options of `watchCluster`. */
+export interface WatchClusterOptions extends ClusterOptions {
+  /** Ends the watch. */
   readonly signal: AbortSignal;
   readonly onEvent: (event: ClusterEvent) => void;
-  /** Told of each look; null while the broker cannot be asked. */
-  readonly onLook: (snapshot: Snapshot | null) => void;
+  /** Called after every poll, with `null` if the broker could not be queried. */
+  readonly onSnapshot?: ((snapshot: Snapshot | null) => void) | undefined;
 }
 
-const INTERVAL_MS = 500;
+const POLL_INTERVAL_MS = 500;
 
-/** Looks at the cluster again and again and tells what changed, until the signal. */
-export async function watchCluster(parts: WatchParts): Promise<void> {
-  const { inspector, cluster, signal, onEvent, onLook } = parts;
-  const health = new HealthTracker(cluster);
-  let last: Snapshot | null = null;
-  let isBrokerLost = false;
-  while (!signal.aborted) {
-    const seen = await lookOnce(inspector);
-    if (signal.aborted) return;
-    if (typeof seen === 'string') {
-      if (!isBrokerLost) onEvent({ event: 'broker-unreachable', reason: seen });
-      isBrokerLost = true;
-      onLook(null);
-    } else {
-      if (isBrokerLost) onEvent({ event: 'broker-reachable' });
-      isBrokerLost = false;
-      onLook(seen);
-      if (last !== null) diffMetadata(last, seen, cluster).forEach(onEvent);
-      health.follow(seen, Date.now()).forEach(onEvent);
-      last = seen;
+/** Polls a cluster twice a second and reports what changed. Resolves when the signal is aborted. */
+export async function watchCluster(options: WatchClusterOptions): Promise<void> {
+  const { signal, onEvent, onSnapshot } = options;
+  if (signal.aborted) return;
+  await runOperation(options, ['cluster', 'onEvent', 'onSnapshot'], async (context) => {
+    const cluster = toClusterName(options.cluster);
+    const inspector = new Inspector(context.broker, context.credentials);
+    const health = new HealthTracker(cluster);
+    let previous: Snapshot | null = null;
+    let isBrokerDown = false;
+    try {
+      for (; !signal.aborted; await sleep(POLL_INTERVAL_MS, signal)) {
+        const result = await poll(inspector, signal);
+        if (signal.aborted) return;
+        if (result instanceof Error) {
+          if (!isBrokerDown) onEvent({ event: 'broker-unreachable', reason: result.message });
+          isBrokerDown = true;
+          onSnapshot?.(null);
+          continue;
+        }
+        if (isBrokerDown) onEvent({ event: 'broker-reachable' });
+        isBrokerDown = false;
+        onSnapshot?.(result);
+        const changes = previous === null ? [] : diffMetadata(previous, result, cluster);
+        for (const event of [...changes, ...health.update(result, Date.now())]) onEvent(event);
+        previous = result;
+      }
+    } finally {
+      inspector.close();
     }
-    await pause(signal);
-  }
+  });
 }
 
-async function lookOnce(inspector: Inspector): Promise<Snapshot | string> {
+async function poll(inspector: Inspector, signal: AbortSignal): Promise<Snapshot | Error> {
   try {
-    return await inspector.snapshot();
+    return await unlessAborted(signal, 'aborted', () => inspector.snapshot());
   } catch (error) {
-    if (error instanceof BrokerClientError) return error.message;
+    if (error instanceof BrokerClientError || error instanceof AdminError) return error;
     throw error;
-  }
-}
-
-async function pause(signal: AbortSignal): Promise<void> {
-  try {
-    await delay(INTERVAL_MS, undefined, { signal });
-  } catch (error) {
-    if (!signal.aborted) throw error;
   }
 }

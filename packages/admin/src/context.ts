@@ -1,0 +1,120 @@
+import { createBrokerClient, type BrokerClient } from '@undermoon/broker-api/client';
+import {
+  parseClusterName,
+  parseNodeAddress,
+  type ClusterName,
+  type NodeAddress,
+} from '@undermoon/cluster-meta';
+
+import { throwIfAborted } from './abort.ts';
+import { AdminError } from './errors.ts';
+import type { Credentials } from './node-probe.ts';
+
+/** Credentials for the servers of a cluster. Omit those that need none. */
+export interface ClusterCredentials {
+  readonly proxies?: Credentials | null | undefined;
+  /** For the Redis servers. */
+  readonly servers?: Credentials | null | undefined;
+}
+
+/** Options that every operation accepts. */
+export interface AdminOptions {
+  /** The broker's URL, such as `http://127.0.0.1:7799`, or a client, which is left open. */
+  readonly broker: string | BrokerClient;
+  /** The broker's token. Only used if `broker` is a URL. */
+  readonly token?: string | null | undefined;
+  readonly credentials?: ClusterCredentials | undefined;
+  /**
+   * Aborts the operation with the code `INTERRUPTED`. A change that the broker has already
+   * accepted is not undone.
+   */
+  readonly signal?: AbortSignal | undefined;
+}
+
+/** Options of an operation on one cluster. */
+export interface ClusterOptions extends AdminOptions {
+  /** The cluster's name. */
+  readonly cluster: string;
+}
+
+/** `AdminOptions` after validation. */
+export interface Context {
+  readonly broker: BrokerClient;
+  readonly credentials: {
+    readonly proxies: Credentials | null;
+    readonly servers: Credentials | null;
+  };
+  readonly signal: AbortSignal;
+}
+
+const COMMON_OPTIONS: readonly string[] = ['broker', 'token', 'credentials', 'signal'];
+
+/**
+ * The entry point of every operation: validates the options, and opens and closes the broker client.
+ * @param ownOptions The options that the operation accepts in addition to `AdminOptions`.
+ */
+export async function runOperation<Options extends AdminOptions, Result>(
+  options: Options,
+  ownOptions: readonly (keyof Options & string)[],
+  operation: (context: Context) => Promise<Result>,
+): Promise<Result> {
+  const known = new Set([...COMMON_OPTIONS, ...ownOptions]);
+  const unknown = Object.keys(options).find((name) => !known.has(name));
+  if (unknown !== undefined) throw new AdminError('INVALID_ARGUMENT', `${unknown}: unknown option`);
+  const { signal = new AbortController().signal, token = null } = options;
+  const { proxies = null, servers = null } = options.credentials ?? {};
+  throwIfAborted(signal);
+  const broker =
+    typeof options.broker === 'string'
+      ? createBrokerClient({ brokers: [parseBrokerUrl(options.broker)], token })
+      : options.broker;
+  try {
+    return await operation({ broker, credentials: { proxies, servers }, signal });
+  } finally {
+    if (broker !== options.broker) await broker.close();
+  }
+}
+
+/**
+ * Returns the `host:port` of a broker URL. The scheme is optional.
+ * @param label Names the value in the error message.
+ * @throws AdminError INVALID_ARGUMENT
+ */
+export function parseBrokerUrl(url: string, label = 'broker'): NodeAddress {
+  const address = parseNodeAddress(url.replace(/^http:\/\//, '').replace(/\/$/, ''));
+  if (address === null) throw invalidArgument(label, 'http://host:port', url);
+  return address;
+}
+
+/**
+ * Validates a cluster name.
+ * @param label Names the value in the error message.
+ * @throws AdminError INVALID_ARGUMENT
+ */
+export function toClusterName(name: string, label = 'cluster'): ClusterName {
+  const parsed = parseClusterName(name);
+  if (parsed !== null) return parsed;
+  throw invalidArgument(label, '1 to 31 characters out of A-Z a-z 0-9 @ - _', name);
+}
+
+/**
+ * Validates a `host:port` address.
+ * @param label Names the value in the error message.
+ * @throws AdminError INVALID_ARGUMENT
+ */
+export function toAddress(address: string, label = 'address'): NodeAddress {
+  const parsed = parseNodeAddress(address);
+  if (parsed === null) throw invalidArgument(label, 'host:port', address);
+  return parsed;
+}
+
+/** @throws AdminError INVALID_ARGUMENT unless `value` is undefined or a non-negative number */
+export function checkNonNegative(label: string, value: number | undefined): void {
+  if (value !== undefined && !(value >= 0)) throw invalidArgument(label, '0 or more', value);
+}
+
+/** Creates the error for an option with a malformed value. */
+export function invalidArgument(label: string, expected: string, value: unknown): AdminError {
+  const message = `${label}: expected ${expected}, got ${JSON.stringify(value)}`;
+  return new AdminError('INVALID_ARGUMENT', message);
+}

@@ -1,0 +1,156 @@
+import { parseClusterName, type ClusterName } from '@undermoon/cluster-meta';
+
+import type { ProcessExit } from './child.ts';
+import { LocalClusterError } from './errors.ts';
+import type { LocalProcess } from './local-process.ts';
+
+/**
+ * Settings of one program, by the names in its configuration file: `{ tick_interval: 100 }` for a
+ * coordinator, `{ 'maxmemory-policy': 'allkeys-lru' }` for Redis.
+ */
+export type ProgramSettings = Readonly<Record<string, string | number | boolean>>;
+
+/** Settings for all processes of each kind. They override those of the launcher. */
+export interface ClusterSettings {
+  readonly broker?: ProgramSettings;
+  readonly coordinator?: ProgramSettings;
+  readonly proxy?: ProgramSettings;
+  readonly redis?: ProgramSettings;
+}
+
+/** Options of `startLocalCluster`. */
+export interface LocalClusterOptions {
+  /** Cluster name. Default: `demo`. */
+  readonly name?: string | undefined;
+  /** Redis servers in the cluster, a multiple of 4; each proxy has two. 0 creates no cluster. Default: 4. */
+  readonly nodes?: number | undefined;
+  /** Additional proxies, each with two Redis servers, that are registered but unused. Default: 0. */
+  readonly spareProxies?: number | undefined;
+  /** Number of coordinators. Default: 2. */
+  readonly coordinators?: number | undefined;
+  /**
+   * Port of the first proxy. The other proxies follow it; Redis servers start 1000 ports higher and
+   * replica addresses 1800 higher. Default: free ports.
+   */
+  readonly port?: number | undefined;
+  /** Port of the broker. The coordinators use the next ports. Default: free ports. */
+  readonly brokerPort?: number | undefined;
+  /** Opens a standalone port on every proxy, for clients without cluster support. Default: false. */
+  readonly standalonePorts?: boolean | undefined;
+  /** Opens a readiness port on every proxy. Default: false. */
+  readonly readyPorts?: boolean | undefined;
+  readonly settings?: ClusterSettings | undefined;
+  /**
+   * Directory for data and logs. It is emptied at the start and kept afterwards.
+   * Default: a temporary directory, which `stop()` removes.
+   */
+  readonly directory?: string | undefined;
+  /** Path of the Redis or Valkey server. Default: `UNDERMOON_ENGINE`, or the first one in `PATH`. */
+  readonly engine?: string | undefined;
+  /** Environment of the processes, from which `UNDERMOON_*` variables are removed. Default: `process.env`. */
+  readonly env?: Readonly<Record<string, string | undefined>> | undefined;
+  /** Writes, reads and deletes 10,000 keys through a cluster client before resolving. Default: false. */
+  readonly smokeTest?: boolean | undefined;
+  /** Time limit for the start. Default: 60,000. */
+  readonly timeoutMs?: number | undefined;
+  /** Aborts the start and stops what was started. It has no effect on a running cluster. */
+  readonly signal?: AbortSignal | undefined;
+  /** Kills all processes with SIGKILL at any time, including during a graceful stop. */
+  readonly forceSignal?: AbortSignal | undefined;
+  /** Called when a step of the start begins. */
+  readonly onProgress?: ((message: string) => void) | undefined;
+  /** Called when `directory` has leftovers of a run that was killed. */
+  readonly onWarning?: ((message: string) => void) | undefined;
+  /** Called when a process exits after the start and before `stop()`, for whatever reason. */
+  readonly onExit?: ((process: LocalProcess, exit: ProcessExit) => void) | undefined;
+}
+
+/** The validated options that determine which processes run, and on which ports. */
+export interface Topology {
+  readonly name: ClusterName;
+  readonly nodes: number;
+  readonly spareProxies: number;
+  readonly coordinators: number;
+  readonly port: number | null;
+  readonly brokerPort: number | null;
+  readonly standalonePorts: boolean;
+  readonly readyPorts: boolean;
+}
+
+const OPTION_NAMES: Readonly<Record<keyof LocalClusterOptions, true>> = {
+  name: true,
+  nodes: true,
+  spareProxies: true,
+  coordinators: true,
+  port: true,
+  brokerPort: true,
+  standalonePorts: true,
+  readyPorts: true,
+  settings: true,
+  directory: true,
+  engine: true,
+  env: true,
+  smokeTest: true,
+  timeoutMs: true,
+  signal: true,
+  forceSignal: true,
+  onProgress: true,
+  onWarning: true,
+  onExit: true,
+};
+const PROGRAM_KINDS: Readonly<Record<keyof ClusterSettings, true>> = {
+  broker: true,
+  coordinator: true,
+  proxy: true,
+  redis: true,
+};
+
+/**
+ * Validates the options and fills in the defaults of the topology.
+ * @throws LocalClusterError INVALID_ARGUMENT
+ */
+export function parseTopology(options: LocalClusterOptions): Topology {
+  rejectUnknown('options', options, OPTION_NAMES);
+  rejectUnknown('options.settings', options.settings ?? {}, PROGRAM_KINDS);
+  const { nodes = 4, spareProxies = 0, coordinators = 2, port, brokerPort, timeoutMs } = options;
+  const name = parseClusterName(options.name ?? 'demo');
+  if (name === null) {
+    throw invalid('name', '1 to 31 characters out of A-Z a-z 0-9 @ - _', options.name);
+  }
+  if (!(nodes >= 0 && nodes % 4 === 0)) {
+    throw invalid('nodes', 'a multiple of 4 (two proxies with two Redis servers each)', nodes);
+  }
+  checkIntegers({ spareProxies, coordinators }, 0);
+  checkIntegers({ port, brokerPort, timeoutMs }, 1);
+  if (nodes > 0 && coordinators === 0) {
+    throw invalid('coordinators', 'at least 1, to configure the proxies of the cluster', 0);
+  }
+  return {
+    name,
+    nodes,
+    spareProxies,
+    coordinators,
+    port: port ?? null,
+    brokerPort: brokerPort ?? null,
+    standalonePorts: options.standalonePorts ?? false,
+    readyPorts: options.readyPorts ?? false,
+  };
+}
+
+function rejectUnknown(path: string, given: object, known: object): void {
+  const name = Object.keys(given).find((key) => !Object.hasOwn(known, key));
+  if (name === undefined) return;
+  throw new LocalClusterError('INVALID_ARGUMENT', `${path}.${name}: unknown option`);
+}
+
+function checkIntegers(values: Readonly<Record<string, number | undefined>>, min: number): void {
+  for (const [name, value] of Object.entries(values)) {
+    if (value === undefined || (Number.isInteger(value) && value >= min)) continue;
+    throw invalid(name, `an integer of at least ${min}`, value);
+  }
+}
+
+function invalid(option: string, expected: string, value: unknown): LocalClusterError {
+  const message = `options.${option}: expected ${expected}, got ${JSON.stringify(value)}`;
+  return new LocalClusterError('INVALID_ARGUMENT', message);
+}

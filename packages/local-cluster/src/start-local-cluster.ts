@@ -1,0 +1,191 @@
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import path from 'node:path';
+
+import { BrokerClientError } from '@undermoon/broker-api/client';
+
+import { findEngine, type Engine } from './engine.ts';
+import { LocalClusterError } from './errors.ts';
+import { createLocalCluster, DEFAULT_TIMEOUT_MS, type LocalCluster } from './local-cluster.ts';
+import { ManagedProcess, ManagedProxy, type ProcessContext } from './local-process.ts';
+import { parseTopology, type LocalClusterOptions } from './options.ts';
+import { planCluster, type ClusterPlan } from './plan.ts';
+import { checkFreePorts, PortReservations } from './ports.ts';
+import { createSpecFactory, type SpecFactory } from './process-specs.ts';
+import { claimRunDirectory, type RunDirectory } from './run-directory.ts';
+import { runSmokeTest, SMOKE_TEST_KEY_COUNT } from './smoke-test.ts';
+import { Supervisor } from './supervisor.ts';
+
+/**
+ * Starts a broker, coordinators, proxies and Redis servers as child processes, creates a cluster, and
+ * resolves when every slot is served and every replica is in sync. The processes are killed if
+ * this process exits, even by SIGKILL.
+ * @throws LocalClusterError if the start fails or is aborted. Nothing is left running.
+ */
+export async function startLocalCluster(options: LocalClusterOptions = {}): Promise<LocalCluster> {
+  const cleanups: Cleanup[] = [];
+  const release = async (): Promise<void> => {
+    for (const cleanup of cleanups.splice(0).toReversed()) await cleanup();
+  };
+  let cluster: LocalCluster | undefined;
+  try {
+    const { plan, directory, engine, specs } = await prepare(options, cleanups);
+    const supervisor = supervise(directory, options.forceSignal, cleanups);
+    // Until the cluster is ready, the exit of any process fails the start at once.
+    const failure = new AbortController();
+    let isReady = false;
+    const context: ProcessContext = {
+      supervisor,
+      timeoutMs: options.timeoutMs ?? DEFAULT_TIMEOUT_MS,
+      onExit: (process, child, exit) =>
+        isReady ? options.onExit?.(process, exit) : failure.abort(child.createExitError()),
+    };
+    const count = plan.proxies.length;
+    options.onProgress?.(`starting ${2 * count} Redis servers, ${count} proxies and the broker`);
+    const { broker, proxies } = spawnServers(plan, specs, context);
+    const coordinators: ManagedProcess[] = [];
+    const signals = [failure.signal, supervisor.signal, options.signal];
+    const servers = [broker, ...proxies.flatMap((proxy) => [proxy, ...proxy.redis])];
+    const deadline = Date.now() + context.timeoutMs;
+    await raceSignals(signals, Promise.all(servers.map((each) => each.waitUntilListening())));
+
+    for (const planned of plan.coordinators) {
+      coordinators.push(new ManagedProcess(context, specs.coordinator(planned)));
+    }
+    cluster = createLocalCluster({
+      name: plan.cluster,
+      directory: directory.path,
+      engine,
+      broker,
+      coordinators,
+      proxies,
+      settings: options.settings ?? {},
+      stopSignal: supervisor.signal,
+      release,
+    });
+    await raceSignals(signals, formCluster(cluster, plan, coordinators, options, deadline));
+    isReady = true;
+    return cluster;
+  } catch (error) {
+    // The logs are about to be deleted with the temporary directory.
+    if (error instanceof LocalClusterError && error.code === 'NOT_READY') {
+      if (cluster && options.directory === undefined)
+        error.message += `\n${cluster.formatLogTails()}`;
+    }
+    await (cluster?.stop() ?? release());
+    throw error;
+  }
+}
+
+type Cleanup = () => void | Promise<void>;
+
+interface Prepared {
+  readonly plan: ClusterPlan;
+  readonly directory: RunDirectory;
+  readonly engine: Engine;
+  readonly specs: SpecFactory;
+}
+
+/** Validates the options and acquires the ports and the directory. */
+async function prepare(options: LocalClusterOptions, cleanups: Cleanup[]): Promise<Prepared> {
+  // oxlint-disable-next-line node/no-process-env -- the same default as child_process.spawn
+  const { env = process.env, settings = {}, onWarning = () => undefined } = options;
+  const ports = new PortReservations();
+  cleanups.push(() => ports.release());
+  const plan = await planCluster(parseTopology(options), (excluded) => ports.reserve(excluded));
+  const engine = await findEngine(options.engine, env);
+  const root = path.resolve(options.directory ?? mkdtempSync(path.join(tmpdir(), 'undermoon-')));
+  if (options.directory === undefined) {
+    cleanups.push(() => rmSync(root, { recursive: true, force: true }));
+  }
+  const directory = await claimRunDirectory({ directory: root, onWarning });
+  await checkFreePorts(plan.fixedPorts);
+  directory.begin({ broker: `http://${plan.broker.address}`, cluster: plan.cluster });
+  cleanups.push(() => directory.release());
+  if (options.signal?.aborted || options.forceSignal?.aborted) throw createAbortError();
+  const specs = createSpecFactory({ plan, directory, engine, settings, env });
+  return { plan, directory, engine, specs };
+}
+
+function supervise(
+  directory: RunDirectory,
+  forceSignal: AbortSignal | undefined,
+  cleanups: Cleanup[],
+): Supervisor {
+  const supervisor = new Supervisor(directory);
+  const killAll = (): void => supervisor.killAll();
+  forceSignal?.addEventListener('abort', killAll);
+  cleanups.push(async () => {
+    await supervisor.stop();
+    forceSignal?.removeEventListener('abort', killAll);
+  });
+  return supervisor;
+}
+
+function spawnServers(
+  plan: ClusterPlan,
+  specs: SpecFactory,
+  context: ProcessContext,
+): { broker: ManagedProcess; proxies: ManagedProxy[] } {
+  const broker = new ManagedProcess(context, specs.broker());
+  const proxies = plan.proxies.map((planned) => {
+    const redis = [
+      new ManagedProcess(context, specs.redis(planned.redis[0])),
+      new ManagedProcess(context, specs.redis(planned.redis[1])),
+    ] as const;
+    return new ManagedProxy(context, specs.proxy(planned), planned, redis);
+  });
+  return { broker, proxies };
+}
+
+async function formCluster(
+  cluster: LocalCluster,
+  plan: ClusterPlan,
+  coordinators: readonly ManagedProcess[],
+  { onProgress, smokeTest = false }: LocalClusterOptions,
+  deadline: number,
+): Promise<void> {
+  onProgress?.('registering the proxies and creating the cluster');
+  await register(cluster, plan);
+  await Promise.all(coordinators.map((each) => each.waitUntilListening()));
+  if (plan.nodeCount === 0) return;
+  onProgress?.('waiting until every slot is served and every replica is in sync');
+  await cluster.waitUntilHealthy({ timeoutMs: Math.max(0, deadline - Date.now()) });
+  if (!smokeTest) return;
+  onProgress?.(`writing and reading ${SMOKE_TEST_KEY_COUNT} keys`);
+  await runSmokeTest(cluster);
+}
+
+async function register({ brokerClient }: LocalCluster, plan: ClusterPlan): Promise<void> {
+  try {
+    // In order, so that the broker builds the cluster from the first proxies.
+    for (const { address, replicaAddress, host, redis } of plan.proxies) {
+      const nodes = [redis[0].address, redis[1].address] as const;
+      await brokerClient.addProxy({ proxyAddress: address, nodes, host, replicaAddress });
+    }
+    if (plan.nodeCount > 0) await brokerClient.createCluster(plan.cluster, plan.nodeCount);
+  } catch (error) {
+    if (!(error instanceof BrokerClientError)) throw error;
+    const message = `the broker did not create the cluster: ${error.message}`;
+    throw new LocalClusterError('BROKER', message, { cause: error });
+  }
+}
+
+/** Waits for `work`, but rejects as soon as one of the signals is aborted. */
+function raceSignals(
+  signals: readonly (AbortSignal | undefined)[],
+  work: Promise<unknown>,
+): Promise<unknown> {
+  const signal = AbortSignal.any(signals.filter((each) => each !== undefined));
+  return new Promise((resolve, reject) => {
+    const abort = (): void =>
+      reject(signal.reason instanceof LocalClusterError ? signal.reason : createAbortError());
+    if (signal.aborted) abort();
+    signal.addEventListener('abort', abort);
+    void work.then(resolve, reject).finally(() => signal.removeEventListener('abort', abort));
+  });
+}
+
+function createAbortError(): LocalClusterError {
+  return new LocalClusterError('INTERRUPTED', 'the start of the cluster was aborted');
+}
