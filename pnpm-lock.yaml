@@ -803,6 +803,12 @@ importers:
         specifier: 'catalog:'
         version: 4.6.7
 
+  tools/release:
+    dependencies:
+      '@undermoon/testkit':
+        specifier: workspace:*
+        version: link:../testkit
+
   tools/repo-checks:
     dependencies:
       tsx:
