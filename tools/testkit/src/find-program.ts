@@ -28,6 +28,14 @@ export const findValkey = (): string | null =>
 export const findActionlint = (): string | null =>
   findFetched('UNDERMOON_ACTIONLINT', 'actionlint', 'actionlint');
 
+/** A Redis server of version 8.8 or later. PATH is not searched, because its `redis-server` may be of any version. */
+export function findRedis8(): string | null {
+  const named = process.env['UNDERMOON_REDIS8'] ?? '';
+  if (named !== '') return named;
+  const fetched = path.join(FETCHED, 'redis8', 'bin', 'redis-server');
+  return isExecutable(fetched) ? fetched : null;
+}
+
 /** Helm, of version 4. */
 export const findHelm = (): string | null => findFetched('UNDERMOON_HELM', 'helm', 'helm');
 
