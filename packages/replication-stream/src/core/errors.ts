@@ -7,6 +7,7 @@
  * | `CONNECTION_LOST`    | the connection ended, perhaps in the middle of something                       |
  * | `TIMED_OUT`          | the server was silent for too long                                             |
  * | `UNAUTHORIZED`       | it wants another user, password or permission                                  |
+ * | `BUSY`               | it is running a slow script                                                    |
  * | `LOADING`            | it is still loading its data                                                   |
  * | `NO_MASTER_LINK`     | it is a replica without its master                                             |
  * | `MISCONF`            | it refuses because it cannot save to its disk                                  |
@@ -25,6 +26,7 @@ export type ReplicationErrorCode =
   | 'CONNECTION_LOST'
   | 'TIMED_OUT'
   | 'UNAUTHORIZED'
+  | 'BUSY'
   | 'LOADING'
   | 'NO_MASTER_LINK'
   | 'MISCONF'

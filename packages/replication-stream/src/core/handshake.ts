@@ -103,6 +103,7 @@ export function parseFrame(line: string): SnapshotFrame {
 }
 
 const CODES: Readonly<Record<string, ReplicationErrorCode>> = {
+  BUSY: 'BUSY',
   LOADING: 'LOADING',
   NOMASTERLINK: 'NO_MASTER_LINK',
   MASTERDOWN: 'NO_MASTER_LINK',
