@@ -1,6 +1,7 @@
 import type { Buffer } from 'node:buffer';
 import { accept, refuse, type Outcome } from '@undermoon/runtime';
-import { Replies } from './whole-replies.ts';
+import { describeError } from './error-replies.ts';
+import { Replies, ReplyError } from './whole-replies.ts';
 import { ServerLink, type LinkOptions } from './server-link.ts';
 
 export interface ChangedKeysOptions extends Omit<LinkOptions, 'onPush'> {
@@ -36,9 +37,10 @@ export class ChangedKeys {
       ['HELLO', '3'],
       ['CLIENT', 'TRACKING', 'ON', 'BCAST'],
     ]) {
-      const reply = await this.#link.ask(command);
-      if (reply.startsWith('-'))
-        return refuse('REFUSED', `${command.join(' ')}: ${reply.slice(1)}`);
+      const reply = await this.#link.tryAsk(command, /^(?:ERR|NOPERM|NOPROTO)\b/);
+      if (!(reply instanceof ReplyError)) continue;
+      const { address } = this.#link;
+      return refuse('REFUSED', describeError(command.join(' '), address, reply.message));
     }
     return accept(null);
   }
@@ -48,11 +50,7 @@ export class ChangedKeys {
    * commands, so the first answer can be too early.
    */
   async settle(): Promise<void> {
-    for (let round = 1; round <= 2; round++) {
-      const reply = await this.#link.ask(['PING']);
-      // A message may have been too large to be kept.
-      if (reply !== '+PONG') this.#link.fail(reply.slice(1));
-    }
+    for (let round = 1; round <= 2; round++) await this.#link.ask(['PING']);
   }
 
   close(): void {

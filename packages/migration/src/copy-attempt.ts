@@ -3,14 +3,15 @@ import { encodeCommand } from '@undermoon/resp';
 import type { CancelTimer, Clock } from '@undermoon/runtime';
 import { CopyOrder, type Batch, type CopyOutput, type OrderFault } from './copy-order.ts';
 import type { BatchValues } from './read-batch.ts';
-import { readRole, Replies } from './whole-replies.ts';
+import { readRole, Replies, ReplyError } from './whole-replies.ts';
 import type { Piece } from './value-pieces.ts';
 import { writeBatch } from './write-batch.ts';
-import { copyFunctions } from './copy-functions.ts';
 import { CopyRate } from './copy-rate.ts';
 import type { CopyFault, CopyLimits, CopyProgress, CopySpeed } from './copy-types.ts';
 import { DestinationWriter } from './destination-writer.ts';
+import { describeError, TRANSIENT_ERROR } from './error-replies.ts';
 import { EvictionWatch } from './eviction-watch.ts';
+import { FunctionSync } from './function-sync.ts';
 import { ServerLink, silentAmong, type CopyServer } from './server-link.ts';
 import { pulseOf } from './server-pulse.ts';
 import type { SharedSource } from './shared-source.ts';
@@ -29,6 +30,7 @@ export interface AttemptOptions {
   readonly clock: Clock;
   readonly limits: CopyLimits;
   readonly isAllowed: () => Promise<boolean>;
+  readonly onLibraryReplaced: (library: string) => void;
 }
 
 /** Why an attempt ended. Unless the reason is final, another attempt may succeed. */
@@ -62,7 +64,6 @@ const READY_KEYS_MAX = 64;
 const READY_BYTES_MAX = 256 * 1024;
 const OFFSET_INTERVAL_MS = 250;
 const STARTED_AGAIN = 'the source was started again, and its data may not count';
-const MINUS = 45;
 const MIB = 1024 * 1024;
 /**
  * How many bytes of commands may wait for a batch. At the first limit the stream is stopped, so that the second is
@@ -80,18 +81,20 @@ export class CopyAttempt implements CopyOutput<BatchValues | Piece> {
   /** Resolves when everything was copied once and little is left. */
   readonly ready: Promise<void>;
   isReady = false;
+  /** The value of `ended`, once there is one. */
+  end: AttemptEnd | null = null;
   readonly #options: AttemptOptions;
   readonly #source: ServerLink;
   readonly #destination: ServerLink;
   readonly #writer: DestinationWriter;
   readonly #evictions: EvictionWatch;
+  readonly #functions: FunctionSync;
   readonly #follower: SourceFollower;
   readonly #rate: CopyRate;
   #order: CopyOrder<BatchValues | Piece> | null = null;
   #reader: SourceReader | null = null;
   #settleEnd: (end: AttemptEnd) => void = () => undefined;
   #settleReady: () => void = () => undefined;
-  #isEnded = false;
   #halted: Promise<void> | null = null;
   #isPaused = false;
   /** Whether the copy is complete and must not be changed any more. */
@@ -114,8 +117,9 @@ export class CopyAttempt implements CopyOutput<BatchValues | Piece> {
     this.ready = new Promise((resolve) => (this.#settleReady = resolve));
     const { source, destination, clock, name, sourceName } = options;
     const reading = { ...options, name: sourceName };
-    this.#source = this.#link(source, sourceName, 'SOURCE_LOST');
-    this.#destination = this.#link(destination, name, 'DESTINATION_LOST');
+    this.#source = this.#link(source, sourceName, 'SOURCE');
+    this.#destination = this.#link(destination, name, 'DESTINATION');
+    this.#functions = new FunctionSync(this.#source, this.#destination, options.onLibraryReplaced);
     const onRefused = (reason: string): void =>
       this.#fail('DESTINATION_REFUSED', `the destination: ${reason}`, true);
     this.#evictions = new EvictionWatch(this.#destination, onRefused);
@@ -137,6 +141,10 @@ export class CopyAttempt implements CopyOutput<BatchValues | Piece> {
       onLost: (reason) => this.#fail('SOURCE_LOST', reason, false),
       onRefused: (reason) => this.#refuse(reason),
     });
+  }
+
+  get #isEnded(): boolean {
+    return this.end !== null;
   }
 
   get progress(): Omit<CopyProgress, 'restarts'> {
@@ -182,7 +190,7 @@ export class CopyAttempt implements CopyOutput<BatchValues | Piece> {
     if (!followed.ok) {
       return this.#fail(followed.code, followed.message, followed.code === 'SOURCE_REFUSED');
     }
-    await copyFunctions(this.#source, this.#destination);
+    await this.#functions.sync();
     await this.#read(followed.value, traits);
   }
 
@@ -205,9 +213,11 @@ export class CopyAttempt implements CopyOutput<BatchValues | Piece> {
   }
 
   async isReplicated(timeoutMs: number): Promise<boolean> {
-    const count = this.#destination.ask(['WAIT', '1', `${Math.max(1, Math.ceil(timeoutMs))}`]);
+    const wait = ['WAIT', '1', `${Math.max(1, Math.ceil(timeoutMs))}`];
+    // A retry would exceed the timeout.
+    const count = this.#destination.tryAsk(wait, TRANSIENT_ERROR);
     return Promise.race([
-      count.then((reply) => /^:[1-9]/.test(reply)),
+      count.then((reply) => typeof reply === 'string' && /^:[1-9]/.test(reply)),
       this.ended.then(() => false),
     ]);
   }
@@ -236,8 +246,8 @@ export class CopyAttempt implements CopyOutput<BatchValues | Piece> {
     this.#writer.forward(frame, keys, isChecked);
   }
 
-  forwardFunctions(frame: Buffer): void {
-    this.#writer.forwardFunctions(frame);
+  syncFunctions(): void {
+    void this.#functions.sync().then(() => this.#step());
   }
 
   findKeys(frame: Buffer): void {
@@ -245,13 +255,7 @@ export class CopyAttempt implements CopyOutput<BatchValues | Piece> {
   }
 
   replace(batch: Batch, values: BatchValues | Piece): void {
-    if ('pieces' in values) {
-      for (const frame of this.#reader?.large.place(values) ?? []) {
-        this.#count(frame.length, values.pieces.charge(frame.length));
-        this.#writer.forward(frame, batch.keys, false);
-      }
-      return;
-    }
+    if ('pieces' in values) return this.#writePiece(batch, values);
     const write = writeBatch(values, (size) => this.#writer.buffer(size));
     const count = values.frames.count - write.otherKeys.length;
     this.#keysCopied += count;
@@ -259,6 +263,19 @@ export class CopyAttempt implements CopyOutput<BatchValues | Piece> {
     this.#count(write.length);
     this.#writer.replace(write, () => batch.keys);
     this.#order?.onFailedWrite(write.otherKeys);
+  }
+
+  #writePiece(batch: Batch, piece: Piece): void {
+    try {
+      for (const frame of this.#reader?.large.place(piece) ?? []) {
+        this.#count(frame.length, piece.pieces.charge(frame.length));
+        this.#writer.forward(frame, batch.keys, false);
+      }
+    } catch (error) {
+      // A piece is parsed when its turn comes, which may be long after the link has handed it out.
+      if (!(error instanceof ReplyError)) throw error;
+      this.#refuse(describeError('Reading a large value', this.#source.address, error.message));
+    }
   }
 
   #count(bytes: number, charged = bytes): void {
@@ -327,7 +344,7 @@ export class CopyAttempt implements CopyOutput<BatchValues | Piece> {
     const finishing = this.#finishing;
     if (finishing === null || order.arrivedOffset < finishing.offset) return;
     if (order.isExact) this.#reader?.large.recountGroups(finishing.offset);
-    if (!order.isExact || !this.#writer.isIdle) return;
+    if (!order.isExact || !this.#writer.isIdle || !this.#functions.isIdle) return;
     this.#isSealed = true;
     this.#restrainTail();
     this.#evictions.check(finishing.settle);
@@ -348,6 +365,8 @@ export class CopyAttempt implements CopyOutput<BatchValues | Piece> {
   }
 
   #mayRead(): boolean {
+    // A busy destination rejects the values, and all of them would have to be copied again.
+    if (this.#destination.isBusy) return false;
     return this.#finishing !== null || (!this.#isPaused && this.#rate.mayRead());
   }
 
@@ -363,7 +382,7 @@ export class CopyAttempt implements CopyOutput<BatchValues | Piece> {
 
   #askOffset(take: (offset: number) => void): void {
     this.#source.send(encodeCommand(['ROLE']), (bytes, start) => {
-      const offset = bytes[start] === MINUS ? null : readRole(new Replies(bytes, start));
+      const offset = readRole(new Replies(bytes, start));
       if (offset === null) return this.#refuse('it is not a master');
       this.#sourceOffset = offset;
       take(offset);
@@ -372,8 +391,9 @@ export class CopyAttempt implements CopyOutput<BatchValues | Piece> {
 
   /** Asks for the offset up to which writes have to be known, so that all that clients were told is among them. */
   #askEnd(take: (offset: number) => void): void {
-    if (this.#follower.follows === 'writes') this.#askOffset(take);
-    else void this.#follower.settle().then(() => take(0));
+    if (this.#follower.follows === 'writes') return this.#askOffset(take);
+    // Client tracking does not report changes to functions.
+    void Promise.all([this.#follower.settle(), this.#functions.sync()]).then(() => take(0));
   }
 
   #followOffset(): void {
@@ -391,7 +411,11 @@ export class CopyAttempt implements CopyOutput<BatchValues | Piece> {
   #checkDestination(): void {
     const { isReady } = this;
     const onKept = (): unknown => isReady && !this.#isEnded && this.#settleReady();
-    this.#destination.send(encodeCommand(['PING']), () => this.#evictions.check(onKept));
+    this.#destination.send(encodeCommand(['PING']), () => {
+      this.#evictions.check(onKept);
+      // This may be the first reply after the destination was busy.
+      this.#step();
+    });
   }
 
   #refuse(reason: string): void {
@@ -400,17 +424,20 @@ export class CopyAttempt implements CopyOutput<BatchValues | Piece> {
 
   #fail(code: CopyFault, message: string, isFinal: boolean): void {
     if (this.#isEnded) return;
-    this.#isEnded = true;
+    this.end = { code, message, isFinal };
     this.#rate.end();
     this.#follower.close();
     this.#source.destroy();
-    this.#settleEnd({ code, message, isFinal });
+    this.#settleEnd(this.end);
   }
 
-  #link(server: CopyServer, name: string, code: CopyFault): ServerLink {
+  #link(server: CopyServer, name: string, side: 'SOURCE' | 'DESTINATION'): ServerLink {
     const { clock, limits } = this.#options;
-    const onDown = (reason: string): void =>
-      this.#fail(code, code === 'DESTINATION_LOST' ? this.#writer.explain(reason) : reason, false);
-    return new ServerLink({ ...limits, server, name, clock, onDown });
+    const isWriter = side === 'DESTINATION';
+    const onDown = (reason: string, isRejected: boolean): void => {
+      if (isRejected) this.#fail(`${side}_REFUSED`, `the ${side.toLowerCase()}: ${reason}`, true);
+      else this.#fail(`${side}_LOST`, isWriter ? this.#writer.explain(reason) : reason, false);
+    };
+    return new ServerLink({ ...limits, server, name, requiresName: isWriter, clock, onDown });
   }
 }

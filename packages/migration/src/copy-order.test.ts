@@ -97,11 +97,11 @@ describe('a copy that cannot go on', () => {
   });
 });
 
-it('passes changes of functions on in their place', () => {
+it('synchronizes functions when they change', () => {
   const copy = copyOf();
   write(copy, 'FUNCTION DELETE library');
   copy.finish();
-  expect(copy.functions).toEqual(['FUNCTION DELETE library']);
+  expect(copy.functionSyncs).toBe(1);
 });
 
 function randomStep(copy: ToyCopy, random: SeededRandom): void {

@@ -8,7 +8,7 @@ import {
 } from '@undermoon/commands';
 import { keySlot, slotOfName } from '@undermoon/slots';
 import { RecopyQueue } from './recopy-queue.ts';
-import { popOf, withoutTrimLimit } from './restated-writes.ts';
+import { isReplayableAdd, popOf, withoutTrimLimit } from './restated-writes.ts';
 import {
   effectOf,
   isIdleWrite,
@@ -41,8 +41,8 @@ export interface CopyOutput<Values> {
    * result depends on what is at the destination. If one of the keys has expired there by then, the result is wrong.
    */
   forward(frame: Buffer, keys: readonly string[], isChecked: boolean): void;
-  /** Sends a command that changes functions to the destination. */
-  forwardFunctions(frame: Buffer): void;
+  /** Updates the function libraries of the destination, after they changed at the source. */
+  syncFunctions(): void;
   /** Finds out which keys the command has, and calls `onKeysFound`. The frame is only valid during the call. */
   findKeys(frame: Buffer): void;
   /** Replaces the keys at the destination by the values of a batch. A key without a value is deleted. */
@@ -186,7 +186,9 @@ export class CopyOrder<Values> {
     if (effect === 'everything') this.#fail('EVERYTHING_CHANGED');
     else if (effect === 'unknown' || effect === 'functions') this.#take(command, id, effect, []);
     else if (effect !== 'none' && keys !== null && keys.length > 0) {
-      this.#take(command, id, effect, keys);
+      const isUnsure =
+        id === COMMAND_ID.XADD && !isReplayableAdd(bytes.subarray(command.start, command.end));
+      this.#take(command, id, isUnsure ? 'unsure' : effect, keys);
     }
     this.#proceed();
   }
@@ -380,7 +382,7 @@ export class CopyOrder<Values> {
     const { effect, keys, isWhole, frame, offset } = write;
     const { output } = this.#options;
     if (effect === 'functions') {
-      output.forwardFunctions(frame);
+      output.syncFunctions();
       return;
     }
     if (effect === 'unknown') {

@@ -9,7 +9,7 @@ import type { NodeAddress } from '@undermoon/cluster-meta';
  * | `SOURCE_REFUSED`      | it answers with an error: it is no master, or wants another password or permission      |
  * | `DESTINATION_LOST`    | the destination cannot be reached                                                       |
  * | `DESTINATION_REFUSED` | it takes no writes: memory or disk full, a replica; or it does not know the type of a value |
- * | `VALUE_TOO_LARGE`     | a module's value, or one element, is larger than `replyBytesMax`, and cannot be copied in pieces |
+ * | `VALUE_TOO_LARGE`     | a value is larger than `replyBytesMax`, and cannot be copied in parts without loss       |
  * | `TOO_BUSY`            | more is written at the source than can be copied                                        |
  * | `TIMED_OUT`           | `finish` took longer than it may; the copy goes on                                      |
  * | `STOPPED`             | `stop` was called                                                                       |
@@ -62,7 +62,7 @@ export interface CopySpeed {
 /** Bounds on the memory and batch sizes of one transfer. */
 export interface CopyLimits {
   readonly connectTimeoutMs: number;
-  /** How long a server may take to answer. */
+  /** How long a server may take to reply, or keep replying BUSY or LOADING. */
   readonly replyTimeoutMs: number;
   /** A larger answer of the source is not kept. */
   readonly replyBytesMax: number;

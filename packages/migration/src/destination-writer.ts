@@ -1,13 +1,14 @@
 import { Buffer } from 'node:buffer';
 import { encodeCommand } from '@undermoon/resp';
-import { errorAt, Replies } from './whole-replies.ts';
+import { describeError, getCommandName, TRANSIENT_ERROR } from './error-replies.ts';
+import { Replies } from './whole-replies.ts';
 import type { WriteFrame } from './write-batch.ts';
-import type { ServerLink } from './server-link.ts';
+import type { ServerLink, TakeReply } from './server-link.ts';
 
 export interface WriterEvents {
   /** These keys differ from those at the source. */
   readonly onFailed: (keys: readonly string[]) => void;
-  /** The destination refuses this write, or all writes. `reason`: in its own words. */
+  /** The destination refuses this write, or all writes. `reason` quotes its error. */
   readonly onRefused: (reason: string) => void;
   readonly onAnswered: () => void;
 }
@@ -25,8 +26,8 @@ const EXPIRY_MARGIN_MS = 1000;
 /** Errors that are about all writes, not only about this one. */
 const GENERAL =
   /^(OOM|READONLY|MISCONF|NOPERM|NOAUTH|NOREPLICAS|MASTERDOWN|LOADING|MOVED|CLUSTERDOWN)\b/;
-const BUSY = /^(BUSY|TRYAGAIN)\b/;
-const MINUS = 45;
+/** The link must not retry anything for the writer: that would change the order. Failed keys are copied again. */
+const ANY_ERROR = /^/;
 /** No server can be told to accept less than this at once. */
 const ACCEPTED_BYTES_MIN = 1024 * 1024;
 const POOLED_BYTES_MIN = 4 * 1024;
@@ -73,31 +74,33 @@ export class DestinationWriter {
     const write: Write = { keys, number: ++this.#sentCount, checkedAt: 0, isFailed: false };
     for (const key of isChecked ? keys : []) {
       const question = encodeCommand(['PTTL', Buffer.from(key, 'latin1')]);
-      this.#link.send(question, (bytes, start) => this.#onCheck(write, bytes, start));
+      const take = (bytes: Buffer, start: number): void => this.#onCheck(write, bytes, start);
+      this.#send(question, take, () => (write.isFailed = true));
     }
     const size = frame.length;
     this.#onSent(size);
-    // The link copies small commands, but keeps larger ones as they are, so they must not be changed.
-    this.#link.send(Buffer.from(frame), (bytes, start) => {
+    const onReply = (): void => {
       this.#onExecuted(size);
-      this.#onForwarded(write, bytes, start);
+      this.#onForwarded(write);
+    };
+    // The link keeps the frame, and the caller's is only valid during the call.
+    this.#send(Buffer.from(frame), onReply, () => {
+      write.isFailed = true;
+      onReply();
     });
-  }
-
-  /** Sends a command that changes functions. The same may have been done here already. */
-  forwardFunctions(frame: Buffer): void {
-    this.#unansweredCount += 1;
-    this.#link.send(Buffer.from(frame), () => this.#onAnswered());
   }
 
   /** Sends a command that only reads. Unless its reply is the one that the source gave, the keys count as wrong. */
   compare(frame: Buffer, expected: Buffer, keys: readonly string[]): void {
     const reply = Buffer.from(expected);
     this.#unansweredCount += 1;
-    this.#link.send(frame, (bytes, start, end) => {
-      if (!reply.equals(bytes.subarray(start, end))) this.#fail(keys);
+    const onReply = (isEqual: boolean): void => {
+      if (!isEqual) this.#fail(keys);
       this.#onAnswered();
-    });
+    };
+    const take: TakeReply = (bytes, start, end) =>
+      onReply(reply.equals(bytes.subarray(start, end)));
+    this.#send(frame, take, () => onReply(false));
   }
 
   /** Returns a buffer of at least so many bytes, for `replace`. */
@@ -113,25 +116,32 @@ export class DestinationWriter {
     }
     this.#sentCount += 1;
     this.#onSent(length);
-    const take = (bytes: Buffer, start: number): void => {
-      if (bytes[start] === MINUS) {
-        const reason = errorAt(bytes, start);
-        if (BUSY.test(reason)) this.#fail(keys());
-        else this.#events.onRefused(this.#withAdvice(reason));
-      }
+    const onReply = (): void => {
       this.#onExecuted(length);
       // The command was answered, so its buffer is free.
       this.#pool.give(frame);
       this.#onAnswered();
     };
-    this.#link.send(frame.subarray(0, length), take, commands - 1);
+    const onError = (error: string, index: number): void => {
+      if (TRANSIENT_ERROR.test(error) && !GENERAL.test(error)) this.#fail(keys());
+      else this.#refuse(getCommandName(frame, index), error);
+      onReply();
+    };
+    const expected = { pattern: ANY_ERROR, onError };
+    this.#link.send(frame.subarray(0, length), onReply, { skipped: commands - 1, expected });
   }
 
-  #withAdvice(error: string): string {
-    if (error.startsWith('ERR Protocol error')) return this.explain(error);
-    if (error.startsWith('OOM')) return `${error} Raise that, or move fewer keys there`;
-    if (!error.startsWith('ERR DUMP payload version')) return error;
-    return `${error}: it is older than the source, or of another make, and cannot read its values; give it the same server`;
+  /** Sends one command. `onFailed` is called instead of `take` for any error; a general one also ends the copy. */
+  #send(frame: Buffer, take: TakeReply, onFailed: () => void): void {
+    const onError = (error: string): void => {
+      if (GENERAL.test(error)) this.#refuse(getCommandName(frame), error);
+      onFailed();
+    };
+    this.#link.send(frame, take, { expected: { pattern: ANY_ERROR, onError } });
+  }
+
+  #refuse(command: string, error: string): void {
+    this.#events.onRefused(describeError(command, this.#link.address, error));
   }
 
   #onSent(size: number): void {
@@ -147,20 +157,15 @@ export class DestinationWriter {
 
   #onCheck(write: Write, bytes: Buffer, start: number): void {
     write.checkedAt = this.#link.readAt;
-    if (bytes[start] === MINUS) return;
     const ttl = new Replies(bytes, start).integer();
     if (ttl === -2 || (ttl >= 0 && ttl < EXPIRY_MARGIN_MS)) write.isFailed = true;
   }
 
-  #onForwarded(write: Write, bytes: Buffer, start: number): void {
+  #onForwarded(write: Write): void {
     const { keys, number, checkedAt } = write;
-    const isError = bytes[start] === MINUS;
-    if (isError && GENERAL.test(errorAt(bytes, start))) {
-      this.#events.onRefused(errorAt(bytes, start));
-    }
     const isLate = checkedAt > 0 && this.#link.readAt - checkedAt > EXPIRY_MARGIN_MS / 2;
     const isSuspected = keys.length > 1 && number <= this.#suspectedUpTo;
-    if (isError || isLate || isSuspected || write.isFailed) this.#fail(keys);
+    if (isLate || isSuspected || write.isFailed) this.#fail(keys);
     this.#onAnswered();
   }
 

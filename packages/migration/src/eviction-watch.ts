@@ -40,10 +40,9 @@ export class EvictionWatch {
   check(onKept: () => void = () => undefined): void {
     if (this.#evicted === null) return onKept();
     this.#destination.send(STATS, (bytes, start, end) => {
-      // A busy server does not tell, and is asked again later.
       const evicted = evictedOf(bytes.toString('latin1', start, end));
       if (evicted === this.#evicted) onKept();
-      else if (evicted !== null) this.#onEvicted(EVICTS);
+      else this.#onEvicted(EVICTS);
     });
   }
 }

@@ -2,10 +2,11 @@ import type { Buffer } from 'node:buffer';
 import type { CopyOrder } from './copy-order.ts';
 import type { BatchValues } from './read-batch.ts';
 import type { PartialValue } from './recopy-queue.ts';
-import { ValuePieces, type Piece, type SourceAbilities } from './value-pieces.ts';
+import { KEY_CHANGED, ValuePieces, type Piece } from './value-pieces.ts';
 import { Replies } from './whole-replies.ts';
 import type { DestinationWriter } from './destination-writer.ts';
 import type { ServerLink } from './server-link.ts';
+import type { SourceAbilities } from './source-abilities.ts';
 import type { SourceTransactions } from './source-transactions.ts';
 
 export interface LargeValuesOptions {
@@ -37,6 +38,8 @@ export class LargeValues {
   #currentBytesLeft = 0;
   /** How often each value was begun. */
   readonly #tries = new Map<string, number>();
+  /** The values that have to be copied with DUMP, each with the reason. */
+  readonly #indivisible = new Map<string, string>();
   #current: ValuePieces | null = null;
   #isAsked = false;
   #recountedFor = -1;
@@ -64,12 +67,17 @@ export class LargeValues {
     const { recopies } = this.#options.order;
     if (recopies.piecesOf(key) !== null) return true;
     const tries = (this.#tries.get(key) ?? 0) + 1;
-    if (tries > TRIES_MAX) return false;
+    if (tries > TRIES_MAX || this.#indivisible.has(key)) return false;
     this.#tries.set(key, tries);
     recopies.setAside(key, NOT_BEGUN);
     this.#waiting.push({ key, bytes });
     this.#addedCount += 1;
     return true;
+  }
+
+  /** Returns why `add` rejects a key, as a clause for an error message. */
+  explainIndivisible(key: string): string {
+    return this.#indivisible.get(key) ?? `writes invalidated ${TRIES_MAX} attempts`;
   }
 
   /** Asks for the next piece, unless one is on its way. */
@@ -104,7 +112,9 @@ export class LargeValues {
     const { pieces } = piece;
     const { name } = pieces;
     if (pieces.isEnded && pieces.measure !== null) {
-      evicting?.compare(pieces.measure, new Replies(piece.bytes, piece.at).raw(1), [name]);
+      const size = new Replies(piece.bytes, piece.at);
+      if (size.skipError(KEY_CHANGED)) order.onFailedWrite([name]);
+      else evicting?.compare(pieces.measure, size.raw(1), [name]);
       return [];
     }
     const isFirst = pieces.kind === null;
@@ -113,8 +123,7 @@ export class LargeValues {
     for (const { length } of writes ?? []) this.#currentBytesLeft -= length;
     if (isFirst) recopies.setAside(name, pieces.part);
     this.#isAsked = false;
-    // Values of modules cannot be divided.
-    if (isFirst && writes === null) this.#tries.set(name, TRIES_MAX);
+    if (pieces.indivisibleReason !== null) this.#indivisible.set(name, pieces.indivisibleReason);
     if (pieces.isEnded) this.copiedCount += 1;
     if (writes === null || pieces.isEnded || recopies.piecesOf(name)?.isSpoiled) {
       recopies.endPieces(name, writes !== null && pieces.isEnded);
@@ -131,23 +140,25 @@ export class LargeValues {
     order.begin('piece');
     const take = (bytes: Buffer, start: number): void => {
       const piece = pieces.read(bytes, start);
-      if (typeof piece !== 'string') {
-        order.onBatch(batch, piece.offset, piece);
-        if (order.heldBatchCount > 0) link.keepBytes();
-      } else if (piece.startsWith('TOOLARGE') && pieces === this.#current) {
-        this.#onTooLarge(pieces);
-        order.onLostBatch(batch);
-      } else onRefused(piece);
+      if (piece === null) return onRefused('it is not a master');
+      order.onBatch(batch, piece.offset, piece);
+      if (order.heldBatchCount > 0) link.keepBytes();
       onAnswered();
     };
-    this.#transactions.send(pieces.ask(), take);
+    const onTooLarge = (): void => {
+      if (pieces !== this.#current) return onRefused('a stream has too many consumer groups');
+      this.#onTooLarge(pieces);
+      order.onLostBatch(batch);
+      onAnswered();
+    };
+    this.#transactions.send(pieces.ask(), take, onTooLarge);
   }
 
   #onTooLarge(pieces: ValuePieces): void {
     this.#isAsked = false;
     if (pieces.shrink()) return;
     // The whole value may still fit, since DUMP packs it.
-    this.#tries.set(pieces.name, TRIES_MAX);
+    this.#indivisible.set(pieces.name, 'one of its elements is too large');
     this.#options.order.recopies.endPieces(pieces.name, false);
     this.#current = null;
   }

@@ -19,3 +19,12 @@ it('gives a stream up when too many claims have come behind a trim that waits', 
   );
   expect(verdicts.indexOf('unclear')).toBe(DOUBTS_MAX);
 });
+
+it('does not copy a stream in parts if XINFO reports an unknown field', () => {
+  const stream = new PartialStream('key');
+  const results = ['*0 ', '*0 *2 +retention :5 *0 '].map((reply) => {
+    stream.questions(1);
+    return stream.write(new Replies(Buffer.from(reply.replaceAll(' ', '\r\n')), 0));
+  });
+  expect(results[1]).toBe('XINFO reports the unknown field "retention"');
+});

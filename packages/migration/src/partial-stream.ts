@@ -8,6 +8,7 @@ import {
   parseEntryId,
   readEntry,
   readFacts,
+  readGroupList,
   readList,
   readPending,
   type Entry,
@@ -22,6 +23,29 @@ type Claim = Pick<Pending, 'id' | 'group' | 'consumer'>;
 export const DOUBTS_MAX = 200_000;
 const DOUBTS_ASKED_MAX = 2048;
 const ID_MAX = (1n << 128n) - 1n;
+/** The fields of XINFO STREAM and XINFO GROUPS that a copy in parts restores, or that follow from others. */
+const RESTORED_FIELDS: ReadonlySet<string> = new Set([
+  'length',
+  'radix-tree-keys',
+  'radix-tree-nodes',
+  'last-generated-id',
+  'max-deleted-entry-id',
+  'entries-added',
+  'recorded-first-entry-id',
+  'idmp-duration',
+  'idmp-maxsize',
+  'groups',
+  'first-entry',
+  'last-entry',
+  'name',
+  'consumers',
+  'pending',
+  'last-delivered-id',
+  'entries-read',
+  'lag',
+]);
+/** They count what XADD IDMP has recorded (Redis 8.6). Only DUMP can read those records. */
+const IDEMPOTENCE_FIELD = /^[pi]ids-/;
 
 /**
  * Copies a value of the type stream in the order of its ids. Below `#next` the destination has the entries, and those
@@ -103,14 +127,15 @@ export class PartialStream implements PartialValue {
     ];
   }
 
-  /** Reads the answers, and returns the commands that write the piece. */
-  write(reply: Replies): Buffer[] {
+  /** Reads the replies. Returns the commands that write the piece, or the reason why parts would lose state. */
+  write(reply: Replies): Buffer[] | string {
     const groups = readList(reply, readFacts);
     const struck = this.#doubts
       .splice(0, DOUBTS_ASKED_MAX)
-      .filter(() => readList(reply, () => reply.skip()).length === 0)
+      .filter(() => readGroupList(reply, () => reply.skip()).length === 0)
       .map(({ id, group }) => frameOf(['XACK', this.#key, group, entryIdText(id)]));
     const writes = this.#advance(reply, groups);
+    if (typeof writes === 'string') return writes;
     this.#groups = groups.map(nameIn);
     return [...struck, ...writes];
   }
@@ -140,7 +165,7 @@ export class PartialStream implements PartialValue {
     return 'forward';
   }
 
-  #advance(reply: Replies, groups: readonly Facts[]): Buffer[] {
+  #advance(reply: Replies, groups: readonly Facts[]): Buffer[] | string {
     if (this.stage === 'entries') return this.#entries(reply, groups);
     if (this.stage === 'rest') {
       if (this.#doubts.length > 0) return [];
@@ -156,10 +181,12 @@ export class PartialStream implements PartialValue {
     ];
   }
 
-  #entries(reply: Replies, groups: readonly Facts[]): Buffer[] {
+  #entries(reply: Replies, groups: readonly Facts[]): Buffer[] | string {
     const stream = readFacts(reply);
     const entries = readList(reply, readEntry);
     const pending = this.#groups.map((group) => readPending(reply, group));
+    const unsupported = findUnsupportedState([stream, ...groups], pending.flat());
+    if (unsupported !== null) return unsupported;
     const asked = new Set(this.#groups);
     // A group was made after the question. The next one asks about it, too.
     if (groups.some((group) => !asked.has(nameIn(group)) && group.get('pending') !== '0'))
@@ -176,7 +203,7 @@ export class PartialStream implements PartialValue {
     this.#next = last + 1n;
     if (last < ID_MAX) return writes;
     this.stage = 'rest';
-    return [...writes, setCounters(this.#key, stream)];
+    return [...writes, setCounters(this.#key, stream), ...setConfig(this.#key, stream)];
   }
 
   #append(entries: readonly Entry[], pending: readonly Pending[], first: bigint): Buffer[] {
@@ -218,7 +245,7 @@ export class PartialStream implements PartialValue {
     const claimers = [...this.#claimers.values()];
     return this.#groups.flatMap((group) => {
       const doubted = reply.isList ? claimers.filter((claim) => claim.group === group) : [];
-      const names = new Set(readList(reply, readFacts).map(nameIn));
+      const names = new Set(readGroupList(reply, readFacts).map(nameIn));
       const change = (how: string, name: string): Buffer =>
         frameOf(['XGROUP', how, this.#key, group, name]);
       return doubted
@@ -237,6 +264,25 @@ export function placeGroups(key: string, groups: readonly Facts[]): Buffer[] {
     const last = group.get('last-delivered-id') ?? '';
     return frameOf(['XGROUP', 'SETID', key, nameIn(group), last, ...counter]);
   });
+}
+
+/** Describes state of a stream that the commands used here cannot restore. Returns null if there is none. */
+function findUnsupportedState(infos: readonly Facts[], pending: readonly Pending[]): string | null {
+  for (const [field, value] of infos.flatMap((info) => [...info])) {
+    if (RESTORED_FIELDS.has(field)) continue;
+    if (!IDEMPOTENCE_FIELD.test(field)) return `XINFO reports the unknown field "${field}"`;
+    if (value !== '0') return 'it has idempotent producers (XADD IDMP)';
+  }
+  // XPENDING shows an entry that XNACK has released (Redis 8.8) without a consumer.
+  const hasReleased = pending.some(({ consumer }) => consumer === '');
+  return hasReleased ? 'it has pending entries without a consumer (XNACK)' : null;
+}
+
+function setConfig(key: string, stream: Facts): Buffer[] {
+  const duration = stream.get('idmp-duration');
+  const maxSize = stream.get('idmp-maxsize');
+  if (duration === undefined || maxSize === undefined) return [];
+  return [frameOf(['XCFGSET', key, 'IDMP-DURATION', duration, 'IDMP-MAXSIZE', maxSize])];
 }
 
 function setCounters(key: string, stream: Facts): Buffer {

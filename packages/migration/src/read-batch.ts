@@ -1,6 +1,6 @@
 import { Buffer } from 'node:buffer';
 import type { KeyFrames } from './key-frames.ts';
-import { errorAt, readRole, Replies } from './whole-replies.ts';
+import { readRole, Replies } from './whole-replies.ts';
 
 export interface ReadPlan {
   /** `strings`: values of other types are left out. `dumps`: all values, as DUMP returns them. */
@@ -36,11 +36,8 @@ export interface BatchValues {
   readonly expiries: Float64Array | null;
 }
 
-/**
- * The server is no master, or not any more; or some keys expire although the server had said that none does; or it
- * returned an error.
- */
-export type ReadFault = { readonly fault: 'replica' | 'expiring' } | { readonly error: string };
+/** The server is no master, or not any more; or some keys expire although the server had said that none does. */
+export type ReadFault = { readonly fault: 'replica' | 'expiring' };
 
 const HEAD = '*1\r\n$5\r\nMULTI\r\n*1\r\n$4\r\nROLE\r\n';
 const KEYSPACE = '*2\r\n$4\r\nINFO\r\n$8\r\nkeyspace\r\n';
@@ -54,7 +51,6 @@ const EXPIRES = /^db0:.*\bexpires=([1-9])/m;
 /** The first RDB type for hashes with expiring fields, which Redis 7.4 and Valkey 9 have. */
 const EXPIRING_HASH_MIN = 22;
 const EXPIRING_HASH_MAX = 25;
-const STAR = 42;
 const MINUS = 45;
 const CR = 13;
 
@@ -89,14 +85,16 @@ export function askBatch(frames: KeyFrames, plan: ReadPlan): ReadTransaction {
   return { frame: request.subarray(0, at), skipped };
 }
 
-/** Reads the reply to EXEC, which is complete. The values are not copied. */
+/**
+ * Reads the reply to EXEC, which is complete. The values are not copied.
+ * @throws ReplyError if one of the commands failed
+ */
 export function readBatch(
   frames: KeyFrames,
   plan: ReadPlan,
   bytes: Buffer,
   start: number,
 ): BatchValues | ReadFault {
-  if (bytes[start] !== STAR) return { error: errorAt(bytes, start) };
   const reply = new Replies(bytes, start);
   reply.header();
   const offset = readRole(reply);
@@ -110,7 +108,6 @@ export function readBatch(
   for (let i = 0; i < count; i++) {
     if (plan.form === 'strings' && i % plan.mgetKeys === 0 && reply.isList) reply.header();
     const from = reply.at;
-    if (bytes[from] === MINUS) return { error: errorAt(bytes, from) };
     reply.skip();
     const isNull = bytes[from + 1] === MINUS;
     starts[i] = isNull ? -1 : from;

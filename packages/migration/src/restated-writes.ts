@@ -2,6 +2,8 @@ import { Buffer } from 'node:buffer';
 import { COMMAND_ID } from '@undermoon/commands';
 import { Replies } from './whole-replies.ts';
 
+const REPLAYABLE_ADD_OPTION = /^(?:NOMKSTREAM|MAXLEN|MINID|LIMIT|KEEPREF|DELREF|ACKED|[=~]|\d.*)$/;
+
 /** A command of words with one byte for each character. `rest`: so many more words, which are encoded already. */
 export function frameOf(words: readonly string[], restCount = 0, rest?: Buffer): Buffer {
   let text = `*${words.length + restCount}\r\n`;
@@ -37,6 +39,15 @@ export function withoutTrimLimit(id: number, frame: Buffer): Buffer {
 /** The options of XADD or XTRIM with their arguments and the new id, in capitals. */
 export function trimOptionsOf(frame: Buffer): string[] {
   return splitOptions(frame).head.slice(2);
+}
+
+/**
+ * Checks whether the destination would execute an XADD of the replication stream as the source did. It would not with
+ * IDMP, for example: servers accept that with an explicit ID only from their master, and detect duplicates by their own
+ * clock.
+ */
+export function isReplayableAdd(frame: Buffer): boolean {
+  return trimOptionsOf(frame).every((option) => REPLAYABLE_ADD_OPTION.test(option));
 }
 
 /** The options end with the id of the new entry, which is the first number that is the argument of none. */

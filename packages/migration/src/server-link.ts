@@ -5,6 +5,13 @@ import { hostOf, portOf, type NodeAddress } from '@undermoon/cluster-meta';
 import { encodeCommand, INCOMPLETE, ReplyStream, scanReply } from '@undermoon/resp';
 import { accept, refuse, type Clock, type Outcome } from '@undermoon/runtime';
 import type { CopyProgress } from './copy-types.ts';
+import {
+  describeError,
+  getCommandName,
+  TRANSIENT_ERROR,
+  UNAVAILABLE_ERROR,
+} from './error-replies.ts';
+import { errorAt, ReplyError } from './whole-replies.ts';
 
 /** Credentials for a Redis server. Without a user name, the password is that of the default user. */
 export interface RedisCredentials {
@@ -27,28 +34,49 @@ export interface CopyServer {
 export interface LinkOptions {
   readonly server: CopyServer;
   readonly name: string;
+  /** Whether the link fails if the server rejects the name. Links that write need it, as they are fenced by name. */
+  readonly requiresName?: boolean;
   readonly clock: Clock;
   readonly connectTimeoutMs: number;
-  /** How long the server may take to answer. */
+  /** How long the server may take to reply, and for how long a command is retried after transient errors. */
   readonly replyTimeoutMs: number;
-  /** A larger reply is not kept. The caller gets an error that begins with `TOOLARGE` instead. */
+  /** A larger reply is not kept. An error that begins with `TOOLARGE` takes its place. */
   readonly replyBytesMax: number;
-  /** It is called once when the connection is lost, but not after `destroy`. */
-  readonly onDown: (reason: string) => void;
+  /**
+   * Called once when the link fails, but not after `destroy`. `isRejected`: the cause is a permanent error reply that
+   * no caller expected, so connecting again will not help.
+   */
+  readonly onDown: (reason: string, isRejected: boolean) => void;
   /** Gets what the server sends without being asked, once `HELLO 3` has allowed that. */
   readonly onPush?: TakeReply;
 }
 
-/** Gets a reply, `bytes[start, end)`. It is only valid during the call, unless `keepBytes` is called. */
+/** Gets a reply, `bytes[start, end)`, which is never an error. It is only valid during the call, unless `keepBytes` is called. */
 export type TakeReply = (bytes: Buffer, start: number, end: number) => void;
 
+/** The error replies that a caller handles itself. They are not retried. */
+export interface ExpectedErrors {
+  readonly pattern: RegExp;
+  /** Called instead of `take`. `index` is the position of the failed command in the frame. */
+  readonly onError: (error: string, index: number) => void;
+}
+
+export interface SendOptions {
+  /** Number of replies to ignore before the last one, such as those to MULTI. An error among them fails the request. */
+  readonly skipped?: number;
+  /** A lower `replyBytesMax`. */
+  readonly bytesMax?: number | undefined;
+  readonly expected?: ExpectedErrors;
+}
+
 interface Owed {
-  /** How many replies to ignore before the wanted one, such as those to the commands of a transaction. */
-  skipped: number;
-  /** The first error among them. The caller gets it instead of the reply. */
-  refusal: Buffer | null;
+  readonly frame: Buffer;
   readonly take: TakeReply;
-  readonly bytesMax: number;
+  readonly options: SendOptions;
+  /** When to stop retrying, by the monotonic clock. Infinity until the first transient error. */
+  readonly retryUntil: number;
+  replyCount: number;
+  firstError: { readonly text: string; readonly index: number } | null;
 }
 
 const SLAB_BYTES = 1024 * 1024;
@@ -59,6 +87,10 @@ const GATHERED_BYTES_MAX = 16 * 1024;
 const GATHER_BYTES = 64 * 1024;
 const DRAIN_TIMEOUT_MS = 1000;
 const CHECK_INTERVAL_MS = 1000;
+const RETRY_DELAY_MS = 50;
+const ANY_ERROR = /^/;
+/** EXEC wraps the error with which it is rejected. */
+const EXEC_REJECTED = /^EXECABORT Transaction discarded because of: -?/;
 /** A server that works on a large value is silent as well, but not for so long. */
 const SILENT_MS_MIN = 5000;
 const MINUS = 45;
@@ -68,11 +100,17 @@ const TOO_LARGE = Buffer.from('-TOOLARGE the reply is larger than it may be\r\n'
 /**
  * A connection to a Redis server for large amounts of data in both directions. Replies are not copied out of the read
  * buffer, and small commands leave together.
+ *
+ * A caller only sees the error replies that it names as expected. Of the others, transient errors (BUSY, LOADING) are
+ * retried and permanent ones fail the link. A retried command runs after commands that were sent later, so writes that
+ * depend on their order must expect transient errors.
  */
 export class ServerLink {
   /** When the last bytes came, by the monotonic clock. */
   readAt = 0;
   sentCount = 0;
+  /** Whether the last reply was a transient error. */
+  isBusy = false;
   /** Resolves when the connection is closed, for whatever reason. */
   readonly closed: Promise<void>;
   readonly #options: LinkOptions;
@@ -81,6 +119,8 @@ export class ServerLink {
   #settleClosed: () => void = () => undefined;
   #isOpen = false;
   #isEnded = false;
+  #isLeaving = false;
+  #isRejected = false;
   #reason = 'the server closed the connection';
 
   #slab: Buffer = Buffer.allocUnsafeSlow(SLAB_BYTES);
@@ -109,7 +149,7 @@ export class ServerLink {
     const way = { ...target, onread: { buffer, callback } };
     this.#socket = server.tls ? tls.connect({ ...server.tls, ...way }) : net.connect(way);
     this.#socket.on('error', (error) => {
-      this.#reason = error.message;
+      if (!this.#isEnded) this.#reason = error.message;
     });
     this.closed = new Promise((resolve) => (this.#settleClosed = resolve));
     this.#connected = this.#awaitConnection();
@@ -118,7 +158,11 @@ export class ServerLink {
   /** Opens the connection and logs in. */
   open(): Promise<Outcome<null, 'UNREACHABLE' | 'REFUSED'>> {
     const { address } = this.#options.server;
-    const lost = this.closed.then(() => refuse('UNREACHABLE', `${address}: ${this.#reason}`));
+    const lost = this.closed.then(() =>
+      this.#isRejected
+        ? refuse('REFUSED', this.#reason)
+        : refuse('UNREACHABLE', `${address}: ${this.#reason}`),
+    );
     return Promise.race([this.#logIn(), lost]);
   }
 
@@ -132,12 +176,11 @@ export class ServerLink {
     const { credentials } = server;
     if (credentials) {
       const { username, password } = credentials;
-      const login = await this.ask(
-        username === null ? ['AUTH', password] : ['AUTH', username, password],
-      );
-      if (login.startsWith('-')) return refuse('REFUSED', `${server.address}: ${login.slice(1)}`);
+      await this.ask(username === null ? ['AUTH', password] : ['AUTH', username, password]);
     }
-    await this.ask(['CLIENT', 'SETNAME', name]);
+    const setName = ['CLIENT', 'SETNAME', name];
+    if (this.#options.requiresName === true) await this.ask(setName);
+    else await this.tryAsk(setName, UNAVAILABLE_ERROR);
     return accept(null);
   }
 
@@ -160,14 +203,18 @@ export class ServerLink {
   }
 
   /**
-   * Sends commands. `take` gets only the last reply, after `skipped` others. The bytes must not be changed any more.
-   * After the connection was lost this does nothing, and `take` is never called. `bytesMax`: a lower `replyBytesMax`.
+   * Sends commands. `take` gets only the last reply. The frame must not be changed until then. If the link fails,
+   * `take` is never called. A `ReplyError` thrown by `take` fails the link.
    */
-  send(frame: Buffer, take: TakeReply, skipped = 0, bytesMax: number = Infinity): void {
-    if (this.#isEnded) return;
+  send(frame: Buffer, take: TakeReply, options: SendOptions = {}): void {
+    this.#send(frame, take, options, Infinity);
+  }
+
+  #send(frame: Buffer, take: TakeReply, options: SendOptions, retryUntil: number): void {
+    if (this.#isEnded || this.#isLeaving) return;
     if (this.owedCount === 0) this.readAt = this.#options.clock.monotonicMs();
-    this.#owed.push({ skipped, refusal: null, take, bytesMax });
-    this.sentCount += skipped + 1;
+    this.#owed.push({ frame, take, options, retryUntil, replyCount: 0, firstError: null });
+    this.sentCount += (options.skipped ?? 0) + 1;
     if (frame.length <= GATHERED_BYTES_MAX) {
       if (this.#gatheredTo + frame.length > this.#gathered.length) {
         this.#flush();
@@ -186,14 +233,24 @@ export class ServerLink {
   }
 
   /**
-   * Sends one command. Resolves with its reply, without the last line end. If the connection is lost, the promise
-   * never resolves.
+   * Sends one command. Resolves with its reply, without the last line end, and never with an error. If the link fails,
+   * the promise never resolves.
    */
   ask(words: readonly (string | Uint8Array)[]): Promise<string> {
     return this.request(encodeCommand(words));
   }
 
-  /** The same for a command that is encoded already. */
+  /** Like `ask`, but resolves with a `ReplyError` for error replies that match `pattern`. */
+  tryAsk(words: readonly (string | Uint8Array)[], pattern: RegExp): Promise<string | ReplyError> {
+    return new Promise((resolve) => {
+      const take: TakeReply = (bytes, start, end) =>
+        resolve(bytes.toString('latin1', start, end - 2));
+      const onError = (error: string): void => resolve(new ReplyError(error));
+      this.send(encodeCommand(words), take, { expected: { pattern, onError } });
+    });
+  }
+
+  /** Like `ask`, for a command that is encoded already. */
   request(frame: Buffer): Promise<string> {
     return new Promise((resolve) => {
       this.send(frame, (bytes, start, end) => resolve(bytes.toString('latin1', start, end - 2)));
@@ -211,10 +268,11 @@ export class ServerLink {
       this.#options.clock.after(DRAIN_TIMEOUT_MS, () => resolve(false));
     });
     // After a complete copy nothing is under way, and clients wait for the hand-over.
-    const isDrained =
-      this.isUp &&
-      (this.owedCount === 0 ||
-        (await Promise.race([this.ask(['PING']).then(() => true), timeout])));
+    const isIdle = this.owedCount === 0;
+    // Any reply to PING, even an error, shows that the commands before it are done.
+    const drained = isIdle ? true : this.tryAsk(['PING'], ANY_ERROR).then(() => true);
+    this.#isLeaving = true;
+    const isDrained = this.isUp && (await Promise.race([drained, timeout]));
     this.destroy();
     // The server would still execute what it has received.
     if (!isDrained && clientId !== '') await closeClient(this.#options, clientId);
@@ -286,7 +344,7 @@ export class ServerLink {
       const stop = this.#passing === null ? this.#next() : this.#pass(this.#passing);
       if (stop === INCOMPLETE) break;
       if (stop < 0) {
-        this.fail('the server sent what is not its protocol');
+        this.#fail('the server sent what is not its protocol');
         break;
       }
     }
@@ -309,7 +367,8 @@ export class ServerLink {
 
   /** The limit of the next reply. */
   get #bytesMax(): number {
-    return Math.min(this.#owed[this.#firstOwed]?.bytesMax ?? Infinity, this.#options.replyBytesMax);
+    const { bytesMax = Infinity } = this.#owed[this.#firstOwed]?.options ?? {};
+    return Math.min(bytesMax, this.#options.replyBytesMax);
   }
 
   #pass(reply: ReplyStream): number {
@@ -329,22 +388,48 @@ export class ServerLink {
     }
     const owed = this.#owed[this.#firstOwed];
     if (owed === undefined) {
-      this.fail('a reply came that nobody asked for');
+      this.#fail('a reply came that nobody asked for');
       return;
     }
-    if (owed.skipped > 0) {
-      owed.skipped -= 1;
-      if (bytes[start] === MINUS) owed.refusal ??= Buffer.from(bytes.subarray(start, end));
-      return;
-    }
+    const index = owed.replyCount++;
+    if (bytes[start] === MINUS) owed.firstError ??= { text: errorAt(bytes, start), index };
+    if (index < (owed.options.skipped ?? 0)) return;
     this.#firstOwed += 1;
     if (this.#firstOwed >= 1024 && this.#firstOwed * 2 > this.#owed.length) {
       this.#owed.splice(0, this.#firstOwed);
       this.#firstOwed = 0;
     }
-    const { refusal } = owed;
-    if (refusal !== null) owed.take(refusal, 0, refusal.length);
-    else owed.take(bytes, start, end);
+    const { firstError } = owed;
+    if (firstError !== null) {
+      this.#handleError(owed, firstError.text.replace(EXEC_REJECTED, ''), firstError.index);
+      return;
+    }
+    this.isBusy = false;
+    try {
+      owed.take(bytes, start, end);
+    } catch (error) {
+      if (!(error instanceof ReplyError)) throw error;
+      this.#abort(getCommandName(owed.frame, index), error.message);
+    }
+  }
+
+  #handleError({ frame, take, options, retryUntil }: Owed, error: string, index: number): void {
+    const { clock, replyTimeoutMs } = this.#options;
+    const now = clock.monotonicMs();
+    this.isBusy = TRANSIENT_ERROR.test(error);
+    if (options.expected?.pattern.test(error) === true) options.expected.onError(error, index);
+    else if (this.isBusy && now < retryUntil) {
+      const until = Math.min(retryUntil, now + replyTimeoutMs);
+      clock.after(RETRY_DELAY_MS, () => this.#send(frame, take, options, until));
+    } else this.#abort(getCommandName(frame, index), error);
+  }
+
+  /** Fails the link at once, so that no later reply is handed out. */
+  #abort(command: string, error: string): void {
+    this.#isRejected = !TRANSIENT_ERROR.test(error);
+    this.#reason = describeError(command, this.address, error);
+    this.destroy();
+    this.#options.onDown(this.#reason, this.#isRejected);
   }
 
   #watch(): void {
@@ -352,13 +437,13 @@ export class ServerLink {
     clock.after(CHECK_INTERVAL_MS, () => {
       if (this.#isEnded) return;
       const isLate = this.silentMs > replyTimeoutMs;
-      if (isLate) this.fail(`no reply within ${replyTimeoutMs} ms`);
+      if (isLate) this.#fail(`no reply within ${replyTimeoutMs} ms`);
       else this.#watch();
     });
   }
 
   /** Closes the connection as if it were lost. */
-  fail(reason: string): void {
+  #fail(reason: string): void {
     this.#reason = reason;
     this.#socket.destroy();
   }
@@ -367,7 +452,7 @@ export class ServerLink {
     const isReported = this.#isOpen && !this.#isEnded;
     this.#isEnded = true;
     this.#settleClosed();
-    if (isReported) this.#options.onDown(`${this.#options.server.address}: ${this.#reason}`);
+    if (isReported) this.#options.onDown(`${this.#options.server.address}: ${this.#reason}`, false);
   }
 }
 

@@ -104,14 +104,22 @@ class Copy implements SlotCopy {
     if (attempt === null) return refuse('TIMED_OUT', 'the copy is only beginning');
     const startedAt = clock.monotonicMs();
     if (!(await attempt.finish(timeoutMs))) {
-      const reason = `the rest could not be copied within ${timeoutMs} ms`;
-      return refuse('TIMED_OUT', this.#attempt === attempt ? reason : 'the copy begins anew');
+      return this.#explainUnfinished(
+        attempt,
+        `the rest could not be copied within ${timeoutMs} ms`,
+      );
     }
     if (!waitForReplica) return accept(undefined);
     const left = timeoutMs - (clock.monotonicMs() - startedAt);
     if (await attempt.isReplicated(left)) return accept(undefined);
     attempt.resume();
-    return refuse('TIMED_OUT', `no replica of the destination had all within ${timeoutMs} ms`);
+    const reason = `no replica of the destination had all within ${timeoutMs} ms`;
+    return this.#explainUnfinished(attempt, reason);
+  }
+
+  #explainUnfinished({ end }: CopyAttempt, timeoutReason: string): Outcome<void, CopyFault> {
+    if (end === null) return refuse('TIMED_OUT', timeoutReason);
+    return refuse(end.isFinal ? end.code : 'TIMED_OUT', end.message);
   }
 
   pause(): void {
@@ -156,7 +164,7 @@ class Copy implements SlotCopy {
   }
 
   async #try(isSwept: boolean): Promise<AttemptEnd & { readonly wasReady: boolean }> {
-    const { source, destination, taskId, clock } = this.#options;
+    const { source, destination, taskId, clock, logger } = this.#options;
     const name = `um-copy-${taskId}`;
     if (!isSwept) {
       this.#sweep = sweepSlots({ server: destination, isSwept: this.#isMoving, name, clock });
@@ -179,6 +187,8 @@ class Copy implements SlotCopy {
       clock,
       limits: this.#limits,
       isAllowed: this.#options.isAllowed ?? (() => Promise.resolve(true)),
+      onLibraryReplaced: (library) =>
+        logger.warn({ taskId, library }, "replaced a function library with the source's version"),
     });
     this.#attempt = attempt;
     if (this.#isPaused) attempt.pause();

@@ -1,8 +1,9 @@
 import type { ReplicatedCommand } from '@undermoon/replication-stream';
-import { encodeCommand } from '@undermoon/resp';
 import { accept, refuse, type Clock, type Outcome } from '@undermoon/runtime';
 import type { CopyOrder } from './copy-order.ts';
-import { errorAt } from './whole-replies.ts';
+import { describeError, UNAVAILABLE_ERROR } from './error-replies.ts';
+import { MARK_CHANNEL_PREFIX } from './source-tail.ts';
+import { ReplyError } from './whole-replies.ts';
 import { ChangedKeys } from './changed-keys.ts';
 import type { CopyFault, CopyLimits, CopyProgress } from './copy-types.ts';
 import type { CopyServer, ServerLink } from './server-link.ts';
@@ -32,7 +33,6 @@ export interface Followed {
   readonly scan: SharedScan;
 }
 
-const MINUS = 45;
 /** For how long writes may be gathered. Each by itself would wake this program and the destination. */
 const GATHER_MS = 10;
 
@@ -64,10 +64,11 @@ export class SourceFollower {
    * `isCluster`: the source has only one database, and its stream has no messages.
    */
   async open(run: string, isCluster: boolean): Promise<Outcome<Followed, CopyFault>> {
-    const { server, name, clock, limits, link, shared, onLost } = this.#options;
+    const { server, name, clock, limits, link, shared, onLost, onRefused } = this.#options;
     const { tail, scan, begun } = shared.join(link, run, {
       ...this.#options,
       connectTimeoutMs: limits.connectTimeoutMs,
+      busyTimeoutMs: limits.replyTimeoutMs,
       onCommand: (command) => this.#onCommand(command),
     });
     this.#tail = tail;
@@ -76,13 +77,16 @@ export class SourceFollower {
       tail.close();
       return refuse('STOPPED', 'the copy was stopped');
     }
-    const offset = await tail.open(isCluster ? null : (channel) => this.#mark(channel));
+    const offset = await (isCluster ? tail.open(null) : this.#openAtMark(tail));
     if (offset.ok) return accept({ offset: offset.value, scan });
     if (offset.code !== 'SOURCE_REFUSED' || !link.isUp) return offset;
     // Each copy learns of changes from a moment of its own, so pages that others have asked for may be too old.
     scan.leave(link);
+    tail.close();
     const onKeys = (keys: readonly string[] | null): void => this.#onKeys(keys);
-    this.#changes = new ChangedKeys({ ...limits, server, name, clock, onDown: onLost, onKeys });
+    const onDown = (reason: string, isRejected: boolean): void =>
+      isRejected ? onRefused(reason) : onLost(reason);
+    this.#changes = new ChangedKeys({ ...limits, server, name, clock, onDown, onKeys });
     const opened = await this.#changes.open();
     return opened.ok
       ? accept({ offset: null, scan })
@@ -147,7 +151,8 @@ export class SourceFollower {
     if (order === null) return;
     const { kind, database, offset } = command;
     // Clients of a cluster only use the first database. Others hold the records of proxies.
-    const isElsewhere = database > 0 && !/^(flushall|swapdb)$/i.test(command.word(0).toString());
+    const isElsewhere =
+      database > 0 && !/^(flushall|swapdb|function)$/i.test(command.word(0).toString());
     if (kind !== 'write' || isElsewhere) order.onPassed(offset);
     else order.onCommand(command);
     this.#noteFed();
@@ -162,11 +167,16 @@ export class SourceFollower {
     this.#options.onArrived();
   }
 
-  /** Publishes a message, which appears in the source's stream. */
-  #mark(channel: string): void {
-    const { link, onRefused } = this.#options;
-    link.send(encodeCommand(['PUBLISH', channel, 'begin']), (bytes, start) => {
-      if (bytes[start] === MINUS) onRefused(errorAt(bytes, start));
-    });
+  /** Opens the stream at a published mark, see `SourceTail.open`. New users of Redis 7 may not use any channel. */
+  async #openAtMark(tail: TailReader): Promise<Outcome<number, CopyFault>> {
+    const { link } = this.#options;
+    const probe = await link.tryAsk(
+      ['PUBLISH', `${MARK_CHANNEL_PREFIX}probe`, ''],
+      UNAVAILABLE_ERROR,
+    );
+    if (probe instanceof ReplyError) {
+      return refuse('SOURCE_REFUSED', describeError('PUBLISH', link.address, probe.message));
+    }
+    return tail.open((channel) => void link.ask(['PUBLISH', channel, 'begin']));
   }
 }

@@ -1,11 +1,12 @@
 import { Buffer } from 'node:buffer';
 import { encodeCommand } from '@undermoon/resp';
 import type { CopyOrder } from './copy-order.ts';
+import { UNAVAILABLE_ERROR } from './error-replies.ts';
 import { KeyFrames } from './key-frames.ts';
 import { ListedKeys } from './listed-keys.ts';
 import type { Piece } from './value-pieces.ts';
 import { askBatch, readBatch, type BatchValues, type ReadPlan } from './read-batch.ts';
-import { errorAt, Replies } from './whole-replies.ts';
+import { Replies } from './whole-replies.ts';
 import { LargeValues, type LargeValuesOptions } from './large-values.ts';
 import type { ServerLink } from './server-link.ts';
 import type { SharedScan } from './shared-scan.ts';
@@ -27,7 +28,9 @@ export interface ReaderOptions extends SourceTraits, Pick<LargeValuesOptions, 'e
   readonly onAnswered: () => void;
 }
 
-const MINUS = 45;
+/** The only errors of COMMAND GETKEYS that prove that a command has no keys. Redis 7.0 wants at least one argument. */
+const NO_KEYS =
+  /^ERR (?:The command has no key arguments|wrong number of arguments for 'command\|getkeys')/;
 const KEY_SHOWN_MAX = 100;
 
 /** How much the source is asked for at a time. */
@@ -121,13 +124,15 @@ export class SourceReader {
       Buffer.from(`*${head + 2}\r\n$7\r\nCOMMAND\r\n$7\r\nGETKEYS\r\n`),
       rest,
     ]);
-    link.send(question, (bytes, start) => {
-      const reply = new Replies(bytes, start);
-      // An error means that the command has no keys.
-      const count = bytes[start] === MINUS ? 0 : reply.header();
-      order.onKeysFound(Array.from({ length: count }, () => reply.text()));
+    const onKeys = (keys: readonly string[]): void => {
+      order.onKeysFound(keys);
       onAnswered();
-    });
+    };
+    const take = (bytes: Buffer, start: number): void => {
+      const reply = new Replies(bytes, start);
+      onKeys(Array.from({ length: reply.header() }, () => reply.text()));
+    };
+    link.send(question, take, { expected: { pattern: NO_KEYS, onError: () => onKeys([]) } });
   }
 
   #nextPostponed(): boolean {
@@ -179,17 +184,13 @@ export class SourceReader {
   #list(): void {
     const { pages, pageKeys } = this.#appetite;
     const { keys } = this;
-    const { link, scan, onRefused, onAnswered } = this.#options;
+    const { link, scan, onAnswered } = this.#options;
     while (keys.batchCount < BATCHES_LISTED_MAX && this.#pagesAsked < pages) {
       const part = keys.parts.next(pageKeys);
       if (part === null) return;
       this.#pagesAsked += 1;
       scan.ask(link, part, (bytes, start) => {
         this.#pagesAsked -= 1;
-        if (bytes[start] === MINUS) {
-          onRefused(`SCAN: ${errorAt(bytes, start)}`);
-          return;
-        }
         const keysMax = this.#countFor(this.#isMostlyStrings ? STRINGS_MAX : DUMPS_MAX);
         keys.onPage(part, bytes, start, keysMax);
         this.#endList();
@@ -217,15 +218,22 @@ export class SourceReader {
     const { link } = this.#options;
     this.#batchesAsked += 1;
     const { count } = frames;
-    const sizes: number[] = [];
+    const sizes = Array.from({ length: count }, () => 0);
+    let pendingCount = count;
+    const onReply = (): void => {
+      if (--pendingCount > 0) return;
+      this.#batchesAsked -= 1;
+      this.#askDumps(frames, sizes);
+    };
+    // The size only decides how a value is read. Without it DUMP is tried, and a reply that is too large is dropped.
+    const options = { expected: { pattern: UNAVAILABLE_ERROR, onError: onReply } };
     for (let i = 0; i < count; i++) {
       const question = encodeCommand(['MEMORY', 'USAGE', Buffer.from(frames.key(i), 'latin1')]);
-      link.send(question, (bytes, start) => {
-        sizes.push(bytes[start] === MINUS ? 0 : new Replies(bytes, start).integer());
-        if (sizes.length < count) return;
-        this.#batchesAsked -= 1;
-        this.#askDumps(frames, sizes);
-      });
+      const take = (bytes: Buffer, start: number): void => {
+        sizes[i] = new Replies(bytes, start).integer();
+        onReply();
+      };
+      link.send(question, take, options);
     }
   }
 
@@ -278,29 +286,34 @@ export class SourceReader {
       this.#onValues(frames, plan, bytes, start);
       this.#options.onAnswered();
     };
+    const onTooLarge = (): void => {
+      this.#batchesAsked -= 1;
+      this.#onTooLarge(frames);
+      this.#options.onAnswered();
+    };
     const bytesMax = form === 'strings' ? STRINGS_BYTES_MAX : Infinity;
-    this.#transactions.send(askBatch(frames, plan), take, bytesMax);
+    this.#transactions.send(askBatch(frames, plan), take, onTooLarge, bytesMax);
+  }
+
+  #onTooLarge(frames: KeyFrames): void {
+    const { order, onTooLarge, valueBytesMax } = this.#options;
+    if (frames.count === 1 && !this.large.add(frames.key(0), valueBytesMax)) {
+      const key = JSON.stringify(frames.key(0).slice(0, KEY_SHOWN_MAX));
+      const reason = this.large.explainIndivisible(frames.key(0));
+      onTooLarge(
+        `Cannot copy ${key}: it is too large for one DUMP, and cannot be copied in parts because ${reason}. Shrink or delete the key and try again.`,
+      );
+      return;
+    }
+    // These values are read one by one, so the average has to be high.
+    this.#valueBytes = FULL.batchBytes;
+    this.#othersShare = 1;
+    order.onLostBatch(frames);
   }
 
   #onValues(frames: KeyFrames, plan: ReadPlan, bytes: Buffer, start: number): void {
-    const { link, order, onRefused, onTooLarge, abilities } = this.#options;
+    const { link, order, onRefused, abilities } = this.#options;
     const values = readBatch(frames, plan, bytes, start);
-    if ('error' in values) {
-      if (!values.error.startsWith('TOOLARGE')) {
-        onRefused(values.error);
-        return;
-      }
-      if (frames.count === 1 && !this.large.add(frames.key(0), this.#options.valueBytesMax)) {
-        const key = JSON.stringify(frames.key(0).slice(0, KEY_SHOWN_MAX));
-        onTooLarge(`the value of ${key} is too large to be moved`);
-        return;
-      }
-      // These values are read one by one, so the average has to be high.
-      this.#valueBytes = FULL.batchBytes;
-      this.#othersShare = 1;
-      order.onLostBatch(frames);
-      return;
-    }
     if ('fault' in values) {
       if (values.fault === 'replica') {
         onRefused('it is not a master');

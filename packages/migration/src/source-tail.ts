@@ -20,6 +20,8 @@ export interface TailOptions {
   readonly name: string;
   readonly clock: Clock;
   readonly connectTimeoutMs: number;
+  /** For how long the handshake is retried while the source replies BUSY or LOADING. */
+  readonly busyTimeoutMs: number;
   readonly onCommand: (command: ReplicatedCommand) => void;
   /** The stream has ended, and cannot go on from the same place. */
   readonly onLost: (reason: string) => void;
@@ -33,6 +35,7 @@ const PASSING = new Set<ReplicationError['code']>([
   'CONNECTION_FAILED',
   'CONNECTION_LOST',
   'TIMED_OUT',
+  'BUSY',
   'LOADING',
   'HISTORY_LOST',
 ]);
@@ -111,6 +114,17 @@ export class SourceTail {
   }
 
   async #attach(from: 'now' | ReplicationPosition): Promise<number | ReplicationError> {
+    const { clock, busyTimeoutMs } = this.#options;
+    const retryUntil = clock.monotonicMs() + busyTimeoutMs;
+    for (;;) {
+      const result = await this.#attachOnce(from);
+      if (typeof result === 'number' || !['BUSY', 'LOADING'].includes(result.code)) return result;
+      await new Promise<void>((resolve) => clock.after(RESUME_RETRY_MS, resolve));
+      if (this.#isClosed || clock.monotonicMs() >= retryUntil) return result;
+    }
+  }
+
+  async #attachOnce(from: 'now' | ReplicationPosition): Promise<number | ReplicationError> {
     const onStart = (): void => stream.pause();
     const onCommand = (command: ReplicatedCommand): void => {
       this.#database = command.database;
@@ -170,7 +184,8 @@ export class SourceTail {
         if (!this.#isPaused) this.#stream?.resume();
         return;
       }
-      if (attempt === RESUMES_MAX || result.code === 'HISTORY_LOST') break;
+      if (attempt === RESUMES_MAX || ['HISTORY_LOST', 'BUSY', 'LOADING'].includes(result.code))
+        break;
       await new Promise<void>((resolve) => clock.after(RESUME_RETRY_MS, resolve));
     }
     if (!this.#isClosed) onLost(`the source's stream: ${reason.message}`);
@@ -203,7 +218,12 @@ class BacklogMaker {
   }
 
   start(): void {
-    this.#stream ??= openReplicationStream(this.#options);
+    if (this.#stream !== null) return;
+    this.#stream = openReplicationStream(this.#options);
+    // A busy server rejects it, so the next call has to try again.
+    this.#stream.started.catch(({ code }: ReplicationError) => {
+      if (code === 'BUSY') this.#stream = null;
+    });
   }
 
   stop(): void {

@@ -1,5 +1,5 @@
-import type { SourceAbilities } from './value-pieces.ts';
 import type { ServerLink } from './server-link.ts';
+import { parseAbilities, type SourceAbilities } from './source-abilities.ts';
 
 /** What kind of server a source is. */
 export interface SourceTraits {
@@ -16,8 +16,6 @@ export interface SourceTraits {
   readonly keysTotal: number;
 }
 
-/** The version of Redis that introduced PEXPIRETIME. */
-const EXPIRETIME_SINCE = 7;
 /**
  * Valkey fetches up to so many keys of a command from memory side by side (`prefetch-batch-max-size`), and waits for each of the others in
  * turn. For other servers fewer commands are better.
@@ -27,19 +25,10 @@ const MGET_KEYS_MAX = 1024;
 
 /** If the connection is lost, the promise never resolves. */
 export async function askTraits(link: ServerLink): Promise<SourceTraits> {
-  const [info, fields, size] = await Promise.all([
-    link.ask(['INFO', 'server']),
-    link.ask(['HPEXPIRETIME', 'any', 'FIELDS', '1', 'any']),
-    link.ask(['DBSIZE']),
-  ]);
-  const version = /^redis_version:(\d+)/m.exec(info)?.[1];
+  const [info, size] = await Promise.all([link.ask(['INFO', 'server']), link.ask(['DBSIZE'])]);
   return {
     run: /^run_id:(\w+)/m.exec(info)?.[1] ?? '',
-    abilities: {
-      hasExpireTime: Number(version) >= EXPIRETIME_SINCE,
-      // A node of a cluster may only say that another one has this key.
-      hasFieldExpiry: !/^-(?!MOVED|CLUSTERDOWN)/.test(fields),
-    },
+    abilities: parseAbilities(info),
     isLikeRedis: isLikeRedis(info),
     isCluster: /^(redis|server)_mode:cluster/m.test(info),
     mgetKeys: info.includes('valkey_version:') ? PREFETCHED_KEYS : MGET_KEYS_MAX,

@@ -18,7 +18,8 @@ while at <= #ARGV do
   at = last + 1
 end
 return replies`;
-const FULL = Buffer.from('-OOM ');
+const TOO_LARGE = /^TOOLARGE\b/;
+const TOO_LARGE_OR_FULL = /^(?:TOOLARGE|OOM)\b/;
 
 /**
  * Reads values of the source at one point of its stream. A server that has used up its `maxmemory` may refuse all transactions, also those that
@@ -35,22 +36,28 @@ export class SourceTransactions {
     this.#command = hasEvalRo ? 'EVAL_RO' : 'EVAL';
   }
 
-  /** `take` gets the reply to EXEC. `bytesMax`: see `ServerLink.send`. */
-  send(transaction: ReadTransaction, take: TakeReply, bytesMax?: number): void {
+  /** `take` gets the reply to EXEC. `onTooLarge` is called instead if that exceeds `bytesMax` or the link's limit. */
+  send(
+    transaction: ReadTransaction,
+    take: TakeReply,
+    onTooLarge: () => void,
+    bytesMax?: number,
+  ): void {
     const { frame, skipped } = transaction;
     if (this.#isFull) {
       // The server counts what a script calls as commands.
       this.#link.sentCount += skipped - 1;
-      this.#link.send(asScript(this.#command, transaction), take, 0, bytesMax);
+      const expected = { pattern: TOO_LARGE, onError: onTooLarge };
+      this.#link.send(asScript(this.#command, transaction), take, { bytesMax, expected });
       return;
     }
-    const takeUnlessFull: TakeReply = (bytes, start, end) => {
-      const isFull = bytes[start] === FULL[0] && bytes.subarray(start, end).indexOf(FULL) === 0;
-      if (!isFull) return take(bytes, start, end);
+    const onError = (error: string): void => {
+      if (TOO_LARGE.test(error)) return onTooLarge();
       this.#isFull = true;
-      this.send(transaction, take, bytesMax);
+      this.send(transaction, take, onTooLarge, bytesMax);
     };
-    this.#link.send(frame, takeUnlessFull, skipped, bytesMax);
+    const expected = { pattern: TOO_LARGE_OR_FULL, onError };
+    this.#link.send(frame, take, { skipped, bytesMax, expected });
   }
 }
 

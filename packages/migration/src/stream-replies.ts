@@ -1,7 +1,7 @@
 import type { Buffer } from 'node:buffer';
 import type { Replies } from './whole-replies.ts';
 
-/** What XINFO says of a stream, a group or a consumer. Of an entry only its id is kept, and null is ''. */
+/** What XINFO says of a stream, a group or a consumer. Of the first entry only its id is kept. Null and other lists are ''. */
 export type Facts = ReadonlyMap<string, string>;
 
 export interface Entry {
@@ -35,7 +35,10 @@ export function readFacts(reply: Replies): Facts {
     const name = reply.text();
     if (!reply.isList) facts.set(name, reply.text());
     else if (name === 'first-entry') facts.set(name, entryIdText(readEntry(reply).id));
-    else reply.skip();
+    else {
+      facts.set(name, '');
+      reply.skip();
+    }
   }
   return facts;
 }
@@ -44,11 +47,13 @@ export function nameIn(facts: Facts): string {
   return facts.get('name') ?? '';
 }
 
-/** An error counts as an empty list: the group that was asked about is gone. */
 export function readList<Item>(reply: Replies, read: (reply: Replies) => Item): Item[] {
-  if (reply.isList) return Array.from({ length: reply.header() }, () => read(reply));
-  reply.skip();
-  return [];
+  return Array.from({ length: reply.header() }, () => read(reply));
+}
+
+/** Reads a list of a consumer group's consumers or pending entries. A group that was destroyed has none. */
+export function readGroupList<Item>(reply: Replies, read: (reply: Replies) => Item): Item[] {
+  return reply.skipError(/^NOGROUP\b/) ? [] : readList(reply, read);
 }
 
 export function readEntry(reply: Replies): Entry {
@@ -61,7 +66,7 @@ export function readEntry(reply: Replies): Entry {
 /** Reads the replies to TIME and XPENDING, which only tells how long ago an entry was delivered. */
 export function readPending(reply: Replies, group: string): Pending[] {
   const now = reply.timeMs();
-  return readList(reply, () => {
+  return readGroupList(reply, () => {
     reply.header();
     const id = parseEntryId(reply.text());
     const consumer = reply.text();

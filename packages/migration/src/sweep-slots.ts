@@ -50,8 +50,16 @@ class Sweep implements SlotSweep {
     const lost = new Promise<Outcome<number, SweepFault>>((resolve) => {
       this.#settleLost = resolve;
     });
-    const onDown = (reason: string): void => this.#settleLost(refuse('LOST', reason));
-    this.#link = new ServerLink({ ...DEFAULT_COPY_LIMITS, server, name, clock, onDown });
+    const onDown = (reason: string, isRejected: boolean): void =>
+      this.#settleLost(refuse(isRejected ? 'REFUSED' : 'LOST', reason));
+    this.#link = new ServerLink({
+      ...DEFAULT_COPY_LIMITS,
+      server,
+      name,
+      requiresName: true,
+      clock,
+      onDown,
+    });
     this.done = Promise.race([this.#run(), lost]).finally(() => this.#link.destroy());
   }
 
@@ -71,8 +79,7 @@ class Sweep implements SlotSweep {
     }
     while (!this.#keys.parts.isEnded && !this.#isStopped) {
       const startedAt = clock.monotonicMs();
-      const refusal = await this.#sweepPage();
-      if (refusal !== null) return refuse('REFUSED', refusal);
+      await this.#sweepPage();
       const pause = Math.min(PAGE_MS_MAX, clock.monotonicMs() - startedAt) * (1 / busyShare - 1);
       if (pause >= 1) await new Promise<void>((resolve) => clock.after(pause, resolve));
     }
@@ -80,25 +87,20 @@ class Sweep implements SlotSweep {
     return refuse('STOPPED', 'the sweep was stopped');
   }
 
-  /** Resolves with the error of the server; null: there was none. */
-  async #sweepPage(): Promise<string | null> {
+  async #sweepPage(): Promise<void> {
     const part = this.#keys.parts.next();
-    if (part === null) return null;
+    if (part === null) return;
     const page = await this.#link.ask(['SCAN', part.cursor, 'COUNT', `${part.pageKeys}`]);
-    if (page.startsWith('-')) return `SCAN: ${page.slice(1)}`;
     this.#keys.onPage(part, Buffer.from(`${page}\r\n`, 'latin1'), 0, KEYS_MAX);
     const batches: KeyFrames[] = [];
     for (let batch = this.#keys.next(); batch !== null; batch = this.#keys.next())
       batches.push(batch);
-    const replies = await Promise.all(batches.map((batch) => this.#delete(batch)));
-    return replies.find((reply) => reply !== null) ?? null;
+    await Promise.all(batches.map((batch) => this.#delete(batch)));
   }
 
-  async #delete({ count, bytes, end }: KeyFrames): Promise<string | null> {
+  async #delete({ count, bytes, end }: KeyFrames): Promise<void> {
     const head = Buffer.from(`*${count + 1}\r\n$6\r\nUNLINK\r\n`);
     const reply = await this.#link.request(Buffer.concat([head, bytes.subarray(0, end)]));
-    if (reply.startsWith('-')) return `UNLINK: ${reply.slice(1)}`;
     this.#keysDeleted += Number(reply.slice(1));
-    return null;
   }
 }

@@ -6,8 +6,9 @@ import { PartialStream, placeGroups } from './partial-stream.ts';
 import type { ReadTransaction } from './read-batch.ts';
 import type { PartialValue } from './recopy-queue.ts';
 import { frameOf } from './restated-writes.ts';
+import type { SourceAbilities } from './source-abilities.ts';
 import { readFacts, readList } from './stream-replies.ts';
-import { errorAt, readRole, Replies } from './whole-replies.ts';
+import { readRole, Replies } from './whole-replies.ts';
 
 /** A part of a large value, as it was at one offset of the source. */
 export interface Piece {
@@ -18,13 +19,8 @@ export interface Piece {
   readonly at: number;
 }
 
-/** Commands that the source has, depending on its version. */
-export interface SourceAbilities {
-  /** PEXPIRETIME, which Redis 7 has. */
-  readonly hasExpireTime: boolean;
-  /** HPEXPIRETIME, which Redis 7.4 and Valkey 9 have. There, fields of hashes can expire. */
-  readonly hasFieldExpiry: boolean;
-}
+/** The errors for a key that was replaced by another type, or for a stream that was deleted. */
+export const KEY_CHANGED: RegExp = /^(?:WRONGTYPE\b|ERR no such key)/;
 
 /** For each type a command whose answer is lower if a piece is missing. In a string, zeros would stand in its place. */
 const MEASURES = {
@@ -44,7 +40,6 @@ const PIECE_BYTES = 256 * 1024;
 const COUNT_MAX = 4096;
 /** To keep up with clients, a piece of a list or a stream may be longer by so many times its size. */
 const CATCH_UP_MAX = 16;
-const MINUS = 45;
 
 /**
  * Copies one large value in pieces. Each piece is exact at its place in the source's stream. Between the pieces,
@@ -58,6 +53,8 @@ export class ValuePieces {
   isEnded = false;
   /** Null: the first question is not answered yet. */
   kind: Kind | null;
+  /** Why parts would not make a complete copy of this value, once that is known. */
+  indivisibleReason: string | null = null;
   readonly #list = new PartialList();
   readonly #sortedSet = new PartialSortedSet();
   readonly #stream: PartialStream;
@@ -137,18 +134,18 @@ export class ValuePieces {
     return transactionOf(reads.map(encodeCommand));
   }
 
-  /** Reads the reply to EXEC. A string as the result tells what is wrong with it. */
-  read(bytes: Buffer, start: number): Piece | string {
-    if (bytes[start] === MINUS) return errorAt(bytes, start);
+  /** Reads the reply to EXEC. Returns null if the source is not a master. */
+  read(bytes: Buffer, start: number): Piece | null {
     const reply = new Replies(bytes, start);
     reply.header();
     const offset = readRole(reply);
-    return offset === null ? 'it is not a master' : { pieces: this, offset, bytes, at: reply.at };
+    return offset === null ? null : { pieces: this, offset, bytes, at: reply.at };
   }
 
   /**
    * The commands that write a piece at the destination. Null: the value has changed too much, so it has to be copied
-   * again.
+   * again, or it has an `indivisibleReason`.
+   * @throws ReplyError if a command that reads the piece failed
    */
   write({ bytes, at }: Piece): Buffer[] | null {
     const reply = new Replies(bytes, at);
@@ -185,7 +182,12 @@ export class ValuePieces {
 
   #begin(reply: Replies): Buffer[] | null {
     const type = reply.text();
-    if (!isKind(type)) return null;
+    if (type === 'none') return null;
+    const { divisibleTypes, release } = this.#abilities;
+    if (!isKind(type) || !divisibleTypes.has(type)) {
+      this.indivisibleReason = `that is not known to be lossless for the type ${type} of ${release}`;
+      return null;
+    }
     this.kind = type;
     // This is an error if the value is not a list.
     if (type === 'list') this.#list.length = reply.integer();
@@ -228,7 +230,7 @@ export class ValuePieces {
   }
 
   #elements(kind: Kind, reply: Replies, bytes: Buffer): Buffer[] | null {
-    if (bytes[reply.at] === MINUS) return null;
+    if (reply.skipError(KEY_CHANGED)) return null;
     if (this.#fields.length > 0) return this.#fieldExpiries(reply);
     if (kind === 'string') return this.#stringPart(reply, bytes);
     if (kind === 'stream') return this.#streamPart(reply);
@@ -289,10 +291,14 @@ export class ValuePieces {
     return [encodeCommand(['SETRANGE', this.key, at, bytes.subarray(reply.at, reply.at + length)])];
   }
 
-  #streamPart(reply: Replies): Buffer[] {
+  #streamPart(reply: Replies): Buffer[] | null {
     const start = reply.at;
     const hasEntries = this.#stream.stage === 'entries';
     const writes = this.#stream.write(reply);
+    if (typeof writes === 'string') {
+      this.indivisibleReason = writes;
+      return null;
+    }
     if (hasEntries) this.#adapt(this.#countAsked, reply.at - start);
     this.isEnded = this.#stream.stage === 'ended';
     return writes;

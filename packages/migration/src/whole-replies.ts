@@ -12,7 +12,15 @@ export function errorAt(bytes: Buffer, start: number): string {
   return bytes.toString('latin1', start + 1, bytes.indexOf(CR, start));
 }
 
-/** Reads replies one after another. They have to be complete. */
+/** An error reply of a server. The message is its text, without the leading '-'. */
+export class ReplyError extends Error {
+  override readonly name = 'ReplyError';
+}
+
+/**
+ * Reads replies one after another. They have to be complete. Reading an error reply, such as one inside the reply to
+ * EXEC, throws a `ReplyError`; only `skipError` gets past one.
+ */
 export class Replies {
   at: number;
   readonly #bytes: Buffer;
@@ -27,6 +35,14 @@ export class Replies {
     return this.#bytes[this.at] === STAR;
   }
 
+  /** Skips the next reply if it is an error that matches `pattern`, and returns whether it did. */
+  skipError(pattern: RegExp): boolean {
+    const bytes = this.#bytes;
+    if (bytes[this.at] !== MINUS || !pattern.test(errorAt(bytes, this.at))) return false;
+    this.at = bytes.indexOf(CR, this.at) + 2;
+    return true;
+  }
+
   /** Reads the header of a list and returns the number of its elements. */
   header(): number {
     return this.integer();
@@ -34,6 +50,7 @@ export class Replies {
 
   integer(): number {
     const bytes = this.#bytes;
+    if (bytes[this.at] === MINUS) this.#throwError();
     let at = this.at + 1;
     const isNegative = bytes[at] === MINUS;
     if (isNegative) at++;
@@ -47,6 +64,7 @@ export class Replies {
   text(): string {
     const start = this.at;
     if (this.#bytes[start] !== DOLLAR) {
+      if (this.#bytes[start] === MINUS) this.#throwError();
       const end = this.#bytes.indexOf(CR, start);
       this.at = end + 2;
       return this.#bytes.toString('latin1', start + 1, end);
@@ -78,7 +96,12 @@ export class Replies {
       const length = this.integer();
       if (length >= 0) this.at += length + 2;
     } else if (kind === COLON) this.integer();
+    else if (kind === MINUS) this.#throwError();
     else this.at = scanReply(this.#bytes, this.at, this.#bytes.length);
+  }
+
+  #throwError(): never {
+    throw new ReplyError(errorAt(this.#bytes, this.at));
   }
 }
 

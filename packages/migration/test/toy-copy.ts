@@ -27,7 +27,7 @@ export class ToyCopy {
   readonly source: ToyServer = new ToyServer();
   readonly destination: ToyServer = new ToyServer();
   readonly order: CopyOrder<Values>;
-  readonly functions: string[] = [];
+  functionSyncs = 0;
   readonly #scanner = new RequestScanner();
   readonly #writes: (() => void)[] = [];
   #asked: Asked[] = [];
@@ -63,7 +63,7 @@ export class ToyCopy {
             }
           });
         },
-        forwardFunctions: (frame) => this.functions.push(this.#wordsOf(frame).join(' ')),
+        syncFunctions: () => (this.functionSyncs += 1),
         findKeys: (frame) => {
           // As the servers' modules in this toy: the key is the second word.
           const [, key = ''] = this.#wordsOf(frame);

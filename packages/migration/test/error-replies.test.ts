@@ -1,0 +1,225 @@
+import { encodeCommand, textOf } from '@undermoon/resp';
+import { findRedis8, RawClient, type RedisServer } from '@undermoon/testkit';
+import { describe, expect, it, vi } from 'vitest';
+import type { SlotCopy } from '../src/slot-copy.ts';
+import { CopyFixture, fill } from './copy-fixture.ts';
+
+/** The slot of this tag moves. */
+const KEY = '{b}key';
+const DONE = { ok: true, value: undefined };
+const PATIENT = { timeoutMs: 10_000 };
+const SLOW_SCRIPT = `
+  local function now() local time = redis.call('TIME') return time[1] * 1000 + time[2] / 1000 end
+  local deadline = now() + 600
+  while now() < deadline do end`;
+const redis8 = findRedis8();
+
+describe('a permanent error', () => {
+  const fixture = new CopyFixture();
+
+  it.each([
+    ['source', 'dbsize'],
+    ['source', 'info'],
+    ['source', 'scan'],
+    ['source', 'role'],
+    ['source', 'dump'],
+    ['source', 'pexpiretime'],
+    ['source', 'xpending'],
+    ['source', 'function'],
+    ['destination', 'client|setname'],
+    ['destination', 'client|id'],
+    ['destination', 'function|load'],
+    ['destination', 'restore'],
+    ['destination', 'xclaim'],
+  ] as const)('ends the copy when the %s denies %s', async (side, command) => {
+    await fillSource(fixture.source);
+    await deny(fixture[side], `-${command}`);
+    expect(await fixture.startCopy({ limits: { valueBytesMax: 2000 } }).ready).toEqual({
+      ok: false,
+      code: `${side.toUpperCase()}_REFUSED`,
+      message: expect.stringMatching(
+        new RegExp(`failed on 127.*: NOPERM .*'${command.replace('|', '.')}.*ACL SETUSER`),
+      ) as string,
+    });
+  });
+
+  it.each(['pexpiretime', 'xpending', 'xinfo'])(
+    'ends the copy when a script that reads a full source is denied %s',
+    async (command) => {
+      const { source } = fixture;
+      await fillSource(source);
+      await source.command('CONFIG', 'SET', 'maxmemory', '1');
+      await deny(source, `-${command}`);
+      const copy = fixture.startCopy({ limits: { valueBytesMax: 2000 } });
+      expect(await copy.ready).toMatchObject({ ok: false, code: 'SOURCE_REFUSED' });
+    },
+  );
+
+  it('ends the copy when the expiry of a key cannot be checked', async () => {
+    await fixture.source.command('SET', KEY, '1', 'EX', '1000');
+    await deny(fixture.destination, '-pttl');
+    const copy = await startReadyCopy(fixture);
+    await fixture.source.command('INCR', KEY);
+    expect(await copy.finish(PATIENT)).toMatchObject({ ok: false, code: 'DESTINATION_REFUSED' });
+  });
+
+  it.each([
+    ['resetchannels', 'keys'],
+    ['-memory', 'writes'],
+    ['-function', 'writes'],
+  ])('is avoided for a source user with %s', async (rule, follows) => {
+    await fixture.source.command('HSET', KEY, 'before', '1');
+    await deny(fixture.source, rule);
+    const copy = await startReadyCopy(fixture);
+    await fixture.source.command('HSET', KEY, 'after', '1');
+    expect(await copy.finish(PATIENT)).toEqual(DONE);
+    expect(copy.progress.follows).toBe(follows);
+    expect(await fixture.mismatches()).toEqual([]);
+  });
+});
+
+describe('a slow script', () => {
+  const fixture = new CopyFixture();
+
+  it.each(['source', 'destination'] as const)('on the %s delays the start', async (side) => {
+    await fillSource(fixture.source);
+    const endScript = await startSlowScript(fixture[`${side}Server`], fixture[side]);
+    const copy = fixture.startCopy({ limits: { restartsMax: 0 } });
+    await endScript();
+    expect(await copy.ready).toEqual(DONE);
+    expect(await copy.finish(PATIENT)).toEqual(DONE);
+    expect(await fixture.mismatches()).toEqual([]);
+  });
+
+  it.each(['source', 'destination'] as const)('on the %s delays the copy', async (side) => {
+    await fillSource(fixture.source);
+    await fill(fixture.source, 3000, (index) => ['HSET', `hash:${index}`, 'field', `${index}`]);
+    const copy = fixture.startCopy({ limits: { restartsMax: 0, valueBytesMax: 2000 } });
+    copy.pause();
+    await vi.waitUntil(() => copy.progress.phase === 'copying', { interval: 5, timeout: 10_000 });
+    const endScript = await startSlowScript(fixture[`${side}Server`], fixture[side]);
+    copy.resume();
+    await endScript();
+    expect(await copy.ready).toEqual(DONE);
+    expect(await copy.finish(PATIENT)).toEqual(DONE);
+    expect(await fixture.mismatches()).toEqual([]);
+  });
+
+  it('ends the copy if it outlasts the timeout', async () => {
+    const endScript = await startSlowScript(fixture.sourceServer, fixture.source);
+    const ready = await fixture.startCopy({ limits: { restartsMax: 0, replyTimeoutMs: 100 } })
+      .ready;
+    await endScript();
+    const message = expect.stringMatching(/BUSY .* Wait for the script/) as string;
+    expect(ready).toEqual({ ok: false, code: 'SOURCE_LOST', message });
+  });
+});
+
+describe('function libraries', () => {
+  const fixture = new CopyFixture();
+
+  it.each([
+    ['the replication stream', '+@all'],
+    ['client tracking', '-psync'],
+  ])('are replaced and deleted when following %s', async (_, rule) => {
+    const { source, destination } = fixture;
+    await loadLibrary(destination, 'outdated', 1);
+    await loadLibrary(destination, 'own', 1);
+    await loadLibrary(source, 'outdated', 2);
+    await loadLibrary(source, 'deleted', 1);
+    await deny(source, rule);
+    const copy = await startReadyCopy(fixture);
+    await source.command('SELECT', '1');
+    await source.command('FUNCTION', 'DELETE', 'deleted');
+    await loadLibrary(source, 'added', 3);
+    expect(await copy.finish(PATIENT)).toEqual(DONE);
+    const results = await Promise.all(
+      ['outdated', 'own', 'deleted', 'added'].map((name) =>
+        destination.command('FCALL', name, '0'),
+      ),
+    );
+    expect(results.map(textOf)).toEqual(['2', '1', null, '3']);
+  });
+
+  it('end the copy if another library has a function of the same name', async () => {
+    await loadLibrary(fixture.destination, 'other', 1, 'shared');
+    const copy = await startReadyCopy(fixture);
+    await loadLibrary(fixture.source, 'library', 2, 'shared');
+    const message = expect.stringMatching(/FUNCTION LOAD failed.*shared already exists/) as string;
+    expect(await copy.finish(PATIENT)).toEqual({ ok: false, code: 'DESTINATION_REFUSED', message });
+  });
+});
+
+describe.skipIf(redis8 === null)('a command that is not in the command table', () => {
+  const fixture = new CopyFixture({ engine: redis8 ?? undefined });
+  // A command of the built-in module for vector sets.
+  const write = ['VADD', KEY, 'VALUES', '2', '1', '1', 'element'];
+
+  it('ends the copy if COMMAND GETKEYS is denied', async () => {
+    await deny(fixture.source, '-command');
+    const copy = await startReadyCopy(fixture);
+    await fixture.source.command(...write);
+    const message = expect.stringMatching(/COMMAND GETKEYS failed.*NOPERM/) as string;
+    expect(await copy.finish(PATIENT)).toEqual({ ok: false, code: 'SOURCE_REFUSED', message });
+  });
+
+  it('is copied if COMMAND GETKEYS has to wait for a slow script', async () => {
+    const copy = await startReadyCopy(fixture);
+    // A finished copy does not read the replication stream until it is resumed.
+    expect(await copy.finish(PATIENT)).toEqual(DONE);
+    await fixture.source.command(...write);
+    const endScript = await startSlowScript(fixture.sourceServer, fixture.source);
+    copy.resume();
+    await endScript();
+    expect(await copy.finish(PATIENT)).toEqual(DONE);
+    expect(await fixture.destination.command('VCARD', KEY)).toMatchObject({ value: 1 });
+  });
+});
+
+async function startReadyCopy(fixture: CopyFixture): Promise<SlotCopy> {
+  const copy = fixture.startCopy();
+  expect(await copy.ready).toEqual(DONE);
+  return copy;
+}
+
+async function deny(client: RawClient, rule: string): Promise<void> {
+  expect(textOf(await client.command('ACL', 'SETUSER', 'default', rule))).toBe('OK');
+}
+
+async function loadLibrary(
+  client: RawClient,
+  name: string,
+  result: number,
+  functionName = name,
+): Promise<void> {
+  const code = `#!lua name=${name}\nredis.register_function('${functionName}', function() return ${result} end)`;
+  expect(textOf(await client.command('FUNCTION', 'LOAD', code))).toBe(name);
+}
+
+/** Writes a library, a small hash that expires, and a stream with pending entries that is copied in parts. */
+async function fillSource(source: RawClient): Promise<void> {
+  await loadLibrary(source, 'library', 1);
+  await source.command('HSET', `${KEY}:hash`, 'field', 'value');
+  await source.command('EXPIRE', `${KEY}:hash`, '1000');
+  await fill(source, 100, () => ['XADD', KEY, '*', 'field', 'v'.repeat(100)]);
+  await source.command('XGROUP', 'CREATE', KEY, 'group', '0');
+  await source.command('XREADGROUP', 'GROUP', 'group', 'consumer', 'STREAMS', KEY, '>');
+}
+
+/** Makes a server reply BUSY for a while. The returned function awaits the end, and checks that the copy ran into it. */
+async function startSlowScript(
+  server: RedisServer,
+  client: RawClient,
+): Promise<() => Promise<void>> {
+  await client.command('CONFIG', 'SET', 'busy-reply-threshold', '1');
+  const runner = await RawClient.connect(server.address);
+  const ended = runner.replies(1);
+  await runner.send(encodeCommand(['EVAL', SLOW_SCRIPT, '0']));
+  await vi.waitUntil(async () => (await client.command('PING')).type === 'error', { interval: 1 });
+  return async () => {
+    await ended;
+    await runner.close();
+    const stats = textOf(await client.command('INFO', 'errorstats')) ?? '';
+    expect(Number(/errorstat_BUSY:count=(\d+)/.exec(stats)?.[1])).toBeGreaterThan(1);
+  };
+}
