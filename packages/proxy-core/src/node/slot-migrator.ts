@@ -9,7 +9,8 @@ import { type TaskEnd, taskEndOf, taskEndsOf } from './migration/task-end.ts';
 import { type MovedSlots, withMovedSlots } from './migration/task-routes.ts';
 import { EMPTY_TABLE, type RoutingTable } from '../routing/routing-table.ts';
 import { runsOf } from '../routing/slot-runs.ts';
-import { RedisControlClient, type ControlCredentials } from './replication/redis-control-client.ts';
+import type { ControlCredentials } from './replication/redis-control-client.ts';
+import { CheckedClient } from './migration/checked-client.ts';
 import { Leftovers } from './migration/leftovers.ts';
 import { OldPeers } from './migration/legacy/old-peers.ts';
 import type { MigrationContext, Sweep } from './migration/migration-context.ts';
@@ -291,16 +292,14 @@ export class SlotMigrator {
     server: NodeAddress,
     spared?: () => Promise<readonly string[] | null>,
   ): Promise<boolean> {
-    const client = new RedisControlClient({
+    const client = new CheckedClient({
       ...this.#options,
       address: server,
       onDown: () => undefined,
     });
-    const opened = await client.connect();
-    const listed = opened.ok ? await client.request(['CLIENT', 'LIST']) : opened;
+    const listed = await client.call(['CLIENT', 'LIST']);
     const others = spared === undefined ? [] : await spared();
-    const text =
-      others !== null && listed.ok && listed.value !== null ? textOf(listed.value) : null;
+    const text = others !== null && listed.ok ? textOf(listed.value) : null;
     const wanted = new Set([...this.#destinations.values()].map(({ ticket }) => ticket));
     for (const ticket of others ?? []) wanted.add(ticket);
     let isDone = text !== null;

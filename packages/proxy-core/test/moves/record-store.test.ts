@@ -48,3 +48,16 @@ test('a change that was given up does not arrive late at a cache that has evicte
   await expect.poll(() => relay.connectionCount).toBe(1);
   expect(valueOf(await server.command('GET', KEY))).toBeNull();
 });
+
+test('an error reply is not taken for a server without a record or a memory limit', async () => {
+  await using redis = await startRedis();
+  await using server = await RawClient.connect(redis.address);
+  const address = parseNodeAddress(redis.address);
+  assert(address !== null);
+  const store = new RecordStore(address, ACCESS, () => undefined);
+  onTestFinished(() => store.close());
+  await server.command('ACL', 'SETUSER', 'default', '-info');
+
+  expect(await store.isThere()).toBeNull();
+  expect(await store.memory()).toMatchObject({ ok: false, code: 'REFUSED' });
+});

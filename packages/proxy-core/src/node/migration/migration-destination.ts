@@ -218,7 +218,12 @@ export class MigrationDestination {
     const server = meta.dstNodeAddress;
     const isAlone = await this.#context.endCopies(server);
     if (!isAlone || this.#isStopped) return false;
-    const { used, max } = await this.#store.memory();
+    const memory = await this.#store.memory();
+    if (!memory.ok) {
+      this.#context.complain(this.end, memory.message);
+      return false;
+    }
+    const { used, max } = memory.value;
     const isFilled = this.#hasPlanted && used >= FULL_SHARE * max;
     if (this.#isStopped) return false;
     const staged = await this.#store.change((record, run) =>
@@ -240,10 +245,13 @@ export class MigrationDestination {
   async #untilMoreRoom(max: number, isWanted: () => boolean): Promise<void> {
     const { clock } = this.#context;
     const until = clock.monotonicMs() + FULL_WAIT_MS;
-    const lacking = max - (await this.#store.memory()).used;
+    let lacking: number | null = null;
     while (isWanted() && clock.monotonicMs() < until) {
       const now = await this.#store.memory();
-      if (now.max - now.used > lacking + (1 - FULL_SHARE) * max) return;
+      if (now.ok) {
+        lacking ??= max - now.value.used;
+        if (now.value.max - now.value.used > lacking + (1 - FULL_SHARE) * max) return;
+      }
       await pause(this.#context, RETRY_MS);
     }
   }

@@ -3,7 +3,8 @@ import { textOf } from '@undermoon/resp';
 import { accept, type Clock, type Outcome, refuse } from '@undermoon/runtime';
 import { type MoveRecord, parseRecord, recordText } from './task-record.ts';
 import { type ObservedRole, parseRoleReply } from '../replication/replication.ts';
-import { RedisControlClient, type RedisCredentials } from '../replication/redis-control-client.ts';
+import { CheckedClient, type CheckedFailure } from './checked-client.ts';
+import type { RedisCredentials } from '../replication/redis-control-client.ts';
 import { runOf as processOf } from '../replication/server-facts.ts';
 
 /** Clients of a cluster only have database 0, so none of them sees the record, and FLUSHDB does not delete it. */
@@ -52,14 +53,13 @@ export interface ServerAccess {
 }
 
 export type RecordFault =
-  | 'UNREACHABLE'
-  | 'REFUSED'
+  | CheckedFailure
   /** Somebody else has written to the record. */
   | 'CHANGED';
 
 /** The record of migrations in one Redis server: see `MoveRecord`. */
 export class RecordStore {
-  readonly #client: RedisControlClient;
+  readonly #client: CheckedClient;
   readonly #runOf: () => string | null | undefined;
   /** The process that the connection is to; empty: there is none that is ready. */
   #run = '';
@@ -80,14 +80,14 @@ export class RecordStore {
       this.#known = null;
       this.#planted.clear();
     };
-    this.#client = new RedisControlClient({ ...access, address, onDown });
+    this.#client = new CheckedClient({ ...access, address, onDown });
   }
 
   /** Whether the server may have a record. Most servers have none. Null: the server does not tell. */
   async isThere(): Promise<boolean | null> {
     if (this.#known !== null && this.#known !== '') return true;
     const reply = await this.#client.call(['INFO', 'keyspace']);
-    if (!reply.ok || reply.value === null) return null;
+    if (!reply.ok) return null;
     return (textOf(reply.value) ?? '').includes(`db${DATABASE}:`);
   }
 
@@ -111,21 +111,21 @@ export class RecordStore {
   /** Writes a key among those of clients. If all keys are deleted, it is gone, too. A full server refuses that. */
   async plant(witness: string): Promise<Outcome<null, RecordFault>> {
     const reply = await this.#client.request(['EVAL', PLANT, '1', witness]);
-    if (!reply.ok) return refuse('UNREACHABLE', reply.message);
-    if (reply.value.type === 'error') return refuse('REFUSED', reply.value.value);
+    if (!reply.ok) return reply;
     this.#planted.set(witness, textOf(reply.value) ?? '');
     return accept(null);
   }
 
-  /** The server's memory in bytes. `max` is Infinity if it has no limit, or does not tell. */
-  async memory(): Promise<{ readonly used: number; readonly max: number }> {
+  /** The server's memory in bytes. `max` is Infinity if it has no limit. */
+  async memory(): Promise<Outcome<{ readonly used: number; readonly max: number }, RecordFault>> {
     const reply = await this.#client.call(['INFO', 'memory']);
-    const info = (reply.ok && textOf(reply.value)) || '';
+    if (!reply.ok) return reply;
+    const info = textOf(reply.value) ?? '';
     const numberOf = (field: RegExp): number => Number(field.exec(info)?.[1] ?? 0);
-    return {
+    return accept({
       used: numberOf(/^used_memory:(\d+)/m),
       max: numberOf(/^maxmemory:(\d+)/m) || Infinity,
-    };
+    });
   }
 
   /** The server's role, with the offsets of its replicas. */
@@ -151,8 +151,7 @@ export class RecordStore {
       if (guessed.ok && guessed.value.isWritten) return accept(guessed.value.record);
     }
     const reply = await this.#client.request(['GET', KEY]);
-    if (!reply.ok) return refuse('UNREACHABLE', reply.message);
-    if (reply.value.type === 'error') return refuse('REFUSED', reply.value.value);
+    if (!reply.ok) return reply;
     const text = textOf(reply.value) ?? (await this.#evictedText());
     if (text === null) return refuse('UNREACHABLE', 'the server does not tell whether it evicts');
     this.#known = text;
@@ -165,7 +164,7 @@ export class RecordStore {
     const known = this.#known ?? '';
     if (known === '') return '';
     const evicts = await this.#client.request(['EVAL', EVICTS, '0']);
-    if (!evicts.ok || evicts.value.type === 'error') return null;
+    if (!evicts.ok) return null;
     return textOf(evicts.value) === '1' ? known : '';
   }
 
@@ -187,8 +186,7 @@ export class RecordStore {
     const nextText = recordText(next);
     const flushes = this.#planted.get(witness ?? '') ?? '';
     const written = await this.#client.request(['EVAL', REPLACE, ...keys, text, nextText, flushes]);
-    if (!written.ok) return refuse('UNREACHABLE', written.message);
-    if (written.value.type === 'error') return refuse('REFUSED', written.value.value);
+    if (!written.ok) return written;
     if (textOf(written.value) !== '1') return refuse('CHANGED', 'the record was changed meanwhile');
     this.#known = nextText;
     if (witness !== null) this.#planted.delete(witness);
@@ -198,25 +196,32 @@ export class RecordStore {
   async #open(): Promise<Outcome<null, RecordFault>> {
     if (this.#run !== '') return accept(null);
     const opened = await this.#client.connect();
-    if (!opened.ok) return refuse('UNREACHABLE', opened.message);
+    if (!opened.ok) return opened;
     const selected = await this.#client.request(['SELECT', DATABASE]);
-    if (!selected.ok) return refuse('UNREACHABLE', selected.message);
-    if (selected.value.type === 'error') {
-      return refuse('REFUSED', `moves of slots need database ${DATABASE}: ${selected.value.value}`);
+    if (!selected.ok) {
+      return refuse(
+        selected.code,
+        `cannot select database ${DATABASE}, which slot migration needs: ${selected.message}`,
+      );
     }
     const run = await processOf(this.#client);
     if (run === null) return refuse('UNREACHABLE', 'the server does not tell its process');
-    if (!(await this.#endPrevious(run.id))) return refuse('UNREACHABLE', 'the connection was lost');
+    const ended = await this.#endPrevious(run.id);
+    if (!ended.ok) return ended;
     this.#run = run.id;
     return accept(null);
   }
 
   /** A change may still be on its way over the last connection, and an evicted record would not stand in its way. */
-  async #endPrevious(run: string): Promise<boolean> {
+  async #endPrevious(run: string): Promise<Outcome<null, RecordFault>> {
     const previous = this.#connection;
-    if (previous?.run === run) await this.#client.request(['CLIENT', 'KILL', 'ID', previous.id]);
+    if (previous?.run === run) {
+      const killed = await this.#client.request(['CLIENT', 'KILL', 'ID', previous.id]);
+      if (!killed.ok) return killed;
+    }
     const id = await this.#client.request(['CLIENT', 'ID']);
-    if (id.ok) this.#connection = { run, id: textOf(id.value) ?? '' };
-    return id.ok;
+    if (!id.ok) return id;
+    this.#connection = { run, id: textOf(id.value) ?? '' };
+    return accept(null);
   }
 }

@@ -1,11 +1,13 @@
-import { textOf } from '@undermoon/resp';
-import type { Logger } from '@undermoon/runtime';
+import { type RespValue, textOf } from '@undermoon/resp';
+import type { Logger, Outcome } from '@undermoon/runtime';
 import { historyOf, type ServerContents } from './history.ts';
 import type { ServerRun } from './master-guard.ts';
 import type { RedisControlClient } from './redis-control-client.ts';
 
 /** The process of a server; null: the server does not tell. */
-export async function runOf(client: RedisControlClient): Promise<ServerRun | null> {
+export async function runOf(client: {
+  request(args: readonly string[]): Promise<Outcome<RespValue, string>>;
+}): Promise<ServerRun | null> {
   const reply = await client.request(['INFO', 'server']);
   const text = reply.ok ? (textOf(reply.value) ?? '') : '';
   const id = /^run_id:([0-9a-f]{40})\r?$/m.exec(text)?.[1];

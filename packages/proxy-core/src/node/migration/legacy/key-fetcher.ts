@@ -1,6 +1,5 @@
 import type { MigrationMeta, NodeAddress } from '@undermoon/cluster-meta';
-import type { RespValue } from '@undermoon/resp';
-import { RedisControlClient } from '../../replication/redis-control-client.ts';
+import { CheckedClient, type CheckedReply } from '../checked-client.ts';
 import type { MigrationContext } from '../migration-context.ts';
 
 /** A proxy of 0.6 moves one key at a time for each connection. */
@@ -26,21 +25,18 @@ export class KeyFetcher {
   /** Why the last key did not come; null: it came. */
   failure: string | null = null;
   readonly #context: MigrationContext;
-  readonly #lanes: readonly RedisControlClient[];
-  readonly #free: RedisControlClient[];
-  readonly #source: RedisControlClient;
-  readonly #destination: RedisControlClient;
+  readonly #lanes: readonly CheckedClient[];
+  readonly #free: CheckedClient[];
+  readonly #source: CheckedClient;
+  readonly #destination: CheckedClient;
   readonly #asked = new Map<string, Promise<boolean>>();
   readonly #jobs = new Set<Job>();
   #pullCount = 0;
 
   constructor(meta: MigrationMeta, context: MigrationContext) {
     this.#context = context;
-    const clientOf = (
-      address: NodeAddress,
-      credentials = context.credentials,
-    ): RedisControlClient =>
-      new RedisControlClient({ ...context, address, credentials, commandTimeoutMs: ANSWER_MS_MAX });
+    const clientOf = (address: NodeAddress, credentials = context.credentials): CheckedClient =>
+      new CheckedClient({ ...context, address, credentials, commandTimeoutMs: ANSWER_MS_MAX });
     this.#lanes = Array.from({ length: LANES }, () => clientOf(meta.srcProxyAddress, null));
     this.#free = [...this.#lanes];
     this.#source = clientOf(meta.srcNodeAddress);
@@ -71,7 +67,7 @@ export class KeyFetcher {
     for (const client of [...this.#lanes, this.#source, this.#destination]) client.destroy();
   }
 
-  async #work(lane: RedisControlClient): Promise<void> {
+  async #work(lane: CheckedClient): Promise<void> {
     for (const job of this.#jobs) {
       this.#jobs.delete(job);
       const fault = await this.#move(lane, job.key);
@@ -84,11 +80,11 @@ export class KeyFetcher {
   }
 
   /** Resolves with what went wrong; null: nothing. */
-  async #move(lane: RedisControlClient, key: Buffer): Promise<string | null> {
+  async #move(lane: CheckedClient, key: Buffer): Promise<string | null> {
     const { address } = this.#destination;
     if (this.#context.runOf(address) === null) return `${address} may have lost its data`;
     // MIGRATION_TASK_NOT_FOUND is a failure like any other: a source that was started again says so, and has the key.
-    if (!this.isAlone) return faultOf(await ask(lane, ['UMSYNC', key]));
+    if (!this.isAlone) return describeFailure(lane, await lane.call(['UMSYNC', key]));
     this.#pullCount++;
     const fault = await this.#pull(key);
     this.#pullCount--;
@@ -97,28 +93,24 @@ export class KeyFetcher {
 
   async #pull(key: Buffer): Promise<string | null> {
     const source = this.#source;
-    const [dump, ttl] = await Promise.all([ask(source, ['DUMP', key]), ask(source, ['PTTL', key])]);
-    if (dump.type === 'null') return null;
-    if (dump.type !== 'bulk' || ttl.type !== 'integer')
-      return faultOf(dump) ?? faultOf(ttl) ?? 'no value';
-    if (ttl.value === -2) return null;
+    const destination = this.#destination;
+    const [dump, ttl] = await Promise.all([source.call(['DUMP', key]), source.call(['PTTL', key])]);
+    if (!dump.ok || !ttl.ok) return describeFailure(source, dump.ok ? ttl : dump);
+    if (dump.value.type === 'null') return null;
+    if (dump.value.type !== 'bulk' || ttl.value.type !== 'integer') return 'no value';
+    const ttlMs = Number(ttl.value.value);
+    if (ttlMs === -2) return null;
     // To RESTORE, 0 means for ever.
-    const leftMs = ttl.value === -1 ? 0 : Math.max(1, Number(ttl.value));
-    const fault = faultOf(await ask(this.#destination, ['RESTORE', key, `${leftMs}`, dump.value]));
-    if (fault !== null && !fault.startsWith('BUSYKEY')) return fault;
-    return faultOf(await ask(source, ['UNLINK', key]));
+    const leftMs = ttlMs === -1 ? 0 : Math.max(1, ttlMs);
+    const restored = await destination.call(['RESTORE', key, `${leftMs}`, dump.value.value]);
+    if (!restored.ok && !restored.message.startsWith('BUSYKEY')) {
+      return describeFailure(destination, restored);
+    }
+    return describeFailure(source, await source.call(['UNLINK', key]));
   }
 }
 
-async function ask(
-  client: RedisControlClient,
-  words: readonly (string | Buffer)[],
-): Promise<RespValue> {
-  const opened = await client.connect();
-  const reply = opened.ok ? await client.request(words) : opened;
-  return reply.ok ? reply.value : { type: 'error', value: `${client.address}: ${reply.message}` };
-}
-
-function faultOf(reply: RespValue): string | null {
-  return reply.type === 'error' ? reply.value : null;
+function describeFailure(client: CheckedClient, reply: CheckedReply): string | null {
+  if (reply.ok) return null;
+  return reply.code === 'REFUSED' ? reply.message : `${client.address}: ${reply.message}`;
 }

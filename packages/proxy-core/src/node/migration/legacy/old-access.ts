@@ -8,6 +8,7 @@ import {
   type ControlCredentials,
   RedisControlClient,
 } from '../../replication/redis-control-client.ts';
+import { CheckedClient } from '../checked-client.ts';
 import type { ServerAccess } from '../record-store.ts';
 
 /** Sends UMCTL to a proxy. Null: there was no answer. */
@@ -31,9 +32,9 @@ export async function listKeys(
   access: ServerAccess,
   address: NodeAddress,
   ranges: SlotRanges,
-  take: (keys: readonly Buffer[], client: RedisControlClient) => boolean | Promise<boolean>,
+  take: (keys: readonly Buffer[], client: CheckedClient) => boolean | Promise<boolean>,
 ): Promise<boolean> {
-  const client = new RedisControlClient({ ...access, address });
+  const client = new CheckedClient({ ...access, address });
   const ask = async (...words: string[]): Promise<readonly RespValue[]> => {
     const reply = await client.request(words);
     return reply.ok && reply.value.type === 'array' ? reply.value.items : [];

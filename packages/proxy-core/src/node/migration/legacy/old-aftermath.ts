@@ -116,10 +116,9 @@ export class OldAftermath {
     return listKeys(this.#context, server, this.end.ranges, async (keys, client) => {
       if (keys.length === 0) return !this.isOver;
       // With this name a later copy ends it.
-      await client.request(['CLIENT', 'SETNAME', 'um-copy-leftovers']);
+      if (!(await client.request(['CLIENT', 'SETNAME', 'um-copy-leftovers'])).ok) return false;
       if (!(await this.#hasHeard()) || this.isOver || !this.#isKept) return false;
-      const reply = await client.request(['UNLINK', ...keys]);
-      return reply.ok && reply.value.type === 'integer';
+      return (await client.request(['UNLINK', ...keys])).ok;
     });
   }
 }
