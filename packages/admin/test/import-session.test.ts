@@ -6,7 +6,7 @@ import { Redis } from 'ioredis';
 import { expect, it, onTestFinished, vi } from 'vitest';
 
 import { ImportSession, type ImportTarget } from '../src/import/import-session.ts';
-import { parseImportSource } from '../src/import/import-source.ts';
+import { parseImportSource, type ImportSource } from '../src/import/import-source.ts';
 import type { SourceServer } from '../src/import/source-server.ts';
 import { SourceWrites } from '../src/import/source-writes.ts';
 
@@ -207,4 +207,58 @@ function masterAt(server: string): NodeMeta {
     role: 'master',
     peers: [],
   };
+}
+
+it.each([
+  ['info', 'INFO server'],
+  ['config|set', 'CONFIG SET min-replicas-to-write'],
+  ['client|id', 'CLIENT ID'],
+])('an import names the command when the source denies %s', async (rule, command) => {
+  await using source = await startRedis();
+  await using target = await startRedis();
+  await using client = await RawClient.connect(source.address);
+  await client.command('ACL', 'SETUSER', 'mover', 'on', '>pw', '~*', '&*', '+@all', `-${rule}`);
+  const message = expect.stringMatching(`^${command}.* failed on .*NOPERM`) as string;
+  const restricted = parseImportSource(`redis://mover:pw@${source.address}`);
+  await expect(importAll(restricted, target.address)).rejects.toMatchObject({
+    code: 'IMPORT',
+    message,
+  });
+  expect(textOf(await client.command('SET', 'key', '1'))).toBe('OK');
+});
+
+it('an import waits for a source that replies BUSY', async () => {
+  await using source = await startRedis({ args: ['--busy-reply-threshold', '1'] });
+  await using target = await startRedis();
+  await using client = await RawClient.connect(source.address);
+  await using runner = await RawClient.connect(source.address);
+  await using reader = await RawClient.connect(target.address);
+  await client.command('SET', 'key', 'value');
+  const script = runner.command('EVAL', 'while true do end', '0');
+  await expect.poll(async () => (await client.command('PING')).type).toBe('error');
+  const busy = parseImportSource(`redis://${source.address}`);
+  const servers = async (): Promise<readonly SourceServer[]> => {
+    try {
+      return await busy.servers();
+    } finally {
+      await client.command('SCRIPT', 'KILL');
+    }
+  };
+  await importAll({ ...busy, servers }, target.address);
+  await script;
+  expect(textOf(await reader.command('GET', 'key'))).toBe('value');
+});
+
+async function importAll(source: ImportSource, targetAddress: string): Promise<void> {
+  const nodes = [masterAt(targetAddress)];
+  const session = await ImportSession.start(
+    source,
+    parseTarget(nodes, () => Promise.resolve(nodes)),
+  );
+  try {
+    await session.ready();
+    await session.cutOver();
+  } finally {
+    await session.stop();
+  }
 }

@@ -67,9 +67,11 @@ export const IMPORT_COMMAND: Command = {
       const nodes = await masters();
       await checkEmpty(name, nodes, credentials);
       const target = { name, nodes, credentials, masters };
-      const before = (await countEvictedKeys(nodes, credentials)) ?? 0;
-      const evicted = async (): Promise<number> =>
-        ((await countEvictedKeys(nodes, credentials)) ?? before) - before;
+      const before = await countEvictedKeys(nodes, credentials);
+      const evicted = async (): Promise<number | null> => {
+        const now = await countEvictedKeys(nodes, credentials);
+        return before === null || now === null ? null : now - before;
+      };
       const copies = await ImportSession.start(source, target);
       copies.setSpeed(speed);
       await follow(copies, name, invocation, evicted);
@@ -102,12 +104,12 @@ async function checkEmpty(
   throw new CommandError('IMPORT', `cluster ${name} has to be empty: ${found}`);
 }
 
-/** Shows how far the copies are until a signal, or until clients can be switched. `evictedCount`: of keys, since the beginning. */
+/** Shows how far the copies are until a signal, or until clients can be switched. `evictedCount`: of keys, since the beginning; null if a server did not report it. */
 async function follow(
   copies: ImportSession,
   name: ClusterName,
   invocation: Invocation,
-  evictedCount: () => Promise<number>,
+  evictedCount: () => Promise<number | null>,
 ): Promise<void> {
   const signals = handleStopSignals();
   const again = new AbortController();
@@ -118,7 +120,7 @@ async function follow(
     const evicted = await evictedCount();
     if (invocation.has('json'))
       printJson({ event, cluster: name, evicted, copies: copies.progress });
-    else printText(text(evicted > 0 ? `, but has evicted ${evicted} keys for lack of memory` : ''));
+    else printText(text(describeEvictions(evicted)));
   };
   try {
     await unlessAborted(signals.abort, 'interrupted: not every key was copied', () =>
@@ -158,6 +160,11 @@ async function follow(
     await drawing;
     signals.ignore();
   }
+}
+
+function describeEvictions(count: number | null): string {
+  if (count === null) return ', but did not report whether it has evicted any';
+  return count > 0 ? `, but has evicted ${count} keys for lack of memory` : '';
 }
 
 async function draw(

@@ -13,7 +13,7 @@ import { estimateCopiedFraction } from '../migrations/migration-progress.ts';
 import type { Credentials } from '../node-probe.ts';
 import { unlessAborted } from '../abort.ts';
 import { getSlotRanges, type ImportSource } from './import-source.ts';
-import type { SourceServer } from './source-server.ts';
+import { retryWhileStalled, type SourceServer } from './source-server.ts';
 import { SourceWrites } from './source-writes.ts';
 
 /** The cluster that the keys go to. */
@@ -112,7 +112,7 @@ export class ImportSession {
    * @throws AdminError IMPORT or BROKER when the source cannot be copied
    */
   static async start(source: ImportSource, target: ImportTarget): Promise<ImportSession> {
-    return new ImportSession(source, await source.servers(), target);
+    return new ImportSession(source, await retryWhileStalled(() => source.servers()), target);
   }
 
   /** For all copies together; 0: as fast as the clients of the source allow. */
@@ -169,7 +169,8 @@ export class ImportSession {
    */
   async catchUp(timeoutMs: number): Promise<void> {
     await this.#finish(timeoutMs);
-    await this.#checkEnds().catch(ignoreTransientError);
+    // A check that fails does not prove that no other server took writes, so its error is not ignored here.
+    await retryWhileStalled(() => this.#checkEnds());
   }
 
   async #finish(timeoutMs: number): Promise<void> {
@@ -194,7 +195,7 @@ export class ImportSession {
       if (isOver === true) return;
       await wait(LOOK_MS);
     }
-    await this.#endWrites(person);
+    await retryWhileStalled(() => this.#endWrites(person));
   }
 
   async #endWrites(person: CutOverOptions): Promise<void> {

@@ -1,9 +1,9 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
-import { textOf, type RespValue } from '@undermoon/resp';
+import { textOf } from '@undermoon/resp';
 
 import { AdminError } from '../errors.ts';
 import type { NodeProbe } from '../node-probe.ts';
-import { querySource, createProbe, type SourceServer } from './source-server.ts';
+import { querySource, createProbe, type SourceReply, type SourceServer } from './source-server.ts';
 
 /** How long writes may wait for the last of them to be copied. */
 const PAUSE_MS = 10_000;
@@ -32,8 +32,12 @@ export class SourceWrites {
    * @throws AdminError as `refuse`
    */
   async hold(): Promise<void> {
-    const reply = await this.#ask('CLIENT', 'PAUSE', `${PAUSE_MS}`, 'WRITE');
-    if (reply.type === 'error') await this.refuse();
+    try {
+      await this.#ask('CLIENT', 'PAUSE', `${PAUSE_MS}`, 'WRITE');
+    } catch (error) {
+      if (!isRejection(error)) throw error;
+      await this.refuse();
+    }
   }
 
   /** @throws AdminError IMPORT when the server does not allow it, SOURCE_SLOW when it does not answer */
@@ -41,20 +45,32 @@ export class SourceWrites {
     for (const { name, value, isNeededAt } of REFUSING) {
       const reply = await this.#ask('CONFIG', 'GET', name);
       const setting = reply.type === 'array' ? reply.items[1] : undefined;
-      if (setting === undefined) throw this.#refused(`CONFIG GET ${name}`);
+      if (setting === undefined) {
+        throw new AdminError(
+          'IMPORT',
+          `the source ${this.#name} has no setting ${name}, which a cut-over needs`,
+        );
+      }
       const now = textOf(setting) ?? '';
       if (!isNeededAt(now) || this.#before.has(name)) continue;
       this.#before.set(name, now);
-      if (await this.#set(name, value)) continue;
-      this.#before.delete(name);
-      throw this.#refused(`CONFIG SET ${name}`);
+      try {
+        await this.#set(name, value);
+      } catch (error) {
+        if (isRejection(error)) this.#before.delete(name);
+        throw error;
+      }
     }
   }
 
   /** Tries once to have it take writes as before. Returns what a person has to do about it; null: nothing. */
   async allow(): Promise<string | null> {
     for (const [name, value] of this.#before) {
-      if (await this.#set(name, value).catch(() => false)) this.#before.delete(name);
+      const isRestored = await this.#set(name, value).then(
+        () => true,
+        () => false,
+      );
+      if (isRestored) this.#before.delete(name);
     }
     if (this.#before.size === 0) return null;
     const commands = [...this.#before].map(([name, value]) => `"CONFIG SET ${name} ${value}"`);
@@ -67,21 +83,20 @@ export class SourceWrites {
     this.#probe.close();
   }
 
-  /** False: it was refused. */
-  async #set(name: string, value: string): Promise<boolean> {
+  async #set(name: string, value: string): Promise<void> {
     // An earlier change may still be on its way, and would undo this one.
     if (this.#unanswered !== null) await this.#ask('CLIENT', 'KILL', 'ID', this.#unanswered);
     this.#unanswered = textOf(await this.#ask('CLIENT', 'ID'));
-    const reply = await this.#ask('CONFIG', 'SET', name, value);
+    await this.#ask('CONFIG', 'SET', name, value);
     this.#unanswered = null;
-    return reply.type !== 'error';
   }
 
-  #ask(...words: readonly string[]): Promise<RespValue> {
+  #ask(...words: readonly string[]): Promise<SourceReply> {
     return querySource(this.#name, this.#probe, ...words);
   }
+}
 
-  #refused(command: string): AdminError {
-    return new AdminError('IMPORT', `the source ${this.#name} refuses ${command}`);
-  }
+/** Checks whether `querySource` failed with a permanent error reply, so that the command was not executed. */
+function isRejection(error: unknown): boolean {
+  return error instanceof AdminError && error.code === 'IMPORT';
 }
