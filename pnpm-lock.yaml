@@ -700,9 +700,6 @@ importers:
       undermoon-proxy:
         specifier: workspace:*
         version: link:../../apps/undermoon-proxy
-      undici:
-        specifier: 'catalog:'
-        version: 7.30.2
     devDependencies:
       fast-check:
         specifier: 'catalog:'

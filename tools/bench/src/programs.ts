@@ -25,7 +25,7 @@ export function proxyFile(checkout: string): string {
 }
 
 /** The built file of a command in a checkout. */
-export function appFile(checkout: string, name: string): string {
+function appFile(checkout: string, name: string): string {
   const file = path.join(checkout, 'apps', name, 'dist', 'cli.js');
   if (!existsSync(file)) throw new Error(`${file} is not there: run \`pnpm build\` first`);
   return file;
