@@ -136,7 +136,7 @@ test('spread over servers while slots move: what is answered was done once', asy
     while (!end.isOver) {
       const replies = await client.ask('MULTI', `INCR ${x}`, 'ECHO e', `INCR ${y}`, 'EXEC');
       const reply = replies.at(-1) ?? '';
-      expect(reply).toMatch(/^(?:EXECABORT|CLUSTERDOWN|\[(?:\d+|EXECABORT .*) e )/);
+      expect(reply).toMatch(/^\[\d+ e \d+\]$/);
       const [, first = '', second = ''] = /^\[(.*) e (.*)\]$/.exec(reply) ?? [];
       [first, second].forEach(
         (value, i) => (done[i] = (done[i] ?? 0) + (/^\d+$/.test(value) ? 1 : 0)),

@@ -78,6 +78,7 @@ export class Redirects implements RedirectedCommands {
       const time = `within ${options.redirectTimeoutMs} ms (redirect_timeout_ms)`;
       redirected.refuse(errorReply(`CLUSTERDOWN no proxy served slot ${slot} ${time}`));
     } else if (isAnyHeld(context, redirected.slots)) this.#waiting.push(redirected);
+    else if (redirected.splitAgain?.(context) === true) return;
     else if (!areTogether(context, redirected.slots)) {
       redirected.refuse(execAbortReply(REPLY_TRANSACTION_APART));
     } else if (group === undefined) {

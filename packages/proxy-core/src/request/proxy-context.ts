@@ -172,6 +172,8 @@ export interface Redirected {
   readonly patience: Patience;
   /** Tries it at this server, which may be the same one. */
   retry(group: BackendGroup): void;
+  /** Divides it among the servers that `routes` names, and sends the parts. Returns false if it stays in one piece. */
+  splitAgain?(routes: Routes): boolean;
   /** Gives the client an error in place of the reply. */
   refuse(reply: Buffer): void;
 }

@@ -178,10 +178,7 @@ export class ExecCall implements ReplySink {
 
   #refusalOf(reply: Buffer): Buffer {
     if (this.#errorLine < 0) return reply;
-    if (this.#errorLine === 0) {
-      const text = `the server refuses MULTI, the commands may have been executed one by one`;
-      return errorReply(`ERR ${text}: ${this.#error}`);
-    }
+    if (this.#errorLine === 0) return createMultiRejectedReply(this.#error);
     const error = Buffer.from(`-${this.#error}`);
     const isMoved = this.#client.context.isPlain && this.#errorRedirection() !== null;
     return isMoved ? REPLY_MOVING : execAbortReply(error);
@@ -200,6 +197,12 @@ export function finishReply(
   reply: Buffer,
 ): Promise<Buffer> {
   return composeReply(client, transaction, withReceivers(client, transaction, reply));
+}
+
+/** The reply to EXEC if the server rejected MULTI. It is not EXECABORT, because the commands were sent regardless. */
+export function createMultiRejectedReply(cause: string): Buffer {
+  const text = 'the server refuses MULTI, the commands may have been executed one by one';
+  return errorReply(`ERR ${text}: ${cause}`);
 }
 
 /** What the client gets if another proxy did not return an array. */

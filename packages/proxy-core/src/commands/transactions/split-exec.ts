@@ -1,12 +1,11 @@
 import { argumentsOf, findKeys, isFannedOut, resolveCommand } from '@undermoon/commands';
 import { encodeCommand, scanReply } from '@undermoon/resp';
-import { keySlot } from '@undermoon/slots';
 import { splitByKeys, splitOf } from '../../protocol/split-command.ts';
 import { packTransaction } from '../../session/packed-transaction.ts';
 import type { QueuedForwarded, Transaction } from '../../session/transaction.ts';
 import type { GatheringRoom } from '../../protocol/gathered-reply.ts';
-import { redirectionOf } from '../../routing/read-redirection.ts';
-import { execAbortReply, REPLY_TRANSACTION_APART, isError } from '../../protocol/replies.ts';
+import { type Redirection, redirectionOf } from '../../routing/read-redirection.ts';
+import { errorReply, execAbortReply, REPLY_TRANSACTION_APART, isError } from '../../protocol/replies.ts';
 import type { BackendConnection } from '../../backend/backend-connection.ts';
 import type { BackendGroup } from '../../backend/backend-pool.ts';
 import type { BackendLoss } from '../../backend/lost-replies.ts';
@@ -19,7 +18,16 @@ import { type Plan, planOnAll } from '../fan-out/fan-out-commands.ts';
 import { endWatch } from '../blocking/watch-commands.ts';
 import type { Client, Patience, Redirected, Watching } from '../../request/proxy-context.ts';
 import { GatheringSink, roomOf, tooLargeReply } from '../../request/whole-reply-sink.ts';
-import { finishReply, packedRefusalOf } from './exec-call.ts';
+import type { Routes } from '../../request/routes.ts';
+import { createMultiRejectedReply, finishReply, packedRefusalOf } from './exec-call.ts';
+import {
+  collectReplies,
+  findFirstSlot,
+  groupByServer,
+  groupBySlot,
+  type ShardCommand,
+  splitMultiSlotCommands,
+} from './shard-commands.ts';
 
 const MULTI = encodeCommand(['MULTI']);
 const EXEC = encodeCommand(['EXEC']);
@@ -29,6 +37,9 @@ const NULL_MARKER = 0x5f;
 const MINUS = 0x2d;
 const LINE_END = 0x0a;
 const APART = execAbortReply(REPLY_TRANSACTION_APART);
+const EXECABORT_PREFIX = /^-EXECABORT Transaction discarded because (?:of:? )?/;
+/** Errors that prove that a part was not executed. */
+const NOT_EXECUTED = /^-(?:EXECABORT|CLUSTERDOWN|MOVED) /;
 
 /**
  * Whether a transaction with keys of several servers can run: each command has its keys at one server, or can be
@@ -43,35 +54,25 @@ export function canSplit(client: Client, transaction: Transaction): boolean {
 
 /**
  * EXEC for keys of several servers. Each server, or other proxy, runs its commands as one piece. The pieces together
- * are not atomic: if one server fails, its commands return an error and the others have done their work.
+ * are not atomic: if one server fails, its commands return an error and the others have done their work. A piece
+ * whose slots migrate to different servers before it runs is split again. EXECABORT always means that nothing ran.
  */
 export function execSplit(client: Client, transaction: Transaction): void {
   new SplitExec(client, transaction).start();
-}
-
-/** A queued command, or its part for one server. */
-interface Piece {
-  /** The index of its command among those for servers. */
-  readonly of: number;
-  /** Which part of that command it is. */
-  readonly part: number;
-  readonly command: Buffer;
-  readonly slots: readonly number[];
 }
 
 class SplitExec {
   readonly client: Client;
   readonly transaction: Transaction;
   readonly room: GatheringRoom;
-  /** The replies, by command and by part. */
-  readonly #replies: Buffer[][];
-  readonly #merges: ((replies: readonly Buffer[]) => Buffer)[] = [];
+  /** The reply to each command for servers. */
+  readonly #replies: Buffer[] = [];
   readonly #timed;
   #left = 0;
   /** What to do after the server of the watched keys has run its part. */
   #afterWatched: (() => void) | null = null;
-  /** The error of a part that ran nothing. */
-  #failure: Buffer = APART;
+  /** The reply to EXEC if every part fails. */
+  #failure: Buffer | null = null;
   #failedCount = 0;
   #sentCount = 0;
 
@@ -79,13 +80,12 @@ class SplitExec {
     this.client = client;
     this.transaction = transaction;
     this.room = roomOf(client.context);
-    this.#replies = transaction.forwarded.map(() => []);
     this.#timed = timedExec(client);
   }
 
   start(): void {
     const { client } = this;
-    const byTarget = new Map<number, Piece[]>();
+    const byTarget = new Map<number, ShardCommand[]>();
     this.transaction.forwarded.forEach((queued, of) => {
       for (const [target, piece] of this.#piecesOf(queued, of)) {
         const pieces = byTarget.get(target);
@@ -103,24 +103,23 @@ class SplitExec {
     else this.#sendWatched(watching, byTarget);
   }
 
-  #sendTo(byTarget: ReadonlyMap<number, readonly Piece[]>): void {
-    const parts = [...byTarget].map(([target, pieces]) => ({
-      group: this.client.context.groups[target],
-      part: new ServerPart(this, pieces),
-    }));
-    this.#left += parts.length;
-    this.#sentCount += parts.length;
-    for (const { group, part } of parts) {
-      if (group === undefined) part.refuse(APART);
-      else part.retry(group);
-    }
+  #sendTo(byTarget: ReadonlyMap<number, readonly ShardCommand[]>): void {
+    const { groups } = this.client.context;
+    const parts = this.#addParts([...byTarget.values()]);
+    [...byTarget.keys()].forEach((target, i) => parts[i]?.sendTo(groups[target]));
+  }
+
+  #addParts(lists: readonly (readonly ShardCommand[])[]): readonly ServerPart[] {
+    this.#left += lists.length;
+    this.#sentCount += lists.length;
+    return lists.map((pieces) => new ServerPart(this, pieces));
   }
 
   /**
    * The server that watches keys goes first, even if no command is for it. The others follow only if its EXEC
    * succeeds.
    */
-  #sendWatched(watching: Watching, byTarget: Map<number, Piece[]>): void {
+  #sendWatched(watching: Watching, byTarget: Map<number, ShardCommand[]>): void {
     const { groups } = this.client.context;
     const target = groups.findIndex(({ address }) => address === watching.address);
     const part = new ServerPart(this, byTarget.get(target) ?? []);
@@ -128,7 +127,11 @@ class SplitExec {
     byTarget.delete(target);
     this.#left = 1;
     this.#sentCount = 1;
-    this.#afterWatched = () => this.#sendTo(byTarget);
+    this.#afterWatched = () => {
+      // The routing table may have changed in the meantime, and slots may be blocked for a handover.
+      const { redirects } = this.client.context;
+      for (const other of this.#addParts([...byTarget.values()])) redirects.again(other);
+    };
     if (group === undefined) part.refuse(APART);
     else part.sendOver(group, watching.connection);
   }
@@ -141,25 +144,18 @@ class SplitExec {
     this.#timed?.end();
   }
 
-  /** Puts several parts in the place of one. */
-  replace(parts: readonly ServerPart[], group: BackendGroup): void {
-    this.#left += parts.length - 1;
-    this.#sentCount += parts.length - 1;
-    for (const part of parts) part.retry(group);
+  /** Replaces one part that has not run by a part for each list of commands. The caller sends them. */
+  replace(lists: readonly (readonly ShardCommand[])[]): readonly ServerPart[] {
+    this.#left--;
+    this.#sentCount--;
+    return this.#addParts(lists);
   }
 
-  /** One part has all its replies, or failed as a whole. */
-  settle(
-    pieces: readonly Piece[],
-    replies: readonly Buffer[],
-    failure: Buffer | null = null,
-  ): void {
-    pieces.forEach(({ of, part }, i) => {
-      const known = this.#replies[of];
-      if (known !== undefined) known[part] = replies[i] ?? APART;
-    });
+  /** One part has passed on all its replies, or failed as a whole. */
+  settle(failure: Buffer | null = null): void {
     if (failure !== null) {
-      this.#failure = failure;
+      // A part that may have run must not be hidden by the error of one that did not.
+      if (this.#failure === null || NOT_EXECUTED.test(String(this.#failure))) this.#failure = failure;
       this.#failedCount++;
     }
     this.#left--;
@@ -167,48 +163,57 @@ class SplitExec {
     if (this.#left === 0 && goOn !== null) {
       this.#afterWatched = null;
       endWatch(this.client, failure === null);
+      // The extra count keeps parts that fail at once from finishing the transaction a second time.
+      this.#left++;
       if (failure === null) goOn();
+      this.#left--;
     }
     if (this.#left === 0) void this.#finish();
   }
 
   async #finish(): Promise<void> {
     const { client, transaction } = this;
-    const elements = this.#replies.map(
-      (replies, i) => this.#merges[i]?.(replies) ?? replies[0] ?? APART,
-    );
-    const isNothingDone = this.#sentCount > 0 && this.#failedCount === this.#sentCount;
-    const reply = isNothingDone
-      ? this.#failure
-      : await finishReply(
-          client,
-          transaction,
-          Buffer.concat([Buffer.from(`*${elements.length}\r\n`), ...elements]),
-        );
+    const elements = this.#replies;
+    const failure = this.#failedCount === this.#sentCount ? this.#failure : null;
+    const reply =
+      failure ??
+      (await finishReply(
+        client,
+        transaction,
+        Buffer.concat([Buffer.from(`*${elements.length}\r\n`), ...elements]),
+      ));
     client.replyDeferred(reply);
     this.#timed?.end();
     client.context.loop.output.flush();
   }
 
-  #piecesOf(queued: QueuedForwarded, of: number): (readonly [number, Piece])[] {
+  #piecesOf(queued: QueuedForwarded, of: number): (readonly [number, ShardCommand])[] {
     const { client, transaction } = this;
-    const { table } = client.context;
+    const { table, groups, secondScanner } = client.context;
     const { command, slots } = queued;
     const [slot = transaction.slot] = slots;
+    const onReply = (reply: Buffer): void => {
+      this.#replies[of] = reply;
+    };
     const split =
       areTogether(client.context, slots) && slots.length > 0 ? null : partsOf(client, queued);
     if (Buffer.isBuffer(split)) {
-      this.#merges[of] = () => split;
+      onReply(split);
       return [];
     }
-    if (split === null) return [[table.slots[slot] ?? 0, { of, part: 0, command, slots }]];
-    this.#merges[of] = (replies) => split.merge(split.parts, replies);
-    return split.parts.map((one, part) => {
-      const isOneSlot = slots.length > 0 && one.target >= table.peerStart;
-      const partSlots = isOneSlot
-        ? [slotOfFirstKey(client, one.command)]
-        : slots.filter((each) => table.slots[each] === one.target);
-      return [one.target, { of, part, command: one.command, slots: partSlots }];
+    if (split === null) return [[table.slots[slot] ?? 0, { command, slots, pinnedTo: null, onReply }]];
+    const collect = collectReplies(split, onReply);
+    return split.parts.map(({ target, command: share }, index) => {
+      const isOneSlot = slots.length > 0 && target >= table.peerStart;
+      const piece: ShardCommand = {
+        command: share,
+        slots: isOneSlot
+          ? [findFirstSlot(secondScanner, share)]
+          : slots.filter((each) => table.slots[each] === target),
+        pinnedTo: slots.length === 0 ? (groups[target]?.address ?? null) : null,
+        onReply: (reply) => collect(index, reply),
+      };
+      return [target, piece];
     });
   }
 }
@@ -232,10 +237,12 @@ function partsOf(client: Client, { command }: QueuedForwarded): Plan | Buffer | 
   return { parts, merge };
 }
 
-/** The slot of the first key. Another proxy gets parts with keys of one slot. */
-function slotOfFirstKey({ context: { secondScanner } }: Client, command: Buffer): number {
-  secondScanner.scan(command, 0, command.length);
-  return keySlot(command, secondScanner.argStart[1] ?? 0, secondScanner.argEnd[1] ?? 0);
+/** The error in the place of each command of a failed part, in a transaction whose other parts ran. */
+function describePartFailure(failure: Buffer): Buffer {
+  const text = String(failure);
+  if (!EXECABORT_PREFIX.test(text)) return failure;
+  const cause = text.replace(EXECABORT_PREFIX, '');
+  return errorReply(`ERR Transaction partially executed, this command's shard rejected its part: ${cause}`);
 }
 
 /** The commands that one server, or another proxy, runs as one piece. */
@@ -245,13 +252,13 @@ class ServerPart extends GatheringSink implements Redirected {
   patience: Patience;
   unitSize = 1;
   readonly #exec: SplitExec;
-  readonly #pieces: readonly Piece[];
+  readonly #pieces: readonly ShardCommand[];
   #awaited = 0;
   #group: BackendGroup | null = null;
   #isPacked = false;
   #isWatched = false;
 
-  constructor(exec: SplitExec, pieces: readonly Piece[]) {
+  constructor(exec: SplitExec, pieces: readonly ShardCommand[]) {
     super(exec.client, exec.room);
     this.#exec = exec;
     this.#pieces = pieces;
@@ -263,6 +270,32 @@ class ServerPart extends GatheringSink implements Redirected {
     // The slot moved away from the server that watched the keys.
     if (this.#isWatched) this.#exec.abort();
     else this.#send(group, this.client.backendOf(group));
+  }
+
+  sendTo(group: BackendGroup | undefined): void {
+    if (group === undefined) this.refuse(APART);
+    else this.retry(group);
+  }
+
+  splitAgain(routes: Routes): boolean {
+    if (this.#isWatched || (areTogether(routes, this.slots) && !this.#isPinned)) return false;
+    const pieces = splitMultiSlotCommands(this.#pieces);
+    const byTarget = groupByServer(pieces, routes, this.slots[0] ?? 0);
+    if (byTarget === null) return false;
+    const parts = this.#replaceBy([...byTarget.values()]);
+    [...byTarget.keys()].forEach((target, i) => parts[i]?.sendTo(routes.groups[target]));
+    return true;
+  }
+
+  get #isPinned(): boolean {
+    return this.#pieces.some(({ pinnedTo }) => pinnedTo !== null);
+  }
+
+  #replaceBy(lists: readonly (readonly ShardCommand[])[]): readonly ServerPart[] {
+    const parts = this.#exec.replace(lists);
+    // Splitting does not extend the deadline.
+    for (const part of parts) part.patience = { untilMs: this.patience.untilMs, hops: 0 };
+    return parts;
   }
 
   /** Sends it over the connection that watches the keys. */
@@ -296,8 +329,9 @@ class ServerPart extends GatheringSink implements Redirected {
   }
 
   refuse(reply: Buffer): void {
-    const replies = this.#pieces.map(() => reply);
-    this.#exec.settle(this.#pieces, replies, reply);
+    const element = describePartFailure(reply);
+    for (const { onReply } of this.#pieces) onReply(element);
+    this.#exec.settle(reply);
   }
 
   protected onLoss(source: BackendConnection, _: number, loss: BackendLoss): void {
@@ -337,34 +371,46 @@ class ServerPart extends GatheringSink implements Redirected {
     const reply = whole.subarray(pos);
     if (reply[0] === ARRAY_MARKER) this.#takeElements(reply);
     else if (reply[0] === NULL_MARKER) this.#exec.abort();
+    else if (error !== null && isError(whole)) this.refuse(createMultiRejectedReply(error.toString('utf8', 1)));
     else this.refuse(error === null ? reply : execAbortReply(error));
   }
 
   #takePeer(source: BackendConnection, reply: Buffer): void {
-    const { client } = this;
     const redirection = isError(reply) ? redirectionOf(reply) : null;
     if (redirection !== null) {
-      if (!client.isClosed) client.context.redirects.follow(this, source.options, redirection);
+      if (!this.client.isClosed) this.#follow(source, redirection);
     } else if (reply[0] === ARRAY_MARKER) this.#takeElements(reply);
     else if (reply[0] === NULL_MARKER) this.#exec.abort();
-    else if (
-      !this.#isWatched &&
-      reply.equals(APART) &&
-      this.slots.length > 1 &&
-      this.#group !== null
-    ) {
-      // Only that proxy knows which of its servers has which slot, so it gets one part for each slot.
-      this.#exec.replace(this.#bySlot(), this.#group);
-    } else this.refuse(packedRefusalOf(source, reply));
+    // Only that proxy knows which of its servers has which slot, so it gets one part for each slot.
+    else if (!reply.equals(APART) || !this.#resendBySlot(splitMultiSlotCommands(this.#pieces))) {
+      this.refuse(packedRefusalOf(source, reply));
+    }
   }
 
-  #bySlot(): readonly ServerPart[] {
-    const bySlot = new Map<number, Piece[]>();
-    for (const piece of this.#pieces) {
-      const slot = piece.slots[0] ?? this.slots[0] ?? 0;
-      bySlot.set(slot, [...(bySlot.get(slot) ?? []), piece]);
+  #follow(source: BackendConnection, redirection: Redirection): void {
+    const { redirects } = this.client.context;
+    if (this.#isPinned) {
+      // Commands for all servers cannot follow the keys. Wait for the local routing table to show how to split.
+      redirects.follow(this, source.options, { ...redirection, named: null });
+      return;
     }
-    return [...bySlot.values()].map((pieces) => new ServerPart(this.#exec, pieces));
+    // A proxy names the first slot that it does not serve. If that is not the first of the part, no proxy has them all,
+    // and the local routing table may not show that until the migration is committed.
+    const isDivided = redirection.slot !== null && redirection.slot !== this.slots[0];
+    if (isDivided) {
+      const pieces = splitMultiSlotCommands(this.#pieces);
+      if (pieces.every(({ slots }) => slots.length <= 1) && this.#resendBySlot(pieces)) return;
+    }
+    redirects.follow(this, source.options, redirection);
+  }
+
+  /** Sends one part for each slot to the same proxy. Returns false if the commands have to stay together. */
+  #resendBySlot(pieces: readonly ShardCommand[]): boolean {
+    const group = this.#group;
+    const lists = groupBySlot(pieces, this.slots[0] ?? 0);
+    if (this.#isWatched || group === null || lists.length < 2) return false;
+    for (const part of this.#replaceBy(lists)) part.retry(group);
+    return true;
   }
 
   #takeElements(reply: Buffer): void {
@@ -373,12 +419,12 @@ class ServerPart extends GatheringSink implements Redirected {
       return;
     }
     let pos = reply.indexOf(LINE_END) + 1;
-    const elements = this.#pieces.map(() => {
+    for (const { onReply } of this.#pieces) {
       const start = pos;
       pos = scanReply(reply, pos, reply.length);
-      return reply.subarray(start, pos);
-    });
-    this.#exec.settle(this.#pieces, elements);
+      onReply(reply.subarray(start, pos));
+    }
+    this.#exec.settle();
   }
 }
 

@@ -1,0 +1,104 @@
+import type { NodeAddress } from '@undermoon/cluster-meta';
+import { PASS_THROUGH_LIMITS, RequestScanner } from '@undermoon/resp';
+import { keySlot } from '@undermoon/slots';
+import { type FanOutPart, type Merge, splitBySlot } from '../../protocol/split-command.ts';
+import { areTogether } from '../../forwarding/shard-slots.ts';
+import type { Routes } from '../../request/routes.ts';
+
+/** A queued command of a cross-shard transaction, or the share of it that one server gets. */
+export interface ShardCommand {
+  readonly command: Buffer;
+  readonly slots: readonly number[];
+  /** The server that has to run a share of a command for all servers, such as FLUSHALL. Null for other commands. */
+  readonly pinnedTo: NodeAddress | null;
+  readonly onReply: (reply: Buffer) => void;
+}
+
+/** Returns a function that collects the reply to each of `parts`, and passes the merged reply on after the last. */
+export function collectReplies(
+  { parts, merge }: { readonly parts: readonly FanOutPart[]; readonly merge: Merge },
+  onReply: (reply: Buffer) => void,
+): (index: number, reply: Buffer) => void {
+  const replies: Buffer[] = [];
+  let left = parts.length;
+  return (index, reply) => {
+    replies[index] = reply;
+    if (--left === 0) onReply(merge(parts, replies));
+  };
+}
+
+/** Returns the slot of the first key of a command that can be split, such as MSET. */
+export function findFirstSlot(scanner: RequestScanner, command: Buffer): number {
+  scanner.scan(command, 0, command.length);
+  return keySlot(command, scanner.argStart[1] ?? 0, scanner.argEnd[1] ?? 0);
+}
+
+/** Replaces commands such as MSET by one command for each of their slots. Other commands stay as they are. */
+export function splitMultiSlotCommands(commands: readonly ShardCommand[]): readonly ShardCommand[] {
+  const scanner = new RequestScanner(PASS_THROUGH_LIMITS);
+  return commands.flatMap((original) => {
+    const split = original.slots.length > 1 ? splitBySlot(original.command) : null;
+    if (split === null) return [original];
+    const collect = collectReplies(split, original.onReply);
+    return split.parts.map(({ command }, index) => ({
+      command,
+      slots: [findFirstSlot(scanner, command)],
+      pinnedTo: null,
+      onReply: (reply: Buffer) => collect(index, reply),
+    }));
+  });
+}
+
+/**
+ * Groups commands by the index of their server in `routes`, in their original order. Commands without keys go with
+ * `defaultSlot`.
+ * @returns Null if the keys of one command are on several servers, or on none.
+ */
+export function groupByServer(
+  commands: readonly ShardCommand[],
+  routes: Routes,
+  defaultSlot: number,
+): ReadonlyMap<number, readonly ShardCommand[]> | null {
+  if (!commands.every(({ slots }) => areTogether(routes, slots))) return null;
+  const byServer = groupCommands(commands, ({ slots: [slot = defaultSlot], pinnedTo }) => {
+    const pinned = routes.groups.findIndex(({ address }) => address === pinnedTo);
+    return pinned >= 0 ? pinned : (routes.table.slots[slot] ?? -1);
+  });
+  return [...byServer.keys()].every((target) => target >= 0) ? byServer : null;
+}
+
+/**
+ * Groups commands by slot, in their original order. Slots that one command uses together share a group (union-find), so
+ * that the commands for any key stay in order. Commands without keys go with `defaultSlot`.
+ */
+export function groupBySlot(
+  commands: readonly ShardCommand[],
+  defaultSlot: number,
+): readonly (readonly ShardCommand[])[] {
+  const parents = new Map<number, number>();
+  const findRoot = (slot: number): number => {
+    let root = slot;
+    for (let next = parents.get(root); next !== undefined; next = parents.get(root)) root = next;
+    if (root !== slot) parents.set(slot, root);
+    return root;
+  };
+  for (const { slots } of commands) {
+    const [first = defaultSlot, ...others] = new Set(slots.map(findRoot));
+    for (const other of others) parents.set(other, first);
+  }
+  return [...groupCommands(commands, ({ slots }) => findRoot(slots[0] ?? defaultSlot)).values()];
+}
+
+function groupCommands(
+  commands: readonly ShardCommand[],
+  getKey: (command: ShardCommand) => number,
+): ReadonlyMap<number, readonly ShardCommand[]> {
+  const groups = new Map<number, ShardCommand[]>();
+  for (const command of commands) {
+    const key = getKey(command);
+    const group = groups.get(key);
+    if (group === undefined) groups.set(key, [command]);
+    else group.push(command);
+  }
+  return groups;
+}
