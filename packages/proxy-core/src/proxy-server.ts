@@ -1,3 +1,4 @@
+import { randomInt } from 'node:crypto';
 import {
   encodeSetCluster,
   encodeSetRepl,
@@ -96,6 +97,11 @@ class Proxy implements ProxyServer {
   #connectionsRejected = 0;
   #running: Running | null = null;
   #nextSessionId = 1;
+  /**
+   * Clients of the standalone port address each other by id across proxies. A random offset keeps the ids of proxies
+   * apart without coordination, also across restarts.
+   */
+  readonly #standaloneIdOffset = randomInt(2 ** 32, 2 ** 48);
   #isStarted = false;
   #isClosed = false;
   #closing: Promise<void> | null = null;
@@ -326,7 +332,10 @@ class Proxy implements ProxyServer {
     const isRefused = this.#closing !== null || this.clientCount >= this.#options.clientsMax;
     if (isRefused) this.#connectionsRejected++;
     if (isRefused) this.#running?.loops.refuseClient(connection);
-    else this.#running?.loops.accept(connection, port, this.#nextSessionId++);
+    else {
+      const offset = port === 'plain' ? this.#standaloneIdOffset : 0;
+      this.#running?.loops.accept(connection, port, offset + this.#nextSessionId++);
+    }
   }
 
   async #drain(drainTimeoutMs: number): Promise<void> {

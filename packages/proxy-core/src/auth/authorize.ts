@@ -34,6 +34,7 @@ const UMCTL_PERMISSIONS: ReadonlyMap<string, number> = new Map([
   ['stats', STATUS],
   ['witness', STATUS],
   ['slowlog', DATA],
+  ['clients', PEER],
   ['pubsub', PEER],
   ['redirect', PEER],
   ['script', PEER],

@@ -24,7 +24,9 @@ import {
   runPubsub,
   subscriberRefusal,
   SUBSCRIPTIONS,
+  waitsToPublish,
 } from '../commands/pubsub/pubsub-commands.ts';
+import { waitsForQueuedReceivers } from '../commands/pubsub/receiver-count.ts';
 import type { CommandRunner } from '../commands/transactions/peer-transaction.ts';
 import {
   queueAnswered,
@@ -130,6 +132,7 @@ function checkWithoutKeys(
   if (waitsForServers(client, id)) return 'parked';
   if (id === COMMAND_ID.EXEC && waitsForSlots(client, transaction?.slots ?? [])) return 'parked';
   if (holdIfPaused(client, id, span, rerun)) return 'paused';
+  if (id === COMMAND_ID.EXEC && waitsForQueuedReceivers(client)) return 'parked';
   if (transaction === null || isRunAtOnce(id)) return null;
   const refusalInMulti = refusalToQueue(id) ?? refusalOfDatabase(client, id, scanner, span);
   if (refusalInMulti === null) queueAnswered(client, scanner, span, id);
@@ -194,6 +197,7 @@ function runPubsubCommand(
   else {
     const isQueued = client.session.transaction !== null;
     const args = argumentsOf(scanner, span.bytes);
+    if (!isQueued && waitsToPublish(client, id, { slot, args })) return 'parked';
     // What is published is in the slow log of a server.
     const call = isQueued || !SUBSCRIPTIONS.has(id) ? null : timedCommand(client, span, id);
     (isQueued ? queuePubsub : runPubsub)(client, id, span, { slot, args });

@@ -39,9 +39,12 @@ export class LoopAnswerer implements AllLoops {
   ask(question: LoopQuestion, take: (answer: LoopAnswer) => void): void {
     const context = this.#contextOf();
     switch (question.kind) {
-      case 'unblock':
-        unblock(this.#clients.find(question.client), question.reason, take);
+      case 'unblock': {
+        const client = this.#clients.find(question.client);
+        const isMatch = question.port === null || client?.session.port === question.port;
+        unblock(isMatch ? client : undefined, question.reason, take);
         break;
+      }
       case 'settle': {
         const { server } = question;
         const connections = server === null ? [] : this.#connectionsTo(server);
@@ -87,6 +90,8 @@ function answerNow(
     case 'topics':
     case 'subscribers':
       return answerTopics(context, question);
+    case 'receivers':
+      return countReceivers(context, question);
     case 'pause':
       clients.pause({
         isForAll: question.isForAll,
@@ -159,6 +164,20 @@ function answerTopics(
     return { topics: book.shownNames(of, question.pattern, isCounted) };
   }
   return { counts: question.names.map((name) => book.memberCount(of, name, isCounted)) };
+}
+
+function countReceivers(
+  { pubsub: { book } }: ProxyContext,
+  { channels, shardChannels }: Extract<LoopQuestion, { kind: 'receivers' }>,
+): Partial<LoopAnswer> {
+  const counts = [
+    ...channels.map((name) => book.receiverCount(name)),
+    ...shardChannels.map((name) => book.memberCount('shard', name)),
+  ];
+  const count =
+    channels.filter((name) => book.isRelayed('channel', name)).length +
+    shardChannels.filter((name) => book.isRelayed('shard', name)).length;
+  return { counts, count };
 }
 
 function unblock(

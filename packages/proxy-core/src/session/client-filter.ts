@@ -1,4 +1,5 @@
 import { accept, type Outcome, refuse } from '@undermoon/runtime';
+import type { PortKind } from '../routing/connection-label.ts';
 import type { ClientFacts } from './client-line.ts';
 
 /**
@@ -10,6 +11,7 @@ export interface ClientFilter {
   readonly ids: readonly number[] | null;
   readonly address: string | null;
   readonly localAddress: string | null;
+  readonly port: PortKind | null;
   readonly type: string | null;
   /** Whether CLIENT KILL leaves out the client that asks. */
   readonly skipsAsker: boolean;
@@ -22,6 +24,7 @@ export const ALL_CLIENTS: ClientFilter = {
   ids: null,
   address: null,
   localAddress: null,
+  port: null,
   type: null,
   skipsAsker: false,
 };
@@ -61,10 +64,11 @@ export function parseKillFilter(words: readonly string[]): FilterOutcome {
 
 /** Whether a client meets all conditions. */
 export function isWanted(filter: ClientFilter, facts: ClientFacts): boolean {
-  const { ids, address, localAddress, type } = filter;
+  const { ids, address, localAddress, port, type } = filter;
   const { id, subscriptions } = facts.session;
   return (
     (type === null || type === (subscriptions === null ? 'normal' : 'pubsub')) &&
+    (port === null || port === facts.session.port) &&
     (ids === null || ids.includes(id)) &&
     (address === null || address === facts.address) &&
     (localAddress === null || localAddress === facts.localAddress)

@@ -17,7 +17,9 @@ export type LoopQuestion =
   | { readonly kind: 'kill'; readonly filter: ClientFilter; readonly asker: number }
   | { readonly kind: 'pause'; readonly isForAll: boolean; readonly forMs: number }
   | { readonly kind: 'unpause' }
-  | { readonly kind: 'unblock'; readonly client: number; readonly reason: 'TIMEOUT' | 'ERROR' }
+  | { readonly kind: 'unblock'; readonly client: number; readonly reason: 'TIMEOUT' | 'ERROR';
+ /** The port that the client has to be connected to, or null for any. */
+ readonly port: PortKind | null }
   /** Tells a client which keys have changed: see `invalidation.ts`. The answer is 1 if the client is on that loop. */
   | {
       readonly kind: 'invalidate';
@@ -79,6 +81,15 @@ export type LoopQuestion =
       readonly of: TopicKind;
       readonly names: readonly string[];
       readonly port: PortKind | null;
+    }
+  /**
+   * PUBLISH and SPUBLISH. `counts` has the number of receivers for each channel, then for each shard channel. `count` is
+   * the number of channels to which another proxy has subscribed here.
+   */
+  | {
+      readonly kind: 'receivers';
+      readonly channels: readonly string[];
+      readonly shardChannels: readonly string[];
     };
 
 /** The settings that CONFIG SET can change while the proxy runs. */
@@ -152,7 +163,7 @@ export function mergeAnswers(answers: readonly LoopAnswer[]): LoopAnswer {
   };
 }
 
-/** The text of CLIENT LIST: the clients with these ids, in this order, or all clients, the oldest first. */
+/** The text of CLIENT LIST: the clients with these ids, in this order, or all clients by id. */
 export function clientListOf(lines: readonly ClientLine[], ids: readonly number[] | null): string {
   const byId = new Map(lines.map(({ id, line }) => [id, line]));
   const order = ids ?? [...byId.keys()].toSorted((a, b) => a - b);

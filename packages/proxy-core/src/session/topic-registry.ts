@@ -123,6 +123,16 @@ export class TopicRegistry<S> {
     }
     return count;
   }
+
+  /** Whether another proxy gets the messages on a channel from this event loop. */
+  isRelayed(kind: 'channel' | 'shard', channel: string): boolean {
+    if ((this.find(kind, channel)?.links.size ?? 0) > 0) return true;
+    if (kind === 'shard') return false;
+    for (const { name, links } of this.#topics.pattern.values()) {
+      if (links.size > 0 && matchesGlob(name, channel)) return true;
+    }
+    return false;
+  }
 }
 
 function countOf<S>(members: ReadonlySet<S>, isCounted?: (client: S) => boolean): number {

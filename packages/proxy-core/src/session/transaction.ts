@@ -33,6 +33,8 @@ export interface QueuedPublish {
   readonly index: number;
   readonly channel: Buffer;
   readonly isSharded: boolean;
+  /** The receivers on other event loops and proxies at the time of EXEC, or the error reply if they are unknown. */
+  remoteCount?: number | Buffer;
 }
 
 const INITIAL_BYTES = 256;

@@ -17,7 +17,8 @@ import {
   REPLY_SYNTAX,
 } from '../../protocol/replies.ts';
 import { portAddressOf } from '../../routing/port-addresses.ts';
-import { askLoops } from '../../request/ask-loops.ts';
+import { queryClients } from '../../peers/client-queries.ts';
+import type { PortKind } from '../../routing/connection-label.ts';
 import { factsOf } from './client-directory.ts';
 import type { AnsweredClient } from '../../request/proxy-context.ts';
 import { caching, getRedirection, trackingInfo } from '../tracking/tracking-commands.ts';
@@ -123,13 +124,21 @@ function filterOf(
   return null;
 }
 
+/**
+ * Clients of the standalone port see only each other. The other ports also carry the connections between proxies, and
+ * their client ids are not unique in the cluster.
+ */
+function getVisiblePort({ session }: AnsweredClient): PortKind | null {
+  return session.port === 'plain' ? 'plain' : null;
+}
+
 function list(client: AnsweredClient, words: readonly string[]): void {
   const asked = filterOf(client, parseListFilter(words));
   if (asked === null) return;
   const { ownPort, addresses } = client.context;
   const localAddress = ownPort === null ? null : portAddressOf(addresses, ownPort);
-  const filter = { ...asked, localAddress };
-  askLoops(client, { kind: 'list', filter }, ({ lines }) => {
+  const filter = { ...asked, localAddress, port: getVisiblePort(client) };
+  queryClients(client, { kind: 'list', filter }, ({ lines }) => {
     const text = clientListOf(lines, filter.ids);
     return written(client, (writer) => writer.verbatim('txt', text));
   });
@@ -150,7 +159,8 @@ function killAll(
   filter: ClientFilter,
   replyOf: (answer: LoopAnswer) => Buffer,
 ): void {
-  askLoops(client, { kind: 'kill', filter, asker: client.session.id }, replyOf);
+  const visible = { ...filter, port: getVisiblePort(client) };
+  queryClients(client, { kind: 'kill', filter: visible, asker: client.session.id }, replyOf);
 }
 
 function unblock(client: AnsweredClient, words: readonly string[], given: string): void {
@@ -162,7 +172,7 @@ function unblock(client: AnsweredClient, words: readonly string[], given: string
   } else if (Number.isNaN(integerOf(Buffer.from(id)))) {
     client.reply(errorReply('ERR value is not an integer or out of range'));
   } else {
-    askLoops(client, { kind: 'unblock', client: Number(id), reason }, ({ count }) =>
+    queryClients(client, { kind: 'unblock', client: Number(id), reason, port: getVisiblePort(client) }, ({ count }) =>
       integerReply(client, count),
     );
   }
@@ -178,12 +188,12 @@ function pause(client: AnsweredClient, words: readonly string[], given: string):
     client.reply(errorReply('ERR timeout is not an integer or out of range'));
   } else if (time.startsWith('-')) client.reply(errorReply('ERR timeout is negative'));
   else {
-    askLoops(client, { kind: 'pause', isForAll, forMs: Number(time) }, () => REPLY_OK);
+    queryClients(client, { kind: 'pause', isForAll, forMs: Number(time) }, () => REPLY_OK);
   }
 }
 
 function unpause(client: AnsweredClient): void {
-  askLoops(client, { kind: 'unpause' }, () => REPLY_OK);
+  queryClients(client, { kind: 'unpause' }, () => REPLY_OK);
 }
 
 function noEvict(client: AnsweredClient, [mode = '']: readonly string[]): void {

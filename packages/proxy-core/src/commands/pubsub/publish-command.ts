@@ -1,7 +1,6 @@
 import { encodeCommand } from '@undermoon/resp';
 import { redirectionOf } from '../../routing/read-redirection.ts';
 import { REPLY_SLOT_DOWN } from '../../protocol/replies.ts';
-import type { TopicRegistry } from '../../session/topic-registry.ts';
 import type { BackendConnection, ReplySink } from '../../backend/backend-connection.ts';
 import type { BackendGroup } from '../../backend/backend-pool.ts';
 import type { BackendLoss, CommandOwner } from '../../backend/lost-replies.ts';
@@ -9,6 +8,8 @@ import { NOT_KEPT } from '../../peers/followed-replies.ts';
 import type { Client, KeepingSink, Span } from '../../request/proxy-context.ts';
 import { connectionFor } from '../../forwarding/server-connection.ts';
 import { lossReply } from '../../backend/loss-reply.ts';
+import { isInCluster } from '../../request/routes.ts';
+import { countReceivers, type ReceiverCount } from './receiver-count.ts';
 
 const ERROR_MARKER = 0x2d;
 const INTEGERS_KEPT = 256;
@@ -24,7 +25,7 @@ export function publish(client: Client, span: Span, channel: Buffer, message: Bu
     client.reply(REPLY_SLOT_DOWN);
     return;
   }
-  const reply = new PublishReply(client, receiversHere(pubsub.book, channel, false));
+  const reply = new PublishReply(client, countReceivers(client, { channel, isSharded: false }));
   if (!route.isPeer) send(client, route.group, span, reply);
   else {
     const bytes = encodeCommand(['UMCTL', 'PUBSUB', 'PUBLISH', channel, message]);
@@ -43,7 +44,7 @@ export function publishSharded(client: Client, span: Span, channel: Buffer, slot
   }
   const isPeer = target >= context.owners.peerStart;
   const kept = isPeer ? KeptCommand.of(client, span) : null;
-  const count = receiversHere(context.pubsub.book, channel, true);
+  const count = countReceivers(client, { channel, isSharded: true });
   send(client, group, span, new PublishReply(client, count, true, kept));
 }
 
@@ -57,22 +58,12 @@ export function publishForPeer(client: Client, channel: Buffer, message: Buffer)
     return;
   }
   const bytes = encodeCommand(['PUBLISH', channel, message]);
-  const reply = new PublishReply(client, receiversHere(pubsub.book, channel, false));
+  const reply = new PublishReply(client, countReceivers(client, { channel, isSharded: false }));
   send(client, route.group, { bytes, start: 0, end: bytes.length }, reply);
 }
 
-/** How many times clients of this loop get a message. */
-export function receiversHere(
-  book: TopicRegistry<Client>,
-  channel: Buffer,
-  isSharded: boolean,
-): number {
-  if (isSharded) {
-    if (book.shownCount('shard') === 0) return 0;
-    return book.memberCount('shard', channel.toString('latin1'));
-  }
-  if (book.shownCount('channel') + book.shownCount('pattern') === 0) return 0;
-  return book.receiverCount(channel.toString('latin1'));
+export function encodeReceiverCount(count: ReceiverCount): Buffer {
+  return typeof count === 'number' ? integerBytes(count) : count;
 }
 
 export function integerBytes(value: number): Buffer {
@@ -116,7 +107,7 @@ class PublishReply implements ReplySink {
   readonly owner: CommandOwner<BackendConnection, ReplySink>;
   readonly unitSize = 1;
   readonly #client: Client;
-  readonly #count: number;
+  readonly #count: ReceiverCount;
   readonly #isSharded: boolean;
   #kept: KeptCommand | null;
   #isError: boolean | null = null;
@@ -124,7 +115,7 @@ class PublishReply implements ReplySink {
   #pieces: Buffer[] = [];
 
   /** `kept`: the command, to be sent on if another proxy redirects it. Only for the plain port. */
-  constructor(client: Client, count: number, isSharded = false, kept: KeptCommand | null = null) {
+  constructor(client: Client, count: ReceiverCount, isSharded = false, kept: KeptCommand | null = null) {
     this.owner = client.owner;
     this.#client = client;
     this.#count = count;
@@ -145,7 +136,7 @@ class PublishReply implements ReplySink {
       return;
     }
     this.#isError ??= bytes[start] === ERROR_MARKER;
-    const reply = this.#isError ? null : integerBytes(this.#count);
+    const reply = this.#isError ? null : encodeReceiverCount(this.#count);
     if (reply === null) this.#client.onReplyBytes(source, bytes, start, end, completed);
     else if (completed > 0) this.#client.onReplyBytes(source, reply, 0, reply.length, 1);
     if (completed > 0) this.#release();
@@ -174,6 +165,9 @@ class PublishReply implements ReplySink {
 
   #finished(reply: Buffer, isFromPeer: boolean): Buffer {
     if (reply[0] === ERROR_MARKER) return this.#isSharded && isMoved(reply) ? NOT_KEPT : reply;
+    if (typeof this.#count !== 'number' || !isInCluster(this.#client)) {
+      return encodeReceiverCount(this.#count);
+    }
     // The owner counts clients that subscribed there, but not those of this proxy.
     const added = isFromPeer && this.#isSharded ? Number(reply.toString('latin1', 1)) : 0;
     return integerBytes(this.#count + (Number.isNaN(added) ? 0 : added));

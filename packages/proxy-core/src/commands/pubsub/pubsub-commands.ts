@@ -13,6 +13,7 @@ import { errorReply, REPLY_CROSSSLOT, REPLY_OK, REPLY_SLOT_DOWN } from '../../pr
 import type { TopicKind } from '../../session/subscriptions.ts';
 import type { Client, Span } from '../../request/proxy-context.ts';
 import { publish, publishForPeer, publishSharded } from './publish-command.ts';
+import { waitsForReceivers } from './receiver-count.ts';
 import { shardRefusal } from '../../forwarding/shard-slots.ts';
 import { slotRefusal } from '../../forwarding/moved-reply.ts';
 import { isCopiedHere } from '../../request/routes.ts';
@@ -81,6 +82,19 @@ export function pubsubRefusal(client: Client, id: number, slot: number): Buffer 
   const isBegun = id === COMMAND_ID.SUBSCRIBE || id === COMMAND_ID.PSUBSCRIBE;
   if (session.transaction === null || !isBegun) return null;
   return errorReply(refusalText(`${commandName(id).toUpperCase()} in MULTI`, NOT_ONE_REPLY));
+}
+
+/** Parks the client until the receivers of PUBLISH or SPUBLISH are counted. Returns false if the command can run now. */
+export function waitsToPublish(
+  client: Client,
+  id: number,
+  { slot, args: [, channel] }: { readonly slot: number; readonly args: readonly Buffer[] },
+): boolean {
+  if (SUBSCRIPTIONS.has(id) || channel === undefined) return false;
+  const { slots, peerStart } = client.context.owners;
+  const isSharded = id === COMMAND_ID.SPUBLISH;
+  const isPublishedHere = isSharded ? (slots[slot] ?? -1) < peerStart : peerStart > 0;
+  return waitsForReceivers(client, [{ channel, isSharded }], isPublishedHere);
 }
 
 /** Runs such a command after all checks. */

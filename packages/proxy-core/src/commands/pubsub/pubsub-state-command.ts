@@ -1,7 +1,7 @@
 import type { RespWriter } from '@undermoon/resp';
 import { errorReply } from '../../protocol/replies.ts';
 import type { TopicKind } from '../../session/subscriptions.ts';
-import { askLoops } from '../../request/ask-loops.ts';
+import { queryClients } from '../../peers/client-queries.ts';
 import { integerBytes } from './publish-command.ts';
 import type { AnsweredClient } from '../../request/proxy-context.ts';
 import { written } from '../../request/encode-reply.ts';
@@ -23,7 +23,7 @@ const HELP: readonly string[] = [
   '    Prints this help.',
 ];
 
-/** PUBSUB: what clients of this proxy subscribed to, on all of its event loops. */
+/** PUBSUB: the subscriptions at this proxy or, on the standalone port, in the whole cluster. */
 export function pubsubCommand(client: AnsweredClient, args: readonly Buffer[]): void {
   const [, subcommand = Buffer.alloc(0), ...words] = args;
   const given = String(subcommand);
@@ -38,7 +38,7 @@ export function pubsubCommand(client: AnsweredClient, args: readonly Buffer[]): 
     case 'shardnumsub':
       return countSubscribers(client, 'shard', words);
     case 'numpat':
-      return askLoops(
+      return queryClients(
         client,
         { kind: 'topics', of: 'pattern', pattern: null, port },
         ({ topics }) => integerBytes(topics.length),
@@ -60,7 +60,7 @@ function listTopics(
     return;
   }
   const pattern = words[0]?.toString('latin1') ?? null;
-  askLoops(
+  queryClients(
     client,
     { kind: 'topics', of: kind, pattern, port: client.context.ownPort },
     ({ topics }) =>
@@ -73,7 +73,7 @@ function listTopics(
 
 function countSubscribers(client: AnsweredClient, kind: TopicKind, words: readonly Buffer[]): void {
   const names = words.map((word) => word.toString('latin1'));
-  askLoops(
+  queryClients(
     client,
     { kind: 'subscribers', of: kind, names, port: client.context.ownPort },
     ({ counts }) =>

@@ -10,7 +10,8 @@ import type { BackendConnection, ReplySink } from '../../backend/backend-connect
 import { capturedReply } from './captured-client.ts';
 import type { BackendLoss, CommandOwner } from '../../backend/lost-replies.ts';
 import type { AnsweredClient, Client } from '../../request/proxy-context.ts';
-import { integerBytes, receiversHere } from '../pubsub/publish-command.ts';
+import { encodeReceiverCount } from '../pubsub/publish-command.ts';
+import { countReceivers } from '../pubsub/receiver-count.ts';
 import { replyBytesMax } from '../../request/whole-reply-sink.ts';
 import { timedExec, type TimedCall } from '../../forwarding/timed-call.ts';
 import { answerCommand } from '../local/local-commands.ts';
@@ -218,17 +219,17 @@ export function packedRefusalOf({ options }: BackendConnection, reply: Buffer): 
 function withReceivers(client: Client, transaction: Transaction, reply: Buffer): Buffer {
   const { locals, published } = transaction;
   if (published.length === 0) return reply;
-  const { book } = client.context.pubsub;
   const pieces: Buffer[] = [];
   let pos = reply.indexOf(LINE_END) + 1;
   let copied = 0;
   let element = 0;
-  for (const { index, channel, isSharded } of published) {
+  for (const queued of published) {
+    const { index } = queued;
     // The server did not get the commands that the proxy runs itself, so they have no place in its array.
     const place = index - locals.filter((local) => local.index < index).length;
     for (; element < place; element++) pos = scanReply(reply, pos, reply.length);
     if (reply[pos] !== INTEGER_MARKER) continue;
-    pieces.push(reply.subarray(copied, pos), integerBytes(receiversHere(book, channel, isSharded)));
+    pieces.push(reply.subarray(copied, pos), encodeReceiverCount(countReceivers(client, queued)));
     pos = scanReply(reply, pos, reply.length);
     copied = pos;
     element++;
