@@ -156,9 +156,9 @@ describe('three proxies', () => {
     expect(await ask(plain, `SSUBSCRIBE ${channel} ${other}`)).toBe(`ssubscribe ${channel} 1`);
     expect(await next(plain, 1)).toEqual([`ssubscribe ${other} 2`]);
     const publisher = await group.connectPlain(0);
-    expect(await ask(publisher, `SPUBLISH ${channel} one`)).toBe('1');
+    expect(await ask(publisher, `SPUBLISH ${channel} one`)).toBe('2');
     expect(await ask(publisher, `PUBLISH ${channel} not-this`)).toBe('0');
-    expect(await ask(publisher, `SPUBLISH ${other} two`)).toBe('0');
+    expect(await ask(publisher, `SPUBLISH ${other} two`)).toBe('1');
     expect(await next(owner, 1)).toEqual([`smessage ${channel} one`]);
     const heard = await next(plain, 2);
     expect(heard.toSorted()).toEqual(
