@@ -25,7 +25,12 @@ type Connect = (index: number) => Promise<RawClient>;
 
 async function runPubsubScenario(connect: Connect): Promise<string[]> {
   // The channels "b" and "a" are in the first and the second half of the slots.
-  for (const [index, channel] of [[0, 'both'], [1, 'both'], [1, 'both'], [1, 'far']] as const) {
+  for (const [index, channel] of [
+    [0, 'both'],
+    [1, 'both'],
+    [1, 'both'],
+    [1, 'far'],
+  ] as const) {
     const subscriber = await connect(index);
     await ask(subscriber, `SUBSCRIBE ${channel}`);
     await ask(subscriber, `PSUBSCRIBE ${channel[0]}*`);
@@ -48,8 +53,15 @@ async function runPubsubScenario(connect: Connect): Promise<string[]> {
 }
 
 async function runClientScenario(connect: Connect): Promise<string[]> {
-  const [admin, near, far, farther] = [await connect(0), await connect(0), await connect(1), await connect(1)];
-  await Promise.all([admin, near, far, farther].map((client, i) => ask(client, `CLIENT SETNAME c${i}`)));
+  const [admin, near, far, farther] = [
+    await connect(0),
+    await connect(0),
+    await connect(1),
+    await connect(1),
+  ];
+  await Promise.all(
+    [admin, near, far, farther].map((client, i) => ask(client, `CLIENT SETNAME c${i}`)),
+  );
   const listNames = async (filter = ''): Promise<string> =>
     String((await ask(admin, `CLIENT LIST${filter}`)).match(/name=c\d/g)?.toSorted());
   const [nearId, farId] = [await ask(near, 'CLIENT ID'), await ask(far, 'CLIENT ID')];
@@ -108,7 +120,12 @@ test('an unreachable proxy causes an error instead of a partial result', async (
     expect(await ask(client, 'PUBSUB NUMSUB news')).toBe('news 1');
     const { address } = group.proxies[2]!;
     group.proxies[2]!.destroy();
-    for (const line of ['PUBSUB NUMSUB news', 'PUBSUB CHANNELS', 'CLIENT LIST', 'CLIENT KILL ID 1']) {
+    for (const line of [
+      'PUBSUB NUMSUB news',
+      'PUBSUB CHANNELS',
+      'CLIENT LIST',
+      'CLIENT KILL ID 1',
+    ]) {
       expect(await ask(client, line)).toMatch(new RegExp(`^CLUSTERDOWN .* proxy ${address} `));
     }
     expect(await ask(client, 'PUBLISH news x')).toMatch(/^ERR the message was published, but /);

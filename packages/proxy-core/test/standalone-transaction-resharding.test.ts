@@ -48,7 +48,11 @@ async function assignLastRange(owner: number, recipients: readonly number[]): Pr
     await setCluster(
       proxies[index]!,
       own.map(([range]) => [server, range]),
-      { epoch, roles: false, peers: others.map(([range, proxy]) => [proxies[proxy]!.address, range]) },
+      {
+        epoch,
+        roles: false,
+        peers: others.map(([range, proxy]) => [proxies[proxy]!.address, range]),
+      },
     );
   }
 }

@@ -48,7 +48,8 @@ export function queryClients(
         isKilled = own.isAskerIn;
         if (isLater && isKilled) client.whenQuiet(() => client.endAfterReplies());
         if (!('failure' in outcome)) done(createReply(outcome));
-        else done(errorReply(`CLUSTERDOWN the command did not cover all clients: ${outcome.failure}`));
+        else
+          done(errorReply(`CLUSTERDOWN the command did not cover all clients: ${outcome.failure}`));
       });
     });
     isLater = true;

@@ -7,7 +7,17 @@ import type { TopicKind } from './subscriptions.ts';
 /** The requests to event loops that are about other clients. */
 export type ClientQuery = Extract<
   LoopQuestion,
-  { kind: 'list' | 'kill' | 'unblock' | 'pause' | 'unpause' | 'topics' | 'subscribers' | 'receivers' }
+  {
+    kind:
+      | 'list'
+      | 'kill'
+      | 'unblock'
+      | 'pause'
+      | 'unpause'
+      | 'topics'
+      | 'subscribers'
+      | 'receivers';
+  }
 >;
 
 /** Client ids start at 1. */
@@ -45,11 +55,17 @@ export function parseClientQuery([name = '', ...args]: readonly string[]): Clien
       if (!isTopicKind(first)) return null;
       return { kind: 'topics', of: first, pattern: rest[0] ?? null, port: null };
     case 'subscribers':
-      return isTopicKind(first) ? { kind: 'subscribers', of: first, names: rest, port: null } : null;
+      return isTopicKind(first)
+        ? { kind: 'subscribers', of: first, names: rest, port: null }
+        : null;
     case 'receivers': {
       const count = Number(first);
       if (!/^\d+$/.test(first) || count > rest.length) return null;
-      return { kind: 'receivers', channels: rest.slice(0, count), shardChannels: rest.slice(count) };
+      return {
+        kind: 'receivers',
+        channels: rest.slice(0, count),
+        shardChannels: rest.slice(count),
+      };
     }
     default:
       return null;

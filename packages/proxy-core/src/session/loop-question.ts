@@ -17,9 +17,13 @@ export type LoopQuestion =
   | { readonly kind: 'kill'; readonly filter: ClientFilter; readonly asker: number }
   | { readonly kind: 'pause'; readonly isForAll: boolean; readonly forMs: number }
   | { readonly kind: 'unpause' }
-  | { readonly kind: 'unblock'; readonly client: number; readonly reason: 'TIMEOUT' | 'ERROR';
- /** The port that the client has to be connected to, or null for any. */
- readonly port: PortKind | null }
+  | {
+      readonly kind: 'unblock';
+      readonly client: number;
+      readonly reason: 'TIMEOUT' | 'ERROR';
+      /** The port that the client has to be connected to, or null for any. */
+      readonly port: PortKind | null;
+    }
   /** Tells a client which keys have changed: see `invalidation.ts`. The answer is 1 if the client is on that loop. */
   | {
       readonly kind: 'invalidate';

@@ -172,8 +172,10 @@ function unblock(client: AnsweredClient, words: readonly string[], given: string
   } else if (Number.isNaN(integerOf(Buffer.from(id)))) {
     client.reply(errorReply('ERR value is not an integer or out of range'));
   } else {
-    queryClients(client, { kind: 'unblock', client: Number(id), reason, port: getVisiblePort(client) }, ({ count }) =>
-      integerReply(client, count),
+    queryClients(
+      client,
+      { kind: 'unblock', client: Number(id), reason, port: getVisiblePort(client) },
+      ({ count }) => integerReply(client, count),
     );
   }
 }

@@ -115,7 +115,12 @@ class PublishReply implements ReplySink {
   #pieces: Buffer[] = [];
 
   /** `kept`: the command, to be sent on if another proxy redirects it. Only for the plain port. */
-  constructor(client: Client, count: ReceiverCount, isSharded = false, kept: KeptCommand | null = null) {
+  constructor(
+    client: Client,
+    count: ReceiverCount,
+    isSharded = false,
+    kept: KeptCommand | null = null,
+  ) {
     this.owner = client.owner;
     this.#client = client;
     this.#count = count;

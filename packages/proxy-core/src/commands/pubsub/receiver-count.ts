@@ -21,7 +21,8 @@ const remoteCounts = new WeakMap<Client, Map<string, ReceiverCount>>();
 
 /** Counts the receivers of a message. `waitsForReceivers` must have returned false for the current command. */
 export function countReceivers(client: Client, destination: Destination): ReceiverCount {
-  const remote = destination.remoteCount ?? remoteCounts.get(client)?.get(formatKey(destination)) ?? 0;
+  const remote =
+    destination.remoteCount ?? remoteCounts.get(client)?.get(formatKey(destination)) ?? 0;
   return typeof remote === 'number' ? remote + countOnThisLoop(client, destination) : remote;
 }
 
@@ -91,7 +92,9 @@ function getRemoteCount(
 ): ReceiverCount {
   // The message is published regardless: one failed proxy must not silence the subscribers of all others.
   if ('failure' in outcome) {
-    return errorReply(`ERR the message was published, but its receivers could not be counted: ${outcome.failure}`);
+    return errorReply(
+      `ERR the message was published, but its receivers could not be counted: ${outcome.failure}`,
+    );
   }
   return Math.max(0, (outcome.counts[index] ?? 0) - countOnThisLoop(client, destination));
 }

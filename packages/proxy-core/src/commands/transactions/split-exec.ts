@@ -5,7 +5,12 @@ import { packTransaction } from '../../session/packed-transaction.ts';
 import type { QueuedForwarded, Transaction } from '../../session/transaction.ts';
 import type { GatheringRoom } from '../../protocol/gathered-reply.ts';
 import { type Redirection, redirectionOf } from '../../routing/read-redirection.ts';
-import { errorReply, execAbortReply, REPLY_TRANSACTION_APART, isError } from '../../protocol/replies.ts';
+import {
+  errorReply,
+  execAbortReply,
+  REPLY_TRANSACTION_APART,
+  isError,
+} from '../../protocol/replies.ts';
 import type { BackendConnection } from '../../backend/backend-connection.ts';
 import type { BackendGroup } from '../../backend/backend-pool.ts';
 import type { BackendLoss } from '../../backend/lost-replies.ts';
@@ -155,7 +160,8 @@ class SplitExec {
   settle(failure: Buffer | null = null): void {
     if (failure !== null) {
       // A part that may have run must not be hidden by the error of one that did not.
-      if (this.#failure === null || NOT_EXECUTED.test(String(this.#failure))) this.#failure = failure;
+      if (this.#failure === null || NOT_EXECUTED.test(String(this.#failure)))
+        this.#failure = failure;
       this.#failedCount++;
     }
     this.#left--;
@@ -201,7 +207,8 @@ class SplitExec {
       onReply(split);
       return [];
     }
-    if (split === null) return [[table.slots[slot] ?? 0, { command, slots, pinnedTo: null, onReply }]];
+    if (split === null)
+      return [[table.slots[slot] ?? 0, { command, slots, pinnedTo: null, onReply }]];
     const collect = collectReplies(split, onReply);
     return split.parts.map(({ target, command: share }, index) => {
       const isOneSlot = slots.length > 0 && target >= table.peerStart;
@@ -242,7 +249,9 @@ function describePartFailure(failure: Buffer): Buffer {
   const text = String(failure);
   if (!EXECABORT_PREFIX.test(text)) return failure;
   const cause = text.replace(EXECABORT_PREFIX, '');
-  return errorReply(`ERR Transaction partially executed, this command's shard rejected its part: ${cause}`);
+  return errorReply(
+    `ERR Transaction partially executed, this command's shard rejected its part: ${cause}`,
+  );
 }
 
 /** The commands that one server, or another proxy, runs as one piece. */
@@ -371,7 +380,8 @@ class ServerPart extends GatheringSink implements Redirected {
     const reply = whole.subarray(pos);
     if (reply[0] === ARRAY_MARKER) this.#takeElements(reply);
     else if (reply[0] === NULL_MARKER) this.#exec.abort();
-    else if (error !== null && isError(whole)) this.refuse(createMultiRejectedReply(error.toString('utf8', 1)));
+    else if (error !== null && isError(whole))
+      this.refuse(createMultiRejectedReply(error.toString('utf8', 1)));
     else this.refuse(error === null ? reply : execAbortReply(error));
   }
 
