@@ -5,9 +5,9 @@ import { expect, it } from 'vitest';
 
 import { OPERATOR_PROGRAM } from '../src/settings.ts';
 
-const PAGE = new URL('../../../docs/configuration.md', import.meta.url);
+const PAGE = new URL('../../../docs/reference/configuration.md', import.meta.url);
 
-it('docs/configuration.md has the tables of this program (UPDATE_DOCS=1 writes them)', () => {
+it('docs/reference/configuration.md has the tables of this program (UPDATE_DOCS=1 writes them)', () => {
   const page = readFileSync(PAGE, 'utf8');
   const wanted = replaceSettingsTable(page, OPERATOR_PROGRAM);
   if (process.env['UPDATE_DOCS'] === '1' && wanted !== null) writeFileSync(PAGE, wanted);

@@ -1,4 +1,4 @@
-// docs/configuration.md has what CONFIG GET answers.
+// docs/reference/configuration.md has what CONFIG GET answers.
 import { readFileSync, writeFileSync } from 'node:fs';
 import { parseNodeAddress } from '@undermoon/cluster-meta';
 import { expect, test } from 'vitest';
@@ -7,7 +7,7 @@ import { SERVER_PARAMETERS, serverNameOf } from '../src/control/server-parameter
 import { resolveOptions } from '../src/options/options.ts';
 import { configSourceOf } from '../src/control/config-command.ts';
 
-const PAGE = new URL('../../../docs/configuration.md', import.meta.url);
+const PAGE = new URL('../../../docs/reference/configuration.md', import.meta.url);
 const BEGIN = '<!-- CONFIG GET -->';
 const END = '<!-- end of CONFIG GET -->';
 
@@ -38,7 +38,7 @@ function table(): string {
   return [header, rule, ...rows].map(line).join('\n');
 }
 
-test('docs/configuration.md has the table of parameters (UPDATE_DOCS=1 writes it)', () => {
+test('docs/reference/configuration.md has the table of parameters (UPDATE_DOCS=1 writes it)', () => {
   const page = readFileSync(PAGE, 'utf8');
   const [from, to] = [page.indexOf(BEGIN), page.indexOf(END)];
   expect(from).toBeGreaterThan(0);

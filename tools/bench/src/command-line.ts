@@ -65,7 +65,7 @@ export const USAGE = `\
 pnpm bench proxy [--json] [--quick] [--rounds N] [--only NAME]... [--write] [--no-build]
   The proxy against direct Redis, nutcracker and Redis Cluster.
   --only NAME  the workload of that name, or all whose names begin so; may be given more than once
-  --write      writes docs/benchmarks.md
+  --write      writes docs/internals/benchmarks.md
   --no-build   measures apps/undermoon-proxy/dist as it is
   Ends with 0 when all measured goals are met, 1 when some are missed, 3 when none is missed but some
   could not be told because the machine was disturbed.
@@ -74,22 +74,22 @@ pnpm bench failover [--json] [--rounds N] [--only NAME]... [--write] [--no-build
   How long writes fail after a fault, and what clients notice of a planned move, beside Redis Cluster: 30 rounds of each
   fault unless told otherwise, about 40 minutes. Ends with 1 when a goal is missed.
   --only NAME  undermoon, redis-2000 or redis-15000; may be given more than once
-  --write      writes the table into docs/reliability.md
+  --write      writes the table into docs/operations/reliability.md
 
 pnpm bench durability [--json] [--quick] [--rounds N] [--write] [--no-build]
   What writes cost that are acknowledged once the replica has them. Ends with 1 when the goal is missed.
-  --write      writes the table into docs/performance.md
+  --write      writes the table into docs/internals/performance.md
 
 pnpm bench migration [--json] [--quick] [--rounds N] [--only NAME]... [--write]
   Half the slots of a server moved to an empty one: undermoon beside the resharding of Redis Cluster and the atomic migration of
   Valkey, about 45 minutes. Ends with 1 when a goal is missed.
   --only NAME  undermoon, undermoon-fast, undermoon-valkey, old, reshard or valkey; small, large, mixed or busy; may be given more than once
-  --write      writes the tables into docs/benchmarks.md
+  --write      writes the tables into docs/internals/benchmarks.md
 
 pnpm bench scaling [--json] [--quick] [--rounds N] [--only NAME]... [--write] [--no-build]
   What 50 clients notice while a cluster gets twice as many proxies, about 45 minutes. Ends with 1 when a goal is missed.
   --only NAME  strings, half or hash (one of 1 GB)
-  --write      writes the table into docs/performance.md
+  --write      writes the table into docs/internals/performance.md
 
 pnpm bench compare --base REF [--json] [--quick] [--only NAME]... [--no-build]
   The proxy of this checkout against that of a commit. Ends with 0 when nothing is lost beyond the noise,

@@ -4,7 +4,7 @@ import type { Section } from './report.ts';
 import type { ProxyReport } from './proxy-report.ts';
 import type { Workload } from './workloads.ts';
 
-/** The text of docs/benchmarks.md. */
+/** The text of docs/internals/benchmarks.md. */
 export function benchmarksPage(
   report: ProxyReport,
   workloads: readonly Workload[],

@@ -93,7 +93,7 @@ export function select({
 }
 
 function writePage(text: string): void {
-  const file = path.join(REPOSITORY, 'docs', 'benchmarks.md');
+  const file = path.join(REPOSITORY, 'docs', 'internals/benchmarks.md');
   writeFileSync(file, withMigrationPart(text, migrationPartOf(readFileSync(file, 'utf8'))));
   execFileSync('pnpm', ['exec', 'oxfmt', file], { cwd: REPOSITORY, stdio: 'ignore' });
 }

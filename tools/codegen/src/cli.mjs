@@ -10,7 +10,7 @@ const isCheck = process.argv.includes('--check');
 const rows = readRows();
 const files = {
   'packages/commands/src/command-table.generated.ts': renderTable(rows),
-  'docs/commands.md': renderDocs(rows, readReasons()),
+  'docs/reference/commands.md': renderDocs(rows, readReasons()),
 };
 
 for (const [path, text] of Object.entries(files)) {

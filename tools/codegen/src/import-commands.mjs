@@ -1,7 +1,7 @@
 // Refreshes data/commands.json from a running Redis server:
 //   node tools/codegen/src/import-commands.mjs [port] [host]
 // Needs redis-cli in PATH. A 7.0 server is brought to 7.2 with data/changes-7.2.json. Only facts are
-// taken (names, arities, flags, key positions); the words in docs/commands.md are our own.
+// taken (names, arities, flags, key positions); the words in docs/reference/commands.md are our own.
 import { execFileSync } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 

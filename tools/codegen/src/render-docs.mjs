@@ -1,4 +1,4 @@
-// Renders the rows as docs/commands.md.
+// Renders the rows as docs/reference/commands.md.
 const TITLES = {
   bitmap: 'Bitmaps',
   cluster: 'Cluster',

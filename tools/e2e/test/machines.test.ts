@@ -11,7 +11,7 @@ const obstacle = labObstacle();
 if (obstacle !== null) console.info(`machines: skipped: ${obstacle}`);
 
 it.skipIf(obstacle !== null)(
-  'whoever follows docs/machines.md has a cluster that can lose a machine and no write',
+  'whoever follows docs/guides/machines.md has a cluster that can lose a machine and no write',
   { timeout: 300_000 },
   async () => {
     const flags = ['--conditions=@undermoon/source', '--import', TSX];

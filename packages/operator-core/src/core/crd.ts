@@ -115,7 +115,7 @@ const clusterSchemas = (): Schema => ({
 const programSchemas = (): Schema => ({
   settings: {
     type: 'object',
-    description: 'Settings of the programs by their keys, as in docs/configuration.md.',
+    description: 'Settings of the programs by their keys, as in docs/reference/configuration.md.',
     properties: {
       proxy: texts('Of undermoon-proxy.'),
       broker: texts('Of undermoon-broker.'),

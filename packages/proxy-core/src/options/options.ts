@@ -71,7 +71,7 @@ interface OwnOptions {
 
 /**
  * Options of `createProxyServer`; every field may be left out. `PROXY_OPTIONS` says what most of them mean, with defaults
- * and limits, and so does docs/configuration.md.
+ * and limits, and so does docs/reference/configuration.md.
  */
 export interface ProxyServerOptions extends Partial<GivenOptions>, Partial<OwnOptions> {
   /**

@@ -1,4 +1,4 @@
-// The wire format of UMCTL CLIENTS, with which one proxy queries the clients of another: see docs/wire.md.
+// The wire format of UMCTL CLIENTS, with which one proxy queries the clients of another: see docs/reference/protocols.md.
 import { RespWriter, type RespValue, ValueDecoder } from '@undermoon/resp';
 import { type ClientFilter, parseKillFilter, parseListFilter } from './client-filter.ts';
 import { DONE, type LoopAnswer, type LoopQuestion } from './loop-question.ts';

@@ -76,7 +76,8 @@ export async function runDurability(command: DurabilityCommand): Promise<number>
   process.stdout.write(
     isJson ? `${JSON.stringify(report, null, 2)}\n` : `${renderText([section])}${missed}`,
   );
-  if (isWritten) writeMarkedTable('performance.md', 'bench durability', { ...report, section });
+  if (isWritten)
+    writeMarkedTable('internals/performance.md', 'bench durability', { ...report, section });
   return missedGoals.length === 0 ? 0 : 1;
 }
 

@@ -92,7 +92,10 @@ export async function runFailover(command: FailoverCommand): Promise<number> {
   const report = { date, machine: describeMachine(), rounds, subjects, missedGoals };
   process.stdout.write(isJson ? `${JSON.stringify(report, null, 2)}\n` : textOf(report));
   if (isWritten) {
-    writeMarkedTable('reliability.md', 'bench failover', { ...report, section: sectionOf(report) });
+    writeMarkedTable('operations/reliability.md', 'bench failover', {
+      ...report,
+      section: sectionOf(report),
+    });
   }
   return missedGoals.length === 0 ? 0 : 1;
 }

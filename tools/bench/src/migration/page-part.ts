@@ -1,7 +1,7 @@
 const BEGIN = '<!-- bench migration -->';
 const END = '<!-- end of bench migration -->';
 
-/** What `bench migration` wrote into docs/benchmarks.md; empty when it never did. */
+/** What `bench migration` wrote into docs/internals/benchmarks.md; empty when it never did. */
 export function migrationPartOf(page: string): string {
   const [from, to] = [page.indexOf(BEGIN), page.indexOf(END)];
   return from < 0 || to < from ? '' : page.slice(from + BEGIN.length, to).trim();

@@ -181,7 +181,7 @@ function textOf(report: MigrationReport): string {
 }
 
 function write(report: MigrationReport): void {
-  const file = path.join(REPOSITORY, 'docs', 'benchmarks.md');
+  const file = path.join(REPOSITORY, 'docs', 'internals/benchmarks.md');
   const { cpu, cores, kernel } = report.machine;
   const rounds = report.rows[0]?.rounds.length ?? 0;
   const about = `Medians of ${rounds} rounds in turn, on ${report.date.slice(0, 10)}: ${cpu}, ${cores} cores, Linux ${kernel}. \`pnpm bench migration --write\` wrote this part.`;

@@ -142,7 +142,8 @@ export async function runScaling(command: ScalingCommand): Promise<number> {
   process.stdout.write(
     isJson ? `${JSON.stringify(report, null, 2)}\n` : `${renderText([section])}${missed}`,
   );
-  if (isWritten) writeMarkedTable('performance.md', 'bench scaling', { ...report, section });
+  if (isWritten)
+    writeMarkedTable('internals/performance.md', 'bench scaling', { ...report, section });
   return missedGoals.length === 0 ? 0 : 1;
 }
 

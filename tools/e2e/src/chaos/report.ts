@@ -1,7 +1,7 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import type { RoundResult } from './round.ts';
 
-const PAGE = new URL('../../../../docs/reliability.md', import.meta.url);
+const PAGE = new URL('../../../../docs/operations/reliability.md', import.meta.url);
 
 const seconds = (ms: number): string => (ms / 1000).toFixed(1);
 const counted = (count: number): string => count.toLocaleString('en');
@@ -64,7 +64,8 @@ export function publish(results: readonly RoundResult[], durability: 'async' | '
   const mark = `chaos ${durability}`;
   const place = new RegExp(`(?<=<!-- ${mark} -->\n)[^]*(?=<!-- end of ${mark} -->)`);
   const before = place.exec(page)?.[0];
-  if (before === undefined) throw new Error('docs/reliability.md has no place for the table');
+  if (before === undefined)
+    throw new Error('docs/operations/reliability.md has no place for the table');
   const rows = new Map<string | undefined, string[]>();
   for (const line of before.split('\n').filter((text) => text.startsWith('| `'))) {
     const cells = line.split('|').slice(1, -1);

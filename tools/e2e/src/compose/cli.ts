@@ -1,4 +1,4 @@
-// pnpm compose-test builds the image, starts compose.yaml with it, and does what docs/docker.md says one can do.
+// pnpm compose-test builds the image, starts compose.yaml with it, and does what docs/guides/docker.md says one can do.
 // UNDERMOON_IMAGE names an image that is there already.
 import { parseArgs } from 'node:util';
 import { parseToolArguments, SKIPPED_EXIT_CODE } from '@undermoon/testkit';

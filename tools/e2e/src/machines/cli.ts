@@ -1,4 +1,4 @@
-// Follows docs/machines.md word by word on machines that are namespaces, then cuts one off while clients write.
+// Follows docs/guides/machines.md word by word on machines that are namespaces, then cuts one off while clients write.
 import { continueInLab, isInLab, labObstacle, settleInLab } from '../chaos/enter-lab.ts';
 import { followGuide } from './follow-guide.ts';
 

@@ -10,7 +10,7 @@ import { startHostFaultWriter } from '../writers.ts';
 import { readGuide, type Guide } from './guide.ts';
 import { Machine } from './machine.ts';
 
-const PAGE = new URL('../../../../docs/machines.md', import.meta.url);
+const PAGE = new URL('../../../../docs/guides/machines.md', import.meta.url);
 const BIN_DIR = path.join(LAB_DIR, 'bin');
 const INSTALL = 'npm install --global ';
 const PROGRAMS: readonly ProgramName[] = [
@@ -23,7 +23,7 @@ const START_MS = 120_000;
 const OUTAGE_MS = 60_000;
 const READ_MS = 60_000;
 
-/** Sets three machines up as docs/machines.md says, and throws unless a client can lose one of them without losing a write. */
+/** Sets three machines up as docs/guides/machines.md says, and throws unless a client can lose one of them without losing a write. */
 export async function followGuide(): Promise<void> {
   const network = new Network();
   const machines: Machine[] = [];

@@ -1,4 +1,4 @@
-/** What docs/machines.md tells to do. */
+/** What docs/guides/machines.md tells to do. */
 export interface Guide {
   /** The files to write, by their paths. */
   readonly files: ReadonlyMap<string, string>;

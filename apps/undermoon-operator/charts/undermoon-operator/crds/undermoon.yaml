@@ -264,7 +264,7 @@
                   },
                   "settings": {
                     "type": "object",
-                    "description": "Settings of the programs by their keys, as in docs/configuration.md.",
+                    "description": "Settings of the programs by their keys, as in docs/reference/configuration.md.",
                     "properties": {
                       "proxy": {
                         "type": "object",

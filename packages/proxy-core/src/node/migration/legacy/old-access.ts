@@ -70,7 +70,7 @@ export async function sweepObstacle(
   let obstacle = `${server} does not list its keys as a master`;
   const isEmpty = await listKeys(access, server, doubted, (keys) => {
     if (keys.length > 0)
-      obstacle = `${server} has keys of these slots, which may be the only ones: see docs/coming-from-0.6.md`;
+      obstacle = `${server} has keys of these slots, which may be the only ones: see docs/guides/upgrade-from-0.6.md`;
     return keys.length === 0;
   });
   return isEmpty ? null : obstacle;
