@@ -244,9 +244,6 @@ importers:
       fastest-levenshtein:
         specifier: 'catalog:'
         version: 1.0.16
-      ioredis:
-        specifier: 'catalog:'
-        version: 6.0.0(supports-color@7.2.0)
       pino:
         specifier: 'catalog:'
         version: 10.4.0
@@ -436,6 +433,9 @@ importers:
 
   packages/cluster-meta:
     dependencies:
+      '@undermoon/resp':
+        specifier: workspace:*
+        version: link:../resp
       '@undermoon/runtime':
         specifier: workspace:*
         version: link:../runtime
@@ -474,13 +474,13 @@ importers:
       '@undermoon/runtime':
         specifier: workspace:*
         version: link:../runtime
-      ioredis:
-        specifier: 'catalog:'
-        version: 6.0.0(supports-color@7.2.0)
     devDependencies:
       fast-check:
         specifier: 'catalog:'
         version: 4.10.2
+      ioredis:
+        specifier: 'catalog:'
+        version: 6.0.0(supports-color@7.2.0)
 
   packages/kubernetes-client:
     dependencies:
@@ -751,6 +751,9 @@ importers:
       '@undermoon/broker-core':
         specifier: workspace:*
         version: link:../../packages/broker-core
+      '@undermoon/cluster-meta':
+        specifier: workspace:*
+        version: link:../../packages/cluster-meta
       '@undermoon/kubernetes-client':
         specifier: workspace:*
         version: link:../../packages/kubernetes-client

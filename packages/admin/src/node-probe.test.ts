@@ -77,7 +77,7 @@ it('logs in first where it can, and tells who asks for a password', async () => 
   const credentials = { username: 'me', password: 'secret' };
   const probe = await createProbe((socket, text) => {
     heard.push(text);
-    if (heard.join('').endsWith('PING\r\n')) socket.write('+OK\r\n+PONG\r\n');
+    socket.write(text.endsWith('PING\r\n') ? '+PONG\r\n' : '-ERR no password is set\r\n');
   }, credentials);
   expect(await probe.ask('PING')).toBe('PONG');
   expect(probe.asksPassword).toBe(false);

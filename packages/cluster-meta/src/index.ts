@@ -31,6 +31,8 @@ export { hostOf, parseNodeAddress, portOf } from './node-address.ts';
 export type { NodeAddress } from './node-address.ts';
 export type { NodeMeta, ReplPeer, Role } from './node.ts';
 export type { AddressSlots, ReplEntry, SetCluster, SetRepl } from './umctl/commands.ts';
+export { findBackendInfo, parseInfoRepl, writeInfoRepl } from './umctl/info-repl.ts';
+export type { BackendInfo, BackendStatus, ReplicationHistory } from './umctl/info-repl.ts';
 export { DEFAULT_UMCTL_LIMITS } from './umctl/limits.ts';
 export type { UmctlLimits } from './umctl/limits.ts';
 export { encodeMigrationTask, parseMigrationTask } from './umctl/migration-task.ts';

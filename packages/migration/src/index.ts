@@ -1,6 +1,6 @@
 export type { CopyFault, CopyLimits, CopyProgress, CopySpeed } from './copy-types.ts';
 export { describeError, TRANSIENT_ERROR } from './error-replies.ts';
-export type { CopyServer, RedisCredentials } from './server-link.ts';
+export type { CopyServer } from './server-link.ts';
 export { SharedSource } from './shared-source.ts';
 export { startSlotCopy } from './slot-copy.ts';
 export type { SlotCopy, SlotCopyOptions } from './slot-copy.ts';

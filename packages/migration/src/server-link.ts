@@ -1,8 +1,9 @@
 import { Buffer } from 'node:buffer';
-import net from 'node:net';
-import tls from 'node:tls';
-import { hostOf, portOf, type NodeAddress } from '@undermoon/cluster-meta';
+import type net from 'node:net';
+import type tls from 'node:tls';
+import type { NodeAddress } from '@undermoon/cluster-meta';
 import { encodeCommand, INCOMPLETE, ReplyStream, scanReply } from '@undermoon/resp';
+import { openConnection, type RedisCredentials } from '@undermoon/resp/node';
 import { accept, refuse, type Clock, type Outcome } from '@undermoon/runtime';
 import type { CopyProgress } from './copy-types.ts';
 import {
@@ -12,12 +13,6 @@ import {
   UNAVAILABLE_ERROR,
 } from './error-replies.ts';
 import { errorAt, ReplyError } from './whole-replies.ts';
-
-/** Credentials for a Redis server. Without a user name, the password is that of the default user. */
-export interface RedisCredentials {
-  readonly username: string | null;
-  readonly password: string;
-}
 
 /** Address and credentials of a source or destination server. */
 export interface CopyServer {
@@ -116,6 +111,7 @@ export class ServerLink {
   readonly #options: LinkOptions;
   readonly #socket: net.Socket;
   readonly #connected: Promise<boolean>;
+  #settleConnected: (isConnected: boolean) => void = () => undefined;
   #settleClosed: () => void = () => undefined;
   #isOpen = false;
   #isEnded = false;
@@ -140,19 +136,24 @@ export class ServerLink {
 
   constructor(options: LinkOptions) {
     this.#options = options;
-    const { server } = options;
-    const target = server.socketPath
-      ? { path: server.socketPath }
-      : { host: hostOf(server.address), port: portOf(server.address) };
-    const buffer = (): Buffer => this.#room();
-    const callback = (count: number): boolean => this.#onBytes(count);
-    const way = { ...target, onread: { buffer, callback } };
-    this.#socket = server.tls ? tls.connect({ ...server.tls, ...way }) : net.connect(way);
+    const { server, clock, connectTimeoutMs } = options;
+    const address = server.socketPath ? { path: server.socketPath } : server.address;
+    this.#connected = new Promise((resolve) => (this.#settleConnected = resolve));
+    this.#socket = openConnection(address, {
+      tls: server.tls,
+      clock,
+      timeoutMs: connectTimeoutMs,
+      onread: { buffer: () => this.#room(), callback: (count) => this.#onBytes(count) },
+      onConnect: () => this.#settleConnected(true),
+    });
     this.#socket.on('error', (error) => {
       if (!this.#isEnded) this.#reason = error.message;
     });
     this.closed = new Promise((resolve) => (this.#settleClosed = resolve));
-    this.#connected = this.#awaitConnection();
+    this.#socket.once('close', () => {
+      this.#settleConnected(false);
+      this.#down();
+    });
   }
 
   /** Opens the connection and logs in. */
@@ -284,26 +285,6 @@ export class ServerLink {
     // Only plain TCP knows a reset, with which the server drops what it has not read yet.
     if (socketPath || isEncrypted) this.#socket.destroy();
     else this.#socket.resetAndDestroy();
-  }
-
-  #awaitConnection(): Promise<boolean> {
-    const { clock, connectTimeoutMs } = this.#options;
-    return new Promise((resolve) => {
-      const cancel = clock.after(connectTimeoutMs, () => {
-        this.#reason = `no connection within ${connectTimeoutMs} ms`;
-        this.#socket.destroy();
-      });
-      this.#socket.once(this.#options.server.tls ? 'secureConnect' : 'connect', () => {
-        cancel();
-        this.#socket.setNoDelay(true);
-        resolve(true);
-      });
-      this.#socket.once('close', () => {
-        cancel();
-        resolve(false);
-        this.#down();
-      });
-    });
   }
 
   #flushSoon(): void {

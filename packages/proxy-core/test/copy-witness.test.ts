@@ -1,5 +1,6 @@
 // How a proxy knows that a replica beside it has all that its master has: real servers and proxies, with relays between
 // the two hosts.
+import { parseInfoRepl, type BackendStatus } from '@undermoon/cluster-meta';
 import { textOf } from '@undermoon/resp';
 import { type FaultRelay, freePort, RawClient, startFaultRelay } from '@undermoon/testkit';
 import { afterEach, expect, test } from 'vitest';
@@ -62,17 +63,16 @@ class TwoHosts {
   }
 }
 
-/** A line of what the proxy of the replica says about it. */
-async function told({ replicaProxy }: TwoHosts, name: string): Promise<string> {
+/** The replica's status, as its proxy reports it. */
+async function fetchStatus({ replicaProxy }: TwoHosts): Promise<BackendStatus> {
   await using client = await RawClient.connect(replicaProxy.address);
-  const reply = await client.command('UMCTL', 'INFOREPL');
-  const [server] = reply.type === 'array' ? reply.items : [];
-  const lines = server?.type === 'array' ? server.items.map((line) => textOf(line) ?? '') : [];
-  const line = lines.find((one) => one.startsWith(`${name}:`)) ?? '';
-  return line.slice(name.length + 1).trimEnd();
+  const backends = parseInfoRepl(await client.command('UMCTL', 'INFOREPL'));
+  if (!backends.ok) throw new Error(backends.message);
+  return backends.value[0]!.status!;
 }
 
-const copiedMs = async (hosts: TwoHosts): Promise<number> => Number(await told(hosts, 'copied_ms'));
+const copiedMs = async (hosts: TwoHosts): Promise<number> =>
+  (await fetchStatus(hosts)).lastInSyncAgoMs ?? -1;
 
 async function untilSure(hosts: TwoHosts): Promise<void> {
   const isSure = async (): Promise<boolean> => {
@@ -91,7 +91,7 @@ test('a copy ages from the moment on in which the other host is cut off, though 
     elapsedMs = performance.now() - frozenAt;
     expect(await copiedMs(hosts)).toBeGreaterThanOrEqual(Math.floor(elapsedMs) - 10);
   }
-  expect(await told(hosts, 'link')).toBe('connected');
+  expect(await fetchStatus(hosts)).toMatchObject({ link: 'connected' });
   for (const way of [hosts.toMaster, hosts.toProxy]) way.thaw();
   await untilSure(hosts);
 });
@@ -117,7 +117,7 @@ test('a replica that is far behind is as old as what it has', async () => {
     expect(Number(textOf(newest) ?? -1)).toBeGreaterThanOrEqual(promised);
   }
   expect(Math.max(...ages)).toBeGreaterThanOrEqual(600);
-  expect(await told(hosts, 'link')).toBe('connected');
+  expect(await fetchStatus(hosts)).toMatchObject({ link: 'connected' });
   hosts.toMaster.delay(0, ['down']);
   await untilSure(hosts);
 });
@@ -132,7 +132,7 @@ test('a copy stays what it was when the other proxy starts again, and is sure ag
   hosts.replicaProxy.destroy();
   hosts.toProxy.freeze();
   await hosts.startReplicaProxy();
-  await expect.poll(() => told(hosts, 'link'), POLL).toBe('connected');
+  await expect.poll(() => fetchStatus(hosts), POLL).toMatchObject({ link: 'connected' });
   expect(await copiedMs(hosts)).toBe(-1);
   hosts.toProxy.thaw();
   await untilSure(hosts);
@@ -144,7 +144,7 @@ test('a replica that starts again is no copy until it was copied', async () => {
   hosts.toMaster.refuse(true);
   await servers[1]!.kill('SIGKILL');
   await servers[1]!.restart();
-  await expect.poll(() => told(hosts, 'observed_role'), POLL).toBe('replica');
+  await expect.poll(() => fetchStatus(hosts), POLL).toMatchObject({ observedRole: 'replica' });
   expect(await copiedMs(hosts)).toBe(-1);
   hosts.toMaster.refuse(false);
   await untilSure(hosts);

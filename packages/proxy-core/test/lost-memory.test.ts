@@ -11,8 +11,7 @@ import {
 } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
-import { DEFAULT_CLUSTER_CONFIG } from '@undermoon/cluster-meta';
-import { textOf } from '@undermoon/resp';
+import { DEFAULT_CLUSTER_CONFIG, parseInfoRepl, type BackendStatus } from '@undermoon/cluster-meta';
 import {
   RawClient,
   type RedisServer,
@@ -93,22 +92,16 @@ async function direct(server: RedisServer): Promise<RawClient> {
 }
 
 /** What a proxy says about the one server beside it. */
-async function told(proxy: ProxyServer): Promise<ReadonlyMap<string, string>> {
+async function told(proxy: ProxyServer): Promise<BackendStatus> {
   await using client = await RawClient.connect(proxy.address);
-  const reply = await client.command('UMCTL', 'INFOREPL');
-  const [server] = reply.type === 'array' ? reply.items : [];
-  const lines = server?.type === 'array' ? server.items.map((line) => textOf(line) ?? '') : [];
-  return new Map(
-    lines.map((line) => {
-      const colon = line.indexOf(':');
-      return [line.slice(0, colon), line.slice(colon + 1).trimEnd()];
-    }),
-  );
+  const backends = parseInfoRepl(await client.command('UMCTL', 'INFOREPL'));
+  if (!backends.ok) throw new Error(backends.message);
+  return backends.value[0]!.status!;
 }
 
 async function untilCopied({ replicaProxy }: Pair): Promise<void> {
   const isCopied = async (): Promise<boolean> => {
-    const ms = Number((await told(replicaProxy)).get('copied_ms'));
+    const ms = (await told(replicaProxy)).lastInSyncAgoMs ?? -1;
     return ms >= 0 && ms < 500;
   };
   await expect.poll(isCopied, POLL).toBe(true);
@@ -130,8 +123,7 @@ function logOf({ dataDir }: RedisServer): string {
   return path.join(dataDir, name);
 }
 
-const isLost = async ({ proxy }: Pair): Promise<boolean> =>
-  (await told(proxy)).get('lost_memory') === '1';
+const isLost = async ({ proxy }: Pair): Promise<boolean> => (await told(proxy)).hasDataLoss;
 
 /** The replica takes over, as by a failover. */
 function swapped({ master, replica, proxy, replicaProxy, slots }: Pair): Pair {
@@ -148,8 +140,8 @@ test(
       await pair.master.restart();
       await expect.poll(() => isLost(pair), POLL).toBe(true);
       const sight = await told(pair.proxy);
-      expect(Number(sight.get('missed_ms'))).toBeGreaterThan(0);
-      expect(sight.get('state')).toBe('lost-memory');
+      expect(sight.downForMs).toBeGreaterThan(0);
+      expect(sight.state).toBe('data-loss');
       await using client = await clientOf(pair.proxy);
       expect(await ask(client, 'GET key:1')).toMatch(/^CLUSTERDOWN/);
       expect(await ask(client, 'SET key:1 new')).toMatch(/^CLUSTERDOWN/);
@@ -278,7 +270,7 @@ describe('a master that was started again', () => {
     await expect.poll(() => isLost({ ...pair, proxy }), POLL).toBe(true);
     expect(await size(pair.replica)).toBe(KEYS);
     // The copy was complete until the former process ended, however late anybody asks.
-    expect(Number((await told(proxy)).get('missed_ms'))).toBeGreaterThanOrEqual(2000);
+    expect((await told(proxy)).downForMs).toBeGreaterThanOrEqual(2000);
   });
 
   test('is known to a new proxy as one that has its data', { timeout: 60_000 }, async () => {

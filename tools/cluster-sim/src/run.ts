@@ -124,7 +124,7 @@ function help(world: World): void {
     const lost = withheldFailovers(broker.state).find(({ address }) =>
       hosts.some(
         ({ proxy }) =>
-          proxy.address === address && proxy.statuses().some((status) => status.isLost),
+          proxy.address === address && proxy.statuses().some(({ status }) => status?.hasDataLoss),
       ),
     );
     if (lost !== undefined) {

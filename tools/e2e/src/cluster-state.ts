@@ -1,5 +1,5 @@
 import { clusterDocument, type ClusterDocument } from './broker-http.ts';
-import { textOf, type RespValue } from '@undermoon/resp';
+import { parseInfoRepl } from '@undermoon/cluster-meta';
 import { ask, askFields, proxyEpoch } from './node-facts.ts';
 import type { RunningCluster } from './running-cluster.ts';
 import { until } from './until.ts';
@@ -38,7 +38,7 @@ export async function untilCopiesAreSure(
   timeoutMs: number,
 ): Promise<void> {
   const isSure = async (): Promise<boolean> =>
-    !(await replicationLines(await membersOf(cluster))).includes('copied_ms:-1\n');
+    !(await fetchSyncAges(await membersOf(cluster))).includes(null);
   await until('all copies are sure', isSure, { timeoutMs });
 }
 
@@ -53,9 +53,8 @@ export async function untilCopiesAreFresh(
 
 /** Whether these proxies say that their replicas have what the masters had a moment ago. */
 export async function areCopiesFresh(members: readonly string[]): Promise<boolean> {
-  const lines = await replicationLines(members);
-  const ages = lines.filter((line) => line.startsWith('copied_ms:'));
-  return ages.length > 0 && ages.every((line) => /^copied_ms:[12]?\d{1,3}\n$/.test(line));
+  const ages = await fetchSyncAges(members);
+  return ages.length > 0 && ages.every((ageMs) => ageMs !== null && ageMs < 3000);
 }
 
 async function membersOf({
@@ -65,14 +64,17 @@ async function membersOf({
   return memberAddresses(await clusterDocument(brokerUrl, clusterName));
 }
 
-/** What proxies say of their servers. */
-async function replicationLines(members: readonly string[]): Promise<readonly string[]> {
-  const told = await Promise.all(members.map((address) => ask(address, 'UMCTL', 'INFOREPL')));
-  return told.flatMap(textsIn);
-}
-
-function textsIn(reply: RespValue): readonly string[] {
-  return reply.type === 'array' ? reply.items.flatMap(textsIn) : [textOf(reply) ?? ''];
+/** For each Redis server of these proxies, how long ago its pair was last in sync, or `null` if that is unknown. */
+export async function fetchSyncAges(
+  proxies: readonly string[],
+): Promise<readonly (number | null)[]> {
+  const replies = await Promise.all(proxies.map((proxy) => ask(proxy, 'UMCTL', 'INFOREPL')));
+  return replies.map(parseInfoRepl).flatMap((backends) => {
+    if (!backends.ok) throw new Error(backends.message);
+    return backends.value.flatMap(({ status }) =>
+      status === null ? [] : [status.lastInSyncAgoMs],
+    );
+  });
 }
 
 async function checkProxy(address: string, epoch: number): Promise<void> {

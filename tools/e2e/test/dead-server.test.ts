@@ -1,9 +1,8 @@
 // A Redis server that dies while its proxy lives: started again at once it is no failure; otherwise the other proxy's replica
 // takes over with everything that it had, and the server becomes a replica when it is there again.
-import { textOf } from '@undermoon/resp';
 import { expect, it } from 'vitest';
 import { askBroker, clusterDocument } from '../src/broker-http.ts';
-import { servingAddresses, untilHealthy } from '../src/cluster-state.ts';
+import { fetchSyncAges, servingAddresses, untilHealthy } from '../src/cluster-state.ts';
 import { openIoredis } from '../src/ioredis-client.ts';
 import { slotTags } from '../src/key-slot.ts';
 import { ask, askFields, askText } from '../src/node-facts.ts';
@@ -81,15 +80,8 @@ async function startAgain({ index, master }: Victim): Promise<void> {
 async function untilCopied(): Promise<void> {
   const proxies = running().proxies.map(({ address }) => address);
   const isCopied = async (): Promise<boolean> => {
-    for (const proxy of proxies) {
-      const reply = await ask(proxy, 'UMCTL', 'INFOREPL');
-      if (reply.type !== 'array' || reply.items.length !== 2) return false;
-      for (const server of reply.items) {
-        const lines = server.type === 'array' ? server.items.map(textOf) : [];
-        if (!lines.some((line) => /^copied_ms:\d/.test(line ?? ''))) return false;
-      }
-    }
-    return true;
+    const ages = await fetchSyncAges(proxies);
+    return ages.length === 2 * proxies.length && !ages.includes(null);
   };
   await until('all servers are copied', isCopied, { timeoutMs: HEALTHY_MS });
 }

@@ -96,7 +96,7 @@ beforeAll(() => {
     write(`${member}/src/all.test.ts`, imports(others.map(specifierOf)));
   }
   layered.forEach(writeLayers);
-  write('packages/failover/src/shell/proxy-connection.ts', imports(['ioredis']));
+  write('packages/local-cluster/src/smoke-test.ts', imports(['ioredis']));
   write(
     'packages/slots/src/core/a.ts',
     imports(['../shell/b.ts', '../missing.ts', '../../../resp/src/index.ts']),

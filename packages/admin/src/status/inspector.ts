@@ -1,5 +1,11 @@
 import { BrokerClientError, type BrokerClient } from '@undermoon/broker-api/client';
-import type { NodeAddress, NodeMeta, ProxyMeta } from '@undermoon/cluster-meta';
+import {
+  findBackendInfo,
+  type BackendInfo,
+  type NodeAddress,
+  type NodeMeta,
+  type ProxyMeta,
+} from '@undermoon/cluster-meta';
 
 import type { ClusterCredentials } from '../context.ts';
 import { hasMigrations } from '../migrations/slot-ownership.ts';
@@ -8,7 +14,7 @@ import { NodeProbe, type Credentials } from '../node-probe.ts';
 import { numberShards } from './shards.ts';
 import { getOwnedSlots, countTaggedSlots, getNodeMigrations, formatSlots } from '../slot-ranges.ts';
 import {
-  parseReplicaSync,
+  getReplicaSync,
   hasSaveError,
   isMemoryFull,
   parseReplication,
@@ -119,21 +125,18 @@ export class Inspector {
 
   async #lookAtCopy({ address, role, proxyAddress, peers }: NodeMeta): Promise<ReplicaSyncStatus> {
     const [master] = peers;
-    if (role === 'master' || master === undefined) return parseReplicaSync([], []);
+    if (role === 'master' || master === undefined) return getReplicaSync(null, null);
     const [own, masters] = await Promise.all([
-      this.#linesAbout(address, proxyAddress),
-      this.#linesAbout(master.nodeAddress, master.proxyAddress),
+      this.#fetchBackend(address, proxyAddress),
+      this.#fetchBackend(master.nodeAddress, master.proxyAddress),
     ]);
-    return parseReplicaSync(own, masters);
+    return getReplicaSync(own, masters);
   }
 
-  /** What a proxy says about the Redis server beside it; nothing if it is silent, or has not heard of it. */
-  async #linesAbout(server: NodeAddress, proxy: NodeAddress): Promise<readonly string[]> {
-    const servers = await this.#createProbe(proxy, this.#logins.proxies).askLists(
-      'UMCTL',
-      'INFOREPL',
-    );
-    return servers.find((lines) => lines.includes(`node_address:${server}`)) ?? [];
+  /** Returns `null` if the proxy does not respond or does not know the server. */
+  async #fetchBackend(server: NodeAddress, proxy: NodeAddress): Promise<BackendInfo | null> {
+    const probe = this.#createProbe(proxy, this.#logins.proxies);
+    return findBackendInfo(await probe.askReply('UMCTL', 'INFOREPL'), server);
   }
 
   #createProbe(address: NodeAddress, credentials: Credentials | null = null): NodeProbe {

@@ -1,25 +1,36 @@
+import type { BackendInfo, BackendStatus, Role } from '@undermoon/cluster-meta';
 import { describe, expect, it } from 'vitest';
 
-import { parseReplicaSync, isMemoryFull } from './server-info.ts';
+import { getReplicaSync, isMemoryFull } from './server-info.ts';
 
-const REPLICA = ['role:replica', 'missed_ms:0', 'copied_ms:200'];
+const backend = (role: Role, status: Partial<BackendStatus> | null): BackendInfo =>
+  ({ role, status: status && { downForMs: 0, ...status } }) as BackendInfo;
 
-describe('parseReplicaSync', () => {
+describe('getReplicaSync', () => {
   it.each([
-    ['in step', ['role:master', 'missed_ms:0', 'copied_ms:700'], 700],
-    ['behind', ['role:master', 'missed_ms:0', 'copied_ms:22000'], 22_000],
-    ['in step when its master died', ['role:master', 'missed_ms:60000', 'copied_ms:60500'], 500],
-    ['never seen complete by the proxy of its master', ['role:master', 'copied_ms:-1'], 0],
-    ['of a proxy of undermoon 0.6', ['role:master'], 0],
-    ['of a master that its proxy still takes for a replica', ['role:replica', 'copied_ms:9'], 0],
-    ['of a silent proxy', [], 0],
+    ['in sync', backend('master', { lastInSyncAgoMs: 700 }), 700],
+    ['behind', backend('master', { lastInSyncAgoMs: 22_000 }), 22_000],
+    [
+      'in sync when its master died',
+      backend('master', { downForMs: 60_000, lastInSyncAgoMs: 60_500 }),
+      500,
+    ],
+    ['never seen in sync', backend('master', { lastInSyncAgoMs: null }), 0],
+    ['with a proxy of undermoon 0.6', backend('master', null), 0],
+    [
+      'with a master that is still listed as a replica',
+      backend('replica', { lastInSyncAgoMs: 9 }),
+      0,
+    ],
+    ['with an unresponsive proxy', null, 0],
   ])('%s', (_, master, behindMs) => {
-    expect(parseReplicaSync(REPLICA, master)).toEqual({ isUnsure: false, behindMs });
+    const replica = backend('replica', { lastInSyncAgoMs: 200 });
+    expect(getReplicaSync(replica, master)).toEqual({ isUnsure: false, behindMs });
   });
 
-  it('is unsure while the proxy beside the replica is', () => {
-    expect(parseReplicaSync(['role:replica', 'copied_ms:-1'], []).isUnsure).toBe(true);
-    expect(parseReplicaSync(['role:master', 'copied_ms:-1'], []).isUnsure).toBe(false);
+  it("is unsure while the replica's proxy is", () => {
+    expect(getReplicaSync(backend('replica', { lastInSyncAgoMs: null }), null).isUnsure).toBe(true);
+    expect(getReplicaSync(backend('master', { lastInSyncAgoMs: null }), null).isUnsure).toBe(false);
   });
 });
 

@@ -1,5 +1,7 @@
 // What a Redis server says of itself in INFO, and what proxies say of its copy in INFOREPL.
 
+import type { BackendInfo } from '@undermoon/cluster-meta';
+
 import type { NodeStatus, Replication } from './snapshot.ts';
 
 type Fields = ReadonlyMap<string, string>;
@@ -39,22 +41,17 @@ export function isMemoryFull(info: Fields | null): boolean {
 export type ReplicaSyncStatus = Pick<NodeStatus, 'isUnsure' | 'behindMs'>;
 
 /**
- * From the lines of INFOREPL about a replica, said by the proxy beside it, and about its master, said by the master's. Only
- * the latter sees at any time what the replica acknowledges. Proxies of undermoon 0.6 do not tell.
+ * Combines what the proxies of a replica and of its master report. Only the master's proxy always sees what the
+ * replica has acknowledged. Proxies of undermoon 0.6 report no status.
  */
-export function parseReplicaSync(
-  replica: readonly string[],
-  master: readonly string[],
+export function getReplicaSync(
+  replica: BackendInfo | null,
+  master: BackendInfo | null,
 ): ReplicaSyncStatus {
-  // A master that is away writes nothing that the replica could lack.
-  const behindMs = numberIn(master, 'copied_ms') - numberIn(master, 'missed_ms');
+  const status = master?.role === 'master' ? master.status : null;
   return {
-    isUnsure: replica.includes('role:replica') && replica.includes('copied_ms:-1'),
-    behindMs: master.includes('role:master') ? Math.max(0, behindMs) : 0,
+    isUnsure: replica?.role === 'replica' && replica.status?.lastInSyncAgoMs === null,
+    // A master that is down accepts no writes, so the replica falls no further behind.
+    behindMs: Math.max(0, (status?.lastInSyncAgoMs ?? 0) - (status?.downForMs ?? 0)),
   };
-}
-
-function numberIn(lines: readonly string[], name: string): number {
-  const line = lines.find((each) => each.startsWith(`${name}:`));
-  return Number(line?.slice(name.length + 1) ?? 0);
 }

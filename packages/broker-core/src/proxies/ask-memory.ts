@@ -13,7 +13,8 @@ export async function askMemory(
   controlPassword: string | null = null,
 ): Promise<ClusterMemory | null> {
   const reply = await askProxy(proxy, ['INFO', 'memory'], controlPassword);
-  const text = reply === null || reply.type === 'error' ? '' : (textOf(reply) ?? '');
+  if (!reply.ok) return null;
+  const text = textOf(reply.value) ?? '';
   const fieldOf = (name: string): string | undefined =>
     new RegExp(`^${name}:(.*?)\\r?$`, 'm').exec(text)?.[1];
   const [used, own, max] = ['used_memory', 'used_memory_startup', 'maxmemory'].map((name) =>

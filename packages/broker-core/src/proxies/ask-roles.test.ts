@@ -75,6 +75,13 @@ test('one of undermoon 0.6 does not tell slots, and one without metadata nothing
   });
 });
 
+test.each([{ GETEPOCH: ':12\r\n' }, { INFOREPL }])(
+  'an error reply is not mistaken for missing metadata (%#)',
+  async (replies) => {
+    expect(await askRoles(address(await proxyThatSays(replies)))).toBeNull();
+  },
+);
+
 test('who is silent, and who was not asked in time, is told as such', async () => {
   const gone = address(await proxyThatSays({}));
   proxies.pop()?.close();

@@ -1,10 +1,7 @@
 import {
-  EPOCH_ZERO,
-  parseClusterName,
-  parseEpoch,
   parseMigrationTask,
   parseNodeAddress,
-  type Epoch,
+  type BackendInfo,
   type MigrationTask,
   type NodeAddress,
 } from '@undermoon/cluster-meta';
@@ -12,7 +9,8 @@ import { textOf, type RespValue } from '@undermoon/resp';
 import { normalizeRanges, SLOT_COUNT, type SlotRange, type SlotRanges } from '@undermoon/slots';
 import type { HeldRoles, HeldServer, ToldRoles } from '../core/state/held-roles.ts';
 import { askEach, askProxy } from './ask-proxy.ts';
-import { fieldsOf, itemsOf } from './ask-servers.ts';
+import { fetchBackends } from './ask-servers.ts';
+import { fetchProxyEpoch } from './fetch-epoch.ts';
 
 /** Asks a proxy for the metadata that it has. Null: it does not answer. */
 export type AskRoles = (proxy: NodeAddress) => Promise<HeldRoles | null>;
@@ -25,20 +23,20 @@ export async function askRoles(
   proxy: NodeAddress,
   controlPassword: string | null = null,
 ): Promise<HeldRoles | null> {
-  const epoch = await askProxy(proxy, ['UMCTL', 'GETEPOCH'], controlPassword, CONNECT_TIMEOUT_MS);
+  const epoch = await fetchProxyEpoch(proxy, controlPassword, CONNECT_TIMEOUT_MS);
   if (epoch === null) return null;
-  const [roles, slots] = await Promise.all([
-    askProxy(proxy, ['UMCTL', 'INFOREPL'], controlPassword),
+  const [backends, slots] = await Promise.all([
+    fetchBackends(proxy, controlPassword),
     askProxy(proxy, ['UMCTL', 'NODESLOTS'], controlPassword),
   ]);
-  if (roles === null || slots === null) return null;
-  const served = servedSlots(slots);
-  const servers = itemsOf(roles).map(fieldsOf);
+  // undermoon 0.6.2 does not know NODESLOTS, so an error reply only leaves the slots unknown.
+  if (backends === null || (!slots.ok && slots.code !== 'ERROR_REPLY')) return null;
+  const served = slots.ok ? servedSlots(slots.value) : null;
   return {
-    epoch: epochOf(epoch),
-    cluster: parseClusterName(servers[0]?.get('cluster')),
+    epoch,
+    cluster: backends[0]?.clusterName ?? null,
     moves: served?.moves ?? [],
-    servers: servers.flatMap((fields) => serverOf(fields, served?.nodes ?? null) ?? []),
+    servers: backends.map((backend) => toHeldServer(backend, served?.nodes ?? null)),
     config: served?.config ?? null,
   };
 }
@@ -63,17 +61,11 @@ interface ServedSlots {
   readonly config: HeldRoles['config'];
 }
 
-function serverOf(
-  fields: ReadonlyMap<string, string>,
+function toHeldServer(
+  { nodeAddress: node, role, peers: [first] }: BackendInfo,
   served: ServedSlots['nodes'] | null,
-): HeldServer | null {
-  const node = parseNodeAddress(fields.get('node_address'));
-  const role = fields.get('role');
-  if (node === null || (role !== 'master' && role !== 'replica')) return null;
-  const [peerNode, peerProxy] = (fields.get(role === 'master' ? 'replica' : 'master') ?? '')
-    .split('@')
-    .map(parseNodeAddress);
-  const peer = peerNode && peerProxy ? { node: peerNode, proxy: peerProxy } : null;
+): HeldServer {
+  const peer = first === undefined ? null : { node: first.nodeAddress, proxy: first.proxyAddress };
   return { node, role, peer, slots: served === null ? null : (served.get(node) ?? []) };
 }
 
@@ -115,6 +107,6 @@ function rangesOf(text: string): SlotRanges | null {
   return normalizeRanges(ranges);
 }
 
-function epochOf(reply: RespValue): Epoch {
-  return (reply.type === 'integer' ? parseEpoch(Number(reply.value)) : null) ?? EPOCH_ZERO;
+function itemsOf(value: RespValue): readonly RespValue[] {
+  return value.type === 'array' ? value.items : [];
 }

@@ -37,9 +37,14 @@ const NODE = address('10.0.0.1:7001');
 const ORIGINAL = ['cluster:demo', 'role:replica', `node_address:${NODE}`, 'master:a:1@b:1'];
 const MASTER = ['cluster:demo', 'role:master', 'node_address:10.0.0.1:7002', 'replica:a:2@b:1'];
 const replyOf = (...told: readonly string[]): string =>
-  `*2\r\n${node(...MASTER, 'state:ok', 'missed_ms:7', 'copied_ms:20')}${node(...ORIGINAL, ...told)}`;
+  `*2\r\n${node(...MASTER, 'state:ok', 'down_for_ms:7', 'last_in_sync_ago_ms:20')}${node(...ORIGINAL, ...told)}`;
 const told = (link: string, state: string, missedMs: number, copiedMs: number): string =>
-  replyOf(`link:${link}`, `state:${state}`, `missed_ms:${missedMs}`, `copied_ms:${copiedMs}`);
+  replyOf(
+    `link:${link}`,
+    `state:${state}`,
+    `down_for_ms:${missedMs}`,
+    `last_in_sync_ago_ms:${copiedMs}`,
+  );
 
 const REPLICA = { node: NODE, master: 'a:1', isTold: true, missedMs: 0, copiedMs: 12 };
 
@@ -57,9 +62,9 @@ describe('a proxy says of a replica', () => {
       replyOf(
         'link:down',
         'state:link-down',
-        'missed_ms:0',
-        'copied_ms:12',
-        'heard_ms:5',
+        'down_for_ms:0',
+        'last_in_sync_ago_ms:12',
+        'last_contact_ago_ms:5',
         'keys:7',
       ),
       { isFollowing: false, heardMs: 5, keyCount: 7, hasLostMemory: false },
@@ -80,17 +85,15 @@ describe('a proxy says of a replica', () => {
   });
 });
 
-test.each([
-  ['without metadata', '*0\r\n'],
-  ['that answers an error', '-ERR nope\r\n'],
-  ['that answers a text', '+OK\r\n'],
-  ['that answers in another shape', '*1\r\n:1\r\n'],
-  ['that sends numbers for lines', '*1\r\n*1\r\n:1\r\n'],
-])('a proxy %s has no servers', async (_, reply) => {
-  expect(await seenAt(reply)).toEqual([]);
+test('a proxy without metadata has no servers', async () => {
+  expect(await seenAt('*0\r\n')).toEqual([]);
 });
 
 test.each([
+  ['replies with an error', ['-ERR nope\r\n']],
+  ['replies with a string', ['+OK\r\n']],
+  ['replies in another shape', ['*1\r\n:1\r\n']],
+  ['sends numbers for lines', ['*1\r\n*1\r\n:1\r\n']],
   ['is silent', []],
   ['stops in the middle', ['*2\r\n']],
   ['claims more than any proxy has', [`*99999999\r\n`]],

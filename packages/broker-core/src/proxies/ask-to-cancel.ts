@@ -17,7 +17,7 @@ export async function askToCancel(
   const words = encodeMigrationTask(task).split(' ');
   const order = ['UMCTL', 'CANCELMGR', ...words];
   const reply = await askProxy(tag.meta.srcProxyAddress, order, controlPassword);
-  if (reply?.type !== 'simple') return 'unknown';
-  if (reply.value === 'CANCELLED') return 'cancelled';
-  return reply.value === 'COMMITTED' ? 'committed' : 'unknown';
+  const text = reply.ok && reply.value.type === 'simple' ? reply.value.value : null;
+  if (text === 'CANCELLED') return 'cancelled';
+  return text === 'COMMITTED' ? 'committed' : 'unknown';
 }

@@ -8,9 +8,10 @@ import { askEach, askProxy } from './ask-proxy.ts';
 export async function fetchProxyEpoch(
   address: NodeAddress,
   controlPassword: string | null = null,
+  connectTimeoutMs?: number,
 ): Promise<Epoch | null> {
-  const reply = await askProxy(address, ['UMCTL', 'GETEPOCH'], controlPassword);
-  return reply?.type === 'integer' ? parseEpoch(Number(reply.value)) : null;
+  const reply = await askProxy(address, ['UMCTL', 'GETEPOCH'], controlPassword, connectTimeoutMs);
+  return reply.ok && reply.value.type === 'integer' ? parseEpoch(Number(reply.value.value)) : null;
 }
 
 /** Asks several proxies. */

@@ -160,8 +160,8 @@ describe('inspect', () => {
   const LINES = [
     'role:master\n',
     'node_address:10.0.1.1:7001\n',
-    'missed_ms:7\n',
-    'copied_ms:-1\n',
+    'down_for_ms:7\n',
+    'last_in_sync_ago_ms:-1\n',
   ];
   const servers = [
     {
@@ -178,6 +178,11 @@ describe('inspect', () => {
     [{ INFOMGR: '-ERR no' }, { epoch: 9, tasks: [], servers, code: 'PROXY_REFUSED' }],
     [{ INFOMGR: '*1\r\n$2\r\nno' }, { epoch: 9, tasks: [], servers, code: 'PROXY_BAD_REPLY' }],
     [{ GETEPOCH: '-ERR no' }, { epoch: null, tasks: [], servers, code: 'PROXY_REFUSED' }],
+    // undermoon 0.6.2 reports no status.
+    [
+      { INFOREPL: '*1\r\n*2\r\n+role:master\r\n+node_address:a:1' },
+      { epoch: 9, tasks: [], servers: [], code: null },
+    ],
     // A proxy that cannot tell of its servers is a proxy all the same.
     [{ INFOREPL: '-ERR no' }, { epoch: 9, tasks: [], servers: null, code: null }],
     [{ INFOREPL: ':1' }, { epoch: 9, tasks: [], servers: null, code: 'PROXY_BAD_REPLY' }],
@@ -187,7 +192,7 @@ describe('inspect', () => {
     for (const line of LINES) repl.bulk(line);
     const usual = { GETEPOCH: ':9', INFOMGR: '*0', INFOREPL: repl.take().toString() };
     const replies = new Map(Object.entries({ ...usual, ...special }));
-    peer.answer = ([, name = '']) => Buffer.from(`${replies.get(name)?.trimEnd()}\r\n`);
+    peer.answer = ([, name = '']) => Buffer.from(`${replies.get(name)?.replace(/\r\n$/, '')}\r\n`);
     expect(await gateway().inspect(peer.address)).toEqual(expected);
   });
 

@@ -1,5 +1,12 @@
 import type { MigrationTask, NodeAddress, ProxyMeta, Epoch } from '@undermoon/cluster-meta';
-import { encodeSetCluster, encodeSetRepl, setClusterOf, setReplOf } from '@undermoon/cluster-meta';
+import {
+  encodeSetCluster,
+  encodeSetRepl,
+  parseInfoRepl,
+  setClusterOf,
+  setReplOf,
+} from '@undermoon/cluster-meta';
+import { textOf, type RespValue } from '@undermoon/resp';
 import type { Clock } from '@undermoon/runtime';
 import type { LeaseGrant, PushParts } from '../core/effect.ts';
 import type { PushReply } from '../core/event.ts';
@@ -11,9 +18,8 @@ import {
   tokenOf,
 } from '../core/proxy-replies.ts';
 import type { ServerSight } from '../core/server-sight.ts';
-import { serverSightsOf } from '../core/server-sight.ts';
+import { toServerSights } from '../core/server-sight.ts';
 import { FailoverError } from '../errors.ts';
-import { isReplyError, ProxyConnection } from './proxy-connection.ts';
 import { ProxyLane } from './proxy-lane.ts';
 
 /** The answers of a proxy about itself. */
@@ -77,13 +83,10 @@ export class ProxyGateway {
     const lane = this.#lanesOf(address).probe;
     const expiresAt = clock.monotonicMs() + probeTimeoutMs;
     for (;;) {
-      const connection = lane.acquire();
       try {
-        const reply = await connection.call(probeWords(lease), expiresAt - clock.monotonicMs());
-        return tokenOf(reply);
+        const reply = await lane.callWithin(probeWords(lease), expiresAt - clock.monotonicMs());
+        return tokenOf(textOf(reply));
       } catch (error) {
-        lane.retireAfter(connection, error);
-        if (isReplyError(error)) return null;
         // An attempt to connect that an earlier probe began may expire before this probe does.
         const isEarlier = isFailover(error, 'PROXY_TIMEOUT') && clock.monotonicMs() < expiresAt - 1;
         if (!isEarlier || this.#isDestroyed) throw error;
@@ -93,27 +96,25 @@ export class ProxyGateway {
 
   /** Asks for the epoch of the metadata, for the finished migrations and about the Redis servers. */
   async inspect(address: NodeAddress): Promise<Inspection> {
-    const replies = await Promise.allSettled([
+    const requests = [
       this.#umctl(address, ['GETEPOCH']),
       this.#umctl(address, ['INFOMGR']),
       this.#umctl(address, ['INFOREPL']),
-    ]);
-    for (const reply of replies) {
-      if (reply.status === 'rejected' && !isReplyError(reply.reason)) throw reply.reason;
-    }
-    const [epochReply, tasksReply, serversReply] = replies;
-    const epoch = epochReply.status === 'fulfilled' ? epochReplyOf(epochReply.value) : null;
-    const tasks = tasksReply.status === 'fulfilled' ? finishedTasksOf(tasksReply.value) : null;
+    ] as const;
+    // Leave nothing in flight when one of them fails.
+    await Promise.allSettled(requests);
+    const [epochReply, tasksReply, serversReply] = await Promise.all(requests);
+    const epoch = epochReplyOf(textOf(epochReply));
+    const taskTexts = tasksReply.type === 'array' ? tasksReply.items.map(textOf) : null;
+    const tasks = tasksReply.type === 'error' ? null : finishedTasksOf(taskTexts);
     // A proxy that does not tell about its servers is not watched for them. That is no failure.
-    const servers = serversReply.status === 'fulfilled' ? serverSightsOf(serversReply.value) : null;
-    const isRefused = epoch === null || tasks === null;
-    const wrong = [tasks, servers].find((parsed) => parsed?.ok === false);
-    const badCode = wrong?.ok === false ? wrong.code : null;
+    const servers = serversReply.type === 'error' ? null : parseInfoRepl(serversReply);
+    const refusedCode = epoch === null || tasks === null ? 'PROXY_REFUSED' : null;
     return {
       epoch,
       tasks: tasks?.ok === true ? tasks.value : [],
-      servers: servers?.ok === true ? servers.value : null,
-      code: badCode ?? (isRefused ? 'PROXY_REFUSED' : null),
+      servers: servers?.ok === true ? toServerSights(servers.value) : null,
+      code: tasks?.ok === false || servers?.ok === false ? 'PROXY_BAD_REPLY' : refusedCode,
     };
   }
 
@@ -166,27 +167,16 @@ export class ProxyGateway {
   }
 
   async #send(lane: ProxyLane, address: NodeAddress, words: readonly string[]): Promise<PushReply> {
-    try {
-      return pushReplyOf(await this.#umctl(address, words));
-    } catch (error) {
-      if (!isReplyError(error)) throw error;
-      const refusal = pushRefusalOf(error.message);
-      if (refusal.ok) return refusal.value;
-      if (refusal.code === 'PROXY_NOT_MY_META') lane.renew();
-      throw new FailoverError(refusal.code, `${address}: ${refusal.message}`, error);
-    }
+    const reply = await this.#umctl(address, words);
+    if (reply.type !== 'error') return pushReplyOf(textOf(reply));
+    const refusal = pushRefusalOf(reply.value);
+    if (refusal.ok) return refusal.value;
+    if (refusal.code === 'PROXY_NOT_MY_META') lane.renew();
+    throw new FailoverError(refusal.code, `${address}: ${refusal.message}`);
   }
 
-  async #umctl(address: NodeAddress, words: readonly string[]): Promise<unknown> {
-    const lane = this.#lanesOf(address).work;
-    const connection = lane.acquire();
-    try {
-      await connection.opened;
-      return await connection.call(['UMCTL', ...words], this.#options.timeoutMs);
-    } catch (error) {
-      lane.retireAfter(connection, error);
-      throw error;
-    }
+  async #umctl(address: NodeAddress, words: readonly string[]): Promise<RespValue> {
+    return this.#lanesOf(address).work.call(['UMCTL', ...words]);
   }
 
   #lanesOf(address: NodeAddress): { readonly probe: ProxyLane; readonly work: ProxyLane } {
@@ -194,18 +184,16 @@ export class ProxyGateway {
     const known = this.#lanes.get(address);
     if (known !== undefined) return known;
     const { clock, timeoutMs, probeTimeoutMs, controlPassword = null } = this.#options;
-    const laneOf = (limitMs: number): ProxyLane =>
-      new ProxyLane(
-        (onEnd) =>
-          new ProxyConnection({ address, clock, controlPassword, timeoutMs: limitMs, onEnd }),
-      );
-    const lanes = { probe: laneOf(probeTimeoutMs), work: laneOf(timeoutMs) };
+    const lanes = {
+      probe: new ProxyLane({ address, clock, controlPassword, timeoutMs: probeTimeoutMs }),
+      work: new ProxyLane({ address, clock, controlPassword, timeoutMs }),
+    };
     this.#lanes.set(address, lanes);
     return lanes;
   }
 }
 
-function probeWords(lease: LeaseGrant): readonly [string, ...string[]] {
+function probeWords(lease: LeaseGrant): readonly string[] {
   const { token, leaseMs, epoch, isAlone, downSlots } = lease;
   const numbers = [token, leaseMs, epoch].map(String);
   const down = downSlots > 0 ? ['DOWN', String(downSlots)] : [];

@@ -1,51 +1,128 @@
+import type { NodeAddress } from '@undermoon/cluster-meta';
+import type { RespValue } from '@undermoon/resp';
+import { RedisControlClient, type ControlFailure, type ControlResult } from '@undermoon/resp/node';
+import type { Clock } from '@undermoon/runtime';
 import { FailoverError } from '../errors.ts';
-import { isReplyError } from './proxy-connection.ts';
-import type { ProxyConnection } from './proxy-connection.ts';
+import { withDeadline } from './deadline.ts';
 
-/** The connection in use for one purpose, and those before it that still wait for replies. */
+export interface ProxyLaneOptions {
+  readonly address: NodeAddress;
+  readonly clock: Clock;
+  readonly controlPassword: string | null;
+  readonly timeoutMs: number;
+}
+
+const REPLY_BYTES_MAX = 16 * 1024 * 1024;
+const ERROR_CODES: Partial<Record<ControlFailure, FailoverError['code']>> = {
+  CONNECT_REFUSED: 'PROXY_UNREACHABLE',
+  CONNECT_FAILED: 'PROXY_UNREACHABLE',
+  AUTH_REFUSED: 'PROXY_UNREACHABLE',
+  CONNECT_TIMEOUT: 'PROXY_TIMEOUT',
+  // An earlier command timed out waiting for the same connection.
+  CONNECT_ABORTED: 'PROXY_TIMEOUT',
+};
+
+/**
+ * Sends commands to one proxy. Each command has its own deadline: after a timeout, new commands use a new connection,
+ * while the old one stays open for the commands still in flight on it. Error replies are returned as values; a
+ * missing reply rejects with a `FailoverError`.
+ */
 export class ProxyLane {
-  readonly #create: (onEnd: () => void) => ProxyConnection;
-  #current: ProxyConnection | null = null;
-  readonly #all = new Set<ProxyConnection>();
+  readonly #options: ProxyLaneOptions;
+  #current: RedisControlClient | null = null;
+  /** The number of commands in flight on each connection. */
+  readonly #inFlight = new Map<RedisControlClient, number>();
   #isDestroyed = false;
 
-  constructor(create: (onEnd: () => void) => ProxyConnection) {
-    this.#create = create;
+  constructor(options: ProxyLaneOptions) {
+    this.#options = options;
   }
 
   get size(): number {
-    return this.#all.size;
+    return this.#inFlight.size;
   }
 
-  /** The connection in use, or a new one. */
-  acquire(): ProxyConnection {
-    if (this.#isDestroyed) throw new FailoverError('CLOSED', 'this proxy is no longer watched');
-    if (this.#current !== null) return this.#current;
-    const connection = this.#create(() => {
-      this.#all.delete(connection);
-      if (this.#current === connection) this.#current = null;
-    });
-    this.#current = connection;
-    this.#all.add(connection);
-    return connection;
+  /** Allows `timeoutMs` for connecting, and again for the reply. */
+  async call(args: readonly string[]): Promise<RespValue> {
+    const { timeoutMs } = this.#options;
+    const client = this.#acquire();
+    await this.#await(client, client.connect(), timeoutMs);
+    return this.#await(client, client.request(args), timeoutMs);
   }
 
-  /** A connection that failed or timed out gets no new commands. An error reply is no failure. */
-  retireAfter(connection: ProxyConnection, error: unknown): void {
-    if (isReplyError(error)) return;
-    if (this.#current === connection) this.#current = null;
-    connection.closeWhenIdle();
+  /** Allows `limitMs` for connecting and the reply together. */
+  async callWithin(args: readonly string[], limitMs: number): Promise<RespValue> {
+    const client = this.#acquire();
+    return this.#await(client, client.callRaw(args), limitMs);
   }
 
-  /** The next command opens a new connection. */
+  /** Makes the next command open a new connection. */
   renew(): void {
-    this.#current?.closeWhenIdle();
+    const client = this.#current;
     this.#current = null;
+    if (client !== null) this.#closeIfRetired(client);
   }
 
   destroy(): void {
     this.#isDestroyed = true;
-    this.#current = null;
-    for (const connection of this.#all) connection.destroy();
+    for (const client of this.#inFlight.keys()) this.#close(client);
+  }
+
+  #acquire(): RedisControlClient {
+    if (this.#isDestroyed) throw new FailoverError('CLOSED', 'this proxy is no longer watched');
+    if (this.#current !== null) return this.#current;
+    const { address, controlPassword: password, timeoutMs } = this.#options;
+    const client: RedisControlClient = new RedisControlClient({
+      address,
+      credentials: password === null ? null : { username: 'undermoon', password },
+      connectTimeoutMs: timeoutMs,
+      // The deadlines of this class bound both.
+      commandTimeoutMs: Infinity,
+      pendingMax: Infinity,
+      replyBytesMax: REPLY_BYTES_MAX,
+      onDown: () => this.#close(client),
+    });
+    this.#inFlight.set(client, 0);
+    this.#current = client;
+    return client;
+  }
+
+  async #await<T>(
+    client: RedisControlClient,
+    work: Promise<ControlResult<T>>,
+    limitMs: number,
+  ): Promise<T> {
+    const { address, clock } = this.#options;
+    const expire = (): Error =>
+      new FailoverError('PROXY_TIMEOUT', `${address}: no reply within ${limitMs} ms`);
+    this.#count(client, 1);
+    try {
+      const result = await withDeadline(clock, limitMs, work, expire);
+      if (result.ok) return result.value;
+      const code = ERROR_CODES[result.code] ?? 'PROXY_CONNECTION_LOST';
+      throw new FailoverError(code, `${address}: ${result.message}`);
+    } catch (error) {
+      if (this.#current === client) this.#current = null;
+      throw error;
+    } finally {
+      this.#count(client, -1);
+      this.#closeIfRetired(client);
+    }
+  }
+
+  #count(client: RedisControlClient, change: number): void {
+    const count = this.#inFlight.get(client);
+    if (count !== undefined) this.#inFlight.set(client, count + change);
+  }
+
+  #closeIfRetired(client: RedisControlClient): void {
+    if (client === this.#current) return;
+    if (this.#inFlight.get(client) === 0 || !client.isConnected) this.#close(client);
+  }
+
+  #close(client: RedisControlClient): void {
+    if (this.#current === client) this.#current = null;
+    this.#inFlight.delete(client);
+    client.destroy();
   }
 }

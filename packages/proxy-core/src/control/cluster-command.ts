@@ -82,7 +82,7 @@ export function downSlotsOf({ table, lease, replication }: ControlState): number
   const down = new Set(
     replication
       .statuses()
-      .filter(({ missedMs, isLost }) => isFenced || isLost || missedMs > OUTAGE_MS)
+      .filter(({ downForMs, hasDataLoss }) => isFenced || hasDataLoss || downForMs > OUTAGE_MS)
       .map(({ wanted }) => table.localNodes.indexOf(wanted.nodeAddress)),
   );
   const own = table.slots.reduce(

@@ -1,9 +1,9 @@
 import type { ClusterName, NodeAddress } from '@undermoon/cluster-meta';
 import { textOf } from '@undermoon/resp';
+import type { ControlCredentials } from '@undermoon/resp/node';
 import type { CancelTimer, Clock } from '@undermoon/runtime';
 import { peerAddressesOf, type RoutingTable } from '../routing/routing-table.ts';
 import { ProxyCalls } from '../node/replication/proxy-calls.ts';
-import type { ControlCredentials } from '../node/replication/redis-control-client.ts';
 
 const CHECK_INTERVAL_MS = 1000;
 /** After so many rounds without a member the cluster counts as gone. One that was restarted has its metadata long before. */

@@ -290,10 +290,10 @@ describe('UMCTL SETREPL', () => {
       'link:none\n',
       'offset:-1\n',
       'state:unknown\n',
-      'missed_ms:0\n',
-      'copied_ms:-1\n',
+      'down_for_ms:0\n',
+      'last_in_sync_ago_ms:-1\n',
     ];
-    const keys = ['keys:-1\n', 'keys_ms:-1\n'];
+    const keys = ['keys:-1\n', 'sampled_ago_ms:-1\n'];
     const master = bulks(
       'cluster:mydb\n',
       'role:master\n',
@@ -308,7 +308,7 @@ describe('UMCTL SETREPL', () => {
       'node_address:127.0.0.1:7002\n',
       'master:127.0.0.1:7003@127.0.0.1:5300\n',
       ...observed,
-      'heard_ms:-1\n',
+      'last_contact_ago_ms:-1\n',
       ...keys,
     );
     expect(ask('UMCTL INFOREPL')).toBe(`*2\r\n*12\r\n${master}*13\r\n${replica}`);

@@ -2,12 +2,11 @@ import os from 'node:os';
 import process from 'node:process';
 import { portOf } from '@undermoon/cluster-meta';
 import { SLOT_COUNT } from '@undermoon/slots';
-import { renderInfo, type LocalNodeFacts, type ProcessFacts } from '../stats/info.ts';
-import { offsetOf, proxyRoleOf } from '../stats/proxy-role.ts';
+import { renderInfo, type ProcessFacts } from '../stats/info.ts';
+import { proxyRoleOf } from '../stats/proxy-role.ts';
 import { downSlotsOf } from './cluster-command.ts';
 import type { ControlCall, ControlState } from './control-state.ts';
 import { wordAt } from './command-words.ts';
-import type { ReplicationStatus } from '../node/replication/replication-runner.ts';
 
 export function executeInfo(state: ControlState, { args, writer, session }: ControlCall): void {
   const { options, table } = state;
@@ -29,7 +28,7 @@ export function executeInfo(state: ControlState, { args, writer, session }: Cont
       lease: state.lease.facts(),
       stats: options.stats(),
       process: processFacts(),
-      localNodes: statuses.map(localNodeFacts),
+      localNodes: statuses,
     },
     sections,
   );
@@ -49,17 +48,5 @@ function processFacts(): ProcessFacts {
     executable: process.argv[1] ?? process.execPath,
     cpuSystemSeconds: cpu.system / 1e6,
     cpuUserSeconds: cpu.user / 1e6,
-  };
-}
-
-/** Describes one server in the words that INFO and UMCTL INFOREPL share. */
-export function localNodeFacts({ wanted, observed, health }: ReplicationStatus): LocalNodeFacts {
-  return {
-    address: wanted.nodeAddress,
-    role: wanted.role,
-    observedRole: observed.kind,
-    link: observed.kind === 'replica' ? observed.link : 'none',
-    offset: offsetOf(observed),
-    health,
   };
 }

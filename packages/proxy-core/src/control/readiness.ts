@@ -1,5 +1,4 @@
 import type { ControlState } from './control-state.ts';
-import { localNodeFacts } from './proxy-info.ts';
 
 /**
  * Whether all local servers are replicas, or some local slots stay here. It tells an operator when the next proxy may
@@ -14,7 +13,7 @@ export function isReady(state: ControlState): boolean {
 
 /** Whether that is so, and each of the servers beside this proxy is a master, or gets everything from one. */
 export function isWhole(state: ControlState): boolean {
-  const facts = state.replication.statuses().map(localNodeFacts);
+  const facts = state.replication.statuses();
   const isCurrent = facts.every(
     ({ observedRole, link }) => observedRole === 'master' || link === 'connected',
   );

@@ -6,14 +6,13 @@ import {
   parseEpoch,
   parseMigrationTask,
   parseNodeAddress,
+  writeInfoRepl,
 } from '@undermoon/cluster-meta';
-import { historyWord } from '../node/replication/history.ts';
 import { RespWriter } from '@undermoon/resp';
 import { errorReply } from '../protocol/replies.ts';
 import { writeNodeSlots } from '../routing/replica-slots.ts';
 import type { MasterPosition } from '../node/replication/replication-runner.ts';
 import type { ControlCall, ControlState, ReplyTaker } from './control-state.ts';
-import { localNodeFacts } from './proxy-info.ts';
 import { isReady } from './readiness.ts';
 import { setCluster, setRepl } from './metadata-commands.ts';
 import { wordAt, wordsFrom, writeError } from './command-words.ts';
@@ -63,7 +62,7 @@ export function executeUmctl(state: ControlState, call: ControlCall): void {
     case 'INFO':
       return writeInfo(state, call);
     case 'INFOREPL':
-      return writeInfoRepl(state, writer);
+      return writeReplication(state, writer);
     case 'REPLUSER':
       return tellUser(state, call);
     case 'SERVE':
@@ -163,45 +162,16 @@ async function answerYield(yielding: Promise<MasterPosition>, taker: ReplyTaker)
 function writeInfo(state: ControlState, { session, writer }: ControlCall): void {
   writer.raw(state.clusterReplies.bytesOf(state.table, 'METADATA', session.protocol));
   writer.bulk('Replication');
-  writeInfoRepl(state, writer);
+  writeReplication(state, writer);
   writer
     .bulk('Migration')
     .array(1)
     .bulk(`name: ${state.table.clusterName ?? ''}`);
 }
 
-/** Writes the lines that the original undermoon has, then what the servers say about themselves. */
-function writeInfoRepl(state: ControlState, writer: RespWriter): void {
-  const statuses = state.replication.statuses();
-  writer.array(statuses.length);
-  for (const status of statuses) {
-    const { clusterName, role, nodeAddress, peers } = status.wanted;
-    const peerWord = role === 'master' ? 'replica' : 'master';
-    const facts = localNodeFacts(status);
-    const { contents } = status;
-    const lines = [
-      `cluster:${clusterName ?? ''}`,
-      `role:${role}`,
-      `node_address:${nodeAddress}`,
-      ...peers.map((peer) => `${peerWord}:${peer.nodeAddress}@${peer.proxyAddress}`),
-      `observed_role:${facts.observedRole}`,
-      `link:${facts.link}`,
-      `offset:${facts.offset}`,
-      `state:${facts.health}`,
-      `missed_ms:${status.missedMs}`,
-      `copied_ms:${status.copiedMs}`,
-      ...(role === 'replica' ? [`heard_ms:${status.heardMs}`] : []),
-      `keys:${contents.keyCount ?? -1}`,
-      `keys_ms:${status.contentsMs}`,
-      ...(contents.history === null ? [] : [`history:${historyWord(contents.history)}`]),
-      ...(contents.isLoading ? ['loading:1'] : []),
-      ...(status.isLost ? ['lost_memory:1'] : []),
-      ...(status.isOutdone ? ['replica_ahead:1'] : []),
-      ...(status.isSilent ? ['silent:1'] : []),
-    ];
-    writer.array(lines.length);
-    for (const line of lines) writer.bulk(`${line}\n`);
-  }
+function writeReplication({ replication }: ControlState, writer: RespWriter): void {
+  const backends = replication.statuses().map((status) => ({ ...status.wanted, status }));
+  writeInfoRepl(writer, backends);
 }
 
 /** Tells with which name and password the replica of a master logs in there; null: as without the proxy. */

@@ -1,5 +1,6 @@
 import { once } from 'node:events';
 import net from 'node:net';
+import { openConnection } from '@undermoon/resp/node';
 import { getSystemErrorName } from 'node:util';
 import {
   type RawContext,
@@ -85,23 +86,7 @@ class RawTransports implements TransportFactory {
   }
 
   connect(target: ConnectTarget, handler: ConnectHandler): Transport {
-    const socket = net.connect({ ...target.address, noDelay: true });
-    // The socket itself must never read, because the handle is used directly.
-    socket.pause();
-    const transport = new RawTransport(this.#context, handler, socket);
-    let failure: Error | null = null;
-    const timer = setTimeout(() => {
-      socket.destroy(new Error(`no connection within ${target.timeoutMs} ms`));
-    }, target.timeoutMs);
-    socket.once('error', (error) => {
-      failure = error;
-    });
-    socket.once('close', () => {
-      clearTimeout(timer);
-      transport.onRefused(failure);
-    });
-    socket.once('connect', () => {
-      clearTimeout(timer);
+    const onConnect = (): void => {
       const handle = takeStreamHandle(socket);
       if (handle === null) {
         socket.destroy(new Error('the connection has no handle'));
@@ -109,7 +94,16 @@ class RawTransports implements TransportFactory {
       }
       transport.start(handle);
       handler.onConnect(transport);
+    };
+    const socket = openConnection(target.address, { timeoutMs: target.timeoutMs, onConnect });
+    // The socket itself must never read, because the handle is used directly.
+    socket.pause();
+    const transport = new RawTransport(this.#context, handler, socket);
+    let failure: Error | null = null;
+    socket.once('error', (error) => {
+      failure = error;
     });
+    socket.once('close', () => transport.onRefused(failure));
     return transport;
   }
 

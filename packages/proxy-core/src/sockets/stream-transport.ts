@@ -1,4 +1,5 @@
 import net from 'node:net';
+import { openConnection } from '@undermoon/resp/node';
 import type { Arena } from './slab.ts';
 import {
   type AcceptedConnection,
@@ -128,12 +129,7 @@ export class SharedBufferTransports implements TransportFactory {
   }
 
   connect(target: ConnectTarget, handler: ConnectHandler): Transport {
-    const socket = net.connect({
-      ...target.address,
-      noDelay: true,
-      onread: this.#onread(handler),
-    });
-    return connecting(socket, target.timeoutMs, handler);
+    return connectSocket(target, handler, this.#onread(handler));
   }
 
   #onread(handler: TransportHandler): net.OnReadOpts {
@@ -169,9 +165,7 @@ export class DataEventTransports implements TransportFactory {
   }
 
   connect(target: ConnectTarget, handler: ConnectHandler): Transport {
-    const socket = net.connect({ ...target.address, noDelay: true });
-    socket.on('data', (bytes: Buffer) => handler.onBytes(bytes, bytes.length));
-    return connecting(socket, target.timeoutMs, handler);
+    return connectSocket(target, handler);
   }
 }
 
@@ -180,15 +174,16 @@ function acceptedSocket(connection: AcceptedConnection): net.Socket {
   throw new TypeError('a connection that another kind of sockets accepted');
 }
 
-function connecting(socket: net.Socket, timeoutMs: number, handler: ConnectHandler): Transport {
+function connectSocket(
+  { address, timeoutMs }: ConnectTarget,
+  handler: ConnectHandler,
+  onread?: net.OnReadOpts,
+): Transport {
+  const onConnect = (): void => handler.onConnect(transport);
+  const socket = openConnection(address, { timeoutMs, onread, onConnect });
+  if (onread === undefined) {
+    socket.on('data', (bytes: Buffer) => handler.onBytes(bytes, bytes.length));
+  }
   const transport = new SocketTransport(socket, handler);
-  const timer = setTimeout(() => {
-    socket.destroy(new Error(`no connection within ${timeoutMs} ms`));
-  }, timeoutMs);
-  socket.once('close', () => clearTimeout(timer));
-  socket.once('connect', () => {
-    clearTimeout(timer);
-    handler.onConnect(transport);
-  });
   return transport;
 }

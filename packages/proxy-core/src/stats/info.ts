@@ -15,7 +15,13 @@ import {
   REPLICA_ACKS_MISSED,
   REQUEST_PAUSES,
 } from './loop-counters.ts';
-import { type Epoch, hostOf, type NodeAddress, portOf } from '@undermoon/cluster-meta';
+import {
+  type Epoch,
+  hostOf,
+  portOf,
+  type BackendStatus,
+  type ReplEntry,
+} from '@undermoon/cluster-meta';
 import type { ConnectedReplica, ProxyRole } from './proxy-role.ts';
 import type { BackendStats, ProxyStats } from './proxy-stats.ts';
 
@@ -35,13 +41,8 @@ export interface ProcessFacts {
 }
 
 /** A Redis server beside the proxy, with the role that it should have and the one that it has. */
-export interface LocalNodeFacts {
-  readonly address: NodeAddress;
-  readonly role: string;
-  readonly observedRole: string;
-  readonly link: string;
-  readonly offset: number;
-  readonly health: string;
+interface LocalNodeFacts extends BackendStatus {
+  readonly wanted: ReplEntry;
 }
 
 /** The lines of a section. */
@@ -281,10 +282,10 @@ function undermoonFields(facts: InfoFacts): Fields {
 }
 
 function localNodeField(node: LocalNodeFacts, index: number): readonly [string, string] {
-  const { address, role, observedRole, link, offset, health } = node;
+  const { wanted, observedRole, link, offset, state } = node;
   return [
     `node${index}`,
-    `address=${address},role=${role},observed_role=${observedRole},link=${link},offset=${offset},state=${health}`,
+    `address=${wanted.nodeAddress},role=${wanted.role},observed_role=${observedRole},link=${link},offset=${offset ?? -1},state=${state}`,
   ];
 }
 

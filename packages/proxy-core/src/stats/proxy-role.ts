@@ -106,6 +106,6 @@ function seenBy(observed: ObservedRole): readonly SeenReplica[] {
 }
 
 /** The offset of the replication stream; -1: it is not known. */
-export function offsetOf(observed: ObservedRole): number {
+function offsetOf(observed: ObservedRole): number {
   return observed.kind === 'master' || observed.kind === 'replica' ? observed.offset : -1;
 }

@@ -46,7 +46,7 @@ async function join(master: Side, replica: Side): Promise<void> {
   await tell(master, replica, 'master', 1);
   await tell(replica, master, 'replica', 1);
   await using client = await RawClient.connect(replica.proxy);
-  const isCopied = async () => /copied_ms:\d/.test(await ask(client, 'UMCTL INFOREPL'));
+  const isCopied = async () => /last_in_sync_ago_ms:\d/.test(await ask(client, 'UMCTL INFOREPL'));
   await expect.poll(isCopied, POLL).toBe(true);
 }
 

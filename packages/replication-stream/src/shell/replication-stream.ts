@@ -1,6 +1,6 @@
 import type { Buffer } from 'node:buffer';
-import { connect, type Socket } from 'node:net';
-import { connect as connectTls } from 'node:tls';
+import type { Socket } from 'node:net';
+import { openConnection } from '@undermoon/resp/node';
 import type { ReplicationStart } from '../core/handshake.ts';
 import { ReplicaSession } from '../core/replica-session.ts';
 import { ReplicationError, type ReplicationErrorCode } from '../core/errors.ts';
@@ -54,12 +54,9 @@ class Connection implements ReplicationStream {
       this.#socket.write(bytes);
     });
     this.#socket = this.#connect();
-    this.#socket.once(options.tls === undefined ? 'connect' : 'secureConnect', () => {
-      this.#isConnected = true;
-    });
-    this.#socket.on('error', (cause) => {
-      const code = this.#isConnected ? 'CONNECTION_LOST' : 'CONNECTION_FAILED';
-      this.#end(code, cause.message, cause);
+    this.#socket.on('error', (cause: NodeJS.ErrnoException) => {
+      const connectCode = cause.code === 'ETIMEDOUT' ? 'TIMED_OUT' : 'CONNECTION_FAILED';
+      this.#end(this.#isConnected ? 'CONNECTION_LOST' : connectCode, cause.message, cause);
     });
     this.ended = new Promise((resolve) => {
       this.#socket.once('close', () => {
@@ -116,10 +113,13 @@ class Connection implements ReplicationStream {
   }
 
   #connect(): Socket {
-    const { target, tls } = this.#options;
+    const { target, tls, connectTimeoutMs: timeoutMs } = this.#options;
+    const onConnect = (): void => {
+      this.#isConnected = true;
+    };
     const { input } = this.#session;
     if (tls !== undefined) {
-      const socket = connectTls({ ...target, ...tls });
+      const socket = openConnection(target, { tls, timeoutMs, onConnect });
       return socket.on('data', (chunk: Buffer) => {
         for (let at = 0; at < chunk.length;) at += input.append(chunk, at);
         this.#read();
@@ -132,7 +132,7 @@ class Connection implements ReplicationStream {
       this.#read();
       return true;
     };
-    return connect({ ...target, noDelay: true, onread: { buffer, callback } });
+    return openConnection(target, { timeoutMs, onConnect, onread: { buffer, callback } });
   }
 
   #read(): void {
@@ -151,12 +151,9 @@ class Connection implements ReplicationStream {
   }
 
   #beat(): void {
-    const { connectTimeoutMs, startTimeoutMs, silenceTimeoutMs } = this.#options;
+    const { startTimeoutMs, silenceTimeoutMs } = this.#options;
     const now = performance.now();
-    if (!this.#isConnected) {
-      if (now - this.#openedAt > connectTimeoutMs) this.#end('TIMED_OUT', 'no connection in time');
-      return;
-    }
+    if (!this.#isConnected) return;
     if (!this.#session.isStarted && now - this.#openedAt > startTimeoutMs) {
       this.#end('TIMED_OUT', 'the server did not begin in time');
     } else if (!this.#session.isPaused && now - this.#waitingSince > silenceTimeoutMs) {

@@ -9,7 +9,11 @@ import type {
 import { emptyStore, type StoreState } from '@undermoon/broker-core/core/state/model';
 import { clusterView, proxyView } from '@undermoon/broker-core/core/state/query';
 import { promotedInCluster } from '@undermoon/broker-core/core/placement/promotion';
-import type { ProxySight, ServerSight } from '@undermoon/broker-core/core/state/proxy-sight';
+import {
+  toServerSight,
+  type ProxySight,
+  type ServerSight,
+} from '@undermoon/broker-core/core/state/proxy-sight';
 import { changesBetween, type StoreChanges } from '@undermoon/broker-core/core/state/changes';
 import { hasExpiredReports, reportedProxies } from '@undermoon/broker-core/core/state/dead-proxies';
 import {
@@ -301,11 +305,5 @@ export class BrokerModel {
 }
 
 function sightOf(proxy: ProxyModel): readonly ServerSight[] {
-  return proxy.statuses().map(({ role, peer, ...status }) => ({
-    ...status,
-    master: role === 'replica' ? (peer?.nodeAddress ?? null) : null,
-    isTold: true,
-    heardMs: null,
-    hasLostMemory: status.isLost,
-  }));
+  return proxy.statuses().map(toServerSight);
 }

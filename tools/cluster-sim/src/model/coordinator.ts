@@ -4,7 +4,7 @@ import { step } from '@undermoon/failover/core/coordinator';
 import type { CoordinatorEffect } from '@undermoon/failover/core/effect';
 import type { CoordinatorInput, PushReply } from '@undermoon/failover/core/event';
 import { failureOf } from '@undermoon/failover/core/failed-effect';
-import type { ServerSight } from '@undermoon/failover/core/server-sight';
+import { toServerSights } from '@undermoon/failover/core/server-sight';
 import type { CoordinatorSettings } from '@undermoon/failover/core/settings';
 import { newCoordinatorState, type CoordinatorState } from '@undermoon/failover/core/state';
 import { EPOCH_ZERO, type NodeAddress } from '@undermoon/cluster-meta';
@@ -121,7 +121,7 @@ export class CoordinatorModel {
             address,
             epoch: proxy.clusterEpoch,
             tasks: [],
-            servers: sightsOf(proxy),
+            servers: toServerSights(proxy.statuses()),
             code: null,
           }),
           (code) => ({ kind: 'inspection-failed', id, address, code }),
@@ -199,17 +199,6 @@ export class CoordinatorModel {
       },
     });
   }
-}
-
-function sightsOf(proxy: ProxyModel): ServerSight[] {
-  return proxy.statuses().map(({ node, role, peer, missedMs, copiedMs, isLost }) => ({
-    node,
-    master: role === 'replica' ? (peer?.nodeAddress ?? null) : null,
-    missedMs,
-    copiedMs,
-    isSilent: false,
-    hasLostMemory: isLost,
-  }));
 }
 
 function replyOf(isTaken: boolean): PushReply {

@@ -1,18 +1,26 @@
 // A server proxy without its data path: the checks of metadata, the roles of its Redis servers, its permission to serve, and
 // where it sends a key.
 
-import type { Epoch, NodeAddress, ProxyMeta, TaggedSlots } from '@undermoon/cluster-meta';
-import { EPOCH_ZERO, setReplOf } from '@undermoon/cluster-meta';
+import type {
+  BackendInfo,
+  Epoch,
+  NodeAddress,
+  ProxyMeta,
+  TaggedSlots,
+} from '@undermoon/cluster-meta';
+import { EPOCH_ZERO, setReplOf, writeInfoRepl } from '@undermoon/cluster-meta';
 import type { HeldRoles } from '@undermoon/broker-core/core/state/held-roles';
 import { partnersOf } from '@undermoon/proxy-core/internal/node/replication/witness';
 import { checkMetadata } from '@undermoon/proxy-core/internal/routing/metadata-epoch';
-import type { RespValue } from '@undermoon/resp';
+import { RespWriter, ValueDecoder, type RespValue } from '@undermoon/resp';
 import { Process, type Machine, type Network } from '../engine/index.ts';
-import { infoReplOf, type ServerStatus } from './info-repl.ts';
 import { ProxyLease } from './proxy-lease.ts';
 import type { RedisServer } from './redis-server.ts';
 import { ServerWatch, type PartnerProxy } from './server-watch.ts';
 import { TakeoverModel } from './takeover-model.ts';
+
+const WRITER = new RespWriter();
+const DECODER = new ValueDecoder();
 
 /** Where a key is. */
 type KeyPlace = RedisServer | NodeAddress | null;
@@ -135,7 +143,7 @@ export class ProxyModel {
   }
 
   /** What INFOREPL tells. */
-  statuses(): readonly ServerStatus[] {
+  statuses(): readonly BackendInfo[] {
     return this.#watches.map((watch) => watch.status());
   }
 
@@ -160,7 +168,8 @@ export class ProxyModel {
   }
 
   infoRepl(): RespValue {
-    return infoReplOf(this.statuses());
+    DECODER.push(writeInfoRepl(WRITER, this.statuses()).take());
+    return DECODER.next() ?? { type: 'null' };
   }
 
   /** UMCTL REPLUSER: what the replica of this master logs in with. */

@@ -1,8 +1,7 @@
 // A Redis server as far as replication goes: partial and full copies, links that break, what is on its disk, and what it does
 // when it starts again.
 
-import { hostOf, portOf, type NodeAddress } from '@undermoon/cluster-meta';
-import type { History } from '@undermoon/proxy-core/internal/node/replication/history';
+import { hostOf, portOf, type NodeAddress, type ReplicationHistory } from '@undermoon/cluster-meta';
 import { Process, type Machine, type Network, type SeededRandom } from '../engine/index.ts';
 import { Dataset, PING, type Place, type Snapshot } from './dataset.ts';
 import { ReplicaFeeds, type Feed, type Replica } from './replica-feeds.ts';
@@ -85,7 +84,7 @@ export class RedisServer implements Replica {
   }
 
   /** As INFO replication has it. */
-  get history(): History {
+  get history(): ReplicationHistory {
     const { older } = this.#data;
     return { ...placeOf(this.position), older: older === null ? null : placeOf(older) };
   }
@@ -324,7 +323,7 @@ export class RedisServer implements Replica {
   }
 }
 
-function placeOf({ historyId, offset }: Place): Omit<History, 'older'> {
+function placeOf({ historyId, offset }: Place): Omit<ReplicationHistory, 'older'> {
   return { id: historyId.toString(16).padStart(40, '0'), offset };
 }
 

@@ -1,7 +1,7 @@
 // Keeps one Redis server in its wanted role, as the proxy's own runner does: one look after another, each on the newest
 // metadata.
 
-import type { NodeAddress, ReplEntry, ReplPeer } from '@undermoon/cluster-meta';
+import type { BackendInfo, NodeAddress, ReplEntry, ReplPeer } from '@undermoon/cluster-meta';
 import {
   copyReportOf,
   isMasterBy,
@@ -22,7 +22,6 @@ import {
 } from '@undermoon/proxy-core/internal/node/replication/server-record';
 import type { RespValue } from '@undermoon/resp';
 import type { Process } from '../engine/index.ts';
-import type { ServerStatus } from './info-repl.ts';
 import { MemoryGuard } from './memory-guard.ts';
 import type { ProxyLease } from './proxy-lease.ts';
 import type { RedisServer } from './redis-server.ts';
@@ -121,23 +120,27 @@ export class ServerWatch {
     if (!this.#isBusy) this.#schedule();
   }
 
-  status(): ServerStatus {
+  status(): BackendInfo {
     const { missedAt, copiedAt } = this.#record;
     const now = this.#proxy.process.monotonicMs();
-    const { nodeAddress: node, role, peers } = this.wanted;
-    return {
-      node,
-      role,
-      peer: peers[0] ?? null,
-      missedMs: missedAt === null ? 0 : Math.max(1, now - missedAt),
-      copiedMs: copiedAt === null ? null : now - copiedAt,
-      observedRole: this.#observed.kind,
-      isFollowing: role === 'replica' && healthOf(this.wanted, this.#observed) === 'ok',
+    const observed = this.#observed;
+    const status = {
+      observedRole: observed.kind,
+      link: observed.kind === 'replica' ? observed.link : 'none',
+      offset: null,
+      state: healthOf(this.wanted, observed),
+      downForMs: missedAt === null ? 0 : Math.max(1, Math.round(now - missedAt)),
+      lastInSyncAgoMs: copiedAt === null ? null : Math.round(now - copiedAt),
+      lastContactAgoMs: null,
       keyCount: this.server.keyCount,
+      sampledAgoMs: 0,
       history: this.server.history,
-      isLost: this.#isLost,
-      isOutdone: this.#isLost && this.#guard.isOutdone,
+      isLoading: false,
+      hasDataLoss: this.#isLost,
+      isBehindReplica: this.#isLost && this.#guard.isOutdone,
+      isUnresponsive: false,
     };
+    return { ...this.wanted, status };
   }
 
   /** Looks now, or once more after the look that is under way. */

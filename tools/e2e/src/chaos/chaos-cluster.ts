@@ -1,10 +1,9 @@
 import { mkdirSync, readdirSync, rmSync } from 'node:fs';
 import path from 'node:path';
-import { textOf, type RespValue } from '@undermoon/resp';
 import { askBroker, clusterDocument } from '../broker-http.ts';
-import { untilHealthy } from '../cluster-state.ts';
+import { fetchSyncAges, untilHealthy } from '../cluster-state.ts';
 import { lastLines } from '../last-lines.ts';
-import { ask, askText } from '../node-facts.ts';
+import { askText } from '../node-facts.ts';
 import { programFile } from '../programs.ts';
 import { until } from '../until.ts';
 import { DataHost } from './data-host.ts';
@@ -173,13 +172,10 @@ export class ChaosCluster {
 
   /** Whether the hosts of each chunk could take over from each other. */
   async #knowsCopies(): Promise<boolean> {
-    const replies = await Promise.all(
-      (await this.members()).map(({ proxyAddress }) => ask(proxyAddress, 'UMCTL', 'INFOREPL')),
+    const ages = await fetchSyncAges(
+      (await this.members()).map(({ proxyAddress }) => proxyAddress),
     );
-    const lines = replies.flatMap((reply) =>
-      itemsOf(reply).flatMap((server) => itemsOf(server).map((line) => textOf(line)?.trimEnd())),
-    );
-    return lines.length > 0 && !lines.includes('copied_ms:-1');
+    return ages.length > 0 && !ages.includes(null);
   }
 
   /** Proxies that the broker holds for failed. */
@@ -236,8 +232,4 @@ export class ChaosCluster {
     if (found === undefined) throw new Error(`no host of the proxy ${proxyAddress}`);
     return found;
   }
-}
-
-function itemsOf(reply: RespValue): readonly RespValue[] {
-  return reply.type === 'array' ? reply.items : [];
 }

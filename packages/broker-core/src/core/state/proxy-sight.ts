@@ -1,4 +1,4 @@
-import type { NodeAddress } from '@undermoon/cluster-meta';
+import type { BackendInfo, NodeAddress } from '@undermoon/cluster-meta';
 
 /** What a proxy says about one Redis server beside it. */
 export interface ServerSight {
@@ -34,4 +34,20 @@ export interface ProxySight {
   readonly proxy: NodeAddress;
   /** Null: it did not answer. */
   readonly servers: readonly ServerSight[] | null;
+}
+
+/** Extracts the fields that placement decisions use and that the command log stores. */
+export function toServerSight({ nodeAddress, role, peers, status }: BackendInfo): ServerSight {
+  return {
+    node: nodeAddress,
+    master: role === 'replica' ? (peers[0]?.nodeAddress ?? null) : null,
+    isTold: status !== null,
+    missedMs: status?.downForMs ?? 0,
+    copiedMs: status?.lastInSyncAgoMs ?? null,
+    heardMs: status?.lastContactAgoMs ?? null,
+    keyCount: status?.keyCount ?? null,
+    isFollowing: status === null || (status.state === 'ok' && status.link === 'connected'),
+    hasLostMemory: status?.hasDataLoss ?? false,
+    isOutdone: status?.isBehindReplica ?? false,
+  };
 }

@@ -1,5 +1,6 @@
 import process from 'node:process';
 import type { Epoch, NodeAddress, ReplEntry } from '@undermoon/cluster-meta';
+import type { ControlCredentials } from '@undermoon/resp/node';
 import type { CancelTimer, Clock, Logger } from '@undermoon/runtime';
 import type { Fields } from '../../stats/info.ts';
 import { elapsedMs, type ElapsedTime, passTime, startElapsed } from './elapsed-time.ts';
@@ -21,7 +22,6 @@ import {
 } from '../replication/witness.ts';
 import { EMPTY_TABLE, type RoutingTable } from '../../routing/routing-table.ts';
 import { ProxyCalls } from '../replication/proxy-calls.ts';
-import type { ControlCredentials } from '../replication/redis-control-client.ts';
 import type { TakeoverView } from '../replication/takeover-runner.ts';
 import type { ReplicationStatus } from '../replication/replication-runner.ts';
 

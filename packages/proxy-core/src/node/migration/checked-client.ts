@@ -1,10 +1,7 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import type { RespValue } from '@undermoon/resp';
+import { RedisControlClient, type RedisControlClientOptions } from '@undermoon/resp/node';
 import { accept, type Outcome, refuse } from '@undermoon/runtime';
-import {
-  RedisControlClient,
-  type RedisControlClientOptions,
-} from '../replication/redis-control-client.ts';
 
 /** `UNREACHABLE`: there was no reply. `REFUSED`: the reply was an error, and the message is its text. */
 export type CheckedFailure = 'UNREACHABLE' | 'REFUSED';
@@ -13,14 +10,12 @@ export type CheckedReply = Outcome<Exclude<RespValue, { readonly type: 'error' }
 
 /** A `RedisControlClient` for which an error reply is a failure, so that no caller can take it for an empty result. */
 export class CheckedClient {
+  readonly address: NodeAddress;
   readonly #client: RedisControlClient;
 
-  constructor(options: RedisControlClientOptions) {
+  constructor(options: RedisControlClientOptions & { readonly address: NodeAddress }) {
+    this.address = options.address;
     this.#client = new RedisControlClient(options);
-  }
-
-  get address(): NodeAddress {
-    return this.#client.address;
   }
 
   async connect(): Promise<Outcome<null, 'UNREACHABLE'>> {

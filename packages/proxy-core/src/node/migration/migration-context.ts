@@ -1,9 +1,9 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import type { SharedSource } from '@undermoon/migration';
 import type { RespValue } from '@undermoon/resp';
+import type { ControlCredentials } from '@undermoon/resp/node';
 import type { Logger } from '@undermoon/runtime';
 import type { SlotRanges } from '@undermoon/slots';
-import type { ControlCredentials } from '../replication/redis-control-client.ts';
 import type { TaskEnd } from './task-end.ts';
 import type { RecordStore, ServerAccess } from './record-store.ts';
 

@@ -1,6 +1,7 @@
 import { encodeMigrationTask } from '@undermoon/cluster-meta';
 import { type CopyFault, type CopySpeed, type SlotCopy, startSlotCopy } from '@undermoon/migration';
 import type { RespValue } from '@undermoon/resp';
+import { RedisControlClient } from '@undermoon/resp/node';
 import { type CancelTimer, type Outcome, refuse } from '@undermoon/runtime';
 import { SLOT_COUNT } from '@undermoon/slots';
 import type { MovedSlots } from './task-routes.ts';
@@ -16,7 +17,6 @@ import {
   type SourceTask,
   stepSource,
 } from './task-source.ts';
-import { RedisControlClient } from '../replication/redis-control-client.ts';
 import { DOUBT_MS_MAX, type MigrationContext } from './migration-context.ts';
 import type { MoveVerb } from './migration-destination.ts';
 
@@ -251,7 +251,7 @@ export class MigrationSource {
     const words = encodeMigrationTask(this.end.task).split(' ');
     const word = verb === 'take' ? this.#ticket : `${this.#prefix}-${this.#state.attempt}`;
     const command = ['UMCTL', SUBCOMMANDS[verb], MOVE_VERSION, ...words, word];
-    const said = await this.#peer.call(command);
+    const said = await this.#peer.callRaw(command);
     const reply = await this.#context.relay(this.end, verb, word, said.ok ? said.value : null);
     return reply === null ? SILENT : peerReplyOf(reply);
   }

@@ -1,10 +1,10 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { textOf } from '@undermoon/resp';
+import type { RedisCredentials } from '@undermoon/resp/node';
 import { accept, type Clock, type Outcome, refuse } from '@undermoon/runtime';
 import { type MoveRecord, parseRecord, recordText } from './task-record.ts';
 import { type ObservedRole, parseRoleReply } from '../replication/replication.ts';
 import { CheckedClient, type CheckedFailure } from './checked-client.ts';
-import type { RedisCredentials } from '../replication/redis-control-client.ts';
 import { runOf as processOf } from '../replication/server-facts.ts';
 
 /** Clients of a cluster only have database 0, so none of them sees the record, and FLUSHDB does not delete it. */

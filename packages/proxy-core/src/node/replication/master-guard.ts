@@ -1,13 +1,13 @@
 import { randomBytes } from 'node:crypto';
 import { type NodeAddress, portOf, type ReplEntry } from '@undermoon/cluster-meta';
 import { type RespValue, textOf } from '@undermoon/resp';
+import type { RedisControlClient } from '@undermoon/resp/node';
 import type { Clock, Logger } from '@undermoon/runtime';
 import { type MemoryVerdict, ownVerdict, replicaSightOf, verdictBy } from './restarted-master.ts';
 import { replicaAt } from '../../stats/proxy-role.ts';
 import type { ServerContents } from './history.ts';
 import type { ObservedRole } from './replication.ts';
 import type { PartnerLink, ReplicationUser } from './partner-link.ts';
-import type { RedisControlClient } from './redis-control-client.ts';
 
 /** A server that ran for so long before this proxy was not started together with it. */
 const OLDER_MS_MIN = 60_000;

@@ -1,17 +1,18 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { type RespValue, textOf } from '@undermoon/resp';
-import type { CancelTimer } from '@undermoon/runtime';
-import { copyReportOf, type CopyReport } from './replication-info.ts';
 import {
-  type ControlCredentials,
   RedisControlClient,
+  type ControlCredentials,
   type RedisControlClientOptions,
-} from './redis-control-client.ts';
+} from '@undermoon/resp/node';
+import type { CancelTimer, Clock } from '@undermoon/runtime';
+import { copyReportOf, type CopyReport } from './replication-info.ts';
 
 export interface PartnerLinkOptions extends Pick<
   RedisControlClientOptions,
-  'clock' | 'connectTimeoutMs' | 'commandTimeoutMs'
+  'connectTimeoutMs' | 'commandTimeoutMs'
 > {
+  readonly clock: Clock;
   readonly checkIntervalMs: number;
   readonly controlCredentials?: ControlCredentials | null;
 }
@@ -103,7 +104,7 @@ export class PartnerLink {
   }
 
   async #request(words: readonly string[]): Promise<RespValue | null> {
-    const reply = await this.#client.call(words);
+    const reply = await this.#client.callRaw(words);
     return reply.ok ? reply.value : null;
   }
 }

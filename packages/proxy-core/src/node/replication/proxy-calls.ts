@@ -1,11 +1,11 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import type { RespValue } from '@undermoon/resp';
-import type { Clock } from '@undermoon/runtime';
 import {
-  type ControlCredentials,
   RedisControlClient,
+  type ControlCredentials,
   type RedisControlClientOptions,
-} from './redis-control-client.ts';
+} from '@undermoon/resp/node';
+import type { Clock } from '@undermoon/runtime';
 
 /** The result of a call to another proxy. `gone`: its host refuses connections, so the process is dead. */
 export type Called = RespValue | 'gone' | 'silent';
@@ -28,7 +28,7 @@ export class ProxyCalls {
     const client =
       this.#clients.get(proxy) ?? new RedisControlClient({ ...this.#options, address: proxy });
     this.#clients.set(proxy, client);
-    const reply = await client.call(words);
+    const reply = await client.callRaw(words);
     if (reply.ok) return reply.value;
     return reply.code === 'CONNECT_REFUSED' ? 'gone' : 'silent';
   }

@@ -1,9 +1,9 @@
 import { randomBytes } from 'node:crypto';
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { textOf } from '@undermoon/resp';
+import type { RedisControlClient, RedisCredentials } from '@undermoon/resp/node';
 import type { Clock, Logger } from '@undermoon/runtime';
 import type { PartnerLink, ReplicationUser } from './partner-link.ts';
-import type { RedisControlClient, RedisCredentials } from './redis-control-client.ts';
 
 const OWN_PREFIX = 'undermoon-';
 /** No master has a user of this name. */
@@ -40,16 +40,16 @@ export class ReplicaLogin {
    */
   async prepare(
     client: RedisControlClient,
-    master: NodeAddress,
+    { master, replica }: { readonly master: NodeAddress; readonly replica: NodeAddress },
     { partner, isNew }: { readonly partner: PartnerLink; readonly isNew: boolean },
   ): Promise<void> {
-    let word = await partner.userFor(master, client.address);
+    let word = await partner.userFor(master, replica);
     const attempts = isNew ? ATTEMPTS : 1;
     for (let n = 1; word.kind === 'later' && n < attempts; n++) {
       await new Promise<void>((resolve) => {
         this.#options.clock.after(ATTEMPT_PAUSE_MS, resolve);
       });
-      word = await partner.userFor(master, client.address);
+      word = await partner.userFor(master, replica);
     }
     if (word.kind === 'user') await this.#give(client, word);
     else if (word.kind === 'none') await this.#restore(client);

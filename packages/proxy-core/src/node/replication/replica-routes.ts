@@ -1,4 +1,5 @@
 import type { Epoch, NodeAddress, ReplEntry } from '@undermoon/cluster-meta';
+import { RedisControlClient, type ControlCredentials } from '@undermoon/resp/node';
 import type { CancelTimer, Clock } from '@undermoon/runtime';
 import {
   renewedAnswer,
@@ -10,7 +11,6 @@ import {
 } from '../../routing/replica-slots.ts';
 import { masterOf } from './replication.ts';
 import { EMPTY_TABLE, type ReplicaSlots, type RoutingTable } from '../../routing/routing-table.ts';
-import { type ControlCredentials, RedisControlClient } from './redis-control-client.ts';
 
 const ASK = ['UMCTL', 'NODESLOTS'] as const;
 

@@ -15,24 +15,39 @@ function reply(...servers: readonly (readonly string[])[]): RespValue {
   };
 }
 
-const OTHER = ['role:master', 'node_address:10.0.0.1:7002', 'copied_ms:5'];
+const OTHER = [
+  'role:master',
+  'node_address:10.0.0.1:7002',
+  'down_for_ms:0',
+  'last_in_sync_ago_ms:5',
+];
 
 test.each([
-  ['copied', reply(OTHER, [...PAIR, 'copied_ms:70']), { kind: 'copied', copiedMs: 70 }],
-  ['never copied', reply([...PAIR, 'copied_ms:-1']), { kind: 'unsure' }],
+  [
+    'copied',
+    reply(OTHER, [...PAIR, 'down_for_ms:0', 'last_in_sync_ago_ms:70']),
+    { kind: 'copied', copiedMs: 70 },
+  ],
+  ['never copied', reply([...PAIR, 'down_for_ms:0', 'last_in_sync_ago_ms:-1']), { kind: 'unsure' }],
   ['a proxy of undermoon 0.6.2', reply(PAIR), { kind: 'untold' }],
   ['another server', reply(OTHER), { kind: 'unsure' }],
   [
     'another replica first',
-    reply([...PAIR.slice(0, 2), 'replica:10.0.0.3:1@10.0.0.3:2', PAIR[2]!, 'copied_ms:1']),
+    reply([
+      ...PAIR.slice(0, 2),
+      'replica:10.0.0.3:1@10.0.0.3:2',
+      PAIR[2]!,
+      'down_for_ms:0',
+      'last_in_sync_ago_ms:1',
+    ]),
     { kind: 'unsure' },
   ],
   [
     'a replica by now',
-    reply(['role:replica', PAIR[1]!, 'master:x@y', 'copied_ms:1']),
+    reply(['role:replica', PAIR[1]!, 'master:x:1@y:1', 'down_for_ms:0', 'last_in_sync_ago_ms:1']),
     { kind: 'unsure' },
   ],
-  ['nonsense', reply([...PAIR, 'copied_ms:soon']), { kind: 'unsure' }],
+  ['nonsense', reply([...PAIR, 'down_for_ms:0', 'last_in_sync_ago_ms:soon']), { kind: 'unsure' }],
   ['an error', { type: 'error', value: 'ERR no' }, { kind: 'unsure' }],
 ] as [string, RespValue, object][])('%s', (_, told, word) => {
   expect(copyReportOf(told, MASTER, REPLICA)).toEqual(word);

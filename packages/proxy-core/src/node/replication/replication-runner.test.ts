@@ -84,7 +84,7 @@ function entry(words: string): ReplEntry {
 const healths = (runner: ReplicationRunner): string =>
   runner
     .statuses()
-    .map(({ health }) => health)
+    .map(({ state }) => state)
     .join(' ');
 
 describe('roles of real servers', () => {
@@ -151,7 +151,8 @@ describe('roles of real servers', () => {
   test('tells since when a master is missed, and until when its replica had all', async () => {
     const [a, b] = await Promise.all([redis(), redis()]);
     const { runner, logger } = runnerWith();
-    const copiedMs = (): readonly number[] => runner.statuses().map((status) => status.copiedMs);
+    const copiedMs = (): readonly number[] =>
+      runner.statuses().map((status) => status.lastInSyncAgoMs ?? -1);
     runner.apply([master(a, b), replica(b, a)]);
     runner.start();
     await logger.until(() => healths(runner) === 'ok ok');
@@ -160,17 +161,17 @@ describe('roles of real servers', () => {
     // WAIT makes the replica acknowledge at once. Looks at servers that are in order log nothing.
     do expect(await toA.ask(['WAIT', '1', '5000'])).toBe(':1\r\n');
     while ((copiedMs()[0] ?? -1) < 0);
-    expect(runner.statuses().map(({ missedMs }) => missedMs)).toEqual([0, 0]);
+    expect(runner.statuses().map(({ downForMs }) => downForMs)).toEqual([0, 0]);
     const killedAt = performance.now();
     await a.kill('SIGKILL');
     await logger.until(() => healths(runner) === 'unreachable link-down');
     const [gone] = runner.statuses();
-    expect(gone?.missedMs).toBeGreaterThan(0);
-    expect(gone?.missedMs).toBeLessThanOrEqual(performance.now() - killedAt + 1);
-    expect(gone?.copiedMs).toBeGreaterThanOrEqual((gone?.missedMs ?? 0) - 1);
+    expect(gone?.downForMs).toBeGreaterThan(0);
+    expect(gone?.downForMs).toBeLessThanOrEqual(performance.now() - killedAt + 1);
+    expect(gone?.lastInSyncAgoMs).toBeGreaterThanOrEqual((gone?.downForMs ?? 0) - 1);
     await a.restart();
     await logger.until(() => healths(runner).startsWith('ok'));
-    expect(runner.statuses()[0]?.missedMs).toBe(0);
+    expect(runner.statuses()[0]?.downForMs).toBe(0);
   });
 
   test('follows another master', async () => {
@@ -206,7 +207,7 @@ describe('roles of real servers', () => {
     await logger.until(() => healths(runner) === 'ok');
     await b.kill('SIGSTOP');
     await logger.until(() => healths(runner) === 'unreachable');
-    expect(runner.statuses()[0]?.isSilent).toBe(true);
+    expect(runner.statuses()[0]?.isUnresponsive).toBe(true);
     runner.apply([master(b)]);
     await b.kill('SIGCONT');
     await logger.until(() => healths(runner) === 'ok');
@@ -227,7 +228,7 @@ describe('roles of real servers', () => {
     await wrong.logger.until(
       () => healths(wrong.runner) === 'unknown' && wrong.logger.lines.length > 1,
     );
-    expect(wrong.runner.statuses()[0]?.missedMs).toBe(0);
+    expect(wrong.runner.statuses()[0]?.downForMs).toBe(0);
     expect(JSON.stringify(wrong.runner.statuses())).toContain('"reason":"WRONGPASS');
     const none = runnerWith();
     none.runner.start();

@@ -1,6 +1,11 @@
-import type { NodeAddress, ReplEntry } from '@undermoon/cluster-meta';
-import { type RespValue, textOf } from '@undermoon/resp';
-import type { CancelTimer, Outcome } from '@undermoon/runtime';
+import type { BackendStatus, NodeAddress, ReplEntry } from '@undermoon/cluster-meta';
+import { textOf } from '@undermoon/resp';
+import {
+  RedisControlClient,
+  type ControlResult,
+  type RedisCredentials,
+} from '@undermoon/resp/node';
+import type { CancelTimer } from '@undermoon/runtime';
 import {
   actionWords,
   healthOf,
@@ -21,11 +26,6 @@ import {
 } from './server-record.ts';
 import { type Position, positionOf } from './takeover.ts';
 import { PartnerLink, type ReplicationUser, UNSURE_MS } from './partner-link.ts';
-import {
-  RedisControlClient,
-  type ControlFailure,
-  type RedisCredentials,
-} from './redis-control-client.ts';
 import { type ServerContents, UNKNOWN_CONTENTS } from './history.ts';
 import { contentsOf } from './server-facts.ts';
 import { ServerMemory, type ServerMemoryOptions } from './server-memory.ts';
@@ -47,28 +47,9 @@ export interface ReplicationRunnerOptions extends ServerMemoryOptions, RoleHando
 export type MasterPosition = Position | null | 'busy';
 
 /** One Redis server beside the proxy, with the role that it should have and its last answer. */
-export interface ReplicationStatus {
+export interface ReplicationStatus extends BackendStatus {
   readonly wanted: ReplEntry;
   readonly observed: ObservedRole;
-  readonly health: ReplicationHealth;
-  /** How long it has been out of reach; 0: it answers. */
-  readonly missedMs: number;
-  /** It accepts connections but does not answer, so it hangs or is very busy. */
-  readonly isSilent: boolean;
-  /** How long ago there surely was a complete copy, according to `ServerRecord.copiedAt`; -1: not known. */
-  readonly copiedMs: number;
-  /** For a replica: how long ago the proxy of its master last answered; -1: never since it follows that one. */
-  readonly heardMs: number;
-  readonly contents: ServerContents;
-  /** How old `contents` is; -1: it was never read. */
-  readonly contentsMs: number;
-  /**
-   * Whether it is a master that was restarted without the data of its replica. It counts as missed, and is not
-   * served.
-   */
-  readonly isLost: boolean;
-  /** Whether its replica surely has more data. */
-  readonly isOutdone: boolean;
 }
 
 /**
@@ -120,16 +101,19 @@ export class ReplicationRunner {
       return {
         wanted,
         observed,
-        health: worker?.health ?? healthOf(wanted, observed),
-        isSilent: observed.kind === 'unreachable' && worker?.isAccepting === true,
-        missedMs: missedAt === null ? 0 : Math.max(1, Math.round(now - missedAt)),
+        ...(worker?.contents ?? UNKNOWN_CONTENTS),
+        observedRole: observed.kind,
+        link: observed.kind === 'replica' ? observed.link : 'none',
+        offset: 'offset' in observed ? observed.offset : null,
+        state: worker?.health ?? healthOf(wanted, observed),
+        downForMs: missedAt === null ? 0 : Math.max(1, Math.round(now - missedAt)),
         // It is rounded up, because a copy must never seem to be newer than it is.
-        copiedMs: copiedAt === null ? -1 : Math.ceil(now - copiedAt),
-        heardMs: heardAt === null ? -1 : Math.round(now - heardAt),
-        contents: worker?.contents ?? UNKNOWN_CONTENTS,
-        contentsMs: lookedAt === null ? -1 : Math.round(now - lookedAt),
-        isLost: worker?.isLost ?? false,
-        isOutdone: worker?.memory.isOutdone ?? false,
+        lastInSyncAgoMs: copiedAt === null ? null : Math.ceil(now - copiedAt),
+        lastContactAgoMs: heardAt === null ? null : Math.round(now - heardAt),
+        sampledAgoMs: lookedAt === null ? null : Math.round(now - lookedAt),
+        hasDataLoss: worker?.isLost ?? false,
+        isBehindReplica: worker?.memory.isOutdone ?? false,
+        isUnresponsive: observed.kind === 'unreachable' && worker?.isAccepting === true,
       };
     });
   }
@@ -282,7 +266,7 @@ class NodeWorker {
   }
 
   get health(): ReplicationHealth {
-    return this.isLost ? 'lost-memory' : healthOf(this.#wanted, this.#observed);
+    return this.isLost ? 'data-loss' : healthOf(this.#wanted, this.#observed);
   }
 
   /** The server with the other half of the pair. */
@@ -434,9 +418,7 @@ class NodeWorker {
     this.#setObserved(observed);
   }
 
-  async #act(
-    action: Exclude<ReplicationAction, { kind: 'none' }>,
-  ): Promise<Outcome<RespValue, ControlFailure>> {
+  async #act(action: Exclude<ReplicationAction, { kind: 'none' }>): Promise<ControlResult> {
     const reply = await this.#client.request(actionWords(action, this.#command));
     const isUnknown =
       reply.ok && reply.value.type === 'error' && /^ERR unknown command/i.test(reply.value.value);

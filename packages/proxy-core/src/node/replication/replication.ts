@@ -30,7 +30,7 @@ export type ReplicationHealth =
    * The master was restarted without the data of its replica. `healthOf` never returns this, because ROLE does not
    * show it.
    */
-  | 'lost-memory';
+  | 'data-loss';
 
 export const NOT_OBSERVED: ObservedRole = { kind: 'unknown', reason: 'not asked yet' };
 
@@ -92,7 +92,7 @@ export function nextAction(wanted: ReplEntry, observed: ObservedRole): Replicati
   switch (health) {
     case 'ok':
     case 'link-down':
-    case 'lost-memory':
+    case 'data-loss':
     case 'unreachable':
     case 'no-master-named':
       return { kind: 'none' };

@@ -2,7 +2,7 @@ import { Buffer } from 'node:buffer';
 import { parseNodeAddress } from '@undermoon/cluster-meta';
 import type { RespValue } from '@undermoon/resp';
 import { expect, test } from 'vitest';
-import { historyOf, historyWord, parseHistory, type ServerContents } from './history.ts';
+import { historyOf, type ServerContents } from './history.ts';
 import { type ReplicaSight, replicaSightOf } from './restarted-master.ts';
 
 const [master, replica] = ['10.0.0.1:7001', '10.0.0.2:7002'].map((text) => {
@@ -24,25 +24,49 @@ function saysOfReplica(...lines: readonly string[]): RespValue {
 
 const [OLD, NEW, OTHER] = ['a', 'b', 'c'].map((letter) => letter.repeat(40));
 /** It was started from a snapshot of the old history, and has a new one since. */
-const SNAPSHOT = parseHistory(`${NEW}:500:${OLD}:500`);
+const SNAPSHOT = { id: NEW!, offset: 500, older: { id: OLD!, offset: 500 } };
 
 test.each([
-  ['copy', ['missed_ms:0', 'copied_ms:120', 'keys:5', 'keys_ms:900']],
-  ['no-copy', ['missed_ms:0', 'copied_ms:-1', 'keys:5', 'keys_ms:900']],
-  ['no-copy', ['missed_ms:0', 'copied_ms:120', 'keys:0', 'keys_ms:50']],
+  ['copy', ['down_for_ms:0', 'last_in_sync_ago_ms:120', 'keys:5', 'sampled_ago_ms:900']],
+  ['no-copy', ['down_for_ms:0', 'last_in_sync_ago_ms:-1', 'keys:5', 'sampled_ago_ms:900']],
+  ['no-copy', ['down_for_ms:0', 'last_in_sync_ago_ms:120', 'keys:0', 'sampled_ago_ms:50']],
   // It had none before the master ended, and may have got some since.
-  ['stale', ['missed_ms:0', 'copied_ms:120', 'keys:0', 'keys_ms:900']],
-  ['silent', ['missed_ms:12', 'copied_ms:120', 'keys:5', 'keys_ms:900']],
-  ['ahead', ['missed_ms:0', 'copied_ms:-1', 'keys:5', 'keys_ms:900', `history:${OLD}:501`]],
+  ['stale', ['down_for_ms:0', 'last_in_sync_ago_ms:120', 'keys:0', 'sampled_ago_ms:900']],
+  ['silent', ['down_for_ms:12', 'last_in_sync_ago_ms:120', 'keys:5', 'sampled_ago_ms:900']],
+  [
+    'ahead',
+    [
+      'down_for_ms:0',
+      'last_in_sync_ago_ms:-1',
+      'keys:5',
+      'sampled_ago_ms:900',
+      `history:${OLD}:501`,
+    ],
+  ],
   // It was the master until lately.
-  ['ahead', ['missed_ms:0', 'keys:5', 'keys_ms:900', `history:${OTHER}:800:${OLD}:600`]],
-  ['no-copy', ['missed_ms:0', 'copied_ms:1', 'keys:5', 'keys_ms:50', `history:${OLD}:500`]],
-  ['stale', ['missed_ms:0', 'copied_ms:1', 'keys:5', 'keys_ms:900', `history:${OLD}:500`]],
+  ['ahead', ['down_for_ms:0', 'keys:5', 'sampled_ago_ms:900', `history:${OTHER}:800:${OLD}:600`]],
+  [
+    'no-copy',
+    ['down_for_ms:0', 'last_in_sync_ago_ms:1', 'keys:5', 'sampled_ago_ms:50', `history:${OLD}:500`],
+  ],
+  [
+    'stale',
+    [
+      'down_for_ms:0',
+      'last_in_sync_ago_ms:1',
+      'keys:5',
+      'sampled_ago_ms:900',
+      `history:${OLD}:500`,
+    ],
+  ],
   // It left that history before the snapshot: each has what the other one lacks.
-  ['copy', ['missed_ms:0', 'copied_ms:1', 'keys:5', `history:${OTHER}:800:${OLD}:400`]],
-  ['stale', ['missed_ms:0', 'copied_ms:-1', 'keys:-1', 'loading:1']],
+  ['copy', ['down_for_ms:0', 'last_in_sync_ago_ms:1', 'keys:5', `history:${OTHER}:800:${OLD}:400`]],
+  ['stale', ['down_for_ms:0', 'last_in_sync_ago_ms:-1', 'keys:-1', 'loading:1']],
   // It was started from a snapshot, too, of a history that the master's does not know.
-  ['rival', ['missed_ms:0', 'copied_ms:-1', 'keys:5', `history:${OTHER}:800:${NEW}:800`]],
+  [
+    'rival',
+    ['down_for_ms:0', 'last_in_sync_ago_ms:-1', 'keys:5', `history:${OTHER}:800:${NEW}:800`],
+  ],
   ['untold', []],
 ])('the replica of a master that was seen for 100 ms: %s, by %s', (sight, lines) => {
   const contents = { keyCount: 3, isLoading: false, history: SNAPSHOT };
@@ -50,11 +74,11 @@ test.each([
 });
 
 test('a replica that was never seen complete has more than a master that has nothing', () => {
-  const lines = ['missed_ms:0', 'copied_ms:-1', 'keys:5', 'keys_ms:900'];
+  const lines = ['down_for_ms:0', 'last_in_sync_ago_ms:-1', 'keys:5', 'sampled_ago_ms:900'];
   expect(sightOf(lines, { keyCount: 0, isLoading: false, history: null })).toBe('ahead');
 });
 
-test('the history of a server is read from INFO, and told to others', () => {
+test('the history of a server is read from INFO', () => {
   const told = (lines: readonly string[]): RespValue => ({
     type: 'bulk',
     value: Buffer.from(['# Replication', ...lines, ''].join('\r\n')),
@@ -66,9 +90,6 @@ test('the history of a server is read from INFO, and told to others', () => {
     told([...own, `master_replid2:${'0'.repeat(40)}`, 'second_repl_offset:-1']),
   );
   expect(first).toEqual({ id: NEW, offset: 500, older: null });
-  for (const history of [begun, first]) {
-    expect(history && parseHistory(historyWord(history))).toEqual(history);
-  }
   expect(historyOf({ type: 'error', value: 'LOADING' })).toBe(null);
 });
 

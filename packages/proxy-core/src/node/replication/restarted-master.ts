@@ -1,7 +1,6 @@
 import type { RespValue } from '@undermoon/resp';
-import type { NodeAddress } from '@undermoon/cluster-meta';
-import { serverLinesOf } from './replication-info.ts';
-import { hasMore, parseHistory, type ServerContents } from './history.ts';
+import { findBackendInfo, type NodeAddress } from '@undermoon/cluster-meta';
+import { hasMore, type ServerContents } from './history.ts';
 
 /** The facts about a master that was restarted, or that this proxy sees for the first time. */
 export interface StartedMaster {
@@ -87,23 +86,21 @@ export function replicaSightOf(
   { master, replica, contents: { keyCount, history }, seenMs }: RestartedPair,
 ): ReplicaSight {
   if (reply?.type === 'error') return 'untold';
-  const lines = reply === null ? null : serverLinesOf(reply, replica);
-  const follows = lines?.some((line) => line.startsWith(`master:${master}@`));
-  if (lines === null || follows !== true) return 'silent';
-  const missed = lines.find((line) => line.startsWith('missed_ms:'));
-  if (missed === undefined) return 'untold';
-  if (missed !== 'missed_ms:0') return 'silent';
-  const valueOf = (name: string): string | undefined =>
-    lines.find((line) => line.startsWith(`${name}:`))?.slice(name.length + 1);
-  const known = parseHistory(valueOf('history') ?? '');
-  if (valueOf('loading') !== undefined) return 'stale';
-  const isEmpty = valueOf('keys') === '0';
+  const info = findBackendInfo(reply, replica);
+  const follows = info?.peers.some(({ nodeAddress }) => nodeAddress === master);
+  if (info?.role !== 'replica' || follows !== true) return 'silent';
+  const { status } = info;
+  if (status === null) return 'untold';
+  if (status.downForMs > 0) return 'silent';
+  if (status.isLoading) return 'stale';
+  const known = status.history;
+  const isEmpty = status.keyCount === 0;
   const isAhead = known === null || history === null ? null : hasMore(known, history);
   if (!isEmpty && (keyCount === 0 || isAhead === true)) return 'ahead';
   if (isEmpty || isAhead === false) {
-    return Number(valueOf('keys_ms') ?? Infinity) < seenMs ? 'no-copy' : 'stale';
+    return (status.sampledAgoMs ?? Infinity) < seenMs ? 'no-copy' : 'stale';
   }
-  if (lines.some((line) => /^copied_ms:\d/.test(line))) return 'copy';
+  if (status.lastInSyncAgoMs !== null) return 'copy';
   // Servers before Redis 7 do not name the history of their snapshots, so the master goes on.
   return known?.older && history?.older ? 'rival' : 'no-copy';
 }

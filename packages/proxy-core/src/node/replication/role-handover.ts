@@ -1,9 +1,9 @@
 import type { ReplEntry, ReplPeer } from '@undermoon/cluster-meta';
+import type { RedisControlClient, ControlCredentials } from '@undermoon/resp/node';
 import type { Clock, Logger } from '@undermoon/runtime';
 import { isMasterBy } from './replication-info.ts';
 import { isFollowing, masterOf, type ObservedRole } from './replication.ts';
 import type { PartnerLink } from './partner-link.ts';
-import type { RedisControlClient, ControlCredentials } from './redis-control-client.ts';
 import { TakeoverRunner, type TakeoverView } from './takeover-runner.ts';
 
 export interface RoleHandoverOptions {

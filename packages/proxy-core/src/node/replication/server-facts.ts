@@ -1,8 +1,8 @@
 import { type RespValue, textOf } from '@undermoon/resp';
+import type { RedisControlClient } from '@undermoon/resp/node';
 import type { Logger, Outcome } from '@undermoon/runtime';
 import { historyOf, type ServerContents } from './history.ts';
 import type { ServerRun } from './master-guard.ts';
-import type { RedisControlClient } from './redis-control-client.ts';
 
 /** The process of a server; null: the server does not tell. */
 export async function runOf(client: {

@@ -1,10 +1,10 @@
 import type { Epoch, NodeAddress, ReplEntry } from '@undermoon/cluster-meta';
+import type { RedisControlClient } from '@undermoon/resp/node';
 import type { ServerContents } from './history.ts';
 import { type KeyOrigin, type MasterUse, originAfter, originIn } from './key-origin.ts';
 import type { ObservedRole } from './replication.ts';
 import { MasterGuard, type MasterGuardOptions, type ServerRun } from './master-guard.ts';
 import type { PartnerLink, ReplicationUser } from './partner-link.ts';
-import type { RedisControlClient } from './redis-control-client.ts';
 import { ReplicaLogin, type ReplicaLoginOptions } from './replica-login.ts';
 import type { RoleHandoverOptions } from './role-handover.ts';
 import { emptyServer, runOf } from './server-facts.ts';
@@ -163,7 +163,8 @@ export class ServerMemory {
     // Changing the login would interrupt a connection that is being made.
     const isWithout = observed.kind === 'replica' && ['connect', 'none'].includes(observed.link);
     if (master === null || partner === null || !(isNew || isWithout)) return;
-    await this.#login.prepare(this.#client, master, { partner, isNew });
+    const pair = { master, replica: this.#wanted.nodeAddress };
+    await this.#login.prepare(this.#client, pair, { partner, isNew });
   }
 
   #knownOrigin(): KeyOrigin {

@@ -1,4 +1,5 @@
 import { type Epoch, type NodeAddress, type ReplPeer } from '@undermoon/cluster-meta';
+import type { RedisControlClient, ControlCredentials } from '@undermoon/resp/node';
 import type { Clock, Logger } from '@undermoon/runtime';
 import {
   beginTakeover,
@@ -10,7 +11,6 @@ import {
 } from './takeover.ts';
 import { isKnownToHalf, witnessOf } from './witness.ts';
 import { ProxyCalls } from './proxy-calls.ts';
-import type { RedisControlClient, ControlCredentials } from './redis-control-client.ts';
 
 /** What a takeover has to know about the cluster. */
 export interface TakeoverView {

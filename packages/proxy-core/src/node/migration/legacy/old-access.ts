@@ -1,13 +1,10 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { type RespValue, textOf } from '@undermoon/resp';
+import { type ControlCredentials, RedisControlClient } from '@undermoon/resp/node';
 import { hasSlot, keySlot, type SlotRanges } from '@undermoon/slots';
 import { unexplained } from './old-protocol.ts';
 import type { TaskEnd } from '../task-end.ts';
 import type { MoveRecord } from '../task-record.ts';
-import {
-  type ControlCredentials,
-  RedisControlClient,
-} from '../../replication/redis-control-client.ts';
 import { CheckedClient } from '../checked-client.ts';
 import type { ServerAccess } from '../record-store.ts';
 
@@ -19,7 +16,7 @@ export async function askProxy(
 ): Promise<RespValue | null> {
   const logins = access.controlCredentials;
   const client = new RedisControlClient({ ...access, address, credentials: null, logins });
-  const reply = await client.call(['UMCTL', ...words]);
+  const reply = await client.callRaw(['UMCTL', ...words]);
   client.destroy();
   return reply.ok ? reply.value : null;
 }

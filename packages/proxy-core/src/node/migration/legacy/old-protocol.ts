@@ -1,3 +1,4 @@
+import { findBackendInfo } from '@undermoon/cluster-meta';
 import { type RespValue, textOf } from '@undermoon/resp';
 import { intersectRanges, type SlotRanges, subtractRanges } from '@undermoon/slots';
 import type { TaskEnd } from '../task-end.ts';
@@ -30,9 +31,7 @@ export function parseOldInfo(reply: RespValue | null, { ranges, meta }: TaskEnd)
     return { list: words.slice(1, -4), to: words.at(-2), state: words.at(-1) };
   });
   const own = ranges.map((range) => range.join('-')).join(' ');
-  const server = itemsOf(section('Replication'))
-    .map(linesOf)
-    .find((facts) => facts.includes(`node_address:${meta.dstNodeAddress}\n`));
+  const server = findBackendInfo(section('Replication') ?? null, meta.dstNodeAddress);
   const isShared = (range: string): boolean => {
     const [first = 0, last = 0] = range.split('-').map(Number);
     return ranges.some(([start, end]) => start <= last && first <= end);
@@ -43,7 +42,7 @@ export function parseOldInfo(reply: RespValue | null, { ranges, meta }: TaskEnd)
       tasks.find(({ list, to }) => to === meta.dstNodeAddress && list.join(' ') === own)?.state ??
       null,
     isMoving: tasks.some(({ list }) => list.some(isShared)),
-    hasReplica: server?.some((fact) => fact.startsWith('replica:')) === true,
+    hasReplica: server?.role === 'master' && server.peers.length > 0,
   };
 }
 

@@ -1,0 +1,179 @@
+import { textOf, type RespValue, type RespWriter } from '@undermoon/resp';
+import { accept, refuse, type Outcome } from '@undermoon/runtime';
+import { parseClusterName } from '../cluster-name.ts';
+import { parseNodeAddress, type NodeAddress } from '../node-address.ts';
+import type { ReplPeer } from '../node.ts';
+import { quote } from '../quote.ts';
+import type { ReplEntry } from './commands.ts';
+
+/** One element of the reply to `UMCTL INFOREPL`: a proxy's Redis server, its desired role and its status. */
+export interface BackendInfo extends ReplEntry {
+  /** `null` for a proxy of undermoon 0.6.2, which does not monitor its servers. */
+  readonly status: BackendStatus | null;
+}
+
+/** What a proxy has observed of one of its Redis servers. `null` means unknown. */
+export interface BackendStatus {
+  /** The result of the last `ROLE`: `master`, `replica`, `unreachable` or `unknown`. */
+  readonly observedRole: string;
+  /** The state of a replica's link to its master, such as `connected`; otherwise `none`. */
+  readonly link: string;
+  readonly offset: number | null;
+  /** `ok` if the server has its desired role and master, otherwise the problem, such as `link-down`. */
+  readonly state: string;
+  /** How long the server has been unreachable, or running after data loss; 0 if it is up. */
+  readonly downForMs: number;
+  /** How long ago the replica of the pair was last confirmed to have all writes of its master. */
+  readonly lastInSyncAgoMs: number | null;
+  /** For a replica: how long ago the proxy of its master last responded. */
+  readonly lastContactAgoMs: number | null;
+  readonly keyCount: number | null;
+  /** How long ago `keyCount` and `history` were read. */
+  readonly sampledAgoMs: number | null;
+  readonly history: ReplicationHistory | null;
+  /** The server is loading its dataset from disk. */
+  readonly isLoading: boolean;
+  /** The master restarted with less data than its replica may have, and gets no traffic. */
+  readonly hasDataLoss: boolean;
+  /** The replica is confirmed to have all data of this restarted master, and more. */
+  readonly isBehindReplica: boolean;
+  /** The server accepts connections but does not reply. */
+  readonly isUnresponsive: boolean;
+}
+
+/** A server's replication ID and offset. `older` is its previous ID and the offset at which that ended. */
+export interface ReplicationHistory {
+  readonly id: string;
+  readonly offset: number;
+  readonly older: { readonly id: string; readonly offset: number } | null;
+}
+
+const SERVERS_MAX = 64;
+const LINES_MAX = 256;
+const PEER_FIELD = { master: 'replica', replica: 'master' } as const;
+const HISTORY = /^([0-9a-f]{40}):(\d{1,16})(?::([0-9a-f]{40}):(\d{1,16}))?$/;
+
+/** Writes the reply to `UMCTL INFOREPL`. The lines of undermoon 0.6.2 come first, unchanged. */
+export function writeInfoRepl(writer: RespWriter, backends: readonly BackendInfo[]): RespWriter {
+  writer.array(backends.length);
+  for (const { clusterName, role, nodeAddress, peers, status } of backends) {
+    const lines = [
+      `cluster:${clusterName ?? ''}`,
+      `role:${role}`,
+      `node_address:${nodeAddress}`,
+      ...peers.map((peer) => `${PEER_FIELD[role]}:${peer.nodeAddress}@${peer.proxyAddress}`),
+      ...(status === null ? [] : formatStatus(status, role === 'replica')),
+    ];
+    writer.array(lines.length);
+    for (const line of lines) writer.bulk(`${line}\n`);
+  }
+  return writer;
+}
+
+/**
+ * Parses the reply to `UMCTL INFOREPL`. Unknown fields are ignored. An error reply, an invalid field, more than 64
+ * servers or more than 256 lines for one of them fail the whole reply.
+ */
+export function parseInfoRepl(reply: RespValue): Outcome<readonly BackendInfo[], 'BAD_REPLY'> {
+  try {
+    if (reply.type === 'error') throw new InvalidReply(`error reply ${quote(reply.value)}`);
+    return accept(readArray(reply, SERVERS_MAX, 'servers').map(parseBackend));
+  } catch (error) {
+    if (!(error instanceof InvalidReply)) throw error;
+    return refuse('BAD_REPLY', `INFOREPL: ${error.message}`);
+  }
+}
+
+/** Finds one server in a reply to `UMCTL INFOREPL`. Returns `null` unless the reply is valid and lists it. */
+export function findBackendInfo(reply: RespValue | null, node: NodeAddress): BackendInfo | null {
+  const backends = reply === null ? null : parseInfoRepl(reply);
+  if (backends?.ok !== true) return null;
+  return backends.value.find(({ nodeAddress }) => nodeAddress === node) ?? null;
+}
+
+class InvalidReply extends Error {}
+
+function formatStatus(status: BackendStatus, isReplica: boolean): string[] {
+  const { history } = status;
+  const older = history?.older ? `:${history.older.id}:${history.older.offset}` : '';
+  return [
+    `observed_role:${status.observedRole}`,
+    `link:${status.link}`,
+    `offset:${status.offset ?? -1}`,
+    `state:${status.state}`,
+    `down_for_ms:${status.downForMs}`,
+    `last_in_sync_ago_ms:${status.lastInSyncAgoMs ?? -1}`,
+    isReplica && `last_contact_ago_ms:${status.lastContactAgoMs ?? -1}`,
+    `keys:${status.keyCount ?? -1}`,
+    `sampled_ago_ms:${status.sampledAgoMs ?? -1}`,
+    history !== null && `history:${history.id}:${history.offset}${older}`,
+    status.isLoading && 'loading:1',
+    status.hasDataLoss && 'data_loss:1',
+    status.isBehindReplica && 'behind_replica:1',
+    status.isUnresponsive && 'unresponsive:1',
+  ].filter((line) => line !== false);
+}
+
+function parseBackend(value: RespValue): BackendInfo {
+  const lines = readArray(value, LINES_MAX, 'lines').map((line) => textOf(line)?.trimEnd() ?? '');
+  const getAll = (name: string): string[] =>
+    lines.filter((line) => line.startsWith(`${name}:`)).map((line) => line.slice(name.length + 1));
+  const get = (name: string): string | undefined => getAll(name)[0];
+  const role = get('role');
+  if (role !== 'master' && role !== 'replica') return invalid('role', role);
+  const address = get('node_address');
+  return {
+    clusterName: parseClusterName(get('cluster')),
+    role,
+    nodeAddress: parseNodeAddress(address) ?? invalid('node_address', address),
+    peers: getAll(PEER_FIELD[role]).map(
+      (peer) => parsePeer(peer) ?? invalid(PEER_FIELD[role], peer),
+    ),
+    status: get('down_for_ms') === undefined ? null : parseStatus(get),
+  };
+}
+
+function parseStatus(get: (name: string) => string | undefined): BackendStatus {
+  const getNumber = (name: string): number | null => {
+    const text = get(name) ?? '-1';
+    if (text === '-1') return null;
+    return /^\d{1,15}$/.test(text) ? Number(text) : invalid(name, text);
+  };
+  const history = get('history');
+  return {
+    observedRole: get('observed_role') ?? 'unknown',
+    link: get('link') ?? 'none',
+    offset: getNumber('offset'),
+    state: get('state') ?? 'unknown',
+    downForMs: getNumber('down_for_ms') ?? invalid('down_for_ms', '-1'),
+    lastInSyncAgoMs: getNumber('last_in_sync_ago_ms'),
+    lastContactAgoMs: getNumber('last_contact_ago_ms'),
+    keyCount: getNumber('keys'),
+    sampledAgoMs: getNumber('sampled_ago_ms'),
+    history: history === undefined ? null : parseHistory(history),
+    isLoading: get('loading') === '1',
+    hasDataLoss: get('data_loss') === '1',
+    isBehindReplica: get('behind_replica') === '1',
+    isUnresponsive: get('unresponsive') === '1',
+  };
+}
+
+function parsePeer(text: string): ReplPeer | null {
+  const [nodeAddress, proxyAddress] = text.split('@').map(parseNodeAddress);
+  return nodeAddress && proxyAddress ? { nodeAddress, proxyAddress } : null;
+}
+
+function parseHistory(text: string): ReplicationHistory {
+  const [, id, offset, olderId, olderOffset] = HISTORY.exec(text) ?? [];
+  const older = olderId === undefined ? null : { id: olderId, offset: Number(olderOffset) };
+  return { id: id ?? invalid('history', text), offset: Number(offset), older };
+}
+
+function readArray(value: RespValue, lengthMax: number, what: string): readonly RespValue[] {
+  if (value.type === 'array' && value.items.length <= lengthMax) return value.items;
+  throw new InvalidReply(`expected an array of at most ${lengthMax} ${what}`);
+}
+
+function invalid(field: string, text: string | undefined): never {
+  throw new InvalidReply(`${field} is ${text === undefined ? 'missing' : quote(text)}`);
+}

@@ -1,0 +1,10 @@
+export { openConnection } from './open-connection.ts';
+export type { ConnectAddress, ConnectOptions, Timers } from './open-connection.ts';
+export { RedisControlClient } from './redis-control-client.ts';
+export type {
+  ControlCredentials,
+  ControlFailure,
+  ControlResult,
+  RedisControlClientOptions,
+  RedisCredentials,
+} from './redis-control-client.ts';

@@ -1,0 +1,237 @@
+import type { Socket } from 'node:net';
+import type { ConnectionOptions } from 'node:tls';
+import { encodeCommand } from '../encode-command.ts';
+import { RespProtocolError } from '../errors.ts';
+import type { RespValue } from '../resp-value.ts';
+import { ValueDecoder } from '../value-decoder.ts';
+import { openConnection, SYSTEM_TIMERS, type Timers } from './open-connection.ts';
+
+/** Why a command failed. After `COMMAND_TIMEOUT`, `CONNECTION_LOST` or `BAD_REPLY` it may have been executed. */
+export type ControlFailure =
+  | 'NOT_CONNECTED'
+  /** The host is up, but nothing listens on the port. */
+  | 'CONNECT_REFUSED'
+  | 'CONNECT_FAILED'
+  | 'CONNECT_TIMEOUT'
+  /** `destroy` was called while connecting. */
+  | 'CONNECT_ABORTED'
+  | 'AUTH_REFUSED'
+  | 'TOO_MANY_PENDING'
+  | 'COMMAND_TIMEOUT'
+  | 'CONNECTION_LOST'
+  /** The reply is malformed, too large or unsolicited. */
+  | 'BAD_REPLY'
+  /** The server replied with an error; `message` is its text. Only `call` reports this. */
+  | 'ERROR_REPLY';
+
+/** The result of a command. The client's promises never reject. */
+export type ControlResult<T = RespValue> =
+  | { readonly ok: true; readonly value: T }
+  | { readonly ok: false; readonly code: ControlFailure; readonly message: string };
+
+/** Arguments of `AUTH`. Without a user name, the password is that of the default user. */
+export interface RedisCredentials {
+  readonly username: string | null;
+  readonly password: string;
+}
+
+/** Returns the logins to try on a new connection. They can change at run time. */
+export type ControlCredentials = () => readonly RedisCredentials[];
+
+/** Options of `RedisControlClient`. */
+export interface RedisControlClientOptions {
+  /** `host:port`. */
+  readonly address: string;
+  /** Options of `tls.connect`. Default: no TLS. */
+  readonly tls?: ConnectionOptions | null | undefined;
+  readonly credentials?: RedisCredentials | null | undefined;
+  /** Keeps the connection when `AUTH` fails, for servers that may not require a password. Default: false. */
+  readonly isAuthOptional?: boolean;
+  /**
+   * Replaces `credentials` where passwords rotate. All logins are tried, and failures are tolerated. A `NOAUTH` reply
+   * closes the connection with `AUTH_REFUSED`, so that the next call logs in again.
+   */
+  readonly logins?: ControlCredentials | null | undefined;
+  readonly connectTimeoutMs: number;
+  /** Time limit for each reply. `Infinity` leaves it to the caller. */
+  readonly commandTimeoutMs: number;
+  /** Reports a late reply before it times out, since the server may only be busy. */
+  readonly slow?: { readonly afterMs: number; readonly onSlow: () => void };
+  /** Maximum size of one reply. Default: 1 GiB. */
+  readonly replyBytesMax?: number;
+  /** Maximum number of commands in flight. Default: 64. */
+  readonly pendingMax?: number;
+  readonly clock?: Timers;
+  /** Called when an established connection is lost, but not after `destroy`. */
+  readonly onDown?: () => void;
+}
+
+type Args = readonly (string | Uint8Array)[];
+
+const CONNECTED: ControlResult<null> = { ok: true, value: null };
+
+/**
+ * A client for low-volume control traffic to one Redis server or proxy. It has no offline queue and never resends a
+ * command. A timeout closes the connection and fails every command in flight, so that a late reply cannot be matched
+ * to the wrong command.
+ */
+export class RedisControlClient {
+  readonly #options: RedisControlClientOptions;
+  #socket: Socket | null = null;
+  #isConnected = false;
+  #isDestroyed = false;
+  #opening: Promise<ControlResult<null>> | null = null;
+  readonly #pending: ((result: ControlResult) => void)[] = [];
+
+  constructor(options: RedisControlClientOptions) {
+    this.#options = options;
+  }
+
+  get address(): string {
+    return this.#options.address;
+  }
+
+  get isConnected(): boolean {
+    return this.#isConnected;
+  }
+
+  /** Connects and logs in, unless already connected. Concurrent callers share one attempt. */
+  connect(): Promise<ControlResult<null>> {
+    this.#opening ??= this.#connect().finally(() => {
+      this.#opening = null;
+    });
+    return this.#opening;
+  }
+
+  /** Connects if necessary and sends a command. An error reply fails with `ERROR_REPLY`. */
+  async call(args: Args): Promise<ControlResult> {
+    const result = await this.callRaw(args);
+    return result.ok && result.value.type === 'error'
+      ? fail('ERROR_REPLY', result.value.value)
+      : result;
+  }
+
+  /** Like `call`, but returns an error reply as a value, for callers that relay it or only check liveness. */
+  async callRaw(args: Args): Promise<ControlResult> {
+    const opened = await this.connect();
+    return opened.ok ? this.request(args) : opened;
+  }
+
+  /** Like `callRaw`, but never connects, for sequences of commands that must reach the same server process. */
+  request(args: Args): Promise<ControlResult> {
+    const { clock = SYSTEM_TIMERS, commandTimeoutMs, slow, pendingMax = 64 } = this.#options;
+    return new Promise((resolve) => {
+      if (!this.#isConnected) return resolve(fail('NOT_CONNECTED', 'not connected'));
+      if (this.#pending.length >= pendingMax) {
+        return resolve(fail('TOO_MANY_PENDING', `${pendingMax} commands are already in flight`));
+      }
+      const cancelSlow = slow && clock.after(slow.afterMs, slow.onSlow);
+      const expire = (): void =>
+        this.#drop('COMMAND_TIMEOUT', `no reply within ${commandTimeoutMs} ms`);
+      const cancel = commandTimeoutMs === Infinity ? null : clock.after(commandTimeoutMs, expire);
+      this.#pending.push((result) => {
+        cancelSlow?.();
+        cancel?.();
+        resolve(result);
+      });
+      this.#socket?.write(encodeCommand(args));
+    });
+  }
+
+  /** Closes the client permanently. Commands in flight fail. */
+  destroy(): void {
+    this.#isDestroyed = true;
+    this.#close('CONNECTION_LOST', 'the client was closed');
+  }
+
+  async #connect(): Promise<ControlResult<null>> {
+    if (this.#isConnected) return CONNECTED;
+    if (this.#isDestroyed) return fail('NOT_CONNECTED', 'the client was closed');
+    const { credentials, logins, isAuthOptional = false } = this.#options;
+    const opened = await this.#open();
+    if (!opened.ok) return opened;
+    const requests = (logins?.() ?? (credentials ? [credentials] : [])).map(
+      ({ username, password }) =>
+        this.request(username === null ? ['AUTH', password] : ['AUTH', username, password]),
+    );
+    for (const reply of await Promise.all(requests)) {
+      if (!reply.ok) return reply;
+      if (reply.value.type !== 'error' || logins || isAuthOptional) continue;
+      this.#close('AUTH_REFUSED', reply.value.value);
+      return fail('AUTH_REFUSED', reply.value.value);
+    }
+    return CONNECTED;
+  }
+
+  #open(): Promise<ControlResult<null>> {
+    const { address, tls, clock, connectTimeoutMs: timeoutMs } = this.#options;
+    return new Promise((resolve) => {
+      const onConnect = (): void => {
+        this.#isConnected = true;
+        this.#readReplies(socket);
+        resolve(CONNECTED);
+      };
+      const socket = openConnection(address, { tls, clock, timeoutMs, onConnect });
+      this.#socket = socket;
+      let error: NodeJS.ErrnoException | null = null;
+      socket.on('error', (cause) => (error = cause));
+      socket.on('close', () => {
+        const message = error?.message ?? 'the connection was closed';
+        // This has no effect if the connection had been established.
+        resolve(
+          fail(this.#isDestroyed ? 'CONNECT_ABORTED' : classifyConnectError(error?.code), message),
+        );
+        if (this.#socket === socket) this.#drop('CONNECTION_LOST', message);
+      });
+    });
+  }
+
+  #readReplies(socket: Socket): void {
+    const { logins, replyBytesMax = 2 ** 30 } = this.#options;
+    const decoder = new ValueDecoder({ bulkBytesMax: replyBytesMax });
+    let replyBytes = 0;
+    socket.on('data', (chunk: Buffer) => {
+      replyBytes += chunk.length;
+      try {
+        decoder.push(chunk);
+        for (let value = decoder.next(); value !== undefined; value = decoder.next()) {
+          replyBytes = 0;
+          if (logins && value.type === 'error' && value.value.startsWith('NOAUTH')) {
+            return this.#drop('AUTH_REFUSED', value.value);
+          }
+          const settle = this.#pending.shift();
+          if (settle === undefined) return this.#drop('BAD_REPLY', 'unsolicited reply');
+          settle({ ok: true, value });
+        }
+      } catch (error) {
+        if (!(error instanceof RespProtocolError)) throw error;
+        return this.#drop('BAD_REPLY', error.message);
+      }
+      if (replyBytes > replyBytesMax) {
+        this.#drop('BAD_REPLY', `the reply exceeds ${replyBytesMax} bytes`);
+      }
+    });
+  }
+
+  #drop(code: ControlFailure, message: string): void {
+    const wasConnected = this.#isConnected;
+    this.#close(code, message);
+    if (wasConnected) this.#options.onDown?.();
+  }
+
+  #close(code: ControlFailure, message: string): void {
+    this.#socket?.destroy();
+    this.#socket = null;
+    this.#isConnected = false;
+    for (const settle of this.#pending.splice(0)) settle(fail(code, message));
+  }
+}
+
+function classifyConnectError(code: string | undefined): ControlFailure {
+  if (code === 'ECONNREFUSED') return 'CONNECT_REFUSED';
+  return code === 'ETIMEDOUT' ? 'CONNECT_TIMEOUT' : 'CONNECT_FAILED';
+}
+
+function fail(code: ControlFailure, message: string): ControlResult<never> {
+  return { ok: false, code, message };
+}
