@@ -177,18 +177,12 @@ importers:
       '@undermoon/local-cluster':
         specifier: workspace:*
         version: link:../../packages/local-cluster
-      '@undermoon/resp':
-        specifier: workspace:*
-        version: link:../../packages/resp
       '@undermoon/runtime':
         specifier: workspace:*
         version: link:../../packages/runtime
       '@undermoon/settings':
         specifier: workspace:*
         version: link:../../packages/settings
-      '@undermoon/slots':
-        specifier: workspace:*
-        version: link:../../packages/slots
       '@undermoon/testkit':
         specifier: workspace:*
         version: link:../../tools/testkit

@@ -11,7 +11,7 @@ import { SCALE_COMMANDS } from './commands/scale.ts';
 import { STATUS_COMMAND } from './commands/status.ts';
 import { UP_COMMAND } from './commands/up.ts';
 import { UPGRADE_COMMAND } from './commands/upgrade.ts';
-import { CommandError, getErrorCode } from './errors.ts';
+import { CommandError } from './errors.ts';
 import { printHelp } from './help.ts';
 
 const COMMANDS: readonly Command[] = [
@@ -27,8 +27,8 @@ const COMMANDS: readonly Command[] = [
 
 // Whoever reads the output may have gone; that must not end a cluster.
 for (const stream of [process.stdout, process.stderr]) {
-  stream.on('error', (error) => {
-    if (getErrorCode(error) !== 'EPIPE' && getErrorCode(error) !== 'EIO') throw error;
+  stream.on('error', (error: NodeJS.ErrnoException) => {
+    if (error.code !== 'EPIPE' && error.code !== 'EIO') throw error;
   });
 }
 
@@ -50,13 +50,13 @@ async function main(argv: readonly string[]): Promise<number> {
   } catch (error) {
     const isExpected = error instanceof CommandError || error instanceof AdminError;
     if (!isExpected) throw error;
-    complain(error.message);
+    printError(error.message);
     const isUsage = error.code === 'USAGE' || error.code === 'INVALID_ARGUMENT';
     return isUsage ? EXIT_CODES.usage : EXIT_CODES.failure;
   }
 }
 
-function complain(text: string): void {
+function printError(text: string): void {
   const [first = '', ...rest] = text.split('\n');
   process.stderr.write(`undermoon: ${first}\n${rest.map((line) => `${line}\n`).join('')}`);
 }

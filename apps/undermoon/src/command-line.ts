@@ -68,7 +68,7 @@ export function parseCommandLine(
   if (values.has('help')) return { kind: 'help', topic: command ?? group };
   if (values.has('version')) return { kind: 'version' };
   if (command === null) return { kind: 'help', topic: null };
-  checkWords(words, command);
+  checkArguments(words, command);
   return { kind: 'run', command, invocation: createInvocation(words, values, env) };
 }
 
@@ -130,7 +130,7 @@ function parseFlags(argv: readonly string[], command: Command | null): Parsed {
     const flag = flags.find(({ name }) => name === token.name);
     if (flag === undefined) throw unknownFlag(token.rawName, flags, command);
     if (values.has(flag.name)) throw usage(`--${flag.name} is given twice`);
-    values.set(flag.name, valueOf(flag, token.value, token.inlineValue === true));
+    values.set(flag.name, readFlagValue(flag, token.value, token.inlineValue === true));
   }
   return { words, values };
 }
@@ -140,7 +140,7 @@ function parserOption(flag: Flag): { type: 'string' | 'boolean'; short?: string 
   return { type, ...(flag.short === undefined ? {} : { short: flag.short }) };
 }
 
-function valueOf(flag: Flag, value: string | undefined, isInline: boolean): string {
+function readFlagValue(flag: Flag, value: string | undefined, isInline: boolean): string {
   if (flag.value === undefined) {
     if (value !== undefined) throw usage(`--${flag.name} takes no value`);
     return '';
@@ -162,7 +162,7 @@ function unknownFlag(
   );
 }
 
-function checkWords(words: readonly string[], command: Command): void {
+function checkArguments(words: readonly string[], command: Command): void {
   const missing = command.args[words.length];
   if (missing !== undefined) {
     throw usage(`${command.name} needs ${missing}: undermoon ${formatUsage(command)}`);

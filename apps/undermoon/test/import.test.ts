@@ -1,4 +1,3 @@
-import { parseImportSource } from '@undermoon/admin';
 import {
   createAuthority,
   findOpenssl,
@@ -222,24 +221,3 @@ it(
     }
   },
 );
-
-it.each([
-  ['--cluster-enabled', 'yes', 'does not serve all slots'],
-  ['--replicaof', '127.0.0.1 1', 'is a replica'],
-])('refuses a server with %s %s', async (name, value, reason) => {
-  await using server = await startRedis({ args: [name, value] });
-  const source = parseImportSource(`redis://${server.address}`);
-  await expect(source.servers()).rejects.toThrow(reason);
-});
-
-it.each([
-  '10.0.0.1:6379',
-  'rediss://',
-  'redis://h:1/3',
-  'redis://',
-  'http://h',
-  'http://h:1/no%20name',
-  'http://h:1/%',
-])('refuses %s as a source', (text) => {
-  expect(() => parseImportSource(text)).toThrow('expected redis://');
-});

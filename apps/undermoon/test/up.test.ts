@@ -192,7 +192,7 @@ describe('a running cluster', () => {
       proxyAddress: at(3),
       role: 'replica',
       slots: '',
-      moves: [],
+      migrations: [],
       peer: at(1004),
     });
     const asked = await cli('cluster', 'delete', 'two');

@@ -2,7 +2,8 @@ import { setTimeout as delay } from 'node:timers/promises';
 
 import { AdminError } from './errors.ts';
 
-const ABORTED = 'the operation was aborted';
+/** The default message of an `INTERRUPTED` error. */
+export const ABORTED = 'the operation was aborted';
 
 /** @throws AdminError INTERRUPTED */
 export function throwIfAborted(signal: AbortSignal): void {

@@ -6,7 +6,7 @@ import {
   type NodeAddress,
 } from '@undermoon/cluster-meta';
 
-import { throwIfAborted } from './abort.ts';
+import { ABORTED, throwIfAborted, unlessAborted } from './abort.ts';
 import { AdminError } from './errors.ts';
 import type { Credentials } from './node-probe.ts';
 
@@ -35,6 +35,12 @@ export interface AdminOptions {
 export interface ClusterOptions extends AdminOptions {
   /** The cluster's name. */
   readonly cluster: string;
+}
+
+/** Options of an operation on one proxy. */
+export interface ProxyOptions extends AdminOptions {
+  /** The proxy's `host:port`. */
+  readonly address: string;
 }
 
 /** `AdminOptions` after validation. */
@@ -75,6 +81,17 @@ export async function runOperation<Options extends AdminOptions, Result>(
   }
 }
 
+/** Like `runOperation`, but an abort does not wait for a request that is in flight. */
+export function runAbortable<Options extends AdminOptions, Result>(
+  options: Options,
+  ownOptions: readonly (keyof Options & string)[],
+  operation: (context: Context) => Promise<Result>,
+): Promise<Result> {
+  return runOperation(options, ownOptions, (context) =>
+    unlessAborted(context.signal, ABORTED, () => operation(context)),
+  );
+}
+
 /**
  * Returns the `host:port` of a broker URL. The scheme is optional.
  * @param label Names the value in the error message.
@@ -111,6 +128,12 @@ export function toAddress(address: string, label = 'address'): NodeAddress {
 /** @throws AdminError INVALID_ARGUMENT unless `value` is undefined or a non-negative number */
 export function checkNonNegative(label: string, value: number | undefined): void {
   if (value !== undefined && !(value >= 0)) throw invalidArgument(label, '0 or more', value);
+}
+
+/** @throws AdminError INVALID_ARGUMENT unless `value` is an integer above 0 */
+export function checkPositiveInteger(label: string, value: number): void {
+  if (!Number.isInteger(value) || value < 1)
+    throw invalidArgument(label, 'a positive integer', value);
 }
 
 /** Creates the error for an option with a malformed value. */

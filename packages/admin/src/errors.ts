@@ -2,18 +2,31 @@
 export type AdminErrorCode =
   /** An option is missing, unknown or malformed. */
   | 'INVALID_ARGUMENT'
-  /** The broker of an import source could not be queried. */
-  | 'BROKER'
-  /** A precondition does not hold. */
+  /** The request conflicts with the state of the cluster. The message says how. */
   | 'REFUSED'
+  /** A replica is not known to be in sync, so the change could lose writes. `force` overrides this. */
+  | 'DATA_LOSS_RISK'
+  /** The data does not fit into the masters that remain after scaling in. `force` overrides this. */
+  | 'INSUFFICIENT_MEMORY'
+  /** The slot migrations were paused before they finished. */
+  | 'MIGRATION_PAUSED'
+  /** Some slot migrations were cancelled. */
+  | 'MIGRATION_CANCELLED'
+  /** A step of an upgrade did not finish in time. */
+  | 'TIMEOUT'
   /** Keys could not be imported. */
   | 'IMPORT'
+  /** The broker of an import source could not be queried. */
+  | 'BROKER'
   /** The import source did not reply in time. A retry may succeed. */
   | 'SOURCE_SLOW'
   /** The operation was aborted through its signal. */
   | 'INTERRUPTED';
 
-/** An expected failure. Branch on `code`; the message is for people and may change. */
+/**
+ * An expected failure of an operation. Branch on `code`; the message may change. Other failed
+ * broker requests throw the `BrokerClientError` of `@undermoon/broker-api/client`.
+ */
 export class AdminError extends Error {
   readonly code: AdminErrorCode;
 

@@ -1,25 +1,43 @@
-export { unlessAborted } from './abort.ts';
+export { createCluster, DURABILITIES } from './clusters/create-cluster.ts';
+export type { CreateClusterOptions, CreatedCluster } from './clusters/create-cluster.ts';
+export {
+  checkScaleIn,
+  rebalanceCluster,
+  removeFreeNodes,
+  scaleCluster,
+} from './clusters/scale-cluster.ts';
+export type {
+  RebalanceOptions,
+  ScaleOptions,
+  ScalingOptions,
+  ScalingResult,
+} from './clusters/scale-cluster.ts';
+export { upgradeCluster } from './clusters/upgrade-cluster.ts';
+export type { UpgradeEvent, UpgradeOptions } from './clusters/upgrade-cluster.ts';
+export { parseBrokerUrl, toAddress, toClusterName } from './context.ts';
+export type { AdminOptions, ClusterCredentials, ClusterOptions, ProxyOptions } from './context.ts';
 export { AdminError } from './errors.ts';
-export { ImportSession } from './import/import-session.ts';
-export { parseImportSource } from './import/import-source.ts';
-export { findClusterMasters, parseClusterMasters } from './import/redis-cluster.ts';
-export { countEvictedKeys, countKeys } from './key-counts.ts';
-export {
-  describeLegacyPeer,
-  describeMigrationProblem,
-  fetchMigrationProgress,
-  findMigrationProgress,
-} from './migrations/migration-progress.ts';
+export type { AdminErrorCode } from './errors.ts';
+export { importData } from './import/import-data.ts';
+export type { ImportEvent, ImportOptions, ImportReport } from './import/import-data.ts';
+export type { ImportProgress } from './import/import-session.ts';
+export type { MigrationStatus, ScalingEvent } from './migrations/follow-migrations.ts';
+export { describeLegacyPeer, describeMigrationProblem } from './migrations/migration-progress.ts';
 export type { MigrationProgress } from './migrations/migration-progress.ts';
-export {
-  countNodesAfterMigrations,
-  hasMigrations,
-  isSlotOwnedBy,
-} from './migrations/slot-ownership.ts';
-export { NodeProbe, withProbe } from './node-probe.ts';
+export { withProbe } from './node-probe.ts';
 export type { Credentials } from './node-probe.ts';
-export { registerProxy } from './proxies/register-proxy.ts';
-export type { Registration } from './proxies/register-proxy.ts';
+export { listProxies } from './proxies/list-proxies.ts';
+export type { ProxyInfo, ProxyState } from './proxies/list-proxies.ts';
+export { registerProxy, removeProxy } from './proxies/register-proxy.ts';
+export type { RegisteredProxy, RegisterProxyOptions } from './proxies/register-proxy.ts';
+export {
+  balanceMasters,
+  drainProxy,
+  failOverProxy,
+  recoverMetadata,
+  undrainProxy,
+} from './proxies/role-changes.ts';
+export type { DrainOptions, ForceOption, RecoveryResult } from './proxies/role-changes.ts';
 export {
   countTaggedSlots,
   formatSlots,
@@ -28,24 +46,26 @@ export {
   getOwnedSlots,
 } from './slot-ranges.ts';
 export type { NodeMigration } from './slot-ranges.ts';
+export { checkHosts } from './status/check-hosts.ts';
 export type { ClusterEvent } from './status/cluster-events.ts';
-export { addLastCopyRisks } from './status/host-risks.ts';
-export { Inspector, takeSnapshot } from './status/inspector.ts';
-export type { ClusterCredentials } from './context.ts';
+export { getStatus } from './status/get-status.ts';
+export type { ClusterStatus, Status } from './status/get-status.ts';
+export { Inspector } from './status/inspector.ts';
 export {
   describeFailedProxy,
-  describeMassFailures,
-  describeMetadataConflicts,
-  findAvailabilityProblems,
-  findBrokerProblem,
   findClusterProblems,
-  findCoordinatorProblem,
   formatForceCommand,
   getCompletedFraction,
   getProxyHealth,
-  getRunningMigrations,
   isUnresponsive,
 } from './status/snapshot.ts';
-export type { NodeStatus, ProxyStatus, Snapshot } from './status/snapshot.ts';
+export type {
+  NodeStatus,
+  ProxyHealth,
+  ProxyStatus,
+  Replication,
+  RunningMigration,
+  Snapshot,
+} from './status/snapshot.ts';
 export { watchCluster } from './status/watch-cluster.ts';
-export type { AdminErrorCode } from './errors.ts';
+export type { WatchClusterOptions } from './status/watch-cluster.ts';

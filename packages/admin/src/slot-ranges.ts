@@ -1,6 +1,6 @@
 import type { NodeAddress, TaggedSlots } from '@undermoon/cluster-meta';
 
-/** One end of a move of slots that runs. */
+/** A running slot migration, as seen from one of its two Redis servers. */
 export interface NodeMigration {
   readonly slots: string;
   readonly slotCount: number;
@@ -10,26 +10,26 @@ export interface NodeMigration {
   readonly node: NodeAddress;
 }
 
-/** Slots as text, such as `0-8191 9000`. */
+/** Formats slots as sorted ranges, such as `0-8191 9000`. */
 export function formatSlots(slots: readonly TaggedSlots[]): string {
-  return joined(slots)
+  return mergeRanges(slots)
     .map(([start, end]) => (start === end ? `${start}` : `${start}-${end}`))
     .join(' ');
 }
 
-/** How many slots these are. */
+/** Counts the slots in some ranges. */
 export function countTaggedSlots(slots: readonly TaggedSlots[]): number {
   return slots
     .flatMap(({ ranges }) => ranges)
     .reduce((sum, [start, end]) => sum + end - start + 1, 0);
 }
 
-/** The slots that a server owns. Those that arrive are owned by the server they come from until they are handed over. */
+/** Returns the slots that a server owns. Slots that it is importing still belong to their source. */
 export function getOwnedSlots(slots: readonly TaggedSlots[]): readonly TaggedSlots[] {
   return slots.filter(({ tag }) => tag.kind !== 'importing');
 }
 
-/** The moves in which a server has a part. */
+/** Lists the migrations among a server's slots. */
 export function getNodeMigrations(slots: readonly TaggedSlots[]): NodeMigration[] {
   return slots.flatMap((some): NodeMigration[] => {
     const { tag } = some;
@@ -46,14 +46,14 @@ export function getNodeMigrations(slots: readonly TaggedSlots[]): NodeMigration[
   });
 }
 
-/** What a server owns and what moves, such as `0-8191 (4096-8191 to 127.0.0.1:8005)`. */
+/** Formats owned and migrating slots, such as `0-8191 (4096-8191 to 127.0.0.1:8005)`. */
 export function formatSlotsWithMigrations(slots: string, moves: readonly NodeMigration[]): string {
   const parts = moves.map((move) => `(${move.slots} ${move.direction} ${move.node})`);
   return [slots, ...parts].filter((part) => part !== '').join(' ');
 }
 
 /** The ranges in order, those that touch as one. */
-function joined(slots: readonly TaggedSlots[]): (readonly [number, number])[] {
+function mergeRanges(slots: readonly TaggedSlots[]): (readonly [number, number])[] {
   const result: (readonly [number, number])[] = [];
   const ranges = slots.flatMap((some) => [...some.ranges]).toSorted(([a], [b]) => a - b);
   for (const [start, end] of ranges) {

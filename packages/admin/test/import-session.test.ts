@@ -137,7 +137,7 @@ async function startCutOver(onRefusing: (relay: FaultRelay) => void) {
   await copies.ready();
   const [interrupt, insist] = [new AbortController(), new AbortController()];
   const cutOver = (warn: (text: string) => void): Promise<void> =>
-    copies.cutOver({ interrupted: interrupt.signal, impatient: insist.signal, warn });
+    copies.cutOver({ signal: interrupt.signal, forceSignal: insist.signal, onWarning: warn });
   return { relay, client, target, cutOver, interrupt, insist };
 }
 

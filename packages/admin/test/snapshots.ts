@@ -40,7 +40,7 @@ function node({ port, peer, role, slots }: NodeShape): NodeStatus {
     // 11 and 22 hold one half of the slots, 21 and 12 the other, whoever is the master.
     shard: [11, 22, 31].includes(port) ? 1 : 2,
     slots: slots === undefined ? '' : slots.join('-'),
-    moves: [],
+    migrations: [],
     asksPassword: false,
     failsToSave: false,
     isFull: false,

@@ -1,10 +1,11 @@
 import path from 'node:path';
 
+import { parseBrokerUrl } from '@undermoon/admin';
 import { readRunFile } from '@undermoon/local-cluster';
 import { createBrokerClient, type BrokerClient } from '@undermoon/broker-api/client';
-import { parseNodeAddress, type NodeAddress } from '@undermoon/cluster-meta';
+import type { NodeAddress } from '@undermoon/cluster-meta';
 
-import { usage, type Flag, type Invocation } from '../command-line.ts';
+import type { Flag, Invocation } from '../command-line.ts';
 
 const BROKER_FLAG: Flag = {
   name: 'broker',
@@ -60,8 +61,6 @@ export async function withBroker<T>(
 }
 
 function parseTarget(text: string, chosenBy: string): Omit<BrokerTarget, 'token'> {
-  const withoutScheme = text.replace(/^http:\/\//, '').replace(/\/$/, '');
-  const address = parseNodeAddress(withoutScheme);
-  if (address !== null) return { address, url: `http://${address}`, chosenBy };
-  throw usage(`${chosenBy}: expected http://host:port, got ${JSON.stringify(text)}`);
+  const address = parseBrokerUrl(text, chosenBy);
+  return { address, url: `http://${address}`, chosenBy };
 }

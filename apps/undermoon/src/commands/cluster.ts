@@ -4,7 +4,8 @@ import {
   formatSlotsWithMigrations,
   formatSlots,
   type NodeMigration,
-  countKeys,
+  createCluster,
+  DURABILITIES,
 } from '@undermoon/admin';
 import type { BrokerClient } from '@undermoon/broker-api/client';
 import {
@@ -18,12 +19,10 @@ import { usage, type Command, type Invocation } from '../command-line.ts';
 import { CommandError } from '../errors.ts';
 import { formatTable } from '../output/status-table.ts';
 import { BROKER_FLAGS } from './broker-target.ts';
-import { runWithBroker, readClusterName, readNodeCount, type Call } from './cluster-call.ts';
+import { runWithBroker, readClusterName, readNodeCount, type Call } from './broker-call.ts';
 import { confirm } from './confirm.ts';
-import { readCredentials } from './logins.ts';
 import { NO_CLUSTERS, printJson, printText } from '../output/print.ts';
 
-const DURABILITIES = ['async', 'replicated', 'replicated_strict'];
 const KEYS_COME_BACK = 'and a cluster that is created on these proxies has them again';
 
 /** `undermoon cluster …`. */
@@ -58,7 +57,7 @@ export const CLUSTER_COMMANDS: readonly Command[] = [
       ...BROKER_FLAGS,
     ],
     examples: ['undermoon cluster create mine --nodes 4'],
-    run: (invocation) => runWithBroker(invocation, createCluster),
+    run: (invocation) => runWithBroker(invocation, create),
   },
   {
     name: 'cluster delete',
@@ -89,18 +88,18 @@ async function listClusters({ broker, invocation }: Call): Promise<void> {
 
 async function showCluster({ broker, invocation }: Call): Promise<void> {
   const name = readClusterName(invocation);
-  const [info, meta] = await Promise.all([broker.clusterInfo(name), existingCluster(broker, name)]);
+  const [info, meta] = await Promise.all([broker.clusterInfo(name), fetchCluster(broker, name)]);
   const { epoch, nodes, config } = meta;
   if (invocation.has('json')) {
     // The fields do not name it when it is the default.
     const { durability } = config;
     const settings = { durability, ...Object.fromEntries(clusterConfigFields(config)) };
-    printJson({ ...info, epoch, config: settings, nodes: nodes.map(nodeJson) });
+    printJson({ ...info, epoch, config: settings, nodes: nodes.map(toNodeJson) });
     return;
   }
   const rows = nodes.map((node) => {
-    const { address, proxyAddress, role, slots, moves } = nodeJson(node);
-    return [proxyAddress, address, role, formatSlotsWithMigrations(slots, moves)];
+    const { address, proxyAddress, role, slots, migrations } = toNodeJson(node);
+    return [proxyAddress, address, role, formatSlotsWithMigrations(slots, migrations)];
   });
   const migrating = info.isMigrating ? ', slots are being moved' : '';
   printText(
@@ -109,15 +108,11 @@ async function showCluster({ broker, invocation }: Call): Promise<void> {
   );
 }
 
-async function createCluster({ broker, invocation }: Call): Promise<void> {
+async function create({ admin, invocation }: Call): Promise<void> {
   const name = readClusterName(invocation);
   const nodeNumber = readNodeCount(invocation, 'cluster create');
-  const durability = durabilityOf(invocation);
-  await broker.createCluster(name, nodeNumber);
-  if (durability !== null) await broker.changeClusterConfig(name, [['durability', durability]]);
-  const meta = await existingCluster(broker, name);
-  const proxies = proxiesOf(meta);
-  const keys = await countKeys(meta.nodes, readCredentials(invocation.env).servers);
+  const options = { cluster: name, nodes: nodeNumber, durability: readDurability(invocation) };
+  const { proxies, existingKeys: keys } = await createCluster({ ...admin, ...options });
   if (invocation.has('json')) printJson({ created: name, nodeNumber, proxies, keys });
   else {
     const lines = [
@@ -133,34 +128,34 @@ async function createCluster({ broker, invocation }: Call): Promise<void> {
   }
 }
 
-function durabilityOf(invocation: Invocation): string | null {
-  const word = invocation.text('durability');
-  if (word === null || DURABILITIES.includes(word)) return word;
-  throw usage(`--durability: expected ${DURABILITIES.join(', ')}, got ${JSON.stringify(word)}`);
+function readDurability(invocation: Invocation): string | undefined {
+  const value = invocation.text('durability') ?? undefined;
+  if (value === undefined || DURABILITIES.includes(value)) return value;
+  throw usage(`--durability: expected ${DURABILITIES.join(', ')}, got ${JSON.stringify(value)}`);
 }
 
 async function deleteCluster({ broker, invocation }: Call): Promise<void> {
   const name = readClusterName(invocation);
-  const proxies = proxiesOf(await existingCluster(broker, name));
+  const proxies = getProxies(await fetchCluster(broker, name));
   if (!invocation.has('yes')) {
     const question = `Delete cluster ${name}? Its keys stay in its Redis servers; clients lose them, and its ${proxies.length} proxies become free.`;
-    if (!(await confirm(question))) throw new CommandError('REFUSED', 'nothing was deleted');
+    if (!(await confirm(question))) throw new CommandError('FAILED', 'nothing was deleted');
   }
   await broker.deleteCluster(name);
   if (invocation.has('json')) printJson({ deleted: name, proxies });
   else printText(`cluster ${name} deleted; free again: ${proxies.join(' ')}`);
 }
 
-async function existingCluster(broker: BrokerClient, name: ClusterName): Promise<ClusterMeta> {
+async function fetchCluster(broker: BrokerClient, name: ClusterName): Promise<ClusterMeta> {
   const meta = await broker.cluster(name);
   if (meta !== null) return meta;
   throw new CommandError(
-    'REFUSED',
+    'FAILED',
     `there is no cluster ${name}; "undermoon cluster list" shows all`,
   );
 }
 
-function proxiesOf({ nodes }: ClusterMeta): string[] {
+function getProxies({ nodes }: ClusterMeta): string[] {
   return [...new Set(nodes.map(({ proxyAddress }) => proxyAddress))];
 }
 
@@ -169,17 +164,17 @@ interface NodeJson {
   readonly proxyAddress: string;
   readonly role: string;
   readonly slots: string;
-  readonly moves: readonly NodeMigration[];
+  readonly migrations: readonly NodeMigration[];
   readonly peer: string | null;
 }
 
-function nodeJson({ address, proxyAddress, role, slots, peers }: NodeMeta): NodeJson {
+function toNodeJson({ address, proxyAddress, role, slots, peers }: NodeMeta): NodeJson {
   return {
     address,
     proxyAddress,
     role,
     slots: formatSlots(getOwnedSlots(slots)),
-    moves: getNodeMigrations(slots),
+    migrations: getNodeMigrations(slots),
     peer: peers[0]?.nodeAddress ?? null,
   };
 }

@@ -1,13 +1,18 @@
-import { setTimeout as delay } from 'node:timers/promises';
-import { BrokerClientError, type BrokerClient } from '@undermoon/broker-api/client';
-import type { NodeAddress } from '@undermoon/cluster-meta';
+import {
+  AdminError,
+  balanceMasters,
+  drainProxy,
+  failOverProxy,
+  recoverMetadata,
+  undrainProxy,
+} from '@undermoon/admin';
 
-import { type Command, type Invocation, readInteger } from '../command-line.ts';
+import { readInteger, type Command, type Invocation } from '../command-line.ts';
 import { CommandError } from '../errors.ts';
-import { BROKER_FLAGS } from './broker-target.ts';
-import { runWithBroker, readClusterName, type Call } from './cluster-call.ts';
-import { confirm } from './confirm.ts';
 import { printJson, printText } from '../output/print.ts';
+import { readClusterName, runWithBroker, type Call } from './broker-call.ts';
+import { BROKER_FLAGS } from './broker-target.ts';
+import { confirm } from './confirm.ts';
 import { readProxyAddress } from './proxy.ts';
 
 const FORCE = {
@@ -24,7 +29,6 @@ const WAIT = {
 } as const;
 
 const WAIT_SECONDS_MAX = 86_400;
-const RETRY_MS = 500;
 
 /** Commands that move roles between the hosts of a cluster, or have the broker learn of them. */
 export const MAINTENANCE_COMMANDS: readonly Command[] = [
@@ -89,22 +93,23 @@ export const MAINTENANCE_COMMANDS: readonly Command[] = [
   },
 ];
 
-async function balance({ broker, invocation }: Call): Promise<void> {
+async function balance({ admin, invocation }: Call): Promise<void> {
   const name = readClusterName(invocation);
-  await byForceIfWanted(invocation, (isForced) => broker.balanceCluster(name, { isForced }));
+  await runWithForceOption(invocation, (force) =>
+    balanceMasters({ ...admin, cluster: name, force }),
+  );
   if (invocation.has('json')) printJson({ balanced: name });
   else printText(`cluster ${name} has its masters spread over its hosts`);
 }
 
-async function drain({ broker, invocation }: Call): Promise<void> {
+async function drain({ admin, invocation }: Call): Promise<void> {
   const address = readProxyAddress(invocation);
   const seconds = readInteger(invocation, 'wait', {
     min: 0,
     max: WAIT_SECONDS_MAX,
     otherwise: 0,
   });
-  const giveUpAt = performance.now() + seconds * 1000;
-  await inBrokersWords(() => drainUntil(broker, address, giveUpAt));
+  await drainProxy({ ...admin, address, waitMs: seconds * 1000 });
   if (invocation.has('json')) printJson({ drained: address });
   else {
     printText(
@@ -113,103 +118,46 @@ async function drain({ broker, invocation }: Call): Promise<void> {
   }
 }
 
-async function drainUntil(
-  broker: BrokerClient,
-  address: NodeAddress,
-  giveUpAt: number,
-): Promise<void> {
-  for (;;) {
-    try {
-      return await broker.drainProxy(address);
-    } catch (error) {
-      // Below 409 it is the request that is wrong, which stays so.
-      const mayPass =
-        error instanceof BrokerClientError && (error.status === null || error.status >= 409);
-      if (!mayPass || performance.now() >= giveUpAt) throw error;
-      await delay(RETRY_MS);
-    }
-  }
-}
-
-async function undrain({ broker, invocation }: Call): Promise<void> {
+async function undrain({ admin, invocation }: Call): Promise<void> {
   const address = readProxyAddress(invocation);
-  await broker.undrainProxy(address);
+  await undrainProxy({ ...admin, address });
   if (invocation.has('json')) printJson({ undrained: address });
   else printText(`proxy ${address} may have masters again; coordinators give it some soon`);
 }
 
-async function failover({ broker, invocation }: Call): Promise<void> {
+async function failover({ admin, invocation }: Call): Promise<void> {
   const address = readProxyAddress(invocation);
-  const by = await byForceIfWanted(invocation, (isForced) =>
-    replacementOf(broker, address, isForced),
+  const by = await runWithForceOption(invocation, (force) =>
+    failOverProxy({ ...admin, address, force }),
   );
   if (invocation.has('json')) printJson({ failedOver: address, replacement: by });
   else if (by === null) printText(`proxy ${address} is out of service; no proxy replaces it yet`);
   else printText(`proxy ${address} is out of service; ${by} replaces it`);
 }
 
-async function recover({ broker, invocation }: Call): Promise<void> {
-  const { failedAddresses: silent } = await byForceIfWanted(invocation, (isForced) =>
-    broker.recoverEpochs({ isForced }),
+async function recover({ admin, invocation }: Call): Promise<void> {
+  const { epoch, unreachable: silent } = await runWithForceOption(invocation, (force) =>
+    recoverMetadata({ ...admin, force }),
   );
-  const epoch = await broker.epoch();
   if (invocation.has('json')) return printJson({ epoch, silent });
   printText(`the broker has all that its proxies have, and goes on from epoch ${epoch}`);
   if (silent.length > 0) printText(`these did not answer: ${silent.join(' ')}`);
 }
 
-async function replacementOf(
-  broker: BrokerClient,
-  address: NodeAddress,
-  isForced: boolean,
-): Promise<NodeAddress | null> {
-  try {
-    return (await broker.failover(address, { isForced }))?.address ?? null;
-  } catch (error) {
-    // Its partner has taken over all the same, if it could.
-    const isAlone = error instanceof BrokerClientError && error.code === 'NO_AVAILABLE_RESOURCE';
-    if (isAlone && (await broker.failedProxies()).includes(address)) return null;
-    throw error;
-  }
-}
-
-/**
- * Moves roles if that loses nothing. With `--force` also otherwise, once somebody has read what would be lost and agreed.
- */
-async function byForceIfWanted<T>(
+/** Tries without force first. With `--force`, it then shows what would be lost and asks for confirmation. */
+async function runWithForceOption<T>(
   invocation: Invocation,
-  move: (isForced: boolean) => Promise<T>,
+  operation: (force: boolean) => Promise<T>,
 ): Promise<T> {
   try {
-    return await inBrokersWords(() => move(false));
+    return await operation(false);
   } catch (error) {
-    const isInDoubt = error instanceof CommandError && error.code === 'COPY_IN_DOUBT';
-    if (!isInDoubt || !invocation.has('force')) throw error;
+    const risksDataLoss = error instanceof AdminError && error.code === 'DATA_LOSS_RISK';
+    if (!risksDataLoss || !invocation.has('force')) throw error;
     const question = `${error.message}\nBy force, what a copy lacks is lost. Go on?`;
     if (!invocation.has('yes') && !(await confirm(question))) {
-      throw new CommandError('REFUSED', 'nothing was changed', { cause: error });
+      throw new CommandError('FAILED', 'nothing was changed', { cause: error });
     }
   }
-  return inBrokersWords(() => move(true));
-}
-
-const IN_DOUBT: ReadonlySet<string> = new Set([
-  'FAILOVER_WITHHELD',
-  'PROXY_NOT_SYNC',
-  'ROLES_DIFFER',
-]);
-
-/** The broker's own words for codes that mean something else to the commands that add nodes. */
-async function inBrokersWords<T>(move: () => Promise<T>): Promise<T> {
-  try {
-    return await move();
-  } catch (error) {
-    if (!(error instanceof BrokerClientError) || error.explanation === null) throw error;
-    const { code, explanation, differences } = error;
-    const isInDoubt = IN_DOUBT.has(code);
-    if (!isInDoubt && code !== 'NO_AVAILABLE_RESOURCE') throw error;
-    const words = differences.length === 0 ? explanation : ['', ...differences].join('\n- ');
-    const message = `the broker refused: ${code}: ${words}`;
-    throw new CommandError(isInDoubt ? 'COPY_IN_DOUBT' : 'REFUSED', message, { cause: error });
-  }
+  return operation(true);
 }

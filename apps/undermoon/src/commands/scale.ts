@@ -1,29 +1,30 @@
 import {
-  countNodesAfterMigrations,
-  takeSnapshot,
-  addLastCopyRisks,
-  describeMetadataConflicts,
-  type Snapshot,
+  AdminError,
+  checkHosts,
+  checkScaleIn,
   countTaggedSlots,
   formatSlots,
+  rebalanceCluster,
+  removeFreeNodes,
+  scaleCluster,
+  type ScalingEvent,
+  type ScalingOptions,
 } from '@undermoon/admin';
 import {
   BrokerClientError,
-  hasRoomIn,
   type BrokerClient,
   type ClusterChange,
 } from '@undermoon/broker-api/client';
 import type { ClusterName, MigrationTask } from '@undermoon/cluster-meta';
 
-import { usage, readInteger, type Command, type Invocation } from '../command-line.ts';
+import { readInteger, usage, type Command, type Invocation } from '../command-line.ts';
 import { CommandError } from '../errors.ts';
-import { formatTable } from '../output/status-table.ts';
-import { BROKER_FLAGS } from './broker-target.ts';
-import { runWithBroker, readClusterName, readNodeCount, type Call } from './cluster-call.ts';
-import { followMoves } from './follow-moves.ts';
-import { CHUNK_NODES, freeNodes, hasFreeChunk } from './free-nodes.ts';
-import { readCredentials } from './logins.ts';
 import { printJson, printText } from '../output/print.ts';
+import { ScalingPrinter } from '../output/scaling-printer.ts';
+import { formatTable } from '../output/status-table.ts';
+import { withStopSignals } from '../stop-signals.ts';
+import { readClusterName, readNodeCount, runWithBroker, type Call } from './broker-call.ts';
+import { BROKER_FLAGS } from './broker-target.ts';
 
 const DRY_RUN = { name: 'dry-run', doc: 'Show what would be done, and do nothing' } as const;
 const DETACH = { name: 'detach', doc: 'Return when the moves are planned; they go on' } as const;
@@ -56,7 +57,7 @@ export const SCALE_COMMANDS: readonly Command[] = [
       'undermoon cluster scale demo --nodes 8 --dry-run',
       'undermoon cluster scale demo --nodes 8',
     ],
-    run: (invocation) => runWithBroker(invocation, scaleCluster),
+    run: (invocation) => runWithBroker(invocation, scale),
   },
   {
     name: 'cluster add-nodes',
@@ -126,76 +127,90 @@ export const SCALE_COMMANDS: readonly Command[] = [
   },
 ];
 
-async function scaleCluster(call: Call): Promise<void> {
-  const { broker, invocation } = call;
+async function scale(call: Call): Promise<void> {
+  const { admin, invocation } = call;
   const name = readClusterName(invocation);
-  const nodeNumber = readNodeCount(invocation, 'cluster scale');
+  const nodes = readNodeCount(invocation, 'cluster scale');
+  const force = invocation.has('force');
+  const detach = invocation.has('detach');
   if (invocation.has('dry-run')) {
-    await preview(call, { kind: 'scaleCluster', name, nodeNumber }, nodeNumber);
-    if (!invocation.has('force')) await checkRoom(broker, name, nodeNumber);
+    await preview(call, { kind: 'scaleCluster', name, nodeNumber: nodes }, nodes);
+    if (!force) await checkScaleIn({ ...admin, cluster: name, nodes }).catch(suggestForce);
     return;
   }
-  if (!(await isOnItsWay(broker, name, nodeNumber))) {
-    if (!invocation.has('force')) await checkRoom(broker, name, nodeNumber);
-    // The broker would free them at once, with the keys that they have not deleted yet.
-    const nodes = (await broker.cluster(name))?.nodes ?? [];
-    const isFewer = nodeNumber < nodes.length && nodeNumber % CHUNK_NODES === 0;
-    if (isFewer && hasFreeChunk(nodes)) await freeNodes(call, name, nodeNumber);
-    await broker.scaleCluster(name, nodeNumber);
-  }
-  const [planned, info] = await Promise.all([broker.migrations(name), broker.clusterInfo(name)]);
-  const count = planned.migrations.length;
-  if (invocation.has('json')) printJson({ scaled: name, nodeNumber, migrations: count });
-  else if (count === 0) printText(`cluster ${name} has ${nodeNumber} nodes`);
-  else printText(plannedText(name, count));
-  const surplus = count === 0 ? 0 : info.nodeNumber - nodeNumber;
-  if (!invocation.has('detach')) {
-    if (surplus > 0) {
-      await followMoves(call, name, `cluster scale ${name} --nodes ${nodeNumber}`);
-      await freeNodes(call, name, nodeNumber);
-    } else if (count > 0) await followMoves(call, name);
-    tellDone(invocation, name);
-  } else if (surplus > 0 && !invocation.has('json')) {
+  const command = `scale ${name} --nodes ${nodes}`;
+  const hints = { afterCancel: `rebalance ${name}`, afterCleanup: command };
+  const onPlanned = ({ migrationCount, surplusNodes }: PlannedEvent): void => {
+    if (surplusNodes > 0) hints.afterCancel = command;
+    if (invocation.has('json')) {
+      printJson({ scaled: name, nodeNumber: nodes, migrations: migrationCount });
+      return;
+    }
     printText(
-      `then ${surplus} nodes have no slots: "undermoon cluster remove-free ${name}" frees them`,
+      migrationCount === 0
+        ? `cluster ${name} has ${nodes} nodes`
+        : formatPlanned(name, migrationCount),
     );
+    if (detach && surplusNodes > 0) {
+      printText(
+        `then ${surplusNodes} nodes have no slots: "undermoon cluster remove-free ${name}" frees them`,
+      );
+    }
+  };
+  await runScaling(
+    call,
+    hints,
+    (options) => scaleCluster({ ...options, nodes, force, detach }),
+    onPlanned,
+  ).catch(suggestForce);
+  if (!detach) printDone(invocation, name);
+}
+
+type PlannedEvent = Extract<ScalingEvent, { type: 'planned' }>;
+
+/** The `undermoon cluster` subcommands that finish an operation which ended early. */
+interface ResumeHints {
+  readonly afterCancel?: string;
+  readonly afterCleanup?: string;
+}
+
+/** Runs a scaling operation with progress output. If it ends early, the error says how to resume it. */
+async function runScaling(
+  { admin, invocation }: Call,
+  hints: ResumeHints,
+  operation: (options: ScalingOptions) => Promise<unknown>,
+  onPlanned?: (event: PlannedEvent) => void,
+): Promise<void> {
+  const cluster = readClusterName(invocation);
+  const printer = new ScalingPrinter(cluster, invocation.has('json'));
+  const onProgress = (event: ScalingEvent): void =>
+    event.type === 'planned' ? onPlanned?.(event) : printer.print(event);
+  try {
+    await withStopSignals(({ signal }) => operation({ ...admin, cluster, signal, onProgress }));
+  } catch (error) {
+    if (!(error instanceof AdminError)) throw error;
+    const fail = (message: string): never => {
+      throw new CommandError('FAILED', message, { cause: error });
+    };
+    const suggest = (reason: string, command = ''): never =>
+      fail(`${reason}: "undermoon cluster ${command}" goes on`);
+    if (error.code === 'MIGRATION_PAUSED') suggest(error.message, `migrations ${cluster} --resume`);
+    if (error.code === 'MIGRATION_CANCELLED') suggest(error.message, hints.afterCancel);
+    if (error.code === 'INTERRUPTED' && printer.phase === 'cleanup') {
+      suggest('the nodes without slots are not free yet', hints.afterCleanup);
+    }
+    if (error.code === 'INTERRUPTED' && printer.phase === 'migration') {
+      fail(
+        `the moves go on: "undermoon cluster migrations ${cluster}" shows them, and its --cancel ends them`,
+      );
+    }
+    throw error;
   }
 }
 
-/** Whether moves that were planned before give the cluster this many nodes: then there is nothing to plan, only to await. */
-async function isOnItsWay(
-  broker: BrokerClient,
-  name: ClusterName,
-  nodeNumber: number,
-): Promise<boolean> {
-  const [{ migrations: planned }, cluster] = await Promise.all([
-    broker.migrations(name),
-    broker.cluster(name),
-  ]);
-  const tasks = planned.map(({ task }) => task);
-  return tasks.length > 0 && countNodesAfterMigrations(cluster?.nodes ?? [], tasks) === nodeNumber;
-}
-
-/** Fewer nodes have less memory: where the keys have no room, clients would be refused their writes. */
-async function checkRoom(
-  broker: BrokerClient,
-  name: ClusterName,
-  nodeNumber: number,
-): Promise<void> {
-  const { nodeNumberWithSlots } = await broker.clusterInfo(name);
-  if (nodeNumber >= nodeNumberWithSlots) return;
-  const memory = await broker.clusterMemory(name).catch((error: unknown) => {
-    // One of 0.6 has no such route.
-    if (error instanceof BrokerClientError) return null;
-    throw error;
-  });
-  const room = ((memory?.maxBytes ?? 0) * nodeNumber) / nodeNumberWithSlots;
-  if (memory === null || memory.maxBytes === null || hasRoomIn(memory, room)) return;
-  const [used, left] = [memory.usedBytes, room].map((bytes) => Math.ceil(bytes / 1024 / 1024));
-  throw new CommandError(
-    'REFUSED',
-    `the keys of cluster ${name} take ${used} MB, and the masters that stay may use ${left} MB, of which a tenth has to stay free: raise "maxmemory" of their Redis servers first, or add --force`,
-  );
+function suggestForce(error: unknown): never {
+  if (!(error instanceof AdminError) || error.code !== 'INSUFFICIENT_MEMORY') throw error;
+  throw new CommandError('FAILED', `${error.message}, or add --force`, { cause: error });
 }
 
 async function addNodes(call: Call): Promise<void> {
@@ -215,31 +230,35 @@ async function addNodes(call: Call): Promise<void> {
 async function removeFree(call: Call): Promise<void> {
   const name = readClusterName(call.invocation);
   if (call.invocation.has('dry-run')) await preview(call, { kind: 'deleteFreeNodes', name });
-  else await freeNodes(call, name);
+  else await runScaling(call, { afterCleanup: `remove-free ${name}` }, removeFreeNodes);
 }
 
 async function rebalance(call: Call): Promise<void> {
-  const { broker, invocation } = call;
+  const { invocation } = call;
   const name = readClusterName(invocation);
   if (invocation.has('dry-run')) {
     await preview(call, { kind: 'rebalanceCluster', name });
     return;
   }
-  await broker.rebalanceCluster(name);
-  const count = (await broker.migrations(name)).migrations.length;
-  if (invocation.has('json')) printJson({ rebalanced: name, migrations: count });
-  else printText(plannedText(name, count));
-  if (invocation.has('detach')) return;
-  if (count > 0) await followMoves(call, name);
-  tellDone(invocation, name);
+  const detach = invocation.has('detach');
+  await runScaling(
+    call,
+    { afterCancel: `rebalance ${name}` },
+    (options) => rebalanceCluster({ ...options, detach }),
+    ({ migrationCount }) => {
+      if (invocation.has('json')) printJson({ rebalanced: name, migrations: migrationCount });
+      else printText(formatPlanned(name, migrationCount));
+    },
+  );
+  if (!detach) printDone(invocation, name);
 }
 
 /** The last line for a script. */
-function tellDone(invocation: Invocation, name: ClusterName): void {
+function printDone(invocation: Invocation, name: ClusterName): void {
   if (invocation.has('json')) printJson({ event: 'done', cluster: name });
 }
 
-function plannedText(name: ClusterName, count: number): string {
+function formatPlanned(name: ClusterName, count: number): string {
   return `${count} moves planned: undermoon cluster migrations ${name}`;
 }
 
@@ -262,15 +281,15 @@ async function migrations({ broker, invocation }: Call): Promise<void> {
   const limit = (cluster?.config.moveBytesPerSecond ?? 0) / BYTES_OF_MEGABYTE;
   const speed = (cluster?.config.moveFixedBytesPerSecond ?? 0) / BYTES_OF_MEGABYTE;
   if (invocation.has('json')) {
-    const list = planned.map(({ task, isRunning }) => ({ ...taskJson(task), isRunning }));
+    const list = planned.map(({ task, isRunning }) => ({ ...toTaskJson(task), isRunning }));
     printJson({ cluster: name, isPaused, limit, speed, migrations: list });
     return;
   }
-  if (planned.length === 0) printText(await noMovesText(broker, name));
+  if (planned.length === 0) printText(await describeIdleCluster(broker, name));
   else {
     const waiting = isPaused ? 'paused' : 'waits';
     const rows = planned.map(({ task, isRunning }) => [
-      ...taskRow(task),
+      ...formatTaskRow(task),
       isRunning && !isPaused ? 'runs' : waiting,
     ]);
     printText(formatTable([...TASK_HEAD, 'STATE'], rows));
@@ -286,7 +305,7 @@ function explainUncancelled(error: unknown): never {
   const reason =
     'their slots were handed over, or their source does not answer, or runs undermoon 0.6';
   throw new CommandError(
-    'REFUSED',
+    'FAILED',
     `the broker refused: MIGRATION_RUNNING: the moves that are left have to finish: ${reason}`,
     { cause: error },
   );
@@ -299,7 +318,7 @@ export function readBytesPerSecond(invocation: Invocation, flag: string): number
 }
 
 // What a cancelled plan leaves behind.
-async function noMovesText(broker: BrokerClient, name: ClusterName): Promise<string> {
+async function describeIdleCluster(broker: BrokerClient, name: ClusterName): Promise<string> {
   const { nodeNumber, nodeNumberWithSlots } = await broker.clusterInfo(name);
   const free = nodeNumber - nodeNumberWithSlots;
   const text = `no slots of cluster ${name} are being moved`;
@@ -308,15 +327,8 @@ async function noMovesText(broker: BrokerClient, name: ClusterName): Promise<str
   return `${text}; ${free} of its nodes have none: "undermoon cluster rebalance ${name}" gives them some, "remove-free" frees groups of four without any`;
 }
 
-async function check({ broker, invocation }: Call): Promise<void> {
-  const snapshot = await takeSnapshot(broker, readCredentials(invocation.env));
-  const { differences } = snapshot;
-  if (differences.length > 0)
-    throw new CommandError('REFUSED', describeMetadataConflicts(differences));
-  refuseUnseen(snapshot);
-  const [known, store] = await Promise.all([broker.checkResources(), broker.store()]);
-  const hostsOfProxies = new Map([...store.proxies].map(([address, { host }]) => [address, host]));
-  const { hostsCannotFail, clusters } = addLastCopyRisks(known, snapshot, hostsOfProxies);
+async function check({ admin, invocation }: Call): Promise<void> {
+  const { hostsCannotFail, clusters } = await checkHosts(admin);
   if (invocation.has('json')) printJson({ hostsCannotFail, clusters });
   else if (hostsCannotFail.length === 0) printText('any one host may fail');
   else {
@@ -329,25 +341,15 @@ async function check({ broker, invocation }: Call): Promise<void> {
   }
 }
 
-/** Without their passwords nobody knows what Redis servers have. */
-function refuseUnseen({ proxies }: Snapshot): void {
-  const unseen = proxies
-    .flatMap(({ cluster, nodes }) => (cluster === null ? [] : nodes))
-    .find(({ asksPassword }) => asksPassword);
-  if (unseen === undefined) return;
-  const message = `Redis server ${unseen.address} asks for a password: UNDERMOON_BACKEND_PASSWORD`;
-  throw new CommandError('REFUSED', message);
-}
-
 async function preview(
   { broker, invocation }: Call,
   change: ClusterChange,
-  wantedNodes?: number,
+  desiredNodes?: number,
 ): Promise<void> {
   const plan = await broker.previewChange(change);
   if (invocation.has('json')) {
     const { addedProxies, removedProxies, nodeNumber, slotCount } = plan;
-    const moves = plan.tasks.map(taskJson);
+    const moves = plan.tasks.map(toTaskJson);
     printJson({
       plan: plan.clusterName,
       nodeNumber,
@@ -358,25 +360,28 @@ async function preview(
     });
     return;
   }
-  const lines = [`cluster ${plan.clusterName} would have ${wantedNodes ?? plan.nodeNumber} nodes`];
+  const lines = [`cluster ${plan.clusterName} would have ${desiredNodes ?? plan.nodeNumber} nodes`];
   if (plan.addedProxies.length > 0) lines.push(`joining: ${plan.addedProxies.join(' ')}`);
   if (plan.removedProxies.length > 0) lines.push(`leaving: ${plan.removedProxies.join(' ')}`);
   if (plan.tasks.length > 0) {
-    lines.push(`slots to move: ${plan.slotCount}`, formatTable(TASK_HEAD, plan.tasks.map(taskRow)));
+    lines.push(
+      `slots to move: ${plan.slotCount}`,
+      formatTable(TASK_HEAD, plan.tasks.map(formatTaskRow)),
+    );
   }
-  const surplus = plan.nodeNumber - (wantedNodes ?? plan.nodeNumber);
+  const surplus = plan.nodeNumber - (desiredNodes ?? plan.nodeNumber);
   if (surplus > 0) lines.push(`then ${surplus} nodes have no slots, and are freed`);
   printText(lines.join('\n'));
 }
 
 const TASK_HEAD: readonly string[] = ['FROM', 'TO', 'COUNT', 'SLOTS'];
 
-function taskRow(task: MigrationTask): string[] {
-  const { from, to, slots } = taskJson(task);
+function formatTaskRow(task: MigrationTask): string[] {
+  const { from, to, slots } = toTaskJson(task);
   return [from, to, String(countTaggedSlots([task.slots])), slots];
 }
 
-function taskJson({ slots }: MigrationTask): { from: string; to: string; slots: string } {
+function toTaskJson({ slots }: MigrationTask): { from: string; to: string; slots: string } {
   const { tag } = slots;
   const [from, to] =
     tag.kind === 'none' ? ['', ''] : [tag.meta.srcNodeAddress, tag.meta.dstNodeAddress];

@@ -1,35 +1,23 @@
 import {
-  takeSnapshot,
-  type ClusterCredentials,
-  findBrokerProblem,
-  findCoordinatorProblem,
+  describeFailedProxy,
+  describeLegacyPeer,
+  describeMigrationProblem,
+  formatForceCommand,
   getCompletedFraction,
   getProxyHealth,
-  describeMassFailures,
-  getRunningMigrations,
-  formatForceCommand,
-  findClusterProblems,
-  describeFailedProxy,
-  type Snapshot,
-  describeMigrationProblem,
-  describeLegacyPeer,
+  getStatus,
+  type ClusterStatus,
+  type Status,
 } from '@undermoon/admin';
-import type { ClusterName } from '@undermoon/cluster-meta';
 
 import type { Command, Invocation } from '../command-line.ts';
-import { formatStatusTable } from '../output/status-table.ts';
-import { explainBrokerErrors } from './broker-refusal.ts';
-import {
-  BROKER_FLAGS,
-  resolveBrokerTarget,
-  withBroker,
-  type BrokerTarget,
-} from './broker-target.ts';
-import { readCredentials } from './logins.ts';
 import { hasColor, NO_CLUSTERS, NO_PROXIES, printJson, printText } from '../output/print.ts';
+import { formatStatusTable } from '../output/status-table.ts';
+import { runWithBroker } from './broker-call.ts';
+import { BROKER_FLAGS } from './broker-target.ts';
 
 /** The exit code while something waits for a person, because going on by itself could lose data. */
-const DECISION_WANTED = 3;
+const EXIT_NEEDS_ATTENTION = 3;
 
 /** `undermoon status`. */
 export const STATUS_COMMAND: Command = {
@@ -43,79 +31,37 @@ export const STATUS_COMMAND: Command = {
     'or cannot save it.',
   flags: BROKER_FLAGS,
   examples: ['undermoon status', 'undermoon status --broker http://10.0.0.5:7799 --json'],
-  run: async (invocation) => {
-    const target = resolveBrokerTarget(invocation);
-    const { version, snapshot } = await explainBrokerErrors(target, () =>
-      lookAt(target, readCredentials(invocation.env)),
-    );
-    if (invocation.has('json')) printJson(statusJson(target, version, snapshot));
-    else printText(statusText(target, version, snapshot, invocation));
-    const waits =
-      snapshot.withheld.length > 0 ||
-      snapshot.massFailures.length > 0 ||
-      findCoordinatorProblem(snapshot) !== null ||
-      findBrokerProblem(snapshot) !== null;
-    return waits ? DECISION_WANTED : 0;
-  },
+  run: (invocation) =>
+    runWithBroker(invocation, async ({ admin, brokerUrl }) => {
+      const status = await getStatus(admin);
+      if (invocation.has('json')) printJson(toStatusJson(brokerUrl, status));
+      else printText(formatStatus(brokerUrl, status, invocation));
+      return status.needsAttention ? EXIT_NEEDS_ATTENTION : 0;
+    }),
 };
 
-function lookAt(
-  target: BrokerTarget,
-  logins: ClusterCredentials,
-): Promise<{ version: string; snapshot: Snapshot }> {
-  return withBroker(target, async (broker) => {
-    const [version, snapshot] = await Promise.all([broker.version(), takeSnapshot(broker, logins)]);
-    return { version, snapshot };
-  });
-}
-
-function statusJson({ url }: BrokerTarget, version: string, snapshot: Snapshot): unknown {
-  const clusters = snapshot.clusters.map((name) => {
-    const problems = findClusterProblems(snapshot, name);
-    return {
-      name,
-      isHealthy: problems.length === 0,
-      problems,
-      moves: getRunningMigrations(snapshot, name),
-    };
-  });
-  const proxies = snapshot.proxies.map((proxy) => ({ ...proxy, health: getProxyHealth(proxy) }));
-  const problem = findBrokerProblem(snapshot);
-  const withheldFailovers = snapshot.withheld.map((failover) => ({
-    ...failover,
-    override: formatForceCommand(failover),
-  }));
-  const { epoch } = snapshot;
-  const { massFailures } = snapshot;
-  const coordinators = { problem: findCoordinatorProblem(snapshot), massFailures };
+function toStatusJson(url: string, status: Status): unknown {
+  const { epoch, massFailures, withheld, proxies } = status.snapshot;
   return {
-    broker: { url, version, problem },
-    coordinators,
+    broker: { url, version: status.brokerVersion, problem: status.brokerProblem },
+    coordinators: { problem: status.coordinatorProblem, massFailures },
     epoch,
-    clusters,
-    withheldFailovers,
-    proxies,
+    clusters: status.clusters,
+    withheldFailovers: withheld.map((each) => ({ ...each, override: formatForceCommand(each) })),
+    proxies: proxies.map((proxy) => ({ ...proxy, health: getProxyHealth(proxy) })),
   };
 }
 
-function statusText(
-  { url }: BrokerTarget,
-  version: string,
-  snapshot: Snapshot,
-  invocation: Invocation,
-): string {
-  const lines = [`broker   ${url} (version ${version})`, `epoch    ${snapshot.epoch}`];
-  const brokerProblem = findBrokerProblem(snapshot);
+function formatStatus(url: string, status: Status, invocation: Invocation): string {
+  const { snapshot, brokerVersion, brokerProblem, coordinatorProblem } = status;
+  const lines = [`broker   ${url} (version ${brokerVersion})`, `epoch    ${snapshot.epoch}`];
   if (brokerProblem !== null) lines.push(`         ${brokerProblem}`);
-  const coordinatorProblem = findCoordinatorProblem(snapshot);
   if (coordinatorProblem !== null) lines.push(`failover ${coordinatorProblem}`);
-  for (const problem of describeMassFailures(snapshot)) lines.push(`failover ${problem}`);
-  for (const name of snapshot.clusters) {
-    lines.push(...clusterLines(snapshot, name));
-  }
+  for (const problem of status.massFailureProblems) lines.push(`failover ${problem}`);
+  lines.push(...status.clusters.flatMap(formatCluster));
   // There may be clusters and proxies that the broker does not know yet.
-  const isWhole = snapshot.differences.length === 0;
-  if (isWhole && snapshot.clusters.length === 0) lines.push(NO_CLUSTERS);
+  const isComplete = snapshot.differences.length === 0;
+  if (isComplete && snapshot.clusters.length === 0) lines.push(NO_CLUSTERS);
   for (const proxy of snapshot.proxies) {
     const { address, isFailed, isDrained } = proxy;
     if (isDrained) {
@@ -125,29 +71,27 @@ function statusText(
   }
   if (snapshot.proxies.length > 0) {
     lines.push('', formatStatusTable(snapshot, { hasColor: hasColor(invocation.env) }));
-  } else if (isWhole) lines.push(NO_PROXIES);
+  } else if (isComplete) lines.push(NO_PROXIES);
   return lines.join('\n');
 }
 
-function clusterLines(snapshot: Snapshot, name: ClusterName): string[] {
-  const problems = findClusterProblems(snapshot, name);
+function formatCluster({ name, problems, migrations }: ClusterStatus): string[] {
   const [only, ...others] = problems;
   const indent = ' '.repeat('cluster  '.length);
   const lines =
     others.length > 0
       ? [`${name}: ${problems.length} problems`, ...problems.map((text) => `${indent}- ${text}`)]
       : [`${name}: ${only ?? 'healthy'}`];
-  const moves = getRunningMigrations(snapshot, name);
-  if (moves.length > 0) {
-    const slotCount = moves.reduce((sum, move) => sum + move.slotCount, 0);
+  if (migrations.length > 0) {
+    const slotCount = migrations.reduce((sum, move) => sum + move.slotCount, 0);
     lines.push(
-      `${indent}${slotCount} slots are being moved, ${Math.floor(getCompletedFraction(moves) * 100)} % done: "undermoon cluster migrations ${name}" lists all moves`,
+      `${indent}${slotCount} slots are being moved, ${Math.floor(getCompletedFraction(migrations) * 100)} % done: "undermoon cluster migrations ${name}" lists all moves`,
     );
-    const heldUp = moves.flatMap(({ progress }) => (progress === null ? [] : [progress]));
-    if (heldUp.some(({ state }) => state === 'paused'))
+    const reports = migrations.flatMap(({ progress }) => (progress === null ? [] : [progress]));
+    if (reports.some(({ state }) => state === 'paused'))
       lines.push(`${indent}the moves are paused: its --resume goes on`);
-    for (const move of heldUp) if (move.old !== '') lines.push(indent + describeLegacyPeer(move));
-    for (const move of heldUp)
+    for (const move of reports) if (move.old !== '') lines.push(indent + describeLegacyPeer(move));
+    for (const move of reports)
       if (move.problem !== '') lines.push(indent + describeMigrationProblem(move));
   }
   return [`cluster  ${lines[0]}`, ...lines.slice(1)];

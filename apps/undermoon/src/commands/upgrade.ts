@@ -2,28 +2,23 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { constants } from 'node:os';
 import { createInterface } from 'node:readline/promises';
-import { setTimeout as sleep } from 'node:timers/promises';
 
 import {
-  Inspector,
-  type ClusterCredentials,
-  withProbe,
-  findAvailabilityProblems,
+  AdminError,
+  toAddress,
+  upgradeCluster,
+  type UpgradeEvent,
+  type UpgradeOptions,
 } from '@undermoon/admin';
-import { BrokerClientError, type BrokerClient } from '@undermoon/broker-api/client';
-import { hostOf, portOf, type ClusterName, type NodeAddress } from '@undermoon/cluster-meta';
+import { hostOf, portOf, type NodeAddress } from '@undermoon/cluster-meta';
 
-import { usage, readInteger, type Command, type Invocation } from '../command-line.ts';
+import { readInteger, usage, type Command, type Invocation } from '../command-line.ts';
 import { CommandError } from '../errors.ts';
-import { STOP_SIGNALS } from '../stop-signals.ts';
-import { BROKER_FLAGS } from './broker-target.ts';
-import { runWithBroker, readClusterName, type Call } from './cluster-call.ts';
-import { readCredentials } from './logins.ts';
 import { printJson, printText } from '../output/print.ts';
+import { STOP_SIGNALS } from '../stop-signals.ts';
+import { readClusterName, runWithBroker, type Call } from './broker-call.ts';
+import { BROKER_FLAGS } from './broker-target.ts';
 
-const LOOK_AGAIN_MS = 500;
-/** A copy is not sure yet; the partner was reported a moment ago; another broker begins to lead. */
-const LATER: ReadonlySet<string> = new Set(['PROXY_NOT_SYNC', 'NO_AVAILABLE_RESOURCE', 'RETRY']);
 const TIMEOUT_SECONDS = 600;
 const TIMEOUT_SECONDS_MAX = 86_400;
 
@@ -57,161 +52,62 @@ export const UPGRADE_COMMAND: Command = {
   run: (invocation) => runWithBroker(invocation, upgrade),
 };
 
-/** What the walk works with. */
-interface Walk {
-  readonly broker: BrokerClient;
-  readonly cluster: ClusterName;
-  readonly inspector: Inspector;
-  readonly logins: ClusterCredentials;
-  readonly timeoutMs: number;
-  readonly tell: (step: string, address: NodeAddress | null, text: string) => void;
-}
+const STEP_MESSAGES: Partial<Record<UpgradeEvent['step'], string>> = {
+  drain: 'gives its masters away',
+  restart: 'can be restarted',
+  sync: 'is back, its copies are being completed',
+};
 
-async function upgrade({ broker, invocation }: Call): Promise<void> {
+async function upgrade({ admin, invocation }: Call): Promise<void> {
   const cluster = readClusterName(invocation);
-  const done = new Set((invocation.text('done') ?? '').split(',').map((text) => text.trim()));
-  const logins = readCredentials(invocation.env);
+  const skip = (invocation.text('done') ?? '').split(',').map((text) => text.trim());
   const bounds = { min: 1, max: TIMEOUT_SECONDS_MAX, otherwise: TIMEOUT_SECONDS };
-  const walk: Walk = {
-    broker,
-    cluster,
-    logins,
-    inspector: new Inspector(broker, logins),
-    timeoutMs: 1000 * readInteger(invocation, 'timeout', bounds),
-    tell: (step, address, text) =>
-      invocation.has('json') ? printJson({ step, address }) : printText(text),
+  const timeoutMs = 1000 * readInteger(invocation, 'timeout', bounds);
+  const print = (step: string, address: string | null, text: string): void =>
+    invocation.has('json') ? printJson({ step, address }) : printText(text);
+  // Non-empty while a proxy is drained.
+  let hint = '';
+  const onProgress = ({ step, address, position, total }: UpgradeEvent): void => {
+    const message = STEP_MESSAGES[step];
+    if (message !== undefined)
+      print(step, address, `${position} of ${total}: ${address} ${message}`);
+    if (step === 'drained') {
+      hint = `\n${address} stays drained: "undermoon proxy undrain ${address}" when it is well`;
+    } else if (step === 'undrain') hint = '';
   };
-  try {
-    await untilHealthy(walk, null);
-    const proxies = await proxiesOf(walk);
-    const left = proxies.filter((address) => !done.has(address));
-    for (const [index, address] of left.entries()) {
-      const place = `${index + 1} of ${left.length}`;
-      await upgradeOne(walk, address, place, restarterOf(invocation, address));
-    }
-    walk.tell('done', null, `cluster ${cluster}: ${left.length} proxies were restarted`);
-  } finally {
-    walk.inspector.close();
-  }
-}
-
-async function upgradeOne(
-  walk: Walk,
-  address: NodeAddress,
-  place: string,
-  restart: () => Promise<void>,
-): Promise<void> {
-  const { broker, tell } = walk;
-  tell('drain', address, `${place}: ${address} gives its masters away`);
-  await until(walk, address, () => unlessLater(() => broker.drainProxy(address)));
-  const hint = `${address} stays drained: "undermoon proxy undrain ${address}" when it is well`;
-  const leave = (signal: NodeJS.Signals): void => {
-    process.stderr.write(`\n${hint}\n`);
+  // Exits at once, because neither the prompt nor the shell command can be cancelled.
+  const onSignal = (signal: NodeJS.Signals): void => {
+    process.stderr.write(`${hint}\n`);
     process.exit(128 + constants.signals[signal]);
   };
-  for (const signal of STOP_SIGNALS) process.on(signal, leave);
+  const restart = createRestarter(invocation);
+  for (const signal of STOP_SIGNALS) process.on(signal, onSignal);
   try {
-    await untilHealthy(walk, address);
-    const before = await runIdsOf(walk, address);
-    tell('restart', address, `${place}: ${address} can be restarted`);
-    await restart();
-    await untilRestarted(walk, address, before);
-    tell('sync', address, `${place}: ${address} is back, its copies are being completed`);
-    await untilHealthy(walk, address);
+    const { length } = await upgradeCluster({
+      ...admin,
+      cluster,
+      restart,
+      skip,
+      timeoutMs,
+      onProgress,
+    });
+    print('done', null, `cluster ${cluster}: ${length} proxies were restarted`);
   } catch (error) {
-    if (!(error instanceof CommandError)) throw error;
-    throw new CommandError(error.code, `${error.message}\n${hint}`, { cause: error });
+    if (!(error instanceof AdminError || error instanceof CommandError)) throw error;
+    throw new CommandError('FAILED', `${error.message}${hint}`, { cause: error });
   } finally {
-    for (const signal of STOP_SIGNALS) process.off(signal, leave);
-  }
-  await broker.undrainProxy(address);
-  await until(walk, address, () => unlessLater(() => broker.balanceCluster(walk.cluster)));
-  await untilHealthy(walk, address);
-}
-
-/** What a planned move of roles has to wait for; null once it was made. */
-async function unlessLater(move: () => Promise<void>): Promise<string | null> {
-  try {
-    await move();
-    return null;
-  } catch (error) {
-    const isLater = error instanceof BrokerClientError && LATER.has(error.code);
-    if (!isLater) throw error;
-    return error.message;
+    for (const signal of STOP_SIGNALS) process.off(signal, onSignal);
   }
 }
 
-async function proxiesOf({ inspector, cluster }: Walk): Promise<readonly NodeAddress[]> {
-  const { proxies } = await inspector.snapshot();
-  return proxies.filter((proxy) => proxy.cluster === cluster).map(({ address }) => address);
-}
-
-/** Waits until the cluster serves every slot and all copies are complete. */
-async function untilHealthy(walk: Walk, address: NodeAddress | null): Promise<void> {
-  await until(walk, address, async () => {
-    // Not `findClusterProblems`: a restart may be what gives a full server more memory.
-    const gaps = findAvailabilityProblems(await walk.inspector.snapshot(), walk.cluster);
-    return gaps[0] ?? null;
-  });
-}
-
-async function untilRestarted(
-  walk: Walk,
-  address: NodeAddress,
-  before: readonly string[],
-): Promise<void> {
-  await until(walk, address, async () => {
-    const now = await runIdsOf(walk, address);
-    if (now.length < before.length) return 'not all of its servers answer';
-    const isSame = now.every((id) => before.includes(id));
-    return isSame ? 'neither the proxy nor its Redis servers were restarted' : null;
-  });
-}
-
-/** Repeats a look until nothing is wrong. Throws a `CommandError` NOT_READY that says what is, after the time limit. */
-async function until(
-  { timeoutMs }: Walk,
-  address: NodeAddress | null,
-  look: () => Promise<string | null>,
-): Promise<void> {
-  const endAt = performance.now() + timeoutMs;
-  for (;;) {
-    const problem = await look();
-    if (problem === null) return;
-    if (performance.now() >= endAt) {
-      const who = address === null ? '' : `${address}: `;
-      throw new CommandError('NOT_READY', `${who}after ${timeoutMs / 1000} s still: ${problem}`);
-    }
-    await sleep(LOOK_AGAIN_MS);
-  }
-}
-
-/** What changes when the proxy or one of its Redis servers is started again; less than three when one is silent. */
-async function runIdsOf(
-  { broker, logins }: Walk,
-  address: NodeAddress,
-): Promise<readonly string[]> {
-  const nodes = (await broker.proxy(address))?.nodes ?? [];
-  const parts = [
-    { address, credentials: logins.proxies ?? null },
-    ...nodes.map((node) => ({ address: node.address, credentials: logins.servers ?? null })),
-  ];
-  const ids = await Promise.all(
-    parts.map(({ address: part, credentials }) =>
-      withProbe(part, credentials, (probe) => probe.askFields('INFO', 'server')),
-    ),
-  );
-  return ids.flatMap((fields) => fields?.get('run_id') ?? []);
-}
-
-/** What restarts one proxy: a shell command, or the person who is asked to. */
-function restarterOf(invocation: Invocation, address: NodeAddress): () => Promise<void> {
+/** Restarts a proxy with the `--run` command, or asks the administrator to do it. */
+function createRestarter(invocation: Invocation): UpgradeOptions['restart'] {
   const template = invocation.text('run');
-  if (template !== null) return () => runShell(commandFor(template, address));
+  if (template !== null) return (address) => runShell(expandTemplate(template, toAddress(address)));
   if (!process.stdin.isTTY) {
     throw usage('there is no terminal to ask on; --run gives the command that restarts a proxy');
   }
-  return async () => {
+  return async (address) => {
     const terminal = createInterface({ input: process.stdin, output: process.stderr });
     // By itself it would only stop listening.
     terminal.once('SIGINT', () => process.kill(process.pid, 'SIGINT'));
@@ -223,7 +119,7 @@ function restarterOf(invocation: Invocation, address: NodeAddress): () => Promis
   };
 }
 
-function commandFor(template: string, address: NodeAddress): string {
+function expandTemplate(template: string, address: NodeAddress): string {
   return template
     .replaceAll('{address}', address)
     .replaceAll('{host}', hostOf(address))
@@ -239,5 +135,5 @@ async function runShell(command: string): Promise<void> {
   if (exitCode === 0) return;
   const end =
     exitCode === null ? `was ended by ${signalCode ?? 'a signal'}` : `ended with ${exitCode}`;
-  throw new CommandError('CHILD_FAILED', `${command}\n${end}`);
+  throw new CommandError('FAILED', `${command}\n${end}`);
 }

@@ -15,7 +15,7 @@ function node(port: number, peer: number, shard: number, slots = ''): NodeStatus
     shard,
     slots,
     slotCount: slots === '' ? 0 : 8192,
-    moves: [],
+    migrations: [],
     asksPassword: false,
     failsToSave: false,
     isFull: false,
@@ -68,8 +68,14 @@ it('has a row for each Redis server, and colors only on request', () => {
 });
 
 it('shows replica addresses and migrating slots', () => {
-  const moves = [{ slots: '0-99', slotCount: 100, direction: 'to', node: address(31) }] as const;
-  const source = { ...FIRST, replicaAddress: address(91), nodes: [{ ...MASTER, moves }, REPLICA] };
+  const migrations = [
+    { slots: '0-99', slotCount: 100, direction: 'to', node: address(31) },
+  ] as const;
+  const source = {
+    ...FIRST,
+    replicaAddress: address(91),
+    nodes: [{ ...MASTER, migrations }, REPLICA],
+  };
   expect(getCells([source, SECOND]).slice(0, 4)).toEqual([
     ['PROXY', 'REPLICAS AT', 'CLUSTER', 'EPOCH', 'HEALTH', 'REDIS', 'SHARD', 'ROLE', 'SLOTS'],
     ['h:1', 'h:91', 'demo', '5', 'ok', 'h:11', '1', 'master', '0-8191 (0-99 to h:31)'],

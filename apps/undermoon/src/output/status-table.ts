@@ -83,7 +83,7 @@ function nodeCells(proxy: ProxyStatus, node: NodeStatus, style: TableStyle): str
     return ['', proxy.isFailed ? '' : paint('free', COLORS.faint, style), ''];
   }
   const role = isUnresponsive(node) ? paint('no answer', COLORS.bad, style) : node.role;
-  return [String(node.shard ?? ''), role, formatSlotsWithMigrations(node.slots, node.moves)];
+  return [String(node.shard ?? ''), role, formatSlotsWithMigrations(node.slots, node.migrations)];
 }
 
 function paint(text: string, color: string, { hasColor }: TableStyle): string {

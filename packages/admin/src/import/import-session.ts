@@ -29,7 +29,7 @@ export interface ImportTarget {
   masters(): Promise<readonly NodeMeta[]>;
 }
 
-/** How far the copy from one server to another is. */
+/** The progress of the transfer from one source server to one master. */
 export interface ImportProgress {
   readonly from: NodeAddress;
   readonly to: NodeAddress;
@@ -41,35 +41,39 @@ export interface ImportProgress {
   readonly lagBytes: number;
 }
 
-/** Whoever waits for a cut-over. */
+/** Options of `ImportSession.cutOver`. */
 export interface CutOverOptions {
-  /** The cut-over is to be taken back. */
-  readonly interrupted: AbortSignal;
-  /** Not even that is to be awaited. */
-  readonly impatient: AbortSignal;
-  warn(text: string): void;
+  /** Aborts the cut-over and rolls it back. */
+  readonly signal: AbortSignal;
+  /** Stops waiting for the rollback. */
+  readonly forceSignal: AbortSignal;
+  readonly onWarning: (message: string) => void;
 }
 
-interface Part {
+interface Transfer {
   readonly from: NodeAddress;
   readonly to: NodeAddress;
   readonly copy: SlotCopy;
 }
 
-const LOOK_MS = 500;
+const POLL_INTERVAL_MS = 500;
 const FINISH_MS_MAX = 8000;
 const CUT_OVERS_MAX = 5;
 const UNDO_MS_MAX = 30_000;
 const INTERRUPTED = 'interrupted: do not switch the clients, the source takes writes as before';
 const NEVER = new AbortController().signal;
-const NOBODY: CutOverOptions = { interrupted: NEVER, impatient: NEVER, warn: () => undefined };
+const DEFAULT_CUT_OVER_OPTIONS: CutOverOptions = {
+  signal: NEVER,
+  forceSignal: NEVER,
+  onWarning: () => undefined,
+};
 
 /** Copies the keys of the source to the masters that have their slots, and follows every write. */
 export class ImportSession {
   readonly #source: ImportSource;
   readonly #target: ImportTarget;
   readonly #servers: readonly SourceServer[];
-  readonly #parts: readonly Part[];
+  readonly #parts: readonly Transfer[];
   /** Those that have not copied everything once yet. */
   readonly #copying = new Set<SlotCopy>();
   #bytesPerSecond = 0;
@@ -159,7 +163,7 @@ export class ImportSession {
         if (!outcome.ok) throw await this.#failed(part, outcome.message);
       }
       await this.#checkEnds().catch(ignoreTransientError);
-      await wait(LOOK_MS, undefined, { signal }).catch(() => undefined);
+      await wait(POLL_INTERVAL_MS, undefined, { signal }).catch(() => undefined);
     }
   }
 
@@ -189,19 +193,19 @@ export class ImportSession {
    * What takes too long is tried again.
    * @throws AdminError when it cannot be done, or was interrupted; then the source takes writes as before, or the error says how it will
    */
-  async cutOver(person: CutOverOptions = NOBODY): Promise<void> {
+  async cutOver(options: CutOverOptions = DEFAULT_CUT_OVER_OPTIONS): Promise<void> {
     for (let tries = 1; tries < CUT_OVERS_MAX; tries++) {
-      const isOver = await this.#endWrites(person).then(() => true, ignoreTransientError);
+      const isOver = await this.#endWrites(options).then(() => true, ignoreTransientError);
       if (isOver === true) return;
-      await wait(LOOK_MS);
+      await wait(POLL_INTERVAL_MS);
     }
-    await retryWhileStalled(() => this.#endWrites(person));
+    await retryWhileStalled(() => this.#endWrites(options));
   }
 
-  async #endWrites(person: CutOverOptions): Promise<void> {
+  async #endWrites(options: CutOverOptions): Promise<void> {
     const writes = this.#servers.map((server) => new SourceWrites(server));
     const catchUp = (): Promise<void> =>
-      unlessAborted(person.interrupted, INTERRUPTED, async () => {
+      unlessAborted(options.signal, INTERRUPTED, async () => {
         await this.#finish(FINISH_MS_MAX);
         // A replica that has taken over meanwhile takes writes, and no copy follows it.
         await this.#checkEnds();
@@ -215,8 +219,8 @@ export class ImportSession {
       await catchUp();
     } catch (error) {
       for (const { copy } of this.#parts) copy.resume();
-      await allowAgain(writes, person, error);
-      throw person.interrupted.aborted ? new AdminError('INTERRUPTED', INTERRUPTED) : error;
+      await rollBack(writes, options, error);
+      throw options.signal.aborted ? new AdminError('INTERRUPTED', INTERRUPTED) : error;
     } finally {
       for (const some of writes) await some.close();
     }
@@ -245,7 +249,7 @@ export class ImportSession {
   /** The copies go to the servers themselves, which take writes also for slots that they have given away. */
   async #checkTarget(): Promise<void> {
     const { name, nodes } = this.#target;
-    if (ownersIn(await this.#target.masters()) === ownersIn(nodes)) return;
+    if (serializeOwners(await this.#target.masters()) === serializeOwners(nodes)) return;
     throw new AdminError(
       'IMPORT',
       `slots of cluster ${name} move or have moved to other servers, by scaling or by a failover, where later writes of the source would be missing: empty the cluster when "undermoon status" shows it healthy and without moves, and begin again`,
@@ -254,7 +258,7 @@ export class ImportSession {
 
   /** Slots that went elsewhere end a copy, too, and then are the reason that helps. */
   async #failed(
-    { from, to }: Part,
+    { from, to }: Transfer,
     reason: string,
     code: AdminErrorCode = 'IMPORT',
   ): Promise<AdminError> {
@@ -264,28 +268,28 @@ export class ImportSession {
 }
 
 /** Takes a cut-over back that has failed with `cause`. Throws a `AdminError` IMPORT when a source may go on refusing writes. */
-async function allowAgain(
+async function rollBack(
   writes: readonly SourceWrites[],
-  person: CutOverOptions,
+  options: CutOverOptions,
   cause: unknown,
 ): Promise<void> {
   const deadline = performance.now() + UNDO_MS_MAX;
   for (let isFirst = true; ; isFirst = false) {
     const left = (await Promise.all(writes.map((some) => some.allow()))).filter(Boolean).join('; ');
-    if (left === '' && !isFirst) person.warn('the source takes writes again');
+    if (left === '' && !isFirst) options.onWarning('the source takes writes again');
     if (left === '') return;
-    if (person.impatient.aborted || performance.now() > deadline) {
+    if (options.forceSignal.aborted || performance.now() > deadline) {
       throw new AdminError('IMPORT', `the cut-over failed, and was not taken back: ${left}`, {
         cause,
       });
     }
-    if (isFirst) person.warn(`${left}; that is tried for ${UNDO_MS_MAX / 1000} s`);
-    await wait(LOOK_MS);
+    if (isFirst) options.onWarning(`${left}; that is tried for ${UNDO_MS_MAX / 1000} s`);
+    await wait(POLL_INTERVAL_MS);
   }
 }
 
 /** Who has which slots, with the moves that are planned. */
-function ownersIn(masters: readonly NodeMeta[]): string {
+function serializeOwners(masters: readonly NodeMeta[]): string {
   return JSON.stringify(masters.map(({ address, slots }) => [address, slots]));
 }
 

@@ -36,7 +36,12 @@ const FORMS =
 /** Reads what a source is called by. Throws a `AdminError` INVALID_ARGUMENT for anything but `FORMS`. */
 export function parseImportSource(text: string): ImportSource {
   const url = URL.canParse(text) ? new URL(text) : null;
-  const source = url?.protocol === 'http:' ? clusterAt(url) : url === null ? null : serverAt(url);
+  const source =
+    url?.protocol === 'http:'
+      ? createClusterSource(url)
+      : url === null
+        ? null
+        : createServerSource(url);
   if (source !== null) return source;
   throw new AdminError(
     'INVALID_ARGUMENT',
@@ -44,12 +49,12 @@ export function parseImportSource(text: string): ImportSource {
   );
 }
 
-function serverAt(url: URL): ImportSource | null {
+function createServerSource(url: URL): ImportSource | null {
   const address = parseNodeAddress(`${url.hostname}:${url.port || PORT}`);
   const isRedis = url.protocol === 'redis:' || url.protocol === 'rediss:';
   if (!isRedis || !/^\/?0?$/.test(url.pathname) || address === null) return null;
-  const tls = url.protocol === 'rediss:' ? { servername: nameIn(url) } : null;
-  const server = { address, credentials: credentialsIn(url), tls, slots: ALL_SLOTS };
+  const tls = url.protocol === 'rediss:' ? { servername: getServerName(url) } : null;
+  const server = { address, credentials: readCredentials(url), tls, slots: ALL_SLOTS };
   const servers = async (): Promise<readonly SourceServer[]> => {
     const found = (await findClusterMasters(server)) ?? [server];
     await Promise.all(found.map((one) => check(one, findSourceProblem)));
@@ -59,14 +64,14 @@ function serverAt(url: URL): ImportSource | null {
 }
 
 /** A cluster of undermoon, 0.6 included, by its broker. The login is the broker's token and the password of the Redis servers. */
-function clusterAt(url: URL): ImportSource | null {
+function createClusterSource(url: URL): ImportSource | null {
   const broker = parseNodeAddress(`${url.hostname}:${url.port || 80}`);
   const cluster = parseClusterName(url.pathname.slice(1));
   if (broker === null || cluster === null) return null;
   const [token, password] = [url.username, url.password].map(decodeURIComponent);
   const credentials = password ? { username: null, password } : null;
   const servers = async (): Promise<readonly SourceServer[]> => {
-    const found = mastersOf(cluster, await askFor(cluster, broker, token || null));
+    const found = getMasters(cluster, await fetchCluster(cluster, broker, token || null));
     const masters = found.map((master) => ({ ...master, credentials, tls: null }));
     await Promise.all(masters.map((master) => check(master, findRoleProblem)));
     return masters;
@@ -74,7 +79,7 @@ function clusterAt(url: URL): ImportSource | null {
   return { name: `cluster ${cluster} of ${broker}`, servers };
 }
 
-async function askFor(
+async function fetchCluster(
   name: ClusterName,
   address: NodeAddress,
   token: string | null,
@@ -91,7 +96,7 @@ async function askFor(
   }
 }
 
-function mastersOf(
+function getMasters(
   name: ClusterName,
   cluster: ClusterMeta | null,
 ): readonly Pick<SourceServer, 'address' | 'slots'>[] {
@@ -113,11 +118,11 @@ export function getSlotRanges({ address, slots }: NodeMeta): SlotRanges {
 }
 
 /** The name that certificates are for, of all masters of a cluster. Empty: they are for the addresses. */
-function nameIn({ hostname }: URL): string {
+function getServerName({ hostname }: URL): string {
   return isIP(hostname.replace(/^\[|\]$/g, '')) === 0 ? hostname : '';
 }
 
-function credentialsIn(url: URL): Credentials | null {
+function readCredentials(url: URL): Credentials | null {
   const [username, password] = [url.username, url.password].map(decodeURIComponent);
   return password ? { username: username || null, password } : null;
 }

@@ -26,8 +26,8 @@ export async function findClusterMasters(
     const nodes = textOf(await querySource(address, probe, 'CLUSTER', 'NODES')) ?? '';
     const masters = parseClusterMasters(nodes, address);
     const served = masters.reduce((sum, { slots }) => sum + countSlots(slots), 0);
-    if (served < SLOT_COUNT) throw refusal(address, 'does not serve all slots');
-    if (/\[\d+-[<>]-/.test(nodes)) throw refusal(address, 'moves slots: await the end of that');
+    if (served < SLOT_COUNT) throw createError(address, 'does not serve all slots');
+    if (/\[\d+-[<>]-/.test(nodes)) throw createError(address, 'moves slots: await the end of that');
     return masters.map((master) => ({ ...server, ...master }));
   } finally {
     probe.close();
@@ -61,6 +61,6 @@ function parseSlotRanges(words: readonly string[]): SlotRanges {
   return normalizeRanges(ranges) ?? [];
 }
 
-function refusal(address: NodeAddress, what: string): AdminError {
+function createError(address: NodeAddress, what: string): AdminError {
   return new AdminError('IMPORT', `the Redis Cluster of the source ${address} ${what}`);
 }

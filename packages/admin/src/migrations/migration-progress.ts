@@ -1,6 +1,6 @@
 import type { NodeProbe } from '../node-probe.ts';
 
-/** How far the copy of some slots is, as the proxy that gives them away says. */
+/** The progress of a slot migration, as a proxy reports it. */
 export interface MigrationProgress {
   /** Redis servers. */
   readonly from: string;
@@ -30,24 +30,24 @@ export async function fetchMigrationProgress(
 
 /** Reads a line of `name=value`. Only the last value, `problem`, may have spaces. */
 export function parseMigrationProgress(line: string): MigrationProgress {
-  const [facts = '', problem = ''] = line.split(' problem=');
-  const fields = new Map(facts.split(' ').map(parsePair));
-  const numberOf = (name: string): number => Number(fields.get(name) ?? 0) || 0;
+  const [head = '', problem = ''] = line.split(' problem=');
+  const fields = new Map(head.split(' ').map(parsePair));
+  const readNumber = (name: string): number => Number(fields.get(name) ?? 0) || 0;
   const phase = fields.get('phase') ?? '';
   const copied = estimateCopiedFraction({
-    keysListed: numberOf('listed'),
-    keysTotal: numberOf('total'),
-    bytesSent: numberOf('bytes'),
-    largeBytesLeft: numberOf('large'),
+    keysListed: readNumber('listed'),
+    keysTotal: readNumber('total'),
+    bytesSent: readNumber('bytes'),
+    largeBytesLeft: readNumber('large'),
   });
   return {
     from: fields.get('from') ?? '',
     to: fields.get('to') ?? '',
     state: phase === 'given' ? 'handed over' : phase,
     done: phase === 'given' ? 1 : copied,
-    keys: numberOf('keys'),
-    bytes: numberOf('bytes'),
-    lagBytes: numberOf('lag'),
+    keys: readNumber('keys'),
+    bytes: readNumber('bytes'),
+    lagBytes: readNumber('lag'),
     old: fields.get('old') ?? '',
     problem,
   };
@@ -64,22 +64,22 @@ export function estimateCopiedFraction(
 
 /** What the proxies say about one move. Of a move that undermoon 0.6 began, the destination knows most. */
 export function findMigrationProgress(
-  said: readonly MigrationProgress[],
+  reports: readonly MigrationProgress[],
   from: string,
   to: string,
 ): MigrationProgress | null {
-  const own = said.filter((move) => move.from === from && move.to === to);
+  const own = reports.filter((move) => move.from === from && move.to === to);
   return own.find(({ old }) => old === 'source') ?? own[0] ?? null;
 }
 
-/** Says that one end of a move is a proxy of undermoon 0.6. */
+/** Explains that one side of a migration runs undermoon 0.6. */
 export function describeLegacyPeer({ to, old }: MigrationProgress): string {
   return old === 'source'
     ? `slots for ${to} come from undermoon 0.6, by its protocol: the ownership first, then the keys; such a move cannot be paused, limited or cancelled`
     : `slots for ${to} go to undermoon 0.6: their source does the work of both ends`;
 }
 
-/** Says what was in the way of slots that move. */
+/** Describes the latest problem of a migration. */
 export function describeMigrationProblem({ to, problem }: MigrationProgress): string {
   return `slots for ${to} were held up: ${problem}`;
 }

@@ -1,81 +1,113 @@
-import {
-  BrokerClientError,
-  type BrokerClient,
-  type StoredProxy,
-} from '@undermoon/broker-api/client';
-import type { NodeAddress } from '@undermoon/cluster-meta';
+import { BrokerClientError, type StoredProxy } from '@undermoon/broker-api/client';
+import { hostOf, parseNodeAddress, type NodeAddress } from '@undermoon/cluster-meta';
 
+import { invalidArgument, runOperation, toAddress, type ProxyOptions } from '../context.ts';
 import { AdminError } from '../errors.ts';
+import { withProbe } from '../node-probe.ts';
 
-/** A proxy as it was asked for; null stands for what was not given. */
-export interface Registration {
-  readonly address: NodeAddress;
-  readonly redis: readonly [NodeAddress, NodeAddress] | null;
-  readonly host: string | null;
-  readonly zone: string | null;
-  readonly weight: number | null;
-  readonly index: number | null;
-  readonly replicaAddress: NodeAddress | null;
-  /** The host of a new proxy that comes without one. */
-  readonly defaultHost: string;
+/** Options of `registerProxy`. For a proxy that is already registered, omitted values are kept. */
+export interface RegisterProxyOptions extends ProxyOptions {
+  /** The addresses of its two Redis servers. Required for a new proxy. */
+  readonly redis?: readonly string[] | undefined;
+  /** Its failure domain. Default: the host of `address`. */
+  readonly host?: string | undefined;
+  readonly zone?: string | undefined;
+  /** Its share of the slots, from 1 to 1000. Default: 100. */
+  readonly weight?: number | undefined;
+  /** Its position, for a broker that places proxies by index. */
+  readonly index?: number | undefined;
+  /** Its `replica_address` setting. */
+  readonly replicaAddress?: string | undefined;
 }
 
-/** A registered proxy, and how it was known before. */
-export interface Registered {
+/** The result of `registerProxy`. */
+export interface RegisteredProxy {
   readonly proxy: StoredProxy;
   readonly wasKnown: boolean;
   readonly wasFailed: boolean;
+  /** The proxy replied to a PING from this process. It need not be running to be registered. */
+  readonly isReachable: boolean;
 }
 
 /**
- * Registers a proxy, or clears the failure marks of a known one. Throws a `AdminError` REFUSED for what the broker would
- * pass over in silence: other Redis servers or another host of a known proxy, and Redis servers that another proxy has.
+ * Registers a proxy, or clears the failure marks of a registered one.
+ * @throws AdminError REFUSED for what the broker would silently ignore: a change of the Redis
+ * servers, host or index, or a Redis server that belongs to another proxy
  */
-export async function registerProxy(
-  broker: BrokerClient,
-  wanted: Registration,
-): Promise<Registered> {
-  const { proxies, failedProxies } = await broker.store();
-  const known = proxies.get(wanted.address) ?? null;
-  if (known !== null) checkUnchanged(known, wanted);
-  const redis = wanted.redis ?? known?.nodeAddresses;
-  if (redis === undefined) {
-    throw new AdminError(
-      'INVALID_ARGUMENT',
-      `--redis: required, since the broker does not know proxy ${wanted.address} yet`,
-    );
-  }
-  for (const proxy of proxies.values()) checkApart(proxy, wanted.address, redis);
-  const host = wanted.host ?? known?.host ?? wanted.defaultHost;
-  const zone = wanted.zone ?? known?.zone ?? null;
-  const weight = wanted.weight ?? known?.weight ?? null;
-  const index = wanted.index ?? known?.index ?? null;
-  const replicaAddress = wanted.replicaAddress ?? known?.replicaAddress ?? null;
-  await unlessKnown(() =>
-    broker.addProxy({
-      proxyAddress: wanted.address,
-      nodes: redis,
-      host,
-      index: index ?? undefined,
-      zone: zone ?? undefined,
-      weight: weight ?? undefined,
-      replicaAddress: replicaAddress ?? undefined,
-    }),
-  );
-  const { proxies: after } = await broker.store();
-  const proxy = after.get(wanted.address);
-  if (proxy === undefined)
-    throw new AdminError('REFUSED', `proxy ${wanted.address} was removed again`);
-  return { proxy, wasKnown: known !== null, wasFailed: failedProxies.has(wanted.address) };
+export function registerProxy(options: RegisterProxyOptions): Promise<RegisteredProxy> {
+  const own = ['address', 'redis', 'host', 'zone', 'weight', 'index', 'replicaAddress'] as const;
+  return runOperation(options, own, async ({ broker }) => {
+    const address = toAddress(options.address);
+    const pair = options.redis && parseRedisPair(options.redis);
+    const replica =
+      options.replicaAddress === undefined
+        ? undefined
+        : toAddress(options.replicaAddress, 'replicaAddress');
+    const { proxies, failedProxies } = await broker.store();
+    const existing = proxies.get(address);
+    if (existing !== undefined) checkUnchanged(existing, options);
+    const nodes = pair ?? existing?.nodeAddresses;
+    if (nodes === undefined) {
+      const message = `redis: required, since the broker does not know proxy ${address} yet`;
+      throw new AdminError('INVALID_ARGUMENT', message);
+    }
+    for (const proxy of proxies.values()) checkDisjoint(proxy, address, nodes);
+    await broker
+      .addProxy({
+        proxyAddress: address,
+        nodes,
+        host: options.host ?? existing?.host ?? hostOf(address),
+        index: options.index ?? existing?.index,
+        zone: options.zone ?? existing?.zone ?? undefined,
+        weight: options.weight ?? existing?.weight,
+        replicaAddress: replica ?? existing?.replicaAddress ?? undefined,
+      })
+      .catch(ignoreAlreadyExists);
+    const proxy = (await broker.store()).proxies.get(address);
+    if (proxy === undefined) throw new AdminError('REFUSED', `proxy ${address} was removed again`);
+    return {
+      proxy,
+      wasKnown: existing !== undefined,
+      wasFailed: failedProxies.has(address),
+      isReachable: await withProbe(address, null, (probe) => probe.answers()),
+    };
+  });
 }
 
-function checkUnchanged(known: StoredProxy, { redis, host, index }: Registration): void {
+/**
+ * Unregisters a spare proxy. The proxy and its Redis servers keep running.
+ * @returns The registration that was removed, or `null` if it was not visible beforehand.
+ * @throws AdminError REFUSED if the proxy belongs to a cluster
+ */
+export function removeProxy(options: ProxyOptions): Promise<StoredProxy | null> {
+  return runOperation(options, ['address'], async ({ broker }) => {
+    const address = toAddress(options.address);
+    const proxy = (await broker.store()).proxies.get(address) ?? null;
+    if (proxy !== null && proxy.cluster !== null) {
+      throw new AdminError(
+        'REFUSED',
+        `proxy ${address} is in use by cluster ${proxy.cluster}; "undermoon cluster scale", "remove-free" and "delete" free proxies, ` +
+          `and "undermoon proxy failover ${address}" has a free proxy take its place`,
+      );
+    }
+    await broker.removeProxy(address);
+    return proxy;
+  });
+}
+
+function parseRedisPair(addresses: readonly string[]): readonly [NodeAddress, NodeAddress] {
+  const [first, second, ...others] = addresses.map((text) => parseNodeAddress(text));
+  if (first && second && first !== second && others.length === 0) return [first, second];
+  throw invalidArgument('redis', 'two different addresses host:port,host:port', addresses.join());
+}
+
+function checkUnchanged(known: StoredProxy, { redis, host, index }: RegisterProxyOptions): void {
   const differing = [
-    redis !== null && redis.join() !== known.nodeAddresses.join()
+    redis !== undefined && redis.join() !== known.nodeAddresses.join()
       ? `with the Redis servers ${known.nodeAddresses.join(' ')}`
       : null,
-    host !== null && host !== known.host ? `on host ${known.host}` : null,
-    index !== null && index !== known.index ? `at index ${known.index}` : null,
+    host !== undefined && host !== known.host ? `on host ${known.host}` : null,
+    index !== undefined && index !== known.index ? `at index ${known.index}` : null,
   ].filter((text) => text !== null);
   if (differing.length === 0) return;
   const { proxyAddress } = known;
@@ -85,7 +117,7 @@ function checkUnchanged(known: StoredProxy, { redis, host, index }: Registration
   );
 }
 
-function checkApart(
+function checkDisjoint(
   { proxyAddress, nodeAddresses }: StoredProxy,
   address: NodeAddress,
   redis: readonly NodeAddress[],
@@ -99,11 +131,7 @@ function checkApart(
   );
 }
 
-// The answer for a known proxy is a refusal, and it has been done all the same.
-async function unlessKnown(add: () => Promise<void>): Promise<void> {
-  try {
-    await add();
-  } catch (error) {
-    if (!(error instanceof BrokerClientError && error.code === 'ALREADY_EXISTED')) throw error;
-  }
+// The broker replies with this error for a registered proxy, but applies the request.
+function ignoreAlreadyExists(error: unknown): void {
+  if (!(error instanceof BrokerClientError && error.code === 'ALREADY_EXISTED')) throw error;
 }

@@ -22,7 +22,7 @@ import {
 } from './server-info.ts';
 import type { NodeStatus, ProxyStatus, Snapshot } from './snapshot.ts';
 
-/** Looks at a whole system: the broker's metadata, and what proxies and Redis servers say themselves. */
+/** Takes repeated snapshots over persistent connections. Call `close` when done. */
 export class Inspector {
   readonly #broker: BrokerClient;
   readonly #logins: ClusterCredentials;
@@ -114,7 +114,7 @@ export class Inspector {
       shard: shards.get(node.address) ?? null,
       slots: formatSlots(owned),
       slotCount: countTaggedSlots(owned),
-      moves: getNodeMigrations(node.slots),
+      migrations: getNodeMigrations(node.slots),
       asksPassword: probe.asksPassword,
       failsToSave: hasSaveError(saving),
       isFull: isMemoryFull(memory),
@@ -148,7 +148,7 @@ export class Inspector {
   }
 }
 
-/** One look at a whole system. */
+/** Takes a single snapshot. */
 export async function takeSnapshot(
   broker: BrokerClient,
   logins: ClusterCredentials,

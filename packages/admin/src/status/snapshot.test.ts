@@ -253,7 +253,7 @@ it('matches running migrations with the progress that proxies report', () => {
     'from=h:11 to=h:31 slots=0-99 phase=copying listed=30 total=120 keys=12 bytes=9 lag=1';
   const progress = parseMigrationProgress(facts);
   const change = { progress: [progress] };
-  const moving = withProxy(0, change, 0, { moves: [move] });
+  const moving = withProxy(0, change, 0, { migrations: [move] });
   expect(getRunningMigrations(moving, DEMO)).toEqual([
     { slots: '0-99', slotCount: 100, from: 'h:11', to: 'h:31', progress },
   ]);
@@ -262,5 +262,5 @@ it('matches running migrations with the progress that proxies report', () => {
   const arriving = parseMigrationProgress('from=h:11 to=h:31 phase=arriving old=source');
   expect(findMigrationProgress([progress, arriving], 'h:11', 'h:31')).toBe(arriving);
   expect(getCompletedFraction(getRunningMigrations(moving, DEMO))).toBe(0.25);
-  expect(getRunningMigrations(withProxy(1, {}, 0, { moves: [arrival] }), DEMO)).toEqual([]);
+  expect(getRunningMigrations(withProxy(1, {}, 0, { migrations: [arrival] }), DEMO)).toEqual([]);
 });

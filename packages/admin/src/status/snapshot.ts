@@ -4,7 +4,7 @@ import type { ClusterName, NodeAddress, Role } from '@undermoon/cluster-meta';
 import { type MigrationProgress, findMigrationProgress } from '../migrations/migration-progress.ts';
 import type { NodeMigration } from '../slot-ranges.ts';
 
-/** What a Redis server says of its own replication. Null when it does not answer. */
+/** The replication state that a Redis server reports. */
 export interface Replication {
   readonly role: Role;
   /** The master that a replica follows. */
@@ -12,7 +12,7 @@ export interface Replication {
   readonly isLinkUp: boolean;
 }
 
-/** One Redis server as the metadata has it, and as it is. */
+/** The desired and the observed state of a Redis server. */
 export interface NodeStatus {
   readonly address: NodeAddress;
   readonly role: Role;
@@ -24,7 +24,7 @@ export interface NodeStatus {
   readonly slots: string;
   readonly slotCount: number;
   /** Moves of slots that run, from or to this server. */
-  readonly moves: readonly NodeMigration[];
+  readonly migrations: readonly NodeMigration[];
   /** It answers, but only with a password that was not given. */
   readonly asksPassword: boolean;
   /** Its last attempt to write its data to the disk failed, so it may refuse what clients write. */
@@ -38,7 +38,7 @@ export interface NodeStatus {
   readonly replication: Replication | null;
 }
 
-/** One proxy as the metadata has it, and as it is. */
+/** The desired and the observed state of a proxy. */
 export interface ProxyStatus {
   readonly address: NodeAddress;
   /** Where clients find it as a replica; null when it has no such address. */
@@ -67,7 +67,7 @@ export interface ProxyStatus {
   readonly progress: readonly MigrationProgress[];
 }
 
-/** Everything at one moment. */
+/** The broker's metadata and the observed state of all servers at one point in time. */
 export interface Snapshot {
   readonly epoch: number;
   /** Why the broker cannot keep changes, as a sentence; null when it can. */
@@ -82,7 +82,7 @@ export interface Snapshot {
   readonly differences: readonly string[];
 }
 
-/** In one word or two, how a proxy is. */
+/** A short summary of the health of a proxy. */
 export type ProxyHealth =
   | 'ok'
   | 'no answer'
@@ -99,13 +99,13 @@ export type ProxyHealth =
 
 const SLOT_COUNT = 16_384;
 
-/** How a proxy is, judged by itself and by its Redis servers. */
+/** Summarizes the health of a proxy and its Redis servers. */
 export function getProxyHealth(proxy: ProxyStatus): ProxyHealth {
   const health = getCondition(proxy);
   return health === 'ok' && proxy.isDrained ? 'drained' : health;
 }
 
-/** What a proxy that was failed over needs to be used again. */
+/** Explains what a failed proxy needs before it is used again. */
 export function describeFailedProxy({ address, epoch, nodes }: ProxyStatus): string {
   if (epoch === null) return 'it does not answer';
   const silent = nodes.filter(isUnresponsive).map((node) => node.address);
@@ -115,7 +115,7 @@ export function describeFailedProxy({ address, epoch, nodes }: ProxyStatus): str
   return `it answers again, and is used once it has been well for a while; at once after "undermoon proxy add ${address}"`;
 }
 
-/** Whether a Redis server does not answer at all. */
+/** Checks whether a Redis server did not reply at all. */
 export function isUnresponsive({ replication, asksPassword }: NodeStatus): boolean {
   return replication === null && !asksPassword;
 }
@@ -132,7 +132,7 @@ function getCondition(proxy: ProxyStatus): ProxyHealth {
   if (proxy.nodes.some((node) => findReplicationProblem(node) !== null))
     return 'replica out of sync';
   if (proxy.nodes.some(({ failsToSave }) => failsToSave)) return 'fails to save';
-  return proxy.nodes.some(refusesForMemory) ? 'memory full' : 'ok';
+  return proxy.nodes.some(rejectsWritesForMemory) ? 'memory full' : 'ok';
 }
 
 /** Why a broker whose proxies know better changes nothing, and what to do about it. */
@@ -190,11 +190,11 @@ export function describeMassFailures({ massFailures }: Snapshot): string[] {
   });
 }
 
-/** What is wrong with a cluster, as sentences: what keeps it from being whole, and masters that are full. */
+/** Lists the problems of a cluster, one sentence each: availability problems, and masters that are out of memory. */
 export function findClusterProblems(snapshot: Snapshot, cluster: ClusterName): string[] {
   const full = snapshot.proxies
     .filter((proxy) => proxy.cluster === cluster)
-    .flatMap(({ nodes }) => nodes.filter(refusesForMemory))
+    .flatMap(({ nodes }) => nodes.filter(rejectsWritesForMemory))
     .map(
       ({ address }) =>
         `Redis server ${address} has used up its maxmemory, and refuses writes: raise it there, remove keys, ` +
@@ -204,11 +204,11 @@ export function findClusterProblems(snapshot: Snapshot, cluster: ClusterName): s
 }
 
 // A replica takes what its master has.
-function refusesForMemory({ role, isFull }: NodeStatus): boolean {
+function rejectsWritesForMemory({ role, isFull }: NodeStatus): boolean {
   return role === 'master' && isFull;
 }
 
-/** What keeps a cluster from being whole, as sentences; none when it serves every slot and every replica is in sync. */
+/** Lists what keeps a cluster from serving every slot with every replica in sync. */
 export function findAvailabilityProblems(snapshot: Snapshot, cluster: ClusterName): string[] {
   const proxies = snapshot.proxies.filter((proxy) => proxy.cluster === cluster);
   if (proxies.length === 0) return [`there is no cluster ${cluster}`];
@@ -217,15 +217,19 @@ export function findAvailabilityProblems(snapshot: Snapshot, cluster: ClusterNam
     .reduce((sum, node) => sum + node.slotCount, 0);
   const problems = owned === SLOT_COUNT ? [] : [`${owned} of ${SLOT_COUNT} slots have an owner`];
   const withheld = snapshot.withheld.filter((failover) => failover.cluster === cluster);
-  return [...problems, ...withheld.map(withheldProblem), ...proxies.flatMap(proxyProblems)];
+  return [
+    ...problems,
+    ...withheld.map(describeBlockedFailover),
+    ...proxies.flatMap(findProxyProblems),
+  ];
 }
 
-/** The command that gives up what only the old master has. */
+/** Returns the command that forces a blocked failover, at the risk of data loss. */
 export function formatForceCommand({ address }: WithheldFailover): string {
   return `undermoon proxy failover ${address} --force`;
 }
 
-function withheldProblem(failover: WithheldFailover): string {
+function describeBlockedFailover(failover: WithheldFailover): string {
   const { address, survivor, reason, message, since } = failover;
   const time = new Date(since * 1000).toISOString().replace('.000', '');
   return (
@@ -234,7 +238,7 @@ function withheldProblem(failover: WithheldFailover): string {
   );
 }
 
-function proxyProblems(proxy: ProxyStatus): string[] {
+function findProxyProblems(proxy: ProxyStatus): string[] {
   const who = `proxy ${proxy.address}`;
   if (proxy.isFailed) return [`${who} is marked as failed`];
   if (proxy.epoch === null) return [`${who} does not answer`];
@@ -252,12 +256,12 @@ function proxyProblems(proxy: ProxyStatus): string[] {
   for (const node of proxy.nodes) {
     const problem = findReplicationProblem(node);
     if (problem !== null) problems.push(`Redis server ${node.address} ${problem}`);
-    if (node.failsToSave) problems.push(savingText(proxy, node));
+    if (node.failsToSave) problems.push(describeSaveError(proxy, node));
   }
   return problems;
 }
 
-function savingText(proxy: ProxyStatus, { address, slotCount }: NodeStatus): string {
+function describeSaveError(proxy: ProxyStatus, { address, slotCount }: NodeStatus): string {
   const text = `Redis server ${address} fails to write its data to the disk, and may refuse writes: make room there`;
   return slotCount === 0
     ? text
@@ -286,7 +290,7 @@ export function findReplicationProblem(node: NodeStatus): string | null {
 /** The usual `redis_copy_gap`: no replica that lacks more takes over by itself. */
 const COPY_GAP_MS = 10_000;
 
-/** A move of slots that runs. */
+/** A slot migration in progress. */
 export interface RunningMigration {
   readonly slots: string;
   readonly slotCount: number;
@@ -303,8 +307,8 @@ export function getRunningMigrations(snapshot: Snapshot, cluster: ClusterName): 
   return snapshot.proxies
     .filter((proxy) => proxy.cluster === cluster)
     .flatMap(({ nodes }) =>
-      nodes.flatMap(({ address: from, moves }) =>
-        moves
+      nodes.flatMap(({ address: from, migrations }) =>
+        migrations
           .filter(({ direction }) => direction === 'to')
           .map(({ slots, slotCount, node: to }) => {
             const own = findMigrationProgress(said, from, to);
@@ -314,7 +318,7 @@ export function getRunningMigrations(snapshot: Snapshot, cluster: ClusterName): 
     );
 }
 
-/** How much of these moves is done, from 0 to 1. */
+/** Returns the overall progress of some migrations, from 0 to 1, weighted by slot count. */
 export function getCompletedFraction(moves: readonly RunningMigration[]): number {
   const slotCount = moves.reduce((sum, move) => sum + move.slotCount, 0);
   const done = moves.reduce((sum, move) => sum + move.slotCount * (move.progress?.done ?? 0), 0);

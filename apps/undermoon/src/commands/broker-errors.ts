@@ -45,22 +45,22 @@ export async function explainBrokerErrors<T>(
     return await run();
   } catch (error) {
     if (!(error instanceof BrokerClientError)) throw error;
-    throw explained(target, error);
+    throw explain(target, error);
   }
 }
 
-function explained(target: BrokerTarget, error: BrokerClientError): CommandError {
+function explain(target: BrokerTarget, error: BrokerClientError): CommandError {
   const { url, chosenBy } = target;
   switch (error.code) {
     case 'BROKER_UNREACHABLE':
       return new CommandError(
-        'BROKER',
+        'FAILED',
         `cannot reach the broker at ${url} (from ${chosenBy}): does it run there? --broker names another; "undermoon up" starts a new cluster to try things with`,
         { cause: error },
       );
     case 'BROKER_TIMEOUT':
       return new CommandError(
-        'BROKER',
+        'FAILED',
         `the broker at ${url} (from ${chosenBy}) does not answer in time`,
         {
           cause: error,
@@ -68,7 +68,7 @@ function explained(target: BrokerTarget, error: BrokerClientError): CommandError
       );
     case 'BAD_RESPONSE':
       return new CommandError(
-        'BROKER',
+        'FAILED',
         `what listens at ${url} is not a broker: ${error.message}`,
         {
           cause: error,
@@ -76,7 +76,7 @@ function explained(target: BrokerTarget, error: BrokerClientError): CommandError
       );
     default: {
       const meaning = MEANINGS[error.code] ?? error.message;
-      return new CommandError('REFUSED', `the broker refused: ${error.code}: ${meaning}`, {
+      return new CommandError('FAILED', `the broker refused: ${error.code}: ${meaning}`, {
         cause: error,
       });
     }

@@ -1,0 +1,62 @@
+import { toClusterName, type AdminOptions, type ClusterCredentials } from '@undermoon/admin';
+import type { BrokerClient } from '@undermoon/broker-api/client';
+import type { ClusterName } from '@undermoon/cluster-meta';
+
+import { readInteger, usage, type Invocation } from '../command-line.ts';
+import { explainBrokerErrors } from './broker-errors.ts';
+import { resolveBrokerTarget, withBroker } from './broker-target.ts';
+
+/** Nodes that can be asked for. */
+const NODES_MAX = 100_000;
+
+/** The context of a command that talks to a broker. */
+export interface Call {
+  readonly broker: BrokerClient;
+  readonly brokerUrl: string;
+  /** The options that every function of `@undermoon/admin` takes. */
+  readonly admin: AdminOptions;
+  readonly invocation: Invocation;
+}
+
+/** Runs a command against its broker and returns its exit code, which defaults to 0. */
+export async function runWithBroker(
+  invocation: Invocation,
+  run: (call: Call) => Promise<number | void>,
+): Promise<number> {
+  const target = resolveBrokerTarget(invocation);
+  const credentials = readCredentials(invocation.env);
+  const exitCode = await explainBrokerErrors(target, () =>
+    withBroker(target, (broker) =>
+      run({ broker, brokerUrl: target.url, admin: { broker, credentials }, invocation }),
+    ),
+  );
+  return exitCode ?? 0;
+}
+
+/** Reads the variables that the proxies use, so that one environment works for both. */
+function readCredentials(env: Invocation['env']): ClusterCredentials {
+  const { UNDERMOON_PASSWORD: password, UNDERMOON_BACKEND_PASSWORD: backendPassword } = env;
+  const username = env['UNDERMOON_BACKEND_USERNAME'] ?? null;
+  return {
+    proxies: password === undefined ? null : { username: null, password },
+    servers: backendPassword === undefined ? null : { username, password: backendPassword },
+  };
+}
+
+/** Returns the cluster name in the first argument. */
+export function readClusterName({ words }: Invocation): ClusterName {
+  return toClusterName(words[0] ?? '', 'name');
+}
+
+/** The number of Redis servers in `--nodes`, without which `command` cannot run. */
+export function readNodeCount(invocation: Invocation, command: string): number {
+  if (!invocation.has('nodes')) {
+    throw usage(`${command} needs --nodes <number>, a multiple of 4`);
+  }
+  return readInteger(invocation, 'nodes', {
+    min: 4,
+    max: NODES_MAX,
+    otherwise: 4,
+    also: 'a multiple of 4',
+  });
+}

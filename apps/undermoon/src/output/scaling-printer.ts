@@ -1,0 +1,131 @@
+import {
+  describeLegacyPeer,
+  describeMigrationProblem,
+  type MigrationStatus,
+  type ScalingEvent,
+} from '@undermoon/admin';
+
+import { LiveScreen } from './live-screen.ts';
+import { printJson, printText } from './print.ts';
+import { formatTable } from './status-table.ts';
+
+const HEAD = ['FROM', 'TO', 'SLOTS', 'STATE', 'DONE', 'KEYS', 'MB/S', 'LAG', 'LEFT'] as const;
+const BAR_WIDTH = 10;
+
+/** Prints the progress of a scaling operation as JSON lines, as text, or as a live table on a terminal. */
+export class ScalingPrinter {
+  /** What the operation is waiting for, if anything. */
+  phase: 'migration' | 'cleanup' | null = null;
+  readonly #cluster: string;
+  readonly #isJson: boolean;
+  readonly #screen: LiveScreen | null;
+  #previous: readonly MigrationStatus[] = [];
+  #previousAt = 0;
+
+  constructor(cluster: string, isJson: boolean) {
+    this.#cluster = cluster;
+    this.#isJson = isJson;
+    this.#screen = process.stdout.isTTY && !isJson ? new LiveScreen(process.stdout) : null;
+  }
+
+  print(event: Exclude<ScalingEvent, { type: 'planned' }>): void {
+    switch (event.type) {
+      case 'waiting':
+        this.phase = event.phase;
+        return;
+      case 'progress':
+        return this.#printProgress(event.migrations);
+      case 'migrated':
+      case 'cancelled': {
+        const { from, to, slots, slotCount } = event.migration;
+        const isCancelled = event.type === 'cancelled';
+        return this.#printEither(
+          { event: isCancelled ? 'cancelled' : 'moved', from, to, slots },
+          isCancelled
+            ? `cancelled: ${slotCount} slots stay at ${from}: ${slots}`
+            : `moved ${slotCount} slots from ${from} to ${to}: ${slots}`,
+        );
+      }
+      case 'broker-unreachable': {
+        const consequence =
+          this.phase === 'migration' ? 'the moves go on without it' : 'it is awaited';
+        return this.#printLine(`the broker does not answer; ${consequence}`);
+      }
+      case 'emptying': {
+        const { keys } = event;
+        const left = keys === null ? 'one does not say how far it is' : `${keys} keys left`;
+        return this.#printEither(
+          { event: 'emptying', keys },
+          `the nodes without slots delete what they have given away: ${left}`,
+        );
+      }
+      case 'nodes-removed':
+        this.phase = null;
+        return this.#printRemoval(event.nodes, event.keysLeft);
+    }
+  }
+
+  #printProgress(migrations: readonly MigrationStatus[]): void {
+    if (this.#isJson) {
+      if (migrations.length > 0) printJson({ event: 'progress', moves: migrations.map(toJson) });
+      return;
+    }
+    const now = performance.now();
+    const rows = migrations.map((migration) => {
+      const { from, to, slots, old, problem } = migration;
+      const last = this.#previous.find(
+        (each) => each.from === from && each.to === to && each.slots === slots,
+      );
+      if (old !== '' && old !== last?.old) this.#printLine(describeLegacyPeer(migration));
+      if (problem !== '' && problem !== last?.problem)
+        this.#printLine(describeMigrationProblem(migration));
+      return formatRow(migration, last ?? migration, (now - this.#previousAt) / 1000);
+    });
+    this.#screen?.draw(rows.length === 0 ? [] : formatTable(HEAD, rows).split('\n'));
+    this.#previous = migrations;
+    this.#previousAt = now;
+  }
+
+  #printRemoval(nodes: number, keysLeft: number | null): void {
+    this.#printEither(
+      { removedFrom: this.#cluster, keysLeft },
+      `the nodes without slots are free; cluster ${this.#cluster} has ${nodes} nodes`,
+    );
+    if (keysLeft === 0) return;
+    const state = keysLeft === null ? 'do not say whether they are empty' : `keep ${keysLeft} keys`;
+    this.#printLine(`their servers ${state}: they are emptied when they join a cluster again`);
+  }
+
+  #printEither(json: unknown, text: string): void {
+    if (this.#isJson) printJson(json);
+    else this.#printLine(text);
+  }
+
+  #printLine(text: string): void {
+    if (this.#screen !== null) this.#screen.printAbove(text);
+    else if (!this.#isJson) printText(text);
+  }
+}
+
+/** `last` is the same migration as it was `seconds` ago. */
+function formatRow(migration: MigrationStatus, last: MigrationStatus, seconds: number): string[] {
+  const { from, to, slotCount, state, done, keys, bytes, lagBytes } = migration;
+  const bytesPerSecond = Math.max(0, bytes - last.bytes) / seconds;
+  const donePerSecond = (done - last.done) / seconds;
+  return [
+    from,
+    to,
+    String(slotCount),
+    state,
+    `${'█'.repeat(Math.floor(done * BAR_WIDTH)).padEnd(BAR_WIDTH, '░')} ${Math.floor(done * 100)} %`,
+    String(keys),
+    (bytesPerSecond / 1e6).toFixed(1),
+    `${Math.ceil(lagBytes / 1000)} kB`,
+    donePerSecond > 0 ? `${Math.ceil((1 - done) / donePerSecond)} s` : '',
+  ];
+}
+
+function toJson(migration: MigrationStatus): unknown {
+  const { from, to, slots, state, done, keys, bytes, lagBytes, old, problem } = migration;
+  return { from, to, slots, state, done, keys, bytes, lagBytes, old, problem };
+}

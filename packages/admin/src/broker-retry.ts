@@ -1,0 +1,29 @@
+import { BrokerClientError } from '@undermoon/broker-api/client';
+
+import { sleep, throwIfAborted } from './abort.ts';
+
+const RETRY_INTERVAL_MS = 500;
+/** Proxies keep working without a broker, so a broker restart should not fail a long operation. */
+const OUTAGE_MS_MAX = 60_000;
+
+/** Retries a request for up to a minute while the broker is unreachable. Calls `onDown` once. */
+export async function retryWhileBrokerIsDown<T>(
+  request: () => Promise<T>,
+  onDown: () => void,
+  signal: AbortSignal,
+): Promise<T> {
+  const startedAt = performance.now();
+  for (let attempt = 0; ; attempt++) {
+    throwIfAborted(signal);
+    try {
+      return await request();
+    } catch (error) {
+      const isDown =
+        error instanceof BrokerClientError &&
+        (error.code === 'BROKER_UNREACHABLE' || error.code === 'BROKER_TIMEOUT');
+      if (!isDown || performance.now() - startedAt > OUTAGE_MS_MAX) throw error;
+      if (attempt === 0) onDown();
+      await sleep(RETRY_INTERVAL_MS, signal);
+    }
+  }
+}

@@ -1,0 +1,53 @@
+import {
+  checkPositiveInteger,
+  invalidArgument,
+  runOperation,
+  toClusterName,
+  type ClusterOptions,
+} from '../context.ts';
+import { AdminError } from '../errors.ts';
+import { countKeys } from '../key-counts.ts';
+
+/** The values of a cluster's `durability` setting. */
+export const DURABILITIES: readonly string[] = ['async', 'replicated', 'replicated_strict'];
+
+/** Options of `createCluster`. */
+export interface CreateClusterOptions extends ClusterOptions {
+  /** The number of Redis servers, a multiple of 4. */
+  readonly nodes: number;
+  /** One of `DURABILITIES`. Default: the broker's. */
+  readonly durability?: string | undefined;
+}
+
+/** The result of `createCluster`. */
+export interface CreatedCluster {
+  readonly proxies: readonly string[];
+  /** Keys that the masters already held; `null` if one of them did not reply. */
+  readonly existingKeys: number | null;
+}
+
+/** Creates a cluster from free proxies. Coordinators configure the proxies shortly afterwards. */
+export function createCluster(options: CreateClusterOptions): Promise<CreatedCluster> {
+  return runOperation(
+    options,
+    ['cluster', 'nodes', 'durability'],
+    async ({ broker, credentials }) => {
+      const { nodes, durability } = options;
+      const name = toClusterName(options.cluster);
+      checkPositiveInteger('nodes', nodes);
+      if (durability !== undefined && !DURABILITIES.includes(durability)) {
+        throw invalidArgument('durability', DURABILITIES.join(', '), durability);
+      }
+      await broker.createCluster(name, nodes);
+      if (durability !== undefined)
+        await broker.changeClusterConfig(name, [['durability', durability]]);
+      const meta = await broker.cluster(name);
+      if (meta === null)
+        throw new AdminError('REFUSED', `cluster ${name} was deleted concurrently`);
+      return {
+        proxies: [...new Set(meta.nodes.map(({ proxyAddress }) => proxyAddress))],
+        existingKeys: await countKeys(meta.nodes, credentials.servers),
+      };
+    },
+  );
+}

@@ -1,0 +1,152 @@
+import { BrokerClientError, hasRoomIn, type BrokerClient } from '@undermoon/broker-api/client';
+import type { ClusterName } from '@undermoon/cluster-meta';
+
+import { throwIfAborted } from '../abort.ts';
+import {
+  checkPositiveInteger,
+  runAbortable,
+  toClusterName,
+  type ClusterOptions,
+} from '../context.ts';
+import { AdminError } from '../errors.ts';
+import {
+  followMigrations,
+  type ScalingContext,
+  type ScalingEvent,
+} from '../migrations/follow-migrations.ts';
+import { countNodesAfterMigrations } from '../migrations/slot-ownership.ts';
+import { CHUNK_NODES, freeNodes, hasFreeChunk } from './free-nodes.ts';
+
+/** Options of `removeFreeNodes`. */
+export interface ScalingOptions extends ClusterOptions {
+  readonly onProgress?: ((event: ScalingEvent) => void) | undefined;
+}
+
+/** Options of `rebalanceCluster`. */
+export interface RebalanceOptions extends ScalingOptions {
+  /** Resolves as soon as the migrations are planned. They continue on their own. */
+  readonly detach?: boolean | undefined;
+}
+
+/** Options of `scaleCluster`. */
+export interface ScaleOptions extends RebalanceOptions {
+  /** The desired number of Redis servers, a multiple of 4. */
+  readonly nodes: number;
+  /** Scales in even if the data does not fit into `maxmemory` of the remaining masters. */
+  readonly force?: boolean | undefined;
+}
+
+/** The result of `scaleCluster` and `rebalanceCluster`. */
+export interface ScalingResult {
+  /** The number of slot migrations that were planned. */
+  readonly migrationCount: number;
+}
+
+/**
+ * Scales a cluster out or in, waits for the slot migrations, and removes nodes that are left without
+ * slots. Aborting does not stop the migrations; calling it again resumes the wait.
+ * @throws AdminError INSUFFICIENT_MEMORY, MIGRATION_PAUSED, MIGRATION_CANCELLED or INTERRUPTED
+ */
+export function scaleCluster(options: ScaleOptions): Promise<ScalingResult> {
+  return runScaling(options, ['nodes', 'force', 'detach'], async (context) => {
+    const { broker, cluster, signal } = context;
+    const { nodes, force = false, detach = false } = options;
+    checkPositiveInteger('nodes', nodes);
+    if (!(await isAlreadyPlanned(broker, cluster, nodes))) {
+      if (!force) await checkMemory(broker, cluster, nodes);
+      // The broker would remove free nodes at once, with the keys that they have not deleted yet.
+      const current = (await broker.cluster(cluster))?.nodes ?? [];
+      const isScaleIn = nodes < current.length && nodes % CHUNK_NODES === 0;
+      if (isScaleIn && hasFreeChunk(current)) await freeNodes(context, nodes);
+      throwIfAborted(signal);
+      await broker.scaleCluster(cluster, nodes);
+    }
+    const [{ migrations }, info] = await Promise.all([
+      broker.migrations(cluster),
+      broker.clusterInfo(cluster),
+    ]);
+    const migrationCount = migrations.length;
+    const surplusNodes = migrationCount === 0 ? 0 : info.nodeNumber - nodes;
+    context.emit({ type: 'planned', migrationCount, surplusNodes });
+    if (!detach && migrationCount > 0) await followMigrations(context);
+    if (!detach && surplusNodes > 0) await freeNodes(context, nodes);
+    return { migrationCount };
+  });
+}
+
+/**
+ * Runs the memory check of `scaleCluster` without changing anything.
+ * @throws AdminError INSUFFICIENT_MEMORY
+ */
+export function checkScaleIn(options: ClusterOptions & Pick<ScaleOptions, 'nodes'>): Promise<void> {
+  return runAbortable(options, ['cluster', 'nodes'], async ({ broker }) => {
+    checkPositiveInteger('nodes', options.nodes);
+    return checkMemory(broker, toClusterName(options.cluster), options.nodes);
+  });
+}
+
+/**
+ * Migrates slots until every master has its share.
+ * @throws AdminError MIGRATION_PAUSED, MIGRATION_CANCELLED or INTERRUPTED
+ */
+export function rebalanceCluster(options: RebalanceOptions): Promise<ScalingResult> {
+  return runScaling(options, ['detach'], async (context) => {
+    const { broker, cluster } = context;
+    await broker.rebalanceCluster(cluster);
+    const migrationCount = (await broker.migrations(cluster)).migrations.length;
+    context.emit({ type: 'planned', migrationCount, surplusNodes: 0 });
+    if (options.detach !== true && migrationCount > 0) await followMigrations(context);
+    return { migrationCount };
+  });
+}
+
+/** Waits until the nodes without slots have deleted their keys, then removes them from the cluster. */
+export function removeFreeNodes(options: ScalingOptions): Promise<void> {
+  return runScaling(options, [], (context) => freeNodes(context));
+}
+
+function runScaling<Options extends ScalingOptions, Result>(
+  options: Options,
+  ownOptions: readonly (keyof Options & string)[],
+  operation: (context: ScalingContext) => Promise<Result>,
+): Promise<Result> {
+  return runAbortable(options, ['cluster', 'onProgress', ...ownOptions], async (context) => {
+    const emit = (event: ScalingEvent): void => {
+      if (!context.signal.aborted) options.onProgress?.(event);
+    };
+    return operation({ ...context, cluster: toClusterName(options.cluster), emit });
+  });
+}
+
+/** Checks whether pending migrations already lead to a cluster of this size. */
+async function isAlreadyPlanned(
+  broker: BrokerClient,
+  name: ClusterName,
+  nodes: number,
+): Promise<boolean> {
+  const [{ migrations }, cluster] = await Promise.all([
+    broker.migrations(name),
+    broker.cluster(name),
+  ]);
+  const tasks = migrations.map(({ task }) => task);
+  return tasks.length > 0 && countNodesAfterMigrations(cluster?.nodes ?? [], tasks) === nodes;
+}
+
+/** Masters that run out of memory during a scale-in would reject client writes. */
+async function checkMemory(broker: BrokerClient, name: ClusterName, nodes: number): Promise<void> {
+  const { nodeNumberWithSlots } = await broker.clusterInfo(name);
+  if (nodes >= nodeNumberWithSlots) return;
+  const memory = await broker.clusterMemory(name).catch((error: unknown) => {
+    // Brokers of undermoon 0.6 do not have this route.
+    if (error instanceof BrokerClientError) return null;
+    throw error;
+  });
+  if (memory === null || memory.maxBytes === null) return;
+  const capacity = (memory.maxBytes * nodes) / nodeNumberWithSlots;
+  if (hasRoomIn(memory, capacity)) return;
+  const [used, left] = [memory.usedBytes, capacity].map((bytes) => Math.ceil(bytes / 1024 / 1024));
+  throw new AdminError(
+    'INSUFFICIENT_MEMORY',
+    `the keys of cluster ${name} take ${used} MB, and the masters that stay may use ${left} MB, of which a tenth has to stay free: raise "maxmemory" of their Redis servers first`,
+  );
+}

@@ -1,0 +1,24 @@
+import { expect, it } from 'vitest';
+
+import { scaleCluster, type ScaleOptions } from './clusters/scale-cluster.ts';
+
+// Nothing listens there: these calls must fail before they send a request.
+const OPTIONS: ScaleOptions = { broker: 'http://127.0.0.1:1', cluster: 'demo', nodes: 8 };
+
+it.each([
+  [{ node: 8 }, 'node: unknown option'],
+  [{ broker: 'nowhere' }, 'broker: expected http://host:port, got "nowhere"'],
+  [{ cluster: 'a b' }, 'cluster: expected 1 to 31 characters out of A-Z a-z 0-9 @ - _, got "a b"'],
+  [{ nodes: 0.5 }, 'nodes: expected a positive integer, got 0.5'],
+])('rejects the options %j', async (change, message) => {
+  await expect(scaleCluster({ ...OPTIONS, ...change })).rejects.toMatchObject({
+    code: 'INVALID_ARGUMENT',
+    message,
+  });
+});
+
+it('does nothing if the signal is already aborted', async () => {
+  await expect(scaleCluster({ ...OPTIONS, signal: AbortSignal.abort() })).rejects.toMatchObject({
+    code: 'INTERRUPTED',
+  });
+});

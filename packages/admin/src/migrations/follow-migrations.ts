@@ -1,0 +1,117 @@
+import type { ClusterName, MigrationTask, NodeAddress } from '@undermoon/cluster-meta';
+
+import { sleep, throwIfAborted } from '../abort.ts';
+import { retryWhileBrokerIsDown } from '../broker-retry.ts';
+import type { Context } from '../context.ts';
+import { AdminError } from '../errors.ts';
+import { NodeProbe } from '../node-probe.ts';
+import { countTaggedSlots, formatSlots } from '../slot-ranges.ts';
+import {
+  fetchMigrationProgress,
+  findMigrationProgress,
+  type MigrationProgress,
+} from './migration-progress.ts';
+import { isSlotOwnedBy } from './slot-ownership.ts';
+
+/** A planned or running slot migration. */
+export interface MigrationStatus extends MigrationProgress {
+  /** Slot ranges, such as `0-4095`. */
+  readonly slots: string;
+  readonly slotCount: number;
+  readonly firstSlot: number;
+}
+
+/** Progress of `scaleCluster`, `rebalanceCluster` and `removeFreeNodes`. */
+export type ScalingEvent =
+  /** The broker has planned the migrations. `surplusNodes` will own no slots afterwards. */
+  | { readonly type: 'planned'; readonly migrationCount: number; readonly surplusNodes: number }
+  /** The operation starts waiting for migrations, or for nodes without slots to become empty. */
+  | { readonly type: 'waiting'; readonly phase: 'migration' | 'cleanup' }
+  /** All unfinished migrations, twice a second. The last such event has none. */
+  | { readonly type: 'progress'; readonly migrations: readonly MigrationStatus[] }
+  | { readonly type: 'migrated' | 'cancelled'; readonly migration: MigrationStatus }
+  /** The broker is retried for a minute. Migrations continue without it. */
+  | { readonly type: 'broker-unreachable' }
+  /** Keys left on nodes without slots, every five seconds; `null` if a server did not reply. */
+  | { readonly type: 'emptying'; readonly keys: number | null }
+  /** The nodes without slots have left the cluster, which now has `nodes`. */
+  | { readonly type: 'nodes-removed'; readonly nodes: number; readonly keysLeft: number | null };
+
+/** A `Context` for operations that report `ScalingEvent`s. */
+export interface ScalingContext extends Context {
+  readonly cluster: ClusterName;
+  readonly emit: (event: ScalingEvent) => void;
+}
+
+const POLL_INTERVAL_MS = 500;
+const NO_PROGRESS = { done: 0, keys: 0, bytes: 0, lagBytes: 0, old: '', problem: '' };
+
+/**
+ * Reports the progress of a cluster's migrations until none is left.
+ * @throws AdminError MIGRATION_PAUSED, MIGRATION_CANCELLED or INTERRUPTED
+ */
+export async function followMigrations(context: ScalingContext): Promise<void> {
+  const { broker, cluster, signal, emit } = context;
+  const query = <T>(request: () => Promise<T>): Promise<T> =>
+    retryWhileBrokerIsDown(request, () => emit({ type: 'broker-unreachable' }), signal);
+  const probes = new Map<NodeAddress, NodeProbe>();
+  const fetchProgress = (proxy: NodeAddress): Promise<readonly MigrationProgress[]> => {
+    const probe = probes.get(proxy) ?? new NodeProbe(proxy, context.credentials.proxies);
+    probes.set(proxy, probe);
+    return fetchMigrationProgress(probe);
+  };
+  let previous: readonly MigrationStatus[] = [];
+  let cancelledSlots = 0;
+  emit({ type: 'waiting', phase: 'migration' });
+  try {
+    for (;;) {
+      const { isPaused, migrations: tasks } = await query(() => broker.migrations(cluster));
+      const migrations = await Promise.all(
+        tasks.map(({ task, isRunning }) => getMigrationStatus(task, isRunning, fetchProgress)),
+      );
+      // Compared by slots only: after a failover, the same slots migrate between other servers.
+      const pending = new Set(migrations.map(({ slots }) => slots));
+      const ended = previous.filter(({ slots }) => !pending.has(slots));
+      const meta = ended.length === 0 ? null : await query(() => broker.cluster(cluster));
+      for (const migration of ended) {
+        const isCancelled = isSlotOwnedBy(meta?.nodes ?? [], migration.firstSlot, migration.from);
+        if (isCancelled) cancelledSlots += migration.slotCount;
+        emit({ type: isCancelled ? 'cancelled' : 'migrated', migration });
+      }
+      emit({ type: 'progress', migrations });
+      if (migrations.length === 0) break;
+      if (isPaused) throw new AdminError('MIGRATION_PAUSED', 'the moves are paused');
+      previous = migrations;
+      await sleep(POLL_INTERVAL_MS, signal);
+      throwIfAborted(signal);
+    }
+  } finally {
+    for (const probe of probes.values()) probe.close();
+  }
+  if (cancelledSlots === 0) return;
+  throw new AdminError(
+    'MIGRATION_CANCELLED',
+    `the moves of ${cancelledSlots} slots were cancelled`,
+  );
+}
+
+async function getMigrationStatus(
+  { slots }: MigrationTask,
+  isRunning: boolean,
+  fetchProgress: (proxy: NodeAddress) => Promise<readonly MigrationProgress[]>,
+): Promise<MigrationStatus> {
+  const meta = slots.tag.kind === 'none' ? null : slots.tag.meta;
+  const from = meta?.srcNodeAddress ?? '';
+  const to = meta?.dstNodeAddress ?? '';
+  const proxies = meta !== null && isRunning ? [meta.srcProxyAddress, meta.dstProxyAddress] : [];
+  const reports = await Promise.all(proxies.map(fetchProgress));
+  return {
+    from,
+    to,
+    state: isRunning ? 'begins' : 'waits',
+    ...(findMigrationProgress(reports.flat(), from, to) ?? NO_PROGRESS),
+    slots: formatSlots([slots]),
+    slotCount: countTaggedSlots([slots]),
+    firstSlot: slots.ranges[0]?.[0] ?? 0,
+  };
+}

@@ -1,0 +1,73 @@
+import type { ClusterName } from '@undermoon/cluster-meta';
+
+import { runAbortable, type AdminOptions } from '../context.ts';
+import { takeSnapshot } from './inspector.ts';
+import {
+  describeMassFailures,
+  findBrokerProblem,
+  findClusterProblems,
+  findCoordinatorProblem,
+  getRunningMigrations,
+  type RunningMigration,
+  type Snapshot,
+} from './snapshot.ts';
+
+/** The health of one cluster. */
+export interface ClusterStatus {
+  readonly name: ClusterName;
+  readonly isHealthy: boolean;
+  /** One sentence per problem. */
+  readonly problems: readonly string[];
+  readonly migrations: readonly RunningMigration[];
+}
+
+/** The result of `getStatus`. */
+export interface Status {
+  readonly brokerVersion: string;
+  /** Why the broker cannot make changes, or `null`. */
+  readonly brokerProblem: string | null;
+  /** Set if no coordinator appears to be running. */
+  readonly coordinatorProblem: string | null;
+  /** One sentence per coordinator that has suspended failover because most proxies fail at once. */
+  readonly massFailureProblems: readonly string[];
+  readonly clusters: readonly ClusterStatus[];
+  /** Automatic failover is blocked or unavailable until an administrator acts. */
+  readonly needsAttention: boolean;
+  /** The observations that the other fields are derived from. */
+  readonly snapshot: Snapshot;
+}
+
+/**
+ * Queries the broker, every proxy and every Redis server. A server that does not reply is
+ * reported in the result; only a failed broker request throws.
+ */
+export function getStatus(options: AdminOptions): Promise<Status> {
+  return runAbortable(options, [], async ({ broker, credentials }) => {
+    const [brokerVersion, snapshot] = await Promise.all([
+      broker.version(),
+      takeSnapshot(broker, credentials),
+    ]);
+    const clusters = snapshot.clusters.map((name) => {
+      const problems = findClusterProblems(snapshot, name);
+      const migrations = getRunningMigrations(snapshot, name);
+      return { name, isHealthy: problems.length === 0, problems, migrations };
+    });
+    const brokerProblem = findBrokerProblem(snapshot);
+    const coordinatorProblem = findCoordinatorProblem(snapshot);
+    const massFailureProblems = describeMassFailures(snapshot);
+    const needsAttention =
+      snapshot.withheld.length > 0 ||
+      massFailureProblems.length > 0 ||
+      coordinatorProblem !== null ||
+      brokerProblem !== null;
+    return {
+      brokerVersion,
+      brokerProblem,
+      coordinatorProblem,
+      massFailureProblems,
+      clusters,
+      needsAttention,
+      snapshot,
+    };
+  });
+}
