@@ -198,6 +198,9 @@ importers:
       '@fastify/swagger-ui':
         specifier: 'catalog:'
         version: 5.2.6
+      cac:
+        specifier: 'catalog:'
+        version: 7.1.0
       fastest-levenshtein:
         specifier: 'catalog:'
         version: 1.0.16
@@ -235,6 +238,9 @@ importers:
 
   apps/undermoon-coordinator:
     dependencies:
+      cac:
+        specifier: 'catalog:'
+        version: 7.1.0
       fastest-levenshtein:
         specifier: 'catalog:'
         version: 1.0.16
@@ -263,6 +269,9 @@ importers:
 
   apps/undermoon-operator:
     dependencies:
+      cac:
+        specifier: 'catalog:'
+        version: 7.1.0
       fastest-levenshtein:
         specifier: 'catalog:'
         version: 1.0.16
@@ -297,6 +306,9 @@ importers:
       '@bokuweb/zstd-wasm':
         specifier: 'catalog:'
         version: 0.0.27
+      cac:
+        specifier: 'catalog:'
+        version: 7.1.0
       fastest-levenshtein:
         specifier: 'catalog:'
         version: 1.0.16
@@ -633,6 +645,9 @@ importers:
       '@undermoon/runtime':
         specifier: workspace:*
         version: link:../runtime
+      cac:
+        specifier: 'catalog:'
+        version: 7.1.0
       fastest-levenshtein:
         specifier: 'catalog:'
         version: 1.0.16

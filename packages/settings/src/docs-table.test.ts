@@ -2,7 +2,6 @@ import { describe, expect, it } from 'vitest';
 
 import { SAMPLE } from '../test/sample-program.ts';
 import { replaceSettingsTable, settingsTable } from './docs-table.ts';
-import { helpText } from './help.ts';
 
 describe('settingsTable', () => {
   const lines = settingsTable(SAMPLE).split('\n');
@@ -47,16 +46,5 @@ describe('replaceSettingsTable', () => {
 
   it('says when the marks are missing', () => {
     expect(replaceSettingsTable('nothing', SAMPLE)).toBeNull();
-  });
-});
-
-describe('helpText', () => {
-  it('lists every flag with its default and keeps lines short', () => {
-    const text = helpText(SAMPLE, '1.2.3');
-    expect(text).toContain('sample 1.2.3');
-    expect(text).toMatch(/--slow-log-len <number> +How many .*\. \(default: 1024 entries\)/);
-    expect(text).toMatch(/--announce-address <host:port> +.* \(default: the value of `address`\)/);
-    expect(text).toMatch(/-h, --help +Show this text\./);
-    for (const line of text.split('\n')) expect(line.length).toBeLessThanOrEqual(105);
   });
 });

@@ -9,8 +9,6 @@ export interface FlagHelp {
   readonly doc: string;
 }
 
-const LINE_WIDTH = 100;
-
 /** All flags of a program in their order: its settings by group, then the switches. */
 export function flagsByGroup(program: Program): ReadonlyMap<string, readonly FlagHelp[]> {
   const groups = new Map<string, FlagHelp[]>();
@@ -24,21 +22,6 @@ export function flagsByGroup(program: Program): ReadonlyMap<string, readonly Fla
     doc,
   }));
   return groups.set('This run', switches);
-}
-
-/** The help text of a program, grouped, with the default of every setting. */
-export function helpText(program: Program, version: string): string {
-  const groups = [...flagsByGroup(program)];
-  const width = Math.max(...groups.flatMap(([, flags]) => flags.map(({ flag }) => flag.length)));
-  return [
-    `${program.name} ${version}\n${program.summary}`,
-    `Usage:\n  ${program.name} [file.toml] [flags]`,
-    ...groups.map(
-      ([title, flags]) => `${title}:\n${flags.map((entry) => flagLines(entry, width)).join('\n')}`,
-    ),
-    'Sources:\n  Flags win over UNDERMOON_<KEY> variables, variables over the file, the file over the defaults.',
-    'Exit codes:\n  0 stopped as asked; 1 failed while starting or running; 2 wrong flags or settings',
-  ].join('\n\n');
 }
 
 function writtenFlag(key: string, definition: SettingDefinition): string {
@@ -58,19 +41,4 @@ export function defaultText(definition: SettingDefinition): string {
   if (definition.secret === true) return 'not shown';
   if (typeof definition.default === 'object') return definition.default.join(',') || 'none';
   return definition.default === '' ? 'none' : String(definition.default);
-}
-
-// Long explanations go on below themselves.
-function flagLines({ flag, doc }: FlagHelp, width: number): string {
-  const indent = ' '.repeat(width + 4);
-  const lines: string[] = [];
-  let line = `  ${flag.padEnd(width)} `;
-  for (const word of doc.split(' ')) {
-    if (line.length + 1 + word.length > LINE_WIDTH && line.trim() !== '') {
-      lines.push(line);
-      line = indent.slice(1);
-    }
-    line += ` ${word}`;
-  }
-  return [...lines, line].join('\n');
 }

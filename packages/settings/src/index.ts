@@ -18,7 +18,7 @@ export type { Environment } from './environment.ts';
 export { SettingsError } from './errors.ts';
 export type { SettingsErrorCode, SettingsProblem } from './errors.ts';
 export type { ProgramAction, RunSwitches } from './flags.ts';
-export { flagsByGroup, helpText } from './help.ts';
+export { flagsByGroup } from './help.ts';
 export type { FlagHelp } from './help.ts';
 export { suggestion } from './nearest.ts';
 export { printConfig } from './print-config.ts';

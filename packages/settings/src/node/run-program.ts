@@ -3,10 +3,10 @@ import { destination, pino, stdTimeFunctions } from 'pino';
 
 import type { Program, SettingDefinitions } from '../definition.ts';
 import { SettingsError } from '../errors.ts';
-import { helpText } from '../help.ts';
 import { printConfig } from '../print-config.ts';
 import { readSettings, type Settings } from '../read-settings.ts';
 import { packageVersion } from './package-version.ts';
+import { printHelp, printVersion } from './print-help.ts';
 import { readTextFile } from './read-text-file.ts';
 import { EXIT_CODES, type RunnableServer, runServer } from './run-server.ts';
 
@@ -52,15 +52,12 @@ async function exitCodeOf<D extends SettingDefinitions>(parts: ProgramParts<D>):
     return EXIT_CODES.usage;
   }
   const version = packageVersion(moduleUrl);
-  const { platform, arch } = process;
   switch (settings.action) {
     case 'help':
-      process.stdout.write(`${helpText(program, version)}\n`);
+      printHelp(program, version);
       return EXIT_CODES.ok;
     case 'version':
-      process.stdout.write(
-        `${program.name}/${version} ${platform}-${arch} node-${process.version}\n`,
-      );
+      printVersion(program, version);
       return EXIT_CODES.ok;
     case 'print-config':
       for (const { text } of settings.warnings) complain(text);
