@@ -29,7 +29,7 @@ const OWN_ENTRY = /^(?:redis-\d+|broker|logs|run\.json(?:\.\d+)?|\.gitignore)$/;
 const GONE_DEADLINE_MS = 5000;
 const GONE_POLL_MS = 10;
 
-/** The folder of a run: its data, its logs, and the record of its processes. */
+/** The directory of a running cluster: data, logs, and the run file that lists its processes. */
 export class RunDirectory {
   readonly path: string;
   readonly #processes = new Map<number, RecordedProcess>();
@@ -100,9 +100,8 @@ export class RunDirectory {
 }
 
 /**
- * Takes a folder for a new run: refuses it when another run lives in it, ends what a killed run left, and
- * empties it.
- * @throws LocalClusterError DIRECTORY_IN_USE, DIRECTORY_NOT_EMPTY for a folder with other things in it, DIRECTORY_UNUSABLE
+ * Prepares a directory for a new run: kills what a crashed run left behind, and empties it.
+ * @throws LocalClusterError DIRECTORY_IN_USE, DIRECTORY_NOT_EMPTY or DIRECTORY_UNUSABLE
  */
 export async function claimRunDirectory({
   directory,

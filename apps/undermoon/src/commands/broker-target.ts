@@ -34,10 +34,10 @@ const RUN_FOLDER = './.undermoon';
 /** The broker that a command is meant for. Throws a `CommandError` USAGE for what is not its URL. */
 export function resolveBrokerTarget(invocation: Invocation): BrokerTarget {
   // No flag: others on this machine could read it.
-  return { ...chosenTarget(invocation), token: invocation.env['UNDERMOON_BROKER_TOKEN'] ?? null };
+  return { ...chooseTarget(invocation), token: invocation.env['UNDERMOON_BROKER_TOKEN'] ?? null };
 }
 
-function chosenTarget(invocation: Invocation): Omit<BrokerTarget, 'token'> {
+function chooseTarget(invocation: Invocation): Omit<BrokerTarget, 'token'> {
   const flag = invocation.text('broker');
   if (flag !== null) return parseTarget(flag, '--broker');
   const variable = invocation.env['UNDERMOON_BROKER'] ?? '';

@@ -34,13 +34,13 @@ export function isErrorEvent(event: UpEvent): boolean {
 export function formatEvent(event: UpEvent): string {
   switch (event.event) {
     case 'proxy-exited':
-      return `proxy ${event.address} ${exitText(event)}`;
+      return `proxy ${event.address} ${describeExit(event)}`;
     case 'redis-exited':
-      return `Redis server ${event.address} of proxy ${event.proxy} ${exitText(event)}`;
+      return `Redis server ${event.address} of proxy ${event.proxy} ${describeExit(event)}`;
     case 'broker-exited':
-      return `the broker ${event.address} ${exitText(event)}: clients go on, but there is no failover and no change`;
+      return `the broker ${event.address} ${describeExit(event)}: clients go on, but there is no failover and no change`;
     case 'coordinator-exited':
-      return `coordinator ${event.address} ${exitText(event)}${coordinatorsLeft(event.left)}`;
+      return `coordinator ${event.address} ${describeExit(event)}${describeRemainingCoordinators(event.left)}`;
     case 'broker-unreachable':
       return `the broker does not answer: ${event.reason}`;
     case 'broker-reachable':
@@ -62,7 +62,7 @@ export function formatEvent(event: UpEvent): string {
     case 'tour-step':
       return `tour: ${TOUR_TEXTS[event.step]} while clients write and read`;
     case 'tour-ended':
-      return tourText(event);
+      return describeTour(event);
     case 'stopping':
       return `stopping (${event.reason})`;
     default:
@@ -76,17 +76,17 @@ const TOUR_TEXTS: Readonly<Record<TourStep, string>> = {
   shrink: 'the cluster gives the new nodes back',
 };
 
-function tourText({ commands, errors, lost, slowestMs, firstError }: WorkloadReport): string {
+function describeTour({ commands, errors, lost, slowestMs, firstError }: WorkloadReport): string {
   const first = firstError === null ? '' : ` (${firstError})`;
   return `tour: clients sent ${commands} commands and saw ${errors} errors and ${lost} lost writes${first}; the slowest took ${slowestMs} ms`;
 }
 
-function exitText({ pid, code, signal }: ExitFields): string {
+function describeExit({ pid, code, signal }: ExitFields): string {
   return signal === null
     ? `(pid ${pid}) ended with exit code ${code}`
     : `(pid ${pid}) was ended by ${signal}`;
 }
 
-function coordinatorsLeft(left: number): string {
+function describeRemainingCoordinators(left: number): string {
   return left > 0 ? '; the other one goes on' : ': none is left, so there is no failover';
 }

@@ -32,13 +32,13 @@ export interface ReporterOptions {
 
 /** JSON lines, plain lines, or a status that is drawn in place when stdout is a terminal. */
 export function createReporter(options: ReporterOptions): Reporter {
-  if (options.json) return jsonReporter(options);
+  if (options.json) return createJsonReporter(options);
   return options.stdout.isTTY && !options.quiet
-    ? terminalReporter(options)
-    : plainReporter(options);
+    ? createTerminalReporter(options)
+    : createPlainReporter(options);
 }
 
-function jsonReporter({ stdout, stderr, quiet }: ReporterOptions): Reporter {
+function createJsonReporter({ stdout, stderr, quiet }: ReporterOptions): Reporter {
   const print = (text: string): void => {
     if (!quiet) stderr.write(`${text}\n`);
   };
@@ -55,7 +55,7 @@ function jsonReporter({ stdout, stderr, quiet }: ReporterOptions): Reporter {
   };
 }
 
-function plainReporter({ stdout, stderr, quiet, self }: ReporterOptions): Reporter {
+function createPlainReporter({ stdout, stderr, quiet, self }: ReporterOptions): Reporter {
   const print = (text: string): void => {
     if (!quiet) stdout.write(`${text}\n`);
   };
@@ -75,7 +75,7 @@ function plainReporter({ stdout, stderr, quiet, self }: ReporterOptions): Report
   };
 }
 
-function terminalReporter({ stdout, hasColor, self }: ReporterOptions): Reporter {
+function createTerminalReporter({ stdout, hasColor, self }: ReporterOptions): Reporter {
   let spinner: Ora | null = null;
   const screen = new LiveScreen(stdout);
   const endSpinner = (): void => {

@@ -11,13 +11,13 @@ export interface MigrationProgress {
   readonly keys: number;
   readonly bytes: number;
   readonly lagBytes: number;
-  /** The end that is a proxy of undermoon 0.6, `source` or `destination`; mostly empty. */
+  /** `source` or `destination` if that side runs undermoon 0.6; otherwise empty. */
   readonly old: string;
-  /** What was last in the way of slots that are not handed over yet; mostly empty. */
+  /** The latest problem that delayed the migration; usually empty. */
   readonly problem: string;
 }
 
-/** The moves that go out from a proxy, or come to it from one of undermoon 0.6; none when it does not say. */
+/** Fetches a proxy's outgoing migrations, and those incoming from undermoon 0.6. Empty if it does not reply. */
 export async function fetchMigrationProgress(
   probe: NodeProbe,
 ): Promise<readonly MigrationProgress[]> {
@@ -53,7 +53,7 @@ export function parseMigrationProgress(line: string): MigrationProgress {
   };
 }
 
-/** How far a copy is that has not ended, from 0 to 0.99. Large values come last, and may be most of the data. */
+/** Estimates an unfinished transfer, from 0 to 0.99. Large values come last and may be most of the data. */
 export function estimateCopiedFraction(
   copy: Readonly<Record<'keysListed' | 'keysTotal' | 'bytesSent' | 'largeBytesLeft', number>>,
 ): number {
@@ -62,7 +62,7 @@ export function estimateCopiedFraction(
   return Math.min(0.99, (sent * keysListed) / Math.max(1, keysTotal));
 }
 
-/** What the proxies say about one move. Of a move that undermoon 0.6 began, the destination knows most. */
+/** Picks the report about one migration. If the source runs undermoon 0.6, the destination's is preferred. */
 export function findMigrationProgress(
   reports: readonly MigrationProgress[],
   from: string,

@@ -2,10 +2,10 @@ import type { MigrationTask, NodeAddress, NodeMeta } from '@undermoon/cluster-me
 
 import { getOwnedSlots, countTaggedSlots } from '../slot-ranges.ts';
 
-/** How many nodes of a cluster will have slots, or copies of them, when all moves are done. */
+/** Counts the masters that will own slots after the migrations, plus their replicas. */
 export function countNodesAfterMigrations(
   nodes: readonly NodeMeta[],
-  moves: readonly MigrationTask[],
+  migrations: readonly MigrationTask[],
 ): number {
   const masters = nodes.filter(({ role }) => role === 'master');
   const counts = new Map(
@@ -14,7 +14,7 @@ export function countNodesAfterMigrations(
   const add = (address: NodeAddress, count: number): void => {
     counts.set(address, (counts.get(address) ?? 0) + count);
   };
-  for (const { slots } of moves) {
+  for (const { slots } of migrations) {
     if (slots.tag.kind === 'none') continue;
     const { srcNodeAddress, dstNodeAddress } = slots.tag.meta;
     const count = countTaggedSlots([slots]);
@@ -24,7 +24,7 @@ export function countNodesAfterMigrations(
   return 2 * [...counts.values()].filter((count) => count > 0).length;
 }
 
-/** Whether a slot is still at a server, or at the one that took over from it. */
+/** Checks whether a slot is owned by a server, or by the replica that replaced it in a failover. */
 export function isSlotOwnedBy(nodes: readonly NodeMeta[], slot: number, server: string): boolean {
   const owner = nodes.find(({ slots }) =>
     getOwnedSlots(slots).some(({ ranges }) =>
@@ -35,7 +35,7 @@ export function isSlotOwnedBy(nodes: readonly NodeMeta[], slot: number, server: 
   return owner.address === server || owner.peers.some(({ nodeAddress }) => nodeAddress === server);
 }
 
-/** Whether slots of these nodes are being moved. */
+/** Checks whether any slots of these nodes are migrating. */
 export function hasMigrations(nodes: readonly NodeMeta[]): boolean {
   return nodes.some(({ slots }) => slots.some(({ tag }) => tag.kind !== 'none'));
 }

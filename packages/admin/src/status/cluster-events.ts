@@ -9,20 +9,20 @@ export type ClusterEvent = Variants<ClusterEvents, 'event'>;
 interface ClusterEvents {
   'broker-unreachable': { reason: string };
   'broker-reachable': object;
-  /** Somebody deleted the cluster, or created one of its name again. */
+  /** The cluster was deleted, or one with the same name was created. */
   'cluster-deleted': { cluster: string };
   'cluster-created': { cluster: string };
   'epoch-changed': { cluster: string; epoch: number; previous: number };
-  /** The slots of a proxy's Redis servers went to their replicas. */
+  /** The replicas of a proxy's masters were promoted. */
   failover: { cluster: string; failed: string; promoted: readonly string[] };
-  /** Another proxy took a place in the cluster. */
+  /** A spare proxy replaced a member of the cluster. */
   'proxy-replaced': { cluster: string; removed: string; added: string };
   'cluster-unhealthy': { cluster: string; problems: readonly string[] };
   /** Every slot is served and every replica is in sync again. */
   'cluster-healthy': { cluster: string; afterMs: number };
 }
 
-/** The changes of a cluster's metadata between two looks, oldest cause first. */
+/** Lists the changes of a cluster's metadata between two snapshots, causes first. */
 export function diffMetadata(
   before: Snapshot,
   after: Snapshot,
@@ -56,7 +56,7 @@ export function diffMetadata(
   return events;
 }
 
-/** Follows whether a cluster is whole, and tells each change once. One that is deleted is not followed. */
+/** Reports each change of a cluster's health once. A deleted cluster is not reported as unhealthy. */
 export class HealthTracker {
   readonly #cluster: ClusterName;
   #unhealthySince: number | null = null;

@@ -12,7 +12,7 @@ export function addLastCopyRisks(
   snapshot: Snapshot,
   hosts: ReadonlyMap<NodeAddress, string>,
 ): ResourceCheck {
-  const complete = new Set(snapshot.proxies.flatMap(completeServers));
+  const complete = new Set(snapshot.proxies.flatMap(getInSyncServers));
   const risks = snapshot.clusters.map((name) => {
     const known = clusters.find((cluster) => cluster.name === name)?.hosts ?? [];
     const reasons = new Map(known.map(({ host, reason }) => [host, reason]));
@@ -37,7 +37,7 @@ export function addLastCopyRisks(
 }
 
 /** Those that could serve their keys alone. */
-function completeServers({ epoch, isFailed, nodes }: ProxyStatus): NodeAddress[] {
+function getInSyncServers({ epoch, isFailed, nodes }: ProxyStatus): NodeAddress[] {
   if (epoch === null || isFailed) return [];
   return nodes
     .filter((node) => findReplicationProblem(node) === null)

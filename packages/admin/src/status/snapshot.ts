@@ -16,69 +16,70 @@ export interface Replication {
 export interface NodeStatus {
   readonly address: NodeAddress;
   readonly role: Role;
-  /** The other server of its pair. */
+  /** Its replica if it is a master, or its master if it is a replica. */
   readonly peer: NodeAddress | null;
-  /** Its shard's number in the cluster, from 1 in the order of slots; null for a server of no cluster. */
+  /** The shard number, from 1 in slot order; `null` outside a cluster. */
   readonly shard: number | null;
-  /** As text, such as `0-8191`. */
+  /** Slot ranges, such as `0-8191`. */
   readonly slots: string;
   readonly slotCount: number;
-  /** Moves of slots that run, from or to this server. */
+  /** Running slot migrations from or to this server. */
   readonly migrations: readonly NodeMigration[];
-  /** It answers, but only with a password that was not given. */
+  /** It requires a password that is missing or wrong. */
   readonly asksPassword: boolean;
-  /** Its last attempt to write its data to the disk failed, so it may refuse what clients write. */
+  /** Its last write to disk failed, so it may reject client writes. */
   readonly failsToSave: boolean;
-  /** It has used up its `maxmemory` and evicts nothing, so a master refuses what clients write. */
+  /** It has reached `maxmemory` with the `noeviction` policy. */
   readonly isFull: boolean;
-  /** It is a replica, and its proxy has not seen it complete since it follows its master, so it could not take over. */
+  /** It is a replica that has not yet been confirmed in sync, so it cannot be promoted. */
   readonly isUnsure: boolean;
-  /** For how long, in milliseconds, its master has had writes that it lacks; 0 for a master, and when nobody tells. */
+  /** Replication lag; 0 for a master, and if it is not reported. */
   readonly behindMs: number;
+  /** `null` if the server did not reply. */
   readonly replication: Replication | null;
 }
 
 /** The desired and the observed state of a proxy. */
 export interface ProxyStatus {
   readonly address: NodeAddress;
-  /** Where clients find it as a replica; null when it has no such address. */
+  /** The address under which clients see it as a replica, if it has one. */
   readonly replicaAddress: NodeAddress | null;
-  /** Whether somebody answers there; null when there is nothing to ask. */
+  /** `null` if it has no replica address. */
   readonly isReplicaAddressUp: boolean | null;
   readonly cluster: ClusterName | null;
   /** The epoch of its metadata at the broker. */
   readonly desiredEpoch: number;
-  /** The epoch it has; null when it does not answer. */
+  /** The epoch that it reports; `null` if it did not reply. */
   readonly epoch: number | null;
-  /** Slots that it knows an owner of; null when it does not answer that. */
+  /** The number of slots whose owner it knows; `null` if it did not report it. */
   readonly coveredSlots: number | null;
-  /** How long ago a coordinator spoke to it, in milliseconds; null when it does not tell, as when none ever did. */
+  /** Time since a coordinator last contacted it; `null` if unknown. */
   readonly coordinatorSeenMs: number | null;
-  /** It answers, but only with a password that was not given. */
+  /** It requires a password that is missing or wrong. */
   readonly asksPassword: boolean;
   /** It was failed over and is not used until it is registered again. */
   readonly isFailed: boolean;
-  /** Coordinators report that it does not answer. */
+  /** Coordinators report it as unreachable. */
   readonly isReported: boolean;
-  /** It is kept free of masters until somebody undrains it. */
+  /** It gets no masters until it is undrained. */
   readonly isDrained: boolean;
   readonly nodes: readonly NodeStatus[];
-  /** How far the moves are for which it is the source. */
+  /** The progress of its slot migrations. */
   readonly progress: readonly MigrationProgress[];
 }
 
 /** The broker's metadata and the observed state of all servers at one point in time. */
 export interface Snapshot {
   readonly epoch: number;
-  /** Why the broker cannot keep changes, as a sentence; null when it can. */
+  /** Why the broker cannot persist changes, or `null`. */
   readonly unreadiness: string | null;
   readonly clusters: readonly ClusterName[];
   readonly proxies: readonly ProxyStatus[];
-  /** Proxies that are down and keep their slots, because their copies are in doubt. */
+  /** Failovers that are blocked because they could lose data. */
   readonly withheld: readonly WithheldFailover[];
-  /** Coordinators that report nothing, because most proxies fail at once. */
+  /** Coordinators that have suspended failover because most proxies fail at once. */
   readonly massFailures: readonly DoubtfulReporter[];
-  /** What keeps the broker from changing anything: its proxies have newer metadata that does not fit. */
+  /** Conflicts with newer metadata on the proxies. While there are any, the broker makes no changes. */
   readonly differences: readonly string[];
 }
 
@@ -135,7 +136,7 @@ function getCondition(proxy: ProxyStatus): ProxyHealth {
   return proxy.nodes.some(rejectsWritesForMemory) ? 'memory full' : 'ok';
 }
 
-/** Why a broker whose proxies know better changes nothing, and what to do about it. */
+/** Explains that the broker has lost metadata, and how to recover it. */
 export function describeMetadataConflicts(differences: readonly string[]): string {
   return (
     'the broker lost metadata that its proxies have, so it changes nothing, and nobody takes over from a proxy that fails: ' +
@@ -144,7 +145,7 @@ export function describeMetadataConflicts(differences: readonly string[]): strin
   );
 }
 
-/** Why the broker can change nothing, or not what its proxies have, as a sentence; null when it can. */
+/** Returns why the broker cannot make changes, or `null`. */
 export function findBrokerProblem(snapshot: Snapshot): string | null {
   const { epoch, unreadiness, proxies, differences } = snapshot;
   if (unreadiness !== null) {
@@ -164,7 +165,7 @@ export function findBrokerProblem(snapshot: Snapshot): string | null {
 /** Coordinators speak to every proxy several times a second. */
 const SILENCE_MS = 15_000;
 
-/** Whether anybody acts when a proxy fails, as a sentence; null when somebody does, or when that cannot be told. */
+/** Returns a problem if no coordinator has contacted any proxy recently, otherwise `null`. */
 export function findCoordinatorProblem({ proxies }: Snapshot): string | null {
   const seen = proxies.flatMap(({ coordinatorSeenMs: ms }) => (ms === null ? [] : [ms]));
   const latestMs = Math.min(...seen);
@@ -175,7 +176,7 @@ export function findCoordinatorProblem({ proxies }: Snapshot): string | null {
   );
 }
 
-/** Coordinators that act on no failure at present, why, and what to do about it, as sentences. */
+/** Explains, per coordinator, why it has suspended failover and what to do. */
 export function describeMassFailures({ massFailures }: Snapshot): string[] {
   return massFailures.map(({ reporter, what, failing, targets }) => {
     const count = `${failing} of ${targets} proxies`;
@@ -268,7 +269,7 @@ function describeSaveError(proxy: ProxyStatus, { address, slotCount }: NodeStatu
     : `${text}; "undermoon proxy drain ${proxy.address}" has the replicas take over until then`;
 }
 
-/** What keeps a Redis server from having all of its shard's keys in the role it should have; null when nothing does. */
+/** Returns why a Redis server is not in its desired role with all keys of its shard, or `null`. */
 export function findReplicationProblem(node: NodeStatus): string | null {
   const actual = node.replication;
   if (node.asksPassword) return 'asks for a password: UNDERMOON_BACKEND_PASSWORD';
@@ -297,11 +298,11 @@ export interface RunningMigration {
   /** Redis servers. */
   readonly from: NodeAddress;
   readonly to: NodeAddress;
-  /** Null when the source does not say. */
+  /** `null` if no proxy reports it. */
   readonly progress: MigrationProgress | null;
 }
 
-/** The moves of a cluster's slots that run; those that are only planned are not known here. */
+/** Lists the running migrations of a cluster. A snapshot does not include those that are only planned. */
 export function getRunningMigrations(snapshot: Snapshot, cluster: ClusterName): RunningMigration[] {
   const said = snapshot.proxies.flatMap(({ progress }) => progress);
   return snapshot.proxies
