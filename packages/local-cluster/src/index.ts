@@ -3,8 +3,13 @@ export type { Engine } from './engine.ts';
 export { LocalClusterError } from './errors.ts';
 export type { LocalClusterErrorCode } from './errors.ts';
 export type { LocalCluster, WaitOptions } from './local-cluster.ts';
-export type { LocalProcess, LocalProxy, ProcessStartOptions } from './local-process.ts';
-export type { ClusterSettings, LocalClusterOptions, ProgramSettings } from './options.ts';
+export type {
+  LocalProcess,
+  LocalProxy,
+  ProcessStartOptions,
+  ProgramSettings,
+} from './local-process.ts';
+export type { ClusterSettings, LocalClusterOptions } from './options.ts';
 export { getProcessStartTime } from './process-identity.ts';
 export { readRunFile } from './run-file.ts';
 export type { RecordedProcess, RunRecord } from './run-file.ts';

@@ -14,8 +14,8 @@ import type { ClusterName } from '@undermoon/cluster-meta';
 
 import { readLogTail } from './child.ts';
 import type { Engine } from './engine.ts';
-import type { LocalProcess, LocalProxy } from './local-process.ts';
-import type { ClusterSettings, ProgramSettings } from './options.ts';
+import type { LocalProcess, LocalProxy, ProgramSettings } from './local-process.ts';
+import type { ClusterSettings } from './options.ts';
 import { waitUntilReady } from './readiness.ts';
 
 /** Options of `LocalCluster.waitUntilHealthy`. */
@@ -101,11 +101,15 @@ export function createLocalCluster(resources: ClusterResources): LocalCluster {
     }
   };
   let stopped: Promise<void> | undefined;
-  const stop = (): Promise<void> =>
-    (stopped ??= release().finally(() => {
+  const close = async (): Promise<void> => {
+    try {
+      await release();
+    } finally {
       inspector.close();
-      return brokerClient.close();
-    }));
+      await brokerClient.close();
+    }
+  };
+  const stop = (): Promise<void> => (stopped ??= close());
 
   return {
     ...members,

@@ -2,13 +2,7 @@ import { parseClusterName, type ClusterName } from '@undermoon/cluster-meta';
 
 import type { ProcessExit } from './child.ts';
 import { LocalClusterError } from './errors.ts';
-import type { LocalProcess } from './local-process.ts';
-
-/**
- * Settings of one program, by the names in its configuration file: `{ tick_interval: 100 }` for a
- * coordinator, `{ 'maxmemory-policy': 'allkeys-lru' }` for Redis.
- */
-export type ProgramSettings = Readonly<Record<string, string | number | boolean>>;
+import type { LocalProcess, ProgramSettings } from './local-process.ts';
 
 /** Settings for all processes of each kind. They override those of the launcher. */
 export interface ClusterSettings {

@@ -4,7 +4,8 @@ import { portOf } from '@undermoon/cluster-meta';
 
 import type { ChildSpec, ProcessKind } from './child.ts';
 import type { Engine } from './engine.ts';
-import type { ClusterSettings, ProgramSettings } from './options.ts';
+import type { ProgramSettings } from './local-process.ts';
+import type { ClusterSettings } from './options.ts';
 import type { ClusterPlan, PlannedProcess, PlannedProxy } from './plan.ts';
 import { resolveProgram } from './programs.ts';
 import type { RunDirectory } from './run-directory.ts';

@@ -7,7 +7,7 @@ import { BrokerClientError } from '@undermoon/broker-api/client';
 import { findEngine, type Engine } from './engine.ts';
 import { LocalClusterError } from './errors.ts';
 import { createLocalCluster, DEFAULT_TIMEOUT_MS, type LocalCluster } from './local-cluster.ts';
-import { ManagedProcess, ManagedProxy, type ProcessContext } from './local-process.ts';
+import { ManagedProcess, ManagedProxy, type ProcessContext } from './managed-process.ts';
 import { parseTopology, type LocalClusterOptions } from './options.ts';
 import { planCluster, type ClusterPlan } from './plan.ts';
 import { checkFreePorts, PortReservations } from './ports.ts';

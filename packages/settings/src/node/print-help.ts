@@ -32,7 +32,10 @@ export function printHelp(program: Program, version: string): void {
     return [
       { body: `${heading?.body}\n${program.summary}` },
       { title: 'Usage', body: usage?.body ?? '' },
-      ...groups.map(([title, flags]) => ({ title, body: lines.splice(0, flags.length).join('\n') })),
+      ...groups.map(([title, flags]) => ({
+        title,
+        body: lines.splice(0, flags.length).join('\n'),
+      })),
       ...FOOTER,
     ];
   };
@@ -43,6 +46,7 @@ export function printHelp(program: Program, version: string): void {
 function wrapDescription(line: string): string {
   const [flagColumn = ''] = /^ {2}.*? {2,}/.exec(line) ?? [];
   const width = LINE_WIDTH - flagColumn.length;
-  const rows = line.slice(flagColumn.length).match(new RegExp(`\\S.{0,${width - 1}}(?= |$)|\\S+`, 'g')) ?? [];
+  const rows =
+    line.slice(flagColumn.length).match(new RegExp(`\\S.{0,${width - 1}}(?= |$)|\\S+`, 'g')) ?? [];
   return flagColumn + rows.map((row) => row.trimEnd()).join(`\n${' '.repeat(flagColumn.length)}`);
 }
