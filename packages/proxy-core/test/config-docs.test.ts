@@ -3,7 +3,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { parseNodeAddress } from '@undermoon/cluster-meta';
 import { expect, test } from 'vitest';
 import { type ConfigParameter, portParameters } from '../src/control/config-table.ts';
-import { SERVER_PARAMETERS, serverNameOf } from '../src/control/server-parameters.ts';
+import { SERVER_PARAMETERS, findWritableName } from '../src/control/server-parameters.ts';
 import { resolveOptions } from '../src/options/options.ts';
 import { configSourceOf } from '../src/control/config-command.ts';
 
@@ -26,7 +26,7 @@ function table(): string {
   const rows = parameters().map((parameter) => [
     `\`${parameter.name}\``,
     parameter.meaning ?? `The setting \`${settingOf(parameter)}\`.`,
-    typeof parameter.write === 'string' && serverNameOf(parameter.name) === null ? 'no' : 'yes',
+    typeof parameter.write === 'string' && findWritableName(parameter.name) === null ? 'no' : 'yes',
   ]);
   const header = ['Name', 'Value', 'Changed by `CONFIG SET`'];
   const widths = header.map((title, i) =>

@@ -68,7 +68,7 @@ test('CONFIG GET has values of the proxy and of its first server', async () => {
   });
 });
 
-test('whatever the servers know, but neither passwords nor what undermoon needs', async () => {
+test('parameters of the allow list, but neither passwords nor what undermoon needs', async () => {
   const name = 'list-max-listpack-size';
   expect(
     wordOf(await plain.command('CONFIG', 'SET', name, '7', 'Hash_Max_Listpack_Value', '9')),
@@ -79,9 +79,8 @@ test('whatever the servers know, but neither passwords nor what undermoon needs'
   const all = wordsOf(await plain.command('CONFIG', 'GET', '*'));
   expect(all).toContain('hash-max-listpack-value');
   for (const hidden of ['requirepass', 'masterauth', 'tls-port']) expect(all).not.toContain(hidden);
-  expect(wordOf(await plain.command('CONFIG', 'SET', 'requirepass', 'x'))).toMatch(
-    /reaches the Redis servers by it$/,
-  );
+  expect(wordOf(await plain.command('CONFIG', 'SET', 'requirepass', 'x'))).toMatch(/^ERR Unknown option/);
+  expect(wordOf(await plain.command('CONFIG', 'SET', 'replica-read-only', 'no'))).toMatch(/cannot be changed through the proxy/);
   const unknown = ['CONFIG', 'SET', 'nosuch', '1'];
   expect(wordOf(await plain.command(...unknown))).toBe(
     wordOf(await servers[0]!.command(...unknown)),

@@ -124,9 +124,10 @@ function refuseValue(name: string, reason: string): ConfigSetOutcome {
 
 /** Whether both names mean the same parameter. */
 export function isSameName(one: string, other: string): boolean {
-  return folded(one) === folded(other);
+  return foldName(one) === foldName(other);
 }
 
-function folded(name: string): string {
+/** Returns the canonical spelling of a parameter name: lower case, with hyphens. */
+export function foldName(name: string): string {
   return name.toLowerCase().replaceAll('_', '-');
 }

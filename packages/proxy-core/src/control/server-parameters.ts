@@ -1,7 +1,7 @@
 import type { Buffer } from 'node:buffer';
-import { type ConfigSource, isSameName, readOnlyParameter } from './config-table.ts';
+import { type ConfigSource, foldName, isSameName, readOnlyParameter } from './config-table.ts';
 import { elementsOf } from '../protocol/split-command.ts';
-import { PROXY_OPTIONS } from '../options/option-table.ts';
+import { READ_ONLY_SERVER_PARAMETERS, WRITABLE_SERVER_PARAMETERS } from './server-parameter-names.ts';
 import type { Fields } from '../stats/info.ts';
 
 const GIVEN_APART =
@@ -22,44 +22,24 @@ export const SERVER_PARAMETERS: ConfigSource = [
   'save',
 ].map((name) => readOnlyParameter(name, () => '', { meaning: MEANING, reason: GIVEN_APART }));
 
-/** The proxy has parameters of these names itself, and its own values count. */
-const OWN: ReadonlySet<string> = new Set([
-  ...Object.keys(PROXY_OPTIONS).map((name) => name.replaceAll('_', '-')),
-  'announce-host',
-  'backend-batch-strategy',
-  'bind',
-  'client-output-buffer-limit',
-  'client-query-buffer-limit',
-  'cluster-enabled',
-  'maxclients',
-  'port',
-  'proto-max-bulk-len',
-  'slowlog-len',
-  'slowlog-log-slower-than',
-  'slowlog-max-len',
-  'slowlog-sample-rate',
-  'tcp-keepalive',
-  'timeout',
-]);
-
 const SHARED: readonly string[] = [
   'latency-monitor-threshold',
   'slowlog-log-slower-than',
   'slowlog-max-len',
 ];
 
-/** Parameters about how the proxy reaches its servers and what they replicate. Clients must not change them. */
-const GUARDED =
-  /^(aclfile|cluster-.*|masterauth|masteruser|requirepass|(replica|slave)-(announce-.*|read-only)|tls-.*|unixsocket.*)$/;
-const IS_GUARDED = 'undermoon reaches the Redis servers by it';
+const NOT_WRITABLE = 'it cannot be changed through the proxy: set it on the Redis servers';
 
-/** The name that the servers have for a parameter; null: clients may not see or set it there. */
-export function serverNameOf(name: string): string | null {
-  const known = SERVER_PARAMETERS.find((parameter) => isSameName(parameter.name, name));
-  if (known !== undefined) return known.name;
-  const folded = name.toLowerCase().replaceAll('_', '-');
-  const isTheirs = /^[a-z][a-z\d-]*$/.test(folded) && !OWN.has(folded) && !GUARDED.test(folded);
-  return isTheirs ? folded : null;
+/** Returns the servers' name for a parameter that clients may change there, or `null`. */
+export function findWritableName(name: string): string | null {
+  const folded = foldName(name);
+  return WRITABLE_SERVER_PARAMETERS.has(folded) ? folded : null;
+}
+
+/** Returns the servers' name for a parameter that clients may read there, or `null`. */
+export function findReadableName(name: string): string | null {
+  const folded = foldName(name);
+  return READ_ONLY_SERVER_PARAMETERS.has(folded) ? folded : findWritableName(name);
 }
 
 /** The servers' name for a parameter that they share with the proxy; null: it is not shared. */
@@ -70,12 +50,9 @@ export function sharedNameOf(name: string): string | null {
 /** Parameters that one CONFIG SET cannot change together with those of the proxy. Each refuses with the reason. */
 export function apartParameters(names: readonly string[]): ConfigSource {
   return names.flatMap((name) => {
-    const isGuarded = GUARDED.test(name.toLowerCase().replaceAll('_', '-'));
-    const isKnown = SERVER_PARAMETERS.some((parameter) => isSameName(parameter.name, name));
-    // If it were the only one, the command would have gone to the servers.
-    const isTheirs = isKnown || (names.length > 1 && serverNameOf(name) !== null);
-    if (!isGuarded && !isTheirs) return [];
-    const reason = isGuarded ? IS_GUARDED : GIVEN_APART;
+    if (findReadableName(name) === null) return [];
+    // If a writable one were the only parameter, the command would have gone to the servers.
+    const reason = findWritableName(name) === null ? NOT_WRITABLE : GIVEN_APART;
     return [readOnlyParameter(name, () => '', { reason })];
   });
 }
@@ -87,7 +64,7 @@ export function toldParameters(told: Fields): ConfigSource {
 /** The patterns to ask a server for, so that CONFIG GET can answer. */
 export function patternsForServers(patterns: readonly string[]): readonly string[] {
   return patterns.flatMap((pattern) => {
-    const name = /[*?[\\]/.test(pattern) ? pattern : serverNameOf(pattern);
+    const name = /[*?[\\]/.test(pattern) ? pattern : findReadableName(pattern);
     return name === null ? [] : [name];
   });
 }
@@ -101,7 +78,7 @@ export function toldValues(replies: readonly Buffer[]): Fields {
     );
     for (let i = 0; i + 1 < words.length; i += 2) {
       const name = words[i] ?? '';
-      if (serverNameOf(name) !== null) told.set(name, words[i + 1] ?? '');
+      if (findReadableName(name) !== null) told.set(name, words[i + 1] ?? '');
     }
   }
   return [...told];

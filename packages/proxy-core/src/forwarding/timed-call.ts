@@ -1,5 +1,6 @@
 import { COMMAND_ID } from '@undermoon/commands';
-import { shortened, withoutPasswords } from '../stats/slow-log.ts';
+import { redactArguments } from '../auth/redaction.ts';
+import { shortened } from '../stats/slow-log.ts';
 import { lossReply } from '../backend/loss-reply.ts';
 import type { BackendConnection, ReplySink } from '../backend/backend-connection.ts';
 import type { BackendGroup } from '../backend/backend-pool.ts';
@@ -71,7 +72,7 @@ export function timedCommand(
   if (number < slowLog.nextAt || NEVER_TIMED.has(id)) return null;
   slowLog.sampled(number);
   secondScanner.scan(bytes, start, end);
-  return new TimedCall(client, withoutPasswords(shortened(bytes, secondScanner)));
+  return new TimedCall(client, redactArguments(shortened(bytes, secondScanner)));
 }
 
 /** Ends the timing of the present command when it has its reply, which may be in a later turn. */

@@ -100,14 +100,6 @@ export function shortened(bytes: Uint8Array, frame: CommandFrame): readonly Uint
   return args;
 }
 
-/** The words of a command without its passwords, as Redis shows them. */
-export function withoutPasswords(words: readonly Uint8Array[]): readonly Uint8Array[] {
-  const names = words.map((word) => Buffer.from(word).toString('latin1').toLowerCase());
-  const login = names[0] === 'hello' ? names.indexOf('auth', 1) : names[0] === 'auth' ? 0 : -1;
-  if (login < 0) return words;
-  return words.map((word, i) => (i > login && i <= login + 2 ? textBytes('(redacted)') : word));
-}
-
 function cut(bytes: Uint8Array, start: number, end: number): Uint8Array {
   const over = end - start - ARGUMENT_BYTES_MAX;
   if (over <= 0) return bytesOf(bytes.subarray(start, end));

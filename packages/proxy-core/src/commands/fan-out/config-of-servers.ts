@@ -3,8 +3,9 @@ import { encodeCommand, type RequestScanner } from '@undermoon/resp';
 import { type FanOutPart, firstOf, type Merge, unlessError } from '../../protocol/split-command.ts';
 import { REPLY_SLOT_DOWN } from '../../protocol/replies.ts';
 import {
+  findReadableName,
+  findWritableName,
   patternsForServers,
-  serverNameOf,
   sharedNameOf,
   toldValues,
 } from '../../control/server-parameters.ts';
@@ -27,7 +28,7 @@ export function takeConfigOfServers(
   if (id === COMMAND_ID.CONFIG_GET) return getFromServer(client, scanner, span);
   if (id === COMMAND_ID.CONFIG_RESETSTAT) return resetStats(client, scanner, span);
   if (id !== COMMAND_ID.CONFIG_SET) return false;
-  const command = settingOf(scanner, span, serverNameOf);
+  const command = settingOf(scanner, span, findWritableName);
   if (command !== null) {
     setOnServers(client, command);
     return true;
@@ -41,16 +42,23 @@ export function takeConfigOfServers(
   return true;
 }
 
-/** Whether CONFIG GET only asks for parameters of a server. Then the server can answer it within a transaction. */
-export function isAskedOfServer(scanner: RequestScanner, span: Span, id: number): boolean {
-  if (id !== COMMAND_ID.CONFIG_GET) return false;
-  let isAsked = false;
+/**
+ * Builds the CONFIG GET that a server answers within a transaction. Its reply is not filtered, so it names only
+ * parameters of the allow list.
+ * @returns `null` if the command is not a CONFIG GET that is only about parameters of the servers.
+ */
+export function buildServerConfigGet(scanner: RequestScanner, span: Span, id: number): Span | null {
+  if (id !== COMMAND_ID.CONFIG_GET) return null;
+  const names: string[] = [];
   for (let i = 2; i < scanner.argc; i++) {
-    const word = wordAt(scanner, span, i);
-    if (serverNameOf(word) !== null) isAsked = true;
-    else if (!NO_PARAMETER.test(word)) return false;
+    const given = wordAt(scanner, span, i);
+    const name = findReadableName(given);
+    if (name !== null) names.push(given.toLowerCase() === name ? given : name);
+    else if (!NO_PARAMETER.test(given)) return null;
   }
-  return isAsked;
+  if (names.length === 0) return null;
+  const bytes = encodeCommand(['CONFIG', 'GET', ...names]);
+  return { bytes, start: 0, end: bytes.length };
 }
 
 /**

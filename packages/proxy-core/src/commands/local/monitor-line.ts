@@ -1,8 +1,6 @@
 import { Buffer } from 'node:buffer';
 import {
-  argumentIs,
   COMMAND_FLAG,
-  COMMAND_ID,
   type CommandFrame,
   hasFlag,
   isArityOk,
@@ -10,8 +8,7 @@ import {
   refusalOf,
   resolveSubcommand,
 } from '@undermoon/commands';
-
-const REDACTED = '"(redacted)"';
+import { redactArguments } from '../../auth/redaction.ts';
 
 /** Whether MONITOR shows a command. As in Redis, administrative and refused commands are left out. */
 export function isMonitored(bytes: Uint8Array, frame: CommandFrame, isLoggedIn: boolean): boolean {
@@ -29,27 +26,12 @@ export function monitorLine(
   frame: CommandFrame,
   from: { readonly atMs: number; readonly peer: string; readonly database: number },
 ): Buffer {
-  const id = lookupCommand(bytes, frame.argStart[0] ?? 0, frame.argEnd[0] ?? 0);
-  const secretFrom = secretsOf(id, bytes, frame);
-  const words: string[] = [];
-  for (let i = 0; i < frame.argc; i++) {
-    const isSecret = i >= secretFrom && i < secretFrom + 2;
-    words.push(
-      isSecret ? REDACTED : quotedText(bytes, frame.argStart[i] ?? 0, frame.argEnd[i] ?? 0),
-    );
-  }
+  const args = Array.from({ length: frame.argc }, (_, i) => bytes.subarray(frame.argStart[i], frame.argEnd[i]));
+  const words = redactArguments(args).map((arg) => quotedText(arg, 0, arg.length));
   const seconds = Math.floor(from.atMs / 1000);
   const micros = Math.floor((from.atMs - seconds * 1000) * 1000);
   const time = `${seconds}.${String(micros).padStart(6, '0')}`;
   return Buffer.from(`+${time} [${from.database} ${from.peer}] ${words.join(' ')}\r\n`, 'latin1');
-}
-
-/** The index of the first secret argument: that of AUTH, also inside of HELLO. */
-function secretsOf(id: number, bytes: Uint8Array, frame: CommandFrame): number {
-  if (id === COMMAND_ID.AUTH) return 1;
-  if (id !== COMMAND_ID.HELLO) return frame.argc;
-  for (let i = 2; i < frame.argc; i++) if (argumentIs('AUTH', bytes, frame, i)) return i + 1;
-  return frame.argc;
 }
 
 const ESCAPES: ReadonlyMap<number, string> = new Map([

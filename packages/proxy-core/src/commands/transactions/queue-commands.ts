@@ -9,7 +9,7 @@ import {
   SLOT_NONE,
 } from '@undermoon/commands';
 import type { RequestScanner } from '@undermoon/resp';
-import { isAskedOfServer } from '../fan-out/config-of-servers.ts';
+import { buildServerConfigGet } from '../fan-out/config-of-servers.ts';
 import { noteQueued } from '../scripts/script-calls.ts';
 import { errorReply, REPLY_QUEUED } from '../../protocol/replies.ts';
 import type { Client, Span } from '../../request/proxy-context.ts';
@@ -103,7 +103,9 @@ export function queueAnswered(
   span: Span,
   id: number,
 ): void {
-  if (isForServer(client, id) || isAskedOfServer(scanner, span, id)) {
+  const configGet = buildServerConfigGet(scanner, span, id);
+  if (configGet !== null) queueForwarded(client, id, configGet, SLOT_NONE);
+  else if (isForServer(client, id)) {
     noteQueued(client, id, scanner, span.bytes);
     queueForwarded(client, id, span, SLOT_NONE);
   } else queueLocal(client, argumentsOf(scanner, span.bytes), refusalInExec(id));
