@@ -18,7 +18,7 @@ import { digestOfScript } from '../commands/scripts/script-lookup.ts';
 import { commandInSpace } from './command-in-space.ts';
 import { isDatabase } from '../protocol/key-space.ts';
 import { keysInReply, repliesInSpace, replyInSpace } from '../protocol/reply-in-space.ts';
-import { scriptInSpace } from './script-in-space.ts';
+import { scriptInSpace } from '../session/script-in-space.ts';
 import { errorReply } from '../protocol/replies.ts';
 import type { Client, Span } from '../request/proxy-context.ts';
 import { isInCluster } from '../request/routes.ts';

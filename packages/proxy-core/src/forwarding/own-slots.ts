@@ -1,15 +1,23 @@
 import { SLOT_COUNT } from '@undermoon/slots';
-import type { Routes } from '../request/routes.ts';
+import type { ProxyContext } from '../request/proxy-context.ts';
+import { ALL_SLOTS } from '../session/script-guard.ts';
 
 /** What `ownSlots` found for each server, by the slots of the routing table. */
-const FOUND = new WeakMap<Int16Array, Map<number, string | null>>();
+const FOUND = new WeakMap<Int16Array, Map<number, string>>();
 
 /**
- * The slots of the server with this index in `groups`, as "0-99,200-200". Null: it has all slots, or is another
- * proxy, which takes care of its own scripts.
+ * The slots that a script may use at the server with this index in `groups`, as "0-99,200-200".
+ * @returns `null` if scripts run there without a guard: it is another proxy, which guards them itself, or there is
+ * nothing to protect, because the server has all slots and one database, and every client is an administrator.
  */
-export function ownSlots({ table, isPlain }: Routes, target: number): string | null {
+export function ownSlots({ table, isPlain, options }: ProxyContext, target: number): string | null {
   if (isPlain && target >= table.peerStart) return null;
+  const own = findOwnSlots(table, target);
+  const isUnprotected = options.databases === 1 && options.controlPassword === null;
+  return isUnprotected && own === ALL_SLOTS ? null : own;
+}
+
+function findOwnSlots(table: ProxyContext['table'], target: number): string {
   if (table.shared.length > 0) {
     // Nobody fetches the keys that a script finds by itself.
     const slots = table.slots.slice();
@@ -30,7 +38,7 @@ export function ownSlots({ table, isPlain }: Routes, target: number): string | n
   return own;
 }
 
-function rangesOf(slots: Int16Array, target: number): string | null {
+function rangesOf(slots: Int16Array, target: number): string {
   const ranges: string[] = [];
   for (let slot = 0; slot < SLOT_COUNT; slot++) {
     if (slots[slot] !== target) continue;
@@ -38,10 +46,10 @@ function rangesOf(slots: Int16Array, target: number): string | null {
     while (slots[slot + 1] === target) slot++;
     ranges.push(`${start}-${slot}`);
   }
-  return ranges[0] === `0-${SLOT_COUNT - 1}` ? null : ranges.join(',');
+  return ranges.join(',');
 }
 
-/** Whether some server of this port has only a part of the slots. Then scripts are changed before they run there. */
-export function isAnyPartial(routes: Routes): boolean {
+/** Whether scripts get a guard before they run at some server of this port. */
+export function isAnyGuarded(routes: ProxyContext): boolean {
   return routes.servers.some((_, target) => ownSlots(routes, target) !== null);
 }

@@ -1,5 +1,13 @@
 import { Buffer } from 'node:buffer';
-import { COMMAND_ID, COMMAND_NAMES, lookupCommand, singleKeyIndex } from '@undermoon/commands';
+import { COMMAND_ID, COMMAND_NAMES, lookupCommand, refusalOf, singleKeyIndex } from '@undermoon/commands';
+import { SLOT_COUNT } from '@undermoon/slots';
+import { SPACES_PREFIX } from '../protocol/key-space.ts';
+import { RESERVED_CHANNEL_PREFIX, RESERVED_KEY_PREFIX } from '../protocol/reserved-names.ts';
+import { isScriptInSpace } from './script-in-space.ts';
+import { beforeScript, buildSandbox, stripCommentsAndStrings } from './script-sandbox.ts';
+
+/** The last argument of a guarded script at a server that has every slot. */
+export const ALL_SLOTS: string = `0-${SLOT_COUNT - 1}`;
 
 /** The error of Redis Cluster for a script that uses keys of other nodes. */
 const FAR_KEY = 'Script attempted to access a non local key in a cluster node';
@@ -10,22 +18,49 @@ const FAR_KEY = 'Script attempted to access a non local key in a cluster node';
  */
 const FIRST_KEY_ONLY = ` ${COMMAND_NAMES.filter((name, id) => singleKeyIndex(id) === 1 && !name.includes('|')).join(' ')} `;
 
+/** Commands that the proxy does not offer to clients, such as MOVE and SWAPDB. */
+const UNAVAILABLE = ` ${COMMAND_NAMES.filter((name, id) => refusalOf(id) !== '' && !name.includes('|')).join(' ')} `;
+
+const OTHER_DATABASE = 'Script attempted to access another database';
+const RESERVED_NAME = 'Script attempted to access a reserved key or channel';
+
 /**
- * Lua code that is put in front of a script. It replaces `redis.call` by a function that refuses keys whose slots are
- * not in the last argument, which is hidden from the script. For keys with the hash tag of a declared key the slot
+ * Builds the code that is put in front of a script. It refuses other databases, reserved names, and keys whose slots
+ * are not in the last argument, which is hidden from the script. For keys with the hash tag of a declared key the slot
  * does not have to be computed. If a script was given no keys and its first key is elsewhere, it ends before it has
- * done anything, so that it can run there. All of the code is in one line, so that errors name the right line of the
- * script.
+ * done anything, so that it can run there.
+ *
+ * Servers compare names and options only up to a zero byte, so options are recognized by how they start.
+ *
+ * @param isInSpace Whether the script prefixes all of its keys with that of an emulated database.
  */
-const GUARD: Buffer = Buffer.from(
-  `
-local redis=(function(R,K,A)
+const buildGuard = (isInSpace: boolean): Buffer => buildSandbox(`
 local own,call,try,done,lost=A[#A],R.call,R.pcall,false,nil
 A[#A]=nil
+local function starts(s,prefix) return type(s)=='string' and string.sub(s,1,#prefix)==prefix end
+local function reserved(k)
+return starts(k,'${RESERVED_KEY_PREFIX}')${isInSpace ? ` and not starts(k,'${SPACES_PREFIX}')` : ''}
+end
+local function deny(name,...)
+local a={...}
+if string.find(name,'%z') or string.find('${UNAVAILABLE}',' '..name..' ',1,true) then
+return 'This Redis command is not allowed from script'
+end
+if name=='select' and tostring(a[1])~='0' then return '${OTHER_DATABASE}' end
+if name=='publish' or name=='spublish' then return starts(a[1],'${RESERVED_CHANNEL_PREFIX}') and '${RESERVED_NAME}' end
+local sorts=name=='sort' or name=='sort_ro'
+for i=1,#a do
+local s=type(a[i])=='string' and a[i] or ''
+if name=='copy' and i>2 and string.find(s,'^[dD][bB]') and tostring(a[i+1])~='0' then return '${OTHER_DATABASE}' end
+local head=sorts and i>1 and string.match(s,'^([^*]*)%*')
+if reserved(s) or head and starts('${RESERVED_KEY_PREFIX}',head) then return '${RESERVED_NAME}' end
+end
+end
 local function tag(k) return string.match(k,'^[^{]*{([^}]+)}') or k end
 local known={}
 for i=1,#K do known[tag(K[i])]=0 end
 local function far(k)
+if own=='${ALL_SLOTS}' then return false end
 if type(k)=='number' then k=string.format('%.17g',k) end
 local t=tag(k)
 local s=known[t]
@@ -42,27 +77,36 @@ known[t]=s+1
 return s+1
 end
 local function check(c,k,...)
-if lost or type(c)~='string' or k==nil then return lost end
-if string.find('${FIRST_KEY_ONLY}',' '..string.lower(c)..' ',1,true) then return far(k) end
+if lost or type(c)~='string' then return lost end
+local name=string.lower(c)
+if string.find('${FIRST_KEY_ONLY}',' '..name..' ',1,true) then
+return reserved(k) and '${RESERVED_NAME}' or k~=nil and far(k)
+end
+local denied=deny(name,k,...)
+if denied or k==nil or own=='${ALL_SLOTS}' then return denied end
 local keys=try('COMMAND','GETKEYS',c,k,...)
 if type(keys)~='table' or keys.err then return false end
 for i=1,#keys do local s=far(keys[i]) if s then return s end end
 return false
 end
 local function refuse(s)
+if type(s)=='string' then return s end
 if done or #K>0 then return '${FAR_KEY}' end
 lost=s
 error('${FAR_KEY} (slot '..(s-1)..')',0)
 end
-return setmetatable({
-call=function(...) local s=check(...) if s then error(refuse(s),0) end done=true return call(...) end,
-pcall=function(...) local s=check(...) if s then return {err='ERR '..refuse(s)} end done=true return try(...) end
-},{__index=R})
-end)(redis,KEYS,ARGV)
-local server=redis `.replaceAll('\n', ' '),
-);
+local function safe(c,...)
+if type(c)=='string' and #c==8 and string.lower(c)=='flushall' then return 'flushdb',... end
+return c,...
+end
+return function(...) local s=check(...) if s then error(refuse(s),0) end done=true return call(safe(...)) end,
+function(...) local s=check(...) if s then return {err='ERR '..refuse(s)} end done=true return try(safe(...)) end`);
 
-const LINE_END = 0x0a;
+const GUARD = buildGuard(false);
+const GUARD_IN_SPACE = buildGuard(true);
+
+/** Longer scripts are guarded without being analyzed. */
+export const ANALYZED_BYTES_MAX: number = 1024 * 1024;
 
 /** Commands that have only keys as arguments. */
 const FIRST_KEYS: ReadonlySet<number> = new Set([
@@ -74,14 +118,7 @@ const FIRST_KEYS: ReadonlySet<number> = new Set([
 ]);
 
 export function guardedScript(body: Buffer): Buffer {
-  return beforeScript(GUARD, body);
-}
-
-/** Puts code in front of a script. */
-export function beforeScript(code: Buffer, body: Buffer): Buffer {
-  // The first line may tell which engine runs the script.
-  const start = body[0] === 0x23 ? body.indexOf(LINE_END) + 1 : 0;
-  return Buffer.concat([body.subarray(0, start), code, body.subarray(start)]);
+  return beforeScript(isScriptInSpace(body) ? GUARD_IN_SPACE : GUARD, body);
 }
 
 /**
@@ -105,10 +142,10 @@ const SUSPECT = /\b(?:redis|server|KEYS|_G|load\w*|[gs]etfenv|rawset|rawget|debu
 
 /** Whether a script clearly uses only the keys that it is given. For most scripts that is easy to see. */
 export function usesDeclaredKeysOnly(body: Buffer): boolean {
+  if (body.length > ANALYZED_BYTES_MAX) return false;
   const used = new Set<string>();
   const named = new Set<string>();
-  const rest = body
-    .toString('latin1')
+  const rest = stripCommentsAndStrings(body.toString('latin1'))
     .replace(CALL, (call, _quote, name: string, key: string | undefined, end: string) => {
       const id = lookupCommand(Buffer.from(name), 0, name.length);
       const isKnown = id >= 0 && (singleKeyIndex(id) === 1 || (end === ')' && FIRST_KEYS.has(id)));

@@ -214,12 +214,17 @@ export function runOnAll(client: Client, id: number, args: readonly Buffer[]): v
   else sendParts(client, plan.parts, plan.merge);
 }
 
+/** Encodes a command for all servers. All keys of clients are in database 0, and FLUSHALL would also delete the migration record. */
+export function encodeForServers(id: number, args: readonly Buffer[]): Buffer {
+  return encodeCommand(id === COMMAND_ID.FLUSHALL ? ['FLUSHDB', ...args.slice(1)] : args);
+}
+
 /** Divides a command for all servers. A buffer: the reply, if no server has to be asked. */
 export function planOnAll(client: Client, id: number, args: readonly Buffer[]): Plan | Buffer {
   const { servers } = client.context;
   if (servers.length === 0) return REPLY_SLOT_DOWN;
   if (id === COMMAND_ID.SCAN) return planScan(client, args);
-  const command = encodeCommand(args);
+  const command = encodeForServers(id, args);
   const parts = servers.map((_, target): FanOutPart => ({ target, command, keys: [] }));
   return {
     parts: client.context.table.hasStrayKeys ? partsAmongStrays(client, id, parts) : parts,

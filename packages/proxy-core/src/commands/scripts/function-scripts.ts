@@ -1,6 +1,7 @@
 import { Buffer } from 'node:buffer';
 import { elementsOf, textIn } from '../../protocol/split-command.ts';
-import { usesDeclaredKeysOnly } from '../../session/script-guard.ts';
+import { ANALYZED_BYTES_MAX, usesDeclaredKeysOnly } from '../../session/script-guard.ts';
+import { stripCommentsAndStrings } from '../../session/script-sandbox.ts';
 
 const LINE_END = 0x0a;
 const NONE = Buffer.alloc(0);
@@ -27,9 +28,7 @@ export function functionsIn(reply: Buffer): KnownFunctions | null {
     const [, , , , , functions = NONE, , text = NONE] = elementsOf(library);
     const body = textIn(text);
     const code = body.subarray(body.indexOf(LINE_END) + 1);
-    const isDeclaring = usesDeclaredKeysOnly(
-      Buffer.from(asScript(code.toString('latin1')), 'latin1'),
-    );
+    const isDeclaring = isDeclaringLibrary(code);
     for (const each of elementsOf(functions)) {
       const [, ownName = NONE, , , , flagList = NONE] = elementsOf(each);
       const name = textIn(ownName).toString('latin1');
@@ -77,11 +76,21 @@ end
 return functions_of_library`;
 
 const REGISTER = /\b(?:redis|server)\s*\.\s*register_function\b/g;
+const REGISTRATION = String.raw`(?<![.:]\s*)\b(?:redis|server)\s*\.\s*register_function\s*`;
+const SIMPLE_FIELD = String.raw`\w+\s*=\s*(?:'[\w-]*'|"[\w-]*"|\{[\s,]*(?:(?:'[\w-]*'|"[\w-]*")[\s,]*)*\})\s*,\s*`;
 /** Where a function is written, or named, that the server calls with the keys of the client. */
-const CALLBACK = String.raw`\bregister_function\s*\(\s*(?:'\w+'|"\w+")\s*,\s*|[{,]\s*callback\s*=\s*`;
+const CALLBACK = String.raw`${REGISTRATION}(?:\(\s*(?:'\w+'|"\w+")\s*,\s*|(?:\(\s*)?\{\s*(?:${SIMPLE_FIELD})*callback\s*=\s*)`;
 const WRITTEN = new RegExp(String.raw`(${CALLBACK})function\s*\(\s*(?:keys|KEYS)\b`, 'g');
-const NAMED = new RegExp(String.raw`(?:${CALLBACK})\w+|\bfunction_name\s*=\s*(?:'\w+'|"\w+")`, 'g');
+const NAMED = new RegExp(String.raw`(?:${CALLBACK})\w+(?=\s*[,)}])|\bfunction_name\s*=\s*(?:'\w+'|"\w+")`, 'g');
 const WITH_KEYS = /\bfunction\s+(\w+)\s*\(\s*(?:keys|KEYS)\b/g;
+
+function isDeclaringLibrary(code: Buffer): boolean {
+  if (code.length > ANALYZED_BYTES_MAX) return false;
+  const text = stripCommentsAndStrings(code.toString('latin1'));
+  // A metamethod could capture a callback on its way to being registered, and call it with other keys.
+  if (/\b[gs]etmetatable\b/.test(text)) return false;
+  return usesDeclaredKeysOnly(Buffer.from(asScript(text), 'latin1'));
+}
 
 /**
  * The code of a library with the keys under the name that they have in scripts, wherever it is certain that they are

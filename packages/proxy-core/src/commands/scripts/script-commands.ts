@@ -19,7 +19,7 @@ import type { Client, ProxyContext } from '../../request/proxy-context.ts';
 import { forgetScriptsEverywhere, noteLoadedEverywhere } from './script-broadcast.ts';
 import { loadInto } from '../../forwarding/script-loading.ts';
 import { digestOfScript } from './script-lookup.ts';
-import { isAnyPartial } from '../../forwarding/own-slots.ts';
+import { isAnyGuarded } from '../../forwarding/own-slots.ts';
 import { written } from '../../request/encode-reply.ts';
 import { lossReply } from '../../backend/loss-reply.ts';
 
@@ -172,7 +172,7 @@ function loadEverywhere(client: Client, digests: readonly Buffer[]): void {
 
 /** A script exists if every server has it. If servers get scripts with a guard, the proxy also needs its text. */
 function onAll({ context }: Client, digests: readonly Buffer[]): Merge {
-  const isTextNeeded = context.servers.length === 0 || isAnyPartial(context);
+  const isTextNeeded = context.servers.length === 0 || isAnyGuarded(context);
   return (_, replies) => {
     const lists = replies.map((reply) => elementsOf(reply).map(String));
     const lines = digests.map((digest, i) => {

@@ -5,7 +5,7 @@ import { peerAddressesOf } from '../../routing/routing-table.ts';
 import type { BackendGroup } from '../../backend/backend-pool.ts';
 import type { Client, ProxyContext, ScriptFinder } from '../../request/proxy-context.ts';
 import { askOver } from '../../backend/reply-text.ts';
-import { isAnyPartial } from '../../forwarding/own-slots.ts';
+import { isAnyGuarded } from '../../forwarding/own-slots.ts';
 
 /** How many other proxies are asked for one script at the same time. */
 const ASKED_AT_ONCE = 16;
@@ -24,7 +24,7 @@ export class ScriptLookup implements ScriptFinder {
     const { scripts, loop, servers } = context;
     const hosts = group === null ? servers : [group];
     // A script that might use keys of other servers or databases is changed before it runs, which takes its text.
-    const isTextNeeded = isAnyPartial(context) || client.session.database > 0;
+    const isTextNeeded = isAnyGuarded(context) || client.session.database > 0;
     const open = digests.filter(
       (digest) =>
         DIGEST.test(digest) &&

@@ -10,6 +10,7 @@ import {
 } from '@undermoon/commands';
 import type { RequestScanner } from '@undermoon/resp';
 import { buildServerConfigGet } from '../fan-out/config-of-servers.ts';
+import { encodeForServers } from '../fan-out/fan-out-commands.ts';
 import { noteQueued } from '../scripts/script-calls.ts';
 import { errorReply, REPLY_QUEUED } from '../../protocol/replies.ts';
 import type { Client, Span } from '../../request/proxy-context.ts';
@@ -107,7 +108,8 @@ export function queueAnswered(
   if (configGet !== null) queueForwarded(client, id, configGet, SLOT_NONE);
   else if (isForServer(client, id)) {
     noteQueued(client, id, scanner, span.bytes);
-    queueForwarded(client, id, span, SLOT_NONE);
+    const bytes = encodeForServers(id, argumentsOf(scanner, span.bytes));
+    queueForwarded(client, id, { bytes, start: 0, end: bytes.length }, SLOT_NONE);
   } else queueLocal(client, argumentsOf(scanner, span.bytes), refusalInExec(id));
 }
 

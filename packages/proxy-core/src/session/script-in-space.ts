@@ -1,4 +1,4 @@
-import { Buffer } from 'node:buffer';
+import type { Buffer } from 'node:buffer';
 import {
   COMMAND_FAMILY,
   COMMAND_FLAG,
@@ -12,7 +12,8 @@ import {
   KEY_STEP,
   LAST_KEY,
 } from '@undermoon/commands';
-import { beforeScript } from '../session/script-guard.ts';
+import { SPACES_PREFIX } from '../protocol/key-space.ts';
+import { beforeScript, buildSandbox, startsWithCode } from './script-sandbox.ts';
 
 /** These answer with keys, or are about all keys, or choose a database themselves. */
 const FIRST_DATABASE_ONLY: ReadonlySet<number> = new Set([
@@ -59,11 +60,10 @@ function keysOf(name: string, id: number): string {
  * Lua code that is put in front of a script in another database than 0. The last argument, which is hidden from the
  * script, is what the database puts before its keys. The script sees and names its keys without that.
  */
-const SPACE: Buffer = Buffer.from(
-  `
-local redis=(function(R,K,A)
+const SPACE: Buffer = buildSandbox(`
 local p=A[#A]
 A[#A]=nil
+if not string.find(p,'^${SPACES_PREFIX}{?%d+}?:$') then error('invalid database',0) end
 for i=1,#K do K[i]=string.sub(K[i],#p+1) end
 local all='${KEYS_OF}'
 local function full(c,...)
@@ -82,19 +82,19 @@ if first==3 then put(1) end
 if first>0 then for i=first,math.min(last,n),tonumber(step) do put(i) end end
 return c,unpack(a,1,n)
 end
-return setmetatable({
-call=function(...) return R.call(full(...)) end,
-pcall=function(...)
+return function(...) return R.call(full(...)) end,
+function(...)
 local isKnown,fault=pcall(full,...)
 if not isKnown then return {err='ERR '..fault} end
 return R.pcall(full(...))
-end
-},{__index=R})
-end)(redis,KEYS,ARGV)
-local server=redis `.replaceAll('\n', ' '),
-);
+end`);
 
 /** The script as it runs in other databases than 0. It needs the prefix of the database as its last argument. */
 export function scriptInSpace(body: Buffer): Buffer {
   return beforeScript(SPACE, body);
+}
+
+/** Checks whether a script was built by `scriptInSpace`, perhaps at another proxy. */
+export function isScriptInSpace(body: Buffer): boolean {
+  return startsWithCode(SPACE, body);
 }

@@ -1,0 +1,73 @@
+// Code in front of a script replaces `redis.call` with a checked version. That is a boundary only if the script cannot
+// reach the original, which the server keeps in the global table. Lua has lexical scope, so it is enough to shadow every
+// name that leads to that table. This relies on read-only globals, which servers have since Redis 7.0.
+import { Buffer } from 'node:buffer';
+
+const LINE_END = 0x0a;
+const SHEBANG = 0x23;
+const SHADOWED = 'redis,server,_G,loadstring,load,getfenv,setfenv,debug';
+
+/**
+ * Builds Lua code to put in front of a script. It is a single line, so that errors name the right line of the script.
+ *
+ * `loadstring` compiles its code inside the same scope. `load`, `getfenv`, `setfenv` and `debug` are nil. The final
+ * semicolon keeps the script from continuing the statement, in which the original names are still visible.
+ *
+ * @param wrapper Lua statements that see the server's API as `R`, `KEYS` as `K` and `ARGV` as `A`, and return the
+ * replacements for `redis.call` and `redis.pcall`.
+ */
+export function buildSandbox(wrapper: string): Buffer {
+  const code = `
+local ${SHADOWED}=(function(G,R,call,pcall)
+local function readonly() error('Attempt to modify a readonly table',2) end
+local api=setmetatable({call=call,pcall=pcall},{__metatable=false,__newindex=readonly,
+__index=function(_,k) if k~='call' and k~='pcall' then return R[k] end end})
+local g={}
+local function compile(code,name)
+if type(code)~='string' then error('bad argument #1 to loadstring (string expected)',2) end
+local f,e=G.loadstring('local ${SHADOWED}=... return function(...) '..code..'\\nend',name or code)
+if not f then return nil,e end
+return (f(api,api,g,compile))
+end
+setmetatable(g,{__metatable=false,__newindex=readonly,__index=function(_,k)
+if k=='redis' or k=='server' then return api end
+if k=='_G' then return g end
+if k=='loadstring' then return compile end
+if type(k)=='string' and not string.find(',${SHADOWED},',','..k..',',1,true) then return G[k] end
+end})
+return api,api,g,compile
+end)(_G,redis,(function(R,K,A) ${wrapper} end)(redis,KEYS,ARGV));`;
+  return Buffer.from(code.replaceAll('\n', ' '));
+}
+
+/** Puts code in front of a script. */
+export function beforeScript(code: Buffer, body: Buffer): Buffer {
+  const start = findCodeStart(body);
+  return Buffer.concat([body.subarray(0, start), code, body.subarray(start)]);
+}
+
+/** Checks whether `beforeScript` has put this code in front of the script. */
+export function startsWithCode(code: Buffer, body: Buffer): boolean {
+  const start = findCodeStart(body);
+  return code.equals(body.subarray(start, start + code.length));
+}
+
+/** The first line may tell which engine runs the script. */
+function findCodeStart(body: Buffer): number {
+  return body[0] === SHEBANG ? body.indexOf(LINE_END) + 1 : 0;
+}
+
+const COMMENT_OR_STRING =
+  /(--)?\[(=*)\[[^]*?(?:\]\2\]|$)|--[^\r\n]*|"[^"\\]*(?:\\[^][^"\\]*)*"?|'[^'\\]*(?:\\[^][^'\\]*)*'?/g;
+const SIMPLE_STRING = /^(['"])[\w-]*\1$/;
+
+/**
+ * Removes comments and empties all strings but simple names. Patterns can then be matched against the code without
+ * being misled by text that only looks like code.
+ */
+export function stripCommentsAndStrings(code: string): string {
+  return code.replace(COMMENT_OR_STRING, (token) => {
+    if (token.startsWith('--')) return ' ';
+    return SIMPLE_STRING.test(token) ? token : "''";
+  });
+}

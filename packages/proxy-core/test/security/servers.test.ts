@@ -1,0 +1,165 @@
+// What clients must not reach at the servers: secrets in their configuration, other databases and internal keys.
+import { createHash } from 'node:crypto';
+import { findValkey, RawClient, type RedisServer, startRedis } from '@undermoon/testkit';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import type { ProxyServer } from '../../src/index.ts';
+import { ALL_SLOTS, setCluster } from '../fixture.ts';
+import { createProxyServer } from '../program-proxy.ts';
+import { shown } from '../use-replicated.ts';
+
+const SECRET = 'hidden-value';
+const RECORD = 'undermoon:moves';
+const OTHER_KEY = 'undermoon:db:2:k';
+
+/** Lua expressions with which a script tries to get the unchecked `redis.call`. */
+const CALLS = [
+  'redis.call',
+  'redis.pcall',
+  'server.call',
+  '_G.redis.call',
+  '_G._G.server.pcall',
+  "rawget(_G, 'redis').call",
+  'getfenv(0).redis.call',
+  '_G.getfenv(tostring).redis.call',
+  'getmetatable(redis).__index.call',
+  '(function() redis.call = nil return redis.call end)()',
+  "(function() rawset(_G, 'redis', nil) return _G.redis.call end)()",
+  "loadstring('return redis.call')()",
+  "_G.loadstring('return _G.redis.call')()",
+  "loadstring('end, error(_G.redis.call), function()')",
+  "loadstring(setmetatable({}, {__concat = function(a, b) return type(a) == 'table' and a or 'return redis.call' end}))",
+  "(function() local s = 'return redis.call' return load(function() local t = s s = nil return t end)() end)()",
+];
+
+/** What a script does with such a function `call`. */
+const ATTACKS = [
+  `call('select', 1) return call('getdel', 'under' .. 'moon:moves')`,
+  `call('select', 1) return call('set', 'planted', 1)`,
+  `call('select\\0', 1) return call('set', 'planted', 1)`,
+  `return call('getdel', '${OTHER_KEY}')`,
+  `return call('mget', 'a', '${OTHER_KEY}')`,
+  `call('rpush', 'l', '${OTHER_KEY}') return call('sort', 'l', 'by', 'nosort', 'get\\0', '*')`,
+  `call('set', 'a', 1) return call('copy', 'a', 'b', 'db\\0', 1)`,
+  `call('set', 'a', 1) return call('move', 'a', 1)`,
+  `return call('swapdb', 0, 1)`,
+];
+
+/** Scripts that try to pass for one that uses only its declared keys, and so needs no guard. */
+const DISGUISED = [
+  `--local _G = KEYS[1];\nlocal g = --redis.call('get',\n_G, 1\nreturn g['re' .. 'dis'].call('get', '${OTHER_KEY}')`,
+  `local t = --#\nKEYS\nt[1] = '${OTHER_KEY}' return redis.call('get', KEYS[1])`,
+  `and server return server.call('get', '${OTHER_KEY}')`,
+];
+const DISGUISED_FUNCTIONS = [
+  `local t = {callback = function(keys) return redis.call('get', keys[1]) end}
+   redis.register_function('f', function() return t.callback({'${OTHER_KEY}'}) end)`,
+  `local function read(keys) error(redis.call('get', keys[1])) end
+   redis.register_function('f', function() redis.register_function('g', read({'${OTHER_KEY}'})) end)`,
+];
+
+const valkey = findValkey();
+
+describe.each([
+  { name: 'Redis', options: {}, isMissing: false },
+  { name: 'Valkey', options: { engine: valkey ?? '' }, isMissing: valkey === null },
+])('$name', ({ options, isMissing }) => {
+  describe.skipIf(isMissing)('behind a proxy', () => {
+    let redis: RedisServer;
+    let proxy: ProxyServer;
+    let server: RawClient;
+    let client: RawClient;
+
+    const send = async (...args: string[]): Promise<string> => shown(await client.command(...args));
+
+    beforeAll(async () => {
+      redis = await startRedis({ ...options, args: ['--masterauth', SECRET] });
+      proxy = createProxyServer({
+        address: '127.0.0.1:0',
+        plainAddress: '127.0.0.1:0',
+        controlPassword: 'control',
+        databases: 4,
+      });
+      await proxy.listen();
+      await setCluster(proxy, [[redis.address, ALL_SLOTS]]);
+      server = await RawClient.connect(redis.address);
+      client = await RawClient.connect(proxy.plainAddress!);
+      await server.command('SET', OTHER_KEY, SECRET);
+      await server.command('SELECT', '1');
+      await server.command('SET', RECORD, '');
+    });
+
+    afterAll(async () => {
+      await Promise.all([server.close(), client.close()]);
+      proxy.destroy();
+      await redis.stop();
+    });
+
+    async function expectRecordOnly(): Promise<void> {
+      expect(shown(await server.command('KEYS', '*'))).toBe(`[${RECORD}]`);
+    }
+
+    test('CONFIG neither shows nor changes a parameter outside the allow list', async () => {
+      const names = ['masterauth', 'primaryauth', 'PRIMARYAUTH', 'primary_auth', 'masterauth\0'];
+      for (const name of [...names, '*', '*auth', 'primaryaut[h]', 'primaryaut\\h']) {
+        const replies = [await send('CONFIG', 'GET', name), await send('MULTI')];
+        await send('CONFIG', 'GET', 'maxmemory', name);
+        replies.push(await send('EXEC'));
+        expect(replies.join()).not.toContain(SECRET);
+      }
+      for (const name of [...names, 'primaryuser', 'requirepass', 'replica-read-only']) {
+        expect(await send('CONFIG', 'SET', name, 'no')).toMatch(/^ERR/);
+        expect(await send('CONFIG', 'SET', 'hz', '10', name, 'no')).toMatch(/^ERR/);
+      }
+    });
+
+    test.each(['0', '1'])('scripts and functions in database %s are confined', async (database) => {
+      await send('SELECT', database);
+      const scripts = CALLS.flatMap((call) => ATTACKS.map((use) => `local call = ${call} ${use}`));
+      const replies = await Promise.all(
+        [...scripts, ...DISGUISED].flatMap((script) => [
+          send('EVAL', script, '1', 'a'),
+          send('EVALSHA', createHash('sha1').update(script).digest('hex'), '1', 'a'),
+        ]),
+      );
+      const functions = ATTACKS.map(
+        (use) => `redis.register_function('f', function() local call = _G.redis.call ${use} end)`,
+      );
+      for (const code of [...functions, ...DISGUISED_FUNCTIONS]) {
+        expect(await send('FUNCTION', 'LOAD', 'REPLACE', `#!lua name=lib\n${code}`)).toBe('lib');
+        replies.push(await send('FCALL', 'f', '1', 'a'));
+      }
+      expect(replies.filter((reply) => reply.includes(SECRET))).toEqual([]);
+      await expectRecordOnly();
+      await send('SELECT', '2');
+      expect(await send('GET', 'k')).toBe(SECRET);
+    });
+
+    test.each(['0', '1'])('ordinary scripts still work in database %s', async (database) => {
+      await send('SELECT', database);
+      await send('SET', 'own', database);
+      for (const call of ['redis.call', '_G.redis.pcall', "loadstring('return redis.call')()"]) {
+        expect(await send('EVAL', `return ${call}('get', _G.ARGV[1])`, '0', 'own')).toBe(database);
+      }
+    });
+
+    test('a script cannot publish to a reserved channel', async () => {
+      const script = "return redis.call('publish', ARGV[1], '')";
+      expect(await send('EVAL', script, '0', '__undermoon_mark')).toMatch(/reserved/);
+    });
+
+    test('FLUSHALL keeps the migration record', async () => {
+      await send('SELECT', '0');
+      const flushes = [
+        [['FLUSHALL']],
+        [['MULTI'], ['FLUSHALL', 'ASYNC'], ['EXEC']],
+        [['EVAL', "return redis.call('flushall')", '0']],
+      ];
+      for (const commands of flushes) {
+        await send('SET', 'a', '1');
+        for (const args of commands) await send(...args);
+        expect(await send('EXISTS', 'a')).toBe('0');
+        await expectRecordOnly();
+      }
+    });
+  });
+});
