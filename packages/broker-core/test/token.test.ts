@@ -1,4 +1,5 @@
 // A broker that is changed only by those who know its token.
+import { REPORTER_HEADER } from '@undermoon/broker-api';
 import { createBrokerClient } from '@undermoon/broker-api/client';
 import { expect, test } from 'vitest';
 import { addProxies, startBroker } from './http-fixture.ts';
@@ -33,4 +34,35 @@ test('a standby broker gets the metadata by the same token', async () => {
   await addProxies(known, 1);
   await expect.poll(() => standby.client.proxyAddresses(), { timeout: 20_000 }).toHaveLength(1);
   await known.close();
+});
+
+test.each([
+  ['without the token do not count', {}, 1],
+  ['with the token count', { authorization: `Bearer ${TOKEN}` }, 0],
+])('reporters %s towards the quorum', async (_, login, failureCount) => {
+  const { broker, ask } = await startBroker({ token: TOKEN });
+  const known = createBrokerClient({ brokers: [broker.address], token: TOKEN });
+  await addProxies(known, 1);
+  for (const reporter of ['a', 'b']) {
+    await ask('GET', '/healthz', undefined, { ...login, [REPORTER_HEADER]: reporter });
+  }
+  const [proxy] = await known.proxyAddresses();
+  await known.reportFailure(proxy!, 'coordinator');
+  expect(await known.failures()).toHaveLength(failureCount);
+  await known.close();
+});
+
+test.each([
+  ['DELETE', { origin: 'http://page.invalid' }, 401],
+  ['DELETE', { origin: 'null' }, 401],
+  ['DELETE', { 'sec-fetch-site': 'same-site' }, 401],
+  ['DELETE', { host: 'page.invalid', origin: 'http://page.invalid' }, 401],
+  ['GET', { host: 'localhost.page.invalid' }, 401],
+  ['GET', { host: 'localhost:7799' }, 200],
+  ['DELETE', { host: 'localhost:7799', origin: 'http://localhost:7799' }, 404],
+  ['DELETE', { 'sec-fetch-site': 'same-origin' }, 404],
+])('without a token, a browser request %s %j gets %i', async (method, headers, status) => {
+  const { ask } = await startBroker();
+  const answer = await ask(method, '/api/v3/proxies/meta/127.0.0.1:1', undefined, headers);
+  expect(answer.status).toBe(status);
 });

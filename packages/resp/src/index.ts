@@ -4,7 +4,7 @@ export { RespProtocolError } from './errors.ts';
 export type { RespErrorCode } from './errors.ts';
 export { INCOMPLETE, MALFORMED } from './scan-result.ts';
 export { RequestScanner, UNBALANCED_QUOTES_TEXT } from './request-scanner.ts';
-export { splitInline } from './inline.ts';
+export { isHttpCommand, splitInline } from './inline.ts';
 export { scanReply } from './reply-scanner.ts';
 export { ReplyStream } from './reply-stream.ts';
 export { ValueDecoder } from './value-decoder.ts';

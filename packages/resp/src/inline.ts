@@ -104,3 +104,11 @@ function hexDigit(c: number): number {
   const letter = c | 32;
   return letter >= 97 && letter <= 102 ? letter - 87 : -1;
 }
+
+/**
+ * Checks whether a command name comes from an HTTP request. A web page can make a browser send one to any address, and
+ * its body would run as commands. A server has to close such a connection, as Redis does.
+ */
+export function isHttpCommand(name: Buffer): boolean {
+  return name.length <= 5 && /^(?:post|host:)$/i.test(name.toString('latin1'));
+}

@@ -1,4 +1,3 @@
-import { createHash, timingSafeEqual } from 'node:crypto';
 import {
   BROKER_ROUTES,
   MASS_FAILURE_HEADER,
@@ -13,6 +12,7 @@ import { addApiPage, type ApiDocument } from './api-page.ts';
 import { answerUnknownRoute, pathOf, routedUrl } from './api-paths.ts';
 import { answerClientError, refusalOf, sendRefusal } from './http-errors.ts';
 import { ROUTES } from './http-routes.ts';
+import { findAccessError, isAuthenticated } from './request-access.ts';
 import { originOf, requestIdOf } from './request-origin.ts';
 import type { RouteContext, RouteRow } from './route-row.ts';
 import { sendReply } from './send-reply.ts';
@@ -55,7 +55,7 @@ export function createHttpServer(
   });
   app.server.maxConnections = options.connectionsMax;
   observeRequests(app, context);
-  if (options.token !== null) refuseStrangers(app, options.token);
+  checkAccess(app, context);
   // Bodies stay bytes here; the routes that take one check its type and decode it.
   app.removeAllContentTypeParsers();
   app.addContentTypeParser('*', { parseAs: 'buffer' }, (_request, body, next) => next(null, body));
@@ -80,16 +80,10 @@ export function createHttpServer(
 // the log.
 function observeRequests(
   app: FastifyInstance,
-  { metrics, options, reporters }: RouteContext,
+  { metrics, options }: RouteContext,
 ): void {
   app.addHook('onRequest', (request, reply, done) => {
     reply.header('x-request-id', request.id);
-    const reporterId = request.headers[REPORTER_HEADER];
-    if (typeof reporterId === 'string' && reporterId !== '') {
-      const word = request.headers[MASS_FAILURE_HEADER];
-      reporters.hear(reporterId);
-      reporters.doubt(reporterId, typeof word === 'string' ? parseMassFailure(word) : null);
-    }
     done();
   });
   app.addHook('onResponse', (request, reply, done) => {
@@ -106,23 +100,23 @@ function observeRequests(
   });
 }
 
-/** Whoever changes something has to give the token. */
-function refuseStrangers(app: FastifyInstance, token: string): void {
-  const wanted = digestOf(`Bearer ${token}`);
+function checkAccess(app: FastifyInstance, { options, reporters }: RouteContext): void {
   app.addHook('onRequest', (request, reply, done) => {
-    const isReading = ['GET', 'HEAD', 'OPTIONS'].includes(request.method);
-    const given = digestOf(request.headers.authorization ?? '');
-    // Digests have one length, and where they differ tells nothing about the token.
-    if (isReading || timingSafeEqual(given, wanted)) done();
-    else {
-      const message = 'this broker wants its token before it changes anything';
+    const message = findAccessError(options, request);
+    if (message !== null) {
       sendRefusal(reply, { ok: false, code: 'UNAUTHORIZED', message });
+      return;
     }
+    const { headers } = request;
+    const reporterId = headers[REPORTER_HEADER];
+    // Every reporter raises the quorum, so invented ones could stop all failovers.
+    if (typeof reporterId === 'string' && reporterId !== '' && isAuthenticated(options, headers)) {
+      const word = headers[MASS_FAILURE_HEADER];
+      reporters.hear(reporterId);
+      reporters.doubt(reporterId, typeof word === 'string' ? parseMassFailure(word) : null);
+    }
+    done();
   });
-}
-
-function digestOf(text: string): Buffer {
-  return createHash('sha256').update(text).digest();
 }
 
 function addRoute(app: FastifyInstance, context: RouteContext, row: RouteRow): void {

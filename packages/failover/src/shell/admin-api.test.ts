@@ -45,7 +45,7 @@ let api: AdminApi;
 let port: number;
 let client: Client;
 
-function create(overrides: { sessionsMax?: number; address?: string } = {}): AdminApi {
+function create(overrides: { sessionsMax?: number; address?: string; password?: string } = {}): AdminApi {
   return new AdminApi({
     address: address(overrides.address ?? '127.0.0.1:0'),
     clock,
@@ -56,6 +56,7 @@ function create(overrides: { sessionsMax?: number; address?: string } = {}): Adm
     outputBytesMax: 1 << 20,
     context: {
       version: '1.2.3',
+      password: overrides.password ?? null,
       brokers: () => brokers,
       setBrokers: (list) => {
         if (list.includes('[bad]:1')) throw new RangeError('brokers: "[bad]:1" is not "host:port"');
@@ -97,6 +98,32 @@ afterEach(async () => {
 const error = (value: string): object => ({ type: 'error', value });
 const simple = (value: string): object => ({ type: 'simple', value });
 const bulk = (value: string): object => ({ type: 'bulk', value: Buffer.from(value) });
+
+describe('access', () => {
+  test('with a password, commands other than PING require a login', async () => {
+    const locked = create({ password: 'secret' });
+    const other = new Client(await locked.listen());
+    const change = ['CONFIG', 'SET', 'brokers', '10.9.9.9:1'];
+    const denied = error('NOAUTH Authentication required.');
+    expect(await other.ask('PING')).toEqual(simple('PONG'));
+    expect(await other.ask('INFO')).toEqual(denied);
+    for (const login of [['wrong'], ['other', 'secret'], ['secret', 'wrong'], []]) {
+      expect(await other.ask('AUTH', ...login)).toMatchObject({ type: 'error' });
+      expect(await other.ask(...change)).toEqual(denied);
+    }
+    expect(await other.ask('AUTH', 'undermoon', 'secret')).toEqual(simple('OK'));
+    expect(await other.ask(...change)).toEqual(simple('OK'));
+    other.socket.destroy();
+    await locked.close();
+  });
+
+  test.each(['POST', 'PUT'])('the body of an HTTP %s does not run', async (method) => {
+    const before = brokers;
+    client.socket.write(`${method} / HTTP/1.1\r\nHost: a\r\n\r\nCONFIG SET brokers 10.9.9.9:1\r\n`);
+    await client.closed();
+    expect(brokers).toEqual(before);
+  });
+});
 
 describe('commands', () => {
   const CASES: readonly (readonly [readonly (string | Uint8Array)[], object])[] = [

@@ -2,6 +2,7 @@
 // bulk string, not Redis' array, because the Kubernetes operator reads it so.
 
 import { isUtf8 } from 'node:buffer';
+import { createHash, timingSafeEqual } from 'node:crypto';
 import { parseNodeAddress } from '@undermoon/cluster-meta';
 import type { RespWriter } from '@undermoon/resp';
 import type { Millis } from '@undermoon/runtime';
@@ -10,6 +11,8 @@ import type { CoordinatorStatus, HeldBackProxy } from '../core/state.ts';
 /** What the commands read and change. */
 export interface AdminContext {
   readonly version: string;
+  /** The password of the port, or `null` if it needs no login. */
+  readonly password: string | null;
   brokers(): readonly string[];
   setBrokers(brokers: readonly string[]): void;
   reporterId(): string;
@@ -29,8 +32,10 @@ export interface AdminSessionInfo {
 export interface AdminCaller {
   readonly sessionId: number;
   readonly reply: RespWriter;
+  isAuthenticated: boolean;
 }
 
+const OPEN_COMMANDS: ReadonlySet<string> = new Set(['AUTH', 'PING', 'QUIT']);
 const BROKERS_MAX = 64;
 /** Lines of INFO. */
 const HELD_BACK_MAX = 100;
@@ -43,7 +48,14 @@ export function answerCommand(
 ): boolean {
   const { reply } = caller;
   const [name = '', ...args] = words.map((word) => word.toString());
+  if (!caller.isAuthenticated && !OPEN_COMMANDS.has(name.toUpperCase())) {
+    reply.error('NOAUTH Authentication required.');
+    return true;
+  }
   switch (name.toUpperCase()) {
+    case 'AUTH':
+      authenticate(words.slice(1), context, caller);
+      return true;
     case 'PING':
       if (args.length > 1) reply.error(wrongNumber('ping'));
       else if (args.length === 1 && words[1] !== undefined) reply.bulk(words[1]);
@@ -69,6 +81,23 @@ export function answerCommand(
       reply.error(`ERR_COMMAND_NOT_SUPPORTED: ${name}`);
       return true;
   }
+}
+
+/** AUTH [undermoon] password. */
+function authenticate(args: readonly Buffer[], { password }: AdminContext, caller: AdminCaller): void {
+  const { reply } = caller;
+  const given = args.at(-1);
+  const isUserValid = args.length === 1 || String(args[0]) === 'undermoon';
+  if (given === undefined || args.length > 2) reply.error(wrongNumber('auth'));
+  else if (password === null) reply.error('ERR AUTH called without any password configured');
+  else if (timingSafeEqual(sha256(given), sha256(password)) && isUserValid) {
+    caller.isAuthenticated = true;
+    reply.simple('OK');
+  } else reply.error('WRONGPASS invalid username-password pair or user is disabled.');
+}
+
+function sha256(secret: Buffer | string): Buffer {
+  return createHash('sha256').update(secret).digest();
 }
 
 function answerHello(

@@ -2,13 +2,14 @@ import type { Socket } from 'node:net';
 import type { RequestScanner } from '@undermoon/resp';
 import {
   INCOMPLETE,
+  isHttpCommand,
   MALFORMED,
   RespWriter,
   splitInline,
   UNBALANCED_QUOTES_TEXT,
 } from '@undermoon/resp';
 import type { Millis } from '@undermoon/runtime';
-import type { AdminContext, AdminSessionInfo } from './admin-commands.ts';
+import type { AdminCaller, AdminContext, AdminSessionInfo } from './admin-commands.ts';
 import { answerCommand } from './admin-commands.ts';
 
 export interface AdminSessionOptions {
@@ -30,6 +31,7 @@ export class AdminSession {
   readonly info: AdminSessionInfo;
   readonly #options: AdminSessionOptions;
   readonly #reply = new RespWriter(2);
+  readonly #caller: AdminCaller;
   #partial: Buffer = Buffer.alloc(0);
   #activeAt: number;
 
@@ -38,6 +40,8 @@ export class AdminSession {
     const { socket, id, startedAt } = options;
     const { remoteAddress, remotePort } = socket;
     this.info = { id, startedAt, peer: `${remoteAddress ?? '?'}:${remotePort ?? '?'}` };
+    const isAuthenticated = options.context.password === null;
+    this.#caller = { sessionId: id, reply: this.#reply, isAuthenticated };
     this.#activeAt = options.now();
     socket.setNoDelay(true);
     socket.on('data', (chunk: Buffer) => this.#onBytes(chunk));
@@ -79,14 +83,14 @@ export class AdminSession {
   }
 
   #onFrame(bytes: Buffer, pos: number, end: number): boolean {
-    const { context, id } = this.#options;
     const words = this.#wordsOf(bytes, pos, end);
     if (words === null) {
       this.#reply.error(`ERR ${UNBALANCED_QUOTES_TEXT}`);
       return false;
     }
-    if (words.length === 0) return true;
-    return answerCommand(words, context, { sessionId: id, reply: this.#reply });
+    const [name] = words;
+    if (name === undefined) return true;
+    return !isHttpCommand(name) && answerCommand(words, this.#options.context, this.#caller);
   }
 
   #wordsOf(bytes: Buffer, pos: number, end: number): readonly Buffer[] | null {

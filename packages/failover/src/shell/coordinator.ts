@@ -179,6 +179,8 @@ class CoordinatorServer implements Coordinator {
       outputBytesMax: OUTPUT_BYTES_MAX,
       context: {
         version,
+        // `CONFIG SET brokers` decides who receives both secrets, so holding either one makes a login necessary.
+        password: this.#options.controlPassword ?? this.#options.brokerToken,
         brokers: () => this.brokers,
         setBrokers: (brokers) => this.setBrokers(brokers),
         reporterId: () => this.reporterId,

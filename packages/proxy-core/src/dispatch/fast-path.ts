@@ -8,6 +8,7 @@ import {
 } from '@undermoon/commands';
 import {
   encodeCommand,
+  isHttpCommand,
   MALFORMED,
   type RequestScanner,
   splitInline,
@@ -169,20 +170,11 @@ function dispatchInline(client: Client, span: Span): boolean {
     return true;
   }
   if (words.length === 0) return true;
-  if (isHttp(words[0]!)) {
+  if (isHttpCommand(words[0]!)) {
     client.context.logger.warn({ client: client.peer }, 'HTTP request refused');
     client.destroy();
     return true;
   }
   const command = encodeCommand(words);
   return dispatch(client, command, 0, command.length) > 0;
-}
-
-/**
- * Whether this is an HTTP request. A web page can make a browser send one to any address, so Redis closes such a
- * connection, too.
- */
-function isHttp(word: Buffer): boolean {
-  const name = word.toString('latin1').toLowerCase();
-  return name === 'post' || name === 'host:';
 }
