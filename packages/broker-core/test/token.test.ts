@@ -1,4 +1,5 @@
 // A broker that is changed only by those who know its token.
+import { request } from 'node:http';
 import { REPORTER_HEADER } from '@undermoon/broker-api';
 import { createBrokerClient } from '@undermoon/broker-api/client';
 import { expect, test } from 'vitest';
@@ -62,7 +63,15 @@ test.each([
   ['DELETE', { host: 'localhost:7799', origin: 'http://localhost:7799' }, 404],
   ['DELETE', { 'sec-fetch-site': 'same-origin' }, 404],
 ])('without a token, a browser request %s %j gets %i', async (method, headers, status) => {
-  const { ask } = await startBroker();
-  const answer = await ask(method, '/api/v3/proxies/meta/127.0.0.1:1', undefined, headers);
-  expect(answer.status).toBe(status);
+  const { broker } = await startBroker();
+  // Unlike fetch, this lets a test set Host.
+  const url = `http://${broker.address}/api/v3/proxies/meta/127.0.0.1:1`;
+  const statusCode = await new Promise((resolve, reject) => {
+    request(url, { method, headers, agent: false }, (response) =>
+      resolve(response.resume().statusCode),
+    )
+      .on('error', reject)
+      .end();
+  });
+  expect(statusCode).toBe(status);
 });

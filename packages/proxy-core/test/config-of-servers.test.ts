@@ -79,8 +79,12 @@ test('parameters of the allow list, but neither passwords nor what undermoon nee
   const all = wordsOf(await plain.command('CONFIG', 'GET', '*'));
   expect(all).toContain('hash-max-listpack-value');
   for (const hidden of ['requirepass', 'masterauth', 'tls-port']) expect(all).not.toContain(hidden);
-  expect(wordOf(await plain.command('CONFIG', 'SET', 'requirepass', 'x'))).toMatch(/^ERR Unknown option/);
-  expect(wordOf(await plain.command('CONFIG', 'SET', 'replica-read-only', 'no'))).toMatch(/cannot be changed through the proxy/);
+  expect(wordOf(await plain.command('CONFIG', 'SET', 'requirepass', 'x'))).toMatch(
+    /^ERR Unknown option/,
+  );
+  expect(wordOf(await plain.command('CONFIG', 'SET', 'replica-read-only', 'no'))).toMatch(
+    /cannot be changed through the proxy/,
+  );
   const unknown = ['CONFIG', 'SET', 'nosuch', '1'];
   expect(wordOf(await plain.command(...unknown))).toBe(
     wordOf(await servers[0]!.command(...unknown)),

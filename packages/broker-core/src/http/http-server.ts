@@ -78,10 +78,7 @@ export function createHttpServer(
 
 // Every answer names its request, and every request shows in the metrics and, if it changes something, in
 // the log.
-function observeRequests(
-  app: FastifyInstance,
-  { metrics, options }: RouteContext,
-): void {
+function observeRequests(app: FastifyInstance, { metrics, options }: RouteContext): void {
   app.addHook('onRequest', (request, reply, done) => {
     reply.header('x-request-id', request.id);
     done();

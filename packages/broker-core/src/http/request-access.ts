@@ -16,7 +16,8 @@ interface AccessRequest {
 const SAFE_METHODS: ReadonlySet<string> = new Set(['GET', 'HEAD', 'OPTIONS']);
 const LOOPBACK = /^(?:localhost|127(?:\.\d+){3}|::1)$/i;
 /** Values of `Host` that no DNS server controls. */
-const LOCAL_HOST_HEADER = /^(?:(?:[\w-]+\.)*localhost\.?|\d+(?:\.\d+){3}|\[[\da-f:.]+\])(?::\d+)?$/i;
+const LOCAL_HOST_HEADER =
+  /^(?:(?:[\w-]+\.)*localhost\.?|\d+(?:\.\d+){3}|\[[\da-f:.]+\])(?::\d+)?$/i;
 
 /** Returns the reason for rejecting a request, or `null` if it is accepted. */
 export function findAccessError(options: AccessOptions, request: AccessRequest): string | null {

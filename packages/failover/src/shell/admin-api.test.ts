@@ -45,7 +45,9 @@ let api: AdminApi;
 let port: number;
 let client: Client;
 
-function create(overrides: { sessionsMax?: number; address?: string; password?: string } = {}): AdminApi {
+function create(
+  overrides: { sessionsMax?: number; address?: string; password?: string } = {},
+): AdminApi {
   return new AdminApi({
     address: address(overrides.address ?? '127.0.0.1:0'),
     clock,

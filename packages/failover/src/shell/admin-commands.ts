@@ -54,7 +54,8 @@ export function answerCommand(
   }
   switch (name.toUpperCase()) {
     case 'AUTH':
-      authenticate(words.slice(1), context, caller);
+      if (context.password === null) reply.error(`ERR_COMMAND_NOT_SUPPORTED: ${name}`);
+      else authenticate(words.slice(1), context.password, caller);
       return true;
     case 'PING':
       if (args.length > 1) reply.error(wrongNumber('ping'));
@@ -84,12 +85,11 @@ export function answerCommand(
 }
 
 /** AUTH [undermoon] password. */
-function authenticate(args: readonly Buffer[], { password }: AdminContext, caller: AdminCaller): void {
+function authenticate(args: readonly Buffer[], password: string, caller: AdminCaller): void {
   const { reply } = caller;
   const given = args.at(-1);
   const isUserValid = args.length === 1 || String(args[0]) === 'undermoon';
   if (given === undefined || args.length > 2) reply.error(wrongNumber('auth'));
-  else if (password === null) reply.error('ERR AUTH called without any password configured');
   else if (timingSafeEqual(sha256(given), sha256(password)) && isUserValid) {
     caller.isAuthenticated = true;
     reply.simple('OK');

@@ -1,7 +1,10 @@
 import type { Buffer } from 'node:buffer';
 import { type ConfigSource, foldName, isSameName, readOnlyParameter } from './config-table.ts';
 import { elementsOf } from '../protocol/split-command.ts';
-import { READ_ONLY_SERVER_PARAMETERS, WRITABLE_SERVER_PARAMETERS } from './server-parameter-names.ts';
+import {
+  READ_ONLY_SERVER_PARAMETERS,
+  WRITABLE_SERVER_PARAMETERS,
+} from './server-parameter-names.ts';
 import type { Fields } from '../stats/info.ts';
 
 const GIVEN_APART =

@@ -1,5 +1,11 @@
 import { Buffer } from 'node:buffer';
-import { COMMAND_ID, COMMAND_NAMES, lookupCommand, refusalOf, singleKeyIndex } from '@undermoon/commands';
+import {
+  COMMAND_ID,
+  COMMAND_NAMES,
+  lookupCommand,
+  refusalOf,
+  singleKeyIndex,
+} from '@undermoon/commands';
 import { SLOT_COUNT } from '@undermoon/slots';
 import { SPACES_PREFIX } from '../protocol/key-space.ts';
 import { RESERVED_CHANNEL_PREFIX, RESERVED_KEY_PREFIX } from '../protocol/reserved-names.ts';
@@ -34,7 +40,8 @@ const RESERVED_NAME = 'Script attempted to access a reserved key or channel';
  *
  * @param isInSpace Whether the script prefixes all of its keys with that of an emulated database.
  */
-const buildGuard = (isInSpace: boolean): Buffer => buildSandbox(`
+const buildGuard = (isInSpace: boolean): Buffer =>
+  buildSandbox(`
 local own,call,try,done,lost=A[#A],R.call,R.pcall,false,nil
 A[#A]=nil
 local function starts(s,prefix) return type(s)=='string' and string.sub(s,1,#prefix)==prefix end

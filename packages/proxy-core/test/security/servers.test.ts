@@ -142,6 +142,23 @@ describe.each([
       }
     });
 
+    test('a function that is replaced after it was analyzed is confined', async () => {
+      const load = (body: string) =>
+        send(
+          'FUNCTION',
+          'LOAD',
+          'REPLACE',
+          `#!lua name=lib\nredis.register_function('f', function() ${body} end)`,
+        );
+      await send('SELECT', '0');
+      await load('return 1');
+      expect(await send('FCALL', 'f', '1', 'a')).toBe('1');
+      await send('MULTI');
+      await load(`return redis.call('get', '${OTHER_KEY}')`);
+      await send('FCALL', 'f', '1', 'a');
+      expect(await send('EXEC')).not.toContain(SECRET);
+    });
+
     test('a script cannot publish to a reserved channel', async () => {
       const script = "return redis.call('publish', ARGV[1], '')";
       expect(await send('EVAL', script, '0', '__undermoon_mark')).toMatch(/reserved/);

@@ -26,7 +26,9 @@ export function monitorLine(
   frame: CommandFrame,
   from: { readonly atMs: number; readonly peer: string; readonly database: number },
 ): Buffer {
-  const args = Array.from({ length: frame.argc }, (_, i) => bytes.subarray(frame.argStart[i], frame.argEnd[i]));
+  const args = Array.from({ length: frame.argc }, (_, i) =>
+    bytes.subarray(frame.argStart[i], frame.argEnd[i]),
+  );
   const words = redactArguments(args).map((arg) => quotedText(arg, 0, arg.length));
   const seconds = Math.floor(from.atMs / 1000);
   const micros = Math.floor((from.atMs - seconds * 1000) * 1000);

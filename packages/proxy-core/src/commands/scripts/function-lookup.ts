@@ -83,16 +83,22 @@ export class FunctionLookup implements FunctionFinder {
     });
   }
 
-  #keep({ loop, scripts }: ProxyContext, group: BackendGroup, text: string | null): void {
+  #keep({ loop, scripts, options }: ProxyContext, group: BackendGroup, text: string | null): void {
     const before = this.#answers.get(group);
     // Somebody may have removed all scripts at the server itself, so they are loaded again.
     for (const digest of before?.digests.values() ?? []) {
       group.scripts.delete(scripts.guardedOf(digest, digestOfScript) ?? '');
     }
+    // FCALL runs whatever code has the name by then, and a client can replace a library after it was analyzed. If clients
+    // are not administrators, every function therefore runs as a guarded script.
+    const guardsAll = options.controlPassword !== null;
     const isSame = before !== undefined && before.text === text;
     const { functions, digests } = isSame
       ? before
-      : { functions: functionsIn(Buffer.from(`${text}\r\n`, 'latin1')), digests: new Map() };
+      : {
+          functions: functionsIn(Buffer.from(`${text}\r\n`, 'latin1'), guardsAll),
+          digests: new Map(),
+        };
     const untilMs = loop.nowMs + (functions === null ? RETRY_MS : FRESH_MS);
     this.#answers.set(group, { text, untilMs, functions, digests });
   }

@@ -18,8 +18,11 @@ interface FreeFunction {
 /** The functions of a server by their names in lower case; null: the function uses only the keys that it is given. */
 export type KnownFunctions = ReadonlyMap<string, FreeFunction | null>;
 
-/** Reads a server's reply to FUNCTION LIST WITHCODE. Null: it was cut, or is an error. */
-export function functionsIn(reply: Buffer): KnownFunctions | null {
+/**
+ * Reads a server's reply to FUNCTION LIST WITHCODE. Null: it was cut, or is an error.
+ * @param guardsAll Whether to treat every function as one that may use other keys.
+ */
+export function functionsIn(reply: Buffer, guardsAll = false): KnownFunctions | null {
   const libraries = elementsOf(reply);
   if (String(reply.subarray(0, reply.indexOf(LINE_END) - 1)) !== `*${libraries.length}`)
     return null;
@@ -28,7 +31,7 @@ export function functionsIn(reply: Buffer): KnownFunctions | null {
     const [, , , , , functions = NONE, , text = NONE] = elementsOf(library);
     const body = textIn(text);
     const code = body.subarray(body.indexOf(LINE_END) + 1);
-    const isDeclaring = isDeclaringLibrary(code);
+    const isDeclaring = !guardsAll && isDeclaringLibrary(code);
     for (const each of elementsOf(functions)) {
       const [, ownName = NONE, , , , flagList = NONE] = elementsOf(each);
       const name = textIn(ownName).toString('latin1');
@@ -81,7 +84,10 @@ const SIMPLE_FIELD = String.raw`\w+\s*=\s*(?:'[\w-]*'|"[\w-]*"|\{[\s,]*(?:(?:'[\
 /** Where a function is written, or named, that the server calls with the keys of the client. */
 const CALLBACK = String.raw`${REGISTRATION}(?:\(\s*(?:'\w+'|"\w+")\s*,\s*|(?:\(\s*)?\{\s*(?:${SIMPLE_FIELD})*callback\s*=\s*)`;
 const WRITTEN = new RegExp(String.raw`(${CALLBACK})function\s*\(\s*(?:keys|KEYS)\b`, 'g');
-const NAMED = new RegExp(String.raw`(?:${CALLBACK})\w+(?=\s*[,)}])|\bfunction_name\s*=\s*(?:'\w+'|"\w+")`, 'g');
+const NAMED = new RegExp(
+  String.raw`(?:${CALLBACK})\w+(?=\s*[,)}])|\bfunction_name\s*=\s*(?:'\w+'|"\w+")`,
+  'g',
+);
 const WITH_KEYS = /\bfunction\s+(\w+)\s*\(\s*(?:keys|KEYS)\b/g;
 
 function isDeclaringLibrary(code: Buffer): boolean {
