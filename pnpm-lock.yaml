@@ -679,6 +679,9 @@ importers:
       '@undermoon/e2e':
         specifier: workspace:*
         version: link:../e2e
+      '@undermoon/local-cluster':
+        specifier: workspace:*
+        version: link:../../packages/local-cluster
       '@undermoon/migration':
         specifier: workspace:*
         version: link:../../packages/migration
@@ -766,6 +769,9 @@ importers:
       '@undermoon/kubernetes-client':
         specifier: workspace:*
         version: link:../../packages/kubernetes-client
+      '@undermoon/local-cluster':
+        specifier: workspace:*
+        version: link:../../packages/local-cluster
       '@undermoon/operator-core':
         specifier: workspace:*
         version: link:../../packages/operator-core

@@ -77,6 +77,19 @@ export async function brokerMetadata(brokerUrl: string): Promise<unknown> {
   return (await askBroker(brokerUrl, 'GET', '/metadata')).json;
 }
 
+/** The proxies that the broker has marked as failed. */
+export async function failedProxies(brokerUrl: string): Promise<readonly string[]> {
+  const { json } = await askBroker(brokerUrl, 'GET', '/proxies/failed/addresses');
+  return (json as { readonly addresses: readonly string[] }).addresses;
+}
+
+/** Registers a proxy. Returns 200, or 409 if it was already registered. */
+export async function registerProxy(brokerUrl: string, body: object): Promise<number> {
+  const { status, text } = await askBroker(brokerUrl, 'POST', '/proxies/meta', body);
+  if (status === 200 || status === 409) return status;
+  throw new Error(`cannot register ${JSON.stringify(body)}: ${status} ${text}`);
+}
+
 function decode(text: string): unknown {
   try {
     return JSON.parse(text);

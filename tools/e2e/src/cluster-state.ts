@@ -1,8 +1,13 @@
-import { clusterDocument, type ClusterDocument } from './broker-http.ts';
 import { parseInfoRepl } from '@undermoon/cluster-meta';
+import { until } from '@undermoon/testkit';
+import { clusterDocument, type ClusterDocument } from './broker-http.ts';
 import { ask, askFields, proxyEpoch } from './node-facts.ts';
-import type { RunningCluster } from './running-cluster.ts';
-import { until } from './until.ts';
+
+/** Identifies a cluster, however it was started. */
+interface ClusterLocation {
+  readonly brokerUrl: string;
+  readonly name: string;
+}
 
 /** The proxies that the broker shows as members, each once. */
 export function memberAddresses(document: ClusterDocument): readonly string[] {
@@ -17,13 +22,13 @@ export function servingAddresses(document: ClusterDocument): readonly string[] {
 
 /** Waits until every member serves all slots by the broker's metadata and every replica is in sync. */
 export async function untilHealthy(
-  cluster: Pick<RunningCluster, 'brokerUrl' | 'clusterName'>,
+  cluster: ClusterLocation,
   timeoutMs: number,
 ): Promise<ClusterDocument> {
   return until(
-    `cluster ${cluster.clusterName} is healthy`,
+    `cluster ${cluster.name} is healthy`,
     async () => {
-      const document = await clusterDocument(cluster.brokerUrl, cluster.clusterName);
+      const document = await clusterDocument(cluster.brokerUrl, cluster.name);
       for (const address of memberAddresses(document)) await checkProxy(address, document.epoch);
       await checkReplication(document);
       return document;
@@ -34,7 +39,7 @@ export async function untilHealthy(
 
 /** Waits until all proxies know that their copies are complete: before, nobody takes over. It takes a second after new roles. */
 export async function untilCopiesAreSure(
-  cluster: Pick<RunningCluster, 'brokerUrl' | 'clusterName'>,
+  cluster: ClusterLocation,
   timeoutMs: number,
 ): Promise<void> {
   const isSure = async (): Promise<boolean> =>
@@ -44,7 +49,7 @@ export async function untilCopiesAreSure(
 
 /** Waits until all replicas have what their masters had a moment ago. Proxies look once a second, and ask each other as often. */
 export async function untilCopiesAreFresh(
-  cluster: Pick<RunningCluster, 'brokerUrl' | 'clusterName'>,
+  cluster: ClusterLocation,
   timeoutMs: number,
 ): Promise<void> {
   const isFresh = async (): Promise<boolean> => areCopiesFresh(await membersOf(cluster));
@@ -57,11 +62,8 @@ export async function areCopiesFresh(members: readonly string[]): Promise<boolea
   return ages.length > 0 && ages.every((ageMs) => ageMs !== null && ageMs < 3000);
 }
 
-async function membersOf({
-  brokerUrl,
-  clusterName,
-}: Pick<RunningCluster, 'brokerUrl' | 'clusterName'>): Promise<readonly string[]> {
-  return memberAddresses(await clusterDocument(brokerUrl, clusterName));
+async function membersOf({ brokerUrl, name }: ClusterLocation): Promise<readonly string[]> {
+  return memberAddresses(await clusterDocument(brokerUrl, name));
 }
 
 /** For each Redis server of these proxies, how long ago its pair was last in sync, or `null` if that is unknown. */

@@ -1,10 +1,9 @@
 import { setTimeout as wait } from 'node:timers/promises';
-import type { CheckedWriter } from '@undermoon/testkit';
+import type { LocalCluster } from '@undermoon/local-cluster';
+import { type CheckedWriter, until } from '@undermoon/testkit';
 import { clusterDocument, type ClusterDocument } from './broker-http.ts';
 import { memberAddresses, servingAddresses, untilHealthy } from './cluster-state.ts';
-import type { RunningCluster } from './running-cluster.ts';
 import type { StockClient } from './stock-client.ts';
-import { until } from './until.ts';
 import { Workload } from './workload.ts';
 import { startWriteProbe } from './writers.ts';
 
@@ -22,7 +21,7 @@ const REPLICATION_LAG_MS = 1000;
 
 /** What a drill works with. */
 export interface FaultDrillOptions {
-  readonly cluster: RunningCluster;
+  readonly cluster: LocalCluster;
   readonly client: StockClient;
   readonly seed: number;
   readonly label: string;
@@ -52,7 +51,7 @@ export interface Fault {
 /** Work and a write probe from one client, on which faults are tried one after the other. */
 export class FaultDrill {
   readonly workload: Workload;
-  readonly #cluster: RunningCluster;
+  readonly #cluster: LocalCluster;
   readonly #probe: CheckedWriter;
 
   constructor({ cluster, client, seed, label }: FaultDrillOptions) {
@@ -126,12 +125,12 @@ export class FaultDrill {
   }
 
   async #untilReplaced({ leaving, hasSpare = true }: Fault): Promise<ClusterDocument> {
-    const { brokerUrl, clusterName } = this.#cluster;
+    const { brokerUrl, name } = this.#cluster;
     const addresses = hasSpare ? memberAddresses : servingAddresses;
     const document = await until(
-      `${leaving} leaves ${clusterName}`,
+      `${leaving} leaves ${name}`,
       async () => {
-        const now = await clusterDocument(brokerUrl, clusterName);
+        const now = await clusterDocument(brokerUrl, name);
         return addresses(now).includes(leaving) ? null : now;
       },
       { timeoutMs: GIVE_UP_MS },

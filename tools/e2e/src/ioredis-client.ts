@@ -1,6 +1,5 @@
 import { once } from 'node:events';
 import { Cluster } from 'ioredis';
-import { portOf } from './running-cluster.ts';
 import type { StockClient, StockClientOptions } from './stock-client.ts';
 
 // Its documentation says that it looks for new nodes every 5 s, but version 6.0.0 does so only if told to. Without, it
@@ -11,7 +10,7 @@ const SLOTS_REFRESH_MS = 2000;
 export async function openIoredis(options: StockClientOptions): Promise<StockClient> {
   const { nodes, protocol, commandTimeoutMs, slotsTimeoutMs } = options;
   const cluster = new Cluster(
-    nodes.map((node) => ({ host: node.slice(0, node.lastIndexOf(':')), port: portOf(node) })),
+    nodes.map((node) => `redis://${node}`),
     {
       slotsRefreshInterval: SLOTS_REFRESH_MS,
       ...(slotsTimeoutMs === undefined ? {} : { slotsRefreshTimeout: slotsTimeoutMs }),

@@ -1,5 +1,4 @@
-import { RawClient } from '@undermoon/testkit';
-import { within } from './until.ts';
+import { RawClient, within } from '@undermoon/testkit';
 
 const ANSWER_TIMEOUT_MS = 2000;
 

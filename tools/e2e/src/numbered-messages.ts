@@ -1,6 +1,5 @@
 import { setTimeout as wait } from 'node:timers/promises';
-import { RawClient } from '@undermoon/testkit';
-import { until } from './until.ts';
+import { RawClient, until } from '@undermoon/testkit';
 
 const PAUSE_MS = 5;
 /** How long to look for the node that takes messages, and for a message to arrive. */

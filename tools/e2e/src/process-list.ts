@@ -1,4 +1,5 @@
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
+import { getProcessStartTime } from '@undermoon/local-cluster';
 import { runTool } from './run-tool.ts';
 
 /** One process of this machine. */
@@ -56,4 +57,9 @@ async function listFromPs(): Promise<readonly ListedProcess[]> {
       parentPid: Number(parentPid),
       command,
     }));
+}
+
+/** Checks whether a process is running. Zombies do not count. */
+export function isAlive(pid: number): boolean {
+  return getProcessStartTime(pid) !== null;
 }

@@ -1,14 +1,20 @@
-import { clusterDocument } from './broker-http.ts';
+import type { LocalCluster, LocalProxy } from '@undermoon/local-cluster';
+import { seededRandom, type SeededRandom, until } from '@undermoon/testkit';
+import { clusterDocument, failedProxies } from './broker-http.ts';
 import { memberAddresses, untilCopiesAreSure, untilHealthy } from './cluster-state.ts';
 import { describeReport, FaultDrill, RECOVERY_MS_MAX } from './fault-drill.ts';
 import { openIoredis } from './ioredis-client.ts';
-import { openNodeRedis } from './node-redis-client.ts';
 import { proxyEpoch } from './node-facts.ts';
-import { startProgramCluster, type ProgramCluster } from './program-cluster.ts';
-import { failedProxies, freeze, thaw } from './proxy-signals.ts';
-import { isAlive, killProxy, type ProxyPart } from './running-cluster.ts';
-import { seededRandom, type SeededRandom } from '@undermoon/testkit';
-import { until } from './until.ts';
+import { openNodeRedis } from './node-redis-client.ts';
+import {
+  getProxy,
+  killAll,
+  killHost,
+  pauseAll,
+  registerAgain,
+  reviveAll,
+  startTestCluster,
+} from './test-cluster.ts';
 
 // A frozen node neither answers nor closes its connections, so applications set a time limit.
 const COMMAND_TIMEOUT_MS = 1000;
@@ -44,11 +50,11 @@ const FAULTS = [
 /** Repeats faults on one cluster under work, repairing it after each. Fails at the first broken promise. */
 export async function runSoak(options: SoakOptions): Promise<SoakResult> {
   const { seed, note } = options;
-  const cluster = await startProgramCluster();
+  const cluster = await startTestCluster();
   try {
     return await soak(cluster, options);
   } catch (error) {
-    note(cluster.logTails());
+    note(cluster.formatLogTails());
     const reason = error instanceof Error ? error.message : String(error);
     throw new Error(`seed ${seed}: ${reason}`, { cause: error });
   } finally {
@@ -56,7 +62,7 @@ export async function runSoak(options: SoakOptions): Promise<SoakResult> {
   }
 }
 
-async function soak(cluster: ProgramCluster, options: SoakOptions): Promise<SoakResult> {
+async function soak(cluster: LocalCluster, options: SoakOptions): Promise<SoakResult> {
   const { seed, client: kind, hasMore, note } = options;
   const nodes = cluster.proxies.map(({ address }) => address);
   // node-redis looks for another node only when a connection closes: no frozen proxies for it.
@@ -91,7 +97,7 @@ async function soak(cluster: ProgramCluster, options: SoakOptions): Promise<Soak
 }
 
 interface Ground {
-  readonly cluster: ProgramCluster;
+  readonly cluster: LocalCluster;
   readonly drill: FaultDrill;
   readonly random: SeededRandom;
 }
@@ -103,63 +109,48 @@ async function strike(ground: Ground, fault: (typeof FAULTS)[number]): Promise<R
   const { cluster, drill, random } = ground;
   switch (fault) {
     case 'proxy and servers killed':
-    case 'proxy killed': {
-      const withRedis = fault === 'proxy and servers killed';
-      return loseMember(ground, (proxy) => killProxy(proxy, { withRedis }));
-    }
+      return loseMember(ground, killHost);
+    case 'proxy killed':
+      return loseMember(ground, (proxy) => killAll([proxy]));
     case 'proxy frozen':
-      return loseMember(ground, (proxy) => Promise.resolve(freeze(proxy.pid)));
-    case 'coordinator killed': {
-      const index = random.int(cluster.coordinators.length);
-      await killOne(cluster.coordinators[index]?.pid ?? -1);
+      return loseMember(ground, (proxy) => pauseAll([proxy]));
+    case 'coordinator killed':
+    case 'broker killed': {
+      const victim = fault === 'broker killed' ? cluster.broker : random.pick(cluster.coordinators);
+      await victim.kill();
       await drill.calm(CALM_MS);
-      await cluster.startCoordinator(index);
+      await victim.start();
       return null;
     }
-    case 'broker killed':
-      await killOne(cluster.brokerPid);
-      await drill.calm(CALM_MS);
-      await cluster.startBroker();
-      return null;
   }
-}
-
-async function killOne(pid: number): Promise<void> {
-  process.kill(pid, 'SIGKILL');
-  await until('the process is gone', () => !isAlive(pid), { timeoutMs: 5000 });
 }
 
 /** Any member: one that serves slots, or one that only holds copies. */
 async function loseMember(
   { cluster, drill, random }: Ground,
-  hit: (proxy: ProxyPart) => Promise<number>,
+  hit: (proxy: LocalProxy) => Promise<number>,
 ): Promise<Report> {
-  const document = await clusterDocument(cluster.brokerUrl, cluster.clusterName);
+  const document = await clusterDocument(cluster.brokerUrl, cluster.name);
   const address = random.pick(memberAddresses(document));
-  const index = cluster.proxies.findIndex((proxy) => proxy.address === address);
-  const proxy = cluster.proxies[index];
-  if (proxy === undefined) throw new Error(`no proxy ${address}`);
+  const proxy = getProxy(cluster, address);
   await untilCopiesAreSure(cluster, REPAIR_MS);
   const report = await drill.survive({ strike: () => hit(proxy), leaving: address });
   if (report.outageMs > RECOVERY_MS_MAX) {
     throw new Error(`writes failed for ${Math.round(report.outageMs)} ms`);
   }
-  await repair(cluster, index);
+  await repair(cluster, proxy);
   return report;
 }
 
 /** Brings a lost proxy back as a spare one. */
-async function repair(cluster: ProgramCluster, index: number): Promise<void> {
-  const { address, pid } = cluster.proxies[index] ?? { address: '', pid: -1 };
-  await cluster.startServers(index);
-  if (isAlive(pid)) thaw(pid);
-  else await cluster.startProxy(index);
-  const { epoch } = await clusterDocument(cluster.brokerUrl, cluster.clusterName);
+async function repair(cluster: LocalCluster, proxy: LocalProxy): Promise<void> {
+  const { address } = proxy;
+  await reviveAll([...proxy.redis, proxy]);
+  const { epoch } = await clusterDocument(cluster.brokerUrl, cluster.name);
   await until(`${address} has metadata`, async () => (await proxyEpoch(address)) >= epoch, {
     timeoutMs: REPAIR_MS,
   });
-  const proxy = cluster.proxies[index];
-  if (proxy !== undefined) await cluster.register(proxy);
+  await registerAgain(cluster, proxy);
   const failed = await failedProxies(cluster.brokerUrl);
   if (failed.includes(address)) throw new Error(`${address} is registered but counts as failed`);
   await untilHealthy(cluster, REPAIR_MS);

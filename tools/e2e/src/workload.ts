@@ -1,10 +1,8 @@
 import { setTimeout as wait } from 'node:timers/promises';
+import { seededRandom, type SeededRandom, SLOT_COUNT, slotTags, within } from '@undermoon/testkit';
 import { Cell, type Attempt, type FaultTimes } from './cell.ts';
-import { slotTags, SLOT_COUNT } from './key-slot.ts';
 import { CELL_KINDS } from './operation.ts';
-import { seededRandom, type SeededRandom } from '@undermoon/testkit';
 import type { StockClient } from './stock-client.ts';
-import { within } from './until.ts';
 
 const VIOLATIONS_MAX = 20;
 

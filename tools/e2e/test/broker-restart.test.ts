@@ -1,9 +1,7 @@
-import { RawClient } from '@undermoon/testkit';
+import { RawClient, until } from '@undermoon/testkit';
 import { expect, it } from 'vitest';
 import { askBroker, brokerEpoch } from '../src/broker-http.ts';
-import { startProgramCluster } from '../src/program-cluster.ts';
-import { isAlive } from '../src/running-cluster.ts';
-import { until } from '../src/until.ts';
+import { startTestCluster } from '../src/test-cluster.ts';
 import { useCluster } from './use-cluster.ts';
 
 const COORDINATORS = 2;
@@ -11,7 +9,7 @@ const COORDINATORS = 2;
 // the answer has come.
 const TICK_MS = 3000;
 const running = useCluster(() =>
-  startProgramCluster({ coordinatorFlags: ['--tick-interval', `${TICK_MS}`] }),
+  startTestCluster({ settings: { coordinator: { tick_interval: TICK_MS } } }),
 );
 
 async function metrics(): Promise<ReadonlyMap<string, number>> {
@@ -93,10 +91,7 @@ it(
       expect(await requests('/proxies/addresses')).toBe(lists);
       expect(await requests('/proxies/meta/:address')).toBe(documents);
       if (round > 0) return;
-      const pid = cluster.brokerPid;
-      process.kill(pid, 'SIGKILL');
-      await until('the broker is gone', () => !isAlive(pid), { timeoutMs: 5000 });
-      await cluster.startBroker();
+      await cluster.broker.restart();
     }
   },
 );

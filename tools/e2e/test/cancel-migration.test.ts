@@ -1,11 +1,10 @@
-import { RawClient } from '@undermoon/testkit';
+import { RawClient, until } from '@undermoon/testkit';
 import { expect, it } from 'vitest';
 import { askBroker, clusterDocument } from '../src/broker-http.ts';
-import { startProgramCluster } from '../src/program-cluster.ts';
-import { until } from '../src/until.ts';
+import { startTestCluster } from '../src/test-cluster.ts';
 import { useCluster } from './use-cluster.ts';
 
-const running = useCluster(startProgramCluster);
+const running = useCluster(startTestCluster);
 
 /** How many slots each proxy serves by the broker's document, the moving ones counted at their source. */
 async function slots(): Promise<Record<string, number>> {

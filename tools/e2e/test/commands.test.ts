@@ -1,15 +1,23 @@
+import { freeClusterPort, until } from '@undermoon/testkit';
 import { describe, expect, it } from 'vitest';
 import { brokerEpoch, clusterDocument } from '../src/broker-http.ts';
 import { servingAddresses } from '../src/cluster-state.ts';
 import { openIoredis } from '../src/ioredis-client.ts';
-import { startLocalCluster } from '../src/local-cluster.ts';
+import { isAlive } from '../src/process-list.ts';
 import { programFile } from '../src/programs.ts';
-import { isAlive, killProxy } from '../src/running-cluster.ts';
 import { runTool, type ToolRun } from '../src/run-tool.ts';
-import { until } from '../src/until.ts';
+import { UpCommand } from './up-command.ts';
 import { useCluster } from './use-cluster.ts';
 
-const running = useCluster(startLocalCluster);
+const up = new UpCommand(await freeClusterPort());
+useCluster(async () => {
+  await up.start().catch(async (error: unknown) => {
+    console.error(up.formatLogTails());
+    await up.stop();
+    throw error;
+  });
+  return up;
+});
 
 interface StatusObject {
   readonly epoch: number;
@@ -25,8 +33,8 @@ interface StatusObject {
 }
 
 function undermoon(...argv: readonly string[]): Promise<ToolRun> {
-  const words = [programFile('undermoon'), ...argv, '--broker', running().brokerUrl];
-  return runTool(process.execPath, words, { timeoutMs: 20_000, cwd: running().cwd });
+  const words = [programFile('undermoon'), ...argv, '--broker', up.ready.broker];
+  return runTool(process.execPath, words, { timeoutMs: 20_000, cwd: up.cwd });
 }
 
 async function json(...argv: readonly string[]): Promise<unknown> {
@@ -40,10 +48,10 @@ const status = async (): Promise<StatusObject> => (await json('status')) as Stat
 describe('undermoon commands against a running cluster', { timeout: 90_000 }, () => {
   it('status tells what the broker and the proxies tell', async () => {
     const { epoch, clusters, proxies } = await status();
-    expect(epoch).toBe(await brokerEpoch(running().brokerUrl));
+    expect(epoch).toBe(await brokerEpoch(up.ready.broker));
     expect(clusters).toEqual([{ name: 'demo', isHealthy: true, migrations: [], problems: [] }]);
     expect(proxies.map(({ address }) => address)).toEqual(
-      running().proxies.map(({ address }) => address),
+      up.ready.proxies.map(({ address }) => address),
     );
     const members = proxies.filter(({ cluster }) => cluster === 'demo');
     expect(members).toHaveLength(2);
@@ -57,9 +65,7 @@ describe('undermoon commands against a running cluster', { timeout: 90_000 }, ()
 
   it('a second cluster is made of the spare proxies, serves, and is deleted again', async () => {
     const created = await json('cluster', 'create', 'second', '--nodes', '4');
-    const spares = running()
-      .proxies.slice(2)
-      .map(({ address }) => address);
+    const spares = up.ready.proxies.slice(2).map(({ address }) => address);
     expect(created).toEqual({ created: 'second', nodeNumber: 4, proxies: spares, keys: 0 });
     expect(await json('cluster', 'list')).toMatchObject({
       clusters: [{ name: 'demo' }, { name: 'second', nodeNumber: 4, nodeNumberWithSlots: 4 }],
@@ -79,7 +85,7 @@ describe('undermoon commands against a running cluster', { timeout: 90_000 }, ()
     expect([...new Set(info.nodes.map(({ proxyAddress }) => proxyAddress))]).toEqual(spares);
 
     // The two clusters share neither slots nor keys.
-    const first = await openIoredis({ nodes: [running().proxies[0]?.address ?? ''], protocol: 3 });
+    const first = await openIoredis({ nodes: [up.ready.proxies[0]?.address ?? ''], protocol: 3 });
     const second = await openIoredis({ nodes: [spares[0] ?? ''], protocol: 3 });
     try {
       for (let number = 0; number < 50; number += 1) {
@@ -108,20 +114,20 @@ describe('undermoon commands against a running cluster', { timeout: 90_000 }, ()
   });
 
   it('up and status follow the loss of a proxy', async () => {
-    const { brokerUrl, clusterName } = running();
-    const [leaving] = servingAddresses(await clusterDocument(brokerUrl, clusterName));
-    const proxy = running().proxies.find(({ address }) => address === leaving);
+    const { broker, cluster } = up.ready;
+    const [leaving] = servingAddresses(await clusterDocument(broker, cluster));
+    const proxy = up.ready.proxies.find(({ address }) => address === leaving);
     if (proxy === undefined) throw new Error('no proxy');
-    await killProxy(proxy, { withRedis: true });
-    expect(await running().event('proxy-exited', 5000)).toMatchObject({
+    for (const { pid } of [proxy, ...proxy.redis]) process.kill(pid, 'SIGKILL');
+    expect(await up.event('proxy-exited', 5000)).toMatchObject({
       address: leaving,
       pid: proxy.pid,
       signal: 'SIGKILL',
     });
-    await running().event('redis-exited', 5000);
-    expect(await running().event('failover', 15_000)).toMatchObject({ failed: leaving });
-    expect(await running().event('proxy-replaced', 15_000)).toMatchObject({ removed: leaving });
-    await running().event('cluster-healthy', 15_000);
+    await up.event('redis-exited', 5000);
+    expect(await up.event('failover', 15_000)).toMatchObject({ failed: leaving });
+    expect(await up.event('proxy-replaced', 15_000)).toMatchObject({ removed: leaving });
+    await up.event('cluster-healthy', 15_000);
     const { clusters, proxies } = await status();
     expect(clusters).toEqual([{ name: 'demo', isHealthy: true, migrations: [], problems: [] }]);
     const lost = proxies.find(({ address }) => address === leaving);

@@ -1,25 +1,17 @@
+import type { LocalProxy } from '@undermoon/local-cluster';
 import { expect, it } from 'vitest';
 import { brokerEpoch, brokerMetadata, clusterDocument } from '../src/broker-http.ts';
 import { servingAddresses } from '../src/cluster-state.ts';
 import { describeReport, FaultDrill, RECOVERY_MS_MAX } from '../src/fault-drill.ts';
 import { openIoredis } from '../src/ioredis-client.ts';
-import { startProgramCluster } from '../src/program-cluster.ts';
-import { isAlive, killProxy, type ProxyPart } from '../src/running-cluster.ts';
-import { until } from '../src/until.ts';
+import { getProxy, killHost, startTestCluster } from '../src/test-cluster.ts';
 import { printedSeed, useCluster } from './use-cluster.ts';
 
-const running = useCluster(startProgramCluster);
+const running = useCluster(startTestCluster);
 
-async function servingProxy(): Promise<ProxyPart> {
+async function servingProxy(): Promise<LocalProxy> {
   const [address] = servingAddresses(await clusterDocument(running().brokerUrl, 'demo'));
-  const proxy = running().proxies.find((candidate) => candidate.address === address);
-  if (proxy === undefined) throw new Error(`no proxy ${address}`);
-  return proxy;
-}
-
-async function kill(pid: number): Promise<void> {
-  process.kill(pid, 'SIGKILL');
-  await until('the process is gone', () => !isAlive(pid), { timeoutMs: 5000 });
+  return getProxy(running(), address);
 }
 
 it(
@@ -37,24 +29,24 @@ it(
     const losing = async (what: string): Promise<void> => {
       const proxy = await servingProxy();
       const report = await drill.survive({
-        strike: () => killProxy(proxy, { withRedis: true }),
+        strike: () => killHost(proxy),
         leaving: proxy.address,
       });
       console.info(`${what}: ${describeReport(report)}`);
       expect(report.outageMs).toBeLessThanOrEqual(RECOVERY_MS_MAX);
     };
     try {
-      await kill(cluster.coordinators[0]?.pid ?? -1);
+      await cluster.coordinators[0]!.kill();
       await drill.calm(1000);
       await losing('with one of two coordinators');
       await drill.calm(1000);
 
       const epoch = await brokerEpoch(brokerUrl);
       const metadata = await brokerMetadata(brokerUrl);
-      await kill(cluster.brokerPid);
+      await cluster.broker.kill();
       // No command notices.
       await drill.calm(4000);
-      await cluster.startBroker();
+      await cluster.broker.start();
       expect(await brokerEpoch(brokerUrl)).toBe(epoch);
       expect(await brokerMetadata(brokerUrl)).toEqual(metadata);
       await drill.calm(1000);

@@ -1,14 +1,19 @@
 // A Redis server that dies while its proxy lives: started again at once it is no failure; otherwise the other proxy's replica
 // takes over with everything that it had, and the server becomes a replica when it is there again.
+import type { LocalProcess } from '@undermoon/local-cluster';
+import { slotTags, until } from '@undermoon/testkit';
 import { expect, it } from 'vitest';
 import { askBroker, clusterDocument } from '../src/broker-http.ts';
 import { fetchSyncAges, servingAddresses, untilHealthy } from '../src/cluster-state.ts';
 import { openIoredis } from '../src/ioredis-client.ts';
-import { slotTags } from '../src/key-slot.ts';
 import { ask, askFields, askText } from '../src/node-facts.ts';
-import { startProgramCluster } from '../src/program-cluster.ts';
-import { isAlive } from '../src/running-cluster.ts';
-import { until } from '../src/until.ts';
+import {
+  killAll,
+  pauseAll,
+  registerAgain,
+  reviveAll,
+  startTestCluster,
+} from '../src/test-cluster.ts';
 import { startWriteProbe } from '../src/writers.ts';
 import { startNodes, useCluster } from './use-cluster.ts';
 
@@ -18,16 +23,13 @@ const DOWN_MS = 3000;
 const KEYS = 200;
 
 const running = useCluster(() =>
-  startProgramCluster({
-    proxyCount: 2,
-    brokerFlags: ['--failure-quorum', '2'],
-    coordinatorFlags: ['--redis-down-time', `${DOWN_MS}`],
+  startTestCluster({
+    spareProxies: 0,
+    settings: { broker: { failure_quorum: 2 }, coordinator: { redis_down_time: DOWN_MS } },
   }),
 );
 
 interface Victim {
-  /** The proxy's place in the list of all. */
-  readonly index: number;
   readonly proxy: string;
   readonly other: string;
   readonly master: string;
@@ -42,7 +44,6 @@ async function chooseVictim(): Promise<Victim> {
   const peer = node?.repl.peers[0];
   if (node === undefined || peer === undefined) throw new Error('no master with a replica');
   return {
-    index: running().proxies.findIndex(({ address }) => address === node.proxy_address),
     proxy: node.proxy_address,
     other: peer.proxy_address,
     master: node.address,
@@ -51,29 +52,8 @@ async function chooseVictim(): Promise<Victim> {
   };
 }
 
-function pidOf(server: string): number {
-  const all = running().proxies.flatMap(({ redis }) => redis);
-  const found = all.find(({ address }) => address === server);
-  if (found === undefined) throw new Error(`no server ${server}`);
-  return found.pid;
-}
-
-/** SIGKILL; returns the time before it. */
-async function killServer(server: string): Promise<number> {
-  const pid = pidOf(server);
-  const killedAt = performance.now();
-  process.kill(pid, 'SIGKILL');
-  await until('the server is gone', () => !isAlive(pid), { timeoutMs: 5000 });
-  return killedAt;
-}
-
-/** The end of a process may be known to the system before the test is told. */
-async function startAgain({ index, master }: Victim): Promise<void> {
-  const answers = async (): Promise<boolean> => {
-    await running().startServers(index);
-    return (await askText(master, 'PING')) === 'PONG';
-  };
-  await until('the server answers again', answers, { timeoutMs: HEALTHY_MS });
+function getServer(address: string): LocalProcess {
+  return running().processes.find((process) => process.address === address)!;
 }
 
 /** Waits until proxies know of every server that there is a complete copy: a failover is for nobody's guess. */
@@ -93,8 +73,8 @@ async function failedProxies(): Promise<string> {
 it('a server that is started again at once is not failed over', { timeout: 60_000 }, async () => {
   const cluster = running();
   const victim = await chooseVictim();
-  const killedAt = await killServer(victim.master);
-  await startAgain(victim);
+  const killedAt = await killAll([getServer(victim.master)]);
+  await reviveAll([getServer(victim.master)]);
   const restartMs = Math.round(performance.now() - killedAt);
   const states = new Set<string>();
   await until(
@@ -126,7 +106,7 @@ it(
     try {
       await probe.waitUntilStable(0, 500, HEALTHY_MS);
       await untilCopied();
-      const killedAt = await killServer(victim.master);
+      const killedAt = await killAll([getServer(victim.master)]);
       const outageMs = (await probe.waitUntilStable(killedAt, 500, HEALTHY_MS)) - killedAt;
       console.info(`${victim.master} killed: writes of all slots again after ${outageMs} ms`);
       expect(outageMs).toBeGreaterThan(DOWN_MS - 500);
@@ -144,7 +124,7 @@ it(
       type: 'error',
       value: expect.stringMatching(new RegExp(`^MOVED \\d+ ${victim.other}$`)) as string,
     });
-    await startAgain(victim);
+    await reviveAll([getServer(victim.master)]);
     await untilHealthy(cluster, HEALTHY_MS);
     const info = await askFields(victim.master, 'INFO', 'replication');
     expect([info.get('role'), `${info.get('master_host')}:${info.get('master_port')}`]).toEqual([
@@ -172,12 +152,12 @@ it(
     expect(more).toEqual([]);
     const spare = cluster.proxies.find(({ address }) => address !== serving);
     if (spare === undefined) throw new Error('no other proxy');
-    expect(await cluster.register(spare)).toBe(409);
+    expect(await registerAgain(cluster, spare)).toBe(409);
     const victim = await chooseVictim();
     expect(victim.proxy).toBe(serving);
     const client = await openIoredis({ nodes: startNodes(cluster), protocol: 3 });
     const probe = startWriteProbe(client, 'hanging-server');
-    const pid = pidOf(victim.master);
+    const master = getServer(victim.master);
     const masters = before.nodes.filter(({ slots }) => slots.length > 0);
     const keys = masters.map(({ slots }) => {
       const tag = slotTags()[slots[0]?.range_list[0]?.[0] ?? 0] ?? '';
@@ -191,13 +171,12 @@ it(
     try {
       await probe.waitUntilStable(0, 500, HEALTHY_MS);
       await untilCopied();
-      const stoppedAt = performance.now();
-      process.kill(pid, 'SIGSTOP');
+      const stoppedAt = await pauseAll([master]);
       const outageMs = (await probe.waitUntilStable(stoppedAt, 500, HEALTHY_MS)) - stoppedAt;
       console.info(`${victim.master} stopped: writes of all slots again after ${outageMs} ms`);
       expect(outageMs).toBeGreaterThan(DOWN_MS - 500);
     } finally {
-      process.kill(pid, 'SIGCONT');
+      master.resume();
       await probe.stop();
       await client.close();
     }

@@ -1,11 +1,11 @@
 import { expect, it } from 'vitest';
 import { RECOVERY_MS_MAX } from '../src/fault-drill.ts';
 import { openIoredis } from '../src/ioredis-client.ts';
-import { startLocalCluster } from '../src/local-cluster.ts';
+import { startTestCluster } from '../src/test-cluster.ts';
 import { loseThreeOfFour } from './failover-scenario.ts';
 import { startNodes, useCluster } from './use-cluster.ts';
 
-const running = useCluster(startLocalCluster);
+const running = useCluster(startTestCluster);
 
 it('ioredis goes on while proxies die with their Redis servers', { timeout: 150_000 }, async () => {
   const client = await openIoredis({ nodes: startNodes(running()), protocol: 3 });

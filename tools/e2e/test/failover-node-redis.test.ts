@@ -1,11 +1,11 @@
 import { expect, it } from 'vitest';
 import { RECOVERY_MS_MAX } from '../src/fault-drill.ts';
 import { openNodeRedis } from '../src/node-redis-client.ts';
-import { startLocalCluster } from '../src/local-cluster.ts';
+import { startTestCluster } from '../src/test-cluster.ts';
 import { loseThreeOfFour } from './failover-scenario.ts';
 import { useCluster } from './use-cluster.ts';
 
-const running = useCluster(startLocalCluster);
+const running = useCluster(startTestCluster);
 
 it(
   'node-redis goes on while proxies die with their Redis servers',

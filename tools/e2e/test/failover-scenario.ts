@@ -1,9 +1,10 @@
+import type { LocalCluster, LocalProxy } from '@undermoon/local-cluster';
 import { expect } from 'vitest';
 import { clusterDocument, type ClusterDocument } from '../src/broker-http.ts';
 import { memberAddresses, servingAddresses } from '../src/cluster-state.ts';
 import { describeReport, FaultDrill, type FaultReport } from '../src/fault-drill.ts';
-import { killProxy, type ProxyPart, type RunningCluster } from '../src/running-cluster.ts';
 import type { StockClient } from '../src/stock-client.ts';
+import { getProxy, killHost } from '../src/test-cluster.ts';
 import { printedSeed } from './use-cluster.ts';
 
 /**
@@ -12,7 +13,7 @@ import { printedSeed } from './use-cluster.ts';
  * loss did.
  */
 export async function loseThreeOfFour(
-  cluster: RunningCluster,
+  cluster: LocalCluster,
   client: StockClient,
 ): Promise<readonly FaultReport[]> {
   const label = client.name.replace(' ', '-');
@@ -49,10 +50,10 @@ export async function loseThreeOfFour(
 
   async function loseProxy(
     at: FaultDrill,
-    proxy: ProxyPart,
+    proxy: LocalProxy,
     { hasSpare = true } = {},
   ): Promise<ClusterDocument> {
-    const strike = (): Promise<number> => killProxy(proxy, { withRedis: true });
+    const strike = (): Promise<number> => killHost(proxy);
     const report = await at.survive({ strike, leaving: proxy.address, hasSpare });
     console.info(`${client.name}: ${proxy.address} killed: ${describeReport(report)}`);
     expect(servingAddresses(report.document)).not.toContain(proxy.address);
@@ -62,20 +63,18 @@ export async function loseThreeOfFour(
 }
 
 async function member(
-  cluster: RunningCluster,
+  cluster: LocalCluster,
   { isServing }: { readonly isServing: boolean },
-): Promise<ProxyPart> {
-  const document = await clusterDocument(cluster.brokerUrl, cluster.clusterName);
+): Promise<LocalProxy> {
+  const document = await clusterDocument(cluster.brokerUrl, cluster.name);
   const serving = servingAddresses(document);
   const members = memberAddresses(document);
   const address = members.find((candidate) => serving.includes(candidate) === isServing);
-  const proxy = cluster.proxies.find((candidate) => candidate.address === address);
-  if (proxy === undefined) throw new Error('no such member');
-  return proxy;
+  return getProxy(cluster, address);
 }
 
-async function spares(cluster: RunningCluster): Promise<readonly string[]> {
-  const document = await clusterDocument(cluster.brokerUrl, cluster.clusterName);
+async function spares(cluster: LocalCluster): Promise<readonly string[]> {
+  const document = await clusterDocument(cluster.brokerUrl, cluster.name);
   const members = memberAddresses(document);
   return cluster.proxies
     .map(({ address }) => address)

@@ -1,4 +1,4 @@
-import { RawClient } from '@undermoon/testkit';
+import { RawClient, until } from '@undermoon/testkit';
 import { expect, it } from 'vitest';
 import { clusterDocument } from '../src/broker-http.ts';
 import { untilCopiesAreFresh, untilHealthy } from '../src/cluster-state.ts';
@@ -10,13 +10,11 @@ import {
   untilNothingMoves,
   VICTIMS,
 } from '../src/moves/scaling-faults.ts';
-import { startProgramCluster } from '../src/program-cluster.ts';
-import { killAll } from '../src/running-cluster.ts';
-import { until } from '../src/until.ts';
+import { killAll, startTestCluster } from '../src/test-cluster.ts';
 import { Workload } from '../src/workload.ts';
 import { printedSeed, startNodes, useCluster } from './use-cluster.ts';
 
-const running = useCluster(() => startProgramCluster({ proxyCount: 6 }));
+const running = useCluster(() => startTestCluster({ spareProxies: 4 }));
 
 /** Enough that a move takes a while, in steps that hold nobody up. */
 const FILL = `for i = 1, 1000 do redis.call('SET', 'fill:' .. ARGV[1] .. i, string.rep('x', 1000)) end`;

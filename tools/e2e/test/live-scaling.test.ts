@@ -1,15 +1,15 @@
+import { until } from '@undermoon/testkit';
 import { expect, it } from 'vitest';
 import { askBroker } from '../src/broker-http.ts';
 import { servingAddresses, untilHealthy } from '../src/cluster-state.ts';
 import { openIoredis } from '../src/ioredis-client.ts';
 import { openNodeRedis } from '../src/node-redis-client.ts';
-import { startProgramCluster } from '../src/program-cluster.ts';
 import type { StockClient } from '../src/stock-client.ts';
-import { until } from '../src/until.ts';
+import { startTestCluster } from '../src/test-cluster.ts';
 import { Workload } from '../src/workload.ts';
 import { printedSeed, startNodes, useCluster } from './use-cluster.ts';
 
-const running = useCluster(startProgramCluster);
+const running = useCluster(startTestCluster);
 
 async function ask(method: string, path: string): Promise<unknown> {
   const { status, text, json } = await askBroker(running().brokerUrl, method, `/clusters/${path}`);

@@ -4,6 +4,7 @@ import { readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import path from 'node:path';
+import { slotTags, until } from '@undermoon/testkit';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { askBroker, clusterDocument } from '../src/broker-http.ts';
 import {
@@ -13,23 +14,26 @@ import {
   untilHealthy,
 } from '../src/cluster-state.ts';
 import { openIoredis } from '../src/ioredis-client.ts';
-import { slotTags } from '../src/key-slot.ts';
-import { startProgramCluster } from '../src/program-cluster.ts';
 import { programFile } from '../src/programs.ts';
-import { isAlive, killProxy, type ProxyPart } from '../src/running-cluster.ts';
 import { runTool, type ToolRun } from '../src/run-tool.ts';
 import type { StockClient } from '../src/stock-client.ts';
-import { until } from '../src/until.ts';
+import {
+  getProxy,
+  killHost,
+  registerAgain,
+  restartServers,
+  startTestCluster,
+} from '../src/test-cluster.ts';
 import { startWriteProbe } from '../src/writers.ts';
 import { startNodes, useCluster } from './use-cluster.ts';
 
 const HEALTHY_MS = 60_000;
 const KEYS = 200;
 const running = useCluster(() =>
-  startProgramCluster({
-    proxyCount: 3,
+  startTestCluster({
+    spareProxies: 1,
     // With so few, two that are down would be taken for a fault of the coordinator's own.
-    coordinatorFlags: ['--mass-failure-percent', '100'],
+    settings: { coordinator: { mass_failure_percent: 100 } },
   }),
 );
 
@@ -39,15 +43,9 @@ beforeAll(async () => {
 });
 afterAll(() => client.close());
 
-function proxyAt(wanted: string): ProxyPart {
-  const proxy = running().proxies.find(({ address }) => address === wanted);
-  if (proxy === undefined) throw new Error(`no proxy ${wanted}`);
-  return proxy;
-}
-
 function undermoon(...argv: readonly string[]): Promise<ToolRun> {
   const words = [programFile('undermoon'), ...argv, '--broker', running().brokerUrl];
-  return runTool(process.execPath, words, { timeoutMs: 180_000, cwd: running().dir });
+  return runTool(process.execPath, words, { timeoutMs: 180_000, cwd: running().directory });
 }
 
 const keysOf = (label: string): readonly string[] =>
@@ -68,14 +66,13 @@ async function missing(label: string): Promise<readonly string[]> {
 
 /** Ends the broker and changes its files before it is started again. */
 async function restartBroker(change: (file: string) => void): Promise<void> {
-  const { brokerPid, dir } = running();
-  process.kill(brokerPid, 'SIGKILL');
-  await until('the broker is gone', () => !isAlive(brokerPid), { timeoutMs: 5000 });
+  const dir = path.join(running().directory, 'broker');
+  await running().broker.kill();
   for (const name of readdirSync(dir)) {
     if (name.startsWith('metadata.json')) rmSync(path.join(dir, name));
   }
   change(path.join(dir, 'metadata.json'));
-  await running().startBroker();
+  await running().broker.start();
 }
 
 it('every proxy and its servers are restarted under load, and no key is lost', async () => {
@@ -85,12 +82,11 @@ it('every proxy and its servers are restarted under load, and no key is lost', a
   const from = performance.now();
   // Stands for whatever restarts the services of a host.
   const host = createServer((request, response) => {
-    const proxy = proxyAt(request.url?.slice(1) ?? '');
-    const index = cluster.proxies.findIndex(({ address }) => address === proxy.address);
+    const proxy = getProxy(cluster, request.url?.slice(1) ?? '');
     const restart = async (): Promise<void> => {
-      await killProxy(proxy, { withRedis: false });
-      await cluster.restartServers(index);
-      await cluster.startProxy(index);
+      await proxy.kill();
+      await restartServers(proxy);
+      await proxy.start();
     };
     restart().then(
       () => response.end(),
@@ -120,7 +116,7 @@ it('a broker that gets an old copy back, or nothing, learns from its proxies', a
   const { brokerUrl } = cluster;
   const backup = (await askBroker(brokerUrl, 'GET', '/metadata')).text;
   const [owner = ''] = servingAddresses(await clusterDocument(brokerUrl, 'demo'));
-  await killProxy(proxyAt(owner), { withRedis: true });
+  await killHost(getProxy(cluster, owner));
   await until(
     'the spare has taken its place',
     async () => !memberAddresses(await clusterDocument(brokerUrl, 'demo')).includes(owner),
@@ -136,7 +132,7 @@ it('a broker that gets an old copy back, or nothing, learns from its proxies', a
 
   await restartBroker(() => undefined);
   for (const proxy of cluster.proxies) {
-    if (proxy.address !== owner) await cluster.register(proxy);
+    if (proxy.address !== owner) await registerAgain(cluster, proxy);
   }
   const rolesOf = (all: typeof nodes): unknown =>
     new Map(all.map(({ address, repl, slots }) => [address, [repl, slots]]));
@@ -151,11 +147,11 @@ it('status says who waits for whom, and ends with 3, until the last owner is bac
   const { brokerUrl } = cluster;
   await untilCopiesAreSure(cluster, HEALTHY_MS);
   const [first = '', last = ''] = memberAddresses(await clusterDocument(brokerUrl, 'demo'));
-  await killProxy(proxyAt(first), { withRedis: true });
+  await killHost(getProxy(cluster, first));
   const isAlone = async (): Promise<boolean> =>
     servingAddresses(await clusterDocument(brokerUrl, 'demo')).join() === last;
   await until('its partner has all slots', isAlone, { timeoutMs: HEALTHY_MS });
-  await killProxy(proxyAt(last), { withRedis: false });
+  await getProxy(cluster, last).kill();
   const isWithheld = async (): Promise<boolean> =>
     (await askBroker(brokerUrl, 'GET', '/failovers')).text.includes(last);
   await until('nobody takes over', isWithheld, { timeoutMs: HEALTHY_MS });
@@ -171,7 +167,7 @@ it('status says who waits for whom, and ends with 3, until the last owner is bac
       },
     ],
   });
-  await cluster.startProxy(cluster.proxies.findIndex(({ address }) => address === last));
+  await getProxy(cluster, last).start();
   const areAllThere = async (): Promise<boolean> => (await missing('since')).length === 0;
   await until('all keys are served again', areAllThere, { timeoutMs: HEALTHY_MS });
   const isOver = async (): Promise<boolean> => !(await isWithheld());

@@ -1,14 +1,13 @@
 import { type RespValue, textOf } from '@undermoon/resp';
-import { RawClient, startRedis, type RedisServer } from '@undermoon/testkit';
+import { RawClient, type RedisServer, startRedis, within } from '@undermoon/testkit';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { askBroker, brokerEpoch, brokerMetadata } from '../src/broker-http.ts';
 import { ask, askText, proxyEpoch } from '../src/node-facts.ts';
-import { startProgramCluster } from '../src/program-cluster.ts';
-import { isAlive } from '../src/running-cluster.ts';
-import { within } from '../src/until.ts';
+import { isAlive } from '../src/process-list.ts';
+import { startTestCluster } from '../src/test-cluster.ts';
 import { useCluster } from './use-cluster.ts';
 
-const running = useCluster(() => startProgramCluster({ proxyCount: 2 }));
+const running = useCluster(() => startTestCluster({ spareProxies: 0 }));
 
 let redis: RedisServer;
 beforeAll(async () => {
@@ -46,9 +45,7 @@ function timeless(value: RespValue): unknown {
 }
 
 function expectAllAlive(): void {
-  const { brokerPid, coordinators, proxies } = running();
-  const pids = [brokerPid, ...[...coordinators, ...proxies].map(({ pid }) => pid)];
-  expect(pids.filter((pid) => !isAlive(pid))).toEqual([]);
+  expect(running().processes.filter(({ pid }) => !isAlive(pid))).toEqual([]);
 }
 
 const PING = '*1\r\n$4\r\nPING\r\n';

@@ -1,6 +1,7 @@
-import { RawClient } from '@undermoon/testkit';
+import type { LocalCluster, LocalProxy } from '@undermoon/local-cluster';
+import { RawClient, slotTags, until, within } from '@undermoon/testkit';
 import { describe, expect, it } from 'vitest';
-import { clusterDocument } from '../src/broker-http.ts';
+import { clusterDocument, failedProxies } from '../src/broker-http.ts';
 import {
   memberAddresses,
   servingAddresses,
@@ -9,13 +10,9 @@ import {
 } from '../src/cluster-state.ts';
 import { describeReport, FaultDrill, RECOVERY_MS_MAX } from '../src/fault-drill.ts';
 import { openIoredis } from '../src/ioredis-client.ts';
-import { slotTags } from '../src/key-slot.ts';
 import { ask, askFields, proxyEpoch } from '../src/node-facts.ts';
 import { openNodeRedis } from '../src/node-redis-client.ts';
-import { startProgramCluster, type ProgramCluster } from '../src/program-cluster.ts';
-import { failedProxies, freeze, thaw } from '../src/proxy-signals.ts';
-import { isAlive, killProxy } from '../src/running-cluster.ts';
-import { until, within } from '../src/until.ts';
+import { getProxy, killAll, pauseAll, startTestCluster } from '../src/test-cluster.ts';
 import { printedSeed, useCluster } from './use-cluster.ts';
 
 // A frozen node answers nothing and closes nothing, so applications set a time limit.
@@ -25,16 +22,16 @@ const DISMISS_MS_MAX = 5000;
 // And is free to be used once it has been well for a while.
 const FREE_MS_MAX = 30_000;
 
-const running = useCluster(startProgramCluster);
+const running = useCluster(startTestCluster);
 
-/** The index of the first proxy that serves slots, and its slots' first key. */
-async function servingProxy(cluster: ProgramCluster): Promise<{ index: number; key: string }> {
+/** The first proxy that serves slots, and its slots' first key. */
+async function servingProxy(cluster: LocalCluster): Promise<{ proxy: LocalProxy; key: string }> {
   const document = await clusterDocument(cluster.brokerUrl, 'demo');
   const [address = ''] = servingAddresses(document);
   const slot = document.nodes.find((node) => node.proxy_address === address && node.slots.length)
     ?.slots[0]?.range_list[0]?.[0];
   const key = `{${slotTags()[slot ?? 0]}}`;
-  return { index: cluster.proxies.findIndex((proxy) => proxy.address === address), key };
+  return { proxy: getProxy(cluster, address), key };
 }
 
 /** New clients find the cluster, whichever of these addresses they ask first. */
@@ -64,18 +61,16 @@ describe('a proxy fails alone, its Redis servers live on', { timeout: 120_000 },
     const seed = printedSeed('killed proxy');
     const drill = new FaultDrill({ cluster, client, seed, label: 'killed' });
     try {
-      const { index, key } = await servingProxy(cluster);
-      const proxy = cluster.proxies[index];
-      if (proxy === undefined) throw new Error('no proxy');
+      const { proxy, key } = await servingProxy(cluster);
       const report = await drill.survive({
-        strike: () => killProxy(proxy, { withRedis: false }),
+        strike: () => killAll([proxy]),
         leaving: proxy.address,
       });
       console.info(`killed proxy: ${describeReport(report)}`);
       expect(report.outageMs).toBeLessThanOrEqual(RECOVERY_MS_MAX);
-      expect(proxy.redis.every(({ pid }) => isAlive(pid))).toBe(true);
+      expect(proxy.redis.every(({ isRunning }) => isRunning)).toBe(true);
 
-      await cluster.startProxy(index);
+      await proxy.start();
       // Until it is told anything it serves nothing, although its Redis servers still hold the old data.
       expect(await ask(proxy.address, 'GET', key)).toMatchObject({ type: 'error' });
       await until(
@@ -109,9 +104,7 @@ describe('a proxy fails alone, its Redis servers live on', { timeout: 120_000 },
     });
     const seed = printedSeed('frozen proxy');
     const drill = new FaultDrill({ cluster, client, seed, label: 'frozen' });
-    const { index, key } = await servingProxy(cluster);
-    const proxy = cluster.proxies[index];
-    if (proxy === undefined) throw new Error('no proxy');
+    const { proxy, key } = await servingProxy(cluster);
     try {
       // A connection from before: it is not told that its node was replaced.
       await using bystander = await RawClient.connect(proxy.address);
@@ -119,7 +112,7 @@ describe('a proxy fails alone, its Redis servers live on', { timeout: 120_000 },
         value: 'OK',
       });
       const report = await drill.survive({
-        strike: () => Promise.resolve(freeze(proxy.pid)),
+        strike: () => pauseAll([proxy]),
         leaving: proxy.address,
       });
       console.info(`frozen proxy: ${describeReport(report)}`);
@@ -128,7 +121,8 @@ describe('a proxy fails alone, its Redis servers live on', { timeout: 120_000 },
       await drill.calm(1000);
 
       await client.send(key, ['SET', `bystander:${key}`, 'after']);
-      const thawedAt = thaw(proxy.pid);
+      const thawedAt = performance.now();
+      proxy.resume();
       let staleCount = 0;
       await until(
         'the returned proxy refuses to serve',
@@ -147,7 +141,7 @@ describe('a proxy fails alone, its Redis servers live on', { timeout: 120_000 },
       await drill.finish();
       console.info(drill.workload.summary());
     } finally {
-      if (isAlive(proxy.pid)) thaw(proxy.pid);
+      proxy.resume();
       await drill.abandon();
       await client.close();
     }

@@ -1,13 +1,12 @@
 import { describe, expect, it } from 'vitest';
-import { startLocalCluster } from '../src/local-cluster.ts';
-import { portOf } from '../src/running-cluster.ts';
 import { runTool, type ToolRun } from '../src/run-tool.ts';
+import { startTestCluster } from '../src/test-cluster.ts';
 import { useCluster } from './use-cluster.ts';
 
-const running = useCluster(() => startLocalCluster(['--spare', '0']));
+const running = useCluster(() => startTestCluster({ spareProxies: 0 }));
 
 function port(index = 0): string {
-  return String(portOf(running().proxies[index]?.address ?? ''));
+  return String(running().proxies[index]?.port);
 }
 
 function redisCli(...argv: readonly string[]): Promise<ToolRun> {

@@ -1,24 +1,20 @@
 // Subscriptions while proxies fail (decision 18): what a client that stays misses, and what one that subscribes anew does.
 import { once } from 'node:events';
-import { RawClient } from '@undermoon/testkit';
+import { keySlot, RawClient, slotTags, until, within } from '@undermoon/testkit';
 import { Cluster, Redis } from 'ioredis';
 import { createCluster } from 'redis';
 import { afterEach, expect, it } from 'vitest';
 import { clusterDocument, type ClusterDocument } from '../src/broker-http.ts';
 import { memberAddresses, servingAddresses, untilHealthy } from '../src/cluster-state.ts';
-import { keySlot, slotTags } from '../src/key-slot.ts';
 import { NumberedInbox, NumberedPublisher } from '../src/numbered-messages.ts';
-import { startProgramCluster } from '../src/program-cluster.ts';
-import { freeze, thaw } from '../src/proxy-signals.ts';
-import { killProxy, portOf, type ProxyPart } from '../src/running-cluster.ts';
-import { until, within } from '../src/until.ts';
+import { getProxy, killHost, startTestCluster } from '../src/test-cluster.ts';
 import { startNodes, useCluster } from './use-cluster.ts';
 
 const HEAL_MS = 30_000;
 const NEWS = 'news';
 
 // Two chunks, and one spare proxy.
-const running = useCluster(() => startProgramCluster({ proxyCount: 5, nodeCount: 8 }));
+const running = useCluster(() => startTestCluster({ nodes: 8, spareProxies: 1 }));
 
 const open: (() => Promise<unknown>)[] = [];
 
@@ -48,12 +44,6 @@ async function channelAt(address: string): Promise<string> {
   return `{${slotTags()[node?.slots[0]?.range_list[0]?.[0] ?? 0]}}shard`;
 }
 
-function partOf(address: string): ProxyPart {
-  const part = running().proxies.find((one) => one.address === address);
-  if (part === undefined) throw new Error(`no proxy ${address}`);
-  return part;
-}
-
 function publishShard(channel: string): NumberedPublisher {
   const publisher = new NumberedPublisher(['SPUBLISH', channel], () => ownerOf(keySlot(channel)));
   open.push(() => publisher.stop());
@@ -64,7 +54,7 @@ function publishShard(channel: string): NumberedPublisher {
 async function shardInboxes(channels: readonly string[]): Promise<NumberedInbox[][]> {
   const nodes = startNodes(running());
   const ioredis = new Cluster(
-    nodes.map((node) => ({ host: '127.0.0.1', port: portOf(node) })),
+    nodes.map((node) => ({ host: '127.0.0.1', port: getProxy(running(), node).port })),
     { shardedSubscribers: true },
   );
   open.push(async () => ioredis.disconnect());
@@ -94,7 +84,7 @@ async function shardInboxes(channels: readonly string[]): Promise<NumberedInbox[
 /** A client of one proxy, which is subscribed there. */
 async function inboxAt(address: string): Promise<NumberedInbox> {
   const inbox = new NumberedInbox(`a client of ${address}`);
-  const client = new Redis(portOf(address), '127.0.0.1');
+  const client = new Redis(getProxy(running(), address).port, '127.0.0.1');
   open.push(async () => client.disconnect());
   client.on('message', (_: string, message: string) => inbox.note(message));
   await client.subscribe(NEWS);
@@ -105,7 +95,9 @@ async function inboxAt(address: string): Promise<NumberedInbox> {
 async function inboxOfCluster(): Promise<NumberedInbox> {
   const inbox = new NumberedInbox('ioredis Cluster');
   const nodes = startNodes(running());
-  const client = new Cluster(nodes.map((node) => ({ host: '127.0.0.1', port: portOf(node) })));
+  const client = new Cluster(
+    nodes.map((node) => ({ host: '127.0.0.1', port: getProxy(running(), node).port })),
+  );
   open.push(async () => client.disconnect());
   for (const event of ['error', 'node error']) client.on(event, () => undefined);
   client.on('message', (_: string, message: string) => inbox.note(message));
@@ -153,7 +145,7 @@ it(
     if (atVictim === undefined) throw new Error('no publisher');
     await Promise.all([news, atVictim, ...atOthers].map((publisher) => publisher.more(100)));
 
-    const killedAt = await killProxy(partOf(victim), { withRedis: true });
+    const killedAt = await killHost(getProxy(running(), victim));
     await untilReplaced(victim);
     await untilHealthy(running(), HEAL_MS);
     const back = await Promise.all([news.more(100), atVictim.more(100)]);
@@ -189,8 +181,8 @@ it(
     const channel = await channelAt(address);
     await using subscriber = await RawClient.connect(address);
     await subscriber.command('SSUBSCRIBE', channel);
-    const victim = partOf(address);
-    freeze(victim.pid);
+    const victim = getProxy(running(), address);
+    victim.pause();
     try {
       await until(
         `${address} serves nothing`,
@@ -198,7 +190,7 @@ it(
         { timeoutMs: HEAL_MS },
       );
     } finally {
-      thaw(victim.pid);
+      victim.resume();
     }
     const told = await within('the slot has left', subscriber.reply(), HEAL_MS);
     const words = told.type === 'array' ? told.items : [];

@@ -1,11 +1,10 @@
+import { keySlot, SLOT_COUNT, slotTags, until } from '@undermoon/testkit';
 import { describe, expect, it } from 'vitest';
 import { clusterDocument, type NodeDocument } from '../src/broker-http.ts';
 import { openIoredis } from '../src/ioredis-client.ts';
-import { keySlot, slotTags, SLOT_COUNT } from '../src/key-slot.ts';
 import { askFields, askText } from '../src/node-facts.ts';
 import { openNodeRedis } from '../src/node-redis-client.ts';
-import { startLocalCluster } from '../src/local-cluster.ts';
-import { until } from '../src/until.ts';
+import { startTestCluster } from '../src/test-cluster.ts';
 import { Workload } from '../src/workload.ts';
 import { printedSeed, startNodes, useCluster } from './use-cluster.ts';
 
@@ -13,7 +12,7 @@ const WORK_MS = 3000;
 const SLOTS_TIMEOUT_MS = 20_000;
 
 // Eight nodes: keys of four masters, two of them behind proxies that the clients are not told of.
-const running = useCluster(() => startLocalCluster(['--nodes', '8', '--spare', '0']));
+const running = useCluster(() => startTestCluster({ nodes: 8, spareProxies: 0 }));
 
 const CLIENTS = [
   { name: 'ioredis RESP3', open: openIoredis, protocol: 3 },

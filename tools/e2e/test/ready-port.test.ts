@@ -1,21 +1,16 @@
 import { connect } from 'node:net';
-import { freeClusterPort } from '@undermoon/testkit';
+import { until } from '@undermoon/testkit';
 import { expect, it } from 'vitest';
-import { untilHealthy } from '../src/cluster-state.ts';
-import { startProgramCluster } from '../src/program-cluster.ts';
-import { until } from '../src/until.ts';
+import { startTestCluster } from '../src/test-cluster.ts';
 import { useCluster } from './use-cluster.ts';
 
-const PORT = await freeClusterPort();
 const STEP_MS = 30_000;
-const running = useCluster(() =>
-  startProgramCluster({ port: PORT, proxyCount: 2, hasReadyPorts: true }),
-);
+const running = useCluster(() => startTestCluster({ spareProxies: 0, readyPorts: true }));
 
 /** As Kubernetes and load balancers look at a port. */
-function isOpen(port: number): Promise<boolean> {
+function isOpen(address: string | null): Promise<boolean> {
   return new Promise((resolve) => {
-    const socket = connect(port, '127.0.0.1');
+    const socket = connect(Number(address?.split(':')[1]), '127.0.0.1');
     socket.once('connect', () => resolve(true));
     socket.once('error', () => resolve(false));
     socket.once('close', () => socket.destroy());
@@ -24,18 +19,18 @@ function isOpen(port: number): Promise<boolean> {
 
 it('the ready port is open while the proxy serves and its copies are in step', async () => {
   const cluster = running();
-  await untilHealthy(cluster, STEP_MS);
+  const [first, second] = cluster.proxies;
   const areOpen = async (): Promise<string> =>
-    JSON.stringify([await isOpen(PORT + 40), await isOpen(PORT + 41)]);
+    JSON.stringify([await isOpen(first!.readyAddress), await isOpen(second!.readyAddress)]);
   const see = (expected: string): Promise<unknown> =>
     until(expected, async () => (await areOpen()) === expected, { timeoutMs: STEP_MS });
   await see('[true,true]');
   // The replica beside the first proxy.
-  process.kill(cluster.proxies[0]?.redis[1]?.pid ?? 0, 'SIGSTOP');
+  first!.redis[1].pause();
   await see('[false,true]');
-  process.kill(cluster.proxies[0]?.redis[1]?.pid ?? 0, 'SIGCONT');
+  first!.redis[1].resume();
   await see('[true,true]');
-  process.kill(cluster.proxies[1]?.pid ?? 0, 'SIGTERM');
+  void second!.kill('SIGTERM');
   await see('[true,false]');
-  expect(await isOpen(PORT)).toBe(true);
+  expect(await isOpen(first!.address)).toBe(true);
 }, 120_000);

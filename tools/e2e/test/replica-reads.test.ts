@@ -1,18 +1,17 @@
+import { until } from '@undermoon/testkit';
 import { Cluster } from 'ioredis';
 import { createCluster } from 'redis';
 import { afterAll, describe, expect, it } from 'vitest';
 import { askBroker, clusterDocument, type ClusterDocument } from '../src/broker-http.ts';
 import { untilHealthy } from '../src/cluster-state.ts';
-import { startLocalCluster } from '../src/local-cluster.ts';
 import { ask, askFields } from '../src/node-facts.ts';
-import { killProxy, portOf } from '../src/running-cluster.ts';
-import { until } from '../src/until.ts';
-import { startNodes, useCluster } from './use-cluster.ts';
+import { killHost, startTestCluster } from '../src/test-cluster.ts';
+import { useCluster } from './use-cluster.ts';
 
 const HEALTHY_MS = 30_000;
 const KEY_COUNT = 64;
 
-const running = useCluster(startLocalCluster);
+const running = useCluster(startTestCluster);
 
 /** A client that reads from replicas. */
 interface Reader {
@@ -31,7 +30,7 @@ afterAll(() => {
 const TAKES_TURNS = 'node-redis useReplicas';
 
 async function openReaders(): Promise<void> {
-  const nodes = startNodes(running()).map((node) => ({ host: '127.0.0.1', port: portOf(node) }));
+  const nodes = running().proxies.map(({ port }) => ({ host: '127.0.0.1', port }));
   const ioredis = new Cluster(nodes, { scaleReads: 'slave', slotsRefreshInterval: 1000 });
   ioredis.on('error', () => undefined);
   const nodeRedis = createCluster({
@@ -55,9 +54,7 @@ const valueOf = (index: number): string => `value ${index}`;
 
 /** Writes every key and waits until all replicas have it. */
 async function writeKeys(): Promise<void> {
-  const writer = new Cluster(
-    startNodes(running()).map((node) => ({ host: '127.0.0.1', port: portOf(node) })),
-  );
+  const writer = new Cluster(running().proxies.map(({ port }) => ({ host: '127.0.0.1', port })));
   try {
     for (let i = 0; i < KEY_COUNT; i++) await writer.set(keyOf(i), valueOf(i));
   } finally {
@@ -142,7 +139,7 @@ describe('clients that read from replicas', { timeout: 120_000 }, () => {
     const results = readers.map((reader) => readUntil(reader, over.signal));
     const [victim] = running().proxies;
     expect(victim).toBeDefined();
-    await killProxy(victim!, { withRedis: true });
+    await killHost(victim!);
     await until(
       'a spare proxy has taken the place',
       async () => {

@@ -1,27 +1,15 @@
 // What becomes of keys when Redis servers without persistence are started again, and the way of docs/operations.md
 // to do that without losing any.
+import { slotTags, until } from '@undermoon/testkit';
 import { expect, it } from 'vitest';
 import { askBroker, clusterDocument } from '../src/broker-http.ts';
 import { servingAddresses, untilCopiesAreSure, untilHealthy } from '../src/cluster-state.ts';
 import { askText } from '../src/node-facts.ts';
-import { startProgramCluster } from '../src/program-cluster.ts';
-import { killProxy, type ProxyPart } from '../src/running-cluster.ts';
-import { slotTags } from '../src/key-slot.ts';
-import { until } from '../src/until.ts';
+import { getProxy, registerAgain, restartServers, startTestCluster } from '../src/test-cluster.ts';
 import { useCluster } from './use-cluster.ts';
 
 const HEALTHY_MS = 30_000;
-const running = useCluster(() => startProgramCluster({ proxyCount: 2 }));
-
-function indexOf(address: string): number {
-  return running().proxies.findIndex((proxy) => proxy.address === address);
-}
-
-function proxyAt(index: number): ProxyPart {
-  const proxy = running().proxies[index];
-  if (proxy === undefined) throw new Error(`no proxy ${index}`);
-  return proxy;
-}
+const running = useCluster(() => startTestCluster({ spareProxies: 0 }));
 
 async function post(path: string, method = 'POST'): Promise<string> {
   const { status, json } = await askBroker(running().brokerUrl, method, path);
@@ -52,7 +40,7 @@ async function restartDrained(address: string): Promise<void> {
   const [other, ...more] = servingAddresses(await untilHealthy(cluster, HEALTHY_MS));
   expect(more).toEqual([]);
   expect(other).not.toBe(address);
-  await cluster.restartServers(indexOf(address));
+  await restartServers(getProxy(cluster, address));
   await untilHealthy(cluster, HEALTHY_MS);
   expect(await post(`/proxies/drain/${address}`, 'DELETE')).toBe('200');
   const balance = async (): Promise<boolean> =>
@@ -83,9 +71,9 @@ it(
     const [address = '', other = ''] = servingAddresses(
       await clusterDocument(cluster.brokerUrl, 'demo'),
     );
-    const index = indexOf(address);
+    const proxy = getProxy(cluster, address);
     await untilCopiesAreSure(cluster, HEALTHY_MS);
-    await killProxy(proxyAt(index), { withRedis: false });
+    await proxy.kill();
     await until('it is failed over', async () => (await failedProxies()).includes(address), {
       timeoutMs: HEALTHY_MS,
     });
@@ -94,8 +82,8 @@ it(
     await until('a report is due again', () => performance.now() > failedAt + 6000, {
       timeoutMs: 10_000,
     });
-    await cluster.startProxy(index);
-    expect(await cluster.register(proxyAt(index))).toBe(409);
+    await proxy.start();
+    expect(await registerAgain(cluster, proxy)).toBe(409);
     const states = new Set<string>();
     const registeredAt = performance.now();
     await until(
@@ -129,8 +117,8 @@ it(
       timeoutMs: HEALTHY_MS,
     });
     await untilCopiesAreSure(cluster, HEALTHY_MS);
-    await cluster.restartServers(indexOf(address));
-    const other = proxyAt(1 - indexOf(address)).address;
+    await restartServers(getProxy(cluster, address));
+    const other = cluster.proxies.find((proxy) => proxy.address !== address)!.address;
     await until('the other proxy serves its keys', () => askText(other, 'GET', key), {
       timeoutMs: HEALTHY_MS,
     });

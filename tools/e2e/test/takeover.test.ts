@@ -1,19 +1,18 @@
 // Roles of a chunk move to the other proxy and back while clients write: nobody sees an error, every acknowledged write is there
 // once, and nobody waits for long.
-import { CheckedWriter } from '@undermoon/testkit';
+import { CheckedWriter, until } from '@undermoon/testkit';
 import { expect, it } from 'vitest';
 import { askBroker, clusterDocument } from '../src/broker-http.ts';
 import { servingAddresses, untilHealthy } from '../src/cluster-state.ts';
 import { openIoredis } from '../src/ioredis-client.ts';
-import { startProgramCluster } from '../src/program-cluster.ts';
-import { until } from '../src/until.ts';
+import { registerAgain, startTestCluster } from '../src/test-cluster.ts';
 import { startNodes, useCluster } from './use-cluster.ts';
 
 const HEALTHY_MS = 60_000;
 const MOVES = 20;
 const WRITERS = 12;
 
-const running = useCluster(() => startProgramCluster({ proxyCount: 2 }));
+const running = useCluster(() => startTestCluster({ spareProxies: 0 }));
 
 /** Moves the roles of one proxy to the other, or balances them again; refused until there are sure copies. */
 async function move(isAway: boolean, proxy: string): Promise<void> {
@@ -57,7 +56,7 @@ it(
       await untilHealthy(cluster, HEALTHY_MS);
       pauses.push(Math.round(writer.getMaxLatencyMs(startedAt)));
       // The broker considers the proxy failed until it registers again.
-      if (isAway) await cluster.register(proxy);
+      if (isAway) await registerAgain(cluster, proxy);
       expect(writer.getErrors(startedAt)).toEqual([]);
     }
     await writer.verify();

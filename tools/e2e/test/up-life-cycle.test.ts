@@ -1,23 +1,21 @@
-import { createServer, type Server } from 'node:net';
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
+import { createServer, type Server } from 'node:net';
 import path from 'node:path';
-import { freeClusterPort } from '@undermoon/testkit';
+import { freeClusterPort, until, within } from '@undermoon/testkit';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { LocalCluster } from '../src/local-cluster.ts';
-import { listProcesses, processTree, type ListedProcess } from '../src/process-list.ts';
-import { isAlive } from '../src/running-cluster.ts';
-import { until, within } from '../src/until.ts';
+import { isAlive, type ListedProcess, listProcesses, processTree } from '../src/process-list.ts';
+import { UpCommand } from './up-command.ts';
 
 const PORT = await freeClusterPort();
 const READY_MS_MAX = 60_000;
 // up, its guard, a broker, two coordinators, two proxies, four Redis servers.
 const PROCESS_COUNT = 11;
 
-let cluster: LocalCluster;
+let cluster: UpCommand;
 beforeEach(({ onTestFailed }) => {
-  cluster = new LocalCluster({ port: PORT, flags: ['--spare', '0'] });
-  const tails = (): void => console.error(cluster.logTails());
+  cluster = new UpCommand(PORT, '--spare', '0');
+  const tails = (): void => console.error(cluster.formatLogTails());
   onTestFailed(tails);
 });
 afterEach(() => cluster.stop());

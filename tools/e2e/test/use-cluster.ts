@@ -1,11 +1,13 @@
-import { afterAll, beforeAll, beforeEach } from 'vitest';
-import type { RunningCluster } from '../src/running-cluster.ts';
+import type { LocalCluster } from '@undermoon/local-cluster';
 import { chooseSeed } from '@undermoon/testkit';
+import { afterAll, beforeAll, beforeEach } from 'vitest';
 
 const START_TIMEOUT_MS = 90_000;
 
 /** A cluster for all tests of a file. A failed test shows what the programs logged last. */
-export function useCluster<T extends RunningCluster>(start: () => Promise<T>): () => T {
+export function useCluster<T extends Pick<LocalCluster, 'formatLogTails' | 'stop'>>(
+  start: () => Promise<T>,
+): () => T {
   let cluster: T | null = null;
   const running = (): T => {
     if (cluster === null) throw new Error('the cluster did not start');
@@ -15,7 +17,7 @@ export function useCluster<T extends RunningCluster>(start: () => Promise<T>): (
     cluster = await start();
   }, START_TIMEOUT_MS);
   beforeEach(({ onTestFailed }) => {
-    onTestFailed(() => console.error(running().logTails()));
+    onTestFailed(() => console.error(running().formatLogTails()));
   });
   afterAll(() => cluster?.stop());
   return running;
@@ -29,6 +31,6 @@ export function printedSeed(what: string): number {
 }
 
 /** The nodes that a client starts from: all proxies, since it comes back to these when it has lost all it knew. */
-export function startNodes(cluster: RunningCluster): readonly string[] {
+export function startNodes(cluster: LocalCluster): readonly string[] {
   return cluster.proxies.map(({ address }) => address);
 }

@@ -1,6 +1,7 @@
 import { askBroker, clusterDocument } from '@undermoon/e2e/broker-http';
 import { untilHealthy } from '@undermoon/e2e/cluster-state';
-import { startProgramCluster, type ProgramCluster } from '@undermoon/e2e/program-cluster';
+import { startTestCluster } from '@undermoon/e2e/test-cluster';
+import type { LocalCluster } from '@undermoon/local-cluster';
 import { keySlotOf } from '@undermoon/slots';
 import { flood, type LoadAim } from '../load.ts';
 import { describeMachine, type Machine } from '../machine.ts';
@@ -21,7 +22,6 @@ export interface DurabilityCommand {
   readonly rounds: number;
 }
 
-const PORT = 27_300;
 const READY_MS = 60_000;
 const SAMPLE_MS = 3000;
 const DURABILITIES = ['async', 'replicated'] as const;
@@ -58,7 +58,7 @@ export async function runDurability(command: DurabilityCommand): Promise<number>
       buildApp(REPOSITORY, name);
     }
   }
-  const cluster = await startProgramCluster({ port: PORT, proxyCount: 2 });
+  const cluster = await startTestCluster({ spareProxies: 0 });
   const rows: Row[] = [];
   try {
     for (const pipeline of [1, 16])
@@ -82,7 +82,7 @@ export async function runDurability(command: DurabilityCommand): Promise<number>
 }
 
 async function measurePipeline(
-  cluster: ProgramCluster,
+  cluster: LocalCluster,
   pipeline: number,
   rounds: number,
 ): Promise<readonly Row[]> {
@@ -98,16 +98,16 @@ async function measurePipeline(
   return [...samples].map(([durability, found]) => ({ pipeline, durability, samples: found }));
 }
 
-async function use(cluster: ProgramCluster, durability: Durability): Promise<void> {
-  const path = `/clusters/config/${cluster.clusterName}`;
+async function use(cluster: LocalCluster, durability: Durability): Promise<void> {
+  const path = `/clusters/config/${cluster.name}`;
   const { status, text } = await askBroker(cluster.brokerUrl, 'PATCH', path, { durability });
   if (status !== 200) throw new Error(`durability ${durability}: ${status} ${text}`);
   await untilHealthy(cluster, READY_MS);
 }
 
 /** Writes to one master, beside whose proxy the clients are. */
-async function sample(cluster: ProgramCluster, pipeline: number): Promise<Sample> {
-  const { nodes } = await clusterDocument(cluster.brokerUrl, cluster.clusterName);
+async function sample(cluster: LocalCluster, pipeline: number): Promise<Sample> {
+  const { nodes } = await clusterDocument(cluster.brokerUrl, cluster.name);
   const master = nodes.find(({ slots }) => slots.length > 0);
   const [start = 0, end = 0] = master?.slots[0]?.range_list[0] ?? [];
   const proxy = cluster.proxies.find(({ address }) => address === master?.proxy_address);

@@ -1,6 +1,5 @@
 import { openIoredis } from '@undermoon/e2e/ioredis-client';
 import { startWriteProbe } from '@undermoon/e2e/writers';
-import { timingOf } from './timing.ts';
 import { describeMachine, type Machine } from '../machine.ts';
 import { writeMarkedTable } from '../marked-table.ts';
 import { buildApp, REPOSITORY } from '../programs.ts';
@@ -8,6 +7,7 @@ import { renderText } from '../render.ts';
 import type { Section } from '../report.ts';
 import { startRedisSubject } from './redis-cluster.ts';
 import { FAULT_KINDS, type FailoverSubject, type FaultKind } from './subject.ts';
+import { timingOf } from './timing.ts';
 import { startUndermoon } from './undermoon-cluster.ts';
 import { writesAgainMs } from './write-again.ts';
 
@@ -43,17 +43,14 @@ interface FailoverReport {
   readonly missedGoals: readonly string[];
 }
 
-const PORT = 27_500;
 const OUTAGE_MS_MAX = 60_000;
-/** Each cluster has so many ports for itself. */
-const PORTS = 200;
 
 /** What is measured. */
 interface Candidate {
   readonly name: string;
   /** The rounds are shared by so many clusters at the same time: most of theirs is spent waiting. */
   readonly clusters: number;
-  readonly start: (port: number) => Promise<FailoverSubject>;
+  readonly start: () => Promise<FailoverSubject>;
 }
 
 const CANDIDATES: readonly Candidate[] = [
@@ -104,7 +101,7 @@ async function measureAll(candidate: Candidate, rounds: number): Promise<Subject
   const count = Math.min(candidate.clusters, rounds);
   const parts = await Promise.all(
     Array.from({ length: count }, async (_, index) => {
-      const subject = await candidate.start(PORT + index * PORTS);
+      const subject = await candidate.start();
       try {
         return await measure(subject, Math.ceil((rounds - index) / count));
       } finally {

@@ -1,22 +1,25 @@
-import { clusterDocument, askBroker } from '@undermoon/e2e/broker-http';
+import { askBroker, clusterDocument, failedProxies } from '@undermoon/e2e/broker-http';
 import { untilCopiesAreSure, untilHealthy } from '@undermoon/e2e/cluster-state';
-import { startProgramCluster, type ProgramCluster } from '@undermoon/e2e/program-cluster';
-import { until } from '@undermoon/e2e/until';
+import {
+  getProxy,
+  killAll,
+  pauseAll,
+  registerAgain,
+  reviveAll,
+  startTestCluster,
+} from '@undermoon/e2e/test-cluster';
+import type { LocalCluster, LocalProxy } from '@undermoon/local-cluster';
 import { keySlotOf } from '@undermoon/slots';
+import { until } from '@undermoon/testkit';
 import type { FailoverSubject, FaultKind } from './subject.ts';
 import type { LostKey } from './write-again.ts';
 
 const READY_MS = 120_000;
 
 /** Two chunks and a spare proxy for each of their hosts, with two coordinators and a broker, as docs/operations.md says. */
-export async function startUndermoon(port: number): Promise<FailoverSubject> {
-  const cluster = await startProgramCluster({
-    port,
-    proxyCount: 4,
-    nodeCount: 4,
-    // So that the bench does not wait for most of its time.
-    coordinatorFlags: ['--return-after', '1000'],
-  });
+export async function startUndermoon(): Promise<FailoverSubject> {
+  // A short delay, so that the benchmark does not spend most of its time waiting.
+  const cluster = await startTestCluster({ settings: { coordinator: { return_after: 1000 } } });
   const subject = new Undermoon(cluster);
   await subject.heal();
   return subject;
@@ -24,31 +27,24 @@ export async function startUndermoon(port: number): Promise<FailoverSubject> {
 
 class Undermoon implements FailoverSubject {
   readonly name = 'undermoon';
-  readonly #cluster: ProgramCluster;
-  #struck = -1;
-  #kind: FaultKind = 'host-killed';
-  #frozen: readonly number[] = [];
+  readonly #cluster: LocalCluster;
+  #struck: LocalProxy | null = null;
 
-  constructor(cluster: ProgramCluster) {
+  constructor(cluster: LocalCluster) {
     this.#cluster = cluster;
   }
 
   async strike(kind: FaultKind): Promise<LostKey> {
     const { proxies } = this.#cluster;
     const { key, proxyAddress, nodeAddress } = await this.#someMaster();
-    this.#struck = proxies.findIndex(({ address }) => address === proxyAddress);
-    this.#kind = kind;
-    const proxy = proxies[this.#struck];
-    if (proxy === undefined) throw new Error(`no proxy ${proxyAddress}`);
-    const servers = proxy.redis.filter(
-      ({ address }) => kind !== 'redis-killed' || address === nodeAddress,
-    );
-    const pids = [
-      ...(kind === 'redis-killed' ? [] : [proxy.pid]),
-      ...servers.map(({ pid }) => pid),
-    ];
-    this.#frozen = kind === 'host-frozen' ? pids : [];
-    for (const pid of pids) process.kill(pid, kind === 'host-frozen' ? 'SIGSTOP' : 'SIGKILL');
+    const proxy = getProxy(this.#cluster, proxyAddress);
+    this.#struck = proxy;
+    const victims =
+      kind === 'redis-killed'
+        ? proxy.redis.filter(({ address }) => address === nodeAddress)
+        : [proxy, ...proxy.redis];
+    // The measurement starts with the signal, not with the exit of the processes.
+    void (kind === 'host-frozen' ? pauseAll(victims) : killAll(victims));
     const others = proxies.filter(
       ({ address }) => address !== proxyAddress || kind === 'redis-killed',
     );
@@ -56,26 +52,16 @@ class Undermoon implements FailoverSubject {
   }
 
   async heal(): Promise<void> {
-    const index = this.#struck;
-    for (const pid of this.#frozen) process.kill(pid, 'SIGCONT');
-    if (this.#kind !== 'host-frozen' && index >= 0) {
-      await this.#cluster.startServers(index);
-      if (this.#kind === 'host-killed') await this.#cluster.startProxy(index);
+    const struck = this.#struck;
+    this.#struck = null;
+    if (struck !== null) {
+      await reviveAll([...struck.redis, struck]);
+      // Otherwise coordinators wait longer after each failure before they use the proxy again.
+      await registerAgain(this.#cluster, struck);
     }
-    // The more often a proxy has failed, the longer coordinators want to see it well, unless a person says that it is.
-    const struck = this.#cluster.proxies[index];
-    if (struck !== undefined) await this.#cluster.register(struck);
-    this.#frozen = [];
-    this.#struck = -1;
-    const { brokerUrl } = this.#cluster;
-    await until(
-      'no proxy is marked as failed',
-      async () => {
-        const { json } = await askBroker(brokerUrl, 'GET', '/proxies/failed/addresses');
-        return (json as { readonly addresses: readonly string[] }).addresses.length === 0;
-      },
-      { timeoutMs: READY_MS },
-    );
+    const hasNoFailures = async (): Promise<boolean> =>
+      (await failedProxies(this.#cluster.brokerUrl)).length === 0;
+    await until('no proxy is marked as failed', hasNoFailures, { timeoutMs: READY_MS });
     await untilHealthy(this.#cluster, READY_MS);
     await untilCopiesAreSure(this.#cluster, READY_MS);
   }
@@ -97,7 +83,7 @@ class Undermoon implements FailoverSubject {
     };
     await done('PUT', drain);
     await done('DELETE', drain);
-    await done('PUT', `/clusters/balance/${this.#cluster.clusterName}`);
+    await done('PUT', `/clusters/balance/${this.#cluster.name}`);
   }
 
   stop(): Promise<void> {
@@ -109,7 +95,7 @@ class Undermoon implements FailoverSubject {
     readonly proxyAddress: string;
     readonly nodeAddress: string;
   }> {
-    const { nodes } = await clusterDocument(this.#cluster.brokerUrl, this.#cluster.clusterName);
+    const { nodes } = await clusterDocument(this.#cluster.brokerUrl, this.#cluster.name);
     const key = 'failover:0';
     const slot = keySlotOf(key);
     const owner = nodes.find(({ slots }) =>

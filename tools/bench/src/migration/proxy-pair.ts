@@ -1,6 +1,5 @@
 import { availableParallelism } from 'node:os';
-import { until } from '@undermoon/e2e/until';
-import { RawClient, startOldProxy, type RedisServer } from '@undermoon/testkit';
+import { RawClient, type RedisServer, startOldProxy, until } from '@undermoon/testkit';
 import { proxyFile, REPOSITORY } from '../programs.ts';
 import { PROBE_KEY, startUndermoon, type ProxyInstance } from '../proxy-target.ts';
 import { askRedis } from '../redis-command.ts';

@@ -1,12 +1,11 @@
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { parseNodeAddress, type NodeAddress } from '@undermoon/cluster-meta';
-import { until } from '@undermoon/e2e/until';
 import { startSlotCopy } from '@undermoon/migration';
 import { textOf, type RespValue } from '@undermoon/resp';
 import { silentLogger } from '@undermoon/runtime';
 import { systemClock } from '@undermoon/runtime/node';
-import { findValkey, RawClient, type RedisServer } from '@undermoon/testkit';
+import { findValkey, RawClient, type RedisServer, until } from '@undermoon/testkit';
 import { fromOldProxy, throughProxies } from './proxy-pair.ts';
 import { LAST_SLOT, measureMove, MOVE_MS_MAX, type Mover, type ServerPair } from './server-pair.ts';
 import type { DataSet, MoveSubject } from './subject.ts';

@@ -1,22 +1,21 @@
-import { askBroker, clusterDocument } from '@undermoon/e2e/broker-http';
-import { untilCopiesAreFresh, untilHealthy } from '@undermoon/e2e/cluster-state';
-import { slotTags } from '@undermoon/e2e/key-slot';
-import { startProgramCluster, type ProgramCluster } from '@undermoon/e2e/program-cluster';
-import { until } from '@undermoon/e2e/until';
-import { RawClient } from '@undermoon/testkit';
 import { readFileSync } from 'node:fs';
 import { setTimeout as wait } from 'node:timers/promises';
+import { askBroker, clusterDocument } from '@undermoon/e2e/broker-http';
+import { untilCopiesAreFresh, untilHealthy } from '@undermoon/e2e/cluster-state';
+import { startTestCluster } from '@undermoon/e2e/test-cluster';
+import type { LocalCluster } from '@undermoon/local-cluster';
+import { RawClient, slotTags, until } from '@undermoon/testkit';
+import { ClusterLoad, type LoadFigures } from '../cluster-load.ts';
 import { describeMachine, type Machine } from '../machine.ts';
 import { writeMarkedTable } from '../marked-table.ts';
+import { heldMsIn } from '../migration/proxy-pair.ts';
+import { CLIENT_GOALS } from '../migration/subject.ts';
 import { residentBytes } from '../os-counters.ts';
 import { parseKilobytes } from '../proc-text.ts';
 import { buildApp, REPOSITORY } from '../programs.ts';
 import { renderText } from '../render.ts';
 import type { Section } from '../report.ts';
 import { median } from '../statistics.ts';
-import { ClusterLoad, type LoadFigures } from '../cluster-load.ts';
-import { heldMsIn } from '../migration/proxy-pair.ts';
-import { CLIENT_GOALS } from '../migration/subject.ts';
 
 /** What `bench scaling` is told. */
 export interface ScalingCommand {
@@ -63,7 +62,6 @@ const CONTENTS: readonly Contents[] = [
   },
 ];
 
-const PORT = 27_700;
 const CLIENTS = 50;
 const VALUE_BYTES = 512;
 const FIELD_BYTES = 1000;
@@ -149,7 +147,7 @@ export async function runScaling(command: ScalingCommand): Promise<number> {
 
 /** Fills a cluster of one chunk, makes it two while clients work, and takes it down. */
 async function measure(contents: Contents): Promise<Round> {
-  const cluster = await startProgramCluster({ port: PORT, proxyCount: 4 });
+  const cluster = await startTestCluster();
   try {
     const owners = await fill(cluster, contents);
     await untilHealthy(cluster, READY_MS);
@@ -170,7 +168,7 @@ async function measure(contents: Contents): Promise<Round> {
   }
 }
 
-async function grow(cluster: ProgramCluster, load: ClusterLoad, loadShare: number): Promise<Round> {
+async function grow(cluster: LocalCluster, load: ClusterLoad, loadShare: number): Promise<Round> {
   const keys = await keyCount(cluster);
   await wait(WARM_UP_MS);
   load.take();
@@ -205,7 +203,7 @@ async function grow(cluster: ProgramCluster, load: ClusterLoad, loadShare: numbe
     copying,
     spreading,
     after: load.take(),
-    heldMs: heldMsIn(cluster.logs()),
+    heldMs: heldMsIn(cluster.proxies.map((proxy) => proxy.readLog()).join('')),
     extraMiB: Math.max(...extra) / MIB,
   };
 }
@@ -214,15 +212,15 @@ function keyOf(tag: string | undefined, number: number): string {
   return `{${tag}}:${number}`;
 }
 
-async function ask(cluster: ProgramCluster, method: string, path: string): Promise<unknown> {
+async function ask(cluster: LocalCluster, method: string, path: string): Promise<unknown> {
   const { status, text, json } = await askBroker(cluster.brokerUrl, method, `/clusters/${path}`);
   if (status !== 200) throw new Error(`${method} ${path}: ${status} ${text}`);
   return json;
 }
 
 /** How many keys all masters have. */
-async function keyCount({ brokerUrl, clusterName }: ProgramCluster): Promise<number> {
-  const { nodes } = await clusterDocument(brokerUrl, clusterName);
+async function keyCount({ brokerUrl, name }: LocalCluster): Promise<number> {
+  const { nodes } = await clusterDocument(brokerUrl, name);
   let count = 0;
   for (const { address, slots } of nodes) {
     if (slots.length === 0) continue;
@@ -233,7 +231,7 @@ async function keyCount({ brokerUrl, clusterName }: ProgramCluster): Promise<num
   return count;
 }
 
-async function isSettled(cluster: ProgramCluster): Promise<boolean> {
+async function isSettled(cluster: LocalCluster): Promise<boolean> {
   const { migrations } = (await ask(cluster, 'GET', 'migrations/demo')) as {
     migrations: readonly unknown[];
   };
@@ -241,8 +239,8 @@ async function isSettled(cluster: ProgramCluster): Promise<boolean> {
 }
 
 /** Has each master make its own keys. Returns the proxy of each slot. */
-async function fill(cluster: ProgramCluster, contents: Contents): Promise<readonly string[]> {
-  const { nodes } = await clusterDocument(cluster.brokerUrl, cluster.clusterName);
+async function fill(cluster: LocalCluster, contents: Contents): Promise<readonly string[]> {
+  const { nodes } = await clusterDocument(cluster.brokerUrl, cluster.name);
   const tags = slotTags();
   const owners: string[] = [];
   for (const { address, proxy_address: proxy, slots } of nodes) {

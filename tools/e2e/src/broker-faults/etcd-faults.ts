@@ -1,16 +1,16 @@
 import { setTimeout as wait } from 'node:timers/promises';
 import {
+  type EtcdCluster,
+  type FaultRelay,
   freePorts,
+  type RunningProgram,
   startEtcd,
   startFaultRelay,
   startProgram,
-  type EtcdCluster,
-  type FaultRelay,
-  type RunningProgram,
+  until,
 } from '@undermoon/testkit';
-import { programFile } from '../programs.ts';
 import { seededRandom, type SeededRandom } from '@undermoon/testkit';
-import { until } from '../until.ts';
+import { programFile } from '../programs.ts';
 import { Ledger, type LedgerCounts } from './ledger.ts';
 import { dumpOf, Load } from './load.ts';
 

@@ -1,11 +1,11 @@
 import { mkdirSync, readdirSync, rmSync } from 'node:fs';
 import path from 'node:path';
-import { askBroker, clusterDocument } from '../broker-http.ts';
+import { until } from '@undermoon/testkit';
+import { askBroker, clusterDocument, failedProxies, registerProxy } from '../broker-http.ts';
 import { fetchSyncAges, untilHealthy } from '../cluster-state.ts';
 import { lastLines } from '../last-lines.ts';
 import { askText } from '../node-facts.ts';
 import { programFile } from '../programs.ts';
-import { until } from '../until.ts';
 import { DataHost } from './data-host.ts';
 import { LAB_DIR } from './enter-lab.ts';
 import { HostProcess } from './host-process.ts';
@@ -45,7 +45,7 @@ export interface Pair {
 
 /** The programs of a cluster, each on its host of the lab's network. */
 export class ChaosCluster {
-  readonly clusterName = 'demo';
+  readonly name = 'demo';
   readonly network: Network;
   readonly brokerUrl: string;
   readonly broker: HostProcess;
@@ -116,14 +116,11 @@ export class ChaosCluster {
 
   /** Registers a proxy, as `undermoon proxy add` does. */
   async register({ proxyAddress, serverAddresses, host }: DataHost): Promise<void> {
-    const answer = await askBroker(this.brokerUrl, 'POST', '/proxies/meta', {
+    await registerProxy(this.brokerUrl, {
       proxy_address: proxyAddress,
       nodes: serverAddresses,
       host: host.ip,
     });
-    if (![200, 409].includes(answer.status)) {
-      throw new Error(`registering ${proxyAddress}: ${answer.status} ${answer.text}`);
-    }
   }
 
   /** Fails a member over although it is well; a spare takes its place. */
@@ -140,7 +137,7 @@ export class ChaosCluster {
 
   /** Who serves now. */
   async pair(): Promise<Pair> {
-    const { nodes } = await clusterDocument(this.brokerUrl, this.clusterName);
+    const { nodes } = await clusterDocument(this.brokerUrl, this.name);
     const owner = nodes.find(({ slots }) => slots[0]?.range_list[0]?.[0] === 0)?.proxy_address;
     const partner = nodes.find(({ proxy_address: address }) => address !== owner)?.proxy_address;
     return { owner: this.#hostOf(owner), partner: this.#hostOf(partner) };
@@ -148,7 +145,7 @@ export class ChaosCluster {
 
   /** All hosts of the cluster, which has more than two while slots move. */
   async members(): Promise<readonly DataHost[]> {
-    const { nodes } = await clusterDocument(this.brokerUrl, this.clusterName);
+    const { nodes } = await clusterDocument(this.brokerUrl, this.name);
     const addresses = new Set(nodes.map(({ proxy_address: address }) => address));
     return [...addresses].map((address) => this.#hostOf(address));
   }
@@ -179,9 +176,8 @@ export class ChaosCluster {
   }
 
   /** Proxies that the broker holds for failed. */
-  async failedProxies(): Promise<readonly string[]> {
-    const { json } = await askBroker(this.brokerUrl, 'GET', '/proxies/failed/addresses');
-    return (json as { readonly addresses: readonly string[] }).addresses;
+  failedProxies(): Promise<readonly string[]> {
+    return failedProxies(this.brokerUrl);
   }
 
   async #renew(options: ChaosClusterOptions): Promise<void> {
@@ -198,7 +194,7 @@ export class ChaosCluster {
     await Promise.all(this.#allHosts.map((host) => host.untilAnswers(START_MS)));
     await this.#makeCluster();
     if (options.isReplicated === true) {
-      const config = `/clusters/config/${this.clusterName}`;
+      const config = `/clusters/config/${this.name}`;
       const { status, text } = await askBroker(this.brokerUrl, 'PATCH', config, {
         durability: 'replicated',
       });
@@ -208,7 +204,7 @@ export class ChaosCluster {
   }
 
   async #makeCluster(): Promise<void> {
-    const cluster = `/clusters/meta/${this.clusterName}`;
+    const cluster = `/clusters/meta/${this.name}`;
     await askBroker(this.brokerUrl, 'DELETE', cluster);
     for (const host of this.#allHosts) await this.register(host);
     for (const { proxyAddress } of this.#allHosts.slice(this.#hostCount)) {

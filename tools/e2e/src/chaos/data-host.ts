@@ -1,9 +1,8 @@
 import { existsSync, mkdirSync, readdirSync, rmSync, symlinkSync } from 'node:fs';
 import path from 'node:path';
-import { findEngine } from '@undermoon/testkit';
+import { findEngine, until } from '@undermoon/testkit';
 import { askText } from '../node-facts.ts';
 import { programFile } from '../programs.ts';
-import { until } from '../until.ts';
 import { LAB_DIR } from './enter-lab.ts';
 import { HostProcess } from './host-process.ts';
 import type { Host, Network } from './network.ts';

@@ -1,7 +1,11 @@
-import { type CheckedWriter, seededRandom, type Violation } from '@undermoon/testkit';
-import { slotTags } from '../key-slot.ts';
+import {
+  type CheckedWriter,
+  seededRandom,
+  slotTags,
+  until,
+  type Violation,
+} from '@undermoon/testkit';
 import { ask } from '../node-facts.ts';
-import { until } from '../until.ts';
 import { startHostFaultWriter } from '../writers.ts';
 import type { ChaosCluster } from './chaos-cluster.ts';
 import { type Allowance, NOTHING, type Scenario, type Stage } from './scenario.ts';

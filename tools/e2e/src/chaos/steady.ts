@@ -1,4 +1,4 @@
-import { until } from '../until.ts';
+import { until } from '@undermoon/testkit';
 import type { Stage } from './scenario.ts';
 
 /** Looks on for a while, and expects that nobody is failed over. */

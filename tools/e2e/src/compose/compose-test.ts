@@ -1,10 +1,10 @@
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
+import { until } from '@undermoon/testkit';
 import { Stock } from '../chaos/stock.ts';
 import { areCopiesFresh } from '../cluster-state.ts';
 import { openIoredis } from '../ioredis-client.ts';
-import { until } from '../until.ts';
 import { startHostFaultWriter } from '../writers.ts';
 import { ComposeProject, type ComposeTool } from './compose-project.ts';
 

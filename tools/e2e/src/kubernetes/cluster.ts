@@ -1,9 +1,8 @@
 import { KINDS, type KubernetesObject } from '@undermoon/kubernetes-client';
 import { UNDERMOON, type UndermoonStatus } from '@undermoon/operator-core';
+import { RawClient, until } from '@undermoon/testkit';
 import { z } from 'zod';
 import { ask } from '../node-facts.ts';
-import { RawClient } from '@undermoon/testkit';
-import { until } from '../until.ts';
 import type { Target } from './target.ts';
 
 const statusSchema: z.ZodType<UndermoonStatus> = z.looseObject({

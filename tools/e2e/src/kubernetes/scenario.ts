@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import { type Kind, KINDS, KubernetesError } from '@undermoon/kubernetes-client';
 import { UNDERMOON, undermoonDefinition } from '@undermoon/operator-core';
-import { until } from '../until.ts';
+import { until } from '@undermoon/testkit';
 import { TestedCluster } from './cluster.ts';
 import { TestedOperator } from './operators.ts';
 import type { Target } from './target.ts';

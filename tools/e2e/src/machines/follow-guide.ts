@@ -34,7 +34,7 @@ export async function followGuide(): Promise<void> {
     /\b10\.0\.0\.([123])\b/g,
     (_, number: string) => ips[Number(number) - 1] ?? '',
   );
-  const cluster = { brokerUrl: `http://${ips[0]}:7799`, clusterName: 'demo' };
+  const cluster = { brokerUrl: `http://${ips[0]}:7799`, name: 'demo' };
   const untilReady = async (): Promise<void> => {
     await untilHealthy(cluster, START_MS);
     await untilCopiesAreFresh(cluster, START_MS);

@@ -1,6 +1,5 @@
 import { encodeCommand } from '@undermoon/resp';
-import { RawClient } from '@undermoon/testkit';
-import { keySlot } from '../key-slot.ts';
+import { keySlot, RawClient } from '@undermoon/testkit';
 import { type MoveField, textOfReply } from './move-field.ts';
 
 const BATCH = 500;

@@ -1,12 +1,11 @@
+import type { LocalCluster, LocalProcess, LocalProxy } from '@undermoon/local-cluster';
 import { textOf } from '@undermoon/resp';
-import { CheckedWriter } from '@undermoon/testkit';
+import { CheckedWriter, until, within } from '@undermoon/testkit';
 import { untilCopiesAreFresh, untilHealthy } from '../cluster-state.ts';
 import { openIoredis } from '../ioredis-client.ts';
 import { ask } from '../node-facts.ts';
 import { openNodeRedis } from '../node-redis-client.ts';
-import { type ProgramCluster, startProgramCluster } from '../program-cluster.ts';
-import { killAll, type ProxyPart } from '../running-cluster.ts';
-import { until, within } from '../until.ts';
+import { killAll, registerAgain, startTestCluster } from '../test-cluster.ts';
 import {
   askAbout,
   beginScaling,
@@ -32,14 +31,14 @@ const WAIT_MS = 120_000;
 /** A victim dies when so many lists of the first move have arrived, of about 12,500. */
 const ARRIVED_LISTS = 1000;
 
-const hostOf = (proxy: ProxyPart): number[] => [proxy, ...proxy.redis].map(({ pid }) => pid);
+const hostOf = (proxy: LocalProxy): LocalProcess[] => [proxy, ...proxy.redis];
 
 /** These stay dead until others have taken their place. */
 const REPLACED: readonly Victim[] = [
   ["the source's host", ({ source }) => hostOf(source.proxy)],
   ["the destination's host", ({ destination }) => hostOf(destination.proxy)],
-  ["the destination's Redis server, for good,", ({ destination }) => [destination.server.pid]],
-  ["the source's Redis server, for good,", ({ source }) => [source.server.pid]],
+  ["the destination's Redis server, for good,", ({ destination }) => [destination.server]],
+  ["the source's Redis server, for good,", ({ source }) => [source.server]],
 ];
 
 /** The cluster grows and shrinks in turn. Null: nobody dies, so no client may see an error. */
@@ -48,26 +47,26 @@ const ROUNDS: readonly (Victim | null)[] = [
   null,
   ...VICTIMS,
   ...REPLACED,
-  ['the broker', (_, { brokerPid }) => [brokerPid]],
+  ['the broker', (_, { broker }) => [broker]],
 ];
 
 /** Throws unless every acknowledged element is at the place that its reply named. Returns what was counted. */
 export async function playManyLists(): Promise<string> {
-  const cluster = await startProgramCluster({ proxyCount: 6 });
+  const cluster = await startTestCluster({ spareProxies: 4 });
   try {
     // Otherwise the last writes of a server die with it, whether slots move or not.
-    await askAbout(cluster, 'PATCH', `config/${cluster.clusterName}`, { durability: 'replicated' });
+    await askAbout(cluster, 'PATCH', `config/${cluster.name}`, { durability: 'replicated' });
     await untilWhole(cluster);
     return await pushWhileScaling(cluster);
   } catch (error) {
-    console.error(cluster.logTails());
+    console.error(cluster.formatLogTails());
     throw error;
   } finally {
     await cluster.stop();
   }
 }
 
-async function pushWhileScaling(cluster: ProgramCluster): Promise<string> {
+async function pushWhileScaling(cluster: LocalCluster): Promise<string> {
   const nodes = cluster.proxies.map(({ address }) => address);
   const clients = await Promise.all([
     openIoredis({ nodes, protocol: 2 }),
@@ -100,7 +99,7 @@ async function pushWhileScaling(cluster: ProgramCluster): Promise<string> {
 }
 
 async function scale(
-  cluster: ProgramCluster,
+  cluster: LocalCluster,
   pushers: CheckedWriter,
   nodes: 4 | 8,
   victim: Victim | null,
@@ -113,12 +112,12 @@ async function scale(
       await killAll(victim[1](ends, cluster));
       if (REPLACED.includes(victim)) await untilServed(cluster, pushers);
       await revive(cluster);
-      for (const proxy of cluster.proxies) await cluster.register(proxy);
+      for (const proxy of cluster.proxies) await registerAgain(cluster, proxy);
       await untilServed(cluster, pushers);
     });
   }
   await untilNothingMoves(cluster);
-  if (nodes === 4) await askAbout(cluster, 'DELETE', `free_nodes/${cluster.clusterName}`);
+  if (nodes === 4) await askAbout(cluster, 'DELETE', `free_nodes/${cluster.name}`);
   await untilWhole(cluster);
 }
 
@@ -134,12 +133,12 @@ async function untilListsArrive(server: string): Promise<void> {
 }
 
 /** Clients may need some seconds more than the cluster. */
-async function untilServed(cluster: ProgramCluster, pushers: CheckedWriter): Promise<void> {
+async function untilServed(cluster: LocalCluster, pushers: CheckedWriter): Promise<void> {
   await untilWhole(cluster);
   await pushers.waitForWrites(performance.now(), WAIT_MS, SAMPLE_LISTS);
 }
 
-async function untilWhole(cluster: ProgramCluster): Promise<void> {
+async function untilWhole(cluster: LocalCluster): Promise<void> {
   await untilHealthy(cluster, WAIT_MS);
   await untilCopiesAreFresh(cluster, WAIT_MS);
 }

@@ -9,9 +9,9 @@ import {
   startFaultRelay,
   startProgram,
   startRedis,
+  until,
 } from '@undermoon/testkit';
 import { programFile } from '../programs.ts';
-import { until } from '../until.ts';
 
 const START_MS_MAX = 30_000;
 const MOVE_MS_MAX = 60_000;

@@ -1,29 +1,29 @@
+import type { LocalCluster, LocalProcess, LocalProxy } from '@undermoon/local-cluster';
+import { until } from '@undermoon/testkit';
 import { askBroker, clusterDocument, type MoveDocument } from '../broker-http.ts';
-import type { ProgramCluster } from '../program-cluster.ts';
-import { isAlive, type ProxyPart, type RedisPart } from '../running-cluster.ts';
-import { until } from '../until.ts';
+import { reviveAll } from '../test-cluster.ts';
 
 interface MoveEnd {
-  readonly proxy: ProxyPart;
-  readonly server: RedisPart;
+  readonly proxy: LocalProxy;
+  readonly server: LocalProcess;
 }
 
 export type MoveEnds = Readonly<Record<'source' | 'destination', MoveEnd>>;
 
 /** Who dies during a move: a name, and how to find the processes. */
-export type Victim = [string, (ends: MoveEnds, cluster: ProgramCluster) => readonly number[]];
+export type Victim = [string, (ends: MoveEnds, cluster: LocalCluster) => readonly LocalProcess[]];
 
 export const VICTIMS: readonly Victim[] = [
-  ["the source's proxy", ({ source }) => [source.proxy.pid]],
-  ["the destination's proxy", ({ destination }) => [destination.proxy.pid]],
-  ["the source's Redis server", ({ source }) => [source.server.pid]],
-  ["the destination's Redis server", ({ destination }) => [destination.server.pid]],
-  ['a coordinator', (_, { coordinators }) => coordinators.slice(0, 1).map(({ pid }) => pid)],
+  ["the source's proxy", ({ source }) => [source.proxy]],
+  ["the destination's proxy", ({ destination }) => [destination.proxy]],
+  ["the source's Redis server", ({ source }) => [source.server]],
+  ["the destination's Redis server", ({ destination }) => [destination.server]],
+  ['a coordinator', (_, { coordinators }) => coordinators.slice(0, 1)],
 ];
 
 /** Sends a request for a path below `/clusters`, and throws unless the broker agrees. */
 export async function askAbout(
-  { brokerUrl }: ProgramCluster,
+  { brokerUrl }: LocalCluster,
   method: string,
   path: string,
   body?: object,
@@ -33,8 +33,8 @@ export async function askAbout(
 }
 
 /** Asks for so many nodes, and returns the ends of the first move. */
-export async function beginScaling(cluster: ProgramCluster, nodes: number): Promise<MoveEnds> {
-  await askAbout(cluster, 'POST', `migrations/auto/${cluster.clusterName}/${nodes}`);
+export async function beginScaling(cluster: LocalCluster, nodes: number): Promise<MoveEnds> {
+  await askAbout(cluster, 'POST', `migrations/auto/${cluster.name}/${nodes}`);
   const move = await until('slots move', async () => (await movesOf(cluster))[0] ?? null, {
     timeoutMs: 10_000,
     intervalMs: 5,
@@ -45,32 +45,26 @@ export async function beginScaling(cluster: ProgramCluster, nodes: number): Prom
   };
 }
 
-export async function untilNothingMoves(cluster: ProgramCluster): Promise<void> {
+export async function untilNothingMoves(cluster: LocalCluster): Promise<void> {
   await until('nothing moves any more', async () => (await movesOf(cluster)).length === 0, {
     timeoutMs: 90_000,
   });
 }
 
 /** Starts what does not run. */
-export async function revive(cluster: ProgramCluster): Promise<void> {
-  if (!isAlive(cluster.brokerPid)) await cluster.startBroker();
-  for (const [index, { pid }] of cluster.proxies.entries()) {
-    await cluster.startServers(index);
-    if (!isAlive(pid)) await cluster.startProxy(index);
-  }
-  for (const [index, { pid }] of cluster.coordinators.entries()) {
-    if (!isAlive(pid)) await cluster.startCoordinator(index);
-  }
+export async function revive(cluster: LocalCluster): Promise<void> {
+  const hosts = cluster.proxies.flatMap((proxy) => [...proxy.redis, proxy]);
+  await reviveAll([cluster.broker, ...hosts, ...cluster.coordinators]);
 }
 
-async function movesOf(cluster: ProgramCluster): Promise<readonly MoveDocument[]> {
-  const { nodes } = await clusterDocument(cluster.brokerUrl, cluster.clusterName);
+async function movesOf(cluster: LocalCluster): Promise<readonly MoveDocument[]> {
+  const { nodes } = await clusterDocument(cluster.brokerUrl, cluster.name);
   return nodes.flatMap(({ slots }) =>
     slots.flatMap(({ tag }) => (tag === 'None' ? [] : (tag.Migrating ?? []))),
   );
 }
 
-function endAt(cluster: ProgramCluster, node: string): MoveEnd {
+function endAt(cluster: LocalCluster, node: string): MoveEnd {
   for (const proxy of cluster.proxies) {
     const server = proxy.redis.find(({ address }) => address === node);
     if (server !== undefined) return { proxy, server };

@@ -1,4 +1,4 @@
-import { until } from '../until.ts';
+import { until } from '@undermoon/testkit';
 import { factsOf, fillServer } from './key-facts.ts';
 import { type FieldOptions, MoveField, newName, type PlannedMove } from './move-field.ts';
 

@@ -3,9 +3,8 @@ import { spawn } from 'node:child_process';
 import { availableParallelism } from 'node:os';
 import { setTimeout as wait } from 'node:timers/promises';
 import { encodeCommand } from '@undermoon/resp';
-import { RawClient } from '@undermoon/testkit';
+import { RawClient, slotTags } from '@undermoon/testkit';
 import { clusterDocument } from '../../broker-http.ts';
-import { slotTags } from '../../key-slot.ts';
 import { OWNER_IS_LOST, OWNER_LIVES, type Scenario } from '../scenario.ts';
 import { untilSteady } from '../steady.ts';
 
@@ -40,7 +39,7 @@ export const emptyMaster: Scenario = {
   allowance: OWNER_IS_LOST,
   outageMsMax: 10_000,
   async strike({ cluster, fault }) {
-    const { nodes } = await clusterDocument(cluster.brokerUrl, cluster.clusterName);
+    const { nodes } = await clusterDocument(cluster.brokerUrl, cluster.name);
     const { owner } = await cluster.pair();
     const master = nodes.find(
       ({ slots, proxy_address: proxy }) => slots.length > 0 && proxy === owner.proxyAddress,

@@ -2,8 +2,8 @@
 import { readdirSync, rmSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { setTimeout as wait } from 'node:timers/promises';
+import { until } from '@undermoon/testkit';
 import { askBroker } from '../../broker-http.ts';
-import { until } from '../../until.ts';
 import { OWNER_LIVES, type Scenario } from '../scenario.ts';
 
 const WAIT_MS = 30_000;

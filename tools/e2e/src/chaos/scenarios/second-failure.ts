@@ -1,7 +1,7 @@
 // A host comes back and is in step; then the other one fails.
 import { setTimeout as wait } from 'node:timers/promises';
+import { until } from '@undermoon/testkit';
 import { askBroker } from '../../broker-http.ts';
-import { until } from '../../until.ts';
 import { OWNER_IS_LOST, OWNER_LIVES, type Scenario, type Stage } from '../scenario.ts';
 
 const AWAY_MS = 4000;

@@ -1,7 +1,7 @@
 // A replacement is asked to take over before it has a copy of what it would own.
 import { setTimeout as wait } from 'node:timers/promises';
+import { until } from '@undermoon/testkit';
 import { askFields } from '../../node-facts.ts';
-import { until } from '../../until.ts';
 import type { DataHost } from '../data-host.ts';
 import { OWNER_IS_LOST, type Scenario, type Stage } from '../scenario.ts';
 

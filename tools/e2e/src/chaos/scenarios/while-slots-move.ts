@@ -1,8 +1,7 @@
 // Slots move to further hosts, and something breaks in the middle.
 import { setTimeout as wait } from 'node:timers/promises';
-import type { SeededRandom } from '@undermoon/testkit';
+import { type SeededRandom, until } from '@undermoon/testkit';
 import { askBroker, clusterDocument } from '../../broker-http.ts';
-import { until } from '../../until.ts';
 import type { ChaosCluster } from '../chaos-cluster.ts';
 import type { DataHost } from '../data-host.ts';
 import { OWNER_IS_LOST, type Scenario } from '../scenario.ts';
@@ -84,9 +83,9 @@ async function request({ brokerUrl }: ChaosCluster, method: string, path: string
   await until(`${method} ${path}`, isTaken, { timeoutMs: WAIT_MS, intervalMs: 200 });
 }
 
-async function untilMoved({ brokerUrl, clusterName }: ChaosCluster): Promise<void> {
+async function untilMoved({ brokerUrl, name }: ChaosCluster): Promise<void> {
   const isDone = async (): Promise<boolean> => {
-    const { nodes } = await clusterDocument(brokerUrl, clusterName);
+    const { nodes } = await clusterDocument(brokerUrl, name);
     return nodes.every(({ slots }) => slots.every(({ tag }) => tag === 'None'));
   };
   await until('nothing moves any more', isDone, { timeoutMs: WAIT_MS, intervalMs: 200 });

@@ -8,11 +8,10 @@ import {
   type KubernetesObject,
 } from '@undermoon/kubernetes-client';
 import type { UndermoonStatus } from '@undermoon/operator-core';
-import { type KubernetesStub, startProgram, StubRefusal } from '@undermoon/testkit';
+import { type KubernetesStub, startProgram, StubRefusal, until } from '@undermoon/testkit';
+import { programFile } from '../../programs.ts';
 import type { TestedCluster } from '../cluster.ts';
 import type { Scenario, Scene } from '../scenario.ts';
-import { programFile } from '../../programs.ts';
-import { until } from '../../until.ts';
 
 const STEP_MS = 60_000;
 const QUIET_MS = 3000;

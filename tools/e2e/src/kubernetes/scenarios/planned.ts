@@ -1,6 +1,6 @@
-import { z } from 'zod';
 import { UNDERMOON } from '@undermoon/operator-core';
-import { until } from '../../until.ts';
+import { until } from '@undermoon/testkit';
+import { z } from 'zod';
 import { underLoad } from '../load.ts';
 import type { Scenario } from '../scenario.ts';
 

@@ -1,8 +1,8 @@
 import { KINDS, KubernetesError } from '@undermoon/kubernetes-client';
+import { until } from '@undermoon/testkit';
 import type { TestedCluster } from '../cluster.ts';
 import { underLoad } from '../load.ts';
 import type { Scenario, Scene } from '../scenario.ts';
-import { until } from '../../until.ts';
 
 const STEP_MS = 300_000;
 

@@ -1,5 +1,5 @@
 import { setTimeout as wait } from 'node:timers/promises';
-import { until } from '../../until.ts';
+import { until } from '@undermoon/testkit';
 import { factsOf, requireSame } from '../key-facts.ts';
 import { type MoveField, newName, textOfReply } from '../move-field.ts';
 import { MovingClient, underLoad } from '../moving-client.ts';

@@ -1,8 +1,7 @@
-import { RawClient, startRedis } from '@undermoon/testkit';
+import { keySlot, RawClient, startRedis } from '@undermoon/testkit';
 import type { MoveField } from '../move-field.ts';
 import { newName, textOfReply } from '../move-field.ts';
 import { MovingClient } from '../moving-client.ts';
-import { keySlot } from '../../key-slot.ts';
 import { beginHeldMove, demand, isInLastQuarter, type Schedule } from '../schedule.ts';
 
 /** Each leaves nothing of the key. The first command makes it. */

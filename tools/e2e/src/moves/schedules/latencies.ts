@@ -1,6 +1,5 @@
 import { setTimeout as wait } from 'node:timers/promises';
-import { RawClient } from '@undermoon/testkit';
-import { keySlot } from '../../key-slot.ts';
+import { keySlot, RawClient } from '@undermoon/testkit';
 import { fillServer } from '../key-facts.ts';
 import { type MoveField, newName, textOfReply } from '../move-field.ts';
 import { MovingClient } from '../moving-client.ts';

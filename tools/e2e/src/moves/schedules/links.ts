@@ -1,6 +1,5 @@
 import { setTimeout as wait } from 'node:timers/promises';
-import { type CheckedWriter, findValkey, RawClient } from '@undermoon/testkit';
-import { until } from '../../until.ts';
+import { type CheckedWriter, findValkey, RawClient, until } from '@undermoon/testkit';
 import { factsOf, requireSame } from '../key-facts.ts';
 import { type MoveField, newName, type PlannedMove, textOfReply } from '../move-field.ts';
 import { MovingClient, underLoad } from '../moving-client.ts';

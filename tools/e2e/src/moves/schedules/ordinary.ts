@@ -1,6 +1,5 @@
 import { setTimeout as wait } from 'node:timers/promises';
-import { RawClient } from '@undermoon/testkit';
-import { until } from '../../until.ts';
+import { RawClient, until } from '@undermoon/testkit';
 import { factsOf, fillServer, requireSame } from '../key-facts.ts';
 import { type MoveField, newName, textOfReply } from '../move-field.ts';
 import { MovingClient, underLoad } from '../moving-client.ts';

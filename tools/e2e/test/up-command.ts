@@ -3,67 +3,50 @@ import { tmpdir } from 'node:os';
 import path from 'node:path';
 import {
   findEngine,
-  freeClusterPort,
-  startProgram,
   type ProgramEnd,
   type RunningProgram,
+  startProgram,
+  until,
+  within,
 } from '@undermoon/testkit';
-import { untilCopiesAreSure } from './cluster-state.ts';
-import { lastLines } from './last-lines.ts';
-import { programFile } from './programs.ts';
-import {
-  type CoordinatorPart,
-  type ProxyPart,
-  type RunningCluster,
-  startOrExplain,
-} from './running-cluster.ts';
-import { until, within } from './until.ts';
+import { untilCopiesAreSure } from '../src/cluster-state.ts';
+import { lastLines } from '../src/last-lines.ts';
+import { programFile } from '../src/programs.ts';
 
 // The product's own limit is 60 s.
 const START_TIMEOUT_MS = 75_000;
 const STOP_TIMEOUT_MS = 20_000;
 
 /** The object that `undermoon up --json` prints when it is ready. */
-export interface ReadyObject {
-  readonly event: 'ready';
+interface ReadyObject {
   readonly broker: string;
-  readonly brokerPid: number;
   readonly cluster: string;
-  readonly coordinators: readonly CoordinatorPart[];
-  readonly proxies: readonly ProxyPart[];
-  readonly dir: string;
+  readonly proxies: readonly {
+    readonly address: string;
+    readonly pid: number;
+    readonly redis: readonly { readonly pid: number }[];
+  }[];
   readonly pid: number;
   readonly startedInMs: number;
 }
 
 /** A line that it prints afterwards. */
-export interface UpEvent {
+interface UpEvent {
   readonly event: string;
   readonly [member: string]: unknown;
 }
 
-/** What to start. Proxies listen from `port`, their Redis servers from `port` + 1000, the broker at `port` + 20; as replicas, proxies are at `port` + 1800. */
-export interface LocalClusterOptions {
-  readonly port: number;
-  /** More flags of `undermoon up`. */
-  readonly flags?: readonly string[];
-}
-
-/** Starts a cluster with the command for people, in a folder of its own, and waits until it says that it is ready. */
-export async function startLocalCluster(flags: readonly string[] = []): Promise<LocalCluster> {
-  return startOrExplain(new LocalCluster({ port: await freeClusterPort(), flags }));
-}
-
-/** A run of `undermoon up`. */
-export class LocalCluster implements RunningCluster {
+/** Runs `undermoon up`, for tests of that command. Other tests use `startTestCluster`. */
+export class UpCommand {
   /** The folder that the command was started in. */
   readonly cwd: string = mkdtempSync(path.join(tmpdir(), 'undermoon-e2e-up-'));
-  readonly #options: LocalClusterOptions;
+  readonly #flags: readonly string[];
   #program: RunningProgram | null = null;
   #ready: ReadyObject | null = null;
 
-  constructor(options: LocalClusterOptions) {
-    this.#options = options;
+  /** `port` comes from `freeClusterPort`. */
+  constructor(port: number, ...flags: readonly string[]) {
+    this.#flags = ['--port', `${port}`, '--broker-port', `${port + 20}`, ...flags];
   }
 
   get ready(): ReadyObject {
@@ -77,31 +60,9 @@ export class LocalCluster implements RunningCluster {
     return lines.map((line) => JSON.parse(line) as UpEvent);
   }
 
-  get brokerUrl(): string {
-    return this.ready.broker;
-  }
-
-  get brokerPid(): number {
-    return this.ready.brokerPid;
-  }
-
-  get clusterName(): string {
-    return this.ready.cluster;
-  }
-
-  get coordinators(): readonly CoordinatorPart[] {
-    return this.ready.coordinators;
-  }
-
-  get proxies(): readonly ProxyPart[] {
-    return this.ready.proxies;
-  }
-
   /** Starts the command, in the folder of this object, without waiting for anything. */
   launch(...moreFlags: readonly string[]): RunningProgram {
-    const { port, flags = [] } = this.#options;
-    const ports = ['--port', `${port}`, '--broker-port', `${port + 20}`];
-    const argv = ['up', '--json', ...ports, ...flags, ...moreFlags];
+    const argv = ['up', '--json', ...this.#flags, ...moreFlags];
     const env = { UNDERMOON_ENGINE: findEngine().path };
     this.#program = startProgram(programFile('undermoon'), argv, { cwd: this.cwd, env });
     return this.#program;
@@ -111,7 +72,10 @@ export class LocalCluster implements RunningCluster {
     const program = this.launch();
     const line = await within('undermoon up is ready', program.firstLine, START_TIMEOUT_MS);
     this.#ready = JSON.parse(line) as ReadyObject;
-    await untilCopiesAreSure(this, START_TIMEOUT_MS);
+    await untilCopiesAreSure(
+      { brokerUrl: this.#ready.broker, name: this.#ready.cluster },
+      START_TIMEOUT_MS,
+    );
     return this.#ready;
   }
 
@@ -131,7 +95,7 @@ export class LocalCluster implements RunningCluster {
     return within(`undermoon up ends by ${signal}`, this.#program.ended, STOP_TIMEOUT_MS);
   }
 
-  logTails(): string {
+  formatLogTails(): string {
     const texts = [`--- undermoon up\n${lastLines(this.#program?.stderr ?? '')}`];
     const logs = path.join(this.cwd, '.undermoon', 'logs');
     for (const name of existingFiles(logs).filter((file) => !file.startsWith('redis-'))) {

@@ -1,1 +1,0 @@
-export { keySlot, SLOT_COUNT, slotTags } from '@undermoon/testkit';

@@ -1,0 +1,86 @@
+import {
+  type LocalCluster,
+  type LocalClusterOptions,
+  type LocalProcess,
+  type LocalProxy,
+  startLocalCluster,
+} from '@undermoon/local-cluster';
+import { findEngine } from '@undermoon/testkit';
+import { registerProxy } from './broker-http.ts';
+import { untilCopiesAreSure, untilHealthy } from './cluster-state.ts';
+
+const START_TIMEOUT_MS = 60_000;
+/** A restarted Redis server loads the RDB file of its last full sync, as it does in production. */
+const KEEP_DATA = { keepData: true };
+
+/** Starts a local cluster, by default with two spare proxies, and waits until it is able to fail over. */
+export async function startTestCluster(options: LocalClusterOptions = {}): Promise<LocalCluster> {
+  const cluster = await startLocalCluster({
+    spareProxies: 2,
+    engine: findEngine().path,
+    ...options,
+  });
+  const stop = async (): Promise<void> => {
+    // Faster than a graceful shutdown.
+    await killAll(cluster.processes);
+    await cluster.stop();
+  };
+  try {
+    await untilHealthy(cluster, START_TIMEOUT_MS);
+    await untilCopiesAreSure(cluster, START_TIMEOUT_MS);
+  } catch (cause) {
+    const error = new Error(`${String(cause)}\n${cluster.formatLogTails()}`, { cause });
+    await stop();
+    throw error;
+  }
+  return { ...cluster, stop, [Symbol.asyncDispose]: stop };
+}
+
+/** Returns the proxy with this address, or throws. */
+export function getProxy(cluster: LocalCluster, address: string | undefined): LocalProxy {
+  const proxy = cluster.proxies.find((candidate) => candidate.address === address);
+  if (proxy === undefined) throw new Error(`there is no proxy at ${address}`);
+  return proxy;
+}
+
+/** Kills processes at the same moment and waits for them to exit. Returns the time of the kill. */
+export async function killAll(processes: readonly LocalProcess[]): Promise<number> {
+  const killedAt = performance.now();
+  await Promise.all(processes.map((process) => process.kill()));
+  return killedAt;
+}
+
+/** Kills a proxy together with its Redis servers. Returns the time of the kill. */
+export function killHost(proxy: LocalProxy): Promise<number> {
+  return killAll([proxy, ...proxy.redis]);
+}
+
+/** Freezes processes, leaving their connections open. Returns the time of the signal. */
+export function pauseAll(processes: readonly LocalProcess[]): Promise<number> {
+  const pausedAt = performance.now();
+  for (const process of processes) process.pause();
+  return Promise.resolve(pausedAt);
+}
+
+/** Resumes or restarts, in order, those of the processes that are frozen or have exited. */
+export async function reviveAll(processes: readonly LocalProcess[]): Promise<void> {
+  for (const process of processes) {
+    if (process.isRunning) process.resume();
+    else await process.start(KEEP_DATA);
+  }
+}
+
+/** Kills the Redis servers of a proxy and starts them again. */
+export async function restartServers({ redis }: LocalProxy): Promise<void> {
+  await Promise.all(redis.map((server) => server.restart(KEEP_DATA)));
+}
+
+/** Registers a proxy again, which clears its failed state. Returns the HTTP status. */
+export function registerAgain({ brokerUrl }: LocalCluster, proxy: LocalProxy): Promise<number> {
+  return registerProxy(brokerUrl, {
+    proxy_address: proxy.address,
+    replica_address: proxy.replicaAddress,
+    nodes: proxy.redis.map(({ address }) => address),
+    host: proxy.host,
+  });
+}

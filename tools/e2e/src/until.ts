@@ -1,1 +1,0 @@
-export { until, within } from '@undermoon/testkit';
