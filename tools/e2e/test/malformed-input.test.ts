@@ -7,7 +7,9 @@ import { isAlive } from '../src/process-list.ts';
 import { startTestCluster } from '../src/test-cluster.ts';
 import { useCluster } from './use-cluster.ts';
 
-const running = useCluster(() => startTestCluster({ spareProxies: 0 }));
+// A periodic replication PING would change the offsets that the tests compare.
+const settings = { redis: { 'repl-ping-replica-period': 3600, 'repl-timeout': 7200 } };
+const running = useCluster(() => startTestCluster({ spareProxies: 0, settings }));
 
 let redis: RedisServer;
 beforeAll(async () => {
@@ -245,7 +247,7 @@ describe('malformed HTTP', () => {
     ['GET', '/clusters/names?limit=x', undefined, 400],
     ['GET', '/no/such/path', undefined, 405],
     ['DELETE', '/epoch', undefined, 405],
-  ] as const)('%s %s with %j is refused', async (method, path, body, status) => {
+  ] as const)('rejects invalid request %#: %s %s', async (method, path, body, status) => {
     const answer = await expectUnchanged(method, path, body);
     expect(answer.status).toBe(status);
     expect(answer.json).toMatchObject({ error: expect.stringMatching(/^[A-Z_]+$/) as string });
