@@ -7,6 +7,7 @@ import { ServerLink, type LinkOptions } from './server-link.ts';
 export interface ChangedKeysOptions extends Omit<LinkOptions, 'onPush'> {
   /** Clients have changed these keys, or they have expired. Null: all keys were deleted. */
   readonly onKeys: (keys: readonly string[] | null) => void;
+  readonly detectSwapDb: boolean;
 }
 
 const UNDERSCORE = 95;
@@ -17,8 +18,13 @@ const UNDERSCORE = 95;
  */
 export class ChangedKeys {
   readonly #link: ServerLink;
+  readonly #onKeys: ChangedKeysOptions['onKeys'];
+  readonly #detectSwapDb: boolean;
+  #initialSwapCount = 0;
 
-  constructor({ onKeys, ...options }: ChangedKeysOptions) {
+  constructor({ onKeys, detectSwapDb, ...options }: ChangedKeysOptions) {
+    this.#onKeys = onKeys;
+    this.#detectSwapDb = detectSwapDb;
     const onPush = (bytes: Buffer, start: number): void => {
       const push = new Replies(bytes, start);
       push.header();
@@ -42,6 +48,7 @@ export class ChangedKeys {
       const { address } = this.#link;
       return refuse('REFUSED', describeError(command.join(' '), address, reply.message));
     }
+    this.#initialSwapCount = await this.#countSwaps();
     return accept(null);
   }
 
@@ -51,6 +58,14 @@ export class ChangedKeys {
    */
   async settle(): Promise<void> {
     for (let round = 1; round <= 2; round++) await this.#link.ask(['PING']);
+    if ((await this.#countSwaps()) !== this.#initialSwapCount) this.#onKeys(null);
+  }
+
+  /** SWAPDB sends no invalidation message, so only the command statistics reveal it. */
+  async #countSwaps(): Promise<number> {
+    if (!this.#detectSwapDb) return 0;
+    const stats = await this.#link.ask(['INFO', 'commandstats']);
+    return Number(/^cmdstat_swapdb:calls=(\d+)/m.exec(stats)?.[1] ?? 0);
   }
 
   close(): void {

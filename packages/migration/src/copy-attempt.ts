@@ -29,6 +29,7 @@ export interface AttemptOptions {
   readonly sourceName: string;
   readonly clock: Clock;
   readonly limits: CopyLimits;
+  readonly detectSwapDb: boolean;
   readonly isAllowed: () => Promise<boolean>;
   readonly onLibraryReplaced: (library: string) => void;
 }
@@ -41,7 +42,11 @@ export interface AttemptEnd {
 }
 
 const ORDER_FAULTS: Readonly<Record<OrderFault, AttemptEnd>> = {
-  EVERYTHING_CHANGED: { code: 'SOURCE_LOST', message: 'the source was emptied', isFinal: false },
+  EVERYTHING_CHANGED: {
+    code: 'SOURCE_LOST',
+    message: 'the source database was flushed or swapped',
+    isFinal: false,
+  },
   TOO_MANY_RECOPIES: {
     code: 'TOO_BUSY',
     message: 'more keys than recopyKeysMax have to be copied again',

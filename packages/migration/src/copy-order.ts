@@ -8,7 +8,12 @@ import {
 } from '@undermoon/commands';
 import { keySlot, slotOfName } from '@undermoon/slots';
 import { RecopyQueue } from './recopy-queue.ts';
-import { isReplayableAdd, popOf, withoutTrimLimit } from './restated-writes.ts';
+import {
+  findKeyWrittenToDatabase0,
+  isReplayableAdd,
+  popOf,
+  withoutTrimLimit,
+} from './restated-writes.ts';
 import {
   effectOf,
   isIdleWrite,
@@ -193,6 +198,16 @@ export class CopyOrder<Values> {
     this.#proceed();
   }
 
+  /** Handles a write that ran in another database. A key that it wrote into database 0 is copied again. */
+  onOtherDatabaseCommand(command: StreamCommand): void {
+    const { bytes, start, end, offset } = command;
+    this.arrivedOffset = offset;
+    const id = resolveCommand(bytes, command);
+    const key = findKeyWrittenToDatabase0(id, bytes.subarray(start, end));
+    if (key !== null && this.#isMoving(key)) this.#take(command, id, 'unsure', [key]);
+    this.#proceed();
+  }
+
   /** The stream went on with a command that does not concern these keys. */
   onPassed(offset: number): void {
     this.arrivedOffset = offset;
@@ -287,6 +302,8 @@ export class CopyOrder<Values> {
     if (effect === 'none' || effect === 'everything' || effect === 'functions') return effect;
     if (end - start > this.#options.frameBytesMax) return 'unsure';
     if (this.hasExpiringFields && readsField(id)) return 'unsure';
+    // Replaying COPY with the DB option would write to another database of the destination.
+    if (id === COMMAND_ID.COPY && argc > 4) return 'unsure';
     if (setsExpiry(id, argc)) this.hasExpiringKeys = true;
     if (id !== COMMAND_ID.SET) return effect;
     if (argc === 3) return 'whole';

@@ -17,6 +17,15 @@ export function wordsOf(frame: Buffer): string[] {
   return Array.from({ length: words.header() }, () => words.text());
 }
 
+/** Returns the key that a MOVE or COPY in another database writes into database 0, or `null` if there is none. */
+export function findKeyWrittenToDatabase0(id: number, frame: Buffer): string | null {
+  if (id !== COMMAND_ID.MOVE && id !== COMMAND_ID.COPY) return null;
+  const [, key = '', target = '', ...options] = wordsOf(frame);
+  if (id === COMMAND_ID.MOVE) return target === '0' ? key : null;
+  // The only numeric argument is that of the DB option.
+  return options.includes('0') ? target : null;
+}
+
 /** The half of a move between lists that takes the element away. Null: the command is no such move. */
 export function popOf(id: number, frame: Buffer): { id: number; frame: Buffer } | null {
   if (id !== COMMAND_ID.LMOVE && id !== COMMAND_ID.RPOPLPUSH) return null;

@@ -33,6 +33,11 @@ export interface SlotCopyOptions {
    * more.
    */
   readonly isAllowed?: () => Promise<boolean>;
+  /**
+   * With client tracking, restart if the source has executed any SWAPDB, because tracking does not report it. Disable
+   * this only if clients cannot run SWAPDB and the source receives `IDLE_WRITE`. Default: `true`.
+   */
+  readonly detectSwapDb?: boolean;
   readonly limits?: Partial<CopyLimits>;
 }
 
@@ -186,6 +191,7 @@ class Copy implements SlotCopy {
       sourceName: `um-read-${taskId}`,
       clock,
       limits: this.#limits,
+      detectSwapDb: this.#options.detectSwapDb ?? true,
       isAllowed: this.#options.isAllowed ?? (() => Promise.resolve(true)),
       onLibraryReplaced: (library) =>
         logger.warn({ taskId, library }, "replaced a function library with the source's version"),

@@ -19,6 +19,7 @@ export interface FollowerOptions {
   readonly name: string;
   readonly clock: Clock;
   readonly limits: CopyLimits;
+  readonly detectSwapDb: boolean;
   /** The order has learned of something. */
   readonly onArrived: () => void;
   readonly onLost: (reason: string) => void;
@@ -86,7 +87,16 @@ export class SourceFollower {
     const onKeys = (keys: readonly string[] | null): void => this.#onKeys(keys);
     const onDown = (reason: string, isRejected: boolean): void =>
       isRejected ? onRefused(reason) : onLost(reason);
-    this.#changes = new ChangedKeys({ ...limits, server, name, clock, onDown, onKeys });
+    const { detectSwapDb } = this.#options;
+    this.#changes = new ChangedKeys({
+      ...limits,
+      server,
+      name,
+      clock,
+      detectSwapDb,
+      onDown,
+      onKeys,
+    });
     const opened = await this.#changes.open();
     return opened.ok
       ? accept({ offset: null, scan })
@@ -153,7 +163,8 @@ export class SourceFollower {
     // Clients of a cluster only use the first database. Others hold the records of proxies.
     const isElsewhere =
       database > 0 && !/^(flushall|swapdb|function)$/i.test(command.word(0).toString());
-    if (kind !== 'write' || isElsewhere) order.onPassed(offset);
+    if (kind !== 'write') order.onPassed(offset);
+    else if (isElsewhere) order.onOtherDatabaseCommand(command);
     else order.onCommand(command);
     this.#noteFed();
     this.#options.onArrived();

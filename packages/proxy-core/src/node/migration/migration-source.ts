@@ -276,6 +276,8 @@ export class MigrationSource {
     const { attempt } = this.#state;
     const taskId = this.#ticket;
     const copy = startSlotCopy({
+      // The proxy rejects SWAPDB from clients, but sends `SWAPDB 0 0` itself to await the replica.
+      detectSwapDb: false,
       // A server that was restarted without its data has nothing to copy.
       source: {
         address: meta.srcNodeAddress,
