@@ -94,20 +94,23 @@ function getUmctlPermissions(bytes: Buffer, frame: CommandFrame): number {
 
 function getChannelPermissions(bytes: Buffer, frame: CommandFrame, index: number): number {
   if (index >= frame.argc) return 0;
-  return isReservedChannel(bytes, frame.argStart[index]!, frame.argEnd[index]!) ? INTERNAL : 0;
+  return isReservedChannel(bytes, frame.argStart[index] ?? 0, frame.argEnd[index] ?? 0)
+    ? INTERNAL
+    : 0;
 }
 
 function usesReservedKey(id: number, bytes: Buffer, frame: CommandFrame): boolean {
   const { argc, argStart, argEnd } = frame;
   // Only a server knows for certain where the keys of a module command are.
   if (id < 0 || KEYWORD_COMMANDS.has(id)) {
-    for (let i = 1; i < argc; i++) if (isReservedKey(bytes, argStart[i]!, argEnd[i]!)) return true;
+    for (let i = 1; i < argc; i++)
+      if (isReservedKey(bytes, argStart[i] ?? 0, argEnd[i] ?? 0)) return true;
     return false;
   }
   const count = locateKeys(id, bytes, frame, keys);
   for (let i = 0; i < count; i++) {
-    const index = keys.indexes[i]!;
-    if (isReservedKey(bytes, argStart[index]!, argEnd[index]!)) return true;
+    const index = keys.indexes[i] ?? 0;
+    if (isReservedKey(bytes, argStart[index] ?? 0, argEnd[index] ?? 0)) return true;
   }
   return false;
 }

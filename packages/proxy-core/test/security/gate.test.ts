@@ -167,7 +167,7 @@ async function generateCases(): Promise<readonly Case[]> {
     candidates.map((args) => server.command('COMMAND', 'GETKEYS', ...args)),
   );
   for (const [i, args] of candidates.entries()) {
-    const isKey = keys[i]!.type === 'array' && shown(keys[i]!).includes(RESERVED_KEY);
+    const isKey = keys[i]!.type === 'array' && shown(keys[i]).includes(RESERVED_KEY);
     if (isKey) generated.push({ args, requires: 'internal' });
   }
   return generated;
@@ -279,7 +279,7 @@ describe('single commands', () => {
       'HELLO',
     ];
     expect(await converse(proxy.address, ...denied, 'RESET', 'QUIT')).toEqual([
-      ...denied.map(() => expect.stringMatching(/^(?:NOAUTH|WRONGPASS)/)),
+      ...denied.map((): unknown => expect.stringMatching(/^(?:NOAUTH|WRONGPASS)/)),
       'RESET',
       'OK',
     ]);
@@ -325,7 +325,9 @@ describe('single commands', () => {
       'SELECT 1',
       ...wrapped,
     );
-    expect(replies.slice(2)).toEqual(wrapped.map(() => expect.stringMatching(/database 0 only/)));
+    expect(replies.slice(2)).toEqual(
+      wrapped.map((): unknown => expect.stringMatching(/database 0 only/)),
+    );
   });
 
   test('patterns and options with a zero byte do not reach other databases', async () => {
