@@ -1,4 +1,3 @@
-import { setImmediate as nextTurn } from 'node:timers/promises';
 import { expect, it } from 'vitest';
 import { CheckedWriter } from './checked-writer.ts';
 
@@ -12,7 +11,8 @@ async function write(
   const values = new Map<string, string[]>();
   let count = 0;
   const send = async (key: string, [name, , value = '']: readonly string[]): Promise<unknown> => {
-    await nextTurn();
+    // Yields to the event loop, as a socket would.
+    await new Promise((resolve) => setImmediate(resolve));
     const list = values.get(key) ?? [];
     values.set(key, list);
     const execute = (): unknown => {
