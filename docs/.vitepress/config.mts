@@ -1,0 +1,82 @@
+import { existsSync, readFileSync, statSync } from 'node:fs';
+import path from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { defineConfig, type DefaultTheme, type MarkdownRenderer } from 'vitepress';
+
+const REPOSITORY_URL = 'https://github.com/undermoon/undermoon';
+const DOCS_DIR = fileURLToPath(new URL('..', import.meta.url));
+const ROOT_DIR = path.resolve(DOCS_DIR, '..');
+
+/** Builds the sidebar from the headings and link lists of README.md, the table of contents on GitHub. */
+function readSidebar(): DefaultTheme.SidebarItem[] {
+  const sections = readFileSync(path.join(DOCS_DIR, 'README.md'), 'utf8').split(/^## /m).slice(1);
+  return sections.map((section) => ({
+    text: section.slice(0, section.indexOf('\n')),
+    collapsed: false,
+    items: [...section.matchAll(/^- \[(.+?)\]\((.+?)\.md\)/gm)].map(([, text, page]) => ({
+      text,
+      link: `/${page}`,
+    })),
+  }));
+}
+
+/**
+ * Pages link to source files by relative path, which works on GitHub. The site does not contain
+ * those files, so their links are pointed at the repository. A missing file fails the build.
+ */
+function linkSourceFiles(md: MarkdownRenderer): void {
+  md.core.ruler.push('link-source-files', ({ tokens, env }) => {
+    for (const token of tokens.flatMap((block) => block.children ?? [])) {
+      const href = token.type === 'link_open' ? token.attrGet('href') : null;
+      if (href === null || /^([a-z]+:|#|\/)/.test(href)) continue;
+      const [file = '', anchor] = href.split('#');
+      const target = path.resolve(path.dirname(env.path), file);
+      if (target.startsWith(DOCS_DIR) && target.endsWith('.md')) continue;
+      if (!existsSync(target)) throw new Error(`Dead link ${href} in ${env.path}`);
+      const view = statSync(target).isDirectory() ? 'tree' : 'blob';
+      const url = `${REPOSITORY_URL}/${view}/main/${path.relative(ROOT_DIR, target)}`;
+      token.attrSet('href', anchor === undefined ? url : `${url}#${anchor}`);
+    }
+  });
+}
+
+/** Renders placeholders such as `<name>` as text. Vue would parse them as unclosed elements. */
+function escapePlaceholders(md: MarkdownRenderer): void {
+  md.renderer.rules['html_inline'] = (tokens, index) => {
+    const html = tokens[index]?.content ?? '';
+    return /^<(!--|br\b)/.test(html) ? html : md.utils.escapeHtml(html);
+  };
+}
+
+export default defineConfig({
+  title: 'undermoon',
+  description: 'Redis Cluster on standalone Redis or Valkey servers',
+  srcExclude: ['README.md', 'decisions/0000-template.md'],
+  markdown: {
+    // GitHub's anchors, so that a link to a heading works in both places.
+    anchor: {
+      slugify: (title) =>
+        title
+          .toLowerCase()
+          .replaceAll(/[^\w\- ]/g, '')
+          .replaceAll(' ', '-'),
+    },
+    // `{tag}` is a Redis hash tag, not an attribute list.
+    attrs: { disable: true },
+    config: (md) => md.use(linkSourceFiles).use(escapePlaceholders),
+  },
+  themeConfig: {
+    nav: [
+      { text: 'Getting started', link: '/getting-started' },
+      { text: 'Guides', link: '/guides/docker', activeMatch: '/guides/' },
+      { text: 'Operations', link: '/operations/deployment', activeMatch: '/operations/' },
+      { text: 'Reference', link: '/reference/configuration', activeMatch: '/reference/' },
+      { text: 'Internals', link: '/architecture' },
+    ],
+    sidebar: readSidebar(),
+    outline: [2, 3],
+    search: { provider: 'local' },
+    socialLinks: [{ icon: 'github', link: REPOSITORY_URL }],
+    editLink: { pattern: `${REPOSITORY_URL}/edit/main/docs/:path` },
+  },
+});
