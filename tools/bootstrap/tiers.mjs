@@ -23,6 +23,7 @@ export const FULL_STEPS = [
   { title: 'format check', args: ['run', 'check:format'] },
   { title: 'package contents', args: ['run', 'check:packages'] },
   { title: 'unused files, exports and dependencies', args: ['run', 'check:unused'] },
+  { title: 'documentation site', args: ['run', 'docs:build'] },
   vitestStep('full'),
 ];
 

@@ -1,4 +1,4 @@
-// What becomes of keys when Redis servers without persistence are started again, and the way of docs/operations.md
+// What becomes of keys when Redis servers without persistence are started again, and the way of docs/operations/upgrades.md
 // to do that without losing any.
 import { slotTags, until } from '@undermoon/testkit';
 import { expect, it } from 'vitest';
@@ -28,7 +28,7 @@ async function keyAt(proxy: string): Promise<string> {
   return `{${slotTags()[node?.slots[0]?.range_list[0]?.[0] ?? 0]}}key`;
 }
 
-/** What docs/operations.md tells to do: drains the proxy, starts its servers again without data, and uses it again. */
+/** What docs/operations/upgrades.md tells to do: drains the proxy, starts its servers again without data, and uses it again. */
 async function restartDrained(address: string): Promise<void> {
   const cluster = running();
   await until('its replicas have all of its keys', () => areReplicasComplete(address), {

@@ -16,7 +16,7 @@ import type { LostKey } from './write-again.ts';
 
 const READY_MS = 120_000;
 
-/** Two chunks and a spare proxy for each of their hosts, with two coordinators and a broker, as docs/operations.md says. */
+/** Two chunks and a spare proxy for each of their hosts, with two coordinators and a broker, as docs/operations/deployment.md says. */
 export async function startUndermoon(): Promise<FailoverSubject> {
   // A short delay, so that the benchmark does not spend most of its time waiting.
   const cluster = await startTestCluster({ settings: { coordinator: { return_after: 1000 } } });
