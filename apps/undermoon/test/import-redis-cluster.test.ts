@@ -3,7 +3,7 @@ import { Cluster } from 'ioredis';
 import { expect, it } from 'vitest';
 
 import { writeUntilRefused, writtenIn } from './import-writes.ts';
-import { Ground, readyOf } from './running-up.ts';
+import { Ground, waitForReady } from './running-up.ts';
 
 const SLOTS = [
   [0, 5000],
@@ -20,7 +20,7 @@ it(
     const source = new Cluster([{ host: first.host, port: first.port }], { lazyConnect: true });
     const target = new Cluster([{ host: '127.0.0.1', port: ground.port }], { lazyConnect: true });
     try {
-      await readyOf(ground.up('--json', '--spare', '0'));
+      await waitForReady(ground.up('--json', '--spare', '0'));
       await Promise.all([source.connect(), target.connect()]);
       const keys = Array.from({ length: 5000 }, (_, i) => `${i}`);
       await Promise.all(keys.map((key) => source.set(key, key, 'PX', 3_600_000 + Number(key))));

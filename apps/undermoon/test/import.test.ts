@@ -10,11 +10,11 @@ import { Cluster, Redis } from 'ioredis';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 
 import { writeUntilRefused, writtenIn } from './import-writes.ts';
-import { Ground, readyOf, until } from './running-up.ts';
+import { Ground, waitForReady, until } from './running-up.ts';
 
 const KEYS = 20_000;
 const ground = new Ground(await freeClusterPort());
-beforeAll(async () => void (await readyOf(ground.up('--json', '--spare', '0'))));
+beforeAll(async () => void (await waitForReady(ground.up('--json', '--spare', '0'))));
 afterAll(() => ground.dispose());
 
 const FILL = `for i = 1, ${KEYS} do
@@ -23,7 +23,7 @@ const FILL = `for i = 1, ${KEYS} do
 end`;
 
 /** Resolves when the program has copied every key. */
-async function everyKeyOf(program: RunningProgram): Promise<void> {
+async function waitUntilInSync(program: RunningProgram): Promise<void> {
   let isOver = false;
   void program.ended.then(() => (isOver = true));
   await until('every key is copied', () => isOver || program.stdout.includes('"in-step"'));
@@ -88,7 +88,7 @@ it(
       const program = ground.start([...words, '--json'], {
         NODE_EXTRA_CA_CERTS: authority.caFile,
       });
-      await everyKeyOf(program);
+      await waitUntilInSync(program);
       for (let count = 1; count <= 1000; count++) await source.incr('text:1');
       program.kill('SIGINT');
       const { code, stdout, stderr } = await program.ended;
@@ -111,7 +111,7 @@ it('a second Ctrl-C ends an import whose source does not tell its last writes', 
   cluster.disconnect();
   const words = ['import', 'demo', `redis://${server.address}`, '--broker', ground.broker];
   await using program = ground.start([...words, '--json']);
-  await everyKeyOf(program);
+  await waitUntilInSync(program);
   process.kill(server.pid, 'SIGSTOP');
   try {
     program.kill('SIGINT');
@@ -161,8 +161,8 @@ it(
       return client;
     };
     try {
-      const { proxies } = await readyOf(old.up('--json', '--spare', '0', '--nodes', '8'));
-      await readyOf(next.up('--json', '--spare', '0'));
+      const { proxies } = await waitForReady(old.up('--json', '--spare', '0', '--nodes', '8'));
+      await waitForReady(next.up('--json', '--spare', '0'));
       const [source, target] = [clientAt(old.port), clientAt(next.port)];
       const keys = Array.from({ length: 2000 }, (_, i) => `key:${i}`);
       await Promise.all(keys.map((key) => source.set(key, key)));
@@ -201,7 +201,7 @@ it(
   async () => {
     const other = new Ground(await freeClusterPort());
     try {
-      await readyOf(other.up('--json', '--spare', '0'));
+      await waitForReady(other.up('--json', '--spare', '0'));
       await using server = await startRedis();
       const source = new Redis({ host: server.host, port: server.port, lazyConnect: true });
       source.on('error', () => undefined);
@@ -209,7 +209,7 @@ it(
       source.disconnect();
       const words = ['import', 'demo', `redis://${server.address}`, '--broker', other.broker];
       const program = other.start([...words, '--json']);
-      await everyKeyOf(program);
+      await waitUntilInSync(program);
       await server.kill();
       const { code, stderr } = await program.ended;
       expect([code, stderr]).toEqual([1, expect.stringMatching(/failed|does not answer/)]);

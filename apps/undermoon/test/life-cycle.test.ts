@@ -4,7 +4,7 @@ import path from 'node:path';
 import { freeClusterPort } from '@undermoon/testkit';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 
-import { Ground, living, pidsOf, readyOf, until } from './running-up.ts';
+import { Ground, living, listPids, waitForReady, until } from './running-up.ts';
 
 const PORT = await freeClusterPort();
 const PROXIES = `127.0.0.1:${PORT} 127.0.0.1:${PORT + 1}`;
@@ -46,12 +46,12 @@ describe('undermoon up', () => {
 
   it('takes its processes with it when it is killed', async () => {
     const program = ground.up(...SMALL, '--json', '--quiet');
-    const info = await readyOf(program);
+    const info = await waitForReady(program);
     program.kill('SIGKILL');
     await program.ended;
-    await until('the end of all processes', () => living(pidsOf(info)).length === 0);
+    await until('the end of all processes', () => living(listPids(info)).length === 0);
     const next = ground.up(...SMALL, '--json');
-    await readyOf(next);
+    await waitForReady(next);
     expect(next.stderr).toContain(
       `cleaning up: the run with process id ${program.pid} was killed; none of its processes is left\n`,
     );
@@ -59,7 +59,7 @@ describe('undermoon up', () => {
 
   it('cleans what a run left that was killed together with its guard', async () => {
     const program = ground.up(...SMALL, '--json', '--quiet');
-    const info = await readyOf(program);
+    const info = await waitForReady(program);
     // Halted programs do not see that their parent has gone; the guard is what would end them.
     for (const { pid } of [...info.coordinators, ...info.proxies]) process.kill(pid, 'SIGSTOP');
     process.kill(ground.recorded().get('watchdog')!, 'SIGKILL');
@@ -68,13 +68,13 @@ describe('undermoon up', () => {
     const servers = info.proxies.flatMap(({ redis }) => redis);
     expect(living(servers.map(({ pid }) => pid))).toHaveLength(4);
     const next = ground.up(...SMALL, '--json');
-    const nextInfo = await readyOf(next);
+    const nextInfo = await waitForReady(next);
     expect(next.stderr).toContain(`the run with process id ${program.pid} was killed and left `);
     for (const { pid, address } of servers) {
       expect(next.stderr).toContain(`redis-${address.split(':')[1]} (${pid})`);
     }
-    expect(living(pidsOf(info))).toEqual([]);
-    expect(living(pidsOf(nextInfo))).toHaveLength(9);
+    expect(living(listPids(info))).toEqual([]);
+    expect(living(listPids(nextInfo))).toHaveLength(9);
   });
 
   it('leaves nothing when a process fails, and shows its log', async () => {
@@ -108,14 +108,14 @@ describe('undermoon up', () => {
 
   it('goes on without its broker, and says so', async () => {
     const program = ground.up(...SMALL, '--json');
-    const info = await readyOf(program);
+    const info = await waitForReady(program);
     process.kill(info.brokerPid, 'SIGKILL');
     for (const event of ['broker-exited', 'broker-unreachable']) {
       await until(event, () => program.stdout.includes(`"event":"${event}"`));
     }
-    expect(living(pidsOf(info))).toHaveLength(8);
+    expect(living(listPids(info))).toHaveLength(8);
     program.kill('SIGHUP');
     expect((await program.ended).code).toBe(0);
-    expect(living(pidsOf(info))).toEqual([]);
+    expect(living(listPids(info))).toEqual([]);
   });
 });

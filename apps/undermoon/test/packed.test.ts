@@ -3,7 +3,7 @@ import { fileURLToPath } from 'node:url';
 import { findEngine, freeClusterPort, installPacked, startProgram } from '@undermoon/testkit';
 import { expect, it } from 'vitest';
 
-import { living, pidsOf, readyOf } from './running-up.ts';
+import { living, listPids, waitForReady } from './running-up.ts';
 
 const folder = (name: string): string => fileURLToPath(new URL(`../../${name}`, import.meta.url));
 const PROGRAMS = ['undermoon-proxy', 'undermoon-broker', 'undermoon-coordinator'].map(folder);
@@ -22,11 +22,11 @@ it('starts a cluster from packed tarballs', { timeout: 180_000 }, async () => {
     const port = await freeClusterPort();
     const ports = ['--port', `${port}`, '--broker-port', `${port + 20}`];
     const program = run('up', '--spare', '0', '--json', ...ports);
-    const info = await readyOf(program);
-    expect(living(pidsOf(info))).toHaveLength(9);
+    const info = await waitForReady(program);
+    expect(living(listPids(info))).toHaveLength(9);
     program.kill('SIGTERM');
     expect((await program.ended).code).toBe(0);
-    expect(living(pidsOf(info))).toEqual([]);
+    expect(living(listPids(info))).toEqual([]);
   } finally {
     await packed[Symbol.asyncDispose]();
   }

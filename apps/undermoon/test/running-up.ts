@@ -71,7 +71,7 @@ export class Ground {
 }
 
 /** The ready object of a program that was started with `--json`. */
-export async function readyOf(program: RunningProgram): Promise<ReadyInfo> {
+export async function waitForReady(program: RunningProgram): Promise<ReadyInfo> {
   const value: unknown = JSON.parse(await program.firstLine);
   if (typeof value === 'object' && value !== null && 'event' in value && value.event === 'ready') {
     return value as ReadyInfo;
@@ -80,7 +80,7 @@ export async function readyOf(program: RunningProgram): Promise<ReadyInfo> {
 }
 
 /** All process ids of a run, without its own. */
-export function pidsOf(info: ReadyInfo): number[] {
+export function listPids(info: ReadyInfo): number[] {
   const proxies = info.proxies.flatMap(({ pid, redis }) => [
     pid,
     ...redis.map((server) => server.pid),

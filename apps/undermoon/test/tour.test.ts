@@ -2,7 +2,7 @@ import { freeClusterPort, RawClient } from '@undermoon/testkit';
 import { Cluster } from 'ioredis';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 
-import { Ground, readyOf } from './running-up.ts';
+import { Ground, waitForReady } from './running-up.ts';
 
 const PORT = await freeClusterPort();
 let ground: Ground;
@@ -33,7 +33,7 @@ it(
 
 /** Starts a cluster of 8 nodes with keys. `emptyCount` counts the masters of the beginning that have none. */
 async function startWithKeys() {
-  const { proxies } = await readyOf(ground.up('--json', '--spare', '0', '--nodes', '8'));
+  const { proxies } = await waitForReady(ground.up('--json', '--spare', '0', '--nodes', '8'));
   const cluster = new Cluster([{ host: '127.0.0.1', port: ground.port }]);
   await Promise.all(Array.from({ length: 1000 }, (_, i) => cluster.set(`key:${i}`, i)));
   cluster.disconnect();

@@ -5,7 +5,7 @@ import { Cluster, Redis } from 'ioredis';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 
 import type { ReadyInfo } from '../src/up/ready-info.ts';
-import { Ground, living, pidsOf, readyOf, until } from './running-up.ts';
+import { Ground, living, listPids, waitForReady, until } from './running-up.ts';
 
 const PORT = await freeClusterPort();
 const ANY_NUMBER: unknown = expect.any(Number);
@@ -17,13 +17,13 @@ interface Event {
 }
 
 /** All JSON lines on stdout so far; a line that is none fails. */
-function eventsOf(program: { readonly stdout: string }): Event[] {
+function parseEvents(program: { readonly stdout: string }): Event[] {
   const lines = program.stdout.split('\n').slice(0, -1);
   return lines.map((line) => JSON.parse(line) as Event);
 }
 
 /** GET commands that a Redis server has executed. */
-async function getCallsOf(address: string): Promise<number> {
+async function countGetCalls(address: string): Promise<number> {
   const server = new Redis({ host: '127.0.0.1', port: portOf(address) });
   try {
     return Number(/cmdstat_get:calls=(\d+)/.exec(await server.info('commandstats'))?.[1] ?? 0);
@@ -57,7 +57,7 @@ describe('a running cluster', () => {
 
   beforeAll(async () => {
     program = ground.up('--json');
-    info = await readyOf(program);
+    info = await waitForReady(program);
   });
   afterAll(() => ground.dispose());
 
@@ -88,7 +88,7 @@ describe('a running cluster', () => {
       pid: program.pid,
       startedInMs: ANY_NUMBER,
     });
-    expect(living(pidsOf(info))).toHaveLength(15);
+    expect(living(listPids(info))).toHaveLength(15);
   });
 
   it('is used by a stock client', async () => {
@@ -106,7 +106,7 @@ describe('a running cluster', () => {
   it('lists replicas, from which stock clients read', async () => {
     const client = new Cluster([{ host: '127.0.0.1', port: PORT }], { scaleReads: 'slave' });
     const servers = info.proxies.slice(0, 2).flatMap(({ redis }) => redis);
-    const calls = () => Promise.all(servers.map(({ address }) => getCallsOf(address)));
+    const calls = () => Promise.all(servers.map(({ address }) => countGetCalls(address)));
     try {
       await Promise.all(Array.from({ length: 100 }, (_, i) => client.set(`key:${i}`, `${i}`)));
       const before = await calls();
@@ -243,7 +243,7 @@ describe('a running cluster', () => {
     expect(elsewhere.stderr).toContain(
       `undermoon: port ${ground.brokerPort} (broker) is already in use; --broker-port moves it\n`,
     );
-    expect(living(pidsOf(info))).toHaveLength(15);
+    expect(living(listPids(info))).toHaveLength(15);
   });
 
   it('tells of processes that end, and of the failover', async () => {
@@ -251,9 +251,9 @@ describe('a running cluster', () => {
     process.kill(info.coordinators[0]!.pid, 'SIGKILL');
     for (const { pid } of [victim!, ...victim!.redis]) process.kill(pid, 'SIGKILL');
     await until('a healthy cluster after a failover', () =>
-      eventsOf(program).some(({ event }) => event === 'cluster-healthy'),
+      parseEvents(program).some(({ event }) => event === 'cluster-healthy'),
     );
-    const events = eventsOf(program).slice(1);
+    const events = parseEvents(program).slice(1);
     const byName = (name: string) => events.filter(({ event }) => event === name);
     const exit = { code: null, signal: 'SIGKILL' };
     expect(byName('coordinator-exited')).toMatchObject([
@@ -294,8 +294,8 @@ describe('a running cluster', () => {
     program.kill('SIGTERM');
     const end = await program.ended;
     expect(end.code).toBe(0);
-    expect(eventsOf(end).at(-1)).toMatchObject({ event: 'stopping', reason: 'SIGTERM' });
-    expect(living(pidsOf(info))).toEqual([]);
+    expect(parseEvents(end).at(-1)).toMatchObject({ event: 'stopping', reason: 'SIGTERM' });
+    expect(living(listPids(info))).toEqual([]);
     expect(ground.recorded()).toEqual(new Map());
     const status = await ground.run(['status', '--broker', ground.broker]);
     expect(status).toMatchObject({ code: 1, stdout: '' });

@@ -45,8 +45,8 @@ function readProc(file: string): string | null {
 }
 
 function startByPs(pid: number): string | null {
-  const env = { ...process.env, LC_ALL: 'C', TZ: 'UTC' };
-  const { stdout } = spawnSync('ps', ['-o', 'stat=,lstart=', '-p', String(pid)], {
+  const env = { LC_ALL: 'C', TZ: 'UTC' };
+  const { stdout } = spawnSync('/bin/ps', ['-o', 'stat=,lstart=', '-p', String(pid)], {
     env,
     encoding: 'utf8',
   });

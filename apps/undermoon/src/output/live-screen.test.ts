@@ -29,13 +29,13 @@ class Terminal extends PassThrough {
   #cursor = 0;
 }
 
-function screenOf(terminal: Terminal): LiveScreen {
+function createScreen(terminal: Terminal): LiveScreen {
   return new LiveScreen(terminal as unknown as NodeJS.WriteStream);
 }
 
 it('draws over what it drew, and keeps what is printed above', () => {
   const terminal = new Terminal();
-  const screen = screenOf(terminal);
+  const screen = createScreen(terminal);
   screen.draw(['one', 'two', 'three']);
   screen.draw(['uno', 'dos']);
   expect(terminal.lines).toEqual(['uno', 'dos', '']);
@@ -47,7 +47,7 @@ it('draws over what it drew, and keeps what is printed above', () => {
 
 it('cuts what would not fit', () => {
   const terminal = new Terminal();
-  const screen = screenOf(terminal);
+  const screen = createScreen(terminal);
   screen.draw(['x'.repeat(50), '\u001B[32mgreen\u001B[0m', 'c', 'd', 'e', 'f']);
   expect(terminal.lines).toEqual(['x'.repeat(19), '\u001B[32mgreen\u001B[0m', 'c', 'd', '']);
 });

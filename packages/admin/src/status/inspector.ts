@@ -25,15 +25,18 @@ import type { NodeStatus, ProxyStatus, Snapshot } from './snapshot.ts';
 /** Takes repeated snapshots over persistent connections. Call `close` when done. */
 export class Inspector {
   readonly #broker: BrokerClient;
-  readonly #logins: ClusterCredentials;
+  readonly #credentials: ClusterCredentials;
   readonly #probes = new Map<NodeAddress, NodeProbe>();
 
-  constructor(broker: BrokerClient, logins: ClusterCredentials = {}) {
+  constructor(broker: BrokerClient, credentials: ClusterCredentials = {}) {
     this.#broker = broker;
-    this.#logins = logins;
+    this.#credentials = credentials;
   }
 
-  /** Fails with `BrokerClientError` when the broker cannot be asked; a silent proxy is part of the answer. */
+  /**
+   * A server that does not reply is reported in the snapshot.
+   * @throws BrokerClientError if the broker cannot be queried
+   */
   async snapshot(): Promise<Snapshot> {
     const broker = this.#broker;
     const [clusters, addresses, failed, reported, drained, failovers, unreadiness] =
@@ -56,7 +59,7 @@ export class Inspector {
     );
     const known = metas.filter((meta) => meta !== null);
     const shards = numberAllShards(known);
-    const proxies = await Promise.all(known.map((meta) => this.#lookAtProxy(meta, marks, shards)));
+    const proxies = await Promise.all(known.map((meta) => this.#inspectProxy(meta, marks, shards)));
     // Asked last, so that no proxy is ahead of the broker only because it was asked later.
     const epoch = await broker.epoch();
     return { epoch, unreadiness, clusters: clusters.toSorted(byText), proxies, ...failovers };
@@ -67,16 +70,16 @@ export class Inspector {
     this.#probes.clear();
   }
 
-  async #lookAtProxy(meta: ProxyMeta, marks: Marks, shards: Shards): Promise<ProxyStatus> {
+  async #inspectProxy(meta: ProxyMeta, marks: Marks, shards: Shards): Promise<ProxyStatus> {
     const { replicaAddress } = meta;
-    const probe = this.#createProbe(meta.address, this.#logins.proxies);
+    const probe = this.#getProbe(meta.address, this.#credentials.proxies);
     const isMoving = hasMigrations(meta.nodes);
     const [epoch, info, own, isReplicaAddressUp, nodes, progress] = await Promise.all([
       probe.askNumber('UMCTL', 'GETEPOCH'),
       probe.askFields('CLUSTER', 'INFO'),
       probe.askFields('INFO', 'undermoon'),
-      replicaAddress === null ? null : this.#createProbe(replicaAddress, null).answers(),
-      Promise.all(meta.nodes.map((node) => this.#lookAtNode(node, shards))),
+      replicaAddress === null ? null : this.#getProbe(replicaAddress, null).answers(),
+      Promise.all(meta.nodes.map((node) => this.#inspectNode(node, shards))),
       isMoving ? fetchMigrationProgress(probe) : [],
     ]);
     const seenMs = Number(own?.get('coordinator_seen_ms') ?? -1);
@@ -98,13 +101,13 @@ export class Inspector {
     };
   }
 
-  async #lookAtNode(node: NodeMeta, shards: Shards): Promise<NodeStatus> {
-    const probe = this.#createProbe(node.address, this.#logins.servers);
+  async #inspectNode(node: NodeMeta, shards: Shards): Promise<NodeStatus> {
+    const probe = this.#getProbe(node.address, this.#credentials.servers);
     const [replication, saving, memory, copy] = await Promise.all([
       probe.askFields('INFO', 'replication'),
       probe.askFields('INFO', 'persistence'),
       probe.askFields('INFO', 'memory'),
-      this.#lookAtCopy(node),
+      this.#inspectReplica(node),
     ]);
     const owned = getOwnedSlots(node.slots);
     return {
@@ -123,7 +126,7 @@ export class Inspector {
     };
   }
 
-  async #lookAtCopy({ address, role, proxyAddress, peers }: NodeMeta): Promise<ReplicaSyncStatus> {
+  async #inspectReplica({ address, role, proxyAddress, peers }: NodeMeta): Promise<ReplicaSyncStatus> {
     const [master] = peers;
     if (role === 'master' || master === undefined) return getReplicaSync(null, null);
     const [own, masters] = await Promise.all([
@@ -135,11 +138,11 @@ export class Inspector {
 
   /** Returns `null` if the proxy does not respond or does not know the server. */
   async #fetchBackend(server: NodeAddress, proxy: NodeAddress): Promise<BackendInfo | null> {
-    const probe = this.#createProbe(proxy, this.#logins.proxies);
+    const probe = this.#getProbe(proxy, this.#credentials.proxies);
     return findBackendInfo(await probe.askReply('UMCTL', 'INFOREPL'), server);
   }
 
-  #createProbe(address: NodeAddress, credentials: Credentials | null = null): NodeProbe {
+  #getProbe(address: NodeAddress, credentials: Credentials | null = null): NodeProbe {
     const known = this.#probes.get(address);
     if (known !== undefined) return known;
     const probe = new NodeProbe(address, credentials);
@@ -151,9 +154,9 @@ export class Inspector {
 /** Takes a single snapshot. */
 export async function takeSnapshot(
   broker: BrokerClient,
-  logins: ClusterCredentials,
+  credentials: ClusterCredentials,
 ): Promise<Snapshot> {
-  const inspector = new Inspector(broker, logins);
+  const inspector = new Inspector(broker, credentials);
   try {
     return await inspector.snapshot();
   } finally {
