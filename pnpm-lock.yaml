@@ -189,9 +189,6 @@ importers:
       '@undermoon/testkit':
         specifier: workspace:*
         version: link:../../tools/testkit
-      fast-check:
-        specifier: 'catalog:'
-        version: 4.10.2
 
   apps/undermoon-broker:
     dependencies:
@@ -356,9 +353,6 @@ importers:
       '@undermoon/testkit':
         specifier: workspace:*
         version: link:../../tools/testkit
-      fast-check:
-        specifier: 'catalog:'
-        version: 4.10.2
       ioredis:
         specifier: 'catalog:'
         version: 6.0.0(supports-color@7.2.0)

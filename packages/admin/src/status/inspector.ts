@@ -126,7 +126,12 @@ export class Inspector {
     };
   }
 
-  async #inspectReplica({ address, role, proxyAddress, peers }: NodeMeta): Promise<ReplicaSyncStatus> {
+  async #inspectReplica({
+    address,
+    role,
+    proxyAddress,
+    peers,
+  }: NodeMeta): Promise<ReplicaSyncStatus> {
     const [master] = peers;
     if (role === 'master' || master === undefined) return getReplicaSync(null, null);
     const [own, masters] = await Promise.all([
