@@ -37,28 +37,24 @@ function introduction({ date, machine, versions, rounds, isQuick }: ProxyReport)
 
 const METHOD = `## Method
 
-Figures are medians over the rounds; ± is half of what the rounds lie apart. Ratios are taken within each round, and
-their median is given. In a round, all targets of a workload
-are measured one after the other, beginning with another one each time, with processes that are new in each round and
-warmed up. Compare figures of one run only.
+Figures are medians over all rounds, and ± is half their range. Ratios are computed within each round, and the median is
+reported. Each round starts and warms up new processes, and measures all targets in rotating order. Compare only figures from
+the same run.
 
-- _Pinned_: the proxy has one core, Redis and the load share another. _Free_: the kernel decides.
-- µs per request are user and system time of the process, all threads, as the kernel counts them.
-- Full speed is \`redis-benchmark\` with 100,000 random keys. undermoon and nutcracker run with their defaults, which
-  are two connections to each Redis and one; \`direct\` is Redis without a proxy, \`redis-cluster\` a cluster of one node.
-- \`direct\` is the most that \`redis-benchmark\` gets out of one core: it has one thread, which shares its core with Redis. A
-  proxy may have more, as Redis then reads and writes less often. Where nothing reaches the goal of \`reconnect\`, Redis
-  without a proxy neither, the ratio to nutcracker is judged instead. Its samples are 10,000 connections: after some more, the kernel spends most of
-  the load's core on finding free ports.
-- At a fixed rate, requests leave in groups every 250 µs whatever the replies do, and the clock of each starts when it
-  was due. So a stall counts for all requests that fell into it. A
-  sample consists of four slices, those of all targets in turn.
-- Bytes per connection are resident memory of the process with idle connections that made one request each, less that
-  before, divided by their number. Memory of the kernel is not in it.
-- A sample during which other processes and the hypervisor took more than ${OTHER_CORES_MAX} of a core is disturbed,
-  and so is one at a fixed rate that the load generator could not keep. Further rounds make up for them,
-  for rows that say too little, and for those whose goal lies _between_.
-- _Between_ is where the ratio surely is: a median outside of it has a probability of 3.5 % at most on either side, by the sign test. A
-  goal gets its verdict when its limit is not in between, or when that is narrow enough for the median to
-  count. There is none with too few undisturbed samples, or when the rounds lie too far apart around the limit.
+- _Pinned_ means that the proxy has one core, and Redis and the load generator share another. _Free_ leaves scheduling to the kernel.
+- µs per request is the user and system CPU time of all threads of the process.
+- Full-speed runs use \`redis-benchmark\` with 100,000 random keys. undermoon and nutcracker use their default settings (two
+  connections per Redis server and one, respectively). \`direct\` is Redis without a proxy, and \`redis-cluster\` is a one-node cluster.
+- \`direct\` is limited by the single-threaded \`redis-benchmark\`, which shares its core with Redis. A proxy can be faster,
+  because batching saves Redis system calls.
+- A \`reconnect\` sample is 10,000 connections, to avoid exhausting ephemeral ports. If no target reaches that goal, not even
+  \`direct\`, the ratio to nutcracker is judged instead.
+- Fixed-rate runs send requests every 250 µs regardless of replies, and measure latency from the scheduled time, which avoids
+  coordinated omission. Each sample has four slices, interleaved across the targets.
+- Bytes per connection is the growth in resident memory per idle connection after one request, excluding kernel memory.
+- A sample is _disturbed_ if other processes and the hypervisor used more than ${OTHER_CORES_MAX} of a core, or if the load generator
+  could not sustain the fixed rate. Extra rounds replace disturbed samples and narrow down inconclusive rows.
+- _Between_ is the confidence interval of the ratio (sign test, at most 3.5% on either side). A goal is judged when its limit
+  is outside the interval, or when the interval is narrow enough to use the median. Otherwise, or with too few undisturbed
+  samples, the result is inconclusive.
 `;

@@ -47,27 +47,30 @@ function header([forwarded, dedicated, fannedOut, answered, refused]) {
 
 # Commands
 
-What the proxy does with each command of Redis 7.2 in this version:
+The proxy handles each Redis 7.2 command in one of five ways:
 
-- **forwarded** (${forwarded}): sent to the Redis server that owns the slot of its keys; all keys must be in one slot.
-- **dedicated** (${dedicated}): the same, over a connection to that server which the client has for itself meanwhile.
-- **fanned out** (${fannedOut}): sent to all servers of this proxy (on the plain port: of the cluster), and answered with
-  what they say together.
-- **answered** (${answered}): answered by the proxy itself.
-- **refused** (${refused}): answered with an error that gives the reason below.
+- **forwarded** (${forwarded}): sent to the Redis server that owns the keys, which must all be in one slot.
+- **dedicated** (${dedicated}): forwarded over a connection that is reserved for the client.
+- **fanned out** (${fannedOut}): sent to all servers of this proxy (of the cluster, on the standalone port), and the replies
+  are merged.
+- **answered** (${answered}): handled by the proxy itself.
+- **refused** (${refused}): rejected with an error that gives the reason below.
 
-\`COMMAND\` lists all but what is refused.
+\`COMMAND\` lists all commands that are not refused.
 
-Commands that are not in these tables, those of modules and of newer servers, are **learned**: when a client uses one, the servers
-beside the proxy are asked about it (\`COMMAND INFO\`). It is then forwarded to the server of its keys, with \`MOVED\` and
-\`CROSSSLOT\` as for all others, also inside \`MULTI\`; over a connection of its own if it may block. If its description does not
-tell where the keys are, the server is asked for those of each call (\`COMMAND GETKEYS\`). Commands for administrators, and those
-that change the state of a connection, are refused; of those without keys, reads are answered by the first
-server and writes are refused. New subcommands of \`OBJECT\`, \`XINFO\`, \`XGROUP\` and \`MEMORY\` are learned, too. Where servers differ,
-what one of them knows is enough to route a command, and the server of its keys has the last word. All is learned anew when the
-connection to a server was lost, and a name that no server knew is asked for again after 10 seconds. \`COMMAND\`, \`COMMAND COUNT\`, \`INFO\`
-and \`LIST\` ask for all commands of the servers (of Redis 7 or later) and show them. In a cluster that compresses values, learned commands
-see string values as they are stored.`;
+## Module commands and newer commands
+
+The proxy discovers commands that are not in these tables, and new subcommands of \`OBJECT\`, \`XINFO\`, \`XGROUP\` and \`MEMORY\`,
+by sending \`COMMAND INFO\` to its servers on first use. If that does not locate the keys, it sends \`COMMAND GETKEYS\` for each call.
+
+- Discovered commands are routed like any other, including \`MOVED\`, \`CROSSSLOT\` and \`MULTI\`. Blocking commands get a dedicated
+  connection.
+- Admin commands, commands that change connection state, and writes without keys are rejected. Reads without keys go to the
+  first server.
+- If the servers differ, a command is routed as long as one of them knows it. The server that owns the keys may still reject it.
+- The cache is cleared when a backend connection is lost. An unknown name is looked up again after 10 seconds.
+- With Redis 7 or later, \`COMMAND\` and its subcommands \`COUNT\`, \`INFO\` and \`LIST\` include the servers' commands.
+- With [compression](../guides/compression.md), discovered commands see the compressed bytes.`;
 }
 
 function cells(row, reasons) {
