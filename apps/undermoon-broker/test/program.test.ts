@@ -102,7 +102,7 @@ describe('undermoon-broker', () => {
       '--storage-start-timeout=1',
     ]).ended;
     expect(code).toBe(1);
-    expect(stderr).toContain('no etcd endpoint of http://127.0.0.1:1 answered');
+    expect(stderr).toContain('no response from any etcd endpoint (http://127.0.0.1:1)');
   });
 
   it('names a damaged file, leaves it alone and exits with 1', async () => {

@@ -114,8 +114,8 @@ it(
   async () => {
     const failover = ['proxy', 'failover', '127.1.0.1:6001'];
     const doubt =
-      'undermoon: the broker refused: FAILOVER_WITHHELD: 127.1.0.2:6001, which has the replica, does not answer; ' +
-      'by force, what only 127.1.0.1:7001 has would be lost\n';
+      "undermoon: the broker refused: FAILOVER_WITHHELD: the replica's proxy 127.1.0.2:6001 is unreachable; " +
+      'forcing the failover would lose the writes that exist only on 127.1.0.1:7001\n';
     expect(await run(...failover)).toMatchObject({ code: 1, stdout: '', stderr: doubt });
     // There is nobody to agree.
     expect(await run(...failover, '--force')).toMatchObject({ code: 2, stdout: '' });

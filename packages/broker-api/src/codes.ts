@@ -1,7 +1,6 @@
 /**
- * Every error code of the broker's HTTP API with the status it is sent with. The first groups are those of
- * undermoon 0.6.2; the last two are what this broker adds: refusals of its store, and those of requests that never
- * reached it.
+ * Maps each error code of the broker API to its HTTP status. The first groups come from undermoon 0.6.2. The last
+ * two are additions: errors from the store, and errors for requests that never reached it.
  */
 export const BROKER_STATUS = {
   INVALID_NODE_NUMBER: 400,
@@ -61,10 +60,10 @@ export const BROKER_STATUS = {
   NOT_READY: 503,
 } as const;
 
-/** A code of the `error` member of an error body. */
+/** A value of the `error` field in an error response. */
 export type BrokerErrorCode = keyof typeof BROKER_STATUS;
 
-/** Whether `value` is a code that this version of the contract knows. */
+/** Checks whether `value` is an error code known to this version of the API. */
 export function isBrokerErrorCode(value: unknown): value is BrokerErrorCode {
   return typeof value === 'string' && Object.hasOwn(BROKER_STATUS, value);
 }

@@ -44,7 +44,7 @@ export {
   META_STORE_VERSION,
   metaStoreSchema,
   metaStoreToJson,
-  metaStoreVersionOf,
+  getMetaStoreVersion,
 } from './payloads/meta-store.ts';
 export type {
   Chunk,
@@ -65,7 +65,7 @@ export {
 } from './payloads/migration.ts';
 export type { ClusterMigrations, MigrationStatus } from './payloads/migration.ts';
 export { parsePayload, parsePayloadText } from './payloads/parse-payload.ts';
-export type { PayloadOutcome, PayloadRefusal } from './payloads/parse-payload.ts';
+export type { PayloadOutcome, PayloadError } from './payloads/parse-payload.ts';
 export {
   addProxySchema,
   addProxyToJson,
@@ -77,16 +77,16 @@ export {
   failoversSchema,
   failoversToJson,
   parseMassFailure,
-  WITHHELD_REASONS,
-} from './payloads/withheld.ts';
+  BLOCKED_REASONS,
+} from './payloads/failovers.ts';
 export type {
   DoubtfulReporter,
   FailoversPayload,
   MassFailure,
   WithheldFailover,
-  WithheldReason,
-  WithheldReasonCode,
-} from './payloads/withheld.ts';
+  BlockedReason,
+  BlockedReasonCode,
+} from './payloads/failovers.ts';
 export { watchChangesSchema, watchChangesToJson, watchQuerySchema } from './payloads/watch.ts';
 export type { WatchChanges, WatchCursor, WatchQuery } from './payloads/watch.ts';
 export {

@@ -20,13 +20,13 @@ describe('routePath', () => {
     expect(path).toBe(expected);
   });
 
-  test.each(['', '.', '..', undefined])('refuses the parameter %j', (address) => {
+  test.each(['', '.', '..', undefined])('rejects the parameter %j', (address) => {
     const params: Record<string, string> = address === undefined ? {} : { address };
     expect(() => routePath('proxy', params)).toThrow('route proxy: parameter address is empty');
   });
 });
 
-test('no two routes are the same', () => {
+test('every route is unique', () => {
   const routes = Object.values(BROKER_ROUTES).map(({ method, path }) => `${method} ${path}`);
   expect(new Set(routes).size).toBe(routes.length);
 });

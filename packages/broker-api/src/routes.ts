@@ -1,22 +1,22 @@
-/** The path that all routes start with. */
+/** The path prefix of the versioned API routes. */
 export const API_PREFIX = '/api/v3';
 
-/** Entries that one page of a listing may hold when a client gathers a whole listing. */
+/** Page size that the client uses to fetch a complete listing. */
 export const PAGE_SIZE = 100;
 
-/** The header in which whoever reports failures names itself with every request, as in the path of a report. */
+/** Header that carries a coordinator's reporter ID on every request. */
 export const REPORTER_HEADER = 'undermoon-reporter';
 
 /**
- * The header in which it says that it reports nothing at present, because too much fails at once: what does not answer
- * (see `MassFailure`), and how many of how many, as in `proxies 5/6`.
+ * Header with which a coordinator announces that it has suspended reporting. The value gives the kind of target and
+ * the failing and total counts, such as `proxies 5/6`. See `MassFailure`.
  */
 export const MASS_FAILURE_HEADER = 'undermoon-mass-failure';
 
-/** Methods the API uses. */
+/** HTTP methods used by the API. */
 export type BrokerMethod = 'GET' | 'POST' | 'PUT' | 'PATCH' | 'DELETE';
 
-/** One route: its method, and its path with `:name` for each parameter. */
+/** A route's method and path template. Path parameters are written as `:name`. */
 export interface BrokerRoute {
   readonly method: BrokerMethod;
   readonly path: string;
@@ -78,13 +78,13 @@ export const BROKER_ROUTES = {
 /** The name of a route. */
 export type BrokerRouteName = keyof typeof BROKER_ROUTES;
 
-// The original broker takes path segments raw, so what may stand in a segment as it is (RFC 3986 pchar,
-// and the brackets of IPv6 addresses) is not escaped: `10.0.0.1:6001` goes in literally.
+// undermoon 0.6.2 does not decode path segments, so RFC 3986 pchars and IPv6 brackets must stay unescaped, as in
+// `10.0.0.1:6001`.
 const SEGMENT_ESCAPES = /[^A-Za-z0-9\-._~!$&'()*+,;=:@[\]]/gu;
 
 /**
- * The path of a route with its parameters filled in and its query appended. Throws a `RangeError` when a
- * parameter is missing or empty: the resulting path would name another route.
+ * Builds a route's path from its parameters and query. Throws `RangeError` if a parameter is missing, empty, `.` or
+ * `..`, because the path would then match another route.
  */
 export function routePath(
   name: BrokerRouteName,

@@ -3,7 +3,7 @@ import type { FastifyInstance } from 'fastify';
 import type { ApplyContext } from './core/state/command.ts';
 import { emptyStore, type StoreState } from './core/state/model.ts';
 import { storeViolations } from './core/state/invariants.ts';
-import { BrokerError, systemCodeOf } from './errors.ts';
+import { BrokerError, getErrorCode } from './errors.ts';
 import { resolveOptions, type BrokerOptions, type ResolvedBrokerOptions } from './options.ts';
 import { AuditLog } from './store/audit-log.ts';
 import { DocumentCache } from './store/document-cache.ts';
@@ -13,7 +13,7 @@ import { Forwarding } from './http/forward-to-leader.ts';
 import { BrokerMetrics } from './store/metrics.ts';
 import type { Mutation } from './store/mutation.ts';
 import { isShared, type MetaStorage } from './persistence/meta-storage.ts';
-import { ReporterRoll } from './store/reporter-roll.ts';
+import { ReporterRegistry } from './store/reporter-registry.ts';
 import { Replicator } from './store/standby-push.ts';
 import { RoleRecovery } from './store/role-recovery.ts';
 import { ScaleJobs } from './store/scale-jobs.ts';
@@ -22,31 +22,31 @@ import { WatchHub } from './store/watch-hub.ts';
 
 /** A metadata broker: the store and its HTTP server. */
 export interface Broker {
-  /** `host:port`; after `listen` with the actual port. */
+  /** The listen address as `host:port`. After `listen()` it has the bound port. */
   readonly address: string;
   /**
-   * Loads the stored state and starts to serve. Fails with STORE_DAMAGED, STORE_LOCKED, STORE_UNREADABLE or
-   * LISTEN_FAILED; nothing is left open then. Can be called once.
+   * Loads the stored state and starts serving. Can be called only once. Rejects with STORE_DAMAGED, STORE_LOCKED,
+   * STORE_UNREADABLE or LISTEN_FAILED, and leaves nothing open in that case.
    */
   listen(): Promise<void>;
   /**
-   * Stops the broker. It first says so on `/readyz`, and after `shutdownDelayMs` accepts no more requests. It
-   * finishes those that run and closes the storage. After `drainTimeoutMs` in all (default 10,000) connections are
-   * cut. Safe to call twice.
+   * Shuts down gracefully. `/readyz` fails immediately, and new requests are rejected after `shutdownDelayMs`.
+   * Requests in flight may finish before the storage is closed. Remaining connections are destroyed after a total
+   * of `drainTimeoutMs` (default 10,000). Idempotent.
    */
   close(options?: { readonly drainTimeoutMs?: number }): Promise<void>;
-  /** Cuts all connections and fails what waits; resolves when the storage is closed. Safe to call twice. */
+  /** Destroys all connections and rejects queued mutations. Resolves once the storage is closed. Idempotent. */
   destroy(reason?: Error): Promise<void>;
-  /** The present state. It is immutable: a change makes a new one. Fails with NOT_RUNNING before `listen`. */
+  /** Returns an immutable snapshot of the current state. Throws NOT_RUNNING before `listen()`. */
   state(): MetaStore;
 }
 
-/** Creates a broker. Opens nothing before `listen`. Throws INVALID_OPTION naming the option at fault. */
+/** Creates a broker. Nothing is opened until `listen()`. Throws INVALID_OPTION naming the invalid option. */
 export function createBroker(options: BrokerOptions = {}): Broker {
   return new HttpBroker(resolveOptions(options));
 }
 
-interface Running {
+interface Components {
   readonly app: FastifyInstance;
   readonly runner: StoreRunner;
   readonly replicator: Replicator;
@@ -61,7 +61,7 @@ const DRAIN_TIMEOUT_MS = 10_000;
 class HttpBroker implements Broker {
   readonly #options: ResolvedBrokerOptions;
   #isStarted = false;
-  #running: Running | null = null;
+  #running: Components | null = null;
   #stopping: Promise<void> | null = null;
   #isDestroyed = false;
   #endDelay: () => void = () => undefined;
@@ -78,27 +78,27 @@ class HttpBroker implements Broker {
   }
 
   state(): MetaStore {
-    if (this.#running === null) throw new BrokerError('NOT_RUNNING', 'the broker does not run');
+    if (this.#running === null) throw new BrokerError('NOT_RUNNING', 'the broker is not running');
     return this.#running.runner.state;
   }
 
   async listen(): Promise<void> {
-    if (this.#isStarted) throw new BrokerError('NOT_RUNNING', 'a broker can be started once');
+    if (this.#isStarted) throw new BrokerError('NOT_RUNNING', 'a broker can only be started once');
     this.#isStarted = true;
     const { storage, logger, host, port } = this.#options;
     const running = await this.#build();
-    // Before this is known, proxies could be told roles that are no longer true.
+    // Check for stale metadata before listening, or proxies could receive outdated roles.
     if (running.runner.isWriter) await running.recovery.start();
     try {
       await running.app.listen({ host, port });
     } catch (cause) {
       await stop(running, storage);
-      const message = `${this.address}: cannot be listened on: ${systemCodeOf(cause)}`;
+      const message = `cannot listen on ${this.address}: ${getErrorCode(cause)}`;
       throw new BrokerError('LISTEN_FAILED', message, { cause });
     }
     if (this.#stopping !== null) {
       await stop(running, storage);
-      throw new BrokerError('NOT_RUNNING', 'the broker was stopped while it started');
+      throw new BrokerError('NOT_RUNNING', 'the broker was stopped during startup');
     }
     const address = running.app.server.address();
     if (address !== null && typeof address === 'object') this.#port = address.port;
@@ -120,7 +120,7 @@ class HttpBroker implements Broker {
     this.#endDelay();
     this.#running?.app.server.closeAllConnections();
     await this.#running?.runner.abort(reason);
-    // Nothing is left to wait for, so a close that has begun ends at once.
+    // Nothing is in flight any more, so a close() that is already running finishes immediately.
     await this.close({ drainTimeoutMs: 0 });
   }
 
@@ -128,21 +128,21 @@ class HttpBroker implements Broker {
     const running = this.#running;
     this.#isStarted = true;
     if (running === null) {
-      // A start that still waits for the storage is given up.
+      // Abort a listen() that is still waiting for the storage.
       if (isShared(this.#options.storage)) await this.#options.storage.close();
       return;
     }
     const { app } = running;
-    const cancelCut = this.#options.clock.after(drainTimeoutMs, () => {
+    const cancelForceClose = this.#options.clock.after(drainTimeoutMs, () => {
       app.server.closeAllConnections();
     });
-    await this.#lastRequests(Math.min(this.#options.shutdownDelayMs, drainTimeoutMs));
+    await this.#awaitShutdownDelay(Math.min(this.#options.shutdownDelayMs, drainTimeoutMs));
     await stop(running, this.#options.storage);
-    cancelCut();
+    cancelForceClose();
   }
 
-  // Requests that ask `/readyz` meanwhile learn that they should go elsewhere.
-  async #lastRequests(delayMs: number): Promise<void> {
+  // Keep serving while `/readyz` fails, so that load balancers have time to remove this broker.
+  async #awaitShutdownDelay(delayMs: number): Promise<void> {
     if (delayMs === 0 || this.#isDestroyed) return;
     await new Promise<void>((resolve) => {
       const cancel = this.#options.clock.after(delayMs, resolve);
@@ -160,16 +160,16 @@ class HttpBroker implements Broker {
     const [violation] = storeViolations(state);
     if (violation !== undefined) {
       await storage.close();
-      throw new BrokerError('STORE_DAMAGED', `the stored state contradicts itself: ${violation}`);
+      throw new BrokerError('STORE_DAMAGED', `the stored state is inconsistent: ${violation}`);
     }
     if (state.enableOrderedProxy !== enableOrderedProxy) {
       const stored = state.enableOrderedProxy;
-      logger.warn({ stored }, 'enableOrderedProxy of the stored state is used, not the option');
+      logger.warn({ stored }, 'ignoring the enableOrderedProxy option; using the stored value');
     }
     return state;
   }
 
-  async #build(): Promise<Running> {
+  async #build(): Promise<Components> {
     const options = this.#options;
     const { storage, clock, auditEntriesMax, auditFile } = options;
     const initial = await this.#load();
@@ -183,11 +183,11 @@ class HttpBroker implements Broker {
     return this.#wire(initial, audit);
   }
 
-  #wire(initial: StoreState, audit: AuditLog): Running {
+  #wire(initial: StoreState, audit: AuditLog): Components {
     const options = this.#options;
     const { storage, logger, clock, queueLengthMax } = options;
-    const reporters = new ReporterRoll(clock);
-    const applyContext = (): ApplyContext => applyContextOf(options, reporters);
+    const reporters = new ReporterRegistry(clock);
+    const applyContext = (): ApplyContext => createApplyContext(options, reporters);
     const hub = new WatchHub(initial, {
       historyMax: options.watchHistoryMax,
       namesMax: options.watchNamesMax,
@@ -198,7 +198,7 @@ class HttpBroker implements Broker {
       state: () => runner.state,
       queueLength: () => runner.queueLength,
       watcherCount: () => hub.watcherCount,
-      connectionCount: () => connectionCountOf(app),
+      connectionCount: () => countConnections(app),
       isWriter: () => runner.isWriter,
       hasDifferingRoles: () => recovery.differences !== null,
     });
@@ -212,13 +212,13 @@ class HttpBroker implements Broker {
       logger,
       queueLengthMax,
       context: applyContext,
-      obstacleTo: (command) => recovery.obstacleTo(command),
-      onKept: (before, after) => hub.publish(before, after),
+      findBlocker: (command) => recovery.findBlocker(command),
+      onCommitted: (before, after) => hub.publish(before, after),
       aroundSave: (save) => metrics.timeSave(save),
       onMutation,
     });
     const recovery: RoleRecovery = new RoleRecovery({ ...options, runner });
-    const replicator = replicatorOf(options, runner);
+    const replicator = createReplicator(options, runner);
     const cache = new DocumentCache(options.migrationLimit, options.cacheBytesMax);
     const scaleJobs = new ScaleJobs({
       runner,
@@ -246,10 +246,11 @@ class HttpBroker implements Broker {
     const app: FastifyInstance = createHttpServer({ ...context, origin: null }, { hub, api });
     app.addHook('preClose', async () => scaleJobs.stop());
     this.#closeConnectionsWhenClosing(app);
-    return { app, runner, replicator, metrics, audit, recovery, forwarding: this.#forward(app) };
+    const forwarding = this.#installForwarding(app);
+    return { app, runner, replicator, metrics, audit, recovery, forwarding };
   }
 
-  #forward(app: FastifyInstance): Forwarding | null {
+  #installForwarding(app: FastifyInstance): Forwarding | null {
     const { storage, dumpBytesMax, ...options } = this.#options;
     if (!isShared(storage)) return null;
     const forwarding = new Forwarding({ ...options, storage, responseBytesMax: dumpBytesMax });
@@ -257,7 +258,7 @@ class HttpBroker implements Broker {
     return forwarding;
   }
 
-  // A client that reuses its connection would otherwise keep it, and the broker, open.
+  // Otherwise a keep-alive connection would keep the server open.
   #closeConnectionsWhenClosing(app: FastifyInstance): void {
     app.addHook('onSend', async (_request, reply) => {
       if (this.#stopping !== null) reply.header('connection', 'close');
@@ -265,9 +266,9 @@ class HttpBroker implements Broker {
   }
 }
 
-function replicatorOf(options: ResolvedBrokerOptions, runner: StoreRunner): Replicator {
+function createReplicator(options: ResolvedBrokerOptions, runner: StoreRunner): Replicator {
   return new Replicator(options.replicaAddresses, {
-    // Brokers with a shared storage have nothing to push to each other.
+    // Brokers that share a storage do not need to replicate to each other.
     intervalSeconds: isShared(options.storage) ? 0 : options.syncMetaInterval,
     timeoutMs: options.syncMetaTimeoutMs,
     token: options.token,
@@ -277,9 +278,12 @@ function replicatorOf(options: ResolvedBrokerOptions, runner: StoreRunner): Repl
   });
 }
 
-function applyContextOf(options: ResolvedBrokerOptions, roll: ReporterRoll): ApplyContext {
+function createApplyContext(
+  options: ResolvedBrokerOptions,
+  registry: ReporterRegistry,
+): ApplyContext {
   const { failureQuorum } = options;
-  const reporters = roll.present();
+  const reporters = registry.listActive();
   return {
     nowSeconds: Math.floor(options.clock.now() / 1000),
     failureTtlSeconds: options.failureTtl,
@@ -292,7 +296,7 @@ function applyContextOf(options: ResolvedBrokerOptions, roll: ReporterRoll): App
   };
 }
 
-async function stop(running: Running, storage: MetaStorage): Promise<void> {
+async function stop(running: Components, storage: MetaStorage): Promise<void> {
   const { app, runner, replicator, metrics, audit, forwarding, recovery } = running;
   replicator.stop();
   recovery.stop();
@@ -304,7 +308,7 @@ async function stop(running: Running, storage: MetaStorage): Promise<void> {
   await storage.close();
 }
 
-function connectionCountOf(app: FastifyInstance): Promise<number> {
+function countConnections(app: FastifyInstance): Promise<number> {
   return new Promise((resolve) => {
     app.server.getConnections((_error, count) => resolve(count));
   });

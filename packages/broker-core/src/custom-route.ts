@@ -8,67 +8,70 @@ import {
 import type { StoreCommand, StoreOutcome } from './core/state/command.ts';
 import { BrokerError } from './errors.ts';
 
-/** A request to a route of the program that embeds the broker. */
+/** A request to a custom route. */
 export interface CustomRequest {
   readonly params: Readonly<Record<string, string>>;
-  /** As decoded from the query string; a name that comes twice has an array. */
+  /** The parsed query string. Repeated parameters become arrays. */
   readonly query: unknown;
   readonly headers: IncomingHttpHeaders;
-  /** The decoded JSON body of a route that takes one. */
+  /** The parsed JSON body, if the route sets `hasBody`. */
   readonly body: unknown;
-  /** The same as in the log and in the answer. */
+  /** The ID that also appears in the log and in the response. */
   readonly requestId: string;
 }
 
-/** What a route of the program answers: JSON, or text, or neither. Status 200 unless it says otherwise. */
-export interface CustomAnswer {
+/** The response of a custom route, with a JSON, text or empty body. `status` defaults to 200. */
+export interface CustomResponse {
   readonly status?: number;
   readonly headers?: Readonly<Record<string, string>>;
   readonly json?: unknown;
   readonly text?: string;
 }
 
-/** What a route of the program may do with the broker. */
+/** The broker operations available to a custom route. */
 export interface CustomRouteBroker {
-  /** The present state; it never changes under its reader. */
+  /** Returns an immutable snapshot of the current state. */
   readonly state: () => MetaStore;
   /**
-   * Carries out a mutation, which is kept, audited and told to watchers like any other. Fails with the codes
-   * of the HTTP API; on a storage that brokers share also with RETRY, when another one leads.
+   * Applies a mutation, which is persisted, audited and published to watchers like any other. Fails with the error
+   * codes of the HTTP API, including RETRY if the storage is shared and another broker is the leader.
    */
   readonly run: (command: StoreCommand) => Promise<StoreOutcome>;
 }
 
-/** A route of the program that embeds the broker, beside those of the HTTP API. */
+/** An additional HTTP route supplied by the application that embeds the broker. */
 export interface CustomRoute {
   readonly method: BrokerMethod;
-  /** Outside of `/api/v3`, with `:name` for each parameter: `/hooks/:name`. */
+  /** A path outside `/api/v3`. Parameters are written as in `/hooks/:name`. */
   readonly path: string;
-  /** Whether it takes a JSON body, of at most `bodyBytesMax`. Default false. */
+  /** Accepts a JSON body of up to `bodyBytesMax` bytes. Defaults to `false`. */
   readonly hasBody?: boolean;
-  /** A `BrokerError` that it throws is answered by its code, anything else as INTERNAL, and logged. */
-  handle(request: CustomRequest, broker: CustomRouteBroker): CustomAnswer | Promise<CustomAnswer>;
+  /** A thrown `BrokerError` is sent with its code. Any other error is logged and sent as INTERNAL. */
+  handle(
+    request: CustomRequest,
+    broker: CustomRouteBroker,
+  ): CustomResponse | Promise<CustomResponse>;
 }
 
-/** Checks the paths. Throws INVALID_OPTION naming the route at fault. */
+/** Validates the route paths. Throws INVALID_OPTION naming the invalid route. */
 export function checkCustomRoutes(routes: readonly CustomRoute[]): readonly CustomRoute[] {
   const taken = new Set(Object.values(BROKER_ROUTES).map(({ method, path }) => key(method, path)));
   for (const [index, { method, path }] of routes.entries()) {
-    const fault = faultOf(path) ?? (taken.has(key(method, path)) ? 'is taken' : null);
-    if (fault !== null) {
-      throw new BrokerError('INVALID_OPTION', `routes[${index}]: ${method} ${path} ${fault}`);
+    const problem = validatePath(path) ?? (taken.has(key(method, path)) ? 'is taken' : null);
+    if (problem !== null) {
+      throw new BrokerError('INVALID_OPTION', `routes[${index}]: ${method} ${path} ${problem}`);
     }
     taken.add(key(method, path));
   }
   return [...routes];
 }
 
-function faultOf(path: string): string | null {
+function validatePath(path: string): string | null {
   if (!/^(\/(:[A-Za-z]+|[A-Za-z0-9._~-]+))+$/.test(path)) return 'is not a path like /hooks/:name';
   return `${path}/`.startsWith(`${API_PREFIX}/`) ? `is under ${API_PREFIX}` : null;
 }
 
-// Two paths that differ in the names of their parameters only are the same to a client.
+// Paths that differ only in parameter names match the same requests.
 function key(method: string, path: string): string {
   return `${method} ${path.replace(/:[A-Za-z]+/g, ':')}`;
 }

@@ -1,14 +1,14 @@
 import type { BrokerErrorCode } from '@undermoon/broker-api';
 
 /**
- * Why a broker failed: a code of the HTTP API, or
- * - `INVALID_OPTION`: an option of `createBroker` is out of its domain;
- * - `LISTEN_FAILED`: the address cannot be listened on;
- * - `STORE_DAMAGED`: what is stored is torn, altered, or contradicts itself;
- * - `STORE_LOCKED`: another broker uses the same file;
- * - `STORE_UNREADABLE`: the store cannot be opened;
- * - `AUDIT_UNREADABLE`: the audit file cannot be opened;
- * - `NOT_RUNNING`: the broker was not started, or was stopped already.
+ * An error code of the HTTP API, or one of these:
+ * - `INVALID_OPTION`: an option of `createBroker` is invalid.
+ * - `LISTEN_FAILED`: the broker cannot listen on its address.
+ * - `STORE_DAMAGED`: the stored data is truncated, corrupt or inconsistent.
+ * - `STORE_LOCKED`: another broker is using the same file.
+ * - `STORE_UNREADABLE`: the store cannot be opened.
+ * - `AUDIT_UNREADABLE`: the audit file cannot be opened.
+ * - `NOT_RUNNING`: the broker has not been started, or has been stopped.
  */
 export type BrokerFailureCode =
   | BrokerErrorCode
@@ -20,10 +20,10 @@ export type BrokerFailureCode =
   | 'AUDIT_UNREADABLE'
   | 'NOT_RUNNING';
 
-/** A failure of the broker or of what it depends on. */
+/** An error from the broker or its storage, identified by a stable `code`. */
 export class BrokerError extends Error {
   readonly code: BrokerFailureCode;
-  /** The request's member at fault, where there is one. */
+  /** The invalid request field, or `null`. */
   readonly field: string | null;
 
   constructor(
@@ -38,8 +38,8 @@ export class BrokerError extends Error {
   }
 }
 
-/** The `code` of a system error (`ENOENT`, …), or an empty text. */
-export function systemCodeOf(error: unknown): string {
+/** Returns the `code` of a system error, such as `ENOENT`, or an empty string. */
+export function getErrorCode(error: unknown): string {
   if (typeof error !== 'object' || error === null || !('code' in error)) return '';
   return typeof error.code === 'string' ? error.code : '';
 }

@@ -14,7 +14,7 @@ export type {
   StoreCommand,
   StoreEvent,
   StoreOutcome,
-  StoreRefusal,
+  StoreError,
   StoreStep,
 } from './core/state/command.ts';
 export {
@@ -30,22 +30,22 @@ export type { LoadedDump } from './core/state/restore.ts';
 export { BrokerError } from './errors.ts';
 export type { BrokerFailureCode } from './errors.ts';
 export type {
-  CustomAnswer,
+  CustomResponse,
   CustomRequest,
   CustomRoute,
   CustomRouteBroker,
 } from './custom-route.ts';
-export type { AskToCancel, BrokerOptions, FetchEpoch } from './options.ts';
-export type { CancelAnswer } from './proxies/ask-to-cancel.ts';
-export type { ServerSight } from './core/state/proxy-sight.ts';
-export type { HeldRoles, HeldServer } from './core/state/held-roles.ts';
-export type { AskMemory } from './proxies/ask-memory.ts';
-export type { AskRoles } from './proxies/ask-roles.ts';
-export type { AskServers } from './proxies/ask-servers.ts';
+export type { RequestCancel, BrokerOptions, FetchEpoch } from './options.ts';
+export type { CancelResult } from './proxies/request-cancel.ts';
+export type { BackendStatus } from './core/state/proxy-status.ts';
+export type { ReportedRoles, ReportedServer } from './core/state/reported-roles.ts';
+export type { FetchMemory } from './proxies/fetch-memory.ts';
+export type { FetchRoles } from './proxies/fetch-roles.ts';
+export type { FetchStatus } from './proxies/fetch-status.ts';
 export { createBroker } from './broker.ts';
 export type { Broker } from './broker.ts';
 export type {
-  KeptStep,
+  AppliedStep,
   MetaStorage,
   SharedStorage,
   StoreChange,

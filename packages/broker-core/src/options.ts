@@ -12,154 +12,161 @@ import { systemClock } from '@undermoon/runtime/node';
 import { checkCustomRoutes, type CustomRoute } from './custom-route.ts';
 import { BrokerError } from './errors.ts';
 import { AuditFile } from './persistence/audit-file.ts';
-import { askRoles, type AskRoles } from './proxies/ask-roles.ts';
-import { askMemory, type AskMemory } from './proxies/ask-memory.ts';
-import { askServers, type AskServers } from './proxies/ask-servers.ts';
-import { askToCancel, type CancelAnswer } from './proxies/ask-to-cancel.ts';
+import { fetchRoles, type FetchRoles } from './proxies/fetch-roles.ts';
+import { fetchMemory, type FetchMemory } from './proxies/fetch-memory.ts';
+import { fetchStatus, type FetchStatus } from './proxies/fetch-status.ts';
+import { requestCancel, type CancelResult } from './proxies/request-cancel.ts';
 import { fetchProxyEpoch } from './proxies/fetch-epoch.ts';
 import { isShared, type MetaStorage } from './persistence/meta-storage.ts';
-import { createStorage, whole, type StorageChoice } from './storage-options.ts';
+import { createStorage, requireInteger, type StorageChoice } from './storage-options.ts';
 
-/** Asks a proxy for the epoch of its metadata. Null: it cannot be asked. */
+/** Fetches a proxy's metadata epoch. Resolves to `null` if the proxy is unreachable. */
 export type FetchEpoch = (address: NodeAddress) => Promise<Epoch | null>;
 
-/** Asks the source of a migration to give it up. */
-export type AskToCancel = (task: MigrationTask) => Promise<CancelAnswer>;
+/** Requests the source of a migration to cancel it. */
+export type RequestCancel = (task: MigrationTask) => Promise<CancelResult>;
 
-/** Settings of a broker. Names and defaults are those of the original's configuration where it has them. */
+/** Options for `createBroker`. Where undermoon 0.6.2 has the same setting, its name and default are kept. */
 export interface BrokerOptions {
-  /** Where to listen, `host:port`; port 0 takes a free one. Default `127.0.0.1:7799`. */
+  /** Listen address as `host:port`. Port 0 picks a free port. Defaults to `127.0.0.1:7799`. */
   readonly address?: string;
   /**
-   * What a request that changes anything has to give, as `Authorization: Bearer …`. Every coordinator and every broker of
-   * the same metadata needs it. Default null: whoever reaches the broker may change everything.
+   * Bearer token required for all requests that change anything. Every coordinator and broker of the deployment
+   * needs the same token. By default, anyone who can reach the broker can make changes.
    */
   readonly token?: string | null;
-  /** The `controlPassword` of the proxies. Default null: none. */
+  /** The `controlPassword` of the proxies, if they have one. */
   readonly controlPassword?: string | null;
-  /** Seconds after its latest report that a proxy is no longer seen as down. Default 60. */
+  /** Time after which a failure report expires unless it is repeated, in seconds. Defaults to 60. */
   readonly failureTtl?: number;
   /**
-   * Distinct reporters that make a proxy count as down. Default null: most of the coordinators that were heard of in the
-   * last three seconds; reports of others do not count then.
+   * Number of distinct reporters required for a proxy to count as down. Defaults to a majority of the coordinators
+   * that were active in the last three seconds, in which case reports from others are ignored.
    */
   readonly failureQuorum?: number | null;
   /**
-   * A replica takes over if it was complete at most this long before its master failed, in milliseconds. Default 10,000.
+   * Maximum time between a replica's last confirmed sync and its master's failure for automatic promotion, in
+   * milliseconds. Defaults to 10,000.
    */
   readonly redisCopyGap?: number;
-  /** Migrations that proxies are told about at a time, per cluster; 0: all. Default 1. */
+  /** Maximum number of concurrent migrations per cluster, or 0 for no limit. Defaults to 1. */
   readonly migrationLimit?: number;
   /**
-   * Migrations of all clusters that run at a time with an end on one host; 0: any number. Those that were
-   * planned without a limit are not held to one. Default 0.
+   * Maximum number of concurrent migrations per host across all clusters, or 0 for no limit. It does not apply to
+   * migrations that were planned without a limit. Defaults to 0.
    */
   readonly hostMigrationLimit?: number;
-  /** `memory` loses everything with the process. Default `memory`. */
+  /** Storage backend. Defaults to `memory`, which loses all metadata when the process exits. */
   readonly storage?: StorageChoice;
-  /** For how long a shared storage is tried at start. Default 30,000. */
+  /** Time to keep retrying a shared storage at startup. Defaults to 30,000. */
   readonly storageStartTimeoutMs?: number;
   /**
-   * Where the other brokers of a shared storage reach this one, `host:port`. Default: `address`, which has to be
-   * given where that is an address of all interfaces.
+   * Address at which other brokers of a shared storage reach this one, as `host:port`. Defaults to `address`, and
+   * is required if that is a wildcard address.
    */
   readonly advertiseAddress?: string;
   /**
-   * Age in milliseconds up to which a shared state is answered from memory. Default 0: the storage is asked
-   * before every answer, so that nothing old is ever answered.
+   * Maximum staleness of reads from a shared storage, in milliseconds. Defaults to 0, which checks the storage
+   * before every response.
    */
   readonly readAgeMsMax?: number;
-  /** Time for which a mutation waits for a leader that takes it, with storage etcd. Default 5000. */
+  /** With etcd storage, the maximum time that a mutation waits for a leader to accept it. Defaults to 5000. */
   readonly forwardTimeoutMs?: number;
-  /** Time for which it then waits for the leader's answer. Default 60,000. */
+  /** Maximum time to wait for the leader's response to a forwarded request. Defaults to 60,000. */
   readonly forwardAnswerTimeoutMs?: number;
-  /** Standby brokers that the state is pushed to. Default none. */
+  /** Addresses of the standby brokers that the state is pushed to. Defaults to none. */
   readonly replicaAddresses?: readonly string[];
-  /** Seconds between two pushes; 0: never. Default 0. */
+  /** Interval between pushes to standby brokers, in seconds. Defaults to 0, which disables them. */
   readonly syncMetaInterval?: number;
-  /** Time for one push to one of them. Default 10,000. */
+  /** Timeout for one push to one standby broker. Defaults to 10,000. */
   readonly syncMetaTimeoutMs?: number;
-  /** StatefulSet mode: one cluster, proxies taken by index. A stored state overrides it. Default false. */
+  /**
+   * Ordered mode for StatefulSets: one cluster, with proxies allocated by index. A stored state overrides it.
+   * Defaults to `false`.
+   */
   readonly enableOrderedProxy?: boolean;
 
-  /** Configuration of new clusters: which values are compressed. Default `disabled`. */
+  /** Value compression for new clusters. Defaults to `disabled`. */
   readonly compressionStrategy?: CompressionStrategy;
-  /** Seconds. Default 10,800. */
+  /** `max_migration_time` for new clusters, in seconds. Defaults to 10,800. */
   readonly migrationMaxMigrationTime?: number;
-  /** Milliseconds. Default 10,000. */
+  /** `max_blocking_time` for new clusters, in milliseconds. Defaults to 10,000. */
   readonly migrationMaxBlockingTime?: number;
-  /** Microseconds. Default 500. */
+  /** `scan_interval` for new clusters, in microseconds. Defaults to 500. */
   readonly migrationScanInterval?: number;
-  /** Keys per page. Default 16. */
+  /** `scan_count` for new clusters, in keys per scan. Defaults to 16. */
   readonly migrationScanCount?: number;
 
-  /** Largest request body in bytes; a whole dump (`PUT /metadata`) may be `dumpBytesMax`. Default 1 MiB. */
+  /** Maximum size of a request body other than a dump. Defaults to 1 MiB. */
   readonly bodyBytesMax?: number;
-  /** Default 256 MiB. */
+  /** Maximum size of a metadata dump, as sent to `PUT /metadata`. Defaults to 256 MiB. */
   readonly dumpBytesMax?: number;
-  /** Time for receiving one request, and for a silent connection. Default 30,000. */
+  /** Timeout for receiving a request, and for idle connections. Defaults to 30,000. */
   readonly requestTimeoutMs?: number;
-  /** Bytes that the headers of one request may have. Default 16 KiB. */
+  /** Maximum size of a request's headers. Defaults to 16 KiB. */
   readonly headerBytesMax?: number;
   /**
-   * How long a broker that stops goes on serving while `/readyz` is 503 already, so that load balancers send no more
-   * before the port is closed. It is part of the time for stopping. Default 0.
+   * Time to keep serving during shutdown after `/readyz` starts returning 503, so that load balancers can remove
+   * the broker first. It counts towards `drainTimeoutMs`. Defaults to 0.
    */
   readonly shutdownDelayMs?: number;
-  /** Connections at a time; further ones are closed as they come. Default 10,000. */
+  /** Maximum number of open connections. Further ones are closed immediately. Defaults to 10,000. */
   readonly connectionsMax?: number;
-  /** Mutations that may wait. Default 10,000. */
+  /** Maximum number of queued mutations. Defaults to 10,000. */
   readonly queueLengthMax?: number;
-  /** Bytes of rendered documents kept per cluster. Default 64 MiB. */
+  /** Maximum size of the response cache for each cluster. Defaults to 64 MiB. */
   readonly cacheBytesMax?: number;
-  /** Requests to `/watch` that may wait or listen at a time; further ones get OVERLOADED. Default 1000. */
+  /** Maximum number of open `/watch` requests. Further ones get OVERLOADED. Defaults to 1000. */
   readonly watchersMax?: number;
-  /** Changes remembered for watchers that come back; who missed more reads everything. Default 1000. */
+  /** Number of changes retained for reconnecting watchers. A watcher that missed more must resync. Defaults to 1000. */
   readonly watchHistoryMax?: number;
-  /** Names in one answer to a watcher; above it the watcher is told to read everything. Default 1000. */
+  /** Maximum number of names in one watch response. Beyond that, the watcher must resync. Defaults to 1000. */
   readonly watchNamesMax?: number;
-  /** Bytes that a listener has not taken yet, above which it is dropped. Default 256 KiB. */
+  /** Maximum unsent bytes per event stream before the subscriber is disconnected. Defaults to 256 KiB. */
   readonly watchBufferBytesMax?: number;
-  /** Pause between two signs of life to a listener. Default 15,000. */
+  /** Interval between heartbeats on an event stream. Defaults to 15,000. */
   readonly watchHeartbeatMs?: number;
-  /** Longest time that a watch without events waits for a change, whatever it asks for. Default 60,000. */
+  /** Upper limit on the `wait_ms` of a long poll. Defaults to 60,000. */
   readonly watchWaitMsMax?: number;
-  /** Mutations of the audit log that can be queried. Default 10,000. */
+  /** Number of audit entries kept in memory for queries. Defaults to 10,000. */
   readonly auditEntriesMax?: number;
-  /** File that the audit log is appended to as lines of JSON. Default none: it ends with the process. */
+  /** File that the audit log is appended to as JSON lines. By default the log is not persisted. */
   readonly auditFile?: string;
-  /** Size at which the audit file is put aside as `<file>.1`, and older ones as `.2` and so on. Default 16 MiB. */
+  /** Size at which the audit file is rotated to `<file>.1`. Defaults to 16 MiB. */
   readonly auditFileBytesMax?: number;
-  /** Audit files kept, the present one included. Default 5. */
+  /** Number of audit files to keep, including the current one. Defaults to 5. */
   readonly auditFilesMax?: number;
-  /** How proxies are asked whether they know of new nodes. Default: `UMCTL GETEPOCH` over TCP, one second each. */
+  /** Fetches a proxy's epoch while scaling. Defaults to `UMCTL GETEPOCH` with a one-second timeout. */
   readonly fetchEpoch?: FetchEpoch;
-  /** How proxies are asked whether replicas may become masters. Default: `UMCTL INFOREPL` over TCP, one second each. */
-  readonly askServers?: AskServers;
   /**
-   * How proxies are asked for the metadata that they have, to find out whether the broker's own is an old copy. Default: `UMCTL GETEPOCH`,
-   * `INFOREPL` and `NODESLOTS` over TCP, one second each.
+   * Fetches a proxy's replication status before a promotion. Defaults to `UMCTL INFOREPL` with a one-second
+   * timeout.
    */
-  readonly askRoles?: AskRoles;
-  /** How a cancel asks the sources of migrations that run. Default: `UMCTL CANCELMGR` over TCP, one second each. */
-  readonly askToCancel?: AskToCancel;
-  /** How proxies are asked for the memory of their masters. Default: `INFO memory` over TCP, one second each. */
-  readonly askMemory?: AskMemory;
+  readonly fetchStatus?: FetchStatus;
+  /**
+   * Fetches a proxy's metadata, to detect that the broker's own is stale. Defaults to `UMCTL GETEPOCH`, `INFOREPL`
+   * and `NODESLOTS` with a one-second timeout.
+   */
+  readonly fetchRoles?: FetchRoles;
+  /** Requests a migration's source to cancel it. Defaults to `UMCTL CANCELMGR` with a one-second timeout. */
+  readonly requestCancel?: RequestCancel;
+  /** Fetches the memory usage of a proxy's masters. Defaults to `INFO memory` with a one-second timeout. */
+  readonly fetchMemory?: FetchMemory;
 
   /**
-   * How long the proxies of a cluster may take to learn of new nodes before `POST /clusters/migrations/auto` gives
-   * up. Below `requestTimeoutMs`, at which the silent connection is cut. Default 25,000.
+   * Time that `POST /clusters/migrations/auto` waits for the proxies to receive the new nodes. Keep it below
+   * `requestTimeoutMs`, which closes the idle connection. Defaults to 25,000.
    */
   readonly scaleSyncTimeoutMs?: number;
 
-  /** Routes of the program itself, beside those of the HTTP API. Default none. */
+  /** Additional HTTP routes supplied by the embedding application. */
   readonly routes?: readonly CustomRoute[];
 
   readonly logger?: Logger;
   readonly clock?: Clock;
 }
 
-/** Options that become others when they are resolved. */
+/** Options that are replaced by different fields when resolved. */
 type Replaced =
   | 'address'
   | 'controlPassword'
@@ -170,12 +177,12 @@ type Replaced =
   | Extract<keyof BrokerOptions, `migrationM${string}` | `migrationS${string}`>
   | Extract<keyof BrokerOptions, `auditFile${string}`>;
 
-/** Options with every default filled in. */
+/** Broker options with defaults applied. */
 export interface ResolvedBrokerOptions extends Required<Omit<BrokerOptions, Replaced>> {
   readonly host: string;
   readonly port: number;
   readonly storage: MetaStorage;
-  /** Null: the address that is listened on. */
+  /** `null` advertises the listen address. */
   readonly advertiseAddress: NodeAddress | null;
   readonly replicaAddresses: readonly NodeAddress[];
   readonly clusterConfig: ClusterConfig;
@@ -183,58 +190,68 @@ export interface ResolvedBrokerOptions extends Required<Omit<BrokerOptions, Repl
 }
 
 const MIB = 1024 * 1024;
-// Entries that wait for a slow disk: some ten thousand.
+// Buffers tens of thousands of audit entries while the disk is slow.
 const AUDIT_BUFFER_BYTES = 8 * MIB;
 
-/** Fills in defaults. Throws INVALID_OPTION naming the option. */
+/** Applies defaults. Throws INVALID_OPTION naming the invalid option. */
 export function resolveOptions(options: BrokerOptions): ResolvedBrokerOptions {
   const address = toAddress('address', options.address ?? '127.0.0.1:7799');
   const colon = address.lastIndexOf(':');
   return {
     host: address.slice(0, colon).replace(/^\[|\]$/g, ''),
     port: Number(address.slice(colon + 1)),
-    failureTtl: whole('failureTtl', options.failureTtl ?? 60, 1),
+    failureTtl: requireInteger('failureTtl', options.failureTtl ?? 60, 1),
     failureQuorum:
       (options.failureQuorum ?? null) === null
         ? null
-        : whole('failureQuorum', options.failureQuorum ?? 1, 0),
-    redisCopyGap: whole('redisCopyGap', options.redisCopyGap ?? 10_000, 1),
-    migrationLimit: whole('migrationLimit', options.migrationLimit ?? 1, 0),
-    hostMigrationLimit: whole('hostMigrationLimit', options.hostMigrationLimit ?? 0, 0),
+        : requireInteger('failureQuorum', options.failureQuorum ?? 1, 0),
+    redisCopyGap: requireInteger('redisCopyGap', options.redisCopyGap ?? 10_000, 1),
+    migrationLimit: requireInteger('migrationLimit', options.migrationLimit ?? 1, 0),
+    hostMigrationLimit: requireInteger('hostMigrationLimit', options.hostMigrationLimit ?? 0, 0),
     token: options.token ?? null,
     ...toStorage(options, address),
     replicaAddresses: (options.replicaAddresses ?? []).map((replica, index) =>
       toAddress(`replicaAddresses[${index}]`, replica),
     ),
-    syncMetaInterval: whole('syncMetaInterval', options.syncMetaInterval ?? 0, 0),
-    syncMetaTimeoutMs: whole('syncMetaTimeoutMs', options.syncMetaTimeoutMs ?? 10_000, 1),
+    syncMetaInterval: requireInteger('syncMetaInterval', options.syncMetaInterval ?? 0, 0),
+    syncMetaTimeoutMs: requireInteger('syncMetaTimeoutMs', options.syncMetaTimeoutMs ?? 10_000, 1),
     enableOrderedProxy: options.enableOrderedProxy ?? false,
     clusterConfig: toClusterConfig(options),
-    bodyBytesMax: whole('bodyBytesMax', options.bodyBytesMax ?? MIB, 1),
-    dumpBytesMax: whole('dumpBytesMax', options.dumpBytesMax ?? 256 * MIB, 1),
-    requestTimeoutMs: whole('requestTimeoutMs', options.requestTimeoutMs ?? 30_000, 1),
-    headerBytesMax: whole('headerBytesMax', options.headerBytesMax ?? 16 * 1024, 1),
-    shutdownDelayMs: whole('shutdownDelayMs', options.shutdownDelayMs ?? 0, 0),
-    connectionsMax: whole('connectionsMax', options.connectionsMax ?? 10_000, 1),
-    queueLengthMax: whole('queueLengthMax', options.queueLengthMax ?? 10_000, 1),
-    cacheBytesMax: whole('cacheBytesMax', options.cacheBytesMax ?? 64 * MIB, 0),
-    watchersMax: whole('watchersMax', options.watchersMax ?? 1000, 0),
-    watchHistoryMax: whole('watchHistoryMax', options.watchHistoryMax ?? 1000, 1),
-    watchNamesMax: whole('watchNamesMax', options.watchNamesMax ?? 1000, 1),
-    watchBufferBytesMax: whole('watchBufferBytesMax', options.watchBufferBytesMax ?? 256 * 1024, 1),
-    watchHeartbeatMs: whole('watchHeartbeatMs', options.watchHeartbeatMs ?? 15_000, 1),
-    watchWaitMsMax: whole('watchWaitMsMax', options.watchWaitMsMax ?? 60_000, 1),
-    auditEntriesMax: whole('auditEntriesMax', options.auditEntriesMax ?? 10_000, 0),
+    bodyBytesMax: requireInteger('bodyBytesMax', options.bodyBytesMax ?? MIB, 1),
+    dumpBytesMax: requireInteger('dumpBytesMax', options.dumpBytesMax ?? 256 * MIB, 1),
+    requestTimeoutMs: requireInteger('requestTimeoutMs', options.requestTimeoutMs ?? 30_000, 1),
+    headerBytesMax: requireInteger('headerBytesMax', options.headerBytesMax ?? 16 * 1024, 1),
+    shutdownDelayMs: requireInteger('shutdownDelayMs', options.shutdownDelayMs ?? 0, 0),
+    connectionsMax: requireInteger('connectionsMax', options.connectionsMax ?? 10_000, 1),
+    queueLengthMax: requireInteger('queueLengthMax', options.queueLengthMax ?? 10_000, 1),
+    cacheBytesMax: requireInteger('cacheBytesMax', options.cacheBytesMax ?? 64 * MIB, 0),
+    watchersMax: requireInteger('watchersMax', options.watchersMax ?? 1000, 0),
+    watchHistoryMax: requireInteger('watchHistoryMax', options.watchHistoryMax ?? 1000, 1),
+    watchNamesMax: requireInteger('watchNamesMax', options.watchNamesMax ?? 1000, 1),
+    watchBufferBytesMax: requireInteger(
+      'watchBufferBytesMax',
+      options.watchBufferBytesMax ?? 256 * 1024,
+      1,
+    ),
+    watchHeartbeatMs: requireInteger('watchHeartbeatMs', options.watchHeartbeatMs ?? 15_000, 1),
+    watchWaitMsMax: requireInteger('watchWaitMsMax', options.watchWaitMsMax ?? 60_000, 1),
+    auditEntriesMax: requireInteger('auditEntriesMax', options.auditEntriesMax ?? 10_000, 0),
     auditFile: toAuditFile(options),
     fetchEpoch:
       options.fetchEpoch ?? ((proxy) => fetchProxyEpoch(proxy, options.controlPassword ?? null)),
-    askServers:
-      options.askServers ?? ((proxy) => askServers(proxy, options.controlPassword ?? null)),
-    askRoles: options.askRoles ?? ((proxy) => askRoles(proxy, options.controlPassword ?? null)),
-    askToCancel:
-      options.askToCancel ?? ((task) => askToCancel(task, options.controlPassword ?? null)),
-    askMemory: options.askMemory ?? ((proxy) => askMemory(proxy, options.controlPassword ?? null)),
-    scaleSyncTimeoutMs: whole('scaleSyncTimeoutMs', options.scaleSyncTimeoutMs ?? 25_000, 0),
+    fetchStatus:
+      options.fetchStatus ?? ((proxy) => fetchStatus(proxy, options.controlPassword ?? null)),
+    fetchRoles:
+      options.fetchRoles ?? ((proxy) => fetchRoles(proxy, options.controlPassword ?? null)),
+    requestCancel:
+      options.requestCancel ?? ((task) => requestCancel(task, options.controlPassword ?? null)),
+    fetchMemory:
+      options.fetchMemory ?? ((proxy) => fetchMemory(proxy, options.controlPassword ?? null)),
+    scaleSyncTimeoutMs: requireInteger(
+      'scaleSyncTimeoutMs',
+      options.scaleSyncTimeoutMs ?? 25_000,
+      0,
+    ),
     routes: checkCustomRoutes(options.routes ?? []),
     logger: options.logger ?? silentLogger,
     clock: options.clock ?? systemClock,
@@ -244,7 +261,7 @@ export function resolveOptions(options: BrokerOptions): ResolvedBrokerOptions {
 function toClusterConfig(options: BrokerOptions): ClusterConfig {
   const { compressionStrategy, migration } = DEFAULT_CLUSTER_CONFIG;
   const number = (name: keyof BrokerOptions & `migration${string}`, fallback: number, min = 0) =>
-    whole(name, options[name] ?? fallback, min);
+    requireInteger(name, options[name] ?? fallback, min);
   return {
     ...DEFAULT_CLUSTER_CONFIG,
     compressionStrategy: options.compressionStrategy ?? compressionStrategy,
@@ -268,28 +285,32 @@ function toStorage(options: BrokerOptions, address: NodeAddress): ResolvedStorag
   const choice = options.storage ?? 'memory';
   const storage = createStorage(choice, {
     enableOrderedProxy: options.enableOrderedProxy ?? false,
-    stateBytesMax: whole('dumpBytesMax', options.dumpBytesMax ?? 256 * MIB, 1),
-    startTimeoutMs: whole('storageStartTimeoutMs', options.storageStartTimeoutMs ?? 30_000, 1),
+    stateBytesMax: requireInteger('dumpBytesMax', options.dumpBytesMax ?? 256 * MIB, 1),
+    startTimeoutMs: requireInteger(
+      'storageStartTimeoutMs',
+      options.storageStartTimeoutMs ?? 30_000,
+      1,
+    ),
     clock: options.clock ?? systemClock,
     logger: options.logger ?? silentLogger,
   });
   const advertised = options.advertiseAddress;
   if (isShared(storage) && !storage.ignoresPushes) {
     if (advertised === undefined && ALL_INTERFACES.test(address)) {
-      const message = `advertiseAddress: needed, because other brokers cannot connect to ${address}`;
+      const message = `advertiseAddress: required, because other brokers cannot connect to ${address}`;
       throw new BrokerError('INVALID_OPTION', message);
     }
     if ((options.replicaAddresses ?? []).length > 0) {
-      const message = 'replicaAddresses: brokers that share their storage have no standby brokers';
+      const message = 'replicaAddresses: standby brokers cannot be used with a shared storage';
       throw new BrokerError('INVALID_OPTION', message);
     }
   }
   return {
     storage,
     advertiseAddress: advertised === undefined ? null : toAddress('advertiseAddress', advertised),
-    readAgeMsMax: whole('readAgeMsMax', options.readAgeMsMax ?? 0, 0),
-    forwardTimeoutMs: whole('forwardTimeoutMs', options.forwardTimeoutMs ?? 5000, 1),
-    forwardAnswerTimeoutMs: whole(
+    readAgeMsMax: requireInteger('readAgeMsMax', options.readAgeMsMax ?? 0, 0),
+    forwardTimeoutMs: requireInteger('forwardTimeoutMs', options.forwardTimeoutMs ?? 5000, 1),
+    forwardAnswerTimeoutMs: requireInteger(
       'forwardAnswerTimeoutMs',
       options.forwardAnswerTimeoutMs ?? 60_000,
       1,
@@ -298,8 +319,8 @@ function toStorage(options: BrokerOptions, address: NodeAddress): ResolvedStorag
 }
 
 function toAuditFile(options: BrokerOptions): AuditFile | null {
-  const bytesMax = whole('auditFileBytesMax', options.auditFileBytesMax ?? 16 * MIB, 1);
-  const filesMax = whole('auditFilesMax', options.auditFilesMax ?? 5, 1);
+  const bytesMax = requireInteger('auditFileBytesMax', options.auditFileBytesMax ?? 16 * MIB, 1);
+  const filesMax = requireInteger('auditFilesMax', options.auditFilesMax ?? 5, 1);
   const { auditFile: path = null, logger = silentLogger } = options;
   if (path === null) return null;
   return new AuditFile({ path, bytesMax, filesMax, bufferBytesMax: AUDIT_BUFFER_BYTES, logger });

@@ -9,73 +9,73 @@ import { HttpStore } from './persistence/http/http-store.ts';
 import { ConfigMapStore } from './persistence/kubernetes/config-map-store.ts';
 import { memoryStorage, type MetaStorage } from './persistence/meta-storage.ts';
 
-/** State in a file and a log beside it; a change is synced before it is answered. */
+/** Stores the state in a snapshot file and a write-ahead log. Each change is synced before it is acknowledged. */
 export interface FileStorageChoice {
   readonly kind: 'file';
-  /** The snapshot; the other files begin with this path. */
+  /** Path of the snapshot, and prefix of all other files. */
   readonly path: string;
-  /** Bytes of log after which a snapshot is written. Default 4 MiB. */
+  /** Log size at which a snapshot is written. Defaults to 4 MiB. */
   readonly logBytesMax?: number;
 }
 
-/** State in an external HTTP store, as undermoon 0.6.2 knows it. Several brokers may share it. */
+/** Stores the state in an external HTTP store compatible with undermoon 0.6.2. Several brokers may share it. */
 export interface HttpStorageChoice {
   readonly kind: 'http';
-  /** `host:port`. */
+  /** Address of the store, as `host:port`. */
   readonly address: string;
-  /** Name of the state in the store, and user of the basic authentication. */
+  /** Name of the state in the store. Also the user name for basic authentication. */
   readonly name: string;
   readonly password: string;
-  /** Seconds between two reads that nobody asked for. Default 30. */
+  /** Interval between background refreshes, in seconds. Defaults to 30. */
   readonly refreshInterval?: number;
-  /** For one answer of the store. Default 5000. */
+  /** Timeout for one request to the store. Defaults to 5000. */
   readonly timeoutMs?: number;
 }
 
-/** State in a ConfigMap of Kubernetes. Several brokers may share it. */
+/** Stores the state in a Kubernetes ConfigMap. Several brokers may share it. */
 export interface KubernetesStorageChoice {
   readonly kind: 'kubernetes';
-  /** Of the ConfigMap. Who may only read and update it needs one that is there. */
+  /** Name of the ConfigMap. It must already exist if the broker lacks permission to create it. */
   readonly name: string;
   readonly namespace: string;
-  /** Default: that of the pod's service account. */
+  /** Defaults to the in-cluster connection of the pod's service account. */
   readonly connection?: KubernetesConnection;
-  /** Seconds between two reads that nobody asked for. Default 1. */
+  /** Interval between background refreshes, in seconds. Defaults to 1. */
   readonly refreshInterval?: number;
-  /** For one answer of the API server. Default 3000. */
+  /** Timeout for one request to the API server. Defaults to 3000. */
   readonly timeoutMs?: number;
 }
 
-/** Certificates in PEM. `cert` and `key` go together. */
+/** TLS certificates and key in PEM format. `cert` and `key` must be set together. */
 export interface EtcdTlsChoice {
   readonly ca?: string;
   readonly cert?: string;
   readonly key?: string;
 }
 
-/** State in etcd 3.4 or later. Several brokers share it; one of them leads. */
+/** Stores the state in etcd 3.4 or later. Several brokers may share it and elect a leader. */
 export interface EtcdStorageChoice {
   readonly kind: 'etcd';
-  /** `http://host:port` or `https://host:port` of the members, at least one. */
+  /** URLs of one or more etcd members, as `http://host:port` or `https://host:port`. */
   readonly endpoints: readonly string[];
-  /** A user of etcd who may read and write these keys. Default: etcd is asked without one. */
+  /** An etcd user with read and write access to the prefix. By default, requests are not authenticated. */
   readonly credentials?: { readonly username: string; readonly password: string };
   /**
-   * Certificates in PEM, for `https` endpoints: the authority that signed those of etcd (default: those that Node.js
-   * trusts), and the broker's own, for an etcd that asks clients for one.
+   * TLS settings for `https` endpoints: the CA of etcd's certificates (defaults to the Node.js trust store), and a
+   * client certificate if etcd requires one.
    */
   readonly tls?: EtcdTlsChoice;
-  /** What all keys begin with; ends in `/`. Default `/undermoon/`. */
+  /** Prefix of all keys. Must end in `/`. Defaults to `/undermoon/`. */
   readonly prefix?: string;
-  /** Seconds after which another broker takes over from a leader that is gone. Default 2, the least that etcd grants. */
+  /** Time after which another broker takes over from a failed leader. Defaults to 2, the minimum that etcd grants. */
   readonly leaseTtlSeconds?: number;
-  /** For one answer of one member. Default 1000. */
+  /** Timeout for one request to one member. Defaults to 1000. */
   readonly timeoutMs?: number;
-  /** Largest change in bytes. Default 1.4 MiB; etcd refuses requests above 1.5 MiB unless told otherwise. */
+  /** Maximum size of one change. Defaults to 1.4 MiB, just below etcd's default request limit of 1.5 MiB. */
   readonly requestBytesMax?: number;
 }
 
-/** Where a broker keeps its state. */
+/** Selects a built-in storage backend, or supplies a custom one. */
 export type StorageChoice =
   | 'memory'
   | FileStorageChoice
@@ -84,8 +84,8 @@ export type StorageChoice =
   | EtcdStorageChoice
   | MetaStorage;
 
-/** What storages get from the broker. */
-export interface StorageSetting {
+/** Broker settings that apply to all storage backends. */
+export interface StorageContext {
   readonly enableOrderedProxy: boolean;
   readonly stateBytesMax: number;
   readonly startTimeoutMs: number;
@@ -95,51 +95,51 @@ export interface StorageSetting {
 
 const MIB = 1024 * 1024;
 
-/** Makes the storage. It opens nothing yet. Throws INVALID_OPTION naming the option. */
-export function createStorage(choice: StorageChoice, setting: StorageSetting): MetaStorage {
+/** Creates a storage without opening it. Throws INVALID_OPTION naming the invalid option. */
+export function createStorage(choice: StorageChoice, context: StorageContext): MetaStorage {
   if (choice === 'memory') return memoryStorage();
   if (!('kind' in choice)) return choice;
   switch (choice.kind) {
     case 'file':
       return fileStorage({
         path: choice.path,
-        logBytesMax: whole('storage.logBytesMax', choice.logBytesMax ?? 4 * MIB, 1),
-        logger: setting.logger,
+        logBytesMax: requireInteger('storage.logBytesMax', choice.logBytesMax ?? 4 * MIB, 1),
+        logger: context.logger,
       });
     case 'http':
       return documentStorage({
-        ...setting,
+        ...context,
         store: new HttpStore({
           address: choice.address,
           name: choice.name,
           password: choice.password,
-          timeoutMs: whole('storage.timeoutMs', choice.timeoutMs ?? 5000, 1),
-          responseBytesMax: setting.stateBytesMax,
+          timeoutMs: requireInteger('storage.timeoutMs', choice.timeoutMs ?? 5000, 1),
+          responseBytesMax: context.stateBytesMax,
         }),
-        refreshInterval: whole('storage.refreshInterval', choice.refreshInterval ?? 30, 1),
+        refreshInterval: requireInteger('storage.refreshInterval', choice.refreshInterval ?? 30, 1),
       });
     case 'kubernetes':
       return documentStorage({
-        ...setting,
+        ...context,
         store: new ConfigMapStore({
           connection: choice.connection ?? connectionInPod(),
           name: choice.name,
           namespace: choice.namespace,
-          timeoutMs: whole('storage.timeoutMs', choice.timeoutMs ?? 3000, 1),
-          stateBytesMax: setting.stateBytesMax,
+          timeoutMs: requireInteger('storage.timeoutMs', choice.timeoutMs ?? 3000, 1),
+          stateBytesMax: context.stateBytesMax,
         }),
-        refreshInterval: whole('storage.refreshInterval', choice.refreshInterval ?? 1, 1),
+        refreshInterval: requireInteger('storage.refreshInterval', choice.refreshInterval ?? 1, 1),
       });
     case 'etcd':
       return etcdStorage({
-        ...setting,
+        ...context,
         endpoints: toEndpoints(choice.endpoints),
         credentials: choice.credentials ?? null,
         tls: toTls(choice),
         prefix: toPrefix(choice.prefix ?? '/undermoon/'),
-        leaseTtlSeconds: whole('storage.leaseTtlSeconds', choice.leaseTtlSeconds ?? 2, 1),
-        timeoutMs: whole('storage.timeoutMs', choice.timeoutMs ?? 1000, 1),
-        requestBytesMax: whole(
+        leaseTtlSeconds: requireInteger('storage.leaseTtlSeconds', choice.leaseTtlSeconds ?? 2, 1),
+        timeoutMs: requireInteger('storage.timeoutMs', choice.timeoutMs ?? 1000, 1),
+        requestBytesMax: requireInteger(
           'storage.requestBytesMax',
           choice.requestBytesMax ?? Math.floor(1.4 * MIB),
           1,
@@ -162,32 +162,34 @@ function toEndpoints(endpoints: readonly string[]): readonly string[] {
 
 function toTls({ tls, endpoints }: EtcdStorageChoice): EtcdTlsChoice | null {
   if (tls === undefined) return null;
-  const plain = endpoints.find((endpoint) => !endpoint.startsWith('https://'));
-  if (plain !== undefined) {
-    const message = `storage.tls: ${plain} is asked without TLS; say https`;
+  const insecure = endpoints.find((endpoint) => !endpoint.startsWith('https://'));
+  if (insecure !== undefined) {
+    const message = `storage.tls: ${insecure} does not use TLS; use https`;
     throw new BrokerError('INVALID_OPTION', message);
   }
   if ((tls.cert === undefined) !== (tls.key === undefined)) {
-    throw new BrokerError('INVALID_OPTION', 'storage.tls: cert and key go together');
+    throw new BrokerError('INVALID_OPTION', 'storage.tls: cert and key must be set together');
   }
   try {
     createSecureContext(tls);
   } catch (cause) {
     const reason = cause instanceof Error ? cause.message : String(cause);
-    throw new BrokerError('INVALID_OPTION', `storage.tls: not usable: ${reason}`, { cause });
+    throw new BrokerError('INVALID_OPTION', `storage.tls: invalid certificate or key: ${reason}`, {
+      cause,
+    });
   }
   return tls;
 }
 
 function toPrefix(prefix: string): string {
   if (/^[\x21-\x7e]*\/$/.test(prefix)) return prefix;
-  const message = `storage.prefix: ${JSON.stringify(prefix)} does not end in "/", or has other than ASCII characters`;
+  const message = `storage.prefix: ${JSON.stringify(prefix)} must end in "/" and contain only printable ASCII characters`;
   throw new BrokerError('INVALID_OPTION', message);
 }
 
-/** Throws INVALID_OPTION naming the option when `value` is no whole number of at least `min`. */
-export function whole(name: string, value: number, min: number): number {
+/** Returns `value`, or throws INVALID_OPTION unless it is an integer of at least `min`. */
+export function requireInteger(name: string, value: number, min: number): number {
   if (Number.isSafeInteger(value) && value >= min) return value;
-  const message = `${name}: expected a whole number of at least ${min}, got ${value}`;
+  const message = `${name}: expected an integer of at least ${min}, got ${value}`;
   throw new BrokerError('INVALID_OPTION', message);
 }

@@ -16,7 +16,7 @@ import {
   epoch,
   EXPANDING_DUMP,
   proxyAt,
-  sightsIn,
+  buildStatuses,
 } from './store-fixture.ts';
 
 const clients: BrokerClient[] = [];
@@ -26,26 +26,26 @@ afterEach(async () => {
   for (const listener of listeners.splice(0)) listener.close();
 });
 
-function clientOf(brokers: readonly string[], timeoutMs = 5000): BrokerClient {
+function createClient(brokers: readonly string[], timeoutMs = 5000): BrokerClient {
   const client = createBrokerClient({ brokers, timeoutMs });
   clients.push(client);
   return client;
 }
 
-let silentRequests = 0;
+let unansweredRequests = 0;
 
-/** An address that accepts connections and never answers. */
-async function silentAddress(): Promise<string> {
-  silentRequests = 0;
+/** Returns an address that accepts connections but never responds. */
+async function unresponsiveAddress(): Promise<string> {
+  unansweredRequests = 0;
   const listener = createServer((socket) => {
     socket.on('error', () => undefined);
-    socket.on('data', () => silentRequests++);
+    socket.on('data', () => unansweredRequests++);
   });
   listeners.push(listener);
   return listenerAddress(listener);
 }
 
-/** An address that refuses connections. */
+/** Returns an address that refuses connections. */
 async function deadAddress(): Promise<string> {
   const listener = createServer();
   const at = await listenerAddress(listener);
@@ -62,8 +62,8 @@ async function listenerAddress(listener: Server): Promise<string> {
   return `127.0.0.1:${bound.port}`;
 }
 
-describe('every call', () => {
-  test('against a broker', async () => {
+describe('client requests', () => {
+  test('all succeed against a real broker', async () => {
     const { client } = await startBroker();
     expect(await client.version()).toBe('0.6.2');
     expect(await client.health()).toBe(true);
@@ -107,7 +107,7 @@ describe('every call', () => {
     });
   });
 
-  test('tells why it reports nothing, until it does again', async () => {
+  test('announce a mass failure until it is over', async () => {
     const { client, broker } = await startBroker();
     let massFailure: MassFailure | null = { what: 'proxies', failing: 5, targets: 6 };
     const reporter = createBrokerClient({
@@ -128,13 +128,13 @@ describe('every call', () => {
     expect(await client.failovers()).toEqual({ withheld: [], massFailures: [], differences: [] });
   });
 
-  test('is right about a proxy that it does not report, unless it doubts itself', async () => {
+  test('count as evidence that unreported proxies are up, except during a mass failure', async () => {
     const { client, broker } = await startBroker({
-      askServers: (proxy) => {
+      fetchStatus: (proxy) => {
         if (proxy === proxyAt(1)) return Promise.resolve(null);
-        const sight = sightsIn(broker.state()).find((each) => each.proxy === proxy);
-        const heard = { copiedMs: 60_000, heardMs: 59_000 };
-        return Promise.resolve(sight?.servers?.map((server) => ({ ...server, ...heard })) ?? null);
+        const status = buildStatuses(broker.state()).find((each) => each.proxy === proxy);
+        const heard = { lastInSyncAgoMs: 60_000, lastContactAgoMs: 59_000 };
+        return Promise.resolve(status?.servers?.map((server) => ({ ...server, ...heard })) ?? null);
       },
     });
     await addProxies(client, 3);
@@ -153,7 +153,7 @@ describe('every call', () => {
     expect((await client.failover(proxyAt(1)))?.address).toBe(proxyAt(3));
   });
 
-  test('keeps the reporter id as it is', async () => {
+  test('preserve the reporter ID', async () => {
     const { client, broker } = await startBroker();
     await addProxies(client, 1);
     for (const id of ['a:1', 'ä/ö?#', '100%', 'x y']) await client.reportFailure(proxyAt(1), id);
@@ -165,7 +165,7 @@ describe('every call', () => {
     ]);
   });
 
-  test('fails with the code, the field and the status of the broker', async () => {
+  test("reject with the broker's code, field and status", async () => {
     const { client, broker } = await startBroker();
     const nodes = [address('a:1'), address('a:2')] as const;
     await expect(client.addProxy({ proxyAddress: 'nonsense', nodes })).rejects.toMatchObject({
@@ -184,7 +184,7 @@ describe('every call', () => {
     });
   });
 
-  test('without compression gets the same', async () => {
+  test('return the same result without compression', async () => {
     const { broker, client } = await startBroker();
     await client.restoreMetadata(EXPANDING_DUMP);
     const plain = createBrokerClient({ brokers: [broker.address], acceptGzip: false });
@@ -192,7 +192,7 @@ describe('every call', () => {
     expect(await plain.cluster(DEMO)).toEqual(await client.cluster(DEMO));
   });
 
-  test('gathers listings of exactly and of more than one page', async () => {
+  test('fetch listings of exactly one page and of several pages', async () => {
     const { client } = await startBroker();
     await addProxies(client, 100);
     expect((await client.proxyAddresses()).length).toBe(100);
@@ -202,11 +202,11 @@ describe('every call', () => {
 });
 
 describe('several brokers', () => {
-  test('the next one is asked when one is down, and stays the one to ask', async () => {
+  test('fails over to the next broker and stays with it', async () => {
     const dead = await deadAddress();
     const first = await startBroker();
     const second = await startBroker();
-    const client = clientOf([dead, first.broker.address, second.broker.address]);
+    const client = createClient([dead, first.broker.address, second.broker.address]);
     await addProxies(client, 3);
     expect(first.broker.state().proxies.size).toBe(3);
     expect(second.broker.state().proxies.size).toBe(0);
@@ -216,18 +216,18 @@ describe('several brokers', () => {
     expect(second.broker.state().proxies.size).toBe(1);
   });
 
-  test('a broker that hangs is left for the next one', async () => {
-    const silent = await silentAddress();
+  test('fails over from a broker that hangs', async () => {
+    const silent = await unresponsiveAddress();
     const { broker } = await startBroker();
-    const client = clientOf([silent, broker.address], 150);
+    const client = createClient([silent, broker.address], 150);
     for (let i = 0; i < 3; i++) expect(await client.epoch()).toBe(0);
-    expect(silentRequests).toBe(1);
+    expect(unansweredRequests).toBe(1);
   });
 
-  test('a mutation that may have arrived is not sent again', async () => {
-    const silent = await silentAddress();
+  test('does not retry a mutation that may have arrived', async () => {
+    const silent = await unresponsiveAddress();
     const { broker } = await startBroker();
-    const client = clientOf([silent, broker.address], 150);
+    const client = createClient([silent, broker.address], 150);
     const nodes = [address('a:1'), address('a:2')] as const;
     await expect(client.addProxy({ proxyAddress: 'a:3', nodes })).rejects.toMatchObject({
       code: 'BROKER_TIMEOUT',
@@ -237,8 +237,8 @@ describe('several brokers', () => {
     expect(broker.state().proxies.size).toBe(1);
   });
 
-  test('none of them there is told, and so is an empty list', async () => {
-    const client = clientOf([await deadAddress(), await deadAddress()]);
+  test('reports that no broker is reachable or configured', async () => {
+    const client = createClient([await deadAddress(), await deadAddress()]);
     await expect(client.epoch()).rejects.toMatchObject({
       code: 'BROKER_UNREACHABLE',
       status: null,
@@ -248,9 +248,9 @@ describe('several brokers', () => {
     await expect(client.epoch()).rejects.toMatchObject({ code: 'BROKER_UNREACHABLE' });
   });
 
-  test('another list takes effect at once', async () => {
+  test('applies a new broker list immediately', async () => {
     const { broker } = await startBroker();
-    const client = clientOf([]);
+    const client = createClient([]);
     client.setBrokers([broker.address]);
     expect(client.brokers).toEqual([broker.address]);
     expect(await client.epoch()).toBe(0);
@@ -258,9 +258,9 @@ describe('several brokers', () => {
     expect(await client.epoch()).toBe(0);
   });
 
-  test('a closed client does not ask any more', async () => {
+  test('sends no requests after it is closed', async () => {
     const { broker } = await startBroker();
-    const client = clientOf([broker.address]);
+    const client = createClient([broker.address]);
     await client.epoch();
     await client.close();
     await client.close();
@@ -268,7 +268,7 @@ describe('several brokers', () => {
   });
 });
 
-test('a task as proxies write it can be committed', async () => {
+test('commits a task in the format that proxies report', async () => {
   const { client } = await startBroker();
   await client.restoreMetadata(EXPANDING_DUMP);
   const json = (await client.cluster(DEMO))?.nodes[2]?.slots[0];

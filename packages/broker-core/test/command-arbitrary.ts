@@ -1,7 +1,7 @@
 import type { ClusterName, NodeAddress } from '@undermoon/cluster-meta';
 import fc from 'fast-check';
 import type { StoreCommand } from '../src/core/state/command.ts';
-import type { ServerSight } from '../src/core/state/proxy-sight.ts';
+import type { BackendStatus } from '../src/core/state/proxy-status.ts';
 import type { StoreState } from '../src/core/state/model.ts';
 import { clusterMigrations } from '../src/core/state/query.ts';
 import {
@@ -10,56 +10,56 @@ import {
   clusterName,
   epoch,
   proxyAt,
-  sightsIn,
+  buildStatuses,
 } from './store-fixture.ts';
 
-/** Proxies that random commands are about, numbered from 1. */
+/** Number of proxies that random commands refer to. They are numbered from 1. */
 export const PROXIES = 24;
 export const HOSTS = 6;
 
-/** Something that happens to a store. */
+/** A command, or a test action that is resolved against the current state. */
 export type StoreAction =
   | StoreCommand
   | { readonly kind: 'pass'; readonly seconds: number }
-  /** Commits one of the migrations that there are then. */
+  /** Commits one of the migrations that exist at that point. */
   | { readonly kind: 'commit-some'; readonly choice: number }
-  /** The same as the commands, with what the proxies say then. */
-  | { readonly kind: 'fail-over'; readonly address: NodeAddress; readonly told: Told }
-  | { readonly kind: 'drain-now'; readonly address: NodeAddress; readonly told: Told }
-  | { readonly kind: 'balance-masters'; readonly name: ClusterName; readonly told: Told };
+  /** Like the corresponding commands, with proxy statuses generated from the current state. */
+  | { readonly kind: 'fail-over'; readonly address: NodeAddress; readonly scenario: Scenario }
+  | { readonly kind: 'drain-now'; readonly address: NodeAddress; readonly scenario: Scenario }
+  | { readonly kind: 'balance-masters'; readonly name: ClusterName; readonly scenario: Scenario };
 
-type Story = (sight: ServerSight) => Partial<ServerSight> | null;
+type StatusOverride = (status: BackendStatus) => Partial<BackendStatus> | null;
 
-/** What proxies say of their replicas; `forced`: nobody asks. */
-export type Told =
+/** The replica status that proxies report. `forced` skips the check. */
+export type Scenario =
   | 'all'
   | 'by 0.6'
   | 'nothing'
   | 'replicas are down'
-  | 'copies are unknown'
-  | 'copies are old'
-  | 'others are followed'
+  | 'replicas are unconfirmed'
+  | 'replicas lag'
+  | 'replicas follow another master'
   | 'forced';
 
-const STORIES: Readonly<Record<Exclude<Told, 'forced'>, Story>> = {
+const OVERRIDES: Readonly<Record<Exclude<Scenario, 'forced'>, StatusOverride>> = {
   all: () => ({}),
-  'by 0.6': () => ({ isTold: false, copiedMs: null }),
+  'by 0.6': () => ({ reportsHealth: false, lastInSyncAgoMs: null }),
   nothing: () => null,
-  'replicas are down': () => ({ missedMs: 10, isFollowing: false }),
-  'copies are unknown': () => ({ copiedMs: null, isFollowing: false }),
-  'copies are old': () => ({ copiedMs: 500_000, isFollowing: false }),
-  'others are followed': () => ({ master: address('10.9.9.9:7001') }),
+  'replicas are down': () => ({ downForMs: 10, isFollowing: false }),
+  'replicas are unconfirmed': () => ({ lastInSyncAgoMs: null, isFollowing: false }),
+  'replicas lag': () => ({ lastInSyncAgoMs: 500_000, isFollowing: false }),
+  'replicas follow another master': () => ({ master: address('10.9.9.9:7001') }),
 };
 
-/** Whether replicas of which this is said may become masters. */
-export function isSure(told: Told): boolean {
-  return told === 'all' || told === 'by 0.6' || told === 'forced';
+/** Checks whether replicas may be promoted in this scenario. */
+export function allowsPromotion(scenario: Scenario): boolean {
+  return scenario === 'all' || scenario === 'by 0.6' || scenario === 'forced';
 }
 
-const told = fc.constantFrom<Told[]>(
+const scenario = fc.constantFrom<Scenario[]>(
   ...(['all', 'all', 'all', 'all', 'forced', 'by 0.6'] as const),
-  ...(['nothing', 'replicas are down', 'copies are unknown'] as const),
-  ...(['copies are old', 'others are followed'] as const),
+  ...(['nothing', 'replicas are down', 'replicas are unconfirmed'] as const),
+  ...(['replicas lag', 'replicas follow another master'] as const),
 );
 
 const proxyNumber = fc.integer({ min: 1, max: PROXIES });
@@ -74,7 +74,7 @@ const registration = fc.tuple(proxyNumber, fc.nat({ max: 9 })).map(([n, label]) 
   }),
 );
 
-/** Any command except `restore`, as often as it is interesting, and the passing of time. */
+/** Generates any command except `restore`, weighted by relevance, and the passing of time. */
 export const storeAction: fc.Arbitrary<StoreAction> = fc.oneof(
   { weight: 16, arbitrary: registration },
   {
@@ -94,8 +94,11 @@ export const storeAction: fc.Arbitrary<StoreAction> = fc.oneof(
   {
     weight: 2,
     arbitrary: fc
-      .tuple(name, told)
-      .map(([cluster, said]) => ({ kind: 'balance-masters', name: cluster, told: said }) as const),
+      .tuple(name, scenario)
+      .map(
+        ([cluster, chosen]) =>
+          ({ kind: 'balance-masters', name: cluster, scenario: chosen }) as const,
+      ),
   },
   { weight: 2, arbitrary: onCluster('delete-free-nodes') },
   { weight: 3, arbitrary: onCluster('expand') },
@@ -144,14 +147,18 @@ export const storeAction: fc.Arbitrary<StoreAction> = fc.oneof(
   {
     weight: 10,
     arbitrary: fc
-      .tuple(proxyNumber, told)
-      .map(([n, said]) => ({ kind: 'fail-over', address: proxyAt(n), told: said }) as const),
+      .tuple(proxyNumber, scenario)
+      .map(
+        ([n, chosen]) => ({ kind: 'fail-over', address: proxyAt(n), scenario: chosen }) as const,
+      ),
   },
   {
     weight: 3,
     arbitrary: fc
-      .tuple(proxyNumber, told)
-      .map(([n, said]) => ({ kind: 'drain-now', address: proxyAt(n), told: said }) as const),
+      .tuple(proxyNumber, scenario)
+      .map(
+        ([n, chosen]) => ({ kind: 'drain-now', address: proxyAt(n), scenario: chosen }) as const,
+      ),
   },
   {
     weight: 2,
@@ -180,18 +187,20 @@ export const storeAction: fc.Arbitrary<StoreAction> = fc.oneof(
   },
 );
 
-/** The command that an action stands for in a state; null when there is none. */
-export function commandOf(action: StoreAction, state: StoreState): StoreCommand | null {
+/** Resolves an action to a command, or returns `null` if it has none in this state. */
+export function toCommand(action: StoreAction, state: StoreState): StoreCommand | null {
   if (action.kind === 'pass') return null;
   if (action.kind === 'drain-now') {
-    const sights = action.told === 'forced' ? [] : sightsIn(state, STORIES[action.told]);
-    return { kind: 'drain', address: action.address, sights };
+    const statuses =
+      action.scenario === 'forced' ? [] : buildStatuses(state, OVERRIDES[action.scenario]);
+    return { kind: 'drain', address: action.address, statuses };
   }
   if (action.kind === 'fail-over' || action.kind === 'balance-masters') {
-    const sights = action.told === 'forced' ? null : sightsIn(state, STORIES[action.told]);
+    const statuses =
+      action.scenario === 'forced' ? null : buildStatuses(state, OVERRIDES[action.scenario]);
     return action.kind === 'fail-over'
-      ? { kind: 'failover', address: action.address, sights }
-      : { kind: 'balance', name: action.name, sights };
+      ? { kind: 'failover', address: action.address, statuses }
+      : { kind: 'balance', name: action.name, statuses };
   }
   if (action.kind !== 'commit-some') return action;
   const migrations = [...state.clusters.values()].flatMap(

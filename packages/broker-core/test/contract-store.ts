@@ -3,22 +3,22 @@ import { createServer, type IncomingMessage, type Server, type ServerResponse } 
 import type { AddressInfo } from 'node:net';
 import { buffer } from 'node:stream/consumers';
 
-/** An external store as the original's contract describes it, in memory. */
+/** An in-memory implementation of the external store protocol of undermoon 0.6.2. */
 export class ContractStore {
   readonly name = 'my_storage_name';
   readonly password = 'my_storage_password';
   version: number | null = null;
   store: unknown = null;
-  /** What `GET` and `PUT` did, in order. */
+  /** The methods of the requests received, in order. */
   readonly calls: string[] = [];
-  /** Decides about the next PUT: `before` is not made, `after` is made, and neither is answered. */
-  silentPut: 'before' | 'after' | null = null;
-  /** Answers instead of the store, when it returns a status. */
+  /** Drops the response to the next PUT, either `before` or `after` applying it. */
+  dropNextPut: 'before' | 'after' | null = null;
+  /** Fault injection: a returned status replaces the normal response. */
   fault: (method: string) => number | null = () => null;
   readonly #server: Server;
 
   constructor() {
-    this.#server = createServer((request, response) => void this.#answer(request, response));
+    this.#server = createServer((request, response) => void this.#handle(request, response));
   }
 
   get address(): string {
@@ -38,13 +38,13 @@ export class ContractStore {
     await once(this.#server, 'close');
   }
 
-  async #answer(request: IncomingMessage, response: ServerResponse): Promise<void> {
+  async #handle(request: IncomingMessage, response: ServerResponse): Promise<void> {
     const bytes = await buffer(request).catch(() => null);
-    // Whoever asked has gone before all of it was here.
+    // The client disconnected before sending the entire body.
     if (bytes === null) return;
     const method = request.method ?? '';
     this.calls.push(method);
-    const status = this.fault(method) ?? this.#refusal(request);
+    const status = this.fault(method) ?? this.#checkAccess(request);
     if (status !== null) {
       response.writeHead(status).end();
       return;
@@ -55,15 +55,15 @@ export class ContractStore {
       response.end(JSON.stringify({ version, store: this.store ?? {} }));
       return;
     }
-    const silence = this.silentPut;
-    this.silentPut = null;
-    if (silence === 'before') return;
+    const dropAt = this.dropNextPut;
+    this.dropNextPut = null;
+    if (dropAt === 'before') return;
     const body = JSON.parse(bytes.toString()) as Record<string, unknown>;
-    const made = this.#put(body);
-    if (silence === null) response.writeHead(made).end();
+    const putStatus = this.#put(body);
+    if (dropAt === null) response.writeHead(putStatus).end();
   }
 
-  #refusal(request: IncomingMessage): number | null {
+  #checkAccess(request: IncomingMessage): number | null {
     const expected = Buffer.from(`${this.name}:${this.password}`).toString('base64');
     if (request.headers.authorization !== `Basic ${expected}`) return 401;
     return request.url === `/api/v1/store/${this.name}` ? null : 404;

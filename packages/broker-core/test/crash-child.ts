@@ -1,4 +1,4 @@
-// A broker on a file, in a process of its own that the test kills. Prints its address when it listens.
+// Runs a file-backed broker in a child process for the test to kill. Prints its address once it listens.
 import { createBroker } from '../src/index.ts';
 
 const path = process.argv[2];

@@ -49,7 +49,7 @@ test('LIM-1: a broker killed under load keeps every mutation that it acknowledge
               return;
             }
             acknowledged.add(proxyAddress);
-            // Somewhere in the middle of what the other writers do.
+            // Kill it while the other writers have requests in flight.
             if (acknowledged.size === target) child.kill('SIGKILL');
           }
         };

@@ -5,8 +5,8 @@ import { startBroker } from './http-fixture.ts';
 
 const handle: CustomRoute['handle'] = () => ({});
 
-describe('routes of the embedding program', () => {
-  test('get the request and answer what they like', async () => {
+describe('custom routes', () => {
+  test('receive the request and control the response', async () => {
     const { ask } = await startBroker({
       routes: [
         {
@@ -35,7 +35,7 @@ describe('routes of the embedding program', () => {
     expect((await ask('PUT', '/echo/a', '{')).json).toMatchObject({ error: 'INVALID_BODY' });
   });
 
-  test('change the store as the API does: audited, and told to watchers', async () => {
+  test('make changes that are audited and published to watchers', async () => {
     const { ask, client, broker } = await startBroker({
       routes: [
         {
@@ -59,7 +59,7 @@ describe('routes of the embedding program', () => {
     });
   });
 
-  test('that fail are answered by their code, others as INTERNAL', async () => {
+  test('send a BrokerError with its code and other errors as INTERNAL', async () => {
     const failWith = (error: Error): CustomRoute['handle'] => {
       return () => {
         throw error;
@@ -90,7 +90,7 @@ describe('routes of the embedding program', () => {
     ['/a b', 'is not a path'],
     ['/own/', 'is not a path'],
     ['/own/*', 'is not a path'],
-  ])('may not be at %s', (path, reason) => {
+  ])('reject the path %s', (path, reason) => {
     const method = path.includes('failover') ? 'POST' : 'GET';
     expect(() => createBroker({ routes: [{ method, path, handle }] })).toThrow(
       expect.objectContaining({
@@ -100,7 +100,7 @@ describe('routes of the embedding program', () => {
     );
   });
 
-  test('may not be there twice', () => {
+  test('reject duplicates', () => {
     const routes = ['/a/:b', '/a/:c'].map((path) => ({ method: 'GET', path, handle }) as const);
     expect(() => createBroker({ routes })).toThrow('routes[1]: GET /a/:c is taken');
   });

@@ -1,4 +1,4 @@
-// What happens to the etcd under brokers, beyond the loss of a member. Needs a real etcd, and openssl for TLS.
+// etcd failures other than the loss of a member. Requires a real etcd, and openssl for TLS.
 import assert from 'node:assert/strict';
 import { createBrokerClient, type BrokerClient } from '@undermoon/broker-api/client';
 import {
@@ -34,7 +34,7 @@ async function start(options: BrokerOptions): Promise<Started> {
   return { broker, client };
 }
 
-async function etcdOf(...args: Parameters<typeof startEtcd>): Promise<EtcdCluster> {
+async function createEtcd(...args: Parameters<typeof startEtcd>): Promise<EtcdCluster> {
   const etcd = await startEtcd(...args);
   open.push(etcd);
   return etcd;
@@ -51,9 +51,9 @@ async function add(client: BrokerClient, n: number): Promise<void> {
 const LIMITS = { timeout: 60_000 };
 const HAS_ETCD = findEtcd() !== null;
 
-describe.skipIf(!HAS_ETCD)('the etcd under brokers (skipped without one)', LIMITS, () => {
-  test('a member that lost its disk is removed and added again, and brokers go on', async () => {
-    const etcd = await etcdOf(3);
+describe.skipIf(!HAS_ETCD)('etcd failures (skipped without etcd)', LIMITS, () => {
+  test('brokers keep working while a member that lost its disk is replaced', async () => {
+    const etcd = await createEtcd(3);
     const storage = { kind: 'etcd', endpoints: etcd.endpoints } as const;
     const [first, second] = [await start({ storage }), await start({ storage })];
     await add(first.client, 1);
@@ -62,36 +62,41 @@ describe.skipIf(!HAS_ETCD)('the etcd under brokers (skipped without one)', LIMIT
     await lost.kill();
     await lost.wipe();
     await add(second.client, 2);
-    const { members } = (await askMembers(kept.endpoint, 'list', {})) as {
+    const { members } = (await callMemberApi(kept.endpoint, 'list', {})) as {
       members: { ID: string; peerURLs: string[] }[];
     };
     const old = members.find(({ peerURLs }) => peerURLs.includes(lost.peerUrl));
-    // etcd takes no changes of members before it has seen for a while who is well.
+    // etcd rejects membership changes until all members have been healthy for a while.
     await expect
-      .poll(() => askMembers(kept.endpoint, 'remove', { ID: old?.ID }).then(() => 'done', codeOf))
+      .poll(() =>
+        callMemberApi(kept.endpoint, 'remove', { ID: old?.ID }).then(() => 'done', errorCode),
+      )
       .toBe('done');
     await add(first.client, 3);
     await expect
       .poll(
         () =>
-          askMembers(kept.endpoint, 'add', { peerURLs: [lost.peerUrl] }).then(() => 'done', codeOf),
+          callMemberApi(kept.endpoint, 'add', { peerURLs: [lost.peerUrl] }).then(
+            () => 'done',
+            errorCode,
+          ),
         { timeout: 20_000 },
       )
       .toBe('done');
     await add(second.client, 4);
     await lost.start({ added: true });
     await add(first.client, 5);
-    // It has all of it: the brokers go on with it and one of the others.
+    // The new member has all data, so the brokers can continue with it and one other member.
     await kept.kill();
     await expect
-      .poll(() => add(second.client, 6).then(() => 'made', codeOf))
+      .poll(() => add(second.client, 6).then(() => 'made', errorCode))
       .toMatch(/made|ALREADY_EXISTED/);
     expect(await first.client.proxyAddresses()).toHaveLength(6);
     expect(await second.client.epoch()).toBe(6);
   });
 
-  test('LIM-2: a leader that dies is followed within three seconds, with the settings as they are', async () => {
-    const etcd = await etcdOf(3);
+  test('LIM-2: a dead leader is replaced within three seconds with default settings', async () => {
+    const etcd = await createEtcd(3);
     const storage = { kind: 'etcd', endpoints: etcd.endpoints } as const;
     const clocks = [new HaltingClock(), new HaltingClock()] as const;
     const [first, second] = [
@@ -100,22 +105,22 @@ describe.skipIf(!HAS_ETCD)('the etcd under brokers (skipped without one)', LIMIT
     ];
     await add(first.client, 1);
     await add(second.client, 2);
-    // It renews nothing any more, as if its machine were gone.
+    // It stops renewing its lease, as if its machine had failed.
     clocks[0].halt();
     const haltedAt = performance.now();
-    await expect.poll(() => leaderOf(etcd), { interval: 20 }).toContain(second.broker.address);
+    await expect.poll(() => findLeader(etcd), { interval: 20 }).toContain(second.broker.address);
     expect(performance.now() - haltedAt).toBeLessThan(3000);
     await add(second.client, 3);
   });
 
-  test('a wall clock that jumps changes neither who leads nor what is kept', async () => {
-    const etcd = await etcdOf();
+  test('a wall clock jump affects neither the leader nor the stored state', async () => {
+    const etcd = await createEtcd();
     const storage = { kind: 'etcd', endpoints: etcd.endpoints } as const;
     const clock = new TestClock();
     const first = await start({ storage, clock });
     const second = await start({ storage });
     await add(first.client, 1);
-    const leader = await leaderOf(etcd);
+    const leader = await findLeader(etcd);
     let n = 1;
     for (const jump of [3600, -7200, 3600, -86_400]) {
       clock.pass(jump);
@@ -124,7 +129,7 @@ describe.skipIf(!HAS_ETCD)('the etcd under brokers (skipped without one)', LIMIT
       await add(first.client, ++n);
       await add(second.client, ++n);
       expect(await second.client.proxyAddresses()).toHaveLength(n);
-      expect(await leaderOf(etcd)).toBe(leader);
+      expect(await findLeader(etcd)).toBe(leader);
     }
   });
 });
@@ -133,12 +138,12 @@ describe.skipIf(!HAS_ETCD || findOpenssl() === null)(
   'an etcd with TLS (skipped without etcd or openssl)',
   LIMITS,
   () => {
-    test('is asked with the certificates that are given, and told what is wrong without', async () => {
-      const authority = await authorityOf();
+    test('uses the configured certificates and explains failures without them', async () => {
+      const authority = await createTestAuthority();
       const own = await authority.issue('etcd');
       const ours = await authority.issue('broker');
       const { caFile, ca } = authority;
-      const etcd = await etcdOf(1, { caFile, ...own, asksClients: true });
+      const etcd = await createEtcd(1, { caFile, ...own, asksClients: true });
       const of = (tls: object | undefined): BrokerOptions => ({
         storage: {
           kind: 'etcd',
@@ -155,7 +160,7 @@ describe.skipIf(!HAS_ETCD || findOpenssl() === null)(
       await add(first.client, 1);
       await add(second.client, 2);
       expect(await first.client.proxyAddresses()).toHaveLength(2);
-      const stranger = await authorityOf();
+      const stranger = await createTestAuthority();
       const foreign = await stranger.issue('broker');
       for (const [tls, reason] of [
         [undefined, /certificate/],
@@ -170,13 +175,13 @@ describe.skipIf(!HAS_ETCD || findOpenssl() === null)(
       }
     });
 
-    test('options that contradict each other are refused by name', async () => {
-      const { cert, key } = await (await authorityOf()).issue('x');
+    test('rejects conflicting options by name', async () => {
+      const { cert, key } = await (await createTestAuthority()).issue('x');
       const endpoints = ['https://127.0.0.1:1'];
       for (const [tls, at, reason] of [
-        [{ cert }, endpoints, 'cert and key go together'],
-        [{ ca: 'x', cert, key: 'no key' }, endpoints, 'not usable'],
-        [{ cert, key }, ['http://127.0.0.1:1'], 'without TLS'],
+        [{ cert }, endpoints, 'cert and key must be set together'],
+        [{ ca: 'x', cert, key: 'no key' }, endpoints, 'invalid certificate or key'],
+        [{ cert, key }, ['http://127.0.0.1:1'], 'does not use TLS'],
       ] as const) {
         expect(() => createBroker({ storage: { kind: 'etcd', endpoints: at, tls } })).toThrow(
           expect.objectContaining({
@@ -189,13 +194,13 @@ describe.skipIf(!HAS_ETCD || findOpenssl() === null)(
   },
 );
 
-async function authorityOf(): Promise<TestAuthority> {
+async function createTestAuthority(): Promise<TestAuthority> {
   const authority = await createAuthority();
   open.push(authority);
   return authority;
 }
 
-/** A clock whose timers stop for good. */
+/** A clock whose timers can be stopped permanently. */
 class HaltingClock extends TestClock {
   #isHalted = false;
 
@@ -211,7 +216,7 @@ class HaltingClock extends TestClock {
   }
 }
 
-async function askMembers(endpoint: string, what: string, body: unknown): Promise<unknown> {
+async function callMemberApi(endpoint: string, what: string, body: unknown): Promise<unknown> {
   const response = await fetch(`${endpoint}/v3/cluster/member/${what}`, {
     method: 'POST',
     body: JSON.stringify(body),
@@ -220,7 +225,7 @@ async function askMembers(endpoint: string, what: string, body: unknown): Promis
   return response.json();
 }
 
-async function leaderOf(etcd: EtcdCluster): Promise<string> {
+async function findLeader(etcd: EtcdCluster): Promise<string> {
   const key = Buffer.from('/undermoon/leader').toString('base64');
   const response = await fetch(`${etcd.endpoints[0]}/v3/kv/range`, {
     method: 'POST',
@@ -230,6 +235,6 @@ async function leaderOf(etcd: EtcdCluster): Promise<string> {
   return Buffer.from(kvs[0]?.value ?? '', 'base64').toString();
 }
 
-function codeOf(error: unknown): string {
+function errorCode(error: unknown): string {
   return error instanceof Error && 'code' in error ? String(error.code) : String(error);
 }

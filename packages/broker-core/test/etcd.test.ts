@@ -1,5 +1,5 @@
-// Brokers on a real etcd (3.4 or later). `npm test` as root fetches one; where there is none, these tests are
-// skipped and say so.
+// Tests brokers against a real etcd (3.4 or later). `npm test` installs one when run as root; without it, they are
+// skipped.
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { createServer } from 'node:http';
@@ -25,7 +25,7 @@ interface Started {
   readonly client: BrokerClient;
 }
 
-async function etcdOf(size = 1): Promise<EtcdCluster> {
+async function createEtcd(size = 1): Promise<EtcdCluster> {
   const etcd = await startEtcd(size);
   etcds.push(etcd);
   return etcd;
@@ -53,8 +53,8 @@ describe.skipIf(findEtcd() === null)(
   'brokers on etcd (skipped without an etcd in PATH or UNDERMOON_ETCD)',
   { timeout: 60_000 },
   () => {
-    test('are one: any of them takes a change, and all of them answer with it', async () => {
-      const etcd = await etcdOf();
+    test('accept a change at any broker and serve it from all', async () => {
+      const etcd = await createEtcd();
       const all = [await start(etcd), await start(etcd), await start(etcd)];
       for (let n = 1; n <= 9; n++) {
         await add(all[n % 3]!.client, n);
@@ -64,14 +64,14 @@ describe.skipIf(findEtcd() === null)(
       const dumps = await Promise.all(all.map(({ client }) => client.metadata()));
       expect(dumps[1]).toEqual(dumps[0]);
       expect(dumps[2]).toEqual(dumps[0]);
-      // Refusals come from the leader as well, with their codes.
+      // Errors from the leader are forwarded with their codes.
       await expect(all[2]!.client.createCluster(DEMO, 8)).rejects.toMatchObject({
         code: 'ALREADY_EXISTED',
       });
     });
 
-    test('an orderly stop of the leader hands over at once', async () => {
-      const etcd = await etcdOf();
+    test('hand over leadership immediately on a clean shutdown', async () => {
+      const etcd = await createEtcd();
       const first = await start(etcd);
       const second = await start(etcd);
       await add(first.client, 1);
@@ -82,8 +82,8 @@ describe.skipIf(findEtcd() === null)(
       expect(await second.client.epoch()).toBe(2);
     });
 
-    test('concurrent changes through all of them are each made once', async () => {
-      const etcd = await etcdOf();
+    test('apply concurrent changes through all brokers exactly once', async () => {
+      const etcd = await createEtcd();
       const all = [await start(etcd), await start(etcd), await start(etcd)];
       const count = 90;
       await Promise.all(
@@ -92,8 +92,8 @@ describe.skipIf(findEtcd() === null)(
       for (const { client } of all) expect(await client.epoch()).toBe(count);
     });
 
-    test('a state of 2,000 proxies fits, and small changes of it are small', async () => {
-      const etcd = await etcdOf();
+    test('store 2,000 proxies and keep small changes small', async () => {
+      const etcd = await createEtcd();
       const leader = await start(etcd);
       await leader.client.restoreMetadata(largeDump(2000));
       const follower = await start(etcd);
@@ -105,8 +105,8 @@ describe.skipIf(findEtcd() === null)(
       expect(await follower.client.metadata()).toEqual(await leader.client.metadata());
     });
 
-    test('a change above the limit of a request is refused and changes nothing', async () => {
-      const etcd = await etcdOf();
+    test('reject a change over the request size limit without applying it', async () => {
+      const etcd = await createEtcd();
       const storage = { kind: 'etcd', endpoints: etcd.endpoints, requestBytesMax: 16_000 } as const;
       const { client } = await start(etcd, { storage });
       await expect(client.restoreMetadata(largeDump(1000))).rejects.toMatchObject({
@@ -118,8 +118,8 @@ describe.skipIf(findEtcd() === null)(
       expect(await client.epoch()).toBe(7);
     });
 
-    test('goes on through the loss of a member, and of the endpoint in use', async () => {
-      const etcd = await etcdOf(3);
+    test('survive the loss of a member, including the current endpoint', async () => {
+      const etcd = await createEtcd(3);
       const { client } = await start(etcd);
       const other = await start(etcd);
       await add(client, 1);
@@ -138,8 +138,8 @@ describe.skipIf(findEtcd() === null)(
       expect(await client.epoch()).toBe(7);
     });
 
-    test('nothing is answered while etcd is away, and all is there when it is back', async () => {
-      const etcd = await etcdOf();
+    test('serve nothing while etcd is down and lose nothing when it returns', async () => {
+      const etcd = await createEtcd();
       const { client } = await start(etcd);
       await add(client, 1);
       const [member] = etcd.members;
@@ -152,8 +152,8 @@ describe.skipIf(findEtcd() === null)(
       expect(await client.proxyAddresses()).toHaveLength(2);
     });
 
-    test('an etcd that was emptied is not written over and not believed', async () => {
-      const etcd = await etcdOf();
+    test('neither overwrite nor trust an etcd that was emptied', async () => {
+      const etcd = await createEtcd();
       const { client, broker } = await start(etcd);
       await add(client, 1);
       await add(client, 2);
@@ -172,8 +172,8 @@ describe.skipIf(findEtcd() === null)(
       expect(await fresh.client.epoch()).toBe(0);
     });
 
-    test('an etcd with users is asked as one of them', async () => {
-      const etcd = await etcdOf();
+    test('authenticate to an etcd with users', async () => {
+      const etcd = await createEtcd();
       const [endpoint = ''] = etcd.endpoints;
       const ask = async (path: string, body: unknown): Promise<void> => {
         const response = await fetch(`${endpoint}/v3/auth/${path}`, {
@@ -192,7 +192,7 @@ describe.skipIf(findEtcd() === null)(
       });
       const { client } = await start(etcd, of('secret'));
       await add(client, 1);
-      // Tokens are gone after a restart; a new one is asked for.
+      // A restart invalidates the tokens, so the broker authenticates again.
       const [member] = etcd.members;
       assert(member !== undefined);
       await member.kill();
@@ -202,13 +202,13 @@ describe.skipIf(findEtcd() === null)(
       for (const more of [of('wrong'), { storage, storageStartTimeoutMs: 1 }]) {
         await expect(start(etcd, more)).rejects.toMatchObject({
           code: 'STORE_UNREADABLE',
-          message: expect.stringContaining('etcd answered 400') as string,
+          message: expect.stringContaining('etcd responded with 400') as string,
         });
       }
     });
 
-    test('a change waits for a leader for a limited time, and is passed on once', async () => {
-      const etcd = await etcdOf();
+    test('wait a limited time for a leader and forward a change only once', async () => {
+      const etcd = await createEtcd();
       const silent = createServer();
       silent.listen(0, '127.0.0.1');
       await once(silent, 'listening');
@@ -220,7 +220,7 @@ describe.skipIf(findEtcd() === null)(
         const second = await start(etcd, limits);
         await expect(add(first.client, 1)).rejects.toMatchObject({ code: 'RETRY', status: 409 });
         await claimToLead(etcd, `http://127.0.0.1:${port}`);
-        // As soon as the broker has seen that, the leader that it asks does not answer.
+        // Once the broker has seen the key, it forwards to a leader that does not respond.
         await expect
           .poll(() => add(first.client, 1).catch((error: unknown) => error))
           .toMatchObject({ code: 'EXTERNAL_TIMEOUT', status: 504 });
@@ -235,8 +235,8 @@ describe.skipIf(findEtcd() === null)(
       }
     });
 
-    test('a slow etcd is waited for', async () => {
-      const etcd = await etcdOf();
+    test('tolerate a slow etcd', async () => {
+      const etcd = await createEtcd();
       const { client } = await start(etcd);
       await add(client, 1);
       etcd.members[0]!.relay.delay(100);
@@ -246,7 +246,7 @@ describe.skipIf(findEtcd() === null)(
   },
 );
 
-describe('options of etcd', () => {
+describe('etcd options', () => {
   const endpoints = ['http://127.0.0.1:2379'];
   test.each<{ options: BrokerOptions; names: string }>([
     { options: { storage: { kind: 'etcd', endpoints: [] } }, names: 'storage.endpoints' },
@@ -265,7 +265,7 @@ describe('options of etcd', () => {
     },
     { options: { readAgeMsMax: -1 }, names: 'readAgeMsMax' },
     { options: { forwardTimeoutMs: 0 }, names: 'forwardTimeoutMs' },
-  ])('$names is refused by name', ({ options, names }) => {
+  ])('rejects $names by name', ({ options, names }) => {
     expect(() => createBroker(options)).toThrow(
       expect.objectContaining({
         code: 'INVALID_OPTION',
@@ -274,17 +274,19 @@ describe('options of etcd', () => {
     );
   });
 
-  test('without an etcd, a start fails after its time', async () => {
+  test('fails to start after the timeout if etcd is unreachable', async () => {
     const storage = { kind: 'etcd', endpoints: ['http://127.0.0.1:1'], timeoutMs: 50 } as const;
     const broker = createBroker({ address: '127.0.0.1:0', storage, storageStartTimeoutMs: 10 });
     await expect(broker.listen()).rejects.toMatchObject({
       code: 'STORE_UNREADABLE',
-      message: expect.stringContaining('no etcd endpoint of http://127.0.0.1:1 answered') as string,
+      message: expect.stringContaining(
+        'no response from any etcd endpoint (http://127.0.0.1:1)',
+      ) as string,
     });
   });
 });
 
-/** Writes a leader key that no lease takes away. */
+/** Writes a leader key without a lease, so that it never expires. */
 async function claimToLead(etcd: EtcdCluster, url: string): Promise<void> {
   const text = (value: string): string => Buffer.from(value).toString('base64');
   const value = text(JSON.stringify({ id: 'somebody', url }));
@@ -296,7 +298,7 @@ async function claimToLead(etcd: EtcdCluster, url: string): Promise<void> {
   await put.text();
 }
 
-/** A state of `count` proxies in clusters of 200. */
+/** Builds a dump with `count` proxies in clusters of 200. */
 function largeDump(count: number): unknown {
   const proxies: Record<string, unknown> = {};
   const clusters: Record<string, unknown> = {};
@@ -349,7 +351,7 @@ async function retried(call: () => Promise<void>): Promise<void> {
       return;
     } catch (error) {
       const code = error instanceof Error && 'code' in error ? error.code : '';
-      // A change that was made, but not answered, is told so the second time.
+      // The first attempt was applied although its response was lost.
       if (code === 'ALREADY_EXISTED') return;
       if (code !== 'RETRY' && code !== 'EXTERNAL_TIMEOUT') throw error;
     }

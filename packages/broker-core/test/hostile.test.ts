@@ -1,4 +1,4 @@
-// Clients that do what no client should, on sockets of their own.
+// Tests the HTTP server against misbehaving clients on raw sockets.
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
 import { afterEach, describe, expect, test } from 'vitest';
@@ -9,7 +9,7 @@ afterEach(() => {
   for (const socket of sockets.splice(0)) socket.destroy();
 });
 
-/** A connection whose bytes are in the test's hands. */
+/** A raw connection that the test controls byte by byte. */
 class Peer {
   readonly socket: Socket;
   text = '';
@@ -43,7 +43,7 @@ class Peer {
     return this.text;
   }
 
-  /** Sends the text byte by byte, a byte per turn of the timers, until it is cut off. */
+  /** Sends the text one byte per timer tick until the connection is closed. */
   async trickle(text: string): Promise<void> {
     for (let at = 0; !this.isClosed; at++) {
       this.socket.write(text[at % text.length] ?? '');
@@ -60,8 +60,8 @@ const HEAD = 'Host: x\r\n';
 const POST = `POST /api/v3/proxies/meta HTTP/1.1\r\n${HEAD}Content-Type: application/json\r\n`;
 
 describe('slow clients', () => {
-  test('whose headers trickle in are answered 408 and cut', async () => {
-    // Long enough for the request of a client that is not slow.
+  test('get 408 and are disconnected if their headers trickle in', async () => {
+    // Long enough for a normal client's request.
     const running = await startBroker({ requestTimeoutMs: 1000, headerBytesMax: 1024 * 1024 });
     const peer = new Peer(running);
     peer.socket.write(`GET /api/v3/epoch HTTP/1.1\r\n${HEAD}`);
@@ -71,7 +71,7 @@ describe('slow clients', () => {
     expect((await running.ask('GET', '/healthz')).status).toBe(200);
   });
 
-  test('whose body trickles in are answered 408 and cut', async () => {
+  test('get 408 and are disconnected if their body trickles in', async () => {
     const running = await startBroker({ requestTimeoutMs: 200 });
     const peer = new Peer(running);
     peer.socket.write(`${POST}Content-Length: 1000000\r\n\r\n`);
@@ -80,7 +80,7 @@ describe('slow clients', () => {
     expect(running.broker.state().globalEpoch).toBe(0);
   });
 
-  test('that say nothing at all are cut, also many of them', async () => {
+  test('are disconnected if they send nothing, even in large numbers', async () => {
     const running = await startBroker({ requestTimeoutMs: 100 });
     const peers = Array.from({ length: 200 }, () => new Peer(running));
     await Promise.all(peers.map((peer) => peer.closed()));
@@ -89,7 +89,7 @@ describe('slow clients', () => {
 });
 
 describe('limits', () => {
-  test('of connections: one too many is closed, and the others are served', async () => {
+  test('close an excess connection and keep serving the others', async () => {
     const running = await startBroker({ connectionsMax: 2 });
     const request = `GET /healthz HTTP/1.1\r\n${HEAD}\r\n`;
     const kept = [new Peer(running), new Peer(running)];
@@ -103,14 +103,14 @@ describe('limits', () => {
     await kept[0]?.until(() => (kept[0]?.text.split('"ok"').length ?? 0) === 3);
   });
 
-  test('of headers: 431', async () => {
+  test('reject oversized headers with 431', async () => {
     const running = await startBroker({ headerBytesMax: 2048 });
     const peer = new Peer(running);
     peer.socket.write(`GET /healthz HTTP/1.1\r\n${HEAD}x-a: ${'b'.repeat(4096)}\r\n\r\n`);
     expect(await peer.closed()).toMatch(/^HTTP\/1\.1 431 [\s\S]*"error":"HEADERS_TOO_LARGE"/);
   });
 
-  test('of a body that says nothing of its length', async () => {
+  test('apply to a body without a content length', async () => {
     const running = await startBroker({ bodyBytesMax: 100 });
     const peer = new Peer(running);
     peer.socket.write(`${POST}Transfer-Encoding: chunked\r\n\r\n`);
@@ -121,7 +121,7 @@ describe('limits', () => {
 });
 
 describe('requests', () => {
-  test('that come in one packet are answered in order', async () => {
+  test('that are pipelined get their responses in order', async () => {
     const running = await startBroker();
     await addProxies(running.client, 1);
     const peer = new Peer(running);
@@ -137,7 +137,7 @@ describe('requests', () => {
     ]);
   });
 
-  test('that come behind a slower one wait for its answer', async () => {
+  test('that follow a slower one wait for its response', async () => {
     const running = await startBroker();
     const peer = new Peer(running);
     const set = `PUT /api/v3/epoch/41 HTTP/1.1\r\n${HEAD}\r\n`;
@@ -147,26 +147,26 @@ describe('requests', () => {
     expect(running.broker.state().globalEpoch).toBe(41);
   });
 
-  test('of HEAD have the headers of GET and no body', async () => {
+  test('with HEAD get the headers of GET and no body', async () => {
     const { ask } = await startBroker();
     const head = await ask('HEAD', '/api/v3/epoch');
     expect([head.status, head.text]).toEqual([200, '']);
     expect(head.headers.get('content-length')).toBe('1');
   });
 
-  test.each(['OPTIONS', 'TRACE', 'CONNECT', 'PROPFIND'])('of %s are refused', async (method) => {
+  test.each(['OPTIONS', 'TRACE', 'CONNECT', 'PROPFIND'])('with %s are rejected', async (method) => {
     const peer = new Peer(await startBroker());
     peer.socket.write(`${method} /api/v3/epoch HTTP/1.1\r\n${HEAD}Connection: close\r\n\r\n`);
     expect(await peer.closed()).not.toMatch(/ 200 /);
   });
 
-  test('may have a query that nobody asked for', async () => {
+  test('may have unknown query parameters', async () => {
     const { ask } = await startBroker();
     expect((await ask('GET', '/api/v3/epoch?x=1&x=2&y=%zz')).text).toBe('0');
   });
 
   test.each(['/api/v3/clusters/meta/%ff', '/api/v3/proxies/meta/%', '/%E0%A4%A/x'])(
-    'of a path that cannot be decoded are refused: %s',
+    'with an undecodable path are rejected: %s',
     async (path) => {
       const peer = new Peer(await startBroker());
       peer.socket.write(`GET ${path} HTTP/1.1\r\n${HEAD}Connection: close\r\n\r\n`);

@@ -4,9 +4,9 @@ import { systemClock } from '@undermoon/runtime/node';
 import { afterEach } from 'vitest';
 import type { BrokerOptions } from '../src/options.ts';
 import { createBroker, type Broker } from '../src/broker.ts';
-import { address, sightsIn } from './store-fixture.ts';
+import { address, buildStatuses } from './store-fixture.ts';
 
-/** Wall clock that a test moves; timers are real. */
+/** A clock with manually advanced wall time and real timers. */
 export class TestClock {
   #now = 1_700_000_000_000 as Millis;
   now = (): Millis => this.#now;
@@ -19,7 +19,7 @@ export class TestClock {
   }
 }
 
-export interface Answer {
+export interface TestResponse {
   readonly status: number;
   readonly headers: Headers;
   readonly text: string;
@@ -30,13 +30,13 @@ export interface RunningBroker {
   readonly broker: Broker;
   readonly client: BrokerClient;
   readonly clock: TestClock;
-  /** A bare request; the body is sent as bytes with no other headers than those given. */
+  /** Sends a raw request with only the given headers. */
   readonly ask: (
     method: string,
     path: string,
     body?: unknown,
     headers?: Record<string, string>,
-  ) => Promise<Answer>;
+  ) => Promise<TestResponse>;
 }
 
 const running: RunningBroker[] = [];
@@ -50,18 +50,18 @@ afterEach(async () => {
   );
 });
 
-/** A listening broker with a client; both are closed after the test. */
+/** Starts a broker and a client. Both are closed after the test. */
 export async function startBroker(options: BrokerOptions = {}): Promise<RunningBroker> {
   const clock = new TestClock();
   const broker: Broker = createBroker({
     address: '127.0.0.1:0',
     clock,
-    // There are no proxies at the addresses of these tests: all say that everything is well.
-    askServers: (proxy) => {
-      const sight = sightsIn(broker.state()).find((each) => each.proxy === proxy);
-      return Promise.resolve(sight?.servers ?? null);
+    // No proxies run at the test addresses, so fake a healthy status for all of them.
+    fetchStatus: (proxy) => {
+      const status = buildStatuses(broker.state()).find((each) => each.proxy === proxy);
+      return Promise.resolve(status?.servers ?? null);
     },
-    askRoles: () => Promise.resolve(null),
+    fetchRoles: () => Promise.resolve(null),
     ...options,
   });
   await broker.listen();
@@ -73,14 +73,14 @@ export async function startBroker(options: BrokerOptions = {}): Promise<RunningB
       headers,
       ...(body === undefined ? {} : { body: Buffer.from(text) }),
     });
-    return answerOf(response);
+    return readResponse(response);
   };
   const entry = { broker, client, clock, ask };
   running.push(entry);
   return entry;
 }
 
-async function answerOf(response: Response): Promise<Answer> {
+async function readResponse(response: Response): Promise<TestResponse> {
   const text = await response.text();
   let json: unknown;
   try {
@@ -91,7 +91,7 @@ async function answerOf(response: Response): Promise<Answer> {
   return { status: response.status, headers: response.headers, text, json };
 }
 
-/** Registers proxies 1…count, each on a host of its own. */
+/** Registers proxies 1…count, each on its own host. */
 export async function addProxies(client: BrokerClient, count: number): Promise<void> {
   for (let n = 1; n <= count; n++) {
     await client.addProxy({

@@ -24,7 +24,7 @@ const start = (more: Partial<BrokerOptions> = {}): Promise<RunningBroker> =>
   startBroker(options(more));
 
 describe('starting', () => {
-  test('initialises an empty store and keeps what another broker put there', async () => {
+  test('initializes an empty store and keeps the state written by another broker', async () => {
     const first = await start();
     await addProxies(first.client, 2);
     expect(store.version).toBe(103);
@@ -32,8 +32,8 @@ describe('starting', () => {
     expect(await second.client.metadata()).toEqual(await first.client.metadata());
   });
 
-  test('initialises a store that serves a version with nothing', async () => {
-    // As the Kubernetes operator does before the first state.
+  test('initializes a store that has a version but no state', async () => {
+    // The original Kubernetes operator responds like this before the first write.
     const { fault } = store;
     let served = 0;
     store.fault = (method) => {
@@ -46,9 +46,9 @@ describe('starting', () => {
 
   test.each([
     { status: 401, says: 'check storage_name and storage_password' },
-    { status: 404, says: 'does not know the storage_name' },
-    { status: 500, says: 'answered 500' },
-  ])('fails with the reason when the store answers $status', async ({ status, says }) => {
+    { status: 404, says: '404; check storage_name' },
+    { status: 500, says: 'responded with 500' },
+  ])('fails with the reason when the store responds with $status', async ({ status, says }) => {
     store.fault = () => status;
     await expect(createBroker(options()).listen()).rejects.toMatchObject({
       code: 'STORE_UNREADABLE',
@@ -56,7 +56,7 @@ describe('starting', () => {
     });
   });
 
-  test('waits for a store that comes later, and is given up by close', async () => {
+  test('waits for a store that starts later, until it is closed', async () => {
     store.fault = () => 503;
     const warnings: LogFields[] = [];
     const warn = (fields: LogFields): void => {
@@ -74,7 +74,7 @@ describe('starting', () => {
     expect(listening).toMatchObject({ reason: { code: 'STORE_UNREADABLE' } });
   });
 
-  test('refuses a state that is none', async () => {
+  test('rejects an invalid state', async () => {
     store.version = 1;
     store.store = { version: 'mem-broker-0.1' };
     await expect(createBroker(options()).listen()).rejects.toMatchObject({
@@ -85,7 +85,7 @@ describe('starting', () => {
 });
 
 describe('several brokers', () => {
-  test('LIM-7: read what the other one wrote, at once', async () => {
+  test("LIM-7: see each other's writes immediately", async () => {
     const brokers = [await start(), await start(), await start()];
     for (const [index, { client }] of brokers.entries()) {
       const n = index + 1;
@@ -97,7 +97,7 @@ describe('several brokers', () => {
     }
   });
 
-  test('that write at the same time lose nothing', async () => {
+  test('lose no concurrent writes', async () => {
     const brokers = [await start(), await start()];
     const count = 40;
     const adding = Array.from({ length: count }, (_, index) =>
@@ -110,11 +110,11 @@ describe('several brokers', () => {
     );
     await Promise.all(adding);
     expect(await brokers[0]!.client.proxyAddresses()).toHaveLength(count);
-    // Each was made once.
+    // Each change was applied exactly once.
     expect(await brokers[1]!.client.epoch()).toBe(count);
   });
 
-  test('that push to each other change nothing', async () => {
+  test("ignore each other's pushes", async () => {
     const first = await start();
     const old = await first.client.metadata();
     await addProxies(first.client, 2);
@@ -126,7 +126,7 @@ describe('several brokers', () => {
 });
 
 describe('faults', () => {
-  test('a conflict is carried out again on the new state, and told when it does not end', async () => {
+  test('retries a conflicting write on the new state and reports persistent conflicts', async () => {
     const { client } = await start();
     let conflicts = 0;
     store.fault = (method) => (method === 'PUT' && conflicts++ < 2 ? 409 : null);
@@ -143,16 +143,16 @@ describe('faults', () => {
     expect(await client.proxyAddresses()).toHaveLength(1);
   });
 
-  test('a write that was made and not answered counts, and is not made twice', async () => {
+  test('applies a write exactly once if only its response was lost', async () => {
     const { client } = await start();
-    store.silentPut = 'after';
+    store.dropNextPut = 'after';
     await addProxies(client, 1);
     expect(await client.epoch()).toBe(1);
   });
 
-  test('a write that was not made is told as unknown, and the state is the old one', async () => {
+  test('reports an unknown outcome for a lost write and keeps the old state', async () => {
     const { client } = await start();
-    store.silentPut = 'before';
+    store.dropNextPut = 'before';
     await expect(addProxies(client, 1)).rejects.toMatchObject({
       code: 'EXTERNAL_TIMEOUT',
       status: 504,
@@ -162,7 +162,7 @@ describe('faults', () => {
     expect(await client.epoch()).toBe(1);
   });
 
-  test('nothing old is answered while the store is away', async () => {
+  test('serves no stale data while the store is down', async () => {
     const { client, ask } = await start();
     await addProxies(client, 1);
     store.fault = () => 500;
@@ -177,7 +177,7 @@ describe('faults', () => {
     expect((await ask('GET', '/api/v3/epoch')).json).toMatchObject({ error: 'EXTERNAL' });
   });
 
-  test('a bounded age is answered without asking', async () => {
+  test('serves reads from memory within readAgeMsMax', async () => {
     const { client } = await start({ readAgeMsMax: 60_000 });
     await addProxies(client, 1);
     const before = store.calls.length;
@@ -185,7 +185,7 @@ describe('faults', () => {
     expect(store.calls.length).toBe(before);
   });
 
-  test('a store without a version is told', async () => {
+  test('reports a store that returns no version', async () => {
     const { ask } = await start();
     store.version = null;
     store.store = EXPANDING_DUMP;

@@ -3,7 +3,7 @@ import { connect } from 'node:net';
 import { gunzipSync } from 'node:zlib';
 import { describe, expect, test } from 'vitest';
 import { addProxies, startBroker, type RunningBroker } from './http-fixture.ts';
-import { EXPANDING_DUMP, sightsIn } from './store-fixture.ts';
+import { EXPANDING_DUMP, buildStatuses } from './store-fixture.ts';
 
 const PROXY_BODY = {
   proxy_address: '10.0.0.1:6001',
@@ -27,7 +27,7 @@ const TASK = {
   },
 };
 
-/** A broker with proxies 1 to 3 and the cluster `demo` on the first two. */
+/** Starts a broker with proxies 1 to 3 and the cluster `demo` on the first two. */
 async function startWithCluster(): Promise<RunningBroker> {
   const running = await startBroker();
   await addProxies(running.client, 3);
@@ -37,7 +37,7 @@ async function startWithCluster(): Promise<RunningBroker> {
   return running;
 }
 
-describe('answers', () => {
+describe('responses', () => {
   test.each([
     ['/healthz', { status: 'ok' }],
     ['/readyz', { status: 'ready' }],
@@ -76,7 +76,7 @@ describe('answers', () => {
     expect((await ask('GET', '/api/v3/epoch')).text).toBe('0');
   });
 
-  test('mutations answer an empty 200', async () => {
+  test('mutations respond with an empty 200', async () => {
     const { ask } = await startBroker();
     for (const [method, path, body] of [
       ['POST', '/api/v3/proxies/meta', PROXY_BODY],
@@ -102,7 +102,7 @@ describe('answers', () => {
   });
 
   test.each(['/api/v3', '/api/v2'])(
-    'BUG-8: POST %s/proxies/failover answers the replacement',
+    'BUG-8: POST %s/proxies/failover returns the replacement',
     async (base) => {
       const { ask } = await startWithCluster();
       const answer = await ask('POST', `${base}/proxies/failover/10.0.0.1:6001`);
@@ -122,7 +122,7 @@ describe('answers', () => {
     },
   );
 
-  test('the whole state comes back as it was put in', async () => {
+  test('a restored dump is returned unchanged', async () => {
     const { ask } = await startBroker();
     expect((await ask('PUT', '/api/v3/metadata', EXPANDING_DUMP)).status).toBe(200);
     expect((await ask('GET', '/api/v3/metadata')).json).toEqual(EXPANDING_DUMP);
@@ -144,27 +144,27 @@ describe('answers', () => {
     expect([foreign.status, foreign.json]).toMatchObject([409, { error: 'INVALID_META_VERSION' }]);
   });
 
-  test('failure reports run out, and their proxy can be used again', async () => {
+  test('failure reports expire and their proxy becomes available again', async () => {
     const { ask, clock, client } = await startWithCluster();
     await ask('POST', '/api/v3/failures/10.0.0.3:6001/r1');
     expect((await ask('GET', '/api/v3/failures')).json).toEqual({ addresses: ['10.0.0.3:6001'] });
     expect((await ask('POST', '/api/v3/proxies/failover/10.0.0.1:6001')).status).toBe(409);
     clock.pass(60);
     expect((await ask('GET', '/api/v3/failures')).json).toEqual({ addresses: [] });
-    // The replacement that was waited for was made by that call already.
+    // That request has already triggered the pending replacement.
     expect((await client.cluster('demo' as never))?.nodes[0]?.proxyAddress).toBe('10.0.0.3:6001');
   });
 });
 
 describe('balancing', () => {
-  test('LIM-10: asks proxies whether the replicas are in step, unless it is forced', async () => {
+  test('LIM-10: checks that the replicas are in sync unless forced', async () => {
     const asked: unknown[] = [];
     let isFollowing = false;
     const { ask, client, broker } = await startBroker({
-      askServers: (proxy) => {
+      fetchStatus: (proxy) => {
         asked.push(proxy);
-        const sights = sightsIn(broker.state(), () => ({ isFollowing }));
-        return Promise.resolve(sights.find((sight) => sight.proxy === proxy)?.servers ?? null);
+        const statuses = buildStatuses(broker.state(), () => ({ isFollowing }));
+        return Promise.resolve(statuses.find((status) => status.proxy === proxy)?.servers ?? null);
       },
     });
     await addProxies(client, 3);
@@ -197,7 +197,7 @@ describe('compression', () => {
     '/api/v3/clusters/meta/demo',
     '/api/v3/proxies/meta/10.0.1.1:6001',
     ...EMPTY_DOCUMENTS,
-  ])('%s comes compressed unless the client rules it out', async (path) => {
+  ])('%s is compressed unless the client opts out', async (path) => {
     const { ask, broker } = await startBroker();
     await ask('PUT', '/api/v3/metadata', EXPANDING_DUMP);
     const plain = await ask('GET', path, undefined, { 'accept-encoding': 'identity' });
@@ -220,14 +220,14 @@ describe('compression', () => {
     }
   });
 
-  // The headers in the order and case in which the HTTP libraries of the original's programs send them.
+  // The headers have the order and case that the HTTP clients of undermoon 0.6.2 use.
   test.each([
     ['coordinator', 'accept: */*\r\naccept-encoding: gzip\r\nhost: broker:7799\r\n'],
     [
       'operator',
       'Host: broker:7799\r\nUser-Agent: Go-http-client/1.1\r\nAccept-Encoding: gzip\r\n',
     ],
-  ])('is what the %s of the original gets', async (_, headers) => {
+  ])('is used for the 0.6.2 %s', async (_, headers) => {
     const { ask, broker } = await startBroker();
     await ask('PUT', '/api/v3/metadata', EXPANDING_DUMP);
     const ask11 = (path: string) =>
@@ -272,7 +272,7 @@ describe('compression', () => {
   }
 });
 
-/** Sends bytes and gathers what comes back until the connection ends. */
+/** Sends raw bytes and collects the response until the connection closes. */
 async function exchange(at: string, text: string): Promise<Buffer> {
   const [host, port] = at.split(':');
   const socket = connect({ host: host ?? '', port: Number(port) });
@@ -283,13 +283,13 @@ async function exchange(at: string, text: string): Promise<Buffer> {
   return Buffer.concat(chunks);
 }
 
-describe('tags of documents', () => {
+describe('ETags', () => {
   test.each([
     '/api/v3/metadata',
     '/api/v3/clusters/meta/demo',
     '/api/v3/proxies/meta/10.0.1.1:6001',
     '/api/v3/proxies/meta/9.9.9.9:1',
-  ])('%s is not sent again to who has it', async (path) => {
+  ])('%s is not sent again to a client that has it', async (path) => {
     const { ask, client } = await startBroker();
     await ask('PUT', '/api/v3/metadata', EXPANDING_DUMP);
     const first = await ask('GET', path);
@@ -328,7 +328,7 @@ describe('paging', () => {
     'limit=',
     'limit=1&limit=2',
     'offset=99999999999999999999',
-  ])('refuses %s', async (query) => {
+  ])('rejects %s', async (query) => {
     const { ask } = await startBroker();
     for (const path of ['proxies/addresses', 'clusters/names']) {
       const answer = await ask('GET', `/api/v3/${path}?${query}`);
@@ -339,7 +339,7 @@ describe('paging', () => {
     }
   });
 
-  test('LIM-4: names are sorted, also past one page of a client', async () => {
+  test('LIM-4: names are sorted across pages', async () => {
     const { client } = await startBroker();
     await addProxies(client, 120);
     const addresses = await client.proxyAddresses();
@@ -348,7 +348,7 @@ describe('paging', () => {
   });
 });
 
-describe('refusals of the store', () => {
+describe('store errors', () => {
   test.each([
     ['POST', '/api/v3/clusters/meta/a.b', { node_number: 4 }, 400, 'INVALID_CLUSTER_NAME'],
     [
@@ -401,7 +401,7 @@ describe('refusals of the store', () => {
     expect(broker.state()).toBe(before);
   });
 
-  test('a refused configuration names its field and value', async () => {
+  test('an invalid configuration names its field and value', async () => {
     const { ask } = await startWithCluster();
     const answer = await ask('PATCH', '/api/v3/clusters/config/demo', {
       migration_scan_count: '0',
@@ -460,7 +460,7 @@ describe('malformed bodies', () => {
     expect(broker.state()).toBe(before);
   });
 
-  test('a commit without a tag is told as that', async () => {
+  test('a commit without a tag is an invalid migration task', async () => {
     const { ask } = await startWithCluster();
     const body = { ...TASK, slot_range: { range_list: [[0, 1]], tag: 'None' } };
     const answer = await ask('PUT', MIGRATIONS, body);
@@ -484,7 +484,7 @@ describe('malformed bodies', () => {
     ]);
   });
 
-  test('a body past the limit', async () => {
+  test('a body over the size limit', async () => {
     const { ask, broker } = await startBroker({ bodyBytesMax: 1000, dumpBytesMax: 3000 });
     const before = broker.state();
     const filled = { ...PROXY_BODY, host: 'x'.repeat(1000) };
@@ -499,7 +499,7 @@ describe('malformed bodies', () => {
     expect(broker.state()).toBe(before);
   });
 
-  test('members that nobody knows are ignored', async () => {
+  test('unknown fields are ignored', async () => {
     const { ask } = await startBroker();
     expect((await ask('POST', PROXIES, { ...PROXY_BODY, more: 1, __proto__: 2 })).status).toBe(200);
   });
@@ -523,7 +523,7 @@ describe('content types', () => {
     if (status === 415) expect(answer.json).toMatchObject({ error: 'UNSUPPORTED_MEDIA_TYPE' });
   });
 
-  test('do not matter where no body is read', async () => {
+  test('are ignored on routes without a body', async () => {
     const { ask } = await startWithCluster();
     const answer = await ask('POST', '/api/v3/failures/10.0.0.1:6001/r', 'x', {
       'content-type': 'text/plain',
@@ -555,7 +555,7 @@ describe('paths', () => {
   });
 
   test.each(['version', 'metadata', 'failures', 'config', 'epoch'])(
-    'what follows GET %s is ignored',
+    'extra segments after GET %s are ignored',
     async (name) => {
       const { ask } = await startWithCluster();
       const exact = await ask('GET', `/api/v3/${name}`);
@@ -566,14 +566,14 @@ describe('paths', () => {
     },
   );
 
-  test('a wrong method is told the right ones', async () => {
+  test('a wrong method gets the list of allowed ones', async () => {
     const { ask } = await startBroker();
     expect((await ask('PATCH', '/api/v3/metadata')).headers.get('allow')).toBe('GET, PUT');
   });
 });
 
-describe('what is not HTTP', () => {
-  test('is answered and cut', async () => {
+describe('invalid HTTP', () => {
+  test('gets an error response and is disconnected', async () => {
     const { broker, ask } = await startBroker();
     const answer = (await exchange(broker.address, '*1\r\n$4\r\nPING\r\n')).toString();
     expect(answer).toMatch(/^HTTP\/1\.1 400 Bad Request\r\n/);
@@ -581,7 +581,7 @@ describe('what is not HTTP', () => {
     expect((await ask('GET', '/healthz')).status).toBe(200);
   });
 
-  test('a request that does not arrive is cut', async () => {
+  test('an incomplete request times out', async () => {
     const { broker } = await startBroker({ requestTimeoutMs: 100 });
     const answer = await exchange(
       broker.address,
@@ -591,8 +591,8 @@ describe('what is not HTTP', () => {
   });
 });
 
-describe('mutations at once', () => {
-  test('are all kept, each with an epoch of its own', async () => {
+describe('concurrent mutations', () => {
+  test('are all applied, each with its own epoch', async () => {
     const { client, broker } = await startBroker();
     await addProxies(client, 40);
     const names = Array.from({ length: 10 }, (_, i) => `c${i}`);
@@ -607,7 +607,7 @@ describe('mutations at once', () => {
     expect(new Set(epochs).size).toBe(10);
   });
 
-  test('a read after the answer has the change', async () => {
+  test('are visible to a read after the response', async () => {
     const { client } = await startBroker();
     await Promise.all(
       Array.from({ length: 30 }, async (_, i) => {

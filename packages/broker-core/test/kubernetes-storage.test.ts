@@ -1,4 +1,4 @@
-// Brokers on a real API server of Kubernetes. Where its programs are missing, these tests are skipped and say so.
+// Tests brokers against a real Kubernetes API server. Skipped if its binaries are missing.
 import { createBrokerClient, type BrokerClient } from '@undermoon/broker-api/client';
 import { createKubernetesClient, KINDS, type KubernetesClient } from '@undermoon/kubernetes-client';
 import { findKubernetes, startControlPlane, type ControlPlane } from '@undermoon/testkit';
@@ -54,13 +54,13 @@ describe.skipIf(findKubernetes() === null)(
         host: `host-${n}`,
       });
 
-    test('are one: all changes that were made at the same time are there', async () => {
+    test('keep all concurrent changes', async () => {
       const all = [await start('shared'), await start('shared'), await start('shared')];
       await Promise.all(Array.from({ length: 9 }, (_, n) => add(all[n % 3]!, n + 1)));
       for (const client of all) expect(await client.proxyAddresses()).toHaveLength(9);
     });
 
-    test('fill a ConfigMap that somebody made for them, and leave its labels alone', async () => {
+    test('fill an existing ConfigMap and preserve its labels', async () => {
       const labels = { app: 'somebody' };
       const metadata = { name: 'empty', namespace: NAMESPACE, labels };
       await kubernetes.create(KINDS.configMap, { apiVersion: 'v1', kind: 'ConfigMap', metadata });
@@ -70,7 +70,7 @@ describe.skipIf(findKubernetes() === null)(
       expect(await (await start('empty')).proxyAddresses()).toHaveLength(1);
     });
 
-    test('put back what somebody deleted', async () => {
+    test('restore a deleted ConfigMap', async () => {
       const client = await start('deleted');
       await add(client, 1);
       await kubernetes.remove(KINDS.configMap, 'deleted', NAMESPACE);

@@ -48,7 +48,7 @@ describe('options', () => {
     );
   });
 
-  test('are the configuration of new clusters', async () => {
+  test('set the configuration of new clusters', async () => {
     const { client } = await startBroker({
       compressionStrategy: 'set_get_only',
       migrationMaxMigrationTime: 1,
@@ -84,7 +84,7 @@ describe('options', () => {
 });
 
 describe('a broker', () => {
-  test('is one of several in its process, each with a state of its own', async () => {
+  test('has its own state when several run in one process', async () => {
     const first = await startBroker();
     const second = await startBroker();
     await addProxies(first.client, 2);
@@ -92,19 +92,19 @@ describe('a broker', () => {
     expect(await second.client.proxyAddresses()).toEqual([]);
   });
 
-  test('tells an address that is taken, and leaves its file free', async () => {
+  test('reports an address in use and releases its file', async () => {
     const { broker } = await startBroker();
     const path = join(directory, 'metadata');
     const blocked = createBroker({ address: broker.address, storage: { kind: 'file', path } });
     await expect(blocked.listen()).rejects.toMatchObject({
       code: 'LISTEN_FAILED',
-      message: `${broker.address}: cannot be listened on: EADDRINUSE`,
+      message: `cannot listen on ${broker.address}: EADDRINUSE`,
     });
     const other = await startBroker({ storage: { kind: 'file', path } });
     expect(other.broker.state().globalEpoch).toBe(0);
   });
 
-  test('goes on where it stopped', async () => {
+  test('restores its state after a restart', async () => {
     const storage = { kind: 'file', path: join(directory, 'metadata') } as const;
     const first = await startBroker({ storage });
     await addProxies(first.client, 2);
@@ -118,7 +118,7 @@ describe('a broker', () => {
     expect(await second.client.metadata()).toEqual(dump);
   });
 
-  test('does not start on a torn file, and says how to go on', async () => {
+  test('does not start on a truncated file and explains how to recover', async () => {
     const path = join(directory, 'metadata');
     const storage = { kind: 'file', path } as const;
     const first = await startBroker({ storage });
@@ -128,16 +128,16 @@ describe('a broker', () => {
     await writeFile(path, whole.subarray(0, 200));
     await expect(createBroker({ address: EPHEMERAL, storage }).listen()).rejects.toMatchObject({
       code: 'STORE_DAMAGED',
-      message: expect.stringContaining(`${path}.prev, which is sound`) as string,
+      message: expect.stringContaining(`${path}.prev, which is intact`) as string,
     });
     expect(await readFile(path)).toEqual(whole.subarray(0, 200));
     await writeFile(path, await readFile(`${path}.prev`));
     const again = await startBroker({ storage });
-    // The log holds what came after that one.
+    // The log contains the changes after that snapshot.
     expect(again.broker.state().proxies.has(proxyAt(2))).toBe(true);
   });
 
-  test('answers a failed save with 500, keeps its state, and saves the next time', async () => {
+  test('responds to a failed save with 500, keeps its state, and saves the next change', async () => {
     let isBroken = true;
     const storage: MetaStorage = {
       load: () => Promise.resolve(null),
@@ -153,18 +153,18 @@ describe('a broker', () => {
     const ready = await ask('GET', '/readyz');
     expect([ready.status, ready.json]).toMatchObject([503, { error: 'NOT_READY' }]);
     expect(await client.unreadiness()).toBe(
-      'the broker cannot save its metadata: make room on its disk, or mend it (disk full)',
+      'the broker cannot save its metadata (disk full); free up disk space or repair the disk',
     );
     expect((await ask('GET', '/healthz')).status).toBe(200);
     isBroken = false;
-    // Nobody sends changes to a broker that is not ready; it finds out by itself.
+    // An unready broker gets no traffic, so it must detect the recovery itself.
     expect((await ask('GET', '/readyz')).status).toBe(200);
     expect(await client.unreadiness()).toBeNull();
     await addProxies(client, 1);
     expect(broker.state().globalEpoch).toBe(1);
   });
 
-  test('refuses a custom storage with a state that is none', async () => {
+  test('rejects an invalid state from a custom storage', async () => {
     let closed = 0;
     const storage: MetaStorage = {
       load: () => Promise.resolve({ ...expanding(), globalEpoch: EPOCH_ZERO }),
@@ -177,13 +177,13 @@ describe('a broker', () => {
     expect(closed).toBe(1);
   });
 
-  test('BUG-7: listens on the address of a host name', async () => {
+  test('BUG-7: listens on a host name', async () => {
     const { client, broker } = await startBroker({ address: 'localhost:0' });
     expect(broker.address).toMatch(/^localhost:\d+$/);
     expect(await client.health()).toBe(true);
   });
 
-  test('starts once', async () => {
+  test('can only be started once', async () => {
     const { broker } = await startBroker();
     await expect(broker.listen()).rejects.toMatchObject({ code: 'NOT_RUNNING' });
     expect(() => createBroker().state()).toThrow(
@@ -193,30 +193,30 @@ describe('a broker', () => {
 });
 
 describe('stopping', () => {
-  /** A storage that holds its first save until it is let go. */
-  function heldStorage(): { storage: MetaStorage; saving: Promise<void>; letGo: () => void } {
-    let letGo = (): void => undefined;
+  /** Creates a storage whose first save blocks until it is released. */
+  function blockingStorage(): { storage: MetaStorage; saving: Promise<void>; unblock: () => void } {
+    let unblock = (): void => undefined;
     let begin = (): void => undefined;
-    const held = new Promise<void>((resolve) => (letGo = resolve));
+    const unblocked = new Promise<void>((resolve) => (unblock = resolve));
     const saving = new Promise<void>((resolve) => (begin = resolve));
     const storage: MetaStorage = {
       load: () => Promise.resolve(null),
       save: () => {
         begin();
-        return held;
+        return unblocked;
       },
       close: () => Promise.resolve(),
     };
-    return { storage, saving, letGo };
+    return { storage, saving, unblock };
   }
 
-  test('close finishes what runs', async () => {
-    const { storage, saving, letGo } = heldStorage();
+  test('close finishes requests in flight', async () => {
+    const { storage, saving, unblock } = blockingStorage();
     const { broker, client } = await startBroker({ storage });
     const added = addProxies(client, 1);
     await saving;
     const closed = broker.close();
-    letGo();
+    unblock();
     await added;
     await closed;
     await expect(client.epoch()).rejects.toMatchObject({ code: 'BROKER_UNREACHABLE' });
@@ -224,18 +224,18 @@ describe('stopping', () => {
     await broker.destroy();
   });
 
-  test('close cuts what takes too long', async () => {
-    const { storage, saving, letGo } = heldStorage();
+  test('close disconnects requests that exceed the timeout', async () => {
+    const { storage, saving, unblock } = blockingStorage();
     const { broker, client } = await startBroker({ storage });
     const added = Promise.allSettled([addProxies(client, 1)]);
     await saving;
     const closed = broker.close({ drainTimeoutMs: 20 });
     expect(await added).toMatchObject([{ reason: { code: 'BROKER_UNREACHABLE' } }]);
-    letGo();
+    unblock();
     await closed;
   });
 
-  test('is told on /readyz first, while everything is still answered', async () => {
+  test('fails /readyz first while still serving requests', async () => {
     const { broker, client, ask } = await startBroker({ shutdownDelayMs: 600_000 });
     expect((await ask('GET', '/readyz')).status).toBe(200);
     const closed = broker.close({ drainTimeoutMs: 700_000 });
@@ -249,24 +249,24 @@ describe('stopping', () => {
     await expect(client.epoch()).rejects.toMatchObject({ code: 'BROKER_UNREACHABLE' });
   });
 
-  test('waits no longer for load balancers than it may take in all', async () => {
+  test('limits the shutdown delay to the drain timeout', async () => {
     const { broker } = await startBroker({ shutdownDelayMs: 600_000 });
     await expect(broker.close({ drainTimeoutMs: 20 })).resolves.toBeUndefined();
   });
 
-  test('destroy cuts at once, also during a close', async () => {
-    const { storage, saving, letGo } = heldStorage();
+  test('destroy disconnects immediately, even during a close', async () => {
+    const { storage, saving, unblock } = blockingStorage();
     const { broker, client } = await startBroker({ storage });
     const added = Promise.allSettled([addProxies(client, 1)]);
     await saving;
     const closed = broker.close();
     const destroyed = broker.destroy(new Error('test'));
     expect(await added).toMatchObject([{ reason: { code: 'BROKER_UNREACHABLE' } }]);
-    letGo();
+    unblock();
     await Promise.all([closed, destroyed]);
   });
 
-  test('a silent connection does not keep the broker', async () => {
+  test('is not delayed by an idle connection', async () => {
     const { broker, client } = await startBroker();
     await client.epoch();
     const socket = connect(Number(broker.address.split(':')[1]), '127.0.0.1');
@@ -277,7 +277,7 @@ describe('stopping', () => {
     expect(await ended).toEqual([false]);
   });
 
-  test('before or during the start leaves nothing behind', async () => {
+  test('before or during startup leaks nothing', async () => {
     const never = createBroker({ address: EPHEMERAL });
     await never.close();
     await expect(never.listen()).rejects.toMatchObject({ code: 'NOT_RUNNING' });
@@ -340,7 +340,7 @@ function sockets(): string[] {
 }
 
 describe('standby brokers', () => {
-  test('get the state from time to time', async () => {
+  test('receive the state periodically', async () => {
     const standby = await startBroker();
     const master = await startBroker({ syncMetaInterval: 1 });
     await addProxies(master.client, 2);
@@ -349,10 +349,10 @@ describe('standby brokers', () => {
     assert.deepEqual(await standby.client.metadata(), await master.client.metadata());
   });
 
-  test('LIM-9: one that hangs keeps no other one from its copies, and is given up', async () => {
+  test('LIM-9: one that hangs times out without blocking the others', async () => {
     const silent = createServer();
-    const held = new Set<Socket>();
-    silent.on('connection', (socket) => held.add(socket));
+    const accepted = new Set<Socket>();
+    silent.on('connection', (socket) => accepted.add(socket));
     silent.listen(0, '127.0.0.1');
     await once(silent, 'listening');
     const { port } = silent.address() as AddressInfo;
@@ -368,21 +368,21 @@ describe('standby brokers', () => {
     try {
       await addProxies(master.client, 1);
       await expect.poll(() => standby.client.proxyAddresses()).toHaveLength(1);
-      // The copy after the one that hung.
+      // The push after the one that hung.
       await master.client.removeProxy('10.0.0.1:6001' as never);
       await expect.poll(() => standby.client.proxyAddresses()).toEqual([]);
-      expect(held.size).toBeGreaterThan(0);
+      expect(accepted.size).toBeGreaterThan(0);
       expect(warnings[0]).toMatchObject({
         replica: `127.0.0.1:${port}`,
         error: { code: 'BROKER_TIMEOUT' },
       });
     } finally {
-      for (const socket of held) socket.destroy();
+      for (const socket of accepted) socket.destroy();
       silent.close();
     }
   });
 
-  test('that are gone are logged and tried again', async () => {
+  test('that are unreachable are logged and retried', async () => {
     const warnings: LogFields[] = [];
     const logger = { ...silentLogger, warn: (fields: LogFields) => warnings.push(fields) };
     await startBroker({ syncMetaInterval: 1, replicaAddresses: ['127.0.0.1:1'], logger });

@@ -8,8 +8,8 @@ import {
 } from '@undermoon/broker-api';
 import { Ajv2020 } from 'ajv/dist/2020.js';
 import { describe, expect, test } from 'vitest';
-import { addProxies, startBroker, type Answer, type RunningBroker } from './http-fixture.ts';
-import { EXPANDING_DUMP, sightsIn } from './store-fixture.ts';
+import { addProxies, startBroker, type TestResponse, type RunningBroker } from './http-fixture.ts';
+import { EXPANDING_DUMP, buildStatuses } from './store-fixture.ts';
 
 interface Operation {
   readonly responses: Record<string, { readonly content?: Record<string, { schema: object }> }>;
@@ -22,7 +22,7 @@ const DOCUMENT = openApiDocument() as {
 const ajv = new Ajv2020({ strict: false, allErrors: true });
 ajv.addSchema(DOCUMENT, 'api');
 
-function operationOf(route: BrokerRouteName): Operation {
+function findOperation(route: BrokerRouteName): Operation {
   const { method, path } = BROKER_ROUTES[route];
   const item = DOCUMENT.paths[path.replace(/:([A-Za-z]+)/g, '{$1}')];
   const operation = item?.[method.toLowerCase()];
@@ -30,10 +30,10 @@ function operationOf(route: BrokerRouteName): Operation {
   return operation;
 }
 
-/** Faults of an answer against what the document says about its route. */
-function faultsOf(route: BrokerRouteName, answer: Answer): string[] {
+/** Validates a response against the document and returns the violations. */
+function validateResponse(route: BrokerRouteName, answer: TestResponse): string[] {
   const { method, path } = BROKER_ROUTES[route];
-  const response = operationOf(route).responses[answer.status];
+  const response = findOperation(route).responses[answer.status];
   if (response === undefined) return [`${route}: status ${answer.status} is not described`];
   if (answer.text === '') return [];
   const type = (answer.headers.get('content-type') ?? '').split(';')[0] ?? '';
@@ -69,7 +69,7 @@ const proxyBody = (n: number): object => ({
   nodes: [`10.0.0.${n}:7001`, `10.0.0.${n}:7002`],
 });
 
-// Every route at least once as it should be, and most of them once as they should not.
+// Calls every route successfully at least once, and most of them once with an error.
 const CALLS: readonly Call[] = [
   ['health', 200],
   ['ready', 200],
@@ -84,7 +84,7 @@ const CALLS: readonly Call[] = [
   ['removeProxy', 404, { address: '10.0.0.9:6001' }],
   ['createCluster', 200, DEMO, { node_number: 4 }],
   ['createCluster', 409, DEMO, { node_number: 4 }],
-  // From here on the documents name replicas.
+  // From here on, the responses include replicas.
   ['addProxy', 409, {}, { ...proxyBody(1), replica_address: '10.0.0.1:6002' }],
   ['createCluster', 400, { name: 'x' }, { node_number: 3 }],
   ['clusterNames', 200, {}, undefined, { offset: 0, limit: 1 }],
@@ -155,12 +155,12 @@ const CALLS: readonly Call[] = [
   ['cancelMigrations', 404, { name: 'nobody' }],
   ['cancelMigrations', 200, DEMO],
   ['cancelMigrations', 409, DEMO],
-  ['commitMigration', 404, {}, taskOf(1)],
-  ['commitMigration', 200, {}, taskOf(7)],
+  ['commitMigration', 404, {}, createTask(1)],
+  ['commitMigration', 200, {}, createTask(7)],
   ['pauseMigrations', 404, DEMO],
 ];
 
-function taskOf(epoch: number): unknown {
+function createTask(epoch: number): unknown {
   const ends = {
     src_proxy_address: '10.0.1.1:6001',
     src_node_address: '10.0.1.1:7001',
@@ -171,7 +171,10 @@ function taskOf(epoch: number): unknown {
   return { cluster_name: 'demo', slot_range: range };
 }
 
-async function call({ ask }: RunningBroker, [route, , params, body, query]: Call): Promise<Answer> {
+async function call(
+  { ask }: RunningBroker,
+  [route, , params, body, query]: Call,
+): Promise<TestResponse> {
   return ask(BROKER_ROUTES[route].method, routePath(route, params, query), body);
 }
 
@@ -184,20 +187,20 @@ describe('the OpenAPI document', () => {
 
   test('describes every body', () => {
     const text = JSON.stringify(DOCUMENT);
-    // What reads anything, apart from the document's own answer, was not described.
+    // An empty schema accepts anything, which would mean that a body is undocumented.
     expect(text.match(/"(schema|items)":\{\}/g)).toBeNull();
     expect(text).not.toContain('$defs');
   });
 
-  test('is what a broker answers to, on every route', async () => {
-    // For the first failover, the proxy and its partner are asked, and both are silent.
-    let silentLeft = 2;
+  test("matches a real broker's responses on every route", async () => {
+    // In the first failover, neither the proxy nor its partner responds.
+    let failuresLeft = 2;
     const running: RunningBroker = await startBroker({
       fetchEpoch: () => Promise.resolve(null),
-      askServers: (proxy) => {
-        const sights = silentLeft > 0 ? [] : sightsIn(running.broker.state());
-        silentLeft--;
-        return Promise.resolve(sights.find((sight) => sight.proxy === proxy)?.servers ?? null);
+      fetchStatus: (proxy) => {
+        const statuses = failuresLeft > 0 ? [] : buildStatuses(running.broker.state());
+        failuresLeft--;
+        return Promise.resolve(statuses.find((status) => status.proxy === proxy)?.servers ?? null);
       },
     });
     await addProxies(running.client, 6);
@@ -205,14 +208,14 @@ describe('the OpenAPI document', () => {
     for (const one of CALLS) {
       const answer = await call(running, one);
       expect([one[0], answer.status, answer.text]).toEqual([one[0], one[1], answer.text]);
-      faults.push(...faultsOf(one[0], answer));
+      faults.push(...validateResponse(one[0], answer));
     }
     expect(faults).toEqual([]);
     const called = new Set(CALLS.map(([route]) => route));
     expect(Object.keys(BROKER_ROUTES).filter((route) => !called.has(route as never))).toEqual([]);
   });
 
-  test('has only codes with their status', () => {
+  test('lists each error code under its status', () => {
     for (const item of Object.values(DOCUMENT.paths)) {
       for (const { responses } of Object.values(item)) {
         for (const [status, { content }] of Object.entries(responses)) {
@@ -228,7 +231,7 @@ describe('the OpenAPI document', () => {
     }
   });
 
-  test('is a page that needs nothing from elsewhere', async () => {
+  test('is served as a page without external resources', async () => {
     const { ask } = await startBroker();
     const page = await ask('GET', '/api/v3/docs');
     expect(page.status).toBe(200);

@@ -11,7 +11,7 @@ import { silentLogger, type LogFields } from '@undermoon/runtime';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { createBroker } from '../src/index.ts';
 import { addProxies, startBroker, type RunningBroker } from './http-fixture.ts';
-import { DEMO, EXPANDING_DUMP, proxyAt, sightsIn } from './store-fixture.ts';
+import { DEMO, EXPANDING_DUMP, proxyAt, buildStatuses } from './store-fixture.ts';
 
 let directory: string;
 beforeEach(async () => {
@@ -40,7 +40,7 @@ describe('metrics', () => {
     );
   }
 
-  test('LIM-13: tell what the store has and what was asked for', async () => {
+  test("LIM-13: report the store's contents and the requests served", async () => {
     const running = await startBroker();
     const { ask, client } = running;
     await ask('PUT', '/api/v3/metadata', EXPANDING_DUMP);
@@ -56,7 +56,7 @@ describe('metrics', () => {
       undermoon_broker_failures: 1,
       undermoon_broker_queue_length: 0,
       undermoon_broker_watchers: 0,
-      undermoon_broker_leads: 1,
+      undermoon_broker_is_leader: 1,
       'undermoon_broker_proxies{state="member"}': 4,
       'undermoon_broker_proxies{state="free"}': 0,
       'undermoon_broker_proxies{state="failed"}': 0,
@@ -82,7 +82,7 @@ describe('metrics', () => {
     expect(metrics.get('nodejs_eventloop_delay_p99_seconds')).toBeGreaterThanOrEqual(0);
   });
 
-  test('are those of one broker, whatever else its process runs', async () => {
+  test('are separate for each broker in a process', async () => {
     const first = await startBroker();
     const second = await startBroker();
     await addProxies(first.client, 3);
@@ -90,7 +90,7 @@ describe('metrics', () => {
     expect((await metricsOf(second)).get('undermoon_broker_epoch')).toBe(0);
   });
 
-  test('count saves that fail', async () => {
+  test('count failed saves', async () => {
     const running = await startBroker({
       storage: {
         load: () => Promise.resolve(null),
@@ -111,7 +111,7 @@ describe('metrics', () => {
 });
 
 describe('request ids', () => {
-  test('are taken from the client, made where it has none that fits, and in the log', async () => {
+  test('are taken from the client if valid, generated otherwise, and logged', async () => {
     const lines: LogFields[] = [];
     const take = (fields: LogFields): void => void lines.push(fields);
     const { ask } = await startBroker({ logger: { ...silentLogger, debug: take, info: take } });
@@ -131,18 +131,18 @@ describe('request ids', () => {
 });
 
 describe('the audit log', () => {
-  const WHO = { 'x-request-id': 'r-1', 'user-agent': 'test/1' };
+  const CALLER = { 'x-request-id': 'r-1', 'user-agent': 'test/1' };
 
-  test('says who asked for what, and what came of it', async () => {
+  test('records the caller, command and outcome', async () => {
     const running = await startBroker();
     const { ask, client } = running;
     await addProxies(client, 3);
-    await ask('POST', '/api/v3/clusters/meta/demo', { node_number: 4 }, WHO);
-    await ask('POST', '/api/v3/clusters/meta/demo', { node_number: 4 }, WHO);
-    await ask('POST', '/api/v3/failures/10.0.0.1:6001/c1', undefined, WHO);
-    await ask('POST', '/api/v3/proxies/failover/10.0.0.1:6001', undefined, WHO);
-    // A request that is refused before it reaches the store is no mutation.
-    await ask('POST', '/api/v3/clusters/meta/other', { node_number: 'x' }, WHO);
+    await ask('POST', '/api/v3/clusters/meta/demo', { node_number: 4 }, CALLER);
+    await ask('POST', '/api/v3/clusters/meta/demo', { node_number: 4 }, CALLER);
+    await ask('POST', '/api/v3/failures/10.0.0.1:6001/c1', undefined, CALLER);
+    await ask('POST', '/api/v3/proxies/failover/10.0.0.1:6001', undefined, CALLER);
+    // A request rejected before it reaches the store is not a mutation.
+    await ask('POST', '/api/v3/clusters/meta/other', { node_number: 'x' }, CALLER);
     const who = { requestId: 'r-1', userAgent: 'test/1', remoteAddress: '127.0.0.1' };
     const nothing = { cluster: null, proxy: null, reporter: null, detail: null };
     const time = 1_700_000_000_000;
@@ -197,12 +197,13 @@ describe('the audit log', () => {
     ]);
   });
 
-  test('has a failover that is withheld once a minute, and when the reason changes', async () => {
+  test('records a blocked failover once a minute and when its reason changes', async () => {
     let partner: 'silent' | 'without-copy' = 'silent';
     const running = await startBroker({
-      askServers: (proxy) => {
-        const sight = sightsIn(running.broker.state()).find((each) => each.proxy === proxy);
-        const servers = sight?.servers?.map((server) => ({ ...server, copiedMs: null })) ?? null;
+      fetchStatus: (proxy) => {
+        const status = buildStatuses(running.broker.state()).find((each) => each.proxy === proxy);
+        const servers =
+          status?.servers?.map((server) => ({ ...server, lastInSyncAgoMs: null })) ?? null;
         return Promise.resolve(partner === 'silent' ? null : servers);
       },
     });
@@ -227,18 +228,18 @@ describe('the audit log', () => {
     ]);
   });
 
-  test('has changes of configuration, of clusters and of the broker itself', async () => {
+  test('records changes to the cluster and broker configuration', async () => {
     const running = await startBroker();
     const { ask, client } = running;
     await addProxies(client, 2);
     await client.createCluster(DEMO, 4);
     const changes = { migration_scan_count: '32', migration_scan_interval: '9' };
-    await ask('PATCH', '/api/v3/clusters/config/demo', changes, WHO);
-    await ask('PATCH', '/api/v3/clusters/config/demo', { migration_scan_count: 'many' }, WHO);
+    await ask('PATCH', '/api/v3/clusters/config/demo', changes, CALLER);
+    await ask('PATCH', '/api/v3/clusters/config/demo', { migration_scan_count: 'many' }, CALLER);
     const replicas = Array.from({ length: 64 }, (_, n) => `10.9.9.${n}:7799`);
-    await ask('PUT', '/api/v3/config', { replica_addresses: replicas.slice(0, 2) }, WHO);
-    await ask('PUT', '/api/v3/config', { replica_addresses: replicas }, WHO);
-    await ask('PUT', '/api/v3/epoch/70', undefined, WHO);
+    await ask('PUT', '/api/v3/config', { replica_addresses: replicas.slice(0, 2) }, CALLER);
+    await ask('PUT', '/api/v3/config', { replica_addresses: replicas }, CALLER);
+    await ask('PUT', '/api/v3/epoch/70', undefined, CALLER);
     const entries = (await audit(running, '?limit=5')).toReversed();
     expect(entries).toMatchObject([
       {
@@ -260,7 +261,7 @@ describe('the audit log', () => {
       { command: 'set-config', outcome: 'ok' },
       { command: 'set-epoch', detail: 'epoch=70', epochAfter: 70 },
     ]);
-    // A long list is cut.
+    // A long detail is truncated.
     expect(entries[3]?.detail?.length).toBe(AUDIT_TEXT_LENGTH_MAX);
   });
 
@@ -273,7 +274,7 @@ describe('the audit log', () => {
     ['?outcome=ALREADY_EXISTED', [4]],
     ['?since=1700000010000', [6, 5]],
     ['?cluster=nobody', []],
-  ])('is queried by %s', async (query, ids) => {
+  ])('can be filtered by %s', async (query, ids) => {
     const running = await startBroker({ auditEntriesMax: 5 });
     const { client, clock } = running;
     await addProxies(client, 3);
@@ -282,12 +283,12 @@ describe('the audit log', () => {
     await client.createCluster(DEMO, 4);
     await client.deleteCluster(DEMO);
     expect((await audit(running, query)).map(({ id }) => id)).toEqual(ids);
-    // The first entry is past the limit of what is kept.
+    // The first entry has been evicted.
     expect((await audit(running)).map(({ id }) => id)).toEqual([6, 5, 4, 3, 2]);
   });
 
   test.each(['limit=0', 'limit=1001', 'limit=x', 'since=-1', 'cluster=a b', 'proxy=x'])(
-    'refuses %s',
+    'rejects %s',
     async (query) => {
       const { ask } = await startBroker();
       const answer = await ask('GET', `/api/v3/audit?${query}`);
@@ -298,7 +299,7 @@ describe('the audit log', () => {
     },
   );
 
-  test('goes on from its file, and passes over a line that a crash cut', async () => {
+  test('resumes from its file and skips a line truncated by a crash', async () => {
     const auditFile = join(directory, 'deep', 'audit.log');
     const first = await startBroker({ auditFile });
     await addProxies(first.client, 2);
@@ -317,7 +318,7 @@ describe('the audit log', () => {
     expect((await audit(third)).map(({ id }) => id)).toEqual([5, 4, 3, 2]);
   });
 
-  test('puts a large file aside and keeps a few', async () => {
+  test('rotates its file and keeps a limited number', async () => {
     const auditFile = join(directory, 'audit.log');
     const options = { auditFile, auditFileBytesMax: 1000, auditFilesMax: 3 };
     const first = await startBroker(options);
@@ -328,7 +329,7 @@ describe('the audit log', () => {
     for (const name of names) {
       expect((await readFile(join(directory, name))).length).toBeLessThanOrEqual(1000);
     }
-    // What is kept is read back over all files.
+    // Entries are read back from all rotated files.
     const second = await startBroker(options);
     const ids = (await audit(second)).map(({ id }) => id);
     expect(ids[0]).toBe(20);
@@ -336,7 +337,7 @@ describe('the audit log', () => {
     expect(ids).toEqual(ids.toSorted((a, b) => b - a));
   });
 
-  test('does not let a broker start whose file cannot be opened', async () => {
+  test('prevents startup if its file cannot be opened', async () => {
     await writeFile(join(directory, 'taken'), '');
     const auditFile = join(directory, 'taken', 'audit.log');
     const broker = createBroker({ address: '127.0.0.1:0', auditFile });

@@ -15,7 +15,7 @@ async function register(
   return status === 200 ? null : json;
 }
 
-test('documents name replicas to whom they are told, and change with a registration', async () => {
+test('metadata lists replicas for proxies with a replica address and follows re-registration', async () => {
   const running = await startBroker();
   const { ask, client } = running;
   expect(await register(running, 1, '10.0.0.1:6002')).toBeNull();
@@ -56,7 +56,7 @@ test.each([
   ['10.0.0.1', 'INVALID_BODY'],
   ['10.0.0.1:6001', 'INVALID_PROXY_ADDRESS'],
   ['10.0.0.2:7002', 'INVALID_PROXY_ADDRESS'],
-])('the replica_address %s is refused with %s', async (replicaAddress, error) => {
+])('rejects the replica_address %s with %s', async (replicaAddress, error) => {
   const running = await startBroker();
   expect(await register(running, 1)).toBeNull();
   expect(await register(running, 2, replicaAddress)).toMatchObject({

@@ -1,11 +1,11 @@
 import { encodeMigrationTask, type Epoch } from '@undermoon/cluster-meta';
 import { describe, expect, test } from 'vitest';
 import type { BrokerOptions } from '../src/options.ts';
-import type { CancelAnswer } from '../src/proxies/ask-to-cancel.ts';
+import type { CancelResult } from '../src/proxies/request-cancel.ts';
 import { addProxies, startBroker, type RunningBroker } from './http-fixture.ts';
 import { clusterName, DEMO, epoch, proxyAt } from './store-fixture.ts';
 
-/** A broker with 8 proxies and the cluster `demo` on two of them. */
+/** Starts a broker with 8 proxies and the cluster `demo` on two of them. */
 async function startSmall(): Promise<RunningBroker> {
   const running = await startBroker({ migrationLimit: 0 });
   await addProxies(running.client, 8);
@@ -21,7 +21,7 @@ async function commitAll({ client }: RunningBroker): Promise<void> {
 }
 
 describe('nodes and migrations', () => {
-  test('up and down again', async () => {
+  test('scales out and back in', async () => {
     const running = await startSmall();
     const { ask, client } = running;
     const added = await ask('PATCH', '/api/v3/clusters/nodes/demo', { node_number: 4 });
@@ -78,7 +78,7 @@ describe('nodes and migrations', () => {
 });
 
 describe('previews', () => {
-  test('tell what would be done, and do nothing', async () => {
+  test('return the plan without applying it', async () => {
     const { client, broker } = await startSmall();
     const before = broker.state();
     const added = await client.previewChange({ kind: 'addNodes', name: DEMO, nodeNumber: 4 });
@@ -103,7 +103,7 @@ describe('previews', () => {
     expect(tasks).toEqual(expanded.tasks.map((task) => task.slots));
   });
 
-  test('are refused as the change itself would be', async () => {
+  test('fail with the same errors as the change itself', async () => {
     const { client } = await startSmall();
     await expect(
       client.previewChange({ kind: 'shrinkCluster', name: DEMO, nodeNumber: 8 }),
@@ -111,7 +111,7 @@ describe('previews', () => {
   });
 });
 
-/** Proxies that answer the epoch that the test says, or nothing. */
+/** Fake proxies whose epoch is set by the test. */
 class Proxies {
   readonly #asked: (() => void)[] = [];
   answer: number | null = null;
@@ -121,7 +121,7 @@ class Proxies {
     return this.answer === null ? null : epoch(this.answer);
   };
 
-  /** Resolves with the next question. */
+  /** Resolves on the next epoch request. */
   asked(): Promise<void> {
     return new Promise((resolve) => this.#asked.push(resolve));
   }
@@ -141,7 +141,7 @@ async function startWithProxies(
 const AUTO = '/api/v3/clusters/migrations/auto/demo';
 
 describe('auto', () => {
-  test('LIM-14: adds nodes, waits for their proxies, and plans; other clusters are not held up', async () => {
+  test('LIM-14: adds nodes, waits for their proxies and plans, without blocking other clusters', async () => {
     const running = await startWithProxies();
     const { ask, client, proxies } = running;
     const asked = proxies.asked();
@@ -181,13 +181,13 @@ describe('auto', () => {
     { what: 'do not answer', answer: null },
     { what: 'lag behind', answer: 1 },
   ])(
-    'LIM-6, BUG-10: gives up on proxies that $what, and goes on when it is repeated',
+    'LIM-6, BUG-10: times out on proxies that $what, and continues on retry',
     async ({ answer }) => {
       const { ask, client, proxies } = await startWithProxies({ scaleSyncTimeoutMs: 0 });
       proxies.answer = answer;
       const refused = await ask('POST', `${AUTO}/8`);
       expect([refused.status, refused.json]).toMatchObject([500, { error: 'PROXY_NOT_SYNC' }]);
-      // Nothing is hidden: the answer says that the nodes stay.
+      // The error says that the nodes remain in the cluster.
       expect(refused.text).toContain('the nodes were added');
       const joined = (await client.cluster(DEMO))?.nodes.map((node) => node.address);
       expect(joined?.length).toBe(8);
@@ -199,10 +199,10 @@ describe('auto', () => {
     },
   );
 
-  test('goes on with a plan that was cancelled halfway', async () => {
+  test('resumes a plan that was cancelled halfway', async () => {
     const running = await startWithProxies({
       fetchEpoch: async () => epoch(1000),
-      askToCancel: async () => 'cancelled',
+      requestCancel: async () => 'cancelled',
     });
     const { client } = running;
     await client.scaleCluster(DEMO, 8);
@@ -219,7 +219,7 @@ describe('auto', () => {
   test('shrinks after a plan that was cancelled halfway', async () => {
     const running = await startWithProxies({
       fetchEpoch: async () => epoch(1000),
-      askToCancel: async () => 'cancelled',
+      requestCancel: async () => 'cancelled',
     });
     const { client } = running;
     await client.scaleCluster(DEMO, 8);
@@ -331,12 +331,12 @@ test('migrations are listed, paused, resumed and cancelled', async () => {
   }
 });
 
-test('LIM-12: sources are asked before migrations that run are cancelled', async () => {
-  const answers = new Map<string, CancelAnswer>();
+test('LIM-12: running migrations are cancelled only after asking their sources', async () => {
+  const answers = new Map<string, CancelResult>();
   const asked: string[] = [];
   const { client, ask } = await startBroker({
     migrationLimit: 0,
-    askToCancel: (task) => {
+    requestCancel: (task) => {
       const { ranges } = task.slots;
       asked.push(encodeMigrationTask(task));
       return Promise.resolve(answers.get(JSON.stringify(ranges)) ?? 'unknown');

@@ -19,16 +19,16 @@ import type {
   StoreStep,
 } from '../src/core/state/command.ts';
 import { storeViolations, transitionViolations } from '../src/core/state/invariants.ts';
-import type { HeldRoles, ToldRoles } from '../src/core/state/held-roles.ts';
+import type { ReportedRoles, RoleReport } from '../src/core/state/reported-roles.ts';
 import { proxyView } from '../src/core/state/query.ts';
-import type { ProxySight, ServerSight } from '../src/core/state/proxy-sight.ts';
+import type { ProxyStatus, BackendStatus } from '../src/core/state/proxy-status.ts';
 import {
   CHUNK_PARTS,
   emptyStore,
-  halfOf,
+  getHalf,
   NODE_INDEXES,
   partMasteredBy,
-  peerNodeOf,
+  getPeerIndex,
   withCluster,
   type StoreState,
 } from '../src/core/state/model.ts';
@@ -64,7 +64,7 @@ export function epoch(value: number): Epoch {
 
 export const DEMO: ClusterName = clusterName('demo');
 
-/** A registration of `10.0.0.<n>:6001` with its nodes at ports 7001 and 7002. */
+/** Builds the registration of `10.0.0.<n>:6001` with nodes on ports 7001 and 7002. */
 export function addProxyCommand(
   n: number,
   host = `host-${n}`,
@@ -92,52 +92,58 @@ export function proxyAt(n: number): NodeAddress {
 }
 
 /**
- * What all members of clusters say that see their Redis servers in the roles of `state`, and replicas that were
- * complete a second ago; `change` is another story of some of them.
+ * Builds healthy statuses for all cluster members, with replicas last in sync one second ago. `change` overrides
+ * fields, or returns `null` to make the proxy unreachable.
  */
-export function sightsIn(
+export function buildStatuses(
   state: StoreState,
-  change: (sight: ServerSight) => Partial<ServerSight> | null = () => ({}),
-): readonly ProxySight[] {
+  change: (status: BackendStatus) => Partial<BackendStatus> | null = () => ({}),
+): readonly ProxyStatus[] {
   return [...state.clusters.values()].flatMap(({ chunks }) =>
     chunks.flatMap((chunk) =>
-      CHUNK_PARTS.map((half): ProxySight => {
-        const servers = NODE_INDEXES.filter((node) => halfOf(node) === half).map((node) => {
+      CHUNK_PARTS.map((half): ProxyStatus => {
+        const servers = NODE_INDEXES.filter((node) => getHalf(node) === half).map((node) => {
           const isMaster = partMasteredBy(chunk.rolePosition, node) !== null;
-          const sight: ServerSight = {
+          const status: BackendStatus = {
             node: chunk.nodeAddresses[node],
-            master: isMaster ? null : chunk.nodeAddresses[peerNodeOf(node)],
-            isTold: true,
-            missedMs: 0,
-            copiedMs: 1000,
+            master: isMaster ? null : chunk.nodeAddresses[getPeerIndex(node)],
+            reportsHealth: true,
+            downForMs: 0,
+            lastInSyncAgoMs: 1000,
             isFollowing: true,
-            heardMs: null,
+            lastContactAgoMs: null,
             keyCount: null,
-            hasLostMemory: false,
-            isOutdone: false,
+            restartedEmpty: false,
+            isBehindReplica: false,
           };
-          const changed = change(sight);
-          return changed === null ? null : { ...sight, ...changed };
+          const changed = change(status);
+          return changed === null ? null : { ...status, ...changed };
         });
-        const isSilent = servers.includes(null);
+        const isUnreachable = servers.includes(null);
         return {
           proxy: chunk.proxyAddresses[half],
-          servers: isSilent ? null : servers.filter((server) => server !== null),
+          servers: isUnreachable ? null : servers.filter((server) => server !== null),
         };
       }),
     ),
   );
 }
 
-/** What proxies say that have the metadata of `state`; `change` is another story of some, null one of silence. */
-export function toldIn(
+/**
+ * Builds the role reports of proxies that have the metadata of `state`. `change` overrides fields, or returns
+ * `null` to make the proxy unreachable.
+ */
+export function buildRoleReports(
   state: StoreState,
-  change: (held: HeldRoles, proxy: NodeAddress) => Partial<HeldRoles> | null = () => ({}),
-): readonly ToldRoles[] {
-  return [...state.proxies.keys()].map((proxy): ToldRoles => {
+  change: (
+    metadata: ReportedRoles,
+    proxy: NodeAddress,
+  ) => Partial<ReportedRoles> | null = () => ({}),
+): readonly RoleReport[] {
+  return [...state.proxies.keys()].map((proxy): RoleReport => {
     const view = proxyView(state, proxy, 0);
     assert(view !== null);
-    const held: HeldRoles = {
+    const metadata: ReportedRoles = {
       epoch: view.epoch,
       cluster: view.clusterName,
       moves: view.nodes.flatMap((node) =>
@@ -158,12 +164,12 @@ export function toldIn(
       }),
       config: view.clusterConfig === null ? null : clusterConfigFields(view.clusterConfig),
     };
-    const changed = change(held, proxy);
-    return { proxy, held: changed === null ? null : { ...held, ...changed }, isNew: false };
+    const changed = change(metadata, proxy);
+    return { proxy, metadata: changed === null ? null : { ...metadata, ...changed }, isNew: false };
   });
 }
 
-/** A store that is checked after every mutation. */
+/** A store that checks all invariants after every mutation. */
 export class CheckedStore {
   state: StoreState;
   context: ApplyContext;
@@ -189,13 +195,13 @@ export class CheckedStore {
     return step;
   }
 
-  /** Runs a mutation that has to succeed. */
+  /** Runs a mutation and asserts that it succeeds. */
   must(command: StoreCommand): void {
     const outcome = this.run(command);
     assert(outcome.ok, JSON.stringify(outcome));
   }
 
-  /** Runs a mutation and returns the code of its refusal, or null. */
+  /** Runs a mutation and returns its error code, or `null` on success. */
   code(command: StoreCommand): string | null {
     const outcome = this.run(command);
     return outcome.ok ? null : outcome.code;
@@ -220,7 +226,7 @@ export class CheckedStore {
   }
 }
 
-/** A store with proxies 1…n, each on a host of its own, and a cluster `demo` of `nodeNumber` nodes. */
+/** Creates a store with proxies 1…n, each on its own host, and a cluster `demo` of `nodeNumber` nodes. */
 export function storeWithCluster(proxyCount: number, nodeNumber: number): CheckedStore {
   const store = new CheckedStore();
   for (let n = 1; n <= proxyCount; n++) store.must(addProxyCommand(n));
@@ -228,7 +234,7 @@ export function storeWithCluster(proxyCount: number, nodeNumber: number): Checke
   return store;
 }
 
-/** The example of a running expansion from one chunk to two, both migrations open. */
+/** A dump during an expansion from one chunk to two, with both migrations running. */
 export const EXPANDING_DUMP = JSON.parse(`{"version":"mem-broker-0.2","global_epoch":7,
  "clusters":{"demo":{"epoch":7,"name":"demo","chunks":[
   {"role_position":"Normal",
@@ -252,7 +258,7 @@ export const EXPANDING_DUMP = JSON.parse(`{"version":"mem-broker-0.2","global_ep
   "10.0.1.4:6001":{"proxy_address":"10.0.1.4:6001","node_addresses":["10.0.1.4:7001","10.0.1.4:7002"],"host":"10.0.1.4","index":0,"cluster":"demo"}},
  "failed_proxies":[],"failures":{},"enable_ordered_proxy":false}`) as Record<string, unknown>;
 
-/** The same state with the roles of one chunk moved. */
+/** Returns the state with a different role position for one chunk. */
 export function withRoles(
   state: StoreState,
   index: number,
@@ -266,8 +272,8 @@ export function withRoles(
   return withCluster(state, DEMO, { ...cluster, chunks });
 }
 
-/** Proxies numbered from 1, `counts[i]` of them on host i (named a, b, c, …). */
-export function storeOf(counts: readonly number[]): CheckedStore {
+/** Creates a store with `counts[i]` proxies on host i. Proxies are numbered from 1 and hosts are named a, b, c, …. */
+export function storeWithHosts(counts: readonly number[]): CheckedStore {
   const store = new CheckedStore();
   let n = 0;
   for (const [host, count] of counts.entries()) {

@@ -1,5 +1,5 @@
-// Random sequences of mutations. The fixture checks after each one that every slot has exactly one owner, no
-// proxy is in two places, epochs only rise, and every changed document has a higher epoch; here is the rest.
+// Property tests over random mutation sequences. After each mutation, the fixture checks slot ownership, membership
+// and epochs; this file checks the remaining invariants.
 import assert from 'node:assert/strict';
 import { hostOf, type NodeAddress } from '@undermoon/cluster-meta';
 import fc from 'fast-check';
@@ -13,7 +13,7 @@ import {
   parseCommand,
   parseContext,
 } from '../src/core/state/command-codec.ts';
-import { isReported } from '../src/core/state/dead-proxies.ts';
+import { isReported } from '../src/core/state/failure-reports.ts';
 import { placementViolations, storeViolations } from '../src/core/state/invariants.ts';
 import { emptyStore, findMember, type StoreState } from '../src/core/state/model.ts';
 import { clusterView } from '../src/core/state/query.ts';
@@ -21,9 +21,9 @@ import { parseDump } from '../src/core/state/restore.ts';
 import { isFree } from '../src/core/operations/scale-ops.ts';
 import { metaStoreToJson } from '@undermoon/broker-api';
 import {
-  commandOf,
+  toCommand,
   HOSTS,
-  isSure,
+  allowsPromotion,
   PROXIES,
   storeAction,
   type StoreAction,
@@ -36,7 +36,7 @@ import {
   EXPANDING_DUMP,
 } from './store-fixture.ts';
 
-function membersOf(state: StoreState): Map<NodeAddress, string> {
+function listMembers(state: StoreState): Map<NodeAddress, string> {
   const members = new Map<NodeAddress, string>();
   for (const [cluster, { chunks }] of state.clusters) {
     for (const [index, chunk] of chunks.entries()) {
@@ -47,11 +47,11 @@ function membersOf(state: StoreState): Map<NodeAddress, string> {
   return members;
 }
 
-// A chunk half got another proxy: it was free, or became free by the same command, and unsuspected.
+// A replacement proxy must have been free (or freed by the same command) and not suspected of failure.
 function checkReplacements(before: StoreState, store: CheckedStore): void {
-  const then = new Set(membersOf(before).values());
-  for (const [proxy, place] of membersOf(store.state)) {
-    // A chunk moves up in its cluster when free ones before it are removed.
+  const then = new Set(listMembers(before).values());
+  for (const [proxy, place] of listMembers(store.state)) {
+    // A chunk's index changes when free chunks before it are removed.
     const isMoved = before.proxies.get(proxy)?.cluster === place.split(' ')[0];
     if (!then.has(place) || isMoved) continue;
     assert(!store.state.failedProxies.has(proxy), `${proxy} is failed and was taken`);
@@ -63,21 +63,24 @@ function checkReplacements(before: StoreState, store: CheckedStore): void {
   }
 }
 
-// A replica becomes a master of slots only when that was asked for, with a sure copy or by force.
+// A replica is promoted only on request, and only if it is in sync or the request is forced.
 function checkPromotions(before: StoreState, store: CheckedStore, action: StoreAction): void {
   const isAllowed =
-    ((action.kind === 'fail-over' || action.kind === 'balance-masters') && isSure(action.told)) ||
-    (action.kind === 'drain-now' && action.told !== 'forced' && isSure(action.told));
+    ((action.kind === 'fail-over' || action.kind === 'balance-masters') &&
+      allowsPromotion(action.scenario)) ||
+    (action.kind === 'drain-now' &&
+      action.scenario !== 'forced' &&
+      allowsPromotion(action.scenario));
   if (isAllowed) return;
-  const then = rolesOf(before);
-  for (const [node, role] of rolesOf(store.state)) {
+  const then = getRoles(before);
+  for (const [node, role] of getRoles(store.state)) {
     const isPromoted = role === 'master' && then.get(node) === 'replica';
     assert(!isPromoted, `${node} became a master by ${JSON.stringify(action)}`);
   }
 }
 
-/** Each state is looked at after the step that led to it, and before the next one. */
-function remembered<T>(find: (state: StoreState) => T): (state: StoreState) => T {
+/** Memoizes by state, since each state is inspected both after and before a step. */
+function memoize<T>(find: (state: StoreState) => T): (state: StoreState) => T {
   const known = new WeakMap<StoreState, { readonly value: T }>();
   return (state) => {
     const found = known.get(state) ?? { value: find(state) };
@@ -86,13 +89,13 @@ function remembered<T>(find: (state: StoreState) => T): (state: StoreState) => T
   };
 }
 
-const viewsOf = remembered((state) =>
+const getViews = memoize((state) =>
   [...state.clusters.values()].map((cluster) => clusterView(state, cluster, 0)),
 );
 
-const rolesOf = remembered((state): ReadonlyMap<NodeAddress, string> => {
-  const nodes = viewsOf(state).flatMap((view) => view.nodes);
-  // Proxies of a chunk without slots may be used for another one at once.
+const getRoles = memoize((state): ReadonlyMap<NodeAddress, string> => {
+  const nodes = getViews(state).flatMap((view) => view.nodes);
+  // The proxies of a chunk without slots can be reused for another chunk immediately.
   return new Map(
     nodes.map(({ address: node, role, slots }) => {
       return [node, role === 'master' && slots.length === 0 ? 'empty' : role];
@@ -100,7 +103,7 @@ const rolesOf = remembered((state): ReadonlyMap<NodeAddress, string> => {
   );
 });
 
-// A failed member waits for its replacement, which knows nothing: it must not have a master to give away.
+// A failed member will be replaced by an empty proxy, so it must not host any master.
 function checkFailedMembers({ state }: CheckedStore): void {
   for (const failed of state.failedProxies) {
     const place = findMember(state, failed);
@@ -109,17 +112,17 @@ function checkFailedMembers({ state }: CheckedStore): void {
   }
 }
 
-// A migration that goes on between other addresses is another migration: it has a new epoch.
+// A migration whose addresses change must get a new epoch.
 function checkMigrations(before: StoreState, store: CheckedStore): void {
-  const old = migrationsOf(before);
-  for (const [task, ends] of migrationsOf(store.state)) {
+  const old = getMigrations(before);
+  for (const [task, ends] of getMigrations(store.state)) {
     assert.equal(old.get(task) ?? ends, ends, `${task} got other addresses and kept its epoch`);
   }
 }
 
-const migrationsOf = remembered((state): ReadonlyMap<string, string> => {
+const getMigrations = memoize((state): ReadonlyMap<string, string> => {
   const migrations = new Map<string, string>();
-  for (const { name, nodes } of viewsOf(state)) {
+  for (const { name, nodes } of getViews(state)) {
     for (const { ranges, tag } of nodes.flatMap((node) => node.slots)) {
       if (tag.kind === 'none') continue;
       const { epoch, ...ends } = tag.meta;
@@ -129,8 +132,8 @@ const migrationsOf = remembered((state): ReadonlyMap<string, string> => {
   return migrations;
 });
 
-// Nobody who waits could be served: a failed member has a survivor that is down, or no proxy fits.
-function checkNobodyWaitsInVain(store: CheckedStore): void {
+// A replacement may be pending only if the survivor is down or no free proxy is suitable.
+function checkPendingReplacements(store: CheckedStore): void {
   const { state } = store;
   if (state.enableOrderedProxy) return;
   for (const failed of state.failedProxies) {
@@ -164,29 +167,29 @@ function runAll(store: CheckedStore, actions: readonly StoreAction[]): StoreStat
   for (const action of actions) {
     stepCount++;
     if (action.kind === 'pass') store.pass(action.seconds);
-    const command = commandOf(action, store.state);
+    const command = toCommand(action, store.state);
     if (command === null) continue;
     const before = store.state;
-    // Text forms of whole states take most of the time, so not after every step.
-    const frozen = stepCount % 8 === 0 ? textOf(before) : null;
+    // Serializing a state is the slowest check, so do it only every few steps.
+    const frozen = stepCount % 8 === 0 ? serialize(before) : null;
     log.push({ command: commandToJson(command), context: contextToJson(store.context) });
     store.step(command);
-    if (frozen !== null) assert.equal(textOf(before), frozen, 'the old state was changed');
+    if (frozen !== null) assert.equal(serialize(before), frozen, 'the old state was changed');
     checkReplacements(before, store);
     checkPromotions(before, store, action);
     checkFailedMembers(store);
     checkMigrations(before, store);
-    checkNobodyWaitsInVain(store);
+    checkPendingReplacements(store);
     if (!store.state.enableOrderedProxy) assert.deepEqual(placementViolations(store.state), []);
   }
-  const read = parseDump(JSON.parse(textOf(store.state)));
+  const read = parseDump(JSON.parse(serialize(store.state)));
   assert(read.ok, JSON.stringify(read));
-  assert.equal(textOf(read.value), textOf(store.state));
-  assert.equal(textOf(replay(start, log)), textOf(store.state), 'a replay leads elsewhere');
+  assert.equal(serialize(read.value), serialize(store.state));
+  assert.equal(serialize(replay(start, log)), serialize(store.state), 'a replay leads elsewhere');
   return store.state;
 }
 
-function textOf(state: StoreState): string {
+function serialize(state: StoreState): string {
   return JSON.stringify(metaStoreToJson(state));
 }
 
@@ -205,9 +208,9 @@ const settings = fc.record({
   hostMigrationLimit: fc.constantFrom(0, 0, 1, 2),
 });
 
-// In parts, so that each ends in time on a machine that does much else.
+// Split into parts, so that each stays within the test timeout on a busy machine.
 test.each(Array.from({ length: 15 }, (_, part) => part + 1))(
-  'every sequence of mutations keeps the store sound, and its log leads to the same state: part %i',
+  'every mutation sequence preserves the invariants and replays to the same state: part %i',
   () => {
     const input = fc.record({
       actions: fc.array(storeAction, { minLength: 150, maxLength: 250, size: 'max' }),
@@ -219,14 +222,14 @@ test.each(Array.from({ length: 15 }, (_, part) => part + 1))(
         for (let n = 1; n <= PROXIES; n += 2) store.must(addProxyCommand(n, `h${n % HOSTS}`));
         assert.deepEqual(storeViolations(runAll(store, actions)), []);
       }),
-      // Making a case of this length smaller takes minutes; the seed replays it.
+      // Shrinking a case of this length takes minutes. Use the seed to reproduce it instead.
       { numRuns: 30, endOnFailure: true },
     );
   },
   120_000,
 );
 
-test('in ordered mode too', () => {
+test('the invariants hold in ordered mode', () => {
   const actions = fc.array(storeAction, { minLength: 100, maxLength: 200, size: 'max' });
   fc.assert(
     fc.property(actions, settings, (run, context) => {
@@ -239,7 +242,7 @@ test('in ordered mode too', () => {
   );
 });
 
-test('and in the middle of an expansion', () => {
+test('the invariants hold during an expansion', () => {
   const parsed = parseDump(EXPANDING_DUMP);
   assert(parsed.ok);
   const start = parsed.value;
@@ -248,7 +251,9 @@ test('and in the middle of an expansion', () => {
     storeAction,
     fc
       .constantFrom(...members)
-      .map((proxy) => ({ kind: 'fail-over', address: proxy.proxyAddress, told: 'all' }) as const),
+      .map(
+        (proxy) => ({ kind: 'fail-over', address: proxy.proxyAddress, scenario: 'all' }) as const,
+      ),
     fc.tuple(fc.constantFrom(...members), fc.constantFrom(null, 6002, 6003)).map(
       ([proxy, port]) =>
         ({
@@ -262,7 +267,7 @@ test('and in the middle of an expansion', () => {
           replicaAddress: port === null ? null : address(`${hostOf(proxy.proxyAddress)}:${port}`),
         }) as const,
     ),
-    fc.constant({ kind: 'balance-masters', name: clusterName('demo'), told: 'all' } as const),
+    fc.constant({ kind: 'balance-masters', name: clusterName('demo'), scenario: 'all' } as const),
   );
   fc.assert(
     fc.property(fc.array(onMember, { minLength: 40, maxLength: 100, size: 'max' }), (actions) => {
@@ -272,7 +277,7 @@ test('and in the middle of an expansion', () => {
   );
 });
 
-test('that was enough steps to trust them', () => {
+test('the properties ran for enough steps', () => {
   assert(stepCount >= 100_000, `${stepCount} steps`);
 });
 

@@ -1,4 +1,4 @@
-// A broker that is changed only by those who know its token.
+// Tests bearer token authentication and the other access checks.
 import { request } from 'node:http';
 import { REPORTER_HEADER } from '@undermoon/broker-api';
 import { createBrokerClient } from '@undermoon/broker-api/client';
@@ -7,7 +7,7 @@ import { addProxies, startBroker } from './http-fixture.ts';
 
 const TOKEN = 'a long secret';
 
-test('whoever gives the token may change something, everybody may read', async () => {
+test('changes require the token and reads do not', async () => {
   const { broker, client: stranger, ask } = await startBroker({ token: TOKEN });
   const known = createBrokerClient({ brokers: [broker.address], token: TOKEN });
   const refused = { code: 'UNAUTHORIZED' };
@@ -24,7 +24,7 @@ test('whoever gives the token may change something, everybody may read', async (
   await known.close();
 });
 
-test('a standby broker gets the metadata by the same token', async () => {
+test('pushes to a standby broker use the same token', async () => {
   const standby = await startBroker({ token: TOKEN });
   const { broker } = await startBroker({
     token: TOKEN,

@@ -6,14 +6,14 @@ import { describe, expect, test } from 'vitest';
 import { addProxies, startBroker, type RunningBroker } from './http-fixture.ts';
 import { DEMO, EXPANDING_DUMP, address } from './store-fixture.ts';
 
-/** One event of a stream. */
+/** One server-sent event. */
 interface StreamedEvent {
   readonly event: string;
   readonly id: string;
   readonly data: Record<string, unknown>;
 }
 
-/** Listens to a stream on a socket of its own, so that its backpressure is in the test's hands. */
+/** Reads an event stream from a raw socket, so that the test controls backpressure. */
 class Listener {
   readonly socket: Socket;
   head = '';
@@ -39,7 +39,7 @@ class Listener {
 
   async next(): Promise<StreamedEvent> {
     for (;;) {
-      // Chunk sizes of HTTP stand on lines of their own and are no lines of the stream.
+      // The pattern skips the chunk size lines of the HTTP encoding.
       const found = /event: (\w+)\nid: (\S+)\ndata: (.*)\n\n/.exec(this.#text);
       if (found !== null) {
         this.#text = this.#text.slice(found.index + found[0].length);
@@ -59,8 +59,8 @@ class Listener {
   }
 }
 
-/** Resolves once another watch holds the only place there is. */
-async function untilRefused(client: BrokerClient, since: WatchCursor): Promise<void> {
+/** Resolves once another watch occupies the only watcher slot. */
+async function untilOverloaded(client: BrokerClient, since: WatchCursor): Promise<void> {
   await expect(async () => {
     for (;;) await client.watch(since, { waitMs: 1 });
   }).rejects.toMatchObject({ code: 'OVERLOADED', status: 503 });
@@ -72,8 +72,8 @@ async function withProxies(running: Promise<RunningBroker>, count = 4): Promise<
   return started;
 }
 
-describe('a watch that is answered once', () => {
-  test('gets a cursor at once, then each change when it is made', async () => {
+describe('a long poll', () => {
+  test('returns a cursor immediately, then each change as it happens', async () => {
     const { client } = await withProxies(startBroker());
     const start = await client.watch(null);
     expect(start).toMatchObject({ epoch: 4, isResync: true, clusters: [], proxies: [] });
@@ -90,7 +90,7 @@ describe('a watch that is answered once', () => {
       removedClusters: [],
     });
 
-    // Nothing is lost between two calls, and several changes come as one.
+    // Changes between two polls are merged and none is lost.
     await client.changeClusterConfig(DEMO, [['migration_scan_count', '3']]);
     await client.removeProxy(address('10.0.0.4:6001'));
     expect(await client.watch(created)).toMatchObject({
@@ -103,7 +103,7 @@ describe('a watch that is answered once', () => {
     expect(await client.watch(created)).toMatchObject({ clusters: [], removedClusters: ['demo'] });
   });
 
-  test('ends without changes after its time, and with the connection', async () => {
+  test('ends without changes on timeout or disconnect', async () => {
     const { client, ask } = await withProxies(startBroker());
     const start = await client.watch(null);
     expect(await client.watch(start, { waitMs: 0 })).toMatchObject({ epoch: 4, isResync: false });
@@ -120,12 +120,12 @@ describe('a watch that is answered once', () => {
     ['another stream', { epoch: 4, stream: 'other' }],
     ['an epoch to come', { epoch: 5, stream: null }],
     ['an epoch before the start of the history', { epoch: 1, stream: null }],
-  ])('is told to read everything: %s', async (_, cursor) => {
+  ])('requests a resync: %s', async (_, cursor) => {
     const { client } = await withProxies(startBroker({ watchHistoryMax: 2 }));
     expect(await client.watch(cursor as never)).toMatchObject({ epoch: 4, isResync: true });
   });
 
-  test('is told to read everything when too much changed, or a state was put in', async () => {
+  test('requests a resync after too many changes or a restore', async () => {
     const { client, ask } = await withProxies(startBroker({ watchNamesMax: 2 }));
     const start = await client.watch(null);
     const waiting = client.watch(start);
@@ -134,7 +134,7 @@ describe('a watch that is answered once', () => {
     await ask('PUT', '/api/v3/metadata', { ...EXPANDING_DUMP, global_epoch: 20 });
     const now = await client.watch({ ...start, epoch: 5 as never });
     expect(now).toMatchObject({ epoch: 20, isResync: true });
-    // The same epoch again with another content.
+    // Restore different content with the same epoch.
     const blind = client.watch({ epoch: now.epoch, stream: null });
     const sameEpoch = { ...EXPANDING_DUMP, global_epoch: 20, clusters: {}, all_proxies: {} };
     expect((await ask('PUT', '/api/v3/metadata', sameEpoch)).status).toBe(200);
@@ -144,7 +144,7 @@ describe('a watch that is answered once', () => {
   });
 
   test.each(['since=-1', 'since=x', 'wait_ms=-1', 'stream=', `stream=${'x'.repeat(65)}`])(
-    'refuses %s',
+    'rejects %s',
     async (query) => {
       const { ask } = await startBroker();
       const answer = await ask('GET', `/api/v3/watch?${query}`);
@@ -156,8 +156,8 @@ describe('a watch that is answered once', () => {
   );
 });
 
-describe('a stream of events', () => {
-  test('has every change, uncompressed and at once, and goes on from the last event', async () => {
+describe('an event stream', () => {
+  test('delivers every change immediately and uncompressed, and resumes from the last event', async () => {
     const { client, broker } = await withProxies(startBroker());
     const listener = new Listener(broker.address);
     const first = await listener.next();
@@ -180,14 +180,14 @@ describe('a stream of events', () => {
     await Promise.all(ended);
   });
 
-  test('shows signs of life', async () => {
+  test('sends heartbeats', async () => {
     const { broker } = await startBroker({ watchHeartbeatMs: 5 });
     const listener = new Listener(broker.address, '?since=0');
     await expect(listener.until(/\n:\n\n/)).resolves.toBeUndefined();
     listener.socket.destroy();
   });
 
-  test('is cut when it is not read', async () => {
+  test('is disconnected if the client stops reading', async () => {
     const { client, ask, broker } = await startBroker({
       watchBufferBytesMax: 100_000,
       watchersMax: 1,
@@ -196,8 +196,8 @@ describe('a stream of events', () => {
     const { data } = await listener.next();
     listener.socket.pause();
     let cursor: WatchCursor = { epoch: 0 as never, stream: data['stream'] as string };
-    await untilRefused(client, cursor);
-    // The buffers of the operating system take some megabytes before the broker's own one fills.
+    await untilOverloaded(client, cursor);
+    // The kernel's socket buffers absorb a few megabytes before the broker's buffer fills.
     for (let isListening = true; isListening;) {
       const epoch = cursor.epoch + 1;
       const dump = { ...EXPANDING_DUMP, clusters: {}, all_proxies: manyProxies(epoch) };
@@ -215,7 +215,7 @@ describe('a stream of events', () => {
   });
 });
 
-/** Proxies with names so long that an event with all of them is large. */
+/** Builds a dump whose proxy names are long enough to make its change event large. */
 function manyProxies(epoch: number): Record<string, unknown> {
   return Object.fromEntries(
     Array.from({ length: 400 }, (_, n) => {

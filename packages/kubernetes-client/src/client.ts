@@ -12,45 +12,45 @@ import {
 } from './objects.ts';
 
 const PAGE_SIZE = 500;
-const ANSWER_BYTES_MAX = 64 * 1024 * 1024;
+const MAX_RESPONSE_BYTES = 64 * 1024 * 1024;
 const WATCH_SECONDS = 300;
 
-/** Which objects to list. */
+/** Filters for `list` and `watch`. */
 export interface ListOptions {
-  /** Default: all namespaces. */
+  /** Defaults to all namespaces. */
   readonly namespace?: string | undefined;
   readonly labelSelector?: string;
 }
 
-/** Who applies, and what. */
+/** Options for server-side apply. */
 export interface ApplyOptions {
-  /** Whose fields these are; what it named before and names no longer is removed. */
+  /** Owner of the applied fields. Fields that this manager applied earlier and now omits are removed. */
   readonly fieldManager: string;
   readonly subresource?: 'status';
 }
 
-/** What to remove, and how. */
+/** Options for deleting an object. */
 export interface RemoveOptions {
-  /** Only the object with this identity, not a successor of the same name. */
+  /** Deletes the object only if it has this UID, which protects a newer object of the same name. */
   readonly uid?: string | undefined;
-  /** 0: without waiting for whoever runs it. */
+  /** Grace period before the object is deleted. 0 forces immediate deletion. */
   readonly graceSeconds?: number;
-  /** Whether what belongs to it stays, and belongs to nobody. Default false: it is removed, too. */
-  readonly keepsDependents?: boolean;
+  /** Orphans dependent objects instead of deleting them. Defaults to `false`. */
+  readonly orphanDependents?: boolean;
 }
 
-/** What to watch, and until when. */
+/** Options for `watch`. */
 export interface WatchOptions extends ListOptions {
-  /** Where a list ended. */
+  /** The version to start from, usually the one returned by `list`. */
   readonly resourceVersion: string;
   readonly signal: AbortSignal;
 }
 
-/** Calls of the Kubernetes API. All of them fail with `KubernetesError`. */
+/** A minimal Kubernetes API client. Failed requests reject with `KubernetesError`. */
 export interface KubernetesClient {
-  /** Null: there is no such object. */
+  /** Returns the object, or `null` if it does not exist. */
   get(kind: Kind, name: string, namespace?: string): Promise<KubernetesObject | null>;
-  /** Gathers all pages. */
+  /** Lists all matching objects, following pagination. */
   list(
     kind: Kind,
     options?: ListOptions,
@@ -58,20 +58,20 @@ export interface KubernetesClient {
     readonly items: readonly KubernetesObject[];
     readonly resourceVersion: string;
   }>;
-  /** Fails with 409 `AlreadyExists`. */
+  /** Creates an object. Rejects with 409 `AlreadyExists` if the name is taken. */
   create(kind: Kind, object: KubernetesObject): Promise<KubernetesObject>;
-  /** Fails with 409 `Conflict` when the object has another `resourceVersion` than this one. */
+  /** Replaces an object. Rejects with 409 `Conflict` if its `resourceVersion` is stale. */
   replace(kind: Kind, object: KubernetesObject): Promise<KubernetesObject>;
-  /** Server-side apply: makes the object, or the fields that are named, as they are here. */
+  /** Creates or updates an object with server-side apply, overriding conflicting field managers. */
   apply(kind: Kind, object: KubernetesObject, options: ApplyOptions): Promise<KubernetesObject>;
-  /** Resolves when it is being deleted, or was not there. */
+  /** Deletes an object. Resolves once deletion has started, or if the object does not exist. */
   remove(kind: Kind, name: string, namespace?: string, options?: RemoveOptions): Promise<void>;
-  /** What happens from a version on, until `ended`. An aborted signal ends it without a word. */
+  /** Yields the changes after `resourceVersion`, then an `ended` event. Aborting the signal stops it without one. */
   watch(kind: Kind, options: WatchOptions): AsyncGenerator<WatchEvent, void, undefined>;
   close(): Promise<void>;
 }
 
-/** A client that connects when it is first asked. `timeoutMs` is for one answer, default 10,000. */
+/** Creates a client that connects on first use. `timeoutMs` applies to each request and defaults to 10,000. */
 export function createKubernetesClient(
   connection: KubernetesConnection,
   { timeoutMs = 10_000 }: { readonly timeoutMs?: number } = {},
@@ -96,8 +96,8 @@ class Client implements KubernetesClient {
     this.#timeoutMs = timeoutMs;
     this.#agent = new Agent({
       connect: { timeout: timeoutMs, ...(connection.ca === null ? {} : { ca: connection.ca }) },
-      maxResponseSize: ANSWER_BYTES_MAX,
-      // A watch may have nothing to tell for as long as it lasts.
+      maxResponseSize: MAX_RESPONSE_BYTES,
+      // A watch can be idle for its entire duration.
       bodyTimeout: 0,
       headersTimeout: timeoutMs,
     });
@@ -105,7 +105,7 @@ class Client implements KubernetesClient {
 
   async get(kind: Kind, name: string, namespace?: string): Promise<KubernetesObject | null> {
     try {
-      return toObject(await this.#send({ method: 'GET', path: pathOf(kind, namespace, name) }));
+      return toObject(await this.#send({ method: 'GET', path: buildPath(kind, namespace, name) }));
     } catch (error) {
       if (error instanceof KubernetesError && error.status === 404) return null;
       throw error;
@@ -119,10 +119,10 @@ class Client implements KubernetesClient {
     const items: KubernetesObject[] = [];
     let next: string | undefined;
     for (;;) {
-      const query = queryOf(options);
+      const query = buildQuery(options);
       query.set('limit', String(PAGE_SIZE));
       if (next !== undefined) query.set('continue', next);
-      const path = `${pathOf(kind, options.namespace)}?${query.toString()}`;
+      const path = `${buildPath(kind, options.namespace)}?${query.toString()}`;
       const page = listSchema.parse(await this.#send({ method: 'GET', path }));
       const { apiVersion, kind: name } = kind;
       for (const item of page.items) items.push(toObject({ apiVersion, kind: name, ...item }));
@@ -134,12 +134,12 @@ class Client implements KubernetesClient {
   }
 
   async create(kind: Kind, object: KubernetesObject): Promise<KubernetesObject> {
-    const path = pathOf(kind, object.metadata.namespace);
+    const path = buildPath(kind, object.metadata.namespace);
     return toObject(await this.#send({ method: 'POST', path, body: object }));
   }
 
   async replace(kind: Kind, object: KubernetesObject): Promise<KubernetesObject> {
-    const path = pathOf(kind, object.metadata.namespace, object.metadata.name);
+    const path = buildPath(kind, object.metadata.namespace, object.metadata.name);
     return toObject(await this.#send({ method: 'PUT', path, body: object }));
   }
 
@@ -149,14 +149,14 @@ class Client implements KubernetesClient {
     { fieldManager, subresource }: ApplyOptions,
   ): Promise<KubernetesObject> {
     const { name, namespace } = object.metadata;
-    const below = subresource === undefined ? '' : `/${subresource}`;
+    const suffix = subresource === undefined ? '' : `/${subresource}`;
     const query = new URLSearchParams({ fieldManager, force: 'true' });
     return toObject(
       await this.#send({
         method: 'PATCH',
-        path: `${pathOf(kind, namespace, name)}${below}?${query.toString()}`,
+        path: `${buildPath(kind, namespace, name)}${suffix}?${query.toString()}`,
         body: object,
-        // Every JSON document is one of YAML, which is all that older servers take here.
+        // Older API servers accept only YAML here, and JSON is valid YAML.
         contentType: 'application/apply-patch+yaml',
       }),
     );
@@ -166,17 +166,17 @@ class Client implements KubernetesClient {
     kind: Kind,
     name: string,
     namespace?: string,
-    { uid, graceSeconds, keepsDependents = false }: RemoveOptions = {},
+    { uid, graceSeconds, orphanDependents = false }: RemoveOptions = {},
   ): Promise<void> {
     const body = {
       apiVersion: 'v1',
       kind: 'DeleteOptions',
-      propagationPolicy: keepsDependents ? 'Orphan' : 'Background',
+      propagationPolicy: orphanDependents ? 'Orphan' : 'Background',
       ...(uid === undefined ? {} : { preconditions: { uid } }),
       ...(graceSeconds === undefined ? {} : { gracePeriodSeconds: graceSeconds }),
     };
     try {
-      await this.#send({ method: 'DELETE', path: pathOf(kind, namespace, name), body });
+      await this.#send({ method: 'DELETE', path: buildPath(kind, namespace, name), body });
     } catch (error) {
       if (error instanceof KubernetesError && error.status === 404) return;
       throw error;
@@ -187,19 +187,19 @@ class Client implements KubernetesClient {
     kind: Kind,
     { resourceVersion, signal, ...options }: WatchOptions,
   ): AsyncGenerator<WatchEvent, void, undefined> {
-    const query = queryOf(options);
+    const query = buildQuery(options);
     query.set('watch', 'true');
     query.set('allowWatchBookmarks', 'true');
     query.set('resourceVersion', resourceVersion);
     query.set('timeoutSeconds', String(WATCH_SECONDS));
-    const path = `${pathOf(kind, options.namespace)}?${query.toString()}`;
+    const path = `${buildPath(kind, options.namespace)}?${query.toString()}`;
     try {
       const response = await this.#request({ method: 'GET', path }, signal);
       if (response.statusCode !== 200) {
-        throw refusalOf(response.statusCode, await response.body.text());
+        throw parseErrorResponse(response.statusCode, await response.body.text());
       }
-      for await (const line of linesOf(response.body)) {
-        const event = eventOf(line);
+      for await (const line of readLines(response.body)) {
+        const event = parseWatchEvent(line);
         yield event;
         if (event.type === 'ended') return;
       }
@@ -219,7 +219,7 @@ class Client implements KubernetesClient {
       const response = await this.#request(call, AbortSignal.timeout(this.#timeoutMs));
       const text = await response.body.text();
       if (response.statusCode >= 200 && response.statusCode <= 299) return JSON.parse(text);
-      throw refusalOf(response.statusCode, text);
+      throw parseErrorResponse(response.statusCode, text);
     } catch (error) {
       throw toError(error);
     }
@@ -243,25 +243,25 @@ class Client implements KubernetesClient {
   }
 }
 
-function pathOf(kind: Kind, namespace?: string, name?: string): string {
+function buildPath(kind: Kind, namespace?: string, name?: string): string {
   const root = kind.apiVersion.includes('/') ? '/apis' : '/api';
-  const inside = namespace === undefined ? '' : `/namespaces/${encodeURIComponent(namespace)}`;
+  const scope = namespace === undefined ? '' : `/namespaces/${encodeURIComponent(namespace)}`;
   const last = name === undefined ? '' : `/${encodeURIComponent(name)}`;
-  return `${root}/${kind.apiVersion}${inside}/${kind.plural}${last}`;
+  return `${root}/${kind.apiVersion}${scope}/${kind.plural}${last}`;
 }
 
-function queryOf({ labelSelector }: ListOptions): URLSearchParams {
+function buildQuery({ labelSelector }: ListOptions): URLSearchParams {
   return new URLSearchParams(labelSelector === undefined ? {} : { labelSelector });
 }
 
-async function* linesOf(body: AsyncIterable<Uint8Array>): AsyncGenerator<string> {
+async function* readLines(body: AsyncIterable<Uint8Array>): AsyncGenerator<string> {
   const decoder = new TextDecoder();
   let rest = '';
   for await (const bytes of body) {
     const lines = (rest + decoder.decode(bytes, { stream: true })).split('\n');
     rest = lines.pop() ?? '';
-    if (rest.length > ANSWER_BYTES_MAX) {
-      throw new KubernetesError(200, 'TooLarge', 'a watch sent a line that does not end');
+    if (rest.length > MAX_RESPONSE_BYTES) {
+      throw new KubernetesError(200, 'TooLarge', 'watch event exceeds the size limit');
     }
     yield* lines.filter((line) => line !== '');
   }
@@ -274,28 +274,28 @@ const EVENT_TYPES: Readonly<Record<string, WatchEvent['type']>> = {
   BOOKMARK: 'bookmark',
 };
 
-function eventOf(line: string): WatchEvent {
+function parseWatchEvent(line: string): WatchEvent {
   const { type, object } = watchLineSchema.parse(JSON.parse(line));
-  const known = EVENT_TYPES[type];
-  // Everything else is an error, such as a version that is too old.
-  return known === undefined
+  const eventType = EVENT_TYPES[type];
+  // Any other type is an error event, such as an expired resourceVersion.
+  return eventType === undefined
     ? { type: 'ended', object: null }
-    : { type: known, object: toObject(object) };
+    : { type: eventType, object: toObject(object) };
 }
 
 const toObject = (value: unknown): KubernetesObject => objectSchema.parse(value);
 
-function refusalOf(status: number, text: string): KubernetesError {
-  const parsed = statusSchema.safeParse(jsonOf(text));
+function parseErrorResponse(status: number, text: string): KubernetesError {
+  const parsed = statusSchema.safeParse(tryParseJson(text));
   const { reason, message } = parsed.success ? parsed.data : {};
   return new KubernetesError(
     status,
     reason ?? `Status${status}`,
-    message ?? `the API server answered ${status}`,
+    message ?? `the API server responded with status ${status}`,
   );
 }
 
-function jsonOf(text: string): unknown {
+function tryParseJson(text: string): unknown {
   try {
     return JSON.parse(text);
   } catch {
@@ -307,10 +307,10 @@ function toError(error: unknown): KubernetesError {
   if (error instanceof KubernetesError) return error;
   const isTimeout = error instanceof Error && /Timeout/.test(error.name);
   if (isTimeout) {
-    const message = 'the API server did not answer in time';
+    const message = 'request to the API server timed out';
     return new KubernetesError(0, 'Timeout', message, { cause: error });
   }
   const reason = error instanceof Error ? error.message : String(error);
-  const message = `the API server cannot be asked: ${reason}`;
+  const message = `cannot reach the API server: ${reason}`;
   return new KubernetesError(0, 'Unreachable', message, { cause: error });
 }

@@ -3,30 +3,33 @@ import { KubernetesError } from './errors.ts';
 
 const ACCOUNT_FOLDER = '/var/run/secrets/kubernetes.io/serviceaccount';
 
-/** How to reach an API server. */
+/** Address and credentials of an API server. */
 export interface KubernetesConnection {
-  /** `https://host:port`, or `http://…` as of `kubectl proxy`. */
+  /** Base URL: `https://host:port`, or `http://…` for `kubectl proxy`. */
   readonly server: string;
-  /** Asked before each request, since tokens of pods are replaced while they run. Null: none is sent. */
+  /**
+   * Returns the bearer token. Called for every request, because service account tokens rotate. Use `null` to send
+   * none.
+   */
   readonly token: (() => string) | null;
-  /** Certificate of the authority in PEM; null: those that Node.js trusts. */
+  /** CA certificate in PEM format, or `null` to use the Node.js trust store. */
   readonly ca: string | null;
 }
 
-/** The connection that every pod has by its service account. Throws `KubernetesError` outside of a pod. */
+/** Returns the in-cluster connection of the pod's service account. Throws `KubernetesError` outside a pod. */
 export function connectionInPod(): KubernetesConnection {
   return {
     server: 'https://kubernetes.default.svc',
-    token: () => accountFile('token').trim(),
-    ca: accountFile('ca.crt'),
+    token: () => readAccountFile('token').trim(),
+    ca: readAccountFile('ca.crt'),
   };
 }
 
-function accountFile(name: string): string {
+function readAccountFile(name: string): string {
   try {
     return readFileSync(`${ACCOUNT_FOLDER}/${name}`, 'utf8');
   } catch (cause) {
-    const message = `this is no pod with a service account: ${ACCOUNT_FOLDER}/${name} cannot be read`;
+    const message = `not running in a pod with a service account: cannot read ${ACCOUNT_FOLDER}/${name}`;
     throw new KubernetesError(0, 'Unreachable', message, { cause });
   }
 }

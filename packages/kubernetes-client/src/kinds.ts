@@ -1,9 +1,9 @@
-/** A kind of objects, and where the API has them. */
+/** Identifies a resource type and its API path. */
 export interface Kind {
   /** `v1`, or `group/version`. */
   readonly apiVersion: string;
   readonly kind: string;
-  /** Its word in paths. */
+  /** The plural name used in URL paths. */
   readonly plural: string;
 }
 
@@ -31,7 +31,7 @@ type KindName =
   | 'serviceAccount'
   | 'statefulSet';
 
-/** The kinds of Kubernetes itself that undermoon works with. */
+/** The built-in Kubernetes kinds that undermoon uses. */
 export const KINDS: Readonly<Record<KindName, Kind>> = {
   configMap: kind('v1', 'ConfigMap', 'configmaps'),
   event: kind('v1', 'Event', 'events'),

@@ -1,6 +1,6 @@
 import { z } from 'zod';
 
-/** Says which object another one belongs to. */
+/** Refers to the owner of an object, for garbage collection. */
 export interface OwnerReference {
   readonly apiVersion: string;
   readonly kind: string;
@@ -10,17 +10,17 @@ export interface OwnerReference {
   readonly blockOwnerDeletion?: boolean | undefined;
 }
 
-/** What every object has. Only names are sure to be there. */
+/** Standard object metadata. Only `name` is always present. */
 export interface ObjectMeta {
   readonly name: string;
   readonly namespace?: string | undefined;
   readonly uid?: string | undefined;
-  /** Another one after every change. */
+  /** Changes on every write. */
   readonly resourceVersion?: string | undefined;
-  /** Another one after every change of what is wanted. */
+  /** Incremented on every change to the spec. */
   readonly generation?: number | undefined;
   readonly creationTimestamp?: string | null | undefined;
-  /** It is being deleted. */
+  /** Set once deletion has been requested. */
   readonly deletionTimestamp?: string | undefined;
   readonly deletionGracePeriodSeconds?: number | undefined;
   readonly labels?: Readonly<Record<string, string>> | undefined;
@@ -29,7 +29,7 @@ export interface ObjectMeta {
   readonly ownerReferences?: readonly OwnerReference[] | undefined;
 }
 
-/** An object as the API has it: whoever needs more of it than this has to look. */
+/** A Kubernetes object. Only its type and metadata are validated; callers must validate other fields. */
 export interface KubernetesObject {
   readonly apiVersion: string;
   readonly kind: string;
@@ -37,14 +37,17 @@ export interface KubernetesObject {
   readonly [field: string]: unknown;
 }
 
-/** What happened to an object that is watched. */
+/** An event from a watch. */
 export interface WatchEvent {
-  /** `ended`: the server ended the watch, or no longer knows where it began: list, then watch anew. */
+  /**
+   * `ended` means that the server closed the watch or its resourceVersion expired. List again and start a new
+   * watch.
+   */
   readonly type: 'added' | 'modified' | 'deleted' | 'bookmark' | 'ended';
   readonly object: KubernetesObject | null;
 }
 
-const textsSchema = z.record(z.string(), z.string());
+const stringMapSchema = z.record(z.string(), z.string());
 
 const ownerSchema = z.object({
   apiVersion: z.string(),
@@ -64,20 +67,20 @@ const metaSchema = z.looseObject({
   creationTimestamp: z.string().nullable().optional(),
   deletionTimestamp: z.string().optional(),
   deletionGracePeriodSeconds: z.number().optional(),
-  labels: textsSchema.optional(),
-  annotations: textsSchema.optional(),
+  labels: stringMapSchema.optional(),
+  annotations: stringMapSchema.optional(),
   finalizers: z.array(z.string()).optional(),
   ownerReferences: z.array(ownerSchema).optional(),
 });
 
-/** An object as it is alone; in lists of one kind `apiVersion` and `kind` are left out. */
+/** Schema of a single object. List items omit `apiVersion` and `kind`, so add them before parsing. */
 export const objectSchema: z.ZodType<KubernetesObject> = z.looseObject({
   apiVersion: z.string(),
   kind: z.string(),
   metadata: metaSchema,
 });
 
-/** One page of a list. */
+/** Schema of one page of a list response. */
 export const listSchema: z.ZodType<{
   readonly metadata: { readonly continue?: string | undefined; readonly resourceVersion: string };
   readonly items: readonly Readonly<Record<string, unknown>>[];
@@ -89,12 +92,12 @@ export const listSchema: z.ZodType<{
     .transform((items) => items ?? []),
 });
 
-/** What the API answers instead of an object: a refusal, or the end of a watch. */
+/** Schema of the `Status` object in an error response. */
 export const statusSchema: z.ZodType<{
   readonly reason?: string | undefined;
   readonly message?: string | undefined;
 }> = z.object({ reason: z.string().optional(), message: z.string().optional() });
 
-/** One line of a watch. */
+/** Schema of one line in a watch stream. */
 export const watchLineSchema: z.ZodType<{ readonly type: string; readonly object: unknown }> =
   z.object({ type: z.string(), object: z.unknown() });

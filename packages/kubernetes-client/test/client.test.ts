@@ -21,11 +21,11 @@ const settings = (data: Record<string, string>, resourceVersion?: string): Kuber
   data,
 });
 
-test('says that this is no pod', () => {
-  expect(connectionInPod).toThrow('this is no pod with a service account');
+test('throws when loading the in-cluster connection outside a pod', () => {
+  expect(connectionInPod).toThrow('not running in a pod with a service account');
 });
 
-test('says that a server cannot be reached', async () => {
+test('reports an unreachable server', async () => {
   const client = createKubernetesClient({ server: 'http://127.0.0.1:1', token: null, ca: null });
   await expect(client.get(KINDS.pod, 'a', 'b')).rejects.toMatchObject({
     status: 0,
@@ -34,7 +34,7 @@ test('says that a server cannot be reached', async () => {
   await client.close();
 });
 
-/** An API server, and how to end it. */
+/** A running API server and its cleanup. */
 interface Started {
   readonly connection: KubernetesConnection;
   readonly server: AsyncDisposable;
@@ -51,7 +51,7 @@ async function startReal(): Promise<Started> {
   return { connection: { server: server.server, token: () => token, ca }, server };
 }
 
-// The same at both, so that what is tested with the stub holds.
+// Run the same tests against both servers, to show that the stub behaves like the real one.
 describe.each([
   { name: 'the stub', start: startStub, isThere: true },
   {
@@ -59,7 +59,7 @@ describe.each([
     start: startReal,
     isThere: findKubernetes() !== null,
   },
-])('at $name', { timeout: 120_000 }, ({ start, isThere }) => {
+])('against $name', { timeout: 120_000 }, ({ start, isThere }) => {
   describe.runIf(isThere)('the client', () => {
     let plane: AsyncDisposable;
     let client: KubernetesClient;
@@ -73,7 +73,7 @@ describe.each([
       await plane[Symbol.asyncDispose]();
     });
 
-    test('makes, reads, replaces and removes; a version that is not the newest is refused', async () => {
+    test('creates, reads, replaces and deletes objects, and rejects a stale resourceVersion', async () => {
       expect(await client.get(KINDS.configMap, 'settings', 'default')).toBeNull();
       const made = await client.create(KINDS.configMap, settings({ a: '1' }));
       await expect(client.create(KINDS.configMap, settings({}))).rejects.toMatchObject({
@@ -93,7 +93,7 @@ describe.each([
       expect(await client.get(KINDS.configMap, 'settings', 'default')).toBeNull();
     });
 
-    test('applies: what is no longer named goes, and what is the same makes no new version', async () => {
+    test('apply removes omitted fields and keeps the version if nothing changed', async () => {
       const apply = (data: Record<string, string>): Promise<KubernetesObject> =>
         client.apply(KINDS.configMap, settings(data), { fieldManager: 'test' });
       await apply({ a: '1', b: '1' });
@@ -105,7 +105,7 @@ describe.each([
       await client.remove(KINDS.configMap, 'settings', 'default');
     });
 
-    test('tells what happens after a list, and that the beginning is forgotten', async () => {
+    test('watches changes after a list and ends when the resourceVersion has expired', async () => {
       const filter = { namespace: 'default', labelSelector: 'app=test' };
       const { items, resourceVersion } = await client.list(KINDS.configMap, filter);
       expect(items).toEqual([]);

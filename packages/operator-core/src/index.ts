@@ -1,11 +1,16 @@
 export { createOperator } from './controller/operator.ts';
 export type { Operator, OperatorOptions } from './controller/operator.ts';
 export { undermoonDefinition, valuesSchema } from './core/crd.ts';
-export { nextSteps, storageReplicas } from './core/plan/steps.ts';
-export type { NextStep } from './core/plan/steps.ts';
-export type { ClaimSight, PodSight, SetSight, Sights } from './core/plan/sights.ts';
-export { statusOf } from './core/plan/status.ts';
-export type { Condition, Doings, UndermoonStatus } from './core/plan/status.ts';
+export { planSteps, computeStorageReplicas } from './core/plan/steps.ts';
+export type { ReconcileStep } from './core/plan/steps.ts';
+export type {
+  ObservedClaim,
+  ObservedPod,
+  ObservedWorkload,
+  ObservedState,
+} from './core/plan/observed-state.ts';
+export { computeStatus } from './core/plan/status.ts';
+export type { Condition, ReconcileActions, UndermoonStatus } from './core/plan/status.ts';
 export { parseUndermoon, UNDERMOON } from './core/resource.ts';
-export type { Part, Undermoon, UndermoonSpec } from './core/resource.ts';
-export { wantedObjects } from './core/objects/wanted.ts';
+export type { ContainerType, Undermoon, UndermoonSpec } from './core/resource.ts';
+export { buildDesiredObjects } from './core/objects/desired.ts';

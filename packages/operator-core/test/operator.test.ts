@@ -1,4 +1,4 @@
-// The operator at a real API server without nodes: what it wants is there, and no pod runs.
+// Runs the operator against a real API server without nodes, so objects are created but no pod runs.
 import { createKubernetesClient, KINDS, type KubernetesClient } from '@undermoon/kubernetes-client';
 import { silentLogger } from '@undermoon/runtime';
 import { systemClock } from '@undermoon/runtime/node';
@@ -57,13 +57,13 @@ describe.skipIf(findKubernetes() === null)(
     test.each([
       [{ clusterName: 'demo', chunkNumber: 0 }, 'chunkNumber'],
       [{ clusterName: 'not a name' }, 'clusterName'],
-      [{ clusterName: 'demo', port: 7001 }, 'the pods use this port themselves'],
+      [{ clusterName: 'demo', port: 7001 }, 'reserved for internal use'],
       [{}, 'clusterName'],
-    ])('%o is refused by the API server', async (spec, says) => {
-      await expect(apply('refused', spec)).rejects.toThrow(says);
+    ])('the API server rejects %o', async (spec, message) => {
+      await expect(apply('refused', spec)).rejects.toThrow(message);
     });
 
-    test('a name that is too long for its pods is refused, and so are changes that would lose the data', async () => {
+    test('rejects overlong names and changes to immutable fields', async () => {
       await expect(apply('n'.repeat(41), { clusterName: 'demo' })).rejects.toThrow('40 characters');
       await apply('fixed', { clusterName: 'one', paused: true });
       await expect(apply('fixed', { clusterName: 'two' })).rejects.toThrow('cannot be changed');
@@ -72,23 +72,23 @@ describe.skipIf(findKubernetes() === null)(
       ).rejects.toThrow('cannot be changed');
     });
 
-    test('makes the objects, mends them, and writes nothing while nothing changes', async () => {
+    test('creates and repairs objects, and writes nothing in the steady state', async () => {
       await apply('demo', { clusterName: 'demo' });
-      const objectOf = (
+      const getObject = (
         kind: keyof typeof KINDS,
         name: string,
       ): ReturnType<typeof kubernetes.get> => kubernetes.get(KINDS[kind], name, NAMESPACE);
-      await expect.poll(() => objectOf('networkPolicy', 'demo-coordinator')).not.toBeNull();
-      // Those of the class BestEffort starve on a busy node.
+      await expect.poll(() => getObject('networkPolicy', 'demo-coordinator')).not.toBeNull();
+      // BestEffort pods would starve on a busy node.
       await expect
-        .poll(() => objectOf('pod', 'demo-b-0'))
+        .poll(() => getObject('pod', 'demo-b-0'))
         .toMatchObject({ status: { qosClass: 'Burstable' } });
       const phase = async (): Promise<unknown> =>
         (await kubernetes.get(UNDERMOON, 'demo', NAMESPACE))?.['status'];
-      // There are no nodes, which is said as the scheduler would.
+      // Without nodes the pods cannot be scheduled, so the cluster stays in Starting.
       await expect.poll(phase).toMatchObject({ phase: 'Starting', created: false });
 
-      // A look of the operator changes no version, or there would be no end of them.
+      // A reconcile pass must not bump any resourceVersion, or it would trigger itself forever.
       const versions = async (): Promise<unknown[]> => {
         const lists = await Promise.all(
           [UNDERMOON, KINDS.statefulSet, KINDS.service, KINDS.configMap, KINDS.secret].map((kind) =>
@@ -111,10 +111,10 @@ describe.skipIf(findKubernetes() === null)(
         .toBe(true);
 
       await kubernetes.remove(KINDS.service, 'demo', NAMESPACE);
-      await expect.poll(() => objectOf('service', 'demo')).not.toBeNull();
+      await expect.poll(() => getObject('service', 'demo')).not.toBeNull();
     });
 
-    test('a deleted resource keeps metadata and passwords, or removes them', async () => {
+    test('retains or deletes metadata and passwords according to deletionPolicy', async () => {
       for (const [name, deletionPolicy] of [
         ['kept', 'Retain'],
         ['removed', 'Delete'],

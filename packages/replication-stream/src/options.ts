@@ -6,68 +6,71 @@ import type {
   SessionOptions,
 } from './core/session-options.ts';
 
-/** Where the server is, and what is done with what it sends. Only handlers are needed; all else has a default. */
+/** Options for `openReplicationStream`. All of them are optional. */
 export interface ReplicationStreamOptions extends ReplicationHandlers {
-  /** Default: 127.0.0.1. */
+  /** Defaults to 127.0.0.1. */
   readonly host?: string;
-  /** Default: 6379. */
+  /** Defaults to 6379. */
   readonly port?: number;
-  /** A unix socket, instead of host and port. */
+  /** Path of a Unix socket, used instead of `host` and `port`. */
   readonly path?: string;
-  /** For a server that speaks TLS: options of `tls.connect`; `{}` will do where its certificate is publicly trusted. */
+  /** Enables TLS with these `tls.connect` options. `{}` is enough for a publicly trusted certificate. */
   readonly tls?: ConnectionOptions;
-  /** For a user of an ACL; needs a password. */
+  /** ACL user name. Requires `password`. */
   readonly username?: string;
   readonly password?: string;
   /**
-   * Where to begin: with all data (`snapshot`, the default); with what changes from now on (`now`), which costs the
-   * server no snapshot but needs its backlog; or after a position that is known from before.
+   * The starting point. `snapshot` (the default) starts with all existing data. `now` streams only new writes,
+   * which avoids a snapshot but requires a replication backlog. A position resumes an earlier stream.
    */
   readonly from?: 'snapshot' | 'now' | ReplicationPosition;
   /**
-   * Whether to take a snapshot when the server cannot go on from the asked position. Default: true, but false with
-   * `now`. When false the stream ends with HISTORY_LOST.
+   * Falls back to a snapshot if the server cannot resume from the requested position. If false, the stream ends
+   * with HISTORY_LOST instead. Defaults to `true`, except with `from: 'now'`.
    */
   readonly acceptSnapshot?: boolean;
   /**
-   * What the server is told: `received` acknowledges each command once its handler returned, as a replica does;
-   * `manual` (the default) only what was given to `acknowledge`, so that WAIT does not count this reader.
+   * `received` acknowledges each command once its handler has returned, like a real replica. `manual` (the default)
+   * acknowledges only the offsets passed to `acknowledge`, so WAIT does not count this reader otherwise.
    */
   readonly acknowledge?: 'received' | 'manual';
-  /** The port and host that the server shows for this replica in INFO and ROLE. */
+  /** The port and host that the server reports for this replica in INFO and ROLE. */
   readonly listeningPort?: number;
   readonly announcedHost?: string;
   /**
-   * The Valkey version that this replica claims to be. Valkey writes its snapshot so that this version can read it:
-   * with `8.0.0` the payloads suit Redis 7.2 too, if no hash has fields that expire. Default: 9.1.0.
+   * The Valkey version that this replica announces. Valkey writes a snapshot that this version can read. With
+   * `8.0.0` the payloads also suit Redis 7.2, unless a hash has expiring fields. Defaults to 9.1.0.
    */
   readonly announcedVersion?: string;
   readonly limits?: Partial<ReplicationLimits>;
-  /** Default: 10,000. */
+  /** Defaults to 10,000. */
   readonly connectTimeoutMs?: number;
-  /** How long the server may take until the snapshot or the stream begins; it may have to save first. Default: 1 h. */
+  /** Maximum time until the snapshot or stream starts. The server may have to save first. Defaults to one hour. */
   readonly startTimeoutMs?: number;
-  /** How long it may be silent, while this side reads. It pings every 10 s by default. Default: 60,000. */
-  readonly silenceTimeoutMs?: number;
-  /** How often this side gives a sign of life, which is its acknowledgement. Default: 1,000. */
+  /**
+   * Maximum time without data while the stream is not paused. Servers ping every 10 s by default. Defaults to
+   * 60,000.
+   */
+  readonly idleTimeoutMs?: number;
+  /** Interval between acknowledgements sent to the server. Defaults to 1,000. */
   readonly heartbeatMs?: number;
 }
 
-/** The options with all defaults filled in. */
+/** Options with defaults applied. */
 export interface ResolvedOptions extends SessionOptions {
   readonly target: { readonly host: string; readonly port: number } | { readonly path: string };
   readonly tls: ConnectionOptions | undefined;
   readonly connectTimeoutMs: number;
   readonly startTimeoutMs: number;
-  readonly silenceTimeoutMs: number;
+  readonly idleTimeoutMs: number;
   readonly heartbeatMs: number;
 }
 
 const MIB = 1024 * 1024;
-/** The largest buffer that is read in one piece. */
-const HELD_BYTES_MAX = 2 ** 31 - 1;
+/** The maximum size of a single buffer. */
+const BUFFER_BYTES_MAX = 2 ** 31 - 1;
 
-/** Fills in the defaults. Throws a RangeError that names the option when a number makes no sense. */
+/** Applies defaults. Throws a `RangeError` that names the invalid option. */
 export function resolveOptions(options: ReplicationStreamOptions): ResolvedOptions {
   const { host = '127.0.0.1', port = 6379, path, limits = {}, from = 'snapshot' } = options;
   const resolved: ResolvedOptions = {
@@ -90,17 +93,17 @@ export function resolveOptions(options: ReplicationStreamOptions): ResolvedOptio
     },
     connectTimeoutMs: options.connectTimeoutMs ?? 10_000,
     startTimeoutMs: options.startTimeoutMs ?? 3_600_000,
-    silenceTimeoutMs: options.silenceTimeoutMs ?? 60_000,
+    idleTimeoutMs: options.idleTimeoutMs ?? 60_000,
     heartbeatMs: options.heartbeatMs ?? 1000,
   };
   if (resolved.username !== undefined && resolved.password === undefined) {
     throw new RangeError('username needs a password');
   }
-  const { connectTimeoutMs, startTimeoutMs, silenceTimeoutMs, heartbeatMs } = resolved;
-  checkNumbers({ connectTimeoutMs, startTimeoutMs, silenceTimeoutMs, heartbeatMs }, 2 ** 31 - 1);
-  const { stringBytesMax, ...held } = resolved.limits;
+  const { connectTimeoutMs, startTimeoutMs, idleTimeoutMs, heartbeatMs } = resolved;
+  checkNumbers({ connectTimeoutMs, startTimeoutMs, idleTimeoutMs, heartbeatMs }, 2 ** 31 - 1);
+  const { stringBytesMax, ...bufferLimits } = resolved.limits;
   checkNumbers({ stringBytesMax }, Number.MAX_SAFE_INTEGER);
-  checkNumbers(held, HELD_BYTES_MAX);
+  checkNumbers(bufferLimits, BUFFER_BYTES_MAX);
   return resolved;
 }
 

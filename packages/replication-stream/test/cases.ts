@@ -1,12 +1,12 @@
 import { all, byte, double, each, int, len, packed, rdb, str, time } from './rdb-builder.ts';
 
-/** The value of one type, as a server writes it. */
+/** An RDB-encoded value of one type. */
 export interface ValueCase {
   readonly name: string;
   readonly type: number;
   readonly kind: string;
   readonly value: Buffer;
-  /** The RDB version that the payload names. */
+  /** The RDB version that its DUMP payload declares. */
   readonly since: number;
   readonly isValkey?: boolean;
 }
@@ -14,7 +14,7 @@ export interface ValueCase {
 const ID = Buffer.from('0000000000000001');
 const pending = all(ID, time(1_700_000_000_000), len(3));
 
-/** A stream with two nodes and two groups; from version 2 on it has more counters, from 3 on more times. */
+/** Encodes a stream with two nodes and two groups. Version 2 adds counters, and version 3 adds timestamps. */
 function stream(version: 1 | 2 | 3 | 4): Buffer {
   const more = version === 1 ? [] : [1, 0, 2 ** 33, 7, 500].map(len);
   const offset = version === 1 ? [] : [len(70)];
@@ -131,7 +131,7 @@ export const VALUE_CASES: readonly ValueCase[] = [
   },
 ];
 
-/** What is no key, with what an event says of it, if there is one. */
+/** RDB items other than keys, with the event that each produces, if any. */
 export const OTHER_ITEMS: readonly { readonly item: Buffer; readonly event: string | null }[] = [
   { item: all(byte(250), str('redis-ver'), str('7.2.4')), event: 'field redis-ver=7.2.4' },
   { item: all(byte(250), str('redis-bits'), int(64, 1)), event: 'field redis-bits=64' },
@@ -145,7 +145,7 @@ export const OTHER_ITEMS: readonly { readonly item: Buffer; readonly event: stri
   { item: all(byte(244), len(16_383), len(5), len(1)), event: null },
 ];
 
-/** 243, as each of the two servers means it. */
+/** Opcode 243 as written by Redis and by Valkey. */
 const REDIS_META: Buffer = all(byte(243), each(all(Buffer.from('meta'), len(2), len(9), len(0))));
 const VALKEY_META: Buffer = all(
   byte(243),
@@ -153,8 +153,8 @@ const VALKEY_META: Buffer = all(
   each(all(len(0), len(100)), all(len(5000), len(16_383))),
 );
 
-/** A snapshot with a case of each type, some of them with attributes. */
-export function snapshotOf(cases: readonly ValueCase[], isValkey: boolean): Buffer {
+/** Builds a snapshot with one key per case, some of them with expiry, idle time or frequency. */
+export function buildSnapshot(cases: readonly ValueCase[], isValkey: boolean): Buffer {
   const keys = cases.map(({ type, value }, index) => {
     const expiry = index % 3 === 0 ? all(byte(252), time(1_700_000_000_000 + index)) : all();
     const idle = index % 3 === 1 ? all(byte(248), len(1000 * index)) : all();

@@ -1,33 +1,30 @@
 import type { RawClient } from '@undermoon/testkit';
 import type { RespValue } from '@undermoon/resp';
 
-type Word = string | Buffer;
+type Arg = string | Buffer;
 
-/** Sends commands and fails with the first error reply. */
-export async function run(
-  client: RawClient,
-  commands: readonly (readonly Word[])[],
-): Promise<void> {
-  for (const words of commands) replyOf(words, await client.command(...words));
+/** Sends commands and throws on the first error reply. */
+export async function run(client: RawClient, commands: readonly (readonly Arg[])[]): Promise<void> {
+  for (const args of commands) checkReply(args, await client.command(...args));
 }
 
-/** Sends one command; fails when the reply is an error. */
-export async function ask(client: RawClient, ...words: readonly Word[]): Promise<RespValue> {
-  return replyOf(words, await client.command(...words));
+/** Sends one command and throws on an error reply. */
+export async function send(client: RawClient, ...args: readonly Arg[]): Promise<RespValue> {
+  return checkReply(args, await client.command(...args));
 }
 
-function replyOf(words: readonly Word[], reply: RespValue): RespValue {
+function checkReply(args: readonly Arg[], reply: RespValue): RespValue {
   if (reply.type !== 'error') return reply;
-  throw new Error(`${words.slice(0, 2).join(' ').slice(0, 100)}: ${reply.value}`);
+  throw new Error(`${args.slice(0, 2).join(' ').slice(0, 100)}: ${reply.value}`);
 }
 
 const LIBRARY = `#!lua name=answers
 redis.register_function('answer', function() return 42 end)`;
 
-const numbers = (count: number, word: (index: number) => readonly Word[]): Word[] =>
-  Array.from({ length: count }, (_, index) => word(index)).flat();
+const numbers = (count: number, makeArgs: (index: number) => readonly Arg[]): Arg[] =>
+  Array.from({ length: count }, (_, index) => makeArgs(index)).flat();
 
-/** Bytes that do not get smaller by packing. */
+/** Returns incompressible bytes. */
 function noise(length: number): Buffer {
   const bytes = Buffer.alloc(length);
   let state = length | 1;
@@ -38,7 +35,7 @@ function noise(length: number): Buffer {
   return bytes;
 }
 
-/** Fills a server with keys of every type and encoding that it writes, in two databases, and a function library. */
+/** Fills two databases with keys of every type and encoding, and loads a function library. */
 export async function fillServer(client: RawClient): Promise<void> {
   await run(client, [
     ...strings(),
@@ -51,17 +48,17 @@ export async function fillServer(client: RawClient): Promise<void> {
     ['SET', 'other database', 'yes'],
     ['SELECT', '0'],
   ]);
-  const [known] = itemsOf(await ask(client, 'COMMAND', 'INFO', 'HPEXPIRE'));
+  const [known] = getItems(await send(client, 'COMMAND', 'INFO', 'HPEXPIRE'));
   if (known?.type !== 'null') await run(client, expiringFields());
 }
 
-function itemsOf(reply: RespValue): readonly RespValue[] {
+function getItems(reply: RespValue): readonly RespValue[] {
   return 'items' in reply ? reply.items : [];
 }
 
-/** Hashes whose fields expire, which Valkey 9 and Redis 7.4 have, each in an encoding of its own. */
-function expiringFields(): Word[][] {
-  const expire = (key: string): Word[] => {
+/** Hashes with expiring fields (Valkey 9, Redis 7.4), one for each encoding. */
+function expiringFields(): Arg[][] {
+  const expire = (key: string): Arg[] => {
     return ['HPEXPIRE', key, '10000000', 'FIELDS', '2', 'field 1', 'field 2'];
   };
   return [
@@ -72,7 +69,7 @@ function expiringFields(): Word[][] {
   ];
 }
 
-function strings(): Word[][] {
+function strings(): Arg[][] {
   return [
     ['SET', 'string:empty', ''],
     ['SET', '', 'empty key'],
@@ -92,7 +89,7 @@ function strings(): Word[][] {
   ];
 }
 
-function lists(): Word[][] {
+function lists(): Arg[][] {
   return [
     ['RPUSH', 'list:small', 'a', '1', '-5000', noise(100)],
     ['RPUSH', 'list:nodes', ...numbers(5000, (i) => [`element ${i}`])],
@@ -102,7 +99,7 @@ function lists(): Word[][] {
   ];
 }
 
-function setsAndSortedSets(): Word[][] {
+function setsAndSortedSets(): Arg[][] {
   return [
     ['SADD', 'set:integers', '1', '-2', '70000', '5000000000'],
     ['SADD', 'set:small', 'a', 'b', '3'],
@@ -114,15 +111,15 @@ function setsAndSortedSets(): Word[][] {
   ];
 }
 
-function hashes(): Word[][] {
+function hashes(): Arg[][] {
   return [
     ['HSET', 'hash:small', 'field', 'value', '1', '2'],
     ['HSET', 'hash:table', ...numbers(1000, (i) => [`field ${i}`, `value ${i}`.repeat(i % 9)])],
   ];
 }
 
-function streams(): Word[][] {
-  const add = (key: string, id: string): Word[] => ['XADD', key, id, 'field', id, 'n', '1'];
+function streams(): Arg[][] {
+  const add = (key: string, id: string): Arg[] => ['XADD', key, id, 'field', id, 'n', '1'];
   return [
     ...Array.from({ length: 500 }, (_, i) => add('stream:groups', `${i + 1}-1`)),
     ['XDEL', 'stream:groups', '3-1', '400-1'],

@@ -3,34 +3,34 @@ import { encodeCommand } from '@undermoon/resp';
 import { expect, it } from 'vitest';
 import { InputBuffer } from '../src/core/input-buffer.ts';
 import { ReplicationError } from '../src/index.ts';
-import { snapshotOf, VALUE_CASES } from './cases.ts';
-import { transcriptOf } from './transcript.ts';
+import { buildSnapshot, VALUE_CASES } from './cases.ts';
+import { recordTranscript } from './transcript.ts';
 
 const RUNS = 5000;
 const seed = chooseSeed(process.env['STREAM_SEED']);
 console.log(`fuzz.test.ts: STREAM_SEED=${seed}`);
 
-const GREETING = Buffer.from(`+PONG\r\n+OK\r\n+OK\r\n+FULLRESYNC ${'a'.repeat(40)} 5\r\n`);
+const HANDSHAKE_REPLIES = Buffer.from(`+PONG\r\n+OK\r\n+OK\r\n+FULLRESYNC ${'a'.repeat(40)} 5\r\n`);
 const MARK = 'b'.repeat(40);
-const COMMANDS = [['SELECT', '0'], ['SET', 'key', 'value'], ['PING']].map((words) =>
-  encodeCommand(words),
+const COMMANDS = [['SELECT', '0'], ['SET', 'key', 'value'], ['PING']].map((args) =>
+  encodeCommand(args),
 );
 
-/** A few keys of any type and some commands, as a server sends them. */
+/** Builds a server's output with a few keys of random types and some commands. */
 function sessionBytes(random: SeededRandom): Buffer {
   const isValkey = random.chance(0.5);
   const types = VALUE_CASES.filter((one) => one.type < 22 || (one.isValkey ?? false) === isValkey);
-  const snapshot = snapshotOf(
+  const snapshot = buildSnapshot(
     Array.from({ length: 4 }, () => random.pick(types)),
     isValkey,
   );
   const isMarked = random.chance(0.5);
   const frame = isMarked ? `$EOF:${MARK}\r\n` : `$${snapshot.length}\r\n`;
   const end = Buffer.from(isMarked ? MARK : '');
-  return Buffer.concat([GREETING, Buffer.from(frame), snapshot, end, ...COMMANDS]);
+  return Buffer.concat([HANDSHAKE_REPLIES, Buffer.from(frame), snapshot, end, ...COMMANDS]);
 }
 
-/** Changes, adds, drops or repeats a few bytes. */
+/** Changes, inserts, deletes or repeats a few bytes. */
 function mutated(bytes: Buffer, random: SeededRandom): Buffer {
   let result = bytes;
   for (let left = 1 + random.int(3); left > 0; left--) {
@@ -47,7 +47,7 @@ function mutated(bytes: Buffer, random: SeededRandom): Buffer {
   return result;
 }
 
-it('ends changed streams with an error that has a code, or waits for more', () => {
+it('fails with a coded error or waits for more input on mutated streams', () => {
   const memory = new InputBuffer();
   const codes = new Map<string, number>();
   const sessions = Array.from({ length: 50 }, (_, i) => sessionBytes(seededRandom(seed + i)));
@@ -59,7 +59,7 @@ it('ends changed streams with an error that has a code, or waits for more', () =
     let outcome = 'none';
     try {
       const onPart = random.chance(0.5) ? { onPart: () => undefined } : {};
-      transcriptOf(pieces, { ...onPart, limits: { wholeValueBytesMax: 60 } }, memory);
+      recordTranscript(pieces, { ...onPart, limits: { wholeValueBytesMax: 60 } }, memory);
     } catch (error) {
       if (!(error instanceof ReplicationError)) {
         throw new Error(`STREAM_SEED=${seed}, run ${run}`, { cause: error });

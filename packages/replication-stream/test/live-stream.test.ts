@@ -7,12 +7,12 @@ import {
   type ReplicationStream,
   type ReplicationStreamOptions,
 } from '../src/index.ts';
-import { ask, run } from './data-set.ts';
+import { send, run } from './data-set.ts';
 
 const seed = chooseSeed(process.env['STREAM_SEED']);
 console.log(`live-stream.test.ts: STREAM_SEED=${seed}`);
 
-/** A stream with a function that awaits the handler's having seen what fulfils a condition. */
+/** Opens a stream, with a helper that waits until the handler has seen a matching command. */
 function follow(options: ReplicationStreamOptions): {
   readonly stream: ReplicationStream;
   readonly seen: string[];
@@ -39,12 +39,12 @@ function follow(options: ReplicationStreamOptions): {
 }
 
 async function masterOffset(client: RawClient): Promise<number> {
-  const info = textOf(await ask(client, 'INFO', 'replication')) ?? '';
+  const info = textOf(await send(client, 'INFO', 'replication')) ?? '';
   return Number(/master_repl_offset:(\d+)/.exec(info)?.[1]);
 }
 
-it('goes on after every break: each write once, at the offset that the server counts', async () => {
-  // Its pings would move the offset on after the last write.
+it("resumes after every disconnect and delivers each write once at the server's offset", async () => {
+  // Pings would advance the offset after the last write.
   await using server = await startRedis({ args: ['--repl-ping-replica-period', '3600'] });
   await using client = await RawClient.connect(server);
   const random = seededRandom(seed);
@@ -78,7 +78,7 @@ it('goes on after every break: each write once, at the offset that the server co
   const reading = reader();
   await using attached = await RawClient.connect(server);
   for (let at = 0; at < WRITES; at += 100) {
-    // The first write goes into the snapshot otherwise.
+    // Otherwise the first write could end up in the snapshot.
     if (at === 0) await expect.poll(() => position).toBeDefined();
     const batch = Array.from({ length: 100 }, (_, i) =>
       attached.command('RPUSH', 'list', `${at + i}`),
@@ -91,7 +91,7 @@ it('goes on after every break: each write once, at the offset that the server co
   expect(position?.offset).toBe(await masterOffset(client));
 });
 
-it('shows transactions, scripts, expiry and other databases as what they are', async () => {
+it('identifies transactions, scripts, expiry and database changes', async () => {
   await using server = await startRedis();
   await using client = await RawClient.connect(server);
   const kinds: string[] = [];
@@ -132,20 +132,20 @@ it('shows transactions, scripts, expiry and other databases as what they are', a
   ]);
 });
 
-it('is counted by WAIT only for what was acknowledged', async () => {
+it('counts towards WAIT only for acknowledged offsets', async () => {
   await using server = await startRedis();
   await using client = await RawClient.connect(server);
   const replica = follow({ port: server.port, acknowledge: 'received' });
   await replica.stream.started;
-  await ask(client, 'SET', 'a', '1');
-  expect(await ask(client, 'WAIT', '1', '0')).toMatchObject({ value: 1 });
+  await send(client, 'SET', 'a', '1');
+  expect(await send(client, 'WAIT', '1', '0')).toMatchObject({ value: 1 });
   await replica.stream.close();
 
-  // Without a word about it, the reader has acknowledged nothing; then, exactly what it says.
+  // By default the reader acknowledges nothing, and after that exactly the offset it is given.
   const reader = follow({ port: server.port, from: 'now' });
   await reader.stream.started;
-  await ask(client, 'SET', 'a', '2');
-  expect(await ask(client, 'WAIT', '1', '100')).toMatchObject({ value: 0 });
+  await send(client, 'SET', 'a', '2');
+  expect(await send(client, 'WAIT', '1', '100')).toMatchObject({ value: 0 });
   const waiting = client.command('WAIT', '1', '0');
   const isAsked = (seen: readonly string[]): boolean => seen.at(-1) === 'REPLCONF GETACK *';
   await reader.until((seen) => seen.length > 2 && isAsked(seen));
@@ -154,7 +154,7 @@ it('is counted by WAIT only for what was acknowledged', async () => {
   await reader.stream.close();
 });
 
-it('holds everything back while it is paused, in the snapshot and in the stream', async () => {
+it('delivers nothing while paused, in both the snapshot and the stream', async () => {
   await using server = await startRedis({ args: ['--enable-debug-command', 'yes'] });
   await using client = await RawClient.connect(server);
   await run(client, [['DEBUG', 'POPULATE', '20000', 'key', '1000']]);
@@ -187,18 +187,18 @@ it('holds everything back while it is paused, in the snapshot and in the stream'
   expect(keys).toBe(20_000 + seen.length);
   expect(pauses).toBeGreaterThan(500);
 
-  // What the reader does not take stays in the server.
+  // Unread data stays in the server's output buffer.
   stream.pause();
   const value = 'x'.repeat(1_000_000);
-  for (let i = 0; i < 30; i++) await ask(client, 'SET', 'large', value);
-  const clients = textOf(await ask(client, 'CLIENT', 'LIST', 'TYPE', 'replica')) ?? '';
+  for (let i = 0; i < 30; i++) await send(client, 'SET', 'large', value);
+  const clients = textOf(await send(client, 'CLIENT', 'LIST', 'TYPE', 'replica')) ?? '';
   expect(Number(/ omem=(\d+)/.exec(clients)?.[1])).toBeGreaterThan(10_000_000);
   stream.resume();
   await until((all) => all.filter((text) => text.startsWith('SET large')).length === 30);
   await stream.close();
 });
 
-it('speaks over a unix socket, as a user with a password', async () => {
+it('connects over a Unix socket with a user name and password', async () => {
   await using server = await startRedis({ unixSocket: true, requirepass: 'secret' });
   const path = server.unixSocketPath ?? '';
   const stream = openReplicationStream({ path, username: 'default', password: 'secret' });
@@ -210,7 +210,7 @@ it('speaks over a unix socket, as a user with a password', async () => {
   await expect(none.started).rejects.toMatchObject({ code: 'UNAUTHORIZED' });
 });
 
-it('joins the stream without a snapshot, where there is a backlog to join', async () => {
+it('joins the stream without a snapshot if there is a backlog', async () => {
   await using server = await startRedis();
   await using client = await RawClient.connect(server);
   const early = openReplicationStream({ port: server.port, from: 'now' });
@@ -218,11 +218,11 @@ it('joins the stream without a snapshot, where there is a backlog to join', asyn
   const first = openReplicationStream({ port: server.port });
   const { id } = await first.started;
   await first.close();
-  await ask(client, 'SET', 'a', '1');
+  await send(client, 'SET', 'a', '1');
   const { stream, until } = follow({ port: server.port, from: 'now' });
   const offset = await masterOffset(client);
   expect(await stream.started).toEqual({ id, offset, isSnapshot: false });
-  await ask(client, 'SET', 'a', '2');
+  await send(client, 'SET', 'a', '2');
   await until((seen) => seen.at(-1) === 'SET a 2');
   await stream.close();
 

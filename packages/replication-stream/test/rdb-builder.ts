@@ -1,6 +1,6 @@
-// Writes RDB streams by the book, with nothing of what reads them.
+// An RDB encoder for tests. It deliberately shares no code with the parser.
 
-/** A length in its shortest form. */
+/** Encodes a length in its shortest form. */
 export function len(value: number | bigint): Buffer {
   const length = BigInt(value);
   if (length < 64n) return Buffer.of(Number(length));
@@ -16,13 +16,13 @@ export function len(value: number | bigint): Buffer {
   return bytes;
 }
 
-/** A string as it is. */
+/** Encodes a raw string. */
 export function str(value: string | Buffer): Buffer {
   const bytes = Buffer.from(value);
   return Buffer.concat([len(bytes.length), bytes]);
 }
 
-/** An integer of 1, 2 or 4 bytes in the place of a string. */
+/** Encodes a string as an integer of 1, 2 or 4 bytes. */
 export function int(value: number, size: 1 | 2 | 4): Buffer {
   const bytes = Buffer.alloc(1 + size);
   bytes[0] = { 1: 0xc0, 2: 0xc1, 4: 0xc2 }[size];
@@ -30,12 +30,12 @@ export function int(value: number, size: 1 | 2 | 4): Buffer {
   return bytes;
 }
 
-/** `text` repeated `times`, packed by LZF: once as it is, then as references to the text before. */
+/** Encodes `text` repeated `times` with LZF, as one literal followed by back-references. */
 export function packed(text: string, times: number): Buffer {
   const repeated = text.length * (times - 1);
   const codes: number[] = [text.length - 1, ...Buffer.from(text)];
   for (let left = repeated; left > 0;) {
-    // At least 3 bytes have to remain for the last reference.
+    // The last reference must cover at least 3 bytes.
     const count = left > 264 ? Math.min(264, left - 3) : left;
     if (count < 9) codes.push((count - 2) << 5, text.length - 1);
     else codes.push(7 << 5, count - 9, text.length - 1);
@@ -57,7 +57,7 @@ export function double(value: number): Buffer {
   return bytes;
 }
 
-/** A list of things behind their number. */
+/** Encodes a count followed by the items. */
 export function each(...items: readonly Buffer[]): Buffer {
   return Buffer.concat([len(items.length), ...items]);
 }
@@ -65,13 +65,13 @@ export function each(...items: readonly Buffer[]): Buffer {
 export const all = (...parts: readonly Buffer[]): Buffer => Buffer.concat(parts);
 export const byte = (...bytes: readonly number[]): Buffer => Buffer.from(bytes);
 
-/** A whole snapshot with its checksum. */
+/** Encodes a complete snapshot with its checksum. */
 export function rdb(header: string, ...items: readonly Buffer[]): Buffer {
   const body = all(Buffer.from(header), ...items, byte(255));
   return all(body, checksum(body));
 }
 
-/** CRC-64 of Jones, bit by bit. */
+/** A bitwise reference implementation of CRC-64/Jones. */
 export function checksum(bytes: Buffer): Buffer {
   let sum = 0n;
   for (const value of bytes) {

@@ -2,7 +2,7 @@ import path from 'node:path';
 import { RawClient, startRedis } from '@undermoon/testkit';
 import { afterEach, expect, it, vi } from 'vitest';
 import { runReadmeExample } from '../../../tools/repo-checks/src/readme-example.ts';
-import { ask } from './data-set.ts';
+import { send } from './data-set.ts';
 
 afterEach(() => {
   vi.restoreAllMocks();
@@ -12,12 +12,12 @@ afterEach(() => {
 it('runs the example of the README', async () => {
   await using server = await startRedis();
   await using client = await RawClient.connect(server);
-  await ask(client, 'SET', 'user:1', 'Grace');
+  await send(client, 'SET', 'user:1', 'Grace');
   vi.stubEnv('REDIS_PORT', `${server.port}`);
   const lines: string[] = [];
   vi.spyOn(console, 'log').mockImplementation((line: string) => {
     lines.push(line);
-    if (line === 'string user:1') void ask(client, 'SET', 'user:2', 'Ada');
+    if (line === 'string user:1') void send(client, 'SET', 'user:2', 'Ada');
     if (line.endsWith('SET user:2 Ada')) process.emit('SIGINT');
   });
   await runReadmeExample(path.dirname(import.meta.dirname));

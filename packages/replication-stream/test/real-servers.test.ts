@@ -8,7 +8,7 @@ import {
 import type { RespValue } from '@undermoon/resp';
 import { describe, expect, it } from 'vitest';
 import { DumpFooter, openReplicationStream, type RdbEntry } from '../src/index.ts';
-import { ask, fillServer, run } from './data-set.ts';
+import { send, fillServer, run } from './data-set.ts';
 
 interface Copied {
   readonly database: number;
@@ -27,7 +27,7 @@ interface Snapshot {
   readonly sizes: readonly (readonly number[])[];
 }
 
-/** Reads a server's snapshot, and puts values that come in parts together again. */
+/** Reads a server's snapshot and reassembles values that arrive in parts. */
 async function readSnapshot(port: number): Promise<Snapshot> {
   const keys: Copied[] = [];
   const libraries: Buffer[] = [];
@@ -69,13 +69,13 @@ const cases = Object.entries(engines).flatMap(([name, engine]) => [
   { name, engine, isDiskless: false },
 ]);
 
-describe.each(cases)('$name, without a disk: $isDiskless', ({ engine, isDiskless }) => {
+describe.each(cases)('$name, diskless: $isDiskless', ({ engine, isDiskless }) => {
   const diskless = isDiskless ? 'yes' : 'no';
   const settings = ['--enable-debug-command', 'yes', '--repl-diskless-sync', diskless];
   const start = (...more: string[]): Promise<RedisServer> =>
     startRedis({ ...(engine === null ? {} : { engine }), args: [...settings, ...more] });
 
-  it.skipIf(engine === null)('copies every type of value, to the byte', async () => {
+  it.skipIf(engine === null)('copies every value type byte for byte', async () => {
     await using source = await start();
     await using target = await start();
     await using from = await RawClient.connect(source);
@@ -88,15 +88,15 @@ describe.each(cases)('$name, without a disk: $isDiskless', ({ engine, isDiskless
       [0, keys.length - 1, expect.any(Number)],
       [3, 1, 0],
     ]);
-    for (const library of libraries) await ask(to, 'FUNCTION', 'LOAD', library);
-    expect(await ask(to, 'FCALL', 'answer', '0')).toMatchObject({ value: 42 });
+    for (const library of libraries) await send(to, 'FUNCTION', 'LOAD', library);
+    expect(await send(to, 'FCALL', 'answer', '0')).toMatchObject({ value: 42 });
 
     for (const { database, key, expiresAt, payload } of keys) {
-      for (const client of [from, to]) await ask(client, 'SELECT', `${database}`);
+      for (const client of [from, to]) await send(client, 'SELECT', `${database}`);
       const expiry = `${Math.max(expiresAt, 0)}`;
-      await ask(to, 'RESTORE', key, expiry, payload, 'ABSTTL');
+      await send(to, 'RESTORE', key, expiry, payload, 'ABSTTL');
       const both = (...words: string[]): Promise<RespValue[]> =>
-        Promise.all([from, to].map((client) => ask(client, ...words, key)));
+        Promise.all([from, to].map((client) => send(client, ...words, key)));
       const [expired, expiredThere] = await both('PEXPIRETIME');
       expect(expired).toMatchObject({ value: expiresAt });
       expect(expiredThere).toEqual(expired);
@@ -113,7 +113,7 @@ describe.each(cases)('$name, without a disk: $isDiskless', ({ engine, isDiskless
   });
 
   it.skipIf(engine === null)(
-    'says how much a key is used, in the way that the server counts',
+    'reports idle time or access frequency, depending on the eviction policy',
     async () => {
       for (const [policy, attribute] of [
         ['allkeys-lru', 'IDLETIME'],
@@ -135,28 +135,31 @@ describe.each(cases)('$name, without a disk: $isDiskless', ({ engine, isDiskless
   );
 });
 
-it.skipIf(engines['Valkey 9'] === null)('makes payloads that an older server takes', async () => {
-  await using source = await startRedis({ engine: engines['Valkey 9'] ?? '' });
-  await using target = await startRedis();
-  await using from = await RawClient.connect(source);
-  await using to = await RawClient.connect(target);
-  await fillServer(from);
-  const { keys } = await readSnapshot(source.port);
-  await ask(to, 'SET', 'own', '1');
-  const known = versionOf(await ask(to, 'DUMP', 'own'));
-  const refused: string[] = [];
-  for (const { key, payload } of keys) {
-    const reply = await to.command('RESTORE', key, '0', payload, 'REPLACE');
-    if (reply.type === 'error') refused.push(key.toString());
-  }
-  // Redis 7.0 has other small sets than 7.2, for instance.
-  const newer = keys.filter(({ payload }) => payload.readUInt16LE(payload.length - 10) > known);
-  expect(refused).toEqual(newer.map(({ key }) => key.toString()));
-  expect(refused).toContain('hash:expiring');
-  expect(refused.length).toBeLessThan(keys.length / 4);
-});
+it.skipIf(engines['Valkey 9'] === null)(
+  'builds payloads that an older server accepts',
+  async () => {
+    await using source = await startRedis({ engine: engines['Valkey 9'] ?? '' });
+    await using target = await startRedis();
+    await using from = await RawClient.connect(source);
+    await using to = await RawClient.connect(target);
+    await fillServer(from);
+    const { keys } = await readSnapshot(source.port);
+    await send(to, 'SET', 'own', '1');
+    const known = readRdbVersion(await send(to, 'DUMP', 'own'));
+    const refused: string[] = [];
+    for (const { key, payload } of keys) {
+      const reply = await to.command('RESTORE', key, '0', payload, 'REPLACE');
+      if (reply.type === 'error') refused.push(key.toString());
+    }
+    // For example, Redis 7.2 encodes small sets in a way that 7.0 does not support.
+    const newer = keys.filter(({ payload }) => payload.readUInt16LE(payload.length - 10) > known);
+    expect(refused).toEqual(newer.map(({ key }) => key.toString()));
+    expect(refused).toContain('hash:expiring');
+    expect(refused.length).toBeLessThan(keys.length / 4);
+  },
+);
 
-/** The RDB version that a server writes into its payloads. */
-function versionOf(dump: RespValue): number {
+/** Returns the RDB version in a DUMP payload. */
+function readRdbVersion(dump: RespValue): number {
   return dump.type === 'bulk' ? dump.value.readUInt16LE(dump.value.length - 10) : 0;
 }

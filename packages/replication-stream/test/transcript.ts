@@ -3,15 +3,15 @@ import type { InputBuffer } from '../src/core/input-buffer.ts';
 import { resolveOptions, type ReplicationStreamOptions } from '../src/options.ts';
 
 export interface Transcript {
-  /** What the handlers were told. */
+  /** The handler calls, as text. */
   readonly events: readonly string[];
-  /** What the server was sent. */
+  /** The bytes sent to the server. */
   readonly sent: string;
 }
 
-/** Plays what a server sends, in these pieces, to a session without a connection. Throws what the session throws. */
-export function transcriptOf(
-  pieces: readonly Buffer[],
+/** Feeds chunks of server output to a session without a connection. Errors from the session propagate. */
+export function recordTranscript(
+  chunks: readonly Buffer[],
   options: ReplicationStreamOptions = {},
   memory?: InputBuffer,
 ): Transcript {
@@ -33,9 +33,9 @@ export function transcriptOf(
     sent += Buffer.from(bytes).toString('latin1');
   };
   const session = new ReplicaSession(resolved, send, memory);
-  session.greet();
-  for (const piece of pieces) {
-    for (let at = 0; at < piece.length;) at += session.input.append(piece, at);
+  session.sendHandshake();
+  for (const chunk of chunks) {
+    for (let at = 0; at < chunk.length;) at += session.input.append(chunk, at);
     session.read();
   }
   return { events, sent };

@@ -1,14 +1,14 @@
 /** Milliseconds since the Unix epoch. */
 export type Millis = number & { readonly __brand: 'Millis' };
 
-/** Cancels a timer. Safe to call twice, and after the timer fired. */
+/** Cancels a timer. Idempotent, and safe to call after the timer has fired. */
 export type CancelTimer = () => void;
 
-/** Time as an argument: the real one is in `@undermoon/runtime/node`, a virtual one in the simulator. */
+/** An injectable source of time and timers. `@undermoon/runtime/node` exports the system clock. */
 export interface Clock {
-  /** Wall clock time. May jump. */
+  /** Returns the wall clock time, which can jump. */
   now(): Millis;
-  /** Milliseconds of a clock that never goes back, from an arbitrary zero. */
+  /** Returns monotonic time in milliseconds since an arbitrary origin. */
   monotonicMs(): number;
   /** Calls `callback` once after `delayMs`. */
   after(delayMs: number, callback: () => void): CancelTimer;

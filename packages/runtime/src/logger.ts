@@ -1,7 +1,7 @@
-/** Fields of one log line. Secrets and user values never appear in them. */
+/** Structured fields of a log message. They must never contain secrets or user data. */
 export type LogFields = Readonly<Record<string, unknown>>;
 
-/** Structured logging; a pino logger fits. A line is a constant message with fields. */
+/** A structured logger, compatible with pino. Messages are constant strings; variable data goes into the fields. */
 export interface Logger {
   debug(fields: LogFields, message: string): void;
   info(fields: LogFields, message: string): void;
@@ -9,7 +9,7 @@ export interface Logger {
   error(fields: LogFields, message: string): void;
 }
 
-/** Drops every line: the default of every library. */
+/** A logger that discards everything. It is the default in all undermoon libraries. */
 export const silentLogger: Logger = {
   debug: () => undefined,
   info: () => undefined,

@@ -10,7 +10,7 @@ it('carries a value', () => {
   expect(half(4)).toEqual({ ok: true, value: 2 });
 });
 
-it('carries a code out of a closed list, and a message', () => {
+it('carries an error code and a message', () => {
   const outcome = half(3);
   expect(outcome).toEqual({ ok: false, code: 'ODD', message: '3 is odd' });
   if (!outcome.ok) expectTypeOf(outcome.code).toEqualTypeOf<'ODD' | 'NEGATIVE'>();

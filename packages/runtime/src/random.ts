@@ -1,7 +1,7 @@
-/** Randomness as an argument. */
+/** An injectable source of randomness. */
 export interface Random {
-  /** A number at least 0 and below 1. */
+  /** Returns a number in [0, 1). */
   next(): number;
-  /** `byteCount` random bytes, in lower-case hexadecimal. */
+  /** Returns `byteCount` random bytes as lowercase hexadecimal. */
   hex(byteCount: number): string;
 }

@@ -1,4 +1,7 @@
-/** Ends a `switch` over a closed union: does not compile while a case is missing, and throws if one slips in. */
+/**
+ * Asserts that a `switch` is exhaustive. A missing case is a type error, and an unexpected value throws at run
+ * time.
+ */
 export function unreachable(value: never): never {
   throw new Error(`unreachable: ${JSON.stringify(value)}`);
 }

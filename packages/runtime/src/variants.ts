@@ -1,6 +1,6 @@
 /**
- * The union that a table describes: for each of its keys an object with the members that stand there, and the key itself as
- * `kind`, or as what `Tag` names.
+ * Builds a discriminated union from a table type. Each key becomes a variant that has the key's fields, and the key
+ * itself as the discriminant `Tag` (`kind` by default).
  */
 export type Variants<Table, Tag extends string = 'kind'> = {
   [Key in keyof Table]: Readonly<Record<Tag, Key>> & Readonly<Table[Key]>;

@@ -2,7 +2,7 @@ import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { crc16 } from './crc16.ts';
 
-/** Bit by bit, as the polynomial's definition reads. */
+/** A bitwise reference implementation. */
 function crc16BitByBit(bytes: Uint8Array): number {
   let crc = 0;
   for (const byte of bytes) {
@@ -15,16 +15,16 @@ function crc16BitByBit(bytes: Uint8Array): number {
 }
 
 describe('crc16', () => {
-  it('gives the check value of CRC16/XMODEM', () => {
+  it('produces the CRC16/XMODEM check value', () => {
     const bytes = new TextEncoder().encode('123456789');
     expect(crc16(bytes, 0, bytes.length)).toBe(0x31c3);
   });
 
-  it('gives 0 for no bytes', () => {
+  it('returns 0 for empty input', () => {
     expect(crc16(new Uint8Array(4), 2, 2)).toBe(0);
   });
 
-  it('agrees with the definition on any part of any bytes', () => {
+  it('matches the reference implementation on any byte range', () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 64 }), fc.nat(64), fc.nat(64), (bytes, a, b) => {
         const start = Math.min(a, b, bytes.length);

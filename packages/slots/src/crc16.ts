@@ -1,4 +1,4 @@
-// CRC16/XMODEM (polynomial 0x1021, initial value 0), as the Redis Cluster specification demands.
+// CRC16/XMODEM (polynomial 0x1021, initial value 0), as required by the Redis Cluster specification.
 const TABLE: Uint16Array = buildTable();
 
 function buildTable(): Uint16Array {
@@ -11,10 +11,10 @@ function buildTable(): Uint16Array {
   return table;
 }
 
-/** What a byte contributes when another one follows: two bytes are one step, which takes two thirds of the time. */
+/** Second table for slicing-by-2, which processes two bytes per step and saves a third of the time. */
 const FIRST_OF_TWO: Uint16Array = TABLE.map((crc) => ((crc & 0xff) << 8) ^ TABLE[crc >>> 8]!);
 
-/** CRC16/XMODEM of `bytes[start, end)`. */
+/** Computes the CRC16/XMODEM of `bytes[start, end)`. */
 export function crc16(bytes: Uint8Array, start: number, end: number): number {
   let crc = 0;
   let i = start;
@@ -25,24 +25,24 @@ export function crc16(bytes: Uint8Array, start: number, end: number): number {
 }
 
 /**
- * The same, or -1 if one of the bytes is `barred`. Looking for it on the way costs next to nothing, since each step waits
- * for the one before it; a pass of its own takes as long as the checksum.
+ * Like `crc16`, but returns -1 if the range contains `stopByte`. The check is almost free inside the latency-bound
+ * CRC loop, whereas a separate scan would take as long as the checksum.
  */
 export function crc16Without(
   bytes: Uint8Array,
   start: number,
   end: number,
-  barred: number,
+  stopByte: number,
 ): number {
   let crc = 0;
   let i = start;
   for (; i + 1 < end; i += 2) {
     const first = bytes[i]!;
     const second = bytes[i + 1]!;
-    if (first === barred || second === barred) return -1;
+    if (first === stopByte || second === stopByte) return -1;
     crc = FIRST_OF_TWO[(crc >>> 8) ^ first]! ^ TABLE[(crc & 0xff) ^ second]!;
   }
   if (i >= end) return crc;
   const last = bytes[i]!;
-  return last === barred ? -1 : ((crc & 0xff) << 8) ^ TABLE[(crc >>> 8) ^ last]!;
+  return last === stopByte ? -1 : ((crc & 0xff) << 8) ^ TABLE[(crc >>> 8) ^ last]!;
 }

@@ -27,25 +27,25 @@ describe('keySlotOf', () => {
     expect(keySlotOf(key)).toBe(slot);
   });
 
-  it('hashes the whole key when the brace closes before it opens', () => {
+  it('hashes the entire key if the closing brace comes first', () => {
     const key = encode('}bar{');
     expect(keySlot(key, 0, key.length)).toBe(crc16(key, 0, key.length) % 16_384);
   });
 
-  it('hashes the bytes of UTF-8, not code units', () => {
+  it('hashes UTF-8 bytes, not code units', () => {
     expect(keySlotOf('schlüssel')).toBe(keySlot(encode('schlüssel'), 0, 10));
   });
 });
 
 describe('keySlot', () => {
-  it('looks at nothing outside the key', () => {
+  it('ignores bytes outside the range', () => {
     const frame = encode('{x}foo{y}');
     expect(keySlot(frame, 3, 6)).toBe(keySlotOf('foo'));
     const open = encode('{bar}');
     expect(keySlot(open, 0, 4)).toBe(keySlotOf('{bar'));
   });
 
-  it('puts every key with one hash tag into the slot of the tag', () => {
+  it("maps all keys with the same hash tag to the tag's slot", () => {
     const tag = fc.string({ minLength: 1 }).filter((text) => !/[{}]/.test(text));
     const before = fc.string().filter((text) => !text.includes('{'));
     fc.assert(
@@ -55,7 +55,7 @@ describe('keySlot', () => {
     );
   });
 
-  it('is what the specification says, wherever braces are', () => {
+  it('follows the specification for any placement of braces', () => {
     fc.assert(
       fc.property(fc.stringMatching(/^[ab{}]{0,12}$/), (text) => {
         const tag = /^[^{]*\{([^}]+)\}/.exec(text)?.[1] ?? text;
@@ -65,7 +65,7 @@ describe('keySlot', () => {
     );
   });
 
-  it('is a slot for any bytes', () => {
+  it('returns a valid slot for any bytes', () => {
     fc.assert(
       fc.property(fc.uint8Array(), (bytes) => {
         const slot = keySlot(bytes, 0, bytes.length);

@@ -7,7 +7,7 @@ describe('parseSlotId', () => {
   });
 
   it.each([-1, SLOT_COUNT, 0.5, Number.NaN, Number.POSITIVE_INFINITY, 2 ** 53])(
-    'refuses %d',
+    'rejects %d',
     (value) => {
       expect(parseSlotId(value)).toBeNull();
     },

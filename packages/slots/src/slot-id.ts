@@ -1,17 +1,17 @@
-/** The number of hash slots of a Redis Cluster. */
+/** The number of hash slots in a Redis Cluster. */
 export const SLOT_COUNT = 16_384;
 
-/** A hash slot: a whole number at least 0 and below `SLOT_COUNT`. */
+/** A hash slot: an integer from 0 to `SLOT_COUNT - 1`. */
 export type SlotId = number & { readonly __brand: 'SlotId' };
 
-/** Returns the slot, or null when `value` is not one. */
+/** Returns `value` as a `SlotId`, or `null` if it is not a valid slot. */
 export function parseSlotId(value: number): SlotId | null {
   return isSlotId(value) ? value : null;
 }
 
-/** The slot that a hash value falls into: its low bits, as `SLOT_COUNT` is a power of two. */
-export function slotOfHash(hash: number): SlotId {
-  // oxlint-disable-next-line typescript/no-unsafe-type-assertion -- masked; the data path has no time for a check
+/** Reduces a hash to a slot. Masking works because `SLOT_COUNT` is a power of two. */
+export function hashToSlot(hash: number): SlotId {
+  // oxlint-disable-next-line typescript/no-unsafe-type-assertion -- the mask guarantees the range
   return (hash & (SLOT_COUNT - 1)) as SlotId;
 }
 

@@ -12,11 +12,11 @@ import {
   type SlotRanges,
 } from './slot-ranges.ts';
 
-// A few dozen slots at either end, so that ranges often touch, overlap and hit the limits.
+// Use a few dozen slots at each end, so that ranges often touch, overlap and reach the limits.
 const low = fc.nat(40);
 const high = fc.integer({ min: 16_350, max: 16_383 });
 const slot = fc.oneof(low, high);
-const foreignRanges = fc.array(
+const rawRanges = fc.array(
   fc.oneof(
     { arbitrary: fc.tuple(low, low), weight: 10 },
     { arbitrary: fc.tuple(high, high), weight: 10 },
@@ -24,9 +24,9 @@ const foreignRanges = fc.array(
   ),
   { maxLength: 12 },
 );
-const slotSet = foreignRanges.map((ranges) => normalizeRanges(ranges) ?? []);
+const slotSet = rawRanges.map((ranges) => normalizeRanges(ranges) ?? []);
 
-function setOf(ranges: readonly SlotRange[]): Set<number> {
+function toSet(ranges: readonly SlotRange[]): Set<number> {
   const slots = new Set<number>();
   for (const [a, b] of ranges) {
     for (let i = Math.min(a, b); i <= Math.max(a, b); i++) slots.add(i);
@@ -35,7 +35,7 @@ function setOf(ranges: readonly SlotRange[]): Set<number> {
 }
 
 function expectSlots(actual: SlotRanges, expected: ReadonlySet<number>): void {
-  expect(setOf(actual)).toEqual(expected);
+  expect(toSet(actual)).toEqual(expected);
   let last = -2;
   for (const [start, end] of actual) {
     expect(start).toBeGreaterThan(last + 1);
@@ -44,7 +44,7 @@ function expectSlots(actual: SlotRanges, expected: ReadonlySet<number>): void {
   }
 }
 
-/** Ranges, and how often one of them was read. */
+/** Wraps ranges to count how often they are read. */
 function counted(ranges: SlotRanges): { ranges: SlotRanges; reads: () => number } {
   let reads = 0;
   const get = (target: SlotRanges, key: string | symbol): unknown => {
@@ -55,9 +55,9 @@ function counted(ranges: SlotRanges): { ranges: SlotRanges; reads: () => number 
 }
 
 describe('normalizeRanges', () => {
-  it('makes of thousands of ranges what it makes of few', () => {
+  it('gives the same result for thousands of ranges as for a few', () => {
     fc.assert(
-      fc.property(foreignRanges, (ranges) => {
+      fc.property(rawRanges, (ranges) => {
         const many = Array.from({ length: 1100 }, () => ranges).flat();
         expect(normalizeRanges(many)).toEqual(normalizeRanges(ranges));
       }),
@@ -83,7 +83,7 @@ describe('normalizeRanges', () => {
     ]);
   });
 
-  it('merges sorted neighbours, and gives back what is normal', () => {
+  it('merges adjacent ranges and returns normalized input unchanged', () => {
     const neighbours: SlotRange[] = [
       [0, 4],
       [5, 9],
@@ -97,18 +97,18 @@ describe('normalizeRanges', () => {
   });
 
   it.each<[SlotRange]>([[[0, 16_384]], [[-1, 3]], [[0.5, 1]], [[0, Number.NaN]]])(
-    'refuses %j',
+    'rejects %j',
     (range) => {
       expect(normalizeRanges([[1, 2], range])).toBeNull();
     },
   );
 
-  it('keeps the slots, gives the normal form, and leaves its argument alone', () => {
+  it('preserves the slots and does not modify its argument', () => {
     fc.assert(
-      fc.property(foreignRanges, (ranges) => {
+      fc.property(rawRanges, (ranges) => {
         const before = structuredClone(ranges);
         const normal = normalizeRanges(ranges);
-        expectSlots(normal!, setOf(ranges));
+        expectSlots(normal!, toSet(ranges));
         expect(normalizeRanges(normal!)).toEqual(normal);
         expect(ranges).toEqual(before);
       }),
@@ -121,7 +121,7 @@ describe('set arithmetic agrees with sets of numbers', () => {
     fc.assert(
       fc.property(slotSet, slotSet, (left, right) => {
         const before = structuredClone([left, right]);
-        const [a, b] = [setOf(left), setOf(right)];
+        const [a, b] = [toSet(left), toSet(right)];
         expectSlots(unionRanges(left, right), new Set([...a, ...b]));
         expectSlots(subtractRanges(left, right), new Set([...a].filter((id) => !b.has(id))));
         expectSlots(intersectRanges(left, right), new Set([...a].filter((id) => b.has(id))));
@@ -133,7 +133,7 @@ describe('set arithmetic agrees with sets of numbers', () => {
   it('count, membership, equality', () => {
     fc.assert(
       fc.property(slotSet, slotSet, slot, (left, right, id) => {
-        const [a, b] = [setOf(left), setOf(right)];
+        const [a, b] = [toSet(left), toSet(right)];
         expect(countSlots(left)).toBe(a.size);
         expect(hasSlot(left, id)).toBe(a.has(id));
         const same = a.size === b.size && [...a].every((member) => b.has(member));
@@ -143,7 +143,7 @@ describe('set arithmetic agrees with sets of numbers', () => {
     );
   });
 
-  it('reads each range a few times only', () => {
+  it('reads each range only a few times', () => {
     const even = counted(Array.from({ length: 8192 }, (_, i): SlotRange => [2 * i, 2 * i]));
     const odd = counted(Array.from({ length: 8192 }, (_, i): SlotRange => [2 * i + 1, 2 * i + 1]));
     expect(subtractRanges(even.ranges, odd.ranges)).toHaveLength(8192);

@@ -1,22 +1,21 @@
 import { parseSlotId, SLOT_COUNT } from './slot-id.ts';
 
-/** Consecutive slots, both ends included. */
+/** An inclusive range of slots. */
 export type SlotRange = readonly [start: number, end: number];
 
 /**
- * A set of slots in normal form: each start is at most its end, ranges are sorted by start, and
- * overlapping and adjacent ranges are merged. Two sets hold the same slots exactly if their normal forms
- * are equal. The functions below take and give normal forms; what they return for anything else is
- * unspecified, so foreign ranges go through `normalizeRanges` first.
+ * A set of slots in normal form: ranges are sorted, have `start <= end`, and neither overlap nor touch. Equal sets
+ * therefore have equal ranges. The set functions require and return this form, so pass untrusted ranges through
+ * `normalizeRanges` first.
  */
 export type SlotRanges = readonly SlotRange[];
 
-/** From here on, counting per slot is cheaper than sorting. */
+/** Above this many ranges, counting per slot is faster than sorting. */
 const COUNTED_LENGTH_MIN = 1024;
 
 /**
- * Brings ranges into normal form. An end before its start is swapped. Returns null when an end is not
- * a slot, and the argument itself when it is in normal form already.
+ * Converts ranges to normal form, swapping reversed bounds. Returns `null` if a bound is not a valid slot, and the
+ * argument itself if it is already normalized.
  */
 export function normalizeRanges(ranges: readonly SlotRange[]): SlotRanges | null {
   if (isNormal(ranges)) return ranges;
@@ -28,19 +27,19 @@ export function normalizeRanges(ranges: readonly SlotRange[]): SlotRanges | null
   return ordered.length > COUNTED_LENGTH_MIN ? mergeManyRanges(ordered) : mergeRanges(ordered);
 }
 
-/** The number of slots in a set. */
+/** Counts the slots in a set. */
 export function countSlots(ranges: SlotRanges): number {
   let count = 0;
   for (const [start, end] of ranges) count += end - start + 1;
   return count;
 }
 
-/** The slots that are in either set. */
+/** Returns the slots that are in either set. */
 export function unionRanges(left: SlotRanges, right: SlotRanges): SlotRanges {
   return mergeRanges([...left, ...right]);
 }
 
-/** The slots of `left` that are not in `right`. Linear in the number of ranges. */
+/** Returns the slots of `left` that are not in `right`. Linear in the number of ranges. */
 export function subtractRanges(left: SlotRanges, right: SlotRanges): SlotRanges {
   const rest: SlotRange[] = [];
   let next = 0;
@@ -49,7 +48,7 @@ export function subtractRanges(left: SlotRanges, right: SlotRanges): SlotRanges 
     for (let cut = right[next]; cut !== undefined && cut[0] <= end; cut = right[++next]) {
       if (cut[0] > from) rest.push([from, cut[0] - 1]);
       from = Math.max(from, cut[1] + 1);
-      // A cut that reaches past this range may reach into the following one: it is not done yet.
+      // A range of `right` that extends past this one may also overlap the next, so do not advance.
       if (cut[1] > end) break;
     }
     if (from <= end) rest.push([from, end]);
@@ -57,12 +56,12 @@ export function subtractRanges(left: SlotRanges, right: SlotRanges): SlotRanges 
   return rest;
 }
 
-/** The slots that are in both sets. Linear in the number of ranges. */
+/** Returns the slots that are in both sets. Linear in the number of ranges. */
 export function intersectRanges(left: SlotRanges, right: SlotRanges): SlotRanges {
   return subtractRanges(left, subtractRanges(left, right));
 }
 
-/** Whether two sets hold the same slots. */
+/** Checks whether two sets contain the same slots. */
 export function equalRanges(left: SlotRanges, right: SlotRanges): boolean {
   return (
     left.length === right.length &&
@@ -70,7 +69,7 @@ export function equalRanges(left: SlotRanges, right: SlotRanges): boolean {
   );
 }
 
-/** Whether the set holds the slot. Logarithmic in the number of ranges. */
+/** Checks whether the set contains the slot, using binary search. */
 export function hasSlot(ranges: SlotRanges, slot: number): boolean {
   let low = 0;
   let high = ranges.length;
@@ -94,7 +93,7 @@ function isNormal(ranges: readonly SlotRange[]): boolean {
   return true;
 }
 
-/** Sorts and merges. Sorts in place: `ranges` belongs to this function. */
+/** Sorts `ranges` in place and merges them. */
 function mergeRanges(ranges: SlotRange[]): SlotRanges {
   ranges.sort((left, right) => left[0] - right[0]);
   const merged: [number, number][] = [];
@@ -106,7 +105,7 @@ function mergeRanges(ranges: SlotRange[]): SlotRanges {
   return merged;
 }
 
-/** The same by counting how many ranges cover each slot: linear, in whatever order they are. */
+/** Merges ranges in linear time, without sorting, by counting how many cover each slot. */
 function mergeManyRanges(ranges: readonly SlotRange[]): SlotRanges {
   const changes = new Int32Array(SLOT_COUNT + 1);
   for (const [start, end] of ranges) {

@@ -128,7 +128,7 @@ function help(world: World): void {
       ),
     );
     if (lost !== undefined) {
-      broker.run({ kind: 'failover', address: lost.address, sights: null });
+      broker.run({ kind: 'failover', address: lost.address, statuses: null });
     }
     world.queue.after(LOOK_AGAIN_MS, giveUpOne);
   };

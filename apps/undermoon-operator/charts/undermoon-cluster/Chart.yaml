@@ -1,6 +1,6 @@
 apiVersion: v2
 name: undermoon-cluster
-description: One Redis cluster of undermoon. Needs the chart undermoon-operator.
+description: A Redis cluster managed by undermoon. Requires the undermoon-operator chart.
 type: application
 version: 0.1.0
 appVersion: 0.1.0

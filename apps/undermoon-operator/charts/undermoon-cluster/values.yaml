@@ -1,14 +1,14 @@
-# Every field of the resource Undermoon can be set here: `kubectl explain undermoon.spec`. What is left out has the
-# default of the resource.
+# Accepts every field of the Undermoon spec; see `kubectl explain undermoon.spec`. Omitted fields use the
+# CRD defaults.
 cluster:
-  # Left out: the name of the release.
+  # Defaults to the release name.
   # clusterName: my-cluster-name
-  # Two pods on two nodes each, with two masters and their replicas.
+  # Number of chunks. A chunk is two pods on different nodes, with two masters and their replicas.
   chunkNumber: 1
-  # Of each Redis server, in MB. A pod has two.
+  # maxmemory of each Redis server, in MB. Each pod runs two servers.
   maxMemory: 256
   port: 5299
   # persistence: { enabled: true, size: 8Gi }
 
-# Left out: the name of the release. Clients connect to a service of this name.
+# Name of the resource and of the Service that clients connect to. Defaults to the release name.
 fullnameOverride: ''

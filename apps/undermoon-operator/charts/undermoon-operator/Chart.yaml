@@ -1,6 +1,6 @@
 apiVersion: v2
 name: undermoon-operator
-description: Runs Redis clusters on Kubernetes that keep their data.
+description: Kubernetes operator for persistent undermoon Redis clusters.
 type: application
 version: 0.1.0
 appVersion: 0.1.0

@@ -1,13 +1,13 @@
 image:
   repository: undermoon/undermoon
-  # Left out: the version of the operator, without its patch number.
+  # Defaults to the major.minor part of the chart's appVersion.
   tag: ''
   pullPolicy: IfNotPresent
 imagePullSecrets: []
 
-# One of them works, the others wait to take over.
+# Number of operator pods. One is elected leader; the others are on standby.
 replicas: 1
-# Whose clusters it looks after. Empty: those of all namespaces.
+# Namespace to watch. If empty, all namespaces are watched.
 watchNamespace: ''
 logLevel: info
 

@@ -17,148 +17,149 @@ import type { ClusterMemory } from '../payloads/cluster-memory.ts';
 import type { ResourceCheck } from '../payloads/resource-check.ts';
 import type { ClusterPlan } from '../payloads/scale.ts';
 import type { WatchChanges, WatchCursor } from '../payloads/watch.ts';
-import type { FailoversPayload } from '../payloads/withheld.ts';
+import type { FailoversPayload } from '../payloads/failovers.ts';
 import type { ClusterChange } from './cluster-change.ts';
 
 /**
- * Calls of the broker's HTTP API. All of them fail with `BrokerClientError` and nothing else, except that a
- * parameter which cannot be part of a path fails with `RangeError`.
+ * Client for the broker's HTTP API. Methods reject with `BrokerClientError`, or with `RangeError` if a parameter
+ * cannot be used in a URL path.
  */
 export interface BrokerClient extends BrokerCalls, ClusterCalls, ProxyCalls {
   readonly brokers: readonly string[];
   /** Takes effect with the next request. Throws a `RangeError` for an entry that is not `host:port`. */
   setBrokers(brokers: readonly string[]): void;
-  /** Closes all connections; requests under way fail. Safe to call twice. */
+  /** Closes all connections and rejects requests in flight. Idempotent. */
   close(): Promise<void>;
 }
 
-/** About the broker and its metadata as a whole. */
+/** Requests that concern the broker and its entire metadata. */
 export interface BrokerCalls {
   version(): Promise<string>;
-  /** Whether a broker answers its health check. Does not fail. */
+  /** Resolves to `true` if a broker passes its health check, and to `false` otherwise. */
   health(): Promise<boolean>;
-  /** Why the broker cannot keep changes at present, as a sentence; null when it can. */
+  /** Returns the reason the broker cannot currently persist changes, or `null` if it is ready. */
   unreadiness(): Promise<string | null>;
   epoch(): Promise<Epoch>;
-  /** The whole dump, as decoded JSON. */
+  /** Returns the complete metadata dump as unvalidated JSON. */
   metadata(): Promise<unknown>;
-  /** The same, read: all proxies, clusters and failures. */
+  /** Returns the complete metadata, parsed: all proxies, clusters and failure reports. */
   store(): Promise<MetaStore>;
-  /** Replaces the broker's whole state. */
+  /** Replaces the broker's entire state with a dump. */
   restoreMetadata(dump: unknown): Promise<void>;
   setEpoch(epoch: Epoch): Promise<void>;
   /**
-   * Has a broker whose state is an old copy take over the newer roles of its proxies, and raises its epoch above theirs. Fails with
-   * ROLES_DIFFER, and changes nothing, where they do not fit; by force what does not fit stays as the broker has it.
+   * Recovers a broker with stale metadata: adopts the newer roles from its proxies and raises its epoch above
+   * theirs. Rejects with ROLES_DIFFER and changes nothing if they cannot be reconciled. With `isForced`, the
+   * broker's own version wins those conflicts.
    */
   recoverEpochs(options?: ForceOptions): Promise<EpochRecovery>;
   config(): Promise<BrokerConfig>;
   setConfig(config: BrokerConfig): Promise<void>;
   /**
-   * Waits until something changed after `since`, for at most `waitMs` (default 10,000; 0: not at all). Null
-   * as `since` is answered at once and gives a first cursor. An aborted `signal` fails the call with
-   * BROKER_UNREACHABLE. Brokers without this route fail with ROUTE_NOT_FOUND or METHOD_NOT_ALLOWED.
+   * Waits up to `waitMs` for changes after `since`. Pass `null` to get an initial cursor immediately.
+   * Rejects with BROKER_UNREACHABLE if `signal` aborts, and with ROUTE_NOT_FOUND or METHOD_NOT_ALLOWED if the
+   * broker does not support watching.
    */
   watch(since: WatchCursor | null, options?: WatchOptions): Promise<WatchChanges>;
 }
 
-/** About clusters, their nodes and their slots. */
+/** Requests that manage clusters, their nodes and their slots. */
 export interface ClusterCalls {
-  /** Gathers all pages; fails when one of them does. */
+  /** Lists all cluster names, following pagination. Rejects if any page fails. */
   clusterNames(): Promise<ClusterName[]>;
   cluster(name: ClusterName): Promise<ClusterMeta | null>;
   clusterInfo(name: ClusterName): Promise<ClusterInfo>;
-  /** The memory of its masters; null: one of them does not tell. */
+  /** Returns the memory usage of the cluster's masters, or `null` if any of them does not report it. */
   clusterMemory(name: ClusterName): Promise<ClusterMemory | null>;
   createCluster(name: ClusterName, nodeNumber: number): Promise<void>;
   deleteCluster(name: ClusterName): Promise<void>;
   changeClusterConfig(name: ClusterName, changes: ConfigChanges): Promise<void>;
-  /** Gives both halves of chunks their masters back. By force also where the copies are in doubt. */
+  /** Restores one master per chunk half. With `isForced`, it does so even if replicas are not in sync. */
   balanceCluster(name: ClusterName, options?: ForceOptions): Promise<void>;
-  /** Adds nodes without slots and returns them. Not safe to repeat. */
+  /** Adds nodes without slots and returns them. Not idempotent. */
   addNodes(name: ClusterName, nodeNumber: number): Promise<readonly NodeMeta[]>;
-  /** Adds nodes without slots until there are `nodeNumber`, and returns the added ones. */
+  /** Adds nodes without slots until the cluster has `nodeNumber` nodes, and returns the new ones. */
   addNodesUpTo(name: ClusterName, nodeNumber: number): Promise<readonly NodeMeta[]>;
-  /** Takes the nodes without slots out of the cluster. */
+  /** Removes the nodes without slots from the cluster. */
   deleteFreeNodes(name: ClusterName): Promise<void>;
-  /** Plans migrations that give slots to the nodes without any. */
+  /** Plans slot migrations to the nodes that have no slots. */
   expandCluster(name: ClusterName): Promise<void>;
-  /** Plans migrations that leave all slots to the first `nodeNumber` nodes. */
+  /** Plans slot migrations that leave all slots on the first `nodeNumber` nodes. */
   shrinkCluster(name: ClusterName, nodeNumber: number): Promise<void>;
   /**
-   * Does all of it: adds the nodes that the cluster lacks, waits until their proxies know it, and plans their
-   * migrations; or plans those that empty the nodes that are too many. Takes up to 35 seconds more than
-   * other calls. PROXY_NOT_SYNC means to repeat it.
+   * Scales a cluster in one request. To scale out, it adds nodes, waits for their proxies to receive the metadata
+   * and plans migrations; to scale in, it plans migrations that empty the surplus nodes. The timeout is extended by
+   * 35 seconds. Retry on PROXY_NOT_SYNC.
    */
   scaleCluster(name: ClusterName, nodeNumber: number): Promise<void>;
-  /** Plans migrations after which all nodes have their share of the slots. */
+  /** Plans slot migrations that give every master its share of the slots. */
   rebalanceCluster(name: ClusterName): Promise<void>;
   /**
-   * What a change would do. Fails with ROUTE_NOT_FOUND, and changes nothing, at a broker that has no previews: one
-   * of version 0.6.2 would take the request for the change itself.
+   * Returns the plan for a change without applying it. Rejects with ROUTE_NOT_FOUND before sending the change to a
+   * 0.6.2 broker, which would ignore `dry_run` and apply it.
    */
   previewChange(change: ClusterChange): Promise<ClusterPlan>;
-  /** All planned migrations, and which of them run. */
+  /** Lists the queued and running migrations of a cluster. */
   migrations(name: ClusterName): Promise<ClusterMigrations>;
-  /** Finishes the migrations that run and starts no others. */
+  /** Pauses running migrations and keeps queued ones from starting. */
   pauseMigrations(name: ClusterName): Promise<void>;
   resumeMigrations(name: ClusterName): Promise<void>;
   /**
-   * Drops the migrations that do not run yet, and those that run whose source promises not to hand the slots over.
-   * Fails with MIGRATION_RUNNING when there are none of these.
+   * Cancels queued migrations, and running ones whose source confirms that it will not hand over the slots. Rejects
+   * with MIGRATION_RUNNING if none can be cancelled.
    */
   cancelMigrations(name: ClusterName): Promise<void>;
-  /** A task that is already committed fails with MIGRATION_TASK_NOT_FOUND. */
+  /** Commits a finished migration. Rejects with MIGRATION_TASK_NOT_FOUND if it is already committed. */
   commitMigration(task: MigrationTask): Promise<void>;
 }
 
-/** About proxies, and their failures. */
+/** Requests that manage proxies and their failures. */
 export interface ProxyCalls {
-  /** Gathers all pages; fails when one of them does. */
+  /** Lists all proxy addresses, following pagination. Rejects if any page fails. */
   proxyAddresses(): Promise<NodeAddress[]>;
   proxy(address: NodeAddress): Promise<ProxyMeta | null>;
-  /** A proxy that is known already fails with ALREADY_EXISTED, after its failure marks were cleared. */
+  /** Registers a proxy. If it is already registered, clears its failure state and rejects with ALREADY_EXISTED. */
   addProxy(request: AddProxyRequest): Promise<void>;
   removeProxy(address: NodeAddress): Promise<void>;
   /**
-   * Gives all masters of a proxy to its partner, and keeps it free of them until `undrainProxy`. Fails with PROXY_NOT_SYNC,
-   * and changes nothing, while a replica is not in step; with NO_AVAILABLE_RESOURCE while the partner is not in service.
+   * Moves all masters of a proxy to its partner and assigns it none until `undrainProxy`. Rejects without changes
+   * with PROXY_NOT_SYNC if a replica is not in sync, or NO_AVAILABLE_RESOURCE if the partner is unavailable.
    */
   drainProxy(address: NodeAddress): Promise<void>;
   undrainProxy(address: NodeAddress): Promise<void>;
-  /** Brokers of 0.6 fail with METHOD_NOT_ALLOWED or ROUTE_NOT_FOUND. */
+  /** Lists drained proxies. A 0.6 broker responds with METHOD_NOT_ALLOWED or ROUTE_NOT_FOUND. */
   drainedProxies(): Promise<NodeAddress[]>;
   failedProxies(): Promise<NodeAddress[]>;
-  /** Proxies with enough reporters. */
+  /** Lists the proxies whose failure reports have reached the quorum. */
   failures(): Promise<NodeAddress[]>;
-  /** `downMs`: for how long it has been down already. */
+  /** Reports a proxy as down. `downMs` is the time it has already been unreachable. */
   reportFailure(
     address: NodeAddress,
     reporterId: string,
     options?: { readonly downMs?: number },
   ): Promise<void>;
-  /** Takes such a report back. Brokers without this route fail with ROUTE_NOT_FOUND or METHOD_NOT_ALLOWED. */
+  /** Withdraws a failure report. Older brokers respond with ROUTE_NOT_FOUND or METHOD_NOT_ALLOWED. */
   withdrawReport(address: NodeAddress, reporterId: string): Promise<void>;
-  /** Which hosts must not fail now. */
+  /** Lists the hosts whose failure could not currently be tolerated. */
   checkResources(): Promise<ResourceCheck>;
   /**
-   * The metadata of the proxy that took the place of `address`, or null. Fails with FAILOVER_WITHHELD, and changes
-   * nothing, when its partner is not known to have a copy of its keys; by force that does not matter.
+   * Fails a proxy over and returns its replacement, or `null` if there is none. Unless `isForced` is set, rejects
+   * with FAILOVER_WITHHELD and changes nothing if the partner's replicas are not known to be in sync.
    */
   failover(address: NodeAddress, options?: ForceOptions): Promise<ProxyMeta | null>;
   /**
-   * Proxies that are down and keep their slots, and coordinators that report nothing. Brokers of 0.6 fail with
+   * Lists blocked failovers and coordinators that have suspended reporting. A 0.6 broker responds with
    * METHOD_NOT_ALLOWED.
    */
   failovers(): Promise<FailoversPayload>;
 }
 
-/** Whether to give up what may be lost. */
+/** Set `isForced` to skip the safety checks and accept possible data loss. */
 export interface ForceOptions {
   readonly isForced?: boolean;
 }
 
-/** How to wait in `BrokerClient.watch`. */
+/** Options for `BrokerClient.watch`. `waitMs` defaults to 10,000; 0 returns immediately. */
 export interface WatchOptions {
   readonly waitMs?: number;
   readonly signal?: AbortSignal;

@@ -1,4 +1,4 @@
-// Brokers that answer what a broker should not. Real brokers are asked in the tests of broker-core.
+// Tests the client against misbehaving servers. The broker-core tests cover real brokers.
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { createServer, type Server } from 'node:net';
@@ -16,22 +16,24 @@ afterEach(async () => {
   for (const server of servers.splice(0)) server.close();
 });
 
-interface Scripted {
+interface ScriptedBroker {
   readonly at: string;
-  /** The first line of each request, in order. */
+  /** The request line of each request received, in order. */
   readonly requests: string[];
 }
 
-/** Listens, and answers each request with the next of these bytes (the last one again and again), or hangs up on null. */
-async function brokerThatSays(...answers: readonly (Buffer | string | null)[]): Promise<Scripted> {
+/** Starts a server that sends the given responses in order and repeats the last one. `null` closes the connection. */
+async function startScriptedBroker(
+  ...responses: readonly (Buffer | string | null)[]
+): Promise<ScriptedBroker> {
   const requests: string[] = [];
   const server = createServer((socket) => {
     socket.on('error', () => undefined);
     socket.on('data', (bytes) => {
-      const answer = answers[Math.min(requests.length, answers.length - 1)];
+      const response = responses[Math.min(requests.length, responses.length - 1)];
       requests.push(bytes.toString().split('\r\n', 1)[0] ?? '');
-      if (answer === null || answer === undefined) socket.destroy();
-      else socket.write(answer);
+      if (response === null || response === undefined) socket.destroy();
+      else socket.write(response);
     });
   });
   servers.push(server);
@@ -48,7 +50,7 @@ function http(status: number, body: string | Buffer, headers = ''): Buffer {
   return Buffer.concat([Buffer.from(head), bytes]);
 }
 
-function clientOf(
+function createClient(
   brokers: readonly string[],
   options: Partial<BrokerClientOptions> = {},
 ): BrokerClient {
@@ -59,7 +61,7 @@ function clientOf(
 
 const ADDRESS = parseNodeAddress('10.0.0.1:6001')!;
 
-describe('garbage', () => {
+describe('malformed responses', () => {
   test.each<[string, Buffer | string, string]>([
     ['no JSON', http(200, '<html>'), 'BAD_RESPONSE'],
     ['an empty body', http(200, ''), 'BAD_RESPONSE'],
@@ -76,37 +78,40 @@ describe('garbage', () => {
     ['a 404 in plain text', http(404, ''), 'ROUTE_NOT_FOUND'],
     ['a 405 in plain text', http(405, 'HTTP method not allowed'), 'METHOD_NOT_ALLOWED'],
     ['a 400 in plain text', http(400, 'Request body deserialize error'), 'INVALID_REQUEST'],
-  ])('%s', async (_, answer, code) => {
-    const broker = await brokerThatSays(answer);
-    await expect(clientOf([broker.at]).epoch()).rejects.toMatchObject({
+  ])('%s', async (_, response, code) => {
+    const broker = await startScriptedBroker(response);
+    await expect(createClient([broker.at]).epoch()).rejects.toMatchObject({
       name: 'BrokerClientError',
       code,
       broker: broker.at,
     });
   });
 
-  test('an error is not taken for a missing proxy', async () => {
-    const broker = await brokerThatSays(http(500, '{"error":"EXTERNAL"}'));
-    await expect(clientOf([broker.at]).proxy(ADDRESS)).rejects.toMatchObject({
+  test('does not treat an error as a missing proxy', async () => {
+    const broker = await startScriptedBroker(http(500, '{"error":"EXTERNAL"}'));
+    await expect(createClient([broker.at]).proxy(ADDRESS)).rejects.toMatchObject({
       code: 'EXTERNAL',
       status: 500,
     });
   });
 
-  test('an answer past the limit is not read, compressed or not', async () => {
+  test('rejects a response over the size limit, compressed or not', async () => {
     const big = `"${'x'.repeat(100_000)}"`;
-    for (const answer of [http(200, big), http(200, gzipSync(big), 'content-encoding: gzip\r\n')]) {
-      const broker = await brokerThatSays(answer);
-      const client = clientOf([broker.at], { responseBytesMax: 10_000 });
+    for (const response of [
+      http(200, big),
+      http(200, gzipSync(big), 'content-encoding: gzip\r\n'),
+    ]) {
+      const broker = await startScriptedBroker(response);
+      const client = createClient([broker.at], { responseBytesMax: 10_000 });
       await expect(client.metadata()).rejects.toMatchObject({ code: 'BAD_RESPONSE' });
     }
   });
 
-  test('answers in pieces are put together', async () => {
-    const broker = await brokerThatSays(
+  test('reassembles a response that arrives in parts', async () => {
+    const broker = await startScriptedBroker(
       http(200, gzipSync('{"proxy":null}'), 'content-encoding: gzip\r\n'),
     );
-    expect(await clientOf([broker.at]).proxy(ADDRESS)).toBeNull();
+    expect(await createClient([broker.at]).proxy(ADDRESS)).toBeNull();
   });
 });
 
@@ -117,9 +122,9 @@ describe('listings', () => {
       JSON.stringify({ addresses: Array.from({ length: count }, (_, i) => `p:${from + i}`) }),
     );
 
-  test('are asked for page by page until one is not full', async () => {
-    const broker = await brokerThatSays(page(1, 100), page(101, 100), page(201, 0));
-    expect((await clientOf([broker.at]).proxyAddresses()).length).toBe(200);
+  test('fetch pages until one is not full', async () => {
+    const broker = await startScriptedBroker(page(1, 100), page(101, 100), page(201, 0));
+    expect((await createClient([broker.at]).proxyAddresses()).length).toBe(200);
     expect(broker.requests).toEqual([
       'GET /api/v3/proxies/addresses?offset=0&limit=100 HTTP/1.1',
       'GET /api/v3/proxies/addresses?offset=100&limit=100 HTTP/1.1',
@@ -127,34 +132,34 @@ describe('listings', () => {
     ]);
   });
 
-  test('fail as a whole when a page does', async () => {
-    const broker = await brokerThatSays(page(1, 100), http(500, '{"error":"INTERNAL"}'));
-    await expect(clientOf([broker.at]).proxyAddresses()).rejects.toMatchObject({
+  test('fail if any page fails', async () => {
+    const broker = await startScriptedBroker(page(1, 100), http(500, '{"error":"INTERNAL"}'));
+    await expect(createClient([broker.at]).proxyAddresses()).rejects.toMatchObject({
       code: 'INTERNAL',
     });
   });
 
-  test('name an entry once that two pages have', async () => {
-    const broker = await brokerThatSays(page(1, 100), page(100, 2));
-    expect((await clientOf([broker.at]).proxyAddresses()).length).toBe(101);
+  test('deduplicate an entry that appears on two pages', async () => {
+    const broker = await startScriptedBroker(page(1, 100), page(100, 2));
+    expect((await createClient([broker.at]).proxyAddresses()).length).toBe(101);
   });
 });
 
-describe('the next broker', () => {
-  test('is not asked because of an answer', async () => {
-    const first = await brokerThatSays(http(500, '{"error":"INTERNAL"}'));
-    const second = await brokerThatSays(http(200, '1'));
-    const client = clientOf([first.at, second.at]);
+describe('broker failover', () => {
+  test('stays with a broker that returns an error response', async () => {
+    const first = await startScriptedBroker(http(500, '{"error":"INTERNAL"}'));
+    const second = await startScriptedBroker(http(200, '1'));
+    const client = createClient([first.at, second.at]);
     await expect(client.epoch()).rejects.toMatchObject({ code: 'INTERNAL' });
     await expect(client.epoch()).rejects.toMatchObject({ code: 'INTERNAL' });
     expect(second.requests).toEqual([]);
   });
 
-  test('is asked for a GET when the connection breaks, but not for a mutation', async () => {
-    const first = await brokerThatSays(null);
-    const second = await brokerThatSays(http(200, '7'));
-    expect(await clientOf([first.at, second.at]).epoch()).toBe(7);
-    const client = clientOf([first.at, second.at]);
+  test('retries a GET on the next broker after a broken connection, but not a mutation', async () => {
+    const first = await startScriptedBroker(null);
+    const second = await startScriptedBroker(http(200, '7'));
+    expect(await createClient([first.at, second.at]).epoch()).toBe(7);
+    const client = createClient([first.at, second.at]);
     await expect(client.reportFailure(ADDRESS, 'r')).rejects.toMatchObject({
       code: 'BROKER_UNREACHABLE',
     });
@@ -163,10 +168,10 @@ describe('the next broker', () => {
     expect(second.requests.length).toBe(2);
   });
 
-  test('is kept to when the list is replaced by one that has it', async () => {
-    const first = await brokerThatSays(null);
-    const second = await brokerThatSays(http(200, '7'));
-    const client = clientOf([first.at, second.at]);
+  test('keeps the current broker if the new list still contains it', async () => {
+    const first = await startScriptedBroker(null);
+    const second = await startScriptedBroker(http(200, '7'));
+    const client = createClient([first.at, second.at]);
     await client.epoch();
     client.setBrokers([first.at, second.at, '127.0.0.1:1']);
     await client.epoch();
@@ -182,27 +187,27 @@ describe('options', () => {
     [{ brokers: ['a:0'] }, 'brokers: "a:0" is not "host:port"'],
     [{ brokers: ['a:70000'] }, 'brokers: "a:70000" is not "host:port"'],
     [{ brokers: ['a/b:1'] }, 'brokers: "a/b:1" is not "host:port"'],
-    [{ brokers: [], timeoutMs: 0 }, 'timeoutMs: expected a whole number above 0, got 0'],
+    [{ brokers: [], timeoutMs: 0 }, 'timeoutMs: expected a positive integer, got 0'],
     [
       { brokers: [], responseBytesMax: 1.5 },
-      'responseBytesMax: expected a whole number above 0, got 1.5',
+      'responseBytesMax: expected a positive integer, got 1.5',
     ],
   ])('%j', (options, message) => {
     expect(() => createBrokerClient({ brokers: [], ...options })).toThrow(new RangeError(message));
   });
 });
 
-test('a broker that is cut off from the shared storage is left for the next one', async () => {
+test('switches to the next broker when one cannot reach the shared storage', async () => {
   const lost = http(504, JSON.stringify({ error: 'EXTERNAL_TIMEOUT' }));
-  const cutOff = await brokerThatSays(lost);
-  const sound = await brokerThatSays(http(200, '7'));
-  const client = clientOf([cutOff.at, sound.at]);
+  const cutOff = await startScriptedBroker(lost);
+  const healthy = await startScriptedBroker(http(200, '7'));
+  const client = createClient([cutOff.at, healthy.at]);
   expect(await client.epoch()).toBe(7);
   expect(await client.epoch()).toBe(7);
   expect(cutOff.requests).toHaveLength(1);
-  // What may have been made is not sent again, but the next request goes to the other broker.
-  const writing = clientOf([cutOff.at, sound.at]);
+  // A mutation that may have been applied is not retried, but the next request goes to the other broker.
+  const writing = createClient([cutOff.at, healthy.at]);
   await expect(writing.removeProxy(ADDRESS)).rejects.toMatchObject({ code: 'EXTERNAL_TIMEOUT' });
   expect(await writing.epoch()).toBe(7);
-  expect(sound.requests.filter((line) => line.startsWith('DELETE'))).toEqual([]);
+  expect(healthy.requests.filter((line) => line.startsWith('DELETE'))).toEqual([]);
 });

@@ -10,7 +10,7 @@ import { clusterMigrationsSchema } from '../payloads/migration.ts';
 import { parsePayloadText } from '../payloads/parse-payload.ts';
 import { addProxyToJson, proxySchema } from '../payloads/proxy.ts';
 import { watchChangesSchema } from '../payloads/watch.ts';
-import { failoversSchema } from '../payloads/withheld.ts';
+import { failoversSchema } from '../payloads/failovers.ts';
 import { resourceCheckSchema } from '../payloads/resource-check.ts';
 import { addNodesToJson, clusterPlanSchema, nodesSchema } from '../payloads/scale.ts';
 import { BROKER_ROUTES, PAGE_SIZE, routePath, type BrokerRouteName } from '../routes.ts';
@@ -22,12 +22,12 @@ import type {
   ProxyCalls,
 } from './broker-calls.ts';
 import { BrokerList } from './broker-list.ts';
-import { inputOf } from './cluster-change.ts';
+import { buildChangeInput } from './cluster-change.ts';
 import { BrokerClientError } from './errors.ts';
-import { BrokerExchange, type ExchangeAnswer } from './exchange.ts';
+import { BrokerExchange, type ExchangeResponse } from './exchange.ts';
 import { resolveClientOptions, type BrokerClientOptions } from './options.ts';
 
-/** Creates a client. Opens no connection before the first call. */
+/** Creates a broker client. It connects on first use. Throws `RangeError` for invalid options. */
 export function createBrokerClient(options: BrokerClientOptions): BrokerClient {
   const resolved = resolveClientOptions(options);
   const exchange = new BrokerExchange(resolved);
@@ -47,7 +47,7 @@ export function createBrokerClient(options: BrokerClientOptions): BrokerClient {
 
 const WATCH_WAIT_MS = 10_000;
 
-// The original gives up after 31 seconds if a proxy does not answer.
+// undermoon 0.6.2 waits up to 31 seconds for an unresponsive proxy.
 const SCALE_WAIT_MS = 35_000;
 
 function brokerCalls(api: Requests): BrokerCalls {
@@ -67,22 +67,22 @@ function brokerCalls(api: Requests): BrokerCalls {
         await api.send('ready');
         return null;
       } catch (error) {
-        const isAnswer =
+        const isNotReady =
           error instanceof BrokerClientError &&
           (error.code === 'NOT_READY' || error.code === 'SHUTTING_DOWN');
-        if (isAnswer) return error.explanation ?? error.message;
+        if (isNotReady) return error.explanation ?? error.message;
         throw error;
       }
     },
     epoch: () => api.read('epoch', epochPayloadSchema),
     metadata: () => api.read('metadata', z.unknown()),
     store: () => api.read('metadata', metaStoreSchema),
-    restoreMetadata: (dump) => api.order('restoreMetadata', { body: dump }),
-    setEpoch: (epoch) => api.order('setEpoch', { params: { epoch } }),
+    restoreMetadata: (dump) => api.execute('restoreMetadata', { body: dump }),
+    setEpoch: (epoch) => api.execute('setEpoch', { params: { epoch } }),
     recoverEpochs: (options) =>
       api.read('recoverEpochs', epochRecoverySchema, { query: forceQuery(options) }),
     config: () => api.read('config', brokerConfigSchema),
-    setConfig: (config) => api.order('setConfig', { body: brokerConfigToJson(config) }),
+    setConfig: (config) => api.execute('setConfig', { body: brokerConfigToJson(config) }),
     watch: (since, { waitMs = WATCH_WAIT_MS, signal } = {}) => {
       const stream = since?.stream ?? null;
       const query = {
@@ -98,7 +98,7 @@ function brokerCalls(api: Requests): BrokerCalls {
 function clusterCalls(api: Requests): ClusterCalls {
   return {
     clusterNames: () =>
-      gather(
+      fetchAllPages(
         async (query) => (await api.read('clusterNames', clusterNamesSchema, { query })).names,
       ),
     cluster: async (name) =>
@@ -107,57 +107,62 @@ function clusterCalls(api: Requests): ClusterCalls {
     clusterMemory: async (name) =>
       (await api.read('clusterMemory', clusterMemorySchema, { params: { name } })).memory,
     createCluster: (name, nodeNumber) =>
-      api.order('createCluster', { params: { name }, body: addNodesToJson({ nodeNumber }) }),
-    deleteCluster: (name) => api.order('deleteCluster', { params: { name } }),
+      api.execute('createCluster', { params: { name }, body: addNodesToJson({ nodeNumber }) }),
+    deleteCluster: (name) => api.execute('deleteCluster', { params: { name } }),
     changeClusterConfig: (name, changes) =>
-      api.order('changeClusterConfig', { params: { name }, body: Object.fromEntries(changes) }),
+      api.execute('changeClusterConfig', { params: { name }, body: Object.fromEntries(changes) }),
     balanceCluster: (name, options) =>
-      api.order('balanceCluster', { params: { name }, query: forceQuery(options) }),
+      api.execute('balanceCluster', { params: { name }, query: forceQuery(options) }),
     addNodes: (name, nodeNumber) =>
-      api.read('addNodes', nodesSchema, inputOf({ kind: 'addNodes', name, nodeNumber })),
+      api.read('addNodes', nodesSchema, buildChangeInput({ kind: 'addNodes', name, nodeNumber })),
     addNodesUpTo: (name, nodeNumber) =>
-      api.read('addNodesUpTo', nodesSchema, inputOf({ kind: 'addNodesUpTo', name, nodeNumber })),
-    deleteFreeNodes: (name) => api.order('deleteFreeNodes', { params: { name } }),
-    expandCluster: (name) => api.order('expandCluster', { params: { name } }),
+      api.read(
+        'addNodesUpTo',
+        nodesSchema,
+        buildChangeInput({ kind: 'addNodesUpTo', name, nodeNumber }),
+      ),
+    deleteFreeNodes: (name) => api.execute('deleteFreeNodes', { params: { name } }),
+    expandCluster: (name) => api.execute('expandCluster', { params: { name } }),
     shrinkCluster: (name, nodeNumber) =>
-      api.order('shrinkCluster', { params: { name, nodeNumber } }),
+      api.execute('shrinkCluster', { params: { name, nodeNumber } }),
     scaleCluster: (name, nodeNumber) =>
-      api.order('scaleCluster', { params: { name, nodeNumber }, waitMs: SCALE_WAIT_MS }),
-    rebalanceCluster: (name) => api.order('rebalanceCluster', { params: { name } }),
+      api.execute('scaleCluster', { params: { name, nodeNumber }, waitMs: SCALE_WAIT_MS }),
+    rebalanceCluster: (name) => api.execute('rebalanceCluster', { params: { name } }),
     previewChange: async (change) => {
-      // The original has no health check either, and would carry out what it is asked to preview.
+      // A 0.6.2 broker would ignore dry_run and apply the change. It has no health route, so this request fails
+      // first.
       await api.send('health');
-      const input = { ...inputOf(change), query: { dry_run: 'true' } };
+      const input = { ...buildChangeInput(change), query: { dry_run: 'true' } };
       return api.read(change.kind, clusterPlanSchema, input);
     },
     migrations: (name) => api.read('migrations', clusterMigrationsSchema, { params: { name } }),
-    pauseMigrations: (name) => api.order('pauseMigrations', { params: { name } }),
-    resumeMigrations: (name) => api.order('resumeMigrations', { params: { name } }),
-    cancelMigrations: (name) => api.order('cancelMigrations', { params: { name } }),
-    commitMigration: (task) => api.order('commitMigration', { body: migrationTaskToJson(task) }),
+    pauseMigrations: (name) => api.execute('pauseMigrations', { params: { name } }),
+    resumeMigrations: (name) => api.execute('resumeMigrations', { params: { name } }),
+    cancelMigrations: (name) => api.execute('cancelMigrations', { params: { name } }),
+    commitMigration: (task) => api.execute('commitMigration', { body: migrationTaskToJson(task) }),
   };
 }
 
 function proxyCalls(api: Requests): ProxyCalls {
   return {
     proxyAddresses: () =>
-      gather(
+      fetchAllPages(
         async (query) => (await api.read('proxyAddresses', addressesSchema, { query })).addresses,
       ),
     proxy: async (address) => (await api.read('proxy', proxySchema, { params: { address } })).proxy,
-    addProxy: (request) => api.order('addProxy', { body: addProxyToJson(request) }),
-    removeProxy: (address) => api.order('removeProxy', { params: { address } }),
-    drainProxy: (address) => api.order('drainProxy', { params: { address } }),
-    undrainProxy: (address) => api.order('undrainProxy', { params: { address } }),
+    addProxy: (request) => api.execute('addProxy', { body: addProxyToJson(request) }),
+    removeProxy: (address) => api.execute('removeProxy', { params: { address } }),
+    drainProxy: (address) => api.execute('drainProxy', { params: { address } }),
+    undrainProxy: (address) => api.execute('undrainProxy', { params: { address } }),
     drainedProxies: async () => [...(await api.read('drainedProxies', addressesSchema)).addresses],
     failedProxies: async () => [...(await api.read('failedProxies', addressesSchema)).addresses],
     failures: async () => [...(await api.read('failures', addressesSchema)).addresses],
     reportFailure: (address, reporterId, { downMs } = {}) => {
       const query = downMs === undefined ? {} : { down_ms: Math.round(downMs) };
-      return api.order('reportFailure', { params: { address, reporterId }, query });
+      return api.execute('reportFailure', { params: { address, reporterId }, query });
     },
     withdrawReport: (address, reporterId) =>
-      api.order('withdrawReport', { params: { address, reporterId } }),
+      api.execute('withdrawReport', { params: { address, reporterId } }),
     checkResources: () => api.read('checkResources', resourceCheckSchema),
     failover: async (address, options) => {
       const input = { params: { address }, query: forceQuery(options) };
@@ -175,7 +180,7 @@ interface RequestInput {
   readonly signal?: AbortSignal | undefined;
 }
 
-/** Requests by the names of their routes. */
+/** Sends requests by route name. */
 class Requests {
   readonly #list: BrokerList;
 
@@ -183,24 +188,24 @@ class Requests {
     this.#list = list;
   }
 
-  async send(route: BrokerRouteName, input: RequestInput = {}): Promise<ExchangeAnswer> {
+  async send(route: BrokerRouteName, input: RequestInput = {}): Promise<ExchangeResponse> {
     const path = routePath(route, input.params, input.query);
     const { method } = BROKER_ROUTES[route];
     const { body, waitMs, signal } = input;
     return this.#list.send({ method, path, body, waitMs, signal });
   }
 
-  /** Sends a request whose answer says nothing but that it was carried out. */
-  async order(route: BrokerRouteName, input?: RequestInput): Promise<void> {
+  /** Sends a request and ignores the response body. */
+  async execute(route: BrokerRouteName, input?: RequestInput): Promise<void> {
     await this.send(route, input);
   }
 
   async read<T>(route: BrokerRouteName, schema: z.ZodType<T>, input?: RequestInput): Promise<T> {
-    const answer = await this.send(route, input);
-    const parsed = parsePayloadText(schema, answer.text);
+    const response = await this.send(route, input);
+    const parsed = parsePayloadText(schema, response.text);
     if (parsed.ok) return parsed.value;
-    const { broker, status } = answer;
-    const message = `${broker} answered outside the contract: ${parsed.message}`;
+    const { broker, status } = response;
+    const message = `${broker} sent an invalid response: ${parsed.message}`;
     throw new BrokerClientError('BAD_RESPONSE', message, { broker, status });
   }
 }
@@ -209,8 +214,8 @@ function forceQuery({ isForced = false }: ForceOptions = {}): Readonly<Record<st
   return isForced ? { force: 'true' } : {};
 }
 
-// A repeated entry (a listing that changed between two pages) is kept once.
-async function gather<T>(
+// The listing can change between pages, so duplicates are removed.
+async function fetchAllPages<T>(
   page: (query: { offset: number; limit: number }) => Promise<readonly T[]>,
 ): Promise<T[]> {
   const all = new Set<T>();

@@ -1,12 +1,11 @@
 import { BrokerClientError } from './errors.ts';
-import type { BrokerExchange, ExchangeAnswer, ExchangeRequest } from './exchange.ts';
+import type { BrokerExchange, ExchangeResponse, ExchangeRequest } from './exchange.ts';
 import { checkBrokers } from './options.ts';
 
 /**
- * The brokers of a client. Requests go to one of them, the current one, until it cannot be reached, or says
- * that it cannot reach the storage that it shares with others: then the next one of the list becomes the
- * current one and stays it. Brokers are not spread over, because an
- * ordinary second broker is a copy that must not be written to while the first one lives.
+ * Routes all requests to the current broker, and switches to the next one when it is unreachable or cannot reach
+ * the shared storage. Requests are not load-balanced, because a standby broker must not be written to while the
+ * primary is alive.
  */
 export class BrokerList {
   #brokers: readonly string[];
@@ -25,17 +24,17 @@ export class BrokerList {
   replace(brokers: readonly string[]): void {
     const preferred = this.#brokers[this.#current];
     this.#brokers = checkBrokers(brokers);
-    // A list that still names the current broker changes nothing for requests.
+    // Keep the current broker if it is still in the list.
     this.#current = Math.max(0, preferred === undefined ? 0 : this.#brokers.indexOf(preferred));
   }
 
   /**
-   * Sends a request to the current broker, and to each of the others after it when it cannot be reached. A
-   * request that may have been carried out before the connection broke is sent again only if it is a GET.
+   * Sends a request, trying each broker in turn until one is reachable. Only GET requests are retried once they may
+   * have reached a broker.
    */
-  async send(request: ExchangeRequest): Promise<ExchangeAnswer> {
+  async send(request: ExchangeRequest): Promise<ExchangeResponse> {
     const brokers = this.#brokers;
-    let failure = new BrokerClientError('BROKER_UNREACHABLE', 'the list of brokers is empty');
+    let failure = new BrokerClientError('BROKER_UNREACHABLE', 'no brokers configured');
     const first = this.#current;
     for (let attempt = 0; attempt < brokers.length; attempt++) {
       const broker = brokers[(first + attempt) % brokers.length];
@@ -43,26 +42,26 @@ export class BrokerList {
       try {
         return await this.#exchange.send(broker, request);
       } catch (error) {
-        if (!(error instanceof BrokerClientError) || !isOfThisBroker(error)) throw error;
-        // Given up by the caller, which says nothing about the broker.
+        if (!(error instanceof BrokerClientError) || !isBrokerUnavailable(error)) throw error;
+        // The caller aborted, so the broker is not at fault.
         if (request.signal?.aborted === true) throw error;
         failure = error;
-        this.#leave(broker);
+        this.#advancePast(broker);
         if (request.method !== 'GET' && mayHaveArrived(error)) break;
       }
     }
     throw failure;
   }
 
-  // Only moves on from the broker that failed: of several requests failing at once, one moves.
-  #leave(broker: string): void {
+  // Advance only if the failed broker is still current, so that concurrent failures advance once.
+  #advancePast(broker: string): void {
     if (this.#brokers[this.#current] !== broker) return;
     this.#current = (this.#current + 1) % this.#brokers.length;
   }
 }
 
-// EXTERNAL and EXTERNAL_TIMEOUT: this broker is cut off from the shared storage; another one may not be.
-function isOfThisBroker({ code }: BrokerClientError): boolean {
+// EXTERNAL and EXTERNAL_TIMEOUT mean that this broker cannot reach the shared storage. Another one might.
+function isBrokerUnavailable({ code }: BrokerClientError): boolean {
   return (
     code === 'BROKER_UNREACHABLE' ||
     code === 'BROKER_TIMEOUT' ||

@@ -1,7 +1,7 @@
 import type { ClusterName } from '@undermoon/cluster-meta';
 import { addNodesToJson, addNodesUpToToJson } from '../payloads/scale.ts';
 
-/** A change of a cluster's nodes or slots. */
+/** A change to a cluster's nodes or slots, for `BrokerClient.previewChange`. */
 export type ClusterChange =
   | {
       readonly kind: 'addNodes' | 'addNodesUpTo';
@@ -23,8 +23,8 @@ interface ChangeInput {
   readonly body?: unknown;
 }
 
-/** The parameters and the body of the request for a change; `kind` is its route. */
-export function inputOf(change: ClusterChange): ChangeInput {
+/** Builds the path parameters and body for a change. `change.kind` is the route name. */
+export function buildChangeInput(change: ClusterChange): ChangeInput {
   const { name } = change;
   switch (change.kind) {
     case 'addNodes':

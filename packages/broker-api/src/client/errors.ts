@@ -1,10 +1,10 @@
 import type { BrokerErrorCode } from '../codes.ts';
 
 /**
- * Why a call failed: a code that a broker answered with, or
- * - `BROKER_UNREACHABLE`: no broker of the list could be connected to, or the connection broke;
- * - `BROKER_TIMEOUT`: no whole answer within the time limit;
- * - `BAD_RESPONSE`: an answer that is not of the contract.
+ * An error code from the broker, or one of these client-side codes:
+ * - `BROKER_UNREACHABLE`: no broker accepted a connection, or the connection broke.
+ * - `BROKER_TIMEOUT`: no complete response arrived in time.
+ * - `BAD_RESPONSE`: the response does not match the API contract.
  */
 export type BrokerClientErrorCode =
   | BrokerErrorCode
@@ -12,7 +12,7 @@ export type BrokerClientErrorCode =
   | 'BROKER_TIMEOUT'
   | 'BAD_RESPONSE';
 
-/** What is known about a failed call, besides its code. */
+/** Optional details of a `BrokerClientError`. */
 export interface BrokerClientErrorDetail {
   readonly broker?: string;
   readonly status?: number;
@@ -23,20 +23,20 @@ export interface BrokerClientErrorDetail {
   readonly cause?: unknown;
 }
 
-/** A call to a broker that did not succeed. */
+/** A failed broker request. */
 export class BrokerClientError extends Error {
   readonly code: BrokerClientErrorCode;
-  /** The HTTP status, or null when there was no answer. */
+  /** The HTTP status, or `null` if there was no response. */
   readonly status: number | null;
-  /** The request's member that the broker objected to, where it names one. */
+  /** The request field that the broker rejected, or `null` if it named none. */
   readonly field: string | null;
-  /** Of FAILOVER_WITHHELD: what is in doubt, a `WithheldReasonCode`. */
+  /** For FAILOVER_WITHHELD, the reason code (see `BlockedReasonCode`). */
   readonly reason: string | null;
-  /** The broker's own words for people, without what `message` has around them. */
+  /** The broker's human-readable message, without the request context that `message` adds. */
   readonly explanation: string | null;
-  /** Of ROLES_DIFFER: what does not fit, a sentence each. */
+  /** For ROLES_DIFFER, one sentence per conflict. */
   readonly differences: readonly string[];
-  /** The broker asked last, `host:port`. */
+  /** The last broker tried, as `host:port`. */
   readonly broker: string | null;
 
   constructor(code: BrokerClientErrorCode, message: string, detail: BrokerClientErrorDetail = {}) {

@@ -4,33 +4,33 @@ import { Agent, errors, request } from 'undici';
 import { isBrokerErrorCode, type BrokerErrorCode } from '../codes.ts';
 import { errorBodySchema } from '../payloads/error-body.ts';
 import { parsePayloadText } from '../payloads/parse-payload.ts';
-import { massFailureWord } from '../payloads/withheld.ts';
+import { formatMassFailure } from '../payloads/failovers.ts';
 import { MASS_FAILURE_HEADER, REPORTER_HEADER, type BrokerMethod } from '../routes.ts';
 import { BrokerClientError } from './errors.ts';
 import type { ResolvedClientOptions } from './options.ts';
 
 const gunzipAsync = promisify(gunzip);
 
-/** One request to one broker. */
+/** An HTTP request to a broker. */
 export interface ExchangeRequest {
   readonly method: BrokerMethod;
   readonly path: string;
-  /** JSON value of the body; undefined for none. */
+  /** The JSON body, if any. */
   readonly body?: unknown;
-  /** Time that the broker may take before it begins to answer, besides the usual time. */
+  /** Time added to the timeout, for long-running requests. */
   readonly waitMs?: number | undefined;
-  /** Gives the request up; it then fails as one whose connection broke. */
+  /** Aborts the request, which then fails with BROKER_UNREACHABLE. */
   readonly signal?: AbortSignal | undefined;
 }
 
-/** A whole answer with a status from 200 to 299. */
-export interface ExchangeAnswer {
+/** A complete response with a 2xx status. */
+export interface ExchangeResponse {
   readonly broker: string;
   readonly status: number;
   readonly text: string;
 }
 
-/** Connections to brokers: one request, one checked answer. */
+/** Sends HTTP requests to brokers over pooled connections and maps failures to `BrokerClientError`. */
 export class BrokerExchange {
   readonly #agent: Agent;
   readonly #options: ResolvedClientOptions;
@@ -47,10 +47,10 @@ export class BrokerExchange {
   }
 
   /**
-   * Sends one request. Fails with `BrokerClientError`: a code of the broker for any status outside 200
-   * to 299, BROKER_UNREACHABLE, BROKER_TIMEOUT or BAD_RESPONSE.
+   * Sends one request. Rejects with a `BrokerClientError` that has the broker's code for a non-2xx status, or
+   * BROKER_UNREACHABLE, BROKER_TIMEOUT or BAD_RESPONSE.
    */
-  async send(broker: string, exchange: ExchangeRequest): Promise<ExchangeAnswer> {
+  async send(broker: string, exchange: ExchangeRequest): Promise<ExchangeResponse> {
     let status: number;
     let bytes: Buffer;
     let encoding: string;
@@ -68,7 +68,9 @@ export class BrokerExchange {
           'accept-encoding': this.#options.acceptGzip ? 'gzip' : 'identity',
           ...(token === null ? {} : { authorization: `Bearer ${token}` }),
           ...(reporterId === null ? {} : { [REPORTER_HEADER]: reporterId() }),
-          ...(massFailure === null ? {} : { [MASS_FAILURE_HEADER]: massFailureWord(massFailure) }),
+          ...(massFailure === null
+            ? {}
+            : { [MASS_FAILURE_HEADER]: formatMassFailure(massFailure) }),
           ...(exchange.body === undefined ? {} : { 'content-type': 'application/json' }),
         },
         body: exchange.body === undefined ? null : JSON.stringify(exchange.body),
@@ -80,11 +82,11 @@ export class BrokerExchange {
       throw connectionError(broker, exchange, error);
     }
     const text = await this.#decode(broker, encoding, bytes);
-    if (status < 200 || status > 299) throw answerError(broker, exchange, status, text);
+    if (status < 200 || status > 299) throw responseError(broker, exchange, status, text);
     return { broker, status, text };
   }
 
-  /** Closes the connections. Requests under way fail. */
+  /** Closes all connections and rejects requests in flight. */
   async close(): Promise<void> {
     await this.#agent.destroy();
   }
@@ -92,9 +94,13 @@ export class BrokerExchange {
   async #decode(broker: string, encoding: string, bytes: Buffer): Promise<string> {
     if (encoding === 'identity') return bytes.toString();
     if (encoding !== 'gzip') {
-      throw new BrokerClientError('BAD_RESPONSE', `${broker} answered in encoding ${encoding}`, {
-        broker,
-      });
+      throw new BrokerClientError(
+        'BAD_RESPONSE',
+        `${broker} used unsupported encoding ${encoding}`,
+        {
+          broker,
+        },
+      );
     }
     try {
       const options = { maxOutputLength: this.#options.responseBytesMax };
@@ -102,7 +108,7 @@ export class BrokerExchange {
     } catch (cause) {
       throw new BrokerClientError(
         'BAD_RESPONSE',
-        `${broker} sent a damaged or too large gzip body`,
+        `${broker} sent a corrupt or oversized gzip body`,
         {
           broker,
           cause,
@@ -119,56 +125,56 @@ const TIMEOUT_CODES: ReadonlySet<string> = new Set([
 ]);
 
 function connectionError(broker: string, exchange: ExchangeRequest, cause: unknown): Error {
-  const what = `${exchange.method} ${exchange.path} at ${broker}`;
-  const code = errorCodeOf(cause);
+  const context = `${exchange.method} ${exchange.path} at ${broker}`;
+  const code = getErrorCode(cause);
   if (TIMEOUT_CODES.has(code) || (cause instanceof Error && cause.name === 'TimeoutError')) {
-    return new BrokerClientError('BROKER_TIMEOUT', `${what}: no answer in time`, { broker, cause });
+    return new BrokerClientError('BROKER_TIMEOUT', `${context}: timed out`, { broker, cause });
   }
   if (code === 'UND_ERR_RES_EXCEEDED_MAX_SIZE' || cause instanceof errors.HTTPParserError) {
     const reason = code === '' ? 'not HTTP' : code;
-    return new BrokerClientError('BAD_RESPONSE', `${what}: ${reason}`, { broker, cause });
+    return new BrokerClientError('BAD_RESPONSE', `${context}: ${reason}`, { broker, cause });
   }
   const reason = code === '' ? String(cause) : code;
-  return new BrokerClientError('BROKER_UNREACHABLE', `${what}: ${reason}`, { broker, cause });
+  return new BrokerClientError('BROKER_UNREACHABLE', `${context}: ${reason}`, { broker, cause });
 }
 
-function errorCodeOf(error: unknown): string {
+function getErrorCode(error: unknown): string {
   if (typeof error !== 'object' || error === null || !('code' in error)) return '';
   return typeof error.code === 'string' ? error.code : '';
 }
 
-function answerError(
+function responseError(
   broker: string,
   exchange: ExchangeRequest,
   status: number,
   text: string,
 ): BrokerClientError {
-  const what = `${exchange.method} ${exchange.path} at ${broker}: ${status}`;
+  const context = `${exchange.method} ${exchange.path} at ${broker}: ${status}`;
   const body = parsePayloadText(errorBodySchema, text);
   if (!body.ok || !isBrokerErrorCode(body.value.error)) {
-    return fallbackError(broker, what, status);
+    return fallbackError(broker, context, status);
   }
   const { error: code, message, field, key, reason, differences } = body.value;
-  const more = {
+  const extra = {
     ...(reason === undefined ? {} : { reason }),
     ...(differences === undefined ? {} : { differences }),
     ...(message ? { explanation: message } : {}),
   };
-  const detail = { broker, status, ...fieldDetail(field ?? key), ...more };
-  return new BrokerClientError(code, `${what} ${code}${message ? `: ${message}` : ''}`, detail);
+  const detail = { broker, status, ...fieldDetail(field ?? key), ...extra };
+  return new BrokerClientError(code, `${context} ${code}${message ? `: ${message}` : ''}`, detail);
 }
 
-// Statuses that the original answers as plain text, without a code.
-const CODE_OF_STATUS: Readonly<Record<number, BrokerErrorCode>> = {
+// undermoon 0.6.2 sends these statuses with a plain-text body and no error code.
+const CODE_BY_STATUS: Readonly<Record<number, BrokerErrorCode>> = {
   404: 'ROUTE_NOT_FOUND',
   405: 'METHOD_NOT_ALLOWED',
   413: 'BODY_TOO_LARGE',
   415: 'UNSUPPORTED_MEDIA_TYPE',
 };
 
-function fallbackError(broker: string, what: string, status: number): BrokerClientError {
-  const code = CODE_OF_STATUS[status] ?? (status === 400 ? 'INVALID_REQUEST' : 'BAD_RESPONSE');
-  return new BrokerClientError(code, `${what} without an error code`, { broker, status });
+function fallbackError(broker: string, context: string, status: number): BrokerClientError {
+  const code = CODE_BY_STATUS[status] ?? (status === 400 ? 'INVALID_REQUEST' : 'BAD_RESPONSE');
+  return new BrokerClientError(code, `${context} without an error code`, { broker, status });
 }
 
 function fieldDetail(field: string | undefined): { readonly field?: string } {

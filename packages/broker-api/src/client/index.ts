@@ -4,7 +4,7 @@ export type { ClusterChange } from './cluster-change.ts';
 export { hasRoomIn } from '../payloads/cluster-memory.ts';
 export type { MetaStore, StoredProxy } from '../payloads/meta-store.ts';
 export type { ResourceCheck } from '../payloads/resource-check.ts';
-export type { DoubtfulReporter, MassFailure, WithheldFailover } from '../payloads/withheld.ts';
+export type { DoubtfulReporter, MassFailure, WithheldFailover } from '../payloads/failovers.ts';
 export { BrokerClientError } from './errors.ts';
 export type { BrokerClientErrorCode, BrokerClientErrorDetail } from './errors.ts';
 export type { BrokerClientOptions } from './options.ts';

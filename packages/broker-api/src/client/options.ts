@@ -1,26 +1,26 @@
-import type { MassFailure } from '../payloads/withheld.ts';
+import type { MassFailure } from '../payloads/failovers.ts';
 
-/** Settings of a broker client. */
+/** Options for `createBrokerClient`. */
 export interface BrokerClientOptions {
-  /** Brokers as `host:port`, the preferred one first. May be empty until `setBrokers`. */
+  /** Broker addresses as `host:port`, in order of preference. May be empty until `setBrokers` is called. */
   readonly brokers: readonly string[];
-  /** Time for connecting, and for one whole answer. Default 5,000. */
+  /** Timeout for connecting and receiving a complete response. Defaults to 5,000. */
   readonly timeoutMs?: number;
-  /** Ask for compressed documents. Default true. Compressed answers are understood either way. */
+  /** Requests gzip-compressed responses. Defaults to `true`. Compressed responses are always accepted. */
   readonly acceptGzip?: boolean;
-  /** Largest answer accepted, compressed or not. Default 256 MiB. */
+  /** Maximum response size, both before and after decompression. Defaults to 256 MiB. */
   readonly responseBytesMax?: number;
-  /** Connections kept per broker. Default 16. */
+  /** Maximum number of connections per broker. Defaults to 16. */
   readonly connectionsMax?: number;
-  /** What brokers want to hear before they change anything. Default: none of them does. */
+  /** Bearer token sent with every request. By default none is sent. */
   readonly token?: string | null;
-  /** Under which id this client reports failures. Told with each request, so that the broker knows who is there to report. */
+  /** Returns this client's reporter ID. It is sent with every request, so that the broker can count live reporters. */
   readonly reporterId?: () => string;
-  /** Why it reports nothing at present; null: it does. Told with each request, too. */
+  /** Returns the mass failure that has suspended this client's reports, or `null`. Sent with every request. */
   readonly massFailure?: () => MassFailure | null;
 }
 
-/** Options with every default filled in. */
+/** Client options with defaults applied. */
 export interface ResolvedClientOptions {
   readonly brokers: readonly string[];
   readonly timeoutMs: number;
@@ -32,14 +32,17 @@ export interface ResolvedClientOptions {
   readonly massFailure: () => MassFailure | null;
 }
 
-/** Fills in defaults. Throws a `RangeError` that names the option at fault. */
+/** Applies defaults. Throws a `RangeError` that names the invalid option. */
 export function resolveClientOptions(options: BrokerClientOptions): ResolvedClientOptions {
   return {
     brokers: checkBrokers(options.brokers),
-    timeoutMs: positive('timeoutMs', options.timeoutMs ?? 5000),
+    timeoutMs: requirePositive('timeoutMs', options.timeoutMs ?? 5000),
     acceptGzip: options.acceptGzip ?? true,
-    responseBytesMax: positive('responseBytesMax', options.responseBytesMax ?? 256 * 1024 * 1024),
-    connectionsMax: positive('connectionsMax', options.connectionsMax ?? 16),
+    responseBytesMax: requirePositive(
+      'responseBytesMax',
+      options.responseBytesMax ?? 256 * 1024 * 1024,
+    ),
+    connectionsMax: requirePositive('connectionsMax', options.connectionsMax ?? 16),
     token: options.token ?? null,
     reporterId: options.reporterId ?? null,
     massFailure: options.massFailure ?? (() => null),
@@ -58,7 +61,7 @@ export function checkBrokers(brokers: readonly string[]): readonly string[] {
   return [...brokers];
 }
 
-function positive(name: string, value: number): number {
+function requirePositive(name: string, value: number): number {
   if (Number.isInteger(value) && value > 0) return value;
-  throw new RangeError(`${name}: expected a whole number above 0, got ${value}`);
+  throw new RangeError(`${name}: expected a positive integer, got ${value}`);
 }

@@ -1,30 +1,29 @@
 import { BROKER_STATUS, type BrokerErrorCode } from '../codes.ts';
-import { jsonSchemaOf, type JsonShape } from '../payloads/parse-payload.ts';
+import { toJsonSchema, type JsonShape } from '../payloads/parse-payload.ts';
 import { clusterNameSchema, nodeAddressSchema } from '../payloads/primitives.ts';
 import { BROKER_ROUTES, type BrokerRouteName } from '../routes.ts';
-import { ROUTE_DOCS, type AnswerDoc, type RouteDoc } from './route-docs.ts';
+import { ROUTE_DOCS, type ResponseDoc, type RouteDoc } from './route-docs.ts';
 
-/** A JSON object of the document. */
 type JsonObject = Record<string, unknown>;
 
 /**
- * The OpenAPI 3.1 document of the API: every route with its parameters, bodies, answers and error codes,
- * made from the schemas that requests and answers are read with. It is the same each time.
+ * Returns the OpenAPI 3.1 document of the broker API. It is generated once, from the schemas that validate requests
+ * and responses.
  */
 export function openApiDocument(): JsonShape {
-  document ??= makeDocument();
+  document ??= buildDocument();
   return document;
 }
 
 let document: JsonShape | null = null;
 
-function makeDocument(): JsonShape {
+function buildDocument(): JsonShape {
   const components: JsonObject = { Error: ERROR_SHAPE };
   const paths: Record<string, JsonObject> = {};
   for (const name of routeNames()) {
     const { method, path } = BROKER_ROUTES[name];
     const item = (paths[path.replace(/:([A-Za-z]+)/g, '{$1}')] ??= {});
-    item[method.toLowerCase()] = operationOf(name);
+    item[method.toLowerCase()] = buildOperation(name);
   }
   return {
     openapi: '3.1.0',
@@ -37,22 +36,22 @@ function makeDocument(): JsonShape {
     },
     servers: [{ url: '/' }],
     tags: TAGS,
-    paths: hoisted(paths, components),
-    components: { schemas: hoisted(components, components) },
+    paths: hoistDefinitions(paths, components),
+    components: { schemas: hoistDefinitions(components, components) },
   };
 }
 
 const TAGS = [
   { name: 'clusters', description: 'Clusters and their nodes' },
-  { name: 'migrations', description: 'Moves of slots' },
-  { name: 'proxies', description: 'The inventory' },
-  { name: 'failures', description: 'Reports of failures, and failovers' },
-  { name: 'broker', description: 'The broker itself' },
+  { name: 'migrations', description: 'Slot migrations' },
+  { name: 'proxies', description: 'Proxy registration and maintenance' },
+  { name: 'failures', description: 'Failure reports and failovers' },
+  { name: 'broker', description: 'Broker health, metadata and configuration' },
 ];
 
 const PARAMETER_SHAPES: Readonly<Record<string, JsonShape>> = {
-  name: jsonSchemaOf(clusterNameSchema),
-  address: jsonSchemaOf(nodeAddressSchema),
+  name: toJsonSchema(clusterNameSchema),
+  address: toJsonSchema(nodeAddressSchema),
   reporterId: { type: 'string', minLength: 1, maxLength: 255 },
   nodeNumber: { type: 'integer', minimum: 0 },
   epoch: { type: 'integer', minimum: 0, maximum: Number.MAX_SAFE_INTEGER },
@@ -64,7 +63,7 @@ function routeNames(): BrokerRouteName[] {
   );
 }
 
-function operationOf(name: BrokerRouteName): JsonObject {
+function buildOperation(name: BrokerRouteName): JsonObject {
   const doc = ROUTE_DOCS[name];
   const { method, path } = BROKER_ROUTES[name];
   const { isMutation = method !== 'GET' } = doc;
@@ -78,49 +77,54 @@ function operationOf(name: BrokerRouteName): JsonObject {
     operationId: name,
     tags: [doc.tag],
     summary: doc.summary,
-    parameters: [...parameters, ...queryParametersOf(doc)],
+    parameters: [...parameters, ...buildQueryParameters(doc)],
     ...(doc.body === undefined
       ? {}
-      : { requestBody: { required: true, content: jsonContent(jsonSchemaOf(doc.body)) } }),
+      : { requestBody: { required: true, content: jsonContent(toJsonSchema(doc.body)) } }),
     responses: {
-      200: answerOf(doc.answer),
-      ...(doc.isTagged === true ? { 304: { description: 'As `If-None-Match` says.' } } : {}),
-      ...errorsOf({ ...doc, isMutation }, parameters.length > 0),
+      200: buildSuccessResponse(doc.response),
+      ...(doc.hasEtag === true
+        ? { 304: { description: 'Not modified: the ETag matches `If-None-Match`.' } }
+        : {}),
+      ...buildErrorResponses({ ...doc, isMutation }, parameters.length > 0),
     },
   };
 }
 
-function queryParametersOf({ query }: RouteDoc): JsonObject[] {
+function buildQueryParameters({ query }: RouteDoc): JsonObject[] {
   if (query === undefined) return [];
-  const { properties } = jsonSchemaOf(query);
-  return membersOf(properties).map(([name, schema]) => ({ name, in: 'query', schema }));
+  const { properties } = toJsonSchema(query);
+  return getEntries(properties).map(([name, schema]) => ({ name, in: 'query', schema }));
 }
 
-function answerOf(answer: AnswerDoc | undefined): JsonObject {
-  switch (answer?.kind) {
+function buildSuccessResponse(response: ResponseDoc | undefined): JsonObject {
+  switch (response?.kind) {
     case undefined:
-      return { description: 'Done. No body.' };
+      return { description: 'Success. The body is empty.' };
     case 'text':
-      return { description: 'Text.', content: { [answer.type]: { schema: { type: 'string' } } } };
+      return {
+        description: 'Success.',
+        content: { [response.type]: { schema: { type: 'string' } } },
+      };
     case 'json':
-      return { description: 'The answer.', content: jsonContent(jsonSchemaOf(answer.schema)) };
+      return { description: 'Success.', content: jsonContent(toJsonSchema(response.schema)) };
     case 'json-or-empty':
       return {
-        description: 'Done. Without anything to tell, no body.',
-        content: jsonContent(jsonSchemaOf(answer.schema)),
+        description: 'Success. The body is empty if there is no result.',
+        content: jsonContent(toJsonSchema(response.schema)),
       };
     case 'json-or-events':
       return {
-        description: 'What changed. As events, each has such an object as its data.',
+        description: 'The changes. In an event stream, the data of each event is one such object.',
         content: {
-          ...jsonContent(jsonSchemaOf(answer.schema)),
+          ...jsonContent(toJsonSchema(response.schema)),
           'text/event-stream': { schema: { type: 'string' } },
         },
       };
   }
 }
 
-function errorsOf(doc: RouteDoc, hasParameters: boolean): JsonObject {
+function buildErrorResponses(doc: RouteDoc, hasParameters: boolean): JsonObject {
   const codes = new Set<BrokerErrorCode>([
     ...(doc.codes ?? []),
     'INVALID_REQUEST',
@@ -128,7 +132,7 @@ function errorsOf(doc: RouteDoc, hasParameters: boolean): JsonObject {
     'BODY_TOO_LARGE',
     'HEADERS_TOO_LARGE',
     'INTERNAL',
-    // A broker on a shared storage may have to ask it first.
+    // A broker may have to read the shared storage before it can respond.
     'EXTERNAL',
     'EXTERNAL_TIMEOUT',
     ...(hasParameters ? (['ROUTE_NOT_FOUND'] as const) : []),
@@ -141,7 +145,7 @@ function errorsOf(doc: RouteDoc, hasParameters: boolean): JsonObject {
     const status = BROKER_STATUS[code];
     byStatus.set(status, [...(byStatus.get(status) ?? []), code]);
   }
-  return Object.fromEntries([...byStatus].map(([status, of]) => [status, errorAnswer(of)]));
+  return Object.fromEntries([...byStatus].map(([status, of]) => [status, buildErrorResponse(of)]));
 }
 
 const MUTATION_CODES = [
@@ -155,7 +159,7 @@ const MUTATION_CODES = [
   'RETRY',
 ] as const;
 
-function errorAnswer(codes: readonly BrokerErrorCode[]): JsonObject {
+function buildErrorResponse(codes: readonly BrokerErrorCode[]): JsonObject {
   const schema = { $ref: '#/components/schemas/Error', properties: { error: { enum: codes } } };
   return { description: codes.join(', '), content: jsonContent(schema) };
 }
@@ -167,10 +171,10 @@ const ERROR_SHAPE: JsonShape = {
   properties: {
     error: TEXT,
     message: TEXT,
-    field: { ...TEXT, description: 'The member of the request that is at fault.' },
-    key: { ...TEXT, description: 'Of INVALID_CONFIG: the field of the configuration.' },
-    value: { ...TEXT, description: 'Of INVALID_CONFIG: its refused value.' },
-    reason: { ...TEXT, description: 'Of FAILOVER_WITHHELD: what is in doubt.' },
+    field: { ...TEXT, description: 'The invalid request field.' },
+    key: { ...TEXT, description: 'For INVALID_CONFIG, the configuration key.' },
+    value: { ...TEXT, description: 'For INVALID_CONFIG, the rejected value.' },
+    reason: { ...TEXT, description: 'For FAILOVER_WITHHELD, the reason code.' },
   },
 };
 
@@ -178,29 +182,29 @@ function jsonContent(schema: JsonShape): JsonObject {
   return { 'application/json': { schema } };
 }
 
-/** A copy in which definitions are where the document keeps them, gathered in `components`. */
-function hoisted(value: unknown, components: JsonObject): unknown {
-  if (Array.isArray(value)) return value.map((item) => hoisted(item, components));
-  if (typeof value !== 'object' || value === null) return rewritten(value);
+/** Returns a deep copy with all `$defs` moved into `components` and their references rewritten. */
+function hoistDefinitions(value: unknown, components: JsonObject): unknown {
+  if (Array.isArray(value)) return value.map((item) => hoistDefinitions(item, components));
+  if (typeof value !== 'object' || value === null) return rewriteRef(value);
   const copy: JsonObject = {};
   for (const [key, member] of Object.entries(value)) {
-    if (key === '$defs') gather(member, components);
+    if (key === '$defs') collectDefinitions(member, components);
     else if (key === '$schema' || key === 'id') continue;
-    else copy[key] = hoisted(member, components);
+    else copy[key] = hoistDefinitions(member, components);
   }
   return copy;
 }
 
-function gather(definitions: unknown, components: JsonObject): void {
-  for (const [name, shape] of membersOf(definitions)) {
-    components[name] ??= hoisted(shape, components);
+function collectDefinitions(definitions: unknown, components: JsonObject): void {
+  for (const [name, shape] of getEntries(definitions)) {
+    components[name] ??= hoistDefinitions(shape, components);
   }
 }
 
-function membersOf(value: unknown): [string, unknown][] {
+function getEntries(value: unknown): [string, unknown][] {
   return typeof value === 'object' && value !== null ? Object.entries(value) : [];
 }
 
-function rewritten(value: unknown): unknown {
+function rewriteRef(value: unknown): unknown {
   return typeof value === 'string' ? value.replace(/^#\/\$defs\//, '#/components/schemas/') : value;
 }

@@ -24,49 +24,49 @@ import {
   nodesSchema,
 } from '../payloads/scale.ts';
 import { watchChangesSchema, watchQuerySchema } from '../payloads/watch.ts';
-import { failoversSchema } from '../payloads/withheld.ts';
+import { failoversSchema } from '../payloads/failovers.ts';
 import type { BrokerRouteName } from '../routes.ts';
 
-/** What a 200 has for a body. */
-export type AnswerDoc =
+/** Describes the body of a 200 response. */
+export type ResponseDoc =
   | { readonly kind: 'json'; readonly schema: z.ZodType }
-  /** JSON, or nothing. */
+  /** JSON or an empty body. */
   | { readonly kind: 'json-or-empty'; readonly schema: z.ZodType }
   | { readonly kind: 'text'; readonly type: string }
-  /** JSON, or a stream of events with such JSON as their data. */
+  /** JSON, or server-sent events whose data has the same schema. */
   | { readonly kind: 'json-or-events'; readonly schema: z.ZodType };
 
-/** What the description of the API says about a route. */
+/** The OpenAPI description of one route. */
 export interface RouteDoc {
   readonly tag: 'broker' | 'clusters' | 'migrations' | 'proxies' | 'failures';
   readonly summary: string;
   readonly query?: z.ZodType;
   readonly body?: z.ZodType;
-  /** Default: nothing. */
-  readonly answer?: AnswerDoc;
-  /** Codes that are this route's own; those that follow from its form are added. Default none. */
+  /** Defaults to an empty body. */
+  readonly response?: ResponseDoc;
+  /** Error codes specific to this route. The generic ones are added automatically. */
   readonly codes?: readonly BrokerErrorCode[];
-  /** Answers 304 to a client that has the content already. */
-  readonly isTagged?: true;
-  /** Changes the store. Default: unless its method is GET. */
+  /** Sends an ETag and responds with 304 to a matching `If-None-Match`. */
+  readonly hasEtag?: true;
+  /** True if the route changes the store. Defaults to `true` for every method except GET. */
   readonly isMutation?: boolean;
 }
 
-const json = (schema: z.ZodType): AnswerDoc => ({ kind: 'json', schema });
-const plain = (type: string): AnswerDoc => ({ kind: 'text', type });
+const json = (schema: z.ZodType): ResponseDoc => ({ kind: 'json', schema });
+const text = (type: string): ResponseDoc => ({ kind: 'text', type });
 
 const statusSchema = z.object({ status: z.enum(['ok', 'ready']) });
 const dumpSchema = z.intersection(
   z.object({ version: z.literal(META_STORE_VERSION) }),
   metaStoreSchema,
 );
-// A preview of what changes nothing has no plan.
+// The plan is null if the previewed change would have no effect.
 const planSchema = z.union([clusterPlanSchema, z.object({ plan: z.null() })]);
-const nodesOrPlan: AnswerDoc = {
+const nodesOrPlan: ResponseDoc = {
   kind: 'json-or-empty',
   schema: z.union([nodesSchema, planSchema]),
 };
-const planOrEmpty: AnswerDoc = { kind: 'json-or-empty', schema: planSchema };
+const planOrEmpty: ResponseDoc = { kind: 'json-or-empty', schema: planSchema };
 
 const CLUSTER_CODES = ['INVALID_CLUSTER_NAME', 'CLUSTER_NOT_FOUND'] as const;
 const ALLOCATION_CODES = [
@@ -83,59 +83,59 @@ const FAILOVER_CODES = [
 ] as const;
 const SCALE_CODES = [...CLUSTER_CODES, 'MIGRATION_RUNNING', 'NODE_NUMBER_CHANGING'] as const;
 
-/** Every route. A route without a row does not compile. */
+/** Descriptions of all routes. A missing entry is a type error. */
 export const ROUTE_DOCS: Readonly<Record<BrokerRouteName, RouteDoc>> = {
-  health: { tag: 'broker', summary: 'The process runs.', answer: json(statusSchema) },
+  health: { tag: 'broker', summary: 'Liveness check.', response: json(statusSchema) },
   ready: {
     tag: 'broker',
     summary:
-      'The broker takes requests: it does not stop, its storage works, and some broker leads.',
-    answer: json(statusSchema),
+      'Readiness check: the broker is not shutting down, its storage works, and a leader exists.',
+    response: json(statusSchema),
     codes: ['NOT_READY', 'SHUTTING_DOWN'],
   },
   metrics: {
     tag: 'broker',
-    summary: 'Metrics in the text format of Prometheus.',
-    answer: plain('text/plain'),
+    summary: 'Returns metrics in the Prometheus text format.',
+    response: text('text/plain'),
   },
   openApi: {
     tag: 'broker',
-    summary: 'This document.',
-    answer: json(z.record(z.string(), z.unknown())),
-    isTagged: true,
+    summary: 'Returns this OpenAPI document.',
+    response: json(z.record(z.string(), z.unknown())),
+    hasEtag: true,
   },
   version: {
     tag: 'broker',
-    summary: 'The version whose HTTP API this is.',
-    answer: plain('text/plain'),
+    summary: 'Returns the undermoon version whose HTTP API the broker implements.',
+    response: text('text/plain'),
   },
   metadata: {
     tag: 'broker',
-    summary: 'The whole state.',
-    answer: json(dumpSchema),
-    isTagged: true,
+    summary: 'Returns a dump of all metadata.',
+    response: json(dumpSchema),
+    hasEtag: true,
   },
   restoreMetadata: {
     tag: 'broker',
-    summary: 'Replaces the whole state.',
+    summary: 'Replaces all metadata with a dump.',
     body: dumpSchema,
     codes: ['INVALID_META_VERSION', 'EPOCH_SMALLER_THAN_CURRENT'],
   },
   clusterNames: {
     tag: 'clusters',
-    summary: 'Names of all clusters, sorted.',
+    summary: 'Lists cluster names in sorted order.',
     query: pageSchema,
-    answer: json(clusterNamesSchema),
+    response: json(clusterNamesSchema),
   },
   cluster: {
     tag: 'clusters',
-    summary: 'A cluster, or null.',
-    answer: json(clusterSchema),
-    isTagged: true,
+    summary: 'Returns the metadata of a cluster, or null if it does not exist.',
+    response: json(clusterSchema),
+    hasEtag: true,
   },
   createCluster: {
     tag: 'clusters',
-    summary: 'Makes a cluster out of free proxies.',
+    summary: 'Creates a cluster from free proxies.',
     body: addNodesSchema,
     codes: [
       'ONE_CLUSTER_ALREADY_EXISTED',
@@ -146,19 +146,19 @@ export const ROUTE_DOCS: Readonly<Record<BrokerRouteName, RouteDoc>> = {
   },
   deleteCluster: {
     tag: 'clusters',
-    summary: 'Deletes a cluster; its proxies become free.',
+    summary: 'Deletes a cluster and frees its proxies.',
     codes: CLUSTER_CODES,
   },
   clusterInfo: {
     tag: 'clusters',
-    summary: 'A summary of a cluster.',
-    answer: json(clusterInfoSchema),
+    summary: 'Returns a summary of a cluster.',
+    response: json(clusterInfoSchema),
     codes: ['CLUSTER_NOT_FOUND'],
   },
   clusterMemory: {
     tag: 'clusters',
-    summary: 'The memory of its masters, as their Redis servers tell it; null while one does not.',
-    answer: json(clusterMemorySchema),
+    summary: 'Returns the memory usage of the masters, or null if any of them does not report it.',
+    response: json(clusterMemorySchema),
     codes: CLUSTER_CODES,
   },
   changeClusterConfig: {
@@ -169,52 +169,52 @@ export const ROUTE_DOCS: Readonly<Record<BrokerRouteName, RouteDoc>> = {
   },
   balanceCluster: {
     tag: 'clusters',
-    summary: 'Gives each half of every healthy chunk its master back, if its replica is in step.',
+    summary: 'Restores one master per proxy in every healthy chunk whose replicas are in sync.',
     query: forceSchema,
     codes: [...CLUSTER_CODES, 'PROXY_NOT_SYNC'],
   },
   addNodes: {
     tag: 'clusters',
-    summary: 'Adds nodes to a cluster; answers those that were added.',
+    summary: 'Adds nodes to a cluster and returns them.',
     query: dryRunSchema,
     body: addNodesSchema,
-    answer: nodesOrPlan,
+    response: nodesOrPlan,
     codes: [...SCALE_CODES, ...ALLOCATION_CODES],
   },
   addNodesUpTo: {
     tag: 'clusters',
-    summary: 'Adds nodes until a cluster has so many; answers those that were added.',
+    summary: 'Adds nodes up to the given total and returns the new ones.',
     query: dryRunSchema,
     body: addNodesUpToSchema,
-    answer: nodesOrPlan,
+    response: nodesOrPlan,
     codes: [...SCALE_CODES, ...ALLOCATION_CODES, 'NODE_NUM_ALREADY_ENOUGH'],
   },
   deleteFreeNodes: {
     tag: 'clusters',
-    summary: 'Takes the chunks without slots out of a cluster.',
+    summary: 'Removes the chunks without slots from a cluster.',
     query: dryRunSchema,
-    answer: planOrEmpty,
+    response: planOrEmpty,
     codes: [...SCALE_CODES, 'FREE_NODE_NOT_FOUND'],
   },
   expandCluster: {
     tag: 'migrations',
-    summary: 'Plans migrations of slots to the nodes that have none.',
+    summary: 'Plans slot migrations to the nodes that have no slots.',
     query: dryRunSchema,
-    answer: planOrEmpty,
+    response: planOrEmpty,
     codes: [...SCALE_CODES, 'SLOTS_ALREADY_EVEN'],
   },
   shrinkCluster: {
     tag: 'migrations',
-    summary: 'Plans migrations of slots away from the last chunks.',
+    summary: 'Plans slot migrations that empty the last chunks.',
     query: dryRunSchema,
-    answer: planOrEmpty,
+    response: planOrEmpty,
     codes: [...SCALE_CODES, 'FREE_NODE_FOUND', 'INVALID_NODE_NUMBER'],
   },
   scaleCluster: {
     tag: 'migrations',
-    summary: 'Brings a cluster to so many nodes, with the migrations that this takes.',
+    summary: 'Scales a cluster to the given number of nodes and plans the slot migrations.',
     query: dryRunSchema,
-    answer: planOrEmpty,
+    response: planOrEmpty,
     codes: [
       ...SCALE_CODES,
       ...ALLOCATION_CODES,
@@ -225,165 +225,166 @@ export const ROUTE_DOCS: Readonly<Record<BrokerRouteName, RouteDoc>> = {
   },
   rebalanceCluster: {
     tag: 'migrations',
-    summary: 'Plans migrations until all masters have as many slots.',
+    summary: 'Plans slot migrations that give every master its share of the slots.',
     query: dryRunSchema,
-    answer: planOrEmpty,
+    response: planOrEmpty,
     codes: [...SCALE_CODES, 'SLOTS_ALREADY_EVEN'],
   },
   migrations: {
     tag: 'migrations',
-    summary: 'Planned and running migrations of a cluster.',
-    answer: json(clusterMigrationsSchema),
+    summary: 'Lists the queued and running migrations of a cluster.',
+    response: json(clusterMigrationsSchema),
     codes: ['CLUSTER_NOT_FOUND'],
   },
   pauseMigrations: {
     tag: 'migrations',
-    summary: 'Lets the migrations of a cluster rest, and begins no others.',
+    summary: 'Pauses running migrations and keeps queued ones from starting.',
     codes: [...CLUSTER_CODES, 'MIGRATION_TASK_NOT_FOUND'],
   },
   resumeMigrations: {
     tag: 'migrations',
-    summary: 'Lets paused migrations go on.',
+    summary: 'Resumes paused migrations.',
     codes: CLUSTER_CODES,
   },
   cancelMigrations: {
     tag: 'migrations',
     summary:
-      'Drops the migrations of a cluster that have not begun, or that their source has not handed over.',
+      'Cancels the migrations that are queued or whose source has not handed over the slots.',
     codes: [...CLUSTER_CODES, 'MIGRATION_RUNNING', 'MIGRATION_TASK_NOT_FOUND'],
   },
   commitMigration: {
     tag: 'migrations',
-    summary: 'Says that a migration is finished: its slots change their owner.',
+    summary: 'Commits a finished migration and assigns its slots to the destination.',
     body: migrationTaskSchema,
     codes: ['CLUSTER_NOT_FOUND', 'INVALID_MIGRATION_TASK', 'MIGRATION_TASK_NOT_FOUND'],
   },
   proxyAddresses: {
     tag: 'proxies',
-    summary: 'Addresses of all registered proxies, sorted.',
+    summary: 'Lists the addresses of all registered proxies in sorted order.',
     query: pageSchema,
-    answer: json(addressesSchema),
+    response: json(addressesSchema),
   },
   proxy: {
     tag: 'proxies',
-    summary: 'What a proxy has to know, or null.',
-    answer: json(proxySchema),
-    isTagged: true,
+    summary: 'Returns the metadata for a proxy, or null if it is not registered.',
+    response: json(proxySchema),
+    hasEtag: true,
   },
   addProxy: {
     tag: 'proxies',
-    summary: 'Registers a proxy, or trusts one again that was marked as failed.',
+    summary: 'Registers a proxy, or clears the failure state of a registered one.',
     body: addProxySchema,
     codes: ['INVALID_PROXY_ADDRESS', 'MISSING_SERVER_PROXY_INDEX', 'ALREADY_EXISTED'],
   },
   removeProxy: {
     tag: 'proxies',
-    summary: 'Forgets a free proxy.',
+    summary: 'Unregisters a free proxy.',
     codes: ['PROXY_NOT_FOUND', 'IN_USE'],
   },
   drainProxy: {
     tag: 'proxies',
     summary:
-      'Gives the masters of a proxy to its partner, if its replicas are in step, and keeps it free of them.',
+      'Drains a proxy: moves its masters to its partner if the replicas are in sync, and assigns it no new ones.',
     codes: ['PROXY_NOT_FOUND', 'NO_AVAILABLE_RESOURCE', 'PROXY_NOT_SYNC'],
   },
   undrainProxy: {
     tag: 'proxies',
-    summary: 'Lets a drained proxy have masters again.',
+    summary: 'Allows a drained proxy to host masters again.',
     codes: ['PROXY_NOT_FOUND'],
   },
   drainedProxies: {
     tag: 'proxies',
-    summary: 'Proxies that are kept free of masters, sorted.',
-    answer: json(addressesSchema),
+    summary: 'Lists drained proxies in sorted order.',
+    response: json(addressesSchema),
   },
   failedProxies: {
     tag: 'failures',
-    summary: 'Proxies that are marked as failed.',
-    answer: json(addressesSchema),
+    summary: 'Lists the proxies that are marked as failed.',
+    response: json(addressesSchema),
   },
   failover: {
     tag: 'failures',
-    summary: 'Fails a proxy over; answers the one that took its place, or null.',
+    summary: 'Fails a proxy over and returns its replacement, or null if there is none.',
     query: forceSchema,
-    answer: json(proxySchema),
+    response: json(proxySchema),
     codes: FAILOVER_CODES,
   },
   failoverV2: {
     tag: 'failures',
-    summary: 'The same under the path of an earlier version.',
+    summary: 'Alias of the failover route under the v2 path.',
     query: forceSchema,
-    answer: json(proxySchema),
+    response: json(proxySchema),
     codes: FAILOVER_CODES,
   },
   failovers: {
     tag: 'failures',
     summary:
-      'Proxies that are down and keep their slots, because their copies are in doubt, and coordinators that report nothing, because most proxies fail at once.',
-    answer: json(failoversSchema),
+      'Lists blocked failovers, and coordinators that have suspended reporting because most proxies appear to be down.',
+    response: json(failoversSchema),
   },
   failures: {
     tag: 'failures',
-    summary: 'Proxies that enough coordinators reported. Forgets reports that ran out.',
-    answer: json(addressesSchema),
+    summary:
+      'Lists the proxies whose failure reports have reached the quorum, and removes expired reports.',
+    response: json(addressesSchema),
     isMutation: true,
   },
   reportFailure: {
     tag: 'failures',
-    summary: 'Reports that a proxy, or a Redis server beside it, does not answer.',
+    summary: 'Reports that a proxy or one of its Redis servers is unreachable.',
     query: reportQuerySchema,
     codes: ['PROXY_NOT_FOUND'],
   },
   withdrawReport: {
     tag: 'failures',
-    summary: 'Takes a report back: the proxy answers its reporter again.',
+    summary: 'Withdraws a failure report.',
     codes: ['PROXY_NOT_FOUND'],
   },
   checkResources: {
     tag: 'failures',
-    summary: 'Hosts that must not fail now.',
-    answer: json(resourceCheckSchema),
+    summary: 'Lists the hosts whose failure could not currently be tolerated.',
+    response: json(resourceCheckSchema),
     isMutation: false,
   },
   config: {
     tag: 'broker',
-    summary: 'What can be changed in a running broker.',
-    answer: json(brokerConfigSchema),
+    summary: 'Returns the runtime configuration.',
+    response: json(brokerConfigSchema),
   },
   setConfig: {
     tag: 'broker',
-    summary: 'Replaces the list of standby brokers, until the broker ends.',
+    summary: 'Replaces the list of standby brokers until the next restart.',
     body: brokerConfigSchema,
     isMutation: false,
   },
   epoch: {
     tag: 'broker',
-    summary: 'The global epoch.',
-    answer: json(epochPayloadSchema),
+    summary: 'Returns the global epoch.',
+    response: json(epochPayloadSchema),
   },
   recoverEpochs: {
     tag: 'broker',
     summary:
-      'Takes over the roles of proxies with newer metadata, and raises the epoch above theirs; names those that did not answer.',
+      'Adopts the roles from proxies with newer metadata and raises the epoch above theirs. Returns the unreachable proxies.',
     query: forceSchema,
-    answer: json(epochRecoverySchema),
+    response: json(epochRecoverySchema),
   },
   setEpoch: {
     tag: 'broker',
-    summary: 'Raises the epoch.',
+    summary: 'Raises the global epoch to the given value.',
     codes: ['EPOCH_SMALLER_THAN_CURRENT'],
   },
   watch: {
     tag: 'broker',
-    summary: 'Waits for what changes after an epoch.',
+    summary: 'Waits for changes after an epoch.',
     query: watchQuerySchema,
-    answer: { kind: 'json-or-events', schema: watchChangesSchema },
+    response: { kind: 'json-or-events', schema: watchChangesSchema },
     codes: ['OVERLOADED', 'SHUTTING_DOWN'],
   },
   audit: {
     tag: 'broker',
-    summary: 'The latest mutations: who asked for what, and what came of it.',
+    summary: 'Returns the audit log of recent mutations, with their callers and outcomes.',
     query: auditQuerySchema,
-    answer: json(auditPayloadSchema),
+    response: json(auditPayloadSchema),
   },
 };

@@ -11,40 +11,40 @@ import {
 
 /** One mutation in the audit log. */
 export interface AuditEntry {
-  /** Counts up; never used twice by one log. */
+  /** Increases monotonically and is never reused within a log. */
   readonly id: number;
   /** Unix milliseconds. */
   readonly time: number;
-  /** What was asked for, e.g. `create-cluster`. */
+  /** The requested operation, such as `create-cluster`. */
   readonly command: string;
   readonly cluster: ClusterName | null;
   readonly proxy: NodeAddress | null;
-  /** Who reported a failure. */
+  /** The reporter ID, for failure reports. */
   readonly reporter: string | null;
-  /** What else was asked for, as `name=value` pairs; null where there is nothing, and in entries of earlier versions. */
+  /** Other arguments as `name=value` pairs, or `null` if there are none or an older broker wrote the entry. */
   readonly detail: string | null;
   /** `ok`, or the error code. */
   readonly outcome: string;
   readonly epochBefore: Epoch;
   readonly epochAfter: Epoch;
-  /** Of the HTTP request; all null for what the broker did by itself. */
+  /** This and the next two fields describe the HTTP request. They are `null` for the broker's own actions. */
   readonly requestId: string | null;
   readonly remoteAddress: string | null;
   readonly userAgent: string | null;
 }
 
-/** A page of the audit log, the newest entry first. */
+/** A page of the audit log, newest entry first. */
 export interface AuditPayload {
   readonly entries: readonly AuditEntry[];
 }
 
-/** Which entries to list. Null: no matter. */
+/** Filters for the audit log. A `null` field matches every entry. */
 export interface AuditQuery {
-  /** At most this many, the newest ones; 1 to 1000. */
+  /** Maximum number of entries, from 1 to 1000. The newest are returned. */
   readonly limit: number;
-  /** Unix milliseconds: entries of this time and later. */
+  /** Matches entries at or after this time, in Unix milliseconds. */
   readonly since: number | null;
-  /** Entries older than the one with this id, for the next page. */
+  /** Matches entries with a lower ID. Used for pagination. */
   readonly before: number | null;
   readonly cluster: ClusterName | null;
   readonly proxy: NodeAddress | null;
@@ -52,16 +52,15 @@ export interface AuditQuery {
   readonly outcome: string | null;
 }
 
-/** Entries of one page unless the query says otherwise. */
-const LIMIT = 100;
+const DEFAULT_LIMIT = 100;
 const LIMIT_MAX = 1000;
 
-/** Characters that one text of an entry has at most. */
+/** Maximum length of each string in an audit entry. */
 export const AUDIT_TEXT_LENGTH_MAX = 512;
 
 const text = z.string().max(AUDIT_TEXT_LENGTH_MAX);
 
-/** Reads one entry. */
+/** Parses one audit entry. */
 export const auditEntrySchema: z.ZodType<AuditEntry> = wireObject({
   id: countSchema,
   time: countSchema,
@@ -78,17 +77,17 @@ export const auditEntrySchema: z.ZodType<AuditEntry> = wireObject({
   user_agent: z.nullable(text),
 });
 
-/** Reads `{"entries": [...]}`. */
+/** Parses `{"entries": [...]}`. */
 export const auditPayloadSchema: z.ZodType<AuditPayload> = z.object({
   entries: z.array(auditEntrySchema).max(LIMIT_MAX),
 });
 
-/** The query of a listing, as decoded text. */
+/** Parses the query parameters of `GET /audit`. */
 export const auditQuerySchema: z.ZodType<AuditQuery> = z.object({
   limit: countTextSchema
     .refine((limit) => limit >= 1 && limit <= LIMIT_MAX, `expected 1 to ${LIMIT_MAX}`)
     .optional()
-    .transform((limit) => limit ?? LIMIT),
+    .transform((limit) => limit ?? DEFAULT_LIMIT),
   since: orNull(countTextSchema),
   before: orNull(countTextSchema),
   cluster: orNull(clusterNameSchema),
@@ -97,5 +96,5 @@ export const auditQuerySchema: z.ZodType<AuditQuery> = z.object({
   outcome: orNull(text),
 });
 
-/** The wire form of one entry. */
+/** Converts an audit entry to its JSON form. */
 export const auditEntryToJson: (entry: AuditEntry) => unknown = toWire;

@@ -3,17 +3,17 @@ import { z } from 'zod';
 import { nodeAddressSchema } from './primitives.ts';
 import { wireObject } from './wire-names.ts';
 
-/** What can be changed in a running broker: the brokers that its dump is pushed to. */
+/** The broker's runtime configuration: the standby brokers that receive its metadata. */
 export interface BrokerConfig {
   readonly replicaAddresses: readonly NodeAddress[];
 }
 
-/** Reads `{"replica_addresses": [...]}`; at most 64 of them. */
+/** Parses `{"replica_addresses": [...]}` with at most 64 addresses. */
 export const brokerConfigSchema: z.ZodType<BrokerConfig> = wireObject({
   replica_addresses: z.array(nodeAddressSchema).max(64),
 });
 
-/** The wire form of `BrokerConfig`. */
+/** Converts a `BrokerConfig` to its JSON form. */
 export function brokerConfigToJson(config: BrokerConfig): unknown {
   return { replica_addresses: config.replicaAddresses };
 }

@@ -2,30 +2,30 @@ import { z } from 'zod';
 import { countSchema } from './primitives.ts';
 import { toWire, wireObject } from './wire-names.ts';
 
-/** The memory of a cluster's masters, as their Redis servers tell it. */
+/** The total memory of a cluster's masters, as reported by their Redis servers. */
 export interface ClusterMemory {
-  /** What the keys take, with all that belongs to them. */
+  /** Memory used by the data, including per-key overhead. */
   readonly usedBytes: number;
-  /** Their `maxmemory`; null: one of them has none. */
+  /** Sum of the `maxmemory` limits, or `null` if any master has no limit. */
   readonly maxBytes: number | null;
-  /** Whether one of them removes keys of any kind when its memory is full, not only those that expire. */
+  /** True if any master has an `allkeys-*` eviction policy. */
   readonly isEvicting: boolean;
 }
 
-/** How full masters may be made: keys are never spread quite evenly, and clients go on writing. */
-const FILLED_MAX = 0.9;
+/** Leaves headroom, because keys are never spread evenly and clients keep writing. */
+const MAX_FILL_RATIO = 0.9;
 
-/** Whether all keys have room in masters with so much memory together, or are removed when they have none. */
+/** Checks whether the data fits into 90% of `maxBytes`. Always true if the cluster evicts keys. */
 export function hasRoomIn({ usedBytes, isEvicting }: ClusterMemory, maxBytes: number): boolean {
-  return isEvicting || usedBytes <= FILLED_MAX * maxBytes;
+  return isEvicting || usedBytes <= MAX_FILL_RATIO * maxBytes;
 }
 
-/** `{"memory": {...}}`; null: a master does not tell. */
+/** Response of the cluster memory route. `memory` is `null` if any master does not report its usage. */
 export interface ClusterMemoryPayload {
   readonly memory: ClusterMemory | null;
 }
 
-/** Reads the memory of a cluster. */
+/** Parses a `ClusterMemoryPayload`. */
 export const clusterMemorySchema: z.ZodType<ClusterMemoryPayload> = z.object({
   memory: z.nullable(
     wireObject({
@@ -36,7 +36,7 @@ export const clusterMemorySchema: z.ZodType<ClusterMemoryPayload> = z.object({
   ),
 });
 
-/** The wire form of `ClusterMemoryPayload`. */
+/** Converts a `ClusterMemoryPayload` to its JSON form. */
 export function clusterMemoryToJson({ memory }: ClusterMemoryPayload): unknown {
   return { memory: memory === null ? null : toWire(memory) };
 }

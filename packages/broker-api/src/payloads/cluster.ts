@@ -5,38 +5,38 @@ import {
   type ClusterName,
 } from '@undermoon/cluster-meta';
 import { z } from 'zod';
-import { documentBy, mapOf } from './parse-payload.ts';
+import { fromDocumentParser, createMapSchema } from './parse-payload.ts';
 import { clusterNameSchema, countSchema } from './primitives.ts';
 import { toWire, wireObject } from './wire-names.ts';
 import { clusterShape } from './wire-shapes.ts';
 
-/** `{"cluster": …}`; null when there is no such cluster. */
+/** Response of the cluster metadata route. `cluster` is `null` if the cluster does not exist. */
 export interface ClusterPayload {
   readonly cluster: ClusterMeta | null;
 }
 
-/** A short summary of a cluster, on the view that the migration limit leaves visible. */
+/** A summary of a cluster, computed after applying the migration limit. */
 export interface ClusterInfo {
   readonly name: ClusterName;
-  /** Four per chunk. */
+  /** Total number of nodes, four per chunk. */
   readonly nodeNumber: number;
-  /** Two per chunk half that owns slots. */
+  /** Number of masters that own slots, plus their replicas. */
   readonly nodeNumberWithSlots: number;
   readonly isMigrating: boolean;
 }
 
-/** Changes of a cluster's flat configuration fields, in the order given. */
+/** Changes to a cluster's configuration, as field and value pairs that are applied in order. */
 export type ConfigChanges = readonly (readonly [field: string, value: string])[];
 
 /**
- * Reads `{"cluster": …}`. A body without the member, as errors of the original have, is no cluster:
- * check the status first.
+ * Parses `{"cluster": …}`. A missing field is read as `null`, so check the HTTP status first: error bodies would
+ * parse as a missing cluster.
  */
 export const clusterSchema: z.ZodType<ClusterPayload> = z
-  .object({ cluster: z.nullable(documentBy(parseClusterJson, clusterShape)).optional() })
+  .object({ cluster: z.nullable(fromDocumentParser(parseClusterJson, clusterShape)).optional() })
   .transform(({ cluster }) => ({ cluster: cluster ?? null }));
 
-/** Reads a cluster's summary. */
+/** Parses a `ClusterInfo`. */
 export const clusterInfoSchema: z.ZodType<ClusterInfo> = wireObject({
   name: clusterNameSchema,
   node_number: countSchema,
@@ -44,17 +44,17 @@ export const clusterInfoSchema: z.ZodType<ClusterInfo> = wireObject({
   is_migrating: z.boolean(),
 });
 
-/** Reads an object of texts, in the order of its members. */
-export const configChangesSchema: z.ZodType<ConfigChanges> = mapOf(
+/** Parses an object of strings into `ConfigChanges`, preserving key order. */
+export const configChangesSchema: z.ZodType<ConfigChanges> = createMapSchema(
   (key) => key,
   'a field name',
   z.string(),
 ).transform((changes) => [...changes]);
 
-/** The wire form of `ClusterPayload`. */
+/** Converts a `ClusterPayload` to its JSON form. */
 export function clusterPayloadToJson(payload: ClusterPayload): unknown {
   return { cluster: payload.cluster === null ? null : clusterToJson(payload.cluster) };
 }
 
-/** The wire form of `ClusterInfo`. */
+/** Converts a `ClusterInfo` to its JSON form. */
 export const clusterInfoToJson: (info: ClusterInfo) => unknown = toWire;

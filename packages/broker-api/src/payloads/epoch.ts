@@ -3,20 +3,20 @@ import { z } from 'zod';
 import { epochSchema, nodeAddressSchema } from './primitives.ts';
 import { wireObject } from './wire-names.ts';
 
-/** Proxies that could not be asked for their epoch during a recovery. */
+/** Result of an epoch recovery. `failedAddresses` lists the proxies that could not be queried. */
 export interface EpochRecovery {
   readonly failedAddresses: readonly NodeAddress[];
 }
 
-/** The body of `GET /epoch`: a bare JSON number. */
+/** Parses the response of `GET /epoch`, a bare JSON number. */
 export const epochPayloadSchema: z.ZodType<Epoch> = epochSchema;
 
-/** Reads `{"failed_addresses": [...]}`. */
+/** Parses `{"failed_addresses": [...]}`. */
 export const epochRecoverySchema: z.ZodType<EpochRecovery> = wireObject({
   failed_addresses: z.array(nodeAddressSchema),
 });
 
-/** The wire form of `EpochRecovery`. */
+/** Converts an `EpochRecovery` to its JSON form. */
 export function epochRecoveryToJson(recovery: EpochRecovery): unknown {
   return { failed_addresses: recovery.failedAddresses };
 }

@@ -1,23 +1,23 @@
 import { z } from 'zod';
 
 /**
- * An error body. `error` is the code. The original sends nothing else, except for INVALID_CONFIG, whose
- * `message` is `FIELD_NOT_FOUND` or `INVALID_VALUE` and which names `key` and `value`.
+ * The body of an error response; `error` is the code. undermoon 0.6.2 sends no other fields except for
+ * INVALID_CONFIG, which has `key`, `value` and a `message` of `FIELD_NOT_FOUND` or `INVALID_VALUE`.
  */
 export interface ErrorBody {
   readonly error: string;
   readonly message?: string | undefined;
-  /** Path of the offending member of the request, e.g. `nodes[1]`. */
+  /** Path of the invalid request field, such as `nodes[1]`. */
   readonly field?: string | undefined;
   readonly key?: string | undefined;
   readonly value?: string | undefined;
-  /** Of FAILOVER_WITHHELD: a `WithheldReasonCode`. */
+  /** For FAILOVER_WITHHELD, a `BlockedReasonCode`. */
   readonly reason?: string | undefined;
-  /** Of ROLES_DIFFER: what does not fit, a sentence each. */
+  /** For ROLES_DIFFER, one sentence per conflict. */
   readonly differences?: readonly string[] | undefined;
 }
 
-/** Reads an error body. The code is any text: a newer broker may know more of them. */
+/** Parses an error body. Unknown codes are accepted, because a newer broker may add some. */
 export const errorBodySchema: z.ZodType<ErrorBody> = z.object({
   error: z.string(),
   message: z.string().optional(),

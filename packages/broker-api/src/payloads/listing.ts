@@ -2,38 +2,38 @@ import type { ClusterName, NodeAddress } from '@undermoon/cluster-meta';
 import { z } from 'zod';
 import { clusterNameSchema, countTextSchema, nodeAddressSchema } from './primitives.ts';
 
-/** Which part of a sorted listing to return. A null limit means all of it. */
+/** Selects part of a sorted listing. A `null` limit means no limit. */
 export interface Page {
   readonly offset: number;
   readonly limit: number | null;
 }
 
-/** `{"names": [...]}` */
+/** Response of the route that lists cluster names. */
 export interface ClusterNamesPayload {
   readonly names: readonly ClusterName[];
 }
 
-/** `{"addresses": [...]}`: of proxies, of failed proxies, of reported proxies. */
+/** Response of the routes that list proxy addresses. */
 export interface AddressesPayload {
   readonly addresses: readonly NodeAddress[];
 }
 
-/** Reads `{"names": [...]}`. */
+/** Parses `{"names": [...]}`. */
 export const clusterNamesSchema: z.ZodType<ClusterNamesPayload> = z.object({
   names: z.array(clusterNameSchema),
 });
 
-/** Reads `{"addresses": [...]}`. */
+/** Parses `{"addresses": [...]}`. */
 export const addressesSchema: z.ZodType<AddressesPayload> = z.object({
   addresses: z.array(nodeAddressSchema),
 });
 
-/** The `offset` and `limit` of a query string, as decoded text. */
+/** Parses the `offset` and `limit` query parameters. */
 export const pageSchema: z.ZodType<Page> = z
   .object({ offset: countTextSchema.optional(), limit: countTextSchema.optional() })
   .transform(({ offset, limit }) => ({ offset: offset ?? 0, limit: limit ?? null }));
 
-/** The `down_ms` of a failure report: milliseconds for which the proxy has been down already. */
+/** Parses the `down_ms` query parameter of a failure report: the time the proxy has already been down. */
 export const reportQuerySchema: z.ZodType<{ readonly downMs: number | null }> = z
   .object({ down_ms: countTextSchema.optional() })
   .transform(({ down_ms }) => ({ downMs: down_ms ?? null }));

@@ -10,8 +10,8 @@ import {
 } from '@undermoon/cluster-meta';
 import { normalizeRanges, SLOT_COUNT, type SlotRange, type SlotRanges } from '@undermoon/slots';
 import { z } from 'zod';
-import { documentBy, mapOf } from './parse-payload.ts';
-import { withheldReasonSchema, withheldReasonToJson, type WithheldReason } from './withheld.ts';
+import { fromDocumentParser, createMapSchema } from './parse-payload.ts';
+import { blockedReasonSchema, blockedReasonToJson, type BlockedReason } from './failovers.ts';
 import {
   clusterNameSchema,
   countSchema,
@@ -23,16 +23,16 @@ import {
 import { orNull, toWire, wireObject } from './wire-names.ts';
 import { clusterConfigShape } from './wire-shapes.ts';
 
-/** The only format of the dump that is read and written. */
+/** The only supported dump format version. */
 export const META_STORE_VERSION = 'mem-broker-0.2';
 
-/** Which half of a chunk holds its masters. `Normal`: each half one. */
+/** Location of a chunk's two masters. `Normal` means one in each half. */
 export type RolePosition = 'Normal' | 'FirstChunkMaster' | 'SecondChunkMaster';
 
-/** A half of a chunk, and the slots it is responsible for. */
+/** Index of a chunk half, which is also the index of its set of slots. */
 export type ChunkPart = 0 | 1;
 
-/** Where a migration comes from and goes to, as positions: addresses follow from the current roles. */
+/** Source and destination of a migration, as chunk positions. Their addresses depend on the current roles. */
 export interface StoredMigrationMeta {
   readonly epoch: Epoch;
   readonly srcChunkIndex: number;
@@ -41,16 +41,16 @@ export interface StoredMigrationMeta {
   readonly dstChunkPart: ChunkPart;
 }
 
-/** One copy of a planned migration: the source's (`isMigrating`) or the destination's. */
+/** One side of a planned migration. It is stored once at the source (`isMigrating`) and once at the destination. */
 export interface StoredMigration {
   readonly ranges: SlotRanges;
   readonly isMigrating: boolean;
-  /** Not shown to proxies until it is released. An addition to the original's dump, written where it is true. */
-  readonly isHeld: boolean;
+  /** True while the migration is queued and hidden from proxies. Not in the 0.6.2 dump; written only if true. */
+  readonly isQueued: boolean;
   readonly meta: StoredMigrationMeta;
 }
 
-/** Two proxies with two nodes each. Nodes 0 and 1 are behind proxy 0; the pairs are 0-3 and 1-2. */
+/** Two proxies with two nodes each. Nodes 0 and 1 belong to proxy 0. The replication pairs are 0-3 and 1-2. */
 export interface Chunk {
   readonly rolePosition: RolePosition;
   readonly stableSlots: readonly [SlotRanges | null, SlotRanges | null];
@@ -60,13 +60,13 @@ export interface Chunk {
   readonly nodeAddresses: readonly [NodeAddress, NodeAddress, NodeAddress, NodeAddress];
 }
 
-/** A cluster as it is stored. */
+/** The stored form of a cluster. */
 export interface StoredCluster {
   readonly name: ClusterName;
   readonly epoch: Epoch;
   readonly chunks: readonly Chunk[];
   readonly config: ClusterConfig;
-  /** Held migrations are not released. An addition to the original's dump, written where it is true. */
+  /** While true, queued migrations are not started. Not in the 0.6.2 dump; written only if true. */
   readonly isPaused: boolean;
 }
 
@@ -74,50 +74,50 @@ export interface StoredCluster {
 export interface StoredProxy {
   readonly proxyAddress: NodeAddress;
   readonly nodeAddresses: readonly [NodeAddress, NodeAddress];
-  /** Fault domain. */
+  /** The proxy's failure domain. */
   readonly host: string;
   readonly index: number;
   readonly cluster: ClusterName | null;
-  /** Halves of a chunk are in different zones. An addition to the original's dump, written where there is one. */
+  /** The halves of a chunk are placed in different zones. Not in the 0.6.2 dump; written only if set. */
   readonly zone: string | null;
-  /** Share of slots, against other proxies. An addition, written where it is not DEFAULT_WEIGHT. */
+  /** Relative share of the slots. Not in the 0.6.2 dump; written only if it differs from `DEFAULT_WEIGHT`. */
   readonly weight: number;
-  /** Where clients reach it as a replica. An addition, written where there is one. */
+  /** Address at which clients reach the proxy as a replica. Not in the 0.6.2 dump; written only if set. */
   readonly replicaAddress: NodeAddress | null;
-  /** It is kept free of masters, and out of new chunks. An addition, written where it is true. */
+  /** A drained proxy gets no masters and joins no new chunks. Not in the 0.6.2 dump; written only if true. */
   readonly isDrained: boolean;
   /**
-   * When it was registered it was in a cluster of which the broker knew nothing, and that is not settled yet. An addition,
-   * written where it is true.
+   * True if the proxy belonged to an unknown cluster when it was registered, and that conflict is still unresolved.
+   * Not in the 0.6.2 dump; written only if true.
    */
-  readonly isUnsettled: boolean;
+  readonly needsRecovery: boolean;
 }
 
-/** One reporter's word that a proxy is down. Both are Unix seconds. */
+/** One coordinator's report that a proxy is down. Times are Unix seconds. */
 export interface FailureReport {
-  /** The latest time that it said so. */
+  /** Time of the most recent report. */
   readonly at: number;
-  /** Since when it has seen that. An addition to the original's dump, written where it is not `at`. */
+  /** Time at which the reporter first saw the failure. Not in the 0.6.2 dump; written only if it differs from `at`. */
   readonly since: number;
 }
 
-/** What is known of a proxy that somebody reported. */
+/** The failure reports for one proxy, by reporter ID. */
 export interface ReportedFailure {
   readonly reports: ReadonlyMap<string, FailureReport>;
-  /** Why nobody takes over from it, if that was asked for. An addition, written where there is one. */
-  readonly withheld: WithheldReason | null;
+  /** The reason a requested failover was blocked, or `null`. Not in the 0.6.2 dump; written only if set. */
+  readonly withheld: BlockedReason | null;
 }
 
 /** The weight of a proxy that was registered without one. */
 export const DEFAULT_WEIGHT = 100;
 
-/** The whole state of a broker. Immutable: a change makes a new one. */
+/** The complete state of a broker. It is immutable; every change produces a new store. */
 export interface MetaStore {
   readonly globalEpoch: Epoch;
   readonly clusters: ReadonlyMap<ClusterName, StoredCluster>;
   readonly proxies: ReadonlyMap<NodeAddress, StoredProxy>;
   readonly failedProxies: ReadonlySet<NodeAddress>;
-  /** By the address that was reported. */
+  /** Failure reports by proxy address. */
   readonly failures: ReadonlyMap<NodeAddress, ReportedFailure>;
   readonly enableOrderedProxy: boolean;
 }
@@ -154,7 +154,7 @@ const migrationSchema: z.ZodType<StoredMigration> = z
   .transform((entry) => ({
     ranges: entry.range_list,
     isMigrating: entry.is_migrating,
-    isHeld: entry.held ?? false,
+    isQueued: entry.held ?? false,
     meta: entry.meta,
   }));
 
@@ -179,7 +179,7 @@ const storedClusterSchema: z.ZodType<StoredCluster> = z
     epoch: epochSchema,
     name: clusterNameSchema,
     chunks: z.array(chunkSchema).max(SLOT_COUNT),
-    config: documentBy(parseClusterConfigJson, clusterConfigShape),
+    config: fromDocumentParser(parseClusterConfigJson, clusterConfigShape),
     migrations_paused: z.boolean().optional(),
   })
   .transform(({ migrations_paused, ...cluster }) => ({
@@ -201,26 +201,30 @@ const storedProxySchema: z.ZodType<StoredProxy> = wireObject({
 }).transform(({ drained, unsettled, ...proxy }) => ({
   ...proxy,
   isDrained: drained ?? false,
-  isUnsettled: unsettled ?? false,
+  needsRecovery: unsettled ?? false,
 }));
 
-// Reported address to reporter to Unix seconds.
-const timesSchema = mapOf(
+// Maps proxy address to reporter ID to Unix seconds.
+const timesSchema = createMapSchema(
   parseNodeAddress,
   'a proxy address',
-  mapOf((key) => key, 'a reporter id', z.int()),
+  createMapSchema((key) => key, 'a reporter id', z.int()),
 );
 
-/** The dump without its `version`, which is looked at first: another version has other members. */
+/** Parses a dump. It does not check `version`; do that first, because other versions have different fields. */
 export const metaStoreSchema: z.ZodType<MetaStore> = z
   .object({
     global_epoch: epochSchema,
-    clusters: mapOf(parseClusterName, 'a cluster name', storedClusterSchema),
-    all_proxies: mapOf(parseNodeAddress, 'a proxy address', storedProxySchema),
+    clusters: createMapSchema(parseClusterName, 'a cluster name', storedClusterSchema),
+    all_proxies: createMapSchema(parseNodeAddress, 'a proxy address', storedProxySchema),
     failed_proxies: z.array(nodeAddressSchema),
     failures: timesSchema,
     down_since: timesSchema.optional(),
-    withheld_failovers: mapOf(parseNodeAddress, 'a proxy address', withheldReasonSchema).optional(),
+    blocked_failovers: createMapSchema(
+      parseNodeAddress,
+      'a proxy address',
+      blockedReasonSchema,
+    ).optional(),
     enable_ordered_proxy: z.boolean(),
   })
   .transform((dump) => ({
@@ -236,20 +240,20 @@ export const metaStoreSchema: z.ZodType<MetaStore> = z
         );
         return [
           address,
-          { reports, withheld: dump.withheld_failovers?.get(address) ?? null },
+          { reports, withheld: dump.blocked_failovers?.get(address) ?? null },
         ] as const;
       }),
     ),
     enableOrderedProxy: dump.enable_ordered_proxy,
   }));
 
-/** The `version` member of a dump, or null when there is none. */
-export function metaStoreVersionOf(dump: unknown): string | null {
+/** Returns the `version` field of a dump, or `null` if it is missing. */
+export function getMetaStoreVersion(dump: unknown): string | null {
   if (typeof dump !== 'object' || dump === null || !('version' in dump)) return null;
   return typeof dump.version === 'string' ? dump.version : null;
 }
 
-/** The dump of a state (`GET /metadata`, files, standby brokers). Everything in it is sorted by name. */
+/** Serializes a store for `GET /metadata`, files and standby brokers. Map keys are sorted. */
 export function metaStoreToJson(store: MetaStore): unknown {
   return {
     version: META_STORE_VERSION,
@@ -265,7 +269,7 @@ export function metaStoreToJson(store: MetaStore): unknown {
 
 function failureAdditions({ failures }: MetaStore): Record<string, unknown> {
   const since = new Map<NodeAddress, ReadonlyMap<string, FailureReport>>();
-  const withheld = new Map<NodeAddress, WithheldReason>();
+  const withheld = new Map<NodeAddress, BlockedReason>();
   for (const [address, failure] of failures) {
     const older = [...failure.reports].filter(([, report]) => report.since !== report.at);
     if (older.length > 0) since.set(address, new Map(older));
@@ -281,7 +285,7 @@ function failureAdditions({ failures }: MetaStore): Record<string, unknown> {
         }),
     ...(withheld.size === 0
       ? {}
-      : { withheld_failovers: sortedObject(withheld, withheldReasonToJson) }),
+      : { blocked_failovers: sortedObject(withheld, blockedReasonToJson) }),
   };
 }
 
@@ -296,7 +300,7 @@ function storedProxyToJson(proxy: StoredProxy): unknown {
     ...(proxy.weight === DEFAULT_WEIGHT ? {} : { weight: proxy.weight }),
     ...(proxy.replicaAddress === null ? {} : { replica_address: proxy.replicaAddress }),
     ...(proxy.isDrained ? { drained: true } : {}),
-    ...(proxy.isUnsettled ? { unsettled: true } : {}),
+    ...(proxy.needsRecovery ? { unsettled: true } : {}),
   };
 }
 
@@ -323,12 +327,12 @@ function migrationToJson(entry: StoredMigration): unknown {
   return {
     range_list: entry.ranges,
     is_migrating: entry.isMigrating,
-    ...(entry.isHeld ? { held: true } : {}),
+    ...(entry.isQueued ? { held: true } : {}),
     meta: toWire(entry.meta),
   };
 }
 
-// `Object.fromEntries` defines members, so that even the name `__proto__` comes out as one.
+// `Object.fromEntries` defines own properties, so a key named `__proto__` is preserved.
 function sortedObject<K extends string, V>(
   map: ReadonlyMap<K, V>,
   toJson: (value: V) => unknown,

@@ -1,18 +1,18 @@
 import type { Outcome } from '@undermoon/runtime';
 import { z } from 'zod';
 
-/** A refused body: `field` is the path of the first offending member (`nodes[1]`), empty for the whole body. */
-export interface PayloadRefusal {
+/** A validation error. `field` is the path of the first invalid field (`nodes[1]`), or empty for the body itself. */
+export interface PayloadError {
   readonly ok: false;
   readonly code: 'INVALID_BODY';
   readonly message: string;
   readonly field: string;
 }
 
-/** A parsed body, or the reason it was refused. */
-export type PayloadOutcome<T> = { readonly ok: true; readonly value: T } | PayloadRefusal;
+/** A parsed body or a validation error. */
+export type PayloadOutcome<T> = { readonly ok: true; readonly value: T } | PayloadError;
 
-/** Parses a decoded JSON value with a payload's schema. Never throws; unknown members are ignored. */
+/** Validates a decoded JSON value against a schema. Never throws, and ignores unknown fields. */
 export function parsePayload<T>(schema: z.ZodType<T>, value: unknown): PayloadOutcome<T> {
   const result = schema.safeParse(value);
   if (result.success) return { ok: true, value: result.data };
@@ -22,7 +22,7 @@ export function parsePayload<T>(schema: z.ZodType<T>, value: unknown): PayloadOu
   return { ok: false, code: 'INVALID_BODY', message: `${field || 'body'}: ${reason}`, field };
 }
 
-/** The same for JSON text. */
+/** Like `parsePayload`, but parses the JSON text first. */
 export function parsePayloadText<T>(schema: z.ZodType<T>, text: string): PayloadOutcome<T> {
   let value: unknown;
   try {
@@ -34,20 +34,20 @@ export function parsePayloadText<T>(schema: z.ZodType<T>, text: string): Payload
   return parsePayload(schema, value);
 }
 
-/** Members of a JSON Schema. */
+/** A JSON Schema object. */
 export type JsonShape = Readonly<Record<string, unknown>>;
 
-/** The JSON Schema of what a schema reads. What has an `id` in its meta data is under `$defs`. */
-export function jsonSchemaOf(schema: z.ZodType): JsonShape {
-  // As a member, because an `id` of the outermost schema would be lost.
+/** Converts a schema's input type to JSON Schema. Subschemas with an `id` are placed under `$defs`. */
+export function toJsonSchema(schema: z.ZodType): JsonShape {
+  // Wrap the schema in an object, because the `id` of a root schema would be lost.
   const { properties, $defs } = z.toJSONSchema(z.object({ it: schema }), { io: 'input' });
   const { it } = { ...properties };
   const shape = typeof it === 'object' ? it : {};
   return $defs === undefined ? shape : { ...shape, $defs };
 }
 
-/** A schema out of a parser that returns null for what it does not accept; `shape` describes what it does. */
-export function parsedBy<T>(
+/** Creates a schema from a parser that returns `null` for invalid input. `shape` is its JSON Schema. */
+export function fromValueParser<T>(
   parse: (value: unknown) => T | null,
   expected: string,
   shape: JsonShape,
@@ -63,21 +63,21 @@ export function parsedBy<T>(
     });
 }
 
-// How the metadata parsers' messages begin when the fault is in a member: `nodes[2].repl.role: not …`.
-const MEMBER_FAULT = /^([A-Za-z_][\w.[\]]*): (.+)$/s;
+// Splits a metadata parser's message into field path and reason, as in `nodes[2].repl.role: not …`.
+const FIELD_ERROR_PATTERN = /^([A-Za-z_][\w.[\]]*): (.+)$/s;
 
-/** A schema out of a parser of `@undermoon/cluster-meta`; `shape` describes what it reads. */
-export function documentBy<T>(
+/** Creates a schema from a `@undermoon/cluster-meta` parser. `shape` describes its input for OpenAPI. */
+export function fromDocumentParser<T>(
   parse: (value: unknown) => Outcome<T, 'INVALID_JSON_FIELD'>,
   shape: z.ZodType,
 ): z.ZodType<T> {
   return z
     .unknown()
-    .meta(described(() => jsonSchemaOf(shape)))
+    .meta(lazyShape(() => toJsonSchema(shape)))
     .transform((value, context): T => {
       const parsed = parse(value);
       if (parsed.ok) return parsed.value;
-      const [, member, reason] = MEMBER_FAULT.exec(parsed.message) ?? [];
+      const [, member, reason] = FIELD_ERROR_PATTERN.exec(parsed.message) ?? [];
       context.addIssue({
         code: 'custom',
         message: reason ?? parsed.message,
@@ -87,15 +87,15 @@ export function documentBy<T>(
     });
 }
 
-/** A JSON object as a map. Own members only, so that a member called `__proto__` is a member like others. */
-export function mapOf<K extends string, V>(
+/** Parses a JSON object into a `Map`. Reads own properties only, so `__proto__` is an ordinary key. */
+export function createMapSchema<K extends string, V>(
   parseKey: (key: string) => K | null,
   expectedKey: string,
   valueSchema: z.ZodType<V>,
 ): z.ZodType<ReadonlyMap<K, V>> {
-  const shape = described(() => ({
+  const shape = lazyShape(() => ({
     type: 'object',
-    additionalProperties: jsonSchemaOf(valueSchema),
+    additionalProperties: toJsonSchema(valueSchema),
   }));
   return z
     .unknown()
@@ -133,8 +133,8 @@ export function mapOf<K extends string, V>(
     });
 }
 
-// Made when somebody asks for it: most programs never do.
-function described(shape: () => JsonShape): JsonShape {
+// Built lazily, because most programs never need the JSON Schema.
+function lazyShape(shape: () => JsonShape): JsonShape {
   return {
     get allOf(): readonly JsonShape[] {
       return [shape()];

@@ -16,7 +16,7 @@ import { clusterMemorySchema, clusterMemoryToJson } from './cluster-memory.ts';
 import { epochPayloadSchema, epochRecoverySchema, epochRecoveryToJson } from './epoch.ts';
 import { errorBodySchema } from './error-body.ts';
 import { addressesSchema, clusterNamesSchema, pageSchema } from './listing.ts';
-import { metaStoreSchema, metaStoreToJson, metaStoreVersionOf } from './meta-store.ts';
+import { metaStoreSchema, metaStoreToJson, getMetaStoreVersion } from './meta-store.ts';
 import { migrationTaskSchema } from './migration.ts';
 import { parsePayload } from './parse-payload.ts';
 import { addProxySchema, addProxyToJson, proxyPayloadToJson, proxySchema } from './proxy.ts';
@@ -57,39 +57,43 @@ const PROXY = {
   cluster_config: CONFIG,
 };
 
-/** Payloads that are written and read: JSON in, the same JSON out. */
+/** Payloads that must serialize back to the JSON they were parsed from. */
 const ROUND_TRIPS: readonly [string, unknown, (json: unknown) => unknown][] = [
   [
     'cluster',
     { cluster: { name: 'demo', epoch: 3, nodes: [NODE], config: CONFIG } },
-    through(clusterSchema, clusterPayloadToJson),
+    roundTripWith(clusterSchema, clusterPayloadToJson),
   ],
-  ['no cluster', { cluster: null }, through(clusterSchema, clusterPayloadToJson)],
+  ['no cluster', { cluster: null }, roundTripWith(clusterSchema, clusterPayloadToJson)],
   [
     'cluster info',
     { name: 'demo', node_number: 4, node_number_with_slots: 2, is_migrating: true },
-    through(clusterInfoSchema, clusterInfoToJson),
+    roundTripWith(clusterInfoSchema, clusterInfoToJson),
   ],
-  ['proxy', { proxy: PROXY }, through(proxySchema, proxyPayloadToJson)],
-  ['no proxy', { proxy: null }, through(proxySchema, proxyPayloadToJson)],
+  ['proxy', { proxy: PROXY }, roundTripWith(proxySchema, proxyPayloadToJson)],
+  ['no proxy', { proxy: null }, roundTripWith(proxySchema, proxyPayloadToJson)],
   [
     'new proxy',
     { proxy_address: 'a:2', nodes: ['a:3', 'a:4'], host: 'h', index: 3 },
-    through(addProxySchema, addProxyToJson),
+    roundTripWith(addProxySchema, addProxyToJson),
   ],
   [
     'new proxy without a host',
     { proxy_address: 'a:2', nodes: ['a:3', 'a:4'], host: null, index: null },
-    through(addProxySchema, addProxyToJson),
+    roundTripWith(addProxySchema, addProxyToJson),
   ],
   [
     'configuration',
     { replica_addresses: ['a:1', '[::1]:2'] },
-    through(brokerConfigSchema, brokerConfigToJson),
+    roundTripWith(brokerConfigSchema, brokerConfigToJson),
   ],
-  ['nodes to add', { node_number: 8 }, through(addNodesSchema, addNodesToJson)],
-  ['nodes to have', { cluster_node_number: 8 }, through(addNodesUpToSchema, addNodesUpToToJson)],
-  ['added nodes', [NODE], through(nodesSchema, nodesToJson)],
+  ['nodes to add', { node_number: 8 }, roundTripWith(addNodesSchema, addNodesToJson)],
+  [
+    'nodes to have',
+    { cluster_node_number: 8 },
+    roundTripWith(addNodesUpToSchema, addNodesUpToToJson),
+  ],
+  ['added nodes', [NODE], roundTripWith(nodesSchema, nodesToJson)],
   [
     'preview',
     {
@@ -118,7 +122,7 @@ const ROUND_TRIPS: readonly [string, unknown, (json: unknown) => unknown][] = [
         ],
       },
     },
-    through(clusterPlanSchema, clusterPlanToJson),
+    roundTripWith(clusterPlanSchema, clusterPlanToJson),
   ],
   [
     'resource check',
@@ -126,18 +130,22 @@ const ROUND_TRIPS: readonly [string, unknown, (json: unknown) => unknown][] = [
       hosts_cannot_fail: ['h'],
       clusters: [{ name: 'demo', hosts: [{ host: 'h', reason: 'LAST_COPY' }] }],
     },
-    through(resourceCheckSchema, resourceCheckToJson),
+    roundTripWith(resourceCheckSchema, resourceCheckToJson),
   ],
   [
     'memory',
     { memory: { used_bytes: 5, max_bytes: null, is_evicting: true } },
-    through(clusterMemorySchema, clusterMemoryToJson),
+    roundTripWith(clusterMemorySchema, clusterMemoryToJson),
   ],
-  ['no memory', { memory: null }, through(clusterMemorySchema, clusterMemoryToJson)],
-  ['recovery', { failed_addresses: ['a:1'] }, through(epochRecoverySchema, epochRecoveryToJson)],
+  ['no memory', { memory: null }, roundTripWith(clusterMemorySchema, clusterMemoryToJson)],
+  [
+    'recovery',
+    { failed_addresses: ['a:1'] },
+    roundTripWith(epochRecoverySchema, epochRecoveryToJson),
+  ],
 ];
 
-function through<T>(
+function roundTripWith<T>(
   schema: z.ZodType<T>,
   toJson: (value: T) => unknown,
 ): (json: unknown) => unknown {
@@ -148,12 +156,12 @@ function through<T>(
   };
 }
 
-describe('payloads that are read and written', () => {
+describe('payload round trips', () => {
   test.each(ROUND_TRIPS)('%s', (_, json, roundTrip) => {
     expect(roundTrip(json)).toEqual(json);
   });
 
-  test('a missing document is no document', () => {
+  test('parses a missing document as null', () => {
     expect(parsePayload(clusterSchema, { error: 'X' })).toEqual({
       ok: true,
       value: { cluster: null },
@@ -162,7 +170,7 @@ describe('payloads that are read and written', () => {
   });
 });
 
-describe('refusals name the field', () => {
+describe('validation errors name the field', () => {
   test.each<[z.ZodType, unknown, string]>([
     [clusterSchema, { cluster: { ...PROXY } }, 'cluster.name'],
     [
@@ -196,7 +204,7 @@ describe('refusals name the field', () => {
   });
 });
 
-test('any JSON value is read or refused, never thrown at', () => {
+test('never throws on arbitrary JSON', () => {
   const schemas = [
     clusterSchema,
     proxySchema,
@@ -224,8 +232,8 @@ const EMPTY_DUMP = {
   enable_ordered_proxy: false,
 };
 
-describe('the dump', () => {
-  test('keeps names that mean something to JavaScript', () => {
+describe('metadata dump', () => {
+  test('preserves keys that are special in JavaScript', () => {
     const text =
       '{"version":"mem-broker-0.2","global_epoch":1,"clusters":{},"all_proxies":{},"failed_proxies":["b:1","a:1"],' +
       '"failures":{"b:1":{"__proto__":5,"constructor":6},"a:1":{"toString":7}},"enable_ordered_proxy":true}';
@@ -237,17 +245,17 @@ describe('the dump', () => {
       ['__proto__', { at: 5, since: 5 }],
       ['constructor', { at: 6, since: 6 }],
     ]);
-    // Sorted wherever there is an order.
+    // Map keys are sorted.
     expect(JSON.stringify(metaStoreToJson(parsed.value))).toBe(
       '{"version":"mem-broker-0.2","global_epoch":1,"clusters":{},"all_proxies":{},"failed_proxies":["a:1","b:1"],' +
         '"failures":{"a:1":{"toString":7},"b:1":{"__proto__":5,"constructor":6}},"enable_ordered_proxy":true}',
     );
   });
 
-  test('has since when a proxy is down, and why nobody takes over, where that is known', () => {
+  test('includes failure start times and blocked failovers', () => {
     const reason = { reason: 'COPY_OLD', message: 'because', since: 7 };
     const failures = { failures: { 'a:1': { r1: 9, r2: 9 } }, down_since: { 'a:1': { r1: 5 } } };
-    const dump = { ...EMPTY_DUMP, ...failures, withheld_failovers: { 'a:1': reason } };
+    const dump = { ...EMPTY_DUMP, ...failures, blocked_failovers: { 'a:1': reason } };
     const parsed = parsePayload(metaStoreSchema, dump);
     assert(parsed.ok, JSON.stringify(parsed));
     const reports = new Map([
@@ -265,11 +273,11 @@ describe('the dump', () => {
     [null, null],
     ['version', null],
   ])('%j has the version %j', (dump, version) => {
-    expect(metaStoreVersionOf(dump)).toBe(version);
+    expect(getMetaStoreVersion(dump)).toBe(version);
   });
 });
 
-test('a refused proxy has two different servers to have', () => {
+test('rejects a proxy whose two Redis addresses are the same', () => {
   expect(parsePayload(addProxySchema, { proxy_address: 'a', nodes: ['a:1', 'a:1'] })).toMatchObject(
     {
       field: 'nodes[1]',
@@ -278,7 +286,7 @@ test('a refused proxy has two different servers to have', () => {
   );
 });
 
-test('codes have a status that says whose fault it is', () => {
+test('maps error codes to client or server error statuses', () => {
   expect(isBrokerErrorCode('RETRY')).toBe(true);
   expect(isBrokerErrorCode('toString')).toBe(false);
   expect(isBrokerErrorCode(5)).toBe(false);

@@ -5,50 +5,48 @@ import {
   type ProxyMeta,
 } from '@undermoon/cluster-meta';
 import { z } from 'zod';
-import { documentBy } from './parse-payload.ts';
+import { fromDocumentParser } from './parse-payload.ts';
 import { countSchema, nodeAddressSchema, weightSchema, zoneSchema } from './primitives.ts';
 import { proxyShape } from './wire-shapes.ts';
 
-/** `{"proxy": …}`; null when there is no such proxy, or a failover found nothing to replace. */
+/** Response with a proxy's metadata. `proxy` is `null` if it is not registered or a failover replaced nothing. */
 export interface ProxyPayload {
   readonly proxy: ProxyMeta | null;
 }
 
 /** Registers a proxy with its two Redis servers. */
 export interface AddProxyRequest {
-  /** Kept as text: the broker answers INVALID_PROXY_ADDRESS when it is not `host:port`. */
+  /** Not validated here, so that the broker can respond with INVALID_PROXY_ADDRESS. */
   readonly proxyAddress: string;
   readonly nodes: readonly [NodeAddress, NodeAddress];
-  /** Fault domain; the host of the address when left out. */
+  /** Failure domain. Defaults to the host part of the address. */
   readonly host?: string | undefined;
-  /** Ordinal of the proxy; only used (and then required) in ordered mode. */
+  /** Ordinal of the proxy. Required in ordered mode and ignored otherwise. */
   readonly index?: number | undefined;
   /**
-   * Zone, rack or the like: halves of a chunk are put into different ones. All proxies of a host have the same.
-   * Registering again changes it. Older brokers ignore it.
+   * Availability zone or rack. The halves of a chunk are placed in different zones, and all proxies of a host share
+   * one. Registering again updates it. Older brokers ignore it.
    */
   readonly zone?: string | undefined;
   /**
-   * Share of the slots against other proxies, from 1 to 1,000; 100 when left out. A chunk has the smaller weight
-   * of its two proxies. Registering again changes it. Older brokers ignore it.
+   * Relative share of the slots, from 1 to 1,000. Defaults to 100. A chunk uses the lower weight of its two
+   * proxies. Registering again updates it. Older brokers ignore it.
    */
   readonly weight?: number | undefined;
   /**
-   * Where clients reach the proxy as a replica while it has masters too: an address that no other proxy or Redis
-   * server has. Registering again changes it, or removes it when it is left out. Older brokers ignore it.
+   * Second address at which clients reach the proxy as a replica while it also hosts masters. It must not be used
+   * by any other proxy or Redis server. Registering again updates it, or removes it if omitted. Older brokers
+   * ignore it.
    */
   readonly replicaAddress?: NodeAddress | undefined;
 }
 
-/** Reads `{"proxy": …}`. A body without the member is no proxy: check the status first. */
+/** Parses `{"proxy": …}`. A missing field is read as `null`, so check the HTTP status first. */
 export const proxySchema: z.ZodType<ProxyPayload> = z
-  .object({ proxy: z.nullable(documentBy(parseProxyJson, proxyShape)).optional() })
+  .object({ proxy: z.nullable(fromDocumentParser(parseProxyJson, proxyShape)).optional() })
   .transform(({ proxy }) => ({ proxy: proxy ?? null }));
 
-/**
- * Reads a registration. The proxy's own address may be any text; the two nodes are different
- * addresses.
- */
+/** Parses a registration request. The two node addresses must differ; the proxy address is not validated. */
 export const addProxySchema: z.ZodType<AddProxyRequest> = z
   .object({
     proxy_address: z.string(),
@@ -73,12 +71,12 @@ export const addProxySchema: z.ZodType<AddProxyRequest> = z
     replicaAddress: request.replica_address ?? undefined,
   }));
 
-/** The wire form of `ProxyPayload`. */
+/** Converts a `ProxyPayload` to its JSON form. */
 export function proxyPayloadToJson(payload: ProxyPayload): unknown {
   return { proxy: payload.proxy === null ? null : proxyToJson(payload.proxy) };
 }
 
-/** The wire form of `AddProxyRequest`. */
+/** Converts an `AddProxyRequest` to its JSON form. */
 export function addProxyToJson(request: AddProxyRequest): unknown {
   return {
     proxy_address: request.proxyAddress,

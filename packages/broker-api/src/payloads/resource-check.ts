@@ -3,19 +3,20 @@ import { z } from 'zod';
 import { clusterNameSchema } from './primitives.ts';
 
 /**
- * A host that must not fail now. `NO_REPLACEMENT`: a chunk half on it may stay without a replacement;
- * `LAST_COPY`: the other half is down or on the same host, so that keys would be lost.
+ * A host whose failure could not currently be tolerated.
+ * - `NO_REPLACEMENT`: there may be no free proxy to replace a chunk half on this host.
+ * - `LAST_COPY`: the other half is down or on the same host, so data would be lost.
  */
 export interface HostRisk {
   readonly host: string;
   readonly reason: 'NO_REPLACEMENT' | 'LAST_COPY';
 }
 
-/** Which hosts must not fail now. */
+/** Result of the resource check: the hosts whose failure could not currently be tolerated. */
 export interface ResourceCheck {
-  /** All of them, sorted. */
+  /** All such hosts, sorted. */
   readonly hostsCannotFail: readonly string[];
-  /** Those of each cluster that has any; none from a broker of version 0.6.2. */
+  /** The same hosts by cluster, with reasons. Always empty from a 0.6.2 broker. */
   readonly clusters: readonly {
     readonly name: ClusterName;
     readonly hosts: readonly HostRisk[];
@@ -27,7 +28,7 @@ const hostRiskSchema = z.object({
   reason: z.enum(['NO_REPLACEMENT', 'LAST_COPY']),
 });
 
-/** Reads `{"hosts_cannot_fail": [...], "clusters": [...]}`. */
+/** Parses `{"hosts_cannot_fail": [...], "clusters": [...]}`. */
 export const resourceCheckSchema: z.ZodType<ResourceCheck> = z
   .object({
     hosts_cannot_fail: z.array(z.string()),
@@ -40,7 +41,7 @@ export const resourceCheckSchema: z.ZodType<ResourceCheck> = z
     clusters: check.clusters ?? [],
   }));
 
-/** The wire form of `ResourceCheck`. */
+/** Converts a `ResourceCheck` to its JSON form. */
 export function resourceCheckToJson(check: ResourceCheck): unknown {
   return { hosts_cannot_fail: check.hostsCannotFail, clusters: check.clusters };
 }

@@ -9,57 +9,57 @@ import {
   type NodeMeta,
 } from '@undermoon/cluster-meta';
 import { z } from 'zod';
-import { documentBy } from './parse-payload.ts';
+import { fromDocumentParser } from './parse-payload.ts';
 import { clusterNameSchema, countSchema, nodeAddressSchema } from './primitives.ts';
 import { toWire, wireObject } from './wire-names.ts';
 import { migrationTaskShape, nodeShape } from './wire-shapes.ts';
 
-/** How many nodes a new cluster gets, or to add to a cluster, or to have in it. */
+/** A node count. Depending on the route, it is the number of nodes to add or the desired total. */
 export interface NodeNumberRequest {
   readonly nodeNumber: number;
 }
 
-/** What a change of a cluster would do, out of a request with `dry_run=true`. */
+/** The effect that a cluster change would have, as returned for `dry_run=true`. */
 export interface ClusterPlan {
   readonly clusterName: ClusterName;
-  /** Nodes that the cluster would have. */
+  /** Number of nodes after the change. */
   readonly nodeNumber: number;
   /** Proxies that would join, in chunk order. */
   readonly addedProxies: readonly NodeAddress[];
   /** Proxies that would become free. */
   readonly removedProxies: readonly NodeAddress[];
-  /** Slots that would be moved, in all. */
+  /** Total number of slots that would be migrated. */
   readonly slotCount: number;
-  /** The migrations that would be planned, by the addresses of the present masters; their epoch is a guess. */
+  /** The migrations that would be planned, using the current master addresses. Their epochs are provisional. */
   readonly tasks: readonly MigrationTask[];
 }
 
-/** Reads `{"node_number": n}`: nodes to add, or those of a new cluster. Whether the number is allowed is for the store to say. */
+/** Parses `{"node_number": n}`, the number of nodes to add or create. The store validates the value. */
 export const addNodesSchema: z.ZodType<NodeNumberRequest> = wireObject({
   node_number: countSchema,
 });
 
-/** Reads `{"cluster_node_number": n}`: nodes to have. */
+/** Parses `{"cluster_node_number": n}`, the desired total number of nodes. */
 export const addNodesUpToSchema: z.ZodType<NodeNumberRequest> = z
   .object({ cluster_node_number: countSchema })
   .transform((request) => ({ nodeNumber: request.cluster_node_number }));
 
-/** Reads the array of nodes that were added. */
+/** Parses the array of added nodes. */
 export const nodesSchema: z.ZodType<readonly NodeMeta[]> = z.array(
-  documentBy((value) => parseNodeJson(value), nodeShape),
+  fromDocumentParser((value) => parseNodeJson(value), nodeShape),
 );
 
-/** The `dry_run` of a query string: `true` or `1`, `false` or `0`, or absent. */
+/** Parses the optional `dry_run` query parameter: `true`, `1`, `false` or `0`. */
 export const dryRunSchema: z.ZodType<{ readonly isDryRun: boolean }> = z
   .object({ dry_run: z.enum(['true', '1', 'false', '0']).optional() })
   .transform((query) => ({ isDryRun: query.dry_run === 'true' || query.dry_run === '1' }));
 
-/** The `force` of a query string: `true` or `1`, `false` or `0`, or absent. */
+/** Parses the optional `force` query parameter: `true`, `1`, `false` or `0`. */
 export const forceSchema: z.ZodType<{ readonly isForced: boolean }> = z
   .object({ force: z.enum(['true', '1', 'false', '0']).optional() })
   .transform((query) => ({ isForced: query.force === 'true' || query.force === '1' }));
 
-/** Reads a preview. */
+/** Parses the response of a dry run. */
 export const clusterPlanSchema: z.ZodType<ClusterPlan> = z
   .object({
     plan: wireObject({
@@ -68,27 +68,29 @@ export const clusterPlanSchema: z.ZodType<ClusterPlan> = z
       added_proxies: z.array(nodeAddressSchema),
       removed_proxies: z.array(nodeAddressSchema),
       slot_count: countSchema,
-      tasks: z.array(documentBy((value) => parseMigrationTaskJson(value), migrationTaskShape)),
+      tasks: z.array(
+        fromDocumentParser((value) => parseMigrationTaskJson(value), migrationTaskShape),
+      ),
     }),
   })
   .transform(({ plan }) => plan);
 
-/** The wire form of `ClusterPlan`. */
+/** Converts a `ClusterPlan` to its JSON form. */
 export function clusterPlanToJson(plan: ClusterPlan): unknown {
   return { plan: toWire({ ...plan, tasks: plan.tasks.map(migrationTaskToJson) }) };
 }
 
-/** The wire form of nodes that were added. */
+/** Converts the added nodes to their JSON form. */
 export function nodesToJson(nodes: readonly NodeMeta[]): unknown {
   return nodes.map(nodeToJson);
 }
 
-/** The wire form of nodes to add, or of those of a new cluster. */
+/** Builds the request body for adding nodes or creating a cluster. */
 export function addNodesToJson(request: NodeNumberRequest): unknown {
   return { node_number: request.nodeNumber };
 }
 
-/** The wire form of nodes to have. */
+/** Builds the request body for adding nodes up to a total. */
 export function addNodesUpToToJson(request: NodeNumberRequest): unknown {
   return { cluster_node_number: request.nodeNumber };
 }

@@ -5,7 +5,7 @@ import {
   type NodeAddress,
 } from '@undermoon/cluster-meta';
 import { z } from 'zod';
-import { parsedBy } from './parse-payload.ts';
+import { fromValueParser } from './parse-payload.ts';
 import {
   clusterNameSchema,
   countTextSchema,
@@ -14,20 +14,20 @@ import {
 } from './primitives.ts';
 import { toWire, wireObject } from './wire-names.ts';
 
-/** Where a watcher stands: the epoch it knows everything up to, and the stream that epoch belongs to. */
+/** A watcher's position: the last epoch it has seen, and the stream that the epoch belongs to. */
 export interface WatchCursor {
   readonly epoch: Epoch;
-  /** Names one uninterrupted history of one broker. Null: not known; then only the epoch is compared. */
+  /** Identifies one uninterrupted history of one broker. If `null`, only the epoch is compared. */
   readonly stream: string | null;
 }
 
-/** What changed between a cursor and `epoch`. The next cursor is `{ epoch, stream }`. */
+/** The changes between a cursor and `epoch`. The next cursor is `{ epoch, stream }`. */
 export interface WatchChanges {
   readonly stream: string;
   readonly epoch: Epoch;
-  /** The broker cannot say what changed: everything is to be read again. The lists are empty then. */
+  /** True if the broker cannot compute the changes. The lists are then empty and the watcher must reload everything. */
   readonly isResync: boolean;
-  /** Clusters that were made or changed. */
+  /** Clusters that were created or changed. */
   readonly clusters: readonly ClusterName[];
   readonly removedClusters: readonly ClusterName[];
   /** Proxies that were registered, joined or left a cluster, failed or recovered. */
@@ -35,15 +35,15 @@ export interface WatchChanges {
   readonly removedProxies: readonly NodeAddress[];
 }
 
-/** The query of a watch: a cursor, and how long to wait for a change. */
+/** The parameters of a watch request. */
 export interface WatchQuery {
-  /** Null: none yet, which is answered at once with a resync. */
+  /** The cursor, or `null` to get an immediate resync. */
   readonly since: WatchCursor | null;
-  /** Null: the broker's default. */
+  /** Maximum time to wait for a change, or `null` for the broker's default. */
   readonly waitMs: number | null;
 }
 
-/** Reads what a watch answered. */
+/** Parses a watch response. */
 export const watchChangesSchema: z.ZodType<WatchChanges> = wireObject({
   stream: z.string().min(1).max(64),
   epoch: epochSchema,
@@ -54,13 +54,13 @@ export const watchChangesSchema: z.ZodType<WatchChanges> = wireObject({
   removed_proxies: z.array(nodeAddressSchema),
 }).transform(({ resync: isResync, ...changes }) => ({ ...changes, isResync }));
 
-const epochTextSchema = parsedBy(
+const epochTextSchema = fromValueParser(
   (value) => (typeof value === 'string' ? parseEpoch(value) : null),
-  `a whole number from 0 to ${Number.MAX_SAFE_INTEGER}`,
+  `an integer from 0 to ${Number.MAX_SAFE_INTEGER}`,
   { type: 'string', pattern: '^[0-9]{1,16}$' },
 );
 
-/** The `since`, `stream` and `wait_ms` of a query string, as decoded text. */
+/** Parses the `since`, `stream` and `wait_ms` query parameters. */
 export const watchQuerySchema: z.ZodType<WatchQuery> = z
   .object({
     since: epochTextSchema.optional(),
@@ -72,7 +72,7 @@ export const watchQuerySchema: z.ZodType<WatchQuery> = z
     waitMs: waitMs ?? null,
   }));
 
-/** The wire form of `WatchChanges`. */
+/** Converts `WatchChanges` to its JSON form. */
 export function watchChangesToJson({ isResync: resync, ...changes }: WatchChanges): unknown {
   return toWire({ ...changes, resync });
 }

@@ -4,10 +4,10 @@ type CamelCase<K> = K extends `${infer Head}_${infer Tail}`
   ? `${Head}${Capitalize<CamelCase<Tail>>}`
   : K;
 
-/** `T` with the names that its members have here, not those on the wire. */
+/** `T` with its snake_case keys converted to camelCase. */
 export type Renamed<T> = { [K in keyof T as CamelCase<K>]: T[K] };
 
-/** Reads an object whose members are in snake case on the wire: `node_number` becomes `nodeNumber`. */
+/** Creates an object schema that converts snake_case keys to camelCase: `node_number` becomes `nodeNumber`. */
 export function wireObject<S extends z.core.$ZodLooseShape>(
   shape: S,
 ): z.ZodType<Renamed<z.output<z.ZodObject<S>>>> {
@@ -16,15 +16,15 @@ export function wireObject<S extends z.core.$ZodLooseShape>(
   );
   return z.object(shape).transform((value) => {
     const members: Readonly<Record<string, unknown>> = value;
-    const entries = names.flatMap(([name, ours]) =>
-      name in members ? [[ours, members[name]] as const] : [],
+    const entries = names.flatMap(([name, camelName]) =>
+      name in members ? [[camelName, members[name]] as const] : [],
     );
-    // oxlint-disable-next-line typescript/no-unsafe-type-assertion -- the same members under the names that the type gives them
+    // oxlint-disable-next-line typescript/no-unsafe-type-assertion -- the keys were renamed exactly as the type describes
     return Object.fromEntries(entries) as Renamed<typeof value>;
   });
 }
 
-/** The wire form of such an object. The values of its members are left as they are. */
+/** Converts an object's top-level keys to snake_case. Values are unchanged. */
 export function toWire(value: object): Readonly<Record<string, unknown>> {
   return Object.fromEntries(
     Object.entries(value).map(([name, member]: [string, unknown]) => [
@@ -34,7 +34,7 @@ export function toWire(value: object): Readonly<Record<string, unknown>> {
   );
 }
 
-/** A member that is null where it is left out. */
+/** Makes a field optional, with `null` as its default. */
 export function orNull<T>(schema: z.ZodType<T>): z.ZodType<T | null> {
   return schema.optional().transform((value) => value ?? null);
 }

@@ -1,5 +1,5 @@
-// The JSON forms that the parsers of `@undermoon/cluster-meta` read, for the description of the API. A test
-// holds them against what a broker answers.
+// OpenAPI descriptions of the JSON that the `@undermoon/cluster-meta` parsers accept. A test validates real broker
+// responses against them.
 
 import { SLOT_COUNT } from '@undermoon/slots';
 import { z } from 'zod';
@@ -22,9 +22,7 @@ const migrationMeta = z
 
 const slotRange = z
   .object({
-    range_list: z
-      .array(z.tuple([slot, slot]))
-      .meta({ description: 'Ranges of slots, both ends included.' }),
+    range_list: z.array(z.tuple([slot, slot])).meta({ description: 'Inclusive slot ranges.' }),
     tag: z.union([
       z.literal('None'),
       z.object({ Migrating: migrationMeta }),
@@ -42,26 +40,24 @@ export const clusterConfigShape: z.ZodType = z
       scan_interval: countSchema.meta({ description: 'Microseconds.' }),
       scan_count: z.int().min(1),
     }),
-    split_commands: z
-      .boolean()
-      .optional()
-      .meta({ description: 'Cluster clients may send some commands over keys of several slots.' }),
-    durability: z
-      .enum(['async', 'replicated', 'replicated_strict'])
-      .optional()
-      .meta({ description: 'Which servers have a write before it is acknowledged.' }),
+    split_commands: z.boolean().optional().meta({
+      description: 'Allows cluster clients to send some multi-key commands across slots.',
+    }),
+    durability: z.enum(['async', 'replicated', 'replicated_strict']).optional().meta({
+      description: 'Controls whether a write must reach the replica before it is acknowledged.',
+    }),
     migration_bytes_per_second: countSchema.optional().meta({
       description:
-        'What a proxy sends at most while slots move. Absent or 0: as much as clients allow.',
+        'Upper limit on the migration rate of each proxy. If absent or 0, only client load limits it.',
     }),
     migration_fixed_bytes_per_second: countSchema.optional().meta({
       description:
-        'How fast a proxy copies slots, whatever clients notice. Absent or 0: as fast as they allow.',
+        'Fixed migration rate of each proxy, regardless of client load. If absent or 0, the rate adapts to the load.',
     }),
     migration_paused: z
       .boolean()
       .optional()
-      .meta({ description: 'Copies of slots rest, since the moves of the cluster are paused.' }),
+      .meta({ description: 'True while the slot migrations of the cluster are paused.' }),
   })
   .meta({ id: 'ClusterConfig' });
 
@@ -87,14 +83,15 @@ export const clusterShape: z.ZodType = z
   .object({
     name: clusterNameSchema,
     epoch: epochSchema,
-    nodes: z.array(nodeShape).meta({ description: 'In chunk order, four of each chunk.' }),
+    nodes: z.array(nodeShape).meta({ description: 'In chunk order, four per chunk.' }),
     replicas: z.array(listedReplicaShape).optional().meta({
-      description: 'Addresses that clients find as replicas. Left out without `replica_addresses`.',
+      description:
+        'Addresses announced to clients as replicas. Omitted without `replica_addresses`.',
     }),
     replica_addresses: z
       .array(z.object({ proxy_address: nodeAddressSchema, replica_address: nodeAddressSchema }))
       .optional()
-      .meta({ description: 'As registered, in chunk order. Left out when empty.' }),
+      .meta({ description: 'As registered, in chunk order. Omitted if empty.' }),
     config: clusterConfigShape,
   })
   .meta({ id: 'Cluster' });
@@ -105,14 +102,13 @@ export const proxyShape: z.ZodType = z
     address: nodeAddressSchema,
     replica_address: nodeAddressSchema
       .optional()
-      .meta({ description: 'Left out where the proxy was registered without one.' }),
+      .meta({ description: 'Omitted if the proxy was registered without one.' }),
     epoch: epochSchema,
     nodes: z.array(nodeShape),
     peers: z.array(z.object({ proxy_address: nodeAddressSchema, slots: z.array(slotRange) })),
-    replicas: z
-      .array(listedReplicaShape)
-      .optional()
-      .meta({ description: 'All of the cluster, where the proxy has a `replica_address`.' }),
+    replicas: z.array(listedReplicaShape).optional().meta({
+      description: 'All replicas of the cluster. Present if the proxy has a `replica_address`.',
+    }),
     cluster_config: z.nullable(clusterConfigShape),
   })
   .meta({ id: 'Proxy' });

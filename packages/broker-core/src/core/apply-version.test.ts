@@ -1,5 +1,5 @@
-// Logs of commands are replayed by the rules that wrote them. This test notices when the rules change: it carries
-// out a fixed sequence of commands and compares the state with the one that this version of the rules leads to.
+// A command log must be replayed with the rules that wrote it. This test detects rule changes by applying a fixed
+// command sequence and comparing the result with the one recorded for the current APPLY_VERSION.
 import { createHash } from 'node:crypto';
 import { metaStoreToJson } from '@undermoon/broker-api';
 import { expect, test } from 'vitest';
@@ -9,10 +9,10 @@ import type { StoreCommand } from './state/command.ts';
 import { emptyStore } from './state/model.ts';
 
 const STATE_OF_VERSION: Readonly<Record<number, string>> = {
-  3: '257e45035607de06',
+  4: '257e45035607de06',
 };
 
-test('rules that lead to another state have another APPLY_VERSION', () => {
+test('APPLY_VERSION is bumped whenever the rules produce a different state', () => {
   let state = emptyStore(false);
   let nowSeconds = CONTEXT.nowSeconds;
   for (const command of fixedCommands(1500)) {
@@ -43,12 +43,12 @@ function fixedCommands(count: number): StoreCommand[] {
     () => ({ kind: 'create-cluster', name: cluster(), nodeNumber: 4 * (1 + int(2)) }),
     () => ({ kind: 'scale', name: cluster(), nodeNumber: 4 * (1 + int(4)) }),
     () => ({ kind: 'expand', name: cluster() }),
-    () => ({ kind: 'balance', name: cluster(), sights: null }),
+    () => ({ kind: 'balance', name: cluster(), statuses: null }),
     () => ({ kind: 'rebalance', name: cluster() }),
     () => ({
       kind: 'failover',
       address: proxyAt(1 + int(40)),
-      sights: int(3) === 0 ? [] : null,
+      statuses: int(3) === 0 ? [] : null,
     }),
     () => ({ kind: 'report-failure', address: proxyAt(1 + int(40)), reporterId: `r${int(3)}` }),
     () => ({ kind: 'purge-failures' }),

@@ -5,7 +5,7 @@ import type { FastifyInstance } from 'fastify';
 
 export type ApiDocument = ReturnType<typeof openApiDocument>;
 
-// Everything comes from this server: the page works without the internet, and asks nobody else for anything.
+// All assets come from this server, so the page works offline and makes no third-party requests.
 const CONTENT_POLICY = [
   "default-src 'self'",
   "img-src 'self' data:",
@@ -13,11 +13,11 @@ const CONTENT_POLICY = [
   "frame-ancestors 'none'",
 ].join('; ');
 
-/** `GET /api/v3/docs`: the description of the API as a page, on which requests can be tried. */
+/** Serves the interactive API documentation (Swagger UI) at `GET /api/v3/docs`. */
 export function addApiPage(app: FastifyInstance, document: ApiDocument): void {
   app.register(fastifySwagger, {
     mode: 'static',
-    // oxlint-disable-next-line typescript/no-unsafe-type-assertion -- a test validates it; the type names every member
+    // oxlint-disable-next-line typescript/no-unsafe-type-assertion -- a test validates the document against the OpenAPI schema
     specification: { document: document as never },
   });
   app.register(fastifySwaggerUi, {

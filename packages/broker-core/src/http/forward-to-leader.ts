@@ -10,41 +10,41 @@ import {
 import type { Clock, Logger } from '@undermoon/runtime';
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import { Agent, request as sendRequest } from 'undici';
-import { BrokerError, systemCodeOf } from '../errors.ts';
+import { BrokerError, getErrorCode } from '../errors.ts';
 import { FORWARDED_HEADER } from './request-origin.ts';
 import type { SharedStorage, Writer } from '../persistence/meta-storage.ts';
 
-/** What forwarding works with. */
+/** Options for `Forwarding`. */
 export interface ForwardingOptions {
   readonly storage: SharedStorage;
-  /** Age up to which reads are answered from memory; 0: every read has the storage asked. */
+  /** Maximum staleness of reads served from memory. With 0, every read checks the storage. */
   readonly readAgeMsMax: number;
-  /** For how long a mutation waits for a leader that takes it. */
+  /** Maximum time that a mutation waits for a leader to accept it. */
   readonly forwardTimeoutMs: number;
-  /** For how long it then waits for the answer. */
+  /** Maximum time to wait for the leader's response. */
   readonly forwardAnswerTimeoutMs: number;
   readonly responseBytesMax: number;
   readonly clock: Clock;
   readonly logger: Logger;
 }
 
-/** `timed`: a read that depends on what time it is, or on who was heard of lately. The leader knows both. */
+/** A `timed` read depends on the current time or on the active reporters, so the leader should serve it. */
 type Access = 'local' | 'read' | 'timed' | 'write';
 type OtherWriter = Extract<Writer, { readonly kind: 'other' }>;
 
 const LEADER_WAIT_MS = 100;
 
-const PASSED_REQUEST_HEADERS = [
+const FORWARDED_REQUEST_HEADERS = [
   'content-type',
   'accept',
   'accept-encoding',
   'authorization',
   'user-agent',
-  // The leader counts the coordinators, and knows which of them report nothing.
+  // The leader tracks the active coordinators and which of them have suspended reporting.
   REPORTER_HEADER,
   MASS_FAILURE_HEADER,
 ];
-const PASSED_ANSWER_HEADERS = [
+const FORWARDED_RESPONSE_HEADERS = [
   'content-type',
   'content-encoding',
   'vary',
@@ -53,8 +53,8 @@ const PASSED_ANSWER_HEADERS = [
 ];
 
 /**
- * Lets any broker of a shared storage be asked: reads wait until what is answered is the latest state,
- * mutations go to the broker that leads.
+ * Lets clients use any broker of a shared storage. Reads first refresh the local state, and mutations are forwarded
+ * to the leader.
  */
 export class Forwarding {
   readonly #options: ForwardingOptions;
@@ -70,14 +70,14 @@ export class Forwarding {
     });
   }
 
-  /** Puts itself in front of all routes of a server. */
+  /** Installs the forwarding hook in front of all routes. */
   install(app: FastifyInstance): void {
     app.addHook('preHandler', async (request, reply) => {
       const { storage, readAgeMsMax } = this.#options;
-      const access = accessOf(request);
+      const access = classifyAccess(request);
       if (access === 'read' || access === 'timed') await storage.refresh(readAgeMsMax);
       if (storage.writer.kind === 'self') return;
-      if (access === 'timed') return this.#askLeader(request, reply, storage.writer);
+      if (access === 'timed') return this.#readFromLeader(request, reply, storage.writer);
       if (access === 'write') return this.#forward(request, reply);
     });
   }
@@ -86,18 +86,18 @@ export class Forwarding {
     return this.#agent.destroy();
   }
 
-  // Returns without an answer when this broker has become the leader: the route then does the work.
+  // Returns `undefined` if this broker has become the leader, so that the local route handles the request.
   async #forward(request: FastifyRequest, reply: FastifyReply): Promise<FastifyReply | undefined> {
     const { storage, forwardTimeoutMs, clock } = this.#options;
     if (request.headers[FORWARDED_HEADER] !== undefined)
-      throw noLeader('this broker does not lead');
-    const giveUpAt = clock.monotonicMs() + forwardTimeoutMs;
+      throw noLeader('this broker is not the leader');
+    const deadline = clock.monotonicMs() + forwardTimeoutMs;
     for (;;) {
       const { writer } = storage;
       if (writer.kind === 'self') return undefined;
-      const leftMs = giveUpAt - clock.monotonicMs();
-      if (leftMs <= 0) throw noLeader('no broker leads, or the leader cannot be reached');
-      if (writer.kind === 'other' && (await this.#passOn(request, reply, writer))) {
+      const leftMs = deadline - clock.monotonicMs();
+      if (leftMs <= 0) throw noLeader('there is no reachable leader');
+      if (writer.kind === 'other' && (await this.#tryForward(request, reply, writer))) {
         return reply;
       }
       await storage.writerChange(
@@ -107,8 +107,8 @@ export class Forwarding {
     }
   }
 
-  // Without a leader that answers, this broker's own clock has to do.
-  async #askLeader(
+  // Falls back to the local route and clock if no leader responds.
+  async #readFromLeader(
     request: FastifyRequest,
     reply: FastifyReply,
     writer: Writer,
@@ -116,69 +116,72 @@ export class Forwarding {
     if (writer.kind !== 'other' || request.headers[FORWARDED_HEADER] !== undefined)
       return undefined;
     try {
-      return (await this.#passOn(request, reply, writer)) ? reply : undefined;
+      return (await this.#tryForward(request, reply, writer)) ? reply : undefined;
     } catch (error) {
       if (error instanceof BrokerError) return undefined;
       throw error;
     }
   }
 
-  // False: the leader did not carry it out, and can be asked again.
-  async #passOn(
+  // Returns false if the leader did not apply the request, which is then safe to retry.
+  async #tryForward(
     request: FastifyRequest,
     reply: FastifyReply,
     leader: OtherWriter,
   ): Promise<boolean> {
-    let answer: ForwardedAnswer;
+    let response: ForwardedResponse;
     try {
-      answer = await this.#ask(request, leader);
+      response = await this.#send(request, leader);
     } catch (cause) {
-      if (NEVER_CONNECTED.has(systemCodeOf(cause))) return false;
-      this.#options.logger.warn({ leader: leader.url, error: cause }, 'leader did not answer');
-      const message = 'the leader did not answer; the change may or may not have been made';
+      if (NEVER_CONNECTED.has(getErrorCode(cause))) return false;
+      this.#options.logger.warn(
+        { leader: leader.url, error: cause },
+        'forwarded request to the leader failed',
+      );
+      const message = 'the leader did not respond; the change may or may not have been applied';
       throw new BrokerError('EXTERNAL_TIMEOUT', message, { cause });
     }
-    if (answer.status === 409) {
-      const refusal = parsePayloadText(errorBodySchema, answer.body.toString());
-      if (refusal.ok && refusal.value.error === 'RETRY') return false;
+    if (response.status === 409) {
+      const errorBody = parsePayloadText(errorBodySchema, response.body.toString());
+      if (errorBody.ok && errorBody.value.error === 'RETRY') return false;
     }
-    reply.code(answer.status).headers(answer.headers).send(answer.body);
+    reply.code(response.status).headers(response.headers).send(response.body);
     return true;
   }
 
-  // Gives up when another broker leads: the old leader cannot write any more, and may never answer.
-  async #ask(request: FastifyRequest, leader: OtherWriter): Promise<ForwardedAnswer> {
+  // Aborts when the leader changes: the old leader can no longer write and may never respond.
+  async #send(request: FastifyRequest, leader: OtherWriter): Promise<ForwardedResponse> {
     const { storage, forwardAnswerTimeoutMs } = this.#options;
     const done = new AbortController();
     const replaced = new AbortController();
-    const giveUp = async (): Promise<void> => {
+    const abortOnLeaderChange = async (): Promise<void> => {
       await storage.writerChange(leader, done.signal);
-      replaced.abort(new Error('another broker leads now'));
+      replaced.abort(new Error('the leader changed'));
     };
-    void giveUp();
+    void abortOnLeaderChange();
     try {
-      const answer = await sendRequest(`${leader.url}${request.url}`, {
-        method: methodOf(request),
+      const response = await sendRequest(`${leader.url}${request.url}`, {
+        method: getMethod(request),
         dispatcher: this.#agent,
         signal: AbortSignal.any([replaced.signal, AbortSignal.timeout(forwardAnswerTimeoutMs)]),
         headers: {
-          ...picked(request.headers, PASSED_REQUEST_HEADERS),
-          // The audit log of the leader names who asked, not who passed it on.
+          ...pickHeaders(request.headers, FORWARDED_REQUEST_HEADERS),
+          // The leader's audit log should record the original client, not this broker.
           'x-request-id': request.id,
           [FORWARDED_HEADER]: request.ip,
         },
         body: Buffer.isBuffer(request.body) ? request.body : null,
       });
-      const body = Buffer.from(await answer.body.arrayBuffer());
-      const headers = picked(answer.headers, PASSED_ANSWER_HEADERS);
-      return { status: answer.statusCode, headers, body };
+      const body = Buffer.from(await response.body.arrayBuffer());
+      const headers = pickHeaders(response.headers, FORWARDED_RESPONSE_HEADERS);
+      return { status: response.statusCode, headers, body };
     } finally {
       done.abort();
     }
   }
 }
 
-interface ForwardedAnswer {
+interface ForwardedResponse {
   readonly status: number;
   readonly headers: Record<string, string>;
   readonly body: Buffer;
@@ -191,12 +194,12 @@ const NEVER_CONNECTED: ReadonlySet<string> = new Set([
   'UND_ERR_CONNECT_TIMEOUT',
 ]);
 
-// The configuration is that of one broker: which standby brokers it pushes to.
+// The config route is local, because each broker has its own list of standby brokers.
 const LOCAL_PATHS: ReadonlySet<string> = new Set([
   BROKER_ROUTES.version.path,
   BROKER_ROUTES.config.path,
   BROKER_ROUTES.health.path,
-  // It asks the storage itself, to say why it cannot be read.
+  // The readiness route queries the storage itself, so that it can report why that fails.
   BROKER_ROUTES.ready.path,
 ]);
 
@@ -205,7 +208,7 @@ const TIMED_PATHS: ReadonlySet<string> = new Set([
   BROKER_ROUTES.failovers.path,
 ]);
 
-function accessOf(request: FastifyRequest): Access {
+function classifyAccess(request: FastifyRequest): Access {
   const path = request.routeOptions.url ?? '';
   if (LOCAL_PATHS.has(path)) return 'local';
   if (!path.startsWith('/api/')) return 'local';
@@ -213,14 +216,14 @@ function accessOf(request: FastifyRequest): Access {
   return TIMED_PATHS.has(path) && request.method === 'GET' ? 'timed' : 'read';
 }
 
-function methodOf(request: FastifyRequest): BrokerMethod {
+function getMethod(request: FastifyRequest): BrokerMethod {
   const { method } = request;
   if (method === 'GET' || method === 'PUT' || method === 'PATCH' || method === 'DELETE')
     return method;
   return 'POST';
 }
 
-function picked(
+function pickHeaders(
   headers: Readonly<Record<string, string | string[] | undefined>>,
   names: readonly string[],
 ): Record<string, string> {

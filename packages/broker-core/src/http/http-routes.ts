@@ -24,50 +24,54 @@ import {
   parseEpoch,
   parseNodeAddress,
 } from '@undermoon/cluster-meta';
-import type { ProxySight } from '../core/state/proxy-sight.ts';
+import type { ProxyStatus } from '../core/state/proxy-status.ts';
 import { setTimeout as wait } from 'node:timers/promises';
 import { promotedInCluster } from '../core/placement/promotion.ts';
-import { drainedProxies, witnessesOfDrain } from '../core/operations/drain-ops.ts';
-import { dependsOnOwner, survivorsOf, withheldFailovers } from '../core/operations/failover-ops.ts';
-import { hasExpiredReports, reportedProxies } from '../core/state/dead-proxies.ts';
-import { clusterInfo, clusterOf, pageOf, proxyView } from '../core/state/query.ts';
+import { drainedProxies, listProxiesToCheckForDrain } from '../core/operations/drain-ops.ts';
+import {
+  needsOwnerStatus,
+  survivorsOf,
+  withheldFailovers,
+} from '../core/operations/failover-ops.ts';
+import { hasExpiredReports, reportedProxies } from '../core/state/failure-reports.ts';
+import { clusterInfo, findProxyCluster, paginate, proxyView } from '../core/state/query.ts';
 import { checkResources } from '../core/placement/resource-check.ts';
 import { parseDump } from '../core/state/restore.ts';
 import { BrokerError } from '../errors.ts';
 import { JsonDocument } from '../store/document.ts';
-import { memoryOf } from '../proxies/ask-memory.ts';
-import { sightsOf } from '../proxies/ask-servers.ts';
+import { fetchClusterMemory } from '../proxies/fetch-memory.ts';
+import { collectStatuses } from '../proxies/fetch-status.ts';
 import { OPERATION_ROUTES } from './operation-routes.ts';
 import type { Replicator } from '../store/standby-push.ts';
 import {
-  addressIn,
-  bodyOf,
-  clusterIn,
-  clusterNameIn,
+  parseAddressParam,
+  parseBody,
+  requireCluster,
+  parseNameParam,
   document,
   EMPTY,
   json,
   mutate,
-  queryOf,
+  parseQuery,
   text,
   type RouteCall,
   type RouteContext,
   type RouteReply,
-  type RouteRow,
-} from './route-row.ts';
+  type RouteDefinition,
+} from './route-definition.ts';
 import { SCALE_ROUTES } from './scale-routes.ts';
 import type { StoreRunner } from '../store/store-runner.ts';
 
-// The version of the original whose HTTP API this is; its peers read it as the broker's version.
+// The undermoon version whose HTTP API this broker implements. Peers read it as the broker's version.
 const API_COMPATIBILITY_VERSION = '0.6.2';
 
 const REPORTER_ID_LENGTH_MAX = 255;
 
-/** Every route of the contract. */
-export const ROUTES: readonly RouteRow[] = [
+/** Handlers for the routes of the API contract. */
+export const ROUTES: readonly RouteDefinition[] = [
   { route: 'health', handle: () => json({ status: 'ok' }) },
   { route: 'version', handle: () => text(API_COMPATIBILITY_VERSION) },
-  { route: 'metadata', handle: ({ runner }) => dumpOf(runner) },
+  { route: 'metadata', handle: ({ runner }) => dumpMetadata(runner) },
   { route: 'restoreMetadata', body: 'dump', handle: restoreMetadata },
   { route: 'clusterNames', handle: clusterNames },
   { route: 'cluster', handle: cluster },
@@ -91,10 +95,10 @@ export const ROUTES: readonly RouteRow[] = [
   { route: 'failoverV2', handle: failover },
   { route: 'failovers', handle: failovers },
   { route: 'failures', handle: failures },
-  { route: 'reportFailure', handle: aboutReport('report-failure') },
-  { route: 'withdrawReport', handle: aboutReport('withdraw-report') },
+  { route: 'reportFailure', handle: createReportHandler('report-failure') },
+  { route: 'withdrawReport', handle: createReportHandler('withdraw-report') },
   { route: 'checkResources', handle: resources },
-  { route: 'config', handle: ({ replicator }) => configOf(replicator) },
+  { route: 'config', handle: ({ replicator }) => getConfig(replicator) },
   { route: 'setConfig', body: 'json', handle: setConfig },
   { route: 'epoch', handle: ({ runner }) => json(runner.state.globalEpoch) },
   { route: 'recoverEpochs', handle: recoverEpochs },
@@ -102,7 +106,7 @@ export const ROUTES: readonly RouteRow[] = [
   ...OPERATION_ROUTES,
 ];
 
-function dumpOf(runner: StoreRunner): RouteReply {
+function dumpMetadata(runner: StoreRunner): RouteReply {
   return document(new JsonDocument(metaStoreToJson(runner.state)));
 }
 
@@ -112,7 +116,7 @@ function restoreMetadata(context: RouteContext, call: RouteCall): RouteReply | P
 }
 
 function clusterNames({ runner }: RouteContext, call: RouteCall): RouteReply {
-  return json({ names: pageOf(runner.state.clusters.keys(), queryOf(call, pageSchema)) });
+  return json({ names: paginate(runner.state.clusters.keys(), parseQuery(call, pageSchema)) });
 }
 
 function cluster({ runner, cache }: RouteContext, call: RouteCall): RouteReply {
@@ -126,40 +130,40 @@ function cluster({ runner, cache }: RouteContext, call: RouteCall): RouteReply {
 }
 
 function createCluster(context: RouteContext, call: RouteCall): Promise<RouteReply> {
-  const name = clusterNameIn(call);
-  return mutate(context, { kind: 'create-cluster', name, ...bodyOf(call, addNodesSchema) });
+  const name = parseNameParam(call);
+  return mutate(context, { kind: 'create-cluster', name, ...parseBody(call, addNodesSchema) });
 }
 
 function deleteCluster(context: RouteContext, call: RouteCall): Promise<RouteReply> {
-  return mutate(context, { kind: 'delete-cluster', name: clusterNameIn(call) });
+  return mutate(context, { kind: 'delete-cluster', name: parseNameParam(call) });
 }
 
 function info(context: RouteContext, call: RouteCall): RouteReply {
   const { migrationLimit } = context.options;
-  return json(clusterInfoToJson(clusterInfo(clusterIn(context, call), migrationLimit)));
+  return json(clusterInfoToJson(clusterInfo(requireCluster(context, call), migrationLimit)));
 }
 
 async function memory(context: RouteContext, call: RouteCall): Promise<RouteReply> {
-  const sum = await memoryOf(clusterIn(context, call), context.options.askMemory);
+  const sum = await fetchClusterMemory(requireCluster(context, call), context.options.fetchMemory);
   return json(clusterMemoryToJson({ memory: sum }));
 }
 
 function changeConfig(context: RouteContext, call: RouteCall): Promise<RouteReply> {
-  const name = clusterNameIn(call);
-  const changes = bodyOf(call, configChangesSchema);
+  const name = parseNameParam(call);
+  const changes = parseBody(call, configChangesSchema);
   return mutate(context, { kind: 'change-config', name, changes });
 }
 
 async function balanceCluster(context: RouteContext, call: RouteCall): Promise<RouteReply> {
-  const name = clusterNameIn(call);
-  if (queryOf(call, forceSchema).isForced)
-    return mutate(context, { kind: 'balance', name, sights: null });
+  const name = parseNameParam(call);
+  if (parseQuery(call, forceSchema).isForced)
+    return mutate(context, { kind: 'balance', name, statuses: null });
   const proxies = promotedInCluster(context.runner.state, name).flatMap((promotion) => [
     promotion.proxyAddress,
     promotion.masterProxyAddress,
   ]);
-  const sights = await sightsOf(proxies, context.options.askServers);
-  return mutate(context, { kind: 'balance', name, sights });
+  const statuses = await collectStatuses(proxies, context.options.fetchStatus);
+  return mutate(context, { kind: 'balance', name, statuses });
 }
 
 function commitMigration(context: RouteContext, call: RouteCall): RouteReply | Promise<RouteReply> {
@@ -169,30 +173,30 @@ function commitMigration(context: RouteContext, call: RouteCall): RouteReply | P
 }
 
 function proxyAddresses({ runner }: RouteContext, call: RouteCall): RouteReply {
-  return json({ addresses: pageOf(runner.state.proxies.keys(), queryOf(call, pageSchema)) });
+  return json({ addresses: paginate(runner.state.proxies.keys(), parseQuery(call, pageSchema)) });
 }
 
 function proxy({ runner, cache, recovery }: RouteContext, call: RouteCall): RouteReply {
   const address = parseNodeAddress(call.params['address']);
-  const isFree = address !== null && clusterOf(runner.state, address) === null;
-  // It may be in a cluster that is not known here, and would leave it.
-  const isUnsure = isFree && recovery.differences !== null;
+  const isFree = address !== null && findProxyCluster(runner.state, address) === null;
+  // The proxy may belong to a cluster that this broker has lost. Metadata for a free proxy would make it leave.
+  const mayBeMember = isFree && recovery.differences !== null;
   return document(
-    address === null || isUnsure
+    address === null || mayBeMember
       ? new JsonDocument({ proxy: null })
       : cache.proxy(runner.state, address),
   );
 }
 
 async function addProxy(context: RouteContext, call: RouteCall): Promise<RouteReply> {
-  const body = bodyOf(call, addProxySchema);
+  const body = parseBody(call, addProxySchema);
   const { proxyAddress, nodes, host, index, zone, weight, replicaAddress } = body;
   const address = parseNodeAddress(proxyAddress);
   if (address === null) {
     const message = 'proxy_address: expected an address "host:port"';
     return { ok: false, code: 'INVALID_PROXY_ADDRESS', message, field: 'proxy_address' };
   }
-  const isUnsettled = await context.recovery.meet(address);
+  const needsRecovery = await context.recovery.beforeRegistration(address);
   const reply = await mutate(context, {
     kind: 'add-proxy',
     address,
@@ -202,25 +206,28 @@ async function addProxy(context: RouteContext, call: RouteCall): Promise<RouteRe
     zone: zone ?? null,
     weight: weight ?? null,
     replicaAddress: replicaAddress ?? null,
-    ...(isUnsettled ? { isUnsettled } : {}),
+    ...(needsRecovery ? { needsRecovery } : {}),
   });
-  await context.recovery.welcome(address);
+  await context.recovery.afterRegistration(address);
   return reply;
 }
 
 function removeProxy(context: RouteContext, call: RouteCall): Promise<RouteReply> {
-  return mutate(context, { kind: 'remove-proxy', address: addressIn(call) });
+  return mutate(context, { kind: 'remove-proxy', address: parseAddressParam(call) });
 }
 
 async function drainProxy(context: RouteContext, call: RouteCall): Promise<RouteReply> {
-  const address = addressIn(call);
+  const address = parseAddressParam(call);
   const { runner, options } = context;
-  const sights = await sightsOf(witnessesOfDrain(runner.state, address), options.askServers);
-  return mutate(context, { kind: 'drain', address, sights });
+  const statuses = await collectStatuses(
+    listProxiesToCheckForDrain(runner.state, address),
+    options.fetchStatus,
+  );
+  return mutate(context, { kind: 'drain', address, statuses });
 }
 
 function undrainProxy(context: RouteContext, call: RouteCall): Promise<RouteReply> {
-  return mutate(context, { kind: 'undrain', address: addressIn(call) });
+  return mutate(context, { kind: 'undrain', address: parseAddressParam(call) });
 }
 
 function drained({ runner }: RouteContext): RouteReply {
@@ -232,11 +239,11 @@ function failedProxies({ runner }: RouteContext): RouteReply {
 }
 
 async function failover(context: RouteContext, call: RouteCall): Promise<RouteReply> {
-  const address = addressIn(call);
-  const { isForced } = queryOf(call, forceSchema);
+  const address = parseAddressParam(call);
+  const { isForced } = parseQuery(call, forceSchema);
   const { runner, options } = context;
-  const sights = isForced ? null : await witnessesOf(context, address);
-  const command = { kind: 'failover', address, sights } as const;
+  const statuses = isForced ? null : await fetchFailoverStatuses(context, address);
+  const command = { kind: 'failover', address, statuses } as const;
   const { state, outcome } = await runner.run(command, context.origin);
   if (!outcome.ok) return outcome;
   const view =
@@ -244,61 +251,65 @@ async function failover(context: RouteContext, call: RouteCall): Promise<RouteRe
   return json(proxyPayloadToJson({ proxy: view }));
 }
 
-/** A proxy that answers at all does so in much less time. Nobody waits longer for one that was reported. */
+/** Time to wait for the reported proxy's own status. A live proxy responds much faster than this. */
 const OWNER_GRACE_MS = 100;
 
 /**
- * The partner's own word counts, and only that of this moment. The reported proxy is asked, too: it may be back since
- * the reports were made, with writes that its partner does not have.
+ * Fetches the current status of the partner for a failover decision. The reported proxy is queried too, because it
+ * may have come back with writes that its partner does not have.
  */
-async function witnessesOf(
+async function fetchFailoverStatuses(
   context: RouteContext,
   address: NodeAddress,
-): Promise<readonly ProxySight[]> {
+): Promise<readonly ProxyStatus[]> {
   const { runner, options } = context;
-  const asked = sightsOf([address], options.askServers);
-  const sights = await sightsOf(survivorsOf(runner.state, address), options.askServers);
-  const own = await Promise.race([asked, wait(OWNER_GRACE_MS, [], { ref: false })]);
-  // A coordinator that reports nothing reaches the proxy, unless it says that it does not trust itself.
-  const words = context.reporters.isTrusting ? sights.map(withoutHearsay) : sights;
-  const isWaitedFor =
-    own.length === 0 && dependsOnOwner(runner.state, address, words, context.applyContext());
-  return [...words, ...(isWaitedFor ? await asked : own)];
+  const ownerRequest = collectStatuses([address], options.fetchStatus);
+  const statuses = await collectStatuses(survivorsOf(runner.state, address), options.fetchStatus);
+  const own = await Promise.race([ownerRequest, wait(OWNER_GRACE_MS, [], { ref: false })]);
+  // A coordinator that reports nothing can reach the proxy, unless it has announced a mass failure.
+  const partners = context.reporters.hasReportingCoordinator
+    ? statuses.map(withoutLastContact)
+    : statuses;
+  const needsOwner =
+    own.length === 0 && needsOwnerStatus(runner.state, address, partners, context.applyContext());
+  return [...partners, ...(needsOwner ? await ownerRequest : own)];
 }
 
-/** Without what a partner heard of the proxy, because others know better. */
-function withoutHearsay(sight: ProxySight): ProxySight {
-  const servers = sight.servers?.map((server) => ({ ...server, heardMs: null })) ?? null;
-  return { ...sight, servers };
+/** Drops the partner's last-contact times, for when the coordinators are the better source. */
+function withoutLastContact(status: ProxyStatus): ProxyStatus {
+  const servers = status.servers?.map((server) => ({ ...server, lastContactAgoMs: null })) ?? null;
+  return { ...status, servers };
 }
 
 function failovers({ runner, reporters, recovery }: RouteContext): RouteReply {
   const withheld = withheldFailovers(runner.state);
-  const massFailures = reporters.doubtful();
+  const massFailures = reporters.listSuspended();
   const differences = recovery.differences ?? [];
   return json(failoversToJson({ withheld, massFailures, differences }));
 }
 
 async function failures(context: RouteContext): Promise<RouteReply> {
   const { runner } = context;
-  // Reports run out without any call; forgetting them may make a proxy available for a replacement.
+  // Reports expire without a mutation. Purging them may free a proxy for a pending replacement.
   if (runner.isWriter && hasExpiredReports(runner.state, context.applyContext())) {
     await runner.run({ kind: 'purge-failures' }, context.origin);
   }
   return json({ addresses: reportedProxies(runner.state, context.applyContext()) });
 }
 
-function aboutReport(kind: 'report-failure' | 'withdraw-report'): RouteRow['handle'] {
+function createReportHandler(
+  kind: 'report-failure' | 'withdraw-report',
+): RouteDefinition['handle'] {
   return (context, call) => {
-    const address = addressIn(call);
+    const address = parseAddressParam(call);
     const reporterId = call.params['reporterId'] ?? '';
     if (reporterId === '' || reporterId.length > REPORTER_ID_LENGTH_MAX) {
       const message = `reporterId: expected 1 to ${REPORTER_ID_LENGTH_MAX} characters`;
       throw new BrokerError('INVALID_REQUEST', message, { field: 'reporterId' });
     }
-    context.reporters.hear(reporterId);
+    context.reporters.markActive(reporterId);
     if (kind === 'withdraw-report') return mutate(context, { kind, address, reporterId });
-    const { downMs } = queryOf(call, reportQuerySchema);
+    const { downMs } = parseQuery(call, reportQuerySchema);
     return mutate(context, { kind, address, reporterId, ...(downMs === null ? {} : { downMs }) });
   };
 }
@@ -308,12 +319,12 @@ function resources(context: RouteContext): RouteReply {
   return json(resourceCheckToJson(check));
 }
 
-function configOf(replicator: Replicator): RouteReply {
+function getConfig(replicator: Replicator): RouteReply {
   return json(brokerConfigToJson({ replicaAddresses: replicator.replicas }));
 }
 
 function setConfig(context: RouteContext, call: RouteCall): RouteReply {
-  const { replicaAddresses } = bodyOf(call, brokerConfigSchema);
+  const { replicaAddresses } = parseBody(call, brokerConfigSchema);
   context.replicator.replicas = replicaAddresses;
   const epoch = context.runner.state.globalEpoch;
   context.onMutation({
@@ -329,13 +340,13 @@ function setConfig(context: RouteContext, call: RouteCall): RouteReply {
 function setEpoch(context: RouteContext, call: RouteCall): RouteReply | Promise<RouteReply> {
   const epoch = parseEpoch(call.params['epoch']);
   if (epoch !== null) return mutate(context, { kind: 'set-epoch', epoch });
-  const message = `epoch: expected a whole number up to ${Number.MAX_SAFE_INTEGER}`;
+  const message = `epoch: expected an integer up to ${Number.MAX_SAFE_INTEGER}`;
   return { ok: false, code: 'INVALID_REQUEST', message, field: 'epoch' };
 }
 
 async function recoverEpochs(context: RouteContext, call: RouteCall): Promise<RouteReply> {
-  const { isForced } = queryOf(call, forceSchema);
-  const { outcome, silent } = await context.recovery.recover(isForced, context.origin);
+  const { isForced } = parseQuery(call, forceSchema);
+  const { outcome, unreachable } = await context.recovery.recover(isForced, context.origin);
   if (!outcome.ok) return outcome;
-  return json(epochRecoveryToJson({ failedAddresses: silent.toSorted() }));
+  return json(epochRecoveryToJson({ failedAddresses: unreachable.toSorted() }));
 }

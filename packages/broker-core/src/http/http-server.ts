@@ -9,28 +9,28 @@ import { fastify, type FastifyInstance, type FastifyReply, type FastifyRequest }
 import type { CustomRoute } from '../custom-route.ts';
 import { BrokerError } from '../errors.ts';
 import { addApiPage, type ApiDocument } from './api-page.ts';
-import { answerUnknownRoute, pathOf, routedUrl } from './api-paths.ts';
-import { answerClientError, refusalOf, sendRefusal } from './http-errors.ts';
+import { handleUnknownRoute, stripQuery, routedUrl } from './api-paths.ts';
+import { handleClientError, toApiError, sendError } from './http-errors.ts';
 import { ROUTES } from './http-routes.ts';
 import { findAccessError, isAuthenticated } from './request-access.ts';
-import { originOf, requestIdOf } from './request-origin.ts';
-import type { RouteContext, RouteRow } from './route-row.ts';
+import { getOrigin, getRequestId } from './request-origin.ts';
+import type { RouteContext, RouteDefinition } from './route-definition.ts';
 import { sendReply } from './send-reply.ts';
 import type { WatchHub } from '../store/watch-hub.ts';
 import { addWatchRoute } from './watch-route.ts';
 
 const URL_PARAMETER_LENGTH_MAX = 512;
 
-/** What is served besides the routes of the table. */
-export interface ServedBesides {
+/** Dependencies of the routes that are not in the route table. */
+export interface ServerExtras {
   readonly hub: WatchHub;
   readonly api: ApiDocument;
 }
 
-/** Builds the HTTP server of a broker. It does not listen yet. */
+/** Creates the broker's HTTP server without starting it. */
 export function createHttpServer(
   context: RouteContext,
-  { hub, api }: ServedBesides,
+  { hub, api }: ServerExtras,
 ): FastifyInstance {
   const { options } = context;
   const app = fastify({
@@ -40,15 +40,15 @@ export function createHttpServer(
     http: {
       maxHeaderSize: options.headerBytesMax,
       headersTimeout: options.requestTimeoutMs,
-      // How often the server looks for requests that arrive too slowly.
+      // Interval at which Node.js checks for requests that have timed out.
       connectionsCheckingInterval: Math.min(Math.ceil(options.requestTimeoutMs / 4), 5000),
     },
     rewriteUrl: routedUrl,
-    genReqId: requestIdOf,
+    genReqId: getRequestId,
     routerOptions: { ignoreTrailingSlash: true, maxParamLength: URL_PARAMETER_LENGTH_MAX },
-    clientErrorHandler: answerClientError,
+    clientErrorHandler: handleClientError,
     frameworkErrors: (error, _request, reply) => {
-      sendRefusal(reply, refusalOf(error));
+      sendError(reply, toApiError(error));
     },
     forceCloseConnections: 'idle',
     return503OnClosing: false,
@@ -56,7 +56,7 @@ export function createHttpServer(
   app.server.maxConnections = options.connectionsMax;
   observeRequests(app, context);
   checkAccess(app, context);
-  // Bodies stay bytes here; the routes that take one check its type and decode it.
+  // Keep bodies as buffers. Routes that accept one check its content type and decode it themselves.
   app.removeAllContentTypeParsers();
   app.addContentTypeParser('*', { parseAs: 'buffer' }, (_request, body, next) => next(null, body));
   for (const row of ROUTES) addRoute(app, context, row);
@@ -69,15 +69,14 @@ export function createHttpServer(
     bufferBytesMax: options.watchBufferBytesMax,
   });
   addApiPage(app, api);
-  app.setNotFoundHandler(answerUnknownRoute);
+  app.setNotFoundHandler(handleUnknownRoute);
   app.setErrorHandler((error, request, reply) =>
-    answerFailure(error, request, reply, options.logger),
+    handleError(error, request, reply, options.logger),
   );
   return app;
 }
 
-// Every answer names its request, and every request shows in the metrics and, if it changes something, in
-// the log.
+// Adds the request ID to every response, records metrics, and logs requests (reads only at debug level).
 function observeRequests(app: FastifyInstance, { metrics, options }: RouteContext): void {
   app.addHook('onRequest', (request, reply, done) => {
     reply.header('x-request-id', request.id);
@@ -90,8 +89,8 @@ function observeRequests(app: FastifyInstance, { metrics, options }: RouteContex
     metrics.observeRequest({ method, route, code }, tookMs / 1000);
     const level = method === 'GET' || method === 'HEAD' ? 'debug' : 'info';
     options.logger[level](
-      { requestId, method, path: pathOf(request.url), code, tookMs, remoteAddress },
-      'request answered',
+      { requestId, method, path: stripQuery(request.url), code, tookMs, remoteAddress },
+      'request completed',
     );
     done();
   });
@@ -101,35 +100,38 @@ function checkAccess(app: FastifyInstance, { options, reporters }: RouteContext)
   app.addHook('onRequest', (request, reply, done) => {
     const message = findAccessError(options, request);
     if (message !== null) {
-      sendRefusal(reply, { ok: false, code: 'UNAUTHORIZED', message });
+      sendError(reply, { ok: false, code: 'UNAUTHORIZED', message });
       return;
     }
     const { headers } = request;
     const reporterId = headers[REPORTER_HEADER];
     // Every reporter raises the quorum, so invented ones could stop all failovers.
     if (typeof reporterId === 'string' && reporterId !== '' && isAuthenticated(options, headers)) {
-      const word = headers[MASS_FAILURE_HEADER];
-      reporters.hear(reporterId);
-      reporters.doubt(reporterId, typeof word === 'string' ? parseMassFailure(word) : null);
+      const value = headers[MASS_FAILURE_HEADER];
+      reporters.markActive(reporterId);
+      reporters.setMassFailure(
+        reporterId,
+        typeof value === 'string' ? parseMassFailure(value) : null,
+      );
     }
     done();
   });
 }
 
-function addRoute(app: FastifyInstance, context: RouteContext, row: RouteRow): void {
+function addRoute(app: FastifyInstance, context: RouteContext, row: RouteDefinition): void {
   const { method, path } = BROKER_ROUTES[row.route];
   app.route<{ Params: Readonly<Record<string, string>> }>({
     method,
     url: path,
     bodyLimit: row.body === 'dump' ? context.options.dumpBytesMax : context.options.bodyBytesMax,
     handler: async (request, reply) => {
-      const perRequest = { ...context, origin: originOf(request) };
-      const answer = await row.handle(perRequest, {
+      const perRequest = { ...context, origin: getOrigin(request) };
+      const response = await row.handle(perRequest, {
         params: request.params,
         query: request.query,
         body: row.body === undefined ? undefined : decodeBody(request),
       });
-      return sendReply(request, reply, answer);
+      return sendReply(request, reply, response);
     },
   });
 }
@@ -140,18 +142,18 @@ function addCustomRoute(app: FastifyInstance, context: RouteContext, route: Cust
     method: route.method,
     url: route.path,
     handler: async (request, reply) => {
-      const origin = originOf(request);
+      const origin = getOrigin(request);
       const { params, query, headers, id: requestId } = request;
       const body = route.hasBody === true ? decodeBody(request) : undefined;
-      const answer = await route.handle(
+      const response = await route.handle(
         { params, query, headers, body, requestId },
         {
           state: () => runner.state,
           run: async (command) => (await runner.run(command, origin)).outcome,
         },
       );
-      const { status = 200, headers: more = {}, json, text } = answer;
-      reply.code(status).headers(more);
+      const { status = 200, headers: extraHeaders = {}, json, text } = response;
+      reply.code(status).headers(extraHeaders);
       if (text !== undefined) return reply.type('text/plain; charset=utf-8').send(text);
       if (json === undefined) return reply.send();
       return reply.type('application/json').send(Buffer.from(JSON.stringify(json)));
@@ -159,7 +161,7 @@ function addCustomRoute(app: FastifyInstance, context: RouteContext, route: Cust
   });
 }
 
-// A content type is optional, as for the original; another one than JSON is refused.
+// As in undermoon 0.6.2, the content type is optional but must be JSON if present.
 function decodeBody(request: FastifyRequest): unknown {
   const type = request.headers['content-type'];
   if (type !== undefined && !/^\s*application\/json\s*(;|$)/i.test(type)) {
@@ -167,27 +169,27 @@ function decodeBody(request: FastifyRequest): unknown {
   }
   const bytes = request.body;
   if (!Buffer.isBuffer(bytes) || bytes.length === 0) {
-    throw new BrokerError('INVALID_BODY', 'body: expected JSON, got nothing', { field: '' });
+    throw new BrokerError('INVALID_BODY', 'body: expected JSON, got an empty body', { field: '' });
   }
   try {
     return JSON.parse(new TextDecoder('utf-8', { fatal: true }).decode(bytes)) as unknown;
   } catch (cause) {
     const isMalformed = cause instanceof SyntaxError || cause instanceof TypeError;
     if (!isMalformed) throw cause;
-    throw new BrokerError('INVALID_BODY', 'body: not JSON in UTF-8', { cause, field: '' });
+    throw new BrokerError('INVALID_BODY', 'body: not valid UTF-8 JSON', { cause, field: '' });
   }
 }
 
-function answerFailure(
+function handleError(
   error: unknown,
   request: FastifyRequest,
   reply: FastifyReply,
   logger: Logger,
 ): FastifyReply {
-  const refusal = refusalOf(error);
-  if (refusal.code === 'INTERNAL') {
+  const apiError = toApiError(error);
+  if (apiError.code === 'INTERNAL') {
     const { id: requestId, method, url } = request;
     logger.error({ requestId, method, url, error }, 'request failed');
   }
-  return sendRefusal(reply, refusal);
+  return sendError(reply, apiError);
 }

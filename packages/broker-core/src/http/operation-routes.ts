@@ -4,23 +4,23 @@ import { isShared } from '../persistence/meta-storage.ts';
 import {
   document,
   json,
-  queryOf,
+  parseQuery,
   type RouteCall,
   type RouteContext,
   type RouteReply,
-  type RouteRow,
-} from './route-row.ts';
+  type RouteDefinition,
+} from './route-definition.ts';
 
-/** Routes for those who run a broker. */
-export const OPERATION_ROUTES: readonly RouteRow[] = [
+/** Routes for operating a broker: readiness, metrics, the audit log and the API description. */
+export const OPERATION_ROUTES: readonly RouteDefinition[] = [
   { route: 'ready', handle: readiness },
   { route: 'metrics', handle: metrics },
   { route: 'audit', handle: audit },
   { route: 'openApi', handle: ({ apiDocument }) => document(apiDocument) },
 ];
 
-// Whether requests should come here. A load balancer that is told no sends none, so a storage that failed is
-// tried again from here: nothing else may ever find out that it is back.
+// A load balancer sends no traffic to an unready broker, so this handler retries a failed storage itself. Otherwise
+// nothing would notice that it has recovered.
 async function readiness({ runner, options, isStopping }: RouteContext): Promise<RouteReply> {
   const { storage, readAgeMsMax } = options;
   if (isStopping()) {
@@ -31,30 +31,30 @@ async function readiness({ runner, options, isStopping }: RouteContext): Promise
       await storage.refresh(readAgeMsMax);
     } catch (error) {
       if (!(error instanceof BrokerError)) throw error;
-      return notReady(`the storage cannot be read: ${error.message}`);
+      return notReady(`cannot read the storage: ${error.message}`);
     }
-    if (storage.writer.kind === 'none') return notReady('no broker leads');
+    if (storage.writer.kind === 'none') return notReady('no leader has been elected');
   }
   if (runner.saveFailure !== null) await runner.run({ kind: 'purge-failures' });
-  if (runner.saveFailure !== null) return notReady(saveFailureText(runner.saveFailure));
+  if (runner.saveFailure !== null) return notReady(formatSaveFailure(runner.saveFailure));
   return json({ status: 'ready' });
 }
 
-function saveFailureText({ message, cause }: BrokerError): string {
+function formatSaveFailure({ message, cause }: BrokerError): string {
   const reason = cause instanceof Error ? cause.message : message;
-  return `the broker cannot save its metadata: make room on its disk, or mend it (${reason})`;
+  return `the broker cannot save its metadata (${reason}); free up disk space or repair the disk`;
 }
 
 function notReady(message: string): RouteReply {
   return { ok: false, code: 'NOT_READY', message };
 }
 
-async function metrics({ metrics: numbers }: RouteContext): Promise<RouteReply> {
-  const text = await numbers.text();
-  return { ok: true, kind: 'text', text, type: numbers.contentType };
+async function metrics({ metrics: registry }: RouteContext): Promise<RouteReply> {
+  const text = await registry.text();
+  return { ok: true, kind: 'text', text, type: registry.contentType };
 }
 
 function audit(context: RouteContext, call: RouteCall): RouteReply {
-  const query = queryOf(call, auditQuerySchema);
+  const query = parseQuery(call, auditQuerySchema);
   return json({ entries: context.audit.list(query).map(auditEntryToJson) });
 }

@@ -28,14 +28,14 @@ export function findAccessError(options: AccessOptions, request: AccessRequest):
     return 'a broker on a loopback address accepts only localhost or an IP address as Host';
   }
   if (SAFE_METHODS.has(method)) return null;
-  if (options.token !== null) return 'this broker wants its token before it changes anything';
+  if (options.token !== null) return 'a valid bearer token is required for changes';
   return isCrossOrigin(headers) ? 'cross-origin requests cannot change anything' : null;
 }
 
 /** Checks whether a request has the broker's token. Without a token, every request counts as authenticated. */
 export function isAuthenticated({ token }: AccessOptions, headers: IncomingHttpHeaders): boolean {
   if (token === null) return true;
-  // Digests have one length, and where they differ tells nothing about the token.
+  // Compare digests, so that timing reveals neither the length nor a prefix of the token.
   return timingSafeEqual(sha256(headers.authorization ?? ''), sha256(`Bearer ${token}`));
 }
 

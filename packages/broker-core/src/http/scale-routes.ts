@@ -12,33 +12,33 @@ import type { StoreCommand } from '../core/state/command.ts';
 import { BrokerError } from '../errors.ts';
 import { planBetween } from '../core/placement/preview.ts';
 import { clusterMigrations, clusterView } from '../core/state/query.ts';
-import { askEach } from '../proxies/ask-proxy.ts';
+import { mapInBatches } from '../proxies/proxy-command.ts';
 import {
-  bodyOf,
-  clusterIn,
-  clusterNameIn,
+  parseBody,
+  requireCluster,
+  parseNameParam,
   EMPTY,
   json,
   mutate,
-  queryOf,
+  parseQuery,
   type RouteCall,
   type RouteContext,
   type RouteReply,
-  type RouteRow,
-} from './route-row.ts';
+  type RouteDefinition,
+} from './route-definition.ts';
 
-/** Routes that change how many nodes a cluster has, and which slots they own. */
-export const SCALE_ROUTES: readonly RouteRow[] = [
+/** Routes for scaling clusters and controlling slot migrations. */
+export const SCALE_ROUTES: readonly RouteDefinition[] = [
   { route: 'addNodes', body: 'json', handle: addNodes },
   { route: 'addNodesUpTo', body: 'json', handle: addNodesUpTo },
-  { route: 'deleteFreeNodes', handle: changing('delete-free-nodes') },
-  { route: 'expandCluster', handle: changing('expand') },
+  { route: 'deleteFreeNodes', handle: createChangeHandler('delete-free-nodes') },
+  { route: 'expandCluster', handle: createChangeHandler('expand') },
   { route: 'shrinkCluster', handle: shrinkCluster },
   { route: 'scaleCluster', handle: scaleCluster },
-  { route: 'rebalanceCluster', handle: changing('rebalance') },
+  { route: 'rebalanceCluster', handle: createChangeHandler('rebalance') },
   { route: 'migrations', handle: migrations },
-  { route: 'pauseMigrations', handle: controlling('pause-migrations') },
-  { route: 'resumeMigrations', handle: controlling('resume-migrations') },
+  { route: 'pauseMigrations', handle: createControlHandler('pause-migrations') },
+  { route: 'resumeMigrations', handle: createControlHandler('resume-migrations') },
   { route: 'cancelMigrations', handle: cancelMigrations },
 ];
 
@@ -57,25 +57,25 @@ type ScaleCommand = Extract<
 >;
 
 function addNodes(context: RouteContext, call: RouteCall): Promise<RouteReply> {
-  const name = clusterNameIn(call);
-  return change(context, call, { kind: 'add-nodes', name, ...bodyOf(call, addNodesSchema) });
+  const name = parseNameParam(call);
+  return change(context, call, { kind: 'add-nodes', name, ...parseBody(call, addNodesSchema) });
 }
 
 function addNodesUpTo(context: RouteContext, call: RouteCall): Promise<RouteReply> {
-  const name = clusterNameIn(call);
-  const { nodeNumber } = bodyOf(call, addNodesUpToSchema);
+  const name = parseNameParam(call);
+  const { nodeNumber } = parseBody(call, addNodesUpToSchema);
   return change(context, call, { kind: 'add-nodes-up-to', name, nodeNumber });
 }
 
 function shrinkCluster(context: RouteContext, call: RouteCall): Promise<RouteReply> {
-  const name = clusterNameIn(call);
-  return change(context, call, { kind: 'shrink', name, nodeNumber: nodeNumberIn(call) });
+  const name = parseNameParam(call);
+  return change(context, call, { kind: 'shrink', name, nodeNumber: parseNodeNumberParam(call) });
 }
 
 async function scaleCluster(context: RouteContext, call: RouteCall): Promise<RouteReply> {
-  const name = clusterNameIn(call);
-  const nodeNumber = nodeNumberIn(call);
-  if (queryOf(call, dryRunSchema).isDryRun) {
+  const name = parseNameParam(call);
+  const nodeNumber = parseNodeNumberParam(call);
+  if (parseQuery(call, dryRunSchema).isDryRun) {
     return preview(context, name, [
       { kind: 'scale', name, nodeNumber },
       { kind: 'expand', name },
@@ -85,35 +85,39 @@ async function scaleCluster(context: RouteContext, call: RouteCall): Promise<Rou
   return outcome.ok ? EMPTY : outcome;
 }
 
-function changing(kind: 'delete-free-nodes' | 'expand' | 'rebalance'): RouteRow['handle'] {
-  return (context, call) => change(context, call, { kind, name: clusterNameIn(call) });
+function createChangeHandler(
+  kind: 'delete-free-nodes' | 'expand' | 'rebalance',
+): RouteDefinition['handle'] {
+  return (context, call) => change(context, call, { kind, name: parseNameParam(call) });
 }
 
 function migrations(context: RouteContext, call: RouteCall): RouteReply {
   const { migrationLimit } = context.options;
-  const planned = clusterMigrations(clusterIn(context, call), migrationLimit);
+  const planned = clusterMigrations(requireCluster(context, call), migrationLimit);
   return json(clusterMigrationsToJson(planned));
 }
 
-function controlling(kind: 'pause-migrations' | 'resume-migrations'): RouteRow['handle'] {
-  return (context, call) => mutate(context, { kind, name: clusterNameIn(call) });
+function createControlHandler(
+  kind: 'pause-migrations' | 'resume-migrations',
+): RouteDefinition['handle'] {
+  return (context, call) => mutate(context, { kind, name: parseNameParam(call) });
 }
 
-// Those that run are dropped only if their source agrees, by its own word: nobody else knows whether it has
-// handed the slots over.
+// A running migration is cancelled only if its source agrees, because only the source knows whether it has already
+// handed over the slots.
 async function cancelMigrations(context: RouteContext, call: RouteCall): Promise<RouteReply> {
-  const name = clusterNameIn(call);
+  const name = parseNameParam(call);
   const { runner, options, origin } = context;
   const cluster = runner.state.clusters.get(name);
   const planned =
     cluster === undefined ? [] : clusterMigrations(cluster, options.migrationLimit).migrations;
   const running = planned.filter(({ isRunning }) => isRunning).map(({ task }) => task);
-  const answers = await askEach(running, options.askToCancel);
-  const agreed = running.filter((_, index) => answers[index] === 'cancelled');
+  const results = await mapInBatches(running, options.requestCancel);
+  const agreed = running.filter((_, index) => results[index] === 'cancelled');
   const { outcome } = await runner.run({ kind: 'cancel-migrations', name, agreed }, origin);
   if (outcome.ok) return EMPTY;
-  if (outcome.code !== 'MIGRATION_RUNNING' || !answers.includes('committed')) return outcome;
-  const message = `the slots that cluster ${name} moves were handed over already; that is being committed`;
+  if (outcome.code !== 'MIGRATION_RUNNING' || !results.includes('committed')) return outcome;
+  const message = `the migrating slots of cluster ${name} have already been handed over and are being committed`;
   return { ...outcome, message };
 }
 
@@ -122,9 +126,9 @@ async function change(
   call: RouteCall,
   command: ScaleCommand,
 ): Promise<RouteReply> {
-  if (queryOf(call, dryRunSchema).isDryRun) return preview(context, command.name, [command]);
-  const refusal = context.scaleJobs.refusalOf(command.name);
-  if (refusal !== null) return refusal;
+  if (parseQuery(call, dryRunSchema).isDryRun) return preview(context, command.name, [command]);
+  const conflict = context.scaleJobs.findConflict(command.name);
+  if (conflict !== null) return conflict;
   const step = await context.runner.run(command, context.origin);
   if (!step.outcome.ok) return step.outcome;
   const added = step.events.find((event) => event.kind === 'nodes-added');
@@ -134,7 +138,10 @@ async function change(
   return json(nodesToJson(nodes.slice(-added.nodeNumber)));
 }
 
-/** What commands would do to a cluster, one after the other; those after the first only if they can. */
+/**
+ * Applies the commands to a copy of the state and returns the plan. Only a failure of the first command is an
+ * error.
+ */
 function preview(
   context: RouteContext,
   name: ClusterName,
@@ -151,9 +158,9 @@ function preview(
   return plan === null ? json({ plan: null }) : json(clusterPlanToJson(plan));
 }
 
-function nodeNumberIn({ params }: RouteCall): number {
+function parseNodeNumberParam({ params }: RouteCall): number {
   const text = params['nodeNumber'] ?? '';
   if (/^\d{1,9}$/.test(text)) return Number(text);
-  const message = 'nodeNumber: expected a whole number';
+  const message = 'nodeNumber: expected an integer';
   throw new BrokerError('INVALID_REQUEST', message, { field: 'nodeNumber' });
 }

@@ -1,48 +1,48 @@
 import type { FastifyReply, FastifyRequest } from 'fastify';
-import { sendRefusal } from './http-errors.ts';
-import type { RouteReply } from './route-row.ts';
+import { sendError } from './http-errors.ts';
+import type { RouteReply } from './route-definition.ts';
 
-/** Renders what a route answers. */
+/** Sends a route handler's result as the HTTP response. */
 export async function sendReply(
   request: FastifyRequest,
   reply: FastifyReply,
-  answer: RouteReply,
+  result: RouteReply,
 ): Promise<FastifyReply> {
-  if (!answer.ok) return sendRefusal(reply, answer);
-  switch (answer.kind) {
+  if (!result.ok) return sendError(reply, result);
+  switch (result.kind) {
     case 'empty':
       return reply.send();
     case 'text':
-      return reply.type(answer.type ?? 'text/plain; charset=utf-8').send(answer.text);
+      return reply.type(result.type ?? 'text/plain; charset=utf-8').send(result.text);
     case 'json':
-      return reply.type('application/json').send(Buffer.from(JSON.stringify(answer.value)));
+      return reply.type('application/json').send(Buffer.from(JSON.stringify(result.value)));
     case 'document': {
-      const { tag } = answer.document;
+      const { tag } = result.document;
       reply.headers({ vary: 'accept-encoding, user-agent', etag: tag });
-      if (isKnown(request, tag)) return reply.code(304).send();
+      if (matchesEtag(request, tag)) return reply.code(304).send();
       reply.type('application/json');
-      if (!takesGzip(request)) return reply.send(answer.document.json);
-      return reply.header('content-encoding', 'gzip').send(await answer.document.compressed());
+      if (!acceptsGzip(request)) return reply.send(result.document.json);
+      return reply.header('content-encoding', 'gzip').send(await result.document.compressed());
     }
   }
 }
 
-// Whether the client has this content already.
-function isKnown(request: FastifyRequest, tag: string): boolean {
-  const known = request.headers['if-none-match'];
-  if (known === undefined) return false;
-  return known.split(',').some((item) => {
+// Checks `If-None-Match` against the ETag, using weak comparison.
+function matchesEtag(request: FastifyRequest, tag: string): boolean {
+  const header = request.headers['if-none-match'];
+  if (header === undefined) return false;
+  return header.split(',').some((item) => {
     const one = item.trim();
     return one === '*' || one.replace(/^W\//, '') === tag.replace(/^W\//, '');
   });
 }
 
-// These show what they get to a person, and ask for compression only with an option that also undoes it.
+// These tools print the body as it is. They send `Accept-Encoding` only with an option that also decompresses.
 const TERMINAL_CLIENTS = /^(curl|wget)\//i;
 
-// The original compresses documents whatever the client says, and its clients may count on that. Without
-// `Accept-Encoding` any coding is acceptable by the rules of HTTP too.
-function takesGzip({ headers }: FastifyRequest): boolean {
+// undermoon 0.6.2 always compresses documents, and its clients may rely on that. HTTP also allows any encoding when
+// `Accept-Encoding` is absent.
+function acceptsGzip({ headers }: FastifyRequest): boolean {
   const accepted = headers['accept-encoding'];
   if (accepted === undefined) return !TERMINAL_CLIENTS.test(headers['user-agent'] ?? '');
   return accepted

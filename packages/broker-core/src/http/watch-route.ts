@@ -11,7 +11,7 @@ import {
 import { parseEpoch } from '@undermoon/cluster-meta';
 import type { Clock } from '@undermoon/runtime';
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
-import { sendRefusal } from './http-errors.ts';
+import { sendError } from './http-errors.ts';
 import type { WatchHub } from '../store/watch-hub.ts';
 
 export interface WatchRouteOptions {
@@ -19,28 +19,28 @@ export interface WatchRouteOptions {
   readonly clock: Clock;
   readonly heartbeatMs: number;
   readonly waitMsMax: number;
-  /** Bytes that a listener has not taken yet, above which it is dropped. */
+  /** A subscriber with more unsent bytes than this is disconnected. */
   readonly bufferBytesMax: number;
 }
 
 const WAIT_MS = 25_000;
 
-/** `GET /watch`: a stream of events for whoever accepts `text/event-stream`, one answer for all others. */
+/** Adds `GET /watch`: server-sent events for clients that accept `text/event-stream`, and long polling for the rest. */
 export function addWatchRoute(app: FastifyInstance, options: WatchRouteOptions): void {
   app.get(BROKER_ROUTES.watch.path, (request, reply) => {
     const query = parsePayload(watchQuerySchema, request.query);
-    if (!query.ok) return sendRefusal(reply, { ...query, code: 'INVALID_QUERY' });
-    // A watcher is silent for longer than other clients may be.
+    if (!query.ok) return sendError(reply, { ...query, code: 'INVALID_QUERY' });
+    // A watch can be idle for longer than the normal connection timeout.
     request.raw.socket.setTimeout(0);
     return acceptsEvents(request)
       ? streamEvents(request, reply, options, query.value)
-      : answerOnce(request, reply, options, query.value);
+      : longPoll(request, reply, options, query.value);
   });
-  // Runs before the server waits for its requests to end.
+  // End the watches before the server starts waiting for requests in flight.
   app.addHook('preClose', async () => options.hub.close());
 }
 
-async function answerOnce(
+async function longPoll(
   request: FastifyRequest,
   reply: FastifyReply,
   { hub, waitMsMax }: WatchRouteOptions,
@@ -59,7 +59,7 @@ async function answerOnce(
   }
 }
 
-// Written past the framework and never compressed, so that nothing holds an event back.
+// Writes directly to the response, without compression, so that events are never buffered.
 function streamEvents(
   request: FastifyRequest,
   reply: FastifyReply,
@@ -67,20 +67,20 @@ function streamEvents(
   query: WatchQuery,
 ): FastifyReply {
   const response = reply.raw;
-  const cursor = cursorOfLastEvent(request.headers['last-event-id']) ?? query.since;
-  let cancelBeat = (): void => undefined;
-  // The first events come before the head otherwise.
+  const cursor = parseLastEventId(request.headers['last-event-id']) ?? query.since;
+  let cancelHeartbeat = (): void => undefined;
+  // Buffer the initial events until the response headers have been written.
   const waiting: WatchChanges[] = [];
   let emit = (changes: WatchChanges): void => void waiting.push(changes);
-  const leave = options.hub.subscribe(
+  const unsubscribe = options.hub.subscribe(
     cursor,
     (changes) => emit(changes),
     () => response.end(),
   );
   reply.hijack();
   response.once('close', () => {
-    leave();
-    cancelBeat();
+    unsubscribe();
+    cancelHeartbeat();
   });
   for (const [name, value] of Object.entries(reply.getHeaders())) {
     if (value !== undefined) response.setHeader(name, value);
@@ -90,36 +90,35 @@ function streamEvents(
     'cache-control': 'no-store',
     connection: 'close',
   });
-  emit = (changes) => write(response, eventOf(changes), options.bufferBytesMax);
+  emit = (changes) => write(response, formatEvent(changes), options.bufferBytesMax);
   write(response, ': undermoon\n\n', options.bufferBytesMax);
   for (const changes of waiting) emit(changes);
-  beat();
+  scheduleHeartbeat();
   return reply;
 
-  function beat(): void {
-    cancelBeat = options.clock.after(options.heartbeatMs, () => {
+  function scheduleHeartbeat(): void {
+    cancelHeartbeat = options.clock.after(options.heartbeatMs, () => {
       write(response, ':\n\n', options.bufferBytesMax);
-      beat();
+      scheduleHeartbeat();
     });
   }
 }
 
-// A listener that does not read would otherwise make the broker keep everything for it. It comes back with
-// the id of the last event it got.
+// Disconnect a subscriber that does not read, to bound memory use. It can resume with `Last-Event-ID`.
 function write(response: ServerResponse, text: string, bufferBytesMax: number): void {
   if (response.destroyed || response.writableEnded) return;
   response.write(text);
   if (response.writableLength > bufferBytesMax) response.destroy();
 }
 
-function eventOf(changes: WatchChanges): string {
+function formatEvent(changes: WatchChanges): string {
   const name = changes.isResync ? 'resync' : 'change';
   const id = `${changes.stream}:${changes.epoch}`;
   return `event: ${name}\nid: ${id}\ndata: ${JSON.stringify(watchChangesToJson(changes))}\n\n`;
 }
 
-// Browsers send back the id of the last event they saw.
-function cursorOfLastEvent(id: string | string[] | undefined): WatchCursor | null {
+// On reconnect, EventSource clients send the ID of the last event they received.
+function parseLastEventId(id: string | string[] | undefined): WatchCursor | null {
   const [, stream, epochText] = /^([\w-]{1,64}):(\d{1,16})$/.exec(String(id ?? '')) ?? [];
   const epoch = parseEpoch(epochText);
   return stream === undefined || epoch === null ? null : { stream, epoch };

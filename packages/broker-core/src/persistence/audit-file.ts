@@ -8,21 +8,21 @@ import {
 } from '@undermoon/broker-api';
 import type { Logger } from '@undermoon/runtime';
 import { makeFolders } from '@undermoon/runtime/node';
-import { BrokerError, systemCodeOf } from '../errors.ts';
-import { readIfThere, syncDirectory } from './durable-files.ts';
+import { BrokerError, getErrorCode } from '../errors.ts';
+import { readIfExists, syncDirectory } from './durable-files.ts';
 
 export interface AuditFileOptions {
   readonly path: string;
-  /** Size above which a file is put aside as `<path>.1`, and those before it as `.2` and so on. */
+  /** Size at which the file is rotated to `<path>.1`. Older files move to `.2` and so on. */
   readonly bytesMax: number;
-  /** Files kept, the present one included. */
+  /** Number of files to keep, including the current one. */
   readonly filesMax: number;
-  /** Bytes that wait to be written; above it entries are left out of the file, and the log says so. */
+  /** Maximum number of bytes waiting to be written. Further entries are dropped and an error is logged. */
   readonly bufferBytesMax: number;
   readonly logger: Logger;
 }
 
-/** Entries of the audit log as lines of JSON in a file that is only appended to, synced, and put aside when it is large. */
+/** Persists audit entries as JSON lines in an append-only file that is synced and rotated by size. */
 export class AuditFile {
   readonly #options: AuditFileOptions;
   readonly #path: string;
@@ -30,7 +30,7 @@ export class AuditFile {
   #size = 0;
   #waiting: string[] = [];
   #waitingBytes = 0;
-  #leftOut = 0;
+  #droppedCount = 0;
   #writing: Promise<void> | null = null;
 
   constructor(options: AuditFileOptions) {
@@ -38,7 +38,7 @@ export class AuditFile {
     this.#path = resolve(options.path);
   }
 
-  /** Opens the file and returns its latest entries, oldest first. Fails with AUDIT_UNREADABLE. */
+  /** Opens the file and returns its most recent entries, oldest first. Rejects with AUDIT_UNREADABLE. */
   async open(entriesMax: number): Promise<AuditEntry[]> {
     try {
       makeFolders(dirname(this.#path));
@@ -48,16 +48,16 @@ export class AuditFile {
       await this.#endTornLine();
       return entries;
     } catch (cause) {
-      const message = `audit file ${this.#path} cannot be opened: ${systemCodeOf(cause) || String(cause)}`;
+      const message = `cannot open audit file ${this.#path}: ${getErrorCode(cause) || String(cause)}`;
       throw new BrokerError('AUDIT_UNREADABLE', message, { cause });
     }
   }
 
-  /** Writes an entry soon: with the next sync, which begins when the one that runs has ended. */
+  /** Queues an entry. It is written with the next batch, once the write in progress has finished. */
   append(entry: AuditEntry): void {
     const line = `${JSON.stringify(auditEntryToJson(entry))}\n`;
     if (this.#waitingBytes + line.length > this.#options.bufferBytesMax) {
-      this.#leftOut += 1;
+      this.#droppedCount += 1;
       return;
     }
     this.#waiting.push(line);
@@ -65,7 +65,7 @@ export class AuditFile {
     this.#writing ??= this.#writeAll();
   }
 
-  /** Writes what waits and closes the file. */
+  /** Flushes the queued entries and closes the file. */
   async close(): Promise<void> {
     await this.#writing;
     const handle = this.#handle;
@@ -74,25 +74,28 @@ export class AuditFile {
   }
 
   async #writeAll(): Promise<void> {
-    // Entries of the same turn are written together.
+    // Batch the entries that are appended in the same tick.
     await Promise.resolve();
     while (this.#waiting.length > 0) {
-      const bytes = this.#takeWaiting();
+      const bytes = this.#takeBatch();
       try {
         await this.#write(bytes);
       } catch (error) {
-        this.#options.logger.error({ path: this.#path, error }, 'audit file cannot be written');
+        this.#options.logger.error({ path: this.#path, error }, 'failed to write the audit file');
       }
     }
-    if (this.#leftOut > 0) {
-      this.#options.logger.error({ entries: this.#leftOut }, 'audit file lacks entries');
-      this.#leftOut = 0;
+    if (this.#droppedCount > 0) {
+      this.#options.logger.error(
+        { entries: this.#droppedCount },
+        'audit buffer full; entries were dropped',
+      );
+      this.#droppedCount = 0;
     }
     this.#writing = null;
   }
 
-  // No more at a time than one file may have.
-  #takeWaiting(): Buffer {
+  // A batch is limited to the size of one file.
+  #takeBatch(): Buffer {
     let count = 0;
     let length = 0;
     for (const line of this.#waiting) {
@@ -110,7 +113,7 @@ export class AuditFile {
     this.#handle ??= await this.#open();
     await this.#handle.appendFile(bytes);
     this.#size += bytes.length;
-    // One for all entries of the write: those that come meanwhile wait for the next one.
+    // One sync covers the entire batch. Entries that arrive meanwhile go into the next one.
     await this.#handle.datasync();
   }
 
@@ -124,54 +127,54 @@ export class AuditFile {
     await this.#handle?.close();
     this.#handle = null;
     const { filesMax } = this.#options;
-    await rm(this.#aside(filesMax - 1), { force: true });
-    for (let place = filesMax - 2; place >= 0; place--) {
-      await renameIfThere(this.#aside(place), this.#aside(place + 1));
+    await rm(this.#rotatedPath(filesMax - 1), { force: true });
+    for (let generation = filesMax - 2; generation >= 0; generation--) {
+      await renameIfExists(this.#rotatedPath(generation), this.#rotatedPath(generation + 1));
     }
     this.#size = 0;
   }
 
-  // Newest file first, until there are enough entries.
+  // Reads the files from newest to oldest until there are enough entries.
   async #readBack(entriesMax: number): Promise<AuditEntry[]> {
     let entries: AuditEntry[] = [];
-    for (let place = 0; place < this.#options.filesMax; place++) {
+    for (let generation = 0; generation < this.#options.filesMax; generation++) {
       if (entries.length >= entriesMax) break;
-      const bytes = await readIfThere(this.#aside(place));
+      const bytes = await readIfExists(this.#rotatedPath(generation));
       if (bytes === null) break;
-      entries = [...latestOf(bytes.toString(), entriesMax - entries.length), ...entries];
+      entries = [...parseLastEntries(bytes.toString(), entriesMax - entries.length), ...entries];
     }
     return entries;
   }
 
-  // A crash may have cut the last line; what follows starts on a line of its own.
+  // A crash may have truncated the last line, so make sure that the next entry starts on a new one.
   async #endTornLine(): Promise<void> {
     if (this.#size === 0) return;
-    const bytes = await readIfThere(this.#path);
+    const bytes = await readIfExists(this.#path);
     if (bytes === null || bytes.toString().endsWith('\n')) return;
     await this.#write(Buffer.from('\n'));
   }
 
-  #aside(place: number): string {
-    return place === 0 ? this.#path : `${this.#path}.${place}`;
+  #rotatedPath(generation: number): string {
+    return generation === 0 ? this.#path : `${this.#path}.${generation}`;
   }
 }
 
-// The last entries of a file. Those before them are not looked at: a file may have a hundred thousand.
-function latestOf(text: string, entriesMax: number): AuditEntry[] {
+// Parses only the last entries, because a file can contain a hundred thousand.
+function parseLastEntries(text: string, entriesMax: number): AuditEntry[] {
   const found: AuditEntry[] = [];
   for (const line of text.split('\n').toReversed()) {
     if (found.length >= entriesMax) break;
     const entry = parsePayloadText(auditEntrySchema, line);
-    // A line that is no entry, such as one that a crash cut off, is passed over.
+    // Skip invalid lines, such as one truncated by a crash.
     if (entry.ok) found.push(entry.value);
   }
   return found.toReversed();
 }
 
-async function renameIfThere(from: string, to: string): Promise<void> {
+async function renameIfExists(from: string, to: string): Promise<void> {
   try {
     await rename(from, to);
   } catch (error) {
-    if (systemCodeOf(error) !== 'ENOENT') throw error;
+    if (getErrorCode(error) !== 'ENOENT') throw error;
   }
 }

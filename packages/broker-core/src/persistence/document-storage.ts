@@ -4,37 +4,37 @@ import { parseDump } from '../core/state/restore.ts';
 import { emptyStore } from '../core/state/model.ts';
 import { BrokerError } from '../errors.ts';
 import type { SharedStorage, StoreChange, Writer } from './meta-storage.ts';
-import { TurnQueue } from './turn-queue.ts';
+import { SerialQueue } from './serial-queue.ts';
 
-/** What a store answered. */
+/** A document read from a `DocumentStore`. */
 export interface StoredDocument {
-  /** Null: nothing was stored yet. */
+  /** The document's version, or `null` if nothing has been stored yet. */
   readonly version: string | null;
   readonly dump: unknown;
-  /** The answer as it came, to see at a glance that nothing changed. */
+  /** The raw response, for detecting cheaply that nothing has changed. */
   readonly text: string;
 }
 
-/** A place for one document with versions. Its calls fail with EXTERNAL, EXTERNAL_TIMEOUT and RETRY. */
+/** Stores one versioned document. Methods reject with EXTERNAL, EXTERNAL_TIMEOUT or RETRY. */
 export interface DocumentStore {
-  /** What it is, with its name, for people. */
+  /** A description of the store for logs and error messages. */
   readonly title: string;
-  /** Null: it holds nothing that is a state. */
+  /** Returns the document, or `null` if the store is empty. */
   get(): Promise<StoredDocument | null>;
-  /** Stores a state if none is there. */
+  /** Stores the dump only if the store is empty. */
   initialise(dump: unknown): Promise<void>;
-  /** Replaces the state of this version. RETRY: there is another version by now, and nothing was changed. */
+  /** Compare-and-swap. Rejects with RETRY and changes nothing if the stored version differs. */
   put(version: string, dump: unknown): Promise<void>;
   close(): Promise<void>;
 }
 
-/** What such a storage works with. */
+/** Options for `documentStorage`. */
 export interface DocumentStorageOptions {
   readonly store: DocumentStore;
   readonly enableOrderedProxy: boolean;
-  /** Seconds between two reads that nobody asked for. */
+  /** Interval between background refreshes, in seconds. */
   readonly refreshInterval: number;
-  /** For how long the store is tried at start. */
+  /** Time to keep retrying the store at startup. */
   readonly startTimeoutMs: number;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -44,9 +44,9 @@ const START_RETRY_MS = 1000;
 const SELF: Writer = { kind: 'self' };
 
 /**
- * Keeps the state as one document somewhere else. Every write names the version that it follows, so
- * several brokers can write: of two at a time one is refused and carried out again on the other's result.
- * Nothing is answered from memory alone: whoever reads has the store asked.
+ * Stores the state as a single document in an external store, with optimistic concurrency control. Any broker may
+ * write: when two writes conflict, one fails and is reapplied on top of the other. Reads refresh the state from the
+ * store first.
  */
 export function documentStorage(options: DocumentStorageOptions): SharedStorage {
   return new DocumentStorage(options);
@@ -57,10 +57,10 @@ class DocumentStorage implements SharedStorage {
   readonly ignoresPushes = true;
   readonly #options: DocumentStorageOptions;
   readonly #store: DocumentStore;
-  readonly #turns = new TurnQueue();
+  readonly #queue = new SerialQueue();
   #state: MetaStore | null = null;
   #text = '';
-  /** Of the state; null when it is not known, as after a write, whose answer does not tell it. */
+  /** Version of `#state`, or `null` if unknown. A write does not return the new version. */
   #version: string | null = null;
   #confirmedAt = Number.NEGATIVE_INFINITY;
   #cancelTimer: CancelTimer = () => undefined;
@@ -79,19 +79,22 @@ class DocumentStorage implements SharedStorage {
   async load(): Promise<MetaStore | null> {
     const { clock, startTimeoutMs, logger } = this.#options;
     const { title } = this.#store;
-    const giveUpAt = clock.monotonicMs() + startTimeoutMs;
+    const deadline = clock.monotonicMs() + startTimeoutMs;
     for (;;) {
       try {
-        await this.#turns.read(() => this.#initialise());
+        await this.#queue.read(() => this.#initialise());
         return this.#state;
       } catch (cause) {
         if (!(cause instanceof BrokerError)) throw cause;
-        if (this.#isClosed || clock.monotonicMs() >= giveUpAt) {
+        if (this.#isClosed || clock.monotonicMs() >= deadline) {
           await this.close();
           const message = `${title}: ${cause.message}`;
           throw new BrokerError('STORE_UNREADABLE', message, { cause });
         }
-        logger.warn({ store: title, reason: cause.message }, 'store cannot be read yet');
+        logger.warn(
+          { store: title, reason: cause.message },
+          'cannot read the metadata store; retrying',
+        );
       }
       await new Promise<void>(
         (resolve) => (this.#cancelTimer = clock.after(START_RETRY_MS, resolve)),
@@ -101,11 +104,11 @@ class DocumentStorage implements SharedStorage {
 
   refresh(ageMsMax: number): Promise<void> {
     const isFresh = this.#options.clock.monotonicMs() - this.#confirmedAt < ageMsMax;
-    return isFresh ? Promise.resolve() : this.#turns.read(() => this.#read());
+    return isFresh ? Promise.resolve() : this.#queue.read(() => this.#read());
   }
 
   save(change: StoreChange): Promise<void> {
-    return this.#turns.run(() => this.#write(change.state));
+    return this.#queue.run(() => this.#write(change.state));
   }
 
   onChange(listener: (before: MetaStore | null, after: MetaStore) => void): void {
@@ -121,7 +124,9 @@ class DocumentStorage implements SharedStorage {
     if (this.#isClosed) return;
     this.#cancelTimer = clock.after(refreshInterval * 1000, () => {
       void this.refresh(0)
-        .catch((error: unknown) => logger.warn({ store: this.#store.title, error }, 'store unread'))
+        .catch((error: unknown) =>
+          logger.warn({ store: this.#store.title, error }, 'metadata refresh failed'),
+        )
         .then(() => this.announce());
     });
   }
@@ -132,7 +137,7 @@ class DocumentStorage implements SharedStorage {
     await this.#store.close();
   }
 
-  // A store that holds nothing is given an empty state. It does not overwrite one that somebody else put there.
+  // Writes an empty state if the store has none, without overwriting one that another broker just wrote.
   async #initialise(): Promise<void> {
     const found = await this.#store.get();
     if (found === null || found.version === null) {
@@ -143,69 +148,72 @@ class DocumentStorage implements SharedStorage {
   }
 
   async #read(): Promise<void> {
-    const askedAt = this.#options.clock.monotonicMs();
-    const found = (await this.#store.get()) ?? (await this.#putBack());
-    if (found === null) throw new BrokerError('EXTERNAL', 'the store holds no state');
-    this.#take(found, askedAt);
+    const requestedAt = this.#options.clock.monotonicMs();
+    const found = (await this.#store.get()) ?? (await this.#restoreFromMemory());
+    if (found === null) throw new BrokerError('EXTERNAL', 'the store contains no metadata');
+    this.#accept(found, requestedAt);
   }
 
-  // Somebody removed what was stored. This broker's copy may lack the last change of another one: proxies
-  // have that, and a broker with older metadata than they have takes it from them.
-  async #putBack(): Promise<StoredDocument | null> {
+  // The stored state was deleted, so restore it from memory. This copy may lack another broker's last change, but
+  // epoch recovery gets that back from the proxies.
+  async #restoreFromMemory(): Promise<StoredDocument | null> {
     if (this.#state === null) return null;
     const { title } = this.#store;
-    this.#options.logger.error({ store: title }, 'the store lost its state; it gets it back');
+    this.#options.logger.error(
+      { store: title },
+      'metadata is missing from the store; restoring it from memory',
+    );
     await this.#store.initialise(metaStoreToJson(this.#state));
     return this.#store.get();
   }
 
-  #take(found: StoredDocument, askedAt: number): void {
+  #accept(found: StoredDocument, requestedAt: number): void {
     if (found.text !== this.#text) {
       const parsed = parseDump(found.dump);
       if (!parsed.ok) {
-        throw new BrokerError('EXTERNAL', `the store holds no usable state: ${parsed.message}`);
+        throw new BrokerError('EXTERNAL', `the store contains invalid metadata: ${parsed.message}`);
       }
       const before = this.#state?.globalEpoch ?? parsed.value.globalEpoch;
       if (parsed.value.globalEpoch < before) {
         const fields = { before, now: parsed.value.globalEpoch };
-        this.#options.logger.warn(fields, 'the epoch in the store went back');
+        this.#options.logger.warn(fields, 'the epoch in the store decreased');
       }
       this.#replace(parsed.value);
       this.#text = found.text;
     }
     this.#version = found.version;
-    this.#confirmedAt = askedAt;
+    this.#confirmedAt = requestedAt;
   }
 
-  // After a write of its own the broker reads the same state back; that is no change.
+  // Reading back this broker's own write is not a change.
   #replace(state: MetaStore): void {
     const before = this.#state;
-    if (before !== null && textOf(before) === textOf(state)) return;
+    if (before !== null && serialize(before) === serialize(state)) return;
     this.#state = state;
     this.#listener(before, state);
   }
 
   async #write(state: MetaStore): Promise<void> {
     if (this.#version === null) {
-      throw new BrokerError('EMPTY_EXTERNAL_VERSION', 'the store names no version');
+      throw new BrokerError('EMPTY_EXTERNAL_VERSION', 'the store returned no version');
     }
     const version = this.#version;
     const dump = metaStoreToJson(state);
     this.#version = null;
-    const askedAt = this.#options.clock.monotonicMs();
+    const requestedAt = this.#options.clock.monotonicMs();
     try {
       await this.#store.put(version, dump);
     } catch (error) {
       if (!(error instanceof BrokerError) || error.code === 'RETRY') throw error;
-      if (!(await this.#holds(dump, version))) throw error;
+      if (!(await this.#wasWritten(dump, version))) throw error;
     }
     this.#state = state;
     this.#text = '';
-    this.#confirmedAt = askedAt;
+    this.#confirmedAt = requestedAt;
   }
 
-  // Whether a write that was not answered has been made.
-  async #holds(dump: unknown, versionBefore: string): Promise<boolean> {
+  // Checks whether a write that got no response was applied anyway.
+  async #wasWritten(dump: unknown, versionBefore: string): Promise<boolean> {
     try {
       await this.#read();
     } catch (error) {
@@ -213,10 +221,10 @@ class DocumentStorage implements SharedStorage {
       throw error;
     }
     if (this.#version === versionBefore || this.#state === null) return false;
-    return textOf(this.#state) === JSON.stringify(dump);
+    return serialize(this.#state) === JSON.stringify(dump);
   }
 }
 
-function textOf(state: MetaStore): string {
+function serialize(state: MetaStore): string {
   return JSON.stringify(metaStoreToJson(state));
 }

@@ -1,35 +1,35 @@
 import { open, readFile, rename, rm, type FileHandle } from 'node:fs/promises';
 import { dirname } from 'node:path';
-import { systemCodeOf } from '../errors.ts';
+import { getErrorCode } from '../errors.ts';
 
 const NO_DIRECTORY_SYNC: ReadonlySet<string> = new Set(['EPERM', 'EISDIR', 'EINVAL', 'EACCES']);
 
-/** The content of a file, or null when there is none. */
-export async function readIfThere(path: string): Promise<Buffer | null> {
+/** Reads a file, or returns `null` if it does not exist. */
+export async function readIfExists(path: string): Promise<Buffer | null> {
   try {
     return await readFile(path);
   } catch (error) {
-    if (systemCodeOf(error) === 'ENOENT') return null;
+    if (getErrorCode(error) === 'ENOENT') return null;
     throw error;
   }
 }
 
 /**
- * Puts a file in its place as a whole: written to `aside` and synced, then renamed, then the directory is
- * synced. `beforeRename` runs in between. A failure leaves nothing aside.
+ * Replaces a file atomically: writes and syncs `tempPath`, runs `beforeRename`, renames the file into place and
+ * syncs the directory. The temporary file is removed on failure.
  */
 export async function replaceFile(
   path: string,
-  aside: string,
+  tempPath: string,
   bytes: Buffer,
   beforeRename: () => Promise<void> = () => Promise.resolve(),
 ): Promise<void> {
   try {
-    await writeSynced(aside, bytes);
+    await writeSynced(tempPath, bytes);
     await beforeRename();
-    await rename(aside, path);
+    await rename(tempPath, path);
   } catch (error) {
-    await rm(aside, { force: true });
+    await rm(tempPath, { force: true });
     throw error;
   }
   await syncDirectory(dirname(path));
@@ -45,14 +45,14 @@ async function writeSynced(path: string, bytes: Buffer): Promise<void> {
   }
 }
 
-/** Makes new names in a directory durable. Some systems cannot; they order renames by themselves. */
+/** Makes new directory entries durable. Does nothing on platforms that cannot sync a directory. */
 export async function syncDirectory(path: string): Promise<void> {
   let directory: FileHandle | null = null;
   try {
     directory = await open(path, 'r');
     await directory.sync();
   } catch (error) {
-    if (!NO_DIRECTORY_SYNC.has(systemCodeOf(error))) throw error;
+    if (!NO_DIRECTORY_SYNC.has(getErrorCode(error))) throw error;
   } finally {
     await directory?.close();
   }

@@ -3,67 +3,67 @@ import type { Epoch } from '@undermoon/cluster-meta';
 import type { ApplyContext, StoreCommand } from '../core/state/command.ts';
 
 /** A mutation that changed the state. */
-export interface KeptStep {
+export interface AppliedStep {
   readonly command: StoreCommand;
-  /** The global epoch after it. */
+  /** The global epoch after the command. */
   readonly epoch: Epoch;
 }
 
-/** What is to be kept: a state, and the mutations that led to it from the state kept before. */
+/** A change to persist: the new state, and the mutations that produced it from the previously saved state. */
 export interface StoreChange {
   readonly state: MetaStore;
-  /** In order; `apply` with `context` comes from the state kept before to `state`. */
-  readonly steps: readonly KeptStep[];
+  /** Applying these in order with `context` turns the previously saved state into `state`. */
+  readonly steps: readonly AppliedStep[];
   readonly context: ApplyContext;
 }
 
-/** Where a broker keeps its state. `save` is called for one change at a time. */
+/** Persists a broker's state. Calls to `save` never overlap. */
 export interface MetaStorage {
-  /** Called once, before the broker listens. Returns the state last kept, or null when there is none. */
+  /** Returns the last saved state, or `null` if there is none. Called once, before the broker listens. */
   load(): Promise<MetaStore | null>;
   /**
-   * Keeps a change. When it resolves, the change survives a crash; when it fails, the broker answers
-   * PERSISTENCE_IO_ERROR, or the code of a `BrokerError` of the HTTP API, and goes on with the state before.
-   * RETRY says that a shared state had changed: the mutations are carried out again on the new one.
+   * Persists a change. Once it resolves, the change must survive a crash. If it rejects, the broker keeps its
+   * previous state and responds with PERSISTENCE_IO_ERROR, or with the API code of a `BrokerError`. Reject with
+   * RETRY if a shared state has changed; the mutations are then reapplied to the new state.
    */
   save(change: StoreChange): Promise<void>;
-  /** Called once, after the last save, or to give up a `load` that runs. */
+  /** Called once, after the last save or to abort a running `load`. */
   close(): Promise<void>;
 }
 
-/** Which broker writes to a shared storage. */
+/** The broker that may write to a shared storage. */
 export type Writer =
   | { readonly kind: 'self' }
-  /** Another one, which is reached at `url`. */
+  /** Another broker, reachable at `url`. */
   | { readonly kind: 'other'; readonly url: string }
   | { readonly kind: 'none' };
 
-/** A storage that several brokers use at a time. It holds the state, which changes under the broker. */
+/** A storage shared by several brokers. It owns the state, which other brokers can change at any time. */
 export interface SharedStorage extends MetaStorage {
-  /** The state as it was last read or written; null before there is one. */
+  /** The state last read or written, or `null` if there is none yet. */
   readonly state: MetaStore | null;
   readonly writer: Writer;
-  /** Dumps that other brokers push say nothing new: they come from the same storage. */
+  /** True if dumps pushed by other brokers can be ignored, because they come from the same storage. */
   readonly ignoresPushes: boolean;
   /**
-   * Resolves when `state` and `writer` are no older than `ageMsMax` at the time of the call. Fails with
-   * EXTERNAL or EXTERNAL_TIMEOUT.
+   * Resolves once `state` and `writer` are at most `ageMsMax` older than the call. Rejects with EXTERNAL or
+   * EXTERNAL_TIMEOUT.
    */
   refresh(ageMsMax: number): Promise<void>;
-  /** Resolves when the writer is another one than `known`, and at the latest when `signal` aborts. */
+  /** Resolves once the writer differs from `known`, or when `signal` aborts. */
   writerChange(known: Writer, signal: AbortSignal): Promise<void>;
-  /** Sets who is told when somebody else changed the state. */
+  /** Sets the listener for changes made by other brokers. */
   onChange(listener: (before: MetaStore | null, after: MetaStore) => void): void;
-  /** Called once the broker can be reached at `url`: from then on it may become the writer. */
+  /** Called once the broker is reachable at `url`. From then on it may become the writer. */
   announce(url: string): void;
 }
 
-/** Whether others may change what is stored. */
+/** Checks whether a storage can be changed by other brokers. */
 export function isShared(storage: MetaStorage): storage is SharedStorage {
   return 'writer' in storage;
 }
 
-/** Keeps nothing: the state is lost with the process. */
+/** Creates a storage that persists nothing. The state is lost when the process exits. */
 export function memoryStorage(): MetaStorage {
   return {
     load: () => Promise.resolve(null),

@@ -10,8 +10,8 @@ afterEach(() => {
   for (const server of servers.splice(0)) server.close();
 });
 
-/** A listener that sends each part of a reply once it has got a request. */
-async function proxyThatSays(
+/** Starts a fake proxy that sends its reply in the given parts. */
+async function startFakeProxy(
   ...parts: readonly string[]
 ): Promise<{ at: string; got: () => string }> {
   let got = '';
@@ -31,8 +31,8 @@ async function proxyThatSays(
   return { at: `127.0.0.1:${bound.port}`, got: () => got };
 }
 
-test('asks for the epoch', async () => {
-  const proxy = await proxyThatSays(':12', '34\r', '\n');
+test('fetches the epoch', async () => {
+  const proxy = await startFakeProxy(':12', '34\r', '\n');
   expect(await fetchProxyEpoch(address(proxy.at))).toBe(1234);
   expect(proxy.got()).toBe('*2\r\n$5\r\nUMCTL\r\n$8\r\nGETEPOCH\r\n');
 });
@@ -44,18 +44,18 @@ test.each([
   { what: 'a text', parts: ['+7\r\n'] },
   { what: 'an endless line', parts: [':', '1'.repeat(4096)] },
   { what: 'a closed connection', parts: [] },
-])('$what is no epoch', async ({ parts }) => {
-  const proxy = await proxyThatSays(...parts);
+])('returns null for $what', async ({ parts }) => {
+  const proxy = await startFakeProxy(...parts);
   expect(await fetchProxyEpoch(address(proxy.at))).toBeNull();
 });
 
-test('silence is no epoch', async () => {
-  const proxy = await proxyThatSays(':1');
+test('returns null on timeout', async () => {
+  const proxy = await startFakeProxy(':1');
   expect(await fetchProxyEpoch(address(proxy.at))).toBeNull();
 });
 
-test('nobody there is no epoch', async () => {
-  const proxy = await proxyThatSays(':1\r\n');
+test('returns null if the connection is refused', async () => {
+  const proxy = await startFakeProxy(':1\r\n');
   servers.pop()?.close();
   expect(await fetchProxyEpoch(address(proxy.at))).toBeNull();
 });

@@ -2,7 +2,7 @@ import {
   AUDIT_TEXT_LENGTH_MAX,
   type AuditEntry,
   type AuditQuery,
-  type WithheldReasonCode,
+  type BlockedReasonCode,
 } from '@undermoon/broker-api';
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import type { Clock } from '@undermoon/runtime';
@@ -11,38 +11,41 @@ import type { AuditedCommand, Mutation } from './mutation.ts';
 
 export interface AuditLogOptions {
   readonly clock: Clock;
-  /** Entries kept in memory, which is what can be queried. */
+  /** Number of entries kept in memory. Only these can be queried. */
   readonly entriesMax: number;
-  /** Null: in memory only. */
+  /** The file to append to, or `null` to keep entries in memory only. */
   readonly file: AuditFile | null;
 }
 
-/** Coordinators ask for a withheld failover each second, so it is noted again only after this time, or for another reason. */
+/**
+ * Coordinators retry a blocked failover every second, so it is logged again only after this interval or if the
+ * reason changes.
+ */
 const REPEAT_MS = 60_000;
 
 const REPEATED = 'repeated';
 
-interface NotedRefusal {
-  readonly reason: WithheldReasonCode | undefined;
+interface LoggedBlock {
+  readonly reason: BlockedReasonCode | undefined;
   readonly at: number;
-  /** How often it was repeated since. */
+  /** Number of repeats suppressed since the last entry. */
   readonly count: number;
 }
 
-/** Every mutation: who asked for what, and what came of it. The latest ones can be queried. */
+/** Records every mutation with its caller and outcome. The most recent entries can be queried. */
 export class AuditLog {
   readonly #options: AuditLogOptions;
   /** Oldest first. */
   #entries: AuditEntry[] = [];
   #nextId = 1;
-  /** The last entries about failovers that are withheld, by proxy. */
-  readonly #refusals = new Map<NodeAddress, NotedRefusal>();
+  /** The last logged blocked failover of each proxy. */
+  readonly #blockedFailovers = new Map<NodeAddress, LoggedBlock>();
 
   constructor(options: AuditLogOptions) {
     this.#options = options;
   }
 
-  /** Reads what the file has; entries go on from there. Fails with AUDIT_UNREADABLE. */
+  /** Loads the recent entries from the file and continues their IDs. Rejects with AUDIT_UNREADABLE. */
   async open(): Promise<void> {
     const { file, entriesMax } = this.#options;
     if (file === null) return;
@@ -50,19 +53,19 @@ export class AuditLog {
     this.#nextId = (this.#entries.at(-1)?.id ?? 0) + 1;
   }
 
-  /** Takes note of a mutation. Does not wait for the file. */
+  /** Records a mutation without waiting for the file write. */
   add(mutation: Mutation): void {
     const { command, origin, outcome, epochBefore, epochAfter } = mutation;
     const { clock, entriesMax, file } = this.#options;
-    const subject = subjectOf(command);
-    const refusal = this.#refusalOf(mutation);
-    if (refusal === REPEATED) return;
+    const subject = getSubject(command);
+    const blockedDetail = this.#describeBlockedFailover(mutation);
+    if (blockedDetail === REPEATED) return;
     const entry: AuditEntry = {
       id: this.#nextId++,
       time: clock.now(),
       command: command.kind,
       ...subject,
-      detail: refusal ?? subject.detail,
+      detail: blockedDetail ?? subject.detail,
       outcome,
       epochBefore,
       epochAfter,
@@ -71,56 +74,63 @@ export class AuditLog {
       userAgent: origin?.userAgent ?? null,
     };
     this.#entries.push(entry);
-    // Cut in larger pieces, so that an entry costs no copy of the whole.
+    // Trim in batches, so that adding an entry does not copy the entire array.
     if (this.#entries.length >= entriesMax * 1.25 + 1) {
       this.#entries = this.#entries.slice(-entriesMax);
     }
     file?.append(entry);
   }
 
-  /** What to note about a failover that is withheld; `REPEATED`: nothing; null: it is another mutation. */
-  #refusalOf({ command, outcome, reason }: Mutation): string | null {
+  /**
+   * Returns the detail to log for a blocked failover, `REPEATED` to suppress the entry, or `null` for other
+   * mutations.
+   */
+  #describeBlockedFailover({ command, outcome, reason }: Mutation): string | null {
     if (command.kind !== 'failover') return null;
     const { address } = command;
-    const noted = this.#refusals.get(address);
+    const previous = this.#blockedFailovers.get(address);
     if (outcome !== 'FAILOVER_WITHHELD') {
-      this.#refusals.delete(address);
+      this.#blockedFailovers.delete(address);
       return null;
     }
     const now = this.#options.clock.now();
     // The clock may have been set back.
-    if (noted !== undefined && noted.reason === reason && Math.abs(now - noted.at) < REPEAT_MS) {
-      this.#refusals.set(address, { ...noted, count: noted.count + 1 });
+    if (
+      previous !== undefined &&
+      previous.reason === reason &&
+      Math.abs(now - previous.at) < REPEAT_MS
+    ) {
+      this.#blockedFailovers.set(address, { ...previous, count: previous.count + 1 });
       return REPEATED;
     }
-    // Nobody asks any more for those that are older.
-    for (const [other, { at }] of this.#refusals) {
-      if (Math.abs(now - at) > 2 * REPEAT_MS) this.#refusals.delete(other);
+    // Drop the failovers that are no longer being retried.
+    for (const [other, { at }] of this.#blockedFailovers) {
+      if (Math.abs(now - at) > 2 * REPEAT_MS) this.#blockedFailovers.delete(other);
     }
-    this.#refusals.set(address, { reason, at: now, count: 0 });
-    const count = noted?.count ?? 0;
+    this.#blockedFailovers.set(address, { reason, at: now, count: 0 });
+    const count = previous?.count ?? 0;
     return `reason=${reason ?? ''}${count === 0 ? '' : ` repeated=${count}`}`;
   }
 
-  /** Entries that fit the query, the newest one first. */
+  /** Returns the entries that match the query, newest first. */
   list(query: AuditQuery): AuditEntry[] {
     const found: AuditEntry[] = [];
     const oldest = Math.max(0, this.#entries.length - this.#options.entriesMax);
     for (let at = this.#entries.length - 1; at >= oldest && found.length < query.limit; at--) {
       const entry = this.#entries[at];
       if (entry === undefined || (query.since !== null && entry.time < query.since)) break;
-      if (fits(entry, query)) found.push(entry);
+      if (matches(entry, query)) found.push(entry);
     }
     return found;
   }
 
-  /** Writes what is not written yet. */
+  /** Flushes pending entries and closes the file. */
   async close(): Promise<void> {
     await this.#options.file?.close();
   }
 }
 
-function fits(entry: AuditEntry, query: AuditQuery): boolean {
+function matches(entry: AuditEntry, query: AuditQuery): boolean {
   return (
     (query.before === null || entry.id < query.before) &&
     (query.cluster === null || entry.cluster === query.cluster) &&
@@ -130,8 +140,8 @@ function fits(entry: AuditEntry, query: AuditQuery): boolean {
   );
 }
 
-// Commands name what they are about in members of these names.
-function subjectOf(
+// Relies on all commands using the same field names for their subjects.
+function getSubject(
   command: AuditedCommand,
 ): Pick<AuditEntry, 'cluster' | 'proxy' | 'reporter' | 'detail'> {
   const task = 'task' in command ? command.task.clusterName : null;
@@ -139,11 +149,11 @@ function subjectOf(
     cluster: 'name' in command ? command.name : task,
     proxy: 'address' in command ? command.address : null,
     reporter: 'reporterId' in command ? command.reporterId : null,
-    detail: detailOf(command)?.slice(0, AUDIT_TEXT_LENGTH_MAX) ?? null,
+    detail: formatDetail(command)?.slice(0, AUDIT_TEXT_LENGTH_MAX) ?? null,
   };
 }
 
-function detailOf(command: AuditedCommand): string | null {
+function formatDetail(command: AuditedCommand): string | null {
   if ('nodeNumber' in command) return `node_number=${command.nodeNumber}`;
   if ('task' in command) return `range_list=${JSON.stringify(command.task.slots.ranges)}`;
   switch (command.kind) {

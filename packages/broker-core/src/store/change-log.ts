@@ -1,25 +1,29 @@
 import { randomBytes } from 'node:crypto';
 import type { WatchChanges, WatchCursor } from '@undermoon/broker-api';
 import type { Epoch } from '@undermoon/cluster-meta';
-import { changesBetween, isEpochBlind, type StoreChanges } from '../core/state/changes.ts';
+import {
+  changesBetween,
+  changedWithoutEpochBump,
+  type StoreChanges,
+} from '../core/state/changes.ts';
 import type { StoreState } from '../core/state/model.ts';
 
 export interface ChangeLogLimits {
-  /** Changes remembered. */
+  /** Maximum number of changes retained. */
   readonly historyMax: number;
-  /** Names in one answer; with more of them, reading everything is cheaper. */
+  /** Maximum number of names in one response. Beyond that, a full resync is cheaper. */
   readonly namesMax: number;
 }
 
 /**
- * The latest changes of the state, by epoch. Its stream has a random name: a cursor of another broker, or
- * of this one before it restarted, is told apart even if its epoch fits.
+ * The recent state changes, by epoch. The stream ID is random, so a cursor from another broker or from before a
+ * restart is detected even if its epoch is in range.
  */
 export class ChangeLog {
   readonly #limits: ChangeLogLimits;
   #stream = newStream();
   #epoch: Epoch;
-  /** Every change above this epoch is in `#entries`, in order. */
+  /** `#entries` contains every change above this epoch, in order. */
   #baseEpoch: Epoch;
   #entries: StoreChanges[] = [];
 
@@ -29,9 +33,9 @@ export class ChangeLog {
     this.#limits = limits;
   }
 
-  /** Takes note of a step. Returns false when watchers have nothing to learn from it. */
+  /** Records a state transition. Returns false if it is irrelevant to watchers. */
   add(before: StoreState, after: StoreState): boolean {
-    if (isEpochBlind(before, after)) {
+    if (changedWithoutEpochBump(before, after)) {
       this.#restart(after.globalEpoch);
       return true;
     }
@@ -43,7 +47,7 @@ export class ChangeLog {
       return true;
     }
     this.#entries.push(changes);
-    // Cut in halves, so that a step costs no copy of the whole.
+    // Drop half at a time, so that adding an entry does not shift the entire array.
     if (this.#entries.length > this.#limits.historyMax) {
       const dropped = this.#entries.splice(0, Math.ceil(this.#limits.historyMax / 2));
       this.#baseEpoch = dropped.at(-1)?.epoch ?? this.#baseEpoch;
@@ -51,18 +55,18 @@ export class ChangeLog {
     return true;
   }
 
-  /** What changed since then. Null: nothing. */
+  /** Returns the changes after the cursor, or `null` if there are none. */
   since(cursor: WatchCursor | null): WatchChanges | null {
-    if (cursor === null || !this.#covers(cursor)) return this.#answer(null);
+    if (cursor === null || !this.#covers(cursor)) return this.#toResponse(null);
     if (cursor.epoch === this.#epoch) return null;
     const later = this.#entries.filter(({ epoch }) => epoch > cursor.epoch);
     const merged = mergeChanges(later, this.#epoch);
-    return this.#answer(countNames(merged) > this.#limits.namesMax ? null : merged);
+    return this.#toResponse(countNames(merged) > this.#limits.namesMax ? null : merged);
   }
 
-  /** An answer without changes. */
-  nothing(): WatchChanges {
-    return this.#answer(mergeChanges([], this.#epoch));
+  /** Returns an empty result at the current epoch. */
+  empty(): WatchChanges {
+    return this.#toResponse(mergeChanges([], this.#epoch));
   }
 
   #covers({ epoch, stream }: WatchCursor): boolean {
@@ -70,7 +74,7 @@ export class ChangeLog {
     return epoch >= this.#baseEpoch && epoch <= this.#epoch;
   }
 
-  #answer(changes: StoreChanges | null): WatchChanges {
+  #toResponse(changes: StoreChanges | null): WatchChanges {
     const { epoch, ...names } = changes ?? mergeChanges([], this.#epoch);
     return { stream: this.#stream, epoch, isResync: changes === null, ...names };
   }
@@ -87,7 +91,7 @@ function newStream(): string {
   return randomBytes(9).toString('base64url');
 }
 
-// What was removed and made again counts as changed, what was changed and then removed as removed.
+// The last event wins: removed and recreated counts as changed, and changed and then removed counts as removed.
 function mergeChanges(entries: readonly StoreChanges[], epoch: Epoch): StoreChanges {
   const clusters = mergeNames(entries.map((entry) => [entry.clusters, entry.removedClusters]));
   const proxies = mergeNames(entries.map((entry) => [entry.proxies, entry.removedProxies]));
@@ -103,15 +107,15 @@ function mergeChanges(entries: readonly StoreChanges[], epoch: Epoch): StoreChan
 function mergeNames<K extends string>(
   steps: readonly (readonly [changed: readonly K[], removed: readonly K[]])[],
 ): { readonly changed: K[]; readonly removed: K[] } {
-  const isThere = new Map<K, boolean>();
+  const exists = new Map<K, boolean>();
   for (const [changed, removed] of steps) {
-    for (const name of changed) isThere.set(name, true);
-    for (const name of removed) isThere.set(name, false);
+    for (const name of changed) exists.set(name, true);
+    for (const name of removed) exists.set(name, false);
   }
-  const names = [...isThere.keys()].toSorted();
+  const names = [...exists.keys()].toSorted();
   return {
-    changed: names.filter((name) => isThere.get(name) === true),
-    removed: names.filter((name) => isThere.get(name) === false),
+    changed: names.filter((name) => exists.get(name) === true),
+    removed: names.filter((name) => exists.get(name) === false),
   };
 }
 

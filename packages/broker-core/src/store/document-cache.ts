@@ -4,7 +4,7 @@ import {
   type StoredCluster,
 } from '@undermoon/broker-api';
 import type { ClusterMeta, NodeAddress } from '@undermoon/cluster-meta';
-import { clusterOf, clusterView, freeProxyView, memberView } from '../core/state/query.ts';
+import { findProxyCluster, clusterView, freeProxyView, memberView } from '../core/state/query.ts';
 import type { StoreState } from '../core/state/model.ts';
 import { JsonDocument } from './document.ts';
 
@@ -15,9 +15,8 @@ interface RenderedCluster {
 }
 
 /**
- * Documents of clusters, rendered once. A stored cluster never changes, and a change of its replicas alone makes
- * another one of it (`renewLists`), so what was rendered from it holds as long as the cluster object lives, and
- * goes away with it.
+ * Caches the rendered documents of each cluster. Stored clusters are immutable, and even a change to the replica
+ * list creates a new object (`bumpChangedReplicaLists`), so a `WeakMap` keyed by the cluster needs no invalidation.
  */
 export class DocumentCache {
   readonly #migrationLimit: number;
@@ -29,25 +28,25 @@ export class DocumentCache {
     this.#bytesMax = bytesMax;
   }
 
-  /** The answer for a cluster. */
+  /** Returns the response document for a cluster. */
   cluster(state: StoreState, cluster: StoredCluster): JsonDocument {
-    const rendered = this.#renderedOf(state, cluster);
+    const rendered = this.#getRendered(state, cluster);
     return this.#document(rendered, '', () => clusterPayloadToJson({ cluster: rendered.view }));
   }
 
-  /** The answer for a proxy. */
+  /** Returns the response document for a proxy. */
   proxy(state: StoreState, address: NodeAddress): JsonDocument {
-    const cluster = clusterOf(state, address);
+    const cluster = findProxyCluster(state, address);
     if (cluster === null) {
       return new JsonDocument(proxyPayloadToJson({ proxy: freeProxyView(state, address) }));
     }
-    const rendered = this.#renderedOf(state, cluster);
+    const rendered = this.#getRendered(state, cluster);
     return this.#document(rendered, address, () =>
       proxyPayloadToJson({ proxy: memberView(rendered.view, address) }),
     );
   }
 
-  #renderedOf(state: StoreState, cluster: StoredCluster): RenderedCluster {
+  #getRendered(state: StoreState, cluster: StoredCluster): RenderedCluster {
     let rendered = this.#rendered.get(cluster);
     if (rendered === undefined) {
       const view = clusterView(state, cluster, this.#migrationLimit);
@@ -58,10 +57,10 @@ export class DocumentCache {
   }
 
   #document(rendered: RenderedCluster, key: string, render: () => unknown): JsonDocument {
-    const known = rendered.documents.get(key);
-    if (known !== undefined) return known;
+    const cached = rendered.documents.get(key);
+    if (cached !== undefined) return cached;
     const document = new JsonDocument(render());
-    // Twice the size leaves room for the compressed form.
+    // Count the size twice to account for the compressed copy.
     const bytes = rendered.bytes + 2 * document.json.length;
     if (bytes <= this.#bytesMax) {
       rendered.documents.set(key, document);

@@ -4,10 +4,10 @@ import { constants, crc32, gzip } from 'node:zlib';
 
 const gzipAsync = promisify(gzip);
 
-// Below this a compressed document is hardly smaller than a network packet either way.
+// A smaller document fits into about one network packet anyway, so deflating it gains nothing.
 const DEFLATE_BYTES_MIN = 1024;
 
-/** JSON bytes of one answer, and their gzip form once somebody asked for it. */
+/** A serialized JSON response, with a lazily computed gzip form and ETag. */
 export class JsonDocument {
   readonly json: Buffer;
   #compressed: Buffer | Promise<Buffer> | null = null;
@@ -17,13 +17,13 @@ export class JsonDocument {
     this.json = Buffer.from(JSON.stringify(value));
   }
 
-  /** Names this content, whether compressed or not. */
+  /** A weak ETag, shared by the compressed and uncompressed forms. */
   get tag(): string {
     this.#tag ??= `W/"${createHash('sha1').update(this.json).digest('base64url')}"`;
     return this.#tag;
   }
 
-  /** However small: what is compressed for a client follows from its request, not from the content. */
+  /** Returns the gzip form, even for a tiny document, because the encoding must depend only on the request. */
   compressed(): Buffer | Promise<Buffer> {
     this.#compressed ??=
       this.json.length < DEFLATE_BYTES_MIN
@@ -33,11 +33,11 @@ export class JsonDocument {
   }
 }
 
-// Magic, method, no flags, no time, no extra flags, unknown system (RFC 1952).
+// The gzip header (RFC 1952): magic, method, no flags, no timestamp, no extra flags, unknown OS.
 const GZIP_HEAD = Buffer.from([0x1f, 0x8b, 8, 0, 0, 0, 0, 0, 0, 0xff]);
 const LAST_STORED_BLOCK = 1;
 
-/** Gzip of a few bytes as they are, in one block: a hundredth of the time that zlib takes to begin. */
+/** Wraps a small buffer in a single uncompressed gzip block, which is about 100 times faster than initializing zlib. */
 function storedGzip(bytes: Buffer): Buffer {
   const { length } = bytes;
   const block = Buffer.alloc(5);

@@ -5,7 +5,7 @@ import { countMigrations, countProxies } from '../core/state/counts.ts';
 import type { StoreState } from '../core/state/model.ts';
 import type { Mutation } from './mutation.ts';
 
-/** Where the numbers come from that are looked up when they are asked for. */
+/** Callbacks that provide gauge values at scrape time. */
 export interface MetricSources {
   readonly state: () => StoreState;
   readonly queueLength: () => number;
@@ -21,7 +21,7 @@ const SAVE_BUCKETS = [0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.5,
 const DELAY_RESOLUTION_MS = 20;
 const NANOSECONDS = 1e9;
 
-/** The metrics of one broker, in a registry of its own, in the text format of Prometheus. */
+/** The Prometheus metrics of one broker, in their own registry. */
 export class BrokerMetrics {
   readonly #registry = new Registry();
   readonly #requests: Histogram<'method' | 'route' | 'code'>;
@@ -33,14 +33,14 @@ export class BrokerMetrics {
     const registers = [this.#registry];
     this.#requests = new Histogram({
       name: `${PREFIX}http_request_duration_seconds`,
-      help: 'From the arrival of a request to the end of its answer; for /watch this includes the wait.',
+      help: 'HTTP request duration. For /watch this includes the time spent waiting.',
       labelNames: ['method', 'route', 'code'],
       buckets: REQUEST_BUCKETS,
       registers,
     });
     this.#saves = new Histogram({
       name: `${PREFIX}save_duration_seconds`,
-      help: 'Time that the storage took to keep a change.',
+      help: 'Time taken to persist a change.',
       labelNames: ['outcome'],
       buckets: SAVE_BUCKETS,
       registers,
@@ -56,7 +56,7 @@ export class BrokerMetrics {
     this.#addProcessGauges();
   }
 
-  /** Begins to watch the event loop. */
+  /** Starts monitoring event loop delay. */
   start(): void {
     this.#delay.enable();
   }
@@ -81,7 +81,7 @@ export class BrokerMetrics {
     this.#mutations.inc({ command: command.kind, outcome });
   }
 
-  /** Carries out a save and times it. */
+  /** Runs a save and records its duration and outcome. */
   async timeSave(save: () => Promise<void>): Promise<void> {
     const end = this.#saves.startTimer();
     let outcome = 'failed';
@@ -96,28 +96,34 @@ export class BrokerMetrics {
   #addStoreGauges(sources: MetricSources): void {
     const { state } = sources;
     this.#gauge('epoch', 'Global epoch.', () => state().globalEpoch);
-    this.#gauge('clusters', 'Clusters.', () => state().clusters.size);
-    this.#gauge('migrations', 'Migrations planned or running.', () => countMigrations(state()));
-    this.#gauge('failures', 'Proxies with a failure report.', () => state().failures.size);
+    this.#gauge('clusters', 'Number of clusters.', () => state().clusters.size);
+    this.#gauge('migrations', 'Number of queued and running slot migrations.', () =>
+      countMigrations(state()),
+    );
     this.#gauge(
-      'failovers_withheld',
-      'Proxies that are down and keep their slots, for want of a sure copy.',
+      'failures',
+      'Number of proxies with a failure report.',
+      () => state().failures.size,
+    );
+    this.#gauge(
+      'failovers_blocked',
+      'Number of failovers blocked because no replica is known to be in sync.',
       () => withheldFailovers(state()).length,
     );
-    this.#gauge('queue_length', 'Mutations that wait.', sources.queueLength);
-    this.#gauge('watchers', 'Requests that watch for changes.', sources.watcherCount);
-    this.#gauge('leads', 'Whether this broker makes the changes: 1 or 0.', () =>
+    this.#gauge('queue_length', 'Number of queued mutations.', sources.queueLength);
+    this.#gauge('watchers', 'Number of open watch requests.', sources.watcherCount);
+    this.#gauge('is_leader', '1 if this broker is the leader, otherwise 0.', () =>
       Number(sources.isWriter()),
     );
     this.#gauge(
       'roles_differ',
-      'Whether proxies have newer metadata that does not fit, so that nothing is changed: 1 or 0.',
+      '1 if changes are rejected because the proxies have newer, conflicting metadata, otherwise 0.',
       () => Number(sources.hasDifferingRoles()),
     );
-    this.#gauge('connections', 'Open connections.', sources.connectionCount);
+    this.#gauge('connections', 'Number of open connections.', sources.connectionCount);
     const proxies = new Gauge({
       name: `${PREFIX}proxies`,
-      help: 'Proxies by what they are: member of a cluster, free, or marked as failed.',
+      help: 'Number of proxies by state: member, free or failed.',
       labelNames: ['state'],
       registers: [this.#registry],
       collect: () => {
@@ -129,7 +135,7 @@ export class BrokerMetrics {
     });
   }
 
-  // The names are those that Prometheus clients use for processes.
+  // These use the standard process metric names of the Prometheus client libraries.
   #addProcessGauges(): void {
     const registers = [this.#registry];
     let countedCpu = 0;
@@ -148,14 +154,18 @@ export class BrokerMetrics {
       const gauge: Gauge = new Gauge({ name, help, registers, collect: () => gauge.set(read()) });
     };
     const startedAt = Math.round(Date.now() / 1000 - process.uptime());
-    add('process_start_time_seconds', 'Start of the process, Unix time.', () => startedAt);
+    add('process_start_time_seconds', 'Process start time in Unix seconds.', () => startedAt);
     add('process_resident_memory_bytes', 'Resident memory.', () => process.memoryUsage.rss());
     add('nodejs_heap_used_bytes', 'Used heap.', () => process.memoryUsage().heapUsed);
-    add('nodejs_eventloop_delay_p99_seconds', 'Delay of the event loop since the start.', () => {
-      // Before the first sample there is no number.
-      const { count } = this.#delay;
-      return count === 0 ? 0 : this.#delay.percentile(99) / NANOSECONDS;
-    });
+    add(
+      'nodejs_eventloop_delay_p99_seconds',
+      '99th percentile of event loop delay since startup.',
+      () => {
+        // The histogram has no meaningful percentile before its first sample.
+        const { count } = this.#delay;
+        return count === 0 ? 0 : this.#delay.percentile(99) / NANOSECONDS;
+      },
+    );
   }
 
   #gauge(name: string, help: string, read: () => number | Promise<number>): void {

@@ -1,29 +1,29 @@
-import type { WithheldReasonCode } from '@undermoon/broker-api';
+import type { BlockedReasonCode } from '@undermoon/broker-api';
 import type { Epoch, NodeAddress } from '@undermoon/cluster-meta';
 import type { StoreCommand } from '../core/state/command.ts';
 import type { BrokerFailureCode } from '../errors.ts';
 
-/** Who asked for a mutation. All of it is what the client claims, except for the address. */
+/** The caller of a mutation. Everything except the socket address is supplied by the client and cannot be trusted. */
 export interface Origin {
   readonly requestId: string;
   readonly remoteAddress: string;
   readonly userAgent: string | null;
 }
 
-/** What can be asked for: a change of the state, or of what one broker does with it. */
+/** An audited operation: a store command, or a change to one broker's runtime configuration. */
 export type AuditedCommand =
   | StoreCommand
   | { readonly kind: 'set-config'; readonly replicaAddresses: readonly NodeAddress[] };
 
-/** One mutation that was carried out or refused. */
+/** A mutation that was applied or rejected. */
 export interface Mutation {
   readonly command: AuditedCommand;
-  /** Null: the broker itself. */
+  /** The caller, or `null` for the broker's own actions. */
   readonly origin: Origin | null;
   readonly epochBefore: Epoch;
-  /** As before when the mutation changed nothing or could not be kept. */
+  /** Equal to `epochBefore` if the mutation changed nothing or could not be saved. */
   readonly epochAfter: Epoch;
   readonly outcome: 'ok' | BrokerFailureCode;
-  /** Of FAILOVER_WITHHELD only. */
-  readonly reason?: WithheldReasonCode | undefined;
+  /** Set only for FAILOVER_BLOCKED. */
+  readonly reason?: BlockedReasonCode | undefined;
 }

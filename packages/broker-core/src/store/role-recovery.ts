@@ -1,35 +1,35 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import type { CancelTimer, Clock, Logger } from '@undermoon/runtime';
 import { isAllowedWhileBehind, isUnheard } from '../core/operations/adopt-roles.ts';
-import { isAhead } from '../core/placement/held-pairs.ts';
+import { isAhead } from '../core/placement/reported-pairs.ts';
 import type { StoreCommand, StoreOutcome } from '../core/state/command.ts';
-import type { ToldRoles } from '../core/state/held-roles.ts';
+import type { RoleReport } from '../core/state/reported-roles.ts';
 import { BrokerError } from '../errors.ts';
-import { rolesOf, type AskRoles } from '../proxies/ask-roles.ts';
+import { collectRoleReports, type FetchRoles } from '../proxies/fetch-roles.ts';
 import type { Origin } from './mutation.ts';
 import type { StoreRunner } from './store-runner.ts';
 
 export interface RoleRecoveryOptions {
   readonly runner: StoreRunner;
-  readonly askRoles: AskRoles;
+  readonly fetchRoles: FetchRoles;
   readonly clock: Clock;
   readonly logger: Logger;
 }
 
-/** What came of a recovery. */
+/** The result of a recovery attempt. */
 export interface Recovery {
   readonly outcome: StoreOutcome;
-  readonly silent: readonly NodeAddress[];
+  readonly unreachable: readonly NodeAddress[];
 }
 
-const ASK_MS = 10_000;
-/** A start is not held up for longer by hosts that are down. */
-const START_ASK_MS = 1500;
+const QUERY_TIMEOUT_MS = 10_000;
+/** Limits how long unreachable proxies can delay startup. */
+const STARTUP_QUERY_TIMEOUT_MS = 1500;
 const RETRY_MS = 5000;
 
 /**
- * Has a broker whose state is an old copy take over what its proxies have. As long as that does not fit, it changes nothing else,
- * since every change raises epochs, and proxies would believe the old roles at last.
+ * Recovers a broker with stale metadata from its proxies. While there are conflicts, most mutations are rejected,
+ * because each one raises the epoch and the proxies would eventually accept the stale roles.
  */
 export class RoleRecovery {
   readonly #options: RoleRecoveryOptions;
@@ -41,64 +41,72 @@ export class RoleRecovery {
     this.#options = options;
   }
 
-  /** What does not fit between this state and what the proxies have; null while nothing is known to differ. */
+  /** The conflicts between the broker's state and the proxies, or `null` if none are known. */
   get differences(): readonly string[] | null {
     return this.#differences;
   }
 
-  /** Why a mutation cannot be carried out now, or null. */
-  obstacleTo(command: StoreCommand): BrokerError | null {
+  /** Returns the error that blocks a mutation right now, or `null` if it may proceed. */
+  findBlocker(command: StoreCommand): BrokerError | null {
     if (this.#differences === null || isAllowedWhileBehind(command)) return null;
     const message =
-      'the proxies have newer metadata than this broker, and nothing is changed until that is settled ' +
+      'the proxies have newer metadata than this broker; changes are rejected until it has recovered ' +
       `(PUT /api/v3/epoch/recovery): ${this.#differences.join('; ')}`;
     return new BrokerError('ROLES_DIFFER', message);
   }
 
-  /** Looks whether the state that was loaded is an old copy. */
+  /** Checks whether the loaded state is stale, and recovers if it is. */
   async start(): Promise<void> {
     const { runner } = this.#options;
-    const told = await this.#ask(runner.state.proxies.keys(), START_ASK_MS);
-    // One that is marked may be silent now.
-    const isUnsettled = [...runner.state.proxies.values()].some((proxy) => proxy.isUnsettled);
-    if (isUnsettled || told.some((each) => isAhead(runner.state, each))) await this.#settle();
+    const reports = await this.#fetchRoles(runner.state.proxies.keys(), STARTUP_QUERY_TIMEOUT_MS);
+    // A proxy flagged for recovery may be unreachable right now, so its flag alone triggers a recovery.
+    const needsRecovery = [...runner.state.proxies.values()].some((proxy) => proxy.needsRecovery);
+    if (needsRecovery || reports.some((each) => isAhead(runner.state, each)))
+      await this.#tryRecover();
   }
 
   /**
-   * Before a proxy is registered: whether it is in a cluster of which this broker lost all it knew. The proxy has to be marked
-   * then, because after a restart of the broker epochs do not tell: every registration raises them.
+   * Checks whether a new proxy belongs to a cluster that this broker has lost. If so, the caller must flag the
+   * proxy: every registration raises the epoch, so epochs would no longer reveal the loss after a broker restart.
    */
-  async meet(proxy: NodeAddress): Promise<boolean> {
+  async beforeRegistration(proxy: NodeAddress): Promise<boolean> {
     const { runner } = this.#options;
     if (runner.state.proxies.has(proxy)) return false;
-    const [told] = await this.#ask([proxy], ASK_MS);
-    const cluster = told?.held?.cluster ?? null;
-    if (told === undefined || cluster === null || !isAhead(runner.state, { ...told, isNew: true }))
+    const [report] = await this.#fetchRoles([proxy], QUERY_TIMEOUT_MS);
+    const cluster = report?.metadata?.cluster ?? null;
+    if (
+      report === undefined ||
+      cluster === null ||
+      !isAhead(runner.state, { ...report, isNew: true })
+    )
       return false;
-    this.#hold([`${proxy} is in cluster ${cluster}`]);
+    this.#blockMutations([`${proxy} is in cluster ${cluster}`]);
     return true;
   }
 
-  /** After a proxy was registered: it may have been the last one that was missing. */
-  async welcome(proxy: NodeAddress): Promise<void> {
-    if (this.#isUnsettled(proxy)) await this.#settle();
+  /** Retries the recovery, since the new proxy may have been the last one missing. */
+  async afterRegistration(proxy: NodeAddress): Promise<void> {
+    if (this.#needsRecovery(proxy)) await this.#tryRecover();
   }
 
-  /** Takes over what the proxies have, and raises all epochs above theirs. */
+  /** Adopts the roles reported by the proxies and raises all epochs above theirs. */
   async recover(isForced: boolean, origin: Origin | null): Promise<Recovery> {
     const { runner } = this.#options;
-    const told = await this.#ask(runner.state.proxies.keys(), ASK_MS);
-    const isOpen = !isForced && isUnheard(runner.state, told);
-    const { outcome } = await runner.run({ kind: 'adopt-roles', told, isForced }, origin);
-    const silent = told.filter(({ held }) => held === null).map(({ proxy }) => proxy);
-    // Those that had something newer, or have clusters that were lost, may be among the silent ones.
-    const wasBehind = this.#differences !== null || told.some(({ isNew }) => isNew);
+    const reports = await this.#fetchRoles(runner.state.proxies.keys(), QUERY_TIMEOUT_MS);
+    const isUndecided = !isForced && isUnheard(runner.state, reports);
+    const { outcome } = await runner.run({ kind: 'adopt-roles', reports, isForced }, origin);
+    const unreachable = reports
+      .filter(({ metadata }) => metadata === null)
+      .map(({ proxy }) => proxy);
+    // The proxies with newer metadata or lost clusters may be among the unreachable ones.
+    const wasBehind = this.#differences !== null || reports.some(({ isNew }) => isNew);
     if (!outcome.ok) {
-      if (outcome.code === 'ROLES_DIFFER') this.#hold(outcome.differences ?? [outcome.message]);
-    } else if (isOpen && wasBehind) {
-      this.#hold(this.#differences ?? [`no answer from ${silent.join(', ')}`]);
-    } else this.#release();
-    return { outcome, silent };
+      if (outcome.code === 'ROLES_DIFFER')
+        this.#blockMutations(outcome.differences ?? [outcome.message]);
+    } else if (isUndecided && wasBehind) {
+      this.#blockMutations(this.#differences ?? [`no response from ${unreachable.join(', ')}`]);
+    } else this.#unblockMutations();
+    return { outcome, unreachable };
   }
 
   stop(): void {
@@ -106,16 +114,16 @@ export class RoleRecovery {
     this.#cancelRetry?.();
   }
 
-  async #settle(): Promise<void> {
+  async #tryRecover(): Promise<void> {
     try {
       await this.recover(false, null);
     } catch (error) {
       if (!(error instanceof BrokerError)) throw error;
-      this.#hold([error.message]);
+      this.#blockMutations([error.message]);
     }
   }
 
-  #hold(differences: readonly string[]): void {
+  #blockMutations(differences: readonly string[]): void {
     if (this.#isStopped) return;
     const { logger, clock } = this.#options;
     if (differences.join() !== this.#differences?.join()) {
@@ -123,22 +131,25 @@ export class RoleRecovery {
     }
     this.#differences = differences;
     this.#cancelRetry?.();
-    // Who was silent may answer by then.
-    this.#cancelRetry = clock.after(RETRY_MS, () => void this.#settle());
+    // Unreachable proxies may have returned by then.
+    this.#cancelRetry = clock.after(RETRY_MS, () => void this.#tryRecover());
   }
 
-  #release(): void {
+  #unblockMutations(): void {
     this.#differences = null;
     this.#cancelRetry?.();
     this.#cancelRetry = null;
   }
 
-  async #ask(proxies: Iterable<NodeAddress>, timeoutMs: number): Promise<readonly ToldRoles[]> {
-    const told = await rolesOf(proxies, this.#options.askRoles, timeoutMs);
-    return told.map((each) => ({ ...each, isNew: this.#isUnsettled(each.proxy) }));
+  async #fetchRoles(
+    proxies: Iterable<NodeAddress>,
+    timeoutMs: number,
+  ): Promise<readonly RoleReport[]> {
+    const reports = await collectRoleReports(proxies, this.#options.fetchRoles, timeoutMs);
+    return reports.map((each) => ({ ...each, isNew: this.#needsRecovery(each.proxy) }));
   }
 
-  #isUnsettled(proxy: NodeAddress): boolean {
-    return this.#options.runner.state.proxies.get(proxy)?.isUnsettled ?? false;
+  #needsRecovery(proxy: NodeAddress): boolean {
+    return this.#options.runner.state.proxies.get(proxy)?.needsRecovery ?? false;
   }
 }

@@ -1,33 +1,33 @@
 import type { ClusterName, NodeAddress } from '@undermoon/cluster-meta';
 import type { CancelTimer, Clock } from '@undermoon/runtime';
-import { proxiesOf } from '../core/placement/allocate.ts';
-import type { StoreRefusal } from '../core/state/command.ts';
+import { listProxies } from '../core/placement/allocate.ts';
+import type { StoreError } from '../core/state/command.ts';
 import { isMigrating } from '../core/state/model.ts';
 import { hasIdleMaster } from '../core/operations/scale-ops.ts';
 import type { FetchEpoch } from '../options.ts';
-import { ASKED_MAX } from '../proxies/ask-proxy.ts';
+import { BATCH_SIZE } from '../proxies/proxy-command.ts';
 import { fetchEpochs } from '../proxies/fetch-epoch.ts';
 import type { Origin } from './mutation.ts';
 import type { StoreRunner } from './store-runner.ts';
 
-/** What scaling jobs work with. */
+/** Options for `ScaleJobs`. */
 export interface ScaleJobsOptions {
   readonly runner: StoreRunner;
   readonly fetchEpoch: FetchEpoch;
   readonly clock: Clock;
-  /** How long new nodes may take until all proxies know about them. */
+  /** Maximum time for all proxies to receive the metadata with the new nodes. */
   readonly syncTimeoutMs: number;
 }
 
-/** The result of a job. */
-export type ScaleOutcome = { readonly ok: true } | StoreRefusal;
+/** The result of a scaling job. */
+export type ScaleOutcome = { readonly ok: true } | StoreError;
 
 const ROUND_INTERVAL_MS = 1000;
 
 /**
- * Scales clusters in one call: adds nodes, waits until their proxies know the cluster, and plans the migrations
- * to them; or plans those that empty the nodes that are too many. While a cluster has a job, other changes
- * of its nodes are refused; other clusters are not held up.
+ * Scales a cluster in one request. To scale out, it adds nodes, waits for the proxies to receive the new metadata
+ * and plans the migrations; to scale in, it plans migrations off the surplus nodes. While a job runs, other node
+ * changes to the same cluster are rejected.
  */
 export class ScaleJobs {
   readonly #options: ScaleJobsOptions;
@@ -39,20 +39,20 @@ export class ScaleJobs {
     this.#options = options;
   }
 
-  /** The refusal of a change of the cluster's nodes while it has a job, else null. */
-  refusalOf(name: ClusterName): StoreRefusal | null {
+  /** Returns NODE_NUMBER_CHANGING if the cluster has a running job, otherwise `null`. */
+  findConflict(name: ClusterName): StoreError | null {
     if (!this.#busy.has(name)) return null;
     const message = `the nodes of cluster ${name} are being changed by another request`;
     return { ok: false, code: 'NODE_NUMBER_CHANGING', message };
   }
 
   /**
-   * Brings a cluster to `nodeNumber` nodes. Refused with PROXY_NOT_SYNC when its proxies take too long: the new
-   * nodes stay then, and a repeated call goes on with them.
+   * Scales a cluster to `nodeNumber` nodes. Returns PROXY_NOT_SYNC if its proxies take too long; the new nodes then
+   * stay in the cluster, and a retry continues from there.
    */
   async scale(name: ClusterName, nodeNumber: number, origin: Origin | null): Promise<ScaleOutcome> {
-    const refusal = this.refusalOf(name);
-    if (refusal !== null) return refusal;
+    const conflict = this.findConflict(name);
+    if (conflict !== null) return conflict;
     this.#busy.add(name);
     try {
       return await this.#scale(name, nodeNumber, origin);
@@ -61,7 +61,7 @@ export class ScaleJobs {
     }
   }
 
-  /** Ends the waiting of all jobs. Safe to call twice. */
+  /** Interrupts all waiting jobs. Idempotent. */
   stop(): void {
     this.#isStopped = true;
     for (const wakeUp of this.#wakeUps) wakeUp();
@@ -76,7 +76,7 @@ export class ScaleJobs {
     const step = await runner.run({ kind: 'scale', name, nodeNumber }, origin);
     if (!step.outcome.ok) return step.outcome;
     const scaled = step.state.clusters.get(name);
-    // A cluster that shrinks has its plan already, and its masters without slots are among those that leave.
+    // A scale-in is already fully planned, and its masters without slots are about to be removed.
     if (scaled === undefined || isMigrating(scaled) || !scaled.chunks.some(hasIdleMaster))
       return { ok: true };
     const synced = await this.#waitForProxies(name);
@@ -85,28 +85,28 @@ export class ScaleJobs {
     return outcome.ok ? { ok: true } : outcome;
   }
 
-  /** Waits until each proxy of the cluster, except failed ones, has the epoch that the cluster has now. */
+  /** Waits until every proxy of the cluster, except failed ones, has reached the cluster's current epoch. */
   async #waitForProxies(name: ClusterName): Promise<ScaleOutcome> {
     const { runner, clock, syncTimeoutMs, fetchEpoch } = this.#options;
     const epoch = runner.state.clusters.get(name)?.epoch ?? 0;
-    const known = new Set<NodeAddress>();
+    const upToDate = new Set<NodeAddress>();
     const deadlineMs = clock.monotonicMs() + syncTimeoutMs;
     for (;;) {
       const { clusters, failedProxies } = runner.state;
       const cluster = clusters.get(name);
       if (cluster === undefined) {
-        return { ok: false, code: 'CLUSTER_NOT_FOUND', message: `there is no cluster ${name}` };
+        return { ok: false, code: 'CLUSTER_NOT_FOUND', message: `cluster ${name} does not exist` };
       }
-      const waitedFor = proxiesOf(cluster.chunks).filter(
-        (address) => !known.has(address) && !failedProxies.has(address),
+      const pending = listProxies(cluster.chunks).filter(
+        (address) => !upToDate.has(address) && !failedProxies.has(address),
       );
-      if (waitedFor.length === 0) return { ok: true };
-      // No more at a time than are asked at once: a round then takes no longer than one silent proxy.
-      const asked = waitedFor.slice(0, ASKED_MAX);
-      for (const [address, answered] of await fetchEpochs(asked, fetchEpoch)) {
-        if (answered !== null && answered >= epoch) known.add(address);
+      if (pending.length === 0) return { ok: true };
+      // Query at most one concurrent batch per round, so that a round takes no longer than one timeout.
+      const batch = pending.slice(0, BATCH_SIZE);
+      for (const [address, proxyEpoch] of await fetchEpochs(batch, fetchEpoch)) {
+        if (proxyEpoch !== null && proxyEpoch >= epoch) upToDate.add(address);
       }
-      const lagging = asked.filter((address) => !known.has(address));
+      const lagging = batch.filter((address) => !upToDate.has(address));
       if (lagging.length === 0) continue;
       if (this.#isStopped) {
         return { ok: false, code: 'SHUTTING_DOWN', message: 'the broker is shutting down' };
@@ -130,9 +130,9 @@ export class ScaleJobs {
   }
 }
 
-function notInSync(lagging: readonly NodeAddress[]): StoreRefusal {
+function notInSync(lagging: readonly NodeAddress[]): StoreError {
   const named = lagging.slice(0, 3).join(', ');
   const more = lagging.length > 3 ? ` and ${lagging.length - 3} more` : '';
-  const message = `${named}${more} did not get the metadata in time; the nodes were added, and a repeated request goes on from here`;
+  const message = `${named}${more} did not receive the metadata in time; the nodes were added, so retry the request to continue`;
   return { ok: false, code: 'PROXY_NOT_SYNC', message };
 }

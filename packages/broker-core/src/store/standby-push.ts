@@ -4,20 +4,23 @@ import type { NodeAddress } from '@undermoon/cluster-meta';
 import type { CancelTimer, Clock, Logger } from '@undermoon/runtime';
 import type { StoreState } from '../core/state/model.ts';
 
-/** What a replicator works with. */
+/** Options for `Replicator`. */
 export interface ReplicatorOptions {
-  /** Seconds; 0: never. */
+  /** Interval between pushes, or 0 to disable them. */
   readonly intervalSeconds: number;
-  /** For one push to one broker. */
+  /** Timeout for one push to one standby broker. */
   readonly timeoutMs: number;
-  /** That of the standby brokers. */
+  /** Bearer token for the standby brokers. */
   readonly token: string | null;
   readonly clock: Clock;
   readonly logger: Logger;
   state(): StoreState;
 }
 
-/** Pushes the whole state to standby brokers from time to time. A failed push is logged and left at that. */
+/**
+ * Periodically pushes the entire state to standby brokers. A failed push is logged and not retried until the next
+ * interval.
+ */
 export class Replicator {
   replicas: readonly NodeAddress[];
   readonly #options: ReplicatorOptions;
@@ -53,10 +56,7 @@ export class Replicator {
     try {
       await client.restoreMetadata(dump);
     } catch (error) {
-      this.#options.logger.warn(
-        { replica, error },
-        'state could not be pushed to a standby broker',
-      );
+      this.#options.logger.warn({ replica, error }, 'failed to push metadata to a standby broker');
     } finally {
       await client.close();
     }

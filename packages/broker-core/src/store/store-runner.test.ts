@@ -12,8 +12,8 @@ interface Save {
   readonly fail: (error: Error) => void;
 }
 
-/** A storage whose saves end when the test says so. */
-class HeldStorage implements MetaStorage {
+/** A storage whose saves are completed manually by the test. */
+class ManualStorage implements MetaStorage {
   readonly saves: Save[] = [];
   #arrived: (() => void) | null = null;
 
@@ -35,7 +35,7 @@ class HeldStorage implements MetaStorage {
   }
 }
 
-function runnerOf(
+function createRunner(
   storage: MetaStorage,
   options: { queueLengthMax?: number; logger?: Logger } = {},
 ): StoreRunner {
@@ -50,9 +50,9 @@ function runnerOf(
 }
 
 describe('StoreRunner', () => {
-  test('answers after the save, and then the state has the change', async () => {
-    const storage = new HeldStorage();
-    const runner = runnerOf(storage);
+  test('resolves only after the save, with the change visible', async () => {
+    const storage = new ManualStorage();
+    const runner = createRunner(storage);
     let isAnswered = false;
     const answer = runner.run(addProxyCommand(1)).then((step) => {
       isAnswered = true;
@@ -67,9 +67,9 @@ describe('StoreRunner', () => {
     expect(runner.state.proxies.has(proxyAt(1))).toBe(true);
   });
 
-  test('mutations that arrive during a save share the next one', async () => {
-    const storage = new HeldStorage();
-    const runner = runnerOf(storage);
+  test('batches the mutations that arrive during a save', async () => {
+    const storage = new ManualStorage();
+    const runner = createRunner(storage);
     const first = runner.run(addProxyCommand(1));
     const save = await storage.nextSave();
     const others = [2, 3, 4].map((n) => runner.run(addProxyCommand(n)));
@@ -83,14 +83,14 @@ describe('StoreRunner', () => {
     expect(storage.saves.length).toBe(0);
   });
 
-  test('BUG-10: a failed save leaves the state as it was, and the next mutation tries again', async () => {
-    const storage = new HeldStorage();
-    const runner = runnerOf(storage);
+  test('BUG-10: keeps the state after a failed save and retries with the next mutation', async () => {
+    const storage = new ManualStorage();
+    const runner = createRunner(storage);
     const before = runner.state;
     const lost = [runner.run(addProxyCommand(1)), runner.run(addProxyCommand(1))];
     const settled = Promise.allSettled(lost);
     (await storage.nextSave()).fail(new Error('disk full'));
-    // The second one was refused because of the first one, which did not happen: it fails likewise.
+    // The second was rejected because of the first, which was never saved, so it fails with the same error.
     for (const result of await settled) {
       assert(result.status === 'rejected');
       expect(result.reason).toMatchObject({ code: 'PERSISTENCE_IO_ERROR' });
@@ -104,17 +104,17 @@ describe('StoreRunner', () => {
     expect(runner.saveFailure).toBeNull();
   });
 
-  test('what changes nothing is answered without a save', async () => {
-    const storage = new HeldStorage();
-    const runner = runnerOf(storage);
+  test('skips the save if nothing changed', async () => {
+    const storage = new ManualStorage();
+    const runner = createRunner(storage);
     const step = await runner.run({ kind: 'delete-cluster', name: DEMO });
     expect(step.outcome).toMatchObject({ ok: false, code: 'CLUSTER_NOT_FOUND' });
     expect(storage.saves.length).toBe(0);
   });
 
-  test('a refused mutation that changed the state is saved before it is answered', async () => {
-    const storage = new HeldStorage();
-    const runner = runnerOf(storage);
+  test('saves a rejected mutation that changed the state before responding', async () => {
+    const storage = new ManualStorage();
+    const runner = createRunner(storage);
     const setUp = [
       runner.run(addProxyCommand(1)),
       runner.run({ kind: 'report-failure', address: proxyAt(1), reporterId: 'r' }),
@@ -127,9 +127,9 @@ describe('StoreRunner', () => {
     expect(runner.state.failures.size).toBe(0);
   });
 
-  test('refuses mutations past its queue', async () => {
-    const storage = new HeldStorage();
-    const runner = runnerOf(storage, { queueLengthMax: 2 });
+  test('rejects mutations when the queue is full', async () => {
+    const storage = new ManualStorage();
+    const runner = createRunner(storage, { queueLengthMax: 2 });
     const first = runner.run(addProxyCommand(1));
     const save = await storage.nextSave();
     const waiting = [runner.run(addProxyCommand(2)), runner.run(addProxyCommand(3))];
@@ -140,9 +140,9 @@ describe('StoreRunner', () => {
     expect(runner.state.proxies.size).toBe(3);
   });
 
-  test('drains what it took and takes no more', async () => {
-    const storage = new HeldStorage();
-    const runner = runnerOf(storage);
+  test('finishes queued mutations on drain and rejects new ones', async () => {
+    const storage = new ManualStorage();
+    const runner = createRunner(storage);
     const answer = runner.run(addProxyCommand(1));
     const drained = runner.drain();
     await expect(runner.run(addProxyCommand(2))).rejects.toMatchObject({ code: 'SHUTTING_DOWN' });
@@ -151,9 +151,9 @@ describe('StoreRunner', () => {
     expect((await answer).outcome.ok).toBe(true);
   });
 
-  test('aborts what waits and finishes what is being saved', async () => {
-    const storage = new HeldStorage();
-    const runner = runnerOf(storage);
+  test('rejects queued mutations on abort and finishes the save in progress', async () => {
+    const storage = new ManualStorage();
+    const runner = createRunner(storage);
     const first = runner.run(addProxyCommand(1));
     const save = await storage.nextSave();
     const waiting = runner.run(addProxyCommand(2));
@@ -166,9 +166,9 @@ describe('StoreRunner', () => {
     expect(runner.state.proxies.size).toBe(1);
   });
 
-  test('a mutation that throws fails alone', async () => {
-    const storage = new HeldStorage();
-    const runner = runnerOf(storage);
+  test('isolates a mutation that throws', async () => {
+    const storage = new ManualStorage();
+    const runner = createRunner(storage);
     const broken = Promise.allSettled([runner.run({ kind: 'none' } as never)]);
     const sound = runner.run(addProxyCommand(2));
     const save = await storage.nextSave();
@@ -178,11 +178,11 @@ describe('StoreRunner', () => {
     expect((await sound).state.proxies.size).toBe(1);
   });
 
-  test('logs events once they are kept', async () => {
+  test('logs events only after they are saved', async () => {
     const lines: LogFields[] = [];
     const logger: Logger = { ...silentLogger, info: (fields) => lines.push(fields) };
-    const storage = new HeldStorage();
-    const runner = runnerOf(storage, { logger });
+    const storage = new ManualStorage();
+    const runner = createRunner(storage, { logger });
     const answer = runner.run(addProxyCommand(1));
     const save = await storage.nextSave();
     expect(lines).toEqual([]);

@@ -13,27 +13,27 @@ import { BrokerError } from '../errors.ts';
 import type { Mutation, Origin } from './mutation.ts';
 import {
   isShared,
-  type KeptStep,
+  type AppliedStep,
   type MetaStorage,
   type SharedStorage,
   type StoreChange,
 } from '../persistence/meta-storage.ts';
 
-/** What a runner works with. */
+/** Options for `StoreRunner`. */
 export interface StoreRunnerOptions {
   readonly initial: StoreState;
   readonly storage: MetaStorage;
   readonly logger: Logger;
   readonly queueLengthMax: number;
-  /** Why a mutation is not to be carried out now; null: nothing is in its way. */
-  obstacleTo?(command: StoreCommand): BrokerError | null;
-  /** The time and the settings that a mutation depends on. */
+  /** Returns an error if the command must be rejected right now, otherwise `null`. */
+  findBlocker?(command: StoreCommand): BrokerError | null;
+  /** Returns the current time and settings for `apply`. */
   context(): ApplyContext;
-  /** Told of every step of the state, once it is kept and visible. Must not throw. */
-  onKept?(before: StoreState, after: StoreState): void;
-  /** Carries out each save, such as to time it. */
+  /** Called for every state transition once it is saved and visible. Must not throw. */
+  onCommitted?(before: StoreState, after: StoreState): void;
+  /** Wraps each save, for example to time it. */
   aroundSave?(save: () => Promise<void>): Promise<void>;
-  /** Told of every mutation before it is answered. Must not throw. */
+  /** Called for every mutation before its caller gets the result. Must not throw. */
   onMutation?(mutation: Mutation): void;
 }
 
@@ -49,15 +49,15 @@ interface Applied {
   readonly step: StoreStep;
 }
 
-// Mutations that are kept with one save. Under load a save covers all that arrived during the one before.
+// Maximum number of mutations per save. Under load, each save covers those that arrived during the previous one.
 const BATCH_MAX = 256;
 
-// How often mutations are carried out again because another broker changed the shared state meanwhile.
+// Maximum attempts for a batch when other brokers keep changing the shared state.
 const ATTEMPTS_MAX = 5;
 
 /**
- * The only writer of the state: applies mutations in order, has the result kept, and only then makes it
- * the current state and answers. Whoever was answered reads a state that includes the answer.
+ * The only writer of the state. It applies mutations in order, saves the result, and only then publishes it and
+ * responds, so callers always read their own writes.
  */
 export class StoreRunner {
   readonly #options: StoreRunnerOptions;
@@ -73,39 +73,39 @@ export class StoreRunner {
     this.#state = options.initial;
     this.#shared = isShared(options.storage) ? options.storage : null;
     this.#shared?.onChange((before, after) => {
-      options.onKept?.(before ?? options.initial, after);
+      options.onCommitted?.(before ?? options.initial, after);
     });
   }
 
-  /** The state as last kept; of a shared storage, as last read or written. */
+  /** The last saved state or, with a shared storage, the last one read or written. */
   get state(): StoreState {
     return this.#shared?.state ?? this.#state;
   }
 
-  /** Whether mutations can be carried out here: no other broker leads. */
+  /** True if this broker may apply mutations: its storage is not shared, or it is the leader. */
   get isWriter(): boolean {
     return this.#shared === null || this.#shared.writer.kind === 'self';
   }
 
-  /** Mutations that wait. */
+  /** Number of queued mutations. */
   get queueLength(): number {
     return this.#queue.length;
   }
 
-  /** Why the latest save failed, or null. */
+  /** The error of the last save, or `null` if it succeeded. */
   get saveFailure(): BrokerError | null {
     return this.#saveFailure;
   }
 
   /**
-   * Carries out one mutation. Fails with OVERLOADED, SHUTTING_DOWN, ROLES_DIFFER or PERSISTENCE_IO_ERROR; the state is
-   * then what it was.
+   * Applies one mutation. Rejects with OVERLOADED, SHUTTING_DOWN, ROLES_DIFFER or PERSISTENCE_IO_ERROR, leaving the
+   * state unchanged.
    */
   run(command: StoreCommand, origin: Origin | null = null): Promise<StoreStep> {
-    const refusal = this.#stopped ?? this.#options.obstacleTo?.(command) ?? null;
-    if (refusal !== null) return Promise.reject(refusal);
+    const rejection = this.#stopped ?? this.#options.findBlocker?.(command) ?? null;
+    if (rejection !== null) return Promise.reject(rejection);
     if (this.#queue.length >= this.#options.queueLengthMax) {
-      const message = `${this.#queue.length} mutations are waiting already`;
+      const message = `too many queued mutations (${this.#queue.length})`;
       return Promise.reject(new BrokerError('OVERLOADED', message));
     }
     return new Promise((resolve, reject) => {
@@ -114,13 +114,13 @@ export class StoreRunner {
     });
   }
 
-  /** Takes no more mutations; resolves when those taken are done. */
+  /** Stops accepting mutations and resolves once the queued ones have finished. */
   async drain(): Promise<void> {
     this.#stopped ??= new BrokerError('SHUTTING_DOWN', 'the broker is shutting down');
     await this.#running;
   }
 
-  /** Takes no more mutations and fails those that wait. One that is being saved is finished. */
+  /** Stops accepting mutations and rejects the queued ones. A save in progress is completed. */
   async abort(reason: Error): Promise<void> {
     this.#stopped ??= new BrokerError('SHUTTING_DOWN', 'the broker was stopped', { cause: reason });
     for (const pending of this.#queue.splice(0)) pending.reject(this.#stopped);
@@ -128,7 +128,7 @@ export class StoreRunner {
   }
 
   async #work(): Promise<void> {
-    // Mutations that arrive in the same turn share the first save.
+    // Batch the mutations that arrive in the same tick.
     await Promise.resolve();
     while (this.#queue.length > 0) await this.#runBatch(this.#queue.splice(0, BATCH_MAX));
     this.#running = null;
@@ -136,34 +136,34 @@ export class StoreRunner {
 
   async #runBatch(batch: readonly Pending[]): Promise<void> {
     for (let attempt = 1; ; attempt++) {
-      const refusal = await this.#catchUp();
-      if (refusal !== null) {
-        for (const pending of batch) this.#refuse(pending, refusal);
+      const rejection = await this.#catchUp();
+      if (rejection !== null) {
+        for (const pending of batch) this.#reject(pending, rejection);
         return;
       }
       const before = this.state;
       const { applied, change } = this.#applyAll(before, batch);
       const failure = change === null ? null : await this.#save(change);
-      // Nothing was kept: the same mutations, on what the other broker made of the state.
+      // Nothing was saved, so reapply the batch to the state that the other broker wrote.
       if (failure?.code === 'RETRY' && attempt < ATTEMPTS_MAX) continue;
       if (failure === null && change !== null) {
         this.#state = change.state;
-        this.#options.onKept?.(before, change.state);
+        this.#options.onCommitted?.(before, change.state);
       }
-      this.#answer(applied, before, failure);
+      this.#settle(applied, before, failure);
       return;
     }
   }
 
-  #answer(applied: readonly Applied[], before: StoreState, failure: BrokerError | null): void {
+  #settle(applied: readonly Applied[], before: StoreState, failure: BrokerError | null): void {
     let epochBefore = before.globalEpoch;
     for (const { pending, step } of applied) {
-      // What changed nothing has nothing to be lost.
+      // A mutation that changed nothing is unaffected by a failed save.
       const lost = step.state === before ? null : failure;
       const epochAfter = lost === null ? step.state.globalEpoch : before.globalEpoch;
-      const outcome = lost?.code ?? outcomeOf(step);
+      const outcome = lost?.code ?? getOutcomeCode(step);
       const reason = step.outcome.ok ? undefined : step.outcome.reason;
-      this.#tell(pending, { epochBefore, epochAfter, outcome, reason });
+      this.#reportMutation(pending, { epochBefore, epochAfter, outcome, reason });
       epochBefore = epochAfter;
       if (lost !== null) {
         pending.reject(lost);
@@ -174,13 +174,17 @@ export class StoreRunner {
     }
   }
 
-  #refuse(pending: Pending, refusal: BrokerError): void {
+  #reject(pending: Pending, rejection: BrokerError): void {
     const epoch = this.state.globalEpoch;
-    this.#tell(pending, { epochBefore: epoch, epochAfter: epoch, outcome: refusal.code });
-    pending.reject(refusal);
+    this.#reportMutation(pending, {
+      epochBefore: epoch,
+      epochAfter: epoch,
+      outcome: rejection.code,
+    });
+    pending.reject(rejection);
   }
 
-  // What is refused, and what is answered without a save, is true of the latest state as well.
+  // Refresh first, so that rejections and no-ops, which skip the save, are also based on the latest state.
   async #catchUp(): Promise<BrokerError | null> {
     if (this.#shared === null) return null;
     try {
@@ -190,16 +194,16 @@ export class StoreRunner {
       throw error;
     }
     if (this.#shared.writer.kind === 'self') return null;
-    return new BrokerError('RETRY', 'this broker does not lead any more; try again');
+    return new BrokerError('RETRY', 'this broker is no longer the leader; try again');
   }
 
-  // The change is null when the state stays as it is.
+  // `change` is null if there is nothing to save.
   #applyAll(
     before: StoreState,
     batch: readonly Pending[],
   ): { readonly applied: readonly Applied[]; readonly change: StoreChange | null } {
     const applied: Applied[] = [];
-    const steps: KeptStep[] = [];
+    const steps: AppliedStep[] = [];
     const context = this.#options.context();
     let state = before;
     for (const pending of batch) {
@@ -210,13 +214,13 @@ export class StoreRunner {
       state = step.state;
       applied.push({ pending, step });
     }
-    // After a failed save anything is saved, even without a change, to see whether it is over.
+    // After a failed save, save even an unchanged state to find out whether the storage has recovered.
     const isUnchanged = state === before && this.#saveFailure === null;
     return { applied, change: isUnchanged ? null : { state, steps, context } };
   }
 
   #apply(state: StoreState, { command, reject }: Pending, context: ApplyContext): StoreStep | null {
-    if (this.#isOldPush(state, command)) return done(state, []);
+    if (this.#isStalePush(state, command)) return done(state, []);
     try {
       return apply(state, command, context);
     } catch (cause) {
@@ -227,7 +231,7 @@ export class StoreRunner {
     }
   }
 
-  #isOldPush(state: StoreState, command: StoreCommand): boolean {
+  #isStalePush(state: StoreState, command: StoreCommand): boolean {
     if (command.kind !== 'restore' || this.#shared === null) return false;
     return this.#shared.ignoresPushes && command.store.globalEpoch <= state.globalEpoch;
   }
@@ -239,16 +243,20 @@ export class StoreRunner {
       this.#saveFailure = null;
       return null;
     } catch (cause) {
-      const failure = failureOf(cause);
+      const failure = toSaveError(cause);
       if (failure.code === 'RETRY') return failure;
-      this.#options.logger.error({ error: cause }, 'state could not be saved');
-      // Another broker may lead by now. Whether a shared storage can be used, every read of it tells.
+      this.#options.logger.error({ error: cause }, 'failed to save metadata');
+      // Not tracked for a shared storage: every read checks its health, and another broker may be the leader by
+      // now.
       if (this.#shared === null) this.#saveFailure = failure;
       return failure;
     }
   }
 
-  #tell({ command, origin }: Pending, result: Omit<Mutation, 'command' | 'origin'>): void {
+  #reportMutation(
+    { command, origin }: Pending,
+    result: Omit<Mutation, 'command' | 'origin'>,
+  ): void {
     this.#options.onMutation?.({ command, origin, ...result });
   }
 
@@ -263,12 +271,12 @@ export class StoreRunner {
   }
 }
 
-function outcomeOf({ outcome }: StoreStep): Mutation['outcome'] {
+function getOutcomeCode({ outcome }: StoreStep): Mutation['outcome'] {
   return outcome.ok ? 'ok' : outcome.code;
 }
 
-function failureOf(cause: unknown): BrokerError {
+function toSaveError(cause: unknown): BrokerError {
   if (cause instanceof BrokerError && isBrokerErrorCode(cause.code)) return cause;
-  const message = 'the change could not be saved and was not made';
+  const message = 'the change could not be saved and was not applied';
   return new BrokerError('PERSISTENCE_IO_ERROR', message, { cause });
 }

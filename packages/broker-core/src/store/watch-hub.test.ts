@@ -7,7 +7,7 @@ import { WatchHub } from './watch-hub.ts';
 
 const EMPTY = emptyStore(false);
 
-function hubOf(options: { watchersMax?: number; historyMax?: number } = {}): WatchHub {
+function createHub(options: { watchersMax?: number; historyMax?: number } = {}): WatchHub {
   const limits = { historyMax: 100, namesMax: 100, watchersMax: 2 };
   return new WatchHub(EMPTY, { ...limits, clock: systemClock, ...options });
 }
@@ -15,8 +15,8 @@ function hubOf(options: { watchersMax?: number; historyMax?: number } = {}): Wat
 const { signal } = new AbortController();
 
 describe('WatchHub', () => {
-  test('refuses watchers above the limit; one that left makes room', async () => {
-    const hub = hubOf();
+  test('rejects watchers above the limit until one leaves', async () => {
+    const hub = createHub();
     const { stream } = await hub.next(null, 1000, signal);
     const start = { stream, epoch: EMPTY.globalEpoch };
     const abort = new AbortController();
@@ -41,8 +41,8 @@ describe('WatchHub', () => {
     expect(hub.watcherCount).toBe(0);
   });
 
-  test('ends all watches when it is closed, and takes no further ones', async () => {
-    const hub = hubOf();
+  test('ends all watches on close and rejects new ones', async () => {
+    const hub = createHub();
     const start = { stream: null, epoch: EMPTY.globalEpoch };
     const waiting = hub.next(start, 60_000, signal);
     let isEnded = false;
@@ -57,8 +57,8 @@ describe('WatchHub', () => {
     await expect(hub.next(start, 60_000, signal)).rejects.toMatchObject({ code: 'SHUTTING_DOWN' });
   });
 
-  test('remembers the latest changes only', async () => {
-    const hub = hubOf({ historyMax: 4 });
+  test('retains only the most recent changes', async () => {
+    const hub = createHub({ historyMax: 4 });
     let state: StoreState = EMPTY;
     for (let n = 1; n <= 5; n++) {
       const next = apply(state, addProxyCommand(n), CONTEXT).state;

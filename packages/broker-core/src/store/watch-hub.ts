@@ -9,14 +9,14 @@ export interface WatchHubOptions extends ChangeLogLimits {
   readonly clock: Clock;
 }
 
-/** Takes part in the hub while it waits. */
+/** A long poll or subscription that is waiting for changes. */
 interface Watcher {
   cursor: WatchCursor;
   onChanges(changes: WatchChanges): void;
   onClose(): void;
 }
 
-/** Tells watchers about changes of the state as soon as they are made. */
+/** Notifies watchers of state changes as soon as they are saved. */
 export class WatchHub {
   readonly #options: WatchHubOptions;
   readonly #log: ChangeLog;
@@ -28,12 +28,12 @@ export class WatchHub {
     this.#log = new ChangeLog(initial.globalEpoch, options);
   }
 
-  /** Requests that wait or listen. */
+  /** Number of open long polls and subscriptions. */
   get watcherCount(): number {
     return this.#watchers.size;
   }
 
-  /** A step of the state that is kept and visible. */
+  /** Publishes a state transition that has been saved and is visible. */
   publish(before: StoreState, after: StoreState): void {
     if (!this.#log.add(before, after)) return;
     for (const watcher of this.#watchers) {
@@ -45,47 +45,51 @@ export class WatchHub {
   }
 
   /**
-   * What changed since the cursor, at once if there is anything, else as soon as there is, or an empty
-   * answer after `waitMs` or when the broker stops. Rejects with OVERLOADED when too many watch already.
+   * Resolves with the changes after the cursor as soon as there are any, or with an empty result after `waitMs` or
+   * on shutdown. Rejects with OVERLOADED if there are too many watchers.
    */
   next(cursor: WatchCursor | null, waitMs: number, signal: AbortSignal): Promise<WatchChanges> {
-    const present = this.#log.since(cursor);
-    if (present !== null || waitMs === 0) {
-      return Promise.resolve(present ?? this.#log.nothing());
+    const backlog = this.#log.since(cursor);
+    if (backlog !== null || waitMs === 0) {
+      return Promise.resolve(backlog ?? this.#log.empty());
     }
     return new Promise((resolve, reject) => {
       const settle = (changes: WatchChanges): void => {
-        leave();
+        unsubscribe();
         cancelWait();
-        signal.removeEventListener('abort', giveUp);
+        signal.removeEventListener('abort', settleEmpty);
         resolve(changes);
       };
-      const giveUp = (): void => settle(this.#log.nothing());
-      let leave: () => void;
+      const settleEmpty = (): void => settle(this.#log.empty());
+      let unsubscribe: () => void;
       try {
-        leave = this.#join({ cursor: this.#log.nothing(), onChanges: settle, onClose: giveUp });
+        unsubscribe = this.#join({
+          cursor: this.#log.empty(),
+          onChanges: settle,
+          onClose: settleEmpty,
+        });
       } catch (error) {
         reject(error instanceof Error ? error : new Error(String(error)));
         return;
       }
-      const cancelWait = this.#options.clock.after(waitMs, giveUp);
-      signal.addEventListener('abort', giveUp);
+      const cancelWait = this.#options.clock.after(waitMs, settleEmpty);
+      signal.addEventListener('abort', settleEmpty);
     });
   }
 
   /**
-   * Calls back with what changed since the cursor and with every further change, until the returned
-   * function is called. Throws OVERLOADED when too many watch already, SHUTTING_DOWN after `close`.
+   * Calls `onChanges` with the changes after the cursor and every later change, until the returned function is
+   * called. Throws OVERLOADED if there are too many watchers, and SHUTTING_DOWN after `close`.
    */
   subscribe(
     cursor: WatchCursor | null,
     onChanges: (changes: WatchChanges) => void,
     onClose: () => void,
   ): () => void {
-    const present = this.#log.since(cursor);
-    const leave = this.#join({ cursor: present ?? this.#log.nothing(), onChanges, onClose });
-    if (present !== null) onChanges(present);
-    return leave;
+    const backlog = this.#log.since(cursor);
+    const unsubscribe = this.#join({ cursor: backlog ?? this.#log.empty(), onChanges, onClose });
+    if (backlog !== null) onChanges(backlog);
+    return unsubscribe;
   }
 
   /** Ends all watches. */
@@ -100,7 +104,7 @@ export class WatchHub {
   #join(watcher: Watcher): () => void {
     if (this.#isClosed) throw new BrokerError('SHUTTING_DOWN', 'the broker is shutting down');
     if (this.#watchers.size >= this.#options.watchersMax) {
-      const message = `${this.#watchers.size} requests watch already`;
+      const message = `too many watchers (${this.#watchers.size})`;
       throw new BrokerError('OVERLOADED', message);
     }
     this.#watchers.add(watcher);

@@ -5,99 +5,99 @@ import {
   type KubernetesObject,
 } from '@undermoon/kubernetes-client';
 import type { Clock, Logger } from '@undermoon/runtime';
-import { hasAll } from '../core/objects/wanted.ts';
+import { isSubset } from '../core/objects/desired.ts';
 import type { UndermoonStatus } from '../core/plan/status.ts';
 import { parseUndermoon, UNDERMOON, type Undermoon } from '../core/resource.ts';
-import { ClusterPass, timeText } from './cluster-pass.ts';
-import { deleteCluster, protect } from './deletion.ts';
+import { Reconciler, formatTimestamp } from './reconciler.ts';
+import { deleteCluster, addFinalizer } from './deletion.ts';
 import { wait } from './leadership.ts';
 import { FIELD_MANAGER } from './object-sync.ts';
-import type { Turns } from './turns.ts';
+import type { Semaphore } from './semaphore.ts';
 
-/** Between two looks: for what is not told, and so that many tellings are one look. */
-const IDLE_MS = 30_000;
-const BUSY_MS = 2000;
-const PAUSE_MS = 300;
+/** Delays between passes. The first two poll for changes that raise no watch event; the last coalesces events. */
+const IDLE_INTERVAL_MS = 30_000;
+const BUSY_INTERVAL_MS = 2000;
+const MIN_INTERVAL_MS = 300;
 
-/** What a worker works with. */
+/** Dependencies of a `ClusterWorker`. */
 export interface WorkerOptions {
   readonly kubernetes: KubernetesClient;
   readonly clock: Clock;
   readonly logger: Logger;
-  /** Of all clusters. */
-  readonly turns: Turns;
+  /** Limits concurrent reconcile passes across all clusters. */
+  readonly semaphore: Semaphore;
 }
 
-/** Looks after one resource, one pass after the other, until it is gone. */
+/** Runs the reconcile loop of one resource until the resource is deleted. */
 export class ClusterWorker {
   readonly #options: WorkerOptions;
   readonly #name: string;
   readonly #namespace: string;
-  readonly #pass: ClusterPass;
-  #poked = new AbortController();
+  readonly #reconciler: Reconciler;
+  #wakeup = new AbortController();
 
   constructor(options: WorkerOptions, name: string, namespace: string) {
-    const logger = loggerOf(options.logger, `${namespace}/${name}`);
+    const logger = createClusterLogger(options.logger, `${namespace}/${name}`);
     this.#options = { ...options, logger };
     this.#name = name;
     this.#namespace = namespace;
-    this.#pass = new ClusterPass(options.kubernetes, logger);
+    this.#reconciler = new Reconciler(options.kubernetes, logger);
   }
 
-  /** Something happened: it looks soon. */
-  poke(): void {
-    this.#poked.abort();
+  /** Schedules a reconcile pass as soon as possible. */
+  wake(): void {
+    this.#wakeup.abort();
   }
 
   async run(signal: AbortSignal): Promise<void> {
-    const { clock, logger, turns } = this.#options;
+    const { clock, logger, semaphore } = this.#options;
     while (!signal.aborted) {
-      let pauseMs: number | null = BUSY_MS;
+      let pauseMs: number | null = BUSY_INTERVAL_MS;
       try {
-        pauseMs = await turns.run(async () => {
-          // Another operator may lead by now.
-          if (signal.aborted) return BUSY_MS;
-          this.#poked = new AbortController();
-          return this.#look();
+        pauseMs = await semaphore.run(async () => {
+          // Leadership may have been lost while this pass was queued.
+          if (signal.aborted) return BUSY_INTERVAL_MS;
+          this.#wakeup = new AbortController();
+          return this.#reconcile();
         });
       } catch (error) {
-        // Whatever is wrong with one cluster, the others are looked after.
+        // An error in one cluster must not stop the reconciliation of the others.
         if (error instanceof KubernetesError) {
-          logger.warn({ reason: error.message }, 'the API server refused');
-        } else logger.error({ err: error }, 'a look failed');
+          logger.warn({ reason: error.message }, 'Kubernetes API request failed');
+        } else logger.error({ err: error }, 'reconciliation failed');
       }
       if (pauseMs === null) {
-        // Unless there is another one of that name by now.
-        if (this.#poked.signal.aborted) continue;
+        // The resource may have been recreated under the same name in the meantime.
+        if (this.#wakeup.signal.aborted) continue;
         break;
       }
-      await wait(clock, PAUSE_MS, signal);
-      await wait(clock, pauseMs, AbortSignal.any([signal, this.#poked.signal]));
+      await wait(clock, MIN_INTERVAL_MS, signal);
+      await wait(clock, pauseMs, AbortSignal.any([signal, this.#wakeup.signal]));
     }
-    await this.#pass.close();
+    await this.#reconciler.close();
   }
 
-  /** How long to wait until the next look; null: there is nothing to look after any more. */
-  async #look(): Promise<number | null> {
+  /** Returns the delay until the next pass in milliseconds, or `null` if the resource no longer exists. */
+  async #reconcile(): Promise<number | null> {
     const { kubernetes, clock } = this.#options;
     const object = await kubernetes.get(UNDERMOON, this.#name, this.#namespace);
     if (object === null) return null;
     const resource = parseUndermoon(object);
     if (typeof resource === 'string') {
-      await this.#refuse(object, resource);
-      return IDLE_MS;
+      await this.#markInvalid(object, resource);
+      return IDLE_INTERVAL_MS;
     }
     if (resource.isDeleted) {
-      return (await deleteCluster(kubernetes, resource, object)) ? null : BUSY_MS;
+      return (await deleteCluster(kubernetes, resource, object)) ? null : BUSY_INTERVAL_MS;
     }
-    await protect(kubernetes, resource, object);
-    const { status, hasActed } = await this.#pass.run(resource, clock.now());
-    await this.#report(resource, status);
-    return hasActed || status.phase !== 'Ready' ? BUSY_MS : IDLE_MS;
+    await addFinalizer(kubernetes, resource, object);
+    const { status, hasActed } = await this.#reconciler.run(resource, clock.now());
+    await this.#updateStatus(resource, status);
+    return hasActed || status.phase !== 'Ready' ? BUSY_INTERVAL_MS : IDLE_INTERVAL_MS;
   }
 
-  async #report(resource: Undermoon, status: UndermoonStatus): Promise<void> {
-    if (hasAll(status, resource.status)) return;
+  async #updateStatus(resource: Undermoon, status: UndermoonStatus): Promise<void> {
+    if (isSubset(status, resource.status)) return;
     const { kubernetes, logger } = this.#options;
     const { name, namespace } = resource;
     await kubernetes.apply(
@@ -107,15 +107,15 @@ export class ClusterWorker {
     );
     const { phase, message } = status;
     if (resource.status['phase'] === phase) return;
-    logger.info({ phase, reason: message }, 'phase');
-    await this.#tell(resource, status);
+    logger.info({ phase, reason: message }, 'cluster phase changed');
+    await this.#recordEvent(resource, status);
   }
 
-  /** An event for whoever asks `kubectl describe`. */
-  async #tell(resource: Undermoon, { phase, message }: UndermoonStatus): Promise<void> {
+  /** Records the phase change as an Event, which `kubectl describe` shows. */
+  async #recordEvent(resource: Undermoon, { phase, message }: UndermoonStatus): Promise<void> {
     const { kubernetes, clock } = this.#options;
     const { name, namespace, uid } = resource;
-    const now = timeText(clock.now());
+    const now = formatTimestamp(clock.now());
     await kubernetes.create(KINDS.event, {
       apiVersion: 'v1',
       kind: 'Event',
@@ -123,7 +123,7 @@ export class ClusterWorker {
       involvedObject: { ...UNDERMOON_TYPE, name, namespace, uid },
       type: phase === 'Degraded' ? 'Warning' : 'Normal',
       reason: phase,
-      message: message === '' ? `The cluster is ${phase.toLowerCase()}.` : message,
+      message: message === '' ? `The cluster entered phase ${phase}.` : message,
       source: { component: FIELD_MANAGER },
       firstTimestamp: now,
       lastTimestamp: now,
@@ -131,9 +131,9 @@ export class ClusterWorker {
     });
   }
 
-  async #refuse(object: KubernetesObject, message: string): Promise<void> {
+  async #markInvalid(object: KubernetesObject, message: string): Promise<void> {
     const status = { phase: 'Invalid', message };
-    if (hasAll(status, object['status'])) return;
+    if (isSubset(status, object['status'])) return;
     const { name, namespace } = object.metadata;
     await this.#options.kubernetes.apply(
       UNDERMOON,
@@ -147,8 +147,8 @@ export class ClusterWorker {
   }
 }
 
-/** Every line says which cluster it is about. */
-function loggerOf(logger: Logger, cluster: string): Logger {
+/** Adds the cluster name to every log line. */
+function createClusterLogger(logger: Logger, cluster: string): Logger {
   return {
     debug: (fields, message) => logger.debug({ cluster, ...fields }, message),
     info: (fields, message) => logger.info({ cluster, ...fields }, message),

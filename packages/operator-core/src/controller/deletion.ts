@@ -5,18 +5,18 @@ import {
   type KubernetesObject,
   type RemoveOptions,
 } from '@undermoon/kubernetes-client';
-import { namesOf, SIDES, storageSetName } from '../core/names.ts';
+import { getObjectNames, SIDES, storageSetName } from '../core/names.ts';
 import { UNDERMOON, type Undermoon } from '../core/resource.ts';
 import { listOwned } from './object-sync.ts';
 
-/** Keeps a resource until its pods have ended, and its data is kept or removed as wanted. */
+/** Blocks deletion of the resource until its pods have terminated and `deletionPolicy` has been applied. */
 const FINALIZER = 'undermoon.io/data';
 
-/** Enough for Redis to write what it has; nobody takes over, so nothing is waited for. */
+/** Long enough for Redis to flush its data. Draining is pointless when the entire cluster is deleted. */
 const GRACE_SECONDS = 10;
 
-/** Has the API server keep a resource until `deleteCluster` is done with it. */
-export async function protect(
+/** Adds the finalizer, so that the API server keeps the resource until `deleteCluster` has finished. */
+export async function addFinalizer(
   kubernetes: KubernetesClient,
   resource: Undermoon,
   object: KubernetesObject,
@@ -25,7 +25,7 @@ export async function protect(
   await setFinalizers(kubernetes, object, [...resource.finalizers, FINALIZER]);
 }
 
-/** Does what is next to delete a cluster. True: it is done, and the resource is free to go. */
+/** Performs the next deletion step. Returns `true` once the finalizer has been removed. */
 export async function deleteCluster(
   kubernetes: KubernetesClient,
   resource: Undermoon,
@@ -38,9 +38,10 @@ export async function deleteCluster(
     kubernetes.remove(kind, name, namespace, options);
   const sets = new Set(SIDES.map((side) => storageSetName(resource, side)));
   for (const { metadata } of owned.of(KINDS.statefulSet)) {
-    // With it Kubernetes would end the pods as those whose masters somebody takes: each waits for that, and cannot be hurried.
+    // Orphan the pods. A cascading delete would give each one its full grace period, which it would spend waiting
+    // for a drain that cannot succeed.
     if (sets.has(metadata.name)) {
-      await remove(KINDS.statefulSet, metadata.name, { keepsDependents: true });
+      await remove(KINDS.statefulSet, metadata.name, { orphanDependents: true });
     }
   }
   const pods = owned
@@ -53,12 +54,12 @@ export async function deleteCluster(
   }
   if (pods.length > 0) return false;
   if (spec.deletionPolicy === 'Delete' || !spec.persistence.enabled) {
-    const { metadata, passwords } = namesOf(resource);
+    const { metadata, passwords } = getObjectNames(resource);
     for (const claim of owned.of(KINDS.persistentVolumeClaim)) {
       await remove(KINDS.persistentVolumeClaim, claim.metadata.name);
     }
-    // Brokers would put it back.
-    await remove(KINDS.statefulSet, namesOf(resource).broker);
+    // Delete the brokers first, or they would write the metadata again.
+    await remove(KINDS.statefulSet, getObjectNames(resource).broker);
     await remove(KINDS.configMap, metadata);
     await remove(KINDS.secret, passwords);
   }

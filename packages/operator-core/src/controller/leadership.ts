@@ -8,17 +8,17 @@ import type { Clock, Logger } from '@undermoon/runtime';
 import { z } from 'zod';
 
 const LEASE_SECONDS = 15;
-/** A leader that could not renew for so long stops: others wait for the whole lease. */
-const GIVE_UP_MS = 10_000;
+/** A leader that cannot renew for this long steps down, before the others consider the lease expired. */
+const RENEW_DEADLINE_MS = 10_000;
 const RENEW_MS = 3000;
 const RETRY_MS = 500;
 
-/** What takes part in an election. */
+/** Options for leader election. */
 export interface LeadershipOptions {
   readonly kubernetes: KubernetesClient;
   readonly namespace: string;
   readonly name: string;
-  /** Another one for each process. */
+  /** Must be unique per process. */
   readonly identity: string;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -32,10 +32,13 @@ const leaseSchema = z.object({
   }),
 });
 
-/** One of several operators leads, by a Lease. Times are measured by each of them alone, so clocks need not agree. */
+/**
+ * Leader election based on a Kubernetes Lease. Each candidate uses its own monotonic clock, so clock skew is
+ * harmless.
+ */
 export class Leadership {
   readonly #options: LeadershipOptions;
-  /** The lease as it was seen last, and when that version was seen first. */
+  /** The last observed version of the lease, and when that version was first observed. */
   #seen: { readonly version: string | undefined; readonly at: number } | null = null;
   #renewedAt = Number.NEGATIVE_INFINITY;
 
@@ -43,55 +46,59 @@ export class Leadership {
     this.#options = options;
   }
 
-  /** Calls `lead` whenever this process leads; its signal aborts when that ends. Resolves after `stopped` aborts. */
+  /**
+   * Calls `lead` each time this process becomes leader, with a signal that aborts when leadership is lost. Resolves
+   * after `stopped` aborts.
+   */
   async run(stopped: AbortSignal, lead: (signal: AbortSignal) => Promise<void>): Promise<void> {
     const { clock, logger, identity } = this.#options;
     while (!stopped.aborted) {
-      if (!(await this.#tryToHold())) {
+      if (!(await this.#tryAcquireOrRenew())) {
         await wait(clock, RENEW_MS, stopped);
         continue;
       }
-      logger.info({ identity }, 'leads');
+      logger.info({ identity }, 'acquired leadership');
       const lost = new AbortController();
       const leading = lead(AbortSignal.any([stopped, lost.signal]));
-      await this.#hold(stopped);
+      await this.#keepRenewing(stopped);
       lost.abort();
       await leading;
-      logger.info({ identity }, 'leads no longer');
+      logger.info({ identity }, 'lost leadership');
     }
     await this.#release();
   }
 
-  async #hold(stopped: AbortSignal): Promise<void> {
+  async #keepRenewing(stopped: AbortSignal): Promise<void> {
     const { clock } = this.#options;
     for (let isHeld = true; !stopped.aborted;) {
       await wait(clock, isHeld ? RENEW_MS : RETRY_MS, stopped);
       if (stopped.aborted) return;
-      isHeld = await this.#tryToHold();
-      if (!isHeld && clock.monotonicMs() - this.#renewedAt > GIVE_UP_MS) return;
+      isHeld = await this.#tryAcquireOrRenew();
+      if (!isHeld && clock.monotonicMs() - this.#renewedAt > RENEW_DEADLINE_MS) return;
     }
   }
 
-  async #tryToHold(): Promise<boolean> {
+  async #tryAcquireOrRenew(): Promise<boolean> {
     const { kubernetes, name, namespace, identity, clock, logger } = this.#options;
-    const askedAt = clock.monotonicMs();
+    const requestedAt = clock.monotonicMs();
     try {
       const found = await kubernetes.get(KINDS.lease, name, namespace);
       if (found === null) {
-        await kubernetes.create(KINDS.lease, this.#leaseOf({ name, namespace }, 0));
+        await kubernetes.create(KINDS.lease, this.#buildLease({ name, namespace }, 0));
       } else {
         const { spec } = leaseSchema.parse(found);
         const isOurs = spec.holderIdentity === identity;
-        if (!isOurs && !this.#isOver(found, spec.holderIdentity ?? '')) return this.#lose();
+        if (!isOurs && !this.#isExpired(found, spec.holderIdentity ?? '')) return this.#lose();
         const transitions = (spec.leaseTransitions ?? 0) + (isOurs ? 0 : 1);
-        await kubernetes.replace(KINDS.lease, this.#leaseOf(found.metadata, transitions));
+        await kubernetes.replace(KINDS.lease, this.#buildLease(found.metadata, transitions));
       }
-      this.#renewedAt = askedAt;
+      this.#renewedAt = requestedAt;
       return true;
     } catch (error) {
       if (!(error instanceof KubernetesError)) throw error;
-      // A conflict: somebody else was faster.
-      if (error.status !== 409) logger.warn({ reason: error.message }, 'the lease was not renewed');
+      // 409 only means that another candidate updated the lease first.
+      if (error.status !== 409)
+        logger.warn({ reason: error.message }, 'failed to acquire or renew the leader lease');
       return false;
     }
   }
@@ -101,8 +108,8 @@ export class Leadership {
     return false;
   }
 
-  /** Whether its holder said nothing for as long as a lease lasts. */
-  #isOver({ metadata }: KubernetesObject, holder: string): boolean {
+  /** Checks whether the lease was released or has not been renewed for its full duration. */
+  #isExpired({ metadata }: KubernetesObject, holder: string): boolean {
     if (holder === '') return true;
     const now = this.#options.clock.monotonicMs();
     const { resourceVersion: version } = metadata;
@@ -110,7 +117,7 @@ export class Leadership {
     return this.#seen !== null && now - this.#seen.at > LEASE_SECONDS * 1000;
   }
 
-  #leaseOf(
+  #buildLease(
     metadata: KubernetesObject['metadata'],
     leaseTransitions: number,
     holderIdentity = this.#options.identity,
@@ -124,7 +131,7 @@ export class Leadership {
     };
   }
 
-  /** So that the next one need not wait. */
+  /** Releases the lease, so that the next leader does not have to wait for it to expire. */
   async #release(): Promise<void> {
     const { kubernetes, name, namespace, identity } = this.#options;
     try {
@@ -133,14 +140,14 @@ export class Leadership {
       const { spec } = leaseSchema.parse(found);
       if (spec.holderIdentity !== identity) return;
       const transitions = spec.leaseTransitions ?? 0;
-      await kubernetes.replace(KINDS.lease, this.#leaseOf(found.metadata, transitions, ''));
+      await kubernetes.replace(KINDS.lease, this.#buildLease(found.metadata, transitions, ''));
     } catch (error) {
       if (!(error instanceof KubernetesError)) throw error;
     }
   }
 }
 
-/** Resolves after a time, or when the signal aborts. */
+/** Resolves after `ms` milliseconds, or as soon as the signal aborts. */
 export function wait(clock: Clock, ms: number, signal: AbortSignal): Promise<void> {
   return new Promise((resolve) => {
     if (signal.aborted) return resolve();

@@ -5,17 +5,17 @@ import {
   type KubernetesClient,
   type KubernetesObject,
 } from '@undermoon/kubernetes-client';
-import { ownedBy } from '../core/names.ts';
-import { hasAll } from '../core/objects/wanted.ts';
+import { getOwnerLabels } from '../core/names.ts';
+import { isSubset } from '../core/objects/desired.ts';
 import type { Undermoon } from '../core/resource.ts';
 
-/** Whose fields the operator's are, for server-side apply. */
+/** The operator's field manager name for server-side apply. */
 export const FIELD_MANAGER = 'undermoon-operator';
 
-const HASH = 'undermoon.io/wanted';
+const HASH_ANNOTATION = 'undermoon.io/desired-hash';
 
-/** The kinds of objects that a cluster consists of, and those that come from them. */
-const OWNED: readonly Kind[] = [
+/** Kinds that the operator creates for a cluster, plus the pods and claims that their controllers create. */
+const OWNED_KINDS: readonly Kind[] = [
   KINDS.configMap,
   KINDS.secret,
   KINDS.serviceAccount,
@@ -30,7 +30,7 @@ const OWNED: readonly Kind[] = [
   KINDS.persistentVolumeClaim,
 ];
 
-/** Everything that belongs to one resource, as it was a moment ago. */
+/** A snapshot of all objects that belong to one resource. */
 export class OwnedObjects {
   readonly #objects: readonly KubernetesObject[];
 
@@ -49,49 +49,51 @@ export class OwnedObjects {
   }
 }
 
-/** Lists everything that belongs to a resource. */
+/** Lists all objects that belong to a resource. */
 export async function listOwned(
   kubernetes: KubernetesClient,
   { name, namespace }: Undermoon,
 ): Promise<OwnedObjects> {
-  const labels = Object.entries(ownedBy(name)).filter(([key]) => !key.endsWith('managed-by'));
+  const labels = Object.entries(getOwnerLabels(name)).filter(
+    ([key]) => !key.endsWith('managed-by'),
+  );
   const labelSelector = labels.map(([key, value]) => `${key}=${value}`).join(',');
   const objects: KubernetesObject[] = [];
-  // One after the other: with many clusters the API server has enough to do.
-  for (const kind of OWNED) {
+  // List sequentially to limit the load on the API server when there are many clusters.
+  for (const kind of OWNED_KINDS) {
     objects.push(...(await kubernetes.list(kind, { namespace, labelSelector })).items);
   }
   return new OwnedObjects(objects);
 }
 
-/** Applies those objects that are not as wanted. Returns their names. */
-export async function applyWanted(
+/** Applies the objects that differ from their desired state and returns their names. */
+export async function applyDesired(
   kubernetes: KubernetesClient,
-  wanted: readonly KubernetesObject[],
+  desired: readonly KubernetesObject[],
   owned: OwnedObjects,
 ): Promise<readonly string[]> {
   const changed: string[] = [];
-  for (const object of wanted) {
-    const marked = withHash(object);
-    if (hasAll(marked, owned.find(object))) continue;
-    await kubernetes.apply(kindOf(object), marked, { fieldManager: FIELD_MANAGER });
+  for (const object of desired) {
+    const annotated = withHash(object);
+    if (isSubset(annotated, owned.find(object))) continue;
+    await kubernetes.apply(findKind(object), annotated, { fieldManager: FIELD_MANAGER });
     changed.push(`${object.kind} ${object.metadata.name}`);
   }
   return changed;
 }
 
-/** With a mark of all that is wanted, so that it shows when something no longer is. */
+/** Annotates an object with a hash of its desired state, so that removing a field also counts as a change. */
 function withHash(object: KubernetesObject): KubernetesObject {
   const hash = createHash('sha256').update(JSON.stringify(object)).digest('hex').slice(0, 16);
   const { metadata } = object;
   return {
     ...object,
-    metadata: { ...metadata, annotations: { ...metadata.annotations, [HASH]: hash } },
+    metadata: { ...metadata, annotations: { ...metadata.annotations, [HASH_ANNOTATION]: hash } },
   };
 }
 
-function kindOf({ apiVersion, kind }: KubernetesObject): Kind {
-  const found = OWNED.find((one) => one.kind === kind && one.apiVersion === apiVersion);
-  if (found === undefined) throw new Error(`no cluster has a ${kind} of ${apiVersion}`);
+function findKind({ apiVersion, kind }: KubernetesObject): Kind {
+  const found = OWNED_KINDS.find((one) => one.kind === kind && one.apiVersion === apiVersion);
+  if (found === undefined) throw new Error(`unsupported object kind: ${apiVersion} ${kind}`);
   return found;
 }

@@ -9,30 +9,30 @@ import {
 } from '@undermoon/kubernetes-client';
 import type { Clock, Logger } from '@undermoon/runtime';
 import { undermoonDefinition } from '../core/crd.ts';
-import { ownedBy } from '../core/names.ts';
+import { getOwnerLabels } from '../core/names.ts';
 import { UNDERMOON } from '../core/resource.ts';
 import { ClusterWorker } from './cluster-worker.ts';
 import { Leadership, wait } from './leadership.ts';
-import { Turns } from './turns.ts';
+import { Semaphore } from './semaphore.ts';
 
-/** What an operator works with. */
+/** Options for `createOperator`. */
 export interface OperatorOptions {
-  /** Where `/healthz` is answered, as `host:port`. */
+  /** Listen address for `/healthz` and `/readyz`, as `host:port`. */
   readonly address: string;
   readonly kubernetes: KubernetesClient;
-  /** Of the image that new clusters get: `major.minor`. */
+  /** Default image tag for new clusters, as `major.minor`. */
   readonly release: string;
-  /** Whose resources it looks after; null: those of all namespaces. */
+  /** Namespace to watch, or `null` for all namespaces. */
   readonly namespace: string | null;
-  /** Where the Lease is, by which one of several operators leads. */
+  /** Namespace of the Lease used for leader election. */
   readonly leaseNamespace: string;
-  /** Another one for each process. */
+  /** Identity in leader election. Must be unique per process. */
   readonly identity: string;
   readonly clock: Clock;
   readonly logger: Logger;
 }
 
-/** A running operator. */
+/** An operator instance. `listen()` starts the health server and joins leader election. */
 export interface Operator {
   readonly address: string;
   listen(): Promise<void>;
@@ -41,11 +41,11 @@ export interface Operator {
 }
 
 const RETRY_MS = 2000;
-/** Clusters that are looked at at the same time. More would take more memory, and crowd the API server. */
-const LOOKS_MAX = 8;
+/** Limits the operator's memory use and its load on the API server. */
+const MAX_CONCURRENT_RECONCILES = 8;
 
-/** What tells that there is something to look at. */
-const WATCHED: readonly Kind[] = [
+/** Changes to objects of these kinds trigger a reconcile pass. */
+const WATCHED_KINDS: readonly Kind[] = [
   KINDS.pod,
   KINDS.statefulSet,
   KINDS.deployment,
@@ -56,7 +56,7 @@ const WATCHED: readonly Kind[] = [
   KINDS.networkPolicy,
 ];
 
-/** Makes an operator. It asks nobody before `listen`. */
+/** Creates an operator. It sends no requests until `listen()` is called. */
 export function createOperator(options: OperatorOptions): Operator {
   return new OperatorServer(options);
 }
@@ -109,33 +109,33 @@ class OperatorServer implements Operator {
     this.#server.closeAllConnections();
   }
 
-  /** Helm makes the definition of the resource when it is missing, and leaves it alone ever after. */
-  async #define(): Promise<void> {
+  /** Updates the CRD. Helm installs a missing CRD but never upgrades it. */
+  async #updateCrd(): Promise<void> {
     const { kubernetes, release, logger } = this.#options;
     const definition = undermoonDefinition(release);
     try {
-      // In Helm's name, which would refuse to install over the fields of anybody else.
+      // Apply as "helm", because Helm refuses to install over fields owned by another field manager.
       await kubernetes.apply(KINDS.customResourceDefinition, definition, { fieldManager: 'helm' });
     } catch (error) {
       if (!(error instanceof KubernetesError)) throw error;
       logger.warn(
         { reason: error.message },
-        'the definition of the resource may be of another version',
+        'failed to update the CRD; it may not match this operator version',
       );
     }
   }
 
   async #lead(signal: AbortSignal): Promise<void> {
-    // One for each cluster and each watch.
+    // Every cluster and every watch adds a listener.
     setMaxListeners(0, signal);
-    await this.#define();
+    await this.#updateCrd();
     const working = new Set<Promise<void>>();
-    const options = { ...this.#options, turns: new Turns(LOOKS_MAX) };
-    const take = ({ metadata }: KubernetesObject): void => {
+    const options = { ...this.#options, semaphore: new Semaphore(MAX_CONCURRENT_RECONCILES) };
+    const onResource = ({ metadata }: KubernetesObject): void => {
       const { name, namespace = '' } = metadata;
       const key = `${namespace}/${name}`;
-      const known = this.#workers.get(key);
-      if (known !== undefined) return known.poke();
+      const existing = this.#workers.get(key);
+      if (existing !== undefined) return existing.wake();
       const worker = new ClusterWorker(options, name, namespace);
       this.#workers.set(key, worker);
       const run = worker.run(signal).finally(() => {
@@ -144,23 +144,25 @@ class OperatorServer implements Operator {
       });
       working.add(run);
     };
-    const poke = ({ metadata }: KubernetesObject): void => {
+    const onOwnedObject = ({ metadata }: KubernetesObject): void => {
       const owner = metadata.labels?.['app.kubernetes.io/instance'] ?? '';
-      this.#workers.get(`${metadata.namespace ?? ''}/${owner}`)?.poke();
+      this.#workers.get(`${metadata.namespace ?? ''}/${owner}`)?.wake();
     };
     await Promise.all([
-      this.#follow(UNDERMOON, '', signal, take),
-      ...WATCHED.map((kind) => this.#follow(kind, OWNED_SELECTOR, signal, poke)),
+      this.#listAndWatch(UNDERMOON, '', signal, onResource),
+      ...WATCHED_KINDS.map((kind) =>
+        this.#listAndWatch(kind, OWNED_SELECTOR, signal, onOwnedObject),
+      ),
     ]);
     await Promise.all(working);
   }
 
-  /** Tells every object that there is, and every one that changes. */
-  async #follow(
+  /** Lists and watches a kind, calling `onObject` for each existing object and each change. */
+  async #listAndWatch(
     kind: Kind,
     labelSelector: string,
     signal: AbortSignal,
-    tell: (object: KubernetesObject) => void,
+    onObject: (object: KubernetesObject) => void,
   ): Promise<void> {
     const { kubernetes, namespace, clock, logger } = this.#options;
     const filter = {
@@ -170,21 +172,21 @@ class OperatorServer implements Operator {
     while (!signal.aborted) {
       try {
         const { items, resourceVersion } = await kubernetes.list(kind, filter);
-        for (const item of items) tell(item);
+        for (const item of items) onObject(item);
         const events = kubernetes.watch(kind, { ...filter, resourceVersion, signal });
         for await (const { type, object } of events) {
-          if (object !== null && type !== 'bookmark') tell(object);
+          if (object !== null && type !== 'bookmark') onObject(object);
         }
       } catch (error) {
         if (!(error instanceof KubernetesError)) throw error;
-        logger.warn({ kind: kind.kind, reason: error.message }, 'cannot be watched');
+        logger.warn({ kind: kind.kind, reason: error.message }, 'watch failed; retrying');
         await wait(clock, RETRY_MS, signal);
       }
     }
   }
 }
 
-const OWNED_SELECTOR = Object.entries(ownedBy(''))
+const OWNED_SELECTOR = Object.entries(getOwnerLabels(''))
   .filter(([, value]) => value !== '')
   .map(([key, value]) => `${key}=${value}`)
   .join(',');

@@ -5,35 +5,35 @@ type Schema = Readonly<Record<string, unknown>>;
 
 const CHUNKS_MAX = 256;
 
-const text = (description: string, more: Schema = {}): Schema => ({
+const stringField = (description: string, extra: Schema = {}): Schema => ({
   type: 'string',
   description,
-  ...more,
+  ...extra,
 });
-const count = (description: string, more: Schema): Schema => ({
+const integerField = (description: string, extra: Schema): Schema => ({
   type: 'integer',
   format: 'int32',
   description,
-  ...more,
+  ...extra,
 });
-const texts = (description: string): Schema => ({
+const stringMapField = (description: string): Schema => ({
   type: 'object',
   description,
   additionalProperties: { type: 'string' },
 });
-/** Of a type that Kubernetes has: it checks that itself, where it is used. */
-const foreign = (description: string): Schema => ({
+/** Schema for a built-in Kubernetes type. The API server validates it when the pod is created. */
+const opaqueField = (description: string): Schema => ({
   type: 'object',
   description,
   'x-kubernetes-preserve-unknown-fields': true,
 });
 
-const never = (field: string): Schema => ({
+const immutableRule = (field: string): Schema => ({
   rule: 'self == oldSelf',
-  message: `${field} cannot be changed: make another cluster and copy the data`,
+  message: `${field} cannot be changed: create a new cluster and import the data`,
 });
 
-/** The schema of `spec`, with defaults that go with an image of `version`. */
+/** Builds the schema of `spec`. `version` is the default image tag. */
 function specSchema(version: string): Schema {
   return {
     type: 'object',
@@ -45,101 +45,111 @@ function specSchema(version: string): Schema {
       ...programSchemas(),
       persistence: {
         type: 'object',
-        description: 'A volume for each storage pod, to which Redis writes every command.',
+        description:
+          'Gives each storage pod a persistent volume and enables the Redis append-only file.',
         default: {},
         properties: {
           enabled: { type: 'boolean', default: true },
-          size: text('Of each volume.', { default: '8Gi' }),
-          storageClassName: text('Left out: the default class.'),
+          size: stringField('Size of each volume.', { default: '8Gi' }),
+          storageClassName: stringField(
+            'Storage class of the volumes. If unset, the default class is used.',
+          ),
         },
-        'x-kubernetes-validations': [never('persistence')],
+        'x-kubernetes-validations': [immutableRule('persistence')],
       },
-      deletionPolicy: text(
-        'What becomes of volumes, metadata and passwords when this resource is deleted. Retain: a resource of the same name goes on with all data.',
+      deletionPolicy: stringField(
+        'Controls whether volumes, metadata and passwords are deleted with this resource. With Retain, a new resource of the same name reuses the data.',
         { enum: ['Retain', 'Delete'], default: 'Retain' },
       ),
       paused: {
         type: 'boolean',
-        description: 'The operator looks, and changes nothing.',
+        description: 'Pauses reconciliation. The operator still updates the status.',
         default: false,
       },
     },
   };
 }
 
-const EVICTIONS = ['noeviction', 'allkeys-lru', 'allkeys-lfu', 'allkeys-random'];
-const EVICTIONS_OF_SOME = ['volatile-lru', 'volatile-lfu', 'volatile-random', 'volatile-ttl'];
+const GENERAL_POLICIES = ['noeviction', 'allkeys-lru', 'allkeys-lfu', 'allkeys-random'];
+const VOLATILE_POLICIES = ['volatile-lru', 'volatile-lfu', 'volatile-random', 'volatile-ttl'];
 
 const clusterSchemas = (): Schema => ({
-  clusterName: text('Name of the Redis cluster.', {
+  clusterName: stringField('Name of the Redis cluster.', {
     minLength: 1,
     maxLength: 31,
     pattern: '^[A-Za-z0-9]([-_A-Za-z0-9]*[A-Za-z0-9])?$',
-    'x-kubernetes-validations': [never('clusterName')],
+    'x-kubernetes-validations': [immutableRule('clusterName')],
   }),
-  chunkNumber: count(
-    'Size: a chunk is two pods on two nodes, with two masters and their replicas.',
+  chunkNumber: integerField(
+    'Number of chunks. A chunk is two pods on different nodes, with two masters and their replicas.',
     {
       minimum: 1,
       maximum: CHUNKS_MAX,
       default: 1,
     },
   ),
-  maxMemory: count('Memory for the data of each Redis server, in MB. A pod has two.', {
+  maxMemory: integerField('maxmemory of each Redis server, in MB. Each pod runs two servers.', {
     minimum: 1,
     default: 256,
   }),
-  maxMemoryPolicy: text(
-    'What Redis does when its memory is full. Others than noeviction remove keys.',
+  maxMemoryPolicy: stringField(
+    'Redis maxmemory-policy. Every policy except noeviction deletes keys when memory is full.',
     {
       default: 'noeviction',
-      enum: [...EVICTIONS, ...EVICTIONS_OF_SOME],
+      enum: [...GENERAL_POLICIES, ...VOLATILE_POLICIES],
     },
   ),
-  durability: text(
-    'When a write is acknowledged. async: when the master has it, as Redis does; replicated: when its replica has it, too, while there is one; replicated_strict: never without a replica.',
+  durability: stringField(
+    'Write acknowledgement mode. async acknowledges once the master has the write, as Redis does; replicated also waits for the replica while one is available; replicated_strict always requires the replica.',
     { enum: ['async', 'replicated', 'replicated_strict'], default: 'replicated' },
   ),
-  port: count('Port of clients.', {
+  port: integerField('Port that clients connect to.', {
     minimum: 1,
     maximum: 65_535,
     default: 5299,
     'x-kubernetes-validations': [
-      never('port'),
-      { rule: '!(self in [7001, 7002, 7003])', message: 'the pods use this port themselves' },
+      immutableRule('port'),
+      {
+        rule: '!(self in [7001, 7002, 7003])',
+        message: 'ports 7001 to 7003 are reserved for internal use',
+      },
     ],
   }),
-  passwordSecret: text('Name of a Secret whose key "password" is the password of clients.'),
+  passwordSecret: stringField('Name of a Secret whose "password" key holds the client password.'),
 });
 
 const programSchemas = (): Schema => ({
   settings: {
     type: 'object',
-    description: 'Settings of the programs by their keys, as in docs/reference/configuration.md.',
+    description:
+      'Additional settings for each component, by the keys in docs/reference/configuration.md.',
     properties: {
-      proxy: texts('Of undermoon-proxy.'),
-      broker: texts('Of undermoon-broker.'),
-      coordinator: texts('Of undermoon-coordinator.'),
+      proxy: stringMapField('Settings for undermoon-proxy.'),
+      broker: stringMapField('Settings for undermoon-broker.'),
+      coordinator: stringMapField('Settings for undermoon-coordinator.'),
     },
   },
   redisArgs: {
     type: 'array',
-    description: 'More words for the command line of the Redis servers, such as --io-threads 2.',
+    description: 'Additional command-line arguments for the Redis servers, such as --io-threads 2.',
     items: { type: 'string' },
   },
-  clusterDomain: text('What the names of all services end in.', {
+  clusterDomain: stringField('DNS domain of the Kubernetes cluster.', {
     default: 'cluster.local',
-    'x-kubernetes-validations': [never('clusterDomain')],
+    'x-kubernetes-validations': [immutableRule('clusterDomain')],
   }),
 });
 
 const imageSchemas = (version: string): Schema => ({
-  image: text('Image of undermoon.', { minLength: 1, default: `undermoon/undermoon:${version}` }),
-  redisImage: text('Image of Redis 6.2 or later, or Valkey.', {
+  image: stringField('Container image for proxies, brokers and coordinators.', {
+    minLength: 1,
+    default: `undermoon/undermoon:${version}`,
+  }),
+  redisImage: stringField('Container image for Redis (6.2 or later) or Valkey.', {
     minLength: 1,
     default: 'docker.io/valkey/valkey:8',
   }),
-  imagePullPolicy: text('For all images.', {
+  imagePullPolicy: stringField('Pull policy for all images.', {
     enum: ['Always', 'IfNotPresent', 'Never'],
     default: 'IfNotPresent',
   }),
@@ -150,33 +160,43 @@ const imageSchemas = (version: string): Schema => ({
 });
 
 const placementSchemas = (): Schema => ({
-  brokers: count('Pods that keep the metadata. Any of them can do it alone.', {
-    minimum: 1,
-    maximum: 9,
-    default: 2,
-  }),
-  coordinators: count('Pods that notice failures; most of them have to agree.', {
-    minimum: 1,
-    maximum: 9,
-    default: 3,
-  }),
-  separateNodes: text(
-    'Whether the two pods of a chunk must have different nodes. Preferred: with one node, its loss is the loss of everything.',
+  brokers: integerField(
+    'Number of broker pods. Brokers manage the metadata; one is enough to operate.',
+    {
+      minimum: 1,
+      maximum: 9,
+      default: 2,
+    },
+  ),
+  coordinators: integerField(
+    'Number of coordinator pods. Coordinators detect failures; a majority must agree.',
+    {
+      minimum: 1,
+      maximum: 9,
+      default: 3,
+    },
+  ),
+  separateNodes: stringField(
+    'Anti-affinity between the two pods of a chunk. With Preferred they may share a node, and losing that node loses their data.',
     { enum: ['Required', 'Preferred'], default: 'Required' },
   ),
   resources: {
     type: 'object',
     description:
-      'Of the containers of each kind. Those of which nothing is said ask for a twentieth of a processor, and for no memory.',
+      'Resource requests and limits for each container type. The default is a CPU request of 50m and no memory request.',
     properties: {
-      proxy: foreign('Of proxies.'),
-      redis: foreign('Of each Redis server.'),
-      broker: foreign('Of brokers.'),
-      coordinator: foreign('Of coordinators.'),
+      proxy: opaqueField('Resources of each proxy.'),
+      redis: opaqueField('Resources of each Redis server.'),
+      broker: opaqueField('Resources of each broker.'),
+      coordinator: opaqueField('Resources of each coordinator.'),
     },
   },
-  nodeSelector: texts('Of all pods.'),
-  tolerations: { type: 'array', description: 'Of all pods.', items: foreign('A toleration.') },
+  nodeSelector: stringMapField('Node selector for all pods.'),
+  tolerations: {
+    type: 'array',
+    description: 'Tolerations for all pods.',
+    items: opaqueField('A toleration.'),
+  },
 });
 
 const STATUS: Schema = {
@@ -216,7 +236,7 @@ const column = (name: string, jsonPath: string, type = 'string', priority = 0): 
   priority,
 });
 
-/** The definition of the resource, for an image of `version`. */
+/** Builds the `Undermoon` CustomResourceDefinition. `version` is the default image tag, as `major.minor`. */
 export function undermoonDefinition(version: string): KubernetesObject {
   const [group = '', apiVersion = ''] = UNDERMOON.apiVersion.split('/');
   return {
@@ -249,7 +269,7 @@ export function undermoonDefinition(version: string): KubernetesObject {
           },
           additionalPrinterColumns: [
             column('Phase', '.status.phase'),
-            column('Wanted', '.spec.chunkNumber', 'integer'),
+            column('Desired', '.spec.chunkNumber', 'integer'),
             column('Chunks', '.status.chunkNumber', 'integer'),
             column('Pods', '.status.readyPods'),
             column('Message', '.status.message'),
@@ -258,14 +278,14 @@ export function undermoonDefinition(version: string): KubernetesObject {
           schema: {
             openAPIV3Schema: {
               type: 'object',
-              description: 'A Redis cluster of undermoon.',
+              description: 'A Redis cluster managed by undermoon.',
               required: ['spec'],
               properties: { spec: specSchema(version), status: STATUS },
               'x-kubernetes-validations': [
                 {
                   rule: "size(self.metadata.name) <= 40 && self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')",
                   message:
-                    'the name has at most 40 characters out of a-z, 0-9 and -, and begins with a letter',
+                    'the name must start with a letter and have at most 40 characters (a-z, 0-9 and -)',
                 },
               ],
             },
@@ -276,7 +296,7 @@ export function undermoonDefinition(version: string): KubernetesObject {
   };
 }
 
-/** The schema for the values of the chart that makes one resource. */
+/** Builds the JSON schema for the values of the `undermoon-cluster` Helm chart. */
 export function valuesSchema(version: string): Schema {
   const { properties } = specSchema(version);
   return {
@@ -286,7 +306,7 @@ export function valuesSchema(version: string): Schema {
     properties: {
       global: { type: 'object' },
       fullnameOverride: { type: 'string' },
-      // What the API server would drop without a word is refused here.
+      // Reject unknown fields here, because the API server would prune them silently.
       cluster: { type: 'object', additionalProperties: false, properties },
     },
   };

@@ -1,23 +1,23 @@
 import type { KubernetesObject, ObjectMeta } from '@undermoon/kubernetes-client';
 import { UNDERMOON, type Undermoon } from './resource.ts';
 
-/** One of the two StatefulSets of storage pods. Pods of the same number in both are a chunk. */
+/** Identifies one of the two storage StatefulSets. The two pods with the same ordinal form a chunk. */
 export type Side = 'a' | 'b';
 
-/** Both, in the order of the halves of a chunk. */
+/** Both sides, in the order of the chunk halves. */
 export const SIDES: readonly Side[] = ['a', 'b'];
 
-/** What pods are there for. */
+/** Value of a pod's `app.kubernetes.io/component` label. */
 export type Component = 'storage' | 'broker' | 'coordinator';
 
-/** Ports that are the same in every cluster. */
+/** Fixed ports, identical in every cluster. */
 export const PORTS = { broker: 7799, coordinator: 6699, redis: [7001, 7002], ready: 7003 } as const;
 
 const MANAGER = 'undermoon-operator';
 
-/** Names of all objects of a cluster. */
+/** Names of the Kubernetes objects of a cluster. */
 export interface Names {
-  /** Where clients begin. */
+  /** The Service that clients use as their seed address. */
   readonly clients: string;
   readonly storage: string;
   readonly broker: string;
@@ -26,8 +26,8 @@ export interface Names {
   readonly passwords: string;
 }
 
-/** The names of the objects of a resource. */
-export function namesOf({ name }: Pick<Undermoon, 'name'>): Names {
+/** Returns the names of the objects that belong to a resource. */
+export function getObjectNames({ name }: Pick<Undermoon, 'name'>): Names {
   return {
     clients: name,
     storage: `${name}-storage`,
@@ -38,37 +38,37 @@ export function namesOf({ name }: Pick<Undermoon, 'name'>): Names {
   };
 }
 
-/** The StatefulSet of a side. */
+/** Returns the name of one side's StatefulSet. */
 export const storageSetName = ({ name }: Pick<Undermoon, 'name'>, side: Side): string =>
   `${name}-${side}`;
 
-/** The domain of a headless service. */
+/** Returns the fully qualified DNS name of a Service. */
 export const serviceHost = ({ namespace, spec }: Undermoon, service: string): string =>
   `${service}.${namespace}.svc.${spec.clusterDomain}`;
 
-/** Under which name the proxy of a storage pod is known to the broker and to clients. */
+/** Returns the host name that a storage pod's proxy announces to the broker and to clients. */
 export const proxyHost = (resource: Undermoon, pod: string): string =>
-  `${pod}.${serviceHost(resource, namesOf(resource).storage)}`;
+  `${pod}.${serviceHost(resource, getObjectNames(resource).storage)}`;
 
-/** What all pods of a component have, and nothing else has. */
-export function selectorOf(
+/** Returns the labels that select exactly the pods of one component. */
+export function getSelector(
   { name }: Pick<Undermoon, 'name'>,
   component: Component,
 ): Readonly<Record<string, string>> {
-  return { ...ownedBy(name), 'app.kubernetes.io/component': component };
+  return { ...getOwnerLabels(name), 'app.kubernetes.io/component': component };
 }
 
-/** What all objects of a resource have. */
-export const ownedBy = (name: string): Readonly<Record<string, string>> => ({
+/** Returns the labels shared by all objects of a resource. */
+export const getOwnerLabels = (name: string): Readonly<Record<string, string>> => ({
   'app.kubernetes.io/name': 'undermoon',
   'app.kubernetes.io/instance': name,
   'app.kubernetes.io/managed-by': MANAGER,
 });
 
-/** Metadata of an object that is deleted with the resource. */
+/** Builds metadata for an object that is garbage-collected with the resource. */
 export function ownedMeta(resource: Undermoon, name: string, component?: Component): ObjectMeta {
   return {
-    ...keptMeta(resource, name, component),
+    ...retainedMeta(resource, name, component),
     ownerReferences: [
       {
         apiVersion: UNDERMOON.apiVersion,
@@ -82,14 +82,15 @@ export function ownedMeta(resource: Undermoon, name: string, component?: Compone
   };
 }
 
-/** Metadata of an object that may outlive the resource. */
-export function keptMeta(resource: Undermoon, name: string, component?: Component): ObjectMeta {
-  const labels = component === undefined ? ownedBy(resource.name) : selectorOf(resource, component);
+/** Builds metadata without an owner reference, for an object that may outlive the resource. */
+export function retainedMeta(resource: Undermoon, name: string, component?: Component): ObjectMeta {
+  const labels =
+    component === undefined ? getOwnerLabels(resource.name) : getSelector(resource, component);
   return { name, namespace: resource.namespace, labels };
 }
 
-/** Puts an object together. */
-export const objectOf = (
+/** Assembles a Kubernetes object from its type, metadata and remaining fields. */
+export const buildObject = (
   apiVersion: string,
   kind: string,
   metadata: ObjectMeta,

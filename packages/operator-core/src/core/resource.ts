@@ -2,24 +2,24 @@ import type { Kind, KubernetesObject } from '@undermoon/kubernetes-client';
 import type { Durability } from '@undermoon/cluster-meta';
 import { z } from 'zod';
 
-/** The resource that stands for one cluster. */
+/** The `Undermoon` custom resource kind. Each resource describes one cluster. */
 export const UNDERMOON: Kind = {
   apiVersion: 'undermoon.io/v1alpha1',
   kind: 'Undermoon',
   plural: 'undermoons',
 };
 
-/** Parts of a cluster that have settings of their own. */
-export type Part = 'proxy' | 'redis' | 'broker' | 'coordinator';
+/** A container type that can be configured separately. */
+export type ContainerType = 'proxy' | 'redis' | 'broker' | 'coordinator';
 
-/** What somebody wants. The API server fills in what was left out, by the schema. */
+/** The desired state of a cluster. The API server fills in defaults from the CRD. */
 export interface UndermoonSpec {
   readonly clusterName: string;
   readonly chunkNumber: number;
-  /** Of each Redis server, in MB. */
+  /** `maxmemory` of each Redis server, in MB. */
   readonly maxMemory: number;
   readonly maxMemoryPolicy: string;
-  /** When a write is acknowledged: `async` by the master, otherwise by its replica, too. */
+  /** `async` acknowledges a write once the master has it; the other modes also wait for the replica. */
   readonly durability: Durability;
   readonly port: number;
   readonly image: string;
@@ -35,15 +35,15 @@ export interface UndermoonSpec {
   readonly deletionPolicy: 'Retain' | 'Delete';
   readonly separateNodes: 'Required' | 'Preferred';
   readonly passwordSecret?: string | undefined;
-  /** Settings of the programs by their keys. */
+  /** Additional settings for each component, by setting key. */
   readonly settings: Readonly<
-    Partial<Record<Exclude<Part, 'redis'>, Readonly<Record<string, string>> | undefined>>
+    Partial<Record<Exclude<ContainerType, 'redis'>, Readonly<Record<string, string>> | undefined>>
   >;
-  /** More words for the command line of the Redis servers. */
+  /** Additional command-line arguments for the Redis servers. */
   readonly redisArgs: readonly string[];
-  /** Of containers, as Kubernetes has them. */
+  /** Kubernetes resource requests and limits for each container type. */
   readonly resources: Readonly<
-    Partial<Record<Part, Readonly<Record<string, unknown>> | undefined>>
+    Partial<Record<ContainerType, Readonly<Record<string, unknown>> | undefined>>
   >;
   readonly nodeSelector: Readonly<Record<string, string>>;
   readonly tolerations: readonly Readonly<Record<string, unknown>>[];
@@ -52,7 +52,7 @@ export interface UndermoonSpec {
   readonly paused: boolean;
 }
 
-/** A cluster that somebody wants, and what the operator noted about it. */
+/** A parsed `Undermoon` resource. */
 export interface Undermoon {
   readonly name: string;
   readonly namespace: string;
@@ -61,12 +61,12 @@ export interface Undermoon {
   readonly isDeleted: boolean;
   readonly finalizers: readonly string[];
   readonly spec: UndermoonSpec;
-  /** As it was written last. */
+  /** The status last written by the operator. */
   readonly status: Readonly<Record<string, unknown>>;
 }
 
-const textsSchema = z.record(z.string(), z.string());
-const anythingSchema = z.record(z.string(), z.unknown());
+const stringMapSchema = z.record(z.string(), z.string());
+const recordSchema = z.record(z.string(), z.unknown());
 
 const specSchema: z.ZodType<UndermoonSpec> = z.object({
   clusterName: z.string(),
@@ -90,36 +90,40 @@ const specSchema: z.ZodType<UndermoonSpec> = z.object({
   passwordSecret: z.string().optional(),
   settings: z
     .object({
-      proxy: textsSchema.optional(),
-      broker: textsSchema.optional(),
-      coordinator: textsSchema.optional(),
+      proxy: stringMapSchema.optional(),
+      broker: stringMapSchema.optional(),
+      coordinator: stringMapSchema.optional(),
     })
     .default({}),
   redisArgs: z.array(z.string()).default([]),
   resources: z
     .object({
-      proxy: anythingSchema.optional(),
-      redis: anythingSchema.optional(),
-      broker: anythingSchema.optional(),
-      coordinator: anythingSchema.optional(),
+      proxy: recordSchema.optional(),
+      redis: recordSchema.optional(),
+      broker: recordSchema.optional(),
+      coordinator: recordSchema.optional(),
     })
     .default({}),
-  nodeSelector: textsSchema.default({}),
-  tolerations: z.array(anythingSchema).default([]),
+  nodeSelector: stringMapSchema.default({}),
+  tolerations: z.array(recordSchema).default([]),
   imagePullSecrets: z.array(z.object({ name: z.string() })).default([]),
   clusterDomain: z.string(),
   paused: z.boolean(),
 });
 
-/** Reads the resource. A text says what is wrong with it: the API server has an older schema then. */
+/**
+ * Parses an `Undermoon` object.
+ * @returns The resource, or an error message if the spec is invalid, which means that the installed CRD is
+ * outdated.
+ */
 export function parseUndermoon(object: KubernetesObject): Undermoon | string {
   const { name, namespace, uid, generation, deletionTimestamp, finalizers } = object.metadata;
   const spec = specSchema.safeParse(object['spec']);
   if (!spec.success) {
     const [issue] = spec.error.issues;
-    return `spec.${issue?.path.join('.') ?? ''}: ${issue?.message ?? 'is not usable'}`;
+    return `spec.${issue?.path.join('.') ?? ''}: ${issue?.message ?? 'is invalid'}`;
   }
-  const status = anythingSchema.safeParse(object['status']);
+  const status = recordSchema.safeParse(object['status']);
   return {
     name,
     namespace: namespace ?? 'default',

@@ -17,27 +17,27 @@ const KINDS: ReadonlyMap<string, CommandKind> = new Map([
 ]);
 
 const NAME_BYTES_MAX = 8;
-/** Whether a name may be one of these, by its length and first letter: SET and most others are told apart by that. */
-const CANDIDATES = candidates();
+/** Lookup by name length and first letter. It rules out SET and most other commands without decoding their name. */
+const CANDIDATES = buildCandidates();
 
 /**
- * Reads the commands of a replication stream out of an input buffer, one at a time, however their bytes are cut.
- * Throws a ReplicationError on bytes that no server writes.
+ * Incrementally parses the commands of a replication stream from an input buffer. Throws `ReplicationError` on
+ * malformed input.
  */
 export class CommandReader {
   readonly command: ReplicatedCommand = new ReplicatedCommand();
-  /** The offset up to which the stream was read. */
+  /** The replication offset of the last byte consumed. */
   offset: number;
 
   readonly #input: InputBuffer;
   readonly #commandBytesMax: number;
   readonly #scanner: RequestScanner;
-  // Of a command that is cut: with fewer bytes it cannot be whole; then how far the scanner got.
+  // State of a partial command: the minimum size of the complete command, and where the scanner resumes.
   #neededBytes = 0;
   #argsLeft = 0;
   #resumeOffset = 0;
 
-  /** The first byte of the input is the one after `offset`. */
+  /** The input must start at the byte after `offset`. */
   constructor(input: InputBuffer, offset: number, database: number, commandBytesMax: number) {
     this.#input = input;
     this.offset = offset;
@@ -48,7 +48,7 @@ export class CommandReader {
     this.#scanner = new RequestScanner({ ...DEFAULT_RESP_LIMITS, arrayLengthMax, bulkBytesMax });
   }
 
-  /** Puts the next command into `command`; false when it is not whole yet. */
+  /** Parses the next command into `command`. Returns false if more bytes are needed. */
   next(): boolean {
     const input = this.#input;
     const scanner = this.#scanner;
@@ -56,8 +56,8 @@ export class CommandReader {
       const { bytes, start, end } = input;
       if (end - start < this.#neededBytes || start === end) return false;
       if (this.#neededBytes > 0) {
-        const whole = scanner.resume(bytes, start, end, this.#argsLeft, this.#resumeOffset);
-        if (whole < 0) return this.#wait(whole);
+        const resumed = scanner.resume(bytes, start, end, this.#argsLeft, this.#resumeOffset);
+        if (resumed < 0) return this.#wait(resumed);
         this.#neededBytes = 0;
       }
       const stop = scanner.scan(bytes, start, end);
@@ -65,11 +65,11 @@ export class CommandReader {
       input.start = stop;
       this.offset += stop - start;
       if (scanner.argc > 0) {
-        this.#take(start, stop);
+        this.#fillCommand(start, stop);
         return true;
       }
-      // Masters send blank lines as signs of life. They count in the offset.
-      if (scanner.isInline) throw malformed('a command that is not written as an array');
+      // Masters send blank lines as keep-alives. They count towards the offset.
+      if (scanner.isInline) throw malformed('unexpected inline command');
     }
   }
 
@@ -86,7 +86,7 @@ export class CommandReader {
     return false;
   }
 
-  #take(start: number, stop: number): void {
+  #fillCommand(start: number, stop: number): void {
     const { command } = this;
     const { bytes } = this.#input;
     const { argc, argStart, argEnd } = this.#scanner;
@@ -107,7 +107,7 @@ export class CommandReader {
   }
 }
 
-function candidates(): Uint8Array {
+function buildCandidates(): Uint8Array {
   const table = new Uint8Array((NAME_BYTES_MAX + 1) * 256);
   for (const name of KINDS.keys()) {
     table[name.length * 256 + name.charCodeAt(0)] = 1;
@@ -117,5 +117,5 @@ function candidates(): Uint8Array {
 }
 
 function malformed(reason: string): ReplicationError {
-  return new ReplicationError('MALFORMED', `the server sent what is not its protocol: ${reason}`);
+  return new ReplicationError('MALFORMED', `malformed replication stream: ${reason}`);
 }

@@ -1,14 +1,14 @@
-/** Places in the memory of the module, in bytes. The 16 tables come first. */
+/** Byte offsets in the module's memory. The 16 lookup tables come first. */
 export const CRC64_STATE_AT: number = 32 * 1024;
 export const CRC64_DATA_AT: number = 64 * 1024;
 export const CRC64_DATA_BYTES: number = 64 * 1024;
 
 const PAGES = 2;
 const TABLE_BYTES = 256 * 8;
-/** The tables' index of one byte, times the 8 bytes of an element. */
+/** Masks one byte's table index, already multiplied by the element size of 8. */
 const INDEX_MASK = 0xff << 3;
 
-// Locals of `update`: its two parameters, then its own.
+// Indexes of the locals of `update`. The first two are its parameters.
 const AT = 0;
 const END = 1;
 const SUM = 2;
@@ -19,11 +19,11 @@ const I32 = 0x7f;
 const I64 = 0x7e;
 
 /**
- * The bytes of a WebAssembly module with `memory` and `update(at, end)`, which takes the bytes between two
- * places of its memory into the checksum at CRC64_STATE_AT. JavaScript has no 64-bit integers that are quick, and
- * with two halves the same tables give a fifth of the speed.
+ * Assembles a WebAssembly module that exports `memory` and `update(at, end)`, which adds a memory range to the
+ * checksum at CRC64_STATE_AT. JavaScript has no fast 64-bit integers; the same algorithm on 32-bit halves is five
+ * times slower.
  *
- * It goes 16 bytes at a time: each of them picks an element of a table of its own, and the elements are XORed.
+ * It uses slicing-by-16: each of 16 bytes indexes its own table, and the results are XORed.
  */
 export function crc64Module(): Uint8Array {
   const type = [1, 0x60, 2, I32, I32, 0];
@@ -58,15 +58,15 @@ function updateBody(): number[] {
   ].flat();
 }
 
-/** Repeats `body` and moves AT on by `bytes` as long as so many are left before END. */
+/** Emits a loop that runs `body` and advances AT by `bytes` while that many bytes remain before END. */
 function whileFits(bytes: number, body: readonly number[]): number[] {
   const isPastEnd = [...get(AT), ...constant32(bytes), 0x6a, ...get(END), 0x4b];
-  const moveOn = [...get(AT), ...constant32(bytes), 0x6a, ...set(AT)];
-  const loop = [0x03, 0x40, ...isPastEnd, 0x0d, 1, ...body, ...moveOn, 0x0c, 0, 0x0b];
+  const advance = [...get(AT), ...constant32(bytes), 0x6a, ...set(AT)];
+  const loop = [0x03, 0x40, ...isPastEnd, 0x0d, 1, ...body, ...advance, 0x0c, 0, 0x0b];
   return [0x02, 0x40, ...loop, 0x0b];
 }
 
-/** XORs what the 8 bytes of a local pick: the first from table `last`, the next from the one before it. */
+/** Emits the XOR of the table lookups for the 8 bytes of a local, using the tables from `last` downwards. */
 function pickEight(local: number, last: number): number[] {
   const picks = Array.from({ length: 8 }, (_, byte) => pick(local, byte, last - byte));
   return picks.flatMap((code, index) => (index === 0 ? code : [...code, 0x85]));
@@ -92,12 +92,12 @@ function name(text: string): number[] {
   return [text.length, ...Array.from(text, (letter) => letter.charCodeAt(0))];
 }
 
-/** LEB128: seven bits to a byte, the lowest first. */
+/** Encodes an unsigned LEB128 integer. */
 function unsigned(value: number): number[] {
   return value < 0x80 ? [value] : [(value & 0x7f) | 0x80, ...unsigned(value >>> 7)];
 }
 
-/** The same for a signed place: a last byte with bit 6 set would make the number negative. */
+/** Encodes a non-negative integer as signed LEB128, where bit 6 of the last byte is the sign. */
 function signed(value: number): number[] {
   return value < 0x40 ? [value] : [(value & 0x7f) | 0x80, ...signed(value >>> 7)];
 }

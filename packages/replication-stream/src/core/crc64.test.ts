@@ -5,7 +5,7 @@ import { Crc64 } from './crc64.ts';
 
 const bytes = Buffer.from(Array.from({ length: 150_000 }, (_, i) => (i * 7 + (i >> 8)) & 255));
 
-function sumOf(start: number, end: number, step: number): Buffer {
+function computeCrc(start: number, end: number, step: number): Buffer {
   const sum = new Crc64();
   for (let at = start; at < end; at += step) sum.update(bytes, at, Math.min(at + step, end));
   const result = Buffer.alloc(8);
@@ -14,7 +14,7 @@ function sumOf(start: number, end: number, step: number): Buffer {
   return result;
 }
 
-it('gives the check value of CRC-64 with the polynomial of Jones', () => {
+it('produces the CRC-64/Jones check value', () => {
   const sum = new Crc64();
   sum.update(Buffer.from('123456789'), 0, 9);
   const result = Buffer.alloc(8);
@@ -22,13 +22,13 @@ it('gives the check value of CRC-64 with the polynomial of Jones', () => {
   expect(result.readBigUInt64LE()).toBe(0xe9c6d914c4b8d9can);
 });
 
-it('is the same by the module and byte by byte, whatever the length and the place', () => {
+it('gives the same result with and without WebAssembly for any length and offset', () => {
   for (let length = 0; length < 200; length++) {
     const start = length % 17;
     const expected = checksum(bytes.subarray(start, start + length));
-    expect(sumOf(start, start + length, length || 1), `${length} bytes`).toEqual(expected);
+    expect(computeCrc(start, start + length, length || 1), `${length} bytes`).toEqual(expected);
   }
-  // More than the memory of the module takes at once.
-  expect(sumOf(0, bytes.length, bytes.length)).toEqual(sumOf(0, bytes.length, 1));
-  expect(sumOf(0, bytes.length, 65_537)).toEqual(sumOf(0, bytes.length, 1));
+  // Larger than the module's data area.
+  expect(computeCrc(0, bytes.length, bytes.length)).toEqual(computeCrc(0, bytes.length, 1));
+  expect(computeCrc(0, bytes.length, 65_537)).toEqual(computeCrc(0, bytes.length, 1));
 });

@@ -1,16 +1,16 @@
 import { CRC64_DATA_AT, CRC64_DATA_BYTES, CRC64_STATE_AT, crc64Module } from './crc64-module.ts';
 
-/** CRC-64 with the polynomial of Jones, bits reversed, in two halves. */
+/** The reflected CRC-64/Jones polynomial, as two 32-bit halves. */
 const POLYNOMIAL_HIGH = 0x95ac9329;
 const POLYNOMIAL_LOW = 0xac4bc9b5;
 const TABLES = 16;
 
-/** Below this many bytes, a call of the module costs more than it saves. */
+/** Below this size, calling the WebAssembly module costs more than it saves. */
 const MODULE_BYTES_MIN = 32;
-/** Up to this many bytes, a loop copies faster than a call of `set`. */
+/** Up to this size, a loop copies faster than `set`. */
 const LOOP_COPY_BYTES_MAX = 128;
 
-/** The standard types of Node.js leave WebAssembly to those of browsers. */
+/** `@types/node` does not declare WebAssembly; only the DOM library does. */
 declare const WebAssembly:
   | undefined
   | {
@@ -18,7 +18,7 @@ declare const WebAssembly:
       readonly Instance: new (module: object) => { readonly exports: Exports };
     };
 
-/** What the module offers. */
+/** The exports of the WebAssembly module. */
 interface Exports {
   readonly memory: { readonly buffer: ArrayBuffer };
   readonly update: (at: number, end: number) => void;
@@ -26,19 +26,19 @@ interface Exports {
 
 interface FastSum {
   readonly bytes: Uint8Array;
-  /** The checksum's low and high half. */
+  /** The low and high halves of the checksum. */
   readonly state: Int32Array;
   readonly update: Exports['update'];
 }
 
-// Element 2 * (256 * table + byte) is the low half of what that byte contributes, the next one the high half.
+// Element 2 * (256 * table + byte) is the low half of a table entry, and the next element is its high half.
 const ELEMENTS = buildTables();
 let fastSum: FastSum | null = null;
 let isFastSumTried = false;
 
 /**
- * The checksum of RDB files and of DUMP payloads, taken piece by piece. Reading and setting `low` and `high` saves
- * and restores its state.
+ * Incrementally computes the CRC-64 used by RDB files and DUMP payloads. Its entire state is `low` and `high`,
+ * which can be saved and restored.
  */
 export class Crc64 {
   low = 0;
@@ -55,7 +55,7 @@ export class Crc64 {
     else this.#updateByModule(fast, bytes, start, end);
   }
 
-  /** Whether the 8 bytes at `at` are this checksum, as files and payloads have it: the lowest byte first. */
+  /** Compares the checksum with the 8 little-endian bytes at `at`. */
   equals(bytes: Uint8Array, at: number): boolean {
     for (let i = 0; i < 4; i++) {
       if (bytes[at + i] !== ((this.low >>> (8 * i)) & 255)) return false;
@@ -64,7 +64,7 @@ export class Crc64 {
     return true;
   }
 
-  /** Writes it as 8 bytes, the lowest first. */
+  /** Writes the checksum as 8 little-endian bytes. */
   write(target: Uint8Array, at: number): void {
     for (let i = 0; i < 4; i++) {
       target[at + i] = this.low >>> (8 * i);
@@ -106,7 +106,7 @@ function copyByLoop(bytes: Uint8Array, start: number, end: number, target: Uint8
   for (let at = start; at < end; at++) target[at + shift] = bytes[at]!;
 }
 
-/** Cold path: once per thread. Null where WebAssembly is switched off; then all goes byte by byte. */
+/** Cold path: runs once per thread. Returns `null` if WebAssembly is disabled, which selects the bytewise fallback. */
 function openFastSum(): FastSum | null {
   if (isFastSumTried || typeof WebAssembly === 'undefined') return null;
   isFastSumTried = true;
@@ -135,7 +135,7 @@ function buildTables(): Int32Array {
     elements[2 * byte] = low;
     elements[2 * byte + 1] = high;
   }
-  // The element of a byte in the next table is that of this one with another byte 0 behind it.
+  // Each entry is the corresponding entry of the previous table, extended by one zero byte.
   for (let at = 512; at < elements.length; at += 2) {
     const low = elements[at - 512]!;
     const high = elements[at - 511]!;

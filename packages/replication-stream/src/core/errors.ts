@@ -1,25 +1,25 @@
 /**
- * Why a stream ended, or a parser refused its bytes.
+ * The reason a stream ended or its input was rejected.
  *
  * | code                 | meaning                                                                        |
  * | -------------------- | ------------------------------------------------------------------------------ |
  * | `CONNECTION_FAILED`  | the server could not be reached                                                |
- * | `CONNECTION_LOST`    | the connection ended, perhaps in the middle of something                       |
- * | `TIMED_OUT`          | the server was silent for too long                                             |
- * | `UNAUTHORIZED`       | it wants another user, password or permission                                  |
- * | `BUSY`               | it is running a slow script                                                    |
- * | `LOADING`            | it is still loading its data                                                   |
- * | `NO_MASTER_LINK`     | it is a replica without its master                                             |
- * | `MISCONF`            | it refuses because it cannot save to its disk                                  |
- * | `REFUSED`            | it answered with another error, which the message quotes                       |
- * | `NO_BACKLOG`         | it keeps no backlog, so that its stream has no place to join                   |
- * | `HISTORY_LOST`       | it no longer has the asked position, and a snapshot was not wanted             |
- * | `MALFORMED`          | it sent what is not the replication protocol                                   |
- * | `UNKNOWN_FORMAT`     | the snapshot is of a version, or has a type, that this library does not know   |
- * | `CORRUPT_SNAPSHOT`   | the snapshot contradicts itself, its length or its checksum                    |
- * | `LIMIT_EXCEEDED`     | something is larger than a limit of the options                                |
- * | `HANDLER_FAILED`     | a handler of the options threw; `cause` is what                                |
- * | `CLOSED`             | this side ended it; after `destroy(reason)`, `cause` is the reason             |
+ * | `CONNECTION_LOST`    | the connection closed unexpectedly                                             |
+ * | `TIMED_OUT`          | the server did not respond in time                                             |
+ * | `UNAUTHORIZED`       | the credentials are wrong or lack a permission                                 |
+ * | `BUSY`               | the server is running a slow script                                            |
+ * | `LOADING`            | the server is still loading its data                                           |
+ * | `NO_MASTER_LINK`     | the server is a replica that is disconnected from its master                   |
+ * | `MISCONF`            | the server cannot save to its disk                                             |
+ * | `REFUSED`            | the server replied with another error, which the message quotes                |
+ * | `NO_BACKLOG`         | the server has no replication backlog, which `from: 'now'` requires            |
+ * | `HISTORY_LOST`       | a partial resync is impossible and `acceptSnapshot` is false                   |
+ * | `MALFORMED`          | the server violated the replication protocol                                   |
+ * | `UNKNOWN_FORMAT`     | the snapshot has an unsupported RDB version or type                            |
+ * | `CORRUPT_SNAPSHOT`   | the snapshot has an invalid structure, length or checksum                      |
+ * | `LIMIT_EXCEEDED`     | a key, value or command exceeds one of the configured limits                   |
+ * | `HANDLER_FAILED`     | a handler threw an error, available as `cause`                                 |
+ * | `CLOSED`             | `close` or `destroy(reason)` was called; `cause` is that reason                |
  */
 export type ReplicationErrorCode =
   | 'CONNECTION_FAILED'
@@ -40,7 +40,7 @@ export type ReplicationErrorCode =
   | 'HANDLER_FAILED'
   | 'CLOSED';
 
-/** The one error of this library. `code` is for programs, `message` for people. */
+/** The error class of this library. Match on `code`; the message may change. */
 export class ReplicationError extends Error {
   override readonly name = 'ReplicationError';
   readonly code: ReplicationErrorCode;

@@ -1,18 +1,21 @@
 import { ReplicationError, type ReplicationErrorCode } from './errors.ts';
 
-/** A place in a server's replication history. */
+/** A position in a server's replication history. */
 export interface ReplicationPosition {
-  /** The replication id: 40 characters that name the history. */
+  /** The 40-character replication ID. */
   readonly id: string;
-  /** The offset of the last byte that is known. */
+  /** The offset of the last byte received. */
   readonly offset: number;
-  /** The database that the stream was about there; when left out, it is unknown until the server names one. */
+  /** The database selected at that offset. If omitted, it is unknown until the next SELECT. */
   readonly database?: number;
 }
 
-/** How the server lets its stream begin. */
+/** The position at which the server starts the stream. */
 export interface ReplicationStart extends ReplicationPosition {
-  /** Whether a snapshot comes first: the data at `offset`. Otherwise the commands after `offset` come at once. */
+  /**
+   * True for a full resync, which starts with a snapshot of the data at `offset`. Otherwise the commands after
+   * `offset` follow immediately.
+   */
   readonly isSnapshot: boolean;
 }
 
@@ -26,74 +29,75 @@ export interface HandshakeOptions {
 }
 
 interface Request {
-  readonly words: readonly string[];
-  /** Older servers do not know all that a replica says about itself, and need not. */
+  readonly args: readonly string[];
+  /** Older servers reject some REPLCONF options, which is harmless. */
   readonly mayFail: boolean;
 }
 
-/** What a replica says before it asks for the stream. All may be sent at once; the replies come in this order. */
-export function greeting(options: HandshakeOptions): readonly Request[] {
+/** Builds the commands that a replica sends before PSYNC. They can be pipelined. */
+export function buildHandshake(options: HandshakeOptions): readonly Request[] {
   const { username, password, listeningPort, announcedHost, announcedVersion, from } = options;
   const requests: Request[] = [];
   if (password !== undefined) {
     const user = username === undefined ? [] : [username];
-    requests.push({ words: ['AUTH', ...user, password], mayFail: false });
+    requests.push({ args: ['AUTH', ...user, password], mayFail: false });
   }
-  requests.push({ words: ['PING'], mayFail: false });
-  const tell = (...words: string[]): void => {
-    requests.push({ words: ['REPLCONF', ...words], mayFail: true });
+  requests.push({ args: ['PING'], mayFail: false });
+  const replconf = (...args: string[]): void => {
+    requests.push({ args: ['REPLCONF', ...args], mayFail: true });
   };
-  if (listeningPort !== undefined) tell('listening-port', `${listeningPort}`);
-  if (announcedHost !== undefined) tell('ip-address', announcedHost);
-  tell('capa', 'eof', 'capa', 'psync2');
-  tell('version', announcedVersion);
-  if (from === 'now') requests.push({ words: ['INFO', 'replication'], mayFail: false });
+  if (listeningPort !== undefined) replconf('listening-port', `${listeningPort}`);
+  if (announcedHost !== undefined) replconf('ip-address', announcedHost);
+  replconf('capa', 'eof', 'capa', 'psync2');
+  replconf('version', announcedVersion);
+  if (from === 'now') requests.push({ args: ['INFO', 'replication'], mayFail: false });
   return requests;
 }
 
-/** The request for the stream from a place on, or for a snapshot (null). */
-export function psync(position: ReplicationPosition | null): readonly string[] {
+/** Builds the PSYNC command that resumes after `position`, or requests a full resync if it is `null`. */
+export function buildPsync(position: ReplicationPosition | null): readonly string[] {
   return position === null
     ? ['PSYNC', '?', '-1']
     : ['PSYNC', position.id, `${position.offset + 1}`];
 }
 
-/** Out of the answer to INFO replication: where the server's stream is now. */
-export function currentPosition(info: string): ReplicationPosition {
+/** Extracts the server's current position from an INFO replication reply. */
+export function parseCurrentPosition(info: string): ReplicationPosition {
   const field = (name: string): string =>
     new RegExp(`^${name}:(.*?)\\r?$`, 'm').exec(info)?.[1] ?? '';
   const offset = parseOffset(field('master_repl_offset'));
   const id = field('master_replid');
   if (offset === null || !isReplicationId(id)) {
-    throw new ReplicationError('MALFORMED', 'INFO replication names no replication id and offset');
+    throw new ReplicationError('MALFORMED', 'INFO replication lacks the replication ID or offset');
   }
   if (field('repl_backlog_active') !== '1') {
-    const reason = 'the server keeps no backlog: it does so once a replica has been attached to it';
+    const reason =
+      'the server has no replication backlog; it creates one when the first replica connects';
     throw new ReplicationError('NO_BACKLOG', reason);
   }
   return { id, offset };
 }
 
-/** What the server answered to PSYNC, without its line end. */
-export function parseStart(line: string, asked: ReplicationPosition | null): ReplicationStart {
-  const [word = '', id = asked?.id ?? '', offsetText = ''] = line.split(' ');
-  if (word === '+FULLRESYNC') {
+/** Parses the reply to PSYNC, given without its line terminator. */
+export function parseStart(line: string, requested: ReplicationPosition | null): ReplicationStart {
+  const [status = '', id = requested?.id ?? '', offsetText = ''] = line.split(' ');
+  if (status === '+FULLRESYNC') {
     const offset = parseOffset(offsetText);
     if (offset !== null && isReplicationId(id)) return { id, offset, isSnapshot: true };
   }
-  if (word === '+CONTINUE' && asked !== null && isReplicationId(id)) {
-    return { ...asked, id, isSnapshot: false };
+  if (status === '+CONTINUE' && requested !== null && isReplicationId(id)) {
+    return { ...requested, id, isSnapshot: false };
   }
-  throw new ReplicationError('MALFORMED', `the server answered ${quoted(line)} to PSYNC`);
+  throw new ReplicationError('MALFORMED', `unexpected reply to PSYNC: ${quoted(line)}`);
 }
 
-/** How a snapshot ends: after so many bytes, or with a mark that was announced before it. */
+/** The framing of a snapshot: a known length, or an EOF mark announced in advance. */
 export type SnapshotFrame = { readonly length: number } | { readonly mark: string };
 
 const MARK = /^\$EOF:(.{40})$/s;
 const LENGTH = /^\$(\d{1,15})$/;
 
-/** The line before a snapshot, without its line end. */
+/** Parses the line that precedes a snapshot, given without its line terminator. */
 export function parseFrame(line: string): SnapshotFrame {
   const mark = MARK.exec(line)?.[1];
   if (mark !== undefined) return { mark };
@@ -113,13 +117,13 @@ const CODES: Readonly<Record<string, ReplicationErrorCode>> = {
   WRONGPASS: 'UNAUTHORIZED',
 };
 
-/** The error for an error reply, without the "-" before it. */
-export function refusalOf(reply: string): ReplicationError {
+/** Converts an error reply, given without its leading "-", to a `ReplicationError`. */
+export function parseErrorReply(reply: string): ReplicationError {
   const prefix = /^\w*/.exec(reply)?.[0] ?? '';
-  // Before Redis 6.2, a wrong password had no prefix of its own.
+  // Before Redis 6.2, a wrong password had no dedicated error prefix.
   const isPassword = reply.startsWith('ERR invalid password');
   const code = isPassword ? 'UNAUTHORIZED' : (CODES[prefix] ?? 'REFUSED');
-  return new ReplicationError(code, `the server answered ${quoted(reply)}`);
+  return new ReplicationError(code, `the server replied ${quoted(reply)}`);
 }
 
 function isReplicationId(text: string): boolean {
@@ -131,7 +135,7 @@ function parseOffset(text: string): number | null {
   return /^\d{1,16}$/.test(text) && Number.isSafeInteger(offset) ? offset : null;
 }
 
-/** What the server wrote, fit for a message: short, and without bytes that would garble a log. */
+/** Truncates and escapes server output for use in an error message. */
 function quoted(text: string): string {
   return JSON.stringify(text.length > 200 ? `${text.slice(0, 200)}…` : text);
 }

@@ -1,51 +1,49 @@
 import { Buffer } from 'node:buffer';
 
-/** Free room that is worth a read. */
-const ROOM_BYTES_MIN = 64 * 1024;
-const BYTES_AT_START = 256 * 1024;
-/** A buffer up to this size is kept when less would do, as the next large thing may follow at once. */
+/** Minimum free space for a read. */
+const FREE_BYTES_MIN = 64 * 1024;
+const INITIAL_BYTES = 256 * 1024;
+/** A buffer up to this size is not shrunk, since another large value may follow. */
 const KEPT_BYTES_MAX = 4 * 1024 * 1024;
 
 /**
- * The bytes that have arrived and are not used up yet, in one piece. It grows with what has arrived, never by a
- * length that somebody claims, and shrinks again when the large thing is gone.
+ * A contiguous buffer of received but unconsumed bytes. It grows only with data that has actually arrived, never by
+ * a length that the peer declares, and shrinks again after a large value.
  *
- * ```text
- *   bytes  ░░░░░░░░▓▓▓▓▓▓▓▓▓▓▓▓··········
- *                  ^ start     ^ end     the next read goes behind `end`
- * ```
+ *     bytes  ░░░░░░░░▓▓▓▓▓▓▓▓▓▓▓▓··········
+ *                    ^ start     ^ end     the next read is written at `end`
  *
- * Readers move `start` on. `bytes`, `start` and `end` change when room is made, so what a reader remembers from one
- * call to the next is counted from `start`.
+ * Readers advance `start`. Compaction changes `bytes`, `start` and `end`, so positions kept between calls must be
+ * relative to `start`.
  */
 export class InputBuffer {
-  bytes: Buffer = Buffer.allocUnsafeSlow(BYTES_AT_START);
+  bytes: Buffer = Buffer.allocUnsafeSlow(INITIAL_BYTES);
   start = 0;
   end = 0;
 
-  /** Makes room behind `end` for a read and returns it. Fill it from its beginning, then move `end` on. */
-  room(): Buffer {
-    const held = this.end - this.start;
-    if (this.bytes.length - this.end < ROOM_BYTES_MIN || held === 0) this.#move(held);
-    return this.bytes.subarray(this.end, this.end + BYTES_AT_START);
+  /** Returns free space at `end` for the next read. Fill it from the beginning, then advance `end`. */
+  reserve(): Buffer {
+    const unread = this.end - this.start;
+    if (this.bytes.length - this.end < FREE_BYTES_MIN || unread === 0) this.#compact(unread);
+    return this.bytes.subarray(this.end, this.end + INITIAL_BYTES);
   }
 
-  /** Copies bytes in, in as many pieces as they need; returns how many fitted. */
+  /** Copies as much of `chunk` from index `from` as fits, and returns the number of bytes copied. */
   append(chunk: Uint8Array, from: number): number {
-    const room = this.room();
-    const count = Math.min(room.length, chunk.length - from);
-    room.set(chunk.subarray(from, from + count));
+    const space = this.reserve();
+    const count = Math.min(space.length, chunk.length - from);
+    space.set(chunk.subarray(from, from + count));
     this.end += count;
     return count;
   }
 
-  #move(held: number): void {
-    let size = this.bytes.length > KEPT_BYTES_MAX ? BYTES_AT_START : this.bytes.length;
-    while (size - held < ROOM_BYTES_MIN) size *= 2;
+  #compact(unread: number): void {
+    let size = this.bytes.length > KEPT_BYTES_MAX ? INITIAL_BYTES : this.bytes.length;
+    while (size - unread < FREE_BYTES_MIN) size *= 2;
     const target = size === this.bytes.length ? this.bytes : Buffer.allocUnsafeSlow(size);
     this.bytes.copy(target, 0, this.start, this.end);
     this.bytes = target;
     this.start = 0;
-    this.end = held;
+    this.end = unread;
   }
 }

@@ -3,55 +3,55 @@ import { Crc64 } from './crc64.ts';
 import type { RdbType, ValueKind } from './rdb-format.ts';
 import { RdbString } from './rdb-string.ts';
 
-/** Behind the value of a DUMP payload: the RDB version in 2 bytes, then the checksum. */
+/** A DUMP payload ends with a 2-byte RDB version and an 8-byte checksum. */
 const FOOTER_BYTES = 10;
 const VERSION_BYTES = 2;
 
-/** Up to this many bytes, a loop copies faster than a call of `copy`. */
+/** Up to this size, a loop copies faster than `copy`. */
 const LOOP_COPY_BYTES_MAX = 64;
 
 const sum = new Crc64();
 
 /**
- * One key of a snapshot. There is one such record per stream, filled anew for each key: it and its bytes are valid
- * until the handler returns, and what is needed longer has to be copied.
+ * One key of a snapshot. The stream reuses a single instance, so the entry and its buffers are valid only until the
+ * handler returns. Copy anything that you need for longer.
  */
 export class RdbEntry {
-  /** The database that the key is in. */
+  /** The number of the key's database. */
   database = 0;
   kind: ValueKind = 'string';
-  /** When the key expires, in milliseconds since 1970; -1 when it does not. */
+  /** Expiry time in Unix milliseconds, or -1 if the key does not expire. */
   expiresAt = -1;
-  /** Seconds since its last use, where the server evicts by that (LRU); else -1. */
+  /** Idle time if the server uses an LRU eviction policy, otherwise -1. */
   idleSeconds = -1;
-  /** How often it is used, from 0 to 255, where the server evicts by that (LFU); else -1. */
+  /** Access frequency counter (0 to 255) if the server uses an LFU eviction policy, otherwise -1. */
   frequency = -1;
 
-  /** The key: the bytes of `keyBytes` from `keyStart` to `keyEnd`. */
+  /** The key is `keyBytes[keyStart, keyEnd)`. */
   keyBytes: Buffer = Buffer.alloc(0);
   keyStart = 0;
   keyEnd = 0;
 
-  /** The value as the server wrote it, or this part of it: the bytes of `valueBytes` from `valueStart` to `valueEnd`. */
+  /** The RDB-encoded value, or the current part of it, is `valueBytes[valueStart, valueEnd)`. */
   valueBytes: Buffer = Buffer.alloc(0);
   valueStart = 0;
   valueEnd = 0;
-  /** Whether the value begins with these bytes. */
+  /** True if these bytes start the value. */
   isFirst = true;
-  /** Whether it ends with them. */
+  /** True if these bytes end the value. */
   isLast = true;
 
-  /** The RDB type of the value: the first byte of its DUMP payload. */
+  /** The RDB type of the value, which is the first byte of its DUMP payload. */
   type = 0;
-  /** The oldest RDB version that has this type. */
+  /** The RDB version that introduced this type. */
   typeSince = 0;
 
-  /** The key, as a copy that stays. */
+  /** Returns a copy of the key. */
   key(): Buffer {
     return Buffer.from(this.keyBytes.subarray(this.keyStart, this.keyEnd));
   }
 
-  /** The value of a string key, unpacked, as a copy that stays. Null for other kinds, and for parts. */
+  /** Returns a decompressed copy of a string value, or `null` for other types and for parts. */
   string(): Buffer | null {
     if (this.type !== 0 || !this.isFirst || !this.isLast) return null;
     const text = new RdbString();
@@ -59,8 +59,8 @@ export class RdbEntry {
   }
 
   /**
-   * What DUMP would answer: RESTORE takes it on every server that knows the type, also on one that is older than the
-   * server that it comes from. For a value that came whole.
+   * Builds a DUMP payload that RESTORE accepts on any server that supports the type, even one older than the
+   * source. Throws `RangeError` for a part of a value.
    */
   dump(): Buffer {
     const payload = Buffer.allocUnsafe(this.dumpBytes);
@@ -68,14 +68,15 @@ export class RdbEntry {
     return payload;
   }
 
-  /** How many bytes `dump` gives. */
+  /** The size of the payload that `dump` returns. */
   get dumpBytes(): number {
     return 1 + this.valueEnd - this.valueStart + FOOTER_BYTES;
   }
 
-  /** Writes what `dump` gives to `at`, and returns the place behind it. */
+  /** Writes the DUMP payload to `target` at `at` and returns the offset after it. */
   writeDump(target: Buffer, at: number): number {
-    if (!this.isFirst || !this.isLast) throw new RangeError('only a whole value has a payload');
+    if (!this.isFirst || !this.isLast)
+      throw new RangeError('cannot build a DUMP payload from part of a value');
     target[at] = this.type;
     const { valueBytes, valueStart, valueEnd } = this;
     const footer = at + 1 + valueEnd - valueStart;
@@ -92,7 +93,7 @@ export class RdbEntry {
     return footer + FOOTER_BYTES;
   }
 
-  /** Takes over the type, which says what the value is. */
+  /** Sets the RDB type and the fields derived from it. */
   setType(type: number, { kind, since }: RdbType): void {
     this.type = type;
     this.typeSince = since;
@@ -105,7 +106,7 @@ export class RdbEntry {
     this.keyEnd = key.end;
   }
 
-  /** Copies the key, so that it outlasts its bytes. */
+  /** Copies the key, so that it stays valid when the input buffer is reused. */
   keepKey(): void {
     this.keyBytes = this.key();
     this.keyStart = 0;
@@ -120,8 +121,8 @@ export class RdbEntry {
 }
 
 /**
- * Takes the checksum of a DUMP payload whose value comes in parts: give it each part of the entry in turn, and
- * append what `footer` returns to the type's byte and the parts.
+ * Computes the footer of a DUMP payload for a value that arrives in parts. Call `update` with each part. The
+ * payload is the type byte, the parts, and then the result of `footer`.
  */
 export class DumpFooter {
   readonly #sum = new Crc64();
@@ -134,7 +135,7 @@ export class DumpFooter {
     this.#sum.update(entry.valueBytes, entry.valueStart, entry.valueEnd);
   }
 
-  /** The last 10 bytes of the payload, after the last part. */
+  /** Returns the last 10 bytes of the payload. Call it after the last part. */
   footer(entry: RdbEntry): Buffer {
     const footer = Buffer.from([entry.typeSince, 0, 0, 0, 0, 0, 0, 0, 0, 0]);
     this.#sum.update(footer, 0, VERSION_BYTES);

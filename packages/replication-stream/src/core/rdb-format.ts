@@ -1,30 +1,30 @@
-/** What a key holds, as TYPE says it. */
+/** The data type of a key, as reported by TYPE. */
 export type ValueKind = 'string' | 'list' | 'set' | 'zset' | 'hash' | 'stream' | 'module';
 
-/** Steps that lead over a value to its end. A step in brackets has its operand behind it. */
+/** Instructions for skipping over an encoded value. Some are followed by one operand. */
 export const STEP = {
-  /** The value ends here. */
+  /** The end of the value. */
   done: 0,
-  /** One string, in whatever encoding. */
+  /** One string in any encoding. */
   string: 1,
-  /** One length, or another number that is written like one. */
+  /** One length-encoded integer. */
   length: 2,
-  /** [Bytes] A field of fixed size. */
+  /** A fixed-size field. The operand is its size in bytes. */
   fixed: 3,
-  /** [Place behind the loop] Reads how often the steps up to `again` are repeated. */
+  /** Reads a count and repeats the steps up to `again` that often. The operand is the index after the loop. */
   each: 4,
-  /** [Place of the first repeated step] */
+  /** Ends a loop. The operand is the index of its first step. */
   again: 5,
-  /** A number as text behind its length, which is how sorted sets were once written. */
-  oldDouble: 6,
-  /** What a module wrote: fields that each say their type, and a mark at the end. */
+  /** A length-prefixed decimal string, the legacy encoding of sorted set scores. */
+  legacyDouble: 6,
+  /** Module data: a sequence of typed fields, ended by a terminator. */
   moduleFields: 7,
 } as const;
 
-/** One type of value in an RDB stream. */
+/** Describes one RDB value type. */
 export interface RdbType {
   readonly kind: ValueKind;
-  /** The RDB version with which it came: DUMP payloads name it, so that older servers take what they can read. */
+  /** The RDB version that introduced the type. DUMP payloads declare it, so that older servers accept them. */
   readonly since: number;
   readonly steps: Int32Array;
 }
@@ -34,16 +34,16 @@ type Shape = keyof typeof STEP | number | readonly Shape[];
 const TIME = 8;
 const STREAM_ID = 16;
 
-// A nested list is repeated as often as the number before it says; a number is a field of so many bytes.
+// In a shape, a nested list is preceded by its repeat count, and a number is a fixed field of that many bytes.
 const PAIRS: Shape = ['string', 'string'];
 const FIELDS_WITH_TTL: Shape = ['length', 'string', 'string'];
 
-/** The types that Redis and Valkey share: all that Valkey had when it left Redis. */
+/** The types that Redis and Valkey share, which are those that existed at the time of the fork. */
 const COMMON: readonly (readonly [number, ValueKind, number, readonly Shape[]])[] = [
   [0, 'string', 6, ['string']],
   [1, 'list', 6, [['string']]],
   [2, 'set', 6, [['string']]],
-  [3, 'zset', 6, [['string', 'oldDouble']]],
+  [3, 'zset', 6, [['string', 'legacyDouble']]],
   [4, 'hash', 6, [PAIRS]],
   [5, 'zset', 8, [['string', 8]]],
   [7, 'module', 8, ['length', 'moduleFields']],
@@ -72,13 +72,16 @@ const REDIS: typeof COMMON = [
 
 const VALKEY: typeof COMMON = [[22, 'hash', 80, [['string', 'string', TIME]]]];
 
-/** By the type's byte. From 22 on the same byte means another thing to each of the two. */
-export const REDIS_TYPES: readonly (RdbType | undefined)[] = tableOf([...COMMON, ...REDIS]);
-export const VALKEY_TYPES: readonly (RdbType | undefined)[] = tableOf([...COMMON, ...VALKEY]);
+/** Indexed by type byte. From 22 on, Redis and Valkey assign different meanings. */
+export const REDIS_TYPES: readonly (RdbType | undefined)[] = buildTypeTable([...COMMON, ...REDIS]);
+export const VALKEY_TYPES: readonly (RdbType | undefined)[] = buildTypeTable([
+  ...COMMON,
+  ...VALKEY,
+]);
 
 /**
- * Bytes in the place of a type that begin something else than a key. `meta` means one thing to Redis (what modules
- * know about the next key) and another to Valkey (slots that are on their way to this server).
+ * RDB opcodes, which appear in place of a type byte. In Redis, `meta` is module metadata for the next key; in
+ * Valkey it describes slots being imported.
  */
 export const ITEM = {
   meta: 243,
@@ -95,23 +98,23 @@ export const ITEM = {
   end: 255,
 } as const;
 
-/** By the same bytes: the steps over what follows them. */
+/** The steps for skipping each opcode's payload, indexed by opcode. */
 export const ITEM_STEPS: readonly (Int32Array | undefined)[] = itemSteps();
-export const VALKEY_META_STEPS: Int32Array = stepsOf(['string', ['length', 'length']]);
+export const VALKEY_META_STEPS: Int32Array = compileSteps(['string', ['length', 'length']]);
 
 function itemSteps(): (Int32Array | undefined)[] {
   const table: (Int32Array | undefined)[] = [];
-  table[ITEM.meta] = stepsOf([[4, 'moduleFields']]);
-  table[ITEM.slotInfo] = stepsOf(['length', 'length', 'length']);
-  table[ITEM.function] = stepsOf(['string']);
-  table[ITEM.moduleAux] = stepsOf(['length', 'moduleFields']);
-  table[ITEM.idle] = stepsOf(['length']);
-  table[ITEM.frequency] = stepsOf([1]);
-  table[ITEM.field] = stepsOf(['string', 'string']);
-  table[ITEM.sizes] = stepsOf(['length', 'length']);
-  table[ITEM.expiresMs] = stepsOf([8]);
-  table[ITEM.expiresSeconds] = stepsOf([4]);
-  table[ITEM.database] = stepsOf(['length']);
+  table[ITEM.meta] = compileSteps([[4, 'moduleFields']]);
+  table[ITEM.slotInfo] = compileSteps(['length', 'length', 'length']);
+  table[ITEM.function] = compileSteps(['string']);
+  table[ITEM.moduleAux] = compileSteps(['length', 'moduleFields']);
+  table[ITEM.idle] = compileSteps(['length']);
+  table[ITEM.frequency] = compileSteps([1]);
+  table[ITEM.field] = compileSteps(['string', 'string']);
+  table[ITEM.sizes] = compileSteps(['length', 'length']);
+  table[ITEM.expiresMs] = compileSteps([8]);
+  table[ITEM.expiresSeconds] = compileSteps([4]);
+  table[ITEM.database] = compileSteps(['length']);
   return table;
 }
 
@@ -127,14 +130,14 @@ function streamShape(version: 1 | 2 | 3 | 4): readonly Shape[] {
   return [PAIRS, ...counts, groups, ...(version === 4 ? idempotence : [])];
 }
 
-function tableOf(rows: typeof COMMON): (RdbType | undefined)[] {
+function buildTypeTable(rows: typeof COMMON): (RdbType | undefined)[] {
   const table: (RdbType | undefined)[] = [];
   for (const [type, kind, since, shape] of rows)
-    table[type] = { kind, since, steps: stepsOf(shape) };
+    table[type] = { kind, since, steps: compileSteps(shape) };
   return table;
 }
 
-function stepsOf(shape: readonly Shape[]): Int32Array {
+function compileSteps(shape: readonly Shape[]): Int32Array {
   const steps: number[] = [];
   append(steps, shape);
   return Int32Array.from([...steps, STEP.done]);

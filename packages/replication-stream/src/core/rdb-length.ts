@@ -1,8 +1,8 @@
-/** The bytes end before what is to be read. */
-export const CUT = -1;
-/** No server writes that. */
-export const WRONG = -2;
-/** Longer than a limit allows. */
+/** Result code: more bytes are needed. */
+export const INCOMPLETE = -1;
+/** Result code: the encoding is invalid. */
+export const INVALID = -2;
+/** Result code: a length exceeds its limit. */
 export const TOO_LONG = -3;
 
 const SPECIAL = 0xc0;
@@ -11,29 +11,27 @@ const LENGTH_64 = 0x81;
 export const LZF = 0xc3;
 
 /**
- * The length that begins at `at`, CUT or WRONG. The first two bits say how it is written:
+ * Reads the length at `at`, or returns INCOMPLETE or INVALID. The first two bits select the encoding:
  *
- * ```text
- *   00xxxxxx                     6 bits
- *   01xxxxxx xxxxxxxx            14 bits
- *   10000000 + 4 bytes           32 bits, the highest byte first
- *   10000001 + 8 bytes           64 bits
- *   11xxxxxx                     no length: a string in another encoding
- * ```
+ *     00xxxxxx                     6 bits
+ *     01xxxxxx xxxxxxxx            14 bits
+ *     10000000 + 4 bytes           32 bits, big-endian
+ *     10000001 + 8 bytes           64 bits, big-endian
+ *     11xxxxxx                     not a length, but a specially encoded string
  */
 export function readLength(bytes: Uint8Array, at: number, end: number): number {
-  if (at >= end) return CUT;
+  if (at >= end) return INCOMPLETE;
   const first = bytes[at]!;
   if (first < 0x40) return first;
-  if (at + lengthBytes(first) > end) return CUT;
+  if (at + lengthBytes(first) > end) return INCOMPLETE;
   if (first < 0x80) return ((first & 0x3f) << 8) | bytes[at + 1]!;
   if (first === LENGTH_32) return readUint32(bytes, at + 1);
-  if (first !== LENGTH_64) return WRONG;
-  // Numbers above 2^53 are rounded. Only counters of streams get there, and nothing reads those.
+  if (first !== LENGTH_64) return INVALID;
+  // Values above 2^53 lose precision. Only stream counters get that large, and they are just skipped.
   return readUint32(bytes, at + 1) * 2 ** 32 + readUint32(bytes, at + 5);
 }
 
-/** How many bytes a length takes that begins with this one. */
+/** Returns the encoded size of a length, given its first byte. */
 export function lengthBytes(first: number): number {
   if (first < 0x40) return 1;
   if (first < 0x80) return 2;
@@ -41,27 +39,30 @@ export function lengthBytes(first: number): number {
   return first === LENGTH_64 ? 9 : 1;
 }
 
-/** Where the string that begins at `at` ends, which may be behind `end`; CUT when not even that is there; or WRONG. */
+/**
+ * Returns the end offset of the string at `at`, which may be past `end`. Returns INCOMPLETE if its header has not
+ * fully arrived, or INVALID.
+ */
 export function stringEnd(bytes: Uint8Array, at: number, end: number): number {
-  if (at >= end) return CUT;
+  if (at >= end) return INCOMPLETE;
   const first = bytes[at]!;
   if (first < 0x40) return at + 1 + first;
   if (first < SPECIAL) {
     const length = readLength(bytes, at, end);
     return length < 0 ? length : at + lengthBytes(first) + length;
   }
-  // Integers of 1, 2 and 4 bytes.
+  // An integer of 1, 2 or 4 bytes.
   if (first < LZF) return at + 1 + (1 << (first & 3));
-  return first === LZF ? compressedEnd(bytes, at + 1, end) : WRONG;
+  return first === LZF ? compressedEnd(bytes, at + 1, end) : INVALID;
 }
 
-/** Behind the mark are the length now, the length once unpacked, and the packed bytes. */
+/** The LZF marker is followed by the compressed length, the uncompressed length and the data. */
 function compressedEnd(bytes: Uint8Array, at: number, end: number): number {
-  const packed = readLength(bytes, at, end);
-  if (packed < 0) return packed;
+  const compressed = readLength(bytes, at, end);
+  if (compressed < 0) return compressed;
   const second = at + lengthBytes(bytes[at]!);
-  const unpacked = readLength(bytes, second, end);
-  return unpacked < 0 ? unpacked : second + lengthBytes(bytes[second]!) + packed;
+  const uncompressed = readLength(bytes, second, end);
+  return uncompressed < 0 ? uncompressed : second + lengthBytes(bytes[second]!) + compressed;
 }
 
 function readUint32(bytes: Uint8Array, at: number): number {

@@ -1,6 +1,6 @@
 import { Buffer } from 'node:buffer';
 import { describe, expect, it } from 'vitest';
-import { OTHER_ITEMS, snapshotOf, VALUE_CASES } from '../../test/cases.ts';
+import { OTHER_ITEMS, buildSnapshot, VALUE_CASES } from '../../test/cases.ts';
 import {
   all,
   byte,
@@ -20,14 +20,14 @@ const LIMITS: RdbLimits = {
   stringBytesMax: 1_000_000,
   textBytesMax: 10_000,
   wholeValueBytesMax: 100_000,
-  isPartsWanted: true,
+  acceptsParts: true,
 };
 
-// One for all runs: each has a quarter of a megabyte.
+// Shared by all runs, because each buffer allocates 256 KiB.
 const input = new InputBuffer();
 
-/** Everything that a reader says about bytes that arrive in these pieces, as text; parts are put together. */
-function eventsOf(pieces: readonly Buffer[], limits: Partial<RdbLimits> = {}): string[] {
+/** Feeds the chunks to a reader and returns its events as text, with parts reassembled. */
+function readEvents(chunks: readonly Buffer[], limits: Partial<RdbLimits> = {}): string[] {
   input.start = input.end;
   const reader = new RdbReader(input, { ...LIMITS, ...limits });
   const { entry } = reader;
@@ -38,7 +38,7 @@ function eventsOf(pieces: readonly Buffer[], limits: Partial<RdbLimits> = {}): s
     const event = reader.next();
     switch (event) {
       case 'more': {
-        const piece = pieces[next++];
+        const piece = chunks[next++];
         if (piece === undefined) return [...events, 'cut'];
         for (let at = 0; at < piece.length;) at += input.append(piece, at);
         break;
@@ -57,14 +57,14 @@ function eventsOf(pieces: readonly Buffer[], limits: Partial<RdbLimits> = {}): s
         break;
       }
       case 'field':
-        events.push(`field ${reader.facts.fieldName}=${reader.facts.fieldValue}`);
+        events.push(`field ${reader.metadata.fieldName}=${reader.metadata.fieldValue}`);
         break;
       case 'function':
-        events.push(`function ${reader.facts.library.toString()}`);
+        events.push(`function ${reader.metadata.library.toString()}`);
         break;
       case 'database':
         events.push(
-          `database ${entry.database}: ${reader.facts.keyCount}, ${reader.facts.expiringCount}`,
+          `database ${entry.database}: ${reader.metadata.keyCount}, ${reader.metadata.expiringCount}`,
         );
         break;
       case 'end':
@@ -78,9 +78,9 @@ describe.each([
   { name: 'Redis', isValkey: false },
   { name: 'Valkey', isValkey: true },
 ])('$name', ({ isValkey }) => {
-  // The same type number means another thing to each, from 22 on.
+  // From 22 on, type numbers differ between Redis and Valkey.
   const cases = VALUE_CASES.filter((one) => one.type < 22 || (one.isValkey ?? false) === isValkey);
-  const snapshot = snapshotOf(cases, isValkey);
+  const snapshot = buildSnapshot(cases, isValkey);
   const expected = (event: string): string[] => [
     ...OTHER_ITEMS.flatMap((item) => item.event ?? []),
     ...cases.map(({ kind, type, value }, index) => {
@@ -93,31 +93,31 @@ describe.each([
     `end ${snapshot.length}`,
   ];
 
-  it('finds the end of every type of value, wherever the bytes are cut', () => {
+  it('finds the end of every value type, wherever the input is split', () => {
     const whole = expected('entry');
-    expect(eventsOf([snapshot])).toEqual(whole);
-    expect(wrongCutsOf(snapshot, whole)).toEqual([]);
+    expect(readEvents([snapshot])).toEqual(whole);
+    expect(findBadSplits(snapshot, whole)).toEqual([]);
     const single = Array.from(snapshot, (_, at) => snapshot.subarray(at, at + 1));
-    expect(eventsOf(single)).toEqual(whole);
+    expect(readEvents(single)).toEqual(whole);
   });
 
-  it('hands out values above the limit in parts that make up the same bytes', () => {
+  it('delivers large values in parts that add up to the same bytes', () => {
     const limits = { wholeValueBytesMax: 1 };
     const parts = expected('part').map((event) => event.replace(/^part (.*=(.|\n)?)$/, 'entry $1'));
-    expect(eventsOf([snapshot], limits)).toEqual(parts);
-    expect(wrongCutsOf(snapshot, parts, limits)).toEqual([]);
+    expect(readEvents([snapshot], limits)).toEqual(parts);
+    expect(findBadSplits(snapshot, parts, limits)).toEqual([]);
   });
 });
 
-/** The places where cutting the bytes changes what is read. */
-function wrongCutsOf(
+/** Returns the split positions that change the parsed result. */
+function findBadSplits(
   bytes: Buffer,
   events: readonly string[],
   limits: Partial<RdbLimits> = {},
 ): number[] {
   const expected = events.join();
   return Array.from(bytes.keys()).filter((at) => {
-    return eventsOf([bytes.subarray(0, at), bytes.subarray(at)], limits).join() !== expected;
+    return readEvents([bytes.subarray(0, at), bytes.subarray(at)], limits).join() !== expected;
   });
 }
 
@@ -125,14 +125,14 @@ const key = (value: Buffer, type = 0): Buffer => all(byte(type), str('key'), val
 const error = (code: string): unknown =>
   expect.objectContaining({ name: 'ReplicationError', code });
 
-it('decodes keys that are written as integers or packed', () => {
+it('decodes integer-encoded and compressed keys', () => {
   const snapshot = rdb(
     'REDIS0010',
     all(byte(0), int(-5, 1), str('1')),
     all(byte(0), int(300, 2), str('2')),
     all(byte(0), packed('ab', 400), str('3')),
   );
-  expect(eventsOf([snapshot])).toEqual([
+  expect(readEvents([snapshot])).toEqual([
     'entry string 0 0 -1 -1 -1 -5=\u00011',
     'entry string 0 0 -1 -1 -1 300=\u00012',
     `entry string 0 0 -1 -1 -1 ${'ab'.repeat(400)}=\u00013`,
@@ -140,25 +140,25 @@ it('decodes keys that are written as integers or packed', () => {
   ]);
 });
 
-it('reads old expiry in seconds, and keeps times in bounds that a number can hold', () => {
+it('reads legacy expiry times in seconds and clamps times to safe integers', () => {
   const snapshot = rdb(
     'REDIS0006',
     all(byte(253, 0, 0, 0, 1), key(str('a'))),
     all(byte(252), time(2n ** 63n - 1n), key(str('b'))),
   );
-  expect(eventsOf([snapshot])).toEqual([
+  expect(readEvents([snapshot])).toEqual([
     'entry string 0 0 16777216000 -1 -1 key=\u0001a',
     `entry string 0 0 ${Number.MAX_SAFE_INTEGER} -1 -1 key=\u0001b`,
     `end ${snapshot.length}`,
   ]);
 });
 
-it('takes a checksum of zeros for none, and refuses a wrong one', () => {
+it('treats a zero checksum as disabled and rejects a wrong one', () => {
   const body = all(Buffer.from('REDIS0011'), key(str('a')), byte(255));
-  expect(eventsOf([all(body, Buffer.alloc(8))]).at(-1)).toBe(`end ${body.length + 8}`);
+  expect(readEvents([all(body, Buffer.alloc(8))]).at(-1)).toBe(`end ${body.length + 8}`);
   const sum = checksum(body);
   sum[7] = (sum[7] ?? 0) ^ 1;
-  expect(() => eventsOf([all(body, sum)])).toThrow(error('CORRUPT_SNAPSHOT'));
+  expect(() => readEvents([all(body, sum)])).toThrow(error('CORRUPT_SNAPSHOT'));
 });
 
 it.each([
@@ -180,19 +180,19 @@ it.each([
     [all(byte(0, 0xc3, 1), len(9000), byte(0), str(''))],
     'CORRUPT_SNAPSHOT',
   ],
-])('refuses %s', (_, header, items, code) => {
-  expect(() => eventsOf([all(Buffer.from(header), ...items)])).toThrow(error(code));
+])('rejects %s', (_, header, items, code) => {
+  expect(() => readEvents([all(Buffer.from(header), ...items)])).toThrow(error(code));
 });
 
-it('holds no value above the limit when nobody takes parts', () => {
-  const limits = { isPartsWanted: false, wholeValueBytesMax: 10 };
+it('does not buffer a value over the limit if parts are not requested', () => {
+  const limits = { acceptsParts: false, wholeValueBytesMax: 10 };
   const snapshot = rdb('REDIS0010', key(str('x'.repeat(9))), key(str('x'.repeat(10))));
-  expect(() => eventsOf([snapshot], limits)).toThrow(error('LIMIT_EXCEEDED'));
-  expect(() => eventsOf([snapshot.subarray(0, -12)], limits)).toThrow(error('LIMIT_EXCEEDED'));
+  expect(() => readEvents([snapshot], limits)).toThrow(error('LIMIT_EXCEEDED'));
+  expect(() => readEvents([snapshot.subarray(0, -12)], limits)).toThrow(error('LIMIT_EXCEEDED'));
 });
 
-it('does not go through more elements than have arrived', () => {
+it('does not iterate over more elements than have arrived', () => {
   const group = all(str('group'), len(0), len(0), len(2n ** 60n));
   const stream = all(each(), len(0), len(0), len(0), each(group));
-  expect(eventsOf([all(Buffer.from('REDIS0009'), key(stream, 15))])).toEqual(['cut']);
+  expect(readEvents([all(Buffer.from('REDIS0009'), key(stream, 15))])).toEqual(['cut']);
 });

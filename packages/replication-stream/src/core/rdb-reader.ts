@@ -10,32 +10,29 @@ import {
   VALKEY_TYPES,
   type RdbType,
 } from './rdb-format.ts';
-import { CUT, stringEnd, TOO_LONG } from './rdb-length.ts';
+import { INCOMPLETE, stringEnd, TOO_LONG } from './rdb-length.ts';
 import { RdbString } from './rdb-string.ts';
-import { readInt32, readTime, SnapshotFacts, type SnapshotFact } from './snapshot-facts.ts';
+import { readInt32, readTime, SnapshotMetadata, type MetadataKind } from './snapshot-metadata.ts';
 import { ValueWalker } from './value-walker.ts';
 
 /**
- * What `RdbReader.next` came to:
- *
- * | event      | what there is                                       |
- * | ---------- | --------------------------------------------------- |
- * | `more`     | nothing before more bytes have arrived              |
- * | `entry`    | a key with its whole value, in `entry`              |
- * | `part`     | a part of a large value, in `entry`                 |
- * | `end`      | the snapshot was whole; the input goes on behind it |
- * | all others | see `SnapshotFacts`                                 |
+ * The result of `RdbReader.next`:
+ * - `more`: more input is needed.
+ * - `entry`: `entry` has a key and its complete value.
+ * - `part`: `entry` has one part of a large value.
+ * - `end`: the snapshot is complete, and the input continues after it.
+ * - Any other value: see `SnapshotMetadata`.
  */
-export type RdbEvent = 'more' | 'entry' | 'part' | 'end' | SnapshotFact;
+export type RdbEvent = 'more' | 'entry' | 'part' | 'end' | MetadataKind;
 
 export interface RdbLimits {
-  /** Largest string inside a value, in bytes. */
+  /** Maximum size of a string inside a value. */
   readonly stringBytesMax: number;
-  /** Largest key, field or function library, in bytes. */
+  /** Maximum size of a key, auxiliary field or function library. */
   readonly textBytesMax: number;
-  /** Values above this many bytes come in parts, or are refused when there is no use for parts. */
+  /** Larger values are delivered in parts, or rejected if `acceptsParts` is false. */
   readonly wholeValueBytesMax: number;
-  readonly isPartsWanted: boolean;
+  readonly acceptsParts: boolean;
 }
 
 const HEADER_BYTES = 9;
@@ -48,13 +45,13 @@ const EXPIRY_BYTES = 8;
 type Task = 'header' | 'items' | 'value' | 'parts' | 'skip' | 'checksum';
 
 /**
- * Reads an RDB stream out of an input buffer, an event at a time, however its bytes are cut. Throws a
- * ReplicationError on bytes that no server writes, after which it must not be used again.
+ * An incremental pull parser for RDB data in an input buffer. Throws `ReplicationError` on malformed input, and
+ * must not be used after that.
  */
 export class RdbReader {
   readonly entry: RdbEntry = new RdbEntry();
-  readonly facts: SnapshotFacts = new SnapshotFacts(this.entry);
-  /** Bytes used up, as of the last `more` or `end`. */
+  readonly metadata: SnapshotMetadata = new SnapshotMetadata(this.entry);
+  /** Number of bytes consumed as of the last `more` or `end`. */
   bytesRead = 0;
 
   readonly #input: InputBuffer;
@@ -65,10 +62,10 @@ export class RdbReader {
   #types: readonly (RdbType | undefined)[] = REDIS_TYPES;
   #isValkey = false;
   #task: Task = 'header';
-  /** From here to `input.start`, bytes are used up and not in the checksum yet; -1 when there are none. */
+  /** Start of the consumed bytes that are not yet in the checksum, or -1 if there are none. */
   #summedTo = -1;
   #isEntryDone = false;
-  // Of a value that is cut, counted from `input.start`: its first byte, and where the walker goes on.
+  // For a partial value: where it starts and where the walker resumes, relative to `input.start`.
   #valueFrom = 0;
   #walkFrom = 0;
 
@@ -80,15 +77,18 @@ export class RdbReader {
 
   next(): RdbEvent {
     if (this.#summedTo < 0) this.#summedTo = this.#input.start;
-    if (this.#isEntryDone) this.#forgetEntry();
+    if (this.#isEntryDone) this.#resetEntry();
     for (;;) {
-      const event = this.#task === 'items' ? this.#readItem() : this.#goOn();
+      const event = this.#task === 'items' ? this.#readItem() : this.#resume();
       if (event !== null) return event;
     }
   }
 
-  /** To be called before the input buffer makes room, unless the last event was `more`. */
-  settle(): void {
+  /**
+   * Adds the consumed bytes to the checksum. Call it before the input is compacted, unless the last event was
+   * `more`.
+   */
+  flushChecksum(): void {
     if (this.#summedTo < 0) return;
     const { bytes, start } = this.#input;
     this.#sum.update(bytes, this.#summedTo, start);
@@ -97,11 +97,11 @@ export class RdbReader {
   }
 
   #more(): RdbEvent {
-    this.settle();
+    this.flushChecksum();
     return 'more';
   }
 
-  #forgetEntry(): void {
+  #resetEntry(): void {
     const { entry } = this;
     entry.expiresAt = -1;
     entry.idleSeconds = -1;
@@ -119,30 +119,30 @@ export class RdbReader {
       this.#input.start = start + 1 + EXPIRY_BYTES;
       return null;
     }
-    return this.#readOther(code);
+    return this.#readOpcode(code);
   }
 
-  /** A type, a key and a value. */
+  /** Reads a type, a key and a value. */
   #readEntry(code: number): RdbEvent {
     const { bytes, start, end } = this.#input;
     const type = this.#types[code];
-    if (type === undefined) throw unknown(`what begins with ${code}`);
+    if (type === undefined) throw unknown(`type or opcode ${code}`);
     const valueAt = stringEnd(bytes, start + 1, end);
     if (valueAt < 0 || valueAt > end) return this.#waitForText(valueAt);
     this.entry.setType(code, type);
-    // Most are strings, which need no steps when they are whole.
-    const stop = code === 0 ? stringEnd(bytes, valueAt, end) : CUT;
+    // Fast path: most values are complete strings, which do not need the walker.
+    const stop = code === 0 ? stringEnd(bytes, valueAt, end) : INCOMPLETE;
     if (stop >= 0 && stop <= end) return this.#finishEntry(valueAt, stop);
     this.#walker.begin(type.steps);
     return this.#walkValue(valueAt, valueAt);
   }
 
-  /** Goes on over a value whose bytes are kept, its type and key before them. */
+  /** Continues walking a buffered value. Its type and key stay in the buffer in front of it. */
   #walkValue(valueAt: number, from: number): RdbEvent {
     const { bytes, start, end } = this.#input;
     const stop = this.#walker.walk(bytes, from, end);
     if (stop >= 0) return this.#finishEntry(valueAt, stop);
-    if (stop !== CUT) throw refusal(stop);
+    if (stop !== INCOMPLETE) throw walkError(stop);
     const { at } = this.#walker;
     if (!this.#isLarge(Math.max(at, end) - valueAt)) {
       this.#valueFrom = valueAt - start;
@@ -151,7 +151,7 @@ export class RdbReader {
       return this.#more();
     }
     const stopHere = Math.min(at, end);
-    this.#takeEntry(valueAt, stopHere);
+    this.#fillEntry(valueAt, stopHere);
     this.entry.keepKey();
     this.entry.isLast = false;
     this.#walkFrom = at - stopHere;
@@ -160,17 +160,17 @@ export class RdbReader {
   }
 
   #finishEntry(valueAt: number, stop: number): RdbEvent {
-    this.#takeEntry(valueAt, stop);
+    this.#fillEntry(valueAt, stop);
     this.entry.isLast = true;
     this.#isEntryDone = true;
     this.#task = 'items';
     return this.#isLarge(stop - valueAt) ? 'part' : 'entry';
   }
 
-  #takeEntry(valueAt: number, stop: number): void {
+  #fillEntry(valueAt: number, stop: number): void {
     const { bytes, start } = this.#input;
     if (!this.#key.read(bytes, start + 1, valueAt))
-      throw corruptSnapshot('a key is packed wrongly');
+      throw corruptSnapshot('a key has invalid LZF data');
     this.entry.setKey(this.#key);
     this.entry.setValue(bytes, valueAt, stop);
     this.entry.isFirst = true;
@@ -178,14 +178,14 @@ export class RdbReader {
   }
 
   #isLarge(valueBytes: number): boolean {
-    const { wholeValueBytesMax, isPartsWanted } = this.#limits;
+    const { wholeValueBytesMax, acceptsParts } = this.#limits;
     if (valueBytes <= wholeValueBytesMax) return false;
-    if (isPartsWanted) return true;
+    if (acceptsParts) return true;
     throw tooLarge(`a value of more than ${wholeValueBytesMax} bytes`);
   }
 
-  /** What is not about one step of the way through keys and values. */
-  #goOn(): RdbEvent | null {
+  /** Resumes every task other than reading the next item. */
+  #resume(): RdbEvent | null {
     const { start } = this.#input;
     switch (this.#task) {
       case 'header':
@@ -204,12 +204,12 @@ export class RdbReader {
 
   #readPart(): RdbEvent {
     const { bytes, start, end } = this.#input;
-    const stop = this.#walkOn();
-    const stopHere = stop === CUT ? Math.min(this.#walker.at, end) : stop;
+    const stop = this.#continueWalk();
+    const stopHere = stop === INCOMPLETE ? Math.min(this.#walker.at, end) : stop;
     if (stopHere === start) return this.#more();
     this.entry.setValue(bytes, start, stopHere);
     this.entry.isFirst = false;
-    this.entry.isLast = stop !== CUT;
+    this.entry.isLast = stop !== INCOMPLETE;
     this.#isEntryDone = this.entry.isLast;
     this.#input.start = stopHere;
     this.#walkFrom = this.#walker.at - stopHere;
@@ -218,18 +218,18 @@ export class RdbReader {
   }
 
   #skip(): RdbEvent | null {
-    const stop = this.#walkOn();
-    this.#input.start = stop === CUT ? Math.min(this.#walker.at, this.#input.end) : stop;
+    const stop = this.#continueWalk();
+    this.#input.start = stop === INCOMPLETE ? Math.min(this.#walker.at, this.#input.end) : stop;
     this.#walkFrom = this.#walker.at - this.#input.start;
-    this.#task = stop === CUT ? 'skip' : 'items';
-    return stop === CUT ? this.#more() : null;
+    this.#task = stop === INCOMPLETE ? 'skip' : 'items';
+    return stop === INCOMPLETE ? this.#more() : null;
   }
 
-  /** Goes on over something whose bytes are used up on the way. */
-  #walkOn(): number {
+  /** Continues walking data that is consumed as it goes. */
+  #continueWalk(): number {
     const { bytes, start, end } = this.#input;
     const stop = this.#walker.walk(bytes, start + this.#walkFrom, end);
-    if (stop < CUT) throw refusal(stop);
+    if (stop < INCOMPLETE) throw walkError(stop);
     return stop;
   }
 
@@ -249,8 +249,8 @@ export class RdbReader {
     return null;
   }
 
-  /** Whatever else stands where a type could. */
-  #readOther(code: number): RdbEvent | null {
+  /** Reads an opcode. */
+  #readOpcode(code: number): RdbEvent | null {
     const { bytes, start, end } = this.#input;
     if (code === ITEM.end) {
       this.#input.start = start + 1;
@@ -258,7 +258,7 @@ export class RdbReader {
       return null;
     }
     const steps = ITEM_STEPS[code];
-    if (steps === undefined) throw unknown(`what begins with ${code}`);
+    if (steps === undefined) throw unknown(`type or opcode ${code}`);
     this.#walker.begin(code === ITEM.meta && this.#isValkey ? VALKEY_META_STEPS : steps);
     if (code === ITEM.meta || code === ITEM.moduleAux) {
       this.#input.start = start + 1;
@@ -267,17 +267,17 @@ export class RdbReader {
       return null;
     }
     const stop = this.#walker.walk(bytes, start + 1, end);
-    if (stop < 0) return this.#waitForText(stop === CUT ? this.#walker.at : stop);
+    if (stop < 0) return this.#waitForText(stop === INCOMPLETE ? this.#walker.at : stop);
     this.#input.start = stop;
-    return this.facts.take(code, bytes, start + 1);
+    return this.metadata.readItem(code, bytes, start + 1);
   }
 
-  /** For something that has to be whole, of which as much as ends at `known` was announced. */
-  #waitForText(known: number): RdbEvent {
-    if (known < CUT) throw refusal(known);
+  /** Waits for the rest of an item that must be buffered in full. It is known to extend at least to `knownEnd`. */
+  #waitForText(knownEnd: number): RdbEvent {
+    if (knownEnd < INCOMPLETE) throw walkError(knownEnd);
     const { start, end } = this.#input;
     const { textBytesMax } = this.#limits;
-    if (Math.max(known, end) - start > 2 * textBytesMax) {
+    if (Math.max(knownEnd, end) - start > 2 * textBytesMax) {
       throw tooLarge(`a key, field or function of more than ${textBytesMax} bytes`);
     }
     return this.#more();
@@ -285,7 +285,7 @@ export class RdbReader {
 
   #readChecksum(): RdbEvent {
     const { bytes, start, end } = this.#input;
-    this.settle();
+    this.flushChecksum();
     if (end - start < CHECKSUM_BYTES) return 'more';
     const isOff = readInt32(bytes, start) === 0 && readInt32(bytes, start + 4) === 0;
     if (!isOff && !this.#sum.equals(bytes, start)) throw corruptSnapshot('its checksum is wrong');
@@ -295,10 +295,10 @@ export class RdbReader {
   }
 }
 
-function refusal(result: number): ReplicationError {
+function walkError(result: number): ReplicationError {
   return result === TOO_LONG
     ? tooLarge('a string inside a value that is larger than stringBytesMax')
-    : corruptSnapshot('a length is written as no server writes it');
+    : corruptSnapshot('invalid length encoding');
 }
 
 function unknown(what: string): ReplicationError {

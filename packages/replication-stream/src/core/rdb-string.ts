@@ -3,19 +3,19 @@ import { lengthBytes, LZF, readLength, stringEnd } from './rdb-length.ts';
 
 const LITERALS_MAX = 32;
 const EXTENDED_LENGTH = 7;
-/** Three bytes of LZF stand for 264 at most. */
+/** Maximum LZF expansion: three bytes encode at most 264. */
 const GROWTH_MAX = 88;
 
 /**
- * A string out of an RDB stream. Most are written as they are: then `bytes` is the buffer that was read. Integers
- * and packed ones get a buffer of their own.
+ * A decoded RDB string. For a raw string, `bytes` is the input buffer itself. Integer-encoded and compressed
+ * strings get their own buffer.
  */
 export class RdbString {
   bytes: Buffer = Buffer.alloc(0);
   start = 0;
   end = 0;
 
-  /** Reads the string between `at` and `end`, which is whole. False when it is packed wrongly. */
+  /** Decodes the complete string in `[at, end)`. Returns false if its compressed data is invalid. */
   read(bytes: Buffer, at: number, end: number): boolean {
     const first = bytes[at]!;
     if (first < 0xc0) {
@@ -24,21 +24,22 @@ export class RdbString {
       this.end = end;
       return true;
     }
-    const own = first === LZF ? unpack(bytes, at + 1, end) : Buffer.from(integerText(bytes, at));
-    if (own === null) return false;
-    this.bytes = own;
+    const decoded =
+      first === LZF ? decompressLzf(bytes, at + 1, end) : Buffer.from(integerText(bytes, at));
+    if (decoded === null) return false;
+    this.bytes = decoded;
     this.start = 0;
-    this.end = own.length;
+    this.end = decoded.length;
     return true;
   }
 
-  /** A copy that stays. */
+  /** Returns a copy that outlives the input buffer. */
   copy(): Buffer {
     return Buffer.from(this.bytes.subarray(this.start, this.end));
   }
 }
 
-/** The string at `at`, which is whole, as a copy that stays; null when it is packed wrongly. */
+/** Returns a copy of the complete string at `at`, or `null` if its compressed data is invalid. */
 export function copyString(bytes: Buffer, at: number): Buffer | null {
   const text = new RdbString();
   return text.read(bytes, at, stringEnd(bytes, at, bytes.length)) ? text.copy() : null;
@@ -49,8 +50,8 @@ function integerText(bytes: Buffer, at: number): string {
   return String(bytes.readIntLE(at + 1, size));
 }
 
-/** LZF: runs of literal bytes, and repetitions of what was written up to 8 KiB before. */
-function unpack(bytes: Buffer, at: number, end: number): Buffer | null {
+/** Decompresses LZF, which consists of literal runs and back-references of up to 8 KiB. */
+function decompressLzf(bytes: Buffer, at: number, end: number): Buffer | null {
   const second = at + lengthBytes(bytes[at]!);
   const length = readLength(bytes, second, end);
   let from = second + lengthBytes(bytes[second]!);

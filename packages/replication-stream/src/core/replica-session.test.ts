@@ -1,7 +1,7 @@
 import { Buffer } from 'node:buffer';
 import { describe, expect, it } from 'vitest';
 import { all, byte, rdb, str } from '../../test/rdb-builder.ts';
-import { transcriptOf } from '../../test/transcript.ts';
+import { recordTranscript } from '../../test/transcript.ts';
 import type { ReplicationStreamOptions } from '../options.ts';
 import { InputBuffer } from './input-buffer.ts';
 
@@ -17,7 +17,7 @@ const text = (...parts: readonly (string | Buffer)[]): Buffer =>
   Buffer.concat(parts.map((part) => Buffer.from(part)));
 const memory = new InputBuffer();
 
-const GREETING = '+PONG\r\n+OK\r\n-ERR Unrecognized REPLCONF option: version\r\n';
+const HANDSHAKE_REPLIES = '+PONG\r\n+OK\r\n-ERR Unrecognized REPLCONF option: version\r\n';
 const COMMANDS =
   '*2\r\n$6\r\nSELECT\r\n$1\r\n4\r\n\n*1\r\n$4\r\nping\r\n*3\r\n$3\r\nSET\r\n$1\r\na\r\n$1\r\n1\r\n';
 const commandsFrom = (offset: number): string[] => [
@@ -37,7 +37,7 @@ const cases: readonly {
   {
     name: 'a snapshot of known length',
     bytes: text(
-      GREETING,
+      HANDSHAKE_REPLIES,
       `\n\n+FULLRESYNC ${ID} 77\r\n\n$${snapshot.length}\r\n`,
       snapshot,
       COMMANDS,
@@ -53,7 +53,13 @@ const cases: readonly {
   },
   {
     name: 'a snapshot that ends with a mark',
-    bytes: text(GREETING, `+FULLRESYNC ${ID} 0\r\n$EOF:${MARK}\r\n`, snapshot, MARK, COMMANDS),
+    bytes: text(
+      HANDSHAKE_REPLIES,
+      `+FULLRESYNC ${ID} 0\r\n$EOF:${MARK}\r\n`,
+      snapshot,
+      MARK,
+      COMMANDS,
+    ),
     events: [
       'all from 0',
       'redis-ver=7.0.15',
@@ -66,7 +72,7 @@ const cases: readonly {
   {
     name: 'the stream from a known position, under a new id',
     options: { from: { id: ID, offset: 500, database: 4 } },
-    bytes: text(GREETING, `\n+CONTINUE ${OTHER_ID}\r\n`, COMMANDS),
+    bytes: text(HANDSHAKE_REPLIES, `\n+CONTINUE ${OTHER_ID}\r\n`, COMMANDS),
     events: ['on from 500', ...commandsFrom(500)],
     asked: `$5\r\nPSYNC\r\n$40\r\n${ID}\r\n$3\r\n501\r\n`,
   },
@@ -90,48 +96,52 @@ const cases: readonly {
 ];
 
 describe.each(cases)('$name', ({ options, bytes, events, asked }) => {
-  it('is read alike wherever the bytes are cut', () => {
-    const whole = transcriptOf([bytes], options);
+  it('is parsed the same wherever the input is split', () => {
+    const whole = recordTranscript([bytes], options);
     expect(whole.events).toEqual(events);
     expect(whole.sent).toContain(asked);
     for (let at = 1; at < bytes.length; at++) {
-      const cut = transcriptOf([bytes.subarray(0, at), bytes.subarray(at)], options, memory);
+      const cut = recordTranscript([bytes.subarray(0, at), bytes.subarray(at)], options, memory);
       expect(cut, `cut at ${at}`).toEqual(whole);
     }
     const single = Array.from(bytes, (_, at) => bytes.subarray(at, at + 1));
-    expect(transcriptOf(single, options, memory)).toEqual(whole);
+    expect(recordTranscript(single, options, memory)).toEqual(whole);
   });
 });
 
-it('acknowledges what it received, or only what it is told to', () => {
+it('acknowledges received commands automatically or manually', () => {
   const bytes = text(
-    GREETING,
+    HANDSHAKE_REPLIES,
     `+CONTINUE ${ID}\r\n`,
     COMMANDS,
     '*3\r\n$8\r\nREPLCONF\r\n$6\r\nGETACK\r\n$1\r\n*\r\n',
   );
   const from = { id: ID, offset: 0 };
-  const replica = transcriptOf([bytes], { from, acknowledge: 'received' });
+  const replica = recordTranscript([bytes], { from, acknowledge: 'received' });
   expect(replica.sent).toMatch(/REPLCONF\r\n\$3\r\nACK\r\n\$3\r\n102\r\n$/);
-  expect(transcriptOf([bytes], { from }).sent).not.toContain('ACK');
+  expect(recordTranscript([bytes], { from }).sent).not.toContain('ACK');
 });
 
-const started = `${GREETING}+FULLRESYNC ${ID} 0\r\n`;
+const started = `${HANDSHAKE_REPLIES}+FULLRESYNC ${ID} 0\r\n`;
 
 it.each([
   ['a wrong password', '-WRONGPASS invalid username-password pair\r\n', 'UNAUTHORIZED'],
   ['a missing password', '-NOAUTH Authentication required.\r\n', 'UNAUTHORIZED'],
   ['a server that loads', '-LOADING Redis is loading the dataset in memory\r\n', 'LOADING'],
   ['a server that cannot save', '-MISCONF Redis is configured to save\r\n', 'MISCONF'],
-  ['a replica without its master', `${GREETING}-NOMASTERLINK Can't SYNC\r\n`, 'NO_MASTER_LINK'],
-  ['another error', `${GREETING}\n-ERR unknown command 'PSYNC'\r\n`, 'REFUSED'],
+  [
+    'a replica without its master',
+    `${HANDSHAKE_REPLIES}-NOMASTERLINK Can't SYNC\r\n`,
+    'NO_MASTER_LINK',
+  ],
+  ['another error', `${HANDSHAKE_REPLIES}\n-ERR unknown command 'PSYNC'\r\n`, 'REFUSED'],
   ['a server that fails to save', `${started}\n-ERR BGSAVE failed\r\n`, 'REFUSED'],
   ['no RESP', 'HTTP/1.1 400 Bad Request\r\n', 'MALFORMED'],
   ['an endless answer', `$${2 ** 30}\r\n${'x'.repeat(1_100_000)}`, 'MALFORMED'],
-  ['another answer to PSYNC', `${GREETING}+OK\r\n`, 'MALFORMED'],
-  ['an offset that is none', `${GREETING}+FULLRESYNC ${ID} -1\r\n`, 'MALFORMED'],
-  ['a stream that was not asked for', `${GREETING}+CONTINUE ${ID}\r\n`, 'MALFORMED'],
-  ['an endless line', `${GREETING}+${'x'.repeat(5000)}`, 'MALFORMED'],
+  ['another answer to PSYNC', `${HANDSHAKE_REPLIES}+OK\r\n`, 'MALFORMED'],
+  ['an offset that is none', `${HANDSHAKE_REPLIES}+FULLRESYNC ${ID} -1\r\n`, 'MALFORMED'],
+  ['a stream that was not asked for', `${HANDSHAKE_REPLIES}+CONTINUE ${ID}\r\n`, 'MALFORMED'],
+  ['an endless line', `${HANDSHAKE_REPLIES}+${'x'.repeat(5000)}`, 'MALFORMED'],
   ['no snapshot', `${started}+OK\r\n`, 'MALFORMED'],
   [
     'a snapshot that is longer than announced',
@@ -149,24 +159,26 @@ it.each([
     'CORRUPT_SNAPSHOT',
   ],
   ['another mark', text(`${started}$EOF:${MARK}\r\n`, snapshot, ID), 'CORRUPT_SNAPSHOT'],
-])('refuses %s', (_, bytes, code) => {
-  expect(() => transcriptOf([Buffer.from(bytes)])).toThrow(expect.objectContaining({ code }));
+])('rejects %s', (_, bytes, code) => {
+  expect(() => recordTranscript([Buffer.from(bytes)])).toThrow(expect.objectContaining({ code }));
 });
 
 it.each([
   ['a command that is no array', 'SET a 1\r\n', 'MALFORMED'],
   ['a length that is none', '*1\r\n$x\r\n', 'MALFORMED'],
   ['a command above the limit', `*2\r\n$600\r\n${'x'.repeat(600)}\r\n$600\r\n`, 'LIMIT_EXCEEDED'],
-])('refuses %s in the stream', (_, commands, code) => {
-  const bytes = text(GREETING, `+CONTINUE ${ID}\r\n`, commands);
+])('rejects %s in the stream', (_, commands, code) => {
+  const bytes = text(HANDSHAKE_REPLIES, `+CONTINUE ${ID}\r\n`, commands);
   const options = { from: { id: ID, offset: 0 }, limits: { commandBytesMax: 1000 } };
-  expect(() => transcriptOf([bytes], options)).toThrow(expect.objectContaining({ code }));
+  expect(() => recordTranscript([bytes], options)).toThrow(expect.objectContaining({ code }));
 });
 
 it.each([
   ['no backlog', INFO.replace('active:1', 'active:0'), 'NO_BACKLOG'],
   ['no id', INFO.replace('replid', 'id'), 'MALFORMED'],
-])('refuses to join the stream of a server with %s', (_, info, code) => {
-  const bytes = text(GREETING, `$${info.length}\r\n${info}\r\n`);
-  expect(() => transcriptOf([bytes], { from: 'now' })).toThrow(expect.objectContaining({ code }));
+])('cannot join the stream of a server with %s', (_, info, code) => {
+  const bytes = text(HANDSHAKE_REPLIES, `$${info.length}\r\n${info}\r\n`);
+  expect(() => recordTranscript([bytes], { from: 'now' })).toThrow(
+    expect.objectContaining({ code }),
+  );
 });

@@ -2,12 +2,12 @@ import { encodeCommand, INCOMPLETE, scanReply } from '@undermoon/resp';
 import { corruptSnapshot, ReplicationError } from './errors.ts';
 import { CommandReader } from './command-reader.ts';
 import {
-  currentPosition,
-  greeting,
+  parseCurrentPosition,
+  buildHandshake,
   parseFrame,
   parseStart,
-  psync,
-  refusalOf,
+  buildPsync,
+  parseErrorReply,
   type ReplicationPosition,
   type ReplicationStart,
   type SnapshotFrame,
@@ -16,42 +16,42 @@ import { InputBuffer } from './input-buffer.ts';
 import { RdbReader } from './rdb-reader.ts';
 import type { SessionOptions } from './session-options.ts';
 
-/** INFO replication is the longest answer before the stream; it grows with the number of replicas. */
+/** The largest handshake reply is INFO replication, which grows with the number of replicas. */
 const REPLY_BYTES_MAX = 1024 * 1024;
 const LINE_BYTES_MAX = 4096;
-const MISPLACED_END = 'it does not end where the server said it would';
+const MISPLACED_END = 'it does not end at the announced position';
 const LF = 10;
 const MINUS = 45;
 
 /**
- * ```text
- *   greeting ─► start ─┬─► frame ─► snapshot ─► mark ─┬─► commands
- *   (replies) (PSYNC's │  ($ line)          (diskless) │
- *              answer) └───────── +CONTINUE ───────────┘
- * ```
+ * The phases of a session:
+ *
+ *     handshake ─► start ─┬─► frame ─► snapshot ─► mark ─┬─► commands
+ *     (replies)   (PSYNC  │  ($ line)          (diskless) │
+ *                  reply) └───────── +CONTINUE ───────────┘
  */
-type Phase = 'greeting' | 'start' | 'frame' | 'snapshot' | 'mark' | 'commands';
+type Phase = 'handshake' | 'start' | 'frame' | 'snapshot' | 'mark' | 'commands';
 
 /**
- * This side of the connection of a replica to its master, without the connection: bytes go into `input`, `read`
- * hands what they say to the handlers, and answers go out by `send`.
+ * The replica side of the replication protocol, without I/O. The owner appends bytes to `input` and calls `read`,
+ * which invokes the handlers. Outgoing data goes through `send`.
  */
 export class ReplicaSession {
   readonly input: InputBuffer;
-  /** Set by the owner; nothing is handed to a handler meanwhile. */
+  /** Set by the owner. No handler is called while it is true. */
   isPaused = false;
-  /** Known from when the server accepted. */
+  /** Set once the server has accepted PSYNC. */
   start: ReplicationStart | null = null;
-  /** The highest offset that `acknowledge` was given. */
+  /** The highest offset passed to `acknowledge`. */
   acknowledged = 0;
 
   readonly #options: SessionOptions;
   readonly #send: (bytes: Uint8Array) => void;
-  /** Of each answer that is to come before that to PSYNC: whether it may be an error. */
-  readonly #repliesOwed: boolean[] = [];
+  /** One entry per pending handshake reply, which is true if an error reply is acceptable. */
+  readonly #pendingReplies: boolean[] = [];
   readonly #snapshot: RdbReader;
-  #phase: Phase = 'greeting';
-  #asked: ReplicationPosition | null = null;
+  #phase: Phase = 'handshake';
+  #requested: ReplicationPosition | null = null;
   #frame: SnapshotFrame = { length: 0 };
   #commands: CommandReader | null = null;
 
@@ -65,56 +65,59 @@ export class ReplicaSession {
     this.#send = send;
     this.#snapshot = new RdbReader(this.input, {
       ...options.limits,
-      isPartsWanted: options.onPart !== undefined,
+      acceptsParts: options.onPart !== undefined,
     });
   }
 
-  /** Says what a replica says first. */
-  greet(): void {
-    for (const { words, mayFail } of greeting(this.#options)) {
-      this.#repliesOwed.push(mayFail);
-      this.#send(encodeCommand(words));
+  /** Sends the handshake commands. */
+  sendHandshake(): void {
+    for (const { args, mayFail } of buildHandshake(this.#options)) {
+      this.#pendingReplies.push(mayFail);
+      this.#send(encodeCommand(args));
     }
   }
 
-  /** Whether the snapshot or the stream has begun to arrive. */
+  /** True once the snapshot or the command stream has started to arrive. */
   get isStarted(): boolean {
     return this.#phase === 'snapshot' || this.#phase === 'mark' || this.#phase === 'commands';
   }
 
-  /** The offset up to which commands were handed to the handler. */
+  /** The offset up to which commands have been delivered to the handler. */
   get offset(): number {
     return this.#commands?.offset ?? this.start?.offset ?? 0;
   }
 
-  /** Handles what has arrived, up to a pause. Throws a ReplicationError when the server sent what it must not. */
+  /**
+   * Processes the buffered input until it runs out or the session is paused. Throws `ReplicationError` on protocol
+   * errors.
+   */
   read(): void {
     while (!this.isPaused && this.#readPhase());
-    if (this.#phase === 'snapshot') this.#snapshot.settle();
+    if (this.#phase === 'snapshot') this.#snapshot.flushChecksum();
   }
 
-  /** Tells the server that everything up to here is safe. An offset below an earlier one changes nothing. */
+  /** Acknowledges everything up to `offset`. The acknowledged offset never decreases. */
   acknowledge(offset: number): void {
     this.acknowledged = Math.max(this.acknowledged, offset);
-    if (this.#phase === 'commands') this.beat();
+    if (this.#phase === 'commands') this.sendHeartbeat();
   }
 
-  /** The sign of life that the server wants to see now and then. */
-  beat(): void {
+  /** Sends the heartbeat that the server expects periodically. */
+  sendHeartbeat(): void {
     if (this.#phase === 'commands') {
       const isReceived = this.#options.acknowledge === 'received';
       const offset = isReceived ? this.offset : this.acknowledged;
       this.#send(encodeCommand(['REPLCONF', 'ACK', `${offset}`]));
     } else if (this.isStarted) {
-      // Before the stream begins a master takes no acknowledgement, but a blank line.
+      // During the snapshot, a master accepts a blank line as a keep-alive, but not an ACK.
       this.#send(Uint8Array.of(LF));
     }
   }
 
-  /** False when more bytes are needed. */
+  /** Returns false if more bytes are needed. */
   #readPhase(): boolean {
     switch (this.#phase) {
-      case 'greeting':
+      case 'handshake':
         return this.#readReply();
       case 'start':
         return this.#readStart();
@@ -136,12 +139,12 @@ export class ReplicaSession {
     if (stop < 0) throw new ReplicationError('MALFORMED', 'the server does not speak RESP');
     this.input.start = stop;
     const text = bytes.toString('latin1', start, stop);
-    const mayFail = this.#repliesOwed.shift() ?? false;
-    if (bytes[start] === MINUS && !mayFail) throw refusalOf(text.slice(1, -2));
-    if (this.#repliesOwed.length > 0) return true;
+    const mayFail = this.#pendingReplies.shift() ?? false;
+    if (bytes[start] === MINUS && !mayFail) throw parseErrorReply(text.slice(1, -2));
+    if (this.#pendingReplies.length > 0) return true;
     const { from } = this.#options;
-    if (from !== 'snapshot') this.#asked = from === 'now' ? currentPosition(text) : from;
-    this.#send(encodeCommand(psync(this.#asked)));
+    if (from !== 'snapshot') this.#requested = from === 'now' ? parseCurrentPosition(text) : from;
+    this.#send(encodeCommand(buildPsync(this.#requested)));
     this.#phase = 'start';
     return true;
   }
@@ -149,9 +152,9 @@ export class ReplicaSession {
   #readStart(): boolean {
     const line = this.#readLine();
     if (line === null) return false;
-    const start = parseStart(line, this.#asked);
+    const start = parseStart(line, this.#requested);
     if (start.isSnapshot && !this.#options.acceptSnapshot) {
-      const reason = `the server cannot go on from offset ${this.#asked?.offset ?? 0}`;
+      const reason = `the server cannot resume from offset ${this.#requested?.offset ?? 0}`;
       throw new ReplicationError('HISTORY_LOST', reason);
     }
     this.start = start;
@@ -172,7 +175,7 @@ export class ReplicaSession {
   #readSnapshot(): boolean {
     const { onField, onDatabase, onFunction, onEntry, onPart } = this.#options;
     const snapshot = this.#snapshot;
-    const { facts } = snapshot;
+    const { metadata } = snapshot;
     while (!this.isPaused) {
       switch (snapshot.next()) {
         case 'entry':
@@ -182,16 +185,16 @@ export class ReplicaSession {
           onPart?.(snapshot.entry);
           break;
         case 'more':
-          this.#checkHeld();
+          this.#checkSnapshotLength();
           return false;
         case 'field':
-          onField?.(facts.fieldName, facts.fieldValue);
+          onField?.(metadata.fieldName, metadata.fieldValue);
           break;
         case 'database':
-          onDatabase?.(snapshot.entry.database, facts.keyCount, facts.expiringCount);
+          onDatabase?.(snapshot.entry.database, metadata.keyCount, metadata.expiringCount);
           break;
         case 'function':
-          onFunction?.(facts.library);
+          onFunction?.(metadata.library);
           break;
         case 'end':
           this.#phase = 'mark';
@@ -201,8 +204,11 @@ export class ReplicaSession {
     return false;
   }
 
-  /** Behind a snapshot of known length there are commands, which must not be taken for a part of it. */
-  #checkHeld(): void {
+  /**
+   * Fails if a snapshot is still incomplete at its announced length, so that the commands after it are not parsed
+   * as RDB.
+   */
+  #checkSnapshotLength(): void {
     if (!('length' in this.#frame)) return;
     const arrived = this.#snapshot.bytesRead + this.input.end - this.input.start;
     if (arrived >= this.#frame.length) throw corruptSnapshot(MISPLACED_END);
@@ -221,8 +227,8 @@ export class ReplicaSession {
     }
     this.#beginCommands({ offset: this.offset });
     this.#options.onSnapshotEnd?.();
-    // A master that sent the snapshot from memory holds the stream back until it hears of this.
-    this.beat();
+    // After a diskless sync, the master starts streaming only when it receives the first ACK.
+    this.sendHeartbeat();
     return true;
   }
 
@@ -242,12 +248,15 @@ export class ReplicaSession {
     while (!this.isPaused && commands.next()) {
       const { command } = commands;
       onCommand?.(command);
-      if (command.kind === 'getack' && acknowledge === 'received') this.beat();
+      if (command.kind === 'getack' && acknowledge === 'received') this.sendHeartbeat();
     }
     return false;
   }
 
-  /** The next line without its end, or null. Masters send blank lines while they prepare their answer. */
+  /**
+   * Returns the next line without its terminator, or `null`. Skips the blank keep-alive lines that masters send
+   * first.
+   */
   #readLine(): string | null {
     const { input } = this;
     const { bytes, end } = input;
@@ -256,11 +265,11 @@ export class ReplicaSession {
     const stop = bytes.subarray(start, Math.min(end, start + LINE_BYTES_MAX)).indexOf(LF);
     if (stop < 0) {
       if (end - start < LINE_BYTES_MAX) return null;
-      throw new ReplicationError('MALFORMED', 'the server sent a line without an end');
+      throw new ReplicationError('MALFORMED', 'the server sent an overlong line');
     }
     input.start = start + stop + 1;
     const line = bytes.toString('latin1', start, start + stop).replace(/\r$/, '');
-    if (line.startsWith('-')) throw refusalOf(line.slice(1));
+    if (line.startsWith('-')) throw parseErrorReply(line.slice(1));
     return line;
   }
 }

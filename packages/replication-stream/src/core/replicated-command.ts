@@ -1,47 +1,43 @@
 import { Buffer } from 'node:buffer';
 
 /**
- * What a command of the stream is:
- *
- * | kind     | meaning                                                                                         |
- * | -------- | ----------------------------------------------------------------------------------------------- |
- * | `write`  | changes data, or publishes a message; also whatever a later version adds                        |
- * | `select` | the commands after it are about another database, which `database` says already                 |
- * | `multi`  | the commands up to `exec` were one transaction or script                                        |
- * | `exec`   | its end                                                                                         |
- * | `ping`   | a sign of life                                                                                  |
- * | `getack` | the server wants to know the acknowledged offset at once, as a client waits for it with WAIT    |
+ * The role of a command in the stream:
+ * - `write`: changes data or publishes a message. Unknown commands also have this kind.
+ * - `select`: switches the database. `database` already has the new value.
+ * - `multi`, `exec`: enclose the commands of one transaction or script.
+ * - `ping`: a keep-alive.
+ * - `getack`: requests an immediate acknowledgement, because a client is blocked in WAIT.
  */
 export type CommandKind = 'write' | 'select' | 'multi' | 'exec' | 'ping' | 'getack';
 
 /**
- * One command of the stream. There is one such record per stream, filled anew for each command: it and its bytes are
- * valid until the handler returns, and what is needed longer has to be copied.
+ * One command of the stream. The stream reuses a single instance, so the command and its buffers are valid only
+ * until the handler returns. Use `copy` to keep it for longer.
  */
 export class ReplicatedCommand {
   kind: CommandKind = 'write';
-  /** The server's replication offset after this command: what a replica that applied it acknowledges. */
+  /** The replication offset after this command. Acknowledge it once the command has been applied. */
   offset = 0;
-  /** The database it is about; -1 until the server named one, which it does not after a partial resync. */
+  /** The selected database, or -1 before the first SELECT, which a partial resync does not repeat. */
   database = -1;
 
-  /** The command as it came: the bytes from `start` to `end`. It can be sent to another server as it is. */
+  /** The raw command is `bytes[start, end)`. It can be forwarded to another server unchanged. */
   bytes: Buffer = Buffer.alloc(0);
   start = 0;
   end = 0;
-  /** How many words it has, the name counted. */
+  /** Number of arguments, including the command name. */
   argc = 0;
-  /** Where the words begin and end in `bytes`. */
+  /** Start and end offsets of each argument in `bytes`. */
   argStart: Int32Array = new Int32Array(0);
   argEnd: Int32Array = new Int32Array(0);
 
-  /** A word as a copy that stays; the name is number 0. Empty when there are not so many. */
+  /** Returns a copy of one argument, or an empty buffer if there is none. Index 0 is the command name. */
   word(index: number): Buffer {
     if (index >= this.argc) return Buffer.alloc(0);
     return Buffer.from(this.bytes.subarray(this.argStart[index], this.argEnd[index]));
   }
 
-  /** The same command with bytes of its own, which stays valid. */
+  /** Returns a deep copy that stays valid after the handler returns. */
   copy(): ReplicatedCommand {
     const { start, end, argc } = this;
     const copy = Object.assign(new ReplicatedCommand(), this);
@@ -53,7 +49,7 @@ export class ReplicatedCommand {
     return copy;
   }
 
-  /** All words as text. For bytes that are not text, see `word`. */
+  /** Returns all arguments as UTF-8 strings. Use `arg` for binary data. */
   words(): string[] {
     return Array.from({ length: this.argc }, (_, index) => this.word(index).toString());
   }

@@ -4,42 +4,45 @@ import type { RdbEntry } from './rdb-entry.ts';
 import type { ReplicatedCommand } from './replicated-command.ts';
 
 /**
- * What is done with what arrives, each called in the order of the stream. They are called synchronously: one that
- * needs time calls `pause` of the stream. Records and buffers are valid until the handler returns, unless it says
- * otherwise. What a handler throws ends the stream.
+ * Callbacks for the contents of the stream. They are called synchronously and in order; use the stream's `pause`
+ * for backpressure. Unless noted otherwise, arguments are valid only until the handler returns. A handler that
+ * throws ends the stream.
  */
 export interface ReplicationHandlers {
-  /** The server accepted. With `isSnapshot` the data up to `offset` comes first, and replaces all that was known. */
+  /**
+   * Called when the server accepts PSYNC. If `isSnapshot` is set, a snapshot follows that replaces all earlier
+   * data.
+   */
   readonly onStart?: (start: ReplicationStart) => void;
-  /** What the server says about itself in the snapshot: `redis-ver`, `ctime`, `used-mem` and others. */
+  /** Called for each auxiliary field of the snapshot, such as `redis-ver`, `ctime` or `used-mem`. */
   readonly onField?: (name: string, value: string) => void;
-  /** The keys of a database follow: how many there are, and how many of them expire. */
+  /** Called before the keys of a database, with the number of keys and of keys that expire. */
   readonly onDatabase?: (database: number, keyCount: number, expiringCount: number) => void;
-  /** The source of a function library, as FUNCTION LOAD takes it. The buffer stays valid. */
+  /** Called with the source of a function library, as accepted by FUNCTION LOAD. The buffer stays valid. */
   readonly onFunction?: (library: Buffer) => void;
-  /** A key of the snapshot with its value. */
+  /** Called for each key of the snapshot. */
   readonly onEntry?: (entry: RdbEntry) => void;
-  /** A part of a value larger than `wholeValueBytesMax`. Without this handler, such a value ends the stream. */
+  /** Called for each part of a value larger than `wholeValueBytesMax`. Without it, such a value ends the stream. */
   readonly onPart?: (entry: RdbEntry) => void;
-  /** The snapshot was whole, and its checksum right. */
+  /** Called once the snapshot is complete and its checksum has been verified. */
   readonly onSnapshotEnd?: () => void;
-  /** A command of the live stream. */
+  /** Called for each command of the live stream. */
   readonly onCommand?: (command: ReplicatedCommand) => void;
 }
 
-/** Bounds on what the server can make this side hold or wait for. A larger thing ends the stream. */
+/** Size limits on the data from the server. Exceeding one ends the stream with LIMIT_EXCEEDED. */
 export interface ReplicationLimits {
-  /** Largest string inside a value of the snapshot. Default: 4 GiB. */
+  /** Maximum size of a string inside a snapshot value. Defaults to 4 GiB. */
   readonly stringBytesMax: number;
-  /** Largest key, field or function library of the snapshot. Default: 64 MiB. */
+  /** Maximum size of a key, auxiliary field or function library. Defaults to 64 MiB. */
   readonly textBytesMax: number;
-  /** Largest value that is held as a whole. Default: 1 MiB with a handler for parts, else 512 MiB. */
+  /** Maximum size of a value that is buffered in full. Defaults to 1 MiB with `onPart`, and 512 MiB without. */
   readonly wholeValueBytesMax: number;
-  /** Largest command of the live stream. Default: 1 GiB. */
+  /** Maximum size of a command in the live stream. Defaults to 1 GiB. */
   readonly commandBytesMax: number;
 }
 
-/** What a session needs to know, whatever it is connected by. */
+/** The options of a session, independent of its transport. */
 export interface SessionOptions extends HandshakeOptions, ReplicationHandlers {
   readonly acceptSnapshot: boolean;
   readonly acknowledge: 'received' | 'manual';

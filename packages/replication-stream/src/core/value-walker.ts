@@ -1,15 +1,15 @@
-import { CUT, lengthBytes, readLength, stringEnd, TOO_LONG, WRONG } from './rdb-length.ts';
+import { INCOMPLETE, lengthBytes, readLength, stringEnd, TOO_LONG, INVALID } from './rdb-length.ts';
 import { STEP } from './rdb-format.ts';
 
-const { string, length, fixed, each, again, oldDouble, moduleFields } = STEP;
+const { string, length, fixed, each, again, legacyDouble, moduleFields } = STEP;
 
-/** More than any type has loops inside each other; place 0 is for none. */
+/** Exceeds the loop nesting depth of every type. Index 0 means outside any loop. */
 const LOOPS_MAX = 8;
 
-/** From here on, the first byte of an old double says that it is not a number, or infinite, and has no text. */
-const WORDLESS_DOUBLE_MIN = 253;
+/** From this value on, the length byte of a legacy double encodes NaN or infinity, and no text follows. */
+const SPECIAL_DOUBLE_MIN = 253;
 
-// Fields of modules: what each is written as, by its type.
+// Type tags of module fields.
 const FIELD_END = 0;
 const FIELD_SIGNED = 1;
 const FIELD_UNSIGNED = 2;
@@ -18,16 +18,16 @@ const FIELD_DOUBLE = 4;
 const FIELD_STRING = 5;
 
 /**
- * Finds where a value ends without reading what is in it, however its bytes are cut: it remembers the step at which
- * they ended. The bytes before that are not needed again.
+ * Finds the end of an encoded value without decoding it. It can resume at any split in the input and never needs
+ * earlier bytes again.
  */
 export class ValueWalker {
-  /** After CUT: where it goes on. May be behind the end of the bytes, when they end inside a string. */
+  /** After INCOMPLETE, the offset to resume from. It is past the end of the input if that ended inside a string. */
   at = 0;
   readonly #stringBytesMax: number;
   #steps: Int32Array = new Int32Array(1);
   #step = 0;
-  /** Repetitions left of each loop that is open; `#loop` is the innermost, and 0 is none. */
+  /** Remaining iterations of each open loop. `#loop` indexes the innermost one, and is 0 outside any loop. */
   readonly #left: Float64Array = new Float64Array(LOOPS_MAX);
   #loop = 0;
 
@@ -35,20 +35,20 @@ export class ValueWalker {
     this.#stringBytesMax = stringBytesMax;
   }
 
-  /** Begins a value of which these are the steps. */
+  /** Starts a new value that is described by `steps`. */
   begin(steps: Int32Array): void {
     this.#steps = steps;
     this.#step = 0;
     this.#loop = 0;
   }
 
-  /** Goes on at `from`: the end of the value, CUT, WRONG or TOO_LONG. */
+  /** Continues at `from`. Returns the end offset of the value, or INCOMPLETE, INVALID or TOO_LONG. */
   walk(bytes: Uint8Array, from: number, end: number): number {
     const steps = this.#steps;
     const stringBytesMax = this.#stringBytesMax;
     const loops = this.#left;
     let loop = this.#loop;
-    // Of the innermost loop, here and not in its place.
+    // Keep the innermost loop's counter in a local for speed.
     let left = loops[loop]!;
     let step = this.#step;
     let at = from;
@@ -73,8 +73,8 @@ export class ValueWalker {
           next = skipLength(bytes, at, end);
           break;
         case fixed:
-          // Looks for bytes, though it needs none: a loop over fields that are not there has to end.
-          next = at < end ? at + steps[step + 1]! : CUT;
+          // Check that input remains although none is read, so that a huge loop count cannot run past the data.
+          next = at < end ? at + steps[step + 1]! : INCOMPLETE;
           following = step + 2;
           break;
         case each: {
@@ -87,17 +87,17 @@ export class ValueWalker {
           }
           break;
         }
-        case oldDouble:
-          next = skipOldDouble(bytes, at, end);
+        case legacyDouble:
+          next = skipLegacyDouble(bytes, at, end);
           break;
         case moduleFields:
           next = skipModuleField(bytes, at, end);
           if (next >= 0 && bytes[at] !== FIELD_END) following = step;
           break;
         default:
-          // The value ends here.
+          // STEP.done: the end of the value.
           if (at <= end) return at;
-          next = CUT;
+          next = INCOMPLETE;
           break;
       }
       if (next - at > stringBytesMax) next = TOO_LONG;
@@ -119,13 +119,13 @@ function skipLength(bytes: Uint8Array, at: number, end: number): number {
   return value < 0 ? value : at + lengthBytes(bytes[at]!);
 }
 
-function skipOldDouble(bytes: Uint8Array, at: number, end: number): number {
-  if (at >= end) return CUT;
-  return at + 1 + (bytes[at]! < WORDLESS_DOUBLE_MIN ? bytes[at]! : 0);
+function skipLegacyDouble(bytes: Uint8Array, at: number, end: number): number {
+  if (at >= end) return INCOMPLETE;
+  return at + 1 + (bytes[at]! < SPECIAL_DOUBLE_MIN ? bytes[at]! : 0);
 }
 
 function skipModuleField(bytes: Uint8Array, at: number, end: number): number {
-  if (at >= end) return CUT;
+  if (at >= end) return INCOMPLETE;
   switch (bytes[at]) {
     case FIELD_END:
       return at + 1;
@@ -139,6 +139,6 @@ function skipModuleField(bytes: Uint8Array, at: number, end: number): number {
     case FIELD_STRING:
       return stringEnd(bytes, at + 1, end);
     default:
-      return WRONG;
+      return INVALID;
   }
 }

@@ -16,7 +16,7 @@ import { openReplicationStream } from './replication-stream.ts';
 const ID = 'a'.repeat(40);
 const FROM = { id: ID, offset: 0 };
 
-/** A server that takes any replica, and then does what the steps say. */
+/** Starts a fake master that accepts the handshake and then follows the steps. */
 function startMaster(...steps: readonly ScriptStep[]): Promise<ScriptedPeer> {
   return startScriptedPeer({
     connections: [
@@ -32,22 +32,25 @@ function startMaster(...steps: readonly ScriptStep[]): Promise<ScriptedPeer> {
   });
 }
 
-it('says that nobody listens', async () => {
+it('reports a refused connection', async () => {
   const stream = openReplicationStream({ port: await freePort() });
   await expect(stream.started).rejects.toMatchObject({ code: 'CONNECTION_FAILED' });
   expect(await stream.ended).toMatchObject({ cause: { code: 'ECONNREFUSED' } });
 });
 
-it.each(['end', 'reset'] as const)('ends when the server does (%s)', async (connection) => {
-  await using master = await startMaster({ reply: '*1\r\n$4\r\nPI', connection });
-  const stream = openReplicationStream({ port: master.port, from: FROM });
-  expect(await stream.started).toEqual({ ...FROM, isSnapshot: false });
-  expect(await stream.ended).toMatchObject({ code: 'CONNECTION_LOST' });
-});
+it.each(['end', 'reset'] as const)(
+  'ends when the server closes the connection (%s)',
+  async (connection) => {
+    await using master = await startMaster({ reply: '*1\r\n$4\r\nPI', connection });
+    const stream = openReplicationStream({ port: master.port, from: FROM });
+    expect(await stream.started).toEqual({ ...FROM, isSnapshot: false });
+    expect(await stream.ended).toMatchObject({ code: 'CONNECTION_LOST' });
+  },
+);
 
-it('ends when the server is silent, before it begins and after', async () => {
+it('times out on an unresponsive server, before and after the stream starts', async () => {
   await using master = await startMaster({ connection: 'hang' });
-  const times = { heartbeatMs: 5, silenceTimeoutMs: 50 };
+  const times = { heartbeatMs: 5, idleTimeoutMs: 50 };
   const stream = openReplicationStream({ port: master.port, from: FROM, ...times });
   await stream.started;
   expect(await stream.ended).toMatchObject({ code: 'TIMED_OUT' });
@@ -57,7 +60,7 @@ it('ends when the server is silent, before it begins and after', async () => {
   expect(await early.ended).toMatchObject({ code: 'TIMED_OUT' });
 });
 
-it('ends with what a handler throws', async () => {
+it('ends with the error that a handler throws', async () => {
   await using master = await startMaster({ reply: '*1\r\n$4\r\nPING\r\n'.repeat(2) });
   const cause = new Error('full');
   let calls = 0;
@@ -70,7 +73,7 @@ it('ends with what a handler throws', async () => {
   expect(calls).toBe(1);
 });
 
-it('is closed and destroyed once, from inside a handler too, and calls none after that', async () => {
+it('closes idempotently, even from a handler, and calls no handler afterwards', async () => {
   await using master = await startMaster({ reply: '*1\r\n$4\r\nPING\r\n'.repeat(9) });
   let calls = 0;
   const stream = openReplicationStream({
@@ -89,7 +92,7 @@ it('is closed and destroyed once, from inside a handler too, and calls none afte
   expect(calls).toBe(1);
 });
 
-it('gives a sign of life as often as it is told to, also while it is paused', async () => {
+it('sends heartbeats at the configured interval, even while paused', async () => {
   const isAck = (request: readonly Buffer[]): boolean => request.join(' ') === 'REPLCONF ACK 77';
   await using master = await startScriptedPeer({
     connections: [
@@ -121,7 +124,7 @@ it('gives a sign of life as often as it is told to, also while it is paused', as
   await stream.close();
 });
 
-it.skipIf(findOpenssl() === null)('speaks TLS', async () => {
+it.skipIf(findOpenssl() === null)('supports TLS', async () => {
   await using redis = await startRedis();
   await using authority = await createAuthority();
   const { cert, key } = await authority.issue('server');
@@ -150,6 +153,6 @@ it.each([
   [{ username: 'me' }, /password/],
   [{ heartbeatMs: 0 }, /heartbeatMs/],
   [{ limits: { commandBytesMax: 2 ** 32 } }, /commandBytesMax/],
-])('refuses options that make no sense: %o', (options, message) => {
+])('rejects invalid options: %o', (options, message) => {
   expect(() => openReplicationStream(options)).toThrow(message);
 });

@@ -6,28 +6,31 @@ import { ReplicaSession } from '../core/replica-session.ts';
 import { ReplicationError, type ReplicationErrorCode } from '../core/errors.ts';
 import { resolveOptions, type ReplicationStreamOptions, type ResolvedOptions } from '../options.ts';
 
-/** A connection to a server that takes this side for a replica. */
+/** A connection on which this process acts as a replica of a Redis or Valkey server. */
 export interface ReplicationStream {
-  /** Resolves once the server has accepted; rejects with a ReplicationError when the stream ends before. */
+  /** Resolves once the server accepts PSYNC. Rejects with a `ReplicationError` if the stream ends first. */
   readonly started: Promise<ReplicationStart>;
-  /** Resolves when the connection is closed, with the reason: CLOSED after `close` or `destroy`. Never rejects. */
+  /**
+   * Resolves with the reason once the connection has closed, which is CLOSED after `close` or `destroy`. Never
+   * rejects.
+   */
   readonly ended: Promise<ReplicationError>;
-  /** The replication offset up to which all commands were handed to the handler; before the first, where they begin. */
+  /** The replication offset after the last delivered command, or the start offset before the first. */
   readonly offset: number;
-  /** Calls no handler and reads nothing until `resume`. What has arrived stays in memory; the rest waits in the server. */
+  /** Stops reading and calling handlers until `resume`. Data that has not been read is buffered by the server. */
   pause(): void;
   resume(): void;
-  /** Tells the server that everything up to this offset is safe. An offset below an earlier one changes nothing. */
+  /** Acknowledges everything up to `offset`. The acknowledged offset never decreases. */
   acknowledge(offset: number): void;
-  /** Ends the connection in order, and awaits that. No handler is called any more. Safe to call twice. */
+  /** Closes the connection and resolves once it is closed. No further handlers are called. Idempotent. */
   close(): Promise<void>;
-  /** Breaks the connection off. Safe to call twice. */
+  /** Closes the connection immediately. Idempotent. */
   destroy(reason?: Error): void;
 }
 
 /**
- * Attaches to a Redis or Valkey server as a replica does, and hands all that arrives to the handlers of the options.
- * Throws a RangeError on options that make no sense; whatever happens later ends the stream.
+ * Connects to a Redis or Valkey server as a replica and passes its data to the handlers in `options`. Throws
+ * `RangeError` for invalid options. Later errors end the stream and are reported through `ended`.
  */
 export function openReplicationStream(options: ReplicationStreamOptions): ReplicationStream {
   return new Connection(resolveOptions(options));
@@ -39,10 +42,10 @@ class Connection implements ReplicationStream {
   readonly #options: ResolvedOptions;
   readonly #session: ReplicaSession;
   readonly #socket: Socket;
-  readonly #heart: NodeJS.Timeout;
+  readonly #heartbeatTimer: NodeJS.Timeout;
   #resolveStarted: (start: ReplicationStart) => void = () => undefined;
   readonly #openedAt = performance.now();
-  /** When this side last began to wait for bytes. */
+  /** Start of the current wait for data, for the idle timeout. */
   #waitingSince = performance.now();
   #isConnected = false;
   #isReading = false;
@@ -60,7 +63,7 @@ class Connection implements ReplicationStream {
     });
     this.ended = new Promise((resolve) => {
       this.#socket.once('close', () => {
-        clearInterval(this.#heart);
+        clearInterval(this.#heartbeatTimer);
         resolve(this.#end('CONNECTION_LOST', 'the server closed the connection'));
       });
     });
@@ -68,10 +71,10 @@ class Connection implements ReplicationStream {
       this.#resolveStarted = resolve;
       void this.ended.then(reject);
     });
-    // Who awaits only `ended` hears of it there.
+    // Avoid an unhandled rejection for callers that await only `ended`.
     this.started.catch(() => undefined);
-    this.#heart = setInterval(() => this.#beat(), options.heartbeatMs);
-    this.#session.greet();
+    this.#heartbeatTimer = setInterval(() => this.#beat(), options.heartbeatMs);
+    this.#session.sendHandshake();
   }
 
   get offset(): number {
@@ -125,8 +128,8 @@ class Connection implements ReplicationStream {
         this.#read();
       });
     }
-    // The kernel writes right behind the bytes that are still needed, so that nothing is copied or allocated.
-    const buffer = (): Buffer => input.room();
+    // Read directly into the input buffer, so that nothing is copied or allocated.
+    const buffer = (): Buffer => input.reserve();
     const callback = (count: number): boolean => {
       input.end += count;
       this.#read();
@@ -137,7 +140,7 @@ class Connection implements ReplicationStream {
 
   #read(): void {
     this.#waitingSince = performance.now();
-    // A handler may call `resume`, which comes here too.
+    // Guard against reentrancy, because a handler may call `resume`.
     if (this.#isReading || this.#reason !== null) return;
     this.#isReading = true;
     try {
@@ -151,19 +154,19 @@ class Connection implements ReplicationStream {
   }
 
   #beat(): void {
-    const { startTimeoutMs, silenceTimeoutMs } = this.#options;
+    const { startTimeoutMs, idleTimeoutMs } = this.#options;
     const now = performance.now();
     if (!this.#isConnected) return;
     if (!this.#session.isStarted && now - this.#openedAt > startTimeoutMs) {
-      this.#end('TIMED_OUT', 'the server did not begin in time');
-    } else if (!this.#session.isPaused && now - this.#waitingSince > silenceTimeoutMs) {
-      this.#end('TIMED_OUT', `the server was silent for ${silenceTimeoutMs} ms`);
+      this.#end('TIMED_OUT', 'timed out waiting for the stream to start');
+    } else if (!this.#session.isPaused && now - this.#waitingSince > idleTimeoutMs) {
+      this.#end('TIMED_OUT', `no data from the server for ${idleTimeoutMs} ms`);
     } else {
-      this.#session.beat();
+      this.#session.sendHeartbeat();
     }
   }
 
-  /** Ends the connection for this reason, unless it has ended for another one, which is returned then. */
+  /** Ends the connection with this error unless it has already ended. Returns the first error. */
   #end(code: ReplicationErrorCode, message: string, cause?: unknown): ReplicationError {
     if (this.#reason !== null) return this.#reason;
     this.#reason = new ReplicationError(code, message, cause === undefined ? {} : { cause });

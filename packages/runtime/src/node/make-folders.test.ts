@@ -7,7 +7,7 @@ import { makeFolders } from './make-folders.ts';
 const root = mkdtempSync(path.join(tmpdir(), 'make-folders-'));
 afterAll(() => rmSync(root, { recursive: true }));
 
-test('makes what is missing, and takes what exists', () => {
+test('creates missing directories and accepts existing ones', () => {
   const folder = path.join(root, 'a', 'b', 'c');
   makeFolders(folder);
   makeFolders(folder);
@@ -15,21 +15,24 @@ test('makes what is missing, and takes what exists', () => {
   expect(statSync(path.join(root, 'a', 'b', 'd')).isDirectory()).toBe(true);
 });
 
-test('a relative path, and a link to a folder', () => {
+test('accepts a relative path and a symlink to a directory', () => {
   makeFolders(path.relative(process.cwd(), path.join(root, 'relative', 'x')));
   symlinkSync(path.join(root, 'relative'), path.join(root, 'link'));
   makeFolders(path.join(root, 'link', 'y'));
   expect(statSync(path.join(root, 'relative', 'y')).isDirectory()).toBe(true);
 });
 
-test('a file in the way', () => {
+test('fails if a file is in the way', () => {
   const file = path.join(root, 'file');
   writeFileSync(file, '');
   expect(() => makeFolders(file)).toThrow(/EEXIST/);
   expect(() => makeFolders(path.join(file, 'x', 'y'))).toThrow(/ENOTDIR/);
 });
 
-test.runIf(process.platform === 'linux')('a file system that takes no folders', () => {
-  expect(() => makeFolders('/proc/undermoon')).toThrow(/ENOENT/);
-  expect(() => makeFolders('/proc/undermoon/x/y')).toThrow(/ENOENT/);
-});
+test.runIf(process.platform === 'linux')(
+  'fails on a file system that does not allow new directories',
+  () => {
+    expect(() => makeFolders('/proc/undermoon')).toThrow(/ENOENT/);
+    expect(() => makeFolders('/proc/undermoon/x/y')).toThrow(/ENOENT/);
+  },
+);

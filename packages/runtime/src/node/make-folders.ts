@@ -2,8 +2,8 @@ import { existsSync, mkdirSync, statSync } from 'node:fs';
 import { dirname } from 'node:path';
 
 /**
- * Makes a folder and those above it that are missing. It may exist. Fails as `mkdirSync` does. Where a file
- * system takes no folders (`/proc`), the `recursive` option of Node.js 20 tries for ever.
+ * Creates a directory and any missing parents, like `mkdir -p`. Throws the errors of `mkdirSync`. Its `recursive`
+ * option is avoided because in Node.js 20 it loops forever on file systems such as `/proc`.
  */
 export function makeFolders(folder: string): void {
   try {

@@ -8,14 +8,14 @@ afterEach(() => {
 });
 
 describe('systemClock', () => {
-  it('tells the wall clock time', () => {
+  it('returns the wall clock time', () => {
     const before = Date.now();
     const now = systemClock.now();
     expect(now).toBeGreaterThanOrEqual(before);
     expect(now).toBeLessThanOrEqual(Date.now());
   });
 
-  it('never goes back', () => {
+  it('is monotonic', () => {
     let last = systemClock.monotonicMs();
     for (let i = 0; i < 1000; i++) {
       const next = systemClock.monotonicMs();
@@ -24,7 +24,7 @@ describe('systemClock', () => {
     }
   });
 
-  it('calls back once, not before its time', async () => {
+  it('fires once, and not early', async () => {
     const startedAt = systemClock.monotonicMs();
     const callback = vi.fn<() => void>();
     const cancel = await new Promise<() => void>((resolve) => {
@@ -33,14 +33,14 @@ describe('systemClock', () => {
         resolve(cancelTimer);
       });
     });
-    // setTimeout counts in whole milliseconds and may be early by less than one.
+    // setTimeout has millisecond resolution and may fire up to 1 ms early.
     expect(systemClock.monotonicMs() - startedAt).toBeGreaterThanOrEqual(19);
     cancel();
     cancel();
     expect(callback).toHaveBeenCalledTimes(1);
   });
 
-  it('does not call back after a cancel', () => {
+  it('does not fire after being cancelled', () => {
     vi.useFakeTimers();
     const callback = vi.fn<() => void>();
     const cancel = systemClock.after(10, callback);
@@ -51,7 +51,7 @@ describe('systemClock', () => {
     expect(vi.getTimerCount()).toBe(0);
   });
 
-  it('keeps delays that are longer than a timer of the platform', () => {
+  it('supports delays beyond the setTimeout limit', () => {
     vi.useFakeTimers();
     const callback = vi.fn<() => void>();
     systemClock.after(60 * DAY_MS, callback);

@@ -1,12 +1,12 @@
 import { performance } from 'node:perf_hooks';
 import type { CancelTimer, Clock, Millis } from '../clock.ts';
 
-// A longer delay would overflow in setTimeout and fire at once.
+// A longer delay would overflow setTimeout and fire immediately.
 const TIMER_DELAY_MAX = 2_147_483_647;
 
-/** The machine's clock and timers. A pending timer keeps the process alive. */
+/** The system clock and timers. A pending timer keeps the process alive. */
 export const systemClock: Clock = {
-  // oxlint-disable-next-line typescript/no-unsafe-type-assertion -- this is where the unit comes from
+  // oxlint-disable-next-line typescript/no-unsafe-type-assertion -- Date.now() defines the unit
   now: () => Date.now() as Millis,
   monotonicMs: () => performance.now(),
   after,

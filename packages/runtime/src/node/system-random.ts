@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import type { Random } from '../random.ts';
 
-/** The process's randomness. */
+/** The system's randomness. `hex` is cryptographically secure; `next` is not. */
 export const systemRandom: Random = {
   next: () => Math.random(),
   hex: (byteCount) => randomBytes(byteCount).toString('hex'),

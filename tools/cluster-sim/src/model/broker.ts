@@ -10,18 +10,21 @@ import { emptyStore, type StoreState } from '@undermoon/broker-core/core/state/m
 import { clusterView, proxyView } from '@undermoon/broker-core/core/state/query';
 import { promotedInCluster } from '@undermoon/broker-core/core/placement/promotion';
 import {
-  toServerSight,
-  type ProxySight,
-  type ServerSight,
-} from '@undermoon/broker-core/core/state/proxy-sight';
+  toBackendStatus,
+  type ProxyStatus,
+  type BackendStatus,
+} from '@undermoon/broker-core/core/state/proxy-status';
 import { changesBetween, type StoreChanges } from '@undermoon/broker-core/core/state/changes';
-import { hasExpiredReports, reportedProxies } from '@undermoon/broker-core/core/state/dead-proxies';
+import {
+  hasExpiredReports,
+  reportedProxies,
+} from '@undermoon/broker-core/core/state/failure-reports';
 import {
   isAllowedWhileBehind,
   isUnheard,
 } from '@undermoon/broker-core/core/operations/adopt-roles';
-import { isAhead } from '@undermoon/broker-core/core/placement/held-pairs';
-import type { ToldRoles } from '@undermoon/broker-core/core/state/held-roles';
+import { isAhead } from '@undermoon/broker-core/core/placement/reported-pairs';
+import type { RoleReport } from '@undermoon/broker-core/core/state/reported-roles';
 import { survivorsOf } from '@undermoon/broker-core/core/operations/failover-ops';
 import type { ClusterMeta, ClusterName, NodeAddress, ProxyMeta } from '@undermoon/cluster-meta';
 import { DEFAULT_CLUSTER_CONFIG, EPOCH_ZERO } from '@undermoon/cluster-meta';
@@ -88,8 +91,8 @@ export class BrokerModel {
     this.#restartChanges();
     this.isListening = false;
     this.#isBehind = false;
-    this.#askRoles((told) => {
-      if (told.some((each) => isAhead(this.state, each))) this.#adopt(told);
+    this.#fetchRoles((reports) => {
+      if (reports.some((each) => isAhead(this.state, each))) this.#adopt(reports);
       this.isListening = true;
     });
   }
@@ -148,24 +151,24 @@ export class BrokerModel {
       promotion.proxyAddress,
       promotion.masterProxyAddress,
     ]);
-    this.#ask(proxies, (sights) => answer(this.run({ kind: 'balance', name, sights })));
+    this.#ask(proxies, (statuses) => answer(this.run({ kind: 'balance', name, statuses })));
   }
 
   /** POST /failover: the partner is asked first what it has, and the reported proxy whether it is back. */
   failover(address: NodeAddress, answer: (outcome: StoreOutcome) => void): void {
-    this.#ask([...survivorsOf(this.state, address), address], (sights) =>
-      answer(this.run({ kind: 'failover', address, sights })),
+    this.#ask([...survivorsOf(this.state, address), address], (statuses) =>
+      answer(this.run({ kind: 'failover', address, statuses })),
     );
   }
 
   /** PUT /epoch/recovery: takes over the newer roles of the proxies, and goes above their epochs. */
   recoverEpochs(answer: (outcome: StoreOutcome) => void): void {
-    this.#askRoles((told) => answer(this.#adopt(told)));
+    this.#fetchRoles((reports) => answer(this.#adopt(reports)));
   }
 
-  #adopt(told: readonly ToldRoles[]): StoreOutcome {
-    const isOpen = isUnheard(this.state, told);
-    const outcome = this.run({ kind: 'adopt-roles', told, isForced: false });
+  #adopt(reports: readonly RoleReport[]): StoreOutcome {
+    const isOpen = isUnheard(this.state, reports);
+    const outcome = this.run({ kind: 'adopt-roles', reports, isForced: false });
     this.#isBehind = !outcome.ok || (isOpen && this.#isBehind);
     if (this.#isBehind) {
       const { code, message } = outcome.ok ? { code: 'silent', message: '' } : outcome;
@@ -178,13 +181,13 @@ export class BrokerModel {
     return outcome;
   }
 
-  #askRoles(onTold: (told: readonly ToldRoles[]) => void): void {
-    const told: ToldRoles[] = [];
+  #fetchRoles(onTold: (reports: readonly RoleReport[]) => void): void {
+    const reports: RoleReport[] = [];
     this.#each(
       [...this.state.proxies.keys()],
       (proxy) => proxy.heldRoles(),
-      (proxy, held) => told.push({ proxy, held, isNew: false }),
-      () => onTold(told),
+      (proxy, metadata) => reports.push({ proxy, metadata, isNew: false }),
+      () => onTold(reports),
     );
   }
 
@@ -264,13 +267,16 @@ export class BrokerModel {
   }
 
   /** Asks proxies what they say of their servers. */
-  #ask(addresses: readonly NodeAddress[], onSights: (sights: readonly ProxySight[]) => void): void {
-    const sights: ProxySight[] = [];
+  #ask(
+    addresses: readonly NodeAddress[],
+    onSights: (statuses: readonly ProxyStatus[]) => void,
+  ): void {
+    const statuses: ProxyStatus[] = [];
     this.#each(
       [...new Set(addresses)],
       sightOf,
-      (proxy, servers) => sights.push({ proxy, servers }),
-      () => onSights(sights),
+      (proxy, servers) => statuses.push({ proxy, servers }),
+      () => onSights(statuses),
     );
   }
 
@@ -304,6 +310,6 @@ export class BrokerModel {
   }
 }
 
-function sightOf(proxy: ProxyModel): readonly ServerSight[] {
-  return proxy.statuses().map(toServerSight);
+function sightOf(proxy: ProxyModel): readonly BackendStatus[] {
+  return proxy.statuses().map(toBackendStatus);
 }

@@ -9,7 +9,7 @@ import type {
   TaggedSlots,
 } from '@undermoon/cluster-meta';
 import { EPOCH_ZERO, setReplOf, writeInfoRepl } from '@undermoon/cluster-meta';
-import type { HeldRoles } from '@undermoon/broker-core/core/state/held-roles';
+import type { ReportedRoles } from '@undermoon/broker-core/core/state/reported-roles';
 import { partnersOf } from '@undermoon/proxy-core/internal/node/replication/witness';
 import { checkMetadata } from '@undermoon/proxy-core/internal/routing/metadata-epoch';
 import { RespWriter, ValueDecoder, type RespValue } from '@undermoon/resp';
@@ -148,7 +148,7 @@ export class ProxyModel {
   }
 
   /** What GETEPOCH, INFOREPL and NODESLOTS tell. */
-  heldRoles(): HeldRoles {
+  heldRoles(): ReportedRoles {
     return {
       epoch: this.clusterEpoch,
       cluster: this.#watches[0]?.wanted.clusterName ?? null,

@@ -40,7 +40,7 @@
             "priority": 0
           },
           {
-            "name": "Wanted",
+            "name": "Desired",
             "jsonPath": ".spec.chunkNumber",
             "type": "integer",
             "priority": 0
@@ -73,7 +73,7 @@
         "schema": {
           "openAPIV3Schema": {
             "type": "object",
-            "description": "A Redis cluster of undermoon.",
+            "description": "A Redis cluster managed by undermoon.",
             "required": [
               "spec"
             ],
@@ -93,14 +93,14 @@
                     "x-kubernetes-validations": [
                       {
                         "rule": "self == oldSelf",
-                        "message": "clusterName cannot be changed: make another cluster and copy the data"
+                        "message": "clusterName cannot be changed: create a new cluster and import the data"
                       }
                     ]
                   },
                   "chunkNumber": {
                     "type": "integer",
                     "format": "int32",
-                    "description": "Size: a chunk is two pods on two nodes, with two masters and their replicas.",
+                    "description": "Number of chunks. A chunk is two pods on different nodes, with two masters and their replicas.",
                     "minimum": 1,
                     "maximum": 256,
                     "default": 1
@@ -108,13 +108,13 @@
                   "maxMemory": {
                     "type": "integer",
                     "format": "int32",
-                    "description": "Memory for the data of each Redis server, in MB. A pod has two.",
+                    "description": "maxmemory of each Redis server, in MB. Each pod runs two servers.",
                     "minimum": 1,
                     "default": 256
                   },
                   "maxMemoryPolicy": {
                     "type": "string",
-                    "description": "What Redis does when its memory is full. Others than noeviction remove keys.",
+                    "description": "Redis maxmemory-policy. Every policy except noeviction deletes keys when memory is full.",
                     "default": "noeviction",
                     "enum": [
                       "noeviction",
@@ -129,7 +129,7 @@
                   },
                   "durability": {
                     "type": "string",
-                    "description": "When a write is acknowledged. async: when the master has it, as Redis does; replicated: when its replica has it, too, while there is one; replicated_strict: never without a replica.",
+                    "description": "Write acknowledgement mode. async acknowledges once the master has the write, as Redis does; replicated also waits for the replica while one is available; replicated_strict always requires the replica.",
                     "enum": [
                       "async",
                       "replicated",
@@ -140,40 +140,40 @@
                   "port": {
                     "type": "integer",
                     "format": "int32",
-                    "description": "Port of clients.",
+                    "description": "Port that clients connect to.",
                     "minimum": 1,
                     "maximum": 65535,
                     "default": 5299,
                     "x-kubernetes-validations": [
                       {
                         "rule": "self == oldSelf",
-                        "message": "port cannot be changed: make another cluster and copy the data"
+                        "message": "port cannot be changed: create a new cluster and import the data"
                       },
                       {
                         "rule": "!(self in [7001, 7002, 7003])",
-                        "message": "the pods use this port themselves"
+                        "message": "ports 7001 to 7003 are reserved for internal use"
                       }
                     ]
                   },
                   "passwordSecret": {
                     "type": "string",
-                    "description": "Name of a Secret whose key \"password\" is the password of clients."
+                    "description": "Name of a Secret whose \"password\" key holds the client password."
                   },
                   "image": {
                     "type": "string",
-                    "description": "Image of undermoon.",
+                    "description": "Container image for proxies, brokers and coordinators.",
                     "minLength": 1,
                     "default": "undermoon/undermoon:0.1"
                   },
                   "redisImage": {
                     "type": "string",
-                    "description": "Image of Redis 6.2 or later, or Valkey.",
+                    "description": "Container image for Redis (6.2 or later) or Valkey.",
                     "minLength": 1,
                     "default": "docker.io/valkey/valkey:8"
                   },
                   "imagePullPolicy": {
                     "type": "string",
-                    "description": "For all images.",
+                    "description": "Pull policy for all images.",
                     "enum": [
                       "Always",
                       "IfNotPresent",
@@ -198,7 +198,7 @@
                   "brokers": {
                     "type": "integer",
                     "format": "int32",
-                    "description": "Pods that keep the metadata. Any of them can do it alone.",
+                    "description": "Number of broker pods. Brokers manage the metadata; one is enough to operate.",
                     "minimum": 1,
                     "maximum": 9,
                     "default": 2
@@ -206,14 +206,14 @@
                   "coordinators": {
                     "type": "integer",
                     "format": "int32",
-                    "description": "Pods that notice failures; most of them have to agree.",
+                    "description": "Number of coordinator pods. Coordinators detect failures; a majority must agree.",
                     "minimum": 1,
                     "maximum": 9,
                     "default": 3
                   },
                   "separateNodes": {
                     "type": "string",
-                    "description": "Whether the two pods of a chunk must have different nodes. Preferred: with one node, its loss is the loss of everything.",
+                    "description": "Anti-affinity between the two pods of a chunk. With Preferred they may share a node, and losing that node loses their data.",
                     "enum": [
                       "Required",
                       "Preferred"
@@ -222,40 +222,40 @@
                   },
                   "resources": {
                     "type": "object",
-                    "description": "Of the containers of each kind. Those of which nothing is said ask for a twentieth of a processor, and for no memory.",
+                    "description": "Resource requests and limits for each container type. The default is a CPU request of 50m and no memory request.",
                     "properties": {
                       "proxy": {
                         "type": "object",
-                        "description": "Of proxies.",
+                        "description": "Resources of each proxy.",
                         "x-kubernetes-preserve-unknown-fields": true
                       },
                       "redis": {
                         "type": "object",
-                        "description": "Of each Redis server.",
+                        "description": "Resources of each Redis server.",
                         "x-kubernetes-preserve-unknown-fields": true
                       },
                       "broker": {
                         "type": "object",
-                        "description": "Of brokers.",
+                        "description": "Resources of each broker.",
                         "x-kubernetes-preserve-unknown-fields": true
                       },
                       "coordinator": {
                         "type": "object",
-                        "description": "Of coordinators.",
+                        "description": "Resources of each coordinator.",
                         "x-kubernetes-preserve-unknown-fields": true
                       }
                     }
                   },
                   "nodeSelector": {
                     "type": "object",
-                    "description": "Of all pods.",
+                    "description": "Node selector for all pods.",
                     "additionalProperties": {
                       "type": "string"
                     }
                   },
                   "tolerations": {
                     "type": "array",
-                    "description": "Of all pods.",
+                    "description": "Tolerations for all pods.",
                     "items": {
                       "type": "object",
                       "description": "A toleration.",
@@ -264,25 +264,25 @@
                   },
                   "settings": {
                     "type": "object",
-                    "description": "Settings of the programs by their keys, as in docs/reference/configuration.md.",
+                    "description": "Additional settings for each component, by the keys in docs/reference/configuration.md.",
                     "properties": {
                       "proxy": {
                         "type": "object",
-                        "description": "Of undermoon-proxy.",
+                        "description": "Settings for undermoon-proxy.",
                         "additionalProperties": {
                           "type": "string"
                         }
                       },
                       "broker": {
                         "type": "object",
-                        "description": "Of undermoon-broker.",
+                        "description": "Settings for undermoon-broker.",
                         "additionalProperties": {
                           "type": "string"
                         }
                       },
                       "coordinator": {
                         "type": "object",
-                        "description": "Of undermoon-coordinator.",
+                        "description": "Settings for undermoon-coordinator.",
                         "additionalProperties": {
                           "type": "string"
                         }
@@ -291,25 +291,25 @@
                   },
                   "redisArgs": {
                     "type": "array",
-                    "description": "More words for the command line of the Redis servers, such as --io-threads 2.",
+                    "description": "Additional command-line arguments for the Redis servers, such as --io-threads 2.",
                     "items": {
                       "type": "string"
                     }
                   },
                   "clusterDomain": {
                     "type": "string",
-                    "description": "What the names of all services end in.",
+                    "description": "DNS domain of the Kubernetes cluster.",
                     "default": "cluster.local",
                     "x-kubernetes-validations": [
                       {
                         "rule": "self == oldSelf",
-                        "message": "clusterDomain cannot be changed: make another cluster and copy the data"
+                        "message": "clusterDomain cannot be changed: create a new cluster and import the data"
                       }
                     ]
                   },
                   "persistence": {
                     "type": "object",
-                    "description": "A volume for each storage pod, to which Redis writes every command.",
+                    "description": "Gives each storage pod a persistent volume and enables the Redis append-only file.",
                     "default": {},
                     "properties": {
                       "enabled": {
@@ -318,24 +318,24 @@
                       },
                       "size": {
                         "type": "string",
-                        "description": "Of each volume.",
+                        "description": "Size of each volume.",
                         "default": "8Gi"
                       },
                       "storageClassName": {
                         "type": "string",
-                        "description": "Left out: the default class."
+                        "description": "Storage class of the volumes. If unset, the default class is used."
                       }
                     },
                     "x-kubernetes-validations": [
                       {
                         "rule": "self == oldSelf",
-                        "message": "persistence cannot be changed: make another cluster and copy the data"
+                        "message": "persistence cannot be changed: create a new cluster and import the data"
                       }
                     ]
                   },
                   "deletionPolicy": {
                     "type": "string",
-                    "description": "What becomes of volumes, metadata and passwords when this resource is deleted. Retain: a resource of the same name goes on with all data.",
+                    "description": "Controls whether volumes, metadata and passwords are deleted with this resource. With Retain, a new resource of the same name reuses the data.",
                     "enum": [
                       "Retain",
                       "Delete"
@@ -344,7 +344,7 @@
                   },
                   "paused": {
                     "type": "boolean",
-                    "description": "The operator looks, and changes nothing.",
+                    "description": "Pauses reconciliation. The operator still updates the status.",
                     "default": false
                   }
                 }
@@ -425,7 +425,7 @@
             "x-kubernetes-validations": [
               {
                 "rule": "size(self.metadata.name) <= 40 && self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')",
-                "message": "the name has at most 40 characters out of a-z, 0-9 and -, and begins with a letter"
+                "message": "the name must start with a letter and have at most 40 characters (a-z, 0-9 and -)"
               }
             ]
           }

@@ -18,7 +18,7 @@ rules:
   - apiGroups: [undermoon.io]
     resources: [undermoons/status, undermoons/finalizers]
     verbs: [get, update, patch]
-  # Helm makes the definition and never changes it; the operator brings it to its own version.
+  # Helm installs the CRD but never upgrades it, so the operator does.
   - apiGroups: [apiextensions.k8s.io]
     resources: [customresourcedefinitions]
     resourceNames: [undermoons.undermoon.io]

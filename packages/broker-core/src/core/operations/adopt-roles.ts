@@ -1,15 +1,15 @@
-// What becomes of a broker whose state is an old copy, or lost. Proxies have the newest roles, and the keys that go with them; so
-// what they say replaces what the broker has, one cluster after the other:
+// Recovery of a broker whose metadata is stale or lost. The proxies have the newest roles and the matching data, so
+// their reports replace the broker's state, one cluster at a time:
 //
-//   what the proxies of a cluster say                          what happens
-//   nothing newer than the broker has                          it stays as it is
-//   pairs that have all slots, each once                       its chunks become these: members, roles and slots
-//   all of them are in no cluster any more                     it was deleted
-//   anything else                                              nothing changes, ROLES_DIFFER with the differences. By force the
-//                                                              cluster stays as the broker has it, with the roles that fit
+// - No proxy has newer metadata: the cluster is unchanged.
+// - The reported pairs cover every slot exactly once: they become the cluster's chunks.
+// - All members report that they are in no cluster: the cluster is deleted.
+// - Anything else: nothing changes and the result is ROLES_DIFFER. If forced, the broker keeps its own chunks and
+//   adopts only the roles that match them.
 //
-// At last all epochs go above the highest one that a proxy has, so that the proxies take the broker's metadata again. But not while
-// somebody is silent and nobody has anything newer: with every raise, the old roles would come closer to being believed.
+// Finally all epochs are raised above the highest proxy epoch, so that the proxies accept the broker's metadata
+// again. This is skipped while a proxy is unreachable and no other has newer metadata, because raising the epoch
+// could let stale roles overwrite that proxy's newer ones.
 
 import type { StoredCluster } from '@undermoon/broker-api';
 import {
@@ -21,7 +21,7 @@ import {
   type Epoch,
   type NodeAddress,
 } from '@undermoon/cluster-meta';
-import type { HeldRoles, ToldRoles } from '../state/held-roles.ts';
+import type { ReportedRoles, RoleReport } from '../state/reported-roles.ts';
 import {
   done,
   type ApplyContext,
@@ -32,47 +32,48 @@ import {
 import { recoverEpoch } from '../state/epoch.ts';
 import { storeViolations } from '../state/invariants.ts';
 import { withCluster, withMembership, type StoreState } from '../state/model.ts';
-import { proxiesOf } from '../placement/allocate.ts';
-import { heldPairs, isAhead, type HeldPair } from '../placement/held-pairs.ts';
-import { chunksOf, rolesInto } from '../placement/rebuild-chunks.ts';
+import { listProxies } from '../placement/allocate.ts';
+import { findReportedPairs, isAhead, type ReportedPair } from '../placement/reported-pairs.ts';
+import { rebuildChunks, applyReportedRoles } from '../placement/rebuild-chunks.ts';
 
 type AdoptRoles = Extract<StoreCommand, { kind: 'adopt-roles' }>;
 
-/** Takes over what the proxies have, and raises all epochs above theirs. */
+/** Adopts the roles reported by the proxies and raises all epochs above theirs. */
 export function adoptRoles(
   state: StoreState,
-  { told, isForced }: AdoptRoles,
+  { reports, isForced }: AdoptRoles,
   context: ApplyContext,
 ): StoreStep {
-  if (!isForced && isUnheard(state, told)) return done(state, []);
-  const pairs = heldPairs(told);
+  if (!isForced && isUnheard(state, reports)) return done(state, []);
+  const pairs = findReportedPairs(reports);
   const names = new Set([...state.clusters.keys(), ...pairs.map(({ cluster }) => cluster)]);
   const events: StoreEvent[] = [];
   const differences: string[] = [];
   let next = state;
   for (const name of names) {
-    const claim = { name, told, pairs: pairs.filter(({ cluster }) => cluster === name) };
+    const claim = { name, reports, pairs: pairs.filter(({ cluster }) => cluster === name) };
     if (!isOutdated(state, claim)) continue;
-    const found = clusterFrom(state, claim, { ...context, isForced });
-    const isKept = found.differences.length > 0;
+    const found = rebuildCluster(state, claim, { ...context, isForced });
+    const hasConflicts = found.differences.length > 0;
     differences.push(...found.differences.map((text) => `cluster ${name}: ${text}`));
-    const cluster = isKept ? withHeldRoles(state, claim) : found.cluster;
+    const cluster = hasConflicts ? withReportedRoles(state, claim) : found.cluster;
     next = replaceCluster(next, name, cluster);
     events.push({ kind: 'roles-adopted', name });
   }
-  next = settled(withMarks(state, next, told));
+  next = clearRecoveryFlags(updateFailedMarks(state, next, reports));
   const isUnknown = [...names].some(
     (name) => !state.clusters.has(name) && !next.clusters.has(name),
   );
-  if (differences.length > 0 && (!isForced || isUnknown)) return differ(state, differences);
-  const raised = recoverEpoch(next, highestEpoch(told));
+  if (differences.length > 0 && (!isForced || isUnknown))
+    return rejectWithConflicts(state, differences);
+  const raised = recoverEpoch(next, highestEpoch(reports));
   if (!raised.outcome.ok) return { ...raised, state };
   const violations = storeViolations(raised.state);
-  if (violations.length > 0) return differ(state, [...differences, ...violations]);
+  if (violations.length > 0) return rejectWithConflicts(state, [...differences, ...violations]);
   return { ...raised, events: [...events, ...raised.events] };
 }
 
-/** What may be done while the state is an old copy: nothing by which proxies could be told what is not so any more. */
+/** Checks whether a command is safe while the state is stale, that is, cannot send outdated roles to proxies. */
 export function isAllowedWhileBehind({ kind }: StoreCommand): boolean {
   return ALLOWED_WHILE_BEHIND.has(kind);
 }
@@ -86,66 +87,76 @@ const ALLOWED_WHILE_BEHIND: ReadonlySet<StoreCommand['kind']> = new Set([
   'purge-failures',
 ]);
 
-/** Whether only proxies that are silent can know more than this state has. */
-export function isUnheard(state: StoreState, told: readonly ToldRoles[]): boolean {
-  return told.some(({ held }) => held === null) && !told.some((each) => isAhead(state, each));
+/** Checks whether some proxy is unreachable while no reachable proxy has newer metadata. */
+export function isUnheard(state: StoreState, reports: readonly RoleReport[]): boolean {
+  return (
+    reports.some(({ metadata }) => metadata === null) &&
+    !reports.some((each) => isAhead(state, each))
+  );
 }
 
-/** The metadata of one cluster, according to its proxies. */
+/** The metadata of one cluster, as reported by its proxies. */
 interface Claim {
   readonly name: ClusterName;
-  readonly told: readonly ToldRoles[];
-  readonly pairs: readonly HeldPair[];
+  readonly reports: readonly RoleReport[];
+  readonly pairs: readonly ReportedPair[];
 }
 
-// One that the broker has, and that nobody knows more of, or one that was deleted since its proxies heard of it.
-function isOutdated(state: StoreState, { name, told }: Claim): boolean {
-  return told.some((each) => {
+// False if no proxy has newer metadata. That includes a cluster deleted since its proxies were last synced.
+function isOutdated(state: StoreState, { name, reports }: Claim): boolean {
+  return reports.some((each) => {
     const isMember = state.proxies.get(each.proxy)?.cluster === name;
-    return (isMember || each.held?.cluster === name) && isAhead(state, each);
+    return (isMember || each.metadata?.cluster === name) && isAhead(state, each);
   });
 }
 
-function clusterFrom(
+function rebuildCluster(
   state: StoreState,
-  { name, told, pairs }: Claim,
+  { name, reports, pairs }: Claim,
   context: ApplyContext & { readonly isForced: boolean },
 ): { readonly cluster: StoredCluster | null; readonly differences: readonly string[] } {
   const before = state.clusters.get(name) ?? null;
   if (pairs.length === 0) {
-    const members = before === null ? [] : proxiesOf(before.chunks);
-    const silent = members.filter((address) => !hasMetadata(told, address));
-    if (silent.length === 0) return { cluster: null, differences: [] };
-    const text = `no proxy that answers is in it any more; nobody knows of ${silent.join(', ')}`;
+    const members = before === null ? [] : listProxies(before.chunks);
+    const unreachable = members.filter((address) => !hasMetadata(reports, address));
+    if (unreachable.length === 0) return { cluster: null, differences: [] };
+    const text = `no reachable proxy is still a member, and there is no metadata from ${unreachable.join(', ')}`;
     return { cluster: null, differences: [text] };
   }
-  const { chunks, differences } = chunksOf(state, before, pairs, context.isForced);
+  const { chunks, differences } = rebuildChunks(state, before, pairs, context.isForced);
   const cluster = {
     name,
     epoch: before?.epoch ?? EPOCH_ZERO,
     chunks,
-    config: heldConfig(name, told) ?? before?.config ?? context.defaultClusterConfig,
+    config: getReportedConfig(name, reports) ?? before?.config ?? context.defaultClusterConfig,
     isPaused: before?.isPaused ?? false,
   };
   return { cluster, differences };
 }
 
-/** The configuration that proxies act on; null: none tells. */
-function heldConfig(name: ClusterName, told: readonly ToldRoles[]): ClusterConfig | null {
-  const held = told.flatMap((each) => (each.held?.cluster === name ? [each.held] : []));
-  const [newest] = held.toSorted((one, other) => other.epoch - one.epoch);
+/** Returns the configuration from the proxy with the highest epoch, or `null` if it reports none. */
+function getReportedConfig(
+  name: ClusterName,
+  reports: readonly RoleReport[],
+): ClusterConfig | null {
+  const metadata = reports.flatMap((each) =>
+    each.metadata?.cluster === name ? [each.metadata] : [],
+  );
+  const [newest] = metadata.toSorted((one, other) => other.epoch - one.epoch);
   if (newest === undefined || newest.config === null) return null;
   const config = newest.config.reduce((all, [field, value]) => {
     const changed = applyConfigField(all, field, value);
     return changed.ok ? changed.value : all;
   }, DEFAULT_CLUSTER_CONFIG);
-  // That is no setting of the cluster, but tells proxies of a pause.
+  // The pause flag is sent to proxies with the configuration but is not stored in it.
   return { ...config, isMovePaused: false };
 }
 
-function withHeldRoles(state: StoreState, { name, pairs }: Claim): StoredCluster | null {
+function withReportedRoles(state: StoreState, { name, pairs }: Claim): StoredCluster | null {
   const before = state.clusters.get(name);
-  return before === undefined ? null : { ...before, chunks: rolesInto(before.chunks, pairs) };
+  return before === undefined
+    ? null
+    : { ...before, chunks: applyReportedRoles(before.chunks, pairs) };
 }
 
 function replaceCluster(
@@ -157,47 +168,57 @@ function replaceCluster(
     .filter((proxy) => proxy.cluster === name)
     .map(({ proxyAddress }) => proxyAddress);
   const freed = withMembership(state, left, null);
-  return withCluster(withMembership(freed, proxiesOf(cluster?.chunks ?? []), name), name, cluster);
+  return withCluster(
+    withMembership(freed, listProxies(cluster?.chunks ?? []), name),
+    name,
+    cluster,
+  );
 }
 
 /**
- * Marks the members that do not answer as failed, because they may have been failed over. Those that answer, and new
- * ones, are not.
+ * Clears the failed mark of members that responded or are new to their cluster. Unreachable proxies that are no
+ * longer members are marked as failed, because they were probably failed over.
  */
-function withMarks(before: StoreState, after: StoreState, told: readonly ToldRoles[]): StoreState {
+function updateFailedMarks(
+  before: StoreState,
+  after: StoreState,
+  reports: readonly RoleReport[],
+): StoreState {
   const failed = new Set(after.failedProxies);
-  for (const { proxy, held } of told) {
+  for (const { proxy, metadata } of reports) {
     const was = before.proxies.get(proxy)?.cluster ?? null;
     const is = after.proxies.get(proxy)?.cluster ?? null;
-    if (is !== null && (held !== null || was !== is)) failed.delete(proxy);
-    else if (is === null && was !== null && held === null) failed.add(proxy);
+    if (is !== null && (metadata !== null || was !== is)) failed.delete(proxy);
+    else if (is === null && was !== null && metadata === null) failed.add(proxy);
   }
   return { ...after, failedProxies: failed };
 }
 
-/** Nobody has to be asked about clusters that were lost any more. */
-function settled(state: StoreState): StoreState {
-  const open = [...state.proxies].filter(([, { isUnsettled }]) => isUnsettled);
+/** Clears the recovery flag of all proxies, since no lost cluster remains to be recovered. */
+function clearRecoveryFlags(state: StoreState): StoreState {
+  const open = [...state.proxies].filter(([, { needsRecovery }]) => needsRecovery);
   if (open.length === 0) return state;
   const closed = open.map(
-    ([address, proxy]) => [address, { ...proxy, isUnsettled: false }] as const,
+    ([address, proxy]) => [address, { ...proxy, needsRecovery: false }] as const,
   );
   return { ...state, proxies: new Map([...state.proxies, ...closed]) };
 }
 
-function hasMetadata(told: readonly ToldRoles[], address: NodeAddress): boolean {
-  const held: HeldRoles | null = told.find(({ proxy }) => proxy === address)?.held ?? null;
-  return held !== null && held.epoch > EPOCH_ZERO;
+function hasMetadata(reports: readonly RoleReport[], address: NodeAddress): boolean {
+  const metadata: ReportedRoles | null =
+    reports.find(({ proxy }) => proxy === address)?.metadata ?? null;
+  return metadata !== null && metadata.epoch > EPOCH_ZERO;
 }
 
-function highestEpoch(told: readonly ToldRoles[]): Epoch {
+function highestEpoch(reports: readonly RoleReport[]): Epoch {
   let highest = EPOCH_ZERO;
-  for (const { held } of told) if (held !== null && held.epoch > highest) highest = held.epoch;
+  for (const { metadata } of reports)
+    if (metadata !== null && metadata.epoch > highest) highest = metadata.epoch;
   return highest;
 }
 
-function differ(state: StoreState, differences: readonly string[]): StoreStep {
-  const message = `the proxies have newer roles that do not fit: ${differences.join('; ')}`;
+function rejectWithConflicts(state: StoreState, differences: readonly string[]): StoreStep {
+  const message = `the proxies have newer metadata that conflicts with the broker's: ${differences.join('; ')}`;
   const outcome = { ok: false, code: 'ROLES_DIFFER', message, differences } as const;
   return { state, events: [], outcome };
 }

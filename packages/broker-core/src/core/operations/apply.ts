@@ -5,7 +5,7 @@ import { recoverEpoch, setEpoch } from '../state/epoch.ts';
 import { adoptRoles } from './adopt-roles.ts';
 import { drain, undrain } from './drain-ops.ts';
 import { balance, failover, retryReplacements } from './failover-ops.ts';
-import { purgeFailures, reportFailure, withdrawReport } from '../state/dead-proxies.ts';
+import { purgeFailures, reportFailure, withdrawReport } from '../state/failure-reports.ts';
 import {
   cancelMigrations,
   pauseMigrations,
@@ -15,7 +15,7 @@ import {
 import { commitMigration } from './migration-ops.ts';
 import type { StoreState } from '../state/model.ts';
 import { addProxy, removeProxy } from './proxy-ops.ts';
-import { renewLists } from '../state/replica-list.ts';
+import { bumpChangedReplicaLists } from '../state/replica-list.ts';
 import { restore } from '../state/restore.ts';
 import {
   addNodes,
@@ -28,22 +28,21 @@ import {
 } from './scale-ops.ts';
 
 /**
- * The version of what `apply` does. A command log is replayed only by the version that wrote it, because
- * another one may come to another state: it is raised whenever a command, a state and a context can lead
- * to another state than before.
+ * Version of the state machine. Bump it whenever the same command, state and context can produce a different
+ * result. A command log is replayed only by the version that wrote it.
  */
-export const APPLY_VERSION = 3;
+export const APPLY_VERSION = 4;
 
 /**
- * Carries out one mutation: the only way a state changes. Expired failure reports are dropped first, so
- * that they keep no proxy from being used; replacements and migrations that are waited for are tried last,
- * because any mutation may have made room for them. The state given is not changed.
+ * Applies one command and returns the next state, without modifying `state`. This is the only way a state changes.
+ * Expired failure reports are purged first, so that they do not exclude any proxy. Pending replacements and queued
+ * migrations are retried last, because any command may have unblocked them.
  */
 export function apply(state: StoreState, command: StoreCommand, context: ApplyContext): StoreStep {
   const step = applyCommand(purgeFailures(state, context), command, context);
   const retried = retryReplacements(step.state, context);
-  // A standby broker has the state exactly as it was pushed, so that the next push is not older.
-  const renewed = { ...retried, state: renewLists(state, retried.state) };
+  // A restored state must stay exactly as it was pushed, or a standby's epoch could overtake the primary's.
+  const renewed = { ...retried, state: bumpChangedReplicaLists(state, retried.state) };
   const released =
     command.kind === 'restore'
       ? done(retried.state, [])

@@ -25,7 +25,7 @@ describe('createCluster', () => {
     { nodes: 4, first: [[0, 8191]], last: [[8192, 16383]] },
     { nodes: 8, first: [[0, 4095]], last: [[12288, 16383]] },
     { nodes: 12, first: [[0, 2730]], last: [[13654, 16383]] },
-  ])('deals all slots to $nodes nodes', ({ nodes, first, last }) => {
+  ])('distributes all slots across $nodes nodes', ({ nodes, first, last }) => {
     const store = storeWithCluster(nodes / 2, nodes);
     const chunks = store.state.clusters.get(DEMO)?.chunks ?? [];
     expect(chunks[0]?.stableSlots[0]).toEqual(first);
@@ -38,7 +38,7 @@ describe('createCluster', () => {
   });
 
   test.each([0, 1, 2, 6, -4, 4.5, NODE_NUMBER_MAX + 4, Number.MAX_SAFE_INTEGER])(
-    'refuses %d nodes',
+    'rejects %d nodes',
     (nodes) => {
       expect(storeWithCluster(4, 4).code(create(nodes, clusterName('x')))).toBe(
         'INVALID_NODE_NUMBER',
@@ -46,11 +46,11 @@ describe('createCluster', () => {
     },
   );
 
-  test('refuses a name that is taken, whatever the number of nodes is', () => {
+  test('rejects a duplicate name regardless of the node count', () => {
     expect(storeWithCluster(4, 4).code(create(3))).toBe('ALREADY_EXISTED');
   });
 
-  test('refuses what the proxies do not suffice for, and changes nothing', () => {
+  test('fails without changes if there are too few proxies', () => {
     const store = storeWithCluster(4, 4);
     const { state } = store;
     expect(store.code(create(8, clusterName('x')))).toBe('NO_AVAILABLE_RESOURCE');
@@ -75,7 +75,7 @@ describe('changeConfig', () => {
     changes,
   });
 
-  test('LIM-8: to the same values changes nothing, not even the epoch', () => {
+  test('LIM-8: setting the same values changes nothing, not even the epoch', () => {
     const store = storeWithCluster(2, 4);
     store.must(change(['migration_scan_count', '32']));
     const { state } = store;
@@ -83,7 +83,7 @@ describe('changeConfig', () => {
     expect(store.state).toBe(state);
   });
 
-  test('splitting of commands is switched on, kept in dumps, and off again without a trace', () => {
+  test('persists split_commands in dumps, and omits it once disabled', () => {
     const store = storeWithCluster(2, 4);
     const dump = (): string => JSON.stringify(metaStoreToJson(store.state));
     const config = () => store.state.clusters.get(DEMO)?.config;
@@ -112,7 +112,7 @@ describe('changeConfig', () => {
     { field: 'migration_scan_count', value: '0', message: 'INVALID_VALUE' },
     { field: 'compression_strategy', value: 'some', message: 'INVALID_VALUE' },
     { field: 'split_commands', value: 'yes', message: 'INVALID_VALUE' },
-  ])('refuses $field = $value and keeps all fields', ({ field, value, message }) => {
+  ])('rejects $field = $value and leaves all fields unchanged', ({ field, value, message }) => {
     const store = storeWithCluster(2, 4);
     const { state } = store;
     expect(store.run(change(['migration_scan_interval', '7'], [field, value]))).toEqual({
@@ -125,7 +125,7 @@ describe('changeConfig', () => {
     expect(store.state).toBe(state);
   });
 
-  test('is refused while slots move, but for how fast they do', () => {
+  test('allows only rate changes during a migration', () => {
     const parsed = parseDump(EXPANDING_DUMP);
     const store = new CheckedStore(parsed.ok ? parsed.value : undefined);
     expect(store.code(change(['migration_scan_interval', '7']))).toBe('MIGRATION_RUNNING');
@@ -136,13 +136,13 @@ describe('changeConfig', () => {
     expect(cluster?.config.moveFixedBytesPerSecond).toBe(500_000);
   });
 
-  test('of an unknown cluster is refused', () => {
+  test('rejects an unknown cluster', () => {
     expect(new CheckedStore().code(change())).toBe('CLUSTER_NOT_FOUND');
   });
 });
 
 describe('addProxy', () => {
-  test('keeps the record of a known proxy', () => {
+  test('keeps the record of a registered proxy', () => {
     const store = new CheckedStore();
     store.must(addProxyCommand(1, 'a'));
     const record = store.state.proxies.get(proxyAt(1));

@@ -7,14 +7,19 @@ import {
 } from '@undermoon/cluster-meta';
 import { refuse } from '@undermoon/runtime';
 import type { SlotRanges } from '@undermoon/slots';
-import { allocateChunks, allocateOrdered, chunkOf, proxiesOf } from '../placement/allocate.ts';
-import { done, refused, type ApplyContext, type StoreStep } from '../state/command.ts';
+import {
+  allocateChunks,
+  allocateOrdered,
+  createChunk,
+  listProxies,
+} from '../placement/allocate.ts';
+import { done, rejected, type ApplyContext, type StoreStep } from '../state/command.ts';
 import { bumpCluster, bumpGlobal } from '../state/epoch.ts';
 import { isMigrating, withCluster, withMembership, type StoreState } from '../state/model.ts';
-import { chunkCountOf, invalidNodeNumber, NODE_NUMBER_MAX } from '../state/node-number.ts';
-import { slotQuotas } from '../placement/plan-slots.ts';
+import { toChunkCount, invalidNodeNumber, NODE_NUMBER_MAX } from '../state/node-number.ts';
+import { computeSlotQuotas } from '../placement/plan-slots.ts';
 
-/** Creates a cluster out of free proxies and deals all slots evenly to its masters. */
+/** Creates a cluster from free proxies and distributes all slots across its masters by weight. */
 export function createCluster(
   state: StoreState,
   name: ClusterName,
@@ -22,14 +27,14 @@ export function createCluster(
   context: ApplyContext,
 ): StoreStep {
   if (state.enableOrderedProxy && state.clusters.size > 0) {
-    const message = 'ordered mode holds one cluster, and there is one';
-    return refused(state, 'ONE_CLUSTER_ALREADY_EXISTED', message);
+    const message = 'ordered mode supports only one cluster';
+    return rejected(state, 'ONE_CLUSTER_ALREADY_EXISTED', message);
   }
   if (state.clusters.has(name)) {
-    return refused(state, 'ALREADY_EXISTED', `cluster ${name} exists already`);
+    return rejected(state, 'ALREADY_EXISTED', `cluster ${name} already exists`);
   }
   const number = { nodeNumber, most: NODE_NUMBER_MAX };
-  const chunkCount = chunkCountOf(number);
+  const chunkCount = toChunkCount(number);
   if (chunkCount === null) return invalidNodeNumber(state, number);
   const allocation = state.enableOrderedProxy
     ? allocateOrdered(state, chunkCount, 0)
@@ -39,31 +44,31 @@ export function createCluster(
     const weight = Math.min(first.weight, second.weight);
     return [weight, weight];
   });
-  const chunks = dealSlots(allocation.pairs.map(chunkOf), weights);
+  const chunks = assignSlots(allocation.pairs.map(createChunk), weights);
   const config = context.defaultClusterConfig;
   const cluster = { name, epoch: state.globalEpoch, chunks, config, isPaused: false };
-  const next = bumpCluster(withMembership(state, proxiesOf(chunks), name), cluster);
+  const next = bumpCluster(withMembership(state, listProxies(chunks), name), cluster);
   return done(next, [{ kind: 'cluster-created', name, nodeNumber }]);
 }
 
-/** Deletes a cluster; its proxies become free. */
+/** Deletes a cluster and frees its proxies. */
 export function deleteCluster(state: StoreState, name: ClusterName): StoreStep {
   const cluster = state.clusters.get(name);
   if (cluster === undefined) return clusterNotFound(state, name);
-  const freed = withMembership(state, proxiesOf(cluster.chunks), null);
+  const freed = withMembership(state, listProxies(cluster.chunks), null);
   const next = bumpGlobal(withCluster(freed, name, null));
   return done(next, [{ kind: 'cluster-deleted', name }]);
 }
 
-/** The fields that can be changed while slots move, which is when they matter. */
-const PACE_FIELDS: ReadonlySet<string> = new Set<ClusterConfigFieldName>([
+/** The only fields that can be changed during a migration. */
+const MIGRATION_RATE_FIELDS: ReadonlySet<string> = new Set<ClusterConfigFieldName>([
   'migration_bytes_per_second',
   'migration_fixed_bytes_per_second',
 ]);
 
 const PAUSE_FIELD: ClusterConfigFieldName = 'migration_paused';
 
-/** Changes configuration fields, all of them or none. The epoch rises only if a value changed. */
+/** Changes configuration fields atomically. The epoch is bumped only if a value changed. */
 export function changeConfig(
   state: StoreState,
   name: ClusterName,
@@ -71,14 +76,19 @@ export function changeConfig(
 ): StoreStep {
   const cluster = state.clusters.get(name);
   if (cluster === undefined) return clusterNotFound(state, name);
-  if (isMigrating(cluster) && changes.some(([key]) => !PACE_FIELDS.has(key.toLowerCase()))) {
-    return refused(state, 'MIGRATION_RUNNING', `slots of cluster ${name} are being moved`);
+  if (
+    isMigrating(cluster) &&
+    changes.some(([key]) => !MIGRATION_RATE_FIELDS.has(key.toLowerCase()))
+  ) {
+    return rejected(state, 'MIGRATION_RUNNING', `cluster ${name} has a slot migration in progress`);
   }
   let config = cluster.config;
   for (const [key, value] of changes) {
-    // Proxies get it as a field, but here it is a state, which `pause` and `resume` change.
-    const isOwn = key.toLowerCase() !== PAUSE_FIELD;
-    const changed = isOwn ? applyConfigField(config, key, value) : refuse('FIELD_NOT_FOUND', '');
+    // Proxies receive the pause flag as a config field, but only `pause` and `resume` may change it.
+    const isSettable = key.toLowerCase() !== PAUSE_FIELD;
+    const changed = isSettable
+      ? applyConfigField(config, key, value)
+      : refuse('FIELD_NOT_FOUND', '');
     if (!changed.ok) {
       const { code: message } = changed;
       const outcome = { ok: false, code: 'INVALID_CONFIG', message, key, value } as const;
@@ -91,13 +101,13 @@ export function changeConfig(
 }
 
 export function clusterNotFound(state: StoreState, name: ClusterName): StoreStep {
-  return refused(state, 'CLUSTER_NOT_FOUND', `there is no cluster ${name}`);
+  return rejected(state, 'CLUSTER_NOT_FOUND', `cluster ${name} does not exist`);
 }
 
-// Master `2c + p` is part p of chunk c. Each gets its share, in order.
-function dealSlots(chunks: readonly Chunk[], weights: readonly number[]): Chunk[] {
+// Master `2c + p` is part p of chunk c. Each master gets one contiguous range.
+function assignSlots(chunks: readonly Chunk[], weights: readonly number[]): Chunk[] {
   let start = 0;
-  const ranges = slotQuotas([], weights).map((quota): SlotRanges => {
+  const ranges = computeSlotQuotas([], weights).map((quota): SlotRanges => {
     start += quota;
     return [[start - quota, start - 1]];
   });

@@ -6,20 +6,20 @@ import {
   clusterName,
   DEMO,
   proxyAt,
-  sightsIn,
+  buildStatuses,
   storeWithCluster,
 } from '../../../test/store-fixture.ts';
 import type { StoreCommand } from '../state/command.ts';
 
 const undrain = (n: number): StoreCommand => ({ kind: 'undrain', address: proxyAt(n) });
 
-function drain(store: CheckedStore, n: number, change?: Parameters<typeof sightsIn>[1]) {
-  const sights = sightsIn(store.state, change);
-  return store.code({ kind: 'drain', address: proxyAt(n), sights });
+function drain(store: CheckedStore, n: number, change?: Parameters<typeof buildStatuses>[1]) {
+  const statuses = buildStatuses(store.state, change);
+  return store.code({ kind: 'drain', address: proxyAt(n), statuses });
 }
 
 function balance(store: CheckedStore): void {
-  store.must({ kind: 'balance', name: DEMO, sights: sightsIn(store.state) });
+  store.must({ kind: 'balance', name: DEMO, statuses: buildStatuses(store.state) });
 }
 
 test('a drained proxy has no masters until it is undrained and its cluster balanced', () => {
@@ -40,9 +40,9 @@ test('a drained proxy has no masters until it is undrained and its cluster balan
 
 test.each([
   ['is behind', { isFollowing: false }],
-  ['was never complete', { copiedMs: null }],
-  ['is out of reach', { missedMs: 5 }],
-])('nothing changes while the replica %s', (_, change) => {
+  ['was never complete', { lastInSyncAgoMs: null }],
+  ['is out of reach', { downForMs: 5 }],
+])('changes nothing while the replica %s', (_, change) => {
   const store = storeWithCluster(2, 4);
   const { state } = store;
   expect(drain(store, 1, ({ master }) => (master === null ? {} : change))).toBe('PROXY_NOT_SYNC');
@@ -50,7 +50,7 @@ test.each([
   expect(store.state).toBe(state);
 });
 
-test('both proxies of a chunk cannot be drained, nor one whose partner is reported', () => {
+test('rejects a drain if the partner is drained or reported as down', () => {
   const store = storeWithCluster(2, 4);
   store.report(2);
   expect(drain(store, 1)).toBe('NO_AVAILABLE_RESOURCE');
@@ -61,18 +61,18 @@ test('both proxies of a chunk cannot be drained, nor one whose partner is report
   expect(store.code(undrain(9))).toBe('PROXY_NOT_FOUND');
 });
 
-test('a drained proxy is expected back: it is replaced by force only', () => {
+test('replaces a drained proxy only when forced', () => {
   const store = storeWithCluster(3, 4);
   expect(drain(store, 1)).toBeNull();
   store.report(1);
   const { state } = store;
   const failover = { kind: 'failover', address: proxyAt(1) } as const;
-  expect(store.run({ ...failover, sights: [] })).toMatchObject({ reason: 'DRAINED' });
+  expect(store.run({ ...failover, statuses: [] })).toMatchObject({ reason: 'DRAINED' });
   expect(store.state).toBe(state);
-  expect(store.run({ ...failover, sights: null })).toEqual({ ok: true, value: proxyAt(3) });
+  expect(store.run({ ...failover, statuses: null })).toEqual({ ok: true, value: proxyAt(3) });
 });
 
-test('a free drained proxy gets no chunk', () => {
+test('does not allocate a drained proxy to a chunk', () => {
   const store = new CheckedStore();
   for (let n = 1; n <= 2; n++) store.must(addProxyCommand(n));
   expect(drain(store, 1)).toBeNull();

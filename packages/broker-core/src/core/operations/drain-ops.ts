@@ -1,8 +1,8 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
-import { isFitForMasters, isInStep, promotionsAwayFrom } from '../placement/promotion.ts';
+import { canHostMasters, isInSync, promotionsAwayFrom } from '../placement/promotion.ts';
 import {
   done,
-  refused,
+  rejected,
   type StoreCommand,
   type StoreEvent,
   type StoreStep,
@@ -15,44 +15,53 @@ import {
   withKey,
   type StoreState,
 } from '../state/model.ts';
-import { holdsMaster, storeMoved, survivorOf } from './failover-ops.ts';
+import { hostsMaster, storeRoleChange, getPartner } from './failover-ops.ts';
 
 /**
- * Keeps a proxy free of masters and out of new chunks, so that it can be stopped. Its partner takes those it has, if that
- * loses nothing; otherwise nothing changes.
+ * Drains a proxy so that it can be stopped: moves its masters to its partner and excludes it from new chunks.
+ * Changes nothing unless the partner's replicas are in sync.
  */
 export function drain(
   state: StoreState,
-  { address, sights }: Extract<StoreCommand, { kind: 'drain' }>,
+  { address, statuses }: Extract<StoreCommand, { kind: 'drain' }>,
 ): StoreStep {
   if (!state.proxies.has(address)) return unknownProxy(state, address);
-  const place = findMember(state, address);
-  if (place === null || !holdsMaster(place)) return mark(state, address, true);
-  const { cluster, chunk, chunkIndex, half } = place;
-  const partner = survivorOf(place);
-  if (!isFitForMasters(state, partner)) {
-    const message = `${partner}, which would take over, is drained or out of service`;
-    return refused(state, 'NO_AVAILABLE_RESOURCE', message);
+  const member = findMember(state, address);
+  if (member === null || !hostsMaster(member)) return setDrained(state, address, true);
+  const { cluster, chunk, chunkIndex, half } = member;
+  const partner = getPartner(member);
+  if (!canHostMasters(state, partner)) {
+    const message = `partner proxy ${partner} is drained or down`;
+    return rejected(state, 'NO_AVAILABLE_RESOURCE', message);
   }
-  const behind = promotionsAwayFrom(chunk, half).find((promotion) => !isInStep(promotion, sights));
+  const behind = promotionsAwayFrom(chunk, half).find(
+    (promotion) => !isInSync(promotion, statuses),
+  );
   if (behind !== undefined) {
-    const message = `the replica ${behind.nodeAddress} is not in step with ${behind.masterAddress}`;
-    return refused(state, 'PROXY_NOT_SYNC', message);
+    const message = `the replica ${behind.nodeAddress} is not in sync with ${behind.masterAddress}`;
+    return rejected(state, 'PROXY_NOT_SYNC', message);
   }
   const changed = { ...chunk, rolePosition: positionAwayFrom(half) };
-  const moved = storeMoved(state, cluster, withChunk(cluster, chunkIndex, changed));
-  return mark(moved, address, true, [{ kind: 'roles-flipped', name: cluster.name, from: address }]);
+  const moved = storeRoleChange(state, cluster, withChunk(cluster, chunkIndex, changed));
+  return setDrained(moved, address, true, [
+    { kind: 'roles-flipped', name: cluster.name, from: address },
+  ]);
 }
 
-/** The proxies that have to be asked before `address` is drained. */
-export function witnessesOfDrain(state: StoreState, address: NodeAddress): readonly NodeAddress[] {
-  const place = findMember(state, address);
-  return place !== null && holdsMaster(place) ? place.chunk.proxyAddresses : [];
+/** Returns the proxies whose status must be fetched before `address` is drained. */
+export function listProxiesToCheckForDrain(
+  state: StoreState,
+  address: NodeAddress,
+): readonly NodeAddress[] {
+  const member = findMember(state, address);
+  return member !== null && hostsMaster(member) ? member.chunk.proxyAddresses : [];
 }
 
-/** Lets a proxy have masters again. It gets them when its cluster is balanced. */
+/** Allows a proxy to host masters again. It gets them back when its cluster is balanced. */
 export function undrain(state: StoreState, address: NodeAddress): StoreStep {
-  return state.proxies.has(address) ? mark(state, address, false) : unknownProxy(state, address);
+  return state.proxies.has(address)
+    ? setDrained(state, address, false)
+    : unknownProxy(state, address);
 }
 
 export function drainedProxies(state: StoreState): NodeAddress[] {
@@ -62,7 +71,7 @@ export function drainedProxies(state: StoreState): NodeAddress[] {
     .toSorted();
 }
 
-function mark(
+function setDrained(
   state: StoreState,
   address: NodeAddress,
   isDrained: boolean,
@@ -76,5 +85,5 @@ function mark(
 }
 
 function unknownProxy(state: StoreState, address: NodeAddress): StoreStep {
-  return refused(state, 'PROXY_NOT_FOUND', `proxy ${address} is not registered`);
+  return rejected(state, 'PROXY_NOT_FOUND', `proxy ${address} is not registered`);
 }

@@ -7,48 +7,48 @@ import {
   DEMO,
   EXPANDING_DUMP,
   proxyAt,
-  sightsIn,
+  buildStatuses,
   storeWithCluster,
   withRoles,
 } from '../../../test/store-fixture.ts';
-import type { ServerSight } from '../state/proxy-sight.ts';
+import type { BackendStatus } from '../state/proxy-status.ts';
 import type { StoreCommand } from '../state/command.ts';
 import { emptyStore } from '../state/model.ts';
 import { parseDump } from '../state/restore.ts';
 import { withheldFailovers } from './failover-ops.ts';
 
-/** A failover by force. */
-function failoverOf(n: number): StoreCommand {
-  return { kind: 'failover', address: proxyAt(n), sights: null };
+/** Builds a forced failover command. */
+function forcedFailover(n: number): StoreCommand {
+  return { kind: 'failover', address: proxyAt(n), statuses: null };
 }
 
-/** What all proxies say but the one that failed. */
-function sightsWithout(
+/** Returns the statuses of all proxies except the failed one. */
+function statusesWithout(
   { state }: CheckedStore,
   n: number,
-  change?: Parameters<typeof sightsIn>[1],
-): ReturnType<typeof sightsIn> {
-  return sightsIn(state, change).filter(({ proxy }) => proxy !== proxyAt(n));
+  change?: Parameters<typeof buildStatuses>[1],
+): ReturnType<typeof buildStatuses> {
+  return buildStatuses(state, change).filter(({ proxy }) => proxy !== proxyAt(n));
 }
 
-/** The code of a failover for which the other proxies are asked; all is well with them, except for `change`. */
-function askedFailover(
+/** Runs an unforced failover and returns its result code. The other proxies are healthy except for `change`. */
+function runFailover(
   store: CheckedStore,
   n: number,
-  change?: Parameters<typeof sightsIn>[1],
+  change?: Parameters<typeof buildStatuses>[1],
 ): string | null {
-  const sights = sightsWithout(store, n, change);
-  return store.code({ kind: 'failover', address: proxyAt(n), sights });
+  const statuses = statusesWithout(store, n, change);
+  return store.code({ kind: 'failover', address: proxyAt(n), statuses });
 }
 
-/** The running expansion, whose proxies are 10.0.1.1 to 10.0.1.4. */
+/** Returns a store with a running expansion on the proxies 10.0.1.1 to 10.0.1.4. */
 function expandingStore(): CheckedStore {
   const parsed = parseDump(EXPANDING_DUMP);
   assert(parsed.ok);
   return new CheckedStore(parsed.value);
 }
 
-/** The epochs of both migrations, the source's and the destination's copy: they have to agree. */
+/** Returns the epochs of both migrations. The source and destination entries must agree. */
 function taskEpochs(store: CheckedStore): number[] {
   const copies = [store.chunk(0), store.chunk(1)].map((chunk) =>
     chunk.migratingSlots.map((entries) => entries.map((entry) => entry.meta.epoch)),
@@ -58,11 +58,11 @@ function taskEpochs(store: CheckedStore): number[] {
 }
 
 describe('failover of a member', () => {
-  test('moves the roles, replaces the proxy and tells its replacement', () => {
+  test('switches the roles, replaces the proxy and returns the replacement', () => {
     const store = storeWithCluster(3, 4);
     expect(store.epochs).toEqual([4, 4]);
     store.report(1);
-    const step = store.step(failoverOf(1));
+    const step = store.step(forcedFailover(1));
     expect(step.outcome).toEqual({ ok: true, value: proxyAt(3) });
     expect(store.chunk()).toMatchObject({
       rolePosition: 'SecondChunkMaster',
@@ -70,7 +70,7 @@ describe('failover of a member', () => {
       hosts: ['host-3', 'host-2'],
       nodeAddresses: ['10.0.0.3:7001', '10.0.0.3:7002', '10.0.0.2:7001', '10.0.0.2:7002'],
     });
-    // Four from the set-up, one for the report, one for the roles, one for the replacement.
+    // Four from the setup, and one each for the report, the role switch and the replacement.
     expect(store.epochs).toEqual([7, 7]);
     expect([...store.state.failedProxies]).toEqual([proxyAt(1)]);
     expect(store.state.failures.size).toBe(0);
@@ -86,19 +86,19 @@ describe('failover of a member', () => {
   test.each([
     { n: 1, position: 'SecondChunkMaster' },
     { n: 2, position: 'FirstChunkMaster' },
-  ])('of half $n without a spare proxy moves the roles all the same', ({ n, position }) => {
+  ])('switches the roles of half $n even without a spare proxy', ({ n, position }) => {
     const store = storeWithCluster(2, 4);
-    expect(store.code(failoverOf(n))).toBe('NO_AVAILABLE_RESOURCE');
+    expect(store.code(forcedFailover(n))).toBe('NO_AVAILABLE_RESOURCE');
     expect(store.chunk().rolePosition).toBe(position);
     expect([...store.state.failedProxies]).toEqual([proxyAt(n)]);
   });
 
-  test('BUG-4: repeated does not raise the epoch again', () => {
+  test('BUG-4: does not bump the epoch when repeated', () => {
     const store = storeWithCluster(2, 4);
     store.report(1);
-    store.run(failoverOf(1));
+    store.run(forcedFailover(1));
     const { state } = store;
-    for (let i = 0; i < 5; i++) expect(store.code(failoverOf(1))).toBe('NO_AVAILABLE_RESOURCE');
+    for (let i = 0; i < 5; i++) expect(store.code(forcedFailover(1))).toBe('NO_AVAILABLE_RESOURCE');
     expect(store.state).toBe(state);
   });
 
@@ -108,34 +108,34 @@ describe('failover of a member', () => {
       store.must(addProxyCommand(i + 1, host));
     store.must({ kind: 'create-cluster', name: DEMO, nodeNumber: 4 });
     expect(store.chunk().hosts).toEqual(['b', 'a']);
-    // All that is free is on b, where the survivor is.
-    expect(store.code(failoverOf(1))).toBe('NO_AVAILABLE_RESOURCE');
+    // The only free proxy is on host b, with the survivor.
+    expect(store.code(forcedFailover(1))).toBe('NO_AVAILABLE_RESOURCE');
     store.must(addProxyCommand(5, 'a'));
     expect(store.chunk().proxyAddresses).toEqual([proxyAt(2), proxyAt(5)]);
   });
 
-  test('takes the own host of the failed proxy only if there is no third one', () => {
+  test("uses the failed proxy's host only if there is no third host", () => {
     const store = new CheckedStore();
     for (const [i, host] of ['a', 'b', 'a', 'c'].entries())
       store.must(addProxyCommand(i + 1, host));
     store.must({ kind: 'create-cluster', name: DEMO, nodeNumber: 4 });
     expect(store.chunk().hosts).toEqual(['a', 'b']);
-    store.must(failoverOf(1));
+    store.must(forcedFailover(1));
     expect(store.chunk().hosts).toEqual(['c', 'b']);
-    store.must(failoverOf(4));
+    store.must(forcedFailover(4));
     expect(store.chunk().hosts).toEqual(['a', 'b']);
   });
 
-  test('of an unknown proxy is refused and changes nothing', () => {
+  test('rejects an unknown proxy and changes nothing', () => {
     const store = storeWithCluster(2, 4);
     const { state } = store;
-    expect(store.code(failoverOf(9))).toBe('PROXY_NOT_FOUND');
+    expect(store.code(forcedFailover(9))).toBe('PROXY_NOT_FOUND');
     expect(store.state).toBe(state);
   });
 
-  test('without any report works, for planned stops', () => {
+  test('works without failure reports, for planned maintenance', () => {
     const store = storeWithCluster(3, 4);
-    expect(store.run(failoverOf(2))).toEqual({ ok: true, value: proxyAt(3) });
+    expect(store.run(forcedFailover(2))).toEqual({ ok: true, value: proxyAt(3) });
     expect(store.chunk().rolePosition).toBe('FirstChunkMaster');
   });
 });
@@ -143,28 +143,30 @@ describe('failover of a member', () => {
 describe('a failover', () => {
   const NODE = '10.0.0.2:7002';
 
-  test.each<[string, Partial<ServerSight> | null, string | null]>([
-    ['a complete copy', { copiedMs: 4000 }, null],
-    ['a proxy of 0.6.2', { isTold: false, copiedMs: null }, null],
+  test.each<[string, Partial<BackendStatus> | null, string | null]>([
+    ['a complete copy', { lastInSyncAgoMs: 4000 }, null],
+    ['a proxy of 0.6.2', { reportsHealth: false, lastInSyncAgoMs: null }, null],
     ['no answer', null, 'PARTNER_DOWN'],
-    ['a replica that is down', { missedMs: 1 }, 'REPLICA_DOWN'],
-    ['a replica that still copies', { copiedMs: null }, 'COPY_UNKNOWN'],
+    ['a replica that is down', { downForMs: 1 }, 'REPLICA_DOWN'],
+    ['a replica that still copies', { lastInSyncAgoMs: null }, 'COPY_UNKNOWN'],
     ['a replica of another master', { master: address('10.9.9.9:7001') }, 'COPY_UNKNOWN'],
-    ['a copy that lacks writes', { copiedMs: 4001 }, 'COPY_OLD'],
-    ['an old copy', { copiedMs: 10_001 }, 'COPY_OLD'],
-  ])('to %s', (_, told, reason) => {
+    ['a copy that lacks writes', { lastInSyncAgoMs: 4001 }, 'COPY_OLD'],
+    ['an old copy', { lastInSyncAgoMs: 10_001 }, 'COPY_OLD'],
+  ])('to %s', (_, reported, reason) => {
     const store = storeWithCluster(3, 4);
     store.report(1);
     const { state } = store;
-    const sights = sightsWithout(store, 1, ({ node }) => (node === NODE ? told : {}));
-    const step = store.step({ kind: 'failover', address: proxyAt(1), sights });
+    const statuses = statusesWithout(store, 1, ({ node }) => (node === NODE ? reported : {}));
+    const step = store.step({ kind: 'failover', address: proxyAt(1), statuses });
     if (reason === null) {
       expect(step.outcome).toEqual({ ok: true, value: proxyAt(3) });
       return;
     }
     expect(step.outcome).toMatchObject({ ok: false, code: 'FAILOVER_WITHHELD', reason });
     expect(step.outcome).toMatchObject({
-      message: expect.stringContaining('by force, what only 10.0.0.1:7001 has') as string,
+      message: expect.stringContaining(
+        'would lose the writes that exist only on 10.0.0.1:7001',
+      ) as string,
     });
     expect(store.state.clusters).toBe(state.clusters);
     expect(store.state.failedProxies).toBe(state.failedProxies);
@@ -174,127 +176,135 @@ describe('a failover', () => {
   });
 
   test.each([true, false])(
-    'to an unsure copy, when that has more than the master: %s',
-    (isOutdone) => {
+    'to an unconfirmed replica that is ahead of its master: %s',
+    (isBehindReplica) => {
       const store = storeWithCluster(3, 4);
       store.report(1);
-      const sights = sightsIn(store.state, ({ node }) => {
-        if (node === '10.0.0.1:7001') return { isOutdone };
-        return node === NODE ? { copiedMs: null } : {};
+      const statuses = buildStatuses(store.state, ({ node }) => {
+        if (node === '10.0.0.1:7001') return { isBehindReplica };
+        return node === NODE ? { lastInSyncAgoMs: null } : {};
       });
-      const { outcome } = store.step({ kind: 'failover', address: proxyAt(1), sights });
-      expect(outcome.ok).toBe(isOutdone);
+      const { outcome } = store.step({ kind: 'failover', address: proxyAt(1), statuses });
+      expect(outcome.ok).toBe(isBehindReplica);
     },
   );
 
-  test.each<[string, Partial<ServerSight>, number, string]>([
+  test.each<[string, Partial<BackendStatus>, number, string]>([
     ['its replica has everything', {}, 1000, 'NO_AVAILABLE_RESOURCE'],
     ['its replica was cut off from it', {}, 5000, 'FAILOVER_WITHHELD'],
-    ['but its Redis server does not', { missedMs: 2000 }, 5000, 'NO_AVAILABLE_RESOURCE'],
-  ])('of a proxy that answers again: %s', (_, master, copiedMs, code) => {
+    ['but its Redis server does not', { downForMs: 2000 }, 5000, 'NO_AVAILABLE_RESOURCE'],
+  ])('of a proxy that is reachable again: %s', (_, master, lastInSyncAgoMs, code) => {
     const store = storeWithCluster(2, 4);
     store.report(1);
-    const sights = sightsIn(store.state, ({ node }) => {
-      if (node === NODE) return { copiedMs };
+    const statuses = buildStatuses(store.state, ({ node }) => {
+      if (node === NODE) return { lastInSyncAgoMs };
       return node === '10.0.0.1:7001' ? master : {};
     });
-    expect(store.code({ kind: 'failover', address: proxyAt(1), sights })).toBe(code);
+    expect(store.code({ kind: 'failover', address: proxyAt(1), statuses })).toBe(code);
   });
 
-  test('of nodes without slots waits for nobody, as nothing can be lost', () => {
+  test('of nodes without slots needs no manual action, since no data can be lost', () => {
     const store = storeWithCluster(4, 4);
     store.must({ kind: 'add-nodes', name: DEMO, nodeNumber: 4 });
     store.report(3);
-    const command = { kind: 'failover', address: proxyAt(3), sights: [] } as const;
+    const command = { kind: 'failover', address: proxyAt(3), statuses: [] } as const;
     expect(store.step(command).outcome).toMatchObject({
       code: 'FAILOVER_WITHHELD',
       message: expect.stringMatching(
-        /by force nothing is lost, as these nodes have no slots$/,
+        /forcing the failover loses nothing, because these nodes have no slots$/,
       ) as string,
     });
     expect(withheldFailovers(store.state)).toEqual([]);
   });
 
-  test('needs a copy of every master, also of those that live', () => {
+  test('needs an in-sync replica of every master, including live ones', () => {
     const store = storeWithCluster(2, 4);
-    store.run(failoverOf(1));
+    store.run(forcedFailover(1));
     store.run(addProxyCommand(1));
-    const oneIsOld = ({ node }: ServerSight) =>
-      node === '10.0.0.1:7002' ? { copiedMs: null } : {};
-    expect(askedFailover(store, 2, oneIsOld)).toBe('FAILOVER_WITHHELD');
-    expect(askedFailover(store, 2)).toBe('NO_AVAILABLE_RESOURCE');
+    const oneIsOld = ({ node }: BackendStatus) =>
+      node === '10.0.0.1:7002' ? { lastInSyncAgoMs: null } : {};
+    expect(runFailover(store, 2, oneIsOld)).toBe('FAILOVER_WITHHELD');
+    expect(runFailover(store, 2)).toBe('NO_AVAILABLE_RESOURCE');
     expect(store.chunk().rolePosition).toBe('FirstChunkMaster');
   });
 
   test.each([
-    // The replica lacks the writes of so many milliseconds, and takes over after so many seconds.
+    // `behindMs` is the replication lag; `seconds` is the delay before the replica is promoted.
     { behindMs: 4000, seconds: 0 },
     { behindMs: 5000, seconds: 60 },
     { behindMs: 10_000, seconds: 60 },
     { behindMs: 10_001, seconds: Infinity },
-  ])('to a copy that is $behindMs ms behind waits $seconds s for the owner', (row) => {
-    const store = storeWithCluster(2, 4);
-    store.report(1);
-    for (let passed = 0; passed <= 120; passed += 5) {
-      const copied = () => ({ copiedMs: row.behindMs + passed * 1000 });
-      const hasWaited = passed >= row.seconds;
-      const expected = hasWaited ? 'NO_AVAILABLE_RESOURCE' : 'FAILOVER_WITHHELD';
-      expect(askedFailover(store, 1, copied), `after ${passed} s`).toBe(expected);
-      if (hasWaited) break;
-      store.pass(5);
-      store.report(1);
-    }
-    const isMoved = row.seconds < Infinity;
-    expect(store.chunk().rolePosition).toBe(isMoved ? 'SecondChunkMaster' : 'Normal');
-  });
-
-  test('without a report, measures it against the last word of the proxy, or of the master beside it', () => {
-    const old = { copiedMs: 60_000 };
-    const ask = (owner: Partial<ServerSight> | null, heardMs: number | null): string | null => {
+  ])(
+    'to a replica that is $behindMs ms behind waits $seconds s for the master to return',
+    (row) => {
       const store = storeWithCluster(2, 4);
-      const sights = sightsIn(store.state, ({ node }) =>
-        node === '10.0.0.1:7001' ? (owner ?? {}) : { ...old, heardMs },
+      store.report(1);
+      for (let passed = 0; passed <= 120; passed += 5) {
+        const copied = () => ({ lastInSyncAgoMs: row.behindMs + passed * 1000 });
+        const hasWaited = passed >= row.seconds;
+        const expected = hasWaited ? 'NO_AVAILABLE_RESOURCE' : 'FAILOVER_WITHHELD';
+        expect(runFailover(store, 1, copied), `after ${passed} s`).toBe(expected);
+        if (hasWaited) break;
+        store.pass(5);
+        store.report(1);
+      }
+      const isMoved = row.seconds < Infinity;
+      expect(store.chunk().rolePosition).toBe(isMoved ? 'SecondChunkMaster' : 'Normal');
+    },
+  );
+
+  test('without a report measures lag from the last contact with the proxy or its master', () => {
+    const old = { lastInSyncAgoMs: 60_000 };
+    const ask = (
+      owner: Partial<BackendStatus> | null,
+      lastContactAgoMs: number | null,
+    ): string | null => {
+      const store = storeWithCluster(2, 4);
+      const statuses = buildStatuses(store.state, ({ node }) =>
+        node === '10.0.0.1:7001' ? (owner ?? {}) : { ...old, lastContactAgoMs },
       );
-      const known = sights.filter(({ proxy }) => owner !== null || proxy !== proxyAt(1));
-      return store.code({ kind: 'failover', address: proxyAt(1), sights: known });
+      const known = statuses.filter(({ proxy }) => owner !== null || proxy !== proxyAt(1));
+      return store.code({ kind: 'failover', address: proxyAt(1), statuses: known });
     };
     expect(ask(null, null)).toBe('FAILOVER_WITHHELD');
     expect(ask(null, 59_000)).toBe('NO_AVAILABLE_RESOURCE');
     expect(ask(null, 40_000)).toBe('FAILOVER_WITHHELD');
-    expect(ask({ missedMs: 59_000 }, 100)).toBe('NO_AVAILABLE_RESOURCE');
-    expect(ask({ missedMs: 40_000 }, 59_000)).toBe('FAILOVER_WITHHELD');
-    expect(ask({ missedMs: 0 }, 59_000)).toBe('FAILOVER_WITHHELD');
+    expect(ask({ downForMs: 59_000 }, 100)).toBe('NO_AVAILABLE_RESOURCE');
+    expect(ask({ downForMs: 40_000 }, 59_000)).toBe('FAILOVER_WITHHELD');
+    expect(ask({ downForMs: 0 }, 59_000)).toBe('FAILOVER_WITHHELD');
   });
 
-  test('that is withheld names the keys that are at stake', () => {
+  test('that is blocked reports the keys at risk', () => {
     const store = storeWithCluster(2, 4);
-    const sights = sightsIn(store.state, ({ node }) =>
+    const statuses = buildStatuses(store.state, ({ node }) =>
       node === '10.0.0.1:7001'
-        ? { keyCount: 3, hasLostMemory: true, missedMs: 9 }
-        : { keyCount: 1000, copiedMs: null },
+        ? { keyCount: 3, restartedEmpty: true, downForMs: 9 }
+        : { keyCount: 1000, lastInSyncAgoMs: null },
     );
-    const { outcome } = store.step({ kind: 'failover', address: proxyAt(1), sights });
+    const { outcome } = store.step({ kind: 'failover', address: proxyAt(1), statuses });
     expect(outcome).toMatchObject({
       message: expect.stringContaining(
-        'would be lost (10.0.0.1:7001 was restarted without its earlier data, 10.0.0.1:7001 has 3 keys, ' +
+        'only on 10.0.0.1:7001 (10.0.0.1:7001 restarted without its data, 10.0.0.1:7001 has 3 keys, ' +
           `${NODE} has 1000 keys)`,
       ) as string,
     });
   });
 
-  test('goes by what the reporter saw before it could tell', () => {
+  test('uses the down time that the reporter observed before reporting', () => {
     const store = storeWithCluster(2, 4);
     const report = { kind: 'report-failure', address: proxyAt(1), reporterId: 'r1' } as const;
     store.must({ ...report, downMs: 30_000 });
-    expect(askedFailover(store, 1, () => ({ copiedMs: 32_000 }))).toBe('NO_AVAILABLE_RESOURCE');
+    expect(runFailover(store, 1, () => ({ lastInSyncAgoMs: 32_000 }))).toBe(
+      'NO_AVAILABLE_RESOURCE',
+    );
   });
 
-  test('that is withheld is told once, and forgotten when the proxy is back', () => {
+  test('that is blocked is logged once and cleared when the proxy returns', () => {
     const store = storeWithCluster(2, 4);
     store.report(1);
     const ask = () =>
       store
-        .step({ kind: 'failover', address: proxyAt(1), sights: [] })
+        .step({ kind: 'failover', address: proxyAt(1), statuses: [] })
         .events.map(({ kind }) => kind);
     expect(ask()).toEqual(['failover-withheld']);
     const { state } = store;
@@ -306,60 +316,60 @@ describe('a failover', () => {
 });
 
 describe('BUG-9: both halves down', () => {
-  test('the roles stay where they are, whoever is asked for', () => {
+  test('keeps the roles, whichever half is failed over', () => {
     const store = storeWithCluster(4, 4);
     store.report(1);
     store.report(2);
     const { clusters } = store.state;
     for (let i = 0; i < 3; i++) {
-      expect(askedFailover(store, 1, () => null)).toBe('FAILOVER_WITHHELD');
-      expect(askedFailover(store, 2, () => null)).toBe('FAILOVER_WITHHELD');
+      expect(runFailover(store, 1, () => null)).toBe('FAILOVER_WITHHELD');
+      expect(runFailover(store, 2, () => null)).toBe('FAILOVER_WITHHELD');
     }
     expect(store.state.clusters).toBe(clusters);
   });
 
-  test('the first that comes back gets the roles only with a copy', () => {
+  test('promotes the first half to return only if its replicas are in sync', () => {
     const store = storeWithCluster(2, 4);
     store.report(1);
     store.report(2);
-    expect(askedFailover(store, 1, () => null)).toBe('FAILOVER_WITHHELD');
-    // Its proxy has restarted, and has not seen its replica complete yet.
-    expect(askedFailover(store, 1, () => ({ copiedMs: null }))).toBe('FAILOVER_WITHHELD');
+    expect(runFailover(store, 1, () => null)).toBe('FAILOVER_WITHHELD');
+    // Its proxy has restarted and has not yet seen the replica in sync.
+    expect(runFailover(store, 1, () => ({ lastInSyncAgoMs: null }))).toBe('FAILOVER_WITHHELD');
     expect(store.code(addProxyCommand(2))).toBe('ALREADY_EXISTED');
     expect(store.chunk().rolePosition).toBe('Normal');
-    expect(askedFailover(store, 1)).toBe('NO_AVAILABLE_RESOURCE');
+    expect(runFailover(store, 1)).toBe('NO_AVAILABLE_RESOURCE');
     expect(store.chunk().rolePosition).toBe('SecondChunkMaster');
   });
 
-  test('a half that was failed over and answers with a complete copy takes over', () => {
+  test('promotes a previously failed half that returns with in-sync replicas', () => {
     const store = storeWithCluster(2, 4);
-    store.run(failoverOf(1));
+    store.run(forcedFailover(1));
     store.report(2);
     expect([...store.state.failedProxies]).toEqual([proxyAt(1)]);
-    expect(askedFailover(store, 2)).toBe('NO_AVAILABLE_RESOURCE');
+    expect(runFailover(store, 2)).toBe('NO_AVAILABLE_RESOURCE');
     expect(store.chunk().rolePosition).toBe('FirstChunkMaster');
-    // It has the only masters: nothing empty may take its place.
+    // It hosts the only masters, so an empty proxy must not replace it.
     expect([...store.state.failedProxies]).toEqual([proxyAt(2)]);
     store.must(addProxyCommand(3));
     expect(store.chunk().proxyAddresses).toEqual([proxyAt(1), proxyAt(3)]);
   });
 
-  test('an empty proxy does not take the place of a copy while the other one is down', () => {
+  test('does not replace a half with an empty proxy while the other half is down', () => {
     const store = storeWithCluster(2, 4);
-    store.run(failoverOf(1));
+    store.run(forcedFailover(1));
     store.report(2);
     store.must(addProxyCommand(3));
-    expect(store.code(failoverOf(1))).toBe('NO_AVAILABLE_RESOURCE');
+    expect(store.code(forcedFailover(1))).toBe('NO_AVAILABLE_RESOURCE');
     expect(store.chunk().proxyAddresses).toEqual([proxyAt(1), proxyAt(2)]);
-    // The survivor is back: its report runs out, and the replacement follows at once.
+    // The survivor is back. Once its report expires, the replacement happens immediately.
     store.pass(60);
     store.must({ kind: 'purge-failures' });
     expect(store.chunk().proxyAddresses).toEqual([proxyAt(3), proxyAt(2)]);
   });
 
-  test('waiting replacements never move roles', () => {
+  test('pending replacements never switch roles', () => {
     const store = storeWithCluster(3, 4);
-    // As a broker with other rules may have left it.
+    // A state that a broker with different rules could have written.
     store.state = { ...store.state, failedProxies: new Set([proxyAt(1)]) };
     store.must({ kind: 'purge-failures' });
     expect(store.chunk()).toMatchObject({
@@ -369,7 +379,7 @@ describe('BUG-9: both halves down', () => {
   });
 });
 
-describe('LIM-3: waiting replacements', () => {
+describe('LIM-3: pending replacements', () => {
   test.each<{ what: string; happens: (store: CheckedStore) => void }>([
     { what: 'a new proxy', happens: (store) => store.must(addProxyCommand(9)) },
     {
@@ -387,35 +397,35 @@ describe('LIM-3: waiting replacements', () => {
       what: 'a proxy of a deleted cluster',
       happens: (store) => store.must({ kind: 'delete-cluster', name: DEMO }),
     },
-  ])('are tried again with $what', ({ what, happens }) => {
+  ])('are retried after $what', ({ what, happens }) => {
     const store = storeWithCluster(2, 4);
     if (what.includes('failed')) {
       store.must(addProxyCommand(9));
       store.report(9);
-      store.must(failoverOf(9));
+      store.must(forcedFailover(9));
     } else if (what.includes('report')) {
       store.must(addProxyCommand(9));
       store.report(9);
     } else if (what.includes('deleted')) {
-      // Two clusters with a chunk each; the one that is deleted is `demo`, on proxies 1 and 2.
+      // Two clusters with one chunk each. `demo`, on proxies 1 and 2, is the one that gets deleted.
       store.must(addProxyCommand(11));
       store.must(addProxyCommand(12));
       store.must({ kind: 'create-cluster', name: 'other' as typeof DEMO, nodeNumber: 4 });
-      expect(store.code(failoverOf(11))).toBe('NO_AVAILABLE_RESOURCE');
+      expect(store.code(forcedFailover(11))).toBe('NO_AVAILABLE_RESOURCE');
       happens(store);
       const chunk = store.state.clusters.get('other' as typeof DEMO)?.chunks[0];
       expect(chunk?.proxyAddresses).toEqual([proxyAt(1), proxyAt(12)]);
       return;
     }
-    expect(store.code(failoverOf(1))).toBe('NO_AVAILABLE_RESOURCE');
+    expect(store.code(forcedFailover(1))).toBe('NO_AVAILABLE_RESOURCE');
     happens(store);
     expect(store.chunk().proxyAddresses).toEqual([proxyAt(9), proxyAt(2)]);
     expect(store.state.proxies.get(proxyAt(1))?.cluster).toBeNull();
   });
 
-  test('end when the failed proxy registers again: it stays as the replica', () => {
+  test('are cancelled when the failed proxy registers again, which stays a replica', () => {
     const store = storeWithCluster(2, 4);
-    store.run(failoverOf(1));
+    store.run(forcedFailover(1));
     expect(store.code(addProxyCommand(1))).toBe('ALREADY_EXISTED');
     expect(store.state.failedProxies.size).toBe(0);
     store.must(addProxyCommand(3));
@@ -425,11 +435,11 @@ describe('LIM-3: waiting replacements', () => {
     });
   });
 
-  test('several are served in order of their addresses', () => {
+  test('are processed in address order', () => {
     const store = storeWithCluster(4, 8);
     const [first, second] = [store.chunk(0).proxyAddresses[0], store.chunk(1).proxyAddresses[0]];
     for (const failed of [second, first])
-      store.run({ kind: 'failover', address: failed, sights: null });
+      store.run({ kind: 'failover', address: failed, statuses: null });
     expect(store.state.failedProxies.size).toBe(2);
     store.must(addProxyCommand(5));
     expect(store.state.proxies.get(first)?.cluster).toBeNull();
@@ -440,30 +450,30 @@ describe('LIM-3: waiting replacements', () => {
 });
 
 describe('failover of a free proxy', () => {
-  test('that is reported takes it out of use, without an epoch', () => {
+  test('marks a reported proxy as failed without bumping the epoch', () => {
     const store = storeWithCluster(3, 4);
     store.report(3);
     const epochs = store.epochs;
-    expect(store.run(failoverOf(3))).toEqual({ ok: true, value: null });
+    expect(store.run(forcedFailover(3))).toEqual({ ok: true, value: null });
     expect([...store.state.failedProxies]).toEqual([proxyAt(3)]);
     expect(store.state.failures.size).toBe(0);
     expect(store.epochs).toEqual(epochs);
   });
 
-  test('BUG-5: that registered again in the meantime is left alone', () => {
+  test('BUG-5: ignores a proxy that has registered again in the meantime', () => {
     const store = storeWithCluster(3, 4);
     store.report(3);
     expect(store.code(addProxyCommand(3))).toBe('ALREADY_EXISTED');
     const { state } = store;
-    expect(store.run(failoverOf(3))).toEqual({ ok: true, value: null });
+    expect(store.run(forcedFailover(3))).toEqual({ ok: true, value: null });
     expect(store.state).toBe(state);
   });
 
-  test('that was just replaced stays failed', () => {
+  test('keeps a just-replaced proxy marked as failed', () => {
     const store = storeWithCluster(3, 4);
-    store.must(failoverOf(1));
+    store.must(forcedFailover(1));
     store.report(1);
-    store.must(failoverOf(1));
+    store.must(forcedFailover(1));
     expect([...store.state.failedProxies]).toEqual([proxyAt(1)]);
     expect(store.state.failures.size).toBe(0);
   });
@@ -477,24 +487,24 @@ describe('ordered mode', () => {
     return store;
   }
 
-  test('only moves the roles, once', () => {
+  test('only switches the roles, once', () => {
     const store = orderedStore();
-    expect(store.run(failoverOf(1))).toEqual({ ok: true, value: null });
+    expect(store.run(forcedFailover(1))).toEqual({ ok: true, value: null });
     expect(store.chunk()).toMatchObject({
       rolePosition: 'SecondChunkMaster',
       proxyAddresses: [proxyAt(1), proxyAt(2)],
     });
     expect(store.state.failedProxies.size).toBe(0);
     const { state } = store;
-    expect(store.run(failoverOf(1))).toEqual({ ok: true, value: null });
+    expect(store.run(forcedFailover(1))).toEqual({ ok: true, value: null });
     expect(store.state).toBe(state);
   });
 
-  test('does not move them without a sure copy', () => {
+  test('does not switch roles without an in-sync replica', () => {
     const store = orderedStore();
-    expect(askedFailover(store, 1, () => ({ copiedMs: null }))).toBe('FAILOVER_WITHHELD');
+    expect(runFailover(store, 1, () => ({ lastInSyncAgoMs: null }))).toBe('FAILOVER_WITHHELD');
     expect(store.chunk().rolePosition).toBe('Normal');
-    expect(askedFailover(store, 1)).toBeNull();
+    expect(runFailover(store, 1)).toBeNull();
     expect(store.chunk().rolePosition).toBe('SecondChunkMaster');
   });
 });
@@ -503,72 +513,75 @@ describe('running migrations', () => {
   const first = address('10.0.1.1:6001');
   const second = address('10.0.1.2:6001');
 
-  test('of the moved part get the new epoch, the others keep theirs', () => {
+  test('get a new epoch only if their master changed', () => {
     const store = expandingStore();
-    store.run({ kind: 'failover', address: first, sights: null });
+    store.run({ kind: 'failover', address: first, statuses: null });
     expect(store.epochs).toEqual([8, 8]);
     expect(taskEpochs(store)).toEqual([8, 7]);
   });
 
-  test('on the destination side get it too', () => {
+  test('also get a new epoch if the destination changed', () => {
     const store = expandingStore();
-    store.run({ kind: 'failover', address: address('10.0.1.4:6001'), sights: null });
+    store.run({ kind: 'failover', address: address('10.0.1.4:6001'), statuses: null });
     expect(taskEpochs(store)).toEqual([7, 8]);
   });
 
-  test('BUG-3: of both parts get it when the masters change sides', () => {
+  test('BUG-3: get a new epoch in both parts when the masters change sides', () => {
     const store = expandingStore();
-    store.run({ kind: 'failover', address: first, sights: null });
+    store.run({ kind: 'failover', address: first, statuses: null });
     expect(store.code({ ...addProxyCommand(1), address: first } as StoreCommand)).toBe(
       'ALREADY_EXISTED',
     );
-    store.run({ kind: 'failover', address: second, sights: null });
+    store.run({ kind: 'failover', address: second, statuses: null });
     expect(store.chunk(0).rolePosition).toBe('FirstChunkMaster');
     expect(taskEpochs(store)).toEqual([10, 10]);
   });
 
   test('do not restart with a repeated failover', () => {
     const store = expandingStore();
-    store.run({ kind: 'failover', address: first, sights: null });
-    store.run({ kind: 'failover', address: first, sights: null });
+    store.run({ kind: 'failover', address: first, statuses: null });
+    store.run({ kind: 'failover', address: first, statuses: null });
     expect(taskEpochs(store)).toEqual([8, 7]);
   });
 
   test('BUG-3: get a new epoch when masters are balanced', () => {
     const store = expandingStore();
     store.state = withRoles(store.state, 0, 'SecondChunkMaster');
-    store.must({ kind: 'balance', name: DEMO, sights: null });
+    store.must({ kind: 'balance', name: DEMO, statuses: null });
     expect(store.chunk(0).rolePosition).toBe('Normal');
     expect(taskEpochs(store)).toEqual([8, 7]);
   });
 });
 
-test('the only copy of a master that is missed is not thrown away for a replacement', () => {
+test('does not replace the proxy that has the only copy of an unreachable master', () => {
   const store = storeWithCluster(3, 4);
   store.report(1);
-  // The other proxy has a sure copy of what proxy 1 serves, but does not reach its own master.
-  const missed = (sight: ServerSight) =>
-    sight.master === null && sight.node.startsWith('10.0.0.2') ? { missedMs: 900 } : {};
-  expect(askedFailover(store, 1, missed)).toBeNull();
+  // The partner has an in-sync replica of proxy 1's master, but cannot reach its own master.
+  const missed = (status: BackendStatus) =>
+    status.master === null && status.node.startsWith('10.0.0.2') ? { downForMs: 900 } : {};
+  expect(runFailover(store, 1, missed)).toBeNull();
   expect(store.chunk()).toMatchObject({
     rolePosition: 'SecondChunkMaster',
     proxyAddresses: [proxyAt(1), proxyAt(2)],
   });
   const { state } = store;
   const again = { kind: 'failover', address: proxyAt(1) } as const;
-  expect(store.run({ ...again, sights: sightsIn(state, missed) })).toMatchObject({
+  expect(store.run({ ...again, statuses: buildStatuses(state, missed) })).toMatchObject({
     reason: 'ONLY_COPY',
   });
   expect(store.state).toBe(state);
-  expect(store.run({ ...again, sights: sightsIn(state) })).toEqual({ ok: true, value: proxyAt(3) });
+  expect(store.run({ ...again, statuses: buildStatuses(state) })).toEqual({
+    ok: true,
+    value: proxyAt(3),
+  });
 });
 
 describe('balance', () => {
-  const balance: StoreCommand = { kind: 'balance', name: DEMO, sights: null };
+  const balance: StoreCommand = { kind: 'balance', name: DEMO, statuses: null };
 
   test('puts masters on both halves again', () => {
     const store = storeWithCluster(3, 4);
-    store.must(failoverOf(1));
+    store.must(forcedFailover(1));
     store.must(balance);
     expect(store.chunk().rolePosition).toBe('Normal');
   });
@@ -580,9 +593,9 @@ describe('balance', () => {
     expect(store.state).toBe(state);
   });
 
-  test.each(['failed', 'reported'])('leaves chunks with a %s half', (what) => {
+  test.each(['failed', 'reported'])('skips chunks with a %s half', (what) => {
     const store = storeWithCluster(2, 4);
-    store.run(failoverOf(1));
+    store.run(forcedFailover(1));
     if (what === 'reported') {
       store.run(addProxyCommand(1));
       store.report(1);
@@ -591,30 +604,32 @@ describe('balance', () => {
     expect(store.chunk().rolePosition).toBe('SecondChunkMaster');
   });
 
-  test('LIM-10: leaves replicas that are not in step, and names them', () => {
+  test('LIM-10: skips and reports replicas that are not in sync', () => {
     const store = storeWithCluster(6, 8);
-    store.must(failoverOf(1));
+    store.must(forcedFailover(1));
     const [first, second] = [store.chunk(0), store.chunk(1)];
     const moved = first.rolePosition === 'Normal' ? second : first;
     expect(moved.rolePosition).toBe('SecondChunkMaster');
     const { state } = store;
     const [promoted] = moved.nodeAddresses;
-    const behind = sightsIn(state, ({ node }) => (node === promoted ? { isFollowing: false } : {}));
-    expect(store.run({ ...balance, sights: behind })).toMatchObject({
+    const behind = buildStatuses(state, ({ node }) =>
+      node === promoted ? { isFollowing: false } : {},
+    );
+    expect(store.run({ ...balance, statuses: behind })).toMatchObject({
       ok: false,
       code: 'PROXY_NOT_SYNC',
       message: expect.stringContaining(promoted) as string,
     });
     expect(store.state).toBe(state);
     const [master] = moved.nodeAddresses.slice(3);
-    const gone = sightsIn(state, ({ node }) => (node === master ? null : {}));
-    expect(store.code({ ...balance, sights: gone })).toBe('PROXY_NOT_SYNC');
-    store.must({ ...balance, sights: sightsIn(state) });
+    const gone = buildStatuses(state, ({ node }) => (node === master ? null : {}));
+    expect(store.code({ ...balance, statuses: gone })).toBe('PROXY_NOT_SYNC');
+    store.must({ ...balance, statuses: buildStatuses(state) });
     expect(store.chunk(0).rolePosition).toBe('Normal');
     expect(store.chunk(1).rolePosition).toBe('Normal');
   });
 
-  test('of an unknown cluster is refused', () => {
+  test('rejects an unknown cluster', () => {
     expect(new CheckedStore().code(balance)).toBe('CLUSTER_NOT_FOUND');
   });
 });

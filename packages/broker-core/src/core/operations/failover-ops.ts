@@ -1,19 +1,18 @@
-// Failover of a chunk half, h being the half of the proxy that is down, and the other one its partner:
+// Failover of the chunk half h, whose proxy is down. The proxy of the other half is its partner.
 //
-//   position              what is known                         what happens
-//   some master on h      the partner says now that it has      roles flip away from h, the partner counts as well,
-//                         a sure copy of each; or by force      h is marked failed and replaced
-//   some master on h      anything else                         nothing changes: h keeps its slots, and the reason is
-//                                                               kept with its reports; FAILOVER_WITHHELD
-//   no master on h        the partner is not down               h is marked failed and replaced
-//   no master on h        the partner misses a master           nothing changes, FAILOVER_WITHHELD: h has the only copy of it
-//   no master on h        h is drained, and nobody forces it    nothing changes, FAILOVER_WITHHELD: it is expected back
-//   no master on h        the partner is reported or failed     nothing changes, NO_AVAILABLE_RESOURCE: h may be the
-//                                                               only copy
+// If h hosts masters:
+// - The partner reports an in-sync replica of each, or the failover is forced: the replicas are promoted, and h is
+//   marked as failed and replaced.
+// - Otherwise: h keeps its slots and the reason is stored with its reports (FAILOVER_BLOCKED).
 //
-// "Replace" puts a free proxy into the half, or leaves the half waiting: a member in the set of failed
-// proxies is waiting, and is tried again after every mutation. That never moves roles, so a failed member has no
-// masters. In ordered mode nothing is marked or replaced.
+// If h hosts no masters, it is marked as failed and replaced, unless:
+// - The partner cannot reach one of its masters, so h has the only copy (FAILOVER_BLOCKED).
+// - h is drained and the failover is not forced (FAILOVER_BLOCKED).
+// - The partner is reported or failed, so h may have the only copy (NO_AVAILABLE_RESOURCE).
+//
+// If no free proxy is available, the member stays in `failedProxies` and its replacement is retried after every
+// mutation. A retry never switches roles, so a failed member has no masters. In ordered mode, proxies are neither
+// marked nor replaced.
 
 import {
   DEFAULT_WEIGHT,
@@ -26,21 +25,21 @@ import { isAllocatable } from '../placement/allocate.ts';
 import { clusterNotFound } from './cluster-ops.ts';
 import {
   done,
-  refused,
+  rejected,
   type ApplyContext,
-  type CopyEvidence,
+  type PromotionEvidence,
   type StoreCommand,
   type StoreEvent,
   type StoreStep,
 } from '../state/command.ts';
 import { bumpCluster } from '../state/epoch.ts';
 import {
-  doubtAbout,
-  keysAtStake,
-  isInStep,
+  findPromotionBlocker,
+  describeKeysAtRisk,
+  isInSync,
   promotedByBalance,
   promotionsAwayFrom,
-  type Doubt,
+  type PromotionBlocker,
 } from '../placement/promotion.ts';
 import {
   downSince,
@@ -48,95 +47,93 @@ import {
   isDown,
   isReported,
   markFailed,
-  markWithheld,
-} from '../state/dead-proxies.ts';
+  markBlocked,
+} from '../state/failure-reports.ts';
 import { renewMigrations } from './migration-ops.ts';
-import type { ProxySight } from '../state/proxy-sight.ts';
+import type { ProxyStatus } from '../state/proxy-status.ts';
 import {
   CHUNK_PARTS,
   compareText,
   findMember,
-  halfOf,
-  masterOf,
+  getHalf,
+  getMasterIndex,
   otherHalf,
   positionAwayFrom,
   withChunk,
   withEntry,
   withMembership,
-  type MemberPlace,
+  type MemberPosition,
   type StoreState,
 } from '../state/model.ts';
 import { chooseReplacement } from '../placement/replacement.ts';
 import { isFree } from './scale-ops.ts';
 
-/**
- * Takes a proxy out of service: its chunk's roles move to the other half, if that has a sure copy of its keys, and
- * another proxy replaces it.
- */
+/** Fails a proxy over: promotes its partner's replicas if they are in sync, and replaces it with a free proxy. */
 export function failover(
   state: StoreState,
-  { address, sights }: Extract<StoreCommand, { kind: 'failover' }>,
+  { address, statuses }: Extract<StoreCommand, { kind: 'failover' }>,
   context: ApplyContext,
 ): StoreStep {
   const proxy = state.proxies.get(address);
   if (proxy === undefined) {
-    return refused(state, 'PROXY_NOT_FOUND', `proxy ${address} is not registered`);
+    return rejected(state, 'PROXY_NOT_FOUND', `proxy ${address} is not registered`);
   }
   if (proxy.cluster === null) return failFreeProxy(state, address, context);
-  const place = findMember(state, address);
-  if (place === null) return clusterNotFound(state, proxy.cluster);
-  return holdsMaster(place)
-    ? takeOver(state, place, sights, context)
-    : failMember(state, place, sights, context);
+  const member = findMember(state, address);
+  if (member === null) return clusterNotFound(state, proxy.cluster);
+  return hostsMaster(member)
+    ? takeOver(state, member, statuses, context)
+    : failMember(state, member, statuses, context);
 }
 
-/** The proxies that have to be asked before a failover of `address`. */
+/** Returns the proxies whose status must be fetched before `address` is failed over. */
 export function survivorsOf(state: StoreState, address: NodeAddress): NodeAddress[] {
-  const place = findMember(state, address);
-  return place === null ? [] : [survivorOf(place)];
+  const member = findMember(state, address);
+  return member === null ? [] : [getPartner(member)];
 }
 
 /**
- * Whether a failover would be withheld because the copy is too old. Then the proxy itself is asked too, if it is
- * alive: its master may have been restarted with less data than its replica has.
+ * Checks whether a failover would be blocked by a lagging or unconfirmed replica. If so, the reported proxy's own
+ * status matters: its master may have restarted with less data than the replica.
  */
-export function dependsOnOwner(
+export function needsOwnerStatus(
   state: StoreState,
   address: NodeAddress,
-  sights: readonly ProxySight[],
+  statuses: readonly ProxyStatus[],
   context: ApplyContext,
 ): boolean {
-  const place = findMember(state, address);
-  if (place === null || !holdsMaster(place)) return false;
-  const reason = doubtsAbout(state, place, sights, context)?.reason;
+  const member = findMember(state, address);
+  if (member === null || !hostsMaster(member)) return false;
+  const reason = findFailoverBlocker(state, member, statuses, context)?.reason;
   return reason === 'COPY_UNKNOWN' || reason === 'COPY_OLD';
 }
 
-/** Reported proxies that keep their slots because their copies are in doubt, sorted. Without slots nothing waits for a person. */
+/** Lists the blocked failovers, sorted by address. Chunks without slots are omitted, as they need no manual action. */
 export function withheldFailovers(state: StoreState): WithheldFailover[] {
   const failovers: WithheldFailover[] = [];
   for (const [address, { withheld }] of state.failures) {
-    const place = withheld === null ? null : findMember(state, address);
-    if (withheld === null || place === null || !holdsMaster(place) || isFree(place.chunk)) continue;
-    const cluster = place.cluster.name;
-    failovers.push({ address, cluster, survivor: survivorOf(place), ...withheld });
+    const member = withheld === null ? null : findMember(state, address);
+    if (withheld === null || member === null || !hostsMaster(member) || isFree(member.chunk))
+      continue;
+    const cluster = member.cluster.name;
+    failovers.push({ address, cluster, survivor: getPartner(member), ...withheld });
   }
   return failovers.toSorted((left, right) => compareText(left.address, right.address));
 }
 
-/** Tries again to replace the members that were failed over without a replacement. */
+/** Retries the replacement of members that were failed over while no free proxy was available. */
 export function retryReplacements(state: StoreState, context: ApplyContext): StoreStep {
   let next = state;
   const events: StoreEvent[] = [];
   if (state.enableOrderedProxy || state.failedProxies.size === 0) return done(state, events);
   const hasFree = [...state.proxies.values()].some((proxy) => isAllocatable(state, proxy));
   for (const address of [...state.failedProxies].toSorted()) {
-    const place = findMember(next, address);
-    // A half that still has masters comes from a broker with other rules. It has to wait for a failover.
-    if (place === null || holdsMaster(place)) continue;
-    // Many halves may wait for a long time, so one that cannot be replaced now should cost nothing.
-    if (!hasFree || isDown(next, survivorOf(place), context)) continue;
-    const step = failMember(next, place, null, context);
+    const member = findMember(next, address);
+    // A failed half with masters was written by a broker with different rules. It needs a failover first.
+    if (member === null || hostsMaster(member)) continue;
+    // This runs after every mutation, so skip halves that cannot be replaced as cheaply as possible.
+    if (!hasFree || isDown(next, getPartner(member), context)) continue;
+    const step = failMember(next, member, null, context);
     next = step.state;
     events.push(...step.events);
   }
@@ -144,12 +141,12 @@ export function retryReplacements(state: StoreState, context: ApplyContext): Sto
 }
 
 /**
- * Puts masters back on both halves of every chunk that has no failed or reported half. A replica that is not in
- * step stays one; the refusal then names it, and the other chunks are balanced all the same.
+ * Restores one master per half in every healthy chunk. Chunks whose replica is not in sync are skipped and named in
+ * the returned error; the others are still balanced.
  */
 export function balance(
   state: StoreState,
-  { name, sights }: Extract<StoreCommand, { kind: 'balance' }>,
+  { name, statuses }: Extract<StoreCommand, { kind: 'balance' }>,
 ): StoreStep {
   const cluster = state.clusters.get(name);
   if (cluster === undefined) return clusterNotFound(state, name);
@@ -157,22 +154,22 @@ export function balance(
   const chunks = cluster.chunks.map((chunk): Chunk => {
     const promoted = promotedByBalance(state, chunk);
     if (promoted === null) return chunk;
-    if (sights === null || isInStep(promoted, sights)) {
+    if (statuses === null || isInSync(promoted, statuses)) {
       return { ...chunk, rolePosition: 'Normal' };
     }
     behind.push(promoted.nodeAddress);
     return chunk;
   });
   const isSame = chunks.every((chunk, index) => chunk === cluster.chunks[index]);
-  const next = isSame ? state : storeMoved(state, cluster, { ...cluster, chunks });
+  const next = isSame ? state : storeRoleChange(state, cluster, { ...cluster, chunks });
   const events: StoreEvent[] = isSame ? [] : [{ kind: 'cluster-balanced', name }];
   if (behind.length === 0) return done(next, events);
-  const message = `not in step with their masters, and left as replicas: ${behind.slice(0, 5).join(', ')}`;
-  return refused(next, 'PROXY_NOT_SYNC', message, events);
+  const message = `replicas not promoted because they are not in sync: ${behind.slice(0, 5).join(', ')}`;
+  return rejected(next, 'PROXY_NOT_SYNC', message, events);
 }
 
-// A coordinator may act on a list that it read before the proxy was registered again. Without enough reports, a free
-// proxy counts as working.
+// A coordinator may be acting on a list it read before the proxy registered again, so a free proxy is marked as
+// failed only if its reports still reach the quorum.
 function failFreeProxy(state: StoreState, address: NodeAddress, context: ApplyContext): StoreStep {
   const wasFailed = state.failedProxies.has(address);
   if (!wasFailed && !isReported(state, address, context)) return done(state, []);
@@ -182,108 +179,115 @@ function failFreeProxy(state: StoreState, address: NodeAddress, context: ApplyCo
 
 function takeOver(
   state: StoreState,
-  place: MemberPlace,
-  sights: CopyEvidence,
+  member: MemberPosition,
+  statuses: PromotionEvidence,
   context: ApplyContext,
 ): StoreStep {
-  const { cluster, chunk, chunkIndex, half } = place;
+  const { cluster, chunk, chunkIndex, half } = member;
   const address = chunk.proxyAddresses[half];
-  const doubt = sights === null ? null : doubtsAbout(state, place, sights, context);
-  if (doubt !== null) return withhold(state, place, doubt, context);
+  const blocker = statuses === null ? null : findFailoverBlocker(state, member, statuses, context);
+  if (blocker !== null) return blockFailover(state, member, blocker, context);
   const rolePosition = positionAwayFrom(half);
   const changed = withChunk(cluster, chunkIndex, { ...chunk, rolePosition });
-  const moved = storeMoved(markWithheld(state, address, null), cluster, changed);
-  // The surviving proxy has just answered with a sure copy and has the masters now, so it is not replaced.
-  const flipped = markFailed(moved, survivorOf(place), false);
+  const moved = storeRoleChange(markBlocked(state, address, null), cluster, changed);
+  // The survivor has just responded and now hosts the masters, so it must not be replaced.
+  const flipped = markFailed(moved, getPartner(member), false);
   const events: StoreEvent[] = [{ kind: 'roles-flipped', name: cluster.name, from: address }];
-  // Without this mark the proxy is not replaced. Coordinators ask again as long as it is down.
-  if (state.enableOrderedProxy || onlyCopyOf(place, sights) !== null) return done(flipped, events);
+  // Leave the proxy unmarked, so that it is not replaced. Coordinators retry for as long as it is down.
+  if (state.enableOrderedProxy || findUnavailableMaster(member, statuses) !== null)
+    return done(flipped, events);
   events.push({ kind: 'proxy-failed', address }, { kind: 'replacement-pending', address });
   return replace(markFailed(flipped, address, true), address, events);
 }
 
 /**
- * A master beside the surviving proxy that cannot be reached, or was restarted with less data. Then the failed half
- * may have the only copy.
+ * Finds a master on the surviving proxy that is unreachable or restarted with less data. The failed half may then
+ * have the only copy of that data.
  */
-function onlyCopyOf(place: MemberPlace, sights: CopyEvidence): NodeAddress | null {
-  const servers = sights?.find(({ proxy }) => proxy === survivorOf(place))?.servers ?? [];
-  const missed = servers.find(
-    ({ master, missedMs, isOutdone }) => master === null && (missedMs > 0 || isOutdone),
+function findUnavailableMaster(
+  member: MemberPosition,
+  statuses: PromotionEvidence,
+): NodeAddress | null {
+  const servers = statuses?.find(({ proxy }) => proxy === getPartner(member))?.servers ?? [];
+  const unavailable = servers.find(
+    ({ master, downForMs, isBehindReplica }) =>
+      master === null && (downForMs > 0 || isBehindReplica),
   );
-  return missed?.node ?? null;
+  return unavailable?.node ?? null;
 }
 
-function doubtsAbout(
+function findFailoverBlocker(
   state: StoreState,
-  { chunk, half }: MemberPlace,
-  sights: NonNullable<CopyEvidence>,
+  { chunk, half }: MemberPosition,
+  statuses: NonNullable<PromotionEvidence>,
   context: ApplyContext,
-): Doubt | null {
+): PromotionBlocker | null {
   const since = downSince(state, chunk.proxyAddresses[half], context) ?? context.nowSeconds;
   const downMs = Math.max(0, context.nowSeconds - since) * 1000;
   const limits = { downMs, copyGapMs: context.copyGapMs };
-  const doubted = promotionsAwayFrom(chunk, half).flatMap((promotion) => {
-    const doubt = doubtAbout(promotion, sights, limits);
+  const blockers = promotionsAwayFrom(chunk, half).flatMap((promotion) => {
+    const blocker = findPromotionBlocker(promotion, statuses, limits);
     const { masterAddress: master } = promotion;
-    return doubt === null ? [] : [{ ...doubt, master, keys: keysAtStake(promotion, sights) }];
+    return blocker === null
+      ? []
+      : [{ ...blocker, master, keys: describeKeysAtRisk(promotion, statuses) }];
   });
-  const [first] = doubted;
+  const [first] = blockers;
   if (first === undefined) return null;
-  const reasons = [...new Set(doubted.map(({ message }) => message))].join(', and ');
+  const reasons = [...new Set(blockers.map(({ message }) => message))].join(', and ');
   if (isFree(chunk)) {
     return {
       reason: first.reason,
-      message: `${reasons}; by force nothing is lost, as these nodes have no slots`,
+      message: `${reasons}; forcing the failover loses nothing, because these nodes have no slots`,
     };
   }
-  const masters = doubted.map(({ master }) => master).join(' and ');
-  const lost = `by force, what only ${masters} ${doubted.length > 1 ? 'have' : 'has'} would be lost`;
-  const known = doubted.flatMap(({ keys }) => (keys === '' ? [] : [keys])).join(', ');
-  const stake = known === '' ? '' : ` (${known})`;
-  return { reason: first.reason, message: `${reasons}; ${lost}${stake}` };
+  const masters = blockers.map(({ master }) => master).join(' and ');
+  const lost = `forcing the failover would lose the writes that exist only on ${masters}`;
+  const keyInfo = blockers.flatMap(({ keys }) => (keys === '' ? [] : [keys])).join(', ');
+  const details = keyInfo === '' ? '' : ` (${keyInfo})`;
+  return { reason: first.reason, message: `${reasons}; ${lost}${details}` };
 }
 
-function withhold(
+function blockFailover(
   state: StoreState,
-  place: MemberPlace,
-  { reason, message }: Doubt,
+  member: MemberPosition,
+  { reason, message }: PromotionBlocker,
   context: ApplyContext,
 ): StoreStep {
-  const address = place.chunk.proxyAddresses[place.half];
-  const next = markWithheld(state, address, { reason, message, since: context.nowSeconds });
-  const { name } = place.cluster;
-  const survivor = survivorOf(place);
+  const address = member.chunk.proxyAddresses[member.half];
+  const next = markBlocked(state, address, { reason, message, since: context.nowSeconds });
+  const { name } = member.cluster;
+  const survivor = getPartner(member);
   const event = { kind: 'failover-withheld', name, address, survivor, reason, message } as const;
-  // Coordinators ask again and again, so the reason is only reported once.
+  // Coordinators keep retrying, so emit the event only when the reason changes.
   const events: StoreEvent[] = next === state && state.failures.has(address) ? [] : [event];
   const outcome = { ok: false, code: 'FAILOVER_WITHHELD', message, reason } as const;
   return { state: next, events, outcome };
 }
 
-// Takes a half without masters out of service.
+// Marks a half without masters as failed and replaces it.
 function failMember(
   state: StoreState,
-  place: MemberPlace,
-  sights: CopyEvidence,
+  member: MemberPosition,
+  statuses: PromotionEvidence,
   context: ApplyContext,
 ): StoreStep {
   if (state.enableOrderedProxy) return done(state, []);
-  const address = place.chunk.proxyAddresses[place.half];
+  const address = member.chunk.proxyAddresses[member.half];
   const isFailed = state.failedProxies.has(address);
-  if (sights !== null && !isFailed && state.proxies.get(address)?.isDrained === true) {
-    const message = `${address} is drained and expected back; by force it is replaced`;
+  if (statuses !== null && !isFailed && state.proxies.get(address)?.isDrained === true) {
+    const message = `${address} is drained and expected to return; force the failover to replace it`;
     const outcome = { ok: false, code: 'FAILOVER_WITHHELD', message, reason: 'DRAINED' } as const;
     return { state, events: [], outcome };
   }
-  const survivor = survivorOf(place);
+  const survivor = getPartner(member);
   if (isDown(state, survivor, context)) {
     const message = `the other half of the chunk, ${survivor}, is down too`;
-    return refused(state, 'NO_AVAILABLE_RESOURCE', message);
+    return rejected(state, 'NO_AVAILABLE_RESOURCE', message);
   }
-  const missed = onlyCopyOf(place, sights);
-  if (missed !== null) {
-    const message = `${survivor} misses its master ${missed}, of which only ${address} has a copy; by force that is given up`;
+  const unavailable = findUnavailableMaster(member, statuses);
+  if (unavailable !== null) {
+    const message = `${survivor} cannot reach its master ${unavailable}, and ${address} has the only copy; forcing the failover would lose that data`;
     const outcome = { ok: false, code: 'FAILOVER_WITHHELD', message, reason: 'ONLY_COPY' } as const;
     return { state, events: [], outcome };
   }
@@ -299,19 +303,19 @@ function replace(
   address: NodeAddress,
   events: readonly StoreEvent[],
 ): StoreStep {
-  const place = findMember(state, address);
-  if (place === null) throw new Error(`member ${address} vanished during its failover`);
-  const { cluster, chunk, chunkIndex, half } = place;
+  const member = findMember(state, address);
+  if (member === null) throw new Error(`member ${address} vanished during its failover`);
+  const { cluster, chunk, chunkIndex, half } = member;
   const survivorHost = chunk.hosts[otherHalf(half)];
   const replacement = chooseReplacement(state, {
     failedHost: chunk.hosts[half],
     survivorHost,
-    survivorZone: state.proxies.get(survivorOf(place))?.zone ?? null,
+    survivorZone: state.proxies.get(getPartner(member))?.zone ?? null,
     weight: state.proxies.get(address)?.weight ?? DEFAULT_WEIGHT,
   });
   if (replacement === null) {
-    const message = `no free proxy on another host than ${survivorHost}, that of ${survivorOf(place)}`;
-    return refused(state, 'NO_AVAILABLE_RESOURCE', message, events);
+    const message = `no free proxy outside host ${survivorHost}, where ${getPartner(member)} runs`;
+    return rejected(state, 'NO_AVAILABLE_RESOURCE', message, events);
   }
   const nodes = chunk.nodeAddresses;
   const [first, second] = replacement.nodeAddresses;
@@ -332,12 +336,12 @@ function replace(
     address,
     replacement: by,
   };
-  const told = events.filter((event) => event.kind !== 'replacement-pending');
-  return done(next, [...told, replaced], by);
+  const remaining = events.filter((event) => event.kind !== 'replacement-pending');
+  return done(next, [...remaining, replaced], by);
 }
 
-/** Stores a cluster whose masters have changed, and gives its migrations a new epoch. */
-export function storeMoved(
+/** Stores a cluster whose masters have changed, and gives the affected migrations a new epoch. */
+export function storeRoleChange(
   state: StoreState,
   before: StoredCluster,
   after: StoredCluster,
@@ -349,12 +353,12 @@ export function storeMoved(
   return { ...bumped, clusters };
 }
 
-/** Whether the half has a master. */
-export function holdsMaster({ chunk, half }: MemberPlace): boolean {
-  return CHUNK_PARTS.some((part) => halfOf(masterOf(chunk.rolePosition, part)) === half);
+/** Checks whether the member hosts at least one master. */
+export function hostsMaster({ chunk, half }: MemberPosition): boolean {
+  return CHUNK_PARTS.some((part) => getHalf(getMasterIndex(chunk.rolePosition, part)) === half);
 }
 
-/** The proxy of the other half. */
-export function survivorOf({ chunk, half }: MemberPlace): NodeAddress {
+/** Returns the proxy of the other chunk half. */
+export function getPartner({ chunk, half }: MemberPosition): NodeAddress {
   return chunk.proxyAddresses[otherHalf(half)];
 }

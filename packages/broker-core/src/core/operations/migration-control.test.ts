@@ -20,13 +20,13 @@ const PAUSE = { kind: 'pause-migrations', name: DEMO } as const;
 const RESUME = { kind: 'resume-migrations', name: DEMO } as const;
 const CANCEL = { kind: 'cancel-migrations', name: DEMO } as const;
 
-function clusterOf(store: CheckedStore, name: ClusterName = DEMO): StoredCluster {
+function getCluster(store: CheckedStore, name: ClusterName = DEMO): StoredCluster {
   const cluster = store.state.clusters.get(name);
   assert(cluster !== undefined);
   return cluster;
 }
 
-/** A store whose cluster `demo` expands from one chunk to three: five migrations. */
+/** Returns a store whose cluster `demo` is expanding from one chunk to three, with five migrations. */
 function expanding(context: Partial<ApplyContext> = {}): CheckedStore {
   const store = storeWithCluster(6, 4);
   store.context = { ...store.context, migrationLimit: 1, ...context };
@@ -35,30 +35,30 @@ function expanding(context: Partial<ApplyContext> = {}): CheckedStore {
   return store;
 }
 
-/** For each migration in order, whether it runs. */
+/** Returns the running flag of each migration, in order. */
 function running(store: CheckedStore, name: ClusterName = DEMO): boolean[] {
-  const { migrations } = clusterMigrations(clusterOf(store, name), store.context.migrationLimit);
+  const { migrations } = clusterMigrations(getCluster(store, name), store.context.migrationLimit);
   return migrations.map(({ isRunning }) => isRunning);
 }
 
 function commitRunning(store: CheckedStore, name: ClusterName = DEMO): void {
-  const { migrations } = clusterMigrations(clusterOf(store, name), store.context.migrationLimit);
+  const { migrations } = clusterMigrations(getCluster(store, name), store.context.migrationLimit);
   const next = migrations.find(({ isRunning }) => isRunning);
   assert(next !== undefined, 'nothing runs');
   store.must({ kind: 'commit-migration', task: next.task });
 }
 
 function slotCounts(store: CheckedStore): number[] {
-  return clusterOf(store).chunks.flatMap((chunk) =>
+  return getCluster(store).chunks.flatMap((chunk) =>
     chunk.stableSlots.map((ranges) => countSlots(ranges ?? [])),
   );
 }
 
 describe('LIM-12: a paused cluster', () => {
-  test('tells its proxies to let moves rest, until it is resumed', () => {
+  test('sends the pause flag to its proxies until it is resumed', () => {
     const store = expanding();
     const isPausedAt = (): readonly [boolean, number] => {
-      const { config, epoch } = clusterView(store.state, clusterOf(store), 0);
+      const { config, epoch } = clusterView(store.state, getCluster(store), 0);
       return [config.isMovePaused, epoch];
     };
     store.must(PAUSE);
@@ -70,13 +70,13 @@ describe('LIM-12: a paused cluster', () => {
     expect(later).toBeGreaterThan(epoch);
   });
 
-  test('is not paused by a change of its configuration', () => {
+  test('cannot be paused through its configuration', () => {
     const changes = [['migration_paused', 'true']] as const;
     const code = storeWithCluster(2, 4).code({ kind: 'change-config', name: DEMO, changes });
     expect(code).toBe('INVALID_CONFIG');
   });
 
-  test('finishes what runs, and goes on when it is resumed', () => {
+  test('commits running migrations, and starts the rest when resumed', () => {
     const store = expanding();
     expect(running(store)).toEqual([true, false, false, false, false]);
     store.must(PAUSE);
@@ -84,10 +84,10 @@ describe('LIM-12: a paused cluster', () => {
     commitRunning(store);
     expect(running(store)).toEqual([false, false, false, false]);
     expect(
-      clusterView(store.state, clusterOf(store), 0).nodes.every((node) => node.slots.length <= 1),
+      clusterView(store.state, getCluster(store), 0).nodes.every((node) => node.slots.length <= 1),
     ).toBe(true);
-    // It is in the middle of a change nevertheless.
-    expect(clusterInfo(clusterOf(store), 1).isMigrating).toBe(true);
+    // The cluster still counts as migrating.
+    expect(clusterInfo(getCluster(store), 1).isMigrating).toBe(true);
     expect(store.code({ kind: 'expand', name: DEMO })).toBe('MIGRATION_RUNNING');
     const { state } = store;
     store.must(PAUSE);
@@ -98,14 +98,14 @@ describe('LIM-12: a paused cluster', () => {
     expect(slotCounts(store)).toEqual([2731, 2731, 2731, 2731, 2730, 2730]);
   });
 
-  test('is no longer paused when nothing is left to move', () => {
+  test('is unpaused when no migrations remain', () => {
     const store = expanding({ migrationLimit: 0 });
     store.must(PAUSE);
     for (let left = 5; left > 0; left--) commitRunning(store);
-    expect(clusterOf(store).isPaused).toBe(false);
+    expect(getCluster(store).isPaused).toBe(false);
   });
 
-  test('is one in its dump, which a broker that knows nothing of it can read', () => {
+  test('stays paused in its dump, which older brokers can still read', () => {
     const store = expanding();
     const before = JSON.stringify(metaStoreToJson(store.state));
     expect(before).not.toMatch(/held|paused/);
@@ -121,7 +121,7 @@ describe('LIM-12: a paused cluster', () => {
 });
 
 describe('LIM-12: a cancelled plan', () => {
-  test('leaves the slots that have not begun to move where they are', () => {
+  test('leaves the slots of queued migrations at their source', () => {
     const store = expanding();
     store.must(CANCEL);
     expect(running(store)).toEqual([true]);
@@ -133,17 +133,17 @@ describe('LIM-12: a cancelled plan', () => {
     expect(slotCounts(store)).toEqual([2731, 2731, 2731, 2731, 2730, 2730]);
   });
 
-  test('that was paused is not paused any longer', () => {
+  test('clears the pause', () => {
     const store = expanding();
     store.must(PAUSE);
     commitRunning(store);
     store.must(CANCEL);
     expect(running(store)).toEqual([]);
-    expect(clusterOf(store).isPaused).toBe(false);
+    expect(getCluster(store).isPaused).toBe(false);
     expect(slotCounts(store)).toEqual([5461, 8192, 2731, 0, 0, 0]);
   });
 
-  test('cannot take back what runs', () => {
+  test('does not cancel running migrations by itself', () => {
     const store = expanding({ migrationLimit: 0 });
     const { state } = store;
     expect(store.code(CANCEL)).toBe('MIGRATION_RUNNING');
@@ -151,20 +151,20 @@ describe('LIM-12: a cancelled plan', () => {
   });
 });
 
-describe('LIM-12: a migration that runs', () => {
+describe('LIM-12: a running migration', () => {
   const shown = (store: CheckedStore): MigrationTask[] => {
-    const { migrations } = clusterMigrations(clusterOf(store), store.context.migrationLimit);
+    const { migrations } = clusterMigrations(getCluster(store), store.context.migrationLimit);
     return migrations.filter(({ isRunning }) => isRunning).map(({ task }) => task);
   };
 
-  test('is cancelled when its source agrees; the slots stay there', () => {
+  test('is cancelled if its source agrees, and the slots stay at the source', () => {
     const store = expanding({ migrationLimit: 0 });
     const [first, second, ...rest] = shown(store);
     assert(first !== undefined && second !== undefined);
     store.must({ ...CANCEL, agreed: [first] });
     expect(shown(store)).toEqual([second, ...rest]);
     expect(slotCounts(store).slice(0, 2)).toEqual([2731 + 2731, 2731]);
-    // Its report comes too late, and the promise is of no more use.
+    // A late commit fails, and the source's confirmation cannot be reused.
     expect(store.code({ kind: 'commit-migration', task: first })).toBe('MIGRATION_TASK_NOT_FOUND');
     expect(store.code({ ...CANCEL, agreed: [first] })).toBe('MIGRATION_RUNNING');
     store.must({ ...CANCEL, agreed: [second, ...rest] });
@@ -177,16 +177,16 @@ describe('LIM-12: a migration that runs', () => {
     const agreed = shown(store);
     commitRunning(store);
     store.must({ ...CANCEL, agreed });
-    // The next one runs by now; those after it were dropped.
+    // The next migration has started; the later ones were dropped.
     expect(running(store)).toEqual([true]);
     expect(slotCounts(store)).toEqual([2731, 8192, 2731, 0, 0, 0]);
   });
 
-  test('and was restarted by a failover needs the word of its new source', () => {
+  test('cannot be cancelled after a failover until the new source confirms it', () => {
     const store = expanding({ migrationLimit: 0 });
     const agreed = shown(store).slice(0, 1);
     store.must(addProxyCommand(7));
-    store.must({ kind: 'failover', address: store.chunk(0).proxyAddresses[0], sights: null });
+    store.must({ kind: 'failover', address: store.chunk(0).proxyAddresses[0], statuses: null });
     expect(shown(store)[0]).not.toEqual(agreed[0]);
     const { state } = store;
     expect(store.code({ ...CANCEL, agreed })).toBe('MIGRATION_RUNNING');
@@ -195,7 +195,7 @@ describe('LIM-12: a migration that runs', () => {
     expect(slotCounts(store)).toEqual([8192, 8192, 0, 0, 0, 0]);
   });
 
-  test('whatever the order of cancels, commits, failovers and repeated reports, one end owns the slots', () => {
+  test('keeps a single slot owner for any order of cancels, commits, failovers and repeated reports', () => {
     const choice = fc.nat({ max: 1000 });
     const action = fc.oneof(
       fc.record({ kind: fc.constantFrom('ask', 'ask', 'switch', 'switch'), choice }),
@@ -208,21 +208,21 @@ describe('LIM-12: a migration that runs', () => {
         fc.integer({ min: 0, max: 2 }),
         (actions, migrationLimit) => {
           const store = expanding({ migrationLimit });
-          const proxies = new ProxyMemory();
+          const proxies = new FakeSources();
           for (const { kind, choice: picked } of actions) {
             const before = shown(store);
             const owners = new Map(
-              before.map((task) => [firstSlot(task), ownerOf(store, firstSlot(task))]),
+              before.map((task) => [firstSlot(task), findOwner(store, firstSlot(task))]),
             );
             act(store, proxies, { kind, picked, shown: before });
             const ends = new Set(shown(store).map(encodeMigrationTask));
-            const planned = clusterMigrations(clusterOf(store), 0).migrations;
+            const planned = clusterMigrations(getCluster(store), 0).migrations;
             for (const task of before.filter((each) => !ends.has(encodeMigrationTask(each)))) {
-              // A failover made another task out of it.
+              // The failover replaced the task with a new one.
               if (kind === 'failover' || kind === 'register') continue;
               const slot = firstSlot(task);
               if (planned.some(({ task: other }) => covers(other, slot))) continue;
-              const isMoved = ownerOf(store, slot) !== owners.get(slot);
+              const isMoved = findOwner(store, slot) !== owners.get(slot);
               assert.equal(isMoved, proxies.fateOf(task) === 'switched', `${kind} ${slot}`);
             }
           }
@@ -232,8 +232,8 @@ describe('LIM-12: a migration that runs', () => {
     );
   });
 
-  /** What sources have done about a task: handed it over, or promised not to. Never both. */
-  class ProxyMemory {
+  /** Tracks whether each source has handed a task over or agreed to cancel it. It never does both. */
+  class FakeSources {
     readonly #fates = new Map<string, 'switched' | 'promised'>();
     readonly promises: MigrationTask[] = [];
     readonly reports: MigrationTask[] = [];
@@ -260,7 +260,7 @@ describe('LIM-12: a migration that runs', () => {
 
   function act(
     store: CheckedStore,
-    proxies: ProxyMemory,
+    proxies: FakeSources,
     { kind, picked, shown: tasks }: { kind: string; picked: number; shown: MigrationTask[] },
   ): void {
     const pick = <T>(items: readonly T[]): T | undefined =>
@@ -268,7 +268,7 @@ describe('LIM-12: a migration that runs', () => {
     const task = pick(tasks);
     if (kind === 'ask' && task !== undefined) proxies.ask(task);
     if (kind === 'switch' && task !== undefined) proxies.hand(task);
-    // Any of them may be late, or come again.
+    // Any report may be delayed or duplicated.
     const report = pick(proxies.reports);
     if (kind === 'commit' && report !== undefined)
       store.run({ kind: 'commit-migration', task: report });
@@ -278,16 +278,16 @@ describe('LIM-12: a migration that runs', () => {
     }
     const proxy = pick([...store.state.proxies.keys()]);
     if (kind === 'failover' && proxy !== undefined)
-      store.run({ kind: 'failover', address: proxy, sights: null });
+      store.run({ kind: 'failover', address: proxy, statuses: null });
     if (kind === 'register') store.run(addProxyCommand(1 + (picked % 9)));
     if (kind === 'expand') store.run({ kind: 'expand', name: DEMO });
     if (kind === 'shrink') store.run({ kind: 'shrink', name: DEMO, nodeNumber: 4 });
     if (kind === 'free') store.run({ kind: 'delete-free-nodes', name: DEMO });
   }
 
-  /** The one part that has the slot, or gives it away. */
-  function ownerOf(store: CheckedStore, slot: number): string {
-    const owners = clusterOf(store).chunks.flatMap(({ stableSlots, migratingSlots }, index) =>
+  /** Returns the one chunk part that owns the slot or is migrating it away. */
+  function findOwner(store: CheckedStore, slot: number): string {
+    const owners = getCluster(store).chunks.flatMap(({ stableSlots, migratingSlots }, index) =>
       ([0, 1] as const).flatMap((part) => {
         const given = migratingSlots[part].filter((entry) => entry.isMigrating);
         const all = [stableSlots[part] ?? [], ...given.map(({ ranges }) => ranges)].flat();
@@ -307,8 +307,8 @@ describe('LIM-12: a migration that runs', () => {
   }
 });
 
-describe('what does not move', () => {
-  test('cannot be paused or cancelled, and need not be resumed', () => {
+describe('a cluster without migrations', () => {
+  test('rejects pause and cancel, and ignores resume', () => {
     const store = storeWithCluster(2, 4);
     const { state } = store;
     expect(store.code(PAUSE)).toBe('MIGRATION_TASK_NOT_FOUND');
@@ -321,11 +321,11 @@ describe('what does not move', () => {
   });
 });
 
-describe('a limit per host', () => {
+describe('the per-host migration limit', () => {
   const A = clusterName('a');
   const B = clusterName('b');
 
-  /** Two clusters on the same four hosts that expand at the same time. */
+  /** Creates two clusters on the same four hosts that expand at the same time. */
   function twoExpanding(context: Partial<ApplyContext>): CheckedStore {
     const store = new CheckedStore(emptyStore(false), { migrationLimit: 0, ...context });
     for (let n = 1; n <= 16; n++) store.must(addProxyCommand(n, `h${n % 4}`));
@@ -341,7 +341,7 @@ describe('a limit per host', () => {
     const load = new Map<string, number>();
     for (const name of [A, B]) {
       const { migrations } = clusterMigrations(
-        clusterOf(store, name),
+        getCluster(store, name),
         store.context.migrationLimit,
       );
       for (const { task, isRunning } of migrations) {
@@ -355,26 +355,29 @@ describe('a limit per host', () => {
     return load;
   }
 
-  test.each([1, 2])('of %i is kept over all clusters, until everything is moved', (limit) => {
-    const store = twoExpanding({ hostMigrationLimit: limit });
-    let rounds = 0;
-    while ([A, B].some((name) => running(store, name).length > 0)) {
-      const load = loadOf(store);
-      expect(Math.max(...load.values())).toBeLessThanOrEqual(limit);
-      const name = running(store, A).includes(true) ? A : B;
-      commitRunning(store, name);
-      rounds++;
-    }
-    expect(rounds).toBe(10);
-  });
+  test.each([1, 2])(
+    'of %i holds across all clusters until every migration has finished',
+    (limit) => {
+      const store = twoExpanding({ hostMigrationLimit: limit });
+      let rounds = 0;
+      while ([A, B].some((name) => running(store, name).length > 0)) {
+        const load = loadOf(store);
+        expect(Math.max(...load.values())).toBeLessThanOrEqual(limit);
+        const name = running(store, A).includes(true) ? A : B;
+        commitRunning(store, name);
+        rounds++;
+      }
+      expect(rounds).toBe(10);
+    },
+  );
 
-  test('lets clusters take turns', () => {
+  test('is shared between clusters round-robin', () => {
     const store = twoExpanding({ hostMigrationLimit: 2, migrationLimit: 1 });
     expect(running(store, A)).toContain(true);
     expect(running(store, B)).toContain(true);
   });
 
-  test('that is lifted releases what waits', () => {
+  test('releases queued migrations when it is removed', () => {
     const store = twoExpanding({ hostMigrationLimit: 1 });
     expect([...running(store, A), ...running(store, B)]).toContain(false);
     store.context = { ...store.context, hostMigrationLimit: 0 };
@@ -382,7 +385,7 @@ describe('a limit per host', () => {
     expect([...running(store, A), ...running(store, B)]).not.toContain(false);
   });
 
-  test('holds for a cluster that is resumed', () => {
+  test('applies to a resumed cluster', () => {
     const store = twoExpanding({ hostMigrationLimit: 1 });
     store.must({ ...PAUSE, name: A });
     while (running(store, A).includes(true)) commitRunning(store, A);

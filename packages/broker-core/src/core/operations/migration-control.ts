@@ -1,13 +1,14 @@
-// Which migrations run. A migration is shown to proxies, and then runs, unless it is held or past the limit that
-// a view of the cluster has. Held ones stay hidden whatever the limit is; they are released one after the other:
+// Migration scheduling. A migration runs once it is visible to proxies, which it is unless it is queued or exceeds
+// the cluster's migration limit.
 //
-//   planned under a limit per host   held, released when both of its hosts have room
-//   pause                            those not shown yet are held; those that run rest where they are
-//   resume                           they are released, and go on
-//   cancel                           those not shown yet are dropped, their slots stay where they are; of those
-//                                    that run the ones whose source has promised not to hand them over
+// - With a per-host limit, new migrations are queued and released when both of their hosts have capacity.
+// - Pause queues the migrations that are not visible yet and suspends the running ones.
+// - Resume releases the queued migrations and continues the suspended ones.
+// - Cancel drops the migrations that are not visible yet, and the running ones whose source has confirmed that it
+//   will not hand over the slots. Their slots stay at the source.
 //
-// Without that promise a migration that runs cannot be taken back: its destination may own the slots already.
+// Without that confirmation a running migration cannot be cancelled, because its destination may already own the
+// slots.
 
 import type { Chunk, StoredCluster, StoredMigration } from '@undermoon/broker-api';
 import type { ClusterName, TaggedSlots } from '@undermoon/cluster-meta';
@@ -15,7 +16,7 @@ import { unionRanges } from '@undermoon/slots';
 import { clusterNotFound } from './cluster-ops.ts';
 import {
   done,
-  refused,
+  rejected,
   type ApplyContext,
   type StoreCommand,
   type StoreEvent,
@@ -24,15 +25,15 @@ import {
 import { bumpCluster } from '../state/epoch.ts';
 import {
   CHUNK_PARTS,
-  halfOf,
+  getHalf,
   isMigrating,
-  masterOf,
+  getMasterIndex,
   withEntry,
   type StoreState,
 } from '../state/model.ts';
-import { shownMigrations, taggedSlots, taskKey } from '../state/query.ts';
+import { findVisibleMigrations, taggedSlots, taskKey } from '../state/query.ts';
 
-/** Lets the migrations that run rest, and starts no others. Proxies of undermoon 0.6 finish theirs. */
+/** Suspends running migrations and starts no new ones. undermoon 0.6 proxies finish their running migrations. */
 export function pauseMigrations(
   state: StoreState,
   name: ClusterName,
@@ -42,14 +43,14 @@ export function pauseMigrations(
   if (cluster === undefined) return clusterNotFound(state, name);
   if (!isMigrating(cluster)) return nothingToMigrate(state, name);
   if (cluster.isPaused) return done(state, []);
-  const shown = shownMigrations(cluster.chunks, context.migrationLimit);
-  const hold = (entry: StoredMigration): StoredMigration =>
-    shown.has(taskKey(entry)) ? entry : { ...entry, isHeld: true };
-  const paused = { ...mapMigrations(cluster, hold), isPaused: true };
+  const shown = findVisibleMigrations(cluster.chunks, context.migrationLimit);
+  const enqueue = (entry: StoredMigration): StoredMigration =>
+    shown.has(taskKey(entry)) ? entry : { ...entry, isQueued: true };
+  const paused = { ...mapMigrations(cluster, enqueue), isPaused: true };
   return done(bumpCluster(state, paused), [{ kind: 'migrations-paused', name }]);
 }
 
-/** Starts paused migrations again. */
+/** Resumes paused migrations. */
 export function resumeMigrations(state: StoreState, name: ClusterName): StoreStep {
   const cluster = state.clusters.get(name);
   if (cluster === undefined) return clusterNotFound(state, name);
@@ -58,7 +59,7 @@ export function resumeMigrations(state: StoreState, name: ClusterName): StoreSte
   return done(resumed, [{ kind: 'migrations-resumed', name }]);
 }
 
-/** Drops the migrations that do not run yet, and those that their source agreed to give up. The others are finished. */
+/** Drops the migrations that have not started, and those whose source agreed to cancel. The rest keep running. */
 export function cancelMigrations(
   state: StoreState,
   { name, agreed = [] }: Extract<StoreCommand, { kind: 'cancel-migrations' }>,
@@ -67,14 +68,15 @@ export function cancelMigrations(
   const cluster = state.clusters.get(name);
   if (cluster === undefined) return clusterNotFound(state, name);
   if (!isMigrating(cluster)) return nothingToMigrate(state, name);
-  const shown = shownMigrations(cluster.chunks, context.migrationLimit);
-  // A promise is about a task of these addresses and this epoch: one that a failover restarted is another one.
-  const promised = new Set(
-    agreed.filter((task) => task.clusterName === name).map(({ slots }) => identityOf(slots)),
+  const shown = findVisibleMigrations(cluster.chunks, context.migrationLimit);
+  // A confirmation is valid only for the same addresses and epoch, so it does not cover a task restarted by a
+  // failover.
+  const confirmed = new Set(
+    agreed.filter((task) => task.clusterName === name).map(({ slots }) => taskIdentity(slots)),
   );
   const runs = (entry: StoredMigration): boolean =>
     shown.has(taskKey(entry)) &&
-    !promised.has(identityOf(taggedSlots(cluster.chunks, { ...entry, isMigrating: true })));
+    !confirmed.has(taskIdentity(taggedSlots(cluster.chunks, { ...entry, isMigrating: true })));
   let taskCount = 0;
   const chunks = cluster.chunks.map((chunk): Chunk => {
     let left = chunk;
@@ -94,31 +96,31 @@ export function cancelMigrations(
     return left;
   });
   if (taskCount === 0) {
-    const message = `all migrations of cluster ${name} run already, and no source has agreed to give its one up`;
-    return refused(state, 'MIGRATION_RUNNING', message);
+    const message = `all migrations of cluster ${name} are already running, and no source agreed to cancel`;
+    return rejected(state, 'MIGRATION_RUNNING', message);
   }
   const next = bumpCluster(state, { ...cluster, chunks, isPaused: false });
   return done(next, [{ kind: 'migrations-cancelled', name, taskCount }]);
 }
 
 /**
- * Releases held migrations of clusters that are not paused: all of them, or, with a limit per host, as many as the
- * hosts of their masters have room for. Clusters take turns.
+ * Releases the queued migrations of all unpaused clusters. With a per-host limit, clusters take turns releasing one
+ * at a time while the hosts of both masters have capacity.
  */
 export function releaseMigrations(state: StoreState, context: ApplyContext): StoreStep {
   const waiting = [...state.clusters.values()].filter(
-    (cluster) => !cluster.isPaused && hasHeld(cluster),
+    (cluster) => !cluster.isPaused && hasQueued(cluster),
   );
   if (waiting.length === 0) return done(state, []);
   const released = waiting.map(() => new Set<string>());
-  const room = new HostRoom(state, context.hostMigrationLimit);
+  const capacity = new HostCapacity(state, context.hostMigrationLimit);
   for (let isProgress = true; isProgress;) {
     isProgress = false;
     for (const [index, cluster] of waiting.entries()) {
-      const next = nextToRelease(cluster, released[index] ?? new Set(), context, room);
+      const next = nextToRelease(cluster, released[index] ?? new Set(), context, capacity);
       if (next === null) continue;
       released[index]?.add(taskKey(next));
-      room.take(cluster, next);
+      capacity.take(cluster, next);
       isProgress = true;
     }
   }
@@ -128,15 +130,15 @@ export function releaseMigrations(state: StoreState, context: ApplyContext): Sto
     const keys = released[index] ?? new Set();
     if (keys.size === 0) continue;
     const release = (entry: StoredMigration): StoredMigration =>
-      keys.has(taskKey(entry)) ? { ...entry, isHeld: false } : entry;
+      keys.has(taskKey(entry)) ? { ...entry, isQueued: false } : entry;
     after = bumpCluster(after, mapMigrations(cluster, release));
     events.push({ kind: 'migrations-released', name: cluster.name, taskCount: keys.size });
   }
   return done(after, events);
 }
 
-/** Migrations that run on each host, as a source or a destination. */
-class HostRoom {
+/** Counts the migrations running on each host, as source or destination, against the per-host limit. */
+class HostCapacity {
   readonly #counts = new Map<string, number>();
   readonly #limit: number;
 
@@ -145,46 +147,47 @@ class HostRoom {
     if (limit === 0) return;
     for (const cluster of state.clusters.values()) {
       for (const entry of sourceEntries(cluster)) {
-        if (!entry.isHeld) this.take(cluster, entry);
+        if (!entry.isQueued) this.take(cluster, entry);
       }
     }
   }
 
   has(cluster: StoredCluster, entry: StoredMigration): boolean {
     if (this.#limit === 0) return true;
-    return hostsOf(cluster, entry).every((host) => (this.#counts.get(host) ?? 0) < this.#limit);
+    return getHosts(cluster, entry).every((host) => (this.#counts.get(host) ?? 0) < this.#limit);
   }
 
   take(cluster: StoredCluster, entry: StoredMigration): void {
-    for (const host of hostsOf(cluster, entry)) {
+    for (const host of getHosts(cluster, entry)) {
       this.#counts.set(host, (this.#counts.get(host) ?? 0) + 1);
     }
   }
 }
 
-// With a limit per host, no more are released than are shown: a released one that does not run would take room.
+// With a per-host limit, release only migrations that will be visible. A hidden one would use capacity without
+// running.
 function nextToRelease(
   cluster: StoredCluster,
   released: ReadonlySet<string>,
   context: ApplyContext,
-  room: HostRoom,
+  capacity: HostCapacity,
 ): StoredMigration | null {
   const entries = sourceEntries(cluster);
   const isReleased = (entry: StoredMigration): boolean =>
-    !entry.isHeld || released.has(taskKey(entry));
+    !entry.isQueued || released.has(taskKey(entry));
   if (context.hostMigrationLimit === 0) return entries.find((entry) => !isReleased(entry)) ?? null;
   const running = entries.filter(isReleased);
   const { migrationLimit } = context;
   if (migrationLimit > 0 && running.length >= migrationLimit) return null;
-  const busy = new Set(migrationLimit > 0 ? running.map(sourceOf) : []);
+  const busy = new Set(migrationLimit > 0 ? running.map(sourceKey) : []);
   const isNext = (entry: StoredMigration): boolean =>
-    !isReleased(entry) && !busy.has(sourceOf(entry)) && room.has(cluster, entry);
+    !isReleased(entry) && !busy.has(sourceKey(entry)) && capacity.has(cluster, entry);
   return entries.find(isNext) ?? null;
 }
 
-function hasHeld(cluster: StoredCluster): boolean {
+function hasQueued(cluster: StoredCluster): boolean {
   return cluster.chunks.some((chunk) =>
-    chunk.migratingSlots.some((entries) => entries.some((entry) => entry.isHeld)),
+    chunk.migratingSlots.some((entries) => entries.some((entry) => entry.isQueued)),
   );
 }
 
@@ -194,17 +197,18 @@ function sourceEntries(cluster: StoredCluster): StoredMigration[] {
   );
 }
 
-function sourceOf({ meta }: StoredMigration): string {
+function sourceKey({ meta }: StoredMigration): string {
   return `${meta.srcChunkIndex}.${meta.srcChunkPart}`;
 }
 
-// The hosts of the masters at both ends; once if it is the same.
-function hostsOf(cluster: StoredCluster, { meta }: StoredMigration): readonly string[] {
+// Returns the distinct hosts of the source and destination masters.
+function getHosts(cluster: StoredCluster, { meta }: StoredMigration): readonly string[] {
   const source = cluster.chunks[meta.srcChunkIndex];
   const destination = cluster.chunks[meta.dstChunkIndex];
   if (source === undefined || destination === undefined) return [];
-  const from = source.hosts[halfOf(masterOf(source.rolePosition, meta.srcChunkPart))];
-  const to = destination.hosts[halfOf(masterOf(destination.rolePosition, meta.dstChunkPart))];
+  const from = source.hosts[getHalf(getMasterIndex(source.rolePosition, meta.srcChunkPart))];
+  const to =
+    destination.hosts[getHalf(getMasterIndex(destination.rolePosition, meta.dstChunkPart))];
   return from === to ? [from] : [from, to];
 }
 
@@ -220,7 +224,7 @@ function mapMigrations(
   return { ...cluster, chunks };
 }
 
-function identityOf({ ranges, tag }: TaggedSlots): string {
+function taskIdentity({ ranges, tag }: TaggedSlots): string {
   if (tag.kind === 'none') return '';
   const { epoch, srcProxyAddress, srcNodeAddress, dstProxyAddress, dstNodeAddress } = tag.meta;
   const ends = [srcProxyAddress, srcNodeAddress, dstProxyAddress, dstNodeAddress];
@@ -228,6 +232,6 @@ function identityOf({ ranges, tag }: TaggedSlots): string {
 }
 
 function nothingToMigrate(state: StoreState, name: ClusterName): StoreStep {
-  const message = `no slots of cluster ${name} are being moved`;
-  return refused(state, 'MIGRATION_TASK_NOT_FOUND', message);
+  const message = `cluster ${name} has no slot migration in progress`;
+  return rejected(state, 'MIGRATION_TASK_NOT_FOUND', message);
 }

@@ -34,7 +34,7 @@ function task(
 }
 
 describe('commitMigration', () => {
-  test.each(['Migrating', 'Importing'])('as reported by the %s side', (tag) => {
+  test.each(['Migrating', 'Importing'])('accepts a report from the %s side', (tag) => {
     const store = expandingStore();
     store.must({ kind: 'commit-migration', task: task({ tag }) });
     expect(store.epochs).toEqual([8, 8]);
@@ -47,7 +47,7 @@ describe('commitMigration', () => {
     );
   });
 
-  test('of all migrations ends the expansion', () => {
+  test('ends the expansion once all migrations are committed', () => {
     const store = expandingStore();
     store.must({ kind: 'commit-migration', task: task({ ranges: [[12288, 16383]] }) });
     store.must({ kind: 'commit-migration', task: task() });
@@ -58,7 +58,7 @@ describe('commitMigration', () => {
   test.each([
     { what: 'other slots', change: { ranges: [[4096, 8190]] } },
     { what: 'another epoch', change: { epoch: 6 } },
-  ])('with $what is not found', ({ change }) => {
+  ])('does not find a task with $what', ({ change }) => {
     const store = expandingStore();
     const { state } = store;
     expect(store.code({ kind: 'commit-migration', task: task(change) })).toBe(
@@ -67,15 +67,15 @@ describe('commitMigration', () => {
     expect(store.state).toBe(state);
   });
 
-  test('of an unknown cluster is refused', () => {
+  test('rejects an unknown cluster', () => {
     expect(expandingStore().code({ kind: 'commit-migration', task: task({ cluster: 'x' }) })).toBe(
       'CLUSTER_NOT_FOUND',
     );
   });
 
-  test('for the addresses before a failover is not accepted', () => {
+  test('rejects a task with the addresses from before a failover', () => {
     const store = expandingStore();
-    store.run({ kind: 'failover', address: address('10.0.1.3:6001'), sights: null });
+    store.run({ kind: 'failover', address: address('10.0.1.3:6001'), statuses: null });
     expect(store.code({ kind: 'commit-migration', task: task() })).toBe('MIGRATION_TASK_NOT_FOUND');
     store.must({ kind: 'commit-migration', task: task({ epoch: 8 }) });
     expect(store.state.clusters.get(DEMO)?.epoch).toBe(9);

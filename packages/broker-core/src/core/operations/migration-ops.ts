@@ -2,20 +2,30 @@ import type { Chunk, RolePosition, StoredCluster, StoredMigration } from '@under
 import type { Epoch, MigrationTask } from '@undermoon/cluster-meta';
 import { equalRanges, unionRanges } from '@undermoon/slots';
 import { clusterNotFound } from './cluster-ops.ts';
-import { done, refused, type StoreStep } from '../state/command.ts';
+import { done, rejected, type StoreStep } from '../state/command.ts';
 import { bumpCluster } from '../state/epoch.ts';
-import { CHUNK_PARTS, isMigrating, masterOf, withEntry, type StoreState } from '../state/model.ts';
+import {
+  CHUNK_PARTS,
+  isMigrating,
+  getMasterIndex,
+  withEntry,
+  type StoreState,
+} from '../state/model.ts';
 
 /**
- * Ends a migration: its slots become stable slots of the destination. A task is known by its slots and its
- * epoch. Who reports second, or about a task that a failover restarted, gets MIGRATION_TASK_NOT_FOUND.
+ * Commits a migration: its slots become stable slots of the destination. A task is identified by its slots and
+ * epoch. A duplicate commit, or one for a task that a failover restarted, fails with MIGRATION_TASK_NOT_FOUND.
  */
 export function commitMigration(state: StoreState, task: MigrationTask): StoreStep {
   const cluster = state.clusters.get(task.clusterName);
   if (cluster === undefined) return clusterNotFound(state, task.clusterName);
   const { tag, ranges } = task.slots;
   if (tag.kind === 'none') {
-    return refused(state, 'INVALID_MIGRATION_TASK', 'slot_range.tag: a task has a tag');
+    return rejected(
+      state,
+      'INVALID_MIGRATION_TASK',
+      'slot_range.tag: expected Migrating or Importing',
+    );
   }
   const isTask = (entry: StoredMigration): boolean =>
     entry.meta.epoch === tag.meta.epoch && equalRanges(entry.ranges, ranges);
@@ -23,7 +33,7 @@ export function commitMigration(state: StoreState, task: MigrationTask): StoreSt
   const destination = findEntry(cluster, (entry) => !entry.isMigrating && isTask(entry));
   if (source === null || destination === null) {
     const message = `cluster ${cluster.name} has no such migration at epoch ${tag.meta.epoch}`;
-    return refused(state, 'MIGRATION_TASK_NOT_FOUND', message);
+    return rejected(state, 'MIGRATION_TASK_NOT_FOUND', message);
   }
   const { dstChunkIndex, dstChunkPart } = destination.meta;
   const isOther = (entry: StoredMigration): boolean => entry !== source && entry !== destination;
@@ -44,9 +54,8 @@ export function commitMigration(state: StoreState, task: MigrationTask): StoreSt
 }
 
 /**
- * Gives a new epoch to the migrations whose addresses change when chunks take other role positions, and to
- * those that share an end with one of them: a proxy then starts them afresh, and a commit that was reported
- * for the old addresses no longer matches.
+ * Gives a new epoch to the migrations whose masters changed, and to those that share a source or destination with
+ * them. Proxies then restart these migrations, and commits for the old addresses no longer match.
  */
 export function renewMigrations(
   before: StoredCluster,
@@ -57,12 +66,12 @@ export function renewMigrations(
   for (const [index, chunk] of before.chunks.entries()) {
     const position = after.chunks[index]?.rolePosition ?? chunk.rolePosition;
     for (const entry of entriesOfMovedParts(chunk, position)) {
-      touched.add(sourceOf(entry)).add(destinationOf(entry));
+      touched.add(sourceKey(entry)).add(destinationKey(entry));
     }
   }
   if (touched.size === 0) return after;
   const renew = (entry: StoredMigration): StoredMigration =>
-    touched.has(sourceOf(entry)) || touched.has(destinationOf(entry))
+    touched.has(sourceKey(entry)) || touched.has(destinationKey(entry))
       ? { ...entry, meta: { ...entry.meta, epoch } }
       : entry;
   const chunks = after.chunks.map((chunk): Chunk => {
@@ -72,10 +81,10 @@ export function renewMigrations(
   return { ...after, chunks };
 }
 
-// The migrations of the parts whose master changes when the chunk takes another position.
+// Returns the migrations of the chunk parts whose master differs in the new position.
 function entriesOfMovedParts(chunk: Chunk, position: RolePosition): StoredMigration[] {
   return CHUNK_PARTS.filter(
-    (part) => masterOf(chunk.rolePosition, part) !== masterOf(position, part),
+    (part) => getMasterIndex(chunk.rolePosition, part) !== getMasterIndex(position, part),
   ).flatMap((part) => chunk.migratingSlots[part]);
 }
 
@@ -90,10 +99,10 @@ function findEntry(
   return null;
 }
 
-function sourceOf({ meta }: StoredMigration): string {
+function sourceKey({ meta }: StoredMigration): string {
   return `${meta.srcChunkIndex}.${meta.srcChunkPart}`;
 }
 
-function destinationOf({ meta }: StoredMigration): string {
+function destinationKey({ meta }: StoredMigration): string {
   return `${meta.dstChunkIndex}.${meta.dstChunkPart}`;
 }

@@ -4,7 +4,7 @@ import { expect, test } from 'vitest';
 import { addProxyCommand, CheckedStore, proxyAt } from '../../../test/store-fixture.ts';
 import { parseDump } from '../state/restore.ts';
 
-test('LIM-15: zone and weight are in the dump where there are any, and change with a registration', () => {
+test('LIM-15: dumps zone and weight if set, and updates them on registration', () => {
   const store = new CheckedStore();
   store.must(addProxyCommand(1));
   expect(JSON.stringify(metaStoreToJson(store.state))).not.toMatch(/zone|weight|replica_address/);
@@ -15,7 +15,7 @@ test('LIM-15: zone and weight are in the dump where there are any, and change wi
   expect(store.state).toBe(labelled);
   expect(store.code(addProxyCommand(2, 'other', null, { zone: 'y' }))).toBe('ALREADY_EXISTED');
   expect(store.state.proxies.get(proxyAt(2))).toMatchObject({ zone: 'y', weight: 250, host: 'h2' });
-  // Proxies are told the same as before.
+  // The metadata sent to proxies is unchanged, so the epoch is too.
   expect(store.state.globalEpoch).toBe(labelled.globalEpoch);
   const dump = JSON.parse(JSON.stringify(metaStoreToJson(store.state))) as unknown;
   const read = parseDump(dump);

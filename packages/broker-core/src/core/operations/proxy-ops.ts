@@ -2,30 +2,29 @@ import { DEFAULT_WEIGHT, type StoredProxy } from '@undermoon/broker-api';
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import {
   done,
-  refused,
+  rejected,
   type StoreCommand,
   type StoreEvent,
   type StoreStep,
 } from '../state/command.ts';
 import { bumpGlobal } from '../state/epoch.ts';
-import { dropReports, markFailed } from '../state/dead-proxies.ts';
+import { dropReports, markFailed } from '../state/failure-reports.ts';
 import { withKey, type StoreState } from '../state/model.ts';
 
 type AddProxy = Extract<StoreCommand, { kind: 'add-proxy' }>;
 
 /**
- * Registers a proxy. A known one keeps its record except for zone, weight and its address as a replica, and is refused
- * with ALREADY_EXISTED, but in both cases its failure marks are cleared: registering again is how a failed proxy comes
- * back.
+ * Registers a proxy. If it is already registered, the result is ALREADY_EXISTED, but its zone, weight and replica
+ * address are updated and its failure state is cleared. Registering again is how a failed proxy returns to service.
  */
 export function addProxy(state: StoreState, command: AddProxy): StoreStep {
   const { address } = command;
   if (state.enableOrderedProxy && command.index === null) {
     const message = 'index: required in ordered mode';
-    return refused(state, 'MISSING_SERVER_PROXY_INDEX', message);
+    return rejected(state, 'MISSING_SERVER_PROXY_INDEX', message);
   }
-  const clash = addressClash(state, command);
-  if (clash !== null) return clash;
+  const conflict = checkAddressConflict(state, command);
+  if (conflict !== null) return conflict;
   const cleared = markFailed(dropReports(state, address), address, false);
   const known = state.proxies.get(address);
   if (known !== undefined) return registerAgain({ state, cleared, known }, command);
@@ -39,34 +38,34 @@ export function addProxy(state: StoreState, command: AddProxy): StoreStep {
     weight: command.weight ?? DEFAULT_WEIGHT,
     replicaAddress: command.replicaAddress,
     isDrained: false,
-    isUnsettled: command.isUnsettled ?? false,
+    needsRecovery: command.needsRecovery ?? false,
   };
   const added = { ...cleared, proxies: withKey(cleared.proxies, address, proxy) };
   return done(bumpGlobal(added), [{ kind: 'proxy-added', address }]);
 }
 
-/** Removes a free proxy and everything known about its failures. */
+/** Unregisters a free proxy and clears its failure state. */
 export function removeProxy(state: StoreState, address: NodeAddress): StoreStep {
   const proxy = state.proxies.get(address);
   if (proxy === undefined) {
-    return refused(state, 'PROXY_NOT_FOUND', `proxy ${address} is not registered`);
+    return rejected(state, 'PROXY_NOT_FOUND', `proxy ${address} is not registered`);
   }
   if (proxy.cluster !== null) {
-    return refused(state, 'IN_USE', `proxy ${address} belongs to cluster ${proxy.cluster}`);
+    return rejected(state, 'IN_USE', `proxy ${address} belongs to cluster ${proxy.cluster}`);
   }
   const cleared = markFailed(dropReports(state, address), address, false);
   const removed = { ...cleared, proxies: withKey(cleared.proxies, address, null) };
   return done(bumpGlobal(removed), [{ kind: 'proxy-removed', address }]);
 }
 
-interface KnownProxy {
+interface Reregistration {
   readonly state: StoreState;
-  /** The state without the proxy's failure marks. */
+  /** The state with the proxy's failure marks cleared. */
   readonly cleared: StoreState;
   readonly known: StoredProxy;
 }
 
-function registerAgain({ state, cleared, known }: KnownProxy, command: AddProxy): StoreStep {
+function registerAgain({ state, cleared, known }: Reregistration, command: AddProxy): StoreStep {
   const { address, replicaAddress } = command;
   const events: StoreEvent[] = [];
   let next = cleared;
@@ -76,44 +75,44 @@ function registerAgain({ state, cleared, known }: KnownProxy, command: AddProxy)
   }
   const zone = command.zone ?? known.zone;
   const weight = command.weight ?? known.weight;
-  const isMoved = replicaAddress !== known.replicaAddress;
+  const isAddressChanged = replicaAddress !== known.replicaAddress;
   const isLabelled = zone !== known.zone || weight !== known.weight;
-  if (isMoved || isLabelled) {
+  if (isAddressChanged || isLabelled) {
     const record = { ...known, zone, weight, replicaAddress };
     next = { ...next, proxies: withKey(next.proxies, address, record) };
   }
-  if (isMoved) {
+  if (isAddressChanged) {
     next = bumpGlobal(next);
     events.push({ kind: 'replica-address-changed', address });
   }
   if (isLabelled) events.push({ kind: 'proxy-labelled', address });
-  return refused(next, 'ALREADY_EXISTED', `proxy ${address} is registered already`, events);
+  return rejected(next, 'ALREADY_EXISTED', `proxy ${address} is already registered`, events);
 }
 
-/** Refuses an address as a replica that is another's too: clients would take one for the other. */
-function addressClash(state: StoreState, command: AddProxy): StoreStep | null {
+/** Rejects a replica address that is also used for something else, since clients could not tell the two apart. */
+function checkAddressConflict(state: StoreState, command: AddProxy): StoreStep | null {
   const { address, nodeAddresses, replicaAddress } = command;
   if (replicaAddress === null && state.proxies.has(address)) return null;
   const own = [address, ...nodeAddresses];
-  const clash = (wanted: NodeAddress, of: NodeAddress): StoreStep => {
-    const isReplica = wanted === replicaAddress;
-    const field = isReplica ? 'replica_address' : wanted === address ? 'proxy_address' : 'nodes';
-    const message = `${field}: ${wanted} is an address of the proxy ${of} already`;
+  const conflict = (requested: NodeAddress, owner: NodeAddress): StoreStep => {
+    const isReplica = requested === replicaAddress;
+    const field = isReplica ? 'replica_address' : requested === address ? 'proxy_address' : 'nodes';
+    const message = `${field}: ${requested} is already used by proxy ${owner}`;
     const outcome = { ok: false, code: 'INVALID_PROXY_ADDRESS', message, field } as const;
     return { state, events: [], outcome };
   };
   if (replicaAddress !== null && own.includes(replicaAddress))
-    return clash(replicaAddress, address);
+    return conflict(replicaAddress, address);
   for (const proxy of state.proxies.values()) {
     if (proxy.proxyAddress === address) continue;
     const theirs = proxy.replicaAddress;
-    if (theirs !== null && own.includes(theirs)) return clash(theirs, proxy.proxyAddress);
+    if (theirs !== null && own.includes(theirs)) return conflict(theirs, proxy.proxyAddress);
     if (replicaAddress === null) continue;
     const isTaken =
       replicaAddress === proxy.proxyAddress ||
       replicaAddress === theirs ||
       proxy.nodeAddresses.includes(replicaAddress);
-    if (isTaken) return clash(replicaAddress, proxy.proxyAddress);
+    if (isTaken) return conflict(replicaAddress, proxy.proxyAddress);
   }
   return null;
 }

@@ -37,7 +37,7 @@ function slotCounts(store: CheckedStore): number[] {
   );
 }
 
-function tasksOf(store: CheckedStore): MigrationTask[] {
+function listTasks(store: CheckedStore): MigrationTask[] {
   return clusterView(store.state, demo(store), 0).nodes.flatMap((node) =>
     node.slots
       .filter((slots) => slots.tag.kind === 'migrating')
@@ -46,7 +46,7 @@ function tasksOf(store: CheckedStore): MigrationTask[] {
 }
 
 function commitAll(store: CheckedStore): void {
-  for (const task of tasksOf(store)) store.must({ kind: 'commit-migration', task });
+  for (const task of listTasks(store)) store.must({ kind: 'commit-migration', task });
 }
 
 describe('add-nodes', () => {
@@ -60,13 +60,13 @@ describe('add-nodes', () => {
   });
 
   test.each([0, 2, 5, -4, 4.5, NODE_NUMBER_MAX, Number.MAX_SAFE_INTEGER])(
-    'refuses %d nodes',
+    'rejects %d nodes',
     (nodes) => {
       expect(storeWithCluster(6, 4).code(addNodes(nodes))).toBe('INVALID_NODE_NUMBER');
     },
   );
 
-  test('refuses what there are no proxies for, and changes nothing', () => {
+  test('fails without changes if there are too few proxies', () => {
     const store = storeWithCluster(4, 4);
     const { state } = store;
     expect(store.code(addNodes(8))).toBe('NO_AVAILABLE_RESOURCE');
@@ -74,7 +74,7 @@ describe('add-nodes', () => {
     expect(store.state).toBe(state);
   });
 
-  test('in ordered mode goes on with the next index', () => {
+  test('continues with the next index in ordered mode', () => {
     const store = new CheckedStore(emptyStore(true));
     for (let n = 1; n <= 8; n++) store.must(addProxyCommand(n, 'h', n - 1));
     store.must({ kind: 'create-cluster', name: DEMO, nodeNumber: 4 });
@@ -86,7 +86,7 @@ describe('add-nodes', () => {
 });
 
 describe('add-nodes-up-to', () => {
-  test('adds what is missing and refuses when nothing is', () => {
+  test('adds the missing nodes and fails if none are missing', () => {
     const store = storeWithCluster(6, 4);
     const upTo = (nodeNumber: number) =>
       ({ kind: 'add-nodes-up-to', name: DEMO, nodeNumber }) as const;
@@ -115,11 +115,11 @@ describe('delete-free-nodes', () => {
 });
 
 describe('expand', () => {
-  test('plans the migrations, which one commit after the other ends', () => {
+  test('plans migrations that can be committed one by one', () => {
     const store = storeWithCluster(6, 4);
     store.must(addNodes(8));
     store.must(EXPAND);
-    const tasks = tasksOf(store);
+    const tasks = listTasks(store);
     expect(tasks.length).toBe(5);
     const { epoch } = demo(store);
     expect(
@@ -133,21 +133,21 @@ describe('expand', () => {
     expect(store.code(EXPAND)).toBe('SLOTS_ALREADY_EVEN');
   });
 
-  test('gives slots to one half of a chunk, which a cancelled plan left without', () => {
+  test('assigns slots to a chunk half that a cancelled plan left empty', () => {
     const store = storeWithCluster(4, 4);
     store.must(addNodes(4));
     store.must(EXPAND);
-    const [first] = tasksOf(store);
+    const [first] = listTasks(store);
     assert(first !== undefined);
     store.must({ kind: 'commit-migration', task: first });
-    store.must({ kind: 'cancel-migrations', name: DEMO, agreed: tasksOf(store) });
+    store.must({ kind: 'cancel-migrations', name: DEMO, agreed: listTasks(store) });
     expect(slotCounts(store)).toEqual([4096, 8192, 4096, 0]);
     store.must(EXPAND);
     commitAll(store);
     expect(slotCounts(store)).toEqual([4096, 4096, 4096, 4096]);
   });
 
-  test('gives the example of the dump', () => {
+  test('produces the example dump', () => {
     const store = new CheckedStore();
     for (let n = 1; n <= 4; n++) store.must(addProxyCommand(n));
     store.must({ kind: 'create-cluster', name: DEMO, nodeNumber: 4 });
@@ -162,7 +162,7 @@ describe('expand', () => {
     );
   });
 
-  test('BUG-4: a refused one leaves the epoch as it is', () => {
+  test('BUG-4: does not bump the epoch when rejected', () => {
     const store = storeWithCluster(2, 4);
     const { state } = store;
     expect(store.code(EXPAND)).toBe('SLOTS_ALREADY_EVEN');
@@ -182,11 +182,11 @@ describe('shrink', () => {
     expect(demo(store).chunks.length).toBe(1);
   });
 
-  test.each([0, 2, 12, 16, 4.5])('to %d nodes is refused', (nodes) => {
+  test.each([0, 2, 12, 16, 4.5])('rejects %d nodes', (nodes) => {
     expect(storeWithCluster(6, 12).code(shrink(nodes))).toBe('INVALID_NODE_NUMBER');
   });
 
-  test('is refused while there are chunks without slots, migrating or not', () => {
+  test('is rejected while any chunk has no slots, migrating or not', () => {
     const store = storeWithCluster(6, 8);
     store.must(addNodes(4));
     expect(store.code(shrink(4))).toBe('FREE_NODE_FOUND');
@@ -194,7 +194,7 @@ describe('shrink', () => {
     expect(store.code(shrink(4))).toBe('MIGRATION_RUNNING');
   });
 
-  test('BUG-1: from 92 chunks to 91 every slot keeps one owner', () => {
+  test('BUG-1: keeps one owner per slot when going from 92 chunks to 91', () => {
     const store = storeWithCluster(184, 368);
     store.must(shrink(364));
     commitAll(store);
@@ -205,7 +205,7 @@ describe('shrink', () => {
 });
 
 describe('rebalance', () => {
-  test('evens out what an abandoned plan left', () => {
+  test('evens out the slots after a cancelled plan', () => {
     const store = storeWithCluster(4, 8);
     expect(store.code(REBALANCE)).toBe('SLOTS_ALREADY_EVEN');
     const cluster = demo(store);
@@ -218,14 +218,14 @@ describe('rebalance', () => {
     const clusters = new Map([[DEMO, { ...cluster, chunks: uneven }]]);
     const start = new CheckedStore({ ...store.state, clusters });
     start.must(REBALANCE);
-    expect(tasksOf(start).length).toBe(2);
+    expect(listTasks(start).length).toBe(2);
     commitAll(start);
     expect(slotCounts(start)).toEqual([4096, 4096, 4096, 4096]);
   });
 });
 
 describe('scale', () => {
-  test('up adds nodes, and again changes nothing', () => {
+  test('out adds nodes and is idempotent', () => {
     const store = storeWithCluster(6, 4);
     store.must(scale(12));
     const { state } = store;
@@ -234,7 +234,7 @@ describe('scale', () => {
     expect(slotCounts(store)).toEqual([8192, 8192, 0, 0, 0, 0]);
   });
 
-  test('down plans the migrations, after it removed nodes without slots', () => {
+  test('in removes nodes without slots, then plans the migrations', () => {
     const store = storeWithCluster(8, 12);
     store.must(addNodes(4));
     store.must(scale(8));
@@ -245,14 +245,14 @@ describe('scale', () => {
     expect(demo(store).chunks.length).toBe(2);
   });
 
-  test('to fewer new nodes than there are', () => {
+  test('to a size that needs only some of the newly added nodes', () => {
     const store = storeWithCluster(8, 4);
     store.must(addNodes(12));
     store.must(scale(8));
     expect(demo(store).chunks.length).toBe(2);
   });
 
-  test.each([0, 6, 4.5, NODE_NUMBER_MAX + 4])('to %d nodes is refused', (nodes) => {
+  test.each([0, 6, 4.5, NODE_NUMBER_MAX + 4])('rejects %d nodes', (nodes) => {
     const store = storeWithCluster(4, 4);
     store.must(addNodes(4));
     const { state } = store;

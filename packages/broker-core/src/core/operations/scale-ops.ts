@@ -7,11 +7,16 @@ import {
 } from '@undermoon/broker-api';
 import { nextEpoch, type ClusterName, type Epoch } from '@undermoon/cluster-meta';
 import { countSlots, subtractRanges, type SlotRanges } from '@undermoon/slots';
-import { allocateChunks, allocateOrdered, chunkOf, proxiesOf } from '../placement/allocate.ts';
+import {
+  allocateChunks,
+  allocateOrdered,
+  createChunk,
+  listProxies,
+} from '../placement/allocate.ts';
 import { clusterNotFound } from './cluster-ops.ts';
 import {
   done,
-  refused,
+  rejected,
   type ApplyContext,
   type StoreEvent,
   type StoreStep,
@@ -26,61 +31,66 @@ import {
   withMembership,
   type StoreState,
 } from '../state/model.ts';
-import { chunkCountOf, invalidNodeNumber, NODE_NUMBER_MAX } from '../state/node-number.ts';
-import { planMoves, slotQuotas, type CutEnd, type SlotMove } from '../placement/plan-slots.ts';
+import { toChunkCount, invalidNodeNumber, NODE_NUMBER_MAX } from '../state/node-number.ts';
+import {
+  planMoves,
+  computeSlotQuotas,
+  type CutEnd,
+  type SlotMove,
+} from '../placement/plan-slots.ts';
 
 /** Adds chunks without slots to a cluster. */
 export function addNodes(state: StoreState, name: ClusterName, nodeNumber: number): StoreStep {
   const cluster = state.clusters.get(name);
   if (cluster === undefined) return clusterNotFound(state, name);
   if (isMigrating(cluster)) return migrationRunning(state, name);
-  const present = cluster.chunks.length;
-  const number = { nodeNumber, most: NODE_NUMBER_MAX - present * NODES_PER_CHUNK };
-  const chunkCount = chunkCountOf(number);
+  const current = cluster.chunks.length;
+  const number = { nodeNumber, most: NODE_NUMBER_MAX - current * NODES_PER_CHUNK };
+  const chunkCount = toChunkCount(number);
   if (chunkCount === null) return invalidNodeNumber(state, number);
   const allocation = state.enableOrderedProxy
-    ? allocateOrdered(state, chunkCount, present * PROXIES_PER_CHUNK)
+    ? allocateOrdered(state, chunkCount, current * PROXIES_PER_CHUNK)
     : allocateChunks(state, chunkCount, cluster);
   if (!allocation.ok) return { state, events: [], outcome: allocation };
-  const added = allocation.pairs.map(chunkOf);
+  const added = allocation.pairs.map(createChunk);
   const chunks = [...cluster.chunks, ...added];
-  const joined = withMembership(state, proxiesOf(added), name);
+  const joined = withMembership(state, listProxies(added), name);
   const event: StoreEvent = { kind: 'nodes-added', name, nodeNumber };
   return done(bumpCluster(joined, { ...cluster, chunks }), [event]);
 }
 
-/** Adds as many nodes as a cluster lacks to have `nodeNumber` of them. */
+/** Adds nodes until the cluster has `nodeNumber` of them. */
 export function addNodesUpTo(state: StoreState, name: ClusterName, nodeNumber: number): StoreStep {
   const cluster = state.clusters.get(name);
   if (cluster === undefined) return clusterNotFound(state, name);
-  const present = cluster.chunks.length * NODES_PER_CHUNK;
-  if (nodeNumber <= present) {
-    return refused(
+  const current = cluster.chunks.length * NODES_PER_CHUNK;
+  if (nodeNumber <= current) {
+    return rejected(
       state,
       'NODE_NUM_ALREADY_ENOUGH',
-      `cluster ${name} has ${present} nodes already`,
+      `cluster ${name} already has ${current} nodes`,
     );
   }
-  return addNodes(state, name, nodeNumber - present);
+  return addNodes(state, name, nodeNumber - current);
 }
 
-/** Takes the chunks without slots out of a cluster; their proxies become free. */
+/** Removes the chunks without slots from a cluster and frees their proxies. */
 export function deleteFreeNodes(state: StoreState, name: ClusterName): StoreStep {
   const cluster = state.clusters.get(name);
   if (cluster === undefined) return clusterNotFound(state, name);
   if (isMigrating(cluster)) return migrationRunning(state, name);
   const removed = cluster.chunks.filter(isFree);
   if (removed.length === 0) {
-    return refused(state, 'FREE_NODE_NOT_FOUND', `all nodes of cluster ${name} have slots`);
+    return rejected(state, 'FREE_NODE_NOT_FOUND', `all nodes of cluster ${name} have slots`);
   }
   const chunks = cluster.chunks.filter((chunk) => !isFree(chunk));
-  const freed = withMembership(state, proxiesOf(removed), null);
+  const freed = withMembership(state, listProxies(removed), null);
   const nodeNumber = removed.length * NODES_PER_CHUNK;
   const event: StoreEvent = { kind: 'nodes-removed', name, nodeNumber };
   return done(bumpCluster(freed, { ...cluster, chunks }), [event]);
 }
 
-/** Plans the moves that give slots to the masters without any. */
+/** Plans migrations to the masters that have no slots. */
 export function expand(state: StoreState, name: ClusterName, context: ApplyContext): StoreStep {
   return planAll(state, name, {
     context,
@@ -88,12 +98,12 @@ export function expand(state: StoreState, name: ClusterName, context: ApplyConte
   });
 }
 
-/** Plans the moves after which all nodes have their share of the slots. */
+/** Plans migrations that give every master its share of the slots. */
 export function rebalance(state: StoreState, name: ClusterName, context: ApplyContext): StoreStep {
   return planAll(state, name, { context, isDone: () => false });
 }
 
-/** Plans the moves that leave all slots to the first chunks, `nodeNumber` nodes of them. */
+/** Plans migrations that leave all slots on the first `nodeNumber` nodes. */
 export function shrink(
   state: StoreState,
   { name, nodeNumber }: NodeTarget,
@@ -102,19 +112,23 @@ export function shrink(
   const cluster = state.clusters.get(name);
   if (cluster === undefined) return clusterNotFound(state, name);
   if (cluster.chunks.some(isFree)) {
-    return refused(state, 'FREE_NODE_FOUND', `nodes of cluster ${name} have no slots: remove them`);
+    return rejected(
+      state,
+      'FREE_NODE_FOUND',
+      `cluster ${name} has nodes without slots; remove them first`,
+    );
   }
   if (isMigrating(cluster)) return migrationRunning(state, name);
   const number = { nodeNumber, most: (cluster.chunks.length - 1) * NODES_PER_CHUNK };
-  const chunkCount = chunkCountOf(number);
+  const chunkCount = toChunkCount(number);
   if (chunkCount === null) return invalidNodeNumber(state, number);
-  return planEven(state, cluster, { chunkCount, cutEnd: 'low', isHeld: isBudgeted(context) });
+  return planEven(state, cluster, { chunkCount, cutEnd: 'low', isQueued: hasHostLimit(context) });
 }
 
 /**
- * Brings a cluster to `nodeNumber` nodes as far as one mutation can: adds the nodes that it lacks, or plans
- * the moves that empty those it has too many. Nodes without slots that are not wanted are removed. New nodes
- * get slots by `expand`, once their proxies know their cluster.
+ * Performs the first step of scaling to `nodeNumber` nodes: adds the missing nodes, or removes unneeded empty nodes
+ * and plans migrations off the surplus ones. New nodes get slots from a later `expand`, once their proxies have
+ * received the cluster metadata.
  */
 export function scale(
   state: StoreState,
@@ -125,11 +139,11 @@ export function scale(
   if (cluster === undefined) return clusterNotFound(state, name);
   if (isMigrating(cluster)) return migrationRunning(state, name);
   const number = { nodeNumber, most: NODE_NUMBER_MAX };
-  const wanted = chunkCountOf(number);
-  if (wanted === null) return invalidNodeNumber(state, number);
-  const present = cluster.chunks.length;
-  if (wanted === present) return done(state, []);
-  if (wanted > present) return addNodes(state, name, nodeNumber - present * NODES_PER_CHUNK);
+  const desired = toChunkCount(number);
+  if (desired === null) return invalidNodeNumber(state, number);
+  const current = cluster.chunks.length;
+  if (desired === current) return done(state, []);
+  if (desired > current) return addNodes(state, name, nodeNumber - current * NODES_PER_CHUNK);
   const trimmed = cluster.chunks.some(isFree) ? deleteFreeNodes(state, name) : done(state, []);
   const left = (trimmed.state.clusters.get(name)?.chunks.length ?? 0) * NODES_PER_CHUNK;
   if (left === nodeNumber) return trimmed;
@@ -141,12 +155,12 @@ export function scale(
   return { ...then, events: [...trimmed.events, ...then.events] };
 }
 
-/** Whether a chunk has no slots and is to get none. */
+/** Checks whether a chunk has no slots and no incoming migrations. */
 export function isFree(chunk: Chunk): boolean {
   return CHUNK_PARTS.every((part) => isIdle(chunk, part));
 }
 
-/** Whether a master has no slots and is to get none; a plan that was cancelled halfway leaves one in a chunk. */
+/** Checks whether either master has no slots and no incoming migrations, as can happen after a cancelled plan. */
 export function hasIdleMaster(chunk: Chunk): boolean {
   return CHUNK_PARTS.some((part) => isIdle(chunk, part));
 }
@@ -161,14 +175,14 @@ interface NodeTarget {
 }
 
 interface EvenPlan {
-  /** Chunks that are to have slots: the first ones. */
+  /** Number of leading chunks that should own slots. */
   readonly chunkCount: number;
   readonly cutEnd: CutEnd;
-  /** Whether the migrations wait for room on their hosts. */
-  readonly isHeld: boolean;
+  /** True if the migrations must wait for capacity on their hosts. */
+  readonly isQueued: boolean;
 }
 
-// Plans moves between all chunks, unless the cluster needs none.
+// Plans migrations across all chunks, unless `isDone` says that none are needed.
 function planAll(
   state: StoreState,
   name: ClusterName,
@@ -178,48 +192,52 @@ function planAll(
   if (cluster === undefined) return clusterNotFound(state, name);
   if (isMigrating(cluster)) return migrationRunning(state, name);
   if (isDone(cluster)) {
-    return refused(state, 'SLOTS_ALREADY_EVEN', `all nodes of cluster ${name} have slots`);
+    return rejected(state, 'SLOTS_ALREADY_EVEN', `all nodes of cluster ${name} have slots`);
   }
   const { length: chunkCount } = cluster.chunks;
-  return planEven(state, cluster, { chunkCount, cutEnd: 'high', isHeld: isBudgeted(context) });
+  return planEven(state, cluster, { chunkCount, cutEnd: 'high', isQueued: hasHostLimit(context) });
 }
 
 function planEven(state: StoreState, cluster: StoredCluster, plan: EvenPlan): StoreStep {
   const owned = cluster.chunks.flatMap((chunk) => chunk.stableSlots.map((ranges) => ranges ?? []));
   const weights = cluster.chunks.flatMap((chunk, index) => {
-    const weight = index < plan.chunkCount ? weightOf(state, chunk) : 0;
+    const weight = index < plan.chunkCount ? getChunkWeight(state, chunk) : 0;
     return [weight, weight];
   });
-  const moves = planMoves(owned, slotQuotas(owned.map(countSlots), weights), plan.cutEnd);
+  const moves = planMoves(owned, computeSlotQuotas(owned.map(countSlots), weights), plan.cutEnd);
   const { name } = cluster;
   if (moves.length === 0) {
-    return refused(state, 'SLOTS_ALREADY_EVEN', `the slots of cluster ${name} are spread evenly`);
+    return rejected(
+      state,
+      'SLOTS_ALREADY_EVEN',
+      `the slots of cluster ${name} are already balanced`,
+    );
   }
-  const planned = withMoves(cluster, moves, {
+  const planned = withMigrations(cluster, moves, {
     epoch: nextEpoch(state.globalEpoch),
-    isHeld: plan.isHeld,
+    isQueued: plan.isQueued,
   });
   const event: StoreEvent = { kind: 'migrations-planned', name, taskCount: moves.length };
   return done(bumpCluster(state, planned), [event]);
 }
 
-/** Both proxies of a chunk hold the keys of both of its parts. */
-function weightOf(state: StoreState, { proxyAddresses }: Chunk): number {
+/** Returns the lower weight of the two proxies, because each of them stores all of the chunk's data. */
+function getChunkWeight(state: StoreState, { proxyAddresses }: Chunk): number {
   const weights = proxyAddresses.map((address) => state.proxies.get(address)?.weight);
   return Math.min(...weights.map((weight) => weight ?? DEFAULT_WEIGHT));
 }
 
-// Tasks carry the epoch that the cluster is about to get.
-function withMoves(
+// Tasks carry the epoch that the cluster is about to receive.
+function withMigrations(
   cluster: StoredCluster,
   moves: readonly SlotMove[],
-  { epoch, isHeld }: { readonly epoch: Epoch; readonly isHeld: boolean },
+  { epoch, isQueued }: { readonly epoch: Epoch; readonly isQueued: boolean },
 ): StoredCluster {
   const stable = cluster.chunks.flatMap((chunk) => [...chunk.stableSlots]);
   const tasks = cluster.chunks.flatMap((): StoredMigration[][] => [[], []]);
   for (const { source, destination, ranges } of moves) {
-    const from = placeOf(source);
-    const to = placeOf(destination);
+    const from = locateMaster(source);
+    const to = locateMaster(destination);
     const meta = {
       epoch,
       srcChunkIndex: from.chunkIndex,
@@ -227,9 +245,9 @@ function withMoves(
       dstChunkIndex: to.chunkIndex,
       dstChunkPart: to.part,
     };
-    stable[source] = remainingOf(stable[source] ?? [], ranges);
-    tasks[source]?.push({ ranges, isMigrating: true, isHeld, meta });
-    tasks[destination]?.push({ ranges, isMigrating: false, isHeld, meta });
+    stable[source] = subtractSlots(stable[source] ?? [], ranges);
+    tasks[source]?.push({ ranges, isMigrating: true, isQueued, meta });
+    tasks[destination]?.push({ ranges, isMigrating: false, isQueued, meta });
   }
   const chunks = cluster.chunks.map((chunk, index): Chunk => {
     const first = 2 * index;
@@ -242,19 +260,19 @@ function withMoves(
   return { ...cluster, chunks };
 }
 
-function remainingOf(ranges: SlotRanges, moved: SlotRanges): SlotRanges | null {
+function subtractSlots(ranges: SlotRanges, moved: SlotRanges): SlotRanges | null {
   const rest = subtractRanges(ranges, moved);
   return rest.length === 0 ? null : rest;
 }
 
-function placeOf(master: number): { readonly chunkIndex: number; readonly part: ChunkPart } {
+function locateMaster(master: number): { readonly chunkIndex: number; readonly part: ChunkPart } {
   return { chunkIndex: Math.floor(master / MASTERS_PER_CHUNK), part: master % 2 === 0 ? 0 : 1 };
 }
 
-function isBudgeted(context: ApplyContext): boolean {
+function hasHostLimit(context: ApplyContext): boolean {
   return context.hostMigrationLimit > 0;
 }
 
 function migrationRunning(state: StoreState, name: ClusterName): StoreStep {
-  return refused(state, 'MIGRATION_RUNNING', `slots of cluster ${name} are being moved`);
+  return rejected(state, 'MIGRATION_RUNNING', `cluster ${name} has a slot migration in progress`);
 }

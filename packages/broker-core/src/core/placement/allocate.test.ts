@@ -7,7 +7,7 @@ import {
   clusterName,
   DEMO,
   proxyAt,
-  storeOf,
+  storeWithHosts,
 } from '../../../test/store-fixture.ts';
 import { countSlots } from '@undermoon/slots';
 import { allocateChunks, type ProxyPair } from './allocate.ts';
@@ -15,7 +15,7 @@ import { LinkTable } from './link-table.ts';
 import { placementViolations } from '../state/invariants.ts';
 import { emptyStore } from '../state/model.ts';
 
-function hostsOf(store: CheckedStore, chunkCount: number): string[] | string {
+function allocateHosts(store: CheckedStore, chunkCount: number): string[] | string {
   const allocation = allocateChunks(store.state, chunkCount);
   if (!allocation.ok) return allocation.code;
   return allocation.pairs.map(([first, second]) => first.host + second.host);
@@ -33,11 +33,11 @@ describe('allocateChunks', () => {
     { hosts: [5, 1], chunks: 2, expected: 'NO_AVAILABLE_RESOURCE' },
     { hosts: [], chunks: 1, expected: 'NO_AVAILABLE_RESOURCE' },
   ])('$hosts proxies per host, $chunks chunks', ({ hosts, chunks, expected }) => {
-    expect(hostsOf(storeOf(hosts), chunks)).toEqual(expected);
+    expect(allocateHosts(storeWithHosts(hosts), chunks)).toEqual(expected);
   });
 
   test('takes the lowest addresses of a host first', () => {
-    const allocation = allocateChunks(storeOf([2, 2]).state, 1);
+    const allocation = allocateChunks(storeWithHosts([2, 2]).state, 1);
     assert(allocation.ok);
     expect(allocation.pairs[0]?.map((proxy) => proxy.proxyAddress)).toEqual([
       proxyAt(1),
@@ -46,19 +46,19 @@ describe('allocateChunks', () => {
   });
 
   test('prefers hosts that share no chunk yet', () => {
-    const store = storeOf([2, 2, 2, 2]);
+    const store = storeWithHosts([2, 2, 2, 2]);
     store.must({ kind: 'create-cluster', name: clusterName('one'), nodeNumber: 4 });
-    expect(hostsOf(store, 1)).toEqual(['cd']);
+    expect(allocateHosts(store, 1)).toEqual(['cd']);
     store.must({ kind: 'create-cluster', name: clusterName('two'), nodeNumber: 4 });
-    expect(hostsOf(store, 2)).toEqual(['ac', 'bd']);
+    expect(allocateHosts(store, 2)).toEqual(['ac', 'bd']);
   });
 
-  test('uses no proxy that is failed or reported', () => {
-    const store = storeOf([2, 1]);
+  test('skips failed and reported proxies', () => {
+    const store = storeWithHosts([2, 1]);
     store.report(1);
-    store.must({ kind: 'failover', address: proxyAt(1), sights: null });
+    store.must({ kind: 'failover', address: proxyAt(1), statuses: null });
     store.report(3);
-    expect(hostsOf(store, 1)).toBe('NO_AVAILABLE_RESOURCE');
+    expect(allocateHosts(store, 1)).toBe('NO_AVAILABLE_RESOURCE');
     store.pass(60);
     store.must({ kind: 'purge-failures' });
     const allocation = allocateChunks(store.state, 1);
@@ -69,18 +69,18 @@ describe('allocateChunks', () => {
     ]);
   });
 
-  test('finds chunks over different hosts whenever the counts allow it', () => {
+  test('pairs different hosts whenever the proxy counts allow it', () => {
     fc.assert(
       fc.property(fc.array(fc.integer({ min: 1, max: 6 }), { maxLength: 7 }), (counts) => {
         const total = counts.reduce((sum, count) => sum + count, 0);
         const largest = Math.max(0, ...counts);
         const possible = Math.min(Math.floor(total / 2), total - largest);
-        const store = storeOf(counts);
+        const store = storeWithHosts(counts);
         if (possible > 0) {
           store.must({ kind: 'create-cluster', name: DEMO, nodeNumber: possible * 4 });
           assert.deepEqual(placementViolations(store.state), []);
         }
-        assert.equal(hostsOf(storeOf(counts), possible + 1), 'NO_AVAILABLE_RESOURCE');
+        assert.equal(allocateHosts(storeWithHosts(counts), possible + 1), 'NO_AVAILABLE_RESOURCE');
       }),
       { numRuns: 60 },
     );
@@ -94,7 +94,7 @@ describe('allocateChunks', () => {
     });
     fc.assert(
       fc.property(shape, ({ hosts, perHost, share }) => {
-        const store = storeOf(Array.from({ length: hosts }, () => perHost));
+        const store = storeWithHosts(Array.from({ length: hosts }, () => perHost));
         const chunkCount = Math.max(1, Math.floor(((hosts * perHost) / 2) * share));
         store.must({ kind: 'create-cluster', name: DEMO, nodeNumber: chunkCount * 4 });
         const masters = new Map<string, number>();
@@ -123,7 +123,7 @@ describe('uneven pools', () => {
     share: fc.double({ min: 0, max: 1, noNaN: true }),
   });
 
-  /** `counts[i]` proxies on host i; `zones[i]` is its zone, 0 for none. */
+  /** Registers `counts[i]` proxies on host i, in zone `zones[i]` (0 for no zone). */
   function zonedStore(counts: readonly number[], zones: readonly number[]): CheckedStore {
     const store = new CheckedStore();
     let n = 0;
@@ -141,7 +141,7 @@ describe('uneven pools', () => {
     return store.state.proxies.get(half.proxyAddress)?.zone ?? `host ${half.host}`;
   }
 
-  /** Chunks that proxies in groups of these sizes give, when no chunk may be within a group. */
+  /** Returns the maximum number of chunks that groups of these sizes yield if no chunk stays within one group. */
   function possibleChunks(groups: readonly number[]): number {
     const total = groups.reduce((sum, count) => sum + count, 0);
     return Math.min(Math.floor(total / 2), total - Math.max(0, ...groups));
@@ -157,7 +157,7 @@ describe('uneven pools', () => {
     return possibleChunks([...groups.values()]);
   }
 
-  test('give all chunks they can, with halves in different zones and the fewest masters per host', () => {
+  test('yield the maximum number of chunks, across zones and with the fewest masters per host', () => {
     fc.assert(
       fc.property(shape, ({ counts, zones, share }) => {
         const store = zonedStore(counts, zones);
@@ -181,7 +181,7 @@ describe('uneven pools', () => {
     );
   });
 
-  test('count the masters that a growing cluster has already', () => {
+  test('account for the existing masters of a growing cluster', () => {
     const store = zonedStore([6, 6, 2, 2, 2, 2], [0, 0, 0, 0, 0, 0]);
     store.must({ kind: 'create-cluster', name: DEMO, nodeNumber: 12 });
     store.must({ kind: 'add-nodes', name: DEMO, nodeNumber: 12 });
@@ -192,8 +192,8 @@ describe('uneven pools', () => {
     expect([...masters.values()]).toEqual([2, 2, 2, 2, 2, 2]);
   });
 
-  test('spread the masters of a failed host: no two hosts share chunks more often than need be', () => {
-    // Equal hosts, all proxies used: each host has k chunks, shared with the H - 1 others.
+  test('spread failover load by minimizing the chunks that any two hosts share', () => {
+    // With equal hosts and all proxies in use, each host shares its k chunks with the H - 1 others.
     for (let hosts = 3; hosts <= 12; hosts++) {
       for (let perHost = 1; perHost <= 8; perHost++) {
         const store = zonedStore(
@@ -214,7 +214,7 @@ describe('uneven pools', () => {
     }
   });
 
-  test('LIM-11: pair proxies of like weights, and deal slots by them', () => {
+  test('LIM-11: pair proxies of similar weight and assign slots by weight', () => {
     const store = new CheckedStore();
     for (const [index, weight] of [300, 100, 300, 100].entries()) {
       store.must(addProxyCommand(index + 1, `h${index}`, null, { weight }));
@@ -226,7 +226,7 @@ describe('uneven pools', () => {
       store.chunk(chunk).stableSlots.map((ranges) => countSlots(ranges ?? [])),
     );
     expect(slots).toEqual([6144, 6144, 2048, 2048]);
-    // Another weight, and the cluster can be brought into line.
+    // After a weight changes, a rebalance adjusts the slots.
     store.run(addProxyCommand(2, 'h1', null, { weight: 300 }));
     expect(store.code({ kind: 'rebalance', name: DEMO })).toBe('SLOTS_ALREADY_EVEN');
     store.run(addProxyCommand(4, 'h3', null, { weight: 300 }));
@@ -242,7 +242,7 @@ describe('allocateOrdered', () => {
   }
   const create = { kind: 'create-cluster', name: DEMO, nodeNumber: 4 } as const;
 
-  test('takes the lowest indexes whatever their hosts are', () => {
+  test('takes the lowest indexes regardless of host', () => {
     const store = orderedStore([2, 1, 0, 3]);
     store.must(create);
     expect(store.chunk().proxyAddresses).toEqual([proxyAt(3), proxyAt(2)]);
@@ -257,20 +257,20 @@ describe('allocateOrdered', () => {
     expect(orderedStore(indexes).code(create)).toBe(code);
   });
 
-  test('a reported proxy breaks the run', () => {
+  test('treats a reported proxy as a gap in the indexes', () => {
     const store = orderedStore([0, 1, 2]);
     store.report(2);
     expect(store.code(create)).toBe('PROXY_RESOURCE_OUT_OF_ORDER');
   });
 
-  test('holds one cluster, and says so before anything else', () => {
+  test('rejects a second cluster before any other check', () => {
     const store = orderedStore([0, 1]);
     store.must(create);
     expect(store.code(create)).toBe('ONE_CLUSTER_ALREADY_EXISTED');
     expect(store.code({ ...create, nodeNumber: 3 })).toBe('ONE_CLUSTER_ALREADY_EXISTED');
   });
 
-  test('wants an index', () => {
+  test('requires an index', () => {
     expect(orderedStore([]).code(addProxyCommand(1))).toBe('MISSING_SERVER_PROXY_INDEX');
   });
 });

@@ -1,60 +1,60 @@
-// How chunks are made of free proxies.
+// Allocation of free proxies to chunks.
 //
-// A chunk's halves are never in one zone; a proxy without a zone is in a zone of its host alone. So a pool of T proxies of
-// which the largest zone has m gives min(T / 2, T - m) chunks, and exactly that many are found:
+// The halves of a chunk are never in the same zone; a proxy without a zone counts as being in a zone of its own
+// host. A pool of T proxies whose largest zone has m therefore yields min(T / 2, T - m) chunks, and the greedy
+// algorithm always reaches that bound:
 //
-// - With n chunks to go, a zone with T - n proxies is critical: were the next chunk made without it, too few others would
-//   be left for it. Each step takes one half from every critical zone (there are at most two, since T >= 2n).
-// - A step that does so leaves T - 2 proxies, and in no zone more than (T - 2) - (n - 1).
+// - With n chunks left to form, a zone with T - n proxies is critical: if the next chunk skipped it, too few
+//   partners would remain. Each step takes one half from every critical zone (at most two, since T >= 2n).
+// - After such a step T - 2 proxies remain, and no zone has more than (T - 2) - (n - 1).
 //
-// Masters are even over hosts: of each host only so many proxies are used that the cluster has at most L masters on
-// any of them, with the smallest L for which the pool still gives all chunks. Within this, the first half comes from the host
-// with the most proxies left. The second half comes from the host that shares the fewest chunks with it, so that the
-// masters of a host that fails are spread over many others.
+// To spread masters evenly, each host is capped at L masters of the cluster, using the smallest L that still yields
+// all chunks. The first half comes from the host with the most proxies left. The second comes from the host that
+// shares the fewest chunks with it, so that the load of a failed host is spread over many others.
 
 import type { Chunk, StoredCluster, StoredProxy } from '@undermoon/broker-api';
 import type { NodeAddress } from '@undermoon/cluster-meta';
-import type { StoreRefusal } from '../state/command.ts';
-import { HostPool, isIn, type FreeHost } from './host-pool.ts';
+import type { StoreError } from '../state/command.ts';
+import { HostPool, isInZones, type FreeHost } from './host-pool.ts';
 import { LinkTable } from './link-table.ts';
 import { compareText, PROXIES_PER_CHUNK, type StoreState } from '../state/model.ts';
 
-/** Two proxies that become a chunk; the first is half 0. */
+/** Two proxies that form a chunk. The first is half 0. */
 export type ProxyPair = readonly [StoredProxy, StoredProxy];
 
-/** The pairs for new chunks, or why they cannot be had. */
-export type Allocation = { readonly ok: true; readonly pairs: readonly ProxyPair[] } | StoreRefusal;
+/** The pairs for the new chunks, or an error if there are not enough suitable proxies. */
+export type Allocation = { readonly ok: true; readonly pairs: readonly ProxyPair[] } | StoreError;
 
-/** Chooses proxies for `chunkCount` more chunks of a cluster (null: of a new one). */
+/** Chooses proxies for `chunkCount` additional chunks. Pass `null` as `cluster` for a new cluster. */
 export function allocateChunks(
   state: StoreState,
   chunkCount: number,
   cluster: StoredCluster | null = null,
 ): Allocation {
   const hosts = freeHosts(state, cluster);
-  const level = lowestLevel(hosts, chunkCount);
-  if (level === null) {
+  const cap = findLowestCap(hosts, chunkCount);
+  if (cap === null) {
     const total = hosts.reduce((sum, host) => sum + host.proxies.length, 0);
     const needed = chunkCount * PROXIES_PER_CHUNK;
     return noResource(
-      `${needed} proxies on at least two hosts (and in two zones, where there are zones) needed, ${total} are free`,
+      `need ${needed} proxies on at least two hosts (and two zones, if zones are set); ${total} are free`,
     );
   }
-  for (const host of hosts) host.unused = host.proxies.splice(usableAt(host, level)).length;
+  for (const host of hosts) host.unused = host.proxies.splice(usableAt(host, cap)).length;
   const pool = new HostPool(hosts);
   const links = LinkTable.of(state);
   const pairs: ProxyPair[] = [];
   while (pairs.length < chunkCount) {
     const pair = takePair(pool, links, chunkCount - pairs.length);
-    if (pair === null) return noResource('the free proxies cannot be paired over two hosts');
+    if (pair === null) return noResource('the free proxies cannot be paired across two hosts');
     pairs.push(pair);
   }
   return { ok: true, pairs };
 }
 
 /**
- * Chooses proxies in ordered mode: the lowest indexes, which have to follow one another from `firstIndex`.
- * Hosts play no part.
+ * Chooses proxies in ordered mode: those with the lowest indexes, which must be consecutive from `firstIndex`.
+ * Hosts are ignored.
  */
 export function allocateOrdered(
   state: StoreState,
@@ -70,11 +70,11 @@ export function allocateOrdered(
     )
     .slice(0, proxyCount);
   if (free.length < proxyCount) {
-    return noResource(`${proxyCount} proxies needed, ${free.length} can be used`);
+    return noResource(`need ${proxyCount} proxies; ${free.length} are available`);
   }
   const gap = free.findIndex((proxy, position) => proxy.index !== firstIndex + position);
   if (gap !== -1) {
-    const message = `no proxy with index ${firstIndex + gap} can be used`;
+    const message = `no proxy with index ${firstIndex + gap} is available`;
     return { ok: false, code: 'PROXY_RESOURCE_OUT_OF_ORDER', message };
   }
   const pairs: ProxyPair[] = [];
@@ -85,8 +85,8 @@ export function allocateOrdered(
   return { ok: true, pairs };
 }
 
-/** A new chunk without slots. */
-export function chunkOf([first, second]: ProxyPair): Chunk {
+/** Creates a chunk without slots. */
+export function createChunk([first, second]: ProxyPair): Chunk {
   return {
     rolePosition: 'Normal',
     stableSlots: [null, null],
@@ -97,12 +97,12 @@ export function chunkOf([first, second]: ProxyPair): Chunk {
   };
 }
 
-/** All proxies of chunks, in chunk order. */
-export function proxiesOf(chunks: readonly Chunk[]): NodeAddress[] {
+/** Lists the proxies of the given chunks, in chunk order. */
+export function listProxies(chunks: readonly Chunk[]): NodeAddress[] {
   return chunks.flatMap((chunk) => chunk.proxyAddresses);
 }
 
-/** Whether a proxy may be taken for a chunk: free, not failed or drained, and nobody reports it. */
+/** Checks whether a proxy can join a chunk: it must be free, and not failed, drained or reported. */
 export function isAllocatable(state: StoreState, proxy: StoredProxy): boolean {
   return (
     proxy.cluster === null &&
@@ -121,11 +121,11 @@ function freeHosts(state: StoreState, cluster: StoredCluster | null): FreeHost[]
   for (const proxy of state.proxies.values()) {
     if (!isAllocatable(state, proxy)) continue;
     const { host: name } = proxy;
-    const known = hosts.get(name);
-    if (known === undefined) {
+    const existing = hosts.get(name);
+    if (existing === undefined) {
       const masterCount = masters.get(name) ?? 0;
-      hosts.set(name, { name, zone: zoneOf(proxy), masterCount, proxies: [proxy], unused: 0 });
-    } else known.proxies.push(proxy);
+      hosts.set(name, { name, zone: zoneKey(proxy), masterCount, proxies: [proxy], unused: 0 });
+    } else existing.proxies.push(proxy);
   }
   for (const { proxies } of hosts.values()) {
     proxies.sort(
@@ -136,17 +136,17 @@ function freeHosts(state: StoreState, cluster: StoredCluster | null): FreeHost[]
   return [...hosts.values()].toSorted((left, right) => compareText(left.name, right.name));
 }
 
-// Labels of zones and of hosts are kept apart.
-function zoneOf(proxy: StoredProxy): string {
+// The prefixes keep zone names and host names from colliding.
+function zoneKey(proxy: StoredProxy): string {
   return proxy.zone === null ? `host ${proxy.host}` : `zone ${proxy.zone}`;
 }
 
-function usableAt(host: FreeHost, level: number): number {
-  return Math.max(0, Math.min(host.proxies.length, level - host.masterCount));
+function usableAt(host: FreeHost, cap: number): number {
+  return Math.max(0, Math.min(host.proxies.length, cap - host.masterCount));
 }
 
-/** The fewest masters per host with which the pool gives the chunks, or null if it does not at all. */
-function lowestLevel(hosts: readonly FreeHost[], chunkCount: number): number | null {
+/** Finds the lowest per-host master cap that yields `chunkCount` chunks, or `null` if no cap does. */
+function findLowestCap(hosts: readonly FreeHost[], chunkCount: number): number | null {
   let high = Math.max(0, ...hosts.map((host) => host.masterCount + host.proxies.length));
   if (chunksAt(hosts, high) < chunkCount) return null;
   let low = 0;
@@ -158,11 +158,11 @@ function lowestLevel(hosts: readonly FreeHost[], chunkCount: number): number | n
   return low;
 }
 
-function chunksAt(hosts: readonly FreeHost[], level: number): number {
+function chunksAt(hosts: readonly FreeHost[], cap: number): number {
   let total = 0;
   const zones = new Map<string, number>();
   for (const host of hosts) {
-    const usable = usableAt(host, level);
+    const usable = usableAt(host, cap);
     total += usable;
     zones.set(host.zone, (zones.get(host.zone) ?? 0) + usable);
   }
@@ -175,7 +175,7 @@ function takePair(pool: HostPool, links: LinkTable, chunksLeft: number): ProxyPa
   const firstProxy = first?.proxies[0];
   if (first === null || firstProxy === undefined) return null;
   const zones = critical.filter((zone) => zone !== first.zone);
-  const second = bestPartner(pool, { host: first, proxy: firstProxy, zones }, links);
+  const second = chooseSecondHalf(pool, { host: first, proxy: firstProxy, zones }, links);
   if (second === null) return null;
   pool.take(first, firstProxy);
   pool.take(second.host, second.proxy);
@@ -188,8 +188,8 @@ interface Candidate {
   readonly proxy: StoredProxy;
 }
 
-/** The other half: of a like weight, on the host with the fewest links, then with the most proxies left. */
-function bestPartner(
+/** Chooses the second half by closest weight, then fewest shared chunks, then most proxies left on the host. */
+function chooseSecondHalf(
   pool: HostPool,
   first: Candidate & { readonly zones: readonly string[] },
   links: LinkTable,
@@ -198,7 +198,8 @@ function bestPartner(
   let bestDifference = 0;
   let bestLinks = 0;
   for (const host of pool.hosts()) {
-    if (host.zone === first.host.zone || host === first.host || !isIn(host, first.zones)) continue;
+    if (host.zone === first.host.zone || host === first.host || !isInZones(host, first.zones))
+      continue;
     const proxy = closestInWeight(host.proxies, first.proxy.weight);
     if (proxy === null) continue;
     const difference = Math.abs(proxy.weight - first.proxy.weight);
@@ -211,7 +212,7 @@ function bestPartner(
     best = { host, proxy };
     bestDifference = difference;
     bestLinks = linkCount;
-    // All hosts that follow have no more proxies left than this one.
+    // No later host can be better, because hosts are ordered by proxies left.
     if (difference === 0 && linkCount === 0) break;
   }
   return best;
@@ -228,6 +229,6 @@ function closestInWeight(proxies: readonly StoredProxy[], weight: number): Store
   return closest;
 }
 
-function noResource(message: string): StoreRefusal {
+function noResource(message: string): StoreError {
   return { ok: false, code: 'NO_AVAILABLE_RESOURCE', message };
 }

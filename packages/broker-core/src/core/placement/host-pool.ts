@@ -4,76 +4,76 @@ import { compareText } from '../state/model.ts';
 /** A host with free proxies. */
 export interface FreeHost {
   readonly name: string;
-  /** What must not hold both halves of a chunk: the zone, or the host itself. */
+  /** The failure domain that must not contain both halves of a chunk: the zone, or else the host. */
   readonly zone: string;
-  /** Masters that the cluster has on this host already. */
+  /** Number of the cluster's masters already on this host. */
   readonly masterCount: number;
-  /** Heaviest first, then by address. */
+  /** Sorted by descending weight, then by address. */
   readonly proxies: StoredProxy[];
-  /** Free proxies that are left alone, so that masters are even over hosts. */
+  /** Number of free proxies excluded by the per-host master cap. */
   unused: number;
 }
 
-/** Whether a host is in one of the zones; none in particular means any. */
-export function isIn(host: FreeHost, zones: readonly string[]): boolean {
+/** Checks whether a host is in one of the zones. An empty list matches every host. */
+export function isInZones(host: FreeHost, zones: readonly string[]): boolean {
   return zones.length === 0 || zones.includes(host.zone);
 }
 
 /**
- * Hosts in the order in which proxies are taken from them: the one with the most left first. The order is kept
- * up while proxies are taken, so that a chunk costs far less than a pass over all hosts.
+ * Keeps hosts ordered by the number of proxies left, highest first. The order is updated incrementally, so
+ * allocating a chunk does not scan all hosts.
  */
 export class HostPool {
-  /** Hosts by the number of proxies left. */
+  /** Hosts, indexed by the number of proxies left. */
   readonly #buckets: FreeHost[][] = [];
   readonly #zoneCounts = new Map<string, number>();
   #total = 0;
   #stepsWithoutCritical = 0;
 
   constructor(hosts: readonly FreeHost[]) {
-    for (const host of hosts.toSorted(inBucket)) {
+    for (const host of hosts.toSorted(compareHosts)) {
       this.#bucket(host.proxies.length).push(host);
       this.#count(host.zone, host.proxies.length);
     }
   }
 
-  /** Hosts with proxies left, those with the most first. */
+  /** Yields the hosts that have proxies left, those with the most first. */
   *hosts(): Iterable<FreeHost> {
     for (let left = this.#buckets.length - 1; left > 0; left--) yield* this.#bucket(left);
   }
 
-  /** The first host in one of the zones. */
+  /** Returns the first host in any of the zones. */
   first(zones: readonly string[]): FreeHost | null {
     for (const host of this.hosts()) {
-      if (isIn(host, zones)) return host;
+      if (isInZones(host, zones)) return host;
     }
     return null;
   }
 
   take(host: FreeHost, proxy: StoredProxy): void {
     const bucket = this.#bucket(host.proxies.length);
-    bucket.splice(placeIn(bucket, host), 1);
+    bucket.splice(findIndex(bucket, host), 1);
     host.proxies.splice(host.proxies.indexOf(proxy), 1);
     const next = this.#bucket(host.proxies.length);
-    next.splice(placeIn(next, host), 0, host);
+    next.splice(findIndex(next, host), 0, host);
     this.#count(host.zone, -1);
   }
 
-  /** The zones that the next chunk has to take a proxy from. To be asked once for each chunk. */
+  /** Returns the zones that must contribute a proxy to the next chunk. Call it exactly once per chunk. */
   criticalZones(chunksLeft: number): string[] {
-    // A zone comes at most one proxy closer to being critical with each chunk.
+    // Each chunk brings a zone at most one proxy closer to critical, so several checks can be skipped.
     if (this.#stepsWithoutCritical > 0) {
       this.#stepsWithoutCritical--;
       return [];
     }
     const threshold = this.#total - chunksLeft;
     const critical: string[] = [];
-    let most = 0;
+    let largest = 0;
     for (const [zone, count] of this.#zoneCounts) {
       if (count >= threshold) critical.push(zone);
-      most = Math.max(most, count);
+      largest = Math.max(largest, count);
     }
-    if (critical.length === 0) this.#stepsWithoutCritical = threshold - most - 1;
+    if (critical.length === 0) this.#stepsWithoutCritical = threshold - largest - 1;
     return critical;
   }
 
@@ -88,18 +88,18 @@ export class HostPool {
   }
 }
 
-function inBucket(left: FreeHost, right: FreeHost): number {
+function compareHosts(left: FreeHost, right: FreeHost): number {
   return right.unused - left.unused || compareText(left.name, right.name);
 }
 
-/** Where the host is in a bucket, or belongs. */
-function placeIn(bucket: readonly FreeHost[], host: FreeHost): number {
+/** Binary search for the host's index, or its insertion point. */
+function findIndex(bucket: readonly FreeHost[], host: FreeHost): number {
   let low = 0;
   let high = bucket.length;
   while (low < high) {
     const middle = (low + high) >>> 1;
     const other = bucket[middle];
-    if (other !== undefined && inBucket(other, host) < 0) low = middle + 1;
+    if (other !== undefined && compareHosts(other, host) < 0) low = middle + 1;
     else high = middle;
   }
   return low;

@@ -1,6 +1,6 @@
 import type { StoreState } from '../state/model.ts';
 
-/** How often two hosts share a chunk: the failover load they would put on each other. */
+/** Counts the chunks that each pair of hosts shares, which is the failover load they would put on each other. */
 export class LinkTable {
   readonly #counts = new Map<string, Map<string, number>>();
 
@@ -28,8 +28,8 @@ export class LinkTable {
   }
 }
 
-/** The links of one host alone. */
-export function linksOf(state: StoreState, host: string): ReadonlyMap<string, number> {
+/** Counts the chunks that one host shares with each other host. */
+export function countHostLinks(state: StoreState, host: string): ReadonlyMap<string, number> {
   const links = new Map<string, number>();
   for (const cluster of state.clusters.values()) {
     for (const { hosts } of cluster.chunks) {

@@ -9,13 +9,19 @@ import {
 } from '@undermoon/slots';
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { countMoved, planMoves, slotQuotas, type CutEnd, type SlotMove } from './plan-slots.ts';
+import {
+  countMoved,
+  planMoves,
+  computeSlotQuotas,
+  type CutEnd,
+  type SlotMove,
+} from './plan-slots.ts';
 
 const CHUNKS_MAX = 1024;
 
-/** The slots as a new cluster has them. */
+/** Returns the slot layout of a new cluster. */
 function evenLayout(masters: number): SlotRanges[] {
-  const quotas = slotQuotas(
+  const quotas = computeSlotQuotas(
     [],
     Array.from({ length: masters }, () => 1),
   );
@@ -31,13 +37,13 @@ interface Resized {
   readonly moves: readonly SlotMove[];
 }
 
-/** Resizes a layout to `masters` masters, and checks the plan on the way. */
+/** Resizes a layout to `masters` masters and validates the plan. */
 function resize(layout: readonly SlotRanges[], masters: number): Resized {
   const length = Math.max(layout.length, masters);
   const owned = Array.from({ length }, (_, master) => layout[master] ?? []);
   const weights = owned.map((_, master) => (master < masters ? 1 : 0));
   const cutEnd: CutEnd = masters < layout.length ? 'low' : 'high';
-  const quotas = slotQuotas(owned.map(countSlots), weights);
+  const quotas = computeSlotQuotas(owned.map(countSlots), weights);
   const moves = planMoves(owned, quotas, cutEnd);
   checkMinimal(owned, weights, moves);
   const after = applyMoves(owned, moves);
@@ -45,7 +51,7 @@ function resize(layout: readonly SlotRanges[], masters: number): Resized {
   return { layout: after.slice(0, masters), moves };
 }
 
-/** Carries moves out; fails when one takes what its source does not have. */
+/** Applies the moves. Fails if one takes slots that its source does not own. */
 function applyMoves(owned: readonly SlotRanges[], moves: readonly SlotMove[]): SlotRanges[] {
   const after = [...owned];
   for (const { source, destination, ranges } of moves) {
@@ -62,7 +68,7 @@ function applyMoves(owned: readonly SlotRanges[], moves: readonly SlotMove[]): S
   return after;
 }
 
-// Whoever is above its share has to give; a slot above the lowest share may stay as often as there are slots left over.
+// Masters above their quota must give up slots. Each remainder slot lets one of them keep one slot more.
 function checkMinimal(
   owned: readonly SlotRanges[],
   weights: readonly number[],
@@ -88,14 +94,14 @@ function checkMinimal(
   for (const giver of givers) assert(!takers.has(giver), `${giver} gives and takes`);
 }
 
-function textOf(moves: readonly SlotMove[]): string[] {
+function formatMoves(moves: readonly SlotMove[]): string[] {
   return moves.map(({ source, destination, ranges }) => {
     const slots = ranges.map(([start, end]) => (start === end ? `${start}` : `${start}-${end}`));
     return `${source}>${destination} ${slots.join(' ')}`;
   });
 }
 
-describe('the moves of undermoon 0.6.2', () => {
+describe('matches the plans of undermoon 0.6.2', () => {
   test.each([
     [1, 2, ['0>2 4096-8191', '1>3 12288-16383']],
     [1, 3, ['0>2 5461-8191', '0>3 2731-5460', '1>3 16383', '1>4 13653-16382', '1>5 10923-13652']],
@@ -104,7 +110,7 @@ describe('the moves of undermoon 0.6.2', () => {
     [3, 2, ['4>0 10924-12288', '4>1 12289-13653', '5>2 13654-15018', '5>3 15019-16383']],
     [3, 1, ['2>0 5462-8192', '3>0 8193-10922', '3>1 10923', '4>1 10924-13653', '5>1 13654-16383']],
   ])('from %i to %i chunks', (from, to, expected) => {
-    expect(textOf(resize(evenLayout(2 * from), 2 * to).moves)).toEqual(expected);
+    expect(formatMoves(resize(evenLayout(2 * from), 2 * to).moves)).toEqual(expected);
   });
 });
 
@@ -117,8 +123,8 @@ describe('a resize moves no slot twice and no more than necessary', () => {
     }
   });
 
-  test('BUG-1: when a master that stays has its new share already', () => {
-    // The first sizes at which the original gives slots to two masters.
+  test('BUG-1: when a remaining master already has its new share', () => {
+    // The smallest sizes at which undermoon 0.6.2 assigns a slot to two masters.
     for (const [from, to] of [
       [92, 91],
       [129, 127],
@@ -130,7 +136,7 @@ describe('a resize moves no slot twice and no more than necessary', () => {
     for (let to = 1; to <= CHUNKS_MAX; to += 7) resize(evenLayout(2 * CHUNKS_MAX), 2 * to);
   }, 60_000);
 
-  test('between sizes up to 1024 chunks, one after the other', () => {
+  test('through a sequence of sizes up to 1024 chunks', () => {
     const sizes = fc.array(fc.integer({ min: 1, max: CHUNKS_MAX }), {
       minLength: 2,
       maxLength: 6,
@@ -167,14 +173,14 @@ describe('a resize moves no slot twice and no more than necessary', () => {
   });
 });
 
-describe('shares', () => {
-  test('by weight, at least one slot each, to a slot', () => {
+describe('slot quotas', () => {
+  test('follow the weights to within one slot, with at least one slot each', () => {
     const weights = fc.array(fc.integer({ min: 0, max: 1000 }), { minLength: 1, maxLength: 60 });
     fc.assert(
       fc.property(weights, fc.array(fc.nat({ max: 2000 })), (weightsOf, owned) => {
         const total = weightsOf.reduce((sum, weight) => sum + weight, 0);
         fc.pre(total > 0);
-        const quotas = slotQuotas(owned, weightsOf);
+        const quotas = computeSlotQuotas(owned, weightsOf);
         const masters = weightsOf.filter((weight) => weight > 0).length;
         assert.equal(
           quotas.reduce((sum, quota) => sum + quota, 0),
@@ -189,9 +195,9 @@ describe('shares', () => {
   });
 
   test.each([[[]], [[0, 0]], [Array.from({ length: SLOT_COUNT + 1 }, () => 1)]])(
-    'of nobody, and of more masters than slots, there are none',
+    'are rejected for zero masters or more masters than slots',
     (weights) => {
-      expect(() => slotQuotas([], weights)).toThrow(RangeError);
+      expect(() => computeSlotQuotas([], weights)).toThrow(RangeError);
     },
   );
 });

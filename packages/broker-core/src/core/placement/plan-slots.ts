@@ -1,13 +1,13 @@
-// How slots are moved when the masters of a cluster change.
+// Plans slot migrations when the masters of a cluster change.
 //
-// Every master that keeps any slot gets one, and the rest in proportion to the weights, rounded so that no
-// master is a slot or more away from its share. Of all ways to round, one is taken that lets the most slots stay:
-// the slots that are left over by rounding down go first to masters that have more than that already. So the
-// number of moved slots is the smallest one for the weights:
+// Every remaining master gets one slot plus a share of the rest in proportion to its weight, rounded to within one
+// slot. The remainder from rounding down goes first to masters that already own more than their quota, which
+// minimizes the number of migrated slots. For equal weights:
 //
-//   moved = sum of max(0, owned - floor) - min(left over, masters with owned > floor)      (equal weights)
+//     moved = sum of max(0, owned - floor) - min(remainder, masters with owned > floor)
 //
-// A master gives or takes, never both, and givers and takers are paired in order: at most givers + takers - 1 moves.
+// A master is either a source or a destination, never both. They are paired in order, which takes at most sources +
+// destinations - 1 migrations.
 
 import {
   countSlots,
@@ -17,25 +17,25 @@ import {
   type SlotRanges,
 } from '@undermoon/slots';
 
-/** Slots that go from one master to another. Master `2c + p` is part p of chunk c. */
+/** Slots to migrate from one master to another. Master `2c + p` is part p of chunk c. */
 export interface SlotMove {
   readonly source: number;
   readonly destination: number;
   readonly ranges: SlotRanges;
 }
 
-/** Which slots of a master go first: its lowest or its highest. */
+/** Selects whether a source gives up its lowest or its highest slots first. */
 export type CutEnd = 'low' | 'high';
 
 /**
- * The number of slots that each master is to have. Weights are whole numbers; a master of weight 0 is to have
- * none. Throws a `RangeError` when no master, or more masters than there are slots, have a weight.
+ * Computes the number of slots that each master should own. Weights are integers, and weight 0 means no slots.
+ * Throws `RangeError` if no master has a weight, or if more masters than slots do.
  */
-export function slotQuotas(owned: readonly number[], weights: readonly number[]): number[] {
+export function computeSlotQuotas(owned: readonly number[], weights: readonly number[]): number[] {
   const masterCount = weights.filter((weight) => weight > 0).length;
   const total = weights.reduce((sum, weight) => sum + weight, 0);
   if (masterCount === 0 || masterCount > SLOT_COUNT) {
-    throw new RangeError(`${SLOT_COUNT} slots cannot be dealt to ${masterCount} masters`);
+    throw new RangeError(`cannot distribute ${SLOT_COUNT} slots across ${masterCount} masters`);
   }
   const shared = SLOT_COUNT - masterCount;
   const quotas = weights.map((weight) =>
@@ -57,44 +57,44 @@ export function slotQuotas(owned: readonly number[], weights: readonly number[])
   return quotas;
 }
 
-/** The moves that give every master as many slots as its quota; `owned` and `quotas` hold as many in all. */
+/** Plans the moves that bring every master to its quota. `owned` and `quotas` must have the same slot total. */
 export function planMoves(
   owned: readonly SlotRanges[],
   quotas: readonly number[],
   cutEnd: CutEnd,
 ): SlotMove[] {
   const moves: SlotMove[] = [];
-  const lacking = owned.map((ranges, master) => (quotas[master] ?? 0) - countSlots(ranges));
-  let destination = nextLacking(lacking, 0);
+  const deficits = owned.map((ranges, master) => (quotas[master] ?? 0) - countSlots(ranges));
+  let destination = findNextDeficit(deficits, 0);
   for (const [source, ranges] of owned.entries()) {
-    let surplus = -(lacking[source] ?? 0);
+    let surplus = -(deficits[source] ?? 0);
     let rest = ranges;
-    while (surplus > 0 && destination < lacking.length) {
-      const lack = lacking[destination] ?? 0;
-      const count = Math.min(surplus, lack);
+    while (surplus > 0 && destination < deficits.length) {
+      const deficit = deficits[destination] ?? 0;
+      const count = Math.min(surplus, deficit);
       const cut = cutSlots(rest, count, cutEnd);
       moves.push({ source, destination, ranges: cut.taken });
       rest = cut.rest;
       surplus -= count;
-      lacking[destination] = lack - count;
-      if (lack === count) destination = nextLacking(lacking, destination + 1);
+      deficits[destination] = deficit - count;
+      if (deficit === count) destination = findNextDeficit(deficits, destination + 1);
     }
   }
   return moves;
 }
 
-/** How many slots all moves together take to other masters. */
+/** Returns the total number of slots in the moves. */
 export function countMoved(moves: readonly SlotMove[]): number {
   return moves.reduce((sum, move) => sum + countSlots(move.ranges), 0);
 }
 
-function nextLacking(lacking: readonly number[], from: number): number {
+function findNextDeficit(deficits: readonly number[], from: number): number {
   let master = from;
-  while (master < lacking.length && (lacking[master] ?? 0) <= 0) master++;
+  while (master < deficits.length && (deficits[master] ?? 0) <= 0) master++;
   return master;
 }
 
-/** Takes `count` slots off one end of a set that has at least as many. */
+/** Takes `count` slots from one end of `ranges`, which must contain at least that many. */
 function cutSlots(
   ranges: SlotRanges,
   count: number,
@@ -104,7 +104,7 @@ function cutSlots(
   const taken: SlotRange[] = [];
   for (let left = count; left > 0;) {
     const range = end === 'low' ? rest.shift() : rest.pop();
-    if (range === undefined) throw new Error('more slots are to be taken than there are');
+    if (range === undefined) throw new Error('cannot take more slots than the ranges contain');
     const [start, last] = range;
     const length = last - start + 1;
     if (length <= left) {

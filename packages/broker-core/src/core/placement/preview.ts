@@ -1,11 +1,11 @@
 import type { ClusterPlan } from '@undermoon/broker-api';
 import type { ClusterName } from '@undermoon/cluster-meta';
 import { countSlots } from '@undermoon/slots';
-import { proxiesOf } from './allocate.ts';
+import { listProxies } from './allocate.ts';
 import { NODES_PER_CHUNK, type StoreState } from '../state/model.ts';
 import { clusterMigrations } from '../state/query.ts';
 
-/** What makes the cluster of `after` out of that of `before`. Null when there is none in `after`. */
+/** Describes how a cluster differs between two states. Returns `null` if it does not exist in `after`. */
 export function planBetween(
   before: StoreState,
   after: StoreState,
@@ -14,8 +14,8 @@ export function planBetween(
   const old = before.clusters.get(clusterName);
   const cluster = after.clusters.get(clusterName);
   if (cluster === undefined) return null;
-  const had = new Set(old === undefined ? [] : proxiesOf(old.chunks));
-  const has = new Set(proxiesOf(cluster.chunks));
+  const had = new Set(old === undefined ? [] : listProxies(old.chunks));
+  const has = new Set(listProxies(cluster.chunks));
   const tasks = clusterMigrations(cluster, 0).migrations.map(({ task }) => task);
   return {
     clusterName,

@@ -1,167 +1,183 @@
-// Who may take over. A replica becomes a master only if the proxy beside it says now that it is reached, follows this
-// master, and was complete when the master failed. One that lacks some writes, of at most `copyGapMs`, waits a minute for
-// the old master, which may come back with all its keys. Where nothing is known that one keeps its slots; a person can
-// decide otherwise.
+// Promotion rules. A replica is promoted only if its proxy reports right now that it is reachable, replicates this
+// master, and was in sync when the master failed. A replica that lags by at most `copyGapMs` is promoted after a
+// minute, in case the old master returns with all its data. In every other case the old master keeps its slots
+// until an administrator forces the failover.
 
-import type { Chunk, ChunkPart, WithheldReasonCode } from '@undermoon/broker-api';
+import type { Chunk, ChunkPart, BlockedReasonCode } from '@undermoon/broker-api';
 import type { ClusterName, NodeAddress } from '@undermoon/cluster-meta';
-import { CHUNK_PARTS, halfOf, masterOf, peerNodeOf, type NodeIndex } from '../state/model.ts';
+import {
+  CHUNK_PARTS,
+  getHalf,
+  getMasterIndex,
+  getPeerIndex,
+  type NodeIndex,
+} from '../state/model.ts';
 import type { StoreState } from '../state/model.ts';
-import type { ProxySight, ServerSight } from '../state/proxy-sight.ts';
+import type { ProxyStatus, BackendStatus } from '../state/proxy-status.ts';
 
-/** A replica that is to become a master. */
+/** A replica that is a candidate for promotion. */
 export interface Promotion {
   readonly nodeAddress: NodeAddress;
-  /** The proxy beside the replica. */
+  /** The replica's proxy. */
   readonly proxyAddress: NodeAddress;
-  /** The present master, and the proxy beside it. */
+  /** The current master and its proxy. */
   readonly masterAddress: NodeAddress;
   readonly masterProxyAddress: NodeAddress;
 }
 
-/** Why a replica may not become a master. */
-export interface Doubt {
-  readonly reason: WithheldReasonCode;
+/** The reason a replica cannot be promoted. */
+export interface PromotionBlocker {
+  readonly reason: BlockedReasonCode;
   readonly message: string;
 }
 
-/** How old a copy may be. */
-export interface CopyLimits {
-  /** How long the master has been down. */
+/** Inputs for judging a replica's lag. */
+export interface LagLimits {
+  /** Time for which the master has been down. */
   readonly downMs: number;
   readonly copyGapMs: number;
 }
 
-/** The replicas that take over when a half of a chunk gives its roles up; none if it has no masters. */
+/** Lists the replicas to promote when a chunk half is demoted. Empty if the half hosts no masters. */
 export function promotionsAwayFrom(chunk: Chunk, half: ChunkPart): Promotion[] {
-  return CHUNK_PARTS.map((part) => masterOf(chunk.rolePosition, part))
-    .filter((master) => halfOf(master) === half)
-    .map((master) => promotionOf(chunk, peerNodeOf(master)));
+  return CHUNK_PARTS.map((part) => getMasterIndex(chunk.rolePosition, part))
+    .filter((master) => getHalf(master) === half)
+    .map((master) => createPromotion(chunk, getPeerIndex(master)));
 }
 
-/** Whether a proxy may be given masters by a planned move: it is not failed, reported or drained. */
-export function isFitForMasters(state: StoreState, address: NodeAddress): boolean {
+/** Checks whether a proxy can receive masters in a planned switch: it must not be failed, reported or drained. */
+export function canHostMasters(state: StoreState, address: NodeAddress): boolean {
   const isDrained = state.proxies.get(address)?.isDrained ?? false;
   return !isDrained && !state.failedProxies.has(address) && !state.failures.has(address);
 }
 
-/** The replica that balancing a chunk makes a master; null when the chunk is balanced, or a half is not fit for masters. */
+/** Returns the replica that balancing would promote, or `null` if the chunk is balanced or a half is unavailable. */
 export function promotedByBalance(state: StoreState, chunk: Chunk): Promotion | null {
   const { rolePosition } = chunk;
   if (rolePosition === 'Normal') return null;
-  if (!chunk.proxyAddresses.every((address) => isFitForMasters(state, address))) return null;
-  return promotionOf(chunk, masterOf('Normal', rolePosition === 'FirstChunkMaster' ? 1 : 0));
+  if (!chunk.proxyAddresses.every((address) => canHostMasters(state, address))) return null;
+  return createPromotion(
+    chunk,
+    getMasterIndex('Normal', rolePosition === 'FirstChunkMaster' ? 1 : 0),
+  );
 }
 
-/** The same for all chunks of a cluster. */
+/** Lists the replicas that balancing a cluster would promote. */
 export function promotedInCluster(state: StoreState, name: ClusterName): Promotion[] {
   const chunks = state.clusters.get(name)?.chunks ?? [];
   return chunks.flatMap((chunk) => promotedByBalance(state, chunk) ?? []);
 }
 
 /**
- * The proxy of a replica learns every second what the replica has. Only if the last word is younger than this can the
- * replica get the rest from a living master.
+ * Proxies check their replicas every second. A replica of a live master is only considered current if it was
+ * confirmed in sync more recently than this.
  */
 const FRESH_MS = 2500;
 
 /**
- * The last moment when a replica surely had everything is found by looks that are a second apart, so it is up to 3 s before
- * the failure when the link was well. A copy that is further behind lacks writes that the old master has.
+ * Sync is checked once per second, so on a healthy link the last confirmation can be up to 3 s older than the
+ * failure. A replica with more lag than this is missing writes.
  */
-const IN_STEP_MS = 4000;
+const IN_SYNC_LAG_MS = 4000;
 
-/** For so long a copy that lacks writes waits for the old master: a host or its network may just restart. */
-const RETURN_MS = 60_000;
+/** Time that a lagging replica waits for the old master, whose host or network may only be restarting. */
+const MASTER_RETURN_WAIT_MS = 60_000;
 
-/** Why a replica may not take over from a master that is down; null: it may. */
-export function doubtAbout(
+/**
+ * Checks whether a replica can replace a failed master.
+ * @returns The reason promotion is blocked, or `null` if it is allowed.
+ */
+export function findPromotionBlocker(
   promotion: Promotion,
-  sights: readonly ProxySight[],
-  { downMs, copyGapMs }: CopyLimits,
-): Doubt | null {
+  statuses: readonly ProxyStatus[],
+  { downMs, copyGapMs }: LagLimits,
+): PromotionBlocker | null {
   const { nodeAddress: node, proxyAddress: proxy, masterAddress: master } = promotion;
-  const servers = sights.find((sight) => sight.proxy === proxy)?.servers ?? null;
+  const servers = statuses.find((status) => status.proxy === proxy)?.servers ?? null;
   if (servers === null) {
-    return { reason: 'PARTNER_DOWN', message: `${proxy}, which has the replica, does not answer` };
+    return { reason: 'PARTNER_DOWN', message: `the replica's proxy ${proxy} is unreachable` };
   }
-  const sight = servers.find((server) => server.node === node);
-  if (sight?.master !== master) {
-    return { reason: 'COPY_UNKNOWN', message: `${node} does not follow ${master} yet` };
+  const status = servers.find((server) => server.node === node);
+  if (status?.master !== master) {
+    return { reason: 'COPY_UNKNOWN', message: `${node} is not replicating ${master} yet` };
   }
-  if (!sight.isTold) return null;
-  if (sight.missedMs > 0) {
-    return { reason: 'REPLICA_DOWN', message: `${proxy} does not reach the replica ${node}` };
+  if (!status.reportsHealth) return null;
+  if (status.downForMs > 0) {
+    return { reason: 'REPLICA_DOWN', message: `${proxy} cannot reach the replica ${node}` };
   }
-  const masterSight = masterSightOf(promotion, sights);
-  // The master was restarted with less data than its replica has, so there is nothing to wait for.
-  if (masterSight?.isOutdone === true) return null;
-  if (sight.copiedMs === null) {
-    const message = `the replica ${node} has not been seen complete`;
+  const masterStatus = findMasterStatus(promotion, statuses);
+  // The master restarted with less data than its replica, so waiting for it gains nothing.
+  if (masterStatus?.isBehindReplica === true) return null;
+  if (status.lastInSyncAgoMs === null) {
+    const message = `the replica ${node} has not been seen in sync`;
     return { reason: 'COPY_UNKNOWN', message };
   }
-  if (masterSight?.missedMs === 0 && sight.copiedMs > FRESH_MS) {
-    const message = `${master} answers again, and the replica ${node} lacks its last writes`;
+  if (masterStatus?.downForMs === 0 && status.lastInSyncAgoMs > FRESH_MS) {
+    const message = `${master} is reachable again, and the replica ${node} is missing its latest writes`;
     return { reason: 'COPY_OLD', message };
   }
-  // Without a report, the proxy beside the master knows since when it is down, or else the one that replicates it.
-  const silentMs = masterSight === undefined ? sight.heardMs : masterSight.missedMs;
-  const goneMs = Math.max(downMs, silentMs ?? 0);
-  const behindMs = sight.copiedMs - goneMs;
+  // Without a report, take the down time from the master's proxy, or else from the replica's proxy.
+  const unreachableMs =
+    masterStatus === undefined ? status.lastContactAgoMs : masterStatus.downForMs;
+  const goneMs = Math.max(downMs, unreachableMs ?? 0);
+  const behindMs = status.lastInSyncAgoMs - goneMs;
   const isAllowed = behindMs <= copyGapMs;
-  if (isAllowed && (behindMs <= IN_STEP_MS || goneMs >= RETURN_MS)) return null;
+  if (isAllowed && (behindMs <= IN_SYNC_LAG_MS || goneMs >= MASTER_RETURN_WAIT_MS)) return null;
   const seconds = Math.round(behindMs / 1000);
-  const lack = `the replica ${node} may lack what was written in the last ${seconds} s before the failure was seen`;
-  const until = `, and takes over when ${master} has been down for ${RETURN_MS / 1000} s`;
+  const lack = `the replica ${node} may be missing the last ${seconds} s of writes before the failure was detected`;
+  const until = `, and will be promoted once ${master} has been down for ${MASTER_RETURN_WAIT_MS / 1000} s`;
   return { reason: 'COPY_OLD', message: isAllowed ? `${lack}${until}` : lack };
 }
 
-/** What a master has that is given up, and its replica, as far as somebody knows; an empty text: nobody does. */
-export function keysAtStake(promotion: Promotion, sights: readonly ProxySight[]): string {
+/** Describes the last known key counts of a master and its replica. Returns an empty string if none are known. */
+export function describeKeysAtRisk(promotion: Promotion, statuses: readonly ProxyStatus[]): string {
   const { masterAddress, nodeAddress } = promotion;
-  const master = masterSightOf(promotion, sights);
-  const replica = sights
+  const master = findMasterStatus(promotion, statuses);
+  const replica = statuses
     .flatMap(({ servers }) => servers ?? [])
     .find(({ node }) => node === nodeAddress);
-  const facts: string[] = [];
-  if (master?.hasLostMemory === true) {
-    facts.push(`${masterAddress} was restarted without its earlier data`);
+  const parts: string[] = [];
+  if (master?.restartedEmpty === true) {
+    parts.push(`${masterAddress} restarted without its data`);
   }
-  for (const sight of [master, replica]) {
-    if (sight === undefined || sight.keyCount === null) continue;
-    const verb = sight.missedMs > 0 && !sight.hasLostMemory ? 'had' : 'has';
-    facts.push(`${sight.node} ${verb} ${sight.keyCount} keys`);
+  for (const status of [master, replica]) {
+    if (status === undefined || status.keyCount === null) continue;
+    const verb = status.downForMs > 0 && !status.restartedEmpty ? 'had' : 'has';
+    parts.push(`${status.node} ${verb} ${status.keyCount} keys`);
   }
-  return facts.join(', ');
+  return parts.join(', ');
 }
 
-/** What the proxy of the master says about it; undefined: that proxy is silent, or was not asked. */
-function masterSightOf(
+/** Returns the master's status, or `undefined` if its proxy was unreachable or not queried. */
+function findMasterStatus(
   { masterAddress, masterProxyAddress }: Promotion,
-  sights: readonly ProxySight[],
-): ServerSight | undefined {
-  const own = sights.find(({ proxy }) => proxy === masterProxyAddress)?.servers;
+  statuses: readonly ProxyStatus[],
+): BackendStatus | undefined {
+  const own = statuses.find(({ proxy }) => proxy === masterProxyAddress)?.servers;
   return own?.find(({ node }) => node === masterAddress);
 }
 
-/** Whether a replica is up to date now, so that it can take over from a master that is alive. */
-export function isInStep(promotion: Promotion, sights: readonly ProxySight[]): boolean {
+/** Checks whether a replica is in sync right now, so that it can take over from a live master. */
+export function isInSync(promotion: Promotion, statuses: readonly ProxyStatus[]): boolean {
   const { nodeAddress, proxyAddress, masterAddress } = promotion;
-  const replica = sights
+  const replica = statuses
     .find(({ proxy }) => proxy === proxyAddress)
     ?.servers?.find(({ node }) => node === nodeAddress);
-  const master = masterSightOf(promotion, sights);
+  const master = findMasterStatus(promotion, statuses);
   if (replica === undefined || master === undefined) return false;
-  const isCopy = !replica.isTold || (replica.missedMs === 0 && replica.copiedMs !== null);
-  return replica.master === masterAddress && isCopy && replica.isFollowing && master.missedMs === 0;
+  const isSynced =
+    !replica.reportsHealth || (replica.downForMs === 0 && replica.lastInSyncAgoMs !== null);
+  return (
+    replica.master === masterAddress && isSynced && replica.isFollowing && master.downForMs === 0
+  );
 }
 
-function promotionOf({ nodeAddresses, proxyAddresses }: Chunk, node: NodeIndex): Promotion {
-  const master = peerNodeOf(node);
+function createPromotion({ nodeAddresses, proxyAddresses }: Chunk, node: NodeIndex): Promotion {
+  const master = getPeerIndex(node);
   return {
     nodeAddress: nodeAddresses[node],
-    proxyAddress: proxyAddresses[halfOf(node)],
+    proxyAddress: proxyAddresses[getHalf(node)],
     masterAddress: nodeAddresses[master],
-    masterProxyAddress: proxyAddresses[halfOf(master)],
+    masterProxyAddress: proxyAddresses[getHalf(master)],
   };
 }

@@ -1,6 +1,6 @@
-// Chunks out of what proxies say. A chunk's halves are as the broker had them, where it had one of the two proxies; its slots are
-// those that the proxies serve. What nobody tells (a master whose proxy is silent, or of 0.6.2) is taken from the broker's own
-// state, as far as no other master has it.
+// Rebuilds chunks from the proxies' reports. The order of the halves comes from the broker's chunk if it had either
+// proxy, and the slots are those that the proxies serve. A master whose slots are not reported (its proxy is
+// unreachable or runs 0.6.2) keeps the slots from the broker's state, unless another master claims them.
 
 import type {
   Chunk,
@@ -19,68 +19,71 @@ import {
 } from '@undermoon/slots';
 import {
   CHUNK_PARTS,
-  masterOf,
+  getMasterIndex,
   NODE_INDEXES,
   otherHalf,
-  peerNodeOf,
+  getPeerIndex,
   positionAwayFrom,
   PROXIES_PER_CHUNK,
   withEntry,
   type StoreState,
 } from '../state/model.ts';
-import type { HeldPair } from './held-pairs.ts';
+import type { ReportedPair } from './reported-pairs.ts';
 
-/** The chunks of a cluster according to its proxies, and what contradicts that. */
+/** The chunks of a cluster according to its proxies, and any conflicts found. */
 export interface RebuiltChunks {
   readonly chunks: readonly Chunk[];
   readonly differences: readonly string[];
 }
 
 /**
- * Makes a chunk of each pair, in the order of the broker's own chunks. `isForced`: slots of which nobody tells are those of the
- * one master of which nobody tells, if there is only one. Without force, that master's cluster may have further proxies, which
- * were not registered yet.
+ * Builds one chunk per pair, in the order of the broker's chunks. With `isForced`, unclaimed slots go to the master
+ * whose slots are unknown, if there is exactly one. That is unsafe by default, because they may belong to proxies
+ * that have not been registered yet.
  */
-export function chunksOf(
+export function rebuildChunks(
   state: StoreState,
   before: StoredCluster | null,
-  pairs: readonly HeldPair[],
+  pairs: readonly ReportedPair[],
   isForced: boolean,
 ): RebuiltChunks {
   const old = before?.chunks ?? [];
   const differences: string[] = [];
   const placed: { readonly place: number; readonly chunk: Chunk }[] = [];
   for (const pair of pairs) {
-    const place = old.findIndex((chunk) => isOf(chunk, pair));
-    const shell = shellOf(state, pair, old[place] ?? null);
-    if (typeof shell === 'string') differences.push(shell);
-    else placed.push({ place: place === -1 ? old.length : place, chunk: shell });
+    const place = old.findIndex((chunk) => sharesProxy(chunk, pair));
+    const built = buildChunk(state, pair, old[place] ?? null);
+    if (typeof built === 'string') differences.push(built);
+    else placed.push({ place: place === -1 ? old.length : place, chunk: built });
   }
   const chunks = placed
     .toSorted((left, right) => left.place - right.place)
     .map(({ chunk }) => chunk);
-  const known = fillGaps(chunks, old);
-  const silent = silentMastersOf(known, pairs);
-  const filled = isForced ? withRest(known, silent) : known;
-  differences.push(...slotDifferences(filled, old, silent));
+  const merged = fillGaps(chunks, old);
+  const unreported = listUnreportedMasters(merged, pairs);
+  const filled = isForced ? assignUnclaimedSlots(merged, unreported) : merged;
+  differences.push(...slotDifferences(filled, old, unreported));
   const moves = pairs.flatMap((pair) => pair.moves);
-  return withMoves({ chunks: filled, differences }, moves);
+  return withMigrations({ chunks: filled, differences }, moves);
 }
 
-/** The broker's own chunks with the roles of the pairs that are still the same. */
-export function rolesInto(chunks: readonly Chunk[], pairs: readonly HeldPair[]): readonly Chunk[] {
+/** Applies the reported roles to those of the broker's chunks whose two proxies are still paired. */
+export function applyReportedRoles(
+  chunks: readonly Chunk[],
+  pairs: readonly ReportedPair[],
+): readonly Chunk[] {
   return chunks.map((chunk): Chunk => {
     const pair = pairs.find(({ proxies }) =>
       chunk.proxyAddresses.every((address) => proxies.includes(address)),
     );
-    const position = pair === undefined ? null : positionOf(pair, chunk);
+    const position = pair === undefined ? null : deriveRolePosition(pair, chunk);
     return position === null ? chunk : { ...chunk, rolePosition: position };
   });
 }
 
-/** Adds the migrations that are running. Both ends know each of them. */
-function withMoves(rebuilt: RebuiltChunks, moves: readonly MigrationTask[]): RebuiltChunks {
-  const known = new Set<string>();
+/** Adds the running migrations. Both ends report each of them, so duplicates are skipped. */
+function withMigrations(rebuilt: RebuiltChunks, moves: readonly MigrationTask[]): RebuiltChunks {
+  const seen = new Set<string>();
   const differences = [...rebuilt.differences];
   let { chunks } = rebuilt;
   for (const { slots } of moves) {
@@ -88,13 +91,13 @@ function withMoves(rebuilt: RebuiltChunks, moves: readonly MigrationTask[]): Reb
     const { ranges } = slots;
     const { epoch, srcNodeAddress, dstNodeAddress } = slots.tag.meta;
     const key = `${epoch} ${ranges.join(' ')}`;
-    if (known.has(key)) continue;
-    known.add(key);
-    const source = placeOfMaster(chunks, srcNodeAddress);
-    const destination = placeOfMaster(chunks, dstNodeAddress);
+    if (seen.has(key)) continue;
+    seen.add(key);
+    const source = findMaster(chunks, srcNodeAddress);
+    const destination = findMaster(chunks, dstNodeAddress);
     if (source === null || destination === null) {
       differences.push(
-        `slots are being moved from ${srcNodeAddress} to ${dstNodeAddress}, of which one is no master`,
+        `slots are migrating from ${srcNodeAddress} to ${dstNodeAddress}, but one of them is not a master`,
       );
       continue;
     }
@@ -105,30 +108,32 @@ function withMoves(rebuilt: RebuiltChunks, moves: readonly MigrationTask[]): Reb
       dstChunkIndex: destination.index,
       dstChunkPart: destination.part,
     };
-    const entry = { ranges, isHeld: false, meta };
-    chunks = withMove(chunks, source, { ...entry, isMigrating: true });
-    chunks = withMove(chunks, destination, { ...entry, isMigrating: false });
+    const entry = { ranges, isQueued: false, meta };
+    chunks = withMigration(chunks, source, { ...entry, isMigrating: true });
+    chunks = withMigration(chunks, destination, { ...entry, isMigrating: false });
   }
   return { chunks, differences };
 }
 
-interface MasterPlace {
+interface MasterPosition {
   readonly index: number;
   readonly part: ChunkPart;
 }
 
-function placeOfMaster(chunks: readonly Chunk[], node: NodeAddress): MasterPlace | null {
+function findMaster(chunks: readonly Chunk[], node: NodeAddress): MasterPosition | null {
   for (const [index, { rolePosition, nodeAddresses }] of chunks.entries()) {
-    const part = CHUNK_PARTS.find((each) => nodeAddresses[masterOf(rolePosition, each)] === node);
+    const part = CHUNK_PARTS.find(
+      (each) => nodeAddresses[getMasterIndex(rolePosition, each)] === node,
+    );
     if (part !== undefined) return { index, part };
   }
   return null;
 }
 
-// Slots that are moving are no stable slots of either end.
-function withMove(
+// Migrating slots are not stable slots of either end.
+function withMigration(
   chunks: readonly Chunk[],
-  { index, part }: MasterPlace,
+  { index, part }: MasterPosition,
   entry: StoredMigration,
 ): readonly Chunk[] {
   return chunks.map((chunk, at): Chunk => {
@@ -142,31 +147,31 @@ function withMove(
   });
 }
 
-function isOf({ proxyAddresses }: Chunk, { proxies }: HeldPair): boolean {
+function sharesProxy({ proxyAddresses }: Chunk, { proxies }: ReportedPair): boolean {
   return proxyAddresses.some((address) => proxies.includes(address));
 }
 
-// The chunk with the slots that its proxies serve, or why there cannot be one.
-function shellOf(state: StoreState, pair: HeldPair, old: Chunk | null): Chunk | string {
-  const [teller, partner] = pair.proxies;
-  const isTurned = old?.proxyAddresses[0] === partner || old?.proxyAddresses[1] === teller;
-  const proxyAddresses = isTurned ? ([partner, teller] as const) : pair.proxies;
+// Builds the chunk for a pair, or returns a message that describes the conflict.
+function buildChunk(state: StoreState, pair: ReportedPair, old: Chunk | null): Chunk | string {
+  const [reporter, partner] = pair.proxies;
+  const isSwapped = old?.proxyAddresses[0] === partner || old?.proxyAddresses[1] === reporter;
+  const proxyAddresses = isSwapped ? ([partner, reporter] as const) : pair.proxies;
   const [first, second] = proxyAddresses.map((address) => state.proxies.get(address));
-  if (first === undefined || second === undefined) return missingText(state, pair);
+  if (first === undefined || second === undefined) return describeUnregistered(state, pair);
   const nodeAddresses = [...first.nodeAddresses, ...second.nodeAddresses] as const;
-  const rolePosition = positionOf(pair, { proxyAddresses, nodeAddresses });
+  const rolePosition = deriveRolePosition(pair, { proxyAddresses, nodeAddresses });
   const isPaired = pair.servers.every(({ node, peer }) => {
     const index = NODE_INDEXES.find((each) => nodeAddresses[each] === node);
-    return index !== undefined && nodeAddresses[peerNodeOf(index)] === peer?.node;
+    return index !== undefined && nodeAddresses[getPeerIndex(index)] === peer?.node;
   });
   if (rolePosition === null || !isPaired) {
-    return `${teller} and ${partner} have other Redis servers, or other roles, than a pair can have`;
+    return `${reporter} and ${partner} report Redis servers or roles that do not form a valid chunk`;
   }
   const served = new Map(
     [...pair.servers, ...pair.partnerServers].map(({ node, slots }) => [node, slots] as const),
   );
   const [slots0, slots1] = CHUNK_PARTS.map((part) => {
-    const slots = served.get(nodeAddresses[masterOf(rolePosition, part)]) ?? [];
+    const slots = served.get(nodeAddresses[getMasterIndex(rolePosition, part)]) ?? [];
     return slots.length === 0 ? null : slots;
   });
   return {
@@ -179,27 +184,33 @@ function shellOf(state: StoreState, pair: HeldPair, old: Chunk | null): Chunk | 
   };
 }
 
-/** Which nodes are masters, according to the proxy that has answered. Null: a chunk cannot have these roles. */
-function positionOf(
-  { proxies: [teller], servers }: HeldPair,
+/**
+ * Derives the role position from the responding proxy's report. Returns `null` if the roles are invalid for a
+ * chunk.
+ */
+function deriveRolePosition(
+  { proxies: [reporter], servers }: ReportedPair,
   { proxyAddresses, nodeAddresses }: Pick<Chunk, 'proxyAddresses' | 'nodeAddresses'>,
 ): RolePosition | null {
-  const half = proxyAddresses[0] === teller ? 0 : 1;
+  const half = proxyAddresses[0] === reporter ? 0 : 1;
   const masters = servers.filter(({ role }) => role === 'master').map(({ node }) => node);
   if (masters.length === 0) return positionAwayFrom(half);
   if (masters.length === PROXIES_PER_CHUNK) return positionAwayFrom(otherHalf(half));
-  return masters[0] === nodeAddresses[masterOf('Normal', half)] ? 'Normal' : null;
+  return masters[0] === nodeAddresses[getMasterIndex('Normal', half)] ? 'Normal' : null;
 }
 
-function missingText(state: StoreState, { proxies: [teller, partner], servers }: HeldPair): string {
-  const own = state.proxies.get(teller)?.nodeAddresses;
-  if (own === undefined) return `${teller} is not registered`;
-  // The servers of a chunk are paired crosswise: the first one here with the second one there.
+function describeUnregistered(
+  state: StoreState,
+  { proxies: [reporter, partner], servers }: ReportedPair,
+): string {
+  const own = state.proxies.get(reporter)?.nodeAddresses;
+  if (own === undefined) return `${reporter} is not registered`;
+  // Servers are paired crosswise: the first of one proxy with the second of the other.
   const redis = own
     .toReversed()
     .map((node) => servers.find((each) => each.node === node)?.peer?.node);
   return (
-    `${partner}, the partner of ${teller}, is not registered: ` +
+    `${partner}, the partner of ${reporter}, is not registered: ` +
     `"undermoon proxy add ${partner} --redis ${redis.join(',')}"`
   );
 }
@@ -209,8 +220,8 @@ function fillGaps(chunks: readonly Chunk[], old: readonly Chunk[]): readonly Chu
   return chunks.map((chunk): Chunk => {
     const [first, second] = CHUNK_PARTS.map((part): SlotRanges | null => {
       if (chunk.stableSlots[part] !== null) return chunk.stableSlots[part];
-      const master = masterOf(chunk.rolePosition, part);
-      const nodes = [chunk.nodeAddresses[master], chunk.nodeAddresses[peerNodeOf(master)]];
+      const master = getMasterIndex(chunk.rolePosition, part);
+      const nodes = [chunk.nodeAddresses[master], chunk.nodeAddresses[getPeerIndex(master)]];
       const free = subtractRanges(slotsOfPair(old, nodes), taken);
       taken = unionRanges(taken, free);
       return free.length === 0 ? null : free;
@@ -219,23 +230,26 @@ function fillGaps(chunks: readonly Chunk[], old: readonly Chunk[]): readonly Chu
   });
 }
 
-/** Masters without slots of which nobody tells whether they have any. */
-function silentMastersOf(
+/** Lists the masters that have no slots so far and whose slots were not reported. */
+function listUnreportedMasters(
   chunks: readonly Chunk[],
-  pairs: readonly HeldPair[],
+  pairs: readonly ReportedPair[],
 ): readonly NodeAddress[] {
   const servers = pairs.flatMap((pair) => [...pair.servers, ...pair.partnerServers]);
-  const told = new Set(servers.filter(({ slots }) => slots !== null).map(({ node }) => node));
+  const reported = new Set(servers.filter(({ slots }) => slots !== null).map(({ node }) => node));
   return chunks.flatMap(({ rolePosition, nodeAddresses, stableSlots }) =>
     CHUNK_PARTS.filter((part) => stableSlots[part] === null)
-      .map((part) => nodeAddresses[masterOf(rolePosition, part)])
-      .filter((node) => !told.has(node)),
+      .map((part) => nodeAddresses[getMasterIndex(rolePosition, part)])
+      .filter((node) => !reported.has(node)),
   );
 }
 
-function withRest(chunks: readonly Chunk[], silent: readonly NodeAddress[]): readonly Chunk[] {
-  const [master] = silent;
-  const place = master === undefined || silent.length > 1 ? null : placeOfMaster(chunks, master);
+function assignUnclaimedSlots(
+  chunks: readonly Chunk[],
+  unreported: readonly NodeAddress[],
+): readonly Chunk[] {
+  const [master] = unreported;
+  const place = master === undefined || unreported.length > 1 ? null : findMaster(chunks, master);
   const rest = subtractRanges([[0, SLOT_COUNT - 1]], allSlots(chunks));
   if (place === null || rest.length === 0) return chunks;
   return chunks.map((chunk, index) =>
@@ -245,12 +259,12 @@ function withRest(chunks: readonly Chunk[], silent: readonly NodeAddress[]): rea
   );
 }
 
-/** The slots that the broker had at a pair of servers of which one may have been replaced. */
+/** Returns the slots that the broker had assigned to a replication pair, one server of which may have been replaced. */
 function slotsOfPair(chunks: readonly Chunk[], nodes: readonly NodeAddress[]): SlotRanges {
   for (const chunk of chunks) {
     for (const part of CHUNK_PARTS) {
-      const master = masterOf(chunk.rolePosition, part);
-      const pair = [chunk.nodeAddresses[master], chunk.nodeAddresses[peerNodeOf(master)]];
+      const master = getMasterIndex(chunk.rolePosition, part);
+      const pair = [chunk.nodeAddresses[master], chunk.nodeAddresses[getPeerIndex(master)]];
       if (pair.some((node) => nodes.includes(node))) return ownedSlots(chunk, part);
     }
   }
@@ -271,7 +285,7 @@ function allSlots(chunks: readonly Chunk[]): SlotRanges {
 function slotDifferences(
   chunks: readonly Chunk[],
   old: readonly Chunk[],
-  silent: readonly NodeAddress[],
+  unreported: readonly NodeAddress[],
 ): string[] {
   const owned = allSlots(chunks);
   const differences: string[] = [];
@@ -287,14 +301,14 @@ function slotDifferences(
       (part) => subtractRanges(missing, ownedSlots(chunk, part)).join() !== missing.join(),
     ),
   );
-  const whose = had.map(({ proxyAddresses }) => proxyAddresses.join(' and ')).join(', ');
-  const text = `nobody who answers has ${countSlots(missing)} slots, from ${missing[0]?.[0] ?? 0} on`;
-  const [master, ...others] = silent;
-  if (whose !== '') differences.push(`${text}: start ${whose}, which had them`);
+  const formerOwners = had.map(({ proxyAddresses }) => proxyAddresses.join(' and ')).join(', ');
+  const text = `${countSlots(missing)} slots, starting at ${missing[0]?.[0] ?? 0}, have no reachable owner`;
+  const [master, ...others] = unreported;
+  if (formerOwners !== '') differences.push(`${text}: start ${formerOwners}, which had them`);
   else if (master === undefined || others.length > 0) differences.push(text);
   else {
     differences.push(
-      `${text}: register the proxies that are missing, and start the one beside ${master}; by force, ${master} is taken for the owner`,
+      `${text}: register the missing proxies and start the proxy of ${master}, or force the recovery to assign the slots to ${master}`,
     );
   }
   return differences;

@@ -5,7 +5,7 @@ import {
   clusterName,
   DEMO,
   proxyAt,
-  storeOf,
+  storeWithHosts,
 } from '../../../test/store-fixture.ts';
 import { LinkTable } from './link-table.ts';
 import { chooseReplacement } from './replacement.ts';
@@ -29,16 +29,16 @@ describe('chooseReplacement', () => {
     { hosts: [2, 2, 1, 2], expected: 'd' },
     { hosts: [1, 1], expected: undefined },
   ])('$hosts: a fails, b survives: $expected', ({ hosts, expected }) => {
-    const store = storeOf(hosts);
+    const store = storeWithHosts(hosts);
     store.must({ kind: 'create-cluster', name: DEMO, nodeNumber: 4 });
     const chunk = store.chunk();
-    // Which of the two hosts is half 0 does not matter here: a is the one that fails.
+    // The order of the halves is irrelevant here; host a is the one that fails.
     expect(chunk.hosts.toSorted()).toEqual(['a', 'b']);
     expect(replacementOn(store, 'a', 'b')).toBe(expected);
   });
 
   test('ranks by links with the survivor, not with the failed host', () => {
-    const store = storeOf([1, 2, 2, 2]);
+    const store = storeWithHosts([1, 2, 2, 2]);
     // b shares a chunk with c, and another one with a.
     store.must({ kind: 'create-cluster', name: clusterName('x'), nodeNumber: 4 });
     expect(LinkTable.of(store.state).get('b', 'c')).toBe(1);
@@ -46,7 +46,7 @@ describe('chooseReplacement', () => {
     expect(replacementOn(store, 'd', 'b')).toBe('a');
   });
 
-  test('is in another zone than the survivor if there is one, and of a like weight', () => {
+  test('prefers a different zone from the survivor, and a similar weight', () => {
     const store = new CheckedStore();
     const labels = [
       { zone: 'x' },
@@ -65,12 +65,12 @@ describe('chooseReplacement', () => {
     store.must({ kind: 'remove-proxy', address: proxyAt(4) });
     expect(chooseReplacement(store.state, wanted)?.proxyAddress).toBe(proxyAt(1));
     store.must({ kind: 'remove-proxy', address: proxyAt(1) });
-    // Two copies in one zone are better than one copy.
+    // Two copies in one zone are still better than a single copy.
     expect(chooseReplacement(store.state, wanted)?.proxyAddress).toBe(proxyAt(3));
   });
 });
 
-test('links of different pairs of labels are kept apart', () => {
+test('counts links separately for each pair of hosts', () => {
   const table = new LinkTable();
   table.add('a', 'bc');
   expect(table.get('ab', 'c')).toBe(0);

@@ -1,9 +1,9 @@
 import type { StoredProxy } from '@undermoon/broker-api';
 import { isAllocatable } from './allocate.ts';
-import { linksOf } from './link-table.ts';
+import { countHostLinks } from './link-table.ts';
 import { compareText, type StoreState } from '../state/model.ts';
 
-/** The two halves of a chunk of which one has to be replaced. */
+/** A chunk with one half that must be replaced. */
 export interface BrokenChunk {
   readonly failedHost: string;
   readonly survivorHost: string;
@@ -12,58 +12,61 @@ export interface BrokenChunk {
   readonly weight: number;
 }
 
-interface HostOffer {
+interface Candidate {
   readonly name: string;
   proxy: StoredProxy;
   count: number;
 }
 
 /**
- * Chooses the proxy that takes the place of a failed one, or null. Never on the survivor's host, where one
- * host's failure would take both copies. In the survivor's zone, and on the failed one's own host, only if
- * there is no other; then by links with the survivor, by weight, and where the most proxies are free.
+ * Chooses the replacement for a failed proxy, or returns `null` if there is none. The survivor's host is excluded,
+ * since one host failure would then lose both copies. The survivor's zone and the failed proxy's host are last
+ * resorts. Ties are broken by fewest chunks shared with the survivor, closest weight, and most free proxies.
  */
 export function chooseReplacement(state: StoreState, chunk: BrokenChunk): StoredProxy | null {
-  const links = linksOf(state, chunk.survivorHost);
-  const rankOf = (offer: HostOffer): readonly number[] => [
-    offer.proxy.zone !== null && offer.proxy.zone === chunk.survivorZone ? 1 : 0,
-    offer.name === chunk.failedHost ? 1 : 0,
-    links.get(offer.name) ?? 0,
-    Math.abs(offer.proxy.weight - chunk.weight),
-    -offer.count,
+  const links = countHostLinks(state, chunk.survivorHost);
+  const getRank = (candidate: Candidate): readonly number[] => [
+    candidate.proxy.zone !== null && candidate.proxy.zone === chunk.survivorZone ? 1 : 0,
+    candidate.name === chunk.failedHost ? 1 : 0,
+    links.get(candidate.name) ?? 0,
+    Math.abs(candidate.proxy.weight - chunk.weight),
+    -candidate.count,
   ];
-  let best: HostOffer | null = null;
-  for (const offer of offersOf(state, chunk)) {
-    if (best === null || isBefore(offer, best, rankOf)) best = offer;
+  let best: Candidate | null = null;
+  for (const candidate of listCandidates(state, chunk)) {
+    if (best === null || isBefore(candidate, best, getRank)) best = candidate;
   }
   return best?.proxy ?? null;
 }
 
-/** For each host that may have the replacement, its free proxy of the closest weight. */
-function offersOf(state: StoreState, { survivorHost, weight }: BrokenChunk): Iterable<HostOffer> {
-  const offers = new Map<string, HostOffer>();
+/** Returns the free proxy with the closest weight on each eligible host. */
+function listCandidates(
+  state: StoreState,
+  { survivorHost, weight }: BrokenChunk,
+): Iterable<Candidate> {
+  const candidates = new Map<string, Candidate>();
   for (const proxy of state.proxies.values()) {
     if (proxy.host === survivorHost || !isAllocatable(state, proxy)) continue;
-    const offer = offers.get(proxy.host);
-    if (offer === undefined) {
-      offers.set(proxy.host, { name: proxy.host, proxy, count: 1 });
+    const candidate = candidates.get(proxy.host);
+    if (candidate === undefined) {
+      candidates.set(proxy.host, { name: proxy.host, proxy, count: 1 });
       continue;
     }
-    offer.count++;
-    const closer = Math.abs(proxy.weight - weight) - Math.abs(offer.proxy.weight - weight);
-    const order = closer || compareText(proxy.proxyAddress, offer.proxy.proxyAddress);
-    if (order < 0) offer.proxy = proxy;
+    candidate.count++;
+    const closer = Math.abs(proxy.weight - weight) - Math.abs(candidate.proxy.weight - weight);
+    const order = closer || compareText(proxy.proxyAddress, candidate.proxy.proxyAddress);
+    if (order < 0) candidate.proxy = proxy;
   }
-  return offers.values();
+  return candidates.values();
 }
 
 function isBefore(
-  left: HostOffer,
-  right: HostOffer,
-  rankOf: (offer: HostOffer) => readonly number[],
+  left: Candidate,
+  right: Candidate,
+  getRank: (candidate: Candidate) => readonly number[],
 ): boolean {
-  const ranks = rankOf(right);
-  for (const [index, rank] of rankOf(left).entries()) {
+  const ranks = getRank(right);
+  for (const [index, rank] of getRank(left).entries()) {
     const other = ranks[index] ?? 0;
     if (rank !== other) return rank < other;
   }

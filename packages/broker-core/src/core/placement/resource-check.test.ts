@@ -19,7 +19,7 @@ import { checkResources } from './resource-check.ts';
 const check = (store: CheckedStore): ResourceCheck => checkResources(store.state, store.context);
 
 describe('checkResources', () => {
-  test('without spares no host may fail', () => {
+  test('no host may fail without spare proxies', () => {
     expect(check(storeWithCluster(2, 4))).toEqual({
       hostsCannotFail: ['host-1', 'host-2'],
       clusters: [
@@ -34,7 +34,7 @@ describe('checkResources', () => {
     });
   });
 
-  test('with a spare on a third host every one may', () => {
+  test('any host may fail with a spare on a third host', () => {
     expect(check(storeWithCluster(3, 4))).toEqual({ hostsCannotFail: [], clusters: [] });
   });
 
@@ -44,14 +44,14 @@ describe('checkResources', () => {
     expect(check(store).hostsCannotFail).toEqual(['host-1', 'host-2']);
     store.must(addProxyCommand(4, 'host-3'));
     expect(check(store).hostsCannotFail).toEqual([]);
-    // One that somebody reports cannot be taken.
+    // A reported proxy does not count as a spare.
     store.report(4);
     expect(check(store).hostsCannotFail).toEqual(['host-1', 'host-2']);
   });
 
-  test('a half whose other one is down must not fail, whatever spares there are', () => {
+  test('a half whose partner is down must not fail, regardless of spares', () => {
     const store = storeWithCluster(2, 4);
-    store.run({ kind: 'failover', address: proxyAt(1), sights: null });
+    store.run({ kind: 'failover', address: proxyAt(1), statuses: null });
     expect(check(store).clusters).toEqual([
       {
         name: DEMO,
@@ -63,18 +63,18 @@ describe('checkResources', () => {
     ]);
   });
 
-  test('says it for the clusters concerned only', () => {
+  test('reports only the affected clusters', () => {
     const store = new CheckedStore();
     for (let n = 1; n <= 2; n++) store.must(addProxyCommand(n, `a${n}`));
     store.must({ kind: 'create-cluster', name: clusterName('a'), nodeNumber: 4 });
     for (let n = 3; n <= 4; n++) store.must(addProxyCommand(n, `b${n}`));
     store.must({ kind: 'create-cluster', name: clusterName('b'), nodeNumber: 4 });
-    // A spare beside a half of `a` helps everybody but that half's chunk.
+    // A spare on a host of `a` helps every chunk except the one that has a half on that host.
     store.must(addProxyCommand(5, 'a1'));
     expect(check(store).clusters.map(({ name }) => name)).toEqual(['a']);
   });
 
-  test('in ordered mode nothing is replaced: only the last copy counts', () => {
+  test('reports only LAST_COPY in ordered mode, where nothing is replaced', () => {
     const store = new CheckedStore(emptyStore(true));
     for (let n = 1; n <= 2; n++) store.must(addProxyCommand(n, `h${n}`, n - 1));
     store.must({ kind: 'create-cluster', name: DEMO, nodeNumber: 4 });
@@ -84,7 +84,7 @@ describe('checkResources', () => {
   });
 });
 
-// Fails over all proxies of a host, in the given order, as coordinators that reported them would.
+// Fails over all proxies of a host in the given order, as coordinators would after reporting them.
 function failHost(state: StoreState, host: string, order: readonly number[]): boolean {
   const members = [...state.proxies.values()].filter((proxy) => proxy.host === host);
   const reported = members.reduce(
@@ -101,13 +101,13 @@ function failHost(state: StoreState, host: string, order: readonly number[]): bo
   let next = reported;
   const addresses: NodeAddress[] = shuffled.map((proxy) => proxy.proxyAddress);
   return addresses.every((address) => {
-    const step = apply(next, { kind: 'failover', address, sights: null }, CONTEXT);
+    const step = apply(next, { kind: 'failover', address, statuses: null }, CONTEXT);
     next = step.state;
     return step.outcome.ok;
   });
 }
 
-test('a host that may fail fails well, in whatever order its proxies are failed over', () => {
+test('a host that may fail is fully replaced in any failover order', () => {
   const input = fc.record({
     hosts: fc.array(fc.integer({ min: 1, max: 5 }), { minLength: 8, maxLength: 24 }),
     sizes: fc.array(fc.constantFrom(4, 8), { minLength: 1, maxLength: 4 }),

@@ -1,23 +1,23 @@
-// Which hosts may fail? A host F may if every chunk half on it has a survivor, and all those halves are sure to get
-// replacements, in whatever order they are failed over. A half whose survivor is on host S takes a free proxy that is
-// on neither F nor S. With m halves on F, the others take at most m - 1 of those, so it is sure to get one if
+// The failure of host F can be tolerated if every chunk half on it has a survivor and is guaranteed a replacement
+// in any failover order. A half whose survivor is on host S needs a free proxy on neither F nor S. With m halves on
+// F, the others take at most m - 1 of those, so a replacement is guaranteed if
 //
-//   m <= free proxies on neither F nor S
+//     m <= free proxies on neither F nor S
 //
-// That is one pass over the proxies and one over the chunk halves.
+// Checking this takes one pass over the proxies and one over the chunk halves.
 
 import type { HostRisk, ResourceCheck } from '@undermoon/broker-api';
 import type { ClusterName } from '@undermoon/cluster-meta';
 import { isAllocatable } from './allocate.ts';
 import type { ApplyContext } from '../state/command.ts';
-import { isDown } from '../state/dead-proxies.ts';
+import { isDown } from '../state/failure-reports.ts';
 import { CHUNK_PARTS, compareText, otherHalf, type StoreState } from '../state/model.ts';
 
-/** Says for each cluster which hosts must not fail now: a half would be lost, or stay without a replacement. */
+/** Lists, per cluster, the hosts whose failure would lose data or leave a chunk half without a replacement. */
 export function checkResources(state: StoreState, context: ApplyContext): ResourceCheck {
   const risks = new RiskList();
   const halves = halvesByHost(state, context, risks);
-  // In ordered mode a proxy is not replaced: it comes back.
+  // In ordered mode a failed proxy is restarted rather than replaced.
   if (!state.enableOrderedProxy) {
     const free = freeByHost(state);
     const freeTotal = [...free.values()].reduce((sum, count) => sum + count, 0);
@@ -38,7 +38,7 @@ interface HalfGroup {
   readonly clusters: Set<ClusterName>;
 }
 
-/** The halves of each host that have a survivor, by the survivor's host. */
+/** Groups each host's chunk halves by their survivor's host. Halves without a survivor are added to `risks`. */
 function halvesByHost(
   state: StoreState,
   context: ApplyContext,
@@ -75,7 +75,7 @@ function freeByHost(state: StoreState): ReadonlyMap<string, number> {
 class RiskList {
   readonly #byCluster = new Map<ClusterName, Map<string, HostRisk['reason']>>();
 
-  // A lost half outweighs one without a replacement.
+  // Data loss takes precedence over a missing replacement.
   add(name: ClusterName, host: string, reason: HostRisk['reason']): void {
     const hosts = getOrAdd(this.#byCluster, name, () => new Map<string, HostRisk['reason']>());
     if (reason === 'LAST_COPY' || !hosts.has(host)) hosts.set(host, reason);
@@ -95,10 +95,10 @@ class RiskList {
   }
 }
 
-function getOrAdd<K, V>(map: Map<K, V>, key: K, make: () => V): V {
-  const present = map.get(key);
-  if (present !== undefined) return present;
-  const made = make();
-  map.set(key, made);
-  return made;
+function getOrAdd<K, V>(map: Map<K, V>, key: K, create: () => V): V {
+  const existing = map.get(key);
+  if (existing !== undefined) return existing;
+  const created = create();
+  map.set(key, created);
+  return created;
 }

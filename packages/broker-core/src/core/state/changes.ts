@@ -2,21 +2,18 @@ import type { ClusterName, Epoch, NodeAddress } from '@undermoon/cluster-meta';
 import type { StoreState } from './model.ts';
 import { differingParts } from './split-map.ts';
 
-/** Names of what differs between two states. */
+/** The clusters and proxies that differ between two states. */
 export interface StoreChanges {
   /** Epoch of the later state. */
   readonly epoch: Epoch;
   readonly clusters: readonly ClusterName[];
   readonly removedClusters: readonly ClusterName[];
-  /** Proxies that were registered, have joined or left a cluster, or were marked as failed or as working. */
+  /** Proxies that were registered, joined or left a cluster, or were marked as failed or recovered. */
   readonly proxies: readonly NodeAddress[];
   readonly removedProxies: readonly NodeAddress[];
 }
 
-/**
- * What differs between two states. Parts that did not change are the same objects in both, so comparing references is
- * exact and fast.
- */
+/** Compares two states. Unchanged parts are shared between them, so comparing references is both exact and fast. */
 export function changesBetween(before: StoreState, after: StoreState): StoreChanges {
   const clusters = changedKeys(before.clusters, after.clusters);
   const records = changedKeys(before.proxies, after.proxies);
@@ -33,8 +30,8 @@ export function changesBetween(before: StoreState, after: StoreState): StoreChan
   };
 }
 
-/** Whether metadata has changed although the epoch did not rise, so that no epoch can tell both versions apart. */
-export function isEpochBlind(before: StoreState, after: StoreState): boolean {
+/** Checks whether the metadata changed without an epoch increase, so that epochs cannot distinguish the versions. */
+export function changedWithoutEpochBump(before: StoreState, after: StoreState): boolean {
   if (after.globalEpoch > before.globalEpoch) return false;
   return (
     after.globalEpoch < before.globalEpoch ||
@@ -55,7 +52,7 @@ function changedKeys<K extends string, V>(
   return changed;
 }
 
-/** Keys of the first that the second does not have. */
+/** Returns the keys of `before` that are not in `after`. */
 function missingKeys<K extends string, V>(
   before: ReadonlyMap<K, V>,
   after: ReadonlyMap<K, V>,
@@ -66,7 +63,7 @@ function missingKeys<K extends string, V>(
   );
 }
 
-/** Elements of the second that the first does not have. */
+/** Returns the elements of `from` that are not in `within`. */
 function missingIn<K>(within: ReadonlySet<K>, from: ReadonlySet<K>): K[] {
   if (within === from) return [];
   return [...from].filter((key) => !within.has(key));

@@ -4,8 +4,8 @@ import { address, DEMO } from '../../../test/store-fixture.ts';
 import { commandToJson, parseCommand } from './command-codec.ts';
 import type { StoreCommand } from './command.ts';
 
-function task(words: string): MigrationTask {
-  const parsed = parseMigrationTask(words);
+function task(text: string): MigrationTask {
+  const parsed = parseMigrationTask(text);
   if (!parsed.ok) throw new Error(parsed.message);
   return parsed.value;
 }
@@ -16,14 +16,14 @@ test.each<StoreCommand>([
   { kind: 'cancel-migrations', name: DEMO },
   { kind: 'cancel-migrations', name: DEMO, agreed: [] },
   { kind: 'cancel-migrations', name: DEMO, agreed: [AGREED] },
-  { kind: 'balance', name: DEMO, sights: null },
+  { kind: 'balance', name: DEMO, statuses: null },
   {
     kind: 'balance',
     name: DEMO,
-    sights: [{ proxy: address('10.0.0.1:6001'), servers: null }],
+    statuses: [{ proxy: address('10.0.0.1:6001'), servers: null }],
   },
   { kind: 'commit-migration', task: AGREED },
-])('%j is logged and read as it was', (command) => {
+])('round-trips %j', (command) => {
   const logged: unknown = JSON.parse(JSON.stringify(commandToJson(command)));
   expect(parseCommand(logged)).toEqual({ ok: true, value: command });
 });

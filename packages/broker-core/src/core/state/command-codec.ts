@@ -18,13 +18,13 @@ import {
   type ClusterConfig,
 } from '@undermoon/cluster-meta';
 import { z } from 'zod';
-import type { ApplyContext, CopyEvidence, StoreCommand } from './command.ts';
-import type { HeldRoles, ToldRoles } from './held-roles.ts';
-import type { ProxySight } from './proxy-sight.ts';
+import type { ApplyContext, PromotionEvidence, StoreCommand } from './command.ts';
+import type { ReportedRoles, RoleReport } from './reported-roles.ts';
+import type { ProxyStatus } from './proxy-status.ts';
 
 type CommandOf<K extends StoreCommand['kind']> = Extract<StoreCommand, { readonly kind: K }>;
 
-const sightsSchema: z.ZodType<readonly ProxySight[]> = z.array(
+const statusesSchema: z.ZodType<readonly ProxyStatus[]> = z.array(
   z.object({
     proxy: nodeAddressSchema,
     servers: z.nullable(
@@ -32,22 +32,22 @@ const sightsSchema: z.ZodType<readonly ProxySight[]> = z.array(
         z.object({
           node: nodeAddressSchema,
           master: z.nullable(nodeAddressSchema),
-          isTold: z.boolean(),
-          missedMs: z.number(),
-          copiedMs: z.nullable(z.number()),
-          // Logs of earlier versions have none of these.
-          heardMs: z.nullable(z.number()).default(null),
+          reportsHealth: z.boolean(),
+          downForMs: z.number(),
+          lastInSyncAgoMs: z.nullable(z.number()),
+          // Missing from logs written by earlier versions.
+          lastContactAgoMs: z.nullable(z.number()).default(null),
           keyCount: z.nullable(z.number()).default(null),
-          hasLostMemory: z.boolean().default(false),
+          restartedEmpty: z.boolean().default(false),
           isFollowing: z.boolean(),
-          isOutdone: z.boolean(),
+          isBehindReplica: z.boolean(),
         }),
       ),
     ),
   }),
 );
 
-const heldRolesSchema: z.ZodType<HeldRoles> = z.object({
+const reportedRolesSchema: z.ZodType<ReportedRoles> = z.object({
   epoch: epochSchema,
   cluster: z.nullable(clusterNameSchema),
   moves: z.array(migrationTaskSchema),
@@ -59,20 +59,20 @@ const heldRolesSchema: z.ZodType<HeldRoles> = z.object({
       slots: z.nullable(z.array(z.tuple([z.number(), z.number()]))),
     }),
   ),
-  // Logs of earlier versions have none.
+  // Missing from logs written by earlier versions.
   config: z.nullable(z.array(z.tuple([z.string(), z.string()]))).default(null),
 });
 
-const evidenceSchema: z.ZodType<CopyEvidence> = z.nullable(sightsSchema);
+const evidenceSchema: z.ZodType<PromotionEvidence> = z.nullable(statusesSchema);
 
-// Commands about a cluster, about a cluster and a number of nodes, and about a proxy.
+// Base schemas for commands that take a cluster, a cluster and a node count, or a proxy.
 const named = <K extends string>(kind: K) =>
   z.object({ kind: z.literal(kind), name: clusterNameSchema });
 const sized = <K extends string>(kind: K) => named(kind).extend({ nodeNumber: z.number() });
 const addressed = <K extends string>(kind: K) =>
   z.object({ kind: z.literal(kind), address: nodeAddressSchema });
 
-// One row for each kind: a command without one could be carried out but not replayed.
+// The type requires a schema for every kind, because a command without one could not be replayed.
 const SCHEMAS: { readonly [K in StoreCommand['kind']]: z.ZodType<CommandOf<K>> } = {
   'add-proxy': addressed('add-proxy').extend({
     nodeAddresses: z.tuple([nodeAddressSchema, nodeAddressSchema]),
@@ -80,9 +80,9 @@ const SCHEMAS: { readonly [K in StoreCommand['kind']]: z.ZodType<CommandOf<K>> }
     index: z.nullable(countSchema),
     zone: z.nullable(zoneSchema),
     weight: z.nullable(weightSchema),
-    // Logs of earlier versions have none.
+    // Missing from logs written by earlier versions.
     replicaAddress: z.nullable(nodeAddressSchema).default(null),
-    isUnsettled: z.boolean().optional(),
+    needsRecovery: z.boolean().optional(),
   }),
   'remove-proxy': addressed('remove-proxy'),
   'create-cluster': sized('create-cluster'),
@@ -90,7 +90,7 @@ const SCHEMAS: { readonly [K in StoreCommand['kind']]: z.ZodType<CommandOf<K>> }
   'change-config': named('change-config').extend({
     changes: z.array(z.tuple([z.string(), z.string()])),
   }),
-  balance: named('balance').extend({ sights: evidenceSchema }),
+  balance: named('balance').extend({ statuses: evidenceSchema }),
   'add-nodes': sized('add-nodes'),
   'add-nodes-up-to': sized('add-nodes-up-to'),
   'delete-free-nodes': named('delete-free-nodes'),
@@ -113,15 +113,19 @@ const SCHEMAS: { readonly [K in StoreCommand['kind']]: z.ZodType<CommandOf<K>> }
   }),
   'withdraw-report': addressed('withdraw-report').extend({ reporterId: z.string() }),
   'purge-failures': z.object({ kind: z.literal('purge-failures') }),
-  failover: addressed('failover').extend({ sights: evidenceSchema }),
-  drain: addressed('drain').extend({ sights: sightsSchema }),
+  failover: addressed('failover').extend({ statuses: evidenceSchema }),
+  drain: addressed('drain').extend({ statuses: statusesSchema }),
   undrain: addressed('undrain'),
   'set-epoch': z.object({ kind: z.literal('set-epoch'), epoch: epochSchema }),
   'recover-epoch': z.object({ kind: z.literal('recover-epoch'), proxyEpochMax: epochSchema }),
   'adopt-roles': z.object({
     kind: z.literal('adopt-roles'),
-    told: z.array(
-      z.object({ proxy: nodeAddressSchema, held: z.nullable(heldRolesSchema), isNew: z.boolean() }),
+    reports: z.array(
+      z.object({
+        proxy: nodeAddressSchema,
+        metadata: z.nullable(reportedRolesSchema),
+        isNew: z.boolean(),
+      }),
     ),
     isForced: z.boolean(),
   }),
@@ -148,7 +152,7 @@ const contextSchema: z.ZodType<ApplyContext> = z.object({
   hostMigrationLimit: z.number(),
 });
 
-/** The form in which a command is logged. */
+/** Serializes a command for the command log. */
 export function commandToJson(command: StoreCommand): unknown {
   switch (command.kind) {
     case 'commit-migration':
@@ -158,7 +162,7 @@ export function commandToJson(command: StoreCommand): unknown {
         ? command
         : { ...command, agreed: command.agreed.map(migrationTaskToJson) };
     case 'adopt-roles':
-      return { ...command, told: command.told.map(toldToJson) };
+      return { ...command, reports: command.reports.map(roleReportToJson) };
     case 'restore':
       return { ...command, store: metaStoreToJson(command.store) };
     default:
@@ -166,12 +170,12 @@ export function commandToJson(command: StoreCommand): unknown {
   }
 }
 
-function toldToJson({ held, ...told }: ToldRoles): unknown {
-  const moves = held?.moves.map(migrationTaskToJson);
-  return { ...told, held: held === null ? null : { ...held, moves } };
+function roleReportToJson({ metadata, ...reports }: RoleReport): unknown {
+  const moves = metadata?.moves.map(migrationTaskToJson);
+  return { ...reports, metadata: metadata === null ? null : { ...metadata, moves } };
 }
 
-/** Reads a logged command. */
+/** Parses a command from the command log. */
 export function parseCommand(value: unknown): PayloadOutcome<StoreCommand> {
   const kind = typeof value === 'object' && value !== null && 'kind' in value ? value.kind : null;
   if (typeof kind === 'string' && isKind(kind)) {
@@ -181,12 +185,12 @@ export function parseCommand(value: unknown): PayloadOutcome<StoreCommand> {
   return { ok: false, code: 'INVALID_BODY', message, field: 'kind' };
 }
 
-/** The form in which a context is logged. */
+/** Serializes a context for the command log. */
 export function contextToJson(context: ApplyContext): unknown {
   return { ...context, defaultClusterConfig: clusterConfigToJson(context.defaultClusterConfig) };
 }
 
-/** Reads a logged context. */
+/** Parses a context from the command log. */
 export function parseContext(value: unknown): PayloadOutcome<ApplyContext> {
   return parsePayload(contextSchema, value);
 }

@@ -1,4 +1,4 @@
-import type { BrokerErrorCode, ConfigChanges, WithheldReasonCode } from '@undermoon/broker-api';
+import type { BrokerErrorCode, ConfigChanges, BlockedReasonCode } from '@undermoon/broker-api';
 import type {
   ClusterConfig,
   ClusterName,
@@ -7,11 +7,11 @@ import type {
   NodeAddress,
 } from '@undermoon/cluster-meta';
 import type { Variants } from '@undermoon/runtime';
-import type { ProxySight } from './proxy-sight.ts';
-import type { ToldRoles } from './held-roles.ts';
+import type { ProxyStatus } from './proxy-status.ts';
+import type { RoleReport } from './reported-roles.ts';
 import type { StoreState } from './model.ts';
 
-/** Every mutation that the store accepts. */
+/** A mutation of the store. */
 export type StoreCommand = Variants<Commands>;
 
 interface Commands {
@@ -20,89 +20,89 @@ interface Commands {
     nodeAddresses: readonly [NodeAddress, NodeAddress];
     host: string;
     index: number | null;
-    /** Null: a known proxy keeps its zone. The same is true for `weight`. */
+    /** If `zone` or `weight` is `null`, a registered proxy keeps its current value. */
     zone: string | null;
     weight: number | null;
-    /** Null: a known proxy has none any more. */
+    /** `null` removes the replica address of a registered proxy. */
     replicaAddress: NodeAddress | null;
     /** See `StoredProxy`. */
-    isUnsettled?: boolean | undefined;
+    needsRecovery?: boolean | undefined;
   };
   'remove-proxy': { address: NodeAddress };
   'create-cluster': { name: ClusterName; nodeNumber: number };
   'delete-cluster': { name: ClusterName };
   'change-config': { name: ClusterName; changes: ConfigChanges };
-  balance: { name: ClusterName; sights: CopyEvidence };
-  /** Adds chunks without slots, `nodeNumber` nodes of them. */
+  balance: { name: ClusterName; statuses: PromotionEvidence };
+  /** Adds `nodeNumber` nodes without slots. */
   'add-nodes': { name: ClusterName; nodeNumber: number };
-  /** Adds chunks without slots until there are `nodeNumber` nodes. */
+  /** Adds nodes without slots until there are `nodeNumber` in total. */
   'add-nodes-up-to': { name: ClusterName; nodeNumber: number };
   'delete-free-nodes': { name: ClusterName };
   expand: { name: ClusterName };
   shrink: { name: ClusterName; nodeNumber: number };
   rebalance: { name: ClusterName };
-  /** What one mutation can do to bring a cluster to `nodeNumber` nodes; new nodes wait for `expand`. */
+  /** Performs the first step of scaling to `nodeNumber` nodes. New nodes get their slots from a later `expand`. */
   scale: { name: ClusterName; nodeNumber: number };
   'pause-migrations': { name: ClusterName };
   'resume-migrations': { name: ClusterName };
   'cancel-migrations': {
     name: ClusterName;
-    /** Running migrations whose source has promised to keep the slots. */
+    /** Running migrations whose source has confirmed that it will keep the slots. */
     agreed?: readonly MigrationTask[] | undefined;
   };
   'commit-migration': { task: MigrationTask };
   'report-failure': {
     address: NodeAddress;
     reporterId: string;
-    /** For how long the reporter has seen the proxy as down; left out: it did not tell. */
+    /** Time for which the reporter has seen the proxy as down, if it said so. */
     downMs?: number | undefined;
   };
-  /** The reporter has reached the proxy again. */
+  /** Sent when the reporter can reach the proxy again. */
   'withdraw-report': { address: NodeAddress; reporterId: string };
   'purge-failures': object;
-  failover: { address: NodeAddress; sights: CopyEvidence };
+  failover: { address: NodeAddress; statuses: PromotionEvidence };
   drain: {
     address: NodeAddress;
-    /** The answers of both proxies of the chunk, which were asked for this decision. */
-    sights: readonly ProxySight[];
+    /** The status of both proxies of the chunk, fetched for this command. */
+    statuses: readonly ProxyStatus[];
   };
   undrain: { address: NodeAddress };
   'set-epoch': { epoch: Epoch };
   'recover-epoch': { proxyEpochMax: Epoch };
-  /** The broker's state is an old copy, so the roles that proxies have replace it. */
+  /** Replaces the broker's stale roles with those that the proxies report. */
   'adopt-roles': {
-    told: readonly ToldRoles[];
-    /** Whether clusters whose proxies contradict each other stay as the broker has them, even if that loses data. */
+    reports: readonly RoleReport[];
+    /** Keeps the broker's version of any cluster whose proxies conflict, even if that loses data. */
     isForced: boolean;
   };
   restore: { store: StoreState };
 }
 
 /**
- * The answers of the proxies whose replicas are to become masters. They were asked for this decision. Null: a person
- * forces it, even if that loses data.
+ * The freshly fetched status of the proxies involved in a promotion, or `null` if an administrator forces it
+ * despite possible data loss.
  */
-export type CopyEvidence = readonly ProxySight[] | null;
+export type PromotionEvidence = readonly ProxyStatus[] | null;
 
-/** What a mutation depends on besides the state. */
+/** The inputs of a mutation other than the state and the command. */
 export interface ApplyContext {
-  /** Unix seconds. */
+  /** The current time in Unix seconds. */
   readonly nowSeconds: number;
   readonly failureTtlSeconds: number;
-  /** So many different reporters make a proxy count as down. */
+  /** Number of distinct reporters required for a proxy to count as down. */
   readonly failureQuorum: number;
-  /** The reporters that were heard of lately. Reports of others do not count. Null: all reports count. */
+  /** The recently active reporters, whose reports are the only ones counted, or `null` to count all reports. */
   readonly reporters: readonly string[] | null;
-  /** How long before the failure of its master a replica may have been complete for the last time. */
+  /** Maximum time between a replica's last confirmed sync and its master's failure for automatic promotion. */
   readonly copyGapMs: number;
   readonly defaultClusterConfig: ClusterConfig;
-  /** How many migrations of one cluster run at a time; 0: there is no limit. */
+  /** Maximum number of concurrent migrations per cluster, or 0 for no limit. */
   readonly migrationLimit: number;
-  /** How many migrations with an end on the same host run at a time; 0: there is no limit. */
+  /** Maximum number of concurrent migrations per host, as source or destination, or 0 for no limit. */
   readonly hostMigrationLimit: number;
 }
 
-/** What happened, for logs. */
+/** An event produced by a mutation, for logging. */
 export type StoreEvent = Variants<Events>;
 
 interface Events {
@@ -131,7 +131,7 @@ interface Events {
     name: ClusterName;
     address: NodeAddress;
     survivor: NodeAddress;
-    reason: WithheldReasonCode;
+    reason: BlockedReasonCode;
     message: string;
   };
   'proxy-replaced': { name: ClusterName; address: NodeAddress; replacement: NodeAddress };
@@ -141,28 +141,28 @@ interface Events {
   'store-restored': { epoch: Epoch };
 }
 
-/** Why a mutation was refused. */
-export interface StoreRefusal {
+/** The error result of a rejected mutation. */
+export interface StoreError {
   readonly ok: false;
   readonly code: BrokerErrorCode;
   readonly message: string;
-  /** The member of the request that is wrong, if there is one. */
+  /** The invalid request field, if any. */
   readonly field?: string;
-  /** Of INVALID_CONFIG only: the configuration field and its refused value. */
+  /** For INVALID_CONFIG, the configuration key and the rejected value. */
   readonly key?: string;
   readonly value?: string;
-  /** Of FAILOVER_WITHHELD only. */
-  readonly reason?: WithheldReasonCode;
-  /** Of ROLES_DIFFER only: sentences. */
+  /** Set only for FAILOVER_BLOCKED. */
+  readonly reason?: BlockedReasonCode;
+  /** For ROLES_DIFFER, one sentence per conflict. */
   readonly differences?: readonly string[];
 }
 
-/** The result of a mutation. `value` is the replacement that a failover found, and null otherwise. */
-export type StoreOutcome = { readonly ok: true; readonly value: NodeAddress | null } | StoreRefusal;
+/** The result of a mutation. `value` is the replacement proxy after a failover, and `null` otherwise. */
+export type StoreOutcome = { readonly ok: true; readonly value: NodeAddress | null } | StoreError;
 
 /**
- * A state after a mutation. It can differ from the one before even if the mutation was refused: a failover
- * without a replacement still moves the roles, and registering a known proxy still clears its failure marks.
+ * The state, events and outcome of a mutation. The state can change even if the outcome is an error: a failover
+ * without a replacement still switches roles, and registering an existing proxy still clears its failure marks.
  */
 export interface StoreStep {
   readonly state: StoreState;
@@ -178,7 +178,7 @@ export function done(
   return { state, events, outcome: { ok: true, value } };
 }
 
-export function refused(
+export function rejected(
   state: StoreState,
   code: BrokerErrorCode,
   message: string,

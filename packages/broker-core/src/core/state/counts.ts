@@ -1,18 +1,18 @@
 import type { StoreState } from './model.ts';
 
-/** Migrations that are planned or run, each counted once. */
+/** Counts queued and running migrations. */
 export function countMigrations(state: StoreState): number {
   let count = 0;
   for (const { chunks } of state.clusters.values()) {
     for (const { migratingSlots } of chunks) {
-      // The source's copy of each.
+      // Each migration is stored twice; count only the source entry.
       count += migratingSlots.flat().filter((entry) => entry.isMigrating).length;
     }
   }
   return count;
 }
 
-/** Proxies by what they are; one that is marked as failed counts as that alone. */
+/** Counts proxies by state. A failed proxy is counted only as failed. */
 export function countProxies(state: StoreState): {
   readonly member: number;
   readonly free: number;

@@ -19,11 +19,11 @@ const report = (n: number, reporterId: string): StoreCommand => ({
 
 interface Row {
   readonly operation: string;
-  /** Brings the store into the state that the operation is about. */
+  /** Commands that set up the state for the operation. */
   readonly before?: readonly StoreCommand[];
   readonly command: StoreCommand;
   readonly global: number;
-  /** How much the cluster's epoch rises, relative to the global epoch before; null: it keeps its own. */
+  /** The cluster's new epoch relative to the previous global epoch, or `null` if it is unchanged. */
   readonly cluster: number | null;
 }
 
@@ -68,33 +68,33 @@ const ROWS: readonly Row[] = [
   {
     operation: 'a failover of a free proxy',
     before: [report(3, 'r1')],
-    command: { kind: 'failover', address: proxyAt(3), sights: null },
+    command: { kind: 'failover', address: proxyAt(3), statuses: null },
     global: 0,
     cluster: null,
   },
   {
     operation: 'a failover with a replacement',
-    command: { kind: 'failover', address: proxyAt(1), sights: null },
+    command: { kind: 'failover', address: proxyAt(1), statuses: null },
     global: 2,
     cluster: 2,
   },
   {
     operation: 'a failover without one',
     before: [report(3, 'r1'), report(4, 'r1')],
-    command: { kind: 'failover', address: proxyAt(1), sights: null },
+    command: { kind: 'failover', address: proxyAt(1), statuses: null },
     global: 1,
     cluster: 1,
   },
   {
     operation: 'a balance that does something',
-    before: [{ kind: 'failover', address: proxyAt(1), sights: null }],
-    command: { kind: 'balance', name: DEMO, sights: null },
+    before: [{ kind: 'failover', address: proxyAt(1), statuses: null }],
+    command: { kind: 'balance', name: DEMO, statuses: null },
     global: 1,
     cluster: 1,
   },
   {
     operation: 'a balance that does nothing',
-    command: { kind: 'balance', name: DEMO, sights: null },
+    command: { kind: 'balance', name: DEMO, statuses: null },
     global: 0,
     cluster: null,
   },
@@ -130,7 +130,8 @@ const ROWS: readonly Row[] = [
   },
 ];
 
-// Four proxies (1 to 4), the cluster on proxies 1 and 2 (5), one more report and its clearing (6).
+// Epochs 1 to 4 register four proxies, 5 creates the cluster on proxies 1 and 2, and 6 adds a report that is
+// cleared.
 function startingStore(): CheckedStore {
   const store = storeWithCluster(4, 4);
   expect(store.epochs).toEqual([5, 5]);
@@ -151,7 +152,7 @@ describe('epochs of operations', () => {
     expect(store.epochs).toEqual([globalBefore + global, clusterAfter]);
   });
 
-  test('deleting a cluster raises the global one above the cluster', () => {
+  test("deleting a cluster raises the global epoch above the cluster's", () => {
     const store = startingStore();
     store.must({ kind: 'delete-cluster', name: DEMO });
     expect(store.epochs).toEqual([7, null]);
@@ -159,14 +160,14 @@ describe('epochs of operations', () => {
 });
 
 describe('forced epochs', () => {
-  test.each([6, 5, 0])('%i is not above 6', (value) => {
+  test.each([6, 5, 0])('rejects %i, which is not above 6', (value) => {
     const store = startingStore();
     expect(store.code({ kind: 'set-epoch', epoch: epoch(value) })).toBe(
       'EPOCH_SMALLER_THAN_CURRENT',
     );
   });
 
-  test('LIM-16: leave room to rise', () => {
+  test('LIM-16: leave headroom for further increments', () => {
     const store = startingStore();
     expect(store.code({ kind: 'set-epoch', epoch: epoch(FORCED_EPOCH_MAX + 1) })).toBe(
       'INVALID_REQUEST',

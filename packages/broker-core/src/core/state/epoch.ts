@@ -1,43 +1,47 @@
 import type { StoredCluster } from '@undermoon/broker-api';
 import { nextEpoch, parseEpoch, type Epoch } from '@undermoon/cluster-meta';
-import { done, refused, type StoreStep } from './command.ts';
+import { done, rejected, type StoreStep } from './command.ts';
 import { withCluster, type StoreState } from './model.ts';
 
-/** Epochs are not forced higher than this, so that they can still rise for as long as anybody lives. */
+/** Upper limit for forced epochs, which leaves ample headroom below `Number.MAX_SAFE_INTEGER`. */
 export const FORCED_EPOCH_MAX: number = 2 ** 52;
 
-// GETEPOCH tells the epoch of SETCLUSTER only; that of SETREPL may be slightly ahead.
+// GETEPOCH returns only the SETCLUSTER epoch; the SETREPL epoch may be slightly higher.
 const RECOVERY_MARGIN = 2;
 
-/** The state with the global epoch raised by one. */
+/** Increments the global epoch. */
 export function bumpGlobal(state: StoreState): StoreState {
   return { ...state, globalEpoch: nextEpoch(state.globalEpoch) };
 }
 
-/** Stores a changed cluster with a fresh global epoch as its own. */
+/** Increments the global epoch and stores the cluster with that epoch. */
 export function bumpCluster(state: StoreState, cluster: StoredCluster): StoreState {
   const bumped = bumpGlobal(state);
   return withCluster(bumped, cluster.name, { ...cluster, epoch: bumped.globalEpoch });
 }
 
-/** Raises all epochs to `epoch`. Refuses to lower or to keep the global one. */
+/** Sets all epochs to `epoch`, which must be above the current global epoch. */
 export function setEpoch(state: StoreState, epoch: Epoch): StoreStep {
   if (epoch <= state.globalEpoch) {
     const message = `epoch: ${epoch} is not above the current ${state.globalEpoch}`;
-    return refused(state, 'EPOCH_SMALLER_THAN_CURRENT', message);
+    return rejected(state, 'EPOCH_SMALLER_THAN_CURRENT', message);
   }
   if (epoch > FORCED_EPOCH_MAX) {
-    return refused(state, 'INVALID_REQUEST', `epoch: ${epoch} is above ${FORCED_EPOCH_MAX}`);
+    return rejected(state, 'INVALID_REQUEST', `epoch: ${epoch} is above ${FORCED_EPOCH_MAX}`);
   }
   return done(withAllEpochs(state, epoch), [{ kind: 'epoch-set', epoch }]);
 }
 
 /** Raises all epochs above the highest one that any proxy has seen. */
 export function recoverEpoch(state: StoreState, proxyEpochMax: Epoch): StoreStep {
-  const wanted = Math.max(proxyEpochMax + RECOVERY_MARGIN, state.globalEpoch + 1);
-  const epoch = parseEpoch(wanted);
+  const target = Math.max(proxyEpochMax + RECOVERY_MARGIN, state.globalEpoch + 1);
+  const epoch = parseEpoch(target);
   if (epoch === null || epoch > FORCED_EPOCH_MAX) {
-    return refused(state, 'INVALID_REQUEST', `a proxy reports the epoch ${proxyEpochMax}`);
+    return rejected(
+      state,
+      'INVALID_REQUEST',
+      `a proxy reports epoch ${proxyEpochMax}, which is too high`,
+    );
   }
   return done(withAllEpochs(state, epoch), [{ kind: 'epoch-set', epoch }]);
 }

@@ -2,11 +2,11 @@ import type { Chunk, ChunkPart, StoredCluster, StoredMigration } from '@undermoo
 import { proxyToJson, type NodeAddress } from '@undermoon/cluster-meta';
 import { countSlots, equalRanges, SLOT_COUNT, type SlotRange } from '@undermoon/slots';
 import { CHUNK_PARTS, type StoreState } from './model.ts';
-import { clusterOf, proxyView } from './query.ts';
+import { findProxyCluster, proxyView } from './query.ts';
 
 /**
- * What is wrong with a state, as sentences; empty for a sound one. A state that is not sound is never
- * loaded, because proxies would be told contradictory things.
+ * Returns the invariants that a state violates, as sentences. Such a state is never loaded, because proxies would
+ * receive contradictory metadata.
  */
 export function storeViolations(state: StoreState): string[] {
   return [
@@ -19,7 +19,7 @@ export function storeViolations(state: StoreState): string[] {
   ];
 }
 
-/** Chunks with both halves on one host. Not wrong, but this broker does not make them. */
+/** Lists chunks with both halves on one host. They are valid, but this broker never creates them. */
 export function placementViolations(state: StoreState): string[] {
   return [...state.clusters.values()].flatMap((cluster) =>
     cluster.chunks
@@ -28,17 +28,17 @@ export function placementViolations(state: StoreState): string[] {
   );
 }
 
-/** What is wrong with going from one state to the next: epochs rise, and do so when a document changes. */
+/** Checks a state transition: epochs never decrease, and they increase whenever a proxy's metadata changes. */
 export function transitionViolations(
   before: StoreState,
   after: StoreState,
   migrationLimit: number,
 ): string[] {
   const violations: string[] = [];
-  if (after.globalEpoch < before.globalEpoch) violations.push('the global epoch fell');
+  if (after.globalEpoch < before.globalEpoch) violations.push('the global epoch decreased');
   for (const [name, cluster] of after.clusters) {
     if (cluster.epoch < (before.clusters.get(name)?.epoch ?? 0)) {
-      violations.push(`${name}: the cluster's epoch fell`);
+      violations.push(`${name}: the cluster's epoch decreased`);
     }
   }
   for (const address of before.proxies.keys()) {
@@ -57,15 +57,15 @@ export function transitionViolations(
 }
 
 function documentEpoch(state: StoreState, address: NodeAddress): number {
-  return clusterOf(state, address)?.epoch ?? state.globalEpoch;
+  return findProxyCluster(state, address)?.epoch ?? state.globalEpoch;
 }
 
-// A document follows from records of proxies and the cluster, and these are never edited.
+// A proxy's metadata is derived only from these immutable values.
 function hasSameSource(before: StoreState, after: StoreState, address: NodeAddress): boolean {
   return (
     before.proxies === after.proxies &&
     before.failedProxies === after.failedProxies &&
-    clusterOf(before, address) === clusterOf(after, address)
+    findProxyCluster(before, address) === findProxyCluster(after, address)
   );
 }
 
@@ -84,17 +84,18 @@ function membershipViolations(state: StoreState): string[] {
       const where = `${name}: chunk ${index}`;
       for (const half of CHUNK_PARTS) {
         const address = chunk.proxyAddresses[half];
-        if (homes.has(address)) violations.push(`${where}: ${address} is in two places`);
+        if (homes.has(address))
+          violations.push(`${where}: ${address} appears in more than one chunk half`);
         homes.set(address, name);
-        const faults = recordViolations(state, cluster, chunk, half);
-        violations.push(...faults.map((fault) => `${where}: ${address} ${fault}`));
+        const problems = recordViolations(state, cluster, chunk, half);
+        violations.push(...problems.map((problem) => `${where}: ${address} ${problem}`));
       }
     }
   }
   for (const [address, proxy] of state.proxies) {
     if (proxy.proxyAddress !== address) violations.push(`${address}: stored under another address`);
     if (proxy.cluster !== null && homes.get(address) !== proxy.cluster) {
-      violations.push(`${address}: no chunk of its cluster ${proxy.cluster} has it`);
+      violations.push(`${address}: not in any chunk of its cluster ${proxy.cluster}`);
     }
   }
   return violations;
@@ -108,16 +109,16 @@ function recordViolations(
 ): string[] {
   const proxy = state.proxies.get(chunk.proxyAddresses[half]);
   if (proxy === undefined) return ['is not registered'];
-  const faults: string[] = [];
-  if (proxy.cluster !== cluster.name) faults.push('is not registered as a member');
+  const problems: string[] = [];
+  if (proxy.cluster !== cluster.name) problems.push('is not registered as a member');
   const nodes = chunk.nodeAddresses.slice(2 * half, 2 * half + 2);
   if (proxy.nodeAddresses.some((node, i) => node !== nodes[i])) {
-    faults.push('is registered with other nodes');
+    problems.push('is registered with different nodes');
   }
-  return faults;
+  return problems;
 }
 
-// Each slot is stable at one part, or at the source of one migration.
+// Every slot is either stable in exactly one part or at the source of exactly one migration.
 function slotViolations(cluster: StoredCluster): string[] {
   const owned: SlotRange[] = [];
   for (const chunk of cluster.chunks) {
@@ -150,7 +151,8 @@ function migrationViolations(cluster: StoredCluster): string[] {
           ? srcChunkIndex === index && srcChunkPart === part
           : dstChunkIndex === index && dstChunkPart === part;
         if (!home) violations.push(`${where} belongs to another part`);
-        if (twinCount(cluster, entry) !== 1) violations.push(`${where} has no single other copy`);
+        if (countCounterparts(cluster, entry) !== 1)
+          violations.push(`${where} does not have exactly one counterpart`);
         if (entry.meta.epoch > cluster.epoch) violations.push(`${where} has a later epoch`);
       }
     }
@@ -158,7 +160,7 @@ function migrationViolations(cluster: StoredCluster): string[] {
   return violations;
 }
 
-function twinCount(cluster: StoredCluster, entry: StoredMigration): number {
+function countCounterparts(cluster: StoredCluster, entry: StoredMigration): number {
   const { meta } = entry;
   const [index, part] = entry.isMigrating
     ? [meta.dstChunkIndex, meta.dstChunkPart]
@@ -167,7 +169,7 @@ function twinCount(cluster: StoredCluster, entry: StoredMigration): number {
   return others.filter(
     (other) =>
       other.isMigrating !== entry.isMigrating &&
-      other.isHeld === entry.isHeld &&
+      other.isQueued === entry.isQueued &&
       other.meta.epoch === meta.epoch &&
       other.meta.srcChunkIndex === meta.srcChunkIndex &&
       other.meta.srcChunkPart === meta.srcChunkPart &&

@@ -9,8 +9,8 @@ import { EPOCH_ZERO, type ClusterName, type NodeAddress } from '@undermoon/clust
 import { withKeys } from './split-map.ts';
 
 /**
- * The state of a broker. What is kept is what is dumped, so the types are those of the HTTP contract. A
- * state is never edited: operations return a new one that shares what did not change.
+ * The state of a broker. It uses the types of the HTTP contract, because the stored form is the dump. States are
+ * immutable: operations return a new one that shares the unchanged parts.
  */
 export type StoreState = MetaStore;
 
@@ -23,16 +23,15 @@ export const PROXIES_PER_CHUNK = 2;
 export const CHUNK_PARTS: readonly ChunkPart[] = [0, 1];
 export const NODE_INDEXES: readonly NodeIndex[] = [0, 1, 2, 3];
 
-/** Where a proxy stands in its cluster. */
-export interface MemberPlace {
+/** The position of a proxy in its cluster. */
+export interface MemberPosition {
   readonly cluster: StoredCluster;
   readonly chunkIndex: number;
   readonly chunk: Chunk;
-  /** The half of the chunk that the proxy is. */
   readonly half: ChunkPart;
 }
 
-/** The state before anything was registered. */
+/** Creates the initial state, without proxies or clusters. */
 export function emptyStore(enableOrderedProxy: boolean): StoreState {
   return {
     globalEpoch: EPOCH_ZERO,
@@ -44,32 +43,32 @@ export function emptyStore(enableOrderedProxy: boolean): StoreState {
   };
 }
 
-// Slots belong to parts; the role position says which node is the master of each.
+// Slots belong to parts. The role position determines which node is the master of each part.
 const MASTERS: Readonly<Record<RolePosition, readonly [NodeIndex, NodeIndex]>> = {
   Normal: [0, 2],
   FirstChunkMaster: [0, 1],
   SecondChunkMaster: [3, 2],
 };
 
-/** The node that is master of a part. */
-export function masterOf(position: RolePosition, part: ChunkPart): NodeIndex {
+/** Returns the index of the node that is master of a part. */
+export function getMasterIndex(position: RolePosition, part: ChunkPart): NodeIndex {
   return MASTERS[position][part];
 }
 
-/** The part that a node is master of, or null for a replica. */
+/** Returns the part that a node is master of, or `null` for a replica. */
 export function partMasteredBy(position: RolePosition, node: NodeIndex): ChunkPart | null {
   return CHUNK_PARTS.find((part) => MASTERS[position][part] === node) ?? null;
 }
 
-/** The other node of a replication pair: 0-3 and 1-2. */
-export function peerNodeOf(node: NodeIndex): NodeIndex {
+/** Returns the other node of a replication pair. The pairs are 0-3 and 1-2. */
+export function getPeerIndex(node: NodeIndex): NodeIndex {
   return PEER_NODES[node];
 }
 
 const PEER_NODES = [3, 2, 1, 0] as const;
 
-/** The half of the chunk whose proxy a node is behind. */
-export function halfOf(node: NodeIndex): ChunkPart {
+/** Returns the chunk half that a node belongs to. */
+export function getHalf(node: NodeIndex): ChunkPart {
   return node < 2 ? 0 : 1;
 }
 
@@ -77,17 +76,17 @@ export function otherHalf(half: ChunkPart): ChunkPart {
   return half === 0 ? 1 : 0;
 }
 
-/** The position in which the given half holds no master. */
+/** Returns the role position in which the given half hosts no masters. */
 export function positionAwayFrom(half: ChunkPart): RolePosition {
   return half === 0 ? 'SecondChunkMaster' : 'FirstChunkMaster';
 }
 
-/** The pair with one entry replaced. */
+/** Returns a copy of the pair with one entry replaced. */
 export function withEntry<T>(pair: readonly [T, T], index: ChunkPart, value: T): readonly [T, T] {
   return index === 0 ? [value, pair[1]] : [pair[0], value];
 }
 
-/** The map with one entry set, or removed. */
+/** Returns a copy of the map with one entry set, or removed if `value` is `null`. */
 export function withKey<K extends string, V>(
   map: ReadonlyMap<K, V>,
   key: K,
@@ -96,7 +95,7 @@ export function withKey<K extends string, V>(
   return withKeys(map, [[key, value]]);
 }
 
-/** The state with one cluster stored, or removed. */
+/** Returns a state with the cluster stored, or removed if it is `null`. */
 export function withCluster(
   state: StoreState,
   name: ClusterName,
@@ -105,7 +104,7 @@ export function withCluster(
   return { ...state, clusters: withKey(state.clusters, name, cluster) };
 }
 
-/** The state with these proxies belonging to `cluster`, or to none. */
+/** Returns a state in which the proxies belong to `cluster`, or are free if it is `null`. */
 export function withMembership(
   state: StoreState,
   addresses: Iterable<NodeAddress>,
@@ -118,13 +117,13 @@ export function withMembership(
   return { ...state, proxies: withKeys(state.proxies, changed) };
 }
 
-/** The cluster with one chunk replaced. */
+/** Returns a copy of the cluster with one chunk replaced. */
 export function withChunk(cluster: StoredCluster, index: number, chunk: Chunk): StoredCluster {
   return { ...cluster, chunks: cluster.chunks.with(index, chunk) };
 }
 
-/** Where a member is, or null when the proxy is unknown, free, or missing from the cluster it names. */
-export function findMember(state: StoreState, address: NodeAddress): MemberPlace | null {
+/** Locates a proxy in its cluster. Returns `null` if it is unknown, free, or missing from that cluster. */
+export function findMember(state: StoreState, address: NodeAddress): MemberPosition | null {
   const name = state.proxies.get(address)?.cluster ?? null;
   const cluster = name === null ? undefined : state.clusters.get(name);
   if (cluster === undefined) return null;
@@ -136,12 +135,12 @@ export function findMember(state: StoreState, address: NodeAddress): MemberPlace
   return null;
 }
 
-/** Whether any migration of the cluster is under way. */
+/** Checks whether the cluster has any queued or running migration. */
 export function isMigrating(cluster: StoredCluster): boolean {
   return cluster.chunks.some((chunk) => chunk.migratingSlots.some((entries) => entries.length > 0));
 }
 
-/** Text order by code unit: the order of every listing and of every tie-break. */
+/** Compares strings by code unit. All listings and tie-breaks use this order. */
 export function compareText(left: string, right: string): number {
   if (left === right) return 0;
   return left < right ? -1 : 1;

@@ -15,7 +15,7 @@ import {
   storeWithCluster,
   withRoles,
 } from '../../../test/store-fixture.ts';
-import { clusterInfo, clusterView, limitMigrations, pageOf, proxyView } from './query.ts';
+import { clusterInfo, clusterView, limitMigrations, paginate, proxyView } from './query.ts';
 import { parseDump } from './restore.ts';
 
 function expandingState(): MetaStore {
@@ -24,20 +24,20 @@ function expandingState(): MetaStore {
   return parsed.value;
 }
 
-function demoOf(state: MetaStore): StoredCluster {
+function getDemo(state: MetaStore): StoredCluster {
   const cluster = state.clusters.get(DEMO);
   assert(cluster !== undefined);
   return cluster;
 }
 
 describe('the dump', () => {
-  test('comes out as it went in', () => {
+  test('round-trips unchanged', () => {
     expect(metaStoreToJson(expandingState())).toEqual(EXPANDING_DUMP);
   });
 });
 
 describe('the document of a member', () => {
-  test('in the middle of an expansion, one migration shown', () => {
+  test('shows one migration during an expansion', () => {
     const meta =
       '"epoch":7,"src_proxy_address":"10.0.1.1:6001","src_node_address":"10.0.1.1:7001",' +
       '"dst_proxy_address":"10.0.1.3:6001","dst_node_address":"10.0.1.3:7001"';
@@ -69,7 +69,7 @@ describe('the document of a member', () => {
 });
 
 describe('the document of a free proxy', () => {
-  test('has two stand-alone masters at the global epoch', () => {
+  test('has two standalone masters at the global epoch', () => {
     const store = new CheckedStore();
     store.must(addProxyCommand(1));
     store.must(addProxyCommand(2));
@@ -90,7 +90,7 @@ describe('the document of a free proxy', () => {
     });
   });
 
-  test('of an unknown proxy is null', () => {
+  test('is null for an unknown proxy', () => {
     expect(proxyView(new CheckedStore().state, proxyAt(1), 1)).toBeNull();
   });
 });
@@ -102,7 +102,7 @@ describe('roles', () => {
     { position: 'SecondChunkMaster', masters: ['2:7002', '2:7001'] },
   ] as const)('$position', ({ position, masters }) => {
     const state = withRoles(storeWithCluster(2, 4).state, 0, position);
-    const { nodes } = clusterView(state, demoOf(state), 1);
+    const { nodes } = clusterView(state, getDemo(state), 1);
     const owners = ([0, 8192] as const).map((start) =>
       nodes.find((node) => node.slots.some((slots) => slots.ranges[0]?.[0] === start)),
     );
@@ -116,7 +116,7 @@ describe('roles', () => {
 
   test('redirect a running migration', () => {
     const state = withRoles(expandingState(), 1, 'SecondChunkMaster');
-    const importing = clusterView(state, demoOf(state), 1).nodes.find((node) =>
+    const importing = clusterView(state, getDemo(state), 1).nodes.find((node) =>
       node.slots.some((slots) => slots.tag.kind === 'importing'),
     );
     expect(importing?.address).toBe('10.0.1.4:7002');
@@ -126,7 +126,7 @@ describe('roles', () => {
   });
 });
 
-// One chunk growing to three: five migrations, as master indexes and slots.
+// The five migrations of one chunk growing to three, as master indexes and slots.
 const FIVE_TASKS: readonly (readonly [from: number, to: number, ranges: SlotRanges])[] = [
   [0, 2, [[5461, 8191]]],
   [0, 3, [[2731, 5460]]],
@@ -136,7 +136,7 @@ const FIVE_TASKS: readonly (readonly [from: number, to: number, ranges: SlotRang
 ];
 
 function growingCluster(): StoredCluster {
-  const base = demoOf(storeWithCluster(6, 12).state);
+  const base = getDemo(storeWithCluster(6, 12).state);
   const entriesOf = (master: number) =>
     FIVE_TASKS.flatMap(([from, to, ranges]) =>
       from === master || to === master
@@ -144,7 +144,7 @@ function growingCluster(): StoredCluster {
             {
               ranges,
               isMigrating: from === master,
-              isHeld: false,
+              isQueued: false,
               meta: {
                 epoch: epoch(1),
                 srcChunkIndex: Math.floor(from / 2),
@@ -165,7 +165,7 @@ function growingCluster(): StoredCluster {
   return { ...base, chunks };
 }
 
-describe('the limit on migrations', () => {
+describe('the migration limit', () => {
   test.each([
     { limit: 1, shown: ['0>2'], stable: [[[0, 5460]], [[8192, 16383]]] },
     { limit: 2, shown: ['0>2', '1>3'], stable: [[[0, 5460]], [[8192, 16382]]] },
@@ -191,14 +191,14 @@ describe('the limit on migrations', () => {
     expect(tasks(false)).toEqual(shown);
   });
 
-  test('shows in the summary', () => {
+  test('is reflected in the summary', () => {
     expect(clusterInfo(growingCluster(), 1)).toEqual({
       name: DEMO,
       nodeNumber: 12,
       nodeNumberWithSlots: 4,
       isMigrating: true,
     });
-    expect(clusterInfo(demoOf(storeWithCluster(4, 8).state), 1)).toMatchObject({
+    expect(clusterInfo(getDemo(storeWithCluster(4, 8).state), 1)).toMatchObject({
       nodeNumber: 8,
       nodeNumberWithSlots: 8,
       isMigrating: false,
@@ -214,6 +214,6 @@ describe('pages', () => {
     { offset: 0, limit: 0, expected: [] },
     { offset: 9, limit: null, expected: [] },
   ])('$offset, $limit', ({ expected, ...page }) => {
-    expect(pageOf(new Set(['c', 'a', 'b']), page)).toEqual(expected);
+    expect(paginate(new Set(['c', 'a', 'b']), page)).toEqual(expected);
   });
 });

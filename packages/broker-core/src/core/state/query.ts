@@ -18,28 +18,28 @@ import type {
 import { unionRanges } from '@undermoon/slots';
 import {
   CHUNK_PARTS,
-  halfOf,
+  getHalf,
   isMigrating,
-  masterOf,
+  getMasterIndex,
   NODE_INDEXES,
   NODES_PER_CHUNK,
   partMasteredBy,
-  peerNodeOf,
+  getPeerIndex,
   withEntry,
   type NodeIndex,
   type StoreState,
 } from './model.ts';
-import { listedReplicas, replicaAddressesOf } from './replica-list.ts';
+import { listedReplicas, listReplicaAddresses } from './replica-list.ts';
 
-/** One page of a sorted listing. */
-export function pageOf<T extends string>(names: Iterable<T>, page: Page): T[] {
+/** Sorts the names and returns one page of them. */
+export function paginate<T extends string>(names: Iterable<T>, page: Page): T[] {
   const sorted = [...names].toSorted();
   return page.limit === null
     ? sorted.slice(page.offset)
     : sorted.slice(page.offset, page.offset + page.limit);
 }
 
-/** The cluster as clients of the API see it, with at most `migrationLimit` migrations (0: all). */
+/** Builds the API view of a cluster, with at most `migrationLimit` migrations (0 for no limit). */
 export function clusterView(
   state: StoreState,
   cluster: StoredCluster,
@@ -55,12 +55,12 @@ export function clusterView(
     epoch,
     nodes,
     replicas,
-    replicaAddresses: replicaAddressesOf(state, cluster),
+    replicaAddresses: listReplicaAddresses(state, cluster),
     config: cluster.isPaused ? { ...config, isMovePaused: true } : config,
   };
 }
 
-/** A summary of the cluster, on the limited view. */
+/** Summarizes a cluster after applying the migration limit. */
 export function clusterInfo(cluster: StoredCluster, migrationLimit: number): ClusterInfo {
   const limited = limitMigrations(cluster, migrationLimit);
   const halvesWithSlots = limited.chunks.flatMap((chunk) =>
@@ -74,7 +74,7 @@ export function clusterInfo(cluster: StoredCluster, migrationLimit: number): Clu
   };
 }
 
-/** What a member of the cluster has to know. */
+/** Builds the metadata for a proxy that is a member of the cluster. */
 export function memberView(cluster: ClusterMeta, address: NodeAddress): ProxyMeta {
   const peers = new Map<NodeAddress, TaggedSlots[]>();
   for (const node of cluster.nodes) {
@@ -93,13 +93,13 @@ export function memberView(cluster: ClusterMeta, address: NodeAddress): ProxyMet
     epoch: cluster.epoch,
     nodes: cluster.nodes.filter((node) => node.proxyAddress === address),
     peers: [...peers].map(([proxyAddress, slots]): PeerMeta => ({ proxyAddress, slots })),
-    // Others may be of a version that refuses what it does not know.
+    // A proxy without a replica address may be an older version that rejects unknown fields.
     replicas: replicaAddress === null ? null : cluster.replicas,
     clusterConfig: cluster.config,
   };
 }
 
-/** What a free proxy has to know: two stand-alone masters, at the global epoch. */
+/** Builds the metadata for a free proxy: two standalone masters at the global epoch. */
 export function freeProxyView(state: StoreState, address: NodeAddress): ProxyMeta | null {
   const proxy = state.proxies.get(address);
   if (proxy === undefined) return null;
@@ -122,31 +122,32 @@ export function freeProxyView(state: StoreState, address: NodeAddress): ProxyMet
   };
 }
 
-/** The cluster that a proxy is presented as a member of; null for a free one. */
-export function clusterOf(state: StoreState, address: NodeAddress): StoredCluster | null {
+/** Returns the cluster that a proxy belongs to, or `null` if it is free or unknown. */
+export function findProxyCluster(state: StoreState, address: NodeAddress): StoredCluster | null {
   const name = state.proxies.get(address)?.cluster ?? null;
   return name === null ? null : (state.clusters.get(name) ?? null);
 }
 
-/** What any proxy has to know; null for an unknown one. */
+/** Builds the metadata for any proxy, or returns `null` if it is not registered. */
 export function proxyView(
   state: StoreState,
   address: NodeAddress,
   migrationLimit: number,
 ): ProxyMeta | null {
-  const cluster = clusterOf(state, address);
+  const cluster = findProxyCluster(state, address);
   return cluster === null
     ? freeProxyView(state, address)
     : memberView(clusterView(state, cluster, migrationLimit), address);
 }
 
 /**
- * Hides migrations that are held, and those past the limit. In chunk, part and stored order, a migration is shown while fewer than
- * `limit` are (0: any number) and its source part has none yet; a hidden one looks as if it had not been planned.
+ * Hides queued migrations and those beyond `limit` (0 for no limit). Migrations are taken in chunk, part and stored
+ * order, with at most one per source if there is a limit. A hidden migration appears as if it had never been
+ * planned.
  */
 export function limitMigrations(cluster: StoredCluster, limit: number): StoredCluster {
   if (!isMigrating(cluster)) return cluster;
-  const shown = shownMigrations(cluster.chunks, limit);
+  const shown = findVisibleMigrations(cluster.chunks, limit);
   const isShown = (entry: StoredMigration): boolean => shown.has(taskKey(entry));
   const chunks = cluster.chunks.map((chunk): Chunk => {
     let limited = chunk;
@@ -167,14 +168,17 @@ export function limitMigrations(cluster: StoredCluster, limit: number): StoredCl
   return { ...cluster, chunks };
 }
 
-/** The keys of the migrations that proxies are told about. */
-export function shownMigrations(chunks: readonly Chunk[], limit: number): ReadonlySet<string> {
+/** Returns the keys of the migrations that are visible to proxies. */
+export function findVisibleMigrations(
+  chunks: readonly Chunk[],
+  limit: number,
+): ReadonlySet<string> {
   const shown = new Set<string>();
   for (const chunk of chunks) {
     for (const part of CHUNK_PARTS) {
       if (limit > 0 && shown.size >= limit) return shown;
       const ready = chunk.migratingSlots[part].filter(
-        (entry) => entry.isMigrating && !entry.isHeld,
+        (entry) => entry.isMigrating && !entry.isQueued,
       );
       for (const entry of limit === 0 ? ready : ready.slice(0, 1)) shown.add(taskKey(entry));
     }
@@ -182,15 +186,15 @@ export function shownMigrations(chunks: readonly Chunk[], limit: number): Readon
   return shown;
 }
 
-/** Tells the migrations of one cluster apart; both copies of a task have the same key. */
+/** Identifies a migration within its cluster. The source and destination entries have the same key. */
 export function taskKey({ ranges, meta }: StoredMigration): string {
   const ends = [meta.srcChunkIndex, meta.srcChunkPart, meta.dstChunkIndex, meta.dstChunkPart];
   return `${meta.epoch} ${ends.join('.')} ${ranges.join(' ')}`;
 }
 
-/** All planned migrations of a cluster, and which of them run under the limit. */
+/** Lists all migrations of a cluster and marks those that run under the limit. */
 export function clusterMigrations(cluster: StoredCluster, limit: number): ClusterMigrations {
-  const shown = shownMigrations(cluster.chunks, limit);
+  const shown = findVisibleMigrations(cluster.chunks, limit);
   const migrations = cluster.chunks.flatMap((chunk) =>
     chunk.migratingSlots.flatMap((entries) =>
       entries
@@ -206,7 +210,7 @@ export function clusterMigrations(cluster: StoredCluster, limit: number): Cluste
 
 function nodeView(chunks: readonly Chunk[], chunk: Chunk, node: NodeIndex): NodeMeta {
   const part = partMasteredBy(chunk.rolePosition, node);
-  const peer = peerNodeOf(node);
+  const peer = getPeerIndex(node);
   const slots: TaggedSlots[] = [];
   if (part !== null) {
     const stable = chunk.stableSlots[part];
@@ -215,38 +219,38 @@ function nodeView(chunks: readonly Chunk[], chunk: Chunk, node: NodeIndex): Node
   }
   return {
     address: chunk.nodeAddresses[node],
-    proxyAddress: chunk.proxyAddresses[halfOf(node)],
+    proxyAddress: chunk.proxyAddresses[getHalf(node)],
     slots,
     role: part === null ? 'replica' : 'master',
     peers: [
       {
         nodeAddress: chunk.nodeAddresses[peer],
-        proxyAddress: chunk.proxyAddresses[halfOf(peer)],
+        proxyAddress: chunk.proxyAddresses[getHalf(peer)],
       },
     ],
   };
 }
 
-/** A migration as proxies are told of it. */
+/** Converts a stored migration to the form that is sent to proxies. */
 export function taggedSlots(chunks: readonly Chunk[], entry: StoredMigration): TaggedSlots {
   const kind = entry.isMigrating ? 'migrating' : 'importing';
   return { ranges: entry.ranges, tag: { kind, meta: migrationMeta(chunks, entry) } };
 }
 
-// Positions become addresses of the current masters, so a failover redirects a running migration.
+// Positions resolve to the current masters, so a failover redirects a running migration.
 function migrationMeta(chunks: readonly Chunk[], { meta }: StoredMigration): MigrationMeta {
   const source = chunks[meta.srcChunkIndex];
   const destination = chunks[meta.dstChunkIndex];
   if (source === undefined || destination === undefined) {
     throw new Error('a migration refers to a chunk that does not exist');
   }
-  const from = masterOf(source.rolePosition, meta.srcChunkPart);
-  const to = masterOf(destination.rolePosition, meta.dstChunkPart);
+  const from = getMasterIndex(source.rolePosition, meta.srcChunkPart);
+  const to = getMasterIndex(destination.rolePosition, meta.dstChunkPart);
   return {
     epoch: meta.epoch,
-    srcProxyAddress: source.proxyAddresses[halfOf(from)],
+    srcProxyAddress: source.proxyAddresses[getHalf(from)],
     srcNodeAddress: source.nodeAddresses[from],
-    dstProxyAddress: destination.proxyAddresses[halfOf(to)],
+    dstProxyAddress: destination.proxyAddresses[getHalf(to)],
     dstNodeAddress: destination.nodeAddresses[to],
   };
 }

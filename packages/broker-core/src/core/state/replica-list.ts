@@ -2,11 +2,12 @@ import type { Chunk, ChunkPart, StoredCluster } from '@undermoon/broker-api';
 import type { ListedReplica, ReplicaAddress } from '@undermoon/cluster-meta';
 import { changesBetween } from './changes.ts';
 import { bumpCluster } from './epoch.ts';
-import { CHUNK_PARTS, halfOf, masterOf, otherHalf, type StoreState } from './model.ts';
+import { CHUNK_PARTS, getHalf, getMasterIndex, otherHalf, type StoreState } from './model.ts';
 
 /**
- * Which addresses clients find as replicas: for each half with masters, the proxy of the other half, unless that was
- * failed over. Clients keep one mode per address, so while it has masters itself it is found at its second address.
+ * Lists the addresses announced to clients as replicas: for each half with masters, the partner proxy unless it has
+ * failed. Clients keep one role per address, so a partner that also hosts masters is listed under its replica
+ * address.
  */
 export function listedReplicas(
   state: StoreState,
@@ -14,18 +15,18 @@ export function listedReplicas(
 ): readonly ListedReplica[] {
   return chunks.flatMap((chunk) =>
     CHUNK_PARTS.flatMap((half) => {
-      const holder = chunk.proxyAddresses[otherHalf(half)];
-      if (!holdsMaster(chunk, half) || state.failedProxies.has(holder)) return [];
-      const address = holdsMaster(chunk, otherHalf(half))
-        ? (state.proxies.get(holder)?.replicaAddress ?? null)
-        : holder;
+      const partner = chunk.proxyAddresses[otherHalf(half)];
+      if (!hostsMaster(chunk, half) || state.failedProxies.has(partner)) return [];
+      const address = hostsMaster(chunk, otherHalf(half))
+        ? (state.proxies.get(partner)?.replicaAddress ?? null)
+        : partner;
       return address === null ? [] : [{ master: chunk.proxyAddresses[half], address }];
     }),
   );
 }
 
-/** The second addresses of a cluster's proxies, in chunk order. */
-export function replicaAddressesOf(
+/** Lists the replica addresses of a cluster's proxies, in chunk order. */
+export function listReplicaAddresses(
   state: StoreState,
   { chunks }: Pick<StoredCluster, 'chunks'>,
 ): readonly ReplicaAddress[] {
@@ -38,10 +39,10 @@ export function replicaAddressesOf(
 }
 
 /**
- * Gives clusters a new epoch whose lists are others than before though the clusters are the same: a member got
- * another second address, was failed over, or registered again.
+ * Bumps the epoch of clusters whose replica list changed although the cluster record did not. That happens when a
+ * member changes its replica address, is failed over or registers again.
  */
-export function renewLists(before: StoreState, after: StoreState): StoreState {
+export function bumpChangedReplicaLists(before: StoreState, after: StoreState): StoreState {
   if (before.proxies === after.proxies && before.failedProxies === after.failedProxies) {
     return after;
   }
@@ -56,9 +57,9 @@ export function renewLists(before: StoreState, after: StoreState): StoreState {
 }
 
 function hasSameLists(before: StoreState, after: StoreState, cluster: StoredCluster): boolean {
-  const addresses = replicaAddressesOf(after, cluster);
-  const hadAddresses = replicaAddressesOf(before, cluster);
-  // Nobody is told of replicas without these.
+  const addresses = listReplicaAddresses(after, cluster);
+  const hadAddresses = listReplicaAddresses(before, cluster);
+  // Without replica addresses, no proxy receives the list.
   if (addresses.length === 0 && hadAddresses.length === 0) return true;
   return (
     JSON.stringify(addresses) === JSON.stringify(hadAddresses) &&
@@ -67,6 +68,6 @@ function hasSameLists(before: StoreState, after: StoreState, cluster: StoredClus
   );
 }
 
-function holdsMaster(chunk: Chunk, half: ChunkPart): boolean {
-  return CHUNK_PARTS.some((part) => halfOf(masterOf(chunk.rolePosition, part)) === half);
+function hostsMaster(chunk: Chunk, half: ChunkPart): boolean {
+  return CHUNK_PARTS.some((part) => getHalf(getMasterIndex(chunk.rolePosition, part)) === half);
 }

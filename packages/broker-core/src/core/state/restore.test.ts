@@ -6,7 +6,7 @@ import { parseDump } from './restore.ts';
 
 type Json = Record<string, unknown>;
 
-/** The example dump with one member changed; `path` as in messages, without dots in names. */
+/** Returns the example dump with the field at `path` replaced. */
 function changed(path: readonly (string | number)[], value: unknown): Json {
   const copy = structuredClone(EXPANDING_DUMP);
   let target = copy as Record<string | number, unknown>;
@@ -21,7 +21,7 @@ function changed(path: readonly (string | number)[], value: unknown): Json {
 const CHUNK = ['clusters', 'demo', 'chunks', 0] as const;
 const PROXY = ['all_proxies', '10.0.1.1:6001'] as const;
 
-describe('dumps that are not read', () => {
+describe('malformed dumps', () => {
   test.each<{ path: (string | number)[]; value: unknown; field: string }>([
     { path: ['global_epoch'], value: -1, field: 'global_epoch' },
     { path: ['global_epoch'], value: 2 ** 53, field: 'global_epoch' },
@@ -81,7 +81,7 @@ describe('dumps that are not read', () => {
     expect(parsed.message.startsWith(field)).toBe(true);
   });
 
-  test('another version', () => {
+  test('a different version', () => {
     expect(parseDump(changed(['version'], 'mem-broker-0.1'))).toMatchObject({
       ok: false,
       code: 'INVALID_META_VERSION',
@@ -93,7 +93,7 @@ describe('dumps that are not read', () => {
   });
 });
 
-describe('dumps that contradict themselves', () => {
+describe('inconsistent dumps', () => {
   test.each<{ what: RegExp; path: (string | number)[]; value: unknown }>([
     {
       what: /slot 4095 has no owner/,
@@ -108,13 +108,17 @@ describe('dumps that contradict themselves', () => {
     { what: /above the global one/, path: ['global_epoch'], value: 6 },
     { what: /stored as other/, path: ['clusters', 'demo', 'name'], value: 'other' },
     {
-      what: /10\.0\.1\.1:6001 is in two places/,
+      what: /10\.0\.1\.1:6001 appears in more than one chunk half/,
       path: [...CHUNK, 'proxy_addresses', 1],
       value: '10.0.1.1:6001',
     },
     { what: /not registered$/, path: PROXY.slice(), value: undefined },
     { what: /not registered as a member/, path: [...PROXY, 'cluster'], value: null },
-    { what: /registered with other nodes/, path: [...PROXY, 'node_addresses', 1], value: 'x:1' },
+    {
+      what: /registered with different nodes/,
+      path: [...PROXY, 'node_addresses', 1],
+      value: 'x:1',
+    },
     { what: /stored under another address/, path: [...PROXY, 'proxy_address'], value: 'x:1' },
     {
       what: /belongs to another part/,
@@ -122,18 +126,18 @@ describe('dumps that contradict themselves', () => {
       value: 1,
     },
     {
-      what: /no single other copy/,
+      what: /does not have exactly one counterpart/,
       path: [...CHUNK, 'migrating_slots', 0, 0, 'meta', 'dst_chunk_index'],
       value: 9,
     },
     {
-      what: /no single other copy/,
+      what: /does not have exactly one counterpart/,
       path: [...CHUNK, 'migrating_slots', 0, 0, 'meta', 'epoch'],
       value: 6,
     },
     { what: /a later epoch/, path: ['clusters', 'demo', 'epoch'], value: 6 },
     {
-      what: /no chunk of its cluster demo has it/,
+      what: /not in any chunk of its cluster demo/,
       path: ['all_proxies', '10.0.1.9:6001'],
       value: {
         proxy_address: '10.0.1.9:6001',
@@ -150,7 +154,7 @@ describe('dumps that contradict themselves', () => {
   });
 });
 
-test('reports about addresses that nobody registered are left behind', () => {
+test('drops failure reports about unregistered addresses', () => {
   const dump = changed(['failures'], { '9.9.9.9:1': { r: 1 }, '10.0.1.1:6001': { r: 2 } });
   const parsed = parseDump({ ...dump, failed_proxies: ['9.9.9.9:1', '10.0.1.2:6001'] });
   assert(parsed.ok);
@@ -158,7 +162,7 @@ test('reports about addresses that nobody registered are left behind', () => {
   expect([...parsed.value.failedProxies]).toEqual(['10.0.1.2:6001']);
 });
 
-test('chunks on one host are read, and told', () => {
+test('loads and reports chunks with both halves on one host', () => {
   const parsed = parseDump(changed([...CHUNK, 'hosts'], ['same', 'same']));
   assert(parsed.ok);
   expect(placementViolations(parsed.value)).toEqual([
@@ -180,7 +184,7 @@ describe('restore', () => {
   });
 });
 
-test('the same state again is no change', () => {
+test('restoring the same state changes nothing', () => {
   const dump = parseDump(EXPANDING_DUMP);
   const again = parseDump(structuredClone(EXPANDING_DUMP));
   assert(dump.ok && again.ok);

@@ -2,23 +2,23 @@ import {
   META_STORE_VERSION,
   metaStoreSchema,
   metaStoreToJson,
-  metaStoreVersionOf,
+  getMetaStoreVersion,
   parsePayload,
 } from '@undermoon/broker-api';
-import { done, refused, type StoreRefusal, type StoreStep } from './command.ts';
+import { done, rejected, type StoreError, type StoreStep } from './command.ts';
 import { FORCED_EPOCH_MAX } from './epoch.ts';
 import { storeViolations } from './invariants.ts';
 import type { StoreState } from './model.ts';
 
-/** A state out of a dump, or why the dump is not one. */
-export type LoadedDump = { readonly ok: true; readonly value: StoreState } | StoreRefusal;
+/** A state parsed from a dump, or the validation error. */
+export type LoadedDump = { readonly ok: true; readonly value: StoreState } | StoreError;
 
 /**
- * Reads a dump (a decoded JSON value). Refuses another version (INVALID_META_VERSION), another shape or a
- * state that contradicts itself (INVALID_BODY, naming what is wrong).
+ * Parses a dump from decoded JSON. Returns INVALID_META_VERSION for a different version, and INVALID_BODY for a
+ * malformed or inconsistent dump.
  */
 export function parseDump(dump: unknown): LoadedDump {
-  const version = metaStoreVersionOf(dump);
+  const version = getMetaStoreVersion(dump);
   if (version !== null && version !== META_STORE_VERSION) {
     const message = `version: ${JSON.stringify(version.slice(0, 64))} is not ${META_STORE_VERSION}`;
     return { ok: false, code: 'INVALID_META_VERSION', message, field: 'version' };
@@ -30,7 +30,7 @@ export function parseDump(dump: unknown): LoadedDump {
   const parsed = parsePayload(metaStoreSchema, dump);
   if (!parsed.ok) return parsed;
   if (parsed.value.globalEpoch > FORCED_EPOCH_MAX) {
-    const message = `global_epoch: above ${FORCED_EPOCH_MAX}, from where it could not rise`;
+    const message = `global_epoch: exceeds the maximum of ${FORCED_EPOCH_MAX}`;
     return { ok: false, code: 'INVALID_BODY', message, field: 'global_epoch' };
   }
   const [violation] = storeViolations(parsed.value);
@@ -38,20 +38,20 @@ export function parseDump(dump: unknown): LoadedDump {
     return {
       ok: false,
       code: 'INVALID_BODY',
-      message: `the dump contradicts itself: ${violation}`,
+      message: `the dump is inconsistent: ${violation}`,
     };
   }
   return { ok: true, value: withoutUnknown(parsed.value) };
 }
 
-/** Replaces the whole state by one that is not older. */
+/** Replaces the entire state, unless the new one has a lower epoch. */
 export function restore(state: StoreState, store: StoreState): StoreStep {
   const epoch = store.globalEpoch;
   if (epoch < state.globalEpoch) {
     const message = `global_epoch: ${epoch} is below the current ${state.globalEpoch}`;
-    return refused(state, 'EPOCH_SMALLER_THAN_CURRENT', message);
+    return rejected(state, 'EPOCH_SMALLER_THAN_CURRENT', message);
   }
-  // A standby broker is given the same state again and again; that is nothing to keep.
+  // A standby broker receives the same state repeatedly and does not need to persist it again.
   if (epoch === state.globalEpoch && isSame(state, store)) return done(state, []);
   return done(store, [{ kind: 'store-restored', epoch }]);
 }
@@ -60,7 +60,7 @@ function isSame(left: StoreState, right: StoreState): boolean {
   return JSON.stringify(metaStoreToJson(left)) === JSON.stringify(metaStoreToJson(right));
 }
 
-// The original accepts failure reports about addresses that nobody registered.
+// undermoon 0.6.2 accepts failure reports about unregistered addresses, so its dumps can contain them.
 function withoutUnknown(state: StoreState): StoreState {
   const failures = [...state.failures].filter(([address]) => state.proxies.has(address));
   const failed = [...state.failedProxies].filter((address) => state.proxies.has(address));

@@ -17,8 +17,8 @@ function plainCopy(map: ReadonlyMap<string, number>, entries: readonly [string, 
   return copy;
 }
 
-describe('a copy of a large map with changes', () => {
-  test('is what a plain one is', () => {
+describe('a modified copy of a large map', () => {
+  test('behaves like a Map', () => {
     fc.assert(
       fc.property(fc.array(changes, { maxLength: 5 }), (rounds) => {
         let split = MANY;
@@ -44,7 +44,7 @@ describe('a copy of a large map with changes', () => {
     );
   });
 
-  test('differs from the map before in few parts', () => {
+  test('differs from the original in only a few buckets', () => {
     fc.assert(
       fc.property(changes, (entries) => {
         const before = withKeys(MANY, [['x:1', 1]]);
@@ -60,7 +60,7 @@ describe('a copy of a large map with changes', () => {
     );
   });
 
-  test('shares no part with one that was made anew', () => {
+  test('shares no buckets with an independently built map', () => {
     const total = (parts: ReturnType<typeof differingParts>): number =>
       parts.reduce((sum, [old]) => sum + old.size, 0);
     expect(total(differingParts(MANY, withKeys(MANY, [])))).toBe(MANY.size);
@@ -69,7 +69,7 @@ describe('a copy of a large map with changes', () => {
   });
 });
 
-test('a small map stays a plain one', () => {
+test('a small map stays a native Map', () => {
   expect(withKeys(new Map([['a', 1]]), [['b', 2]])).toEqual(
     new Map([
       ['a', 1],

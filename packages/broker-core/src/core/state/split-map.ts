@@ -1,11 +1,11 @@
-// A map of thousands of entries in buckets, so that a copy with a few changes shares all buckets but theirs, and
-// two maps are compared bucket by bucket. The order of entries is by bucket: nothing may depend on it.
+// A persistent map for thousands of entries. Entries are hashed into buckets, so a modified copy shares all
+// unchanged buckets and two maps can be compared bucket by bucket. Callers must not rely on iteration order.
 
 const BUCKET_COUNT = 256;
-// Below this a plain copy is as fast.
+// Below this size, copying a native Map is just as fast.
 const SPLIT_SIZE_MIN = 512;
 
-/** A copy with these entries set, or removed where the value is null. */
+/** Returns a copy with the entries set, or removed where the value is `null`. */
 export function withKeys<K extends string, V>(
   map: ReadonlyMap<K, V>,
   entries: Iterable<readonly [K, V | null]>,
@@ -17,12 +17,12 @@ export function withKeys<K extends string, V>(
   return copy;
 }
 
-/** Pairs of parts in which the two maps may differ; each key is in the same pair for both. */
+/** Returns the pairs of buckets in which two maps may differ. A key falls into the same pair in both maps. */
 export function differingParts<K extends string, V, W>(
   before: ReadonlyMap<K, V>,
   after: ReadonlyMap<K, W>,
 ): readonly (readonly [before: ReadonlyMap<K, V>, after: ReadonlyMap<K, W>])[] {
-  if (isSplit(before) && isSplit(after)) return before.partsUnlike(after);
+  if (isSplit(before) && isSplit(after)) return before.diffBuckets(after);
   return [[before, after]];
 }
 
@@ -36,7 +36,7 @@ class SplitMap<K extends string, V> implements ReadonlyMap<K, V> {
 
   static of<K extends string, V>(map: ReadonlyMap<K, V>): SplitMap<K, V> {
     const buckets = Array.from({ length: BUCKET_COUNT }, () => new Map<K, V>());
-    for (const [key, value] of map) buckets[bucketOf(key)]?.set(key, value);
+    for (const [key, value] of map) buckets[getBucketIndex(key)]?.set(key, value);
     return new SplitMap(buckets, map.size);
   }
 
@@ -46,11 +46,11 @@ class SplitMap<K extends string, V> implements ReadonlyMap<K, V> {
   }
 
   get(key: K): V | undefined {
-    return this.#buckets[bucketOf(key)]?.get(key);
+    return this.#buckets[getBucketIndex(key)]?.get(key);
   }
 
   has(key: K): boolean {
-    return this.#buckets[bucketOf(key)]?.has(key) ?? false;
+    return this.#buckets[getBucketIndex(key)]?.has(key) ?? false;
   }
 
   with(entries: Iterable<readonly [K, V | null]>): SplitMap<K, V> {
@@ -58,7 +58,7 @@ class SplitMap<K extends string, V> implements ReadonlyMap<K, V> {
     const copied = new Map<number, Map<K, V>>();
     let { size } = this;
     for (const [key, value] of entries) {
-      const index = bucketOf(key);
+      const index = getBucketIndex(key);
       const bucket = copied.get(index) ?? new Map(buckets[index]);
       size -= bucket.size;
       setOrDelete(bucket, key, value);
@@ -69,7 +69,7 @@ class SplitMap<K extends string, V> implements ReadonlyMap<K, V> {
     return new SplitMap(buckets, size);
   }
 
-  partsUnlike<W>(other: SplitMap<K, W>): (readonly [ReadonlyMap<K, V>, ReadonlyMap<K, W>])[] {
+  diffBuckets<W>(other: SplitMap<K, W>): (readonly [ReadonlyMap<K, V>, ReadonlyMap<K, W>])[] {
     const parts: (readonly [ReadonlyMap<K, V>, ReadonlyMap<K, W>])[] = [];
     for (const [index, bucket] of this.#buckets.entries()) {
       const theirs = other.#buckets[index];
@@ -88,7 +88,7 @@ class SplitMap<K extends string, V> implements ReadonlyMap<K, V> {
   }
 
   *values(): Generator<V, undefined, unknown> {
-    // Not `yield*`: that asks two generators for each value.
+    // Avoid `yield*`, which would step through two iterators for every value.
     for (const bucket of this.#buckets) for (const value of bucket.values()) yield value;
   }
 
@@ -106,11 +106,11 @@ function setOrDelete<K, V>(map: Map<K, V>, key: K, value: V | null): void {
   else map.set(key, value);
 }
 
-function bucketOf(key: string): number {
+function getBucketIndex(key: string): number {
   let hash = 0;
   for (let index = 0; index < key.length; index++) {
     hash = (Math.imul(hash, 31) + key.charCodeAt(index)) | 0;
   }
-  // The last digits of addresses differ the most, and would fill some buckets only.
+  // Addresses differ mostly in their last digits, so mix the bits to spread them over all buckets.
   return ((hash ^ (hash >>> 15)) >>> 0) % BUCKET_COUNT;
 }

@@ -15,42 +15,41 @@ import { z } from 'zod';
 import { emptyStore } from '../../core/state/model.ts';
 import { BrokerError } from '../../errors.ts';
 
-// The state is spread over keys, so that a change writes little, and a large state does not meet etcd's limit
-// of one request: each cluster, and each proxy with its failure marks, is in the bucket that the hash of its
-// name says. What belongs to the whole is in the head, which every change writes.
+// The state is sharded across keys, so that a change writes little and a large state stays below etcd's request
+// size limit. Each cluster, and each proxy with its failure state, is in the bucket given by the hash of its name.
+// Global fields are in the head, which every change rewrites.
 //
-//   <prefix>head          {"format":1,"buckets":64,"epoch":…,"enable_ordered_proxy":…,"writer":…}
-//   <prefix>bucket/00…63  compressed JSON in the form of a dump
+//     <prefix>head          {"format":1,"buckets":64,"epoch":…,"enable_ordered_proxy":…,"writer":…}
+//     <prefix>bucket/00…63  gzipped JSON in the dump format
 //
-// All keys of a change are written by one transaction. At most 128 operations fit into one (etcd's default).
+// A change is written in a single transaction, which etcd limits to 128 operations by default.
 
 const gzipAsync = promisify(gzip);
 const gunzipAsync = promisify(gunzip);
 
-/** How many buckets there are. */
-const BUCKETS = 64;
+const BUCKET_COUNT = 64;
 const FORMAT = 1;
 
-/** The key of the head after the prefix. */
+/** Key of the head, relative to the prefix. */
 export const HEAD_KEY = 'head';
-/** What the keys of buckets begin with after the prefix. */
+/** Common start of the bucket keys, relative to the prefix. */
 export const BUCKET_PREFIX = 'bucket/';
 
-/** What the head holds. */
+/** The global fields stored in the head. */
 export interface StateHead {
   readonly globalEpoch: Epoch;
   readonly enableOrderedProxy: boolean;
-  /** Names the write that made it, so that a writer which got no answer can tell its own. */
+  /** Identifies the write, so that a broker that got no response can tell whether it was applied. */
   readonly writeId: string;
 }
 
-/** The part of a state that one bucket holds. */
+/** The part of a state that is stored in one bucket. */
 export type Bucket = Pick<MetaStore, 'clusters' | 'proxies' | 'failedProxies' | 'failures'>;
 
 const headSchema: z.ZodType<StateHead> = z
   .object({
-    format: z.literal(FORMAT, { error: `another format than ${FORMAT}` }),
-    buckets: z.literal(BUCKETS),
+    format: z.literal(FORMAT, { error: `expected format ${FORMAT}` }),
+    buckets: z.literal(BUCKET_COUNT),
     epoch: epochSchema,
     enable_ordered_proxy: z.boolean(),
     writer: z.string(),
@@ -64,14 +63,14 @@ const headSchema: z.ZodType<StateHead> = z
 export function encodeHead(head: StateHead): string {
   return JSON.stringify({
     format: FORMAT,
-    buckets: BUCKETS,
+    buckets: BUCKET_COUNT,
     epoch: head.globalEpoch,
     enable_ordered_proxy: head.enableOrderedProxy,
     writer: head.writeId,
   });
 }
 
-/** Throws STORE_DAMAGED. */
+/** Parses the head. Throws STORE_DAMAGED if it is invalid. */
 export function decodeHead(bytes: Buffer): StateHead {
   return decode(bytes.toString(), headSchema, HEAD_KEY);
 }
@@ -81,57 +80,58 @@ export function encodeBucket(bucket: Bucket): Promise<Buffer> {
   return gzipAsync(JSON.stringify(dump), { level: constants.Z_BEST_SPEED });
 }
 
-/** Throws STORE_DAMAGED. */
+/** Decompresses and parses a bucket. Throws STORE_DAMAGED if it is invalid. */
 export async function decodeBucket(bytes: Buffer, bytesMax: number): Promise<Bucket> {
   let text: string;
   try {
     text = (await gunzipAsync(bytes, { maxOutputLength: bytesMax })).toString();
   } catch (cause) {
-    throw new BrokerError('STORE_DAMAGED', 'a bucket in etcd is not compressed data', { cause });
+    throw new BrokerError('STORE_DAMAGED', 'cannot decompress a bucket from etcd', { cause });
   }
   return decode(text, metaStoreSchema, BUCKET_PREFIX);
 }
 
-/** The key of a bucket after the prefix. */
+/** Returns the key of a bucket, relative to the prefix. */
 export function bucketKey(index: number): string {
   return `${BUCKET_PREFIX}${String(index).padStart(2, '0')}`;
 }
 
-/** The buckets in which two states differ. What did not change is the same object in both. */
+/** Returns the buckets in which two states differ. Unchanged entries are compared by reference. */
 export function changedBuckets(before: MetaStore | null, after: MetaStore): ReadonlySet<number> {
   const changed = new Set<number>();
-  if (before === null) return new Set(Array.from({ length: BUCKETS }, (_, index) => index));
+  if (before === null) return new Set(Array.from({ length: BUCKET_COUNT }, (_, index) => index));
   const compare = <V>(old: ReadonlyMap<string, V>, now: ReadonlyMap<string, V>): void => {
-    for (const [key, value] of now) if (old.get(key) !== value) changed.add(bucketOf(key));
-    for (const key of old.keys()) if (!now.has(key)) changed.add(bucketOf(key));
+    for (const [key, value] of now) if (old.get(key) !== value) changed.add(getBucketIndex(key));
+    for (const key of old.keys()) if (!now.has(key)) changed.add(getBucketIndex(key));
   };
   compare(before.clusters, after.clusters);
   compare(before.proxies, after.proxies);
   compare(before.failures, after.failures);
   const failed = [...after.failedProxies, ...before.failedProxies];
   for (const key of failed) {
-    if (after.failedProxies.has(key) !== before.failedProxies.has(key)) changed.add(bucketOf(key));
+    if (after.failedProxies.has(key) !== before.failedProxies.has(key))
+      changed.add(getBucketIndex(key));
   }
   return changed;
 }
 
-/** The contents of these buckets in a state. */
+/** Extracts the contents of the given buckets from a state. */
 export function splitState(state: MetaStore, indexes: ReadonlySet<number>): Map<number, Bucket> {
   const split = new Map([...indexes].map((index) => [index, new MutableBucket()]));
   for (const [name, cluster] of state.clusters)
-    split.get(bucketOf(name))?.clusters.set(name, cluster);
+    split.get(getBucketIndex(name))?.clusters.set(name, cluster);
   for (const [address, proxy] of state.proxies) {
-    split.get(bucketOf(address))?.proxies.set(address, proxy);
+    split.get(getBucketIndex(address))?.proxies.set(address, proxy);
   }
   for (const [address, failure] of state.failures) {
-    split.get(bucketOf(address))?.failures.set(address, failure);
+    split.get(getBucketIndex(address))?.failures.set(address, failure);
   }
   for (const address of state.failedProxies)
-    split.get(bucketOf(address))?.failedProxies.add(address);
+    split.get(getBucketIndex(address))?.failedProxies.add(address);
   return split;
 }
 
-/** The state out of its head and its buckets. */
+/** Assembles a state from its head and buckets. */
 export function joinState(head: StateHead, buckets: Iterable<Bucket>): MetaStore {
   const { clusters, proxies, failedProxies, failures } = new MutableBucket();
   for (const bucket of buckets) {
@@ -154,17 +154,14 @@ class MutableBucket implements Bucket {
 function decode<T>(text: string, schema: z.ZodType<T>, key: string): T {
   const parsed = parsePayloadText(schema, text);
   if (parsed.ok) return parsed.value;
-  throw new BrokerError(
-    'STORE_DAMAGED',
-    `what etcd holds at ${key} is not usable: ${parsed.message}`,
-  );
+  throw new BrokerError('STORE_DAMAGED', `invalid data in etcd at ${key}: ${parsed.message}`);
 }
 
-// FNV-1a. It decides where things are, so it stays as it is.
-function bucketOf(name: string): number {
+// FNV-1a. The hash is part of the storage format and must not change.
+function getBucketIndex(name: string): number {
   let hash = 0x811c9dc5;
   for (let index = 0; index < name.length; index++) {
     hash = Math.imul(hash ^ name.charCodeAt(index), 0x01000193);
   }
-  return (hash >>> 0) % BUCKETS;
+  return (hash >>> 0) % BUCKET_COUNT;
 }

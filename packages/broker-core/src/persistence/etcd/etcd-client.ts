@@ -2,7 +2,7 @@ import { parsePayload } from '@undermoon/broker-api';
 import type { Clock } from '@undermoon/runtime';
 import { Agent, request } from 'undici';
 import { z } from 'zod';
-import { BrokerError, systemCodeOf } from '../../errors.ts';
+import { BrokerError, getErrorCode } from '../../errors.ts';
 import {
   base64,
   endOfPrefix,
@@ -10,32 +10,32 @@ import {
   leaseSchema,
   tokenSchema,
   transactionSchema,
-  type EtcdAnswer,
+  type EtcdResponse,
   type EtcdTransaction,
 } from './etcd-wire.ts';
 
-/** A user of etcd. */
+/** Credentials of an etcd user. */
 export interface EtcdCredentials {
   readonly username: string;
   readonly password: string;
 }
 
-/** Certificates in PEM. */
+/** TLS certificates and key in PEM format. */
 export interface EtcdTls {
   readonly ca?: string;
   readonly cert?: string;
   readonly key?: string;
 }
 
-/** What a client of etcd works with. */
+/** Options for `EtcdClient`. */
 export interface EtcdClientOptions {
   /** `http://host:port` or `https://host:port`, at least one. */
   readonly endpoints: readonly string[];
-  /** Null: etcd asks for none. */
+  /** `null` disables authentication. */
   readonly credentials: EtcdCredentials | null;
-  /** Null: what Node.js trusts, and no certificate of our own. */
+  /** `null` uses the Node.js trust store and no client certificate. */
   readonly tls: EtcdTls | null;
-  /** For one answer of one endpoint. */
+  /** Timeout for one request to one endpoint. */
   readonly timeoutMs: number;
   readonly responseBytesMax: number;
   readonly clock: Clock;
@@ -45,10 +45,11 @@ const ROUND_PAUSE_MS = 50;
 const ROUNDS_MAX = 3;
 
 /**
- * Calls of etcd's v3 JSON gateway. They go to one endpoint until it fails, then to the next one. Every call
- * may be sent more than once: a transaction has to compare something that it changes.
+ * Client for the etcd v3 JSON gateway. It uses one endpoint until that fails, then moves to the next. Any request
+ * may be retried, so a transaction must compare something that it changes.
  *
- * Calls fail with EXTERNAL_TIMEOUT when no endpoint answered in time, and with EXTERNAL when etcd refused.
+ * Requests reject with EXTERNAL_TIMEOUT if no endpoint responds in time, and with EXTERNAL if etcd returns an
+ * error.
  */
 export class EtcdClient {
   readonly #options: EtcdClientOptions;
@@ -68,12 +69,12 @@ export class EtcdClient {
     });
   }
 
-  /** The endpoint that is asked first. */
+  /** The current endpoint, which is tried first. */
   get endpoint(): string {
     return this.#options.endpoints[this.#current] ?? '';
   }
 
-  transaction(transaction: EtcdTransaction): Promise<EtcdAnswer> {
+  transaction(transaction: EtcdTransaction): Promise<EtcdResponse> {
     return this.#call('/v3/kv/txn', transaction, transactionSchema);
   }
 
@@ -81,7 +82,7 @@ export class EtcdClient {
     return this.#call('/v3/lease/grant', { TTL: String(ttlSeconds) }, leaseSchema);
   }
 
-  /** The seconds that are left; 0 for a lease that is gone. */
+  /** Renews a lease and returns its remaining TTL in seconds, or 0 if it has expired. */
   keepAlive(lease: string): Promise<number> {
     return this.#call('/v3/lease/keepalive', { ID: lease }, keepAliveSchema);
   }
@@ -91,12 +92,12 @@ export class EtcdClient {
   }
 
   /**
-   * Calls `onChange` when the watch is set and whenever a key that begins with `prefix` may have changed,
-   * until the endpoint ends the watch or `signal` does. Fails when it breaks.
+   * Calls `onChange` once the watch is established and whenever a key under `prefix` may have changed. Resolves
+   * when etcd ends the watch, and rejects if the connection breaks or `signal` aborts.
    */
   async watch(prefix: string, onChange: () => void, signal: AbortSignal): Promise<void> {
     const range = { key: base64(prefix), range_end: base64(endOfPrefix(prefix)) };
-    // A dispatcher of its own: the shared one limits the time between two pieces, and an answer's size.
+    // Use a separate dispatcher, because the shared one limits idle time and response size.
     const agent = new Agent({
       connect: { timeout: this.#options.timeoutMs, ...this.#options.tls },
       headersTimeout: this.#options.timeoutMs,
@@ -111,9 +112,9 @@ export class EtcdClient {
         body: JSON.stringify({ create_request: range }),
       });
       if (statusCode !== 200) {
-        throw new BrokerError('EXTERNAL', `etcd answered ${statusCode} to a watch`);
+        throw new BrokerError('EXTERNAL', `etcd rejected the watch with status ${statusCode}`);
       }
-      for await (const _piece of body) onChange();
+      for await (const _data of body) onChange();
     } finally {
       await agent.destroy();
     }
@@ -130,7 +131,7 @@ export class EtcdClient {
     let failure: unknown;
     for (let attempt = 0; attempt < ROUNDS_MAX * endpoints.length; attempt++) {
       if (this.#isClosed) break;
-      // All of them fail while etcd elects a leader, which takes a moment.
+      // Every endpoint fails during an etcd leader election, so pause between rounds.
       if (attempt > 0 && attempt % endpoints.length === 0) {
         await new Promise<void>((resolve) => void clock.after(ROUND_PAUSE_MS, resolve));
       }
@@ -143,12 +144,12 @@ export class EtcdClient {
         if (this.endpoint === endpoint) this.#current = (this.#current + 1) % endpoints.length;
       }
     }
-    const reason = reasonOf(failure, this.endpoint);
-    const message = `no etcd endpoint of ${endpoints.join(', ')} answered: ${reason}`;
+    const reason = describeFailure(failure, this.endpoint);
+    const message = `no response from any etcd endpoint (${endpoints.join(', ')}): ${reason}`;
     throw new BrokerError('EXTERNAL_TIMEOUT', message, { cause: failure });
   }
 
-  // A token lives for some minutes; one that etcd does not know any more is replaced once.
+  // Tokens expire after a few minutes. If etcd rejects one, authenticate again and retry once.
   async #sendAuthenticated<T>(
     endpoint: string,
     path: string,
@@ -161,7 +162,7 @@ export class EtcdClient {
     try {
       return await this.#send(endpoint, path, text, schema);
     } catch (error) {
-      if (!(error instanceof UnknownToken)) throw error;
+      if (!(error instanceof InvalidTokenError)) throw error;
       this.#token = await this.#authenticate(endpoint, credentials);
       return this.#send(endpoint, path, text, schema);
     }
@@ -186,30 +187,29 @@ export class EtcdClient {
       headers: this.#headers(),
       body: text,
     });
-    const answer = await response.body.text();
-    if (response.statusCode !== 200) throw refusalOf(response.statusCode, answer);
-    const parsed = parsePayload(schema, JSON.parse(answer));
+    const responseText = await response.body.text();
+    if (response.statusCode !== 200) throw toResponseError(response.statusCode, responseText);
+    const parsed = parsePayload(schema, JSON.parse(responseText));
     if (parsed.ok) return parsed.value;
-    throw new BrokerError('EXTERNAL', `etcd answered outside of its API: ${parsed.message}`);
+    throw new BrokerError('EXTERNAL', `unexpected response from etcd: ${parsed.message}`);
   }
 }
 
-// Another endpoint, or the same one a little later, may do better with these: no leader, no room in the queue,
-// a request that ran out of time.
+// Transient errors (no leader, overload, timeout) that another endpoint or a later attempt may not have.
 const RETRIED_STATUS: ReadonlySet<number> = new Set([408, 429, 500, 502, 503, 504]);
 
-function reasonOf(failure: unknown, endpoint: string): string {
+function describeFailure(failure: unknown, endpoint: string): string {
   if (!(failure instanceof Error)) return 'the client is closed';
-  // With TLS 1.3 a server refuses the certificate of a client after the handshake, by closing.
-  const isCut = systemCodeOf(failure) === 'UND_ERR_SOCKET' && endpoint.startsWith('https:');
-  const hint = ' (as etcd does when it asks for a client certificate and gets none that it trusts)';
-  return `${failure.message}${isCut ? hint : ''}`;
+  // With TLS 1.3, a server rejects a client certificate by closing the connection after the handshake.
+  const isTlsClosed = getErrorCode(failure) === 'UND_ERR_SOCKET' && endpoint.startsWith('https:');
+  const hint = ' (etcd may require a trusted client certificate)';
+  return `${failure.message}${isTlsClosed ? hint : ''}`;
 }
 
-class UnknownToken extends BrokerError {}
+class InvalidTokenError extends BrokerError {}
 
-function refusalOf(status: number, answer: string): Error {
-  const message = `etcd answered ${status}: ${answer.slice(0, 300)}`;
-  if (status === 401) return new UnknownToken('EXTERNAL', message);
+function toResponseError(status: number, responseText: string): Error {
+  const message = `etcd responded with ${status}: ${responseText.slice(0, 300)}`;
+  if (status === 401) return new InvalidTokenError('EXTERNAL', message);
   return RETRIED_STATUS.has(status) ? new Error(message) : new BrokerError('EXTERNAL', message);
 }

@@ -6,24 +6,24 @@ import type { EtcdClient } from './etcd-client.ts';
 import { base64, type EtcdEntry } from './etcd-wire.ts';
 import type { Writer } from '../meta-storage.ts';
 
-// One loop, woken by a timer and by the watch:
+// Leader election is a single loop, woken by a timer and by the watch:
 //
-//   renew the lease, or get a new one   →   read who leads   →   nobody: try to become it
+//     renew or grant the lease   →   read the leader key   →   campaign if there is no leader
 //
-// The leader key belongs to the lease and goes away with it. Who leads is what was read last; that is enough,
-// because a write compares the revision at which the key was made.
+// The leader key is attached to the lease and expires with it. Acting on the last value read is safe, because every
+// write uses the key's create revision as a fencing token.
 
-/** What leadership works with. */
+/** Options for `EtcdLeadership`. */
 export interface EtcdLeadershipOptions {
   readonly client: EtcdClient;
   readonly id: string;
-  /** What all keys begin with. */
+  /** Prefix of all keys. */
   readonly prefix: string;
   readonly leaderKey: string;
   readonly leaseTtlSeconds: number;
   readonly clock: Clock;
   readonly logger: Logger;
-  /** Reads who leads, by way of `take`. */
+  /** Reads the leader key and passes it to `observe`. */
   refresh(): Promise<void>;
 }
 
@@ -44,7 +44,7 @@ const leaderSchema: z.ZodType<{ readonly id: string; readonly url: string }> = z
   url: z.string().regex(/^https?:\/\/[^/]+$/),
 });
 
-/** Which broker leads, and the attempt to be it. */
+/** Tracks the current leader and campaigns when there is none. */
 export class EtcdLeadership {
   readonly #options: EtcdLeadershipOptions;
   readonly #tickMs: number;
@@ -68,23 +68,23 @@ export class EtcdLeadership {
     return this.#writer;
   }
 
-  /** What a write has to compare with; null when this broker does not lead. */
+  /** The fencing token for writes, or `null` if this broker is not the leader. */
   get fence(): string | null {
     return this.#writer.kind === 'self' ? (this.#leader?.createRevision ?? null) : null;
   }
 
-  /** The leader key as it was read. */
-  take(entry: EtcdEntry | null): void {
-    const leader = entry === null ? null : leaderOf(entry);
+  /** Updates the known leader from the leader key, which is `null` if absent. */
+  observe(entry: EtcdEntry | null): void {
+    const leader = entry === null ? null : parseLeader(entry);
     if (leader?.modRevision === this.#leader?.modRevision) return;
     this.#leader = leader;
-    this.#writer = this.#writerOf(leader);
+    this.#writer = this.#toWriter(leader);
     this.#options.logger.info({ writer: this.#writer }, 'leader changed');
     for (const waiter of this.#waiters) waiter();
   }
 
-  change(known: Writer, signal: AbortSignal): Promise<void> {
-    if (this.#writer !== known || signal.aborted) return Promise.resolve();
+  change(current: Writer, signal: AbortSignal): Promise<void> {
+    if (this.#writer !== current || signal.aborted) return Promise.resolve();
     return new Promise((resolve) => {
       const settle = (): void => {
         signal.removeEventListener('abort', settle);
@@ -101,8 +101,8 @@ export class EtcdLeadership {
   }
 
   /**
-   * Gives the leadership up, so that another broker need not wait for the lease to run out; for at most
-   * `STOP_MS_MAX`. The loops end when the client is closed, at the latest.
+   * Revokes the lease, so that another broker can take over without waiting for it to expire. Waits at most
+   * `STOP_MS_MAX`. The loops end at the latest when the client is closed.
    */
   async stop(): Promise<void> {
     this.#stopping.abort();
@@ -112,17 +112,17 @@ export class EtcdLeadership {
     if (lease === null) return;
     const { client, clock, logger } = this.#options;
     let cancelTimer: CancelTimer = () => undefined;
-    const isOver = new Promise<void>(
+    const timeout = new Promise<void>(
       (resolve) => (cancelTimer = clock.after(STOP_MS_MAX, resolve)),
     );
-    const isRevoked = client.revokeLease(lease).catch((error: unknown) => {
-      logger.warn({ error }, 'lease could not be given back and runs out');
+    const revoked = client.revokeLease(lease).catch((error: unknown) => {
+      logger.warn({ error }, 'failed to revoke the etcd lease; it will expire');
     });
-    await Promise.race([isRevoked, isOver]);
+    await Promise.race([revoked, timeout]);
     cancelTimer();
   }
 
-  /** Resolves when the loops have ended. */
+  /** Resolves once the election and watch loops have ended. */
   ended(): Promise<unknown> {
     return this.#running;
   }
@@ -134,7 +134,7 @@ export class EtcdLeadership {
         this.#isFailing = false;
       } catch (error) {
         if (!(error instanceof BrokerError)) throw error;
-        if (!this.#isFailing) this.#options.logger.warn({ error }, 'etcd cannot be used');
+        if (!this.#isFailing) this.#options.logger.warn({ error }, 'etcd is unavailable');
         this.#isFailing = true;
       }
       await this.#pause(this.#tickMs);
@@ -144,7 +144,7 @@ export class EtcdLeadership {
   async #tick(url: string): Promise<void> {
     const { client } = this.#options;
     await this.#renew();
-    // A watch that hangs on an endpoint that failed is begun again on the present one.
+    // The watch may be stuck on a failed endpoint, so restart it on the current one.
     if (this.#watched !== null && this.#watched.endpoint !== client.endpoint) {
       this.#watched.controller.abort();
     }
@@ -158,10 +158,10 @@ export class EtcdLeadership {
   async #renew(): Promise<void> {
     const { client, clock, leaseTtlSeconds } = this.#options;
     if (clock.monotonicMs() - this.#renewedAt < this.#tickMs / 2) return;
-    const askedAt = clock.monotonicMs();
+    const requestedAt = clock.monotonicMs();
     if (this.#lease !== null && (await client.keepAlive(this.#lease)) <= 0) this.#lease = null;
     this.#lease ??= await client.grantLease(leaseTtlSeconds);
-    this.#renewedAt = askedAt;
+    this.#renewedAt = requestedAt;
   }
 
   async #campaign(url: string, lease: string): Promise<void> {
@@ -183,13 +183,13 @@ export class EtcdLeadership {
       try {
         await client.watch(prefix, () => this.#onWatch(), controller.signal);
       } catch {
-        // Whatever ended it: the loop reads without a watch too, only later.
+        // The watch only speeds things up. The election loop also polls, so any error can be ignored.
       }
       if (!this.#stopping.signal.aborted) await this.#sleep(this.#tickMs);
     }
   }
 
-  // The leader makes the changes; it need not read each of them back.
+  // The leader does not need to read back its own changes.
   #onWatch(): void {
     if (this.#writer.kind !== 'self') this.#wake();
   }
@@ -219,15 +219,15 @@ export class EtcdLeadership {
     });
   }
 
-  #writerOf(leader: Leader | null): Writer {
+  #toWriter(leader: Leader | null): Writer {
     if (leader === null) return NONE;
     return leader.id === this.#options.id ? SELF : { kind: 'other', url: leader.url };
   }
 }
 
-function leaderOf(entry: EtcdEntry): Leader {
+function parseLeader(entry: EtcdEntry): Leader {
   const parsed = parsePayloadText(leaderSchema, entry.value.toString());
   const { createRevision, modRevision } = entry;
   if (parsed.ok) return { ...parsed.value, createRevision, modRevision };
-  throw new BrokerError('EXTERNAL', `the leader key in etcd is not usable: ${parsed.message}`);
+  throw new BrokerError('EXTERNAL', `invalid leader key in etcd: ${parsed.message}`);
 }

@@ -20,28 +20,28 @@ import { EtcdLeadership } from './etcd-leadership.ts';
 import {
   base64,
   endOfPrefix,
-  type EtcdAnswer,
+  type EtcdResponse,
   type EtcdOperation,
   type EtcdTransaction,
 } from './etcd-wire.ts';
 import type { SharedStorage, StoreChange, Writer } from '../meta-storage.ts';
-import { TurnQueue } from '../turn-queue.ts';
+import { SerialQueue } from '../serial-queue.ts';
 
-/** What an etcd storage works with. */
+/** Options for `etcdStorage`. */
 export interface EtcdStorageOptions {
   /** `http://host:port` or `https://host:port`, at least one. */
   readonly endpoints: readonly string[];
   readonly credentials: EtcdCredentials | null;
-  /** What all keys begin with; ends in `/`. */
+  /** Prefix of all keys. Must end in `/`. */
   readonly prefix: string;
-  /** Seconds after which another broker takes over from one that is gone. */
+  /** Time after which another broker takes over from a failed leader. */
   readonly leaseTtlSeconds: number;
-  /** For one answer of one endpoint. */
+  /** Timeout for one request to one endpoint. */
   readonly timeoutMs: number;
   readonly tls: EtcdTls | null;
-  /** Largest change in bytes; etcd refuses requests above 1.5 MiB unless told otherwise. */
+  /** Maximum size of one change. By default, etcd rejects requests over 1.5 MiB. */
   readonly requestBytesMax: number;
-  /** Largest state in bytes, uncompressed. */
+  /** Maximum uncompressed size of the state. */
   readonly stateBytesMax: number;
   readonly startTimeoutMs: number;
   readonly clock: Clock;
@@ -52,10 +52,10 @@ const START_RETRY_MS = 500;
 const LEADER_KEY = 'leader';
 
 /**
- * Keeps the state in etcd, for several brokers at a time. One of them leads: it holds the leader key by a
- * lease. Every write is one transaction, which compares the revision at which the leader key was made and
- * that of the head: neither a former leader nor anybody who missed a change can write. Reads are
- * linearizable, so a broker that was paused or cut off answers nothing old.
+ * Stores the state in etcd, shared by several brokers. The leader holds the leader key through a lease. Every write
+ * is one transaction that compares the create revision of that key and the revision of the head, so neither a
+ * former leader nor a broker that missed a change can write. Reads are linearizable, so a paused or partitioned
+ * broker never serves stale data.
  */
 export function etcdStorage(options: EtcdStorageOptions): SharedStorage {
   return new EtcdStorage(options);
@@ -66,7 +66,7 @@ class EtcdStorage implements SharedStorage {
   readonly #options: EtcdStorageOptions;
   readonly #client: EtcdClient;
   readonly #leadership: EtcdLeadership;
-  readonly #turns = new TurnQueue();
+  readonly #queue = new SerialQueue();
   readonly #buckets = new Map<number, Bucket>();
   readonly #id = randomUUID();
   #writes = 0;
@@ -104,20 +104,20 @@ class EtcdStorage implements SharedStorage {
 
   async load(): Promise<MetaStore | null> {
     const { clock, startTimeoutMs, logger } = this.#options;
-    const giveUpAt = clock.monotonicMs() + startTimeoutMs;
+    const deadline = clock.monotonicMs() + startTimeoutMs;
     for (;;) {
       try {
-        await this.#turns.read(() => this.#read());
+        await this.#queue.read(() => this.#read());
         return this.#state;
       } catch (cause) {
-        const isOver = this.#isClosed || clock.monotonicMs() >= giveUpAt;
+        const isOver = this.#isClosed || clock.monotonicMs() >= deadline;
         if (!(cause instanceof BrokerError) || cause.code === 'STORE_DAMAGED' || isOver) {
           await this.close();
           if (!isOver) throw cause;
           const reason = cause instanceof Error ? cause.message : String(cause);
           throw new BrokerError('STORE_UNREADABLE', reason, { cause });
         }
-        logger.warn({ reason: cause.message }, 'etcd cannot be read yet');
+        logger.warn({ reason: cause.message }, 'cannot read from etcd; retrying');
       }
       await new Promise<void>((resolve) => void clock.after(START_RETRY_MS, resolve));
     }
@@ -126,7 +126,7 @@ class EtcdStorage implements SharedStorage {
   async refresh(ageMsMax: number): Promise<void> {
     if (this.#options.clock.monotonicMs() - this.#confirmedAt < ageMsMax) return;
     try {
-      await this.#turns.read(() => this.#read());
+      await this.#queue.read(() => this.#read());
     } catch (cause) {
       if (!(cause instanceof BrokerError) || cause.code !== 'STORE_DAMAGED') throw cause;
       throw new BrokerError('EXTERNAL', cause.message, { cause });
@@ -134,7 +134,7 @@ class EtcdStorage implements SharedStorage {
   }
 
   save(change: StoreChange): Promise<void> {
-    return this.#turns.run(() => this.#write(change.state));
+    return this.#queue.run(() => this.#write(change.state));
   }
 
   onChange(listener: (before: MetaStore | null, after: MetaStore) => void): void {
@@ -157,8 +157,8 @@ class EtcdStorage implements SharedStorage {
     await this.#leadership.ended();
   }
 
-  // One transaction, so that the head and the buckets are of one revision: the leader, the head, and the
-  // buckets that were written since the head that is known.
+  // Reads the leader, the head and the buckets changed since the known head in one transaction, so that they are
+  // all from the same revision.
   #reads(): readonly EtcdOperation[] {
     const { prefix } = this.#options;
     const buckets = `${prefix}${BUCKET_PREFIX}`;
@@ -177,21 +177,21 @@ class EtcdStorage implements SharedStorage {
 
   async #read(): Promise<void> {
     const before = this.#state;
-    await this.#readQuietly();
+    await this.#readWithoutNotifying();
     if (this.#state !== null && this.#state !== before) this.#listener(before, this.#state);
   }
 
-  async #readQuietly(): Promise<void> {
-    const askedAt = this.#options.clock.monotonicMs();
+  async #readWithoutNotifying(): Promise<void> {
+    const requestedAt = this.#options.clock.monotonicMs();
     const reads = { compare: [], success: this.#reads(), failure: [] };
-    await this.#take(await this.#client.transaction(reads), askedAt);
+    await this.#accept(await this.#client.transaction(reads), requestedAt);
   }
 
-  async #take(answer: EtcdAnswer, askedAt: number): Promise<void> {
-    this.#checkIdentity(answer);
-    const [leader = [], [head] = [], entries = []] = answer.reads;
+  async #accept(response: EtcdResponse, requestedAt: number): Promise<void> {
+    this.#checkIdentity(response);
+    const [leader = [], [head] = [], entries = []] = response.reads;
     if (head === undefined && this.#headRevision !== '0') {
-      throw new BrokerError('EXTERNAL', `the state is gone from etcd; ${WAY_OUT}`);
+      throw new BrokerError('EXTERNAL', `the metadata is missing from etcd; ${RECOVERY_HINT}`);
     }
     if (head !== undefined && head.modRevision !== this.#headRevision) {
       const decoded = decodeHead(head.value);
@@ -206,18 +206,18 @@ class EtcdStorage implements SharedStorage {
       this.#headRevision = head.modRevision;
       this.#writeId = decoded.writeId;
     }
-    this.#confirmedAt = askedAt;
-    this.#leadership.take(leader[0] ?? null);
+    this.#confirmedAt = requestedAt;
+    this.#leadership.observe(leader[0] ?? null);
   }
 
-  // What is in memory is never written over an etcd that knows less, and never given up for it either.
-  #checkIdentity({ clusterId, revision }: EtcdAnswer): void {
+  // If etcd has lost data, neither overwrite it with the state in memory nor discard that state.
+  #checkIdentity({ clusterId, revision }: EtcdResponse): void {
     const now = { clusterId, revision: BigInt(revision) };
     const seen = this.#seen;
     if (seen !== null && (seen.clusterId !== clusterId || now.revision < seen.revision)) {
       throw new BrokerError(
         'EXTERNAL',
-        `etcd was emptied or restored to an earlier state; ${WAY_OUT}`,
+        `etcd was emptied or restored to an earlier state; ${RECOVERY_HINT}`,
       );
     }
     this.#seen = now;
@@ -225,52 +225,56 @@ class EtcdStorage implements SharedStorage {
 
   async #write(state: MetaStore): Promise<void> {
     const fence = this.#leadership.fence;
-    if (fence === null) throw new BrokerError('RETRY', 'this broker does not lead; try again');
+    if (fence === null) throw new BrokerError('RETRY', 'this broker is not the leader; try again');
     const indexes = changedBuckets(this.#state, state);
     const split = splitState(state, indexes);
     const writeId = `${this.#id}:${++this.#writes}`;
-    const transaction = await this.#transactionOf(state, split, writeId, fence);
-    const askedAt = this.#options.clock.monotonicMs();
-    const answer = await this.#send(transaction, writeId);
-    if (answer === null) return;
-    if (!answer.succeeded) {
-      await this.#readAfterRefusal(answer, askedAt, writeId);
+    const transaction = await this.#buildTransaction(state, split, writeId, fence);
+    const requestedAt = this.#options.clock.monotonicMs();
+    const response = await this.#send(transaction, writeId);
+    if (response === null) return;
+    if (!response.succeeded) {
+      await this.#handleFailedCompare(response, requestedAt, writeId);
       return;
     }
-    this.#checkIdentity(answer);
+    this.#checkIdentity(response);
     for (const [index, bucket] of split) this.#buckets.set(index, bucket);
     this.#state = state;
-    this.#headRevision = answer.revision;
+    this.#headRevision = response.revision;
     this.#writeId = writeId;
-    this.#confirmedAt = askedAt;
+    this.#confirmedAt = requestedAt;
   }
 
-  // Null: no answer, but the write is found to have been made.
-  async #send(transaction: EtcdTransaction, writeId: string): Promise<EtcdAnswer | null> {
+  // Returns `null` if the request timed out but the write turns out to have been applied.
+  async #send(transaction: EtcdTransaction, writeId: string): Promise<EtcdResponse | null> {
     try {
       return await this.#client.transaction(transaction);
     } catch (error) {
       if (!(error instanceof BrokerError) || error.code !== 'EXTERNAL_TIMEOUT') throw error;
       this.#confirmedAt = Number.NEGATIVE_INFINITY;
       const before = this.#state;
-      await this.#readQuietly().catch(() => undefined);
+      await this.#readWithoutNotifying().catch(() => undefined);
       if (this.#writeId === writeId) return null;
       if (this.#state !== null && this.#state !== before) this.#listener(before, this.#state);
-      const message = `${error.message}; the change may or may not have been made`;
+      const message = `${error.message}; the change may or may not have been applied`;
       throw new BrokerError('EXTERNAL_TIMEOUT', message, { cause: error });
     }
   }
 
-  // A transaction that was sent twice fails the second time because of the first one.
-  async #readAfterRefusal(answer: EtcdAnswer, askedAt: number, writeId: string): Promise<void> {
+  // A retried transaction fails if its first attempt succeeded. The write ID tells that case from a real conflict.
+  async #handleFailedCompare(
+    response: EtcdResponse,
+    requestedAt: number,
+    writeId: string,
+  ): Promise<void> {
     const before = this.#state;
-    await this.#take(answer, askedAt);
+    await this.#accept(response, requestedAt);
     if (this.#writeId === writeId) return;
     if (this.#state !== null && this.#state !== before) this.#listener(before, this.#state);
-    throw new BrokerError('RETRY', 'the state or the leader changed meanwhile; try again');
+    throw new BrokerError('RETRY', 'the state or the leader changed concurrently; try again');
   }
 
-  async #transactionOf(
+  async #buildTransaction(
     state: MetaStore,
     split: ReadonlyMap<number, Bucket>,
     writeId: string,
@@ -288,7 +292,7 @@ class EtcdStorage implements SharedStorage {
     puts.push({ key: `${prefix}${HEAD_KEY}`, value: Buffer.from(head) });
     const bytes = puts.reduce((sum, { key, value }) => sum + key.length + value.length, 0);
     if (bytes > requestBytesMax) {
-      const message = `the change takes ${bytes} bytes, above storage.requestBytesMax (${requestBytesMax})`;
+      const message = `the change is ${bytes} bytes, which exceeds storage.requestBytesMax (${requestBytesMax})`;
       throw new BrokerError('PERSISTENCE_IO_ERROR', message);
     }
     const headKey = base64(`${prefix}${HEAD_KEY}`);
@@ -306,4 +310,5 @@ class EtcdStorage implements SharedStorage {
   }
 }
 
-const WAY_OUT = 'if that was meant, restart the brokers; else stop them and restore etcd';
+const RECOVERY_HINT =
+  'if this was intended, restart the brokers; otherwise stop them and restore etcd';

@@ -1,9 +1,9 @@
 import { z } from 'zod';
 
-// The JSON form of etcd's v3 API: keys and values in base64, 64-bit numbers as texts, and what is zero, false
-// or empty left out.
+// The JSON encoding of the etcd v3 API: keys and values are base64, 64-bit integers are strings, and zero values
+// are omitted.
 
-/** A comparison of a transaction. */
+/** A condition of a transaction. */
 export type EtcdCompare = {
   readonly key: string;
   readonly result: 'EQUAL';
@@ -12,7 +12,7 @@ export type EtcdCompare = {
   | { readonly target: 'MOD'; readonly mod_revision: string }
 );
 
-/** A step of a transaction. */
+/** An operation in a transaction. */
 export type EtcdOperation =
   | {
       readonly request_put: {
@@ -29,14 +29,14 @@ export type EtcdOperation =
       };
     };
 
-/** A transaction. */
+/** Runs `success` if all comparisons hold, and `failure` otherwise. */
 export interface EtcdTransaction {
   readonly compare: readonly EtcdCompare[];
   readonly success: readonly EtcdOperation[];
   readonly failure: readonly EtcdOperation[];
 }
 
-/** A key and what it holds. */
+/** A key-value pair with its revisions. */
 export interface EtcdEntry {
   readonly key: string;
   readonly value: Buffer;
@@ -44,8 +44,8 @@ export interface EtcdEntry {
   readonly modRevision: string;
 }
 
-/** What a transaction answered. Reads are in the order of their operations; writes have none. */
-export interface EtcdAnswer {
+/** The result of a transaction. `reads` has one entry per range operation, in order. */
+export interface EtcdResponse {
   readonly clusterId: string;
   readonly revision: string;
   readonly succeeded: boolean;
@@ -68,8 +68,8 @@ const entrySchema: z.ZodType<EtcdEntry> = z
     modRevision: entry.mod_revision,
   }));
 
-/** The answer to a transaction. */
-export const transactionSchema: z.ZodType<EtcdAnswer> = z
+/** Parses a transaction response. */
+export const transactionSchema: z.ZodType<EtcdResponse> = z
   .object({
     header: z.object({ cluster_id: z.string(), revision }),
     succeeded: z.boolean().default(false),
@@ -90,27 +90,27 @@ export const transactionSchema: z.ZodType<EtcdAnswer> = z
     ),
   }));
 
-/** The answer to the grant of a lease: its id. */
+/** Extracts the lease ID from a grant response. */
 export const leaseSchema: z.ZodType<string> = z
   .object({ ID: z.string().regex(/^\d{1,19}$/) })
   .transform(({ ID }) => ID);
 
-/** The answer to an authentication: a token for the header of requests. */
+/** Extracts the token from an authentication response. */
 export const tokenSchema: z.ZodType<string> = z
   .object({ token: z.string().min(1) })
   .transform(({ token }) => token);
 
-/** The answer to a keep-alive: the seconds that are left; 0 for a lease that is gone. */
+/** Extracts the remaining TTL in seconds from a keep-alive response. It is 0 for an expired lease. */
 export const keepAliveSchema: z.ZodType<number> = z
   .object({ result: z.object({ TTL: z.coerce.number().default(0) }) })
   .transform(({ result }) => result.TTL);
 
-/** The text form of a key or value. */
+/** Encodes a key or value for the JSON gateway. */
 export function base64(value: string | Buffer): string {
   return Buffer.from(value).toString('base64');
 }
 
-/** The end of the range of all keys that begin with `prefix`, which ends in a character below U+007F. */
+/** Returns the `range_end` that selects all keys with `prefix`. Its last character must be below U+007F. */
 export function endOfPrefix(prefix: string): string {
   const last = prefix.length - 1;
   return prefix.slice(0, last) + String.fromCharCode(prefix.charCodeAt(last) + 1);

@@ -1,23 +1,23 @@
 import { randomUUID } from 'node:crypto';
 import { link, mkdir, readFile, rm, rmdir, stat, writeFile } from 'node:fs/promises';
 import { setTimeout as delay } from 'node:timers/promises';
-import { BrokerError, systemCodeOf } from '../../errors.ts';
+import { BrokerError, getErrorCode } from '../../errors.ts';
 
 interface LockOwner {
   readonly pid: number;
-  /** Tells a process from a later one with the same id; empty where the system does not say. */
+  /** Process start time, for detecting PID reuse. Empty if the platform does not provide it. */
   readonly started: string;
   readonly token: string;
 }
 
 const ATTEMPTS_MAX = 50;
 const RETRY_DELAY_MS = 20;
-// A takeover lasts for a few file operations; one that is older was killed in the middle.
+// A takeover needs only a few file operations, so an older guard was left by a killed process.
 const TAKEOVER_MS_MAX = 10_000;
 
 /**
- * Keeps two brokers of one machine from using the same file. The lock is a file that names the process; one
- * left over by a process that is gone is taken over.
+ * Prevents two brokers on one machine from using the same file. The lock file records the owning process, and a
+ * stale lock from a dead process is taken over.
  */
 export class FileLock {
   readonly #path: string;
@@ -28,9 +28,9 @@ export class FileLock {
     this.#owner = owner;
   }
 
-  /** Fails with STORE_LOCKED, naming the process that holds the lock. */
+  /** Acquires the lock. Rejects with STORE_LOCKED, naming the process that holds it. */
   static async acquire(path: string): Promise<FileLock> {
-    const started = await startOf(process.pid);
+    const started = await readStartTime(process.pid);
     const owner: LockOwner = { pid: process.pid, started: started ?? '', token: randomUUID() };
     for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
       if (await create(path, owner)) return new FileLock(path, owner);
@@ -43,10 +43,10 @@ export class FileLock {
       }
       if (!(await removeStale(path))) await delay(RETRY_DELAY_MS);
     }
-    throw new BrokerError('STORE_LOCKED', `${path}: the lock changes hands all the time`);
+    throw new BrokerError('STORE_LOCKED', `${path}: cannot acquire the lock because of contention`);
   }
 
-  /** Fails with STORE_LOCKED when the lock file was taken away or replaced. */
+  /** Rejects with STORE_LOCKED if the lock file was removed or replaced. */
   async check(): Promise<void> {
     if ((await readOwner(this.#path))?.token === this.#owner.token) return;
     throw new BrokerError('STORE_LOCKED', `${this.#path}: the lock was taken by another process`);
@@ -59,28 +59,28 @@ export class FileLock {
   }
 }
 
-// The file appears with its content, so that nobody takes a lock being written for one left over.
+// Link a fully written file into place, so that a half-written lock is never mistaken for a stale one.
 async function create(path: string, owner: LockOwner): Promise<boolean> {
-  const aside = `${path}.${owner.token}`;
+  const tempPath = `${path}.${owner.token}`;
   try {
-    await writeFile(aside, JSON.stringify(owner), { flush: true });
-    await link(aside, path);
+    await writeFile(tempPath, JSON.stringify(owner), { flush: true });
+    await link(tempPath, path);
     return true;
   } catch (error) {
-    if (systemCodeOf(error) === 'EEXIST') return false;
+    if (getErrorCode(error) === 'EEXIST') return false;
     throw error;
   } finally {
-    await rm(aside, { force: true });
+    await rm(tempPath, { force: true });
   }
 }
 
-// Null: there is no lock file, or no process can be read from it.
+// Returns `null` if the lock file is missing or invalid.
 async function readOwner(path: string): Promise<LockOwner | null> {
   try {
     const value = JSON.parse(await readFile(path, 'utf8')) as unknown;
     return isOwner(value) ? value : null;
   } catch (error) {
-    if (error instanceof SyntaxError || systemCodeOf(error) === 'ENOENT') return null;
+    if (error instanceof SyntaxError || getErrorCode(error) === 'ENOENT') return null;
     throw error;
   }
 }
@@ -95,22 +95,22 @@ async function isAlive(owner: LockOwner): Promise<boolean> {
   try {
     process.kill(owner.pid, 0);
   } catch (error) {
-    if (systemCodeOf(error) === 'ESRCH') return false;
-    if (systemCodeOf(error) !== 'EPERM') throw error;
+    if (getErrorCode(error) === 'ESRCH') return false;
+    if (getErrorCode(error) !== 'EPERM') throw error;
   }
-  // The id may belong to a later process by now, above all in containers, where ids start at 1 each time.
-  const started = await startOf(owner.pid);
+  // The PID may have been reused, especially in containers, where PIDs restart at 1.
+  const started = await readStartTime(owner.pid);
   return started === null || owner.started === '' || started === owner.started;
 }
 
-// One process at a time may remove a lock, and looks again before it does: of two that found the same stale
-// lock, the second one would otherwise remove the fresh lock of the first one.
+// Removes a stale lock under a guard and rechecks it first. Otherwise, if two processes found the same stale lock,
+// the second could remove the new lock of the first.
 async function removeStale(path: string): Promise<boolean> {
   const guard = `${path}.takeover`;
   try {
     await mkdir(guard);
   } catch (error) {
-    if (systemCodeOf(error) !== 'EEXIST') throw error;
+    if (getErrorCode(error) !== 'EEXIST') throw error;
     await removeOldGuard(guard);
     return false;
   }
@@ -128,12 +128,12 @@ async function removeOldGuard(guard: string): Promise<void> {
     const { mtimeMs } = await stat(guard);
     if (Date.now() - mtimeMs > TAKEOVER_MS_MAX) await rmdir(guard);
   } catch (error) {
-    if (systemCodeOf(error) !== 'ENOENT') throw error;
+    if (getErrorCode(error) !== 'ENOENT') throw error;
   }
 }
 
-// Boot and start time of a process as Linux tells them; null elsewhere.
-async function startOf(pid: number): Promise<string | null> {
+// Returns the boot ID and process start time on Linux, or `null` on other platforms.
+async function readStartTime(pid: number): Promise<string | null> {
   try {
     const boot = await readFile('/proc/sys/kernel/random/boot_id', 'utf8');
     const line = await readFile(`/proc/${pid}/stat`, 'utf8');
@@ -141,7 +141,7 @@ async function startOf(pid: number): Promise<string | null> {
     const fields = line.slice(line.lastIndexOf(')') + 2).split(' ');
     return `${boot.trim()}:${fields[19] ?? ''}`;
   } catch (error) {
-    if (systemCodeOf(error) !== '') return null;
+    if (getErrorCode(error) !== '') return null;
     throw error;
   }
 }

@@ -32,7 +32,7 @@ afterEach(() => rm(directory, { recursive: true, force: true }));
 const STORE_ID = '00000000-0000-4000-8000-000000000000';
 const LOG = '.log-000000000002';
 
-/** A storage, and the state that it was given last. */
+/** An open storage and the last state saved to it. */
 class Opened {
   readonly storage: MetaStorage;
   state: StoreState = emptyStore(false);
@@ -49,7 +49,7 @@ class Opened {
     this.state = state;
   }
 
-  /** Adds proxies so that there are `count`, one change each. */
+  /** Registers proxies, one change each, until there are `count`. */
   async addTo(count: number): Promise<void> {
     for (let n = this.state.proxies.size + 1; n <= count; n++) await this.run(addProxyCommand(n));
   }
@@ -65,7 +65,7 @@ async function open(logBytesMax = 1 << 20): Promise<Opened> {
   return opened;
 }
 
-/** Leaves the files as a killed broker with `count` proxies would: the snapshot holds the first of them. */
+/** Leaves the files of a broker that was killed with `count` proxies. The snapshot contains only the first. */
 async function leaveKilled(count: number): Promise<void> {
   const opened = await open();
   await opened.addTo(count);
@@ -79,14 +79,14 @@ async function leaveKilled(count: number): Promise<void> {
   for (const [name, bytes] of files) await writeFile(join(directory, name), bytes);
 }
 
-/** The number of proxies that a broker would start with. */
+/** Loads the store and returns its number of proxies. */
 async function loadCount(): Promise<number> {
   const opened = await open();
   await opened.close();
   return opened.state.proxies.size;
 }
 
-async function refusal(): Promise<BrokerError> {
+async function loadError(): Promise<BrokerError> {
   const before = await contents();
   try {
     await loadCount();
@@ -104,8 +104,8 @@ async function contents(): Promise<Record<string, string>> {
   return Object.fromEntries(await Promise.all(entries)) as Record<string, string>;
 }
 
-describe('sound files', () => {
-  test('give back every change, from the snapshot and the log', async () => {
+describe('intact files', () => {
+  test('restore every change from the snapshot and the log', async () => {
     expect(await loadCount()).toBe(0);
     expect(await readdir(directory)).toEqual([]);
     await leaveKilled(3);
@@ -119,7 +119,7 @@ describe('sound files', () => {
     await again.close();
   });
 
-  test('are one snapshot after an orderly stop, so that another version can go on from it', async () => {
+  test('are a single snapshot after a clean shutdown, which any version can load', async () => {
     await leaveKilled(3);
     await (await open()).close();
     expect(decodeStoreFile(await readFile(path))).toMatchObject({ sequence: 3 });
@@ -127,7 +127,7 @@ describe('sound files', () => {
     expect(await loadCount()).toBe(3);
   });
 
-  test('may be a bare dump of the original, or a file of the earlier format', async () => {
+  test('may be a bare 0.6.2 dump or use the earlier format', async () => {
     const dump = JSON.stringify(EXPANDING_DUMP);
     const sum = createHash('sha256').update(dump).digest('hex');
     for (const content of [
@@ -145,7 +145,7 @@ describe('sound files', () => {
     }
   });
 
-  test('are found in a directory that has to be made first', async () => {
+  test('are created in a directory that does not exist yet', async () => {
     path = join(directory, 'a', 'b', 'metadata');
     const opened = await open();
     await opened.addTo(2);
@@ -155,7 +155,7 @@ describe('sound files', () => {
 });
 
 describe('the log', () => {
-  test('stays bounded: snapshots take its place while changes go on', async () => {
+  test('is compacted into snapshots while changes continue', async () => {
     const opened = await open(2000);
     for (let round = 0; round < 40; round++) await opened.addTo(round + 1);
     await opened.close();
@@ -168,10 +168,10 @@ describe('the log', () => {
     expect(warnings).toEqual([]);
   });
 
-  test('takes changes while no snapshot can be written, up to a limit, and recovers', async () => {
+  test('accepts changes up to a limit while snapshots fail, then recovers', async () => {
     const opened = await open(1000);
     await opened.addTo(1);
-    // A directory in the way of the previous file makes the rename fail.
+    // A directory at the path of the previous snapshot makes the rename fail.
     await mkdir(join(`${path}.prev`, 'in-the-way'), { recursive: true });
     await expect(opened.addTo(100)).rejects.toMatchObject({ code: 'PERSISTENCE_IO_ERROR' });
     const kept = opened.state.proxies.size;
@@ -183,7 +183,7 @@ describe('the log', () => {
     expect(await loadCount()).toBe(kept + 1);
   });
 
-  test('takes nothing after a refused change that asks for less room than that one', async () => {
+  test('stays unwritable after a failed change until a record of that size fits', async () => {
     const opened = await open(1000);
     await opened.addTo(1);
     await mkdir(join(`${path}.prev`, 'in-the-way'), { recursive: true });
@@ -209,12 +209,12 @@ describe('the log', () => {
     expect(await loadCount()).toBe(count);
   });
 
-  test('cut at any byte gives what was kept up to there', async () => {
+  test('truncated at any byte yields the changes before that point', async () => {
     await leaveKilled(4);
     const log = await readFile(`${path}${LOG}`);
     const ends = [...log.toString().matchAll(/\n/g)].map((match) => match.index + 1);
     const [headEnd = 0, ...recordEnds] = ends;
-    // Every byte is cut at in the tests of the log's format; this goes the whole way from the file.
+    // The log format tests truncate at every byte. This test samples offsets and loads the real file.
     for (let length = headEnd; length <= log.length; length += 29) {
       await writeFile(`${path}${LOG}`, log.subarray(0, length));
       const kept = recordEnds.filter((end) => end <= length).length;
@@ -223,7 +223,7 @@ describe('the log', () => {
     expect(warnings.length).toBeGreaterThan(20);
   });
 
-  /** Loads and puts the files back as they were. */
+  /** Loads the store, then restores the files to their previous contents. */
   async function countWithoutClosing(): Promise<number> {
     const before = await contents();
     const count = await loadCount();
@@ -234,7 +234,7 @@ describe('the log', () => {
     return count;
   }
 
-  test('goes on after a torn record', async () => {
+  test('continues after a torn record', async () => {
     await leaveKilled(3);
     const log = await readFile(`${path}${LOG}`);
     await writeFile(`${path}${LOG}`, log.subarray(0, log.length - 20));
@@ -244,7 +244,7 @@ describe('the log', () => {
     expect(await loadCount()).toBe(5);
   });
 
-  test('with zeros in place of its last record is torn', async () => {
+  test('treats zeros in place of its last record as a torn write', async () => {
     await leaveKilled(3);
     const log = await readFile(`${path}${LOG}`);
     const last = log.subarray(0, -1).lastIndexOf(10) + 1;
@@ -254,20 +254,20 @@ describe('the log', () => {
     expect(await countWithoutClosing()).toBe(2);
   });
 
-  test('with any bit flipped is refused, never shortened', async () => {
+  test('with any bit flipped is rejected, never truncated', async () => {
     await leaveKilled(3);
     const log = await readFile(`${path}${LOG}`);
     for (let at = 0; at < log.length; at += 23) {
       const bytes = Buffer.from(log);
       bytes[at] = (bytes[at] ?? 0) ^ (1 << (at % 8));
       await writeFile(`${path}${LOG}`, bytes);
-      const error = await refusal();
+      const error = await loadError();
       assert.equal(error.code, 'STORE_DAMAGED', `byte ${at}`);
       assert(error.message.includes(`log ${path}${LOG} has a damaged`), error.message);
     }
   });
 
-  test('damaged in the middle is refused with the way out, which works', async () => {
+  test('corrupted in the middle is rejected with recovery steps that work', async () => {
     await leaveKilled(5);
     const log = await readFile(`${path}${LOG}`);
     const lines = log.toString().split('\n');
@@ -275,14 +275,14 @@ describe('the log', () => {
     const bytes = Buffer.from(log);
     bytes[sound + 100] = (bytes[sound + 100] ?? 0) ^ 1;
     await writeFile(`${path}${LOG}`, bytes);
-    const { message } = await refusal();
+    const { message } = await loadError();
     expect(message).toContain(`has a damaged record 4 at byte ${sound}`);
     expect(message).toContain(`truncate -s ${sound} ${path}${LOG}`);
     await writeFile(`${path}${LOG}`, bytes.subarray(0, sound));
     expect(await loadCount()).toBe(3);
   });
 
-  test('of other rules is refused, unless the snapshot includes it all', async () => {
+  test('with a different APPLY_VERSION is rejected unless the snapshot covers it', async () => {
     await leaveKilled(3);
     const log = await readFile(`${path}${LOG}`);
     const { storeId } = decodeStoreFile(await readFile(path));
@@ -290,9 +290,11 @@ describe('the log', () => {
     const head = encodeLogHead({ applyVersion: 99, storeId, start: 2 });
     const records = log.subarray(log.indexOf(10) + 1);
     await writeFile(`${path}${LOG}`, Buffer.concat([head, records]));
-    const { code, message } = await refusal();
+    const { code, message } = await loadError();
     expect(code).toBe('STORE_DAMAGED');
-    expect(message).toContain('written by another version of the broker (rules 99, these are');
+    expect(message).toContain(
+      'written by another version of the broker (apply version 99, expected',
+    );
     await writeFile(`${path}${LOG}`, head);
     const opened = await open();
     await opened.addTo(3);
@@ -300,60 +302,62 @@ describe('the log', () => {
     expect(await loadCount()).toBe(3);
   });
 
-  test('of another store, or with a gap before it, is refused', async () => {
+  test('from another store, or after a gap, is rejected', async () => {
     await leaveKilled(3);
     const head = encodeLogHead({ applyVersion: APPLY_VERSION, storeId: STORE_ID, start: 2 });
     const log = await readFile(`${path}${LOG}`);
     await writeFile(`${path}${LOG}`, head);
-    expect((await refusal()).message).toContain('belongs to another metadata file');
+    expect((await loadError()).message).toContain('belongs to a different metadata file');
     await writeFile(`${path}${LOG}`, log);
     const { dump, storeId } = decodeStoreFile(await readFile(path));
     await writeFile(path, encodeStoreFile(dump, storeId ?? '', 0));
-    expect((await refusal()).message).toContain('begins with record 2, and record 1 is nowhere');
+    expect((await loadError()).message).toContain('begins with record 2, but record 1 is missing');
   });
 });
 
 describe('a damaged snapshot', () => {
-  test('cut at any byte is refused by name, and left alone', async () => {
+  test('truncated at any byte is rejected by name and left untouched', async () => {
     await leaveKilled(2);
     const whole = await readFile(path);
     for (let length = 0; length < whole.length; length++) {
       const cut = whole.subarray(0, length);
       assert.throws(() => decodeStoreFile(cut), { code: 'STORE_DAMAGED' }, `cut at ${length}`);
-      // The whole way from the file is slower; every tenth cut goes it.
+      // Loading the real file is slower, so do it only for every tenth offset.
       if (length % 10 !== 0) continue;
       await writeFile(path, cut);
-      const error = await refusal();
+      const error = await loadError();
       assert.equal(error.code, 'STORE_DAMAGED', `cut at ${length}`);
       assert(error.message.includes(`metadata file ${path} `), error.message);
     }
   });
 
-  test('is made good by the one before it and the log', async () => {
+  test('can be recovered from the previous snapshot and the log', async () => {
     const opened = await open(500);
     await opened.addTo(20);
     await opened.close();
     const bytes = await readFile(path);
     bytes[200] = (bytes[200] ?? 0) ^ 1;
     await writeFile(path, bytes);
-    const { message } = await refusal();
-    expect(message).toContain(`${path}.prev, which is sound, and the log holds all changes since`);
+    const { message } = await loadError();
+    expect(message).toContain(
+      `${path}.prev, which is intact, and the log contains all changes since`,
+    );
     await writeFile(path, await readFile(`${path}.prev`));
     expect(await loadCount()).toBe(20);
   });
 
-  test('of the original, cut at any byte, is refused too', async () => {
+  test('in the 0.6.2 format is also rejected if truncated at any byte', async () => {
     const whole = Buffer.from(JSON.stringify(EXPANDING_DUMP));
     for (let length = 0; length < whole.length; length++) {
       const cut = whole.subarray(0, length);
       assert.throws(() => decodeStoreFile(cut), { code: 'STORE_DAMAGED' }, `cut at ${length}`);
     }
     await writeFile(path, whole.subarray(0, 100));
-    expect((await refusal()).message).toContain('is not whole JSON text');
-    expect((await refusal()).message).toContain('There is no sound');
+    expect((await loadError()).message).toContain('is not valid JSON');
+    expect((await loadError()).message).toContain('There is no intact');
   });
 
-  test('with any byte changed is refused', () => {
+  test('with any byte changed is rejected', () => {
     const whole = encodeStoreFile(EXPANDING_DUMP, STORE_ID, 17);
     expect(decodeStoreFile(whole)).toEqual({
       dump: EXPANDING_DUMP,
@@ -370,42 +374,42 @@ describe('a damaged snapshot', () => {
     );
   });
 
-  test('with bytes added is refused', async () => {
+  test('with bytes appended is rejected', async () => {
     await leaveKilled(1);
     await writeFile(path, Buffer.concat([await readFile(path), Buffer.from(' ')]));
-    expect((await refusal()).message).toMatch(/holds \d+ bytes of data where it should hold \d+/);
+    expect((await loadError()).message).toMatch(/has \d+ bytes of data instead of \d+/);
   });
 
-  test('of a later format is refused as such', async () => {
+  test('in a newer format is rejected as unknown', async () => {
     const head = `sha256=${'0'.repeat(64)} bytes=0 store=${STORE_ID} seq=0`;
     await writeFile(path, `undermoon-store 3 ${head}\n`);
-    expect((await refusal()).message).toContain('has the unknown format 3');
+    expect((await loadError()).message).toContain('has the unknown format 3');
   });
 
-  test('that contradicts itself is refused with the contradiction', async () => {
+  test('that is inconsistent is rejected with the violation', async () => {
     await writeFile(path, encodeStoreFile({ ...EXPANDING_DUMP, global_epoch: 3 }, STORE_ID, 0));
-    expect((await refusal()).message).toContain(
+    expect((await loadError()).message).toContain(
       "demo: the cluster's epoch is above the global one",
     );
   });
 
-  test('that is gone while other files are there is not an empty store', async () => {
+  test('that is missing while other files exist is not treated as an empty store', async () => {
     await leaveKilled(2);
     await rm(path);
-    expect((await refusal()).message).toContain('is missing, though there are files');
+    expect((await loadError()).message).toContain('is missing, but other files');
   });
 
-  test('replaced by one of another store is refused because of the log', async () => {
+  test('from another store is rejected because the log does not match', async () => {
     await leaveKilled(2);
     await writeFile(path, JSON.stringify(EXPANDING_DUMP));
-    const { message } = await refusal();
-    expect(message).toContain('belongs to another metadata file');
+    const { message } = await loadError();
+    expect(message).toContain('belongs to a different metadata file');
     expect(message).toContain(`move the files ${path}.log-* away`);
   });
 });
 
 describe('saving', () => {
-  test('clears what a killed broker left', async () => {
+  test('removes the temporary files of a killed broker', async () => {
     await leaveKilled(1);
     await writeFile(join(directory, 'metadata.tmp-123-4'), 'half');
     await writeFile(join(directory, 'metadata.tmp-prev'), 'half');
@@ -414,9 +418,9 @@ describe('saving', () => {
     expect((await readdir(directory)).toSorted()).toEqual(['metadata', 'other.tmp-1']);
   });
 
-  test('goes on after a crash between the two renames of a snapshot', async () => {
+  test('continues after a crash between the two renames of a snapshot', async () => {
     await leaveKilled(2);
-    // The present file was linked as the previous one already: both are one file.
+    // The current snapshot has already been hard-linked as the previous one.
     await link(path, `${path}.prev`);
     const opened = await open();
     await opened.addTo(4);
@@ -425,13 +429,13 @@ describe('saving', () => {
     expect(await readdir(directory)).not.toContain('metadata.tmp-prev');
   });
 
-  test('before loading is refused', async () => {
+  test('before loading is rejected', async () => {
     await expect(new Opened(1).run(addProxyCommand(1))).rejects.toMatchObject({
       code: 'NOT_RUNNING',
     });
   });
 
-  test('keeps what a dump that is restored over HTTP holds', async () => {
+  test('persists a dump restored over HTTP', async () => {
     const parsed = parseDump(EXPANDING_DUMP);
     assert(parsed.ok);
     const opened = await open();
@@ -444,7 +448,7 @@ describe('saving', () => {
 });
 
 describe('the lock', () => {
-  test('keeps a second broker out, and is given back', async () => {
+  test('excludes a second broker until it is released', async () => {
     const first = await open();
     await expect(open()).rejects.toMatchObject({ code: 'STORE_LOCKED' });
     await first.close();
@@ -462,7 +466,7 @@ describe('the lock', () => {
     expect(await loadCount()).toBe(0);
   });
 
-  test('is taken over past a takeover that was killed', async () => {
+  test('is taken over even after an interrupted takeover', async () => {
     await writeFile(`${path}.lock`, JSON.stringify({ pid: 2 ** 22 + 1, started: '', token: 'x' }));
     await mkdir(`${path}.lock.takeover`);
     await utimes(`${path}.lock.takeover`, new Date(0), new Date(0));
@@ -470,12 +474,12 @@ describe('the lock', () => {
     expect(await readdir(directory)).toEqual([]);
   });
 
-  test('that was torn while it was written is taken over', async () => {
+  test('is taken over if its file is incomplete', async () => {
     await writeFile(`${path}.lock`, '{"pid":1');
     expect(await loadCount()).toBe(0);
   });
 
-  test('that was taken away stops the saving', async () => {
+  test('makes saves fail once it has been removed', async () => {
     const opened = await open();
     await opened.addTo(1);
     await rm(`${path}.lock`);
@@ -484,7 +488,7 @@ describe('the lock', () => {
     expect(await loadCount()).toBe(1);
   });
 
-  test('goes to one of several that start at once', async () => {
+  test('goes to exactly one of several concurrent brokers', async () => {
     await writeFile(`${path}.lock`, JSON.stringify({ pid: 2 ** 22 + 1, started: '', token: 'x' }));
     const storages = Array.from({ length: 8 }, () => new Opened(1).storage);
     const results = await Promise.allSettled(storages.map((storage) => storage.load()));
@@ -493,10 +497,10 @@ describe('the lock', () => {
   });
 });
 
-test('a path that is a directory is told', async () => {
+test('reports a path that is a directory', async () => {
   await mkdir(path);
   await expect(open()).rejects.toMatchObject({
     code: 'STORE_UNREADABLE',
-    message: expect.stringContaining(`${path}: cannot be opened: EISDIR`) as string,
+    message: expect.stringContaining(`cannot open ${path}: EISDIR`) as string,
   });
 });

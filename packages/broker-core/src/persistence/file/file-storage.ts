@@ -5,32 +5,32 @@ import { metaStoreToJson, type MetaStore } from '@undermoon/broker-api';
 import type { Logger } from '@undermoon/runtime';
 import { makeFolders } from '@undermoon/runtime/node';
 import { APPLY_VERSION } from '../../core/operations/apply.ts';
-import { BrokerError, systemCodeOf } from '../../errors.ts';
+import { BrokerError, getErrorCode } from '../../errors.ts';
 import { replaceFile } from '../durable-files.ts';
 import { FileLock } from './file-lock.ts';
 import { LogFile } from './log-file.ts';
 import { encodeLogRecord } from './log-records.ts';
 import type { MetaStorage, StoreChange } from '../meta-storage.ts';
-import { recordOf } from './replay.ts';
+import { toLogRecord } from './replay.ts';
 import { encodeStoreFile } from './store-file.ts';
-import { logPathOf, readStore, type FoundLog } from './store-reader.ts';
+import { getLogPath, readStore, type FoundLog } from './store-reader.ts';
 
-/** What a file storage works with. */
+/** Options for `fileStorage`. */
 export interface FileStorageOptions {
   readonly path: string;
-  /** Bytes of log after which a snapshot is written. */
+  /** Log size at which a snapshot is written. */
   readonly logBytesMax: number;
   readonly logger: Logger;
 }
 
-// A log that cannot be replaced by a snapshot grows to this many times its size, then changes are refused.
+// If snapshots keep failing, changes are rejected once the log reaches this multiple of `logBytesMax`.
 const OVERDUE_FACTOR = 8;
 
 /**
- * Keeps the state as a snapshot, `<path>`, and a log of the mutations since, `<path>.log-<first record>`. A
- * change is a record that is written and synced before it is answered. When the log is long enough, the
- * next one begins, and a snapshot is written in the background: aside, synced, renamed over the present
- * one, which stays as `<path>.prev`. The logs since that one stay as well, so either snapshot is enough.
+ * Stores the state as a snapshot, `<path>`, plus a write-ahead log, `<path>.log-<first record>`. Each change is
+ * appended and synced before it is acknowledged. When the log reaches its size limit, a new one is started and a
+ * snapshot is written atomically in the background. The previous snapshot is kept as `<path>.prev` together with
+ * its logs, so either snapshot is enough for recovery.
  */
 export function fileStorage(options: FileStorageOptions): MetaStorage {
   return new FileStorage({ ...options, path: resolve(options.path) });
@@ -39,7 +39,7 @@ export function fileStorage(options: FileStorageOptions): MetaStorage {
 class FileStorage implements MetaStorage {
   readonly #options: FileStorageOptions;
   #lock: FileLock | null = null;
-  /** Null until there is a snapshot that names it. */
+  /** `null` until a snapshot with an ID exists. */
   #storeId: string | null = null;
   #hasFile = false;
   #state: MetaStore | null = null;
@@ -47,17 +47,17 @@ class FileStorage implements MetaStorage {
   #snapshotSequence = 0;
   #logs: readonly FoundLog[] = [];
   #log: LogFile | null = null;
-  /** Of the logs that the snapshot does not include. */
+  /** Size of the logs that the snapshot does not cover. */
   #loggedBytes = 0;
-  #dueBytes: number;
-  /** Of the record of the latest change, when it was refused; otherwise 0. */
-  #refusedBytes = 0;
+  #snapshotAtBytes: number;
+  /** Record size of the last change if writing it failed, otherwise 0. */
+  #failedRecordBytes = 0;
   #writing: Promise<void> | null = null;
   #files = 0;
 
   constructor(options: FileStorageOptions) {
     this.#options = options;
-    this.#dueBytes = options.logBytesMax;
+    this.#snapshotAtBytes = options.logBytesMax;
   }
 
   async load(): Promise<MetaStore | null> {
@@ -65,12 +65,12 @@ class FileStorage implements MetaStorage {
     try {
       makeFolders(dirname(path));
       this.#lock = await FileLock.acquire(`${path}.lock`);
-      await this.#removeStray();
+      await this.#removeTempFiles();
       return await this.#read();
     } catch (cause) {
       await this.#release();
       if (cause instanceof BrokerError) throw cause;
-      const message = `${path}: cannot be opened: ${systemCodeOf(cause) || String(cause)}`;
+      const message = `cannot open ${path}: ${getErrorCode(cause) || String(cause)}`;
       throw new BrokerError('STORE_UNREADABLE', message, { cause });
     }
   }
@@ -88,10 +88,10 @@ class FileStorage implements MetaStorage {
     }
     this.#sequence = sequence;
     this.#state = change.state;
-    if (this.#loggedBytes >= this.#dueBytes) await this.#beginSnapshot();
+    if (this.#loggedBytes >= this.#snapshotAtBytes) await this.#beginSnapshot();
   }
 
-  // A broker that was stopped in order leaves no record to replay, so any version can go on from there.
+  // A clean shutdown leaves no records to replay, so any broker version can load the result.
   async close(): Promise<void> {
     await this.#writing;
     try {
@@ -100,8 +100,8 @@ class FileStorage implements MetaStorage {
         await this.#writeSnapshot(this.#state, this.#sequence);
       }
     } catch (error) {
-      // Everything is in the log.
-      this.#options.logger.warn({ error }, 'snapshot could not be written');
+      // Nothing is lost, because all changes are in the log.
+      this.#options.logger.warn({ error }, 'failed to write a snapshot');
     }
     await this.#release();
   }
@@ -129,27 +129,30 @@ class FileStorage implements MetaStorage {
     const last = logs.at(-1);
     const isOpen = last?.applyVersion === APPLY_VERSION && last.lastSequence === this.#sequence;
     if (last !== undefined && isOpen) {
-      if (last.soundBytes < last.bytes) {
-        const bytes = last.bytes - last.soundBytes;
-        logger.warn({ file: last.path, bytes }, 'log ends in a torn record, which is cut off');
+      if (last.validBytes < last.bytes) {
+        const bytes = last.bytes - last.validBytes;
+        logger.warn(
+          { file: last.path, bytes },
+          'truncating an incomplete record at the end of the log',
+        );
       }
-      this.#log = await LogFile.open(last.path, last.soundBytes);
+      this.#log = await LogFile.open(last.path, last.validBytes);
     }
     this.#loggedBytes = logs
       .filter((log) => log.lastSequence > snapshot.sequence)
-      .reduce((sum, log) => sum + log.soundBytes, 0);
+      .reduce((sum, log) => sum + log.validBytes, 0);
     return replayed.state;
   }
 
-  // Without a step it asks whether changes can be kept again: then it takes as much room as the one that was
-  // refused. A full disk often has some for a shorter record, at the end of the log's last block.
+  // A change without steps probes whether the disk is writable again, so pad it to the size of the record that
+  // failed. A full disk often still has room for a shorter record in the last block of the log.
   async #appendChange(storeId: string, sequence: number, change: StoreChange): Promise<void> {
-    const isQuestion = change.steps.length === 0;
-    const bytesMin = isQuestion ? this.#refusedBytes : 0;
-    const record = encodeLogRecord(sequence, recordOf(change), bytesMin);
-    if (!isQuestion) this.#refusedBytes = record.length;
+    const isProbe = change.steps.length === 0;
+    const bytesMin = isProbe ? this.#failedRecordBytes : 0;
+    const record = encodeLogRecord(sequence, toLogRecord(change), bytesMin);
+    if (!isProbe) this.#failedRecordBytes = record.length;
     await this.#append(storeId, record);
-    this.#refusedBytes = 0;
+    this.#failedRecordBytes = 0;
   }
 
   async #append(storeId: string, record: Buffer): Promise<void> {
@@ -168,37 +171,41 @@ class FileStorage implements MetaStorage {
   }
 
   #createLog(storeId: string, start: number): Promise<LogFile> {
-    const path = logPathOf(this.#options.path, start);
-    return LogFile.create(path, this.#aside(), { applyVersion: APPLY_VERSION, storeId, start });
+    const path = getLogPath(this.#options.path, start);
+    return LogFile.create(path, this.#nextTempPath(), {
+      applyVersion: APPLY_VERSION,
+      storeId,
+      start,
+    });
   }
 
-  // The snapshot is written while changes go on into the next log.
+  // Rotates the log, so that changes can continue while the snapshot is written.
   async #beginSnapshot(): Promise<void> {
     if (this.#writing !== null || this.#state === null || this.#storeId === null) return;
-    this.#dueBytes = this.#loggedBytes + this.#options.logBytesMax;
+    this.#snapshotAtBytes = this.#loggedBytes + this.#options.logBytesMax;
     const state = this.#state;
     const sequence = this.#sequence;
     try {
-      await this.#nextLog(this.#storeId);
+      await this.#rotateLog(this.#storeId);
     } catch (error) {
-      this.#options.logger.warn({ error }, 'log could not be continued in a new file');
+      this.#options.logger.warn({ error }, 'failed to rotate the log');
       return;
     }
     this.#writing = this.#writeSnapshot(state, sequence)
       .catch((error: unknown) => {
-        this.#options.logger.warn({ error }, 'snapshot could not be written');
+        this.#options.logger.warn({ error }, 'failed to write a snapshot');
       })
       .finally(() => (this.#writing = null));
   }
 
-  async #nextLog(storeId: string): Promise<void> {
+  async #rotateLog(storeId: string): Promise<void> {
     const previous = this.#log;
     this.#log = await this.#createLog(storeId, this.#sequence + 1);
     if (previous === null) return;
     const { path, bytes } = previous;
-    const log = { path, soundBytes: bytes, bytes, applyVersion: APPLY_VERSION };
+    const log = { path, validBytes: bytes, bytes, applyVersion: APPLY_VERSION };
     this.#logs = [
-      ...this.#logs.filter((known) => known.path !== path),
+      ...this.#logs.filter((existing) => existing.path !== path),
       { ...log, lastSequence: this.#sequence },
     ];
     await previous.close();
@@ -209,7 +216,7 @@ class FileStorage implements MetaStorage {
     const storeId = this.#storeId ?? randomUUID();
     const loggedBytes = this.#loggedBytes;
     const bytes = encodeStoreFile(metaStoreToJson(state), storeId, sequence);
-    await replaceFile(path, this.#aside(), bytes, async () => {
+    await replaceFile(path, this.#nextTempPath(), bytes, async () => {
       if (this.#hasFile) await this.#keepPrevious();
     });
     const previousSequence = this.#storeId === null ? sequence : this.#snapshotSequence;
@@ -217,11 +224,11 @@ class FileStorage implements MetaStorage {
     this.#hasFile = true;
     this.#snapshotSequence = sequence;
     this.#loggedBytes -= loggedBytes;
-    this.#dueBytes = logBytesMax;
+    this.#snapshotAtBytes = logBytesMax;
     await this.#removeLogs(previousSequence);
   }
 
-  // What the previous snapshot includes is needed by none of the two.
+  // Removes the logs covered by the previous snapshot, which neither snapshot needs.
   async #removeLogs(sequence: number): Promise<void> {
     for (const log of this.#logs.filter(({ lastSequence }) => lastSequence <= sequence)) {
       if (log.path === this.#log?.path) continue;
@@ -230,23 +237,23 @@ class FileStorage implements MetaStorage {
     }
   }
 
-  // Through a hard link, so that there is a file at the path at every moment.
+  // Uses a hard link, so that the snapshot path exists at all times.
   async #keepPrevious(): Promise<void> {
     const { path } = this.#options;
-    const aside = `${path}.tmp-prev`;
-    await rm(aside, { force: true });
+    const tempPath = `${path}.tmp-prev`;
+    await rm(tempPath, { force: true });
     try {
-      await link(path, aside);
+      await link(path, tempPath);
     } catch (error) {
-      if (!NO_HARD_LINKS.has(systemCodeOf(error))) throw error;
-      await copyFile(path, aside);
+      if (!NO_HARD_LINKS.has(getErrorCode(error))) throw error;
+      await copyFile(path, tempPath);
     }
-    await rename(aside, `${path}.prev`);
-    // Renaming a link over another link to the same file does nothing and leaves both.
-    await rm(aside, { force: true });
+    await rename(tempPath, `${path}.prev`);
+    // rename() does nothing if both names are links to the same file, which leaves the temporary one behind.
+    await rm(tempPath, { force: true });
   }
 
-  async #removeStray(): Promise<void> {
+  async #removeTempFiles(): Promise<void> {
     const { path } = this.#options;
     const prefix = `${basename(path)}.tmp-`;
     for (const name of await readdir(dirname(path))) {
@@ -254,7 +261,7 @@ class FileStorage implements MetaStorage {
     }
   }
 
-  #aside(): string {
+  #nextTempPath(): string {
     return `${this.#options.path}.tmp-${process.pid}-${++this.#files}`;
   }
 }

@@ -2,32 +2,32 @@ import { open, type FileHandle } from 'node:fs/promises';
 import { replaceFile } from '../durable-files.ts';
 import { encodeLogHead, type LogHead } from './log-records.ts';
 
-/** A log that is appended to. A failed append is taken back before the next one. */
+/** An append-only log file. A failed append is rolled back before the next one. */
 export class LogFile {
   readonly path: string;
   readonly #handle: FileHandle;
-  #soundBytes: number;
+  #validBytes: number;
   #isClean = true;
 
-  private constructor(path: string, handle: FileHandle, soundBytes: number) {
+  private constructor(path: string, handle: FileHandle, validBytes: number) {
     this.path = path;
     this.#handle = handle;
-    this.#soundBytes = soundBytes;
+    this.#validBytes = validBytes;
   }
 
-  /** Makes a log without records; one that is there is replaced. */
-  static async create(path: string, aside: string, head: LogHead): Promise<LogFile> {
+  /** Creates an empty log, replacing any existing file. */
+  static async create(path: string, tempPath: string, head: LogHead): Promise<LogFile> {
     const bytes = encodeLogHead(head);
-    await replaceFile(path, aside, bytes);
+    await replaceFile(path, tempPath, bytes);
     return new LogFile(path, await open(path, 'r+'), bytes.length);
   }
 
-  /** Opens a log and cuts off what follows its last whole record. */
-  static async open(path: string, soundBytes: number): Promise<LogFile> {
+  /** Opens a log and truncates it after its last complete record. */
+  static async open(path: string, validBytes: number): Promise<LogFile> {
     const handle = await open(path, 'r+');
-    const log = new LogFile(path, handle, soundBytes);
+    const log = new LogFile(path, handle, validBytes);
     try {
-      if ((await handle.stat()).size !== soundBytes) await log.#cut();
+      if ((await handle.stat()).size !== validBytes) await log.#truncate();
       return log;
     } catch (error) {
       await handle.close();
@@ -36,32 +36,32 @@ export class LogFile {
   }
 
   get bytes(): number {
-    return this.#soundBytes;
+    return this.#validBytes;
   }
 
-  /** Writes and syncs. When it fails, nothing of it is kept. */
+  /** Appends and syncs. On failure, the partial write is rolled back. */
   async append(bytes: Buffer): Promise<void> {
-    if (!this.#isClean) await this.#cut();
+    if (!this.#isClean) await this.#truncate();
     try {
       this.#isClean = false;
-      await writeAll(this.#handle, bytes, this.#soundBytes);
+      await writeAll(this.#handle, bytes, this.#validBytes);
       await this.#handle.datasync();
       this.#isClean = true;
     } catch (error) {
-      // At once, so that a change which was answered as failed does not come back after a crash. Where even
-      // that fails, the next append begins with it.
-      await this.#cut().catch(() => undefined);
+      // Roll back now, so that a change reported as failed cannot reappear after a crash. If that fails too, the
+      // next append retries it.
+      await this.#truncate().catch(() => undefined);
       throw error;
     }
-    this.#soundBytes += bytes.length;
+    this.#validBytes += bytes.length;
   }
 
   close(): Promise<void> {
     return this.#handle.close();
   }
 
-  async #cut(): Promise<void> {
-    await this.#handle.truncate(this.#soundBytes);
+  async #truncate(): Promise<void> {
+    await this.#handle.truncate(this.#validBytes);
     await this.#handle.datasync();
     this.#isClean = true;
   }

@@ -10,7 +10,7 @@ const HEAD = {
 } as const;
 const RECORDS = [{ a: 'ä\n"@ ' }, { b: [1, 2, 3] }, { c: 'x'.repeat(40) }];
 
-function logOf(records: readonly unknown[] = RECORDS): { bytes: Buffer; ends: number[] } {
+function encodeLog(records: readonly unknown[] = RECORDS): { bytes: Buffer; ends: number[] } {
   const parts = [
     encodeLogHead(HEAD),
     ...records.map((json, index) => encodeLogRecord(HEAD.start + index, json)),
@@ -21,17 +21,17 @@ function logOf(records: readonly unknown[] = RECORDS): { bytes: Buffer; ends: nu
 }
 
 describe('a log', () => {
-  test('gives back what was written', () => {
-    const { bytes } = logOf();
+  test('round-trips its records', () => {
+    const { bytes } = encodeLog();
     const content = decodeLog(bytes);
     expect(content.head).toEqual(HEAD);
     expect(content.records.map(({ json }) => json)).toEqual(RECORDS);
     expect(content.records.map(({ sequence }) => sequence)).toEqual([17, 18, 19]);
-    expect(content.soundBytes).toBe(bytes.length);
+    expect(content.validBytes).toBe(bytes.length);
     expect(decodeLog(encodeLogHead(HEAD)).records).toEqual([]);
   });
 
-  test('has records as long as they are asked to be', () => {
+  test('pads records to the requested length', () => {
     const plain = encodeLogRecord(17, RECORDS[0]);
     for (let bytesMin = 0; bytesMin < plain.length + 200; bytesMin++) {
       const record = encodeLogRecord(17, RECORDS[0], bytesMin);
@@ -45,22 +45,22 @@ describe('a log', () => {
     }
   });
 
-  test('cut at any byte after its head gives the records before the cut', () => {
-    const { bytes, ends } = logOf();
+  test('truncated at any byte after its header yields the preceding records', () => {
+    const { bytes, ends } = encodeLog();
     const [headEnd = 0, ...recordEnds] = ends;
     for (let length = headEnd; length <= bytes.length; length++) {
-      const { records, soundBytes } = decodeLog(bytes.subarray(0, length));
+      const { records, validBytes } = decodeLog(bytes.subarray(0, length));
       const whole = recordEnds.filter((end) => end <= length);
       assert.equal(records.length, whole.length, `cut at ${length}`);
-      assert.equal(soundBytes, whole.at(-1) ?? headEnd);
+      assert.equal(validBytes, whole.at(-1) ?? headEnd);
     }
     for (let length = 0; length < headEnd; length++) {
       assert.throws(() => decodeLog(bytes.subarray(0, length)), { code: 'STORE_DAMAGED' });
     }
   });
 
-  test('cut at any byte and filled up with zeros gives the records before the cut', () => {
-    const { bytes, ends } = logOf();
+  test('truncated at any byte and padded with zeros yields the preceding records', () => {
+    const { bytes, ends } = encodeLog();
     const [headEnd = 0, ...recordEnds] = ends;
     const lastStart = recordEnds.at(-2) ?? 0;
     for (let length = lastStart; length < bytes.length; length++) {
@@ -71,8 +71,8 @@ describe('a log', () => {
     expect(() => decodeLog(before)).toThrow('has a damaged record 17');
   });
 
-  test('with any bit of any byte flipped is damaged, and says where', () => {
-    const { bytes, ends } = logOf();
+  test('reports the position of any flipped bit', () => {
+    const { bytes, ends } = encodeLog();
     for (let at = 0; at < bytes.length; at++) {
       for (let bit = 0; bit < 8; bit++) {
         const flipped = Buffer.from(bytes);
@@ -93,14 +93,14 @@ describe('a log', () => {
     }
   });
 
-  test('with a record missing or twice is damaged', () => {
+  test('with a missing or duplicate record is corrupt', () => {
     const parts = [encodeLogHead(HEAD), ...[17, 19].map((n) => encodeLogRecord(n, {}))];
     expect(() => decodeLog(Buffer.concat(parts))).toThrow('damaged record 18');
     const twice = [encodeLogHead(HEAD), ...[17, 17].map((n) => encodeLogRecord(n, {}))];
     expect(() => decodeLog(Buffer.concat(twice))).toThrow('damaged record 18');
   });
 
-  test('of a later format is refused as such', () => {
+  test('in a newer format is rejected as unknown', () => {
     const text = `undermoon-log 2 apply=1 store=${HEAD.storeId} start=1`;
     const line = `${text} crc=${crc32(text).toString(16).padStart(8, '0')}\n`;
     expect(() => decodeLog(Buffer.from(line))).toThrow('has the unknown format 2');

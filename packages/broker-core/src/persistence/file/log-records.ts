@@ -1,18 +1,18 @@
 import { crc32 } from 'node:zlib';
 import { BrokerError } from '../../errors.ts';
 
-// A log is text. Its first line says whose it is; each further line is one record:
+// The log is a text file. The first line is a header, and each further line is one record:
 //
-//   undermoon-log 1 apply=1 store=<uuid> start=18 crc=5d0ae3c1
-//   9f21c0aa 18 243 {"context":…,"steps":…}
-//   ^crc     ^  ^bytes of the JSON text
-//            sequence number
+//     undermoon-log 1 apply=1 store=<uuid> start=18 crc=5d0ae3c1
+//     9f21c0aa 18 243 {"context":…,"steps":…}
+//     ^crc     ^  ^length of the JSON text in bytes
+//              sequence number
 //
-// The checksum of a line covers all of it but itself. A line break never stands inside of a line, so a line
-// that ends in one was written whole: if it does not match its checksum, it was altered afterwards. What a
-// crash leaves is a last line without its end, or (where the file had grown before its bytes arrived) zeros.
+// The checksum covers the rest of its line. Records contain no line breaks, so a terminated line was written
+// completely, and a checksum mismatch in it means corruption. A crash leaves either an unterminated last line, or
+// zeros if the file grew before its data reached the disk.
 
-/** What a log says about itself. */
+/** The header of a log. */
 export interface LogHead {
   readonly applyVersion: number;
   readonly storeId: string;
@@ -20,31 +20,31 @@ export interface LogHead {
   readonly start: number;
 }
 
-/** One record: the mutations that were kept with one sync. */
+/** One log record: the mutations that were persisted with a single sync. */
 export interface LogRecord {
   readonly sequence: number;
   readonly json: unknown;
-  /** Where it begins in the file. */
+  /** Byte offset of the record in the file. */
   readonly offset: number;
 }
 
-/** A log as it was read. */
+/** A decoded log. */
 export interface LogContent {
   readonly head: LogHead;
   readonly records: readonly LogRecord[];
-  /** Bytes up to the end of the last whole record. What follows was torn by a crash. */
-  readonly soundBytes: number;
+  /** Length up to the end of the last complete record. Anything after it is a torn write. */
+  readonly validBytes: number;
 }
 
-/** Damage in a log. `soundBytes` is where it begins. */
-export class LogDamage extends BrokerError {
-  readonly soundBytes: number;
-  /** The last sequence number before the damage. */
+/** Corruption in a log, starting at the offset `validBytes`. */
+export class LogCorruptionError extends BrokerError {
+  readonly validBytes: number;
+  /** Sequence number of the last intact record. */
   readonly sequence: number;
 
-  constructor(reason: string, soundBytes: number, sequence: number) {
+  constructor(reason: string, validBytes: number, sequence: number) {
     super('STORE_DAMAGED', reason);
-    this.soundBytes = soundBytes;
+    this.validBytes = validBytes;
     this.sequence = sequence;
   }
 }
@@ -56,13 +56,13 @@ const LINE = /^([0-9a-f]{8}) ((\d{1,15}) (\d{1,12}) )/;
 const PREFIX_BYTES_MAX = 48;
 const LINE_BREAK = 10;
 
-/** The first line of a log. */
+/** Encodes the header line of a log. */
 export function encodeLogHead({ applyVersion, storeId, start }: LogHead): Buffer {
   const text = `undermoon-log ${FORMAT} apply=${applyVersion} store=${storeId} start=${start}`;
   return Buffer.from(`${text} crc=${hex(crc32(text))}\n`);
 }
 
-/** The line of one record. Spaces after the JSON text make it at least `bytesMin` long. */
+/** Encodes one record, padded with trailing spaces to at least `bytesMin` bytes. */
 export function encodeLogRecord(sequence: number, json: unknown, bytesMin = 0): Buffer {
   const body = JSON.stringify(json);
   const line = encodeLine(sequence, body);
@@ -75,7 +75,7 @@ function encodeLine(sequence: number, body: string): Buffer {
   return Buffer.from(`${hex(crc32(checked))} ${checked}\n`);
 }
 
-/** Reads a log. Throws `LogDamage` where something that was whole was altered. */
+/** Decodes a log, ignoring a torn last record. Throws `LogCorruptionError` if a complete record is corrupt. */
 export function decodeLog(bytes: Buffer): LogContent {
   const headEnd = bytes.subarray(0, 256).indexOf(LINE_BREAK);
   const head = parseHead(bytes.subarray(0, Math.max(0, headEnd)).toString('latin1'));
@@ -89,26 +89,27 @@ export function decodeLog(bytes: Buffer): LogContent {
     if (record === null) {
       if (isTorn(bytes.subarray(offset), end !== -1)) break;
       const reason = `has a damaged record ${sequence + 1} at byte ${offset}`;
-      throw new LogDamage(reason, offset, sequence);
+      throw new LogCorruptionError(reason, offset, sequence);
     }
     records.push(record);
     sequence = record.sequence;
     offset = end + 1;
   }
-  return { head, records, soundBytes: offset };
+  return { head, records, validBytes: offset };
 }
 
 function parseHead(line: string): LogHead {
   const match = HEAD.exec(line);
   const [, text = '', format, applyVersion, storeId = '', start, checksum] = match ?? [];
   if (match === null || hex(crc32(text)) !== checksum) {
-    throw new LogDamage('has a damaged first line', 0, 0);
+    throw new LogCorruptionError('has a damaged first line', 0, 0);
   }
-  if (Number(format) !== FORMAT) throw new LogDamage(`has the unknown format ${format}`, 0, 0);
+  if (Number(format) !== FORMAT)
+    throw new LogCorruptionError(`has the unknown format ${format}`, 0, 0);
   return { applyVersion: Number(applyVersion), storeId, start: Number(start) };
 }
 
-// Null: not a sound record with this number.
+// Returns `null` unless the line is a valid record with the expected sequence number.
 function parseRecord(line: Buffer, expected: number, offset: number): LogRecord | null {
   const match = LINE.exec(line.subarray(0, PREFIX_BYTES_MAX).toString('latin1'));
   if (match === null) return null;
@@ -120,21 +121,22 @@ function parseRecord(line: Buffer, expected: number, offset: number): LogRecord 
 }
 
 function isTorn(rest: Buffer, hasLineBreak: boolean): boolean {
-  if (hasLineBreak) return hasLostBlock(rest) && !hasSoundLine(rest);
+  if (hasLineBreak) return hasLostBlock(rest) && !hasValidRecord(rest);
   const match = LINE.exec(rest.subarray(0, PREFIX_BYTES_MAX).toString('latin1'));
   if (match === null) return true;
-  // Long enough to have had its line break: that byte was altered, unless it never arrived.
+  // If the data extends past where the line break belongs, that byte is corrupt, unless it was never written
+  // (zero).
   const end = match[0].length + Number(match[4]);
   return rest.length <= end || rest[end] === 0;
 }
 
-// A block that did not reach the disk reads as zeros. Fewer of them inside of a line may be an altered space.
+// A block that never reached the disk reads as zeros. A shorter run within a line may be a flipped bit in a space.
 function hasLostBlock(rest: Buffer): boolean {
   return rest[0] === 0 || rest.includes(Buffer.alloc(8));
 }
 
-// Whether anything that was written later is whole: then what comes before it was whole as well.
-function hasSoundLine(rest: Buffer): boolean {
+// If any later record is intact, the data before it was written completely too, so this is not a torn write.
+function hasValidRecord(rest: Buffer): boolean {
   for (let from = 0; from < rest.length;) {
     const end = rest.indexOf(LINE_BREAK, from);
     if (end === -1) return false;

@@ -1,5 +1,4 @@
-// What a replay leads to is what the live broker had: from any snapshot, through the text forms of states,
-// commands and contexts.
+// Replaying serialized commands and contexts from any snapshot must reproduce the live broker's state.
 import assert from 'node:assert/strict';
 import { metaStoreToJson } from '@undermoon/broker-api';
 import { parseMigrationTaskJson } from '@undermoon/cluster-meta';
@@ -20,7 +19,7 @@ import type { ApplyContext, StoreCommand } from '../../core/state/command.ts';
 import { emptyStore, type StoreState } from '../../core/state/model.ts';
 import { parseDump } from '../../core/state/restore.ts';
 import type { LogContent } from './log-records.ts';
-import { recordOf, replay } from './replay.ts';
+import { toLogRecord, replay } from './replay.ts';
 
 const proxyNumber = fc.integer({ min: 1, max: 14 });
 const name = fc.constantFrom('x', 'y').map(clusterName);
@@ -44,7 +43,7 @@ const command: fc.Arbitrary<StoreCommand> = fc.oneof(
   },
   {
     weight: 1,
-    arbitrary: name.map((cluster) => ({ kind: 'balance', name: cluster, sights: null }) as const),
+    arbitrary: name.map((cluster) => ({ kind: 'balance', name: cluster, statuses: null }) as const),
   },
   {
     weight: 1,
@@ -68,31 +67,31 @@ const command: fc.Arbitrary<StoreCommand> = fc.oneof(
   {
     weight: 5,
     arbitrary: proxyNumber.map(
-      (n) => ({ kind: 'failover', address: proxyAt(n), sights: null }) as const,
+      (n) => ({ kind: 'failover', address: proxyAt(n), statuses: null }) as const,
     ),
   },
 );
 
-function textOf(state: StoreState): string {
+function serialize(state: StoreState): string {
   return JSON.stringify(metaStoreToJson(state));
 }
 
-function throughText(state: StoreState): StoreState {
-  const parsed = parseDump(JSON.parse(textOf(state)));
+function roundTrip(state: StoreState): StoreState {
+  const parsed = parseDump(JSON.parse(serialize(state)));
   assert(parsed.ok);
   return parsed.value;
 }
 
-function logOf(records: readonly unknown[]): LogContent {
+function createLog(records: readonly unknown[]): LogContent {
   const lines = JSON.parse(JSON.stringify(records)) as unknown[];
   return {
     head: { applyVersion: APPLY_VERSION, storeId: '', start: 1 },
     records: lines.map((json, index) => ({ sequence: index + 1, json, offset: index })),
-    soundBytes: 0,
+    validBytes: 0,
   };
 }
 
-test('a replay from any point leads to the same state', () => {
+test('a replay from any point produces the same state', () => {
   const steps = fc.array(fc.tuple(command, fc.constantFrom(0, 1, 30)), { maxLength: 60 });
   fc.assert(
     fc.property(steps, fc.nat(60), (run, cut) => {
@@ -106,21 +105,21 @@ test('a replay from any point leads to the same state', () => {
         if (after === state) continue;
         state = after;
         const kept = [{ command: next, epoch: state.globalEpoch }];
-        records.push(recordOf({ state, steps: kept, context }));
+        records.push(toLogRecord({ state, steps: kept, context }));
         states.push(state);
       }
       const sequence = cut % states.length;
       const snapshot = states[sequence];
       assert(snapshot !== undefined);
-      const replayed = replay({ state: throughText(snapshot), sequence }, logOf(records));
+      const replayed = replay({ state: roundTrip(snapshot), sequence }, createLog(records));
       assert.equal(replayed.sequence, records.length);
-      assert.equal(textOf(replayed.state), textOf(state));
+      assert.equal(serialize(replayed.state), serialize(state));
     }),
     { numRuns: 300 },
   );
 });
 
-test('every command survives its text form', () => {
+test('every command survives serialization', () => {
   const task = parseMigrationTaskJson({
     cluster_name: 'demo',
     slot_range: {
@@ -144,7 +143,7 @@ test('every command survives its text form', () => {
     { kind: 'create-cluster', name: DEMO, nodeNumber: 4 },
     { kind: 'delete-cluster', name: DEMO },
     { kind: 'change-config', name: DEMO, changes: [['compression_strategy', 'allow_all']] },
-    { kind: 'balance', name: DEMO, sights: null },
+    { kind: 'balance', name: DEMO, statuses: null },
     { kind: 'add-nodes', name: DEMO, nodeNumber: 4 },
     { kind: 'add-nodes-up-to', name: DEMO, nodeNumber: 8 },
     { kind: 'delete-free-nodes', name: DEMO },
@@ -158,7 +157,7 @@ test('every command survives its text form', () => {
     { kind: 'commit-migration', task: task.value },
     { kind: 'report-failure', address: proxyAt(1), reporterId: 'r' },
     { kind: 'purge-failures' },
-    { kind: 'failover', address: proxyAt(1), sights: null },
+    { kind: 'failover', address: proxyAt(1), statuses: null },
     { kind: 'set-epoch', epoch: epoch(9) },
     { kind: 'recover-epoch', proxyEpochMax: epoch(10) },
     { kind: 'restore', store: dump.value },
@@ -169,24 +168,26 @@ test('every command survives its text form', () => {
   }
 });
 
-test('what is no command or context is refused by its member', () => {
+test('rejects an invalid command or context and names the field', () => {
   expect(parseCommand({ kind: 'toString' })).toMatchObject({ ok: false, field: 'kind' });
   expect(parseCommand(null)).toMatchObject({ ok: false, field: 'kind' });
-  expect(parseCommand({ kind: 'failover', address: 1, sights: null })).toMatchObject({
+  expect(parseCommand({ kind: 'failover', address: 1, statuses: null })).toMatchObject({
     field: 'address',
   });
   expect(parseContext({ nowSeconds: 'x' })).toMatchObject({ ok: false, field: 'nowSeconds' });
 });
 
-test('a record that leads to another epoch than it says is refused', () => {
-  const record = recordOf({
+test('rejects a record whose replay produces a different epoch', () => {
+  const record = toLogRecord({
     state: emptyStore(false),
     steps: [{ command: addProxyCommand(1), epoch: epoch(5) }],
     context: CONTEXT,
   });
   const from = { state: emptyStore(false), sequence: 0 };
-  expect(() => replay(from, logOf([record]))).toThrow('add-proxy leads to the epoch 1, not 5');
-  expect(() => replay(from, logOf([{ context: {}, steps: 1 }]))).toThrow(
-    'unusable record 1: steps',
+  expect(() => replay(from, createLog([record]))).toThrow(
+    'add-proxy produces epoch 1 instead of 5',
+  );
+  expect(() => replay(from, createLog([{ context: {}, steps: 1 }]))).toThrow(
+    'invalid record 1: steps',
   );
 });

@@ -9,10 +9,10 @@ import {
 } from '../../core/state/command-codec.ts';
 import type { StoreState } from '../../core/state/model.ts';
 import { BrokerError } from '../../errors.ts';
-import { LogDamage, type LogContent, type LogRecord } from './log-records.ts';
+import { LogCorruptionError, type LogContent, type LogRecord } from './log-records.ts';
 import type { StoreChange } from '../meta-storage.ts';
 
-/** A state and the log record that it includes last. */
+/** A state and the sequence number of the last log record applied to it. */
 export interface ReplayedState {
   readonly state: StoreState;
   readonly sequence: number;
@@ -26,8 +26,8 @@ const recordSchema: z.ZodType<{
   steps: z.array(z.object({ command: z.unknown(), epoch: z.number() })),
 });
 
-/** What a record holds of a change. */
-export function recordOf({ steps, context }: StoreChange): unknown {
+/** Builds the log record for a change. */
+export function toLogRecord({ steps, context }: StoreChange): unknown {
   return {
     context: contextToJson(context),
     steps: steps.map(({ command, epoch }) => ({ command: commandToJson(command), epoch })),
@@ -35,24 +35,24 @@ export function recordOf({ steps, context }: StoreChange): unknown {
 }
 
 /**
- * Carries out the records of a log that `from` does not include. Throws STORE_DAMAGED when they do not
- * continue it, were written by another version of `apply`, or do not lead to the epochs that they name.
+ * Applies the log records that come after `from`. Throws STORE_DAMAGED if there is a gap, if they were written with
+ * a different `APPLY_VERSION`, or if they do not produce the recorded epochs.
  */
 export function replay(from: ReplayedState, log: LogContent): ReplayedState {
   const records = log.records.filter(({ sequence }) => sequence > from.sequence);
   const [first] = records;
   if (first === undefined) return from;
   if (first.sequence !== from.sequence + 1) {
-    const reason = `begins with record ${first.sequence}, and record ${from.sequence + 1} is nowhere`;
+    const reason = `begins with record ${first.sequence}, but record ${from.sequence + 1} is missing`;
     throw new BrokerError('STORE_DAMAGED', reason);
   }
-  if (log.head.applyVersion !== APPLY_VERSION) throw otherVersion(log.head.applyVersion);
+  if (log.head.applyVersion !== APPLY_VERSION) throw versionMismatch(log.head.applyVersion);
   let { state } = from;
-  for (const record of records) state = perform(state, record);
+  for (const record of records) state = applyRecord(state, record);
   return { state, sequence: from.sequence + records.length };
 }
 
-function perform(before: StoreState, record: LogRecord): StoreState {
+function applyRecord(before: StoreState, record: LogRecord): StoreState {
   const parsed = parsePayload(recordSchema, record.json);
   if (!parsed.ok) throw damaged(record, parsed.message);
   const context = parseContext(parsed.value.context);
@@ -63,23 +63,23 @@ function perform(before: StoreState, record: LogRecord): StoreState {
     if (!command.ok) throw damaged(record, command.message);
     state = apply(state, command.value, context.value).state;
     if (state.globalEpoch !== step.epoch) {
-      const message = `${command.value.kind} leads to the epoch ${state.globalEpoch}, not ${step.epoch}`;
+      const message = `${command.value.kind} produces epoch ${state.globalEpoch} instead of ${step.epoch}`;
       throw damaged(record, message);
     }
   }
   return state;
 }
 
-function otherVersion(version: number): BrokerError {
+function versionMismatch(version: number): BrokerError {
   return new BrokerError(
     'STORE_DAMAGED',
-    `holds changes written by another version of the broker (rules ${version}, these are ` +
+    `contains changes written by another version of the broker (apply version ${version}, expected ` +
       `${APPLY_VERSION}), which this one could replay differently. Start the earlier version once ` +
       'and stop it with SIGTERM: it then leaves a snapshot that every later version reads',
   );
 }
 
-function damaged(record: LogRecord, message: string): LogDamage {
-  const reason = `has an unusable record ${record.sequence}: ${message}`;
-  return new LogDamage(reason, record.offset, record.sequence - 1);
+function damaged(record: LogRecord, message: string): LogCorruptionError {
+  const reason = `has an invalid record ${record.sequence}: ${message}`;
+  return new LogCorruptionError(reason, record.offset, record.sequence - 1);
 }

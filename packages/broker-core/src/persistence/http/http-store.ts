@@ -2,7 +2,7 @@ import { Agent, errors, request } from 'undici';
 import { BrokerError } from '../../errors.ts';
 import type { DocumentStore, StoredDocument } from '../document-storage.ts';
 
-/** What a client of a store works with. */
+/** Options for `HttpStore`. */
 export interface HttpStoreOptions {
   readonly address: string;
   readonly name: string;
@@ -11,12 +11,12 @@ export interface HttpStoreOptions {
   readonly responseBytesMax: number;
 }
 
-interface Answer {
+interface StoreResponse {
   readonly status: number;
   readonly text: string;
 }
 
-/** The original's external HTTP store. */
+/** Client for the external HTTP store protocol of undermoon 0.6.2. */
 export class HttpStore implements DocumentStore {
   readonly title: string;
   readonly #options: HttpStoreOptions;
@@ -39,25 +39,25 @@ export class HttpStore implements DocumentStore {
   }
 
   async get(): Promise<StoredDocument | null> {
-    const answer = await this.#send('GET', null);
-    if (answer.status !== 200) throw this.#unexpected(answer);
-    const { version, store } = parseAnswer(answer.text);
+    const response = await this.#send('GET', null);
+    if (response.status !== 200) throw this.#unexpected(response);
+    const { version, store } = parseResponse(response.text);
     const isEmpty = typeof store !== 'object' || store === null || Object.keys(store).length === 0;
-    return isEmpty ? null : { version, dump: store, text: answer.text };
+    return isEmpty ? null : { version, dump: store, text: response.text };
   }
 
-  // Another answer than success says that there is one.
+  // Any other error status means that a state already exists.
   async initialise(dump: unknown): Promise<void> {
-    const answer = await this.#send('PUT', { version: null, store: dump });
-    if (answer.status === 401 || answer.status === 403 || answer.status === 404) {
-      throw this.#unexpected(answer);
+    const response = await this.#send('PUT', { version: null, store: dump });
+    if (response.status === 401 || response.status === 403 || response.status === 404) {
+      throw this.#unexpected(response);
     }
   }
 
   async put(version: string, dump: unknown): Promise<void> {
-    const answer = await this.#send('PUT', { version, store: dump });
-    if (answer.status >= 200 && answer.status <= 299) return;
-    if (answer.status !== 409) throw this.#unexpected(answer);
+    const response = await this.#send('PUT', { version, store: dump });
+    if (response.status >= 200 && response.status <= 299) return;
+    if (response.status !== 409) throw this.#unexpected(response);
     throw new BrokerError('RETRY', 'another broker changed the external store; try again');
   }
 
@@ -65,7 +65,7 @@ export class HttpStore implements DocumentStore {
     return this.#agent.destroy();
   }
 
-  async #send(method: 'GET' | 'PUT', body: unknown): Promise<Answer> {
+  async #send(method: 'GET' | 'PUT', body: unknown): Promise<StoreResponse> {
     const { timeoutMs } = this.#options;
     try {
       const response = await request(this.#url, {
@@ -81,35 +81,35 @@ export class HttpStore implements DocumentStore {
       return { status: response.statusCode, text: await response.body.text() };
     } catch (cause) {
       if (isTimeout(cause)) {
-        const message = `the external store did not answer within ${timeoutMs} ms`;
+        const message = `the external store did not respond within ${timeoutMs} ms`;
         throw new BrokerError('EXTERNAL_TIMEOUT', message, { cause });
       }
       const reason = cause instanceof Error ? cause.message : String(cause);
-      throw new BrokerError('EXTERNAL', `the external store cannot be reached: ${reason}`, {
+      throw new BrokerError('EXTERNAL', `cannot reach the external store: ${reason}`, {
         cause,
       });
     }
   }
 
-  #unexpected({ status }: Answer): BrokerError {
+  #unexpected({ status }: StoreResponse): BrokerError {
     const hint = HINTS[status] ?? '';
-    return new BrokerError('EXTERNAL', `the external store answered ${status}${hint}`);
+    return new BrokerError('EXTERNAL', `the external store responded with ${status}${hint}`);
   }
 }
 
 const HINTS: Readonly<Record<number, string>> = {
   401: '; check storage_name and storage_password',
   403: '; check storage_name and storage_password',
-  404: '; it does not know the storage_name',
+  404: '; check storage_name',
 };
 
-function parseAnswer(text: string): { readonly version: string | null; readonly store: unknown } {
+function parseResponse(text: string): { readonly version: string | null; readonly store: unknown } {
   let value: unknown;
   try {
     value = JSON.parse(text);
   } catch (cause) {
     if (!(cause instanceof SyntaxError)) throw cause;
-    throw new BrokerError('EXTERNAL', 'the external store did not answer with JSON', { cause });
+    throw new BrokerError('EXTERNAL', 'the external store did not respond with JSON', { cause });
   }
   if (typeof value !== 'object' || value === null) return { version: null, store: null };
   const { version = null, store = null } = value as { version?: unknown; store?: unknown };

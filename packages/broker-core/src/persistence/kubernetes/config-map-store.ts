@@ -10,24 +10,24 @@ import {
 import { BrokerError } from '../../errors.ts';
 import type { DocumentStore, StoredDocument } from '../document-storage.ts';
 
-/** What such a store works with. */
+/** Options for `ConfigMapStore`. */
 export interface ConfigMapStoreOptions {
   readonly connection: KubernetesConnection;
   readonly name: string;
   readonly namespace: string;
   readonly timeoutMs: number;
-  /** Largest state, unpacked. */
+  /** Maximum uncompressed size of the state. */
   readonly stateBytesMax: number;
 }
 
 const KEY = 'state.json.gz';
 
-/** A ConfigMap: its `resourceVersion` is the document's version, and the API server compares it with every write. */
+/** Stores the document in a ConfigMap, using its `resourceVersion` for optimistic concurrency. */
 export class ConfigMapStore implements DocumentStore {
   readonly title: string;
   readonly #options: ConfigMapStoreOptions;
   readonly #client: KubernetesClient;
-  /** As it was read last: unpacking it again would take most of the time. */
+  /** The last document read, cached because decompressing it dominates the cost of a read. */
   #last: StoredDocument | null = null;
 
   constructor(options: ConfigMapStoreOptions) {
@@ -37,7 +37,7 @@ export class ConfigMapStore implements DocumentStore {
   }
 
   async get(): Promise<StoredDocument | null> {
-    const packed = packedIn(await this.#read());
+    const packed = readPacked(await this.#read());
     if (packed === null) return null;
     if (packed.version !== this.#last?.version) {
       this.#last = { version: packed.version, dump: this.#unpack(packed.text), text: packed.text };
@@ -47,14 +47,14 @@ export class ConfigMapStore implements DocumentStore {
 
   async initialise(dump: unknown): Promise<void> {
     const found = await this.#read();
-    if (packedIn(found) !== null) return;
+    if (readPacked(found) !== null) return;
     try {
-      if (found === null) await this.#client.create(KINDS.configMap, this.#objectOf(dump));
+      if (found === null) await this.#client.create(KINDS.configMap, this.#buildConfigMap(dump));
       else await this.#apply(dump, found.metadata.resourceVersion);
     } catch (error) {
-      // Another broker was faster.
+      // Another broker initialized it first.
       if (error instanceof KubernetesError && error.status === 409) return;
-      throw this.#refusal(error);
+      throw this.#toBrokerError(error);
     }
   }
 
@@ -62,7 +62,7 @@ export class ConfigMapStore implements DocumentStore {
     try {
       await this.#apply(dump, version);
     } catch (error) {
-      throw this.#refusal(error);
+      throw this.#toBrokerError(error);
     }
   }
 
@@ -75,17 +75,17 @@ export class ConfigMapStore implements DocumentStore {
     try {
       return await this.#client.get(KINDS.configMap, name, namespace);
     } catch (error) {
-      throw this.#refusal(error);
+      throw this.#toBrokerError(error);
     }
   }
 
-  // Labels and owners are somebody else's, and stay as they are.
+  // Server-side apply leaves the labels and owner references of other managers untouched.
   async #apply(dump: unknown, resourceVersion: string | undefined): Promise<void> {
-    const object = this.#objectOf(dump, resourceVersion);
+    const object = this.#buildConfigMap(dump, resourceVersion);
     await this.#client.apply(KINDS.configMap, object, { fieldManager: 'undermoon-broker' });
   }
 
-  #objectOf(dump: unknown, resourceVersion?: string): KubernetesObject {
+  #buildConfigMap(dump: unknown, resourceVersion?: string): KubernetesObject {
     const { name, namespace } = this.#options;
     return {
       apiVersion: 'v1',
@@ -106,7 +106,7 @@ export class ConfigMapStore implements DocumentStore {
     }
   }
 
-  #refusal(error: unknown): unknown {
+  #toBrokerError(error: unknown): unknown {
     if (!(error instanceof KubernetesError)) return error;
     const { status, reason, message } = error;
     if (status === 409) {
@@ -122,7 +122,7 @@ interface Packed {
   readonly text: string;
 }
 
-function packedIn(object: KubernetesObject | null): Packed | null {
+function readPacked(object: KubernetesObject | null): Packed | null {
   const data = object?.['binaryData'];
   if (typeof data !== 'object' || data === null || !(KEY in data)) return null;
   const text = data[KEY];

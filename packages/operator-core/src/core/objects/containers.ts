@@ -1,28 +1,31 @@
-import type { Part, Undermoon } from '../resource.ts';
-import { namesOf } from '../names.ts';
+import type { ContainerType, Undermoon } from '../resource.ts';
+import { getObjectNames } from '../names.ts';
 
 type Json = Readonly<Record<string, unknown>>;
 
-/** Variables of a container, by name: a text, or where the text is. */
+/** Environment variables by name. Each value is a literal string or a `valueFrom` source. */
 export type Variables = Readonly<Record<string, string | Json>>;
 
-/** Keys of the Secret that the operator makes. */
+/** Keys of the Secret that the operator generates. */
 export const PASSWORD_KEYS = ['broker-token', 'control-password', 'redis-password'] as const;
 
-/** How long proxies serve without a word from the brokers, whose answers wait for the API server: it may be slow for a moment. */
+/**
+ * Time for which proxies keep serving without a lease renewal. Broker responses depend on the API server, which can
+ * be slow briefly.
+ */
 export const LEASE_MS = 5000;
 
 /**
- * Without a request Kubernetes gives containers next to no time on a busy node, so that proxies miss their leases and copies fall behind.
- * It is small, as it is set aside on idle nodes, too.
+ * Without a CPU request, containers starve on a busy node: proxies miss lease renewals and replicas lag. The
+ * request is small because it is also reserved on idle nodes.
  */
-const RESOURCES: Json = { requests: { cpu: '50m' } };
+const DEFAULT_RESOURCES: Json = { requests: { cpu: '50m' } };
 
-/** The user of all containers: that of the undermoon image. Redis images do not mind. */
+/** All containers run as the user of the undermoon image. The Redis images work with any user. */
 const USER = 1000;
 
-/** What pods of every component have. */
-export function podBasics({ spec }: Undermoon): Json {
+/** Builds the pod spec fields shared by all components. */
+export function buildPodDefaults({ spec }: Undermoon): Json {
   return {
     securityContext: {
       runAsNonRoot: true,
@@ -33,7 +36,7 @@ export function podBasics({ spec }: Undermoon): Json {
       seccompProfile: { type: 'RuntimeDefault' },
     },
     enableServiceLinks: false,
-    ...whereFull({
+    ...omitEmpty({
       nodeSelector: spec.nodeSelector,
       tolerations: spec.tolerations,
       imagePullSecrets: spec.imagePullSecrets,
@@ -41,8 +44,8 @@ export function podBasics({ spec }: Undermoon): Json {
   };
 }
 
-/** What containers of every kind have. */
-export function containerBasics({ spec }: Undermoon, part: Part): Json {
+/** Builds the container fields shared by all containers. */
+export function buildContainerDefaults({ spec }: Undermoon, part: ContainerType): Json {
   return {
     image: part === 'redis' ? spec.redisImage : spec.image,
     imagePullPolicy: spec.imagePullPolicy,
@@ -51,12 +54,12 @@ export function containerBasics({ spec }: Undermoon, part: Part): Json {
       readOnlyRootFilesystem: true,
       capabilities: { drop: ['ALL'] },
     },
-    resources: spec.resources[part] ?? RESOURCES,
+    resources: spec.resources[part] ?? DEFAULT_RESOURCES,
   };
 }
 
-/** Variables as the API has them. Settings of the user come last, and win. */
-export function environment(
+/** Builds a container's `env` list. Entries in `spec.settings` override `variables`. */
+export function buildEnv(
   { spec }: Undermoon,
   part: 'proxy' | 'broker' | 'coordinator',
   variables: Variables,
@@ -65,27 +68,27 @@ export function environment(
   for (const [key, value] of Object.entries(spec.settings[part] ?? {})) {
     all[`UNDERMOON_${key.toUpperCase()}`] = value;
   }
-  return variablesOf(all);
+  return toEnvList(all);
 }
 
-/** The same without settings. */
-export function variablesOf(variables: Variables): readonly Json[] {
+/** Converts variables to the `env` list format. */
+export function toEnvList(variables: Variables): readonly Json[] {
   return Object.entries(variables).map(([name, value]) =>
     typeof value === 'string' ? { name, value } : { name, valueFrom: value },
   );
 }
 
-/** A password that the operator made. */
+/** Refers to one of the generated passwords. */
 export const passwordRef = (resource: Undermoon, key: (typeof PASSWORD_KEYS)[number]): Json => ({
-  secretKeyRef: { name: namesOf(resource).passwords, key },
+  secretKeyRef: { name: getObjectNames(resource).passwords, key },
 });
 
-/** A field of the pod itself. */
+/** Refers to a field of the pod through the downward API. */
 export const fieldRef = (fieldPath: string): Json => ({
   fieldRef: { apiVersion: 'v1', fieldPath },
 });
 
-/** Spreads pods over nodes and zones as far as there are any. */
+/** Spreads pods across nodes and zones on a best-effort basis. */
 export const spreadOver = (labels: Readonly<Record<string, string>>): Json => ({
   topologySpreadConstraints: ['kubernetes.io/hostname', 'topology.kubernetes.io/zone'].map(
     (topologyKey) => ({
@@ -97,10 +100,10 @@ export const spreadOver = (labels: Readonly<Record<string, string>>): Json => ({
   ),
 });
 
-/** The address that programs listen at. */
-export const everywhere = (port: number): string => `0.0.0.0:${port}`;
+/** Returns the address for listening on all IPv4 interfaces. */
+export const wildcardAddress = (port: number): string => `0.0.0.0:${port}`;
 
-function whereFull(fields: Readonly<Record<string, object>>): Json {
+function omitEmpty(fields: Readonly<Record<string, object>>): Json {
   return Object.fromEntries(
     Object.entries(fields).filter(([, value]) => Object.keys(value).length > 0),
   );

@@ -1,68 +1,68 @@
 import type { KubernetesObject } from '@undermoon/kubernetes-client';
 import {
-  keptMeta,
-  namesOf,
-  objectOf,
+  retainedMeta,
+  getObjectNames,
+  buildObject,
   ownedMeta,
   PORTS,
-  selectorOf,
+  getSelector,
   serviceHost,
 } from '../names.ts';
 import type { Undermoon } from '../resource.ts';
 import {
   LEASE_MS,
-  containerBasics,
-  environment,
-  everywhere,
+  buildContainerDefaults,
+  buildEnv,
+  wildcardAddress,
   fieldRef,
   passwordRef,
-  podBasics,
+  buildPodDefaults,
   spreadOver,
 } from './containers.ts';
 
 type Json = Readonly<Record<string, unknown>>;
 
-/** They have nothing to lose, and are needed elsewhere at once. */
-const LEAVES_LOST_NODES: readonly Json[] = ['not-ready', 'unreachable'].map((state) => ({
+/** Brokers and coordinators have no local state, so evict them from a failed node quickly. */
+const FAST_EVICTION_TOLERATIONS: readonly Json[] = ['not-ready', 'unreachable'].map((state) => ({
   key: `node.kubernetes.io/${state}`,
   operator: 'Exists',
   effect: 'NoExecute',
   tolerationSeconds: 15,
 }));
 
-/** Addresses of the brokers, each by its own name: who misses one asks the next. */
+/** Returns one address per broker pod, so that clients can fail over to the next broker. */
 function brokerAddresses(resource: Undermoon): readonly string[] {
-  const { broker } = namesOf(resource);
+  const { broker } = getObjectNames(resource);
   const host = serviceHost(resource, broker);
   const { brokers } = resource.spec;
   return Array.from({ length: brokers }, (_, n) => `${broker}-${n}.${host}:${PORTS.broker}`);
 }
 
-/** The brokers with what they may touch, and the coordinators. */
-export function controlObjects(resource: Undermoon): KubernetesObject[] {
+/** Builds the control plane: the brokers with their RBAC objects, and the coordinators. */
+export function buildControlObjects(resource: Undermoon): KubernetesObject[] {
   return [
-    ...brokerAccess(resource),
-    objectOf('v1', 'Service', ownedMeta(resource, namesOf(resource).broker, 'broker'), {
+    ...buildBrokerRbac(resource),
+    buildObject('v1', 'Service', ownedMeta(resource, getObjectNames(resource).broker, 'broker'), {
       spec: {
         clusterIP: 'None',
-        selector: selectorOf(resource, 'broker'),
+        selector: getSelector(resource, 'broker'),
         ports: [{ name: 'http', port: PORTS.broker, targetPort: PORTS.broker }],
       },
     }),
-    brokerSet(resource),
-    coordinators(resource),
+    buildBrokerSet(resource),
+    buildCoordinatorDeployment(resource),
   ];
 }
 
-function brokerAccess(resource: Undermoon): KubernetesObject[] {
-  const { broker, metadata } = namesOf(resource);
+function buildBrokerRbac(resource: Undermoon): KubernetesObject[] {
+  const { broker, metadata } = getObjectNames(resource);
   const group = 'rbac.authorization.k8s.io';
   const meta = ownedMeta(resource, broker, 'broker');
   return [
-    // It holds nothing when it is made; brokers fill it, and it outlives the resource with the data.
-    objectOf('v1', 'ConfigMap', keptMeta(resource, metadata), {}),
-    objectOf('v1', 'ServiceAccount', meta, {}),
-    objectOf(`${group}/v1`, 'Role', meta, {
+    // Created empty and filled by the brokers. Like the data volumes, it outlives the resource.
+    buildObject('v1', 'ConfigMap', retainedMeta(resource, metadata), {}),
+    buildObject('v1', 'ServiceAccount', meta, {}),
+    buildObject(`${group}/v1`, 'Role', meta, {
       rules: [
         {
           apiGroups: [''],
@@ -72,22 +72,22 @@ function brokerAccess(resource: Undermoon): KubernetesObject[] {
         },
       ],
     }),
-    objectOf(`${group}/v1`, 'RoleBinding', meta, {
+    buildObject(`${group}/v1`, 'RoleBinding', meta, {
       roleRef: { apiGroup: group, kind: 'Role', name: broker },
       subjects: [{ kind: 'ServiceAccount', name: broker, namespace: resource.namespace }],
     }),
   ];
 }
 
-function brokerSet(resource: Undermoon): KubernetesObject {
-  const { broker, metadata } = namesOf(resource);
-  const labels = selectorOf(resource, 'broker');
+function buildBrokerSet(resource: Undermoon): KubernetesObject {
+  const { broker, metadata } = getObjectNames(resource);
+  const labels = getSelector(resource, 'broker');
   const container = {
     name: 'broker',
-    ...containerBasics(resource, 'broker'),
+    ...buildContainerDefaults(resource, 'broker'),
     command: ['undermoon-broker'],
-    env: environment(resource, 'broker', {
-      UNDERMOON_ADDRESS: everywhere(PORTS.broker),
+    env: buildEnv(resource, 'broker', {
+      UNDERMOON_ADDRESS: wildcardAddress(PORTS.broker),
       UNDERMOON_STORAGE_TYPE: 'kubernetes',
       UNDERMOON_KUBERNETES_CONFIG_MAP: metadata,
       UNDERMOON_KUBERNETES_NAMESPACE: resource.namespace,
@@ -97,7 +97,8 @@ function brokerSet(resource: Undermoon): KubernetesObject {
     }),
     ports: [{ name: 'http', containerPort: PORTS.broker }],
     readinessProbe: { httpGet: { path: '/readyz', port: PORTS.broker }, periodSeconds: 2 },
-    // It listens once it has read the metadata, and asked the proxies what they know: begun anew that takes no less time.
+    // A broker listens only after it has loaded the metadata and queried the proxies. Restarting it would not make
+    // that faster.
     startupProbe: {
       httpGet: { path: '/healthz', port: PORTS.broker },
       periodSeconds: 2,
@@ -111,7 +112,7 @@ function brokerSet(resource: Undermoon): KubernetesObject {
       failureThreshold: 6,
     },
   };
-  return objectOf('apps/v1', 'StatefulSet', ownedMeta(resource, broker, 'broker'), {
+  return buildObject('apps/v1', 'StatefulSet', ownedMeta(resource, broker, 'broker'), {
     spec: {
       replicas: resource.spec.brokers,
       serviceName: broker,
@@ -125,15 +126,15 @@ function brokerSet(resource: Undermoon): KubernetesObject {
   });
 }
 
-function coordinators(resource: Undermoon): KubernetesObject {
-  const { coordinator } = namesOf(resource);
-  const labels = selectorOf(resource, 'coordinator');
+function buildCoordinatorDeployment(resource: Undermoon): KubernetesObject {
+  const { coordinator } = getObjectNames(resource);
+  const labels = getSelector(resource, 'coordinator');
   const container = {
     name: 'coordinator',
-    ...containerBasics(resource, 'coordinator'),
+    ...buildContainerDefaults(resource, 'coordinator'),
     command: ['undermoon-coordinator'],
-    env: environment(resource, 'coordinator', {
-      UNDERMOON_ADDRESS: everywhere(PORTS.coordinator),
+    env: buildEnv(resource, 'coordinator', {
+      UNDERMOON_ADDRESS: wildcardAddress(PORTS.coordinator),
       UNDERMOON_BROKER_ADDRESS: brokerAddresses(resource).join(','),
       UNDERMOON_REPORTER_ID: fieldRef('metadata.name'),
       UNDERMOON_AUTO_RECOVER_EPOCHS: 'true',
@@ -144,7 +145,7 @@ function coordinators(resource: Undermoon): KubernetesObject {
     ports: [{ name: 'redis', containerPort: PORTS.coordinator }],
     readinessProbe: { tcpSocket: { port: PORTS.coordinator }, periodSeconds: 5 },
   };
-  return objectOf('apps/v1', 'Deployment', ownedMeta(resource, coordinator, 'coordinator'), {
+  return buildObject('apps/v1', 'Deployment', ownedMeta(resource, coordinator, 'coordinator'), {
     spec: {
       replicas: resource.spec.coordinators,
       selector: { matchLabels: labels },
@@ -165,9 +166,9 @@ function statelessPod(
   container: Json,
 ): Json {
   return {
-    ...podBasics(resource),
+    ...buildPodDefaults(resource),
     ...spreadOver(labels),
-    tolerations: [...resource.spec.tolerations, ...LEAVES_LOST_NODES],
+    tolerations: [...resource.spec.tolerations, ...FAST_EVICTION_TOLERATIONS],
     terminationGracePeriodSeconds: 10,
     containers: [container],
   };

@@ -1,12 +1,12 @@
 import type { KubernetesObject } from '@undermoon/kubernetes-client';
 import {
   type Component,
-  keptMeta,
-  namesOf,
-  objectOf,
+  retainedMeta,
+  getObjectNames,
+  buildObject,
   ownedMeta,
   PORTS,
-  selectorOf,
+  getSelector,
 } from '../names.ts';
 import type { Undermoon } from '../resource.ts';
 import { PASSWORD_KEYS } from './containers.ts';
@@ -15,27 +15,29 @@ type Json = Readonly<Record<string, unknown>>;
 
 const COMPONENTS: readonly Component[] = ['storage', 'broker', 'coordinator'];
 
-/** Passwords that only the parts of the cluster need, out of one random text for each. */
-export function passwordsOf(resource: Undermoon, random: () => string): KubernetesObject {
+/** Builds the Secret with the cluster's internal passwords, calling `random` once per password. */
+export function buildPasswordSecret(resource: Undermoon, random: () => string): KubernetesObject {
   const stringData = Object.fromEntries(PASSWORD_KEYS.map((key) => [key, random()]));
-  return objectOf('v1', 'Secret', keptMeta(resource, namesOf(resource).passwords), { stringData });
+  return buildObject('v1', 'Secret', retainedMeta(resource, getObjectNames(resource).passwords), {
+    stringData,
+  });
 }
 
-/** What keeps people and programs from doing harm: budgets for evictions, and who may connect to whom. */
-export function protectionObjects(resource: Undermoon): KubernetesObject[] {
+/** Builds the PodDisruptionBudgets and NetworkPolicies of a cluster. */
+export function buildProtectionObjects(resource: Undermoon): KubernetesObject[] {
   return [
-    ...COMPONENTS.map((component) => budget(resource, component)),
-    policy(resource, 'storage', [
+    ...COMPONENTS.map((component) => buildDisruptionBudget(resource, component)),
+    buildNetworkPolicy(resource, 'storage', [
       { ports: [tcp(resource.spec.port)] },
-      { from: [podsOf(resource, 'storage')], ports: PORTS.redis.map(tcp) },
+      { from: [selectPods(resource, 'storage')], ports: PORTS.redis.map(tcp) },
     ]),
-    policy(resource, 'broker', [
+    buildNetworkPolicy(resource, 'broker', [
       {
-        from: [...COMPONENTS.map((component) => podsOf(resource, component)), OPERATOR],
+        from: [...COMPONENTS.map((component) => selectPods(resource, component)), OPERATOR],
         ports: [tcp(PORTS.broker)],
       },
     ]),
-    policy(resource, 'coordinator', []),
+    buildNetworkPolicy(resource, 'coordinator', []),
   ];
 }
 
@@ -46,26 +48,26 @@ const OPERATOR: Json = {
 
 const tcp = (port: number): Json => ({ protocol: 'TCP', port });
 
-const podsOf = (resource: Undermoon, component: Component): Json => ({
-  podSelector: { matchLabels: selectorOf(resource, component) },
+const selectPods = (resource: Undermoon, component: Component): Json => ({
+  podSelector: { matchLabels: getSelector(resource, component) },
 });
 
-function budget(resource: Undermoon, component: Component): KubernetesObject {
-  const meta = ownedMeta(resource, namesOf(resource)[component], component);
-  const selector = { matchLabels: selectorOf(resource, component) };
-  return objectOf('policy/v1', 'PodDisruptionBudget', meta, {
+function buildDisruptionBudget(resource: Undermoon, component: Component): KubernetesObject {
+  const meta = ownedMeta(resource, getObjectNames(resource)[component], component);
+  const selector = { matchLabels: getSelector(resource, component) };
+  return buildObject('policy/v1', 'PodDisruptionBudget', meta, {
     spec: { maxUnavailable: 1, selector },
   });
 }
 
-function policy(
+function buildNetworkPolicy(
   resource: Undermoon,
   component: Component,
   ingress: readonly Json[],
 ): KubernetesObject {
-  const meta = ownedMeta(resource, namesOf(resource)[component], component);
-  const podSelector = { matchLabels: selectorOf(resource, component) };
-  return objectOf('networking.k8s.io/v1', 'NetworkPolicy', meta, {
+  const meta = ownedMeta(resource, getObjectNames(resource)[component], component);
+  const podSelector = { matchLabels: getSelector(resource, component) };
+  return buildObject('networking.k8s.io/v1', 'NetworkPolicy', meta, {
     spec: { podSelector, policyTypes: ['Ingress'], ingress },
   });
 }

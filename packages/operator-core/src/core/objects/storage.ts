@@ -1,12 +1,12 @@
 import type { KubernetesObject } from '@undermoon/kubernetes-client';
 import { z } from 'zod';
 import {
-  namesOf,
-  objectOf,
+  getObjectNames,
+  buildObject,
   ownedMeta,
   PORTS,
   proxyHost,
-  selectorOf,
+  getSelector,
   serviceHost,
   type Side,
   SIDES,
@@ -15,33 +15,33 @@ import {
 import type { Undermoon } from '../resource.ts';
 import {
   LEASE_MS,
-  containerBasics,
-  environment,
-  everywhere,
+  buildContainerDefaults,
+  buildEnv,
+  wildcardAddress,
   fieldRef,
   passwordRef,
-  podBasics,
-  variablesOf,
+  buildPodDefaults,
+  toEnvList,
 } from './containers.ts';
 
 type Json = Readonly<Record<string, unknown>>;
 
-/** How long a pod that is to stop may wait for the copies of its data to be complete, in seconds. */
+/** Maximum time that a terminating pod waits for the replicas of its masters to be in sync. */
 const DRAIN_SECONDS = 100;
 const GRACE_SECONDS = DRAIN_SECONDS + 20;
 const VOLUME = 'data';
 
-/** What holds the data: two StatefulSets of `replicas` pods, and how they are reached. */
-export function storageObjects(resource: Undermoon, replicas: number): KubernetesObject[] {
-  const { clients, storage } = namesOf(resource);
-  const selector = selectorOf(resource, 'storage');
+/** Builds the two storage StatefulSets, with `replicas` pods each, and their Services. */
+export function buildStorageObjects(resource: Undermoon, replicas: number): KubernetesObject[] {
+  const { clients, storage } = getObjectNames(resource);
+  const selector = getSelector(resource, 'storage');
   const ports = [{ name: 'redis', port: resource.spec.port, targetPort: resource.spec.port }];
   return [
-    objectOf('v1', 'Service', ownedMeta(resource, storage, 'storage'), {
-      // Proxies have to find each other before any of them is ready.
+    buildObject('v1', 'Service', ownedMeta(resource, storage, 'storage'), {
+      // Proxies must be able to resolve each other before any of them is ready.
       spec: { clusterIP: 'None', publishNotReadyAddresses: true, selector, ports },
     }),
-    objectOf('v1', 'Service', ownedMeta(resource, clients, 'storage'), {
+    buildObject('v1', 'Service', ownedMeta(resource, clients, 'storage'), {
       spec: { selector, ports },
     }),
     ...SIDES.map((side) => storageSet(resource, side, replicas)),
@@ -50,18 +50,18 @@ export function storageObjects(resource: Undermoon, replicas: number): Kubernete
 
 function storageSet(resource: Undermoon, side: Side, replicas: number): KubernetesObject {
   const { persistence } = resource.spec;
-  const selector = { ...selectorOf(resource, 'storage'), 'undermoon.io/side': side };
+  const selector = { ...getSelector(resource, 'storage'), 'undermoon.io/side': side };
   const metadata = ownedMeta(resource, storageSetName(resource, side), 'storage');
-  return objectOf('apps/v1', 'StatefulSet', metadata, {
+  return buildObject('apps/v1', 'StatefulSet', metadata, {
     spec: {
       replicas,
-      serviceName: namesOf(resource).storage,
+      serviceName: getObjectNames(resource).storage,
       podManagementPolicy: 'Parallel',
-      // A pod is replaced once its masters are elsewhere, which only the operator can tell.
+      // The operator deletes each pod itself, after its proxy has been drained.
       updateStrategy: { type: 'OnDelete' },
       selector: { matchLabels: selector },
       template: {
-        metadata: { labels: { ...selector, ...originalLabels(resource) } },
+        metadata: { labels: { ...selector, ...legacyLabels(resource) } },
         spec: podSpec(resource),
       },
       ...(persistence.enabled ? { volumeClaimTemplates: [claimTemplate(resource)] } : {}),
@@ -69,8 +69,8 @@ function storageSet(resource: Undermoon, side: Side, replicas: number): Kubernet
   });
 }
 
-/** Those that pods of the original operator have, for whoever selects by them. */
-const originalLabels = ({ name, spec }: Undermoon): Readonly<Record<string, string>> => ({
+/** Labels used by the original undermoon operator, kept so that existing selectors still match. */
+const legacyLabels = ({ name, spec }: Undermoon): Readonly<Record<string, string>> => ({
   undermoonService: 'storage',
   undermoonName: name,
   undermoonClusterName: spec.clusterName,
@@ -93,35 +93,35 @@ function claimTemplate({ spec }: Undermoon): Json {
 function podSpec(resource: Undermoon): Json {
   const { persistence } = resource.spec;
   return {
-    ...podBasics(resource),
+    ...buildPodDefaults(resource),
     automountServiceAccountToken: false,
     terminationGracePeriodSeconds: GRACE_SECONDS,
-    affinity: affinityOf(resource),
-    // Containers that start before the proxy and end after it, so that it can give its masters away.
+    affinity: buildAffinity(resource),
+    // Sidecars start before the proxy and stop after it, so Redis is still up while the proxy drains.
     initContainers: PORTS.redis.map((port, index) => redisContainer(resource, port, index + 1)),
     containers: [proxyContainer(resource)],
     ...(persistence.enabled ? {} : { volumes: [{ name: VOLUME, emptyDir: {} }] }),
   };
 }
 
-/** Pods of the same number, which are a chunk, get different nodes, and different zones where there are some. */
-function affinityOf(resource: Undermoon): Json {
-  const mates = (topologyKey: string): Json => ({
+/** Keeps the two pods of a chunk (same ordinal) on different nodes and, if possible, in different zones. */
+function buildAffinity(resource: Undermoon): Json {
+  const sameChunk = (topologyKey: string): Json => ({
     topologyKey,
-    labelSelector: { matchLabels: selectorOf(resource, 'storage') },
+    labelSelector: { matchLabels: getSelector(resource, 'storage') },
     matchLabelKeys: ['apps.kubernetes.io/pod-index'],
   });
   const isRequired = resource.spec.separateNodes === 'Required';
-  const wishes = [
-    ...(isRequired ? [] : [{ weight: 100, podAffinityTerm: mates('kubernetes.io/hostname') }]),
-    { weight: 50, podAffinityTerm: mates('topology.kubernetes.io/zone') },
+  const preferences = [
+    ...(isRequired ? [] : [{ weight: 100, podAffinityTerm: sameChunk('kubernetes.io/hostname') }]),
+    { weight: 50, podAffinityTerm: sameChunk('topology.kubernetes.io/zone') },
   ];
   return {
     podAntiAffinity: {
       ...(isRequired
-        ? { requiredDuringSchedulingIgnoredDuringExecution: [mates('kubernetes.io/hostname')] }
+        ? { requiredDuringSchedulingIgnoredDuringExecution: [sameChunk('kubernetes.io/hostname')] }
         : {}),
-      preferredDuringSchedulingIgnoredDuringExecution: wishes,
+      preferredDuringSchedulingIgnoredDuringExecution: preferences,
     },
   };
 }
@@ -132,12 +132,12 @@ function proxyContainer(resource: Undermoon): Json {
   const first = proxyHost(resource, `${storageSetName(resource, 'a')}-0`);
   return {
     name: 'proxy',
-    ...containerBasics(resource, 'proxy'),
+    ...buildContainerDefaults(resource, 'proxy'),
     command: ['undermoon-proxy'],
-    env: environment(resource, 'proxy', {
+    env: buildEnv(resource, 'proxy', {
       POD_NAME: fieldRef('metadata.name'),
-      UNDERMOON_ADDRESS: everywhere(port),
-      UNDERMOON_READY_ADDRESS: everywhere(PORTS.ready),
+      UNDERMOON_ADDRESS: wildcardAddress(port),
+      UNDERMOON_READY_ADDRESS: wildcardAddress(PORTS.ready),
       UNDERMOON_ANNOUNCE_ADDRESS: address,
       UNDERMOON_DEFAULT_REDIRECTION_ADDRESS: `${first}:${port}`,
       UNDERMOON_CONTROL_PASSWORD: passwordRef(resource, 'control-password'),
@@ -146,20 +146,20 @@ function proxyContainer(resource: Undermoon): Json {
         ? {}
         : { UNDERMOON_PASSWORD: { secretKeyRef: { name: passwordSecret, key: 'password' } } }),
       UNDERMOON_REPLICA_ACK_TIMEOUT: String(LEASE_MS + 1000),
-      // For the command that gives the masters away.
-      UNDERMOON_BROKER: `http://${serviceHost(resource, namesOf(resource).broker)}:${PORTS.broker}`,
+      // Used by the drain command in the preStop hook.
+      UNDERMOON_BROKER: `http://${serviceHost(resource, getObjectNames(resource).broker)}:${PORTS.broker}`,
       UNDERMOON_BROKER_TOKEN: passwordRef(resource, 'broker-token'),
     }),
     ports: [{ name: 'redis', containerPort: port }],
-    // Before it listens it is not registered: coordinators would take it for dead.
+    // The operator registers a proxy only once it listens. Otherwise the coordinators would report it as down.
     startupProbe: { tcpSocket: { port }, periodSeconds: 1, failureThreshold: 300 },
-    // To run a program in a container, whatever it asks, costs a node more than the proxy needs for its clients.
+    // Use a TCP probe: an exec probe costs the node more CPU than the proxy needs to serve its clients.
     readinessProbe: { tcpSocket: { port: PORTS.ready }, periodSeconds: 2, failureThreshold: 2 },
     lifecycle: { preStop: { exec: { command: ['sh', '-c', drainCommand(port)] } } },
   };
 }
 
-// Commands of hooks are not expanded, so the shell does it.
+// Kubernetes does not expand variables in hook commands, so the command runs in a shell.
 const drainCommand = (port: number): string =>
   `exec undermoon proxy drain "\${UNDERMOON_ANNOUNCE_ADDRESS%:*}:${port}" --wait ${DRAIN_SECONDS}`;
 
@@ -173,12 +173,12 @@ const argumentsSchema = z.object({
   }),
 });
 
-/** What a StatefulSet gives each Redis server, in MB. Null: it has none. */
-export function maxMemoryIn(set: KubernetesObject): number | null {
+/** Returns the `maxmemory` (in MB) of a StatefulSet's Redis servers, or `null` if it runs none. */
+export function readMaxMemory(set: KubernetesObject): number | null {
   const parsed = argumentsSchema.safeParse(set);
-  const words = parsed.data?.spec.template.spec.initContainers.flatMap(({ args }) => args) ?? [];
-  const size = Number.parseInt(words[words.indexOf('--maxmemory') + 1] ?? '', 10);
-  return words.includes('--maxmemory') && Number.isInteger(size) ? size : null;
+  const argv = parsed.data?.spec.template.spec.initContainers.flatMap(({ args }) => args) ?? [];
+  const size = Number.parseInt(argv[argv.indexOf('--maxmemory') + 1] ?? '', 10);
+  return argv.includes('--maxmemory') && Number.isInteger(size) ? size : null;
 }
 
 function redisContainer(resource: Undermoon, port: number, number: number): Json {
@@ -195,10 +195,10 @@ function redisContainer(resource: Undermoon, port: number, number: number): Json
     appendonly: persistence.enabled ? 'yes' : 'no',
     save: '',
   };
-  const words = Object.entries(flags).flatMap(([flag, value]) => [`--${flag}`, value]);
+  const argv = Object.entries(flags).flatMap(([flag, value]) => [`--${flag}`, value]);
   return {
     name: `redis-${number}`,
-    ...containerBasics(resource, 'redis'),
+    ...buildContainerDefaults(resource, 'redis'),
     restartPolicy: 'Always',
     command: [
       'sh',
@@ -206,8 +206,8 @@ function redisContainer(resource: Undermoon, port: number, number: number): Json
       `mkdir -p ${folder} && exec "$(command -v valkey-server || command -v redis-server)" "$@"`,
       'redis',
     ],
-    args: [...words, ...redisArgs],
-    env: variablesOf({ REDISCLI_AUTH: passwordRef(resource, 'redis-password') }),
+    args: [...argv, ...redisArgs],
+    env: toEnvList({ REDISCLI_AUTH: passwordRef(resource, 'redis-password') }),
     ports: [{ name: `redis-${number}`, containerPort: port }],
     volumeMounts: [{ name: VOLUME, mountPath: '/data' }],
   };

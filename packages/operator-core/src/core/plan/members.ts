@@ -2,34 +2,34 @@ import type { MetaStore, StoredCluster, StoredProxy } from '@undermoon/broker-ap
 import { type NodeAddress, parseNodeAddress } from '@undermoon/cluster-meta';
 import { proxyHost, type Side, SIDES, storageSetName } from '../names.ts';
 import type { Undermoon } from '../resource.ts';
-import type { PodSight, Sights } from './sights.ts';
+import type { ObservedPod, ObservedState } from './observed-state.ts';
 
-/** A storage pod with its place in the cluster. */
+/** A storage pod and its position in the cluster. */
 export interface Member {
-  readonly pod: PodSight;
+  readonly pod: ObservedPod;
   readonly address: NodeAddress;
-  /** Halves of a chunk are 2n and 2n + 1. */
+  /** Proxy index. Chunk n consists of the proxies 2n and 2n + 1. */
   readonly index: number;
-  /** Null: the broker does not know it, or is not known itself. */
+  /** The broker's record, or `null` if the proxy is not registered or no broker responded. */
   readonly proxy: StoredProxy | null;
-  /** Whether clients write there. Null: not known. */
+  /** True if the proxy hosts masters, or `null` if no broker responded. */
   readonly hasMasters: boolean | null;
 }
 
-/** The address of the proxy in a storage pod. */
-function addressOf(resource: Undermoon, pod: string): NodeAddress {
+/** Returns the address of the proxy in a storage pod. */
+function getProxyAddress(resource: Undermoon, pod: string): NodeAddress {
   const address = parseNodeAddress(`${proxyHost(resource, pod)}:${resource.spec.port}`);
-  if (address === null) throw new Error(`pod ${pod} has a name that is no host`);
+  if (address === null) throw new Error(`pod name is not a valid host name: ${pod}`);
   return address;
 }
 
-/** The storage pods, the first chunk first. */
-export function membersOf({ resource, pods, store }: Sights): readonly Member[] {
-  const ofSide = (side: Side, offset: number): Member[] =>
+/** Lists the storage pods, ordered by proxy index. */
+export function listMembers({ resource, pods, store }: ObservedState): readonly Member[] {
+  const listSide = (side: Side, offset: number): Member[] =>
     pods
       .filter(({ name, ordinal }) => name === `${storageSetName(resource, side)}-${ordinal}`)
       .map((pod) => {
-        const address = addressOf(resource, pod.name);
+        const address = getProxyAddress(resource, pod.name);
         return {
           pod,
           address,
@@ -38,20 +38,20 @@ export function membersOf({ resource, pods, store }: Sights): readonly Member[] 
           hasMasters: store === null ? null : hasMasters(store, address),
         };
       });
-  return SIDES.flatMap(ofSide).toSorted((one, other) => one.index - other.index);
+  return SIDES.flatMap(listSide).toSorted((one, other) => one.index - other.index);
 }
 
-/** The cluster of the resource, or null. */
-export function clusterOf({ resource, store }: Sights): StoredCluster | null {
+/** Returns the resource's cluster from the broker metadata, or `null` if it is not there. */
+export function findCluster({ resource, store }: ObservedState): StoredCluster | null {
   const found = [...(store?.clusters.values() ?? [])];
   return found.find(({ name }) => name === resource.spec.clusterName) ?? null;
 }
 
-/** Whether slots are being moved, or will be. */
+/** Checks whether any slot migration is running or queued. */
 export const isMigrating = ({ chunks }: StoredCluster): boolean =>
   chunks.some(({ migratingSlots }) => migratingSlots.some((migrations) => migrations.length > 0));
 
-/** Whether a chunk has no slots and gets none. */
+/** Checks whether any chunk has neither slots nor migrations. */
 export const hasFreeChunks = ({ chunks }: StoredCluster): boolean =>
   chunks.some(
     ({ stableSlots, migratingSlots }) =>
@@ -59,7 +59,7 @@ export const hasFreeChunks = ({ chunks }: StoredCluster): boolean =>
       migratingSlots.every((migrations) => migrations.length === 0),
   );
 
-/** A proxy that is in no cluster has none. */
+/** Checks whether a proxy hosts masters. A proxy outside any cluster does not. */
 function hasMasters(store: MetaStore, address: NodeAddress): boolean {
   for (const { chunks } of store.clusters.values()) {
     for (const { proxyAddresses, rolePosition } of chunks) {

@@ -1,12 +1,12 @@
 import type { Chunk } from '@undermoon/broker-api';
 import { z } from 'zod';
-import { selectorOf } from '../names.ts';
+import { getSelector } from '../names.ts';
 import type { Undermoon } from '../resource.ts';
-import { clusterOf, isMigrating, membersOf } from './members.ts';
-import type { Sights } from './sights.ts';
+import { findCluster, isMigrating, listMembers } from './members.ts';
+import type { ObservedState } from './observed-state.ts';
 import { isOutdated, wasCreated } from './steps.ts';
 
-/** A condition as Kubernetes has them. */
+/** A standard Kubernetes status condition. */
 export interface Condition {
   readonly type: string;
   readonly status: 'True' | 'False';
@@ -16,7 +16,7 @@ export interface Condition {
   readonly observedGeneration: number;
 }
 
-/** What people and programs read in the resource. */
+/** The `status` of an `Undermoon` resource. */
 export interface UndermoonStatus {
   readonly observedGeneration: number;
   readonly phase: string;
@@ -28,57 +28,65 @@ export interface UndermoonStatus {
   readonly conditions: readonly Condition[];
 }
 
-interface Finding {
+interface Summary {
   readonly phase: string;
   readonly message: string;
 }
 
-/** What was done after the look that a status tells of. */
-export interface Doings {
-  /** Why the last step could not be done. */
-  readonly refusal: string | null;
-  /** Objects were changed, so that what was seen of them no longer counts. */
+/** The outcome of the actions taken in a reconcile pass. */
+export interface ReconcileActions {
+  /** Error message of the step that failed, or `null` if none did. */
+  readonly stepError: string | null;
+  /** True if objects were applied, which makes their observed state stale. */
   readonly hasChanged: boolean;
-  /** Why the cluster keeps its size although another one is wanted. */
+  /** The reason the cluster was not shrunk as requested, or `null`. */
   readonly tooSmall: string | null;
 }
 
-/** `time`: now, as Kubernetes writes it. */
-export function statusOf(sights: Sights, doings: Doings, time: string): UndermoonStatus {
-  const { resource } = sights;
-  const members = membersOf(sights);
-  const cluster = clusterOf(sights);
+/** Computes the status of a resource. `time` is the current time as an RFC 3339 timestamp. */
+export function computeStatus(
+  state: ObservedState,
+  actions: ReconcileActions,
+  time: string,
+): UndermoonStatus {
+  const { resource } = state;
+  const members = listMembers(state);
+  const cluster = findCluster(state);
   const ready = members.filter(({ pod }) => pod.isReady).length;
-  const found = findingOf(sights, doings);
-  // Before it was ready for the first time, nothing that is missing was ever there.
-  const isYoung = ['Starting', undefined].some((phase) => phase === resource.status['phase']);
-  const finding = isYoung && found.phase === 'Degraded' ? { ...found, phase: 'Starting' } : found;
-  const isReady = finding.phase === 'Ready';
+  const found = summarize(state, actions);
+  // A cluster that has never been ready is still starting rather than degraded.
+  const isStarting = ['Starting', undefined].some((phase) => phase === resource.status['phase']);
+  const summary =
+    isStarting && found.phase === 'Degraded' ? { ...found, phase: 'Starting' } : found;
+  const isReady = summary.phase === 'Ready';
   const conditions: readonly [string, boolean][] = [
     ['Ready', isReady],
-    ['Available', isServing(sights)],
-    ['Progressing', ['Starting', 'Scaling', 'Upgrading'].includes(finding.phase)],
-    ['Degraded', finding.phase === 'Degraded'],
+    ['Available', isServing(state)],
+    ['Progressing', ['Starting', 'Scaling', 'Upgrading'].includes(summary.phase)],
+    ['Degraded', summary.phase === 'Degraded'],
   ];
   return {
     observedGeneration: resource.generation,
-    ...finding,
-    selector: Object.entries(selectorOf(resource, 'storage'))
+    ...summary,
+    selector: Object.entries(getSelector(resource, 'storage'))
       .map(([key, value]) => `${key}=${value}`)
       .join(','),
-    chunkNumber: cluster?.chunks.length ?? (sights.store === null ? knownChunks(resource) : 0),
+    chunkNumber: cluster?.chunks.length ?? (state.store === null ? getLastChunkCount(resource) : 0),
     readyPods: `${ready}/${Math.max(members.length, 2 * resource.spec.chunkNumber)}`,
-    created: wasCreated(sights) || cluster !== null,
-    conditions: conditions.map(([type, is]) => conditionOf(sights, { type, is, time }, finding)),
+    created: wasCreated(state) || cluster !== null,
+    conditions: conditions.map(([type, is]) => buildCondition(state, { type, is, time }, summary)),
   };
 }
 
-/** Whether clients can use all keys: every pod with masters is ready. Without a broker's word that may be any of them. */
-function isServing(sights: Sights): boolean {
-  const { chunks } = clusterOf(sights) ?? { chunks: [] };
-  const ready = membersOf(sights).filter(({ pod }) => pod.isReady);
-  if (sights.store === null) {
-    return wasCreated(sights) && ready.length >= 2 * Math.max(1, knownChunks(sights.resource));
+/**
+ * Checks whether all slots are served, that is, every pod that hosts masters is ready. Without broker metadata, all
+ * pods must be ready.
+ */
+function isServing(state: ObservedState): boolean {
+  const { chunks } = findCluster(state) ?? { chunks: [] };
+  const ready = listMembers(state).filter(({ pod }) => pod.isReady);
+  if (state.store === null) {
+    return wasCreated(state) && ready.length >= 2 * Math.max(1, getLastChunkCount(state.resource));
   }
   const isServed = ({ rolePosition, proxyAddresses }: Chunk): boolean =>
     proxyAddresses.every(
@@ -89,73 +97,77 @@ function isServing(sights: Sights): boolean {
   return chunks.length > 0 && chunks.every(isServed);
 }
 
-/** How many there were when the brokers were asked last. */
-function knownChunks({ status }: Undermoon): number {
+/** Returns the chunk count last recorded in the status. */
+function getLastChunkCount({ status }: Undermoon): number {
   const { chunkNumber } = status;
   return typeof chunkNumber === 'number' ? chunkNumber : 0;
 }
 
-function findingOf(sights: Sights, { refusal, hasChanged, tooSmall }: Doings): Finding {
-  const { resource, store, pods, hasPasswords } = sights;
+function summarize(
+  state: ObservedState,
+  { stepError, hasChanged, tooSmall }: ReconcileActions,
+): Summary {
+  const { resource, store, pods, hasPasswords } = state;
   const { chunkNumber, paused } = resource.spec;
-  const members = membersOf(sights);
-  const cluster = clusterOf(sights);
-  const because = refusal === null ? '' : `: ${refusal}`;
-  if (resource.isDeleted) return { phase: 'Deleting', message: 'waits for its pods to end' };
-  if (paused) return { phase: 'Paused', message: 'the operator changes nothing' };
+  const members = listMembers(state);
+  const cluster = findCluster(state);
+  const errorSuffix = stepError === null ? '' : `: ${stepError}`;
+  if (resource.isDeleted) return { phase: 'Deleting', message: 'waiting for pods to terminate' };
+  if (paused) return { phase: 'Paused', message: 'reconciliation is paused' };
   const stuck = pods.find(({ problem }) => problem !== null);
   const problem = stuck === undefined ? null : `pod ${stuck.name}: ${stuck.problem}`;
   if (!hasPasswords && members.length > 0) {
-    const message = 'the Secret with the passwords is gone: put it back; pods that run go on';
+    const message =
+      'the password Secret is missing; running pods are unaffected, but restore it before they restart';
     return { phase: 'Degraded', message };
   }
   if (store === null)
-    return { phase: 'Degraded', message: problem ?? `no broker answers${because}` };
+    return { phase: 'Degraded', message: problem ?? `no broker is reachable${errorSuffix}` };
   if (cluster === null) {
-    const waiting = wasCreated(sights)
-      ? 'the metadata was lost; the broker takes it from the proxies once all answer'
-      : 'waits for its pods';
-    return { phase: 'Degraded', message: problem ?? `${waiting}${because}` };
+    const waiting = wasCreated(state)
+      ? 'metadata was lost; the broker will rebuild it once all proxies respond'
+      : 'waiting for pods to start';
+    return { phase: 'Degraded', message: problem ?? `${waiting}${errorSuffix}` };
   }
-  const withheld = [...store.failures].find(([, failure]) => failure.withheld !== null);
-  if (withheld !== undefined) {
-    const [address, failure] = withheld;
-    const message = `nobody takes over from ${address} (${failure.withheld?.reason})`;
+  const blocked = [...store.failures].find(([, failure]) => failure.withheld !== null);
+  if (blocked !== undefined) {
+    const [address, failure] = blocked;
+    const message = `failover blocked for ${address} (${failure.withheld?.reason})`;
     return { phase: 'Degraded', message };
   }
   if (problem !== null) return { phase: 'Degraded', message: problem };
   if (isMigrating(cluster) || cluster.chunks.length !== chunkNumber) {
-    const message = `from ${cluster.chunks.length} to ${chunkNumber} chunks${because}`;
+    const message = `scaling from ${cluster.chunks.length} to ${chunkNumber} chunks${errorSuffix}`;
     return {
       phase: 'Scaling',
-      message: isMigrating(cluster) ? `slots are being moved${because}` : message,
+      message: isMigrating(cluster) ? `slot migration in progress${errorSuffix}` : message,
     };
   }
-  const outdated = members.filter((member) => isOutdated(sights, member)).length;
+  const outdated = members.filter((member) => isOutdated(state, member)).length;
   if (outdated > 0) {
-    return { phase: 'Upgrading', message: `${outdated} pods are to be replaced${because}` };
+    return { phase: 'Upgrading', message: `outdated pods remaining: ${outdated}${errorSuffix}` };
   }
-  const replaced = sights.sets.find(({ isUpdated }) => !isUpdated);
+  const replaced = state.sets.find(({ isUpdated }) => !isUpdated);
   if (hasChanged || replaced !== undefined) {
     const what = replaced === undefined ? 'objects' : `pods of ${replaced.name}`;
-    return { phase: 'Upgrading', message: `${what} are to be replaced${because}` };
+    return { phase: 'Upgrading', message: `updating ${what}${errorSuffix}` };
   }
   const unready = members.find(({ pod }) => !pod.isReady);
   if (unready !== undefined || members.length < 2 * chunkNumber) {
     const name = unready?.pod.name ?? 'a storage pod';
-    return { phase: 'Degraded', message: `${name} is not ready${because}` };
+    return { phase: 'Degraded', message: `${name} is not ready${errorSuffix}` };
   }
   if (tooSmall !== null) return { phase: 'TooSmall', message: tooSmall };
-  return { phase: 'Ready', message: refusal ?? '' };
+  return { phase: 'Ready', message: stepError ?? '' };
 }
 
-function conditionOf(
-  { resource }: Sights,
+function buildCondition(
+  { resource }: ObservedState,
   { type, is, time }: { readonly type: string; readonly is: boolean; readonly time: string },
-  { phase, message }: Finding,
+  { phase, message }: Summary,
 ): Condition {
   const status = is ? 'True' : 'False';
-  const before = conditionsIn(resource.status).find((condition) => condition.type === type);
+  const before = parseConditions(resource.status).find((condition) => condition.type === type);
   const since = before?.status === status ? before.lastTransitionTime : undefined;
   return {
     type,
@@ -171,5 +183,5 @@ const conditionsSchema = z
   .array(z.object({ type: z.string(), status: z.string(), lastTransitionTime: z.string() }))
   .catch([]);
 
-const conditionsIn = (status: Undermoon['status']): z.infer<typeof conditionsSchema> =>
+const parseConditions = (status: Undermoon['status']): z.infer<typeof conditionsSchema> =>
   conditionsSchema.parse(status['conditions']);

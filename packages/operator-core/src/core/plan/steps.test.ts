@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { metaStoreSchema, type MetaStore } from '@undermoon/broker-api';
 import { describe, expect, test } from 'vitest';
-import { storageObjects } from '../objects/storage.ts';
+import { buildStorageObjects } from '../objects/storage.ts';
 import { parseUndermoon, type Undermoon } from '../resource.ts';
-import { isShrinking, refusalOfSize } from './room.ts';
-import { type PodSight, setSight, type Sights } from './sights.ts';
-import { nextSteps, storageReplicas } from './steps.ts';
+import { isShrinking, findShrinkBlocker } from './capacity.ts';
+import { type ObservedPod, parseWorkload, type ObservedState } from './observed-state.ts';
+import { planSteps, computeStorageReplicas } from './steps.ts';
 
 const NOW = 1_000_000_000;
 const SPEC = {
@@ -27,7 +27,7 @@ const SPEC = {
   paused: false,
 };
 
-function resourceOf(chunkNumber: number, status: Record<string, unknown> = {}): Undermoon {
+function createResource(chunkNumber: number, status: Record<string, unknown> = {}): Undermoon {
   const resource = parseUndermoon({
     apiVersion: 'undermoon.io/v1alpha1',
     kind: 'Undermoon',
@@ -39,23 +39,23 @@ function resourceOf(chunkNumber: number, status: Record<string, unknown> = {}): 
   return resource;
 }
 
-const addressOf = (pod: string): string => `${pod}.um-storage.ns.svc.cluster.local:5299`;
-const nodesOf = (pod: string): string[] =>
+const proxyAddress = (pod: string): string => `${pod}.um-storage.ns.svc.cluster.local:5299`;
+const backendAddresses = (pod: string): string[] =>
   [7001, 7002].map((port) => `${pod}.um-storage.ns.svc.cluster.local:${port}`);
 
-interface StoreSketch {
-  /** How many chunks the cluster has; 0: there is none. */
+interface StoreOptions {
+  /** Number of chunks, or 0 if the cluster does not exist. */
   readonly chunks: number;
-  /** Pods that the broker knows. */
+  /** Pods that are registered with the broker. */
   readonly known: readonly string[];
   readonly roles?: 'Normal' | 'FirstChunkMaster' | 'SecondChunkMaster';
   readonly drained?: readonly string[];
   readonly failed?: readonly string[];
-  /** Chunks at the end that have no slots. */
+  /** Number of trailing chunks without slots. */
   readonly free?: number;
 }
 
-function storeOf({ chunks, known, roles, drained, failed, free = 0 }: StoreSketch): MetaStore {
+function createStore({ chunks, known, roles, drained, failed, free = 0 }: StoreOptions): MetaStore {
   const pairs = Array.from({ length: chunks }, (_, n) => [`um-a-${n}`, `um-b-${n}`]);
   const slots = { range_list: [[0, 100]], tag: 'None' };
   const cluster = {
@@ -75,16 +75,16 @@ function storeOf({ chunks, known, roles, drained, failed, free = 0 }: StoreSketc
       role_position: roles ?? 'Normal',
       stable_slots: index >= chunks - free ? [null, null] : [slots, slots],
       migrating_slots: [[], []],
-      proxy_addresses: pods.map(addressOf),
+      proxy_addresses: pods.map(proxyAddress),
       hosts: pods,
-      node_addresses: pods.flatMap(nodesOf),
+      node_addresses: pods.flatMap(backendAddresses),
     })),
   };
   const proxies = known.map((pod): [string, unknown] => [
-    addressOf(pod),
+    proxyAddress(pod),
     {
-      proxy_address: addressOf(pod),
-      node_addresses: nodesOf(pod),
+      proxy_address: proxyAddress(pod),
+      node_addresses: backendAddresses(pod),
       host: pod,
       index: 2 * Number(pod.slice(5)) + (pod.includes('-b-') ? 1 : 0),
       cluster: pairs.flat().includes(pod) ? 'demo' : null,
@@ -96,13 +96,13 @@ function storeOf({ chunks, known, roles, drained, failed, free = 0 }: StoreSketc
     global_epoch: 3,
     clusters: chunks === 0 ? {} : { demo: cluster },
     all_proxies: Object.fromEntries(proxies),
-    failed_proxies: (failed ?? []).map(addressOf),
+    failed_proxies: (failed ?? []).map(proxyAddress),
     failures: {},
     enable_ordered_proxy: true,
   });
 }
 
-function podOf(name: string, more: Partial<PodSight> = {}): PodSight {
+function createPod(name: string, more: Partial<ObservedPod> = {}): ObservedPod {
   return {
     name,
     uid: name,
@@ -112,7 +112,7 @@ function podOf(name: string, more: Partial<PodSight> = {}): PodSight {
     ip: '10.0.0.1',
     isRunning: true,
     isReady: true,
-    goneAt: null,
+    deletionDeadline: null,
     revision: 'new',
     problem: null,
     ...more,
@@ -122,8 +122,8 @@ function podOf(name: string, more: Partial<PodSight> = {}): PodSight {
 const FOUR = ['um-a-0', 'um-b-0', 'um-a-1', 'um-b-1'];
 const TWO = FOUR.slice(0, 2);
 
-function sightsOf(more: Partial<Sights>): Sights {
-  const set = (name: string): Sights['sets'][number] => ({
+function createState(more: Partial<ObservedState>): ObservedState {
+  const set = (name: string): ObservedState['sets'][number] => ({
     name,
     replicas: 1,
     isUpdated: true,
@@ -132,185 +132,200 @@ function sightsOf(more: Partial<Sights>): Sights {
     maxMemory: name === 'um-broker' ? null : SPEC.maxMemory,
   });
   return {
-    resource: resourceOf(1),
+    resource: createResource(1),
     now: NOW,
-    pods: TWO.map((name) => podOf(name)),
+    pods: TWO.map((name) => createPod(name)),
     sets: [set('um-a'), set('um-b'), set('um-broker')],
     claims: [],
     nodes: new Map([['node1', true]]),
     hasPasswords: true,
     memory: null,
-    store: storeOf({ chunks: 1, known: TWO }),
+    store: createStore({ chunks: 1, known: TWO }),
     ...more,
   };
 }
 
-const kindsOf = (sights: Sights): string[] => nextSteps(sights).map(({ kind }) => kind);
+const planStepKinds = (state: ObservedState): string[] => planSteps(state).map(({ kind }) => kind);
 
-describe('a new cluster', () => {
-  test('is made once all its proxies are known', () => {
-    expect(kindsOf(sightsOf({ store: null }))).toEqual([]);
-    const first = storeOf({ chunks: 0, known: [] });
-    expect(nextSteps(sightsOf({ store: first }))).toEqual([
-      { kind: 'register', address: addressOf('um-a-0'), index: 0 },
-      { kind: 'register', address: addressOf('um-b-0'), index: 1 },
+describe('cluster creation', () => {
+  test('creates the cluster once all proxies are registered', () => {
+    expect(planStepKinds(createState({ store: null }))).toEqual([]);
+    const first = createStore({ chunks: 0, known: [] });
+    expect(planSteps(createState({ store: first }))).toEqual([
+      { kind: 'register', address: proxyAddress('um-a-0'), index: 0 },
+      { kind: 'register', address: proxyAddress('um-b-0'), index: 1 },
     ]);
-    const second = storeOf({ chunks: 0, known: TWO });
-    expect(nextSteps(sightsOf({ store: second }))).toEqual([{ kind: 'create-cluster', nodes: 4 }]);
-    expect(nextSteps(sightsOf({}))).toEqual([]);
+    const second = createStore({ chunks: 0, known: TWO });
+    expect(planSteps(createState({ store: second }))).toEqual([
+      { kind: 'create-cluster', nodes: 4 },
+    ]);
+    expect(planSteps(createState({}))).toEqual([]);
   });
 
-  test('is not made again where there was one: its metadata comes back from the proxies', () => {
-    const resource = resourceOf(1, { created: true });
-    const store = storeOf({ chunks: 0, known: TWO });
-    expect(kindsOf(sightsOf({ resource, store }))).toEqual([]);
+  test('does not recreate a cluster whose metadata was lost', () => {
+    const resource = createResource(1, { created: true });
+    const store = createStore({ chunks: 0, known: TWO });
+    expect(planStepKinds(createState({ resource, store }))).toEqual([]);
   });
 });
 
-describe('another size', () => {
-  test('more: pods first, then chunks, then slots', () => {
-    const resource = resourceOf(2);
-    expect(storageReplicas(sightsOf({ resource }))).toBe(2);
-    expect(kindsOf(sightsOf({ resource }))).toEqual([]);
-    const pods = FOUR.map((name) => podOf(name));
-    const failed = storeOf({ chunks: 1, known: FOUR, failed: ['um-a-1'] });
-    expect(kindsOf(sightsOf({ resource, pods, store: failed }))).toEqual(['register']);
-    const known = storeOf({ chunks: 1, known: FOUR });
-    expect(kindsOf(sightsOf({ resource, pods, store: known }))).toEqual(['scale']);
-    const empty = storeOf({ chunks: 2, known: FOUR, free: 1 });
-    expect(kindsOf(sightsOf({ resource, pods, store: empty }))).toEqual(['scale']);
+describe('scaling', () => {
+  test('scales out by adding pods, then chunks, then slots', () => {
+    const resource = createResource(2);
+    expect(computeStorageReplicas(createState({ resource }))).toBe(2);
+    expect(planStepKinds(createState({ resource }))).toEqual([]);
+    const pods = FOUR.map((name) => createPod(name));
+    const failed = createStore({ chunks: 1, known: FOUR, failed: ['um-a-1'] });
+    expect(planStepKinds(createState({ resource, pods, store: failed }))).toEqual(['register']);
+    const known = createStore({ chunks: 1, known: FOUR });
+    expect(planStepKinds(createState({ resource, pods, store: known }))).toEqual(['scale']);
+    const empty = createStore({ chunks: 2, known: FOUR, free: 1 });
+    expect(planStepKinds(createState({ resource, pods, store: empty }))).toEqual(['scale']);
   });
 
-  test('less: pods stay until their chunk has no slots and is out of the cluster', () => {
-    const pods = FOUR.map((name) => podOf(name));
-    const full = sightsOf({ pods, store: storeOf({ chunks: 2, known: FOUR }) });
-    expect([storageReplicas(full), kindsOf(full)]).toEqual([2, ['scale']]);
-    const empty = sightsOf({ pods, store: storeOf({ chunks: 2, known: FOUR, free: 1 }) });
-    expect([storageReplicas(empty), kindsOf(empty)]).toEqual([2, ['remove-free']]);
-    const out = sightsOf({ pods, store: storeOf({ chunks: 1, known: FOUR }) });
-    expect([storageReplicas(out), kindsOf(out)]).toEqual([1, []]);
+  test('keeps pods during scale-in until their chunk is empty and removed', () => {
+    const pods = FOUR.map((name) => createPod(name));
+    const full = createState({ pods, store: createStore({ chunks: 2, known: FOUR }) });
+    expect([computeStorageReplicas(full), planStepKinds(full)]).toEqual([2, ['scale']]);
+    const empty = createState({ pods, store: createStore({ chunks: 2, known: FOUR, free: 1 }) });
+    expect([computeStorageReplicas(empty), planStepKinds(empty)]).toEqual([2, ['remove-free']]);
+    const out = createState({ pods, store: createStore({ chunks: 1, known: FOUR }) });
+    expect([computeStorageReplicas(out), planStepKinds(out)]).toEqual([1, []]);
     const claim = { name: 'data-um-a-1', uid: 'c', pod: 'um-a-1', ordinal: 1, node: null };
-    const gone = sightsOf({ claims: [claim], store: storeOf({ chunks: 1, known: FOUR }) });
-    expect(kindsOf(gone)).toEqual(['unregister', 'unregister', 'delete-claim']);
+    const gone = createState({ claims: [claim], store: createStore({ chunks: 1, known: FOUR }) });
+    expect(planStepKinds(gone)).toEqual(['unregister', 'unregister', 'delete-claim']);
   });
 
-  test('no pod goes while nobody knows where the data is', () => {
-    const sets = sightsOf({}).sets.map((set) => ({ ...set, replicas: 3 }));
-    expect(storageReplicas(sightsOf({ sets, store: null }))).toBe(3);
-    const resource = resourceOf(1, { created: true });
-    const store = storeOf({ chunks: 0, known: [] });
-    expect(storageReplicas(sightsOf({ resource, sets, store }))).toBe(3);
+  test('keeps all pods while the location of the data is unknown', () => {
+    const sets = createState({}).sets.map((set) => ({ ...set, replicas: 3 }));
+    expect(computeStorageReplicas(createState({ sets, store: null }))).toBe(3);
+    const resource = createResource(1, { created: true });
+    const store = createStore({ chunks: 0, known: [] });
+    expect(computeStorageReplicas(createState({ resource, sets, store }))).toBe(3);
   });
 });
 
-describe('a size that is too small for the data', () => {
-  const memoryOf = (usedMb: number, maxMb: number): Sights['memory'] => ({
+describe('shrinking below the size of the data', () => {
+  const memoryOf = (usedMb: number, maxMb: number): ObservedState['memory'] => ({
     usedBytes: usedMb * 1024 * 1024,
     maxBytes: maxMb * 1024 * 1024,
     isEvicting: false,
   });
-  const two = (more: Partial<Sights> = {}): Sights =>
-    sightsOf({
-      pods: FOUR.map((name) => podOf(name)),
-      store: storeOf({ chunks: 2, known: FOUR }),
+  const two = (more: Partial<ObservedState> = {}): ObservedState =>
+    createState({
+      pods: FOUR.map((name) => createPod(name)),
+      store: createStore({ chunks: 2, known: FOUR }),
       ...more,
     });
 
-  test('is not taken, and everything else that is wanted is', () => {
-    const refused = refusalOfSize(two({ memory: memoryOf(500, 1024) }));
-    expect(refused?.message).toContain('500 MB, and the masters of 1 chunks would have 512 MB');
-    expect(refused?.resource.spec).toEqual({ ...resourceOf(2).spec });
-    expect(refusalOfSize(two({ memory: memoryOf(400, 1024) }))).toBeNull();
-    expect(refusalOfSize(two())?.message).toContain('before all masters tell');
+  test('keeps the current size and applies the rest of the spec', () => {
+    const blocker = findShrinkBlocker(two({ memory: memoryOf(500, 1024) }));
+    expect(blocker?.message).toContain('500 MB, but chunkNumber 1 provides only 512 MB');
+    expect(blocker?.resource.spec).toEqual({ ...createResource(2).spec });
+    expect(findShrinkBlocker(two({ memory: memoryOf(400, 1024) }))).toBeNull();
+    expect(findShrinkBlocker(two())?.message).toContain('until all masters report');
   });
 
-  test('is one with less memory for each server, too', () => {
-    const smaller = (spec: Partial<Undermoon['spec']>): Sights => {
-      const { spec: rest, ...resource } = resourceOf(1);
-      return sightsOf({
+  test('also blocks a reduction of maxMemory', () => {
+    const smaller = (spec: Partial<Undermoon['spec']>): ObservedState => {
+      const { spec: rest, ...resource } = createResource(1);
+      return createState({
         memory: memoryOf(400, 512),
         resource: { ...resource, spec: { ...rest, ...spec } },
       });
     };
-    expect(refusalOfSize(smaller({ maxMemory: 200 }))?.resource.spec.maxMemory).toBe(256);
-    expect(refusalOfSize(smaller({ maxMemory: 240 }))).toBeNull();
-    expect(refusalOfSize(smaller({ maxMemory: 200, maxMemoryPolicy: 'allkeys-lru' }))).toBeNull();
-    expect(refusalOfSize(smaller({ maxMemory: 128, chunkNumber: 4 }))).toBeNull();
+    expect(findShrinkBlocker(smaller({ maxMemory: 200 }))?.resource.spec.maxMemory).toBe(256);
+    expect(findShrinkBlocker(smaller({ maxMemory: 240 }))).toBeNull();
+    expect(
+      findShrinkBlocker(smaller({ maxMemory: 200, maxMemoryPolicy: 'allkeys-lru' })),
+    ).toBeNull();
+    expect(findShrinkBlocker(smaller({ maxMemory: 128, chunkNumber: 4 }))).toBeNull();
   });
 
-  test('is seen in the StatefulSet as it was made', () => {
-    const sets = storageObjects(resourceOf(1), 1).filter(({ kind }) => kind === 'StatefulSet');
-    expect(sets.map((set) => setSight(set).maxMemory)).toEqual([256, 256]);
+  test('reads the current maxMemory from the StatefulSet', () => {
+    const sets = buildStorageObjects(createResource(1), 1).filter(
+      ({ kind }) => kind === 'StatefulSet',
+    );
+    expect(sets.map((set) => parseWorkload(set).maxMemory)).toEqual([256, 256]);
   });
 
-  test('is asked about only while it would change something', () => {
+  test('needs memory usage only while the cluster is shrinking', () => {
     expect(isShrinking(two())).toBe(true);
-    expect(isShrinking(two({ store: storeOf({ chunks: 2, known: FOUR, free: 1 }) }))).toBe(false);
-    expect(isShrinking(two({ resource: resourceOf(2) }))).toBe(false);
+    expect(isShrinking(two({ store: createStore({ chunks: 2, known: FOUR, free: 1 }) }))).toBe(
+      false,
+    );
+    expect(isShrinking(two({ resource: createResource(2) }))).toBe(false);
   });
 
-  test('fits with more memory: that comes first, then the slots leave', () => {
-    const resource = resourceOf(1);
+  test('applies a higher maxMemory before migrating slots', () => {
+    const resource = createResource(1);
     const more = { ...resource, spec: { ...resource.spec, maxMemory: 512 } };
     const memory = memoryOf(700, 1024);
-    const old = FOUR.map((name) => podOf(name, { revision: 'old' }));
-    expect(kindsOf(two({ resource: more, pods: old, memory }))).toEqual(['drain']);
-    expect(kindsOf(two({ resource: more, memory: memoryOf(700, 2048) }))).toEqual(['scale']);
+    const old = FOUR.map((name) => createPod(name, { revision: 'old' }));
+    expect(planStepKinds(two({ resource: more, pods: old, memory }))).toEqual(['drain']);
+    expect(planStepKinds(two({ resource: more, memory: memoryOf(700, 2048) }))).toEqual(['scale']);
   });
 });
 
-describe('a new template', () => {
-  const old = (name: string, more: Partial<PodSight> = {}): PodSight =>
-    podOf(name, { revision: 'old', ...more });
+describe('rolling upgrade', () => {
+  const old = (name: string, more: Partial<ObservedPod> = {}): ObservedPod =>
+    createPod(name, { revision: 'old', ...more });
 
-  test('a pod gives its masters away before it is replaced, and its partner waits for it', () => {
+  test('drains each pod before replacing it, one pod at a time', () => {
     const pods = TWO.map((name) => old(name));
-    const [address, partner] = [addressOf('um-b-0'), addressOf('um-a-0')];
-    expect(nextSteps(sightsOf({ pods }))).toEqual([{ kind: 'drain', address }]);
-    const store = storeOf({
+    const [address, partner] = [proxyAddress('um-b-0'), proxyAddress('um-a-0')];
+    expect(planSteps(createState({ pods }))).toEqual([{ kind: 'drain', address }]);
+    const store = createStore({
       chunks: 1,
       known: TWO,
       roles: 'FirstChunkMaster',
       drained: ['um-b-0'],
     });
-    expect(nextSteps(sightsOf({ pods, store }))).toMatchObject([
+    expect(planSteps(createState({ pods, store }))).toMatchObject([
       { kind: 'delete-pod', name: 'um-b-0' },
     ]);
-    const away = [old('um-a-0'), podOf('um-b-0', { isReady: false })];
-    expect(kindsOf(sightsOf({ pods: away, store }))).toEqual([]);
-    const back = [old('um-a-0'), podOf('um-b-0')];
-    expect(nextSteps(sightsOf({ pods: back, store }))).toEqual([{ kind: 'undrain', address }]);
-    const used = storeOf({ chunks: 1, known: TWO });
-    expect(nextSteps(sightsOf({ pods: back, store: used }))).toEqual([
+    const away = [old('um-a-0'), createPod('um-b-0', { isReady: false })];
+    expect(planStepKinds(createState({ pods: away, store }))).toEqual([]);
+    const back = [old('um-a-0'), createPod('um-b-0')];
+    expect(planSteps(createState({ pods: back, store }))).toEqual([{ kind: 'undrain', address }]);
+    const used = createStore({ chunks: 1, known: TWO });
+    expect(planSteps(createState({ pods: back, store: used }))).toEqual([
       { kind: 'drain', address: partner },
     ]);
   });
 
-  test('waits for the brokers, which have the same image', () => {
-    const sets = sightsOf({}).sets.map((set) => ({ ...set, isSettled: set.name !== 'um-broker' }));
-    expect(kindsOf(sightsOf({ sets, pods: TWO.map((name) => old(name)) }))).toEqual([]);
+  test('waits for the brokers to be upgraded first', () => {
+    const sets = createState({}).sets.map((set) => ({
+      ...set,
+      isSettled: set.name !== 'um-broker',
+    }));
+    expect(planStepKinds(createState({ sets, pods: TWO.map((name) => old(name)) }))).toEqual([]);
   });
 
-  test('a pod that does not start is replaced at once, but not if the data is there', () => {
+  test('replaces an unready pod immediately unless it hosts masters', () => {
     const pods = [old('um-a-0'), old('um-b-0', { isReady: false })];
-    const served = storeOf({ chunks: 1, known: TWO, roles: 'FirstChunkMaster' });
-    expect(nextSteps(sightsOf({ pods, store: served }))).toMatchObject([
+    const served = createStore({ chunks: 1, known: TWO, roles: 'FirstChunkMaster' });
+    expect(planSteps(createState({ pods, store: served }))).toMatchObject([
       { kind: 'delete-pod', name: 'um-b-0' },
     ]);
-    expect(kindsOf(sightsOf({ pods }))).toEqual([]);
+    expect(planStepKinds(createState({ pods }))).toEqual([]);
   });
 });
 
-test('a pod on a node that is lost is given up if its partner serves, and never before', () => {
-  const lost = podOf('um-b-0', { goneAt: NOW - 60_000, node: 'node2', isReady: false });
-  const pods = [podOf('um-a-0'), lost];
+test('force-deletes a pod on a lost node only after its partner has taken over', () => {
+  const lost = createPod('um-b-0', {
+    deletionDeadline: NOW - 60_000,
+    node: 'node2',
+    isReady: false,
+  });
+  const pods = [createPod('um-a-0'), lost];
   const nodes = new Map([['node2', false]]);
-  const served = storeOf({ chunks: 1, known: TWO, roles: 'FirstChunkMaster' });
-  expect(nextSteps(sightsOf({ pods, nodes, store: served }))).toMatchObject([
+  const served = createStore({ chunks: 1, known: TWO, roles: 'FirstChunkMaster' });
+  expect(planSteps(createState({ pods, nodes, store: served }))).toMatchObject([
     { kind: 'delete-pod', name: 'um-b-0', graceSeconds: 0 },
   ]);
-  expect(kindsOf(sightsOf({ pods, nodes }))).toEqual([]);
-  expect(kindsOf(sightsOf({ pods, nodes, store: null }))).toEqual([]);
+  expect(planStepKinds(createState({ pods, nodes }))).toEqual([]);
+  expect(planStepKinds(createState({ pods, nodes, store: null }))).toEqual([]);
   const answers = new Map([['node2', true]]);
-  expect(kindsOf(sightsOf({ pods, nodes: answers, store: served }))).toEqual([]);
+  expect(planStepKinds(createState({ pods, nodes: answers, store: served }))).toEqual([]);
 });

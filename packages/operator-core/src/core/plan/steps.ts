@@ -1,11 +1,11 @@
 import type { Durability, NodeAddress } from '@undermoon/cluster-meta';
 import { storageSetName } from '../names.ts';
-import { clusterOf, hasFreeChunks, isMigrating, type Member, membersOf } from './members.ts';
-import { needsMemoryFirst } from './room.ts';
-import type { Sights } from './sights.ts';
+import { findCluster, hasFreeChunks, isMigrating, type Member, listMembers } from './members.ts';
+import { needsMemoryFirst } from './capacity.ts';
+import type { ObservedState } from './observed-state.ts';
 
-/** Something to do that is more than an object to be there. */
-export type NextStep =
+/** An action that cannot be expressed as a desired object: a broker request or a deletion. */
+export type ReconcileStep =
   | { readonly kind: 'register'; readonly address: NodeAddress; readonly index: number }
   | { readonly kind: 'unregister' | 'drain' | 'undrain'; readonly address: NodeAddress }
   | { readonly kind: 'create-cluster' | 'scale'; readonly nodes: number }
@@ -15,80 +15,96 @@ export type NextStep =
       readonly kind: 'delete-pod' | 'delete-claim';
       readonly name: string;
       readonly uid: string | undefined;
-      /** Default: what the pod asks for. */
+      /** Defaults to the pod's own termination grace period. */
       readonly graceSeconds?: number;
-      readonly why: string;
+      readonly reason: string;
     };
 
 const NODES_PER_CHUNK = 4;
-/** After this a pod that should be gone is not waited for, if its node is silent. */
-const STUCK_MS = 30_000;
+/** Time past its grace period after which a terminating pod on an unready node is force-deleted. */
+const FORCE_DELETE_AFTER_MS = 30_000;
 
-/** How many pods each side has: those that are wanted, and those that still have slots or may have. */
-export function storageReplicas(sights: Sights): number {
-  const { resource, store, sets } = sights;
+/**
+ * Returns the replica count for each storage StatefulSet. It never drops below the number of chunks that may hold
+ * data.
+ */
+export function computeStorageReplicas(state: ObservedState): number {
+  const { resource, store, sets } = state;
   const { chunkNumber } = resource.spec;
   const present = sets.find(({ name }) => name === storageSetName(resource, 'a'))?.replicas ?? 0;
-  const cluster = clusterOf(sights);
-  // Without the broker's word nobody knows where data is.
-  const isKnown = store !== null && (cluster !== null || !wasCreated(sights));
+  const cluster = findCluster(state);
+  // Without broker metadata, any existing pod may hold data.
+  const isKnown = store !== null && (cluster !== null || !wasCreated(state));
   return Math.max(chunkNumber, isKnown ? (cluster?.chunks.length ?? 0) : present);
 }
 
-/** Whether the cluster was seen once: then it has data, and is not made anew. */
-export const wasCreated = ({ resource }: Sights): boolean => resource.status['created'] === true;
+/** Checks whether the cluster has ever existed. If so, it may hold data and must not be created again. */
+export const wasCreated = ({ resource }: ObservedState): boolean =>
+  resource.status['created'] === true;
 
-/** What to do now, in this order. What follows from it is seen the next time. */
-export function nextSteps(sights: Sights): readonly NextStep[] {
-  const members = membersOf(sights);
-  const urgent = lostPods(sights, members);
-  if (sights.store === null) return urgent;
+/** Returns the steps to execute now, in order. The next reconcile pass observes their effects. */
+export function planSteps(state: ObservedState): readonly ReconcileStep[] {
+  const members = listMembers(state);
+  const urgent = planLostPodRemoval(state, members);
+  if (state.store === null) return urgent;
   const registrations = members
     .filter(
       (member) =>
-        member.pod.isRunning && member.pod.goneAt === null && isToRegister(sights, member),
+        member.pod.isRunning &&
+        member.pod.deletionDeadline === null &&
+        needsRegistration(state, member),
     )
-    .map(({ address, index }): NextStep => ({ kind: 'register', address, index }));
+    .map(({ address, index }): ReconcileStep => ({ kind: 'register', address, index }));
   if (registrations.length > 0) return [...urgent, ...registrations];
-  // What keys leave their chunk for has to have room for them.
-  if (needsMemoryFirst(sights) && members.some((member) => isOutdated(sights, member))) {
-    return [...urgent, ...upgradeSteps(sights, members)];
+  // Roll out the higher maxmemory first, so that the remaining chunks can hold the migrated keys.
+  if (needsMemoryFirst(state) && members.some((member) => isOutdated(state, member))) {
+    return [...urgent, ...planUpgrade(state, members)];
   }
-  const sized = sizeSteps(sights, members);
-  if (sized.length > 0) return [...urgent, ...sized];
-  return [...urgent, ...surplus(sights, members), ...upgradeSteps(sights, members)];
+  const scaling = planScaling(state, members);
+  if (scaling.length > 0) return [...urgent, ...scaling];
+  return [...urgent, ...planCleanup(state, members), ...planUpgrade(state, members)];
 }
 
-/** One that failed before it was in the cluster has nothing to lose: registered again, it is a spare at once. */
-function isToRegister({ store }: Sights, { proxy, address }: Member): boolean {
+/** A proxy that failed before joining the cluster holds no data. Registering it again makes it available. */
+function needsRegistration({ store }: ObservedState, { proxy, address }: Member): boolean {
   if (proxy === null) return true;
   return proxy.cluster === null && store?.failedProxies.has(address) === true;
 }
 
-/** Pods of nodes that are gone: Kubernetes waits for such a node for ever, as it may still run them. */
-function lostPods(sights: Sights, members: readonly Member[]): readonly NextStep[] {
-  const { pods, nodes, now } = sights;
-  return pods.flatMap((pod): NextStep[] => {
-    const isSilent = pod.node !== null && nodes.get(pod.node) !== true;
-    if (!isSilent || pod.goneAt === null || now < pod.goneAt + STUCK_MS) return [];
+/** Force-deletes pods stuck terminating on a lost node. Kubernetes would wait forever, as they may still be running. */
+function planLostPodRemoval(
+  state: ObservedState,
+  members: readonly Member[],
+): readonly ReconcileStep[] {
+  const { pods, nodes, now } = state;
+  return pods.flatMap((pod): ReconcileStep[] => {
+    const isNodeLost = pod.node !== null && nodes.get(pod.node) !== true;
+    if (
+      !isNodeLost ||
+      pod.deletionDeadline === null ||
+      now < pod.deletionDeadline + FORCE_DELETE_AFTER_MS
+    )
+      return [];
     const member = members.find((one) => one.pod === pod);
-    // A proxy without masters is served by its partner. With them, the only copy may be there.
+    // A pod that still hosts masters may have the only copy of their data.
     if (member !== undefined && member.hasMasters !== false) return [];
-    const why = `its node ${pod.node} does not answer`;
-    return [{ kind: 'delete-pod', name: pod.name, uid: pod.uid, graceSeconds: 0, why }];
+    const reason = `node ${pod.node} is not ready`;
+    return [{ kind: 'delete-pod', name: pod.name, uid: pod.uid, graceSeconds: 0, reason }];
   });
 }
 
-/** Brings the cluster to its size: makes it, adds chunks, or empties those that are too many. */
-function sizeSteps(sights: Sights, members: readonly Member[]): readonly NextStep[] {
-  const { chunkNumber, durability } = sights.resource.spec;
+/** Creates the cluster, or scales it out or in to the requested number of chunks. */
+function planScaling(state: ObservedState, members: readonly Member[]): readonly ReconcileStep[] {
+  const { chunkNumber, durability } = state.resource.spec;
   const nodes = NODES_PER_CHUNK * chunkNumber;
-  const cluster = clusterOf(sights);
-  const known = members.filter(({ index, proxy }) => index < 2 * chunkNumber && proxy !== null);
-  const isComplete = known.length === 2 * chunkNumber;
+  const cluster = findCluster(state);
+  const registered = members.filter(
+    ({ index, proxy }) => index < 2 * chunkNumber && proxy !== null,
+  );
+  const isComplete = registered.length === 2 * chunkNumber;
   if (cluster === null) {
-    // What existed once comes back from the proxies, which the broker asks when they are registered.
-    return isComplete && !wasCreated(sights) ? [{ kind: 'create-cluster', nodes }] : [];
+    // Never recreate a cluster: the broker rebuilds lost metadata from the proxies once they are registered.
+    return isComplete && !wasCreated(state) ? [{ kind: 'create-cluster', nodes }] : [];
   }
   if (isMigrating(cluster)) return [];
   if (cluster.config.durability !== durability) return [{ kind: 'set-durability', durability }];
@@ -96,71 +112,71 @@ function sizeSteps(sights: Sights, members: readonly Member[]): readonly NextSte
   if (cluster.chunks.length > chunkNumber) {
     return [hasFreeChunks(cluster) ? { kind: 'remove-free' } : { kind: 'scale', nodes }];
   }
-  // They were added, and nothing was moved to them yet.
+  // Chunks were added, but the migration to them has not started yet.
   return hasFreeChunks(cluster) ? [{ kind: 'scale', nodes }] : [];
 }
 
-/** Forgets proxies and volumes of chunks that are no more. */
-function surplus(sights: Sights, members: readonly Member[]): readonly NextStep[] {
-  const { store, claims } = sights;
-  const cluster = clusterOf(sights);
+/** Unregisters the proxies and deletes the volumes of chunks removed by a scale-in. */
+function planCleanup(state: ObservedState, members: readonly Member[]): readonly ReconcileStep[] {
+  const { store, claims } = state;
+  const cluster = findCluster(state);
   if (store === null || cluster === null) return [];
   const present = new Set(members.map(({ address }) => address));
-  const replicas = storageReplicas(sights);
+  const replicas = computeStorageReplicas(state);
   const proxies = [...store.proxies.values()]
     .filter(({ proxyAddress, index }) => !present.has(proxyAddress) && index >= 2 * replicas)
-    .map(({ proxyAddress }): NextStep => ({ kind: 'unregister', address: proxyAddress }));
+    .map(({ proxyAddress }): ReconcileStep => ({ kind: 'unregister', address: proxyAddress }));
   const volumes = claims
     .filter(
       ({ ordinal, pod }) => ordinal >= replicas && !members.some((one) => one.pod.name === pod),
     )
-    .map(({ name, uid }): NextStep => {
-      const why = 'its chunk has no slots any more';
-      return { kind: 'delete-claim', name, uid, why };
+    .map(({ name, uid }): ReconcileStep => {
+      const reason = 'chunk was removed by scale-in';
+      return { kind: 'delete-claim', name, uid, reason };
     });
   return [...proxies, ...volumes];
 }
 
-/** Replaces pods that were made from an older template, one at a time, and none that has masters. */
-function upgradeSteps(sights: Sights, members: readonly Member[]): readonly NextStep[] {
-  const cluster = clusterOf(sights);
+/** Plans a rolling upgrade: replaces outdated pods one at a time, and only once they host no masters. */
+function planUpgrade(state: ObservedState, members: readonly Member[]): readonly ReconcileStep[] {
+  const cluster = findCluster(state);
   if (cluster !== null && isMigrating(cluster)) return [];
-  const outdated = members.filter((member) => isOutdated(sights, member));
-  const back = members.filter(
+  const outdated = members.filter((member) => isOutdated(state, member));
+  const upgraded = members.filter(
     (member) =>
       member.proxy?.isDrained === true &&
       member.pod.isReady &&
-      member.pod.goneAt === null &&
+      member.pod.deletionDeadline === null &&
       !outdated.includes(member),
   );
-  if (back.length > 0) return back.map(({ address }) => ({ kind: 'undrain', address }));
+  if (upgraded.length > 0) return upgraded.map(({ address }) => ({ kind: 'undrain', address }));
 
   const free = outdated.filter(
-    ({ pod, hasMasters }) => pod.goneAt === null && hasMasters === false,
+    ({ pod, hasMasters }) => pod.deletionDeadline === null && hasMasters === false,
   );
   const broken = free.find(({ pod }) => !pod.isReady);
-  if (broken !== undefined) return [replacement(broken)];
-  const isCalm = members.every(({ pod }) => pod.isReady && pod.goneAt === null);
-  if (!isCalm || !isControlSettled(sights)) return [];
+  if (broken !== undefined) return [replacePod(broken)];
+  const isStable = members.every(({ pod }) => pod.isReady && pod.deletionDeadline === null);
+  if (!isStable || !isControlSettled(state)) return [];
   const drained = free.find(({ proxy }) => proxy?.isDrained === true);
-  if (drained !== undefined) return [replacement(drained)];
+  if (drained !== undefined) return [replacePod(drained)];
   const next = outdated.at(-1);
   return next === undefined ? [] : [{ kind: 'drain', address: next.address }];
 }
 
-function replacement({ pod }: Member): NextStep {
-  return { kind: 'delete-pod', name: pod.name, uid: pod.uid, why: 'it gets the new template' };
+function replacePod({ pod }: Member): ReconcileStep {
+  return { kind: 'delete-pod', name: pod.name, uid: pod.uid, reason: 'pod template changed' };
 }
 
-/** Whether a pod is of an older template than its StatefulSet has now. */
-export function isOutdated({ resource, sets }: Sights, { pod, index }: Member): boolean {
+/** Checks whether a pod was created from an older template than its StatefulSet's current one. */
+export function isOutdated({ resource, sets }: ObservedState, { pod, index }: Member): boolean {
   const name = storageSetName(resource, index % 2 === 0 ? 'a' : 'b');
   const revision = sets.find((set) => set.name === name)?.revision ?? null;
   return revision !== null && pod.revision !== undefined && pod.revision !== revision;
 }
 
-/** An image that does not start is noticed at brokers and coordinators, before it gets to the data. */
-function isControlSettled({ resource, sets }: Sights): boolean {
+/** Brokers and coordinators are upgraded first, so that a broken image never reaches the storage pods. */
+function isControlSettled({ resource, sets }: ObservedState): boolean {
   const storage = [storageSetName(resource, 'a'), storageSetName(resource, 'b')];
   return sets.filter(({ name }) => !storage.includes(name)).every(({ isSettled }) => isSettled);
 }

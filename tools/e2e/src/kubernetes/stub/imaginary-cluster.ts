@@ -1,5 +1,5 @@
 import { type BrokerClient, createBrokerClient } from '@undermoon/broker-api/client';
-import { type Broker, createBroker, type ServerSight } from '@undermoon/broker-core';
+import { type Broker, createBroker, type BackendStatus } from '@undermoon/broker-core';
 import type { KubernetesConnection } from '@undermoon/kubernetes-client';
 
 /** Where a broker is, and where it keeps its metadata. */
@@ -32,9 +32,9 @@ export class ImaginaryCluster {
       enableOrderedProxy: true,
       storage: { kind: 'kubernetes', name: configMap, namespace, connection },
       fetchEpoch: async () => this.#broker.state().globalEpoch,
-      askServers: async (proxy) => serversOf(this.#broker, proxy),
-      askRoles: async () => null,
-      askMemory: async () => ({ usedBytes: DATA_BYTES, maxBytes: null, isEvicting: false }),
+      fetchStatus: async (proxy) => serversOf(this.#broker, proxy),
+      fetchRoles: async () => null,
+      fetchMemory: async () => ({ usedBytes: DATA_BYTES, maxBytes: null, isEvicting: false }),
     });
   }
 
@@ -61,7 +61,7 @@ export class ImaginaryCluster {
 }
 
 /** Every replica has everything that its master has. */
-function serversOf(broker: Broker, proxy: string): readonly ServerSight[] {
+function serversOf(broker: Broker, proxy: string): readonly BackendStatus[] {
   const chunks = [...broker.state().clusters.values()].flatMap((cluster) => cluster.chunks);
   return chunks.flatMap(({ proxyAddresses, nodeAddresses, rolePosition }) => {
     const [a, b, c, d] = nodeAddresses;
@@ -77,14 +77,14 @@ function serversOf(broker: Broker, proxy: string): readonly ServerSight[] {
     return own.map((node) => ({
       node,
       master: masters[rolePosition].includes(node) ? null : (pairs.get(node) ?? null),
-      isTold: true,
-      missedMs: 0,
-      copiedMs: 0,
+      reportsHealth: true,
+      downForMs: 0,
+      lastInSyncAgoMs: 0,
       isFollowing: true,
-      heardMs: null,
+      lastContactAgoMs: null,
       keyCount: null,
-      hasLostMemory: false,
-      isOutdone: false,
+      restartedEmpty: false,
+      isBehindReplica: false,
     }));
   });
 }

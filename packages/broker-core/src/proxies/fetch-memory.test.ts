@@ -1,7 +1,7 @@
 import { startScriptedPeer } from '@undermoon/testkit';
 import { expect, test } from 'vitest';
 import { address, storeWithCluster } from '../../test/store-fixture.ts';
-import { askMemory, memoryOf } from './ask-memory.ts';
+import { fetchMemory, fetchClusterMemory } from './fetch-memory.ts';
 
 const bulk = (text: string): string => `$${text.length}\r\n${text}\r\n`;
 const MEMORY = [
@@ -18,19 +18,23 @@ test.each([
   ['that they remove keys', MEMORY.replace('noeviction', 'allkeys-lru'), { isEvicting: true }],
   ['that they keep some', MEMORY.replace('noeviction', 'volatile-lru'), { isEvicting: false }],
   ['nothing', '# Memory', null],
-])('a proxy tells %s', async (_, text, expected) => {
+])('parses %s', async (_, text, expected) => {
   const step = { expect: ['INFO', 'memory'], reply: bulk(text) };
   await using proxy = await startScriptedPeer({ connections: [[step]] });
-  const memory = await askMemory(address(proxy.address));
+  const memory = await fetchMemory(address(proxy.address));
   if (expected === null) expect(memory).toBeNull();
   else expect(memory).toMatchObject(expected);
 });
 
-test('that of a cluster is known once all masters tell theirs', async () => {
+test('cluster memory is known only if every master reports it', async () => {
   const cluster = [...storeWithCluster(4, 8).state.clusters.values()][0]!;
   const one = { usedBytes: 1, maxBytes: 5, isEvicting: false };
-  expect(await memoryOf(cluster, async () => one)).toEqual({ ...one, usedBytes: 4, maxBytes: 20 });
+  expect(await fetchClusterMemory(cluster, async () => one)).toEqual({
+    ...one,
+    usedBytes: 4,
+    maxBytes: 20,
+  });
   let asked = 0;
   const silentOnce = async (): Promise<typeof one | null> => ((asked += 1) === 2 ? null : one);
-  expect(await memoryOf(cluster, silentOnce)).toBeNull();
+  expect(await fetchClusterMemory(cluster, silentOnce)).toBeNull();
 });

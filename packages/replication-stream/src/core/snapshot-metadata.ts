@@ -6,16 +6,15 @@ import { lengthBytes, readLength, stringEnd } from './rdb-length.ts';
 import { copyString } from './rdb-string.ts';
 
 /**
- * | fact       | what there is                                                   |
- * | ---------- | --------------------------------------------------------------- |
- * | `field`    | `fieldName` and `fieldValue`: what the server says about itself |
- * | `function` | `library`: the source of a function library                     |
- * | `database` | `keyCount` and `expiringCount` of the database that follows     |
+ * The kind of metadata that was read:
+ * - `field`: an auxiliary field, in `fieldName` and `fieldValue`.
+ * - `function`: the source of a function library, in `library`.
+ * - `database`: the sizes of the next database, in `keyCount` and `expiringCount`.
  */
-export type SnapshotFact = 'field' | 'function' | 'database';
+export type MetadataKind = 'field' | 'function' | 'database';
 
-/** What a snapshot says besides keys and values. What it says about the next key goes into the entry. */
-export class SnapshotFacts {
+/** Decodes the RDB items that are not keys. Attributes of the next key are stored in the entry. */
+export class SnapshotMetadata {
   fieldName = '';
   fieldValue = '';
   library: Buffer = Buffer.alloc(0);
@@ -27,8 +26,8 @@ export class SnapshotFacts {
     this.#entry = entry;
   }
 
-  /** Takes in the item that begins with `code`; what follows that is at `at`, and whole. */
-  take(code: number, bytes: Buffer, at: number): SnapshotFact | null {
+  /** Decodes the item with opcode `code`. Its complete payload must be at `at`. */
+  readItem(code: number, bytes: Buffer, at: number): MetadataKind | null {
     const entry = this.#entry;
     const end = bytes.length;
     switch (code) {
@@ -52,11 +51,11 @@ export class SnapshotFacts {
         this.expiringCount = readLength(bytes, at + lengthBytes(bytes[at]!), end);
         return 'database';
       case ITEM.function:
-        this.library = textAt(bytes, at);
+        this.library = readString(bytes, at);
         return 'function';
       case ITEM.field:
-        this.fieldName = textAt(bytes, at).toString();
-        this.fieldValue = textAt(bytes, stringEnd(bytes, at, end)).toString();
+        this.fieldName = readString(bytes, at).toString();
+        this.fieldValue = readString(bytes, stringEnd(bytes, at, end)).toString();
         return 'field';
       default:
         return null;
@@ -64,19 +63,19 @@ export class SnapshotFacts {
   }
 }
 
-/** Milliseconds in 8 bytes, the lowest first. Times that a number cannot hold are far from now in any case. */
+/** Reads a 64-bit little-endian timestamp in milliseconds, clamped to the largest safe integer. */
 export function readTime(bytes: Uint8Array, at: number): number {
   const time = readInt32(bytes, at + 4) * 2 ** 32 + (readInt32(bytes, at) >>> 0);
   return time < Number.MAX_SAFE_INTEGER ? time : Number.MAX_SAFE_INTEGER;
 }
 
-/** Quicker than the method of buffers, which checks its arguments. */
+/** Faster than `Buffer#readInt32LE`, which validates its arguments. */
 export function readInt32(bytes: Uint8Array, at: number): number {
   return bytes[at]! | (bytes[at + 1]! << 8) | (bytes[at + 2]! << 16) | (bytes[at + 3]! << 24);
 }
 
-function textAt(bytes: Buffer, at: number): Buffer {
+function readString(bytes: Buffer, at: number): Buffer {
   const text = copyString(bytes, at);
-  if (text === null) throw corruptSnapshot('a text is packed wrongly');
+  if (text === null) throw corruptSnapshot('a string has invalid LZF data');
   return text;
 }

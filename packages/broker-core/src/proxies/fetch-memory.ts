@@ -2,25 +2,25 @@ import type { ClusterMemory, StoredCluster } from '@undermoon/broker-api';
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { textOf } from '@undermoon/resp';
 import { isFree } from '../core/operations/scale-ops.ts';
-import { askEach, askProxy } from './ask-proxy.ts';
+import { mapInBatches, sendProxyCommand } from './proxy-command.ts';
 
-/** Asks a proxy that has masters for the memory of these. Null: it does not tell. */
-export type AskMemory = (proxy: NodeAddress) => Promise<ClusterMemory | null>;
+/** Fetches the total memory of a proxy's masters. Resolves to `null` if the proxy does not report it. */
+export type FetchMemory = (proxy: NodeAddress) => Promise<ClusterMemory | null>;
 
-/** Asks with `INFO memory`, which a proxy answers with what its servers say, added up. */
-export async function askMemory(
+/** Sends `INFO memory`, for which a proxy returns the sum over its masters. */
+export async function fetchMemory(
   proxy: NodeAddress,
   controlPassword: string | null = null,
 ): Promise<ClusterMemory | null> {
-  const reply = await askProxy(proxy, ['INFO', 'memory'], controlPassword);
+  const reply = await sendProxyCommand(proxy, ['INFO', 'memory'], controlPassword);
   if (!reply.ok) return null;
   const text = textOf(reply.value) ?? '';
-  const fieldOf = (name: string): string | undefined =>
+  const getField = (name: string): string | undefined =>
     new RegExp(`^${name}:(.*?)\\r?$`, 'm').exec(text)?.[1];
   const [used, own, max] = ['used_memory', 'used_memory_startup', 'maxmemory'].map((name) =>
-    Number(fieldOf(name) ?? Number.NaN),
+    Number(getField(name) ?? Number.NaN),
   );
-  const policy = fieldOf('maxmemory_policy');
+  const policy = getField('maxmemory_policy');
   if (used === undefined || own === undefined || max === undefined || policy === undefined) {
     return null;
   }
@@ -32,19 +32,19 @@ export async function askMemory(
   };
 }
 
-/** The memory of all masters of a cluster. Null: one of them does not tell. */
-export async function memoryOf(
+/** Sums the memory of all masters of a cluster. Returns `null` if any of them does not report it. */
+export async function fetchClusterMemory(
   { chunks }: StoredCluster,
-  ask: AskMemory,
+  fetchOne: FetchMemory,
 ): Promise<ClusterMemory | null> {
-  // A proxy without masters, or whose masters have no slots, would tell its own memory.
+  // Skip proxies that serve no slots, because they would report their own process memory.
   const used = chunks.filter((chunk) => !isFree(chunk));
   const proxies = used.flatMap(({ proxyAddresses: [first, second], rolePosition }) => {
     if (rolePosition === 'Normal') return [first, second];
     return [rolePosition === 'FirstChunkMaster' ? first : second];
   });
-  const answers = await askEach(proxies, ask);
-  return answers.reduce((sum, one) => {
+  const results = await mapInBatches(proxies, fetchOne);
+  return results.reduce((sum, one) => {
     if (sum === null || one === null) return null;
     const isLimited = sum.maxBytes !== null && one.maxBytes !== null;
     return {
@@ -52,7 +52,7 @@ export async function memoryOf(
       maxBytes: isLimited ? (sum.maxBytes ?? 0) + (one.maxBytes ?? 0) : null,
       isEvicting: sum.isEvicting || one.isEvicting,
     };
-  }, NOTHING);
+  }, ZERO_MEMORY);
 }
 
-const NOTHING: ClusterMemory | null = { usedBytes: 0, maxBytes: 0, isEvicting: false };
+const ZERO_MEMORY: ClusterMemory | null = { usedBytes: 0, maxBytes: 0, isEvicting: false };

@@ -1,23 +1,20 @@
-import type { FailureReport, ReportedFailure, WithheldReason } from '@undermoon/broker-api';
+import type { FailureReport, ReportedFailure, BlockedReason } from '@undermoon/broker-api';
 import type { NodeAddress } from '@undermoon/cluster-meta';
-import { done, refused, type ApplyContext, type StoreCommand, type StoreStep } from './command.ts';
+import { done, rejected, type ApplyContext, type StoreCommand, type StoreStep } from './command.ts';
 import { bumpGlobal } from './epoch.ts';
 import { withKey, type StoreState } from './model.ts';
 
-/**
- * So many reporters are remembered for each proxy. When there are more, the one that was silent for the longest time
- * is forgotten.
- */
+/** Maximum number of reporters stored per proxy. The least recently active one is evicted first. */
 export const REPORTERS_MAX = 64;
 
-// Reporters repeat themselves every few seconds. After a longer silence it is another failure.
-const SILENCE_SECONDS_MAX = 15;
+// Reports are repeated every few seconds, so a report after a longer gap starts a new failure.
+const MAX_REPORT_GAP_SECONDS = 15;
 
 const NEVER_REPORTED: ReportedFailure = { reports: new Map(), withheld: null };
 
 /**
- * Notes that a reporter sees a proxy as down. A new pair raises the epoch; a repeated report only renews
- * its time, so that a proxy stays reported for as long as somebody sees it down.
+ * Records a failure report. The first report from a reporter bumps the epoch. Repeated ones only renew the
+ * timestamp, so that the report does not expire while the proxy is down.
  */
 export function reportFailure(
   state: StoreState,
@@ -25,14 +22,14 @@ export function reportFailure(
   context: ApplyContext,
 ): StoreStep {
   if (!state.proxies.has(address)) {
-    return refused(state, 'PROXY_NOT_FOUND', `proxy ${address} is not registered`);
+    return rejected(state, 'PROXY_NOT_FOUND', `proxy ${address} is not registered`);
   }
   const failure = state.failures.get(address) ?? NEVER_REPORTED;
   const { reports } = failure;
   const before = reports.get(reporterId);
   const at = context.nowSeconds;
   const claimed = downMs === undefined ? null : at - Math.floor(downMs / 1000);
-  const since = claimed ?? sinceOf(before, at);
+  const since = claimed ?? getFailureStart(before, at);
   if (before?.at === at) return done(state, []);
   const isNew = before === undefined;
   const kept = isNew && reports.size >= REPORTERS_MAX ? withoutOldest(reports) : reports;
@@ -41,14 +38,14 @@ export function reportFailure(
   return done(isNew ? bumpGlobal(next) : next, []);
 }
 
-/** Drops what one reporter said about a proxy: it answers again. As when a report expires, the epoch stays. */
+/** Removes one reporter's report about a proxy. As with expiry, the epoch is unchanged. */
 export function withdrawReport(
   state: StoreState,
   address: NodeAddress,
   reporterId: string,
 ): StoreStep {
   if (!state.proxies.has(address)) {
-    return refused(state, 'PROXY_NOT_FOUND', `proxy ${address} is not registered`);
+    return rejected(state, 'PROXY_NOT_FOUND', `proxy ${address} is not registered`);
   }
   const failure = state.failures.get(address);
   if (failure === undefined || !failure.reports.has(reporterId)) return done(state, []);
@@ -57,7 +54,7 @@ export function withdrawReport(
   return done({ ...state, failures: withKey(state.failures, address, left) }, []);
 }
 
-/** Drops reports past their time. Returns the same state when there are none. */
+/** Removes expired reports. Returns the same state object if there are none. */
 export function purgeFailures(state: StoreState, context: ApplyContext): StoreState {
   let failures: Map<NodeAddress, ReportedFailure> | null = null;
   for (const [address, failure] of state.failures) {
@@ -71,18 +68,18 @@ export function purgeFailures(state: StoreState, context: ApplyContext): StoreSt
   return failures === null ? state : { ...state, failures };
 }
 
-/** Whether a report has expired that is still stored. */
+/** Checks whether any stored report has expired. */
 export function hasExpiredReports(state: StoreState, context: ApplyContext): boolean {
   return purgeFailures(state, context) !== state;
 }
 
-/** Registered proxies that enough reporters see as down, sorted. */
+/** Lists the registered proxies whose reports reach the quorum, sorted. */
 export function reportedProxies(state: StoreState, context: ApplyContext): NodeAddress[] {
   const addresses = [...state.failures.keys()].filter((address) => state.proxies.has(address));
   return addresses.filter((address) => isReported(state, address, context)).toSorted();
 }
 
-/** Whether enough reporters see the proxy as down. */
+/** Checks whether a proxy's failure reports reach the quorum. */
 export function isReported(
   state: StoreState,
   address: NodeAddress,
@@ -91,7 +88,7 @@ export function isReported(
   return downSince(state, address, context) !== null;
 }
 
-/** Since when enough reporters see the proxy as down, in Unix seconds; null: they do not. */
+/** Returns the time since which a quorum has seen the proxy as down, in Unix seconds, or `null` without a quorum. */
 export function downSince(
   state: StoreState,
   address: NodeAddress,
@@ -100,38 +97,38 @@ export function downSince(
   const reports = state.failures.get(address)?.reports ?? new Map<string, FailureReport>();
   const times: number[] = [];
   for (const [reporterId, { at, since }] of reports) {
-    const isHeard = context.reporters === null || context.reporters.includes(reporterId);
-    if (isHeard && !isExpired(at, context)) times.push(since);
+    const isActive = context.reporters === null || context.reporters.includes(reporterId);
+    if (isActive && !isExpired(at, context)) times.push(since);
   }
-  // A report of fewer may be about trouble of their own, so it does not tell for how long the proxy was down.
+  // Fewer reporters than the quorum may have had problems of their own, so their earlier times do not count.
   const last = Math.max(context.failureQuorum, 1) - 1;
   return times.toSorted((left, right) => left - right)[last] ?? null;
 }
 
-/** Whether the proxy was failed over, or enough reporters see it as down. */
+/** Checks whether a proxy is marked as failed or reported by a quorum. */
 export function isDown(state: StoreState, address: NodeAddress, context: ApplyContext): boolean {
   return state.failedProxies.has(address) || isReported(state, address, context);
 }
 
-/** The state without any report about the proxy. */
+/** Removes all reports about a proxy. */
 export function dropReports(state: StoreState, address: NodeAddress): StoreState {
   if (!state.failures.has(address)) return state;
   return { ...state, failures: withKey(state.failures, address, null) };
 }
 
-/** Notes why nobody takes over from a reported proxy; null: nothing prevents it. */
-export function markWithheld(
+/** Records the reason a reported proxy's failover is blocked. `null` clears it. */
+export function markBlocked(
   state: StoreState,
   address: NodeAddress,
-  withheld: WithheldReason | null,
+  withheld: BlockedReason | null,
 ): StoreState {
   const failure = state.failures.get(address);
-  // If only the words have changed, such as a rounded time, nothing has to be stored.
+  // Skip the write if only the message changed, for example a rounded duration in it.
   if (failure === undefined || failure.withheld?.reason === withheld?.reason) return state;
   return { ...state, failures: withKey(state.failures, address, { ...failure, withheld }) };
 }
 
-/** The state with the proxy in the set of failed ones, or not. */
+/** Adds a proxy to the failed set or removes it. */
 export function markFailed(state: StoreState, address: NodeAddress, isFailed: boolean): StoreState {
   if (state.failedProxies.has(address) === isFailed) return state;
   const failedProxies = new Set(state.failedProxies);
@@ -140,11 +137,11 @@ export function markFailed(state: StoreState, address: NodeAddress, isFailed: bo
   return { ...state, failedProxies };
 }
 
-function sinceOf(before: FailureReport | undefined, at: number): number {
-  return before !== undefined && at - before.at <= SILENCE_SECONDS_MAX ? before.since : at;
+function getFailureStart(before: FailureReport | undefined, at: number): number {
+  return before !== undefined && at - before.at <= MAX_REPORT_GAP_SECONDS ? before.since : at;
 }
 
-// A time far in the future was written under another clock and would otherwise never expire.
+// A timestamp far in the future came from a different clock and would otherwise never expire.
 function isExpired(time: number, context: ApplyContext): boolean {
   return Math.abs(context.nowSeconds - time) >= context.failureTtlSeconds;
 }

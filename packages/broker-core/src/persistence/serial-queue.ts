@@ -1,5 +1,5 @@
-/** Runs one task at a time, in the order of their arrival. Reads that wait at the same time are one read. */
-export class TurnQueue {
+/** Runs tasks one at a time in FIFO order. Reads that are queued at the same time are coalesced. */
+export class SerialQueue {
   #tail: Promise<unknown> = Promise.resolve();
   #waitingRead: Promise<void> | null = null;
 
@@ -9,7 +9,10 @@ export class TurnQueue {
     return result;
   }
 
-  /** Every caller gets a read that begins after its call. */
+  /**
+   * Queues a read, or joins one that has not started yet, so that every caller gets a read that begins after its
+   * call.
+   */
   read(task: () => Promise<void>): Promise<void> {
     this.#waitingRead ??= this.run(() => {
       this.#waitingRead = null;

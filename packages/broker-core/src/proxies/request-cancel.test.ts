@@ -3,15 +3,15 @@ import { once } from 'node:events';
 import { createServer, type Server } from 'node:net';
 import { parseMigrationTask, type MigrationTask } from '@undermoon/cluster-meta';
 import { afterEach, expect, test } from 'vitest';
-import { askToCancel } from './ask-to-cancel.ts';
+import { requestCancel } from './request-cancel.ts';
 
 const servers: Server[] = [];
 afterEach(() => {
   for (const server of servers.splice(0)) server.close();
 });
 
-/** A source of a migration that answers this, and what it was asked. */
-async function sourceThatSays(reply: string): Promise<{ task: MigrationTask; got: () => string }> {
+/** Starts a fake migration source with a fixed reply, and records the request it receives. */
+async function startFakeSource(reply: string): Promise<{ task: MigrationTask; got: () => string }> {
   let got = '';
   const server = createServer((socket) => {
     socket.on('error', () => undefined);
@@ -41,13 +41,13 @@ test.each([
   ['+OK\r\n', 'unknown'],
   ['+CANCELLED maybe\r\n', 'unknown'],
   ['', 'unknown'],
-] as const)('%j is %s', async (reply, answer) => {
-  const { task, got } = await sourceThatSays(reply);
-  expect(await askToCancel(task)).toBe(answer);
+] as const)('%j is %s', async (reply, expected) => {
+  const { task, got } = await startFakeSource(reply);
+  expect(await requestCancel(task)).toBe(expected);
   expect(got()).toMatch(/^\*11\r\n\$5\r\nUMCTL\r\n\$9\r\nCANCELMGR\r\n\$4\r\ndemo\r\n/);
 });
 
-test('silence is no promise', async () => {
-  const { task } = await sourceThatSays('+CANC');
-  expect(await askToCancel(task)).toBe('unknown');
+test('does not treat a timeout as a confirmation', async () => {
+  const { task } = await startFakeSource('+CANC');
+  expect(await requestCancel(task)).toBe('unknown');
 });

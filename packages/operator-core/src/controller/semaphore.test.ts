@@ -1,12 +1,12 @@
 import { expect, test } from 'vitest';
-import { Turns } from './turns.ts';
+import { Semaphore } from './semaphore.ts';
 
-test('so many run at once, the others in the order in which they came, and a failure holds nobody up', async () => {
-  const turns = new Turns(2);
+test('limits concurrency, runs waiters in FIFO order and releases the permit on failure', async () => {
+  const semaphore = new Semaphore(2);
   const begun: number[] = [];
   const ends: ((error?: Error) => void)[] = [];
   const runs = [0, 1, 2, 3].map((number) =>
-    turns.run(() => {
+    semaphore.run(() => {
       begun.push(number);
       return new Promise<number>((resolve, reject) => {
         ends[number] = (error) => (error === undefined ? resolve(number) : reject(error));

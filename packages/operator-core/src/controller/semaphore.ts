@@ -1,10 +1,10 @@
-/** Lets so many do something at once; the others wait for their turn. */
-export class Turns {
+/** Limits how many tasks run concurrently. Waiting tasks start in FIFO order. */
+export class Semaphore {
   #free: number;
   readonly #waiting: (() => void)[] = [];
 
-  constructor(most: number) {
-    this.#free = most;
+  constructor(permits: number) {
+    this.#free = permits;
   }
 
   async run<T>(work: () => Promise<T>): Promise<T> {

@@ -3,15 +3,15 @@ import { once } from 'node:events';
 import { createServer, type Server } from 'node:net';
 import { afterEach, describe, expect, test } from 'vitest';
 import { address } from '../../test/store-fixture.ts';
-import { askServers, sightsOf } from './ask-servers.ts';
+import { fetchStatus, collectStatuses } from './fetch-status.ts';
 
 const listeners: Server[] = [];
 afterEach(() => {
   for (const server of listeners.splice(0)) server.close();
 });
 
-/** A listener that sends each part of a reply once it has got a request. */
-async function proxyThatSays(...parts: readonly string[]): Promise<string> {
+/** Starts a fake proxy that sends its reply in the given parts. */
+async function startFakeProxy(...parts: readonly string[]): Promise<string> {
   const server = createServer((socket) => {
     socket.on('error', () => undefined);
     socket.on('data', (bytes) => {
@@ -36,30 +36,41 @@ function node(...lines: readonly string[]): string {
 const NODE = address('10.0.0.1:7001');
 const ORIGINAL = ['cluster:demo', 'role:replica', `node_address:${NODE}`, 'master:a:1@b:1'];
 const MASTER = ['cluster:demo', 'role:master', 'node_address:10.0.0.1:7002', 'replica:a:2@b:1'];
-const replyOf = (...told: readonly string[]): string =>
-  `*2\r\n${node(...MASTER, 'state:ok', 'down_for_ms:7', 'last_in_sync_ago_ms:20')}${node(...ORIGINAL, ...told)}`;
-const told = (link: string, state: string, missedMs: number, copiedMs: number): string =>
-  replyOf(
+const buildReply = (...reported: readonly string[]): string =>
+  `*2\r\n${node(...MASTER, 'state:ok', 'down_for_ms:7', 'last_in_sync_ago_ms:20')}${node(...ORIGINAL, ...reported)}`;
+const reported = (
+  link: string,
+  state: string,
+  downForMs: number,
+  lastInSyncAgoMs: number,
+): string =>
+  buildReply(
     `link:${link}`,
     `state:${state}`,
-    `down_for_ms:${missedMs}`,
-    `last_in_sync_ago_ms:${copiedMs}`,
+    `down_for_ms:${downForMs}`,
+    `last_in_sync_ago_ms:${lastInSyncAgoMs}`,
   );
 
-const REPLICA = { node: NODE, master: 'a:1', isTold: true, missedMs: 0, copiedMs: 12 };
+const REPLICA = {
+  node: NODE,
+  master: 'a:1',
+  reportsHealth: true,
+  downForMs: 0,
+  lastInSyncAgoMs: 12,
+};
 
-async function seenAt(...parts: readonly string[]): ReturnType<typeof askServers> {
-  return askServers(address(await proxyThatSays(...parts)));
+async function fetchFromFake(...parts: readonly string[]): ReturnType<typeof fetchStatus> {
+  return fetchStatus(address(await startFakeProxy(...parts)));
 }
 
-describe('a proxy says of a replica', () => {
+describe('the reported status of a replica', () => {
   test.each([
-    ['that it is in step', told('connected', 'ok', 0, 12), { isFollowing: true }],
-    ['that its link is down', told('down', 'link-down', 0, 12), { isFollowing: false }],
-    ['that it is out of reach', told('none', 'x', 9, 12), { isFollowing: false, missedMs: 9 }],
+    ['that it is in sync', reported('connected', 'ok', 0, 12), { isFollowing: true }],
+    ['that its link is down', reported('down', 'link-down', 0, 12), { isFollowing: false }],
+    ['that it is out of reach', reported('none', 'x', 9, 12), { isFollowing: false, downForMs: 9 }],
     [
       'when it last heard of the master, and how much it has',
-      replyOf(
+      buildReply(
         'link:down',
         'state:link-down',
         'down_for_ms:0',
@@ -67,26 +78,26 @@ describe('a proxy says of a replica', () => {
         'last_contact_ago_ms:5',
         'keys:7',
       ),
-      { isFollowing: false, heardMs: 5, keyCount: 7, hasLostMemory: false },
+      { isFollowing: false, lastContactAgoMs: 5, keyCount: 7, restartedEmpty: false },
     ],
-    ['no copy', told('connected', 'ok', 0, -1), { isFollowing: true, copiedMs: null }],
+    ['no copy', reported('connected', 'ok', 0, -1), { isFollowing: true, lastInSyncAgoMs: null }],
     [
       'nothing, like one of undermoon 0.6',
-      replyOf(),
-      { isFollowing: true, isTold: false, copiedMs: null },
+      buildReply(),
+      { isFollowing: true, reportsHealth: false, lastInSyncAgoMs: null },
     ],
   ])('%s', async (_, reply, expected) => {
-    const sights = [
-      { node: '10.0.0.1:7002', master: null, missedMs: 7, copiedMs: 20 },
+    const statuses = [
+      { node: '10.0.0.1:7002', master: null, downForMs: 7, lastInSyncAgoMs: 20 },
       { ...REPLICA, ...expected },
     ];
-    expect(await seenAt(reply)).toMatchObject(sights);
-    expect(await seenAt(...reply.split(/(?<=[\r*:])/))).toMatchObject(sights);
+    expect(await fetchFromFake(reply)).toMatchObject(statuses);
+    expect(await fetchFromFake(...reply.split(/(?<=[\r*:])/))).toMatchObject(statuses);
   });
 });
 
 test('a proxy without metadata has no servers', async () => {
-  expect(await seenAt('*0\r\n')).toEqual([]);
+  expect(await fetchFromFake('*0\r\n')).toEqual([]);
 });
 
 test.each([
@@ -98,11 +109,11 @@ test.each([
   ['stops in the middle', ['*2\r\n']],
   ['claims more than any proxy has', [`*99999999\r\n`]],
   ['sends no end', [`*1\r\n*1\r\n$999999\r\n${'x'.repeat(70_000)}`]],
-])('a proxy that %s does not answer', async (_, parts) => {
-  expect(await seenAt(...parts)).toBeNull();
+])('returns null for a proxy that %s', async (_, parts) => {
+  expect(await fetchFromFake(...parts)).toBeNull();
 });
 
-test('a reply that comes in drops is given up', async () => {
+test('times out on a reply that trickles in', async () => {
   const server = createServer((socket) => {
     socket.on('error', () => undefined);
     const drip = setInterval(() => socket.write('1'), 100);
@@ -114,25 +125,25 @@ test('a reply that comes in drops is given up', async () => {
   await once(server, 'listening');
   const bound = server.address();
   assert(bound !== null && typeof bound === 'object');
-  expect(await askServers(address(`127.0.0.1:${bound.port}`))).toBeNull();
+  expect(await fetchStatus(address(`127.0.0.1:${bound.port}`))).toBeNull();
 });
 
-test('a proxy that is gone does not answer', async () => {
-  const proxy = address(await proxyThatSays('*0\r\n'));
+test('returns null for an unreachable proxy', async () => {
+  const proxy = address(await startFakeProxy('*0\r\n'));
   listeners.pop()?.close();
-  expect(await askServers(proxy)).toBeNull();
+  expect(await fetchStatus(proxy)).toBeNull();
 });
 
-test('many are asked, each once, some at a time', async () => {
+test('queries each proxy once, with limited concurrency', async () => {
   let [asked, askedMost] = [0, 0];
   const proxies = Array.from({ length: 200 }, (_, n) => address(`10.1.0.${n}:6001`));
-  const sights = await sightsOf([...proxies, ...proxies], async () => {
+  const statuses = await collectStatuses([...proxies, ...proxies], async () => {
     asked += 1;
     askedMost = Math.max(askedMost, asked);
     await Promise.resolve();
     asked -= 1;
     return null;
   });
-  expect(sights).toEqual(proxies.map((proxy) => ({ proxy, servers: null })));
+  expect(statuses).toEqual(proxies.map((proxy) => ({ proxy, servers: null })));
   expect(askedMost).toBeLessThanOrEqual(64);
 });

@@ -1,14 +1,14 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { RedisControlClient, type ControlResult } from '@undermoon/resp/node';
 
-/** Proxies that are asked at the same time. */
-export const ASKED_MAX = 64;
+/** Maximum number of proxies queried concurrently. */
+export const BATCH_SIZE = 64;
 
 const TIMEOUT_MS = 1000;
 const REPLY_BYTES_MAX = 16 * 1024 * 1024;
 
 /** Sends one command to a proxy over a new connection, after logging in with the control password if there is one. */
-export async function askProxy(
+export async function sendProxyCommand(
   address: NodeAddress,
   args: readonly string[],
   password: string | null,
@@ -26,15 +26,15 @@ export async function askProxy(
   return result;
 }
 
-/** Asks about several things, at most ASKED_MAX at a time. Answers are in the order of the questions. */
-export async function askEach<Q, A>(
-  questions: readonly Q[],
-  ask: (question: Q) => Promise<A>,
+/** Calls `request` for each item in batches of `BATCH_SIZE`, and returns the results in order. */
+export async function mapInBatches<Q, A>(
+  items: readonly Q[],
+  request: (item: Q) => Promise<A>,
 ): Promise<A[]> {
-  const answers: A[] = [];
-  for (let from = 0; from < questions.length; from += ASKED_MAX) {
-    const batch = questions.slice(from, from + ASKED_MAX);
-    answers.push(...(await Promise.all(batch.map((question) => ask(question)))));
+  const results: A[] = [];
+  for (let from = 0; from < items.length; from += BATCH_SIZE) {
+    const batch = items.slice(from, from + BATCH_SIZE);
+    results.push(...(await Promise.all(batch.map((item) => request(item)))));
   }
-  return answers;
+  return results;
 }

@@ -1,68 +1,68 @@
 import type { ClusterMemory, MetaStore } from '@undermoon/broker-api';
 import type { KubernetesObject } from '@undermoon/kubernetes-client';
 import { z } from 'zod';
-import { maxMemoryIn } from '../objects/storage.ts';
+import { readMaxMemory } from '../objects/storage.ts';
 import type { Undermoon } from '../resource.ts';
 
-/** A pod, as far as the operator minds. */
-export interface PodSight {
+/** The observed state of a pod. */
+export interface ObservedPod {
   readonly name: string;
   readonly uid: string | undefined;
   readonly component: string | undefined;
-  /** The number behind its name. */
+  /** The StatefulSet ordinal at the end of the pod name. */
   readonly ordinal: number;
   readonly node: string | null;
   readonly ip: string | null;
-  /** Its programs have begun to listen. */
+  /** True once all containers have passed their startup probes. */
   readonly isRunning: boolean;
   readonly isReady: boolean;
-  /** When it should have been gone, in Unix milliseconds; null while nobody deletes it. */
-  readonly goneAt: number | null;
-  /** Which template it was made from. */
+  /** End of the deletion grace period in Unix milliseconds, or `null` if the pod is not terminating. */
+  readonly deletionDeadline: number | null;
+  /** Revision hash of the template that the pod was created from. */
   readonly revision: string | undefined;
-  /** Why it does not run, in Kubernetes' words. */
+  /** The reason Kubernetes gives for not scheduling or starting the pod, or `null` if there is none. */
   readonly problem: string | null;
 }
 
-/** A StatefulSet or Deployment. */
-export interface SetSight {
+/** The observed state of a StatefulSet or Deployment. */
+export interface ObservedWorkload {
   readonly name: string;
   readonly replicas: number;
-  /** Its controller has seen the present template, and replaces no pods because of it. */
+  /** True if the controller has observed the current template and no rollout is in progress. */
   readonly isUpdated: boolean;
-  /** And all are there, and ready. */
+  /** True if all replicas exist, are up to date and are ready. */
   readonly isSettled: boolean;
-  /** Pods of this revision are up to date. Null while the controller has not looked yet. */
+  /** Revision of the current template, or `null` until the controller has observed it. */
   readonly revision: string | null;
-  /** What each Redis server of its pods may use, in MB; null: it has none. */
+  /** `maxmemory` of each Redis server in MB, or `null` if the pods run no Redis. */
   readonly maxMemory: number | null;
 }
 
-/** A volume's claim. */
-export interface ClaimSight {
+/** The observed state of a PersistentVolumeClaim. */
+export interface ObservedClaim {
   readonly name: string;
   readonly uid: string | undefined;
-  /** Of the pod that has it. */
+  /** Name of the pod that mounts the claim. */
   readonly pod: string;
   readonly ordinal: number;
-  /** Where the volume is, if it can only be there. */
+  /** The node that the scheduler selected for the volume, or `null` if there is none. */
   readonly node: string | null;
 }
 
-/** All that a plan follows from. */
-export interface Sights {
+/** The observed state of a cluster. It is the only input to planning. */
+export interface ObservedState {
   readonly resource: Undermoon;
-  /** Unix milliseconds. */
+  /** Time of the observation, in Unix milliseconds. */
   readonly now: number;
-  readonly pods: readonly PodSight[];
-  readonly sets: readonly SetSight[];
-  readonly claims: readonly ClaimSight[];
-  /** Nodes, and whether they are ready. */
+  readonly pods: readonly ObservedPod[];
+  readonly sets: readonly ObservedWorkload[];
+  readonly claims: readonly ObservedClaim[];
+  /** Readiness of the nodes that host terminating pods, by node name. */
   readonly nodes: ReadonlyMap<string, boolean>;
   readonly hasPasswords: boolean;
-  /** Null: no broker answers. It was asked before the pods were listed. */
+  /** Broker metadata, fetched before the pods were listed, or `null` if no broker responded. */
   readonly store: MetaStore | null;
-  /** What the data takes. Null: not known, or not asked for, as the cluster does not become smaller. */
+  /** Memory usage of the masters, or `null` if unknown. Fetched only while the cluster is shrinking. */
   readonly memory: ClusterMemory | null;
 }
 
@@ -98,35 +98,40 @@ const podSchema = z.object({
   }),
 });
 
-/** Waiting for these is nothing to worry about. */
-const USUAL: ReadonlySet<string> = new Set(['ContainerCreating', 'PodInitializing']);
+/** Waiting reasons that are part of a normal pod start. */
+const NORMAL_WAITING_REASONS: ReadonlySet<string> = new Set([
+  'ContainerCreating',
+  'PodInitializing',
+]);
 
-/** Reads a pod. `parseTime` gives Unix milliseconds. */
-export function podSight(object: KubernetesObject, parseTime: (text: string) => number): PodSight {
+/** Extracts the state of a pod. `parseTime` converts a timestamp to Unix milliseconds. */
+export function parsePod(
+  object: KubernetesObject,
+  parseTime: (text: string) => number,
+): ObservedPod {
   const { name, uid, labels, deletionTimestamp } = object.metadata;
   const { spec, status } = podSchema.parse(object);
   const containers = [...status.initContainerStatuses, ...status.containerStatuses];
   const stuck = containers.find(
-    ({ state }) => !USUAL.has(state.waiting?.reason ?? 'PodInitializing'),
+    ({ state }) => !NORMAL_WAITING_REASONS.has(state.waiting?.reason ?? 'PodInitializing'),
   );
   const condition = (type: string): z.infer<typeof conditionsSchema>[number] | undefined =>
     status.conditions.find((entry) => entry.type === type);
   const scheduled = condition('PodScheduled');
-  const unscheduled =
-    scheduled?.status === 'False' ? (scheduled.message ?? 'no node for it') : null;
+  const unscheduled = scheduled?.status === 'False' ? (scheduled.message ?? 'unschedulable') : null;
   const waiting = stuck?.state.waiting;
   return {
     name,
     uid,
     component: labels?.['app.kubernetes.io/component'],
-    ordinal: ordinalOf(name),
+    ordinal: parseOrdinal(name),
     node: spec.nodeName ?? null,
     ip: status.podIP ?? null,
     isRunning:
       status.phase === 'Running' &&
       status.containerStatuses.every(({ started }) => started === true),
     isReady: condition('Ready')?.status === 'True',
-    goneAt: deletionTimestamp === undefined ? null : parseTime(deletionTimestamp),
+    deletionDeadline: deletionTimestamp === undefined ? null : parseTime(deletionTimestamp),
     revision: labels?.['controller-revision-hash'],
     problem:
       waiting === undefined
@@ -153,11 +158,11 @@ const setSchema = z.object({
     .default({ replicas: 0, readyReplicas: 0, updatedReplicas: 0 }),
 });
 
-/** Reads a StatefulSet or a Deployment. */
-export function setSight(object: KubernetesObject): SetSight {
+/** Extracts the state of a StatefulSet or Deployment. */
+export function parseWorkload(object: KubernetesObject): ObservedWorkload {
   const { metadata, spec, status } = setSchema.parse(object);
   const isObserved = (status.observedGeneration ?? -1) >= metadata.generation;
-  // A StatefulSet whose pods the operator replaces keeps its current revision for ever.
+  // With the OnDelete strategy, Kubernetes never advances `currentRevision`.
   const isReplacing =
     object.kind === 'Deployment'
       ? status.updatedReplicas < status.replicas
@@ -170,28 +175,28 @@ export function setSight(object: KubernetesObject): SetSight {
     isUpdated: isObserved && !isReplacing,
     isSettled: isObserved && counts.every((count) => count === spec.replicas),
     revision: isObserved ? (status.updateRevision ?? null) : null,
-    maxMemory: maxMemoryIn(object),
+    maxMemory: readMaxMemory(object),
   };
 }
 
 const SELECTED_NODE = 'volume.kubernetes.io/selected-node';
 
-/** Reads the claim of a storage pod, whose name ends in that of the pod. */
-export function claimSight(object: KubernetesObject): ClaimSight {
+/** Extracts the state of a storage pod's claim, which is named `<volume>-<pod>`. */
+export function parseClaim(object: KubernetesObject): ObservedClaim {
   const { name, uid, annotations } = object.metadata;
   return {
     name,
     uid,
     pod: name.slice(name.indexOf('-') + 1),
-    ordinal: ordinalOf(name),
+    ordinal: parseOrdinal(name),
     node: annotations?.[SELECTED_NODE] ?? null,
   };
 }
 
-/** Whether a node says that it is ready. */
+/** Checks whether a node's Ready condition is true. */
 export function isNodeReady(object: KubernetesObject): boolean {
   const { status } = z.object({ status: z.object({ conditions: conditionsSchema }) }).parse(object);
   return status.conditions.some(({ type, status: is }) => type === 'Ready' && is === 'True');
 }
 
-const ordinalOf = (name: string): number => Number(name.slice(name.lastIndexOf('-') + 1));
+const parseOrdinal = (name: string): number => Number(name.slice(name.lastIndexOf('-') + 1));

@@ -1,0 +1,116 @@
+import {
+  parseMigrationTask,
+  parseNodeAddress,
+  type BackendInfo,
+  type MigrationTask,
+  type NodeAddress,
+} from '@undermoon/cluster-meta';
+import { textOf, type RespValue } from '@undermoon/resp';
+import { normalizeRanges, SLOT_COUNT, type SlotRange, type SlotRanges } from '@undermoon/slots';
+import type { ReportedRoles, ReportedServer, RoleReport } from '../core/state/reported-roles.ts';
+import { mapInBatches, sendProxyCommand } from './proxy-command.ts';
+import { fetchBackends } from './fetch-status.ts';
+import { fetchProxyEpoch } from './fetch-epoch.ts';
+
+/** Fetches a proxy's current metadata. Resolves to `null` if the proxy does not respond. */
+export type FetchRoles = (proxy: NodeAddress) => Promise<ReportedRoles | null>;
+
+/** Kept short because many proxies may be down when a broker starts. A live proxy accepts connections much faster. */
+const CONNECT_TIMEOUT_MS = 200;
+
+/** Fetches a proxy's epoch and the roles and slots of its Redis servers. */
+export async function fetchRoles(
+  proxy: NodeAddress,
+  controlPassword: string | null = null,
+): Promise<ReportedRoles | null> {
+  const epoch = await fetchProxyEpoch(proxy, controlPassword, CONNECT_TIMEOUT_MS);
+  if (epoch === null) return null;
+  const [backends, slots] = await Promise.all([
+    fetchBackends(proxy, controlPassword),
+    sendProxyCommand(proxy, ['UMCTL', 'NODESLOTS'], controlPassword),
+  ]);
+  // undermoon 0.6.2 does not know NODESLOTS, so an error reply only leaves the slots unknown.
+  if (backends === null || (!slots.ok && slots.code !== 'ERROR_REPLY')) return null;
+  const served = slots.ok ? parseNodeSlots(slots.value) : null;
+  return {
+    epoch,
+    cluster: backends[0]?.clusterName ?? null,
+    moves: served?.moves ?? [],
+    servers: backends.map((backend) => toReportedServer(backend, served?.nodes ?? null)),
+    config: served?.config ?? null,
+  };
+}
+
+/** Queries each proxy once. Proxies whose turn has not come within `timeoutMs` count as unreachable. */
+export async function collectRoleReports(
+  proxies: Iterable<NodeAddress>,
+  fetchOne: FetchRoles,
+  timeoutMs: number,
+): Promise<readonly RoleReport[]> {
+  const endAt = performance.now() + timeoutMs;
+  const addresses = [...new Set(proxies)];
+  const results = await mapInBatches(addresses, async (proxy) =>
+    performance.now() < endAt ? fetchOne(proxy) : null,
+  );
+  return addresses.map((proxy, index) => ({
+    proxy,
+    metadata: results[index] ?? null,
+    isNew: false,
+  }));
+}
+
+interface ServedSlots {
+  readonly nodes: ReadonlyMap<NodeAddress, SlotRanges>;
+  readonly moves: readonly MigrationTask[];
+  readonly config: ReportedRoles['config'];
+}
+
+function toReportedServer(
+  { nodeAddress: node, role, peers: [first] }: BackendInfo,
+  served: ServedSlots['nodes'] | null,
+): ReportedServer {
+  const peer = first === undefined ? null : { node: first.nodeAddress, proxy: first.proxyAddress };
+  return { node, role, peer, slots: served === null ? null : (served.get(node) ?? []) };
+}
+
+/** Parses a `UMCTL NODESLOTS` reply: the epoch, the slots of each server, the migrations and the configuration. */
+function parseNodeSlots(reply: RespValue): ServedSlots | null {
+  const [, list, tasks, settings] = getItems(reply);
+  if (list === undefined) return null;
+  const nodes = new Map<NodeAddress, SlotRanges>();
+  for (const item of getItems(list)) {
+    const [address, ranges] = getItems(item).map((value) => textOf(value) ?? '');
+    const node = parseNodeAddress(address);
+    const slots = parseRanges(ranges ?? '');
+    if (node === null || slots === null) return null;
+    nodes.set(node, slots);
+  }
+  const moves = (tasks === undefined ? [] : getItems(tasks)).flatMap((item) => {
+    const task = parseMigrationTask(textOf(item) ?? '');
+    return task.ok ? [task.value] : [];
+  });
+  return { nodes, moves, config: settings === undefined ? null : parsePairs(settings) };
+}
+
+function parsePairs(list: RespValue): (readonly [string, string])[] {
+  const texts = getItems(list).map((token) => textOf(token) ?? '');
+  return texts.flatMap((name, index) =>
+    index % 2 === 0 ? [[name, texts[index + 1] ?? ''] as const] : [],
+  );
+}
+
+function parseRanges(text: string): SlotRanges | null {
+  const ranges: SlotRange[] = [];
+  for (const token of text.split(' ')) {
+    const found = /^(\d{1,5})(?:-(\d{1,5}))?$/.exec(token);
+    const start = Number(found?.[1] ?? SLOT_COUNT);
+    const end = Number(found?.[2] ?? start);
+    if (start > end || end >= SLOT_COUNT) return null;
+    ranges.push([start, end]);
+  }
+  return normalizeRanges(ranges);
+}
+
+function getItems(value: RespValue): readonly RespValue[] {
+  return value.type === 'array' ? value.items : [];
+}

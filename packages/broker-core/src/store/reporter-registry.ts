@@ -1,0 +1,57 @@
+import type { DoubtfulReporter, MassFailure } from '@undermoon/broker-api';
+import type { Clock } from '@undermoon/runtime';
+import { REPORTERS_MAX } from '../core/state/failure-reports.ts';
+
+/** A reporter counts as active for this long after its last request. */
+const ACTIVE_MS = 3000;
+
+/**
+ * Tracks the active failure reporters. Coordinators identify themselves in every request, or only in their reports
+ * if they run undermoon 0.6.2. The registry is not persisted: a restarted or newly elected broker relearns it
+ * within a second.
+ */
+export class ReporterRegistry {
+  readonly #clock: Clock;
+  /** Time of each reporter's last request, least recent first. */
+  readonly #lastSeenAt = new Map<string, number>();
+  /** The reporters that have suspended reporting, with their reason. */
+  readonly #suspended = new Map<string, MassFailure>();
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
+
+  markActive(reporterId: string): void {
+    this.#lastSeenAt.delete(reporterId);
+    this.#lastSeenAt.set(reporterId, this.#clock.monotonicMs());
+    const [oldest] = this.#lastSeenAt.keys();
+    if (this.#lastSeenAt.size <= REPORTERS_MAX || oldest === undefined) return;
+    this.#lastSeenAt.delete(oldest);
+    this.#suspended.delete(oldest);
+  }
+
+  /** Lists the IDs of the active reporters, sorted. */
+  listActive(): string[] {
+    const since = this.#clock.monotonicMs() - ACTIVE_MS;
+    return [...this.#lastSeenAt].flatMap(([id, at]) => (at > since ? [id] : [])).toSorted();
+  }
+
+  /** Records that a known reporter has suspended reporting, or resumed it if `massFailure` is `null`. */
+  setMassFailure(reporterId: string, massFailure: MassFailure | null): void {
+    if (massFailure === null) this.#suspended.delete(reporterId);
+    else if (this.#lastSeenAt.has(reporterId)) this.#suspended.set(reporterId, massFailure);
+  }
+
+  /** True if at least one active reporter would report a failure. */
+  get hasReportingCoordinator(): boolean {
+    return this.listActive().some((reporterId) => !this.#suspended.has(reporterId));
+  }
+
+  /** Lists the active reporters that have suspended reporting. */
+  listSuspended(): DoubtfulReporter[] {
+    return this.listActive().flatMap((reporter) => {
+      const massFailure = this.#suspended.get(reporter);
+      return massFailure === undefined ? [] : [{ reporter, ...massFailure }];
+    });
+  }
+}
