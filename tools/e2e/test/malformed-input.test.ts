@@ -43,7 +43,7 @@ async function metadataOf(address: string): Promise<unknown> {
 /** Without the times since something was seen, which go on. */
 function timeless(value: RespValue): unknown {
   if ('items' in value) return value.items.map(timeless);
-  return String(textOf(value)).replaceAll(/(missed|copied|heard|keys)_ms:-?\d+|history:\S+/g, '$1');
+  return String(textOf(value)).replaceAll(/(down_for|_ago)_ms:-?\d+|history:\S+/g, '$1');
 }
 
 function expectAllAlive(): void {
