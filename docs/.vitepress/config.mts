@@ -51,7 +51,7 @@ function escapePlaceholders(md: MarkdownRenderer): void {
 export default defineConfig({
   title: 'undermoon',
   description: 'Redis Cluster on standalone Redis or Valkey servers',
-  srcExclude: ['README.md', 'operations.md', 'decisions/0000-template.md'],
+  srcExclude: ['README.md', 'decisions/0000-template.md'],
   markdown: {
     // GitHub's anchors, so that a link to a heading works in both places.
     anchor: {
