@@ -1,52 +1,52 @@
 import { Buffer } from 'node:buffer';
 import { encodeCommand } from '@undermoon/resp';
 import { describeError, getCommandName, TRANSIENT_ERROR } from './error-replies.ts';
-import { Replies } from './whole-replies.ts';
+import { ReplyReader } from './reply-reader.ts';
 import type { WriteFrame } from './write-batch.ts';
-import type { ServerLink, TakeReply } from './server-link.ts';
+import type { ServerLink, ReplyCallback } from './server-link.ts';
 
 export interface WriterEvents {
-  /** These keys differ from those at the source. */
+  /** Called with keys that may differ from the source and must be copied again. */
   readonly onFailed: (keys: readonly string[]) => void;
-  /** The destination refuses this write, or all writes. `reason` quotes its error. */
-  readonly onRefused: (reason: string) => void;
-  readonly onAnswered: () => void;
+  /** Called when the destination rejects a write permanently. `reason` quotes its error. */
+  readonly onRejected: (reason: string) => void;
+  readonly onProgress: () => void;
 }
 
 interface Write {
   readonly keys: readonly string[];
   readonly number: number;
-  /** When the answer to the question before this command came, if there was one. */
+  /** Time of the reply to the preceding PTTL check, or 0 if there was none. */
   checkedAt: number;
   isFailed: boolean;
 }
 
-/** A key that expires sooner than this may have expired between the question and the command. */
+/** A key with a shorter TTL may expire between the PTTL check and the command. */
 const EXPIRY_MARGIN_MS = 1000;
-/** Errors that are about all writes, not only about this one. */
-const GENERAL =
+/** Errors that affect all writes, not just the current one. */
+const SERVER_WIDE_ERROR =
   /^(OOM|READONLY|MISCONF|NOPERM|NOAUTH|NOREPLICAS|MASTERDOWN|LOADING|MOVED|CLUSTERDOWN)\b/;
-/** The link must not retry anything for the writer: that would change the order. Failed keys are copied again. */
+/** The link must not retry the writer's commands, as that would reorder them. Failed keys are copied again instead. */
 const ANY_ERROR = /^/;
-/** No server can be told to accept less than this at once. */
+/** The lowest value that a server's request size limits can be set to. */
 const ACCEPTED_BYTES_MIN = 1024 * 1024;
 const POOLED_BYTES_MIN = 4 * 1024;
-/** Larger buffers are rare, so they are not kept. */
+/** Larger buffers are rare and are not pooled. */
 const POOLED_BYTES_MAX = 4 * 1024 * 1024;
 const POOLED_MAX = 32;
 
-/** Sends the writes of a copy to the destination in their order, and reads the answers. */
+/** Sends the writes of a transfer to the destination in order and checks the replies. */
 export class DestinationWriter {
-  /** How many bytes of commands have no answer yet. */
-  unansweredBytes = 0;
+  /** Total size of the commands in flight. */
+  inFlightBytes = 0;
   readonly #pool = new BufferPool();
   readonly #link: ServerLink;
   readonly #events: WriterEvents;
   #sentCount = 0;
-  #unansweredCount = 0;
-  /** Writes up to this number may have used keys that were only later found to be wrong. */
+  #inFlightCount = 0;
+  /** Writes up to this sequence number may have read keys that were later found to be out of sync. */
   #suspectedUpTo = 0;
-  /** The sizes of unanswered writes that a server may be unable to accept, the oldest first. */
+  /** Sizes of the in-flight writes that may exceed the server's limits, oldest first. */
   readonly #largeSizes: number[] = [];
 
   constructor(link: ServerLink, events: WriterEvents) {
@@ -54,28 +54,28 @@ export class DestinationWriter {
     this.#events = events;
   }
 
-  /** Whether the destination has executed everything. */
+  /** True if no commands are in flight. */
   get isIdle(): boolean {
-    return this.#unansweredCount === 0;
+    return this.#inFlightCount === 0;
   }
 
-  /** Adds to the reason why the destination has closed the connection what else may be to blame. */
+  /** Appends a hint to a disconnect reason if an oversized write may have caused it. */
   explain(reason: string): string {
     const [size] = this.#largeSizes;
     if (size === undefined) return reason;
-    return `${reason}; it was sent ${size} bytes at once: do its "proto-max-bulk-len" and "client-query-buffer-limit" allow that?`;
+    return `${reason}; a write of ${size} bytes was in flight. Check that "proto-max-bulk-len" and "client-query-buffer-limit" allow this size.`;
   }
 
   /**
-   * Sends a command of the source. `isChecked`: if one of its keys is gone, or expires soon, the result counts as
-   * wrong.
+   * Replays a source command.
+   * @param isChecked If set, the write counts as failed when one of its keys is missing or about to expire.
    */
   forward(frame: Buffer, keys: readonly string[], isChecked: boolean): void {
     const write: Write = { keys, number: ++this.#sentCount, checkedAt: 0, isFailed: false };
     for (const key of isChecked ? keys : []) {
-      const question = encodeCommand(['PTTL', Buffer.from(key, 'latin1')]);
-      const take = (bytes: Buffer, start: number): void => this.#onCheck(write, bytes, start);
-      this.#send(question, take, () => (write.isFailed = true));
+      const request = encodeCommand(['PTTL', Buffer.from(key, 'latin1')]);
+      const onSuccess = (bytes: Buffer, start: number): void => this.#onCheck(write, bytes, start);
+      this.#send(request, onSuccess, () => (write.isFailed = true));
     }
     const size = frame.length;
     this.#onSent(size);
@@ -83,81 +83,84 @@ export class DestinationWriter {
       this.#onExecuted(size);
       this.#onForwarded(write);
     };
-    // The link keeps the frame, and the caller's is only valid during the call.
+    // The link retains the frame, but the caller's buffer is valid only during this call.
     this.#send(Buffer.from(frame), onReply, () => {
       write.isFailed = true;
       onReply();
     });
   }
 
-  /** Sends a command that only reads. Unless its reply is the one that the source gave, the keys count as wrong. */
+  /** Sends a read command and reports the keys as failed unless the reply equals `expected`. */
   compare(frame: Buffer, expected: Buffer, keys: readonly string[]): void {
     const reply = Buffer.from(expected);
-    this.#unansweredCount += 1;
+    this.#inFlightCount += 1;
     const onReply = (isEqual: boolean): void => {
       if (!isEqual) this.#fail(keys);
-      this.#onAnswered();
+      this.#onCompleted();
     };
-    const take: TakeReply = (bytes, start, end) =>
+    const onSuccess: ReplyCallback = (bytes, start, end) =>
       onReply(reply.equals(bytes.subarray(start, end)));
-    this.#send(frame, take, () => onReply(false));
+    this.#send(frame, onSuccess, () => onReply(false));
   }
 
-  /** Returns a buffer of at least so many bytes, for `replace`. */
+  /** Returns a pooled buffer of at least `bytes` bytes for use with `replace`. */
   buffer(bytes: number): Buffer {
-    return this.#pool.take(bytes);
+    return this.#pool.acquire(bytes);
   }
 
-  /** Writes values of the source. */
+  /** Writes a batch of values read from the source. */
   replace({ bytes: frame, length, commands }: WriteFrame, keys: () => readonly string[]): void {
     if (commands === 0) {
-      this.#pool.give(frame);
+      this.#pool.release(frame);
       return;
     }
     this.#sentCount += 1;
     this.#onSent(length);
     const onReply = (): void => {
       this.#onExecuted(length);
-      // The command was answered, so its buffer is free.
-      this.#pool.give(frame);
-      this.#onAnswered();
+      // The reply proves that the socket is done with the buffer.
+      this.#pool.release(frame);
+      this.#onCompleted();
     };
     const onError = (error: string, index: number): void => {
-      if (TRANSIENT_ERROR.test(error) && !GENERAL.test(error)) this.#fail(keys());
-      else this.#refuse(getCommandName(frame, index), error);
+      if (TRANSIENT_ERROR.test(error) && !SERVER_WIDE_ERROR.test(error)) this.#fail(keys());
+      else this.#reject(getCommandName(frame, index), error);
       onReply();
     };
     const expected = { pattern: ANY_ERROR, onError };
     this.#link.send(frame.subarray(0, length), onReply, { skipped: commands - 1, expected });
   }
 
-  /** Sends one command. `onFailed` is called instead of `take` for any error; a general one also ends the copy. */
-  #send(frame: Buffer, take: TakeReply, onFailed: () => void): void {
+  /**
+   * Sends one command. On any error, `onFailed` is called instead of `onSuccess`; server-wide errors also end the
+   * transfer.
+   */
+  #send(frame: Buffer, onSuccess: ReplyCallback, onFailed: () => void): void {
     const onError = (error: string): void => {
-      if (GENERAL.test(error)) this.#refuse(getCommandName(frame), error);
+      if (SERVER_WIDE_ERROR.test(error)) this.#reject(getCommandName(frame), error);
       onFailed();
     };
-    this.#link.send(frame, take, { expected: { pattern: ANY_ERROR, onError } });
+    this.#link.send(frame, onSuccess, { expected: { pattern: ANY_ERROR, onError } });
   }
 
-  #refuse(command: string, error: string): void {
-    this.#events.onRefused(describeError(command, this.#link.address, error));
+  #reject(command: string, error: string): void {
+    this.#events.onRejected(describeError(command, this.#link.address, error));
   }
 
   #onSent(size: number): void {
-    this.unansweredBytes += size;
-    this.#unansweredCount += 1;
+    this.inFlightBytes += size;
+    this.#inFlightCount += 1;
     if (size > ACCEPTED_BYTES_MIN) this.#largeSizes.push(size);
   }
 
   #onExecuted(size: number): void {
-    this.unansweredBytes -= size;
+    this.inFlightBytes -= size;
     if (size > ACCEPTED_BYTES_MIN) this.#largeSizes.shift();
   }
 
   #onCheck(write: Write, bytes: Buffer, start: number): void {
     write.checkedAt = this.#link.readAt;
-    const ttl = new Replies(bytes, start).integer();
+    const ttl = new ReplyReader(bytes, start).integer();
     if (ttl === -2 || (ttl >= 0 && ttl < EXPIRY_MARGIN_MS)) write.isFailed = true;
   }
 
@@ -166,12 +169,12 @@ export class DestinationWriter {
     const isLate = checkedAt > 0 && this.#link.readAt - checkedAt > EXPIRY_MARGIN_MS / 2;
     const isSuspected = keys.length > 1 && number <= this.#suspectedUpTo;
     if (isLate || isSuspected || write.isFailed) this.#fail(keys);
-    this.#onAnswered();
+    this.#onCompleted();
   }
 
-  #onAnswered(): void {
-    this.#unansweredCount -= 1;
-    this.#events.onAnswered();
+  #onCompleted(): void {
+    this.#inFlightCount -= 1;
+    this.#events.onProgress();
   }
 
   #fail(keys: readonly string[]): void {
@@ -181,21 +184,21 @@ export class DestinationWriter {
 }
 
 /**
- * Keeps buffers that can be used again. New ones of some hundred kilobytes for each batch would cost as much time in
- * the garbage collector as all the rest.
+ * Reuses write buffers. Allocating hundreds of kilobytes per batch would cost as much in garbage collection as all
+ * other work combined.
  */
 class BufferPool {
-  /** The free buffers by their size, which is a power of two. */
+  /** Free buffers by size, which is always a power of two. */
   readonly #free = new Map<number, Buffer[]>();
 
-  /** Returns a buffer of at least so many bytes. Its content is arbitrary. */
-  take(bytes: number): Buffer {
+  /** Returns an uninitialized buffer of at least `bytes` bytes. */
+  acquire(bytes: number): Buffer {
     const size = 2 ** Math.ceil(Math.log2(Math.max(bytes, POOLED_BYTES_MIN)));
     return this.#free.get(size)?.pop() ?? Buffer.allocUnsafeSlow(size);
   }
 
-  /** Takes a buffer back that nobody uses any more. */
-  give(buffer: Buffer): void {
+  /** Returns a buffer to the pool. The caller must not use it afterwards. */
+  release(buffer: Buffer): void {
     const { length } = buffer;
     if (length > POOLED_BYTES_MAX) return;
     const free = this.#free.get(length) ?? [];

@@ -1,5 +1,5 @@
 import type { Buffer } from 'node:buffer';
-import { Replies } from './whole-replies.ts';
+import { ReplyReader } from './reply-reader.ts';
 
 /** Errors of a server that did not execute the command, but will once a script has ended or its data is loaded. */
 export const TRANSIENT_ERROR: RegExp = /^(?:BUSY|LOADING|TRYAGAIN)\b/;
@@ -39,7 +39,7 @@ export function describeError(operation: string, address: string, error: string)
 
 /** Returns the name of the command at `index` in a pipeline. Arguments are left out, as they may be secret. */
 export function getCommandName(pipeline: Buffer, index = 0): string {
-  const args = new Replies(pipeline, 0);
+  const args = new ReplyReader(pipeline, 0);
   args.raw(index);
   const argc = args.header();
   const name = args.text().toUpperCase();

@@ -1,7 +1,7 @@
 import { Buffer } from 'node:buffer';
 import { UNAVAILABLE_ERROR } from './error-replies.ts';
 import type { ServerLink } from './server-link.ts';
-import { Replies, ReplyError } from './whole-replies.ts';
+import { ReplyReader, ReplyError } from './reply-reader.ts';
 
 /** Source code by library name, one character per byte. */
 type Libraries = ReadonlyMap<string, string>;
@@ -12,7 +12,7 @@ const LIST = ['FUNCTION', 'LIST', 'WITHCODE'];
  * Keeps the function libraries of the destination up to date with the source. Libraries that the source never had
  * are left alone.
  *
- * It reconciles state instead of replaying commands. Several copies may write to one destination, so a replayed
+ * It reconciles state instead of replaying commands. Several transfers may write to one destination, so a replayed
  * FUNCTION LOAD could fail, and a replayed FUNCTION FLUSH would delete the libraries of other sources.
  */
 export class FunctionSync {
@@ -53,7 +53,7 @@ export class FunctionSync {
     for (const name of this.#synced.keys()) {
       if (current.has(name)) continue;
       const command = ['FUNCTION', 'DELETE', Buffer.from(name, 'latin1')];
-      await this.#destination.tryAsk(command, /^ERR Library not found/);
+      await this.#destination.tryCall(command, /^ERR Library not found/);
     }
     if (changed.length > 0) await this.#update(changed);
     this.#synced = current;
@@ -61,16 +61,16 @@ export class FunctionSync {
   }
 
   async #listSourceLibraries(): Promise<Libraries> {
-    const list = await this.#source.tryAsk(LIST, UNAVAILABLE_ERROR);
+    const list = await this.#source.tryCall(LIST, UNAVAILABLE_ERROR);
     if (!(list instanceof ReplyError)) return parseLibraries(list);
     // The error does not prove that there are no libraries, but INFO can. Before Redis 7 it lacks the field.
-    const memory = await this.#source.ask(['INFO', 'memory']);
+    const memory = await this.#source.call(['INFO', 'memory']);
     if (!/^number_of_libraries:[1-9]/m.test(memory)) return new Map();
-    return parseLibraries(await this.#source.ask(LIST));
+    return parseLibraries(await this.#source.call(LIST));
   }
 
   async #update(libraries: readonly (readonly [name: string, code: string])[]): Promise<void> {
-    const existing = parseLibraries(await this.#destination.ask(LIST));
+    const existing = parseLibraries(await this.#destination.call(LIST));
     const outdated = libraries.filter(([name, code]) => existing.get(name) !== code);
     const commands = outdated.map(([, code]) => [
       'FUNCTION',
@@ -81,10 +81,10 @@ export class FunctionSync {
     // A function that moved between libraries conflicts with its old library until that one is replaced.
     const conflicting: typeof commands = [];
     for (const command of commands) {
-      const reply = await this.#destination.tryAsk(command, /^ERR Function \S+ already exists/);
+      const reply = await this.#destination.tryCall(command, /^ERR Function \S+ already exists/);
       if (reply instanceof ReplyError) conflicting.push(command);
     }
-    for (const command of conflicting) await this.#destination.ask(command);
+    for (const command of conflicting) await this.#destination.call(command);
     for (const [name] of outdated) {
       if (existing.has(name) && !this.#synced.has(name)) this.#onReplaced(name);
     }
@@ -93,7 +93,7 @@ export class FunctionSync {
 
 function parseLibraries(list: string): Libraries {
   const libraries = new Map<string, string>();
-  const reply = new Replies(Buffer.from(`${list}\r\n`, 'latin1'), 0);
+  const reply = new ReplyReader(Buffer.from(`${list}\r\n`, 'latin1'), 0);
   for (let count = reply.header(); count > 0; count--) {
     let name = '';
     let code = '';

@@ -1,34 +1,31 @@
 import type { Buffer } from 'node:buffer';
-import type { CopyOrder } from './copy-order.ts';
+import type { WriteSequencer } from './write-sequencer.ts';
 import type { BatchValues } from './read-batch.ts';
 import type { PartialValue } from './recopy-queue.ts';
-import { KEY_CHANGED, ValuePieces, type Piece } from './value-pieces.ts';
-import { Replies } from './whole-replies.ts';
+import { KEY_CHANGED, LargeValueCopier, type ValuePart } from './large-value-copier.ts';
+import { ReplyReader } from './reply-reader.ts';
 import type { DestinationWriter } from './destination-writer.ts';
 import type { ServerLink } from './server-link.ts';
-import type { SourceAbilities } from './source-abilities.ts';
+import type { SourceCapabilities } from './source-capabilities.ts';
 import type { SourceTransactions } from './source-transactions.ts';
 
 export interface LargeValuesOptions {
   readonly link: ServerLink;
-  readonly order: CopyOrder<BatchValues | Piece>;
-  readonly abilities: SourceAbilities;
-  /** The destination, if it may drop a value between two of its pieces and the copy goes on. Then the sizes are compared in the end. */
+  readonly sequencer: WriteSequencer<BatchValues | ValuePart>;
+  readonly capabilities: SourceCapabilities;
+  /** Set if the destination may evict a value between two parts. Its size is then verified after the last part. */
   readonly evicting: Pick<DestinationWriter, 'compare'> | null;
-  readonly onRefused: (reason: string) => void;
-  readonly onAnswered: () => void;
+  readonly onRejected: (reason: string) => void;
+  readonly onProgress: () => void;
 }
 
-/** If writes have made so many copies of a value useless, it is copied in one piece, however long that takes. */
-const TRIES_MAX = 4;
-const NOT_BEGUN: PartialValue = { judge: () => 'skip' };
+/** After writes have invalidated this many attempts, a value is copied with a single DUMP, however long that blocks. */
+const ATTEMPTS_MAX = 4;
+const NOT_STARTED: PartialValue = { classifyWrite: () => 'skip' };
 
-/**
- * Copies large values in pieces, so that the servers are never busy for long. There is one value at a time, and one
- * piece at a time.
- */
+/** Copies large values in parts so that neither server blocks for long. Handles one value and one part at a time. */
 export class LargeValues {
-  /** How many values were copied. One that was copied twice counts twice. */
+  /** Number of values copied, including repeats. */
   copiedCount = 0;
   readonly #options: LargeValuesOptions;
   readonly #transactions: SourceTransactions;
@@ -36,12 +33,12 @@ export class LargeValues {
   #addedCount = 0;
   #firstRoundCount: number | null = null;
   #currentBytesLeft = 0;
-  /** How often each value was begun. */
-  readonly #tries = new Map<string, number>();
+  /** Number of attempts per key. */
+  readonly #attempts = new Map<string, number>();
   /** The values that have to be copied with DUMP, each with the reason. */
   readonly #indivisible = new Map<string, string>();
-  #current: ValuePieces | null = null;
-  #isAsked = false;
+  #current: LargeValueCopier | null = null;
+  #isInFlight = false;
   #recountedFor = -1;
 
   constructor(options: LargeValuesOptions, transactions: SourceTransactions) {
@@ -49,27 +46,27 @@ export class LargeValues {
     this.#transactions = transactions;
   }
 
-  /** An estimate, by the memory that the values take at the source. */
+  /** Estimated from the values' MEMORY USAGE on the source. */
   get bytesLeft(): number {
     const current = this.#current === null ? 0 : Math.max(0, this.#currentBytesLeft);
     return this.#waiting.reduce((sum, { bytes }) => sum + bytes, current);
   }
 
-  /** Values that are added after the first call belong to later rounds. True: each of the others has had its turn. */
+  /** Returns `true` once all values added before the first call have been processed. */
   endFirstRound(): boolean {
     this.#firstRoundCount ??= this.#addedCount;
     const left = this.#waiting.length + (this.#current === null ? 0 : 1);
     return this.#addedCount - left >= this.#firstRoundCount;
   }
 
-  /** Adds a key whose value takes about so many bytes. False: it has to be copied in one piece. */
+  /** Queues a value of roughly `bytes` bytes. Returns `false` if it must be copied with a single DUMP. */
   add(key: string, bytes: number): boolean {
-    const { recopies } = this.#options.order;
-    if (recopies.piecesOf(key) !== null) return true;
-    const tries = (this.#tries.get(key) ?? 0) + 1;
-    if (tries > TRIES_MAX || this.#indivisible.has(key)) return false;
-    this.#tries.set(key, tries);
-    recopies.setAside(key, NOT_BEGUN);
+    const { recopies } = this.#options.sequencer;
+    if (recopies.getPartialCopy(key) !== null) return true;
+    const attempts = (this.#attempts.get(key) ?? 0) + 1;
+    if (attempts > ATTEMPTS_MAX || this.#indivisible.has(key)) return false;
+    this.#attempts.set(key, attempts);
+    recopies.startPartialCopy(key, NOT_STARTED);
     this.#waiting.push({ key, bytes });
     this.#addedCount += 1;
     return true;
@@ -77,89 +74,90 @@ export class LargeValues {
 
   /** Returns why `add` rejects a key, as a clause for an error message. */
   explainIndivisible(key: string): string {
-    return this.#indivisible.get(key) ?? `writes invalidated ${TRIES_MAX} attempts`;
+    return this.#indivisible.get(key) ?? `writes invalidated ${ATTEMPTS_MAX} attempts`;
   }
 
-  /** Asks for the next piece, unless one is on its way. */
+  /** Requests the next part unless one is in flight. */
   next(): void {
-    const { order, abilities } = this.#options;
-    // Until all keys were copied once, a write such as LPOP would have the whole value copied again.
-    if (this.#isAsked || !order.isScanned) return;
+    const { sequencer, capabilities } = this.#options;
+    // Until the scan is complete, a write such as LPOP would invalidate the entire value.
+    if (this.#isInFlight || !sequencer.isScanned) return;
     const next = this.#current === null ? this.#waiting.shift() : undefined;
     if (next !== undefined) {
-      this.#current = new ValuePieces(next.key, abilities);
+      this.#current = new LargeValueCopier(next.key, capabilities);
       this.#currentBytesLeft = next.bytes;
     }
-    const pieces = this.#current;
-    if (pieces === null) return;
-    this.#isAsked = true;
-    this.#ask(pieces);
+    const copier = this.#current;
+    if (copier === null) return;
+    this.#isInFlight = true;
+    this.#requestPart(copier);
   }
 
-  /** Asks how far groups have read in streams of any size. It does so once for each offset at which the copy is to end. */
+  /** Refreshes the consumer group positions of streams of any size, once per final offset. */
   recountGroups(endOffset: number): void {
     if (endOffset === this.#recountedFor) return;
     this.#recountedFor = endOffset;
-    const { order, abilities } = this.#options;
-    for (const key of order.claimedStreams) this.#ask(new ValuePieces(key, abilities, 'groups'));
-    order.claimedStreams.clear();
+    const { sequencer, capabilities } = this.#options;
+    for (const key of sequencer.claimedStreams)
+      this.#requestPart(new LargeValueCopier(key, capabilities, 'groups'));
+    sequencer.claimedStreams.clear();
   }
 
-  /** Returns the commands for a piece, when its turn in the stream has come. */
-  place(piece: Piece): readonly Buffer[] {
-    const { order, evicting } = this.#options;
-    const { recopies } = order;
-    const { pieces } = piece;
-    const { name } = pieces;
-    if (pieces.isEnded && pieces.measure !== null) {
-      const size = new Replies(piece.bytes, piece.at);
-      if (size.skipError(KEY_CHANGED)) order.onFailedWrite([name]);
-      else evicting?.compare(pieces.measure, size.raw(1), [name]);
+  /** Returns the commands that write a part. Called when the stream reaches the part's offset. */
+  buildWrites(part: ValuePart): readonly Buffer[] {
+    const { sequencer, evicting } = this.#options;
+    const { recopies } = sequencer;
+    const { copier } = part;
+    const { name } = copier;
+    if (copier.isEnded && copier.sizeCommand !== null) {
+      const size = new ReplyReader(part.bytes, part.at);
+      if (size.skipError(KEY_CHANGED)) sequencer.onFailedWrite([name]);
+      else evicting?.compare(copier.sizeCommand, size.raw(1), [name]);
       return [];
     }
-    const isFirst = pieces.kind === null;
-    const writes = pieces.write(piece);
-    if (pieces.kind === 'groups') return writes ?? [];
+    const isFirst = copier.kind === null;
+    const writes = copier.write(part);
+    if (copier.kind === 'groups') return writes ?? [];
     for (const { length } of writes ?? []) this.#currentBytesLeft -= length;
-    if (isFirst) recopies.setAside(name, pieces.part);
-    this.#isAsked = false;
-    if (pieces.indivisibleReason !== null) this.#indivisible.set(name, pieces.indivisibleReason);
-    if (pieces.isEnded) this.copiedCount += 1;
-    if (writes === null || pieces.isEnded || recopies.piecesOf(name)?.isSpoiled) {
-      recopies.endPieces(name, writes !== null && pieces.isEnded);
+    if (isFirst) recopies.startPartialCopy(name, copier.tracker);
+    this.#isInFlight = false;
+    if (copier.indivisibleReason !== null) this.#indivisible.set(name, copier.indivisibleReason);
+    if (copier.isEnded) this.copiedCount += 1;
+    if (writes === null || copier.isEnded || recopies.getPartialCopy(name)?.isInvalidated) {
+      recopies.endPartialCopy(name, writes !== null && copier.isEnded);
       this.#current = null;
     }
-    const isRight = pieces.isEnded && !recopies.has(name);
-    if (isRight && evicting !== null && pieces.measure !== null) this.#ask(pieces);
+    const isInSync = copier.isEnded && !recopies.has(name);
+    if (isInSync && evicting !== null && copier.sizeCommand !== null) this.#requestPart(copier);
     return writes ?? [];
   }
 
-  #ask(pieces: ValuePieces): void {
-    const { link, order, onRefused, onAnswered } = this.#options;
-    const batch = { keys: [pieces.name], kind: 'piece' } as const;
-    order.begin('piece');
-    const take = (bytes: Buffer, start: number): void => {
-      const piece = pieces.read(bytes, start);
-      if (piece === null) return onRefused('it is not a master');
-      order.onBatch(batch, piece.offset, piece);
-      if (order.heldBatchCount > 0) link.keepBytes();
-      onAnswered();
+  #requestPart(copier: LargeValueCopier): void {
+    const { link, sequencer, onRejected, onProgress } = this.#options;
+    const batch = { keys: [copier.name], kind: 'part' } as const;
+    sequencer.begin('part');
+    const onReply = (bytes: Buffer, start: number): void => {
+      const part = copier.read(bytes, start);
+      if (part === null) return onRejected('the server is not a master');
+      sequencer.onBatch(batch, part.offset, part);
+      if (sequencer.bufferedBatchCount > 0) link.keepBytes();
+      onProgress();
     };
     const onTooLarge = (): void => {
-      if (pieces !== this.#current) return onRefused('a stream has too many consumer groups');
-      this.#onTooLarge(pieces);
-      order.onLostBatch(batch);
-      onAnswered();
+      if (copier !== this.#current) return onRejected('a stream has too many consumer groups');
+      this.#onTooLarge(copier);
+      sequencer.onLostBatch(batch);
+      onProgress();
     };
-    this.#transactions.send(pieces.ask(), take, onTooLarge);
+    this.#transactions.send(copier.buildRead(), onReply, onTooLarge);
   }
 
-  #onTooLarge(pieces: ValuePieces): void {
-    this.#isAsked = false;
-    if (pieces.shrink()) return;
-    // The whole value may still fit, since DUMP packs it.
-    this.#indivisible.set(pieces.name, 'one of its elements is too large');
-    this.#options.order.recopies.endPieces(pieces.name, false);
+  #onTooLarge(copier: LargeValueCopier): void {
+    this.#isInFlight = false;
+    if (copier.shrink()) return;
+    // The entire value may still fit in a reply, because DUMP compresses it.
+    this.#indivisible.set(copier.name, 'one of its elements is too large');
+    this.#options.sequencer.recopies.endPartialCopy(copier.name, false);
     this.#current = null;
   }
 }

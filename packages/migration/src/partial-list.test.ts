@@ -2,11 +2,11 @@ import { COMMAND_ID } from '@undermoon/commands';
 import { encodeCommand } from '@undermoon/resp';
 import { describe, expect, it } from 'vitest';
 import { PartialList } from './partial-list.ts';
-import type { Verdict } from './recopy-queue.ts';
+import type { WriteAction } from './recopy-queue.ts';
 
 type Name = keyof typeof COMMAND_ID;
 
-/** Eight elements, of which the first three were copied. */
+/** Creates a list of eight elements whose first three have been copied. */
 function partial(): PartialList {
   const list = new PartialList();
   list.length = 8;
@@ -14,11 +14,11 @@ function partial(): PartialList {
   return list;
 }
 
-const judge = (list: PartialList, name: Name, ...words: string[]): Verdict =>
-  list.judge(COMMAND_ID[name], encodeCommand([name, 'key', ...words]));
+const classifyWrite = (list: PartialList, name: Name, ...args: string[]): WriteAction =>
+  list.classifyWrite(COMMAND_ID[name], encodeCommand([name, 'key', ...args]));
 
-describe('a list of which the first elements were copied', () => {
-  it.each<[Name, string[], Verdict, number, number]>([
+describe('a partially copied list', () => {
+  it.each<[Name, string[], WriteAction, number, number]>([
     ['LPUSH', ['a', 'b'], 'forward', 10, 5],
     ['LPUSHX', ['a'], encodeCommand(['LPUSH', 'key', 'a']), 9, 4],
     ['RPUSH', ['a', 'b'], 'skip', 10, 3],
@@ -33,17 +33,17 @@ describe('a list of which the first elements were copied', () => {
     ['LSET', ['3', 'a'], 'skip', 8, 3],
     ['LSET', ['-5', 'a'], 'skip', 8, 3],
     ['LSET', ['-6', 'a'], encodeCommand(['LSET', 'key', '2', 'a']), 8, 3],
-    ['LREM', ['0', 'a'], 'unclear', 8, 3],
-  ])('%s %j', (name, words, verdict, length, copied) => {
+    ['LREM', ['0', 'a'], 'recopy', 8, 3],
+  ])('%s %j', (name, args, action, length, copied) => {
     const list = partial();
-    expect(judge(list, name, ...words)).toEqual(verdict);
+    expect(classifyWrite(list, name, ...args)).toEqual(action);
     expect({ length: list.length, copied: list.copied }).toEqual({ length, copied });
   });
 
-  it('takes what is pushed behind it only when it is whole', () => {
+  it('forwards RPUSH only once the list is fully copied', () => {
     const list = partial();
-    judge(list, 'RPOP', '5');
-    expect(judge(list, 'RPUSH', 'a')).toBe('forward');
+    classifyWrite(list, 'RPOP', '5');
+    expect(classifyWrite(list, 'RPUSH', 'a')).toBe('forward');
     expect(list.copied).toBe(4);
   });
 });

@@ -1,38 +1,38 @@
 import type { Buffer } from 'node:buffer';
 import { COMMAND_ID } from '@undermoon/commands';
-import type { PartialValue, Verdict } from './recopy-queue.ts';
-import { Replies } from './whole-replies.ts';
+import type { PartialValue, WriteAction } from './recopy-queue.ts';
+import { ReplyReader } from './reply-reader.ts';
 
 /**
- * A sorted set of which some members were copied. While each of them has the score that it has at the source, a range of
- * scores removes the same of them on both sides. Windows of time and queues of delayed jobs are trimmed so all the time.
+ * Tracks a partially copied sorted set. As long as all scores on the destination match the source, ZREMRANGEBYSCORE
+ * can be replayed. Sliding windows and delayed job queues use it constantly.
  */
 export class PartialSortedSet implements PartialValue {
-  #areScoresRight = true;
+  #areScoresInSync = true;
 
-  judge(id: number, frame: Buffer): Verdict {
+  classifyWrite(id: number, frame: Buffer): WriteAction {
     switch (id) {
       case COMMAND_ID.ZREM:
         return 'forward';
       case COMMAND_ID.ZADD:
       case COMMAND_ID.ZINCRBY:
-        // A member that was not copied yet then has a wrong score, until its piece comes.
-        if (id === COMMAND_ID.ZINCRBY || dependsOnScore(frame)) this.#areScoresRight = false;
+        // A member that has not been copied yet gets a wrong score until its part arrives.
+        if (id === COMMAND_ID.ZINCRBY || dependsOnScore(frame)) this.#areScoresInSync = false;
         return 'forward';
       case COMMAND_ID.ZREMRANGEBYSCORE:
-        return this.#areScoresRight ? 'forward' : 'unclear';
+        return this.#areScoresInSync ? 'forward' : 'recopy';
       default:
-        return 'unclear';
+        return 'recopy';
     }
   }
 }
 
-/** Whether the score that this ZADD leaves depends on the one before. */
+/** Checks whether the result of a ZADD depends on the previous score. */
 function dependsOnScore(frame: Buffer): boolean {
-  const words = new Replies(frame, 0);
-  words.header();
-  words.raw(2);
-  let option = words.text();
-  while (/^(XX|CH)$/i.test(option)) option = words.text();
+  const args = new ReplyReader(frame, 0);
+  args.header();
+  args.raw(2);
+  let option = args.text();
+  while (/^(XX|CH)$/i.test(option)) option = args.text();
   return /^(NX|GT|LT|INCR)$/i.test(option);
 }

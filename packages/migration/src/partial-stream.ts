@@ -1,27 +1,27 @@
 import type { Buffer } from 'node:buffer';
 import { COMMAND_ID } from '@undermoon/commands';
-import type { PartialValue, Verdict } from './recopy-queue.ts';
-import { frameOf, trimOptionsOf, wordsOf } from './restated-writes.ts';
+import type { PartialValue, WriteAction } from './recopy-queue.ts';
+import { encodeFrame, parseTrimOptions, decodeArgs } from './command-rewrites.ts';
 import {
-  entryIdText,
-  nameIn,
+  formatEntryId,
+  getName,
   parseEntryId,
   readEntry,
-  readFacts,
+  readInfoFields,
   readGroupList,
   readList,
   readPending,
   type Entry,
-  type Facts,
+  type InfoFields,
   type Pending,
 } from './stream-replies.ts';
-import type { Replies } from './whole-replies.ts';
+import type { ReplyReader } from './reply-reader.ts';
 
 type Claim = Pick<Pending, 'id' | 'group' | 'consumer'>;
 
-/** With more claims in doubt the copy of the stream begins again. */
-export const DOUBTS_MAX = 200_000;
-const DOUBTS_ASKED_MAX = 2048;
+/** With more unverified claims than this, the stream is copied again from the start. */
+export const UNVERIFIED_CLAIMS_MAX = 200_000;
+const CLAIMS_VERIFIED_PER_PART = 2048;
 const ID_MAX = (1n << 128n) - 1n;
 /** The fields of XINFO STREAM and XINFO GROUPS that a copy in parts restores, or that follow from others. */
 const RESTORED_FIELDS: ReadonlySet<string> = new Set([
@@ -48,47 +48,48 @@ const RESTORED_FIELDS: ReadonlySet<string> = new Set([
 const IDEMPOTENCE_FIELD = /^[pi]ids-/;
 
 /**
- * Copies a value of the type stream in the order of its ids. Below `#next` the destination has the entries, and those
- * that are pending in each group. Both go together, since only an entry that exists can be made pending: for one that
- * was deleted a stand-in is added at its place, claimed, and deleted.
+ * Copies a Redis stream in ID order. Below `#next`, the destination has all entries and each group's pending
+ * entries. The two are copied together because only an existing entry can be claimed: for a deleted one, a
+ * placeholder is added, claimed and deleted.
  *
- * | stage     | a piece brings                               | writes of clients                           |
- * | --------- | -------------------------------------------- | ------------------------------------------- |
- * | `groups`  | an empty stream with the groups              | are left out                                |
- * | `entries` | entries; with the last of them, the counters | are passed on as far as they are below `#next` |
- * | `rest`    | the consumers, once no claim is in doubt     | are passed on                               |
+ * | stage     | a part contains                                  | client writes are       |
+ * | --------- | ------------------------------------------------ | ----------------------- |
+ * | `groups`  | an empty stream with the groups                  | skipped                 |
+ * | `entries` | entries; the last part also sets the counters    | forwarded below `#next` |
+ * | `rest`    | the consumers, once all claims have been checked | forwarded               |
  *
- * What MAXLEN takes from the copied part cannot be told, so trims wait for the next piece, which knows the first id.
- * But the source passes on the same XCLAIM whether it has claimed an entry, or found it trimmed and struck it from the
- * pending ones. So a claim behind a waiting trim is in doubt if its entry turns out to be gone, and the source is asked.
+ * The effect of MAXLEN on the copied prefix is unknown, so trims are deferred until the next part reveals the first
+ * ID. However, the source replicates the same XCLAIM whether it claimed an entry or dropped a trimmed one from the
+ * pending list. A claim that follows a deferred trim is therefore verified against the source if its entry turns
+ * out to be gone.
  */
 export class PartialStream implements PartialValue {
   stage: 'groups' | 'entries' | 'rest' | 'ended' = 'groups';
-  /** How many entries were added behind the copied part, and the bytes of these commands. */
+  /** Number of entries appended after the copied prefix, and the size of those commands. */
   readonly added = { count: 0, bytes: 0 };
   readonly #key: string;
   #next = 0n;
-  /** The groups at the last piece, about which the next one asks. */
+  /** The groups seen in the previous part, which the next part queries. */
   #groups: string[] = [];
   #count = 0;
-  /** The claims since a trim began to wait; null: none waits. */
+  /** Claims received since a trim was deferred, or `null` if no trim is deferred. */
   #lateClaims: Claim[] | null = null;
-  readonly #doubts: Claim[] = [];
-  /** By group and name, the consumers that a claim in doubt may have made at the destination alone. */
+  readonly #unverifiedClaims: Claim[] = [];
+  /** Consumers that an unverified claim may have created only on the destination, by group and name. */
   readonly #claimers = new Map<string, Claim>();
 
   constructor(key: string) {
     this.#key = key;
   }
 
-  judge(id: number, frame: Buffer): Verdict {
+  classifyWrite(id: number, frame: Buffer): WriteAction {
     if (this.stage === 'groups') return 'skip';
     switch (id) {
       case COMMAND_ID.XADD:
       case COMMAND_ID.XTRIM:
-        return this.stage === 'entries' ? this.#putOff(id, frame) : 'forward';
+        return this.stage === 'entries' ? this.#defer(id, frame) : 'forward';
       case COMMAND_ID.XCLAIM:
-        return this.stage === 'entries' ? this.#judgeClaim(frame) : 'forward';
+        return this.stage === 'entries' ? this.#classifyClaim(frame) : 'forward';
       case COMMAND_ID.XDEL:
       case COMMAND_ID.XACK:
       case COMMAND_ID.XGROUP_CREATE:
@@ -98,24 +99,31 @@ export class PartialStream implements PartialValue {
       case COMMAND_ID.XGROUP_DELCONSUMER:
         return 'forward';
       default:
-        return 'unclear';
+        return 'recopy';
     }
   }
 
-  /** The commands that read the next piece, with so many entries at most. */
-  questions(count: number): string[][] {
+  /** Returns the commands that read the next part, with at most `count` entries. */
+  buildReads(count: number): string[][] {
     const key = this.#key;
     this.#count = count;
     const always = [
       ['XINFO', 'GROUPS', key],
-      ...this.#doubts
-        .slice(0, DOUBTS_ASKED_MAX)
-        .map(({ id, group }) => ['XPENDING', key, group, entryIdText(id), entryIdText(id), '1']),
+      ...this.#unverifiedClaims
+        .slice(0, CLAIMS_VERIFIED_PER_PART)
+        .map(({ id, group }) => [
+          'XPENDING',
+          key,
+          group,
+          formatEntryId(id),
+          formatEntryId(id),
+          '1',
+        ]),
     ];
     if (this.stage !== 'entries') {
       return [...always, ...this.#groups.map((group) => ['XINFO', 'CONSUMERS', key, group])];
     }
-    const range = [entryIdText(this.#next), '+'];
+    const range = [formatEntryId(this.#next), '+'];
     return [
       ...always,
       ['XINFO', 'STREAM', key],
@@ -127,23 +135,26 @@ export class PartialStream implements PartialValue {
     ];
   }
 
-  /** Reads the replies. Returns the commands that write the piece, or the reason why parts would lose state. */
-  write(reply: Replies): Buffer[] | string {
-    const groups = readList(reply, readFacts);
-    const struck = this.#doubts
-      .splice(0, DOUBTS_ASKED_MAX)
+  /**
+   * Parses the replies. Returns the commands that write the part, or the reason why copying in parts would lose
+   * state.
+   */
+  write(reply: ReplyReader): Buffer[] | string {
+    const groups = readList(reply, readInfoFields);
+    const acks = this.#unverifiedClaims
+      .splice(0, CLAIMS_VERIFIED_PER_PART)
       .filter(() => readGroupList(reply, () => reply.skip()).length === 0)
-      .map(({ id, group }) => frameOf(['XACK', this.#key, group, entryIdText(id)]));
+      .map(({ id, group }) => encodeFrame(['XACK', this.#key, group, formatEntryId(id)]));
     const writes = this.#advance(reply, groups);
     if (typeof writes === 'string') return writes;
-    this.#groups = groups.map(nameIn);
-    return [...struck, ...writes];
+    this.#groups = groups.map(getName);
+    return [...acks, ...writes];
   }
 
-  #putOff(id: number, frame: Buffer): Verdict {
-    const options = trimOptionsOf(frame);
-    // From Redis 8.2 on a trim can depend on pending entries, or change them.
-    if (options.includes('ACKED') || options.includes('DELREF')) return 'unclear';
+  #defer(id: number, frame: Buffer): WriteAction {
+    const options = parseTrimOptions(frame);
+    // Since Redis 8.2, a trim can depend on or modify pending entries.
+    if (options.includes('ACKED') || options.includes('DELREF')) return 'recopy';
     if (options.includes('MAXLEN') || options.includes('MINID')) this.#lateClaims ??= [];
     if (id === COMMAND_ID.XADD) {
       this.added.count += 1;
@@ -152,46 +163,47 @@ export class PartialStream implements PartialValue {
     return 'skip';
   }
 
-  /** The source passes on every delivery and every claim as an XCLAIM of one entry. */
-  #judgeClaim(frame: Buffer): Verdict {
-    const [, , group = '', consumer = '', , entry = '', option] = wordsOf(frame);
-    if (option !== 'TIME') return 'unclear';
+  /** The source replicates every delivery and claim as an XCLAIM of a single entry. */
+  #classifyClaim(frame: Buffer): WriteAction {
+    const [, , group = '', consumer = '', , entry = '', option] = decodeArgs(frame);
+    if (option !== 'TIME') return 'recopy';
     const id = parseEntryId(entry);
     if (id >= this.#next) return 'skip';
     const late = this.#lateClaims;
     if (late === null) return 'forward';
-    if (late.length + this.#doubts.length + this.#claimers.size >= DOUBTS_MAX) return 'unclear';
+    if (late.length + this.#unverifiedClaims.length + this.#claimers.size >= UNVERIFIED_CLAIMS_MAX)
+      return 'recopy';
     late.push({ id, group, consumer });
     return 'forward';
   }
 
-  #advance(reply: Replies, groups: readonly Facts[]): Buffer[] | string {
-    if (this.stage === 'entries') return this.#entries(reply, groups);
+  #advance(reply: ReplyReader, groups: readonly InfoFields[]): Buffer[] | string {
+    if (this.stage === 'entries') return this.#writeEntries(reply, groups);
     if (this.stage === 'rest') {
-      if (this.#doubts.length > 0) return [];
+      if (this.#unverifiedClaims.length > 0) return [];
       this.stage = 'ended';
-      return [...this.#consumers(reply), ...placeGroups(this.#key, groups)];
+      return [...this.#writeConsumers(reply), ...buildGroupPositions(this.#key, groups)];
     }
     this.stage = 'entries';
     return [
-      // Nothing else makes a stream without using up an id.
-      frameOf(['XGROUP', 'CREATE', this.#key, '', '0', 'MKSTREAM']),
-      frameOf(['XGROUP', 'DESTROY', this.#key, '']),
-      ...groups.map((group) => frameOf(['XGROUP', 'CREATE', this.#key, nameIn(group), '0'])),
+      // This is the only way to create a stream without consuming an ID.
+      encodeFrame(['XGROUP', 'CREATE', this.#key, '', '0', 'MKSTREAM']),
+      encodeFrame(['XGROUP', 'DESTROY', this.#key, '']),
+      ...groups.map((group) => encodeFrame(['XGROUP', 'CREATE', this.#key, getName(group), '0'])),
     ];
   }
 
-  #entries(reply: Replies, groups: readonly Facts[]): Buffer[] | string {
-    const stream = readFacts(reply);
+  #writeEntries(reply: ReplyReader, groups: readonly InfoFields[]): Buffer[] | string {
+    const stream = readInfoFields(reply);
     const entries = readList(reply, readEntry);
     const pending = this.#groups.map((group) => readPending(reply, group));
     const unsupported = findUnsupportedState([stream, ...groups], pending.flat());
     if (unsupported !== null) return unsupported;
-    const asked = new Set(this.#groups);
-    // A group was made after the question. The next one asks about it, too.
-    if (groups.some((group) => !asked.has(nameIn(group)) && group.get('pending') !== '0'))
+    const requested = new Set(this.#groups);
+    // A group was created after the request was built. Retry, so that the next request includes it.
+    if (groups.some((group) => !requested.has(getName(group)) && group.get('pending') !== '0'))
       return [];
-    // Everything is known up to where the first of the full pages ends.
+    // The data is complete only up to the lowest last ID among the full pages.
     const last = [entries, ...pending]
       .map((page) => page[this.#count - 1]?.id ?? ID_MAX)
       .reduce((least, id) => (id < least ? id : least));
@@ -213,42 +225,45 @@ export class PartialStream implements PartialValue {
     const adds = [
       ...entries.map(({ id, count, fields }) => ({
         id,
-        frame: frameOf(['XADD', key, entryIdText(id)], count, fields),
+        frame: encodeFrame(['XADD', key, formatEntryId(id)], count, fields),
       })),
-      ...Array.from(gone, (id) => ({ id, frame: frameOf(['XADD', key, entryIdText(id), '', '']) })),
+      ...Array.from(gone, (id) => ({
+        id,
+        frame: encodeFrame(['XADD', key, formatEntryId(id), '', '']),
+      })),
     ];
     const claims = pending.map(({ id, group, consumer, deliveredAt, deliveries }) => {
       const how = ['TIME', `${deliveredAt}`, 'RETRYCOUNT', deliveries, 'FORCE', 'JUSTID'];
-      return frameOf(['XCLAIM', key, group, consumer, '0', entryIdText(id), ...how]);
+      return encodeFrame(['XCLAIM', key, group, consumer, '0', formatEntryId(id), ...how]);
     });
-    // The other stand-ins are trimmed: XDEL leaves a greatest deleted id, which nothing sets back to none.
-    const deleted = [...gone].filter((id) => id > first).map(entryIdText);
+    // The other placeholders are trimmed instead, because XDEL sets max-deleted-entry-id, which cannot be reset.
+    const deleted = [...gone].filter((id) => id > first).map(formatEntryId);
     return [
       ...adds.toSorted((a, b) => (a.id < b.id ? -1 : 1)).map(({ frame }) => frame),
       ...claims,
-      ...(deleted.length > 0 ? [frameOf(['XDEL', key, ...deleted])] : []),
+      ...(deleted.length > 0 ? [encodeFrame(['XDEL', key, ...deleted])] : []),
     ];
   }
 
   #trim(first: bigint): Buffer {
     for (const claim of this.#lateClaims ?? []) {
       if (claim.id >= first) continue;
-      this.#doubts.push(claim);
+      this.#unverifiedClaims.push(claim);
       this.#claimers.set(JSON.stringify([claim.group, claim.consumer]), claim);
     }
     this.#lateClaims = null;
-    const bound = first > ID_MAX ? ['MAXLEN', '0'] : ['MINID', entryIdText(first)];
-    return frameOf(['XTRIM', this.#key, ...bound]);
+    const bound = first > ID_MAX ? ['MAXLEN', '0'] : ['MINID', formatEntryId(first)];
+    return encodeFrame(['XTRIM', this.#key, ...bound]);
   }
 
-  #consumers(reply: Replies): Buffer[] {
+  #writeConsumers(reply: ReplyReader): Buffer[] {
     const claimers = [...this.#claimers.values()];
     return this.#groups.flatMap((group) => {
-      const doubted = reply.isList ? claimers.filter((claim) => claim.group === group) : [];
-      const names = new Set(readGroupList(reply, readFacts).map(nameIn));
+      const unverified = reply.isArray ? claimers.filter((claim) => claim.group === group) : [];
+      const names = new Set(readGroupList(reply, readInfoFields).map(getName));
       const change = (how: string, name: string): Buffer =>
-        frameOf(['XGROUP', how, this.#key, group, name]);
-      return doubted
+        encodeFrame(['XGROUP', how, this.#key, group, name]);
+      return unverified
         .filter(({ consumer }) => !names.has(consumer))
         .map(({ consumer }) => change('DELCONSUMER', consumer))
         .concat(Array.from(names, (name) => change('CREATECONSUMER', name)));
@@ -256,18 +271,21 @@ export class PartialStream implements PartialValue {
   }
 }
 
-/** The commands that say how far each group has read. Before Redis 7 that was not counted. */
-export function placeGroups(key: string, groups: readonly Facts[]): Buffer[] {
+/** Returns the commands that restore each group's position. `entries-read` exists since Redis 7. */
+export function buildGroupPositions(key: string, groups: readonly InfoFields[]): Buffer[] {
   return groups.map((group) => {
     const read = group.get('entries-read');
     const counter = read === undefined ? [] : ['ENTRIESREAD', read === '' ? '-1' : read];
     const last = group.get('last-delivered-id') ?? '';
-    return frameOf(['XGROUP', 'SETID', key, nameIn(group), last, ...counter]);
+    return encodeFrame(['XGROUP', 'SETID', key, getName(group), last, ...counter]);
   });
 }
 
 /** Describes state of a stream that the commands used here cannot restore. Returns null if there is none. */
-function findUnsupportedState(infos: readonly Facts[], pending: readonly Pending[]): string | null {
+function findUnsupportedState(
+  infos: readonly InfoFields[],
+  pending: readonly Pending[],
+): string | null {
   for (const [field, value] of infos.flatMap((info) => [...info])) {
     if (RESTORED_FIELDS.has(field)) continue;
     if (!IDEMPOTENCE_FIELD.test(field)) return `XINFO reports the unknown field "${field}"`;
@@ -278,16 +296,16 @@ function findUnsupportedState(infos: readonly Facts[], pending: readonly Pending
   return hasReleased ? 'it has pending entries without a consumer (XNACK)' : null;
 }
 
-function setConfig(key: string, stream: Facts): Buffer[] {
+function setConfig(key: string, stream: InfoFields): Buffer[] {
   const duration = stream.get('idmp-duration');
   const maxSize = stream.get('idmp-maxsize');
   if (duration === undefined || maxSize === undefined) return [];
-  return [frameOf(['XCFGSET', key, 'IDMP-DURATION', duration, 'IDMP-MAXSIZE', maxSize])];
+  return [encodeFrame(['XCFGSET', key, 'IDMP-DURATION', duration, 'IDMP-MAXSIZE', maxSize])];
 }
 
-function setCounters(key: string, stream: Facts): Buffer {
+function setCounters(key: string, stream: InfoFields): Buffer {
   const added = stream.get('entries-added');
   const deleted = stream.get('max-deleted-entry-id') ?? '';
   const counters = added === undefined ? [] : ['ENTRIESADDED', added, 'MAXDELETEDID', deleted];
-  return frameOf(['XSETID', key, stream.get('last-generated-id') ?? '', ...counters]);
+  return encodeFrame(['XSETID', key, stream.get('last-generated-id') ?? '', ...counters]);
 }

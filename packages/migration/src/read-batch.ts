@@ -1,43 +1,43 @@
 import { Buffer } from 'node:buffer';
 import type { KeyFrames } from './key-frames.ts';
-import { readRole, Replies } from './whole-replies.ts';
+import { readRole, ReplyReader } from './reply-reader.ts';
 
 export interface ReadPlan {
-  /** `strings`: values of other types are left out. `dumps`: all values, as DUMP returns them. */
+  /** `strings`: read with MGET, which skips other types. `dumps`: read all types with DUMP. */
   readonly form: 'strings' | 'dumps';
   /**
-   * How to ask when keys expire. `none`: not at all, but the server tells whether any key expires. `at`: with
-   * PEXPIRETIME. `in`: with PTTL and the server's clock, for servers before Redis 7.
+   * `none`: only check that no key has a TTL. `at`: use PEXPIRETIME. `in`: use PTTL and TIME, for servers before
+   * Redis 7.
    */
   readonly expiry: 'none' | 'at' | 'in';
-  /** The most keys in one MGET. */
+  /** Maximum number of keys per MGET. */
   readonly mgetKeys: number;
 }
 
-/** `MULTI`, `ROLE`, commands that read, and `EXEC`. */
+/** `MULTI`, `ROLE`, the read commands, and `EXEC`. */
 export interface ReadTransaction {
   readonly frame: Buffer;
-  /** How many replies come before that to EXEC. */
+  /** Number of replies that precede the EXEC reply. */
   readonly skipped: number;
 }
 
-/** The values of a batch, all as they were at one offset of the source. */
+/** The values of a batch, read atomically at one source offset. */
 export interface BatchValues {
   readonly form: ReadPlan['form'];
   readonly offset: number;
   readonly frames: KeyFrames;
-  /** Value `i` and its header are at `starts[i]` to `ends[i]`. If there is no value, `starts[i]` is -1. */
+  /** Value `i`, including its RESP header, spans `starts[i]` to `ends[i]`. `starts[i]` is -1 for a missing value. */
   readonly bytes: Buffer;
   readonly starts: Int32Array;
   readonly ends: Int32Array;
-  /** Whether some value is a hash with fields that expire. */
+  /** True if any value is a hash with field TTLs. */
   readonly hasExpiringFields: boolean;
-  /** When each key expires, in Unix milliseconds; -1: never. Null: none of them expires. */
+  /** Expiry of each key in Unix milliseconds (-1 for none), or `null` if no key expires. */
   readonly expiries: Float64Array | null;
 }
 
-/** The server is no master, or not any more; or some keys expire although the server had said that none does. */
-export type ReadFault = { readonly fault: 'replica' | 'expiring' };
+/** `replica`: the server is not a master. `expiring`: keys have TTLs, but the plan did not read them. */
+export type ReadError = { readonly error: 'replica' | 'expiring' };
 
 const HEAD = '*1\r\n$5\r\nMULTI\r\n*1\r\n$4\r\nROLE\r\n';
 const KEYSPACE = '*2\r\n$4\r\nINFO\r\n$8\r\nkeyspace\r\n';
@@ -48,45 +48,45 @@ const DUMP = '*2\r\n$4\r\nDUMP\r\n';
 const EXEC = '*1\r\n$4\r\nEXEC\r\n';
 const ITEM_BYTES_MAX = EXPIRETIME.length;
 const EXPIRES = /^db0:.*\bexpires=([1-9])/m;
-/** The first RDB type for hashes with expiring fields, which Redis 7.4 and Valkey 9 have. */
+/** The range of RDB types for hashes with field TTLs (Redis 7.4, Valkey 9). */
 const EXPIRING_HASH_MIN = 22;
 const EXPIRING_HASH_MAX = 25;
 const MINUS = 45;
 const CR = 13;
 
-/** The commands that read these keys at one point of the source's stream. */
-export function askBatch(frames: KeyFrames, plan: ReadPlan): ReadTransaction {
+/** Builds the transaction that reads the keys at a single replication offset. */
+export function buildBatchRead(frames: KeyFrames, plan: ReadPlan): ReadTransaction {
   const { count, end, bytes } = frames;
   const reads = plan.form === 'strings' ? Math.ceil(count / plan.mgetKeys) : count;
   const expiryBytes = plan.expiry === 'none' ? 0 : end + count * ITEM_BYTES_MAX;
-  // Large buffers that are too large cost more in the garbage collector than all the rest.
+  // Size the buffer tightly: oversized buffers make garbage collection the dominant cost.
   const request = Buffer.allocUnsafe(end + reads * ITEM_BYTES_MAX + expiryBytes + 256);
   let at = request.write(HEAD, 0, 'latin1');
   const each = (command: string): void => {
     for (let i = 0; i < count; i++) {
       at += request.write(command, at, 'latin1');
-      at += bytes.copy(request, at, frames.startOf(i), frames.ends[i]);
+      at += bytes.copy(request, at, frames.getStart(i), frames.ends[i]);
     }
   };
-  const asksClock = plan.expiry === 'at' ? '' : plan.expiry === 'in' ? TIME : KEYSPACE;
-  at += request.write(asksClock, at, 'latin1');
+  const extraCommand = plan.expiry === 'at' ? '' : plan.expiry === 'in' ? TIME : KEYSPACE;
+  at += request.write(extraCommand, at, 'latin1');
   if (plan.form === 'strings') {
     for (let from = 0; from < count; from += plan.mgetKeys) {
       const keys = Math.min(plan.mgetKeys, count - from);
       at += request.write(`*${keys + 1}\r\n$4\r\nMGET\r\n`, at, 'latin1');
-      at += bytes.copy(request, at, frames.startOf(from), frames.ends[from + keys - 1]);
+      at += bytes.copy(request, at, frames.getStart(from), frames.ends[from + keys - 1]);
     }
   } else {
     each(DUMP);
   }
   if (plan.expiry !== 'none') each(plan.expiry === 'at' ? EXPIRETIME : TTL);
   at += request.write(EXEC, at, 'latin1');
-  const skipped = 2 + (asksClock === '' ? 0 : 1) + reads + (plan.expiry === 'none' ? 0 : count);
+  const skipped = 2 + (extraCommand === '' ? 0 : 1) + reads + (plan.expiry === 'none' ? 0 : count);
   return { frame: request.subarray(0, at), skipped };
 }
 
 /**
- * Reads the reply to EXEC, which is complete. The values are not copied.
+ * Parses a complete EXEC reply without copying the values.
  * @throws ReplyError if one of the commands failed
  */
 export function readBatch(
@@ -94,19 +94,19 @@ export function readBatch(
   plan: ReadPlan,
   bytes: Buffer,
   start: number,
-): BatchValues | ReadFault {
-  const reply = new Replies(bytes, start);
+): BatchValues | ReadError {
+  const reply = new ReplyReader(bytes, start);
   reply.header();
   const offset = readRole(reply);
-  if (offset === null) return { fault: 'replica' };
+  if (offset === null) return { error: 'replica' };
   let now = 0;
   if (plan.expiry === 'in') now = readTime(reply);
-  else if (plan.expiry === 'none' && EXPIRES.test(reply.text())) return { fault: 'expiring' };
+  else if (plan.expiry === 'none' && EXPIRES.test(reply.text())) return { error: 'expiring' };
   const { count } = frames;
   const starts = new Int32Array(count);
   const ends = new Int32Array(count);
   for (let i = 0; i < count; i++) {
-    if (plan.form === 'strings' && i % plan.mgetKeys === 0 && reply.isList) reply.header();
+    if (plan.form === 'strings' && i % plan.mgetKeys === 0 && reply.isArray) reply.header();
     const from = reply.at;
     reply.skip();
     const isNull = bytes[from + 1] === MINUS;
@@ -124,14 +124,14 @@ export function readBatch(
   return { form: plan.form, offset, frames, bytes, starts, ends, hasExpiringFields, expiries };
 }
 
-/** Whether the payload at `at` is a hash with fields that expire. */
+/** Checks whether the DUMP payload at `at` is a hash with field TTLs. */
 function isExpiringHash(bytes: Buffer, at: number): boolean {
   if (at < 0) return false;
   const type = bytes[bytes.indexOf(CR, at) + 2] ?? 0;
   return type >= EXPIRING_HASH_MIN && type <= EXPIRING_HASH_MAX;
 }
 
-function readTime(reply: Replies): number {
+function readTime(reply: ReplyReader): number {
   reply.header();
   const seconds = Number(reply.text());
   return seconds * 1000 + Math.floor(Number(reply.text()) / 1000);

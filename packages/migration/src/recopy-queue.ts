@@ -1,52 +1,50 @@
 import type { Buffer } from 'node:buffer';
 
 /**
- * What to do with a write at the source if only a part of its value was copied: send it to the destination, send
- * another command in its place, leave it out because a later piece brings what it did, or copy the value again because
- * that is not clear.
+ * The action for a write to a partially copied value: replay it (`forward`), send another command instead (a
+ * `Buffer`), drop it because a later part includes its effect (`skip`), or copy the value again (`recopy`).
  */
-export type Verdict = 'forward' | Buffer | 'skip' | 'unclear';
+export type WriteAction = 'forward' | Buffer | 'skip' | 'recopy';
 
-/** Knows which part of a value was copied. */
+/** Tracks which elements of a value have been copied. */
 export interface PartialValue {
-  /** What clients have added behind the copied part, where later pieces have to bring that. */
+  /** Elements that clients appended after the copied prefix, which later parts must catch up with. */
   readonly added?: { count: number; bytes: number };
-  /** Takes the next write to this value, in the order of the source's stream. */
-  judge(id: number, frame: Buffer): Verdict;
+  /** Decides how to handle a write to this value. Must be called in stream order. */
+  classifyWrite(id: number, frame: Buffer): WriteAction;
 }
 
-export interface InPieces {
-  /** Whether a write has made the copy wrong, so that it has to begin again. */
-  isSpoiled: boolean;
-  /** Null: it does not matter to writes which elements were copied. */
-  readonly part: PartialValue | null;
+export interface PartialCopy {
+  /** Set when a write has invalidated the parts copied so far. */
+  isInvalidated: boolean;
+  /** The type-specific tracker, or `null` if writes do not depend on which elements have been copied. */
+  readonly tracker: PartialValue | null;
 }
 
 /**
- * The keys whose copies are not right, or may not be, and are to be copied once more.
+ * The keys that may be out of sync on the destination and must be copied again.
  *
  * ```text
- *            mark            take             settle
- *   (right) ─────► waiting ───────► on its way ──────► (right)
- *                     ▲                 │ giveBack
- *                     └─────────────────┘
+ *              mark          dequeue           settle
+ *   (in sync) ─────► waiting ───────► in flight ──────► (in sync)
+ *                       ▲                 │ requeue
+ *                       └─────────────────┘
  * ```
  *
- * A large value is set aside and copied in pieces, so that it is on its way for long. If it is marked meanwhile, it has to begin
- * anew.
+ * A large value is tracked separately while it is copied in parts. Marking it during that time restarts its copy.
  *
- * Marking a key that is on its way changes nothing: whatever made it wrong was before the point at which its new value
- * is read, since until that arrives the stream is passed on only up to earlier points.
+ * Marking an in-flight key is a no-op: until its new value arrives, only earlier writes are applied, so that value
+ * includes them.
  */
 export class RecopyQueue {
   readonly #waiting = new Set<string>();
-  readonly #onTheirWay = new Set<string>();
-  readonly #inPieces = new Map<string, InPieces>();
+  readonly #inFlight = new Set<string>();
+  readonly #partialCopies = new Map<string, PartialCopy>();
   readonly #large = new Set<string>();
 
-  /** How many keys have to be copied again. */
+  /** Number of keys that are out of sync. */
   get size(): number {
-    return this.#waiting.size + this.#onTheirWay.size + this.#inPieces.size;
+    return this.#waiting.size + this.#inFlight.size + this.#partialCopies.size;
   }
 
   get waitingCount(): number {
@@ -54,69 +52,69 @@ export class RecopyQueue {
   }
 
   has(key: string): boolean {
-    return this.#waiting.has(key) || this.#onTheirWay.has(key) || this.#inPieces.has(key);
+    return this.#waiting.has(key) || this.#inFlight.has(key) || this.#partialCopies.has(key);
   }
 
-  get hasPieces(): boolean {
-    return this.#inPieces.size > 0;
+  get hasPartialCopies(): boolean {
+    return this.#partialCopies.size > 0;
   }
 
-  /** The state of a value that is copied in pieces; null: the key is not. */
-  piecesOf(key: string): InPieces | null {
-    return this.#inPieces.get(key) ?? null;
+  /** Returns the state of a value that is being copied in parts, or `null` for other keys. */
+  getPartialCopy(key: string): PartialCopy | null {
+    return this.#partialCopies.get(key) ?? null;
   }
 
-  /** Whether the key was ever set aside, so that it costs much to copy it again. */
+  /** Checks whether the key has ever been copied in parts, which makes copying it again expensive. */
   isLarge(key: string): boolean {
     return this.#large.has(key);
   }
 
-  /** Whether the key is large, and is to be copied again but was not set aside for that yet. */
-  awaitsPieces(key: string): boolean {
-    return this.#large.has(key) && (this.#waiting.has(key) || this.#onTheirWay.has(key));
+  /** Checks whether a large key is queued to be copied again but has not been started. */
+  awaitsPartialCopy(key: string): boolean {
+    return this.#large.has(key) && (this.#waiting.has(key) || this.#inFlight.has(key));
   }
 
-  /** From now on the key is copied in pieces, from its beginning. */
-  setAside(key: string, part: PartialValue | null): void {
+  /** Starts, or restarts, copying the key in parts. */
+  startPartialCopy(key: string, tracker: PartialValue | null): void {
     this.#large.add(key);
     this.#waiting.delete(key);
-    this.#onTheirWay.delete(key);
-    this.#inPieces.set(key, { isSpoiled: false, part });
+    this.#inFlight.delete(key);
+    this.#partialCopies.set(key, { isInvalidated: false, tracker });
   }
 
-  /** The last piece was written, or no more pieces will come. */
-  endPieces(key: string, isRight: boolean): void {
-    const state = this.#inPieces.get(key);
+  /** Ends a copy in parts, and queues the key again unless the copy is complete and valid. */
+  endPartialCopy(key: string, isInSync: boolean): void {
+    const state = this.#partialCopies.get(key);
     if (state === undefined) return;
-    this.#inPieces.delete(key);
-    if (state.isSpoiled || !isRight) this.#waiting.add(key);
+    this.#partialCopies.delete(key);
+    if (state.isInvalidated || !isInSync) this.#waiting.add(key);
   }
 
   mark(key: string): void {
-    const pieces = this.#inPieces.get(key);
-    if (pieces !== undefined) pieces.isSpoiled = true;
-    else if (!this.#onTheirWay.has(key)) this.#waiting.add(key);
+    const state = this.#partialCopies.get(key);
+    if (state !== undefined) state.isInvalidated = true;
+    else if (!this.#inFlight.has(key)) this.#waiting.add(key);
   }
 
-  /** Takes up to `count` waiting keys, the oldest first. They count as on their way from then on. */
-  take(count: number): string[] {
+  /** Dequeues up to `count` keys, oldest first, and marks them as in flight. */
+  dequeue(count: number): string[] {
     const keys: string[] = [];
     for (const key of this.#waiting) {
       if (keys.length >= count) break;
       keys.push(key);
       this.#waiting.delete(key);
-      this.#onTheirWay.add(key);
+      this.#inFlight.add(key);
     }
     return keys;
   }
 
-  /** Their new values are being written, so they are right again. */
+  /** Marks in-flight keys as in sync, because their new values are being written. */
   settle(keys: readonly string[]): void {
-    for (const key of keys) this.#onTheirWay.delete(key);
+    for (const key of keys) this.#inFlight.delete(key);
   }
 
-  /** Their new values will not come, so they wait again. */
-  giveBack(keys: readonly string[]): void {
-    for (const key of keys) if (this.#onTheirWay.delete(key)) this.#waiting.add(key);
+  /** Queues in-flight keys again after their reply was discarded. */
+  requeue(keys: readonly string[]): void {
+    for (const key of keys) if (this.#inFlight.delete(key)) this.#waiting.add(key);
   }
 }

@@ -5,29 +5,29 @@ import type { NodeAddress } from '@undermoon/cluster-meta';
 import { encodeCommand, INCOMPLETE, ReplyStream, scanReply } from '@undermoon/resp';
 import { openConnection, type RedisCredentials } from '@undermoon/resp/node';
 import { accept, refuse, type Clock, type Outcome } from '@undermoon/runtime';
-import type { CopyProgress } from './copy-types.ts';
+import type { TransferProgress } from './transfer-types.ts';
 import {
   describeError,
   getCommandName,
   TRANSIENT_ERROR,
   UNAVAILABLE_ERROR,
 } from './error-replies.ts';
-import { errorAt, ReplyError } from './whole-replies.ts';
+import { readErrorText, ReplyError } from './reply-reader.ts';
 
 /** Address and credentials of a source or destination server. */
-export interface CopyServer {
+export interface TransferEndpoint {
   readonly address: NodeAddress;
-  /** The path of a Unix socket on this host, which is used instead of the address. */
+  /** Path of a Unix socket to connect to instead of `address`. */
   readonly socketPath?: string | null;
-  /** For a server that speaks TLS: options of `tls.connect`; `{}` will do where its certificate is publicly trusted. */
+  /** Enables TLS with these `tls.connect` options. Use `{}` for a publicly trusted certificate. */
   readonly tls?: tls.ConnectionOptions | null;
   readonly credentials?: RedisCredentials | null;
-  /** The process that the server has to be, by its `run_id`; null: no process will do at the moment. Left out: any. */
+  /** The `run_id` that the source must have. `null` rejects every server; `undefined` accepts any. */
   readonly run?: string | null | undefined;
 }
 
 export interface LinkOptions {
-  readonly server: CopyServer;
+  readonly server: TransferEndpoint;
   readonly name: string;
   /** Whether the link fails if the server rejects the name. Links that write need it, as they are fenced by name. */
   readonly requiresName?: boolean;
@@ -35,24 +35,27 @@ export interface LinkOptions {
   readonly connectTimeoutMs: number;
   /** How long the server may take to reply, and for how long a command is retried after transient errors. */
   readonly replyTimeoutMs: number;
-  /** A larger reply is not kept. An error that begins with `TOOLARGE` takes its place. */
+  /** A larger reply is discarded and replaced with a `TOOLARGE` error. */
   readonly replyBytesMax: number;
   /**
    * Called once when the link fails, but not after `destroy`. `isRejected`: the cause is a permanent error reply that
    * no caller expected, so connecting again will not help.
    */
   readonly onDown: (reason: string, isRejected: boolean) => void;
-  /** Gets what the server sends without being asked, once `HELLO 3` has allowed that. */
-  readonly onPush?: TakeReply;
+  /** Receives push messages after `HELLO 3`. */
+  readonly onPush?: ReplyCallback;
 }
 
-/** Gets a reply, `bytes[start, end)`, which is never an error. It is only valid during the call, unless `keepBytes` is called. */
-export type TakeReply = (bytes: Buffer, start: number, end: number) => void;
+/**
+ * Receives a non-error reply at `bytes[start, end)`. The bytes are valid only during the call, unless `keepBytes`
+ * is called.
+ */
+export type ReplyCallback = (bytes: Buffer, start: number, end: number) => void;
 
 /** The error replies that a caller handles itself. They are not retried. */
 export interface ExpectedErrors {
   readonly pattern: RegExp;
-  /** Called instead of `take`. `index` is the position of the failed command in the frame. */
+  /** Called instead of the reply callback. `index` is the position of the failed command in the frame. */
   readonly onError: (error: string, index: number) => void;
 }
 
@@ -64,9 +67,9 @@ export interface SendOptions {
   readonly expected?: ExpectedErrors;
 }
 
-interface Owed {
+interface PendingRequest {
   readonly frame: Buffer;
-  readonly take: TakeReply;
+  readonly onReply: ReplyCallback;
   readonly options: SendOptions;
   /** When to stop retrying, by the monotonic clock. Infinity until the first transient error. */
   readonly retryUntil: number;
@@ -75,38 +78,38 @@ interface Owed {
 }
 
 const SLAB_BYTES = 1024 * 1024;
-/** With less free space than this, a read would bring too little. */
-const ROOM_BYTES_MIN = 128 * 1024;
-/** Smaller commands are gathered and leave together. */
-const GATHERED_BYTES_MAX = 16 * 1024;
-const GATHER_BYTES = 64 * 1024;
+/** With less free space than this, the slab is compacted or replaced to avoid short reads. */
+const FREE_BYTES_MIN = 128 * 1024;
+/** Commands up to this size are batched into a single socket write. */
+const BATCHED_FRAME_BYTES_MAX = 16 * 1024;
+const WRITE_BUFFER_BYTES = 64 * 1024;
 const DRAIN_TIMEOUT_MS = 1000;
 const CHECK_INTERVAL_MS = 1000;
 const RETRY_DELAY_MS = 50;
 const ANY_ERROR = /^/;
 /** EXEC wraps the error with which it is rejected. */
 const EXEC_REJECTED = /^EXECABORT Transaction discarded because of: -?/;
-/** A server that works on a large value is silent as well, but not for so long. */
-const SILENT_MS_MIN = 5000;
+/** Reporting threshold for an unresponsive server, well above the time that a large value takes. */
+const UNRESPONSIVE_MS_MIN = 5000;
 const MINUS = 45;
 const GREATER = 62;
-const TOO_LARGE = Buffer.from('-TOOLARGE the reply is larger than it may be\r\n');
+const TOO_LARGE = Buffer.from('-TOOLARGE reply exceeds the size limit\r\n');
 
 /**
- * A connection to a Redis server for large amounts of data in both directions. Replies are not copied out of the read
- * buffer, and small commands leave together.
+ * A pipelined Redis connection for bulk transfers. Replies are not copied out of the read buffer, and small
+ * commands are batched.
  *
- * A caller only sees the error replies that it names as expected. Of the others, transient errors (BUSY, LOADING) are
- * retried and permanent ones fail the link. A retried command runs after commands that were sent later, so writes that
- * depend on their order must expect transient errors.
+ * A caller sees only the error replies that it declares as expected. Of the others, transient errors (BUSY,
+ * LOADING) are retried and permanent ones fail the link. A retried command runs after commands that were sent
+ * later, so writes that depend on their order must expect transient errors.
  */
 export class ServerLink {
-  /** When the last bytes came, by the monotonic clock. */
+  /** Monotonic time of the last read. */
   readAt = 0;
   sentCount = 0;
-  /** Whether the last reply was a transient error. */
+  /** True if the last reply was a transient error. */
   isBusy = false;
-  /** Resolves when the connection is closed, for whatever reason. */
+  /** Resolves when the connection closes for any reason. */
   readonly closed: Promise<void>;
   readonly #options: LinkOptions;
   readonly #socket: net.Socket;
@@ -115,23 +118,23 @@ export class ServerLink {
   #settleClosed: () => void = () => undefined;
   #isOpen = false;
   #isEnded = false;
-  #isLeaving = false;
+  #isDraining = false;
   #isRejected = false;
   #reason = 'the server closed the connection';
 
   #slab: Buffer = Buffer.allocUnsafeSlow(SLAB_BYTES);
   #start = 0;
   #end = 0;
-  #isSlabKept = false;
-  /** Finds the end of a reply that is too large to be kept. */
-  #passing: ReplyStream | null = null;
+  #isSlabRetained = false;
+  /** Finds the end of an oversized reply that is being discarded. */
+  #discarding: ReplyStream | null = null;
 
-  readonly #owed: Owed[] = [];
-  #firstOwed = 0;
+  readonly #pending: PendingRequest[] = [];
+  #firstPending = 0;
 
-  #gathered: Buffer = Buffer.allocUnsafeSlow(GATHER_BYTES);
-  #gatheredFrom = 0;
-  #gatheredTo = 0;
+  #writeBuffer: Buffer = Buffer.allocUnsafeSlow(WRITE_BUFFER_BYTES);
+  #writeStart = 0;
+  #writeEnd = 0;
   #isFlushDue = false;
 
   constructor(options: LinkOptions) {
@@ -143,7 +146,7 @@ export class ServerLink {
       tls: server.tls,
       clock,
       timeoutMs: connectTimeoutMs,
-      onread: { buffer: () => this.#room(), callback: (count) => this.#onBytes(count) },
+      onread: { buffer: () => this.#reserveReadSpace(), callback: (count) => this.#onBytes(count) },
       onConnect: () => this.#settleConnected(true),
     });
     this.#socket.on('error', (error) => {
@@ -152,11 +155,11 @@ export class ServerLink {
     this.closed = new Promise((resolve) => (this.#settleClosed = resolve));
     this.#socket.once('close', () => {
       this.#settleConnected(false);
-      this.#down();
+      this.#onClose();
     });
   }
 
-  /** Opens the connection and logs in. */
+  /** Waits for the connection, authenticates and sets the client name. */
   open(): Promise<Outcome<null, 'UNREACHABLE' | 'REFUSED'>> {
     const { address } = this.#options.server;
     const lost = this.closed.then(() =>
@@ -164,24 +167,24 @@ export class ServerLink {
         ? refuse('REFUSED', this.#reason)
         : refuse('UNREACHABLE', `${address}: ${this.#reason}`),
     );
-    return Promise.race([this.#logIn(), lost]);
+    return Promise.race([this.#handshake(), lost]);
   }
 
-  async #logIn(): Promise<Outcome<null, 'UNREACHABLE' | 'REFUSED'>> {
+  async #handshake(): Promise<Outcome<null, 'UNREACHABLE' | 'REFUSED'>> {
     const { clock, name, server } = this.#options;
     const isConnected = await this.#connected;
     if (!isConnected) return refuse('UNREACHABLE', `${server.address}: ${this.#reason}`);
     this.#isOpen = true;
     this.readAt = clock.monotonicMs();
-    this.#watch();
+    this.#watchReplyTimeout();
     const { credentials } = server;
     if (credentials) {
       const { username, password } = credentials;
-      await this.ask(username === null ? ['AUTH', password] : ['AUTH', username, password]);
+      await this.call(username === null ? ['AUTH', password] : ['AUTH', username, password]);
     }
     const setName = ['CLIENT', 'SETNAME', name];
-    if (this.#options.requiresName === true) await this.ask(setName);
-    else await this.tryAsk(setName, UNAVAILABLE_ERROR);
+    if (this.#options.requiresName === true) await this.call(setName);
+    else await this.tryCall(setName, UNAVAILABLE_ERROR);
     return accept(null);
   }
 
@@ -189,43 +192,44 @@ export class ServerLink {
     return this.#isOpen && !this.#isEnded;
   }
 
-  /** How many replies are still to come. */
-  get owedCount(): number {
-    return this.#owed.length - this.#firstOwed;
+  /** Number of requests in flight. */
+  get pendingCount(): number {
+    return this.#pending.length - this.#firstPending;
   }
 
   get address(): NodeAddress {
     return this.#options.server.address;
   }
 
-  /** How long it has sent nothing although it owes a reply. */
-  get silentMs(): number {
-    return this.owedCount === 0 ? 0 : this.#options.clock.monotonicMs() - this.readAt;
+  /** Time since the server last sent data, or 0 if no request is in flight. */
+  get unresponsiveMs(): number {
+    return this.pendingCount === 0 ? 0 : this.#options.clock.monotonicMs() - this.readAt;
   }
 
   /**
-   * Sends commands. `take` gets only the last reply. The frame must not be changed until then. If the link fails,
-   * `take` is never called. A `ReplyError` thrown by `take` fails the link.
+   * Sends one or more commands and passes the last reply to `onReply`. The frame must not be modified until then.
+   * If the link fails, `onReply` is never called. A `ReplyError` thrown by `onReply` fails the link.
    */
-  send(frame: Buffer, take: TakeReply, options: SendOptions = {}): void {
-    this.#send(frame, take, options, Infinity);
+  send(frame: Buffer, onReply: ReplyCallback, options: SendOptions = {}): void {
+    this.#send(frame, onReply, options, Infinity);
   }
 
-  #send(frame: Buffer, take: TakeReply, options: SendOptions, retryUntil: number): void {
-    if (this.#isEnded || this.#isLeaving) return;
-    if (this.owedCount === 0) this.readAt = this.#options.clock.monotonicMs();
-    this.#owed.push({ frame, take, options, retryUntil, replyCount: 0, firstError: null });
+  #send(frame: Buffer, onReply: ReplyCallback, options: SendOptions, retryUntil: number): void {
+    if (this.#isEnded || this.#isDraining) return;
+    if (this.pendingCount === 0) this.readAt = this.#options.clock.monotonicMs();
+    this.#pending.push({ frame, onReply, options, retryUntil, replyCount: 0, firstError: null });
     this.sentCount += (options.skipped ?? 0) + 1;
-    if (frame.length <= GATHERED_BYTES_MAX) {
-      if (this.#gatheredTo + frame.length > this.#gathered.length) {
+    if (frame.length <= BATCHED_FRAME_BYTES_MAX) {
+      if (this.#writeEnd + frame.length > this.#writeBuffer.length) {
         this.#flush();
-        // Otherwise all of it has left, so that the buffer is free.
-        if (this.#socket.writableLength > 0) this.#gathered = Buffer.allocUnsafeSlow(GATHER_BYTES);
-        this.#gatheredFrom = 0;
-        this.#gatheredTo = 0;
+        // The buffer can be reused only if the socket has written all of it.
+        if (this.#socket.writableLength > 0)
+          this.#writeBuffer = Buffer.allocUnsafeSlow(WRITE_BUFFER_BYTES);
+        this.#writeStart = 0;
+        this.#writeEnd = 0;
       }
-      this.#gathered.set(frame, this.#gatheredTo);
-      this.#gatheredTo += frame.length;
+      this.#writeBuffer.set(frame, this.#writeEnd);
+      this.#writeEnd += frame.length;
       this.#flushSoon();
       return;
     }
@@ -234,55 +238,59 @@ export class ServerLink {
   }
 
   /**
-   * Sends one command. Resolves with its reply, without the last line end, and never with an error. If the link fails,
-   * the promise never resolves.
+   * Sends one command and resolves with its raw, non-error reply without the final CRLF. If the link fails, the
+   * promise never settles.
    */
-  ask(words: readonly (string | Uint8Array)[]): Promise<string> {
-    return this.request(encodeCommand(words));
+  call(args: readonly (string | Uint8Array)[]): Promise<string> {
+    return this.request(encodeCommand(args));
   }
 
-  /** Like `ask`, but resolves with a `ReplyError` for error replies that match `pattern`. */
-  tryAsk(words: readonly (string | Uint8Array)[], pattern: RegExp): Promise<string | ReplyError> {
+  /** Like `call`, but resolves with a `ReplyError` for error replies that match `pattern`. */
+  tryCall(args: readonly (string | Uint8Array)[], pattern: RegExp): Promise<string | ReplyError> {
     return new Promise((resolve) => {
-      const take: TakeReply = (bytes, start, end) =>
+      const onReply: ReplyCallback = (bytes, start, end) =>
         resolve(bytes.toString('latin1', start, end - 2));
       const onError = (error: string): void => resolve(new ReplyError(error));
-      this.send(encodeCommand(words), take, { expected: { pattern, onError } });
+      this.send(encodeCommand(args), onReply, { expected: { pattern, onError } });
     });
   }
 
-  /** Like `ask`, for a command that is encoded already. */
+  /** Like `call`, for an already encoded command. */
   request(frame: Buffer): Promise<string> {
     return new Promise((resolve) => {
       this.send(frame, (bytes, start, end) => resolve(bytes.toString('latin1', start, end - 2)));
     });
   }
 
-  /** May be called by `take`, so that the bytes of its reply stay as they are. */
+  /** Call from a reply callback to keep the reply's bytes valid after it returns. */
   keepBytes(): void {
-    this.#isSlabKept = true;
+    this.#isSlabRetained = true;
   }
 
-  /** Closes the connection. Resolves when the server executes nothing more of it. `clientId`: its number there; empty: unknown. */
-  async leave(clientId: string): Promise<void> {
+  /**
+   * Closes the connection and resolves when none of its commands can still execute.
+   * @param clientId The connection's CLIENT ID, or an empty string if unknown.
+   */
+  async drainAndClose(clientId: string): Promise<void> {
     const timeout = new Promise<boolean>((resolve) => {
       this.#options.clock.after(DRAIN_TIMEOUT_MS, () => resolve(false));
     });
-    // After a complete copy nothing is under way, and clients wait for the hand-over.
-    const isIdle = this.owedCount === 0;
+    // After a finished transfer nothing is in flight. Skip the round trip, since clients are blocked for the
+    // handover.
+    const isIdle = this.pendingCount === 0;
     // Any reply to PING, even an error, shows that the commands before it are done.
-    const drained = isIdle ? true : this.tryAsk(['PING'], ANY_ERROR).then(() => true);
-    this.#isLeaving = true;
+    const drained = isIdle ? true : this.tryCall(['PING'], ANY_ERROR).then(() => true);
+    this.#isDraining = true;
     const isDrained = this.isUp && (await Promise.race([drained, timeout]));
     this.destroy();
-    // The server would still execute what it has received.
+    // The server would still execute the commands that it has already received.
     if (!isDrained && clientId !== '') await closeClient(this.#options, clientId);
   }
 
   destroy(): void {
     this.#isEnded = true;
     const { socketPath, tls: isEncrypted } = this.#options.server;
-    // Only plain TCP knows a reset, with which the server drops what it has not read yet.
+    // A reset makes the server drop unread input, but is available only on unencrypted TCP.
     if (socketPath || isEncrypted) this.#socket.destroy();
     else this.#socket.resetAndDestroy();
   }
@@ -297,22 +305,22 @@ export class ServerLink {
   }
 
   #flush(): void {
-    if (this.#gatheredTo === this.#gatheredFrom || this.#isEnded) return;
-    this.#socket.write(this.#gathered.subarray(this.#gatheredFrom, this.#gatheredTo));
-    this.#gatheredFrom = this.#gatheredTo;
+    if (this.#writeEnd === this.#writeStart || this.#isEnded) return;
+    this.#socket.write(this.#writeBuffer.subarray(this.#writeStart, this.#writeEnd));
+    this.#writeStart = this.#writeEnd;
   }
 
-  #room(): Buffer {
+  #reserveReadSpace(): Buffer {
     const unread = this.#end - this.#start;
-    if (this.#slab.length - this.#end >= ROOM_BYTES_MIN) return this.#slab.subarray(this.#end);
-    const isReused = !this.#isSlabKept && unread <= SLAB_BYTES / 2;
+    if (this.#slab.length - this.#end >= FREE_BYTES_MIN) return this.#slab.subarray(this.#end);
+    const isReused = !this.#isSlabRetained && unread <= SLAB_BYTES / 2;
     const target =
       isReused && this.#slab.length === SLAB_BYTES
         ? this.#slab
         : Buffer.allocUnsafeSlow(Math.max(SLAB_BYTES, 2 * unread));
     this.#slab.copy(target, 0, this.#start, this.#end);
     this.#slab = target;
-    this.#isSlabKept = false;
+    this.#isSlabRetained = false;
     this.#start = 0;
     this.#end = unread;
     return target.subarray(unread);
@@ -322,90 +330,94 @@ export class ServerLink {
     this.readAt = this.#options.clock.monotonicMs();
     this.#end += count;
     while (this.#start < this.#end && !this.#isEnded) {
-      const stop = this.#passing === null ? this.#next() : this.#pass(this.#passing);
+      const stop = this.#discarding === null ? this.#next() : this.#discard(this.#discarding);
       if (stop === INCOMPLETE) break;
       if (stop < 0) {
-        this.#fail('the server sent what is not its protocol');
+        this.#fail('protocol error: invalid reply');
         break;
       }
     }
     return !this.#isEnded;
   }
 
-  /** Passes on the next reply if it is complete. */
+  /** Dispatches the next reply if it is complete. */
   #next(): number {
     const start = this.#start;
     const stop = scanReply(this.#slab, start, this.#end);
     if (stop === INCOMPLETE && this.#end - start > this.#bytesMax) {
-      this.#passing = new ReplyStream();
+      this.#discarding = new ReplyStream();
       return start;
     }
     if (stop < 0) return stop;
     this.#start = stop;
-    this.#hand(this.#slab, start, stop);
+    this.#dispatch(this.#slab, start, stop);
     return stop;
   }
 
-  /** The limit of the next reply. */
+  /** Size limit for the next reply. */
   get #bytesMax(): number {
-    const { bytesMax = Infinity } = this.#owed[this.#firstOwed]?.options ?? {};
+    const { bytesMax = Infinity } = this.#pending[this.#firstPending]?.options ?? {};
     return Math.min(bytesMax, this.#options.replyBytesMax);
   }
 
-  #pass(reply: ReplyStream): number {
+  #discard(reply: ReplyStream): number {
     const stop = reply.feed(this.#slab, this.#start, this.#end);
     if (stop < 0) return stop;
     this.#start = stop;
     if (reply.isActive) return INCOMPLETE;
-    this.#passing = null;
-    this.#hand(TOO_LARGE, 0, TOO_LARGE.length);
+    this.#discarding = null;
+    this.#dispatch(TOO_LARGE, 0, TOO_LARGE.length);
     return stop;
   }
 
-  #hand(bytes: Buffer, start: number, end: number): void {
+  #dispatch(bytes: Buffer, start: number, end: number): void {
     if (bytes[start] === GREATER) {
       this.#options.onPush?.(bytes, start, end);
       return;
     }
-    const owed = this.#owed[this.#firstOwed];
-    if (owed === undefined) {
-      this.#fail('a reply came that nobody asked for');
+    const pending = this.#pending[this.#firstPending];
+    if (pending === undefined) {
+      this.#fail('protocol error: unsolicited reply');
       return;
     }
-    const index = owed.replyCount++;
-    if (bytes[start] === MINUS) owed.firstError ??= { text: errorAt(bytes, start), index };
-    if (index < (owed.options.skipped ?? 0)) return;
-    this.#firstOwed += 1;
-    if (this.#firstOwed >= 1024 && this.#firstOwed * 2 > this.#owed.length) {
-      this.#owed.splice(0, this.#firstOwed);
-      this.#firstOwed = 0;
+    const index = pending.replyCount++;
+    if (bytes[start] === MINUS) pending.firstError ??= { text: readErrorText(bytes, start), index };
+    if (index < (pending.options.skipped ?? 0)) return;
+    this.#firstPending += 1;
+    if (this.#firstPending >= 1024 && this.#firstPending * 2 > this.#pending.length) {
+      this.#pending.splice(0, this.#firstPending);
+      this.#firstPending = 0;
     }
-    const { firstError } = owed;
+    const { firstError } = pending;
     if (firstError !== null) {
-      this.#handleError(owed, firstError.text.replace(EXEC_REJECTED, ''), firstError.index);
+      this.#handleError(pending, firstError.text.replace(EXEC_REJECTED, ''), firstError.index);
       return;
     }
     this.isBusy = false;
     try {
-      owed.take(bytes, start, end);
+      pending.onReply(bytes, start, end);
     } catch (error) {
       if (!(error instanceof ReplyError)) throw error;
-      this.#abort(getCommandName(owed.frame, index), error.message);
+      this.#abort(getCommandName(pending.frame, index), error.message);
     }
   }
 
-  #handleError({ frame, take, options, retryUntil }: Owed, error: string, index: number): void {
+  #handleError(
+    { frame, onReply, options, retryUntil }: PendingRequest,
+    error: string,
+    index: number,
+  ): void {
     const { clock, replyTimeoutMs } = this.#options;
     const now = clock.monotonicMs();
     this.isBusy = TRANSIENT_ERROR.test(error);
     if (options.expected?.pattern.test(error) === true) options.expected.onError(error, index);
     else if (this.isBusy && now < retryUntil) {
       const until = Math.min(retryUntil, now + replyTimeoutMs);
-      clock.after(RETRY_DELAY_MS, () => this.#send(frame, take, options, until));
+      clock.after(RETRY_DELAY_MS, () => this.#send(frame, onReply, options, until));
     } else this.#abort(getCommandName(frame, index), error);
   }
 
-  /** Fails the link at once, so that no later reply is handed out. */
+  /** Fails the link immediately, so that no later reply is dispatched. */
   #abort(command: string, error: string): void {
     this.#isRejected = !TRANSIENT_ERROR.test(error);
     this.#reason = describeError(command, this.address, error);
@@ -413,23 +425,23 @@ export class ServerLink {
     this.#options.onDown(this.#reason, this.#isRejected);
   }
 
-  #watch(): void {
+  #watchReplyTimeout(): void {
     const { clock, replyTimeoutMs } = this.#options;
     clock.after(CHECK_INTERVAL_MS, () => {
       if (this.#isEnded) return;
-      const isLate = this.silentMs > replyTimeoutMs;
+      const isLate = this.unresponsiveMs > replyTimeoutMs;
       if (isLate) this.#fail(`no reply within ${replyTimeoutMs} ms`);
-      else this.#watch();
+      else this.#watchReplyTimeout();
     });
   }
 
-  /** Closes the connection as if it were lost. */
+  /** Closes the connection and reports it as lost. */
   #fail(reason: string): void {
     this.#reason = reason;
     this.#socket.destroy();
   }
 
-  #down(): void {
+  #onClose(): void {
     const isReported = this.#isOpen && !this.#isEnded;
     this.#isEnded = true;
     this.#settleClosed();
@@ -437,21 +449,21 @@ export class ServerLink {
   }
 }
 
-/** The server that owes an answer for the longest time; null: all have answered lately. */
-export function silentAmong(links: readonly ServerLink[]): CopyProgress['silent'] {
-  const [longest] = links.toSorted((left, right) => right.silentMs - left.silentMs);
-  if (longest === undefined || longest.silentMs < SILENT_MS_MIN) return null;
-  return { address: longest.address, ms: longest.silentMs };
+/** Returns the server whose reply is most overdue, or `null` if all are responsive. */
+export function findUnresponsive(links: readonly ServerLink[]): TransferProgress['silent'] {
+  const [longest] = links.toSorted((left, right) => right.unresponsiveMs - left.unresponsiveMs);
+  if (longest === undefined || longest.unresponsiveMs < UNRESPONSIVE_MS_MIN) return null;
+  return { address: longest.address, ms: longest.unresponsiveMs };
 }
 
 /**
- * Closes another connection at its server, which then executes nothing more that came over it. If the server does not
- * answer in time, that is not sure.
+ * Kills another connection so that the server executes no more of its commands. This is best effort if the server
+ * does not reply in time.
  */
 async function closeClient(options: Omit<LinkOptions, 'onDown'>, clientId: string): Promise<void> {
   const replyTimeoutMs = options.connectTimeoutMs;
   const link = new ServerLink({ ...options, replyTimeoutMs, onDown: () => undefined });
   const opened = await link.open();
-  if (opened.ok) await Promise.race([link.ask(['CLIENT', 'KILL', 'ID', clientId]), link.closed]);
+  if (opened.ok) await Promise.race([link.call(['CLIENT', 'KILL', 'ID', clientId]), link.closed]);
   link.destroy();
 }

@@ -4,53 +4,56 @@ import { SharedScan } from './shared-scan.ts';
 import { SharedTail, type TailReader } from './shared-tail.ts';
 import type { TailOptions } from './source-tail.ts';
 
-/** How long a copy waits for the others, whose destinations may not be ready yet. */
-const GATHER_MS = 2000;
+/** Maximum time a transfer waits for the others, whose destinations may not be ready yet. */
+const JOIN_WINDOW_MS = 2000;
 
-/** What a copy gets of its source. */
+/** A transfer's handle on the shared stream and scan. */
 export interface SourceShare {
-  /** It must not be opened before `begun`. */
+  /** Must not be opened before `started` resolves. */
   readonly tail: TailReader;
   readonly scan: SharedScan;
-  /** Resolves when no more copies can join. */
-  readonly begun: Promise<void>;
+  /** Resolves when no more transfers can join. */
+  readonly started: Promise<void>;
 }
 
-/** Copies that begin together. */
+/** Transfers that start together. */
 interface Group {
-  readonly run: string;
+  readonly runId: string;
   readonly tail: SharedTail;
   readonly scan: SharedScan;
-  readonly begun: Promise<void>;
-  readonly begin: () => void;
+  readonly started: Promise<void>;
+  readonly start: () => void;
   readonly cancelWait: CancelTimer;
 }
 
 /**
- * Lets the copies from one server to several others follow its writes once, and list its keys once. That holds for those
- * that begin within two seconds. Each copy still fails, rests and ends by itself.
+ * Lets transfers from one source to several destinations share one replication stream and one scan, provided that
+ * they start within two seconds of each other. Each transfer still fails, pauses and finishes independently.
  */
 export class SharedSource {
-  readonly #copyCount: () => number;
+  readonly #getTransferCount: () => number;
   readonly #links = new Set<ServerLink>();
   #sentOverClosed = 0;
-  #gathering: Group | null = null;
+  #openGroup: Group | null = null;
 
-  /** `copyCount`: how many copies run or are about to begin. When all are there, none waits any longer. */
-  constructor(copyCount: () => number) {
-    this.#copyCount = copyCount;
+  /**
+   * @param getTransferCount Returns the number of running or starting transfers. The group starts once all have
+   * joined.
+   */
+  constructor(getTransferCount: () => number) {
+    this.#getTransferCount = getTransferCount;
   }
 
-  /** How many commands the copies have sent, so that none of them takes the others for clients. */
+  /** Number of commands sent by all transfers, so that they are not mistaken for client load. */
   get sentCount(): number {
     return [...this.#links].reduce((sum, link) => sum + link.sentCount, this.#sentOverClosed);
   }
 
-  /** A copy takes part until its `link` is closed. `run`: the server's process at the other end of it. */
-  join(link: ServerLink, run: string, options: TailOptions): SourceShare {
-    // Offsets and cursors of one process mean nothing to the next.
-    if (this.#gathering?.run !== run) this.#begin();
-    const { tail, scan, begun } = (this.#gathering ??= this.#gather(run, options));
+  /** Adds a transfer until its `link` closes. `runId` is the `run_id` of the connected server. */
+  join(link: ServerLink, runId: string, options: TailOptions): SourceShare {
+    // Offsets and cursors are not valid across a server restart.
+    if (this.#openGroup?.runId !== runId) this.#startGroup();
+    const { tail, scan, started } = (this.#openGroup ??= this.#createGroup(runId, options));
     this.#links.add(link);
     scan.join(link);
     void link.closed.then(() => {
@@ -58,22 +61,22 @@ export class SharedSource {
       this.#sentOverClosed += link.sentCount;
       return scan.leave(link);
     });
-    if (this.#links.size >= this.#copyCount()) this.#begin();
-    return { tail: tail.join(options), scan, begun };
+    if (this.#links.size >= this.#getTransferCount()) this.#startGroup();
+    return { tail: tail.join(options), scan, started };
   }
 
-  #gather(run: string, options: TailOptions): Group {
+  #createGroup(runId: string, options: TailOptions): Group {
     const { clock } = options;
-    let begin!: () => void;
-    const begun = new Promise<void>((resolve) => (begin = resolve));
-    const cancelWait = clock.after(GATHER_MS, () => this.#begin());
+    let start!: () => void;
+    const started = new Promise<void>((resolve) => (start = resolve));
+    const cancelWait = clock.after(JOIN_WINDOW_MS, () => this.#startGroup());
     const [tail, scan] = [new SharedTail(options), new SharedScan(clock)];
-    return { run, tail, scan, begun, begin, cancelWait };
+    return { runId, tail, scan, started, start, cancelWait };
   }
 
-  #begin(): void {
-    this.#gathering?.cancelWait();
-    this.#gathering?.begin();
-    this.#gathering = null;
+  #startGroup(): void {
+    this.#openGroup?.cancelWait();
+    this.#openGroup?.start();
+    this.#openGroup = null;
   }
 }

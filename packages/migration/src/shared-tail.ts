@@ -1,26 +1,29 @@
 import type { ReplicatedCommand } from '@undermoon/replication-stream';
 import type { Outcome } from '@undermoon/runtime';
-import type { CopyFault } from './copy-types.ts';
+import type { CopyFault } from './transfer-types.ts';
 import { SourceTail, type TailOptions } from './source-tail.ts';
 
-/** A copy that is so far behind the others gets a connection of its own. */
+/** A transfer that falls this far behind the others gets its own replication connection. */
 const WAITING_BYTES_MAX = 8 * 1024 * 1024;
-/** About what a command that waits takes in memory, besides its bytes. */
+/** Approximate memory overhead of a buffered command. */
 const COMMAND_BYTES = 512;
 
-/** To its copy it is as a tail of its own. */
+/** A view of the shared stream that behaves like a dedicated `SourceTail`. */
 export type TailReader = Pick<SourceTail, 'open' | 'pause' | 'resume' | 'close'>;
 
 interface Reader {
   readonly options: TailOptions;
   isPaused: boolean;
-  /** What has come for the others while it was paused. */
+  /** Commands received while this reader was paused. */
   readonly waiting: ReplicatedCommand[];
   waitingBytes: number;
-  own: SourceTail | null;
+  dedicatedTail: SourceTail | null;
 }
 
-/** One stream of writes for several copies. It flows while any of them reads, so that none can hold up another. */
+/**
+ * Shares one replication stream among several transfers. It flows while any reader is active, so none can block
+ * another.
+ */
 export class SharedTail {
   readonly #tail: SourceTail;
   readonly #readers = new Set<Reader>();
@@ -38,9 +41,15 @@ export class SharedTail {
     });
   }
 
-  /** All have to join before the first one opens its reader. */
+  /** Adds a reader. All readers must join before the first one is opened. */
   join(options: TailOptions): TailReader {
-    const reader: Reader = { options, isPaused: true, waiting: [], waitingBytes: 0, own: null };
+    const reader: Reader = {
+      options,
+      isPaused: true,
+      waiting: [],
+      waitingBytes: 0,
+      dedicatedTail: null,
+    };
     this.#readers.add(reader);
     return {
       open: (publish) => {
@@ -49,27 +58,27 @@ export class SharedTail {
       },
       pause: () => {
         reader.isPaused = true;
-        reader.own?.pause();
-        this.#restrain();
+        reader.dedicatedTail?.pause();
+        this.#updateFlow();
       },
       resume: () => {
         for (const command of reader.waiting.splice(0)) options.onCommand(command);
         reader.waitingBytes = 0;
         reader.isPaused = false;
-        reader.own?.resume();
-        this.#restrain();
+        reader.dedicatedTail?.resume();
+        this.#updateFlow();
       },
       close: () => {
-        reader.own?.close();
+        reader.dedicatedTail?.close();
         reader.waiting.length = 0;
         this.#readers.delete(reader);
-        this.#restrain();
+        this.#updateFlow();
       },
     };
   }
 
   async #open(isMarked: boolean): Promise<Outcome<number, CopyFault>> {
-    // Any of the copies may have ended by then, so each publishes the mark.
+    // Every transfer publishes the marker, because any of them may have ended by now.
     const publishAll = (channel: string): void => {
       for (const publish of this.#publishers) publish(channel);
     };
@@ -78,7 +87,7 @@ export class SharedTail {
     return offset;
   }
 
-  #restrain(): void {
+  #updateFlow(): void {
     if (this.#readers.size === 0 && this.#opened !== null) this.#tail.close();
     if (!this.#isOpen) return;
     if ([...this.#readers].every(({ isPaused }) => isPaused)) this.#tail.pause();
@@ -86,18 +95,18 @@ export class SharedTail {
   }
 
   #onCommand(command: ReplicatedCommand): void {
-    let kept: ReplicatedCommand | null = null;
+    let cloned: ReplicatedCommand | null = null;
     for (const reader of this.#readers) {
-      if (reader.isPaused) this.#keep(reader, (kept ??= command.copy()));
+      if (reader.isPaused) this.#buffer(reader, (cloned ??= command.copy()));
       else reader.options.onCommand(command);
     }
   }
 
-  #keep(reader: Reader, command: ReplicatedCommand): void {
+  #buffer(reader: Reader, command: ReplicatedCommand): void {
     reader.waiting.push(command);
     reader.waitingBytes += command.bytes.length + COMMAND_BYTES;
     if (reader.waitingBytes <= WAITING_BYTES_MAX) return;
     this.#readers.delete(reader);
-    reader.own = this.#tail.branch(command, reader.options);
+    reader.dedicatedTail = this.#tail.branch(command, reader.options);
   }
 }

@@ -1,94 +1,94 @@
 import type { ReplicatedCommand } from '@undermoon/replication-stream';
 import { accept, refuse, type Clock, type Outcome } from '@undermoon/runtime';
-import type { CopyOrder } from './copy-order.ts';
+import type { WriteSequencer } from './write-sequencer.ts';
 import { describeError, UNAVAILABLE_ERROR } from './error-replies.ts';
 import { MARK_CHANNEL_PREFIX } from './source-tail.ts';
-import { ReplyError } from './whole-replies.ts';
-import { ChangedKeys } from './changed-keys.ts';
-import type { CopyFault, CopyLimits, CopyProgress } from './copy-types.ts';
-import type { CopyServer, ServerLink } from './server-link.ts';
+import { ReplyError } from './reply-reader.ts';
+import { KeyTracker } from './key-tracker.ts';
+import type { CopyFault, TransferLimits, TransferProgress } from './transfer-types.ts';
+import type { TransferEndpoint, ServerLink } from './server-link.ts';
 import type { SharedScan } from './shared-scan.ts';
 import type { SharedSource } from './shared-source.ts';
 import type { TailReader } from './shared-tail.ts';
 
 export interface FollowerOptions {
-  readonly server: CopyServer;
-  /** The connection over which keys are listed. */
+  readonly server: TransferEndpoint;
+  /** The connection used for scanning. */
   readonly link: ServerLink;
   readonly shared: SharedSource;
   readonly name: string;
   readonly clock: Clock;
-  readonly limits: CopyLimits;
+  readonly limits: TransferLimits;
   readonly detectSwapDb: boolean;
-  /** The order has learned of something. */
-  readonly onArrived: () => void;
+  /** Called after a command or an invalidation has been passed to the sequencer. */
+  readonly onReceived: () => void;
   readonly onLost: (reason: string) => void;
-  readonly onRefused: (reason: string) => void;
+  readonly onRejected: (reason: string) => void;
 }
 
-/** Where a copy begins. */
-export interface Followed {
-  /** From this offset on all writes of the source will come. Null: only the keys that they change. */
+/** The starting point of a transfer. */
+export interface FollowStart {
+  /** All writes after this offset will be delivered. It is `null` with client tracking, which reports only keys. */
   readonly offset: number | null;
-  /** It lists no key before that. */
+  /** A scan that starts after that point. */
   readonly scan: SharedScan;
 }
 
-/** For how long writes may be gathered. Each by itself would wake this program and the destination. */
-const GATHER_MS = 10;
+/** Writes are batched for this long, so that each one does not wake this process and the destination. */
+const BATCH_WINDOW_MS = 10;
 
-/** Tells a copy what clients write at its source: the writes themselves, or else which keys they change. */
+/** Feeds the source's writes to a sequencer, from the replication stream or, as a fallback, from client tracking. */
 export class SourceFollower {
   readonly #options: FollowerOptions;
   #tail: TailReader | null = null;
-  /** In place of `#tail`, where the source lets nobody follow its writes. */
-  #changes: ChangedKeys | null = null;
-  #order: CopyOrder<unknown> | null = null;
-  #isHeld = false;
-  #isGathering = false;
-  /** Whether writes have come less than `GATHER_MS` ago. */
-  #isFed = false;
+  /** Used instead of `#tail` if the source rejects replicas. */
+  #tracker: KeyTracker | null = null;
+  #sequencer: WriteSequencer<unknown> | null = null;
+  #isPaused = false;
+  #isBatching = false;
+  /** True if writes arrived within the last `BATCH_WINDOW_MS`. */
+  #hasRecentWrites = false;
   #isStopped = false;
-  /** An offset that the source has told, and since when the stream could have arrived there. */
+  /** An offset reported by the source, and the time since which the stream has been expected to reach it. */
   #awaited = { offset: 0, since: 0 };
 
   constructor(options: FollowerOptions) {
     this.#options = options;
   }
 
-  get follows(): CopyProgress['follows'] {
-    return this.#changes === null ? 'writes' : 'keys';
+  get follows(): TransferProgress['follows'] {
+    return this.#tracker === null ? 'writes' : 'keys';
   }
 
   /**
-   * `run`: the source's process.
-   * `isCluster`: the source has only one database, and its stream has no messages.
+   * @param runId The `run_id` of the source.
+   * @param isCluster True for a cluster node, which has a single database and does not replicate PUBLISH.
    */
-  async open(run: string, isCluster: boolean): Promise<Outcome<Followed, CopyFault>> {
-    const { server, name, clock, limits, link, shared, onLost, onRefused } = this.#options;
-    const { tail, scan, begun } = shared.join(link, run, {
+  async open(runId: string, isCluster: boolean): Promise<Outcome<FollowStart, CopyFault>> {
+    const { server, name, clock, limits, link, shared, onLost, onRejected } = this.#options;
+    const { tail, scan, started } = shared.join(link, runId, {
       ...this.#options,
       connectTimeoutMs: limits.connectTimeoutMs,
       busyTimeoutMs: limits.replyTimeoutMs,
       onCommand: (command) => this.#onCommand(command),
     });
     this.#tail = tail;
-    await begun;
+    await started;
     if (!link.isUp) {
       tail.close();
-      return refuse('STOPPED', 'the copy was stopped');
+      return refuse('STOPPED', 'the transfer was stopped');
     }
     const offset = await (isCluster ? tail.open(null) : this.#openAtMark(tail));
     if (offset.ok) return accept({ offset: offset.value, scan });
     if (offset.code !== 'SOURCE_REFUSED' || !link.isUp) return offset;
-    // Each copy learns of changes from a moment of its own, so pages that others have asked for may be too old.
+    // Tracking starts at a different time for each transfer, so pages requested by others may be stale.
     scan.leave(link);
     tail.close();
     const onKeys = (keys: readonly string[] | null): void => this.#onKeys(keys);
     const onDown = (reason: string, isRejected: boolean): void =>
-      isRejected ? onRefused(reason) : onLost(reason);
+      isRejected ? onRejected(reason) : onLost(reason);
     const { detectSwapDb } = this.#options;
-    this.#changes = new ChangedKeys({
+    this.#tracker = new KeyTracker({
       ...limits,
       server,
       name,
@@ -97,97 +97,103 @@ export class SourceFollower {
       onDown,
       onKeys,
     });
-    const opened = await this.#changes.open();
+    const opened = await this.#tracker.open();
     return opened.ok
       ? accept({ offset: null, scan })
       : refuse(offset.code, `${offset.message}; ${opened.message}`);
   }
 
-  /** From now on this order is told. What came before concerns no key that it will list. */
-  feed(order: CopyOrder<unknown>): void {
-    this.#order = order;
+  /** Starts delivering to the sequencer. Earlier writes can be ignored because its scan has not started. */
+  attach(sequencer: WriteSequencer<unknown>): void {
+    this.#sequencer = sequencer;
     this.#tail?.resume();
   }
 
-  /** Stops the stream for a while, or lets it go on. `isGathering`: nobody needs the next writes at once. */
-  hold(isHeld: boolean, isGathering: boolean): void {
-    if (this.#isHeld) this.#awaited = { offset: 0, since: 0 };
-    this.#isHeld = isHeld;
-    this.#isGathering = isGathering;
-    this.#restrain();
+  /** Pauses or resumes the stream. `isBatching` allows writes to be delayed briefly and delivered together. */
+  setPaused(isPaused: boolean, isBatching: boolean): void {
+    if (this.#isPaused) this.#awaited = { offset: 0, since: 0 };
+    this.#isPaused = isPaused;
+    this.#isBatching = isBatching;
+    this.#updateFlow();
   }
 
-  /** Takes the offset that the source tells now and then. Returns why its stream cannot be relied on; null: it can. */
-  lackBefore(offset: number): string | null {
+  /**
+   * Checks that the stream keeps up with the offsets reported by the source.
+   * @returns An error message if the stream has stalled, or `null`.
+   */
+  checkStreamProgress(offset: number): string | null {
     const { clock, limits } = this.#options;
-    const arrived = this.#order?.arrivedOffset ?? offset;
+    const received = this.#sequencer?.receivedOffset ?? offset;
     const now = clock.monotonicMs();
-    if (this.#changes !== null || this.#isHeld || arrived >= this.#awaited.offset) {
+    if (this.#tracker !== null || this.#isPaused || received >= this.#awaited.offset) {
       this.#awaited = { offset, since: now };
     }
     if (now - this.#awaited.since <= limits.replyTimeoutMs) return null;
-    return `the source has told the offset ${this.#awaited.offset}, but ${limits.replyTimeoutMs} ms later its stream of writes is only at ${arrived}`;
+    return `replication stream stalled at offset ${received}; the source reported ${this.#awaited.offset} more than ${limits.replyTimeoutMs} ms ago`;
   }
 
-  #restrain(): void {
-    const isStopped = this.#isHeld || (this.#isGathering && this.#isFed);
+  #updateFlow(): void {
+    const isStopped = this.#isPaused || (this.#isBatching && this.#hasRecentWrites);
     if (isStopped === this.#isStopped) return;
     this.#isStopped = isStopped;
     if (isStopped) this.#tail?.pause();
     else this.#tail?.resume();
   }
 
-  #noteFed(): void {
-    if (this.#isFed || !this.#isGathering) return;
-    this.#isFed = true;
-    this.#options.clock.after(GATHER_MS, () => {
-      this.#isFed = false;
-      this.#restrain();
+  #startBatchWindow(): void {
+    if (this.#hasRecentWrites || !this.#isBatching) return;
+    this.#hasRecentWrites = true;
+    this.#options.clock.after(BATCH_WINDOW_MS, () => {
+      this.#hasRecentWrites = false;
+      this.#updateFlow();
     });
   }
 
-  /** Where only keys are told: resolves when the order knows of all changes whose writers had their answers before. */
+  /** With client tracking, resolves once the sequencer knows of every write acknowledged before this call. */
   async settle(): Promise<void> {
-    await this.#changes?.settle();
+    await this.#tracker?.settle();
   }
 
   close(): void {
     this.#tail?.close();
-    this.#changes?.close();
+    this.#tracker?.close();
   }
 
   #onCommand(command: ReplicatedCommand): void {
-    const order = this.#order;
-    if (order === null) return;
+    const sequencer = this.#sequencer;
+    if (sequencer === null) return;
     const { kind, database, offset } = command;
-    // Clients of a cluster only use the first database. Others hold the records of proxies.
-    const isElsewhere =
+    // Only database 0 is transferred. Proxies keep their own records in the other databases.
+    const isOtherDatabase =
       database > 0 && !/^(flushall|swapdb|function)$/i.test(command.word(0).toString());
-    if (kind !== 'write') order.onPassed(offset);
-    else if (isElsewhere) order.onOtherDatabaseCommand(command);
-    else order.onCommand(command);
-    this.#noteFed();
-    this.#options.onArrived();
+    if (kind !== 'write') sequencer.advanceTo(offset);
+    else if (isOtherDatabase) sequencer.onOtherDatabaseCommand(command);
+    else sequencer.onCommand(command);
+    this.#startBatchWindow();
+    this.#options.onReceived();
   }
 
   #onKeys(keys: readonly string[] | null): void {
-    const order = this.#order;
-    if (order === null) return;
-    if (keys === null) order.fault = 'EVERYTHING_CHANGED';
-    else order.onChanged(keys);
-    this.#options.onArrived();
+    const sequencer = this.#sequencer;
+    if (sequencer === null) return;
+    if (keys === null) sequencer.error = 'KEYSPACE_REPLACED';
+    else sequencer.onChanged(keys);
+    this.#options.onReceived();
   }
 
-  /** Opens the stream at a published mark, see `SourceTail.open`. New users of Redis 7 may not use any channel. */
+  /**
+   * Opens the stream at a published marker (see `SourceTail.open`). Since Redis 7, ACL users have no channels by
+   * default.
+   */
   async #openAtMark(tail: TailReader): Promise<Outcome<number, CopyFault>> {
     const { link } = this.#options;
-    const probe = await link.tryAsk(
+    const probe = await link.tryCall(
       ['PUBLISH', `${MARK_CHANNEL_PREFIX}probe`, ''],
       UNAVAILABLE_ERROR,
     );
     if (probe instanceof ReplyError) {
       return refuse('SOURCE_REFUSED', describeError('PUBLISH', link.address, probe.message));
     }
-    return tail.open((channel) => void link.ask(['PUBLISH', channel, 'begin']));
+    return tail.open((channel) => void link.call(['PUBLISH', channel, 'begin']));
   }
 }

@@ -1,31 +1,31 @@
 import { Buffer } from 'node:buffer';
 import { encodeCommand } from '@undermoon/resp';
-import type { CopyOrder } from './copy-order.ts';
+import type { WriteSequencer } from './write-sequencer.ts';
 import { UNAVAILABLE_ERROR } from './error-replies.ts';
 import { KeyFrames } from './key-frames.ts';
-import { ListedKeys } from './listed-keys.ts';
-import type { Piece } from './value-pieces.ts';
-import { askBatch, readBatch, type BatchValues, type ReadPlan } from './read-batch.ts';
-import { Replies } from './whole-replies.ts';
+import { ScannedKeys } from './scanned-keys.ts';
+import type { ValuePart } from './large-value-copier.ts';
+import { buildBatchRead, readBatch, type BatchValues, type ReadPlan } from './read-batch.ts';
+import { ReplyReader } from './reply-reader.ts';
 import { LargeValues, type LargeValuesOptions } from './large-values.ts';
 import type { ServerLink } from './server-link.ts';
 import type { SharedScan } from './shared-scan.ts';
-import type { SourceTraits } from './source-traits.ts';
+import type { SourceInfo } from './source-info.ts';
 import { SourceTransactions } from './source-transactions.ts';
 
-export interface ReaderOptions extends SourceTraits, Pick<LargeValuesOptions, 'evicting'> {
+export interface ReaderOptions extends SourceInfo, Pick<LargeValuesOptions, 'evicting'> {
   readonly link: ServerLink;
   readonly scan: SharedScan;
-  readonly order: CopyOrder<BatchValues | Piece>;
+  readonly sequencer: WriteSequencer<BatchValues | ValuePart>;
   readonly isMoving: (slot: number) => boolean;
-  /** Larger values are copied in pieces. */
+  /** Larger values are copied in parts. */
   readonly valueBytesMax: number;
-  /** Asks the source for its present offset, over the same connection as for keys and values. */
-  readonly askOffset: (take: (offset: number) => void) => void;
-  readonly onRefused: (reason: string) => void;
-  /** A value that cannot be divided is larger than an answer may be. */
+  /** Fetches the current source offset over the connection that reads keys and values. */
+  readonly fetchOffset: (callback: (offset: number) => void) => void;
+  readonly onRejected: (reason: string) => void;
+  /** Called when a value exceeds the reply size limit and cannot be copied in parts. */
   readonly onTooLarge: (reason: string) => void;
-  readonly onAnswered: () => void;
+  readonly onProgress: () => void;
 }
 
 /** The only errors of COMMAND GETKEYS that prove that a command has no keys. Redis 7.0 wants at least one argument. */
@@ -33,224 +33,225 @@ const NO_KEYS =
   /^ERR (?:The command has no key arguments|wrong number of arguments for 'command\|getkeys')/;
 const KEY_SHOWN_MAX = 100;
 
-/** How much the source is asked for at a time. */
-interface Appetite {
-  /** The size that a batch should have. The source serves nobody else while it reads one. */
+/** Batch sizes and pipeline depths for reading from the source. */
+interface ReadProfile {
+  /** Target batch size. The source blocks while it reads a batch. */
   readonly batchBytes: number;
   readonly pageKeys: number;
-  /** So many batches, and pages of keys, may be asked for before the first is answered. */
+  /** Maximum number of batches, and of SCAN pages, in flight. */
   readonly batches: number;
   readonly pages: number;
 }
 
-/** With fewer pages the source waits for questions. With more, keys have left its processor's caches when their values are read. */
-const FULL: Appetite = { batchBytes: 256 * 1024, pageKeys: 512, batches: 8, pages: 16 };
-/** The server executes all that has come over a connection before it turns to others. */
-const GENTLE: Appetite = { batchBytes: 32 * 1024, pageKeys: 128, batches: 2, pages: 2 };
-/** The rest of a batch that was too large for one question. */
+/** Fewer pages leave the source idle. With more, keys drop out of its CPU cache before their values are read. */
+const FULL: ReadProfile = { batchBytes: 256 * 1024, pageKeys: 512, batches: 8, pages: 16 };
+/** Kept small because the server executes all pipelined commands of a connection before serving other clients. */
+const GENTLE: ReadProfile = { batchBytes: 32 * 1024, pageKeys: 128, batches: 2, pages: 2 };
+/** The remainder of a batch that was too large for one request. */
 interface Postponed {
   readonly frames: KeyFrames;
   readonly form: ReadPlan['form'];
 }
 
-/** With so many batches of listed keys waiting, no more keys are listed. */
-const BATCHES_LISTED_MAX = 8;
-/** Values whose sizes are known are asked for together, up to this many bytes. */
+/** Scanning pauses while this many batches of keys are queued. */
+const QUEUED_BATCHES_MAX = 8;
+/** Maximum total size of the values in one DUMP batch. */
 const DUMP_BYTES_MAX = 1024 * 1024;
-/** The sizes of strings are guessed from those before. An answer that is larger than this is dropped, and the sizes are asked for. */
+/** String sizes are estimated from earlier batches. A larger reply is discarded, and the actual sizes are fetched. */
 const STRINGS_BYTES_MAX = 4 * 1024 * 1024;
 const STRINGS_MAX = 512;
 const DUMPS_MAX = 256;
-/** If a larger share of the values is not strings, all are read with DUMP. */
-const OTHERS_SHARE_MAX = 0.7;
-/** After so many batches it is tried again whether most values are strings. */
+/** If a larger fraction of the values are not strings, all values are read with DUMP. */
+const NON_STRING_SHARE_MAX = 0.7;
+/** While reading with DUMP, MGET is tried again once per this many batches. */
 const RETRY_STRINGS = 16;
 
-/**
- * Lists the keys of the source and reads their values in batches. Each batch is exact at one point of the source's
- * stream.
- */
+/** Scans the source and reads its values in batches, each at a known replication offset. */
 export class SourceReader {
-  readonly keys: ListedKeys;
+  readonly keys: ScannedKeys;
   readonly large: LargeValues;
   readonly #options: ReaderOptions;
   readonly #transactions: SourceTransactions;
   readonly #postponed: Postponed[] = [];
   #expiry: ReadPlan['expiry'] = 'none';
-  #batchesAsked = 0;
-  #pagesAsked = 0;
+  #batchesInFlight = 0;
+  #pagesInFlight = 0;
   #batchCount = 0;
-  #isListEnded = false;
-  #appetite = FULL;
-  /** An average over the last batches. */
+  #isScanFinished = false;
+  #profile = FULL;
+  /** Moving average of the value size. */
   #valueBytes = 4096;
-  /** From how many keys that average comes. */
+  /** Number of keys that contributed to that average. */
   #keysRead = 0;
-  #othersShare = 0;
+  #nonStringShare = 0;
 
   constructor(options: ReaderOptions) {
     this.#options = options;
-    this.keys = new ListedKeys(options.isMoving, options.isLikeRedis ? options.keysTotal : 0);
-    // Both commands came with Redis 7.
-    this.#transactions = new SourceTransactions(options.link, options.abilities.hasExpireTime);
+    this.keys = new ScannedKeys(options.isMoving, options.isLikeRedis ? options.keysTotal : 0);
+    // PEXPIRETIME and EVAL_RO were both added in Redis 7.
+    this.#transactions = new SourceTransactions(options.link, options.capabilities.hasExpireTime);
     this.large = new LargeValues(options, this.#transactions);
   }
 
   /**
-   * Asks for the next keys or values. False: there is nothing to ask for, or enough was asked. `isGentle`: it asks
-   * for less at a time, so that clients wait for a shorter time.
+   * Requests more keys or values. `isGentle` selects smaller requests, which block clients for less time.
+   * @returns `false` if there is nothing to request or the pipeline is full.
    */
   next(isGentle: boolean): boolean {
-    this.#appetite = isGentle ? GENTLE : FULL;
-    this.#list();
+    this.#profile = isGentle ? GENTLE : FULL;
+    this.#scan();
     this.large.next();
-    const { batches } = this.#appetite;
-    // Values that have come wait in memory for as long as the stream is behind them.
-    if (this.#batchesAsked >= batches || this.#options.order.heldBatchCount >= batches)
+    const { batches } = this.#profile;
+    // Received values stay in memory until the stream reaches their offset.
+    if (this.#batchesInFlight >= batches || this.#options.sequencer.bufferedBatchCount >= batches)
       return false;
     if (this.#nextPostponed()) return true;
-    // Listing and reading take turns, so that neither has to wait for ever.
+    // Alternate between scanned keys and recopies so that neither starves.
     this.#batchCount += 1;
     return this.#batchCount % 2 === 0
-      ? this.#nextAgain() || this.#nextListed()
-      : this.#nextListed() || this.#nextAgain();
+      ? this.#nextRecopy() || this.#nextScanned()
+      : this.#nextScanned() || this.#nextRecopy();
   }
 
-  /** Asks the source for the keys of a command that this version does not know. */
+  /** Looks up the keys of an unknown command with COMMAND GETKEYS. */
   findKeys(frame: Buffer): void {
-    const { link, order, onAnswered } = this.#options;
+    const { link, sequencer, onProgress } = this.#options;
     const [head, rest] = splitHead(frame);
-    const question = Buffer.concat([
+    const request = Buffer.concat([
       Buffer.from(`*${head + 2}\r\n$7\r\nCOMMAND\r\n$7\r\nGETKEYS\r\n`),
       rest,
     ]);
     const onKeys = (keys: readonly string[]): void => {
-      order.onKeysFound(keys);
-      onAnswered();
+      sequencer.onKeysFound(keys);
+      onProgress();
     };
-    const take = (bytes: Buffer, start: number): void => {
-      const reply = new Replies(bytes, start);
+    const callback = (bytes: Buffer, start: number): void => {
+      const reply = new ReplyReader(bytes, start);
       onKeys(Array.from({ length: reply.header() }, () => reply.text()));
     };
-    link.send(question, take, { expected: { pattern: NO_KEYS, onError: () => onKeys([]) } });
+    link.send(request, callback, { expected: { pattern: NO_KEYS, onError: () => onKeys([]) } });
   }
 
   #nextPostponed(): boolean {
     const next = this.#postponed.shift();
     if (next === undefined) return false;
-    this.#options.order.beginPostponed();
-    if (next.form === 'strings') this.#askStrings(next.frames);
-    else this.#ask(next.frames, next.form);
+    this.#options.sequencer.beginPostponed();
+    if (next.form === 'strings') this.#requestStrings(next.frames);
+    else this.#requestValues(next.frames, next.form);
     return true;
   }
 
   #postpone(frames: KeyFrames, form: ReadPlan['form']): void {
-    this.#options.order.postpone(frames.kind);
+    this.#options.sequencer.postpone(frames.kind);
     this.#postponed.push({ frames, form });
   }
 
-  #nextAgain(): boolean {
-    const { order } = this.#options;
+  #nextRecopy(): boolean {
+    const { sequencer } = this.#options;
     const countMax = this.#countFor(DUMPS_MAX);
     // Every batch has a fixed cost, so it is better to wait for more keys while there is other work.
-    const isOtherWork = this.#batchesAsked > 0 && !this.keys.parts.isEnded;
-    if (isOtherWork && order.recopies.waitingCount < countMax) return false;
-    const batch = order.beginRecopy(countMax);
+    const isOtherWork = this.#batchesInFlight > 0 && !this.keys.partitions.isEnded;
+    if (isOtherWork && sequencer.recopies.waitingCount < countMax) return false;
+    const batch = sequencer.beginRecopy(countMax);
     if (batch === null) return false;
-    this.#size(KeyFrames.of(batch));
+    this.#requestSizes(KeyFrames.of(batch));
     return true;
   }
 
-  #nextListed(): boolean {
-    const { order } = this.#options;
+  #nextScanned(): boolean {
+    const { sequencer } = this.#options;
     const batch = this.keys.next();
     if (batch === null) return false;
-    order.begin('listed');
-    if (this.#isMostlyStrings || this.#batchCount % RETRY_STRINGS === 1) this.#askStrings(batch);
-    else this.#size(batch);
-    this.#endList();
+    sequencer.begin('scanned');
+    if (this.#isMostlyStrings || this.#batchCount % RETRY_STRINGS === 1)
+      this.#requestStrings(batch);
+    else this.#requestSizes(batch);
+    this.#finishScan();
     return true;
   }
 
   get #isMostlyStrings(): boolean {
-    return this.#othersShare < OTHERS_SHARE_MAX;
+    return this.#nonStringShare < NON_STRING_SHARE_MAX;
   }
 
   #countFor(max: number): number {
-    return Math.min(max, Math.max(1, Math.floor(this.#appetite.batchBytes / this.#valueBytes)));
+    return Math.min(max, Math.max(1, Math.floor(this.#profile.batchBytes / this.#valueBytes)));
   }
 
-  /** Asks for more keys while few listed ones are waiting. */
-  #list(): void {
-    const { pages, pageKeys } = this.#appetite;
+  /** Scans more keys while few batches are queued. */
+  #scan(): void {
+    const { pages, pageKeys } = this.#profile;
     const { keys } = this;
-    const { link, scan, onAnswered } = this.#options;
-    while (keys.batchCount < BATCHES_LISTED_MAX && this.#pagesAsked < pages) {
-      const part = keys.parts.next(pageKeys);
+    const { link, scan, onProgress } = this.#options;
+    while (keys.batchCount < QUEUED_BATCHES_MAX && this.#pagesInFlight < pages) {
+      const part = keys.partitions.next(pageKeys);
       if (part === null) return;
-      this.#pagesAsked += 1;
-      scan.ask(link, part, (bytes, start) => {
-        this.#pagesAsked -= 1;
+      this.#pagesInFlight += 1;
+      scan.requestPage(link, part, (bytes, start) => {
+        this.#pagesInFlight -= 1;
         const keysMax = this.#countFor(this.#isMostlyStrings ? STRINGS_MAX : DUMPS_MAX);
         keys.onPage(part, bytes, start, keysMax);
-        this.#endList();
-        onAnswered();
+        this.#finishScan();
+        onProgress();
       });
     }
   }
 
-  /** Once all keys were listed, asks for the offset at which that is so. */
-  #endList(): void {
-    const { order, askOffset, onAnswered } = this.#options;
-    if (this.#isListEnded || !this.keys.parts.isEnded || this.keys.batchCount > 0) return;
-    this.#isListEnded = true;
-    askOffset((offset) => {
-      order.onListed(offset);
-      onAnswered();
+  /** Fetches the source offset once the scan is complete. */
+  #finishScan(): void {
+    const { sequencer, fetchOffset, onProgress } = this.#options;
+    if (this.#isScanFinished || !this.keys.partitions.isEnded || this.keys.batchCount > 0) return;
+    this.#isScanFinished = true;
+    fetchOffset((offset) => {
+      sequencer.onScanComplete(offset);
+      onProgress();
     });
   }
 
   /**
-   * Asks for the sizes of values first. Those that are no strings can have any size, and the server serves nobody
-   * else while it reads one.
+   * Fetches the value sizes before reading, because a collection can be arbitrarily large and DUMP blocks the
+   * server.
    */
-  #size(frames: KeyFrames): void {
+  #requestSizes(frames: KeyFrames): void {
     const { link } = this.#options;
-    this.#batchesAsked += 1;
+    this.#batchesInFlight += 1;
     const { count } = frames;
     const sizes = Array.from({ length: count }, () => 0);
     let pendingCount = count;
     const onReply = (): void => {
       if (--pendingCount > 0) return;
-      this.#batchesAsked -= 1;
-      this.#askDumps(frames, sizes);
+      this.#batchesInFlight -= 1;
+      this.#requestDumps(frames, sizes);
     };
     // The size only decides how a value is read. Without it DUMP is tried, and a reply that is too large is dropped.
     const options = { expected: { pattern: UNAVAILABLE_ERROR, onError: onReply } };
     for (let i = 0; i < count; i++) {
-      const question = encodeCommand(['MEMORY', 'USAGE', Buffer.from(frames.key(i), 'latin1')]);
-      const take = (bytes: Buffer, start: number): void => {
-        sizes[i] = new Replies(bytes, start).integer();
+      const request = encodeCommand(['MEMORY', 'USAGE', Buffer.from(frames.key(i), 'latin1')]);
+      const callback = (bytes: Buffer, start: number): void => {
+        sizes[i] = new ReplyReader(bytes, start).integer();
         onReply();
       };
-      link.send(question, take, options);
+      link.send(request, callback, options);
     }
   }
 
-  /** Keys were put into batches when they were listed, perhaps before anything was known about their values. */
-  #askStrings(frames: KeyFrames): void {
+  /**
+   * Reads a batch with MGET. Splits it first if needed, since it may have been formed before any value sizes were
+   * known.
+   */
+  #requestStrings(frames: KeyFrames): void {
     const { count } = frames;
     const fitting = Math.min(1 + this.#keysRead, 2 * this.#countFor(STRINGS_MAX));
     if (count > fitting) this.#postpone(frames.slice(fitting, count), 'strings');
-    this.#ask(count > fitting ? frames.slice(0, fitting) : frames, 'strings');
+    this.#requestValues(count > fitting ? frames.slice(0, fitting) : frames, 'strings');
   }
 
-  /** Asks for values of known sizes. What is too much for one question is asked for later. */
-  #askDumps(frames: KeyFrames, sizes: readonly number[]): void {
+  /** Reads values of known sizes with DUMP, and postpones those that do not fit in one request. */
+  #requestDumps(frames: KeyFrames, sizes: readonly number[]): void {
     const { valueBytesMax } = this.#options;
     const total = sizes.reduce((sum, size) => sum + size, 0);
     if (total <= Math.min(valueBytesMax, DUMP_BYTES_MAX)) {
-      this.#ask(frames, 'dumps');
+      this.#requestValues(frames, 'dumps');
       return;
     }
     let part = new KeyFrames(frames.kind);
@@ -266,37 +267,37 @@ export class SourceReader {
       part.addKey(key);
       partBytes += size;
     }
-    this.#ask(part, 'dumps');
+    this.#requestValues(part, 'dumps');
   }
 
-  #ask(frames: KeyFrames, form: ReadPlan['form']): void {
-    const { order, isCluster } = this.#options;
+  #requestValues(frames: KeyFrames, form: ReadPlan['form']): void {
+    const { sequencer, isCluster } = this.#options;
     const batches = isCluster ? frames.bySlot() : [frames];
     for (const [index, batch] of batches.entries()) {
-      if (index > 0) order.begin(frames.kind);
-      this.#askAtOnce(batch, form);
+      if (index > 0) sequencer.begin(frames.kind);
+      this.#requestBatch(batch, form);
     }
   }
 
-  #askAtOnce(frames: KeyFrames, form: ReadPlan['form']): void {
+  #requestBatch(frames: KeyFrames, form: ReadPlan['form']): void {
     const plan = { form, expiry: this.#expiry, mgetKeys: this.#options.mgetKeys };
-    this.#batchesAsked += 1;
-    const take = (bytes: Buffer, start: number): void => {
-      this.#batchesAsked -= 1;
+    this.#batchesInFlight += 1;
+    const callback = (bytes: Buffer, start: number): void => {
+      this.#batchesInFlight -= 1;
       this.#onValues(frames, plan, bytes, start);
-      this.#options.onAnswered();
+      this.#options.onProgress();
     };
     const onTooLarge = (): void => {
-      this.#batchesAsked -= 1;
+      this.#batchesInFlight -= 1;
       this.#onTooLarge(frames);
-      this.#options.onAnswered();
+      this.#options.onProgress();
     };
     const bytesMax = form === 'strings' ? STRINGS_BYTES_MAX : Infinity;
-    this.#transactions.send(askBatch(frames, plan), take, onTooLarge, bytesMax);
+    this.#transactions.send(buildBatchRead(frames, plan), callback, onTooLarge, bytesMax);
   }
 
   #onTooLarge(frames: KeyFrames): void {
-    const { order, onTooLarge, valueBytesMax } = this.#options;
+    const { sequencer, onTooLarge, valueBytesMax } = this.#options;
     if (frames.count === 1 && !this.large.add(frames.key(0), valueBytesMax)) {
       const key = JSON.stringify(frames.key(0).slice(0, KEY_SHOWN_MAX));
       const reason = this.large.explainIndivisible(frames.key(0));
@@ -305,31 +306,31 @@ export class SourceReader {
       );
       return;
     }
-    // These values are read one by one, so the average has to be high.
+    // Assume large values, so that these keys are read one at a time.
     this.#valueBytes = FULL.batchBytes;
-    this.#othersShare = 1;
-    order.onLostBatch(frames);
+    this.#nonStringShare = 1;
+    sequencer.onLostBatch(frames);
   }
 
   #onValues(frames: KeyFrames, plan: ReadPlan, bytes: Buffer, start: number): void {
-    const { link, order, onRefused, abilities } = this.#options;
+    const { link, sequencer, onRejected, capabilities } = this.#options;
     const values = readBatch(frames, plan, bytes, start);
-    if ('fault' in values) {
-      if (values.fault === 'replica') {
-        onRefused('it is not a master');
+    if ('error' in values) {
+      if (values.error === 'replica') {
+        onRejected('the server is not a master');
         return;
       }
-      this.#expiry = abilities.hasExpireTime ? 'at' : 'in';
-      this.#askAtOnce(frames, plan.form);
+      this.#expiry = capabilities.hasExpireTime ? 'at' : 'in';
+      this.#requestBatch(frames, plan.form);
       return;
     }
-    this.#learn(values);
-    order.onBatch(frames, values.offset, values);
-    if (order.heldBatchCount > 0) link.keepBytes();
+    this.#updateEstimates(values);
+    sequencer.onBatch(frames, values.offset, values);
+    if (sequencer.bufferedBatchCount > 0) link.keepBytes();
   }
 
-  #learn({ form, frames, starts, ends, expiries, hasExpiringFields }: BatchValues): void {
-    const { order } = this.#options;
+  #updateEstimates({ form, frames, starts, ends, expiries, hasExpiringFields }: BatchValues): void {
+    const { sequencer } = this.#options;
     const { count } = frames;
     let others = 0;
     let valueBytes = 0;
@@ -339,16 +340,16 @@ export class SourceReader {
       else valueBytes += (ends[i] ?? 0) - start;
     }
     this.#keysRead += count;
-    if (expiries !== null) order.hasExpiringKeys = true;
-    if (hasExpiringFields) order.hasExpiringFields = true;
+    if (expiries !== null) sequencer.hasExpiringKeys = true;
+    if (hasExpiringFields) sequencer.hasExpiringFields = true;
     if (count > others) this.#valueBytes += (valueBytes / (count - others) - this.#valueBytes) / 4;
-    if (form === 'strings') this.#othersShare += (others / count - this.#othersShare) / 4;
+    if (form === 'strings') this.#nonStringShare += (others / count - this.#nonStringShare) / 4;
   }
 }
 
-/** How many words the command has, and its bytes without that number. */
+/** Splits a command into its argument count and its encoded arguments. */
 function splitHead(frame: Buffer): readonly [number, Buffer] {
-  const reply = new Replies(frame, 0);
+  const reply = new ReplyReader(frame, 0);
   const count = reply.header();
   return [count, frame.subarray(reply.at)];
 }

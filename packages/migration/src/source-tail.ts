@@ -8,22 +8,22 @@ import {
   type ReplicationStreamOptions,
 } from '@undermoon/replication-stream';
 import { accept, refuse, type Clock, type Outcome } from '@undermoon/runtime';
-import type { CopyFault } from './copy-types.ts';
-import type { CopyServer } from './server-link.ts';
+import type { CopyFault } from './transfer-types.ts';
+import type { TransferEndpoint } from './server-link.ts';
 
 /** Prefix of the channels used to mark a position in a server's replication stream. Clients must never see them. */
 export const MARK_CHANNEL_PREFIX = '__undermoon_';
 
 export interface TailOptions {
-  readonly server: CopyServer;
-  /** It names the channel of its mark, see `open`. */
+  readonly server: TransferEndpoint;
+  /** Suffix of the marker channel; see `open`. */
   readonly name: string;
   readonly clock: Clock;
   readonly connectTimeoutMs: number;
-  /** For how long the handshake is retried while the source replies BUSY or LOADING. */
+  /** Time for which the handshake is retried while the source replies BUSY or LOADING. */
   readonly busyTimeoutMs: number;
   readonly onCommand: (command: ReplicatedCommand) => void;
-  /** The stream has ended, and cannot go on from the same place. */
+  /** Called when the stream has ended and cannot be resumed. */
   readonly onLost: (reason: string) => void;
 }
 
@@ -31,7 +31,7 @@ const BACKLOG_ATTEMPTS_MAX = 100;
 const BACKLOG_RETRY_MS = 20;
 const RESUMES_MAX = 20;
 const RESUME_RETRY_MS = 100;
-const PASSING = new Set<ReplicationError['code']>([
+const TRANSIENT_CODES = new Set<ReplicationError['code']>([
   'CONNECTION_FAILED',
   'CONNECTION_LOST',
   'TIMED_OUT',
@@ -45,17 +45,17 @@ interface Mark {
   readonly resolve: (offset: number) => void;
 }
 
-/** Receives every write of the source from now on. To the source it is a replica that never acknowledges anything. */
+/** Follows the source's replication stream from the current offset, as a replica that never acknowledges. */
 export class SourceTail {
   readonly #options: TailOptions;
   #stream: ReplicationStream | null = null;
-  /** The id of the source's replication history. */
-  #history = '';
+  /** The source's replication ID. */
+  #replicationId = '';
   #isClosed = false;
   #isPaused = true;
-  /** Everything before this mark is ignored. */
+  /** Commands before this marker are ignored. */
   #mark: Mark | null = null;
-  /** The database that the stream is about; -1: it is not known yet. */
+  /** The currently selected database, or -1 if unknown. */
   #database = -1;
 
   constructor(options: TailOptions) {
@@ -63,14 +63,14 @@ export class SourceTail {
   }
 
   /**
-   * Connects. Resolves with the offset after which commands will come. They only come after `resume`.
+   * Connects and resolves with the start offset. Commands are delivered only after `resume`.
    *
-   * A stream that is joined does not say which database it is about. So `publish` sends a message to a channel, over a connection that
-   * uses the first database: behind that message the stream is about the first one, unless it says
-   * otherwise. Null: the source has no other.
+   * A partial resync does not reveal the selected database. `publish` therefore sends a marker over a connection in
+   * database 0: after the marker, the stream is in database 0 until the next SELECT. Pass `null` if the source has
+   * only one database.
    */
   async open(publish: ((channel: string) => void) | null): Promise<Outcome<number, CopyFault>> {
-    const helper = new BacklogMaker(this.#streamOptions());
+    const helper = new BacklogInitializer(this.#streamOptions());
     try {
       for (let attempt = 1; ; attempt++) {
         const result = await this.#attach('now');
@@ -78,8 +78,8 @@ export class SourceTail {
           return accept(publish === null ? result : await this.#awaitMark(publish));
         }
         if (result.code !== 'NO_BACKLOG' || attempt === BACKLOG_ATTEMPTS_MAX || this.#isClosed) {
-          const code = PASSING.has(result.code) ? 'SOURCE_LOST' : 'SOURCE_REFUSED';
-          return refuse(code, `the source's stream: ${result.message}`);
+          const code = TRANSIENT_CODES.has(result.code) ? 'SOURCE_LOST' : 'SOURCE_REFUSED';
+          return refuse(code, `replication stream error: ${result.message}`);
         }
         helper.start();
         await new Promise<void>((resolve) => this.#options.clock.after(BACKLOG_RETRY_MS, resolve));
@@ -89,12 +89,15 @@ export class SourceTail {
     }
   }
 
-  /** Another tail, paused, with the writes after this one. It is lost if the source does not have them any more. */
+  /**
+   * Opens a second, paused stream that starts after this command. It fails if the backlog no longer covers that
+   * offset.
+   */
   branch({ offset, database }: ReplicatedCommand, options: TailOptions): SourceTail {
     const tail = new SourceTail(options);
     tail.#database = database;
-    const message = 'this copy fell too far behind the others';
-    void tail.#goOn(this.#history, offset, { code: 'CONNECTION_LOST', message });
+    const message = 'the transfer fell too far behind the shared stream';
+    void tail.#reconnect(this.#replicationId, offset, { code: 'CONNECTION_LOST', message });
     return tail;
   }
 
@@ -140,9 +143,9 @@ export class SourceTail {
     this.#stream = stream;
     try {
       const { id, offset } = await stream.started;
-      this.#history = id;
+      this.#replicationId = id;
       if (this.#isClosed) stream.destroy();
-      void stream.ended.then((reason) => this.#goOn(id, stream.offset, reason));
+      void stream.ended.then((reason) => this.#reconnect(id, stream.offset, reason));
       return offset;
     } catch (error) {
       if (error instanceof ReplicationError) return error;
@@ -159,7 +162,7 @@ export class SourceTail {
     });
   }
 
-  /** Looks for the mark. Everything before it was executed before any key is read. */
+  /** Skips commands up to the marker. They were all executed before the scan starts. */
   #seek(command: ReplicatedCommand, { channel, resolve }: Mark): void {
     if (command.kind !== 'write' || command.word(1).toString() !== channel) return;
     this.#mark = null;
@@ -167,18 +170,15 @@ export class SourceTail {
     resolve(command.offset);
   }
 
-  /**
-   * The connection broke. The source keeps its latest writes for a while, so the stream may go on from the same
-   * place.
-   */
-  async #goOn(
+  /** Tries to resume from the same offset with a partial resync after the connection was lost. */
+  async #reconnect(
     id: string,
     offset: number,
     reason: Pick<ReplicationError, 'code' | 'message'>,
   ): Promise<void> {
     const { clock, onLost } = this.#options;
     const position = { id, offset, database: this.#database };
-    for (let attempt = 1; !this.#isClosed && PASSING.has(reason.code); attempt++) {
+    for (let attempt = 1; !this.#isClosed && TRANSIENT_CODES.has(reason.code); attempt++) {
       const result = await this.#attach(position);
       if (typeof result === 'number') {
         if (!this.#isPaused) this.#stream?.resume();
@@ -188,7 +188,7 @@ export class SourceTail {
         break;
       await new Promise<void>((resolve) => clock.after(RESUME_RETRY_MS, resolve));
     }
-    if (!this.#isClosed) onLost(`the source's stream: ${reason.message}`);
+    if (!this.#isClosed) onLost(`replication stream error: ${reason.message}`);
   }
 
   #streamOptions(): ReplicationStreamOptions {
@@ -206,10 +206,10 @@ export class SourceTail {
 }
 
 /**
- * A server only keeps its latest writes after a first replica has asked for its data. This connects as a replica for
- * that purpose, and leaves before much data was saved.
+ * Makes the source create its replication backlog, which exists only after a replica has requested a sync.
+ * Disconnects before much of the snapshot has been written.
  */
-class BacklogMaker {
+class BacklogInitializer {
   readonly #options: ReplicationStreamOptions;
   #stream: ReplicationStream | null = null;
 
@@ -220,7 +220,7 @@ class BacklogMaker {
   start(): void {
     if (this.#stream !== null) return;
     this.#stream = openReplicationStream(this.#options);
-    // A busy server rejects it, so the next call has to try again.
+    // A busy server rejects the request, so let the next call retry.
     this.#stream.started.catch(({ code }: ReplicationError) => {
       if (code === 'BUSY') this.#stream = null;
     });

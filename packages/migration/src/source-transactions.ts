@@ -1,11 +1,12 @@
 import { Buffer } from 'node:buffer';
 import type { ReadTransaction } from './read-batch.ts';
-import { frameOf } from './restated-writes.ts';
-import { Replies } from './whole-replies.ts';
-import type { ServerLink, TakeReply } from './server-link.ts';
+import { encodeFrame } from './command-rewrites.ts';
+import { ReplyReader } from './reply-reader.ts';
+import type { ServerLink, ReplyCallback } from './server-link.ts';
 
 /**
- * Answers as EXEC would. Its arguments are the commands after ROLE, each behind the number of its words. Scripts may not call ROLE.
+ * Emulates the read transaction and its EXEC reply. ARGV holds the commands, each prefixed with its argument count.
+ * Uses INFO because scripts cannot call ROLE.
  */
 const SCRIPT = `
 local info = redis.call('INFO', 'replication')
@@ -22,54 +23,55 @@ const TOO_LARGE = /^TOOLARGE\b/;
 const TOO_LARGE_OR_FULL = /^(?:TOOLARGE|OOM)\b/;
 
 /**
- * Reads values of the source at one point of its stream. A server that has used up its `maxmemory` may refuse all transactions, also those that
- * only read, and that is when slots have to move most urgently. It still runs scripts that only read, which cost it more.
+ * Reads values atomically with their replication offset. A server that has reached `maxmemory` may reject even
+ * read-only transactions, just when migration is most urgent. In that case a read-only script is used, which is
+ * slower.
  */
 export class SourceTransactions {
   readonly #link: ServerLink;
   readonly #command: 'EVAL' | 'EVAL_RO';
-  #isFull = false;
+  #isOutOfMemory = false;
 
-  /** `hasEvalRo`: whether the server knows EVAL_RO, which unlike EVAL goes on while the writes of clients are paused. */
+  /** @param hasEvalRo True if the server supports EVAL_RO, which unlike EVAL runs during CLIENT PAUSE WRITE. */
   constructor(link: ServerLink, hasEvalRo: boolean) {
     this.#link = link;
     this.#command = hasEvalRo ? 'EVAL_RO' : 'EVAL';
   }
 
-  /** `take` gets the reply to EXEC. `onTooLarge` is called instead if that exceeds `bytesMax` or the link's limit. */
+  /** Passes the EXEC reply to `onReply`, or calls `onTooLarge` if it exceeds `bytesMax` or the link's limit. */
   send(
     transaction: ReadTransaction,
-    take: TakeReply,
+    onReply: ReplyCallback,
     onTooLarge: () => void,
     bytesMax?: number,
   ): void {
     const { frame, skipped } = transaction;
-    if (this.#isFull) {
-      // The server counts what a script calls as commands.
+    if (this.#isOutOfMemory) {
+      // The server's statistics count each call in a script as a command.
       this.#link.sentCount += skipped - 1;
       const expected = { pattern: TOO_LARGE, onError: onTooLarge };
-      this.#link.send(asScript(this.#command, transaction), take, { bytesMax, expected });
+      this.#link.send(toScriptCall(this.#command, transaction), onReply, { bytesMax, expected });
       return;
     }
     const onError = (error: string): void => {
       if (TOO_LARGE.test(error)) return onTooLarge();
-      this.#isFull = true;
-      this.send(transaction, take, onTooLarge, bytesMax);
+      this.#isOutOfMemory = true;
+      this.send(transaction, onReply, onTooLarge, bytesMax);
     };
     const expected = { pattern: TOO_LARGE_OR_FULL, onError };
-    this.#link.send(frame, take, { skipped, bytesMax, expected });
+    this.#link.send(frame, onReply, { skipped, bytesMax, expected });
   }
 }
 
-function asScript(command: string, { frame, skipped }: ReadTransaction): Buffer {
-  const commands = new Replies(frame, 0);
+function toScriptCall(command: string, { frame, skipped }: ReadTransaction): Buffer {
+  const commands = new ReplyReader(frame, 0);
   commands.raw(2);
   const parts: Buffer[] = [];
-  let wordCount = 0;
+  let argCount = 0;
   for (let left = skipped - 2; left > 0; left--) {
     const count = commands.header();
     parts.push(Buffer.from(`$${String(count).length}\r\n${count}\r\n`), commands.raw(count));
-    wordCount += 1 + count;
+    argCount += 1 + count;
   }
-  return frameOf([command, SCRIPT, '0'], wordCount, Buffer.concat(parts));
+  return encodeFrame([command, SCRIPT, '0'], argCount, Buffer.concat(parts));
 }

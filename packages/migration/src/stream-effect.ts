@@ -2,45 +2,48 @@ import { COMMAND_FLAG, COMMAND_FLAGS, COMMAND_ID } from '@undermoon/commands';
 import { encodeCommand } from '@undermoon/resp';
 
 /**
- * What a command of the source's replication stream means for the copies of its keys at the destination:
+ * Classifies a replicated command by how it can be applied to the destination.
  *
- * | effect       | the command                                                                                      |
- * | ------------ | ------------------------------------------------------------------------------------------------ |
- * | `none`       | changes no key                                                                                   |
- * | `whole`      | puts something in the places of whatever its keys were                                           |
- * | `plain`      | does the same to a right copy; and where the key is not copied yet, it leaves nothing that the source has not |
- * | `ordered`    | does the same to a right copy, but takes other elements away from one that is not: those at an end, or within bounds |
- * | `joined`     | makes a key out of others, and needs right copies of all                                         |
- * | `unsure`     | depends on more than its keys, so that it cannot be done elsewhere                               |
- * | `functions`  | changes the functions                                                                            |
- * | `everything` | is about all keys at once                                                                        |
- * | `unknown`    | is not in the table: a module's, or of a later version                                           |
+ * | effect         | the command                                                                     |
+ * | -------------- | ------------------------------------------------------------------------------- |
+ * | `none`         | changes no key                                                                  |
+ * | `overwrite`    | replaces or deletes its keys regardless of their previous values                |
+ * | `elementwise`  | is safe to replay, even on a key that has not been copied yet                   |
+ * | `positional`   | removes elements by position or range, so it is exact only on an in-sync key    |
+ * | `multi-key`    | derives a key from other keys, all of which must be in sync                     |
+ * | `unreplayable` | depends on more than its keys and cannot be replayed                            |
+ * | `functions`    | changes function libraries                                                      |
+ * | `keyspace`     | flushes or swaps the database                                                   |
+ * | `unknown`      | is not in the command table, such as a module command or one of a newer version |
  *
- * The source deletes a key that has lost its last element, without a word in the stream. So where a copy may lose others
- * than the source has, something can remain of a key that is gone. After `plain` commands it cannot: a key that was not
- * copied yet has a part of the source's elements, which go when those go.
+ * The source deletes an emptied key without replicating a DEL. If a command removes different elements on the
+ * destination, a remnant of a deleted key can therefore survive. This cannot happen with `elementwise` commands: a
+ * key that has not been copied yet holds a subset of the source's elements, and is emptied along with them.
  */
 export type StreamEffect =
   | 'none'
-  | 'whole'
-  | 'plain'
-  | 'ordered'
-  | 'joined'
-  | 'unsure'
+  | 'overwrite'
+  | 'elementwise'
+  | 'positional'
+  | 'multi-key'
+  | 'unreplayable'
   | 'functions'
-  | 'everything'
+  | 'keyspace'
   | 'unknown';
 
-/** A write that changes nothing: proxies send it to learn whether the replica has everything before it. */
+/**
+ * An encoded write that changes nothing. Proxies send it before WAIT to confirm that the replica has all earlier
+ * writes.
+ */
 export const IDLE_WRITE: Buffer = encodeCommand(['SWAPDB', '0', '0']);
 
-export function isIdleWrite(bytes: Buffer, start: number, end: number): boolean {
+export function isNoopWrite(bytes: Buffer, start: number, end: number): boolean {
   return bytes.compare(IDLE_WRITE, 0, IDLE_WRITE.length, start, end) === 0;
 }
 
 type Name = keyof typeof COMMAND_ID;
 
-const ORDERED: readonly Name[] = [
+const POSITIONAL: readonly Name[] = [
   'LPOP',
   'RPOP',
   'LMPOP',
@@ -54,14 +57,14 @@ const ORDERED: readonly Name[] = [
   'ZREMRANGEBYSCORE',
 ];
 
-/** They write several keys, but each independently of the others. */
-const SEPARATE: readonly Name[] = ['DEL', 'UNLINK', 'MSET'];
+/** These commands write several keys independently of each other. */
+const INDEPENDENT_KEYS: readonly Name[] = ['DEL', 'UNLINK', 'MSET'];
 
-/** Scripts can read any key, SORT reads keys that match a pattern, and the others use other databases or servers. */
-const UNSURE: readonly Name[] = ['EVAL', 'EVALSHA', 'FCALL', 'SORT', 'MOVE', 'MIGRATE'];
+/** Scripts can read any key, SORT reads keys by pattern, and the others involve other databases or servers. */
+const UNREPLAYABLE: readonly Name[] = ['EVAL', 'EVALSHA', 'FCALL', 'SORT', 'MOVE', 'MIGRATE'];
 
-/** Before Redis 7 the stream contains expiries that count from the moment at which the replica reads them. */
-const RELATIVE: readonly Name[] = ['EXPIRE', 'PEXPIRE', 'SETEX', 'PSETEX'];
+/** Before Redis 7, TTLs are replicated as relative times, which would drift when replayed. */
+const RELATIVE_EXPIRY: readonly Name[] = ['EXPIRE', 'PEXPIRE', 'SETEX', 'PSETEX'];
 
 const FUNCTIONS: readonly Name[] = [
   'FUNCTION_LOAD',
@@ -70,18 +73,18 @@ const FUNCTIONS: readonly Name[] = [
   'FUNCTION_RESTORE',
 ];
 
-const EVERYTHING: readonly Name[] = ['FLUSHALL', 'FLUSHDB', 'SWAPDB'];
+const KEYSPACE: readonly Name[] = ['FLUSHALL', 'FLUSHDB', 'SWAPDB'];
 
 const EFFECTS: ReadonlyMap<number, StreamEffect> = new Map([
-  ...idsOf(ORDERED, 'ordered'),
-  ...idsOf(SEPARATE, 'whole'),
-  ...idsOf(['RESTORE'], 'whole'),
-  ...idsOf([...UNSURE, ...RELATIVE], 'unsure'),
-  ...idsOf(FUNCTIONS, 'functions'),
-  ...idsOf(EVERYTHING, 'everything'),
+  ...toEntries(POSITIONAL, 'positional'),
+  ...toEntries(INDEPENDENT_KEYS, 'overwrite'),
+  ...toEntries(['RESTORE'], 'overwrite'),
+  ...toEntries([...UNREPLAYABLE, ...RELATIVE_EXPIRY], 'unreplayable'),
+  ...toEntries(FUNCTIONS, 'functions'),
+  ...toEntries(KEYSPACE, 'keyspace'),
 ]);
 
-/** They read a field that may have expired at the destination by now. */
+/** These commands read a field that may already have expired on the destination. */
 const FIELD_READERS: ReadonlySet<number> = new Set([COMMAND_ID.HINCRBY, COMMAND_ID.HINCRBYFLOAT]);
 
 const EXPIRY_SETTERS: ReadonlySet<number> = new Set([
@@ -91,17 +94,17 @@ const EXPIRY_SETTERS: ReadonlySet<number> = new Set([
   COMMAND_ID.RESTORE,
 ]);
 
-/** The effect of a command with so many keys. `SET` is `plain` here, because more depends on its options. */
-export function effectOf(id: number, keyCount: number): StreamEffect {
+/** Classifies a command. `SET` is reported as `elementwise`; the caller refines that from its options. */
+export function classifyCommand(id: number, keyCount: number): StreamEffect {
   if (id < 0) return 'unknown';
   const effect = EFFECTS.get(id);
-  if (effect === 'everything' || effect === 'functions') return effect;
-  // The argument of SPUBLISH in the place of a key is a channel.
+  if (effect === 'keyspace' || effect === 'functions') return effect;
+  // The key argument of SPUBLISH is a channel.
   if (keyCount === 0 || (COMMAND_FLAGS[id] ?? 0) & COMMAND_FLAG.PUBSUB) return 'none';
-  return effect ?? (keyCount === 1 ? 'plain' : 'joined');
+  return effect ?? (keyCount === 1 ? 'elementwise' : 'multi-key');
 }
 
-/** Whether the command makes the new value of a hash field from the old one. */
+/** Checks whether the command derives a hash field's new value from its old one. */
 export function readsField(id: number): boolean {
   return FIELD_READERS.has(id);
 }
@@ -117,11 +120,11 @@ const EXPIRY_ONLY: ReadonlySet<number> = new Set([
   COMMAND_ID.GETEX,
 ]);
 
-/** Whether the command only changes when its key expires. */
+/** Checks whether the command changes only the expiry of its key. */
 export function onlySetsExpiry(id: number): boolean {
   return EXPIRY_ONLY.has(id);
 }
 
-function idsOf(names: readonly Name[], effect: StreamEffect): [number, StreamEffect][] {
+function toEntries(names: readonly Name[], effect: StreamEffect): [number, StreamEffect][] {
   return names.map((name) => [COMMAND_ID[name], effect]);
 }

@@ -1,12 +1,15 @@
 import type { Buffer } from 'node:buffer';
-import type { Replies } from './whole-replies.ts';
+import type { ReplyReader } from './reply-reader.ts';
 
-/** What XINFO says of a stream, a group or a consumer. Of the first entry only its id is kept. Null and other lists are ''. */
-export type Facts = ReadonlyMap<string, string>;
+/**
+ * The XINFO fields of a stream, group or consumer. `first-entry` is reduced to its ID; nulls and other arrays
+ * become ''.
+ */
+export type InfoFields = ReadonlyMap<string, string>;
 
 export interface Entry {
   readonly id: bigint;
-  /** How many names and values there are, and these as they are written in a command. */
+  /** Number of field names and values in `fields`, which holds them RESP-encoded. */
   readonly count: number;
   readonly fields: Buffer;
 }
@@ -19,52 +22,55 @@ export interface Pending {
   readonly deliveries: string;
 }
 
-/** The id of an entry as one number, so that ids can be compared. */
+/** Parses an entry ID into a single comparable number. */
 export function parseEntryId(text: string): bigint {
   const [, ms = '0', sequence = '0'] = /^\D*(\d+)(?:-\+?(\d+))?/.exec(text) ?? [];
   return (BigInt(ms) << 64n) + BigInt(sequence);
 }
 
-export function entryIdText(id: bigint): string {
+export function formatEntryId(id: bigint): string {
   return `${id >> 64n}-${BigInt.asUintN(64, id)}`;
 }
 
-export function readFacts(reply: Replies): Facts {
-  const facts = new Map<string, string>();
+export function readInfoFields(reply: ReplyReader): InfoFields {
+  const fields = new Map<string, string>();
   for (let left = reply.header(); left > 0; left -= 2) {
     const name = reply.text();
-    if (!reply.isList) facts.set(name, reply.text());
-    else if (name === 'first-entry') facts.set(name, entryIdText(readEntry(reply).id));
+    if (!reply.isArray) fields.set(name, reply.text());
+    else if (name === 'first-entry') fields.set(name, formatEntryId(readEntry(reply).id));
     else {
-      facts.set(name, '');
+      fields.set(name, '');
       reply.skip();
     }
   }
-  return facts;
+  return fields;
 }
 
-export function nameIn(facts: Facts): string {
-  return facts.get('name') ?? '';
+export function getName(fields: InfoFields): string {
+  return fields.get('name') ?? '';
 }
 
-export function readList<Item>(reply: Replies, read: (reply: Replies) => Item): Item[] {
+export function readList<Item>(reply: ReplyReader, read: (reply: ReplyReader) => Item): Item[] {
   return Array.from({ length: reply.header() }, () => read(reply));
 }
 
 /** Reads a list of a consumer group's consumers or pending entries. A group that was destroyed has none. */
-export function readGroupList<Item>(reply: Replies, read: (reply: Replies) => Item): Item[] {
+export function readGroupList<Item>(
+  reply: ReplyReader,
+  read: (reply: ReplyReader) => Item,
+): Item[] {
   return reply.skipError(/^NOGROUP\b/) ? [] : readList(reply, read);
 }
 
-export function readEntry(reply: Replies): Entry {
+export function readEntry(reply: ReplyReader): Entry {
   reply.header();
   const id = parseEntryId(reply.text());
   const count = reply.header();
   return { id, count, fields: reply.raw(count) };
 }
 
-/** Reads the replies to TIME and XPENDING, which only tells how long ago an entry was delivered. */
-export function readPending(reply: Replies, group: string): Pending[] {
+/** Reads the replies to TIME and XPENDING, and converts idle times into delivery timestamps. */
+export function readPending(reply: ReplyReader, group: string): Pending[] {
   const now = reply.timeMs();
   return readGroupList(reply, () => {
     reply.header();

@@ -1,59 +1,59 @@
 import { Buffer } from 'node:buffer';
 import { accept, refuse, type Clock, type Outcome } from '@undermoon/runtime';
-import { ListedKeys } from './listed-keys.ts';
+import { ScannedKeys } from './scanned-keys.ts';
 import type { KeyFrames } from './key-frames.ts';
-import { DEFAULT_COPY_LIMITS } from './copy-types.ts';
-import { ServerLink, type CopyServer } from './server-link.ts';
+import { DEFAULT_TRANSFER_LIMITS } from './transfer-types.ts';
+import { ServerLink, type TransferEndpoint } from './server-link.ts';
 
-export type SweepFault = 'LOST' | 'REFUSED' | 'STOPPED';
+export type SweepErrorCode = 'LOST' | 'REFUSED' | 'STOPPED';
 
 export interface SweepOptions {
-  readonly server: CopyServer;
+  readonly server: TransferEndpoint;
   readonly isSwept: (slot: number) => boolean;
   /** The name of the connection in CLIENT LIST. */
   readonly name: string;
   readonly clock: Clock;
-  /** For which share of the time the server may be busy with this, up to 1. Default 1. */
+  /** Maximum fraction of the server's time to use, up to 1. Default: 1. */
   readonly busyShare?: number;
 }
 
 export interface SlotSweep {
-  /** Resolves with the number of deleted keys, when none of those that existed at the beginning is left. */
-  readonly done: Promise<Outcome<number, SweepFault>>;
+  /** Resolves with the number of deleted keys once all keys that existed at the start are gone. */
+  readonly done: Promise<Outcome<number, SweepErrorCode>>;
   readonly progress: { readonly keysListed: number; readonly keysDeleted: number };
-  /** `done` resolves when the server has executed the commands that were sent. */
+  /** Stops the sweep. `done` resolves after the in-flight commands have completed. */
   stop(): void;
 }
 
 const KEYS_MAX = 200;
-/** A page takes the server a few milliseconds. What it takes beyond that was spent waiting for others, and needs no pause. */
+/** A page takes a few milliseconds. Any time beyond that was spent queuing and does not count toward `busyShare`. */
 const PAGE_MS_MAX = 5;
 
-/** Deletes all keys of some slots. Nobody may write to these slots meanwhile. */
+/** Deletes all keys in the selected slots. The slots must not receive writes in the meantime. */
 export function sweepSlots(options: SweepOptions): SlotSweep {
   return new Sweep(options);
 }
 
 class Sweep implements SlotSweep {
-  readonly done: Promise<Outcome<number, SweepFault>>;
+  readonly done: Promise<Outcome<number, SweepErrorCode>>;
   readonly #options: SweepOptions;
   readonly #link: ServerLink;
-  readonly #keys: ListedKeys;
+  readonly #keys: ScannedKeys;
   #keysDeleted = 0;
   #isStopped = false;
-  #settleLost: (end: Outcome<number, SweepFault>) => void = () => undefined;
+  #settleLost: (end: Outcome<number, SweepErrorCode>) => void = () => undefined;
 
   constructor(options: SweepOptions) {
     this.#options = options;
-    this.#keys = new ListedKeys(options.isSwept, 0);
+    this.#keys = new ScannedKeys(options.isSwept, 0);
     const { server, name, clock } = options;
-    const lost = new Promise<Outcome<number, SweepFault>>((resolve) => {
+    const lost = new Promise<Outcome<number, SweepErrorCode>>((resolve) => {
       this.#settleLost = resolve;
     });
     const onDown = (reason: string, isRejected: boolean): void =>
       this.#settleLost(refuse(isRejected ? 'REFUSED' : 'LOST', reason));
     this.#link = new ServerLink({
-      ...DEFAULT_COPY_LIMITS,
+      ...DEFAULT_TRANSFER_LIMITS,
       server,
       name,
       requiresName: true,
@@ -64,33 +64,33 @@ class Sweep implements SlotSweep {
   }
 
   get progress(): SlotSweep['progress'] {
-    return { keysListed: this.#keys.listedCount, keysDeleted: this.#keysDeleted };
+    return { keysListed: this.#keys.scannedCount, keysDeleted: this.#keysDeleted };
   }
 
   stop(): void {
     this.#isStopped = true;
   }
 
-  async #run(): Promise<Outcome<number, SweepFault>> {
+  async #run(): Promise<Outcome<number, SweepErrorCode>> {
     const { clock, busyShare = 1 } = this.#options;
     const opened = await this.#link.open();
     if (!opened.ok) {
       return refuse(opened.code === 'REFUSED' ? 'REFUSED' : 'LOST', opened.message);
     }
-    while (!this.#keys.parts.isEnded && !this.#isStopped) {
+    while (!this.#keys.partitions.isEnded && !this.#isStopped) {
       const startedAt = clock.monotonicMs();
       await this.#sweepPage();
       const pause = Math.min(PAGE_MS_MAX, clock.monotonicMs() - startedAt) * (1 / busyShare - 1);
       if (pause >= 1) await new Promise<void>((resolve) => clock.after(pause, resolve));
     }
-    if (this.#keys.parts.isEnded) return accept(this.#keysDeleted);
+    if (this.#keys.partitions.isEnded) return accept(this.#keysDeleted);
     return refuse('STOPPED', 'the sweep was stopped');
   }
 
   async #sweepPage(): Promise<void> {
-    const part = this.#keys.parts.next();
+    const part = this.#keys.partitions.next();
     if (part === null) return;
-    const page = await this.#link.ask(['SCAN', part.cursor, 'COUNT', `${part.pageKeys}`]);
+    const page = await this.#link.call(['SCAN', part.cursor, 'COUNT', `${part.pageKeys}`]);
     this.#keys.onPage(part, Buffer.from(`${page}\r\n`, 'latin1'), 0, KEYS_MAX);
     const batches: KeyFrames[] = [];
     for (let batch = this.#keys.next(); batch !== null; batch = this.#keys.next())

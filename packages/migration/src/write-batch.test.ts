@@ -1,15 +1,15 @@
 import { Buffer } from 'node:buffer';
 import { expect, it } from 'vitest';
 import { KeyFrames } from './key-frames.ts';
-import { frameOf } from './restated-writes.ts';
+import { encodeFrame } from './command-rewrites.ts';
 import { writeBatch } from './write-batch.ts';
 
-it('asks for as much room as the values take, wherever in the answer there was none', () => {
+it('sizes the buffer for the values regardless of where the missing ones are', () => {
   const value = '$5\r\nhello\r\n';
   const bytes = Buffer.alloc(1024 * 1024);
   const start = bytes.length - value.length - 100;
   bytes.write(value, start);
-  const frames = KeyFrames.of({ keys: ['text', 'hash'], kind: 'listed' });
+  const frames = KeyFrames.of({ keys: ['text', 'hash'], kind: 'scanned' });
   const values = {
     form: 'strings' as const,
     offset: 1,
@@ -32,7 +32,7 @@ it('asks for as much room as the values take, wherever in the answer there was n
   expect(sizes[0]).toBeLessThan(1000);
 });
 
-it('keeps each value whole where some strings expire and others do not', () => {
+it('keeps values intact when only some strings have a TTL', () => {
   const keys = ['a', 'b', 'c', 'd'];
   const [a = '', b = '', c = '', d = ''] = keys.map((key) => key.repeat(1000));
   const bytes = Buffer.from([a, b, c, d].map((value) => `$1000\r\n${value}\r\n`).join(''));
@@ -40,7 +40,7 @@ it('keeps each value whole where some strings expire and others do not', () => {
   const values = {
     form: 'strings' as const,
     offset: 1,
-    frames: KeyFrames.of({ keys, kind: 'listed' }),
+    frames: KeyFrames.of({ keys, kind: 'scanned' }),
     bytes,
     starts: Int32Array.from(keys, (_, index) => index * size),
     ends: Int32Array.from(keys, (_, index) => (index + 1) * size),
@@ -54,7 +54,7 @@ it('keeps each value whole where some strings expire and others do not', () => {
     ['SET', 'd', d],
   ];
   expect(write.bytes.toString('latin1', 0, write.length)).toBe(
-    commands.map((words) => frameOf(words)).join(''),
+    commands.map((args) => encodeFrame(args)).join(''),
   );
   expect(write.commands).toBe(commands.length);
 });

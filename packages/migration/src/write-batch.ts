@@ -1,52 +1,53 @@
 import type { Buffer } from 'node:buffer';
-import { viewOf } from './key-frames.ts';
+import { createView } from './key-frames.ts';
 import type { BatchValues } from './read-batch.ts';
 
-/** The most that a command takes besides its key and its value. */
+/** Maximum size of a command, excluding its key and value. */
 const COMMAND_BYTES_MAX = 96;
 const SET = '*3\r\n$3\r\nSET\r\n';
 const SET_EXPIRING = '*5\r\n$3\r\nSET\r\n';
 const RESTORE = '*6\r\n$7\r\nRESTORE\r\n';
 const RESTORE_TAIL = '$7\r\nREPLACE\r\n$6\r\nABSTTL\r\n';
 
-/** Commands for the destination. */
+/** Encoded commands for the destination. */
 export interface WriteFrame {
-  /** They take the first `length` bytes. */
+  /** Only the first `length` bytes are used. */
   readonly bytes: Buffer;
   readonly length: number;
   readonly commands: number;
-  /** Keys that these commands leave alone, because they are no strings. They may have another value. */
+  /** Keys for which MGET returned null. They may hold another type, so these commands do not touch them. */
   readonly otherKeys: readonly string[];
 }
 
 /**
- * The commands that write the values of a batch. Strings without an expiry are written by MSET, which costs both
- * sides least. `take`: returns a buffer of at least that size.
+ * Encodes the commands that write a batch. Strings without a TTL use MSET, which is cheapest for both sides.
+ * @param allocate Returns a buffer of at least the given size.
  */
-export function writeBatch(values: BatchValues, take: (size: number) => Buffer): WriteFrame {
+export function writeBatch(values: BatchValues, allocate: (size: number) => Buffer): WriteFrame {
   const { frames, starts, expiries } = values;
-  const out = new Output(values, take);
+  const out = new Output(values, allocate);
   const missing: number[] = [];
-  const lasting: number[] = [];
+  const persistent: number[] = [];
   for (let i = 0; i < frames.count; i++) {
     const expiry = expiries?.[i] ?? -1;
     if ((starts[i] ?? -1) < 0) missing.push(i);
     else if (values.form === 'dumps') out.restore(i, expiry);
-    else if (expiry < 0) lasting.push(i);
+    else if (expiry < 0) persistent.push(i);
     else {
-      out.setAll(lasting.splice(0));
+      out.setAll(persistent.splice(0));
       out.set(i, expiry);
     }
   }
-  out.setAll(lasting);
+  out.setAll(persistent);
   if (values.form === 'dumps' && missing.length > 0) out.delete(missing);
   const otherKeys = values.form === 'strings' ? missing.map((index) => frames.key(index)) : [];
   return { bytes: out.bytes, length: out.at, commands: out.commands, otherKeys };
 }
 
 /**
- * All values are copied at once, behind the room that keys and commands can take, and then moved to their places. A copy between two
- * buffers makes an object, which costs more than a small value. So values have to be written in their order, or one would overwrite another.
+ * Copies all values in one call to the end of the output buffer, then moves each into position. Copying between two
+ * buffers allocates an object, which costs more than a small value. Values must be written in order, or one would
+ * overwrite another.
  */
 class Output {
   readonly bytes: Buffer;
@@ -54,18 +55,18 @@ class Output {
   commands = 0;
   readonly #view: DataView;
   readonly #values: BatchValues;
-  /** From the place of a value in the answer to that of its copy. */
+  /** Distance from a value's offset in the reply to its offset in `bytes`. */
   readonly #shift: number;
 
-  constructor(values: BatchValues, take: (size: number) => Buffer) {
+  constructor(values: BatchValues, allocate: (size: number) => Buffer) {
     const { frames, bytes, starts, ends } = values;
     const end = ends.at(-1) ?? 0;
     const start = starts.find((at) => at >= 0) ?? end;
-    const room = frames.end + (frames.count + 1) * COMMAND_BYTES_MAX;
-    this.bytes = take(room + end - start);
-    bytes.copy(this.bytes, room, start, end);
-    this.#view = viewOf(this.bytes);
-    this.#shift = room - start;
+    const headroom = frames.end + (frames.count + 1) * COMMAND_BYTES_MAX;
+    this.bytes = allocate(headroom + end - start);
+    bytes.copy(this.bytes, headroom, start, end);
+    this.#view = createView(this.bytes);
+    this.#shift = headroom - start;
     this.#values = values;
   }
 

@@ -7,19 +7,19 @@ import {
   type SeededRandom,
 } from '@undermoon/testkit';
 import { describe, expect, it, vi } from 'vitest';
-import { CopyFixture, fill } from './copy-fixture.ts';
+import { TransferFixture, fill } from './transfer-fixture.ts';
 import { RandomWriter } from './random-writes.ts';
 
-const seed = chooseSeed(process.env['COPY_SEED']);
-console.log(`busy-values.test.ts: COPY_SEED=${seed}`);
+const seed = chooseSeed(process.env['TRANSFER_SEED']);
+console.log(`busy-values.test.ts: TRANSFER_SEED=${seed}`);
 
-/** The slot of this tag moves. */
+/** A key in one of the transferred slots. */
 const KEY = 'größe:{b}';
 const ENTRIES = 6000;
 const GROUPS = ['one', 'zwölf', 'brief'];
-/** Redis 7.0 reads its clock anew for each command of a transaction, and may lose the processor in between. */
+/** Redis 7.0 reads the clock for each command of a transaction and may be descheduled in between. */
 const CLOCK_STEP_MS = 100;
-/** Servers do not pass on a consumer that was made by a read, or in Valkey a claim, which got nothing. */
+/** Servers do not replicate a consumer that was created by an empty read or, in Valkey, an empty claim. */
 const WITH_CONSUMER = `redis.call('XGROUP', 'CREATECONSUMER', KEYS[1], ARGV[3], ARGV[4])
 redis.call(unpack(ARGV))`;
 const valkey = findValkey();
@@ -28,7 +28,7 @@ for (const engine of [undefined, valkey]) {
   describe.skipIf(engine === null)(
     `a large stream of ${engine === undefined ? 'Redis' : 'Valkey'}`,
     () => {
-      const fixture = new CopyFixture({ engine: engine ?? undefined });
+      const fixture = new TransferFixture({ engine: engine ?? undefined });
 
       async function prepare(): Promise<void> {
         const { source, destination } = fixture;
@@ -53,20 +53,20 @@ for (const engine of [undefined, valkey]) {
         await source.command('PEXPIRE', KEY, '10000000');
       }
 
-      it('is copied once and exactly while clients write and read', async () => {
+      it('is copied exactly, in one pass, while clients write and read', async () => {
         await prepare();
         const next = streamWrites(seededRandom(seed), engine !== undefined);
         await fill(fixture.source, 500, next);
-        expect(await copyOnce(fixture, next)).toEqual([]);
+        expect(await transferOnce(fixture, next)).toEqual([]);
         await expectSameStream(fixture);
       }, 60_000);
 
       it.each(['5000', '0'])(
-        'keeps what is pending after a trim to %s entries',
+        'keeps the pending entries after a trim to %s entries',
         async (length) => {
           await prepare();
           await fixture.source.command('XTRIM', KEY, 'MAXLEN', length);
-          expect(await copyOnce(fixture, () => ['PING'])).toEqual([]);
+          expect(await transferOnce(fixture, () => ['PING'])).toEqual([]);
           await expectSameStream(fixture);
         },
         60_000,
@@ -75,8 +75,8 @@ for (const engine of [undefined, valkey]) {
   );
 }
 
-describe('a value that is larger than a reply may be', () => {
-  const fixture = new CopyFixture();
+describe('a value that exceeds the reply size limit', () => {
+  const fixture = new TransferFixture();
   const other = `other:${KEY}`;
 
   it.each([
@@ -87,8 +87,8 @@ describe('a value that is larger than a reply may be', () => {
     ['LPUSH', ['RPOPLPUSH', KEY, other]],
     ['RPUSH', ['LMOVE', KEY, other, 'LEFT', 'RIGHT']],
   ])(
-    'is copied once as a queue with %s and %j',
-    async (push, take) => {
+    'is copied in one pass when used as a queue with %s and %j',
+    async (push, onReply) => {
       let count = 0;
       const add = (): string[] => [
         push,
@@ -98,50 +98,52 @@ describe('a value that is larger than a reply may be', () => {
       await fill(fixture.source, 2000, add);
       const random = seededRandom(seed);
       expect(
-        await copyOnce(fixture, () =>
-          random.pick([add, () => take, () => ['LTRIM', other, '0', '9']])(),
+        await transferOnce(fixture, () =>
+          random.pick([add, () => onReply, () => ['LTRIM', other, '0', '9']])(),
         ),
       ).toEqual([]);
     },
     60_000,
   );
 
-  it('is copied once as a window of time', async () => {
+  it('is copied in one pass when used as a sliding window', async () => {
     const random = seededRandom(seed);
     let now = 0;
     const add = (): string[] => ['ZADD', KEY, `${now++}`, `${random.int(50_000)}`.padEnd(80)];
     const trim = (): string[] => ['ZREMRANGEBYSCORE', KEY, '-inf', `${now - 20_000}`];
     const place = (): string[] => ['GEOADD', KEY, '13.4', '52.5', `${now}`];
     await fill(fixture.source, 20_000, add);
-    expect(await copyOnce(fixture, () => random.pick([add, trim, place])())).toEqual([]);
+    expect(await transferOnce(fixture, () => random.pick([add, trim, place])())).toEqual([]);
   }, 60_000);
 
-  it('is copied as a string that is the only key', async () => {
+  it('is copied when it is a string and the only key', async () => {
     await fixture.source.command('SETRANGE', KEY, '3000000', 'end');
-    expect(await copyOnce(fixture, () => ['APPEND', KEY, 'more'])).toEqual([]);
+    expect(await transferOnce(fixture, () => ['APPEND', KEY, 'more'])).toEqual([]);
   });
 
-  it('is copied in smaller pieces if its elements are large', async () => {
+  it('is copied in smaller parts if its elements are large', async () => {
     await fill(fixture.source, 20, () => ['XADD', KEY, '*', 'text', 'x'.repeat(200_000)]);
-    expect(await copyOnce(fixture, () => ['PING'])).toEqual([]);
+    expect(await transferOnce(fixture, () => ['PING'])).toEqual([]);
   });
 });
 
-/** Copies while a client writes, which goes on for a while after the last piece. Returns what differs. */
-async function copyOnce(fixture: CopyFixture, next: () => string[]): Promise<string[]> {
+/** Runs a transfer while a client writes, until shortly after the last part. Returns the differences. */
+async function transferOnce(fixture: TransferFixture, next: () => string[]): Promise<string[]> {
   const writer = new RandomWriter(fixture.sourceServer.address, next);
-  const copy = fixture.startCopy({ limits: { valueBytesMax: 10_000, replyBytesMax: 1_000_000 } });
-  const ready = await copy.ready;
+  const transfer = fixture.startTransfer({
+    limits: { valueBytesMax: 10_000, replyBytesMax: 1_000_000 },
+  });
+  const ready = await transfer.ready;
   const enough = writer.writes + 300;
   await vi.waitUntil(() => writer.writes > enough, { interval: 5, timeout: 10_000 });
   await writer.stop();
   expect(ready).toEqual({ ok: true, value: undefined });
-  expect(await copy.finish({ timeoutMs: 10_000 })).toEqual({ ok: true, value: undefined });
-  expect(copy.progress).toMatchObject({ largeValues: 1, restarts: 0 });
-  return fixture.mismatches();
+  expect(await transfer.finish({ timeoutMs: 10_000 })).toEqual({ ok: true, value: undefined });
+  expect(transfer.progress).toMatchObject({ largeValues: 1, restarts: 0 });
+  return fixture.findMismatches();
 }
 
-/** Half of the ids are near the front, where claims and trims meet. */
+/** Half of the IDs are near the head of the stream, where claims and trims interact. */
 function streamWrites(random: SeededRandom, isClaimerMade: boolean): () => string[] {
   let last = ENTRIES;
   const id = (): string =>
@@ -155,8 +157,8 @@ function streamWrites(random: SeededRandom, isClaimerMade: boolean): () => strin
       [by, '~', `${bound}`, 'limit', '20'],
     ]);
   };
-  const claim = (name: string, ...words: string[]): string[] =>
-    isClaimerMade ? withConsumer(name, KEY, ...words) : [name, KEY, ...words];
+  const claim = (name: string, ...args: string[]): string[] =>
+    isClaimerMade ? withConsumer(name, KEY, ...args) : [name, KEY, ...args];
   return () => {
     const group = random.pick(GROUPS);
     const who = [group, `ä${random.int(1000)}`];
@@ -182,37 +184,43 @@ function streamWrites(random: SeededRandom, isClaimerMade: boolean): () => strin
   };
 }
 
-function withConsumer(...words: string[]): string[] {
-  return ['EVAL', WITH_CONSUMER, '1', KEY, ...words];
+function withConsumer(...args: string[]): string[] {
+  return ['EVAL', WITH_CONSUMER, '1', KEY, ...args];
 }
 
-async function expectSameStream({ source, destination }: CopyFixture): Promise<void> {
-  const [wanted, found] = await Promise.all([describeStream(source), describeStream(destination)]);
-  const missing = [...wanted.lines].filter((line) => !found.lines.has(line));
-  const extra = [...found.lines].filter((line) => !wanted.lines.has(line));
+async function expectSameStream({ source, destination }: TransferFixture): Promise<void> {
+  const [expected, found] = await Promise.all([
+    describeStream(source),
+    describeStream(destination),
+  ]);
+  const missing = [...expected.lines].filter((line) => !found.lines.has(line));
+  const extra = [...found.lines].filter((line) => !expected.lines.has(line));
   expect({ missing, extra }).toEqual({ missing: [], extra: [] });
-  const errors = wanted.times.map((time, index) => Math.abs(time - (found.times[index] ?? 0)));
+  const errors = expected.times.map((time, index) => Math.abs(time - (found.times[index] ?? 0)));
   expect(errors.filter((ms) => ms > CLOCK_STEP_MS)).toEqual([]);
 }
 
-/** All that XINFO tells, but for the entries, the nodes, and when consumers were seen. `times`: those of deliveries. */
+/**
+ * Returns the XINFO state without entries, radix tree statistics and consumer seen times. `times` holds the
+ * delivery times.
+ */
 async function describeStream(client: RawClient): Promise<{ lines: Set<string>; times: number[] }> {
   const lines = new Set<string>();
   const times: number[] = [];
-  const visit = (path: string, facts: RespValue): void => {
-    const items = itemsOf(facts);
-    const here = path === '' ? '/' : `${path}${wordOf(items[1])}/`;
+  const visit = (path: string, fields: RespValue): void => {
+    const items = getItems(fields);
+    const here = path === '' ? '/' : `${path}${getText(items[1])}/`;
     for (let i = 0; i < items.length; i += 2) {
-      const [name, value] = [wordOf(items[i]), items[i + 1]];
+      const [name, value] = [getText(items[i]), items[i + 1]];
       if (name === 'groups' || name === 'consumers') {
-        for (const item of itemsOf(value)) visit(here, item);
+        for (const item of getItems(value)) visit(here, item);
       } else if (name === 'pending') {
-        for (const words of itemsOf(value).map((item) => itemsOf(item).map(wordOf))) {
-          times.push(Number(words.at(-2)));
-          lines.add(`${here} ${words.toSpliced(-2, 1).join(' ')}`);
+        for (const args of getItems(value).map((item) => getItems(item).map(getText))) {
+          times.push(Number(args.at(-2)));
+          lines.add(`${here} ${args.toSpliced(-2, 1).join(' ')}`);
         }
       } else if (!/^radix|^entries$|-time$/.test(name))
-        lines.add(`${here} ${name} ${wordOf(value)}`);
+        lines.add(`${here} ${name} ${getText(value)}`);
     }
   };
   visit('', await client.command('XINFO', 'STREAM', KEY, 'FULL', 'COUNT', '0'));
@@ -220,11 +228,11 @@ async function describeStream(client: RawClient): Promise<{ lines: Set<string>; 
   return { lines, times };
 }
 
-function itemsOf(value: RespValue | undefined): readonly RespValue[] {
+function getItems(value: RespValue | undefined): readonly RespValue[] {
   return value?.type === 'array' ? value.items : [];
 }
 
-function wordOf(value: RespValue | undefined): string {
+function getText(value: RespValue | undefined): string {
   if (value === undefined) return '';
   return value.type === 'integer' ? `${value.value}` : (textOf(value) ?? '');
 }

@@ -3,29 +3,29 @@ import type { RawClient } from '@undermoon/testkit';
 
 const PAGE = 500;
 
-/** All keys that the server lists and that are wanted. */
-export async function keysOf(
+/** Scans the server for all keys that match the filter. */
+export async function scanKeys(
   client: RawClient,
-  isWanted: (key: string) => boolean = () => true,
+  isIncluded: (key: string) => boolean = () => true,
 ): Promise<Set<string>> {
   const keys = new Set<string>();
   let cursor = '0';
   do {
     const page = await client.command('SCAN', cursor, 'COUNT', '1000');
-    if (page.type !== 'array') throw new Error(`SCAN answered ${page.type}`);
+    if (page.type !== 'array') throw new Error(`SCAN returned ${page.type}`);
     const [next, list] = page.items;
     cursor = next === undefined ? '0' : (textOf(next) ?? '0');
     for (const key of list?.type === 'array' ? list.items : []) {
       const text = textOf(key) ?? '';
-      if (isWanted(text)) keys.add(text);
+      if (isIncluded(text)) keys.add(text);
     }
   } while (cursor !== '0');
   client.forgetReceived();
   return keys;
 }
 
-/** Keys whose values or expiries are not the same on both servers, with what both say. They need debug commands. */
-export async function differences(
+/** Describes the keys whose value or expiry differs between two servers. Requires the DEBUG command. */
+export async function findDifferences(
   left: RawClient,
   right: RawClient,
   keys: ReadonlySet<string>,
@@ -37,7 +37,7 @@ export async function differences(
     const [ours, theirs] = await Promise.all([digests(left, page), digests(right, page)]);
     for (const [index, key] of page.entries()) {
       if (ours[index] === theirs[index]) continue;
-      // It may have expired between the two questions.
+      // The key may have expired between the two reads.
       const [again] = await digests(left, [key]);
       const [other] = await digests(right, [key]);
       if (again !== other) found.push(`${key}: ${again} and ${other}`);
@@ -48,7 +48,7 @@ export async function differences(
 
 async function digests(client: RawClient, keys: readonly string[]): Promise<string[]> {
   const commands = keys.flatMap((key) => [
-    // This one deletes a key that has expired, and the other one would not.
+    // PEXPIRETIME deletes an expired key, which DEBUG DIGEST-VALUE would still see.
     encodeCommand(['PEXPIRETIME', key]),
     encodeCommand(['DEBUG', 'DIGEST-VALUE', key]),
   ]);

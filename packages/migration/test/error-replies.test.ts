@@ -1,13 +1,13 @@
 import { encodeCommand, textOf } from '@undermoon/resp';
 import { findRedis8, RawClient, type RedisServer } from '@undermoon/testkit';
 import { describe, expect, it, vi } from 'vitest';
-import type { SlotCopy } from '../src/slot-copy.ts';
-import { CopyFixture, fill } from './copy-fixture.ts';
+import type { SlotCopy } from '../src/slot-transfer.ts';
+import { TransferFixture, fill } from './transfer-fixture.ts';
 
-/** The slot of this tag moves. */
+/** A key in one of the transferred slots. */
 const KEY = '{b}key';
 const DONE = { ok: true, value: undefined };
-const PATIENT = { timeoutMs: 10_000 };
+const FINISH_OPTIONS = { timeoutMs: 10_000 };
 const SLOW_SCRIPT = `
   local function now() local time = redis.call('TIME') return time[1] * 1000 + time[2] / 1000 end
   local deadline = now() + 600
@@ -15,7 +15,7 @@ const SLOW_SCRIPT = `
 const redis8 = findRedis8();
 
 describe('a permanent error', () => {
-  const fixture = new CopyFixture();
+  const fixture = new TransferFixture();
 
   it.each([
     ['source', 'dbsize'],
@@ -31,10 +31,10 @@ describe('a permanent error', () => {
     ['destination', 'function|load'],
     ['destination', 'restore'],
     ['destination', 'xclaim'],
-  ] as const)('ends the copy when the %s denies %s', async (side, command) => {
+  ] as const)('fails the transfer when the %s denies %s', async (side, command) => {
     await fillSource(fixture.source);
     await deny(fixture[side], `-${command}`);
-    expect(await fixture.startCopy({ limits: { valueBytesMax: 2000 } }).ready).toEqual({
+    expect(await fixture.startTransfer({ limits: { valueBytesMax: 2000 } }).ready).toEqual({
       ok: false,
       code: `${side.toUpperCase()}_REFUSED`,
       message: expect.stringMatching(
@@ -44,23 +44,26 @@ describe('a permanent error', () => {
   });
 
   it.each(['pexpiretime', 'xpending', 'xinfo'])(
-    'ends the copy when a script that reads a full source is denied %s',
+    'fails the transfer when the script that reads a source at maxmemory is denied %s',
     async (command) => {
       const { source } = fixture;
       await fillSource(source);
       await source.command('CONFIG', 'SET', 'maxmemory', '1');
       await deny(source, `-${command}`);
-      const copy = fixture.startCopy({ limits: { valueBytesMax: 2000 } });
-      expect(await copy.ready).toMatchObject({ ok: false, code: 'SOURCE_REFUSED' });
+      const transfer = fixture.startTransfer({ limits: { valueBytesMax: 2000 } });
+      expect(await transfer.ready).toMatchObject({ ok: false, code: 'SOURCE_REFUSED' });
     },
   );
 
-  it('ends the copy when the expiry of a key cannot be checked', async () => {
+  it('fails the transfer when the expiry of a key cannot be checked', async () => {
     await fixture.source.command('SET', KEY, '1', 'EX', '1000');
     await deny(fixture.destination, '-pttl');
-    const copy = await startReadyCopy(fixture);
+    const transfer = await startReadyTransfer(fixture);
     await fixture.source.command('INCR', KEY);
-    expect(await copy.finish(PATIENT)).toMatchObject({ ok: false, code: 'DESTINATION_REFUSED' });
+    expect(await transfer.finish(FINISH_OPTIONS)).toMatchObject({
+      ok: false,
+      code: 'DESTINATION_REFUSED',
+    });
   });
 
   it.each([
@@ -70,44 +73,47 @@ describe('a permanent error', () => {
   ])('is avoided for a source user with %s', async (rule, follows) => {
     await fixture.source.command('HSET', KEY, 'before', '1');
     await deny(fixture.source, rule);
-    const copy = await startReadyCopy(fixture);
+    const transfer = await startReadyTransfer(fixture);
     await fixture.source.command('HSET', KEY, 'after', '1');
-    expect(await copy.finish(PATIENT)).toEqual(DONE);
-    expect(copy.progress.follows).toBe(follows);
-    expect(await fixture.mismatches()).toEqual([]);
+    expect(await transfer.finish(FINISH_OPTIONS)).toEqual(DONE);
+    expect(transfer.progress.follows).toBe(follows);
+    expect(await fixture.findMismatches()).toEqual([]);
   });
 });
 
 describe('a slow script', () => {
-  const fixture = new CopyFixture();
+  const fixture = new TransferFixture();
 
   it.each(['source', 'destination'] as const)('on the %s delays the start', async (side) => {
     await fillSource(fixture.source);
     const endScript = await startSlowScript(fixture[`${side}Server`], fixture[side]);
-    const copy = fixture.startCopy({ limits: { restartsMax: 0 } });
+    const transfer = fixture.startTransfer({ limits: { restartsMax: 0 } });
     await endScript();
-    expect(await copy.ready).toEqual(DONE);
-    expect(await copy.finish(PATIENT)).toEqual(DONE);
-    expect(await fixture.mismatches()).toEqual([]);
+    expect(await transfer.ready).toEqual(DONE);
+    expect(await transfer.finish(FINISH_OPTIONS)).toEqual(DONE);
+    expect(await fixture.findMismatches()).toEqual([]);
   });
 
-  it.each(['source', 'destination'] as const)('on the %s delays the copy', async (side) => {
+  it.each(['source', 'destination'] as const)('on the %s delays the transfer', async (side) => {
     await fillSource(fixture.source);
     await fill(fixture.source, 3000, (index) => ['HSET', `hash:${index}`, 'field', `${index}`]);
-    const copy = fixture.startCopy({ limits: { restartsMax: 0, valueBytesMax: 2000 } });
-    copy.pause();
-    await vi.waitUntil(() => copy.progress.phase === 'copying', { interval: 5, timeout: 10_000 });
+    const transfer = fixture.startTransfer({ limits: { restartsMax: 0, valueBytesMax: 2000 } });
+    transfer.pause();
+    await vi.waitUntil(() => transfer.progress.phase === 'copying', {
+      interval: 5,
+      timeout: 10_000,
+    });
     const endScript = await startSlowScript(fixture[`${side}Server`], fixture[side]);
-    copy.resume();
+    transfer.resume();
     await endScript();
-    expect(await copy.ready).toEqual(DONE);
-    expect(await copy.finish(PATIENT)).toEqual(DONE);
-    expect(await fixture.mismatches()).toEqual([]);
+    expect(await transfer.ready).toEqual(DONE);
+    expect(await transfer.finish(FINISH_OPTIONS)).toEqual(DONE);
+    expect(await fixture.findMismatches()).toEqual([]);
   });
 
-  it('ends the copy if it outlasts the timeout', async () => {
+  it('fails the transfer if it outlasts the timeout', async () => {
     const endScript = await startSlowScript(fixture.sourceServer, fixture.source);
-    const ready = await fixture.startCopy({ limits: { restartsMax: 0, replyTimeoutMs: 100 } })
+    const ready = await fixture.startTransfer({ limits: { restartsMax: 0, replyTimeoutMs: 100 } })
       .ready;
     await endScript();
     const message = expect.stringMatching(/BUSY .* Wait for the script/) as string;
@@ -116,7 +122,7 @@ describe('a slow script', () => {
 });
 
 describe('function libraries', () => {
-  const fixture = new CopyFixture();
+  const fixture = new TransferFixture();
 
   it.each([
     ['the replication stream', '+@all'],
@@ -128,11 +134,11 @@ describe('function libraries', () => {
     await loadLibrary(source, 'outdated', 2);
     await loadLibrary(source, 'deleted', 1);
     await deny(source, rule);
-    const copy = await startReadyCopy(fixture);
+    const transfer = await startReadyTransfer(fixture);
     await source.command('SELECT', '1');
     await source.command('FUNCTION', 'DELETE', 'deleted');
     await loadLibrary(source, 'added', 3);
-    expect(await copy.finish(PATIENT)).toEqual(DONE);
+    expect(await transfer.finish(FINISH_OPTIONS)).toEqual(DONE);
     const results = await Promise.all(
       ['outdated', 'own', 'deleted', 'added'].map((name) =>
         destination.command('FCALL', name, '0'),
@@ -141,45 +147,53 @@ describe('function libraries', () => {
     expect(results.map(textOf)).toEqual(['2', '1', null, '3']);
   });
 
-  it('end the copy if another library has a function of the same name', async () => {
+  it('fail the transfer if another library has a function of the same name', async () => {
     await loadLibrary(fixture.destination, 'other', 1, 'shared');
-    const copy = await startReadyCopy(fixture);
+    const transfer = await startReadyTransfer(fixture);
     await loadLibrary(fixture.source, 'library', 2, 'shared');
     const message = expect.stringMatching(/FUNCTION LOAD failed.*shared already exists/) as string;
-    expect(await copy.finish(PATIENT)).toEqual({ ok: false, code: 'DESTINATION_REFUSED', message });
+    expect(await transfer.finish(FINISH_OPTIONS)).toEqual({
+      ok: false,
+      code: 'DESTINATION_REFUSED',
+      message,
+    });
   });
 });
 
 describe.skipIf(redis8 === null)('a command that is not in the command table', () => {
-  const fixture = new CopyFixture({ engine: redis8 ?? undefined });
+  const fixture = new TransferFixture({ engine: redis8 ?? undefined });
   // A command of the built-in module for vector sets.
   const write = ['VADD', KEY, 'VALUES', '2', '1', '1', 'element'];
 
-  it('ends the copy if COMMAND GETKEYS is denied', async () => {
+  it('fails the transfer if COMMAND GETKEYS is denied', async () => {
     await deny(fixture.source, '-command');
-    const copy = await startReadyCopy(fixture);
+    const transfer = await startReadyTransfer(fixture);
     await fixture.source.command(...write);
     const message = expect.stringMatching(/COMMAND GETKEYS failed.*NOPERM/) as string;
-    expect(await copy.finish(PATIENT)).toEqual({ ok: false, code: 'SOURCE_REFUSED', message });
+    expect(await transfer.finish(FINISH_OPTIONS)).toEqual({
+      ok: false,
+      code: 'SOURCE_REFUSED',
+      message,
+    });
   });
 
   it('is copied if COMMAND GETKEYS has to wait for a slow script', async () => {
-    const copy = await startReadyCopy(fixture);
-    // A finished copy does not read the replication stream until it is resumed.
-    expect(await copy.finish(PATIENT)).toEqual(DONE);
+    const transfer = await startReadyTransfer(fixture);
+    // A finished transfer does not read the replication stream until it is resumed.
+    expect(await transfer.finish(FINISH_OPTIONS)).toEqual(DONE);
     await fixture.source.command(...write);
     const endScript = await startSlowScript(fixture.sourceServer, fixture.source);
-    copy.resume();
+    transfer.resume();
     await endScript();
-    expect(await copy.finish(PATIENT)).toEqual(DONE);
+    expect(await transfer.finish(FINISH_OPTIONS)).toEqual(DONE);
     expect(await fixture.destination.command('VCARD', KEY)).toMatchObject({ value: 1 });
   });
 });
 
-async function startReadyCopy(fixture: CopyFixture): Promise<SlotCopy> {
-  const copy = fixture.startCopy();
-  expect(await copy.ready).toEqual(DONE);
-  return copy;
+async function startReadyTransfer(fixture: TransferFixture): Promise<SlotCopy> {
+  const transfer = fixture.startTransfer();
+  expect(await transfer.ready).toEqual(DONE);
+  return transfer;
 }
 
 async function deny(client: RawClient, rule: string): Promise<void> {
@@ -206,7 +220,10 @@ async function fillSource(source: RawClient): Promise<void> {
   await source.command('XREADGROUP', 'GROUP', 'group', 'consumer', 'STREAMS', KEY, '>');
 }
 
-/** Makes a server reply BUSY for a while. The returned function awaits the end, and checks that the copy ran into it. */
+/**
+ * Makes a server reply BUSY for a while. The returned function awaits the end and checks that the transfer was
+ * affected.
+ */
 async function startSlowScript(
   server: RedisServer,
   client: RawClient,

@@ -6,7 +6,7 @@ redis.call('INCR', KEYS[1])
 redis.call('SADD', KEYS[2], redis.call('TIME')[2])
 if redis.call('SCARD', KEYS[2]) > 20 then redis.call('SPOP', KEYS[2], 10) end`;
 
-/** Writes of all kinds on the keys of one tag, as clients would send them. Many fail, or change nothing. */
+/** Generates a random write to the keys of one hash tag. Many of these fail or change nothing. */
 export function randomWrite(random: SeededRandom, tags: number, hasFieldExpiry: boolean): string[] {
   const tag = random.int(tags);
   const key = (type: string): string => `${type}:{${tag}}`;
@@ -70,7 +70,7 @@ export function randomWrite(random: SeededRandom, tags: number, hasFieldExpiry: 
   ])();
 }
 
-/** Writes to a few values that grow large, as clients write to them: elements come and go. */
+/** Generates a random write that adds or removes elements of a few large values. */
 export function randomLargeWrite(random: SeededRandom, tags: number): string[] {
   const tag = random.int(tags);
   const key = (type: string): string => `${type}:{${tag}}`;
@@ -111,7 +111,7 @@ export function randomLargeWrite(random: SeededRandom, tags: number): string[] {
   ])();
 }
 
-/** A client that writes such commands until it is told to stop. */
+/** A client that sends generated commands until it is stopped. */
 export class RandomWriter {
   writes = 0;
   #isStopped = false;
@@ -121,7 +121,7 @@ export class RandomWriter {
     this.#done = this.#run(address, next);
   }
 
-  /** Resolves when all that was written was answered. */
+  /** Resolves when all commands have received a reply. */
   async stop(): Promise<void> {
     this.#isStopped = true;
     await this.#done;

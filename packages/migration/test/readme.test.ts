@@ -1,9 +1,9 @@
 import path from 'node:path';
 import { afterEach, expect, it, vi } from 'vitest';
 import { runReadmeExample } from '../../../tools/repo-checks/src/readme-example.ts';
-import { CopyFixture } from './copy-fixture.ts';
+import { TransferFixture } from './transfer-fixture.ts';
 
-const fixture = new CopyFixture();
+const fixture = new TransferFixture();
 
 afterEach(() => {
   vi.restoreAllMocks();

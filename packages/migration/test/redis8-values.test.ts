@@ -2,9 +2,9 @@ import { randomBytes } from 'node:crypto';
 import { textOf } from '@undermoon/resp';
 import { findRedis8, type RawClient } from '@undermoon/testkit';
 import { describe, expect, it } from 'vitest';
-import { CopyFixture, fill } from './copy-fixture.ts';
+import { TransferFixture, fill } from './transfer-fixture.ts';
 
-/** The slot of this tag moves. */
+/** A key in one of the transferred slots. */
 const KEY = '{b}key';
 const DONE = { ok: true, value: undefined };
 const limits = { valueBytesMax: 2000 };
@@ -14,7 +14,7 @@ const addOnce = async (client: RawClient): Promise<string | null> =>
   textOf(await client.command('XADD', KEY, 'IDMP', '1', 'order', '*', 'amount', '10'));
 
 describe.skipIf(redis8 === null)('a large value of Redis 8', () => {
-  const fixture = new CopyFixture({ engine: redis8 ?? undefined });
+  const fixture = new TransferFixture({ engine: redis8 ?? undefined });
 
   async function fillStream(): Promise<void> {
     const { source } = fixture;
@@ -27,11 +27,11 @@ describe.skipIf(redis8 === null)('a large value of Redis 8', () => {
 
   /** Returns the number of values that were copied in parts. */
   async function copyAll(whenReady?: () => Promise<unknown>): Promise<number> {
-    const copy = fixture.startCopy({ limits });
-    expect(await copy.ready).toEqual(DONE);
+    const transfer = fixture.startTransfer({ limits });
+    expect(await transfer.ready).toEqual(DONE);
     await whenReady?.();
-    expect(await copy.finish({ timeoutMs: 10_000 })).toEqual(DONE);
-    return copy.progress.largeValues;
+    expect(await transfer.finish({ timeoutMs: 10_000 })).toEqual(DONE);
+    return transfer.progress.largeValues;
   }
 
   async function expectSameReply(...args: string[]): Promise<void> {
@@ -71,9 +71,9 @@ describe.skipIf(redis8 === null)('a large value of Redis 8', () => {
   it('is rejected if neither parts nor DUMP can copy it', async () => {
     await fillStream();
     await addOnce(fixture.source);
-    const copy = fixture.startCopy({ limits: { ...limits, replyBytesMax: 200_000 } });
+    const transfer = fixture.startTransfer({ limits: { ...limits, replyBytesMax: 200_000 } });
     const message = expect.stringMatching(/"\{b\}key".*XADD IDMP.*Shrink/) as string;
-    expect(await copy.ready).toEqual({ ok: false, code: 'VALUE_TOO_LARGE', message });
+    expect(await transfer.ready).toEqual({ ok: false, code: 'VALUE_TOO_LARGE', message });
   });
 
   it('is copied with DUMP if its type is not in the allow list', async () => {

@@ -1,73 +1,73 @@
 import { RequestScanner } from '@undermoon/resp';
 import { keySlotOf } from '@undermoon/slots';
 import type { SeededRandom } from '@undermoon/testkit';
-import { CopyOrder, type Batch } from '../src/copy-order.ts';
-import { ToyServer, type Value } from './toy-server.ts';
+import { WriteSequencer, type Batch } from '../src/write-sequencer.ts';
+import { FakeServer, type Value } from './fake-server.ts';
 
 type Values = ReadonlyMap<string, Value | null>;
 
-interface Asked {
+interface PendingRead {
   readonly batch: Batch;
-  /** What the source answered, once it has. */
-  answer: { readonly offset: number; readonly values: Values } | null;
+  /** The source's reply, or `null` until it has executed the read. */
+  reply: { readonly offset: number; readonly values: Values } | null;
 }
 
 const BUCKETS = 8;
 const MOVING_SLOT = keySlotOf('{in}');
 
-const bucketOf = (key: string): number =>
+const getBucket = (key: string): number =>
   Array.from(key).reduce((sum, letter) => sum * 31 + letter.charCodeAt(0), 7) % BUCKETS;
 const isMoving = (key: string): boolean => keySlotOf(key) === MOVING_SLOT;
 
 /**
- * A copy between two toy servers in which everything takes its time: the stream, the answers of the source, the writes
- * at the destination. Each `step…` lets one of them go on; who goes on when is for the caller to choose.
+ * Simulates a transfer between two fake servers. The stream, the source's replies and the destination's writes are
+ * all queued; each `step*` method advances one of them, so the caller controls the interleaving.
  */
-export class ToyCopy {
-  readonly source: ToyServer = new ToyServer();
-  readonly destination: ToyServer = new ToyServer();
-  readonly order: CopyOrder<Values>;
+export class SimulatedTransfer {
+  readonly source: FakeServer = new FakeServer();
+  readonly destination: FakeServer = new FakeServer();
+  readonly sequencer: WriteSequencer<Values>;
   functionSyncs = 0;
   readonly #scanner = new RequestScanner();
   readonly #writes: (() => void)[] = [];
-  #asked: Asked[] = [];
+  #pendingReads: PendingRead[] = [];
   #delivered = 0;
   #bucket = 0;
 
   readonly #hasStream: boolean;
 
-  /** `hasStream`: the source tells its writes, not only which keys they change. */
+  /** With `hasStream: false`, the source reports only modified keys, as with client tracking. */
   constructor({
     recopyKeysMax = 1000,
-    heldBytesMax = 1_000_000,
+    bufferedBytesMax = 1_000_000,
     hasStream = true,
   }: {
     readonly recopyKeysMax?: number;
-    readonly heldBytesMax?: number;
+    readonly bufferedBytesMax?: number;
     readonly hasStream?: boolean;
   } = {}) {
     this.#hasStream = hasStream;
-    this.order = new CopyOrder<Values>(hasStream ? 0 : null, {
+    this.sequencer = new WriteSequencer<Values>(hasStream ? 0 : null, {
       recopyKeysMax,
-      heldBytesMax,
+      bufferedBytesMax,
       frameBytesMax: 60,
       isMoving: (slot) => slot === MOVING_SLOT,
       output: {
         forward: (frame, keys) => {
-          const words = this.#wordsOf(frame);
+          const args = this.#decodeArgs(frame);
           this.#writes.push(() => {
             try {
-              this.destination.run(words);
+              this.destination.run(args);
             } catch {
-              this.order.onFailedWrite(keys);
+              this.sequencer.onFailedWrite(keys);
             }
           });
         },
         syncFunctions: () => (this.functionSyncs += 1),
         findKeys: (frame) => {
-          // As the servers' modules in this toy: the key is the second word.
-          const [, key = ''] = this.#wordsOf(frame);
-          this.#writes.push(() => this.order.onKeysFound([key]));
+          // In this simulation, the key of a module command is its first argument.
+          const [, key = ''] = this.#decodeArgs(frame);
+          this.#writes.push(() => this.sequencer.onKeysFound([key]));
         },
         replace: ({ keys }, values) => {
           this.#writes.push(() => {
@@ -78,25 +78,25 @@ export class ToyCopy {
     });
   }
 
-  /** The source begins to be followed where it is now. */
+  /** Starts following the source at its current offset. */
   begin(): void {
     this.#delivered = this.source.log.length;
-    if (this.#hasStream) this.order.arrivedOffset = this.source.offset;
+    if (this.#hasStream) this.sequencer.receivedOffset = this.source.offset;
   }
 
-  /** The next command of the stream arrives. False when there is none. */
+  /** Delivers the next replicated command. Returns `false` if there is none. */
   stepStream(): boolean {
     const logged = this.source.log[this.#delivered];
     if (logged === undefined) return false;
     this.#delivered += 1;
     const { frame, offset } = logged;
     if (!this.#hasStream) {
-      this.order.onChanged(this.#wordsOf(frame).filter((word) => word.includes('{')));
+      this.sequencer.onChanged(this.#decodeArgs(frame).filter((arg) => arg.includes('{')));
       return true;
     }
     this.#scanner.scan(frame, 0, frame.length);
     const { argc, argStart, argEnd } = this.#scanner;
-    this.order.onCommand({
+    this.sequencer.onCommand({
       bytes: frame,
       start: 0,
       end: frame.length,
@@ -108,89 +108,89 @@ export class ToyCopy {
     return true;
   }
 
-  /** Lists some more keys of the source, as SCAN does: what is there all the time is listed. */
+  /** Scans one bucket. As with SCAN, keys that exist throughout the scan are always found. */
   stepScan(): boolean {
     if (this.#bucket === BUCKETS) return false;
-    const listed = [...this.source.keys.keys()].filter((key) => bucketOf(key) === this.#bucket);
+    const listed = [...this.source.keys.keys()].filter((key) => getBucket(key) === this.#bucket);
     const keys = listed.filter(isMoving);
     if (keys.length > 0) {
-      this.order.begin('listed');
-      this.#asked.push({ batch: { keys, kind: 'listed' }, answer: null });
+      this.sequencer.begin('scanned');
+      this.#pendingReads.push({ batch: { keys, kind: 'scanned' }, reply: null });
     }
     this.#bucket += 1;
-    if (this.#bucket === BUCKETS) this.order.onListed(this.source.offset);
+    if (this.#bucket === BUCKETS) this.sequencer.onScanComplete(this.source.offset);
     return true;
   }
 
   stepRecopy(): boolean {
-    const batch = this.order.beginRecopy(3);
-    if (batch !== null) this.#asked.push({ batch, answer: null });
+    const batch = this.sequencer.beginRecopy(3);
+    if (batch !== null) this.#pendingReads.push({ batch, reply: null });
     return batch !== null;
   }
 
-  /** The source reads the keys of the next batch that it was asked for. */
+  /** Executes the next requested read on the source. */
   stepRead(): boolean {
-    const next = this.#asked.find(({ answer }) => answer === null);
+    const next = this.#pendingReads.find(({ reply }) => reply === null);
     if (next === undefined) return false;
     const values = new Map(next.batch.keys.map((key) => [key, this.source.dump(key)]));
-    next.answer = { offset: this.source.offset, values };
+    next.reply = { offset: this.source.offset, values };
     return true;
   }
 
-  /** The next answer arrives. */
-  stepAnswer(): boolean {
-    const [next] = this.#asked;
-    if (!next?.answer) return false;
-    this.#asked.shift();
-    this.order.onBatch(next.batch, next.answer.offset, next.answer.values);
+  /** Delivers the next reply. */
+  stepReply(): boolean {
+    const [next] = this.#pendingReads;
+    if (!next?.reply) return false;
+    this.#pendingReads.shift();
+    this.sequencer.onBatch(next.batch, next.reply.offset, next.reply.values);
     return true;
   }
 
-  /** The connection over which batches are read breaks. */
+  /** Drops all in-flight reads. */
   breakReads(): void {
-    const lost = this.#asked;
-    this.#asked = [];
-    for (const { batch } of lost) this.order.onLostBatch(batch);
+    const lost = this.#pendingReads;
+    this.#pendingReads = [];
+    for (const { batch } of lost) this.sequencer.onLostBatch(batch);
   }
 
-  /** The destination executes the next write. */
+  /** Executes the next write on the destination. */
   stepWrite(): boolean {
     const write = this.#writes.shift();
     write?.();
     return write !== undefined;
   }
 
-  /** Lets everything but clients go on until nothing is left to do. */
+  /** Runs all steps, without new client writes, until nothing is left to do. */
   finish(): void {
     const steps = [
       () => this.stepStream(),
       () => this.stepScan(),
       () => this.stepRead(),
-      () => this.stepAnswer(),
+      () => this.stepReply(),
       () => this.stepWrite(),
       () => this.stepRecopy(),
     ];
     while (steps.some((step) => step()));
   }
 
-  /** Every key that should be at the destination or is there, with both values. */
-  differences(): string[] {
+  /** Describes the keys that are missing, different or unexpected on the destination. */
+  findDifferences(): string[] {
     const keys = new Set([...this.source.keys.keys(), ...this.destination.keys.keys()]);
     return [...keys].flatMap((key) => {
-      const wanted = isMoving(key) ? this.source.read(key) : null;
+      const expected = isMoving(key) ? this.source.read(key) : null;
       const copied = this.destination.read(key);
-      return wanted === copied ? [] : [`${key}: ${copied} instead of ${wanted}`];
+      return expected === copied ? [] : [`${key}: ${copied} instead of ${expected}`];
     });
   }
 
-  #wordsOf(frame: Buffer): string[] {
+  #decodeArgs(frame: Buffer): string[] {
     this.#scanner.scan(frame, 0, frame.length);
     const { argc, argStart, argEnd } = this.#scanner;
     return Array.from({ length: argc }, (_, i) => frame.toString('latin1', argStart[i], argEnd[i]));
   }
 }
 
-/** A command on a few keys, of which some move. */
+/** Generates a command on a small set of keys, some of which are transferred. */
 export function randomCommand(random: SeededRandom): string[] {
   const tag = random.pick(['in', 'in', 'out']);
   const key = (type: string): string => `${type}${random.int(4)}{${tag}}`;

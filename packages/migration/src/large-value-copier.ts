@@ -2,19 +2,19 @@ import { Buffer } from 'node:buffer';
 import { encodeCommand } from '@undermoon/resp';
 import { PartialList } from './partial-list.ts';
 import { PartialSortedSet } from './partial-sorted-set.ts';
-import { PartialStream, placeGroups } from './partial-stream.ts';
+import { PartialStream, buildGroupPositions } from './partial-stream.ts';
 import type { ReadTransaction } from './read-batch.ts';
 import type { PartialValue } from './recopy-queue.ts';
-import { frameOf } from './restated-writes.ts';
-import type { SourceAbilities } from './source-abilities.ts';
-import { readFacts, readList } from './stream-replies.ts';
-import { readRole, Replies } from './whole-replies.ts';
+import { encodeFrame } from './command-rewrites.ts';
+import type { SourceCapabilities } from './source-capabilities.ts';
+import { readInfoFields, readList } from './stream-replies.ts';
+import { readRole, ReplyReader } from './reply-reader.ts';
 
-/** A part of a large value, as it was at one offset of the source. */
-export interface Piece {
-  readonly pieces: ValuePieces;
+/** A part of a large value, read at one source offset. */
+export interface ValuePart {
+  readonly copier: LargeValueCopier;
   readonly offset: number;
-  /** The answer of the source. It begins at `at`. */
+  /** The source's reply, starting at `at`. */
   readonly bytes: Buffer;
   readonly at: number;
 }
@@ -22,8 +22,11 @@ export interface Piece {
 /** The errors for a key that was replaced by another type, or for a stream that was deleted. */
 export const KEY_CHANGED: RegExp = /^(?:WRONGTYPE\b|ERR no such key)/;
 
-/** For each type a command whose answer is lower if a piece is missing. In a string, zeros would stand in its place. */
-const MEASURES = {
+/**
+ * Per type, a command whose result is lower if a part is missing. Strings use BITCOUNT because gaps are
+ * zero-filled.
+ */
+const SIZE_COMMANDS = {
   hash: 'HLEN',
   set: 'SCARD',
   zset: 'ZCARD',
@@ -32,74 +35,74 @@ const MEASURES = {
   stream: 'XLEN',
 } as const;
 
-/** `groups`: of a stream that was copied, only how far its groups have read. */
-type Kind = keyof typeof MEASURES | 'groups';
+/** `groups` refreshes only the consumer group positions of an already copied stream. */
+type Kind = keyof typeof SIZE_COMMANDS | 'groups';
 
-/** The size that a piece should have. The servers serve nobody else while they read or write it. */
-const PIECE_BYTES = 256 * 1024;
+/** Target size of a part. Both servers block while they read or write it. */
+const PART_BYTES = 256 * 1024;
 const COUNT_MAX = 4096;
-/** To keep up with clients, a piece of a list or a stream may be longer by so many times its size. */
+/** To keep up with client writes, a part of a list or stream may grow by up to this multiple of its size. */
 const CATCH_UP_MAX = 16;
 
 /**
- * Copies one large value in pieces. Each piece is exact at its place in the source's stream. Between the pieces,
- * writes of the source are also executed at the destination. That is right even though some elements are missing
- * there: a later piece puts in order whatever a write makes of them.
+ * Copies one large value in parts, each read at a known replication offset. Source writes are replayed between
+ * parts. That is safe even though elements are still missing, because a later part overwrites whatever a write did
+ * to them.
  */
-export class ValuePieces {
+export class LargeValueCopier {
   readonly key: Buffer;
   readonly name: string;
-  /** Whether the last piece was written. */
+  /** True once the last part has been written. */
   isEnded = false;
-  /** Null: the first question is not answered yet. */
+  /** The value's type, or `null` until the first reply. */
   kind: Kind | null;
-  /** Why parts would not make a complete copy of this value, once that is known. */
+  /** The reason why copying in parts would lose state, once known. */
   indivisibleReason: string | null = null;
   readonly #list = new PartialList();
   readonly #sortedSet = new PartialSortedSet();
   readonly #stream: PartialStream;
-  /** What clients have added behind the copied part: elements during the last piece, and bytes not made up for yet. */
+  /** Elements that clients appended during the last part, and appended bytes not yet credited. */
   #addedCount = 0;
   #addedBytes = 0;
-  /** By how many places the elements of a list have lately moved between a question and its answer. */
+  /** The recent shift of list indexes between a request and its reply. */
   #drift = 0;
-  #copiedWhenAsked = 0;
-  #countAsked = 0;
+  #copiedAtRequest = 0;
+  #requestedCount = 0;
   #cursor = '0';
-  /** For a string: how much was copied. For a list: the index from which elements were asked for. */
+  /** For a string, the number of bytes copied. For a list, the start index of the last request. */
   #from = 0;
   #count = 16;
-  /** Fields of a hash that were copied, but whose expiry is not known yet. */
+  /** Copied hash fields whose expiry has not been read yet. */
   #fields: Buffer[] = [];
   #hasExpiringFields = false;
-  readonly #abilities: SourceAbilities;
+  readonly #capabilities: SourceCapabilities;
 
-  constructor(name: string, abilities: SourceAbilities, kind: 'groups' | null = null) {
+  constructor(name: string, capabilities: SourceCapabilities, kind: 'groups' | null = null) {
     this.kind = kind;
     this.#stream = new PartialStream(name);
-    this.#abilities = abilities;
+    this.#capabilities = capabilities;
     this.name = name;
     this.key = Buffer.from(name, 'latin1');
   }
 
-  /** A command that both servers answer alike when the value was copied whole; null: there is none. */
-  get measure(): Buffer | null {
+  /** A command that returns the same reply on both servers if the copy is complete, or `null` if there is none. */
+  get sizeCommand(): Buffer | null {
     const { kind, key } = this;
-    // Each server removes expired fields in its own time.
+    // The servers remove expired fields at different times.
     if (kind === null || kind === 'groups' || this.#hasExpiringFields) return null;
-    return encodeCommand([MEASURES[kind], key]);
+    return encodeCommand([SIZE_COMMANDS[kind], key]);
   }
 
-  /** Null: it does not matter to writes which elements were copied. */
-  get part(): PartialValue | null {
+  /** The type-specific tracker, or `null` if writes do not depend on which elements have been copied. */
+  get tracker(): PartialValue | null {
     if (this.kind === 'zset') return this.#sortedSet;
     if (this.kind === 'list') return this.#list;
     return this.kind === 'stream' ? this.#stream : null;
   }
 
   /**
-   * How many of these written bytes count against the rate of the copy. What clients add does not, here as elsewhere,
-   * or the copy might never reach the end.
+   * Returns the portion of `bytes` that counts against the rate limit. Data appended by clients is exempt, as
+   * otherwise the copy might never catch up.
    */
   charge(bytes: number): number {
     const free = Math.min(bytes, this.#addedBytes);
@@ -107,7 +110,7 @@ export class ValuePieces {
     return bytes - free;
   }
 
-  /** The answer was too large, so the next piece is as small as can be. False: this one was. */
+  /** Reduces the next part to the minimum after an oversized reply. Returns `false` if it was already minimal. */
   shrink(): boolean {
     const wasLarger = this.#count > 1 || this.#addedCount > 0 || this.#drift !== 0;
     this.#count = 1;
@@ -116,10 +119,10 @@ export class ValuePieces {
     return wasLarger;
   }
 
-  /** The commands that read the next piece; after the last one, the `measure`. */
-  ask(): ReadTransaction {
-    const { measure } = this;
-    if (this.isEnded && measure !== null) return transactionOf([measure]);
+  /** Builds the transaction that reads the next part or, after the last part, runs `sizeCommand`. */
+  buildRead(): ReadTransaction {
+    const { sizeCommand } = this;
+    if (this.isEnded && sizeCommand !== null) return buildTransaction([sizeCommand]);
     const reads: (string | Buffer)[][] =
       this.kind === null
         ? [
@@ -127,28 +130,28 @@ export class ValuePieces {
             ['LLEN', this.key],
           ]
         : [
-            [this.#abilities.hasExpireTime ? 'PEXPIRETIME' : 'PTTL', this.key],
+            [this.#capabilities.hasExpireTime ? 'PEXPIRETIME' : 'PTTL', this.key],
             ['TIME'],
-            ...this.#questions(this.kind),
+            ...this.#buildReads(this.kind),
           ];
-    return transactionOf(reads.map(encodeCommand));
+    return buildTransaction(reads.map(encodeCommand));
   }
 
-  /** Reads the reply to EXEC. Returns null if the source is not a master. */
-  read(bytes: Buffer, start: number): Piece | null {
-    const reply = new Replies(bytes, start);
+  /** Parses the EXEC reply. Returns `null` if the source is not a master. */
+  read(bytes: Buffer, start: number): ValuePart | null {
+    const reply = new ReplyReader(bytes, start);
     reply.header();
     const offset = readRole(reply);
-    return offset === null ? null : { pieces: this, offset, bytes, at: reply.at };
+    return offset === null ? null : { copier: this, offset, bytes, at: reply.at };
   }
 
   /**
-   * The commands that write a piece at the destination. Null: the value has changed too much, so it has to be copied
-   * again, or it has an `indivisibleReason`.
-   * @throws ReplyError if a command that reads the piece failed
+   * Builds the commands that write a part to the destination.
+   * @returns `null` if the value changed too much and must be copied again, or has an `indivisibleReason`.
+   * @throws ReplyError if a command that reads the part failed
    */
-  write({ bytes, at }: Piece): Buffer[] | null {
-    const reply = new Replies(bytes, at);
+  write({ bytes, at }: ValuePart): Buffer[] | null {
+    const reply = new ReplyReader(bytes, at);
     if (this.kind === null) return this.#begin(reply);
     const ttl = reply.integer();
     const now = reply.timeMs();
@@ -157,9 +160,9 @@ export class ValuePieces {
       return [encodeCommand(['UNLINK', this.key])];
     }
     this.#noteAdded();
-    const writes = this.#elements(this.kind, reply, bytes);
+    const writes = this.#writeElements(this.kind, reply, bytes);
     if (writes === null || !this.isEnded) return writes;
-    const when = `${this.#abilities.hasExpireTime ? ttl : now + ttl}`;
+    const when = `${this.#capabilities.hasExpireTime ? ttl : now + ttl}`;
     return [
       ...writes,
       encodeCommand(ttl < 0 ? ['PERSIST', this.key] : ['PEXPIREAT', this.key, when]),
@@ -167,7 +170,7 @@ export class ValuePieces {
   }
 
   #noteAdded(): void {
-    const added = this.part?.added;
+    const added = this.tracker?.added;
     if (added === undefined) return;
     this.#addedCount = added.count;
     this.#addedBytes += added.bytes;
@@ -175,26 +178,26 @@ export class ValuePieces {
     added.bytes = 0;
   }
 
-  /** How many more elements to ask for, if clients have added or moved so many during the last piece. */
+  /** Returns the number of extra elements to request, given that `count` were added or shifted during the last part. */
   #margin(count: number): number {
     return Math.min(2 * Math.max(0, count), CATCH_UP_MAX * this.#count);
   }
 
-  #begin(reply: Replies): Buffer[] | null {
+  #begin(reply: ReplyReader): Buffer[] | null {
     const type = reply.text();
     if (type === 'none') return null;
-    const { divisibleTypes, release } = this.#abilities;
+    const { divisibleTypes, release } = this.#capabilities;
     if (!isKind(type) || !divisibleTypes.has(type)) {
       this.indivisibleReason = `that is not known to be lossless for the type ${type} of ${release}`;
       return null;
     }
     this.kind = type;
-    // This is an error if the value is not a list.
+    // For other types, the LLEN reply is an error.
     if (type === 'list') this.#list.length = reply.integer();
     return [encodeCommand(['UNLINK', this.key])];
   }
 
-  #questions(kind: Kind): (string | Buffer)[][] {
+  #buildReads(kind: Kind): (string | Buffer)[][] {
     const { key } = this;
     const count = `${this.#count}`;
     const fields = this.#fields;
@@ -207,10 +210,10 @@ export class ValuePieces {
       case 'zset':
         return [['ZSCAN', key, this.#cursor, 'COUNT', count]];
       case 'string':
-        return [['GETRANGE', key, `${this.#from}`, `${this.#from + PIECE_BYTES - 1}`]];
+        return [['GETRANGE', key, `${this.#from}`, `${this.#from + PART_BYTES - 1}`]];
       case 'list': {
         const { copied } = this.#list;
-        this.#copiedWhenAsked = copied;
+        this.#copiedAtRequest = copied;
         this.#from = Math.max(0, copied - this.#margin(-this.#drift));
         const end =
           copied + this.#count + this.#margin(Math.max(0, this.#drift) + this.#addedCount);
@@ -220,21 +223,21 @@ export class ValuePieces {
         ];
       }
       case 'stream':
-        this.#countAsked = this.#count + this.#margin(this.#addedCount);
+        this.#requestedCount = this.#count + this.#margin(this.#addedCount);
         return this.#stream
-          .questions(this.#countAsked)
-          .map((words) => words.map((word) => Buffer.from(word, 'latin1')));
+          .buildReads(this.#requestedCount)
+          .map((args) => args.map((arg) => Buffer.from(arg, 'latin1')));
       case 'groups':
         return [['XINFO', 'GROUPS', key]];
     }
   }
 
-  #elements(kind: Kind, reply: Replies, bytes: Buffer): Buffer[] | null {
+  #writeElements(kind: Kind, reply: ReplyReader, bytes: Buffer): Buffer[] | null {
     if (reply.skipError(KEY_CHANGED)) return null;
     if (this.#fields.length > 0) return this.#fieldExpiries(reply);
     if (kind === 'string') return this.#stringPart(reply, bytes);
     if (kind === 'stream') return this.#streamPart(reply);
-    if (kind === 'groups') return placeGroups(this.name, readList(reply, readFacts));
+    if (kind === 'groups') return buildGroupPositions(this.name, readList(reply, readInfoFields));
     if (kind === 'list') return this.#listPart(reply);
     reply.header();
     this.#cursor = reply.text();
@@ -244,17 +247,24 @@ export class ValuePieces {
     const start = reply.at;
     if (kind === 'zset') return [this.#scores(reply, bytes, count)];
     for (let i = 0; i < count; i++) {
-      if (kind === 'hash' && i % 2 === 0 && this.#abilities.hasFieldExpiry) {
+      if (kind === 'hash' && i % 2 === 0 && this.#capabilities.hasFieldExpiry) {
         this.#fields.push(Buffer.from(reply.text(), 'latin1'));
       } else reply.skip();
     }
     if (this.#fields.length > 0) this.isEnded = false;
     this.#adapt(count, reply.at - start);
-    return this.#command(kind === 'hash' ? 'HSET' : 'SADD', count, bytes.subarray(start, reply.at));
+    return this.#buildCommand(
+      kind === 'hash' ? 'HSET' : 'SADD',
+      count,
+      bytes.subarray(start, reply.at),
+    );
   }
 
-  /** Reads when the last fields expire, and returns the commands for it. HSET has removed their expiries. */
-  #fieldExpiries(reply: Replies): Buffer[] {
+  /**
+   * Reads the expiries of the last copied fields and returns the commands that restore them, since HSET clears
+   * them.
+   */
+  #fieldExpiries(reply: ReplyReader): Buffer[] {
     const fields = this.#fields;
     this.#fields = [];
     this.isEnded = this.#cursor === '0';
@@ -267,8 +277,8 @@ export class ValuePieces {
     });
   }
 
-  /** ZSCAN returns the score after its member, but ZADD takes it before. */
-  #scores(reply: Replies, bytes: Buffer, count: number): Buffer {
+  /** ZSCAN returns member then score, but ZADD expects score then member. */
+  #scores(reply: ReplyReader, bytes: Buffer, count: number): Buffer {
     const start = reply.at;
     const parts: Buffer[] = [];
     for (let i = 0; i < count; i += 2) {
@@ -279,19 +289,19 @@ export class ValuePieces {
       parts.push(bytes.subarray(score, reply.at), bytes.subarray(member, score));
     }
     this.#adapt(count, reply.at - start);
-    return Buffer.concat(this.#command('ZADD', count, Buffer.concat(parts)));
+    return Buffer.concat(this.#buildCommand('ZADD', count, Buffer.concat(parts)));
   }
 
-  #stringPart(reply: Replies, bytes: Buffer): Buffer[] {
+  #stringPart(reply: ReplyReader, bytes: Buffer): Buffer[] {
     const length = reply.integer();
     const at = `${this.#from}`;
     this.#from += length;
-    this.isEnded = length < PIECE_BYTES;
+    this.isEnded = length < PART_BYTES;
     if (length <= 0) return [];
     return [encodeCommand(['SETRANGE', this.key, at, bytes.subarray(reply.at, reply.at + length)])];
   }
 
-  #streamPart(reply: Replies): Buffer[] | null {
+  #streamPart(reply: ReplyReader): Buffer[] | null {
     const start = reply.at;
     const hasEntries = this.#stream.stage === 'entries';
     const writes = this.#stream.write(reply);
@@ -299,31 +309,32 @@ export class ValuePieces {
       this.indivisibleReason = writes;
       return null;
     }
-    if (hasEntries) this.#adapt(this.#countAsked, reply.at - start);
+    if (hasEntries) this.#adapt(this.#requestedCount, reply.at - start);
     this.isEnded = this.#stream.stage === 'ended';
     return writes;
   }
 
-  #listPart(reply: Replies): Buffer[] | null {
+  #listPart(reply: ReplyReader): Buffer[] | null {
     const list = this.#list;
     const length = reply.integer();
     if (length !== list.length) return null;
     const count = reply.header();
-    const known = list.copied - this.#from;
-    const drift = list.copied - this.#copiedWhenAsked;
+    const overlap = list.copied - this.#from;
+    const drift = list.copied - this.#copiedAtRequest;
     const faded = Math.trunc(this.#drift / 2);
     this.#drift = Math.abs(drift) > Math.abs(faded) ? drift : faded;
-    // If the elements have moved too far, the answer does not join the copied part. The next one is wider.
-    const fresh = known < 0 ? 0 : Math.max(0, count - known);
+    // If the indexes shifted too far, the reply is not contiguous with the copied prefix. The next request is
+    // wider.
+    const fresh = overlap < 0 ? 0 : Math.max(0, count - overlap);
     const old = reply.raw(count - fresh);
     const elements = reply.raw(fresh);
     if (count > 0) this.#adapt(count, old.length + elements.length);
     list.copied += fresh;
     this.isEnded = list.copied === list.length;
-    return fresh === 0 ? [] : this.#command('RPUSH', fresh, elements);
+    return fresh === 0 ? [] : this.#buildCommand('RPUSH', fresh, elements);
   }
 
-  #command(name: string, count: number, elements: Buffer): Buffer[] {
+  #buildCommand(name: string, count: number, elements: Buffer): Buffer[] {
     const { length } = this.key;
     const head = `*${count + 2}\r\n$4\r\n${name}\r\n$${length}\r\n`.replace(
       '$4',
@@ -333,16 +344,16 @@ export class ValuePieces {
   }
 
   #adapt(count: number, bytes: number): void {
-    const fitting = Math.floor((PIECE_BYTES * count) / bytes);
+    const fitting = Math.floor((PART_BYTES * count) / bytes);
     this.#count = Math.max(1, Math.min(COUNT_MAX, 2 * this.#count, fitting));
   }
 }
 
-function transactionOf(reads: readonly Buffer[]): ReadTransaction {
-  const commands = [frameOf(['MULTI']), frameOf(['ROLE']), ...reads, frameOf(['EXEC'])];
+function buildTransaction(reads: readonly Buffer[]): ReadTransaction {
+  const commands = [encodeFrame(['MULTI']), encodeFrame(['ROLE']), ...reads, encodeFrame(['EXEC'])];
   return { frame: Buffer.concat(commands), skipped: commands.length - 1 };
 }
 
 function isKind(type: string): type is Kind {
-  return Object.hasOwn(MEASURES, type);
+  return Object.hasOwn(SIZE_COMMANDS, type);
 }

@@ -1,36 +1,35 @@
 import { accept, refuse, type Clock, type Logger, type Outcome } from '@undermoon/runtime';
 import { SLOT_COUNT, type SlotRanges } from '@undermoon/slots';
-import { CopyAttempt, type AttemptEnd } from './copy-attempt.ts';
+import { TransferAttempt, type AttemptEnd } from './transfer-attempt.ts';
 import {
-  DEFAULT_COPY_LIMITS,
+  DEFAULT_TRANSFER_LIMITS,
   type CopyFault,
-  type CopyLimits,
-  type CopyProgress,
+  type TransferLimits,
+  type TransferProgress,
   type CopySpeed,
-} from './copy-types.ts';
-import type { CopyServer } from './server-link.ts';
+} from './transfer-types.ts';
+import type { TransferEndpoint } from './server-link.ts';
 import { SharedSource } from './shared-source.ts';
 import { sweepSlots, type SlotSweep } from './sweep-slots.ts';
 
 /** Options of `startSlotCopy`. */
-export interface SlotCopyOptions {
-  readonly source: CopyServer;
-  /** The same object for all copies from this source. Default: this is the only one. */
+export interface SlotTransferOptions {
+  readonly source: TransferEndpoint;
+  /** Pass the same object to all transfers from one source to share a stream and a scan. Default: not shared. */
   readonly shared?: SharedSource;
-  readonly destination: CopyServer;
+  readonly destination: TransferEndpoint;
   readonly slots: SlotRanges;
-  /** Connections are named `um-copy-` at the destination and `um-read-` at the source, followed by this. */
+  /** Suffix of the client names: `um-copy-<taskId>` on the destination and `um-read-<taskId>` on the source. */
   readonly taskId: string;
   readonly clock: Clock;
   readonly logger: Logger;
-  /** Whether `finish` also waits until a replica of the destination has everything. Default false. */
+  /** If set, `finish` also waits for a replica of the destination to acknowledge all writes. Default: `false`. */
   readonly waitForReplica?: boolean;
-  /** Whether the destination surely has no key of these slots. Default false: they are deleted first. */
+  /** Set this if the destination is known to have no keys in these slots. Default: `false` (they are deleted first). */
   readonly isDestinationSwept?: boolean;
   /**
-   * It is called when the connection to the destination is open and has its name, but before anything is written.
-   * Whoever wants to forbid copies closes connections with such names first, so that a late copy cannot write any
-   * more.
+   * Called after the destination connection has been named and before any value is written; `false` fails the
+   * transfer. To fence transfers, make this return `false` and kill the connections with that name.
    */
   readonly isAllowed?: () => Promise<boolean>;
   /**
@@ -38,57 +37,54 @@ export interface SlotCopyOptions {
    * this only if clients cannot run SWAPDB and the source receives `IDLE_WRITE`. Default: `true`.
    */
   readonly detectSwapDb?: boolean;
-  readonly limits?: Partial<CopyLimits>;
+  readonly limits?: Partial<TransferLimits>;
 }
 
-/** One copy of slots from one Redis server to another. It stays exact while clients go on writing at the source. */
+/** A transfer of slots between two Redis servers that stays in sync while clients keep writing to the source. */
 export interface SlotCopy {
-  readonly progress: CopyProgress;
-  /**
-   * Resolves when every key was copied and so little is left that it can be done within a short pause; or with the
-   * fault.
-   */
+  readonly progress: TransferProgress;
+  /** Resolves when every key has been copied and the remaining lag fits in a short pause, or with an error result. */
   readonly ready: Promise<Outcome<void, CopyFault>>;
   /**
-   * Has to be called when the source executes no more writes to these slots. Resolves when the destination has
-   * executed all of them. After that nothing is written there until `resume`. If it takes longer than `timeoutMs`,
-   * the result is a refusal and the copy goes on.
+   * Call this after blocking writes to the slots on the source. Resolves when the destination has executed all
+   * earlier writes; nothing more is written until `resume`. After `timeoutMs`, it resolves with `TIMED_OUT` and the
+   * transfer continues.
    */
   finish(options: { readonly timeoutMs: number }): Promise<Outcome<void, CopyFault>>;
-  /** Stops reading values. Writes of clients at the source are still sent on, so that the copy does not fall behind. */
+  /** Stops reading values. Client writes are still forwarded so that the transfer does not fall behind. */
   pause(): void;
-  /** Goes on after `pause`, or after `finish` if the slots stay where they are. */
+  /** Continues after `pause`, or after `finish` if the cut-over was abandoned. */
   resume(): void;
   setSpeed(speed: CopySpeed): void;
-  /** Stops the copy. Nothing is written to the destination after the promise resolves. */
+  /** Stops the transfer. Nothing is written to the destination after the promise resolves. */
   stop(): Promise<void>;
 }
 
-/** Starts a copy. If it fails or is stopped, the keys that were copied stay at the destination. */
-export function startSlotCopy(options: SlotCopyOptions): SlotCopy {
-  return new Copy(options);
+/** Starts a transfer. If it fails or is stopped, the keys copied so far remain on the destination. */
+export function startSlotCopy(options: SlotTransferOptions): SlotCopy {
+  return new Transfer(options);
 }
 
-class Copy implements SlotCopy {
+class Transfer implements SlotCopy {
   readonly ready: Promise<Outcome<void, CopyFault>>;
-  readonly #options: SlotCopyOptions;
-  readonly #limits: CopyLimits;
+  readonly #options: SlotTransferOptions;
+  readonly #limits: TransferLimits;
   readonly #isMoving: (slot: number) => boolean;
   readonly #running: Promise<void>;
   #settleReady: (outcome: Outcome<void, CopyFault>) => void = () => undefined;
-  #attempt: CopyAttempt | null = null;
+  #attempt: TransferAttempt | null = null;
   #sweep: SlotSweep | null = null;
   #cancelDelay: () => void = () => undefined;
   #restarts = 0;
-  /** What counts while there is no attempt. */
+  /** Reported while no attempt is running. */
   #lastProgress = NO_PROGRESS;
   #isPaused = false;
   #speed: CopySpeed = {};
   #end: AttemptEnd | null = null;
 
-  constructor(options: SlotCopyOptions) {
+  constructor(options: SlotTransferOptions) {
     this.#options = options;
-    this.#limits = { ...DEFAULT_COPY_LIMITS, ...options.limits };
+    this.#limits = { ...DEFAULT_TRANSFER_LIMITS, ...options.limits };
     const moving = new Uint8Array(SLOT_COUNT);
     for (const [start, end] of options.slots) moving.fill(1, start, end + 1);
     this.#isMoving = (slot) => moving[slot] === 1;
@@ -96,7 +92,7 @@ class Copy implements SlotCopy {
     this.#running = this.#run();
   }
 
-  get progress(): CopyProgress {
+  get progress(): TransferProgress {
     const progress = this.#attempt?.progress ?? this.#lastProgress;
     const phase = this.#end === null ? progress.phase : 'ended';
     return { ...progress, phase, restarts: this.#restarts };
@@ -106,23 +102,23 @@ class Copy implements SlotCopy {
     const { clock, waitForReplica = false } = this.#options;
     const attempt = this.#attempt;
     if (this.#end !== null) return refuse(this.#end.code, this.#end.message);
-    if (attempt === null) return refuse('TIMED_OUT', 'the copy is only beginning');
+    if (attempt === null) return refuse('TIMED_OUT', 'the transfer is still starting');
     const startedAt = clock.monotonicMs();
     if (!(await attempt.finish(timeoutMs))) {
       return this.#explainUnfinished(
         attempt,
-        `the rest could not be copied within ${timeoutMs} ms`,
+        `the transfer did not catch up within ${timeoutMs} ms`,
       );
     }
     if (!waitForReplica) return accept(undefined);
     const left = timeoutMs - (clock.monotonicMs() - startedAt);
     if (await attempt.isReplicated(left)) return accept(undefined);
     attempt.resume();
-    const reason = `no replica of the destination had all within ${timeoutMs} ms`;
+    const reason = `no replica of the destination acknowledged the writes within ${timeoutMs} ms`;
     return this.#explainUnfinished(attempt, reason);
   }
 
-  #explainUnfinished({ end }: CopyAttempt, timeoutReason: string): Outcome<void, CopyFault> {
+  #explainUnfinished({ end }: TransferAttempt, timeoutReason: string): Outcome<void, CopyFault> {
     if (end === null) return refuse('TIMED_OUT', timeoutReason);
     return refuse(end.isFinal ? end.code : 'TIMED_OUT', end.message);
   }
@@ -143,7 +139,7 @@ class Copy implements SlotCopy {
   }
 
   async stop(): Promise<void> {
-    this.#finally({ code: 'STOPPED', message: 'the copy was stopped', isFinal: true });
+    this.#endWith({ code: 'STOPPED', message: 'the transfer was stopped', isFinal: true });
     this.#cancelDelay();
     this.#sweep?.stop();
     await this.#attempt?.halt();
@@ -154,21 +150,21 @@ class Copy implements SlotCopy {
     const { logger, taskId, isDestinationSwept = false } = this.#options;
     let isSwept = isDestinationSwept;
     for (let failures = 0; this.#end === null;) {
-      const end = await this.#try(isSwept);
+      const end = await this.#runAttempt(isSwept);
       if (this.#end !== null) return;
       isSwept = false;
       failures = end.wasReady ? 1 : failures + 1;
       if (end.isFinal || failures > this.#limits.restartsMax) {
-        this.#finally(end);
+        this.#endWith(end);
         return;
       }
-      logger.warn({ taskId, reason: end.message }, 'the copy of slots begins anew');
+      logger.warn({ taskId, reason: end.message }, 'restarting slot transfer');
       this.#restarts += 1;
       await this.#delay();
     }
   }
 
-  async #try(isSwept: boolean): Promise<AttemptEnd & { readonly wasReady: boolean }> {
+  async #runAttempt(isSwept: boolean): Promise<AttemptEnd & { readonly wasReady: boolean }> {
     const { source, destination, taskId, clock, logger } = this.#options;
     const name = `um-copy-${taskId}`;
     if (!isSwept) {
@@ -178,11 +174,11 @@ class Copy implements SlotCopy {
       if (!swept.ok) {
         const isFinal = swept.code === 'REFUSED';
         const code = isFinal ? 'DESTINATION_REFUSED' : 'DESTINATION_LOST';
-        return { code, message: `the destination: ${swept.message}`, isFinal, wasReady: false };
+        return { code, message: `destination error: ${swept.message}`, isFinal, wasReady: false };
       }
     }
     if (this.#end !== null) return { ...this.#end, wasReady: false };
-    const attempt = new CopyAttempt({
+    const attempt = new TransferAttempt({
       source,
       shared: this.#options.shared ?? new SharedSource(() => 1),
       destination,
@@ -202,7 +198,7 @@ class Copy implements SlotCopy {
     void attempt.ready.then(() => this.#settleReady(accept(undefined)));
     void attempt.begin();
     const end = await attempt.ended;
-    // What a copy has done stays to be seen after it was stopped.
+    // Keep the final progress visible after `stop`.
     if (this.#end !== null) this.#lastProgress = { ...attempt.progress, lagBytes: 0, silent: null };
     this.#attempt = null;
     await attempt.halt();
@@ -219,13 +215,13 @@ class Copy implements SlotCopy {
     });
   }
 
-  #finally(end: AttemptEnd): void {
+  #endWith(end: AttemptEnd): void {
     this.#end ??= end;
     this.#settleReady(refuse(end.code, end.message));
   }
 }
 
-const NO_PROGRESS: Omit<CopyProgress, 'restarts'> = {
+const NO_PROGRESS: Omit<TransferProgress, 'restarts'> = {
   phase: 'connecting',
   keysListed: 0,
   keysTotal: 0,

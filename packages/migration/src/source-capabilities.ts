@@ -1,10 +1,10 @@
-/** What a source server supports, depending on its product and version. */
-export interface SourceAbilities {
+/** The features of a source server, derived from its product and version. */
+export interface SourceCapabilities {
   /** Product and version for messages, such as `Redis 7.0`. */
   readonly release: string;
-  /** PEXPIRETIME, which Redis 7 has. */
+  /** True if the server has PEXPIRETIME (Redis 7). */
   readonly hasExpireTime: boolean;
-  /** HPEXPIRETIME, which Redis 7.4 and Valkey 9 have. There, fields of hashes can expire. */
+  /** True if hash fields can expire and the server has HPEXPIRETIME (Redis 7.4, Valkey 9). */
   readonly hasFieldExpiry: boolean;
   /** The types, as TYPE names them, that may be copied in parts. All others need DUMP and RESTORE. */
   readonly divisibleTypes: ReadonlySet<string>;
@@ -29,8 +29,8 @@ const PRODUCTS: ReadonlyMap<string, Product> = new Map([
 ]);
 const COLLECTION_TYPES = ['hash', 'list', 'set', 'stream', 'zset'];
 
-/** Derives the abilities of a server from its reply to `INFO server`. */
-export function parseAbilities(info: string): SourceAbilities {
+/** Derives the capabilities of a server from its reply to `INFO server`. */
+export function parseCapabilities(info: string): SourceCapabilities {
   // Other products report a redis_version for compatibility, and their own version next to it.
   const redis = /^(redis)_version:(\d+)\.(\d+)/m.exec(info);
   const own = /^(?!redis_|gcc_)(\w+)_version:\D*(\d+)\.(\d+)/m.exec(info) ?? redis;

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
-import { ScanParts } from './scan-parts.ts';
+import { ScanPartitions } from './scan-partitions.ts';
 
-/** Lists the buckets of a table as Redis does: one at a time, in the order of their reversed numbers. */
+/** Simulates Redis' SCAN: one bucket per call, in reverse binary order. */
 function reversedScan(size: number): (cursor: number) => { bucket: number; next: number } {
   const bits = Math.log2(size);
   const reverse = (value: number): number =>
@@ -14,7 +14,7 @@ function reversedScan(size: number): (cursor: number) => { bucket: number; next:
 }
 
 function listAll(scan: ReturnType<typeof reversedScan>): { buckets: Set<number>; pages: number } {
-  const parts = new ScanParts(1_000_000);
+  const parts = new ScanPartitions(1_000_000);
   const buckets = new Set<number>();
   let pages = 0;
   for (let part = parts.next(); part !== null && pages < 10_000; part = parts.next()) {
@@ -26,13 +26,13 @@ function listAll(scan: ReturnType<typeof reversedScan>): { buckets: Set<number>;
   return { buckets, pages };
 }
 
-it.each([4, 8, 1024])('lists every bucket of a table of %i', (size) => {
+it.each([4, 8, 1024])('visits every bucket of a table of size %i', (size) => {
   const { buckets, pages } = listAll(reversedScan(size));
   expect(buckets.size).toBe(size);
   expect(pages).toBeLessThanOrEqual(Math.max(size, 128));
 });
 
-it('lists all in one part where the order is another one', () => {
+it('falls back to a single partition if the server scans in another order', () => {
   const { buckets } = listAll((cursor) => ({ bucket: cursor, next: (cursor + 1) % 1000 }));
   expect(buckets.size).toBe(1000);
 });

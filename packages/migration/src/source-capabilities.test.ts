@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { parseAbilities } from './source-abilities.ts';
+import { parseCapabilities } from './source-capabilities.ts';
 
 const ALL = ['string', 'hash', 'list', 'set', 'stream', 'zset'];
 
@@ -14,8 +14,8 @@ it.each([
   ['redis_version:7.2.4 valkey_version:9.2.0', 'Valkey 9.2', true, ['string']],
   ['redis_version:7.4.0 dragonfly_version:df-v1.30.0', 'dragonfly 1.30', false, ['string']],
   ['', 'unknown server 0.0', false, ['string']],
-])('derives the abilities of a server with "%s"', (fields, release, hasFieldExpiry, types) => {
-  expect(parseAbilities(fields.replaceAll(' ', '\r\n'))).toMatchObject({
+])('derives the capabilities of a server with "%s"', (fields, release, hasFieldExpiry, types) => {
+  expect(parseCapabilities(fields.replaceAll(' ', '\r\n'))).toMatchObject({
     release,
     hasFieldExpiry,
     divisibleTypes: new Set(types),

@@ -6,30 +6,30 @@ export type Value =
   | { readonly type: 'set'; items: Set<string> }
   | { readonly type: 'zset'; items: Map<string, number> };
 
-/** What a toy server writes into its stream: a command that changed something. */
-export interface Logged {
+/** An entry of the fake replication stream: a command that changed data. */
+export interface LogEntry {
   readonly frame: Buffer;
   readonly offset: number;
 }
 
 /**
- * As much of Redis as matters to the order of a copy: values of four types, commands that depend on what is there,
- * keys that go with their last element, and a log of what had an effect, with offsets.
+ * A minimal model of Redis for testing the sequencer: four value types, state-dependent commands, deletion of empty
+ * keys, and a replication log with offsets.
  */
-export class ToyServer {
+export class FakeServer {
   readonly keys: Map<string, Value> = new Map();
-  readonly log: Logged[] = [];
+  readonly log: LogEntry[] = [];
   offset = 0;
 
-  /** Runs a command. Throws where Redis answers with an error. */
-  run(words: readonly string[]): void {
-    if (!this.#change(words)) return;
-    const frame = encodeCommand(words);
+  /** Runs a command. Throws where Redis would reply with an error. */
+  run(args: readonly string[]): void {
+    if (!this.#change(args)) return;
+    const frame = encodeCommand(args);
     this.offset += frame.length;
     this.log.push({ frame, offset: this.offset });
   }
 
-  /** The value as text that can be compared; null for a key that does not exist. */
+  /** Returns the value as comparable text, or `null` if the key does not exist. */
   read(key: string): string | null {
     const value = this.keys.get(key);
     if (value === undefined) return null;
@@ -39,20 +39,20 @@ export class ToyServer {
     return `${value.type} ${(value.type === 'list' ? items : items.toSorted(compare)).join(' ')}`;
   }
 
-  /** A copy of the value for `restore`. */
+  /** Returns a clone of the value for `restore`. */
   dump(key: string): Value | null {
     return structuredClone(this.keys.get(key) ?? null);
   }
 
-  /** Puts what `dump` gave in the place of whatever is there. */
+  /** Overwrites the key with a result of `dump`. */
   restore(key: string, value: Value | null): void {
     if (value === null) this.keys.delete(key);
     else this.keys.set(key, structuredClone(value));
   }
 
-  /** Returns whether anything changed. */
-  #change(words: readonly string[]): boolean {
-    const [name = '', key = '', ...rest] = words;
+  /** Executes a command and returns `true` if it changed data. */
+  #change(args: readonly string[]): boolean {
+    const [name = '', key = '', ...rest] = args;
     const [first = '', second = ''] = rest;
     switch (name) {
       case 'SET':
@@ -103,7 +103,7 @@ export class ToyServer {
     }
   }
 
-  /** Commands with more than one key. */
+  /** Executes a multi-key command. */
   #join(name: string, key: string, rest: readonly string[]): boolean {
     const [other = '', member = ''] = rest;
     const value = this.keys.get(key);
@@ -132,7 +132,7 @@ export class ToyServer {
     }
   }
 
-  /** The key goes with its last element. */
+  /** Deletes the key if it has become empty. */
   #shrink(key: string, isChanged: boolean): boolean {
     const value = this.keys.get(key);
     if (value === undefined || value.type === 'string') return isChanged;

@@ -10,71 +10,71 @@ import {
   startRedis,
 } from '@undermoon/testkit';
 import { describe, expect, it, vi } from 'vitest';
-import type { SlotCopy, SlotCopyOptions } from '../src/slot-copy.ts';
-import { addressOf, CopyFixture, fill, isMoving } from './copy-fixture.ts';
+import type { SlotCopy, SlotTransferOptions } from '../src/slot-transfer.ts';
+import { getAddress, TransferFixture, fill, isMoving } from './transfer-fixture.ts';
 
 const KEYS = 20_000;
 const DONE = { ok: true, value: undefined };
-const fixture = new CopyFixture();
+const fixture = new TransferFixture();
 
 const fillSource = (): Promise<void> =>
   fill(fixture.source, KEYS, (index) => ['SET', `key:${index}`, `value ${index}`.repeat(20)]);
 
-/** A key that moves, and one that does not. */
-const [moving = '', staying = ''] = [true, false].map((wanted) =>
+/** One key inside the transferred slots and one outside. */
+const [moving = '', staying = ''] = [true, false].map((expected) =>
   Array.from({ length: 100 }, (_, index) => `mark:${index}`).find(
-    (key) => isMoving(key) === wanted,
+    (key) => isMoving(key) === expected,
   ),
 );
 
-async function finish(copy: SlotCopy): Promise<void> {
-  expect(await copy.ready).toEqual(DONE);
-  expect(await copy.finish({ timeoutMs: 10_000 })).toEqual(DONE);
+async function finish(transfer: SlotCopy): Promise<void> {
+  expect(await transfer.ready).toEqual(DONE);
+  expect(await transfer.finish({ timeoutMs: 10_000 })).toEqual(DONE);
 }
 
 const valueAt = async (key: string): Promise<string | null> =>
   textOf(await fixture.destination.command('GET', key));
 
-describe('what is at the destination', () => {
-  it('is deleted if it is of these slots, and else left alone', async () => {
+describe('the destination', () => {
+  it('loses its existing keys in the transferred slots and keeps all others', async () => {
     await fixture.destination.command('MSET', moving, 'old', staying, 'own');
     await fillSource();
-    await finish(fixture.startCopy());
+    await finish(fixture.startTransfer());
     expect(await valueAt(moving)).toBe(null);
     expect(await valueAt(staying)).toBe('own');
   });
 
-  it('changes no more after the end, until the copy is told to go on', async () => {
-    const copy = fixture.startCopy();
-    await finish(copy);
+  it('is not modified between finish and resume', async () => {
+    const transfer = fixture.startTransfer();
+    await finish(transfer);
     await fixture.source.command('SET', moving, 'later');
     const changes = await changesAtDestination();
     expect(await valueAt(moving)).toBe(null);
     expect(await changesAtDestination()).toBe(changes);
-    copy.resume();
-    expect(await copy.finish({ timeoutMs: 10_000 })).toEqual(DONE);
+    transfer.resume();
+    expect(await transfer.finish({ timeoutMs: 10_000 })).toEqual(DONE);
     expect(await valueAt(moving)).toBe('later');
   });
 
-  it('changes no more after the copy was stopped', async () => {
+  it('is not modified after stop', async () => {
     await fillSource();
-    const copy = fixture.startCopy({ limits: { windowBytes: 1000 } });
-    while (copy.progress.keysCopied === 0) await fixture.source.command('PING');
-    await copy.stop();
+    const transfer = fixture.startTransfer({ limits: { windowBytes: 1000 } });
+    while (transfer.progress.keysCopied === 0) await fixture.source.command('PING');
+    await transfer.stop();
     const changes = await changesAtDestination();
     await fixture.source.command('SET', moving, 'later');
     expect(await changesAtDestination()).toBe(changes);
-    expect(await copy.ready).toMatchObject({ ok: false, code: 'STOPPED' });
-    expect(copy.progress.phase).toBe('ended');
+    expect(await transfer.ready).toMatchObject({ ok: false, code: 'STOPPED' });
+    expect(transfer.progress.phase).toBe('ended');
   });
 
-  it('changes no more after the copy was stopped while it hung', async () => {
+  it('is not modified after a stop while it was unresponsive', async () => {
     await fillSource();
-    const copy = fixture.startCopy();
-    while (copy.progress.keysCopied === 0) await fixture.source.command('PING');
+    const transfer = fixture.startTransfer();
+    while (transfer.progress.keysCopied === 0) await fixture.source.command('PING');
     await fixture.destinationServer.kill('SIGSTOP');
     await fixture.source.command('SET', moving, 'later');
-    const stopped = copy.stop();
+    const stopped = transfer.stop();
     await fixture.destinationServer.kill('SIGCONT');
     await stopped;
     const changes = await changesAtDestination();
@@ -82,45 +82,45 @@ describe('what is at the destination', () => {
     expect(await changesAtDestination()).toBe(changes);
   });
 
-  it('names a server that does not answer', async () => {
+  it('is reported in the progress when it is unresponsive', async () => {
     await fillSource();
     const clock = jumpingClock();
-    const copy = fixture.startCopy({ clock });
-    while (copy.progress.keysCopied === 0) await fixture.source.command('PING');
-    expect(copy.progress.silent).toBe(null);
+    const transfer = fixture.startTransfer({ clock });
+    while (transfer.progress.keysCopied === 0) await fixture.source.command('PING');
+    expect(transfer.progress.silent).toBe(null);
     await fixture.destinationServer.kill('SIGSTOP');
     await fixture.source.command('SET', moving, 'later');
     clock.jumpMs = 10_000;
     const { address } = fixture.destinationServer;
-    await vi.waitUntil(() => copy.progress.silent?.address === address, { timeout: 10_000 });
+    await vi.waitUntil(() => transfer.progress.silent?.address === address, { timeout: 10_000 });
     await fixture.destinationServer.kill('SIGCONT');
-    await finish(copy);
-    expect(copy.progress.silent).toBe(null);
+    await finish(transfer);
+    expect(transfer.progress.silent).toBe(null);
   });
 
-  it('has the functions of the source, also those that are loaded meanwhile', async () => {
+  it('receives function libraries, including those loaded during the transfer', async () => {
     const library = (name: string): string =>
       `#!lua name=${name}\nredis.register_function('${name}', function() return '${name}' end)`;
     await fixture.source.command('FUNCTION', 'LOAD', library('first'));
-    const copy = fixture.startCopy();
-    expect(await copy.ready).toEqual(DONE);
+    const transfer = fixture.startTransfer();
+    expect(await transfer.ready).toEqual(DONE);
     await fixture.source.command('FUNCTION', 'LOAD', library('second'));
-    await finish(copy);
-    const answers = await Promise.all(
+    await finish(transfer);
+    const replies = await Promise.all(
       ['first', 'second'].map((name) => fixture.destination.command('FCALL', name, '0')),
     );
-    expect(answers.map(textOf)).toEqual(['first', 'second']);
+    expect(replies.map(textOf)).toEqual(['first', 'second']);
   });
 });
 
-it('leaves other databases alone, though a stream that is joined does not name its own', async () => {
+it('ignores other databases although a partial resync does not start with SELECT', async () => {
   await using other = await RawClient.connect(fixture.sourceServer.address);
   await other.command('SELECT', '1');
-  const copy = fixture.startCopy();
-  while (copy.progress.phase !== 'following') await other.command('SET', moving, 'elsewhere');
-  expect(await copy.ready).toEqual(DONE);
+  const transfer = fixture.startTransfer();
+  while (transfer.progress.phase !== 'following') await other.command('SET', moving, 'elsewhere');
+  expect(await transfer.ready).toEqual(DONE);
   await other.command('SET', moving, 'elsewhere');
-  expect(await copy.finish({ timeoutMs: 10_000 })).toEqual(DONE);
+  expect(await transfer.finish({ timeoutMs: 10_000 })).toEqual(DONE);
   expect(await valueAt(moving)).toBe(null);
 });
 
@@ -129,49 +129,49 @@ async function changesAtDestination(): Promise<string> {
   return /rdb_changes_since_last_save:(\d+)/.exec(info)?.[1] ?? '';
 }
 
-describe('a copy begins anew, or goes on', () => {
-  it('when the source is emptied', async () => {
+describe('a transfer restarts or resumes', () => {
+  it('when the source is flushed', async () => {
     await fillSource();
-    const copy = fixture.startCopy({ limits: { restartDelayMs: 1 } });
-    expect(await copy.ready).toEqual(DONE);
+    const transfer = fixture.startTransfer({ limits: { restartDelayMs: 1 } });
+    expect(await transfer.ready).toEqual(DONE);
     await fixture.source.command('FLUSHALL');
     await fixture.source.command('SET', moving, 'new');
-    while (copy.progress.restarts === 0 || copy.progress.phase !== 'following') {
+    while (transfer.progress.restarts === 0 || transfer.progress.phase !== 'following') {
       await fixture.source.command('PING');
     }
-    await finish(copy);
-    expect(await fixture.mismatches()).toEqual([]);
+    await finish(transfer);
+    expect(await fixture.findMismatches()).toEqual([]);
     expect(await valueAt(moving)).toBe('new');
   });
 
   it.each([
     ['the source', 'normal', 1],
     ['the destination', 'normal', 1],
-    // Its stream goes on where it broke off.
+    // The stream resumes with a partial resync.
     ['the source', 'replica', 0],
   ])('when %s closes its %s connection', async (server, type, restarts) => {
     await fillSource();
-    const copy = fixture.startCopy({ limits: { windowBytes: 1000, restartDelayMs: 1 } });
-    while (copy.progress.keysCopied === 0) await fixture.source.command('PING');
+    const transfer = fixture.startTransfer({ limits: { windowBytes: 1000, restartDelayMs: 1 } });
+    while (transfer.progress.keysCopied === 0) await fixture.source.command('PING');
     const client = server === 'the source' ? fixture.source : fixture.destination;
     await client.command('CLIENT', 'KILL', 'TYPE', type, 'SKIPME', 'yes');
     await fixture.source.command('SET', moving, 'meanwhile');
-    await finish(copy);
-    expect(copy.progress.restarts).toBe(restarts);
-    expect(await fixture.mismatches()).toEqual([]);
+    await finish(transfer);
+    expect(transfer.progress.restarts).toBe(restarts);
+    expect(await fixture.findMismatches()).toEqual([]);
   });
 });
 
-describe('a copy ends with the words of the server', () => {
+describe("a transfer fails with the server's error", () => {
   it.each([
-    ['its memory is full', 'OOM', ['CONFIG', 'SET', 'maxmemory', '1mb']],
-    ['it is a replica', 'READONLY', ['REPLICAOF', '127.0.0.1', '1']],
-  ])('when at the destination %s', async (_, words, command) => {
+    ['is out of memory', 'OOM', ['CONFIG', 'SET', 'maxmemory', '1mb']],
+    ['is a replica', 'READONLY', ['REPLICAOF', '127.0.0.1', '1']],
+  ])('when the destination %s', async (_, args, command) => {
     await fillSource();
     await fixture.destination.command(...command);
-    const ready = await fixture.startCopy({ isDestinationSwept: true }).ready;
+    const ready = await fixture.startTransfer({ isDestinationSwept: true }).ready;
     expect(ready).toMatchObject({ ok: false, code: 'DESTINATION_REFUSED' });
-    expect(JSON.stringify(ready)).toContain(words);
+    expect(JSON.stringify(ready)).toContain(args);
     expect(await fixture.source.command('DBSIZE')).toMatchObject({ value: KEYS });
   });
 
@@ -185,33 +185,33 @@ describe('a copy ends with the words of the server', () => {
     await destination.command('CONFIG', 'SET', 'save', '3600 1');
     await destination.command('BGSAVE');
     await expect.poll(async () => (await destination.command('PING')).type).toBe('error');
-    const ready = await fixture.startCopy({ isDestinationSwept: true }).ready;
+    const ready = await fixture.startTransfer({ isDestinationSwept: true }).ready;
     expect(ready).toMatchObject({ ok: false, code: 'DESTINATION_REFUSED' });
     expect(JSON.stringify(ready)).toContain('MISCONF');
   });
 
-  it('when the destination is older than the values', async (context) => {
+  it('when the destination is too old to restore the values', async (context) => {
     const engine = findValkey();
     if (engine === null) return context.skip('there is no Valkey');
     await using newer = await startRedis({ engine });
     await using client = await RawClient.connect(newer.address);
     await client.command('HSET', moving, 'field', 'value');
-    const ready = await fixture.startCopy({ source: { address: addressOf(newer) } }).ready;
+    const ready = await fixture.startTransfer({ source: { address: getAddress(newer) } }).ready;
     expect(JSON.stringify(ready)).toMatch(/DESTINATION_REFUSED.*older than the source/);
   });
 
   it('when a value is larger than the destination accepts', async () => {
     await fixture.source.command('SET', moving, 'v'.repeat(3_000_000));
     await fixture.destination.command('CONFIG', 'SET', 'proto-max-bulk-len', '1mb');
-    const ready = await fixture.startCopy({ limits: { restartsMax: 0 } }).ready;
-    // Its own words may be lost with the connection, which it closes.
+    const ready = await fixture.startTransfer({ limits: { restartsMax: 0 } }).ready;
+    // The server closes the connection, so its error reply may be lost.
     expect(JSON.stringify(ready)).toMatch(/DESTINATION_.*proto-max-bulk-len/);
   });
 
   it.each([
     ['low', -1, 'SOURCE_REFUSED'],
     ['high', 1e9, 'SOURCE_LOST'],
-  ])('when the source tells offsets that are too %s', async (_, error, code) => {
+  ])('when the source reports offsets that are too %s', async (_, error, code) => {
     const value = 'v'.repeat(10_000);
     await fill(fixture.source, 4000, (index) => ['SET', `key:${index}`, value]);
     const shiftOffsets: Interceptor = (bytes, direction) => {
@@ -226,158 +226,152 @@ describe('a copy ends with the words of the server', () => {
       intercept: () => shiftOffsets,
     });
     const limits = { restartsMax: 0, replyTimeoutMs: 1000 };
-    const ready = await fixture.startCopy({ source: { address: addressOf(relay) }, limits }).ready;
+    const ready = await fixture.startTransfer({ source: { address: getAddress(relay) }, limits })
+      .ready;
     expect(ready).toMatchObject({ ok: false, code });
     expect(JSON.stringify(ready)).toContain('offset');
-    // Values that cannot be written do not pile up in memory.
+    // Values that cannot be written must not accumulate in memory.
     const stats = textOf(await fixture.source.command('INFO', 'stats')) ?? '';
     expect(Number(/total_net_output_bytes:(\d+)/.exec(stats)?.[1])).toBeLessThan(10_000_000);
   });
 
-  it('when a value is too large that has no pieces', async () => {
-    // Nothing that the server could pack.
+  it('when a value is too large and cannot be copied in parts', async () => {
+    // Incompressible data.
     const fields = Array.from({ length: 100 }, () => randomBytes(20_000).toString('hex'));
     await fixture.source.command('XADD', moving, '1-1', ...fields);
     const limits = { replyBytesMax: 1_000_000, valueBytesMax: 1000 };
-    const ready = await fixture.startCopy({ limits }).ready;
+    const ready = await fixture.startTransfer({ limits }).ready;
     expect(ready).toMatchObject({ ok: false, code: 'VALUE_TOO_LARGE' });
     expect(JSON.stringify(ready)).toContain(moving);
   });
 
-  it('when the source is a replica, whose master may send it anything', async () => {
+  it('when the source is a replica', async () => {
     await fixture.source.command('REPLICAOF', '127.0.0.1', '1');
-    expect(await fixture.startCopy().ready).toMatchObject({ ok: false, code: 'SOURCE_REFUSED' });
+    expect(await fixture.startTransfer().ready).toMatchObject({
+      ok: false,
+      code: 'SOURCE_REFUSED',
+    });
   });
 });
 
-it('logs in where a password is wanted', async () => {
+it('authenticates with a password', async () => {
   await fixture.source.command('SET', moving, 'secret');
   for (const server of [fixture.source, fixture.destination]) {
     await server.command('CONFIG', 'SET', 'requirepass', 'right');
   }
-  const options = (password: string): Partial<SlotCopyOptions> => {
+  const options = (password: string): Partial<SlotTransferOptions> => {
     const credentials = { username: null, password };
     return {
       source: { ...fixture.addresses.source, credentials },
       destination: { ...fixture.addresses.destination, credentials },
     };
   };
-  const refused = await fixture.startCopy(options('wrong')).ready;
+  const refused = await fixture.startTransfer(options('wrong')).ready;
   expect(refused).toMatchObject({ ok: false, code: 'DESTINATION_REFUSED' });
-  await finish(fixture.startCopy(options('right')));
+  await finish(fixture.startTransfer(options('right')));
   expect(await valueAt(moving)).toBe('secret');
 });
 
-it('is not finished without a replica of the destination, where one is wanted', async () => {
-  const copy = fixture.startCopy({ waitForReplica: true });
-  expect(await copy.ready).toEqual(DONE);
-  const outcome = await copy.finish({ timeoutMs: 50 });
+it('does not finish with waitForReplica if the destination has no replica', async () => {
+  const transfer = fixture.startTransfer({ waitForReplica: true });
+  expect(await transfer.ready).toEqual(DONE);
+  const outcome = await transfer.finish({ timeoutMs: 50 });
   expect(outcome).toMatchObject({ ok: false, code: 'TIMED_OUT' });
 });
 
-it('keeps to the bytes per second, and reads nothing while it is paused', async () => {
+it('respects the rate limit and reads nothing while paused', async () => {
   await fillSource();
-  const copy = fixture.startCopy();
-  copy.pause();
-  while (copy.progress.phase === 'connecting') await fixture.source.command('PING');
-  expect(copy.progress.keysCopied).toBe(0);
-  copy.setSpeed({ limit: 4_000_000 });
+  const transfer = fixture.startTransfer();
+  transfer.pause();
+  while (transfer.progress.phase === 'connecting') await fixture.source.command('PING');
+  expect(transfer.progress.keysCopied).toBe(0);
+  transfer.setSpeed({ limit: 4_000_000 });
   const startedAt = performance.now();
-  copy.resume();
-  await finish(copy);
-  // The last batch is not waited for.
-  const expected = (copy.progress.bytesSent / 4_000_000) * 1000;
+  transfer.resume();
+  await finish(transfer);
+  // There is no delay after the last batch.
+  const expected = (transfer.progress.bytesSent / 4_000_000) * 1000;
   expect(performance.now() - startedAt).toBeGreaterThan(expected / 2);
 });
 
 it.each([
-  ['ends if the source keeps all its keys', 'allkeys-lru', '0', false],
-  ['ends if the source keeps those that do not expire', 'volatile-lru', '1gb', false],
-  ['goes on if the source is a cache, too', 'allkeys-lru', '1gb', true],
-])('a copy to a destination that evicts %s', async (_, policy, maxmemory, ok) => {
+  ['fails if the source never evicts', 'allkeys-lru', '0', false],
+  ['fails if the source evicts only volatile keys', 'volatile-lru', '1gb', false],
+  ['continues if the source is a cache too', 'allkeys-lru', '1gb', true],
+])('a transfer to a destination that evicts %s', async (_, policy, maxmemory, ok) => {
   const { source, destination } = fixture;
   const evicting = ['CONFIG', 'SET', 'maxmemory-policy'];
   await fill(source, 20_000, (index) => ['SET', `key:${index}`, 'v'.repeat(1000)]);
   await source.command(...evicting, policy, 'maxmemory', maxmemory);
   await destination.command(...evicting, 'allkeys-random', 'maxmemory', '8mb');
-  const copy = fixture.startCopy();
-  expect(await copy.ready).toMatchObject({ ok });
-  expect(await copy.finish({ timeoutMs: 10_000 })).toMatchObject({ ok });
+  const transfer = fixture.startTransfer();
+  expect(await transfer.ready).toMatchObject({ ok });
+  expect(await transfer.finish({ timeoutMs: 10_000 })).toMatchObject({ ok });
   if (ok) return;
   await expect
-    .poll(async () => JSON.stringify(await copy.finish({ timeoutMs: 10_000 })))
+    .poll(async () => JSON.stringify(await transfer.finish({ timeoutMs: 10_000 })))
     .toMatch(/DESTINATION_REFUSED.*evicts keys/);
 });
 
 it.each([
   ['strings', 'SET', []],
   ['hashes', 'HSET', ['field']],
-])('few large %s are read while the destination does not go on', async (_, command, field) => {
+])('reads only a few large %s while the destination is stalled', async (_, command, field) => {
   const { source, destination } = fixture;
   const fillAll = `for i = 1, 100 do redis.call(ARGV[1], '{${moving}}' .. i, unpack(ARGV, 2)) end`;
   await source.command('CONFIG', 'SET', 'rdbcompression', 'no');
   await source.command('EVAL', fillAll, '0', command, ...field, 'v'.repeat(500_000));
-  const copy = fixture.startCopy();
-  copy.pause();
-  await vi.waitUntil(() => copy.progress.phase === 'copying', { timeout: 10_000 });
+  const transfer = fixture.startTransfer();
+  transfer.pause();
+  await vi.waitUntil(() => transfer.progress.phase === 'copying', { timeout: 10_000 });
   await destination.command('CLIENT', 'PAUSE', '500', 'WRITE');
-  copy.resume();
+  transfer.resume();
   let lagBytes = 0;
-  while (copy.progress.keysCopied < 100) {
+  while (transfer.progress.keysCopied < 100) {
     await source.command('PING');
-    lagBytes = Math.max(lagBytes, copy.progress.lagBytes);
+    lagBytes = Math.max(lagBytes, transfer.progress.lagBytes);
   }
   expect(lagBytes).toBeLessThan(20_000_000);
-  await finish(copy);
-  expect(await fixture.mismatches()).toEqual([]);
+  await finish(transfer);
+  expect(await fixture.findMismatches()).toEqual([]);
 });
 
-it('a string of many megabytes among small ones is copied in pieces', async () => {
+it('copies a multi-megabyte string among small ones in parts', async () => {
   await fillSource();
   await fixture.source.command('SETRANGE', moving, '20000000', 'end');
-  const copy = fixture.startCopy();
-  await finish(copy);
-  expect(copy.progress.largeValues).toBe(1);
-  expect(await fixture.mismatches()).toEqual([]);
+  const transfer = fixture.startTransfer();
+  await finish(transfer);
+  expect(transfer.progress.largeValues).toBe(1);
+  expect(await fixture.findMismatches()).toEqual([]);
 });
 
 it.each([
   ['string', "redis.call('APPEND', KEYS[1], string.rep('v', 3000))"],
   ['hash', "redis.call('HSET', KEYS[1], i, string.rep('v', 1000))"],
-])(
-  'a large %s that a cache evicts between two pieces is not left there in part',
-  async (_, write) => {
-    const { source, destination } = fixture;
-    for (const server of [source, destination]) {
-      await server.command(
-        'CONFIG',
-        'SET',
-        'maxmemory-policy',
-        'allkeys-random',
-        'maxmemory',
-        '1gb',
-      );
-    }
-    await source.command('EVAL', `for i = 1, 6000 do ${write} end`, '1', moving);
-    const copy = fixture.startCopy();
-    copy.setSpeed({ limit: 2_000_000 });
-    // Evicting a key is deleting it.
-    while (textOf(await destination.command('DEL', moving)) === '0') destination.forgetReceived();
-    copy.setSpeed({});
-    await finish(copy);
-    expect(await fixture.mismatches()).toEqual([]);
-  },
-);
+])('leaves no partial %s if the destination evicts it between two parts', async (_, write) => {
+  const { source, destination } = fixture;
+  for (const server of [source, destination]) {
+    await server.command('CONFIG', 'SET', 'maxmemory-policy', 'allkeys-random', 'maxmemory', '1gb');
+  }
+  await source.command('EVAL', `for i = 1, 6000 do ${write} end`, '1', moving);
+  const transfer = fixture.startTransfer();
+  transfer.setSpeed({ limit: 2_000_000 });
+  // Simulate an eviction.
+  while (textOf(await destination.command('DEL', moving)) === '0') destination.forgetReceived();
+  transfer.setSpeed({});
+  await finish(transfer);
+  expect(await fixture.findMismatches()).toEqual([]);
+});
 
-it('a full source is read while the writes of its clients are paused', async () => {
+it('reads a source at maxmemory during CLIENT PAUSE WRITE', async () => {
   await fillSource();
   await fixture.source.command('CONFIG', 'SET', 'maxmemory', '1');
-  const copy = fixture.startCopy();
-  copy.pause();
-  await vi.waitUntil(() => copy.progress.phase === 'copying', { timeout: 10_000 });
+  const transfer = fixture.startTransfer();
+  transfer.pause();
+  await vi.waitUntil(() => transfer.progress.phase === 'copying', { timeout: 10_000 });
   await fixture.source.command('CLIENT', 'PAUSE', '100000', 'WRITE');
-  copy.resume();
-  await finish(copy);
+  transfer.resume();
+  await finish(transfer);
   await fixture.source.command('CLIENT', 'UNPAUSE');
-  expect(await fixture.mismatches()).toEqual([]);
+  expect(await fixture.findMismatches()).toEqual([]);
 });

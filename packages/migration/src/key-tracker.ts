@@ -1,11 +1,11 @@
 import type { Buffer } from 'node:buffer';
 import { accept, refuse, type Outcome } from '@undermoon/runtime';
 import { describeError } from './error-replies.ts';
-import { Replies, ReplyError } from './whole-replies.ts';
+import { ReplyReader, ReplyError } from './reply-reader.ts';
 import { ServerLink, type LinkOptions } from './server-link.ts';
 
-export interface ChangedKeysOptions extends Omit<LinkOptions, 'onPush'> {
-  /** Clients have changed these keys, or they have expired. Null: all keys were deleted. */
+export interface KeyTrackerOptions extends Omit<LinkOptions, 'onPush'> {
+  /** Called with keys that were modified or expired, or with `null` if the database was flushed or swapped. */
   readonly onKeys: (keys: readonly string[] | null) => void;
   readonly detectSwapDb: boolean;
 }
@@ -13,20 +13,20 @@ export interface ChangedKeysOptions extends Omit<LinkOptions, 'onPush'> {
 const UNDERSCORE = 95;
 
 /**
- * Follows which keys of a server change, as a client does that caches them. It is for servers that let nobody follow their writes,
- * as most of those that are rented.
+ * Reports modified keys using client tracking in broadcast mode. This is the fallback for servers that reject
+ * PSYNC, as most managed services do.
  */
-export class ChangedKeys {
+export class KeyTracker {
   readonly #link: ServerLink;
-  readonly #onKeys: ChangedKeysOptions['onKeys'];
+  readonly #onKeys: KeyTrackerOptions['onKeys'];
   readonly #detectSwapDb: boolean;
   #initialSwapCount = 0;
 
-  constructor({ onKeys, detectSwapDb, ...options }: ChangedKeysOptions) {
+  constructor({ onKeys, detectSwapDb, ...options }: KeyTrackerOptions) {
     this.#onKeys = onKeys;
     this.#detectSwapDb = detectSwapDb;
     const onPush = (bytes: Buffer, start: number): void => {
-      const push = new Replies(bytes, start);
+      const push = new ReplyReader(bytes, start);
       push.header();
       if (push.text() !== 'invalidate') return;
       if (bytes[push.at] === UNDERSCORE) onKeys(null);
@@ -35,7 +35,7 @@ export class ChangedKeys {
     this.#link = new ServerLink({ ...options, onPush });
   }
 
-  /** From then on no change is missed. */
+  /** Connects and enables tracking. Every later change is reported. */
   async open(): Promise<Outcome<null, 'UNREACHABLE' | 'REFUSED'>> {
     const opened = await this.#link.open();
     if (!opened.ok) return opened;
@@ -43,7 +43,7 @@ export class ChangedKeys {
       ['HELLO', '3'],
       ['CLIENT', 'TRACKING', 'ON', 'BCAST'],
     ]) {
-      const reply = await this.#link.tryAsk(command, /^(?:ERR|NOPERM|NOPROTO)\b/);
+      const reply = await this.#link.tryCall(command, /^(?:ERR|NOPERM|NOPROTO)\b/);
       if (!(reply instanceof ReplyError)) continue;
       const { address } = this.#link;
       return refuse('REFUSED', describeError(command.join(' '), address, reply.message));
@@ -53,18 +53,18 @@ export class ChangedKeys {
   }
 
   /**
-   * Resolves when all changes are known whose writers had their answers before. The server tells of changes after each round of
-   * commands, so the first answer can be too early.
+   * Resolves once every write acknowledged before this call has been reported. The server sends invalidations at
+   * the end of an event loop iteration, so the first PING reply can overtake them.
    */
   async settle(): Promise<void> {
-    for (let round = 1; round <= 2; round++) await this.#link.ask(['PING']);
+    for (let round = 1; round <= 2; round++) await this.#link.call(['PING']);
     if ((await this.#countSwaps()) !== this.#initialSwapCount) this.#onKeys(null);
   }
 
   /** SWAPDB sends no invalidation message, so only the command statistics reveal it. */
   async #countSwaps(): Promise<number> {
     if (!this.#detectSwapDb) return 0;
-    const stats = await this.#link.ask(['INFO', 'commandstats']);
+    const stats = await this.#link.call(['INFO', 'commandstats']);
     return Number(/^cmdstat_swapdb:calls=(\d+)/m.exec(stats)?.[1] ?? 0);
   }
 

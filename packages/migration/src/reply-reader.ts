@@ -8,7 +8,7 @@ const COLON = 58;
 const CR = 13;
 
 /** The text of the error at `start`, without its '-'. */
-export function errorAt(bytes: Buffer, start: number): string {
+export function readErrorText(bytes: Buffer, start: number): string {
   return bytes.toString('latin1', start + 1, bytes.indexOf(CR, start));
 }
 
@@ -18,10 +18,10 @@ export class ReplyError extends Error {
 }
 
 /**
- * Reads replies one after another. They have to be complete. Reading an error reply, such as one inside the reply to
- * EXEC, throws a `ReplyError`; only `skipError` gets past one.
+ * Reads complete replies sequentially from a buffer. Reading an error reply, such as one nested in an EXEC reply,
+ * throws a `ReplyError`; use `skipError` to get past one.
  */
-export class Replies {
+export class ReplyReader {
   at: number;
   readonly #bytes: Buffer;
 
@@ -30,20 +30,20 @@ export class Replies {
     this.at = start;
   }
 
-  /** Whether the next reply is a list. */
-  get isList(): boolean {
+  /** True if the next reply is an array. */
+  get isArray(): boolean {
     return this.#bytes[this.at] === STAR;
   }
 
   /** Skips the next reply if it is an error that matches `pattern`, and returns whether it did. */
   skipError(pattern: RegExp): boolean {
     const bytes = this.#bytes;
-    if (bytes[this.at] !== MINUS || !pattern.test(errorAt(bytes, this.at))) return false;
+    if (bytes[this.at] !== MINUS || !pattern.test(readErrorText(bytes, this.at))) return false;
     this.at = bytes.indexOf(CR, this.at) + 2;
     return true;
   }
 
-  /** Reads the header of a list and returns the number of its elements. */
+  /** Reads an array header and returns the element count. */
   header(): number {
     return this.integer();
   }
@@ -60,7 +60,7 @@ export class Replies {
     return isNegative ? -value : value;
   }
 
-  /** Reads a string of any kind. */
+  /** Reads a bulk or simple string as latin1. */
   text(): string {
     const start = this.at;
     if (this.#bytes[start] !== DOLLAR) {
@@ -83,7 +83,7 @@ export class Replies {
     return seconds * 1000 + Math.floor(Number(this.text()) / 1000);
   }
 
-  /** Reads so many replies and returns their bytes, which are not copied. */
+  /** Skips `count` replies and returns their bytes without copying. */
   raw(count: number): Buffer {
     const start = this.at;
     for (let i = 0; i < count; i++) this.skip();
@@ -101,12 +101,12 @@ export class Replies {
   }
 
   #throwError(): never {
-    throw new ReplyError(errorAt(this.#bytes, this.at));
+    throw new ReplyError(readErrorText(this.#bytes, this.at));
   }
 }
 
-/** The offset in the reply to ROLE; null: the server is not a master. */
-export function readRole(reply: Replies): number | null {
+/** Reads the offset from a ROLE reply. Returns `null` if the server is not a master. */
+export function readRole(reply: ReplyReader): number | null {
   const elements = reply.header();
   const isMaster = reply.text() === 'master';
   const offset = isMaster ? reply.integer() : 0;

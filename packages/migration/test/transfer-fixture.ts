@@ -5,19 +5,22 @@ import { systemClock } from '@undermoon/runtime/node';
 import { keySlotOf } from '@undermoon/slots';
 import { RawClient, type RedisServer, startRedis, startRedisCluster } from '@undermoon/testkit';
 import { afterEach, beforeEach } from 'vitest';
-import { startSlotCopy, type SlotCopy, type SlotCopyOptions } from '../src/slot-copy.ts';
-import { differences, keysOf } from './compare-servers.ts';
+import { startSlotCopy, type SlotCopy, type SlotTransferOptions } from '../src/slot-transfer.ts';
+import { findDifferences, scanKeys } from './compare-servers.ts';
 
 const LAST_SLOT = 8191;
 export const isMoving = (key: string): boolean => keySlotOf(key) <= LAST_SLOT;
 
-/** Two servers for each test, with copies of half the slots from the first to the second. */
-export class CopyFixture {
+/** Starts two servers for each test and transfers half of the slots from the first to the second. */
+export class TransferFixture {
   #servers: RedisServer[] = [];
   #clients: RawClient[] = [];
-  #copies: SlotCopy[] = [];
+  #transfers: SlotCopy[] = [];
 
-  /** `isFromCluster`: the source is a node of a Redis Cluster, with all slots. `sourceArgs`: more arguments of the source. */
+  /**
+   * `isFromCluster` makes the source a Redis Cluster node that owns all slots. `sourceArgs` are extra server
+   * arguments.
+   */
   constructor({
     engine,
     isFromCluster = false,
@@ -39,37 +42,37 @@ export class CopyFixture {
       );
     });
     afterEach(async () => {
-      await Promise.all(this.#copies.splice(0).map((copy) => copy.stop()));
+      await Promise.all(this.#transfers.splice(0).map((transfer) => transfer.stop()));
       await Promise.all(this.#clients.map((client) => client.close()));
       await Promise.all(this.#servers.map((server) => server.stop()));
     });
   }
 
   get source(): RawClient {
-    return present(this.#clients[0]);
+    return assertPresent(this.#clients[0]);
   }
 
   get destination(): RawClient {
-    return present(this.#clients[1]);
+    return assertPresent(this.#clients[1]);
   }
 
   get sourceServer(): RedisServer {
-    return present(this.#servers[0]);
+    return assertPresent(this.#servers[0]);
   }
 
   get destinationServer(): RedisServer {
-    return present(this.#servers[1]);
+    return assertPresent(this.#servers[1]);
   }
 
-  get addresses(): Pick<SlotCopyOptions, 'source' | 'destination'> {
+  get addresses(): Pick<SlotTransferOptions, 'source' | 'destination'> {
     return {
-      source: { address: addressOf(this.sourceServer) },
-      destination: { address: addressOf(this.destinationServer) },
+      source: { address: getAddress(this.sourceServer) },
+      destination: { address: getAddress(this.destinationServer) },
     };
   }
 
-  startCopy(options: Partial<SlotCopyOptions> = {}): SlotCopy {
-    const copy = startSlotCopy({
+  startTransfer(options: Partial<SlotTransferOptions> = {}): SlotCopy {
+    const transfer = startSlotCopy({
       ...this.addresses,
       slots: [[0, LAST_SLOT]],
       taskId: 'test',
@@ -77,20 +80,20 @@ export class CopyFixture {
       logger: silentLogger,
       ...options,
     });
-    this.#copies.push(copy);
-    return copy;
+    this.#transfers.push(transfer);
+    return transfer;
   }
 
-  /** What is not at the destination as it is at the source, or should not be there at all. */
-  async mismatches(): Promise<string[]> {
-    const wanted = await keysOf(this.source, isMoving);
-    const copied = await keysOf(this.destination);
-    const keys = new Set([...wanted, ...copied]);
-    return differences(this.source, this.destination, keys);
+  /** Describes the keys that are missing, different or unexpected on the destination. */
+  async findMismatches(): Promise<string[]> {
+    const expected = await scanKeys(this.source, isMoving);
+    const copied = await scanKeys(this.destination);
+    const keys = new Set([...expected, ...copied]);
+    return findDifferences(this.source, this.destination, keys);
   }
 }
 
-/** Sends so many commands, and awaits the answers to them. */
+/** Sends generated commands in pipelined batches and awaits the replies. */
 export async function fill(
   client: RawClient,
   commands: number,
@@ -108,11 +111,11 @@ export async function fill(
   }
 }
 
-export function addressOf({ address }: Pick<RedisServer, 'address'>): NodeAddress {
-  return present(parseNodeAddress(address));
+export function getAddress({ address }: Pick<RedisServer, 'address'>): NodeAddress {
+  return assertPresent(parseNodeAddress(address));
 }
 
-function present<T>(value: T | null | undefined): T {
+function assertPresent<T>(value: T | null | undefined): T {
   if (value === null || value === undefined) throw new Error('used outside of a test');
   return value;
 }

@@ -1,0 +1,463 @@
+import type { Buffer } from 'node:buffer';
+import { encodeCommand } from '@undermoon/resp';
+import type { CancelTimer, Clock } from '@undermoon/runtime';
+import {
+  WriteSequencer,
+  type Batch,
+  type SequencerOutput,
+  type SequencerError,
+} from './write-sequencer.ts';
+import type { BatchValues } from './read-batch.ts';
+import { readRole, ReplyReader, ReplyError } from './reply-reader.ts';
+import type { ValuePart } from './large-value-copier.ts';
+import { writeBatch } from './write-batch.ts';
+import { RateController } from './rate-controller.ts';
+import type { CopyFault, TransferLimits, TransferProgress, CopySpeed } from './transfer-types.ts';
+import { DestinationWriter } from './destination-writer.ts';
+import { describeError, TRANSIENT_ERROR } from './error-replies.ts';
+import { EvictionMonitor } from './eviction-monitor.ts';
+import { FunctionSync } from './function-sync.ts';
+import { ServerLink, findUnresponsive, type TransferEndpoint } from './server-link.ts';
+import { createLatencyProbe } from './latency-probe.ts';
+import type { SharedSource } from './shared-source.ts';
+import { SourceFollower, type FollowStart } from './source-follower.ts';
+import { SourceReader } from './source-reader.ts';
+import { fetchSourceInfo, type SourceInfo } from './source-info.ts';
+
+export interface AttemptOptions {
+  readonly source: TransferEndpoint;
+  readonly shared: SharedSource;
+  readonly destination: TransferEndpoint;
+  readonly isMoving: (slot: number) => boolean;
+  /** Client name of the connections to the destination. Transfers are fenced by killing connections with this name. */
+  readonly name: string;
+  readonly sourceName: string;
+  readonly clock: Clock;
+  readonly limits: TransferLimits;
+  readonly detectSwapDb: boolean;
+  readonly isAllowed: () => Promise<boolean>;
+  readonly onLibraryReplaced: (library: string) => void;
+}
+
+/** The reason an attempt ended. Unless `isFinal` is set, a retry may succeed. */
+export interface AttemptEnd {
+  readonly code: CopyFault;
+  readonly message: string;
+  readonly isFinal: boolean;
+}
+
+const SEQUENCER_ERRORS: Readonly<Record<SequencerError, AttemptEnd>> = {
+  KEYSPACE_REPLACED: {
+    code: 'SOURCE_LOST',
+    message: 'the source database was flushed or swapped',
+    isFinal: false,
+  },
+  TOO_MANY_RECOPIES: {
+    code: 'TOO_BUSY',
+    message: 'the number of keys to copy again exceeds recopyKeysMax',
+    isFinal: false,
+  },
+  STREAM_TOO_FAR_AHEAD: {
+    code: 'TOO_BUSY',
+    message: 'too many source writes were buffered while waiting for values',
+    isFinal: false,
+  },
+  OFFSET_WENT_BACK: {
+    code: 'SOURCE_REFUSED',
+    message: 'the source reported an offset behind its replication stream',
+    isFinal: true,
+  },
+};
+
+/** A transfer is ready when at most this many keys remain, which take a few milliseconds to copy. */
+const READY_KEYS_MAX = 64;
+const READY_BYTES_MAX = 256 * 1024;
+const OFFSET_INTERVAL_MS = 250;
+const SOURCE_RESTARTED = 'the source was restarted and may have lost data';
+const MIB = 1024 * 1024;
+/**
+ * Limits on the commands buffered behind in-flight batches. The stream is paused at the first limit, so the second
+ * is rarely reached.
+ */
+const BUFFERED_PAUSE_BYTES = 8 * MIB;
+const BUFFERED_BYTES_MAX = 128 * MIB;
+const FRAME_BYTES_MAX = 4 * MIB;
+/** The stream is paused while the destination's backlog exceeds this multiple of `windowBytes`. */
+const TAIL_PAUSE_WINDOWS = 2;
+
+/** One attempt to transfer slots. It ends at the first failure and sends nothing afterwards. */
+export class TransferAttempt implements SequencerOutput<BatchValues | ValuePart> {
+  readonly ended: Promise<AttemptEnd>;
+  /** Resolves when every key has been copied once and the remaining lag is small. */
+  readonly ready: Promise<void>;
+  isReady = false;
+  /** The result of `ended`, or `null` while the attempt is running. */
+  end: AttemptEnd | null = null;
+  readonly #options: AttemptOptions;
+  readonly #source: ServerLink;
+  readonly #destination: ServerLink;
+  readonly #writer: DestinationWriter;
+  readonly #evictions: EvictionMonitor;
+  readonly #functions: FunctionSync;
+  readonly #follower: SourceFollower;
+  readonly #rate: RateController;
+  #sequencer: WriteSequencer<BatchValues | ValuePart> | null = null;
+  #reader: SourceReader | null = null;
+  #settleEnd: (end: AttemptEnd) => void = () => undefined;
+  #settleReady: () => void = () => undefined;
+  #halted: Promise<void> | null = null;
+  #isPaused = false;
+  /** Set when the transfer has finished; the destination must not be modified until `resume`. */
+  #isSealed = false;
+  #isStepDue = false;
+  /** Set while `finish` waits for the transfer to reach this source offset. */
+  #finishing: { readonly offset: number; readonly settle: () => void } | null = null;
+
+  #clientId = '';
+  #sourceOffset = 0;
+  #keysTotal = 0;
+  #keysCopied = 0;
+  #bytesSent = 0;
+  #recopies = 0;
+  #copiedWhenReady: number | null = null;
+
+  constructor(options: AttemptOptions) {
+    this.#options = options;
+    this.ended = new Promise((resolve) => (this.#settleEnd = resolve));
+    this.ready = new Promise((resolve) => (this.#settleReady = resolve));
+    const { source, destination, clock, name, sourceName } = options;
+    const reading = { ...options, name: sourceName };
+    this.#source = this.#createLink(source, sourceName, 'SOURCE');
+    this.#destination = this.#createLink(destination, name, 'DESTINATION');
+    this.#functions = new FunctionSync(this.#source, this.#destination, options.onLibraryReplaced);
+    const onRejected = (reason: string): void =>
+      this.#fail('DESTINATION_REFUSED', `destination error: ${reason}`, true);
+    this.#evictions = new EvictionMonitor(this.#destination, onRejected);
+    this.#writer = new DestinationWriter(this.#destination, {
+      onFailed: (keys) => this.#sequencer?.onFailedWrite(keys),
+      onRejected,
+      onProgress: () => this.#step(),
+    });
+    const watched = [
+      { link: this.#source, transfers: options.shared, probe: createLatencyProbe(source, reading) },
+      {
+        link: this.#destination,
+        transfers: this.#destination,
+        probe: createLatencyProbe(destination, options),
+      },
+    ];
+    this.#rate = new RateController(clock, watched, () => this.#step());
+    this.#follower = new SourceFollower({
+      ...reading,
+      server: source,
+      link: this.#source,
+      onReceived: () => this.#stepSoon(),
+      onLost: (reason) => this.#fail('SOURCE_LOST', reason, false),
+      onRejected: (reason) => this.#reject(reason),
+    });
+  }
+
+  get #isEnded(): boolean {
+    return this.end !== null;
+  }
+
+  get progress(): Omit<TransferProgress, 'restarts'> {
+    const sequencer = this.#sequencer;
+    const { follows } = this.#follower;
+    const received = follows === 'writes' ? sequencer?.receivedOffset : undefined;
+    const behind = Math.max(0, this.#sourceOffset - (received ?? this.#sourceOffset));
+    // Count each pending key as one byte, so that the lag is 0 only when nothing is left.
+    const keysLeft = sequencer?.recopies.size ?? 0;
+    return {
+      phase: sequencer === null ? 'connecting' : sequencer.isScanned ? 'following' : 'copying',
+      // Keys at the boundary of two scan partitions can be listed twice.
+      keysListed: Math.min(this.#reader?.keys.scannedCount ?? 0, this.#keysTotal),
+      keysTotal: this.#keysTotal,
+      keysCopied: this.#keysCopied,
+      bytesSent: this.#bytesSent,
+      lagBytes: behind + (sequencer?.bufferedBytes ?? 0) + this.#writer.inFlightBytes + keysLeft,
+      follows,
+      recopies: this.#recopies,
+      largeValues: this.#reader?.large.copiedCount ?? 0,
+      largeBytesLeft: this.#reader?.large.bytesLeft ?? 0,
+      silent: findUnresponsive([this.#source, this.#destination]),
+    };
+  }
+
+  /** Connects and starts the transfer. Any failure ends the attempt. */
+  async begin(): Promise<void> {
+    const [from, to] = await Promise.all([this.#source.open(), this.#destination.open()]);
+    const [end, opened] = from.ok ? (['DESTINATION', to] as const) : (['SOURCE', from] as const);
+    if (!opened.ok) {
+      const isRejected = opened.code === 'REFUSED';
+      return this.#fail(`${end}_${isRejected ? 'REFUSED' : 'LOST'}`, opened.message, isRejected);
+    }
+    this.#clientId = (await this.#destination.call(['CLIENT', 'ID'])).slice(1);
+    if (!(await this.#options.isAllowed())) {
+      return this.#fail(
+        'DESTINATION_REFUSED',
+        'the destination does not expect this transfer',
+        true,
+      );
+    }
+    const sourceInfo = await fetchSourceInfo(this.#source);
+    const { runId: run, isCluster } = sourceInfo;
+    const { run: expectedRunId = run } = this.#options.source;
+    if (run !== expectedRunId) return this.#fail('SOURCE_LOST', SOURCE_RESTARTED, false);
+    const followed = await this.#follower.open(run, isCluster);
+    if (!followed.ok) {
+      return this.#fail(followed.code, followed.message, followed.code === 'SOURCE_REFUSED');
+    }
+    await this.#functions.sync();
+    await this.#startReading(followed.value, sourceInfo);
+  }
+
+  /** Applies all writes up to the current source offset, then stops writing. Returns `false` on timeout or failure. */
+  async finish(timeoutMs: number): Promise<boolean> {
+    let isAwaited = true;
+    let cancel: CancelTimer | undefined;
+    const isDone = new Promise<boolean>((resolve) => {
+      cancel = this.#options.clock.after(timeoutMs, () => resolve(false));
+      this.#fetchFinalOffset((offset) => {
+        if (isAwaited) this.#finishing = { offset, settle: () => resolve(true) };
+        this.#step();
+      });
+    });
+    const result = await Promise.race([isDone, this.ended.then(() => false)]);
+    cancel?.();
+    isAwaited = false;
+    this.#finishing = null;
+    return result;
+  }
+
+  async isReplicated(timeoutMs: number): Promise<boolean> {
+    const wait = ['WAIT', '1', `${Math.max(1, Math.ceil(timeoutMs))}`];
+    // A retry would exceed the timeout.
+    const count = this.#destination.tryCall(wait, TRANSIENT_ERROR);
+    return Promise.race([
+      count.then((reply) => typeof reply === 'string' && /^:[1-9]/.test(reply)),
+      this.ended.then(() => false),
+    ]);
+  }
+
+  pause(): void {
+    this.#isPaused = true;
+  }
+
+  resume(): void {
+    this.#isPaused = false;
+    this.#isSealed = false;
+    this.#step();
+  }
+
+  setSpeed(speed: CopySpeed): void {
+    this.#rate.speed = speed;
+  }
+
+  /** Ends the attempt. Resolves when none of its commands can still execute on the destination. */
+  halt(): Promise<void> {
+    this.#fail('STOPPED', 'the transfer was stopped', true);
+    return (this.#halted ??= this.#destination.drainAndClose(this.#clientId));
+  }
+
+  forward(frame: Buffer, keys: readonly string[], isChecked: boolean): void {
+    this.#writer.forward(frame, keys, isChecked);
+  }
+
+  syncFunctions(): void {
+    void this.#functions.sync().then(() => this.#step());
+  }
+
+  findKeys(frame: Buffer): void {
+    this.#reader?.findKeys(frame);
+  }
+
+  replace(batch: Batch, values: BatchValues | ValuePart): void {
+    if ('copier' in values) return this.#writePart(batch, values);
+    const write = writeBatch(values, (size) => this.#writer.buffer(size));
+    const count = values.frames.count - write.otherKeys.length;
+    this.#keysCopied += count;
+    if (batch.kind === 'recopy') this.#recopies += values.frames.count;
+    this.#recordSent(write.length);
+    this.#writer.replace(write, () => batch.keys);
+    this.#sequencer?.onFailedWrite(write.otherKeys);
+  }
+
+  #writePart(batch: Batch, part: ValuePart): void {
+    try {
+      for (const frame of this.#reader?.large.buildWrites(part) ?? []) {
+        this.#recordSent(frame.length, part.copier.charge(frame.length));
+        this.#writer.forward(frame, batch.keys, false);
+      }
+    } catch (error) {
+      // A part is parsed when the stream reaches its offset, so the link cannot catch this error.
+      if (!(error instanceof ReplyError)) throw error;
+      this.#reject(describeError('Reading a large value', this.#source.address, error.message));
+    }
+  }
+
+  #recordSent(bytes: number, charged = bytes): void {
+    this.#bytesSent += bytes;
+    this.#rate.charge(charged);
+  }
+
+  async #startReading({ offset, scan }: FollowStart, sourceInfo: SourceInfo): Promise<void> {
+    const { isMoving, limits } = this.#options;
+    const mayEvict = await this.#evictions.begin(this.#source);
+    this.#keysTotal = sourceInfo.keysTotal;
+    const sequencer = new WriteSequencer<BatchValues | ValuePart>(offset, {
+      isMoving,
+      output: this,
+      recopyKeysMax: limits.recopyKeysMax,
+      bufferedBytesMax: BUFFERED_BYTES_MAX,
+      frameBytesMax: FRAME_BYTES_MAX,
+    });
+    sequencer.hasExpiringKeys = mayEvict;
+    this.#reader = new SourceReader({
+      link: this.#source,
+      scan,
+      sequencer,
+      isMoving,
+      ...sourceInfo,
+      valueBytesMax: limits.valueBytesMax,
+      evicting: this.#evictions.isTolerated ? this.#writer : null,
+      fetchOffset: (onOffset) => this.#fetchOffset(onOffset),
+      onRejected: (reason) => this.#reject(reason),
+      onTooLarge: (reason) => this.#fail('VALUE_TOO_LARGE', reason, true),
+      onProgress: () => this.#step(),
+    });
+    this.#sequencer = sequencer;
+    this.#follower.attach(sequencer);
+    this.#followOffset();
+    void this.#rate.run();
+    this.#step();
+  }
+
+  #stepSoon(): void {
+    if (this.#isStepDue) return;
+    this.#isStepDue = true;
+    queueMicrotask(() => {
+      this.#isStepDue = false;
+      this.#step();
+    });
+  }
+
+  /** Advances the transfer as far as possible. Must be called after every reply or stream event. */
+  #step(): void {
+    const sequencer = this.#sequencer;
+    if (sequencer === null || this.#isEnded || this.#isSealed) return;
+    if (sequencer.error !== null) {
+      const { code, message, isFinal } = SEQUENCER_ERRORS[sequencer.error];
+      this.#fail(code, message, isFinal);
+      return;
+    }
+    this.#applyBackpressure();
+    const { windowBytes } = this.#options.limits;
+    while (
+      this.#mayRead() &&
+      this.#writer.inFlightBytes < windowBytes &&
+      this.#reader?.next(this.#rate.isGentle)
+    );
+    if (!this.isReady && sequencer.isScanned) this.#checkReady(sequencer);
+    const finishing = this.#finishing;
+    if (finishing === null || sequencer.receivedOffset < finishing.offset) return;
+    if (sequencer.isExact) this.#reader?.large.recountGroups(finishing.offset);
+    if (!sequencer.isExact || !this.#writer.isIdle || !this.#functions.isIdle) return;
+    this.#isSealed = true;
+    this.#applyBackpressure();
+    this.#evictions.check(finishing.settle);
+  }
+
+  /** Marks the attempt as ready once every key has been copied and the remaining lag is small. */
+  #checkReady({ recopies }: WriteSequencer<BatchValues | ValuePart>): void {
+    const copied = this.#recopies + (this.#reader?.large.copiedCount ?? 0);
+    // The keys queued at the end of the scan are mostly non-strings that have not been copied yet.
+    this.#copiedWhenReady ??= copied + recopies.size;
+    if (copied < this.#copiedWhenReady || this.#reader?.large.endFirstRound() === false) return;
+    // Stop throttling: to converge, the transfer must outpace the writes that invalidate copied keys.
+    this.#rate.stop();
+    if (recopies.hasPartialCopies) return;
+    if (recopies.size > READY_KEYS_MAX || this.progress.lagBytes > READY_BYTES_MAX) return;
+    this.isReady = true;
+    this.#checkDestination();
+  }
+
+  #mayRead(): boolean {
+    // A busy destination rejects the values, and all of them would have to be copied again.
+    if (this.#destination.isBusy) return false;
+    return this.#finishing !== null || (!this.#isPaused && this.#rate.mayRead());
+  }
+
+  /** Applies backpressure to the replication stream while too many of its commands are pending. */
+  #applyBackpressure(): void {
+    const sequencer = this.#sequencer;
+    if (sequencer === null) return;
+    const limit = TAIL_PAUSE_WINDOWS * this.#options.limits.windowBytes;
+    const isFull =
+      sequencer.bufferedBytes > BUFFERED_PAUSE_BYTES || this.#writer.inFlightBytes > limit;
+    const isAwaited =
+      sequencer.bufferedBatchCount > 0 || this.#finishing !== null || !this.#rate.isGentle;
+    this.#follower.setPaused(this.#isSealed || isFull, !isAwaited);
+  }
+
+  #fetchOffset(onOffset: (offset: number) => void): void {
+    this.#source.send(encodeCommand(['ROLE']), (bytes, start) => {
+      const offset = readRole(new ReplyReader(bytes, start));
+      if (offset === null) return this.#reject('the server is not a master');
+      this.#sourceOffset = offset;
+      onOffset(offset);
+    });
+  }
+
+  /** Fetches a source offset that covers every write acknowledged so far. */
+  #fetchFinalOffset(onOffset: (offset: number) => void): void {
+    if (this.#follower.follows === 'writes') return this.#fetchOffset(onOffset);
+    // Client tracking does not report changes to functions.
+    void Promise.all([this.#follower.settle(), this.#functions.sync()]).then(() => onOffset(0));
+  }
+
+  #followOffset(): void {
+    if (this.#isEnded) return;
+    // Doubles as a keepalive for the otherwise idle destination connection.
+    this.#checkDestination();
+    this.#fetchOffset((offset) => {
+      const stall = this.#follower.checkStreamProgress(offset);
+      if (stall !== null) return this.#fail('SOURCE_LOST', stall, false);
+      this.#options.clock.after(OFFSET_INTERVAL_MS, () => this.#followOffset());
+    });
+  }
+
+  /** Resolves `ready` only after verifying that the destination has not evicted any transferred keys. */
+  #checkDestination(): void {
+    const { isReady } = this;
+    const onIntact = (): unknown => isReady && !this.#isEnded && this.#settleReady();
+    this.#destination.send(encodeCommand(['PING']), () => {
+      this.#evictions.check(onIntact);
+      // This may be the first reply after the destination was busy.
+      this.#step();
+    });
+  }
+
+  #reject(reason: string): void {
+    this.#fail('SOURCE_REFUSED', `source error: ${reason}`, true);
+  }
+
+  #fail(code: CopyFault, message: string, isFinal: boolean): void {
+    if (this.#isEnded) return;
+    this.end = { code, message, isFinal };
+    this.#rate.end();
+    this.#follower.close();
+    this.#source.destroy();
+    this.#settleEnd(this.end);
+  }
+
+  #createLink(server: TransferEndpoint, name: string, side: 'SOURCE' | 'DESTINATION'): ServerLink {
+    const { clock, limits } = this.#options;
+    const isWriter = side === 'DESTINATION';
+    const onDown = (reason: string, isRejected: boolean): void => {
+      if (isRejected) this.#fail(`${side}_REFUSED`, `${side.toLowerCase()} error: ${reason}`, true);
+      else this.#fail(`${side}_LOST`, isWriter ? this.#writer.explain(reason) : reason, false);
+    };
+    return new ServerLink({ ...limits, server, name, requiresName: isWriter, clock, onDown });
+  }
+}
