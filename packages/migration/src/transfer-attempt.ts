@@ -201,10 +201,10 @@ export class TransferAttempt implements SequencerOutput<BatchValues | ValuePart>
       );
     }
     const sourceInfo = await fetchSourceInfo(this.#source);
-    const { runId: run, isCluster } = sourceInfo;
-    const { run: expectedRunId = run } = this.#options.source;
-    if (run !== expectedRunId) return this.#fail('SOURCE_LOST', SOURCE_RESTARTED, false);
-    const followed = await this.#follower.open(run, isCluster);
+    const { runId, isCluster } = sourceInfo;
+    const { run: expectedRunId = runId } = this.#options.source;
+    if (runId !== expectedRunId) return this.#fail('SOURCE_LOST', SOURCE_RESTARTED, false);
+    const followed = await this.#follower.open(runId, isCluster);
     if (!followed.ok) {
       return this.#fail(followed.code, followed.message, followed.code === 'SOURCE_REFUSED');
     }
