@@ -1,15 +1,15 @@
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { clusterConfig } from '../test/arbitraries.ts';
-import { refusalOf, valueOf } from '../test/outcomes.ts';
+import { expectError, unwrap } from '../test/outcomes.ts';
 import { applyConfigField, clusterConfigFields } from './cluster-config-fields.ts';
 import { DEFAULT_CLUSTER_CONFIG } from './cluster-config.ts';
 
 const apply = (field: string, value: string): ReturnType<typeof applyConfigField> =>
   applyConfigField(DEFAULT_CLUSTER_CONFIG, field, value);
 
-describe('flat fields of a configuration', () => {
-  it('are five, always in one order', () => {
+describe("flat configuration fields", () => {
+  it("lists five fields by default, in a fixed order", () => {
     expect(clusterConfigFields(DEFAULT_CLUSTER_CONFIG)).toEqual([
       ['compression_strategy', 'disabled'],
       ['migration_max_migration_time', '10800'],
@@ -19,29 +19,29 @@ describe('flat fields of a configuration', () => {
     ]);
   });
 
-  it('name the splitting of commands only where it is on', () => {
-    const on = valueOf(apply('split_commands', 'TRUE'));
+  it("includes split_commands only when it is enabled", () => {
+    const on = unwrap(apply('split_commands', 'TRUE'));
     expect(clusterConfigFields(on).slice(5)).toEqual([['split_commands', 'true']]);
-    expect(valueOf(applyConfigField(on, 'split_commands', 'false'))).toEqual(
+    expect(unwrap(applyConfigField(on, 'split_commands', 'false'))).toEqual(
       DEFAULT_CLUSTER_CONFIG,
     );
   });
 
-  it('carry a whole configuration', () => {
+  it("round-trips a configuration", () => {
     fc.assert(
       fc.property(clusterConfig, (config) => {
         let rebuilt = DEFAULT_CLUSTER_CONFIG;
         for (const [field, value] of clusterConfigFields(config)) {
-          rebuilt = valueOf(applyConfigField(rebuilt, field.toUpperCase(), value));
+          rebuilt = unwrap(applyConfigField(rebuilt, field.toUpperCase(), value));
         }
         expect(rebuilt).toEqual(config);
       }),
     );
   });
 
-  it('are changed one at a time, in a copy', () => {
+  it("changes one field without mutating the input", () => {
     const before = structuredClone(DEFAULT_CLUSTER_CONFIG);
-    expect(valueOf(apply('migration_scan_count', '1'))).toEqual({
+    expect(unwrap(apply('migration_scan_count', '1'))).toEqual({
       ...before,
       migration: { ...before.migration, scanCount: 1 },
     });
@@ -60,22 +60,22 @@ describe('flat fields of a configuration', () => {
     [
       'migration_scan_count',
       '0',
-      'INVALID_VALUE: migration_scan_count "0": not a whole number from 1 to 9007199254740991',
+      'INVALID_VALUE: migration_scan_count "0": not an integer from 1 to 9007199254740991',
     ],
     [
       'migration_max_blocking_time',
       '9007199254740992',
-      'INVALID_VALUE: migration_max_blocking_time "9007199254740992": not a whole number from 0 to 9007199254740991',
+      'INVALID_VALUE: migration_max_blocking_time "9007199254740992": not an integer from 0 to 9007199254740991',
     ],
     ['split_commands', '1', 'INVALID_VALUE: split_commands "1": not one of true, false'],
-  ])('refuses %s %j', (field, value, refusal) => {
-    expect(refusalOf(apply(field, value))).toBe(refusal);
+  ])("rejects %s %j", (field, value, error) => {
+    expect(expectError(apply(field, value))).toBe(error);
   });
 
   it.each(['', '-1', '+1', '1.5', '1e3', '0x10', ' 1', 'NaN', '٣'])(
-    'refuses the number %j',
+    "rejects the number %j",
     (value) => {
-      expect(refusalOf(apply('migration_scan_interval', value))).toContain('INVALID_VALUE');
+      expect(expectError(apply('migration_scan_interval', value))).toContain('INVALID_VALUE');
     },
   );
 });

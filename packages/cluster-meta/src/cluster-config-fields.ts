@@ -19,14 +19,14 @@ export type ClusterConfigFieldName =
   | 'migration_fixed_bytes_per_second'
   | 'migration_paused';
 
-/** One field in all forms of a configuration. */
+/** Describes one configuration field for both the flat and the JSON encoding. */
 export interface ConfigField {
   readonly name: ClusterConfigFieldName;
-  /** What it accepts; completes "not …". */
+  /** The accepted values, phrased to follow "not" in an error message. */
   readonly expected: string;
-  readonly valueIn: (config: ClusterConfig) => string | number | boolean;
-  /** The configuration with another value of the field, or null when the field does not accept it. */
-  readonly changed: (config: ClusterConfig, value: unknown) => ClusterConfig | null;
+  readonly getValue: (config: ClusterConfig) => string | number | boolean;
+  /** Returns a copy of the configuration with this field set, or `null` if the value is invalid. */
+  readonly withValue: (config: ClusterConfig, value: unknown) => ClusterConfig | null;
 }
 
 interface Domain<T> {
@@ -34,19 +34,19 @@ interface Domain<T> {
   readonly parse: (value: unknown) => T | null;
 }
 
-const SWITCH: Domain<boolean> = {
+const BOOLEAN: Domain<boolean> = {
   expected: 'one of true, false',
   parse: (value) => (typeof value === 'boolean' ? value : null),
 };
 
-/** The one that 0.6.2 knows besides the numbers. */
+/** The only non-numeric field in undermoon 0.6.2. */
 export const STRATEGY_FIELD: ConfigField = field(
   'compression_strategy',
   'compressionStrategy',
   oneOf(['disabled', 'set_get_only', 'allow_all']),
 );
 
-/** The numbers that the JSON form has in `migration_config`, in the order in which both forms are written. */
+/** The numeric fields of `migration_config` in JSON, in the order used by both encodings. */
 export const MIGRATION_FIELDS: readonly ConfigField[] = [
   migrationField('migration_max_migration_time', 'maxMigrationTime', 0),
   migrationField('migration_max_blocking_time', 'maxBlockingTime', 0),
@@ -54,63 +54,63 @@ export const MIGRATION_FIELDS: readonly ConfigField[] = [
   migrationField('migration_scan_count', 'scanCount', 1),
 ];
 
-/** Fields that 0.6.2 does not know. They are only written if they differ from their defaults. */
+/** Fields added after undermoon 0.6.2. They are encoded only if they differ from their defaults. */
 export const ADDED_FIELDS: readonly ConfigField[] = [
-  field('split_commands', 'splitCommands', SWITCH),
+  field('split_commands', 'splitCommands', BOOLEAN),
   field('durability', 'durability', oneOf(['async', 'replicated', 'replicated_strict'])),
-  field('migration_bytes_per_second', 'moveBytesPerSecond', wholeFrom(0)),
-  field('migration_fixed_bytes_per_second', 'moveFixedBytesPerSecond', wholeFrom(0)),
-  field('migration_paused', 'isMovePaused', SWITCH),
+  field('migration_bytes_per_second', 'moveBytesPerSecond', integerFrom(0)),
+  field('migration_fixed_bytes_per_second', 'moveFixedBytesPerSecond', integerFrom(0)),
+  field('migration_paused', 'isMovePaused', BOOLEAN),
 ];
 
-/** Those of the added fields that are written. */
-export function addedFieldsOf(config: ClusterConfig): readonly ConfigField[] {
-  return ADDED_FIELDS.filter(({ valueIn }) => valueIn(config) !== valueIn(DEFAULT_CLUSTER_CONFIG));
+/** Returns the added fields that have a non-default value. */
+export function listNonDefaultAddedFields(config: ClusterConfig): readonly ConfigField[] {
+  return ADDED_FIELDS.filter(({ getValue }) => getValue(config) !== getValue(DEFAULT_CLUSTER_CONFIG));
 }
 
 /** The flat fields with their values as text, always in the same order. */
 export function clusterConfigFields(
   config: ClusterConfig,
 ): readonly (readonly [field: ClusterConfigFieldName, value: string])[] {
-  return [STRATEGY_FIELD, ...MIGRATION_FIELDS, ...addedFieldsOf(config)].map(
-    ({ name, valueIn }) => [name, String(valueIn(config))] as const,
+  return [STRATEGY_FIELD, ...MIGRATION_FIELDS, ...listNonDefaultAddedFields(config)].map(
+    ({ name, getValue }) => [name, String(getValue(config))] as const,
   );
 }
 
 /**
- * The configuration with one flat field changed. Field names, strategies, `true` and `false` are accepted in any case.
- * Refuses an unknown name with `FIELD_NOT_FOUND` and a value outside the field's domain with
- * `INVALID_VALUE`; numbers are decimal, at most `Number.MAX_SAFE_INTEGER`, and the scan count is not 0.
+ * Returns a copy of the configuration with one field changed. Names, enum values and booleans are case-insensitive.
+ * Numbers are decimal and at most `Number.MAX_SAFE_INTEGER`; the scan count must not be 0. Fails with
+ * `FIELD_NOT_FOUND` or `INVALID_VALUE`.
  */
 export function applyConfigField(
   config: ClusterConfig,
   name: string,
   value: string,
 ): Outcome<ClusterConfig, 'FIELD_NOT_FOUND' | 'INVALID_VALUE'> {
-  const found = fieldOf(name);
+  const found = findField(name);
   if (found === undefined) {
     return refuse('FIELD_NOT_FOUND', `${quote(name)}: no such configuration field`);
   }
-  const changed = found.changed(config, valueOfText(value));
+  const changed = found.withValue(config, parseValue(value));
   return changed === null
     ? refuse('INVALID_VALUE', `${found.name} ${quote(value)}: not ${found.expected}`)
     : accept(changed);
 }
 
-/** The configuration with the default of one flat field; unchanged if there is no such field. */
+/** Returns the configuration with one field reset to its default. Unknown names are ignored. */
 export function resetConfigField(config: ClusterConfig, name: string): ClusterConfig {
-  const found = fieldOf(name);
-  return found?.changed(config, found.valueIn(DEFAULT_CLUSTER_CONFIG)) ?? config;
+  const found = findField(name);
+  return found?.withValue(config, found.getValue(DEFAULT_CLUSTER_CONFIG)) ?? config;
 }
 
-function fieldOf(name: string): ConfigField | undefined {
+function findField(name: string): ConfigField | undefined {
   const word = name.toLowerCase();
   return [STRATEGY_FIELD, ...MIGRATION_FIELDS, ...ADDED_FIELDS].find(
-    (known) => known.name === word,
+    (candidate) => candidate.name === word,
   );
 }
 
-function valueOfText(text: string): string | number | boolean {
+function parseValue(text: string): string | number | boolean {
   if (/^\d{1,16}$/.test(text)) return Number(text);
   const word = text.toLowerCase();
   return word === 'true' || word === 'false' ? word === 'true' : text;
@@ -124,8 +124,8 @@ function field<K extends Exclude<keyof ClusterConfig, 'migration'>>(
   return {
     name,
     expected,
-    valueIn: (config) => config[key],
-    changed: (config, value) => {
+    getValue: (config) => config[key],
+    withValue: (config, value) => {
       const parsed = parse(value);
       return parsed === null ? null : { ...config, [key]: parsed };
     },
@@ -137,12 +137,12 @@ function migrationField(
   key: keyof MigrationConfig,
   min: number,
 ): ConfigField {
-  const { expected, parse } = wholeFrom(min);
+  const { expected, parse } = integerFrom(min);
   return {
     name,
     expected,
-    valueIn: ({ migration }) => migration[key],
-    changed: (config, value) => {
+    getValue: ({ migration }) => migration[key],
+    withValue: (config, value) => {
       const parsed = parse(value);
       return parsed === null
         ? null
@@ -151,19 +151,19 @@ function migrationField(
   };
 }
 
-function oneOf<W extends string>(words: readonly W[]): Domain<W> {
+function oneOf<W extends string>(choices: readonly W[]): Domain<W> {
   return {
-    expected: `one of ${words.join(', ')}`,
+    expected: `one of ${choices.join(', ')}`,
     parse: (value) =>
       typeof value === 'string'
-        ? (words.find((word) => word === value.toLowerCase()) ?? null)
+        ? (choices.find((word) => word === value.toLowerCase()) ?? null)
         : null,
   };
 }
 
-function wholeFrom(min: number): Domain<number> {
+function integerFrom(min: number): Domain<number> {
   return {
-    expected: `a whole number from ${min} to ${Number.MAX_SAFE_INTEGER}`,
+    expected: `an integer from ${min} to ${Number.MAX_SAFE_INTEGER}`,
     parse: (value) =>
       typeof value === 'number' && Number.isSafeInteger(value) && value >= min ? value : null,
   };

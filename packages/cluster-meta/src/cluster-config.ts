@@ -1,10 +1,11 @@
-/** Which values a cluster's proxies compress. */
+/** Controls whether proxies compress string values, and which string commands they then allow. */
 export type CompressionStrategy = 'disabled' | 'set_get_only' | 'allow_all';
 
 /**
- * When a write is acknowledged. `async`: when the master has it, as Redis does. `replicated`: when its replica has it,
- * too; without a replica that answers, when the master has it. `replicated_strict`: the same, but without such a
- * replica clients get an error.
+ * When a write is acknowledged.
+ * - `async`: once the master has it, as in Redis.
+ * - `replicated`: once the replica has it too; falls back to `async` while no replica responds.
+ * - `replicated_strict`: like `replicated`, but clients get an error instead of the fallback.
  */
 export type Durability = 'async' | 'replicated' | 'replicated_strict';
 
@@ -13,21 +14,21 @@ export interface ClusterConfig {
   readonly compressionStrategy: CompressionStrategy;
   readonly migration: MigrationConfig;
   /**
-   * Proxies take MGET, MSET, DEL, UNLINK, EXISTS and TOUCH over keys of several slots from cluster clients, too. Only
-   * written when it is true, since undermoon 0.6.2 does not know it.
+   * Lets cluster clients use MGET, MSET, DEL, UNLINK, EXISTS and TOUCH across slots. Encoded only if true, because
+   * undermoon 0.6.2 does not support it.
    */
   readonly splitCommands: boolean;
-  /** Only written when it is not `async`, for the same reason. */
+  /** Encoded only if it is not `async`, for the same reason. */
   readonly durability: Durability;
-  /** How much a proxy sends to other servers at most while slots move; 0: as much as clients allow. Only written when it is not 0. */
+  /** Bandwidth limit per proxy for slot migration. 0 (not encoded) means no limit besides adaptive throttling. */
   readonly moveBytesPerSecond: number;
-  /** How fast a proxy copies within that limit, whatever clients notice; 0: as they allow. Only written when it is not 0. */
+  /** Fixed transfer rate within that limit, regardless of client latency. 0 (not encoded) means adaptive. */
   readonly moveFixedBytesPerSecond: number;
-  /** Copies of slots rest, and none are handed over. The broker says so while moves are paused; only written when it is true. */
+  /** Suspends slot transfers and handovers. Set by the broker while migrations are paused; encoded only if true. */
   readonly isMovePaused: boolean;
 }
 
-/** Pacing of the original's migration protocol. */
+/** Pacing of the undermoon 0.6.2 migration protocol. */
 export interface MigrationConfig {
   /** Seconds. */
   readonly maxMigrationTime: number;
@@ -39,7 +40,7 @@ export interface MigrationConfig {
   readonly scanCount: number;
 }
 
-/** The configuration of a cluster that names none. */
+/** The default cluster configuration. */
 export const DEFAULT_CLUSTER_CONFIG: ClusterConfig = {
   compressionStrategy: 'disabled',
   migration: {

@@ -1,7 +1,10 @@
-/** A cluster's name: 1 to 31 characters out of `A-Z a-z 0-9 @ - _`. "In no cluster" is null, not a name. */
+/**
+ * A cluster name: 1 to 31 characters from `A-Z a-z 0-9 @ - _`. The absence of a cluster is `null`, never an empty
+ * name.
+ */
 export type ClusterName = string & { readonly __brand: 'ClusterName' };
 
-/** Returns the name, or null when `value` is not one. */
+/** Returns `value` as a cluster name, or `null` if it is invalid. */
 export function parseClusterName(value: unknown): ClusterName | null {
   return isClusterName(value) ? value : null;
 }

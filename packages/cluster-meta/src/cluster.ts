@@ -5,19 +5,19 @@ import type { TaggedSlots } from './migration.ts';
 import type { NodeAddress } from './node-address.ts';
 import type { NodeMeta } from './node.ts';
 
-/** A whole cluster, nodes in chunk order, four per chunk. */
+/** The metadata of a cluster. Nodes are in chunk order, four per chunk. */
 export interface ClusterMeta {
   readonly name: ClusterName;
   readonly epoch: Epoch;
   readonly nodes: readonly NodeMeta[];
-  /** Which addresses clients find as replicas. */
+  /** The addresses advertised to clients as replicas. */
   readonly replicas: readonly ListedReplica[];
-  /** Proxies that were registered with an address as a replica, in chunk order: those that are told `replicas`. */
+  /** The proxies registered with a replica address, in chunk order. Only these receive `replicas`. */
   readonly replicaAddresses: readonly ReplicaAddress[];
   readonly config: ClusterConfig;
 }
 
-/** The second address of a proxy, by which clients reach it as a replica while it has masters too. */
+/** A second address under which a proxy that also has masters is advertised as a replica. */
 export interface ReplicaAddress {
   readonly proxyAddress: NodeAddress;
   readonly replicaAddress: NodeAddress;
@@ -29,27 +29,27 @@ export interface PeerMeta {
   readonly slots: readonly TaggedSlots[];
 }
 
-/** An address that clients find as a replica of a proxy. */
+/** An address advertised to clients as a replica of a proxy. */
 export interface ListedReplica {
   /** The proxy with the masters. */
   readonly master: NodeAddress;
-  /** Of the proxy that holds the copies: a second address, or its only one while it has no masters. */
+  /** The proxy with the replicas: its replica address, or its main address while it has no masters. */
   readonly address: NodeAddress;
 }
 
 /**
- * What one proxy has to know. In a cluster, `epoch` is the cluster's; a free proxy has no cluster, no
- * peers, no config, two masters without slots, and the store's global epoch.
+ * The metadata of one proxy. For a cluster member, `epoch` is the cluster's epoch. A free proxy has no cluster,
+ * peers or config, two masters without slots, and the broker's global epoch.
  */
 export interface ProxyMeta {
   readonly address: NodeAddress;
-  /** Null: it was registered without one. */
+  /** `null` if the proxy was registered without a replica address. */
   readonly replicaAddress: NodeAddress | null;
   readonly clusterName: ClusterName | null;
   readonly epoch: Epoch;
   readonly nodes: readonly NodeMeta[];
   readonly peers: readonly PeerMeta[];
-  /** All replicas of the cluster; null for proxies that were registered without an address as a replica. */
+  /** All replicas of the cluster, or `null` if the proxy was registered without a replica address. */
   readonly replicas: readonly ListedReplica[] | null;
   readonly clusterConfig: ClusterConfig | null;
 }

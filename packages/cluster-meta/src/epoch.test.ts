@@ -25,17 +25,17 @@ describe('parseEpoch', () => {
     [null],
     [1n],
     [[1]],
-  ])('refuses %s', (value) => {
+  ])("rejects %s", (value) => {
     expect(parseEpoch(value)).toBeNull();
   });
 });
 
 describe('nextEpoch', () => {
-  it('is one higher', () => {
+  it("increments the epoch", () => {
     expect(nextEpoch(EPOCH_ZERO)).toBe(1);
   });
 
-  it('throws where the numbers end', () => {
+  it("throws beyond the safe integer range", () => {
     const last = parseEpoch(LAST);
     expect(() => nextEpoch(last!)).toThrow(RangeError);
   });

@@ -1,19 +1,19 @@
-/** A version of the metadata: a whole number at least 0, and at most `Number.MAX_SAFE_INTEGER`. */
+/** A metadata version: an integer from 0 to `Number.MAX_SAFE_INTEGER`. */
 export type Epoch = number & { readonly __brand: 'Epoch' };
 
 /** The epoch before any metadata. */
 export const EPOCH_ZERO: Epoch = 0 as Epoch; // oxlint-disable-line typescript/no-unsafe-type-assertion -- needs no parser
 
-/** Returns the epoch, or null when `value` is not one. Larger numbers are refused, never rounded. */
+/** Parses a number or decimal string as an epoch. Returns `null` if it is invalid or too large; it is never rounded. */
 export function parseEpoch(value: unknown): Epoch | null {
   if (typeof value === 'string') return /^\d{1,16}$/.test(value) ? parseEpoch(Number(value)) : null;
   return isEpoch(value) ? value : null;
 }
 
-/** The next higher epoch. Throws a `RangeError` at the end of the safe integers. */
+/** Returns `epoch + 1`. Throws a `RangeError` beyond `Number.MAX_SAFE_INTEGER`. */
 export function nextEpoch(epoch: Epoch): Epoch {
   const next = parseEpoch(epoch + 1);
-  if (next === null) throw new RangeError('epoch past the safe integers');
+  if (next === null) throw new RangeError('epoch exceeds Number.MAX_SAFE_INTEGER');
   return next;
 }
 

@@ -36,8 +36,8 @@ export type { BackendInfo, BackendStatus, ReplicationHistory } from './umctl/inf
 export { DEFAULT_UMCTL_LIMITS } from './umctl/limits.ts';
 export type { UmctlLimits } from './umctl/limits.ts';
 export { encodeMigrationTask, parseMigrationTask } from './umctl/migration-task.ts';
-export { setClusterOf, setReplOf } from './umctl/of-proxy-meta.ts';
-export type { CommandOptions } from './umctl/of-proxy-meta.ts';
+export { setClusterOf, setReplOf } from './umctl/build-commands.ts';
+export type { CommandOptions } from './umctl/build-commands.ts';
 export { encodeSetCluster, parseSetCluster } from './umctl/set-cluster.ts';
 export { encodeSetRepl, parseSetRepl } from './umctl/set-repl.ts';
-export type { UmctlErrorCode } from './umctl/word-cursor.ts';
+export type { UmctlErrorCode } from './umctl/arg-cursor.ts';

@@ -12,16 +12,16 @@ export interface MigrationMeta {
   readonly dstNodeAddress: NodeAddress;
 }
 
-/** What happens to a set of slots: nothing, or the leaving or the arriving side of a migration. */
+/** The migration state of a set of slots: stable, migrating away (source) or importing (destination). */
 export type MigrationTag =
   | { readonly kind: 'none' }
   | { readonly kind: 'migrating'; readonly meta: MigrationMeta }
   | { readonly kind: 'importing'; readonly meta: MigrationMeta };
 
-/** The tag of slots that stay where they are. */
+/** The tag of slots that are not being migrated. */
 export const NO_TAG: MigrationTag = { kind: 'none' };
 
-/** A set of slots with its tag (the original's "SlotRange"). */
+/** A set of slots with its migration tag (`SlotRange` in undermoon 0.6.2). */
 export interface TaggedSlots {
   readonly ranges: SlotRanges;
   readonly tag: MigrationTag;

@@ -1,6 +1,6 @@
 const SHOWN_LENGTH_MAX = 64;
 
-/** A foreign word as it may appear in a message: quoted, control characters escaped, cut to a bounded length. */
+/** Quotes untrusted text for an error message, escaping control characters and truncating long input. */
 export function quote(text: string): string {
   return text.length <= SHOWN_LENGTH_MAX
     ? JSON.stringify(text)

@@ -23,7 +23,7 @@ import {
 import type { AddressSlots } from '../src/umctl/commands.ts';
 
 function present<T>(value: T | null): T {
-  if (value === null) throw new Error('an arbitrary made something that is not valid');
+  if (value === null) throw new Error('an arbitrary generated an invalid value');
   return value;
 }
 
@@ -60,14 +60,14 @@ const migrationMeta: fc.Arbitrary<MigrationMeta> = fc.record({
   dstNodeAddress: nodeAddress,
 });
 
-const movingSlots: fc.Arbitrary<TaggedSlots> = fc.record({
+const migratingSlots: fc.Arbitrary<TaggedSlots> = fc.record({
   ranges: slotRanges,
   tag: fc.record({ kind: fc.constantFrom('migrating', 'importing'), meta: migrationMeta }),
 });
 
 export const taggedSlots: fc.Arbitrary<TaggedSlots> = fc.oneof(
   fc.record({ ranges: slotRanges, tag: fc.constant({ kind: 'none' as const }) }),
-  movingSlots,
+  migratingSlots,
 );
 
 const slotsOfOne = fc.array(taggedSlots, { maxLength: 3 });
@@ -159,7 +159,7 @@ export const clusterMeta: fc.Arbitrary<ClusterMeta> = fc.record({
   replicas: listedReplicas,
   replicaAddresses: fc.array(
     fc.record({ proxyAddress: nodeAddress, replicaAddress: nodeAddress }),
-    // Replicas are in the document where there is one.
+    // Replicas are only encoded if a replica address exists.
     { minLength: 1, maxLength: 3 },
   ),
   config: clusterConfig,
@@ -167,5 +167,5 @@ export const clusterMeta: fc.Arbitrary<ClusterMeta> = fc.record({
 
 export const migrationTask: fc.Arbitrary<MigrationTask> = fc.record({
   clusterName,
-  slots: movingSlots,
+  slots: migratingSlots,
 });

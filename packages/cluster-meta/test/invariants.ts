@@ -10,62 +10,62 @@ import {
 import { MIGRATION_FIELDS } from '../src/cluster-config-fields.ts';
 import type { AddressSlots } from '../src/umctl/commands.ts';
 
-/** What is wrong with a command that the parser accepted. */
-export function setClusterFaults(command: SetCluster): string[] {
-  const faults: string[] = [];
-  if (parseEpoch(command.epoch) === null) faults.push('epoch');
-  if (!isNameOrNull(command.clusterName)) faults.push('name');
+/** Lists the invariants that a parsed SETCLUSTER violates. */
+export function checkSetCluster(command: SetCluster): string[] {
+  const violations: string[] = [];
+  if (parseEpoch(command.epoch) === null) violations.push('epoch');
+  if (!isNameOrNull(command.clusterName)) violations.push('name');
   for (const [section, list] of Object.entries({ local: command.local, peers: command.peers })) {
-    faults.push(...addressSlotsFaults(list).map((fault) => `${section}: ${fault}`));
+    violations.push(...checkAddressSlots(list).map((violation) => `${section}: ${violation}`));
   }
-  for (const { name, valueIn, changed } of MIGRATION_FIELDS) {
-    if (changed(command.config, valueIn(command.config)) === null) faults.push(name);
+  for (const { name, getValue, withValue } of MIGRATION_FIELDS) {
+    if (withValue(command.config, getValue(command.config)) === null) violations.push(name);
   }
-  return faults;
+  return violations;
 }
 
-/** What is wrong with a command that the parser accepted. */
-export function setReplFaults(command: SetRepl): string[] {
-  const faults: string[] = [];
-  if (parseEpoch(command.epoch) === null) faults.push('epoch');
+/** Lists the invariants that a parsed SETREPL violates. */
+export function checkSetRepl(command: SetRepl): string[] {
+  const violations: string[] = [];
+  if (parseEpoch(command.epoch) === null) violations.push('epoch');
   for (const { role, clusterName, nodeAddress, peers } of command.entries) {
-    if (role !== 'master' && role !== 'replica') faults.push('role');
-    if (!isNameOrNull(clusterName)) faults.push('name');
+    if (role !== 'master' && role !== 'replica') violations.push('role');
+    if (!isNameOrNull(clusterName)) violations.push('name');
     const addresses = [
       nodeAddress,
       ...peers.flatMap((peer) => [peer.nodeAddress, peer.proxyAddress]),
     ];
-    if (addresses.some((address) => parseNodeAddress(address) === null)) faults.push('address');
+    if (addresses.some((address) => parseNodeAddress(address) === null)) violations.push('address');
   }
   const nodes = new Set(command.entries.map(({ nodeAddress }) => nodeAddress));
-  if (nodes.size !== command.entries.length) faults.push('a node twice');
-  return faults;
+  if (nodes.size !== command.entries.length) violations.push('a node twice');
+  return violations;
 }
 
 function isNameOrNull(name: unknown): boolean {
   return name === null || parseClusterName(name) !== null;
 }
 
-function addressSlotsFaults(list: readonly AddressSlots[]): string[] {
-  const faults: string[] = [];
+function checkAddressSlots(list: readonly AddressSlots[]): string[] {
+  const violations: string[] = [];
   if (new Set(list.map(({ address }) => address)).size !== list.length)
-    faults.push('an address twice');
+    violations.push('an address twice');
   for (const { address, slots } of list) {
-    if (parseNodeAddress(address) === null) faults.push('address');
-    if (slots.length === 0) faults.push('no slots');
-    faults.push(...slots.flatMap(taggedSlotsFaults));
+    if (parseNodeAddress(address) === null) violations.push('address');
+    if (slots.length === 0) violations.push('no slots');
+    violations.push(...slots.flatMap(checkTaggedSlots));
   }
-  return faults;
+  return violations;
 }
 
-function taggedSlotsFaults({ ranges, tag }: TaggedSlots): string[] {
-  const faults: string[] = [];
-  if (JSON.stringify(normalizeRanges(ranges)) !== JSON.stringify(ranges)) faults.push('ranges');
-  if (tag.kind === 'none') return faults;
+function checkTaggedSlots({ ranges, tag }: TaggedSlots): string[] {
+  const violations: string[] = [];
+  if (JSON.stringify(normalizeRanges(ranges)) !== JSON.stringify(ranges)) violations.push('ranges');
+  if (tag.kind === 'none') return violations;
   const { epoch, ...addresses } = tag.meta;
-  if (parseEpoch(epoch) === null) faults.push('tag epoch');
+  if (parseEpoch(epoch) === null) violations.push('tag epoch');
   if (Object.values(addresses).some((address) => parseNodeAddress(address) === null)) {
-    faults.push('tag address');
+    violations.push('tag address');
   }
-  return faults;
+  return violations;
 }

@@ -15,7 +15,7 @@ import {
   taggedSlotsToJson,
 } from '../src/index.ts';
 import { clusterConfig, clusterMeta, proxyMeta, taggedSlots } from './arbitraries.ts';
-import { refusalOf, valueOf } from './outcomes.ts';
+import { expectError, unwrap } from './outcomes.ts';
 import { COMMIT_BODY, FREE_PROXY, MEMBER_PROXY } from './worked-example.ts';
 
 const overTheWire = (value: unknown): unknown => JSON.parse(JSON.stringify(value));
@@ -36,11 +36,11 @@ describe('round trips', () => {
         proxyMeta,
         (slots, config, cluster, proxy) => {
           const parsed = [
-            valueOf(parseTaggedSlotsJson(overTheWire(taggedSlotsToJson(slots)))),
-            valueOf(parseClusterConfigJson(overTheWire(clusterConfigToJson(config)))),
-            valueOf(parseClusterJson(overTheWire(clusterToJson(cluster)))),
-            valueOf(parseProxyJson(overTheWire(proxyToJson(proxy)))),
-            ...cluster.nodes.map((one) => valueOf(parseNodeJson(overTheWire(nodeToJson(one))))),
+            unwrap(parseTaggedSlotsJson(overTheWire(taggedSlotsToJson(slots)))),
+            unwrap(parseClusterConfigJson(overTheWire(clusterConfigToJson(config)))),
+            unwrap(parseClusterJson(overTheWire(clusterToJson(cluster)))),
+            unwrap(parseProxyJson(overTheWire(proxyToJson(proxy)))),
+            ...cluster.nodes.map((one) => unwrap(parseNodeJson(overTheWire(nodeToJson(one))))),
           ];
           expect(parsed).toEqual([slots, config, cluster, proxy, ...cluster.nodes]);
         },
@@ -53,20 +53,20 @@ describe('round trips', () => {
     ['a free proxy', FREE_PROXY],
   ])('the document of %s, byte for byte', (_, document) => {
     const text = JSON.stringify(document);
-    expect(JSON.stringify(proxyToJson(valueOf(parseProxyJson(JSON.parse(text)))))).toBe(text);
+    expect(JSON.stringify(proxyToJson(unwrap(parseProxyJson(JSON.parse(text)))))).toBe(text);
   });
 });
 
 describe('leniency', () => {
-  it('ignores unknown members, and reads absent ones that may be', () => {
+  it("ignores unknown members and accepts missing optional ones", () => {
     const { cluster_name: _name, cluster_config: _config, ...rest } = FREE_PROXY;
     const document = { ...rest, free_nodes: [], clusters_config: {} };
     expect(parseProxyJson(document)).toEqual(parseProxyJson(FREE_PROXY));
     expect(parseProxyJson({ ...FREE_PROXY, cluster_name: '' })).toEqual(parseProxyJson(FREE_PROXY));
-    expect(valueOf(parseClusterJson({ name: 'c', epoch: 1, nodes: [] })).config).toEqual(
+    expect(unwrap(parseClusterJson({ name: 'c', epoch: 1, nodes: [] })).config).toEqual(
       DEFAULT_CLUSTER_CONFIG,
     );
-    expect(valueOf(parseClusterConfigJson({ compression_strategy: null }))).toEqual(
+    expect(unwrap(parseClusterConfigJson({ compression_strategy: null }))).toEqual(
       DEFAULT_CLUSTER_CONFIG,
     );
   });
@@ -75,40 +75,40 @@ describe('leniency', () => {
     const shouted = { ...node, repl: { ...node.repl, role: 'MASTER' } };
     expect(parseNodeJson(shouted)).toEqual(parseNodeJson(node));
     expect(
-      valueOf(parseClusterConfigJson({ compression_strategy: 'Set_Get_Only' })).compressionStrategy,
+      unwrap(parseClusterConfigJson({ compression_strategy: 'Set_Get_Only' })).compressionStrategy,
     ).toBe('set_get_only');
   });
 
-  it('has split_commands only where it is true', () => {
+  it("includes split_commands only if it is true", () => {
     const on = { ...DEFAULT_CLUSTER_CONFIG, splitCommands: true };
     expect(clusterConfigToJson(on)).toHaveProperty('split_commands', true);
-    expect(valueOf(parseClusterConfigJson(clusterConfigToJson(on)))).toEqual(on);
+    expect(unwrap(parseClusterConfigJson(clusterConfigToJson(on)))).toEqual(on);
     expect(clusterConfigToJson(DEFAULT_CLUSTER_CONFIG)).not.toHaveProperty('split_commands');
-    expect(valueOf(parseClusterConfigJson({ split_commands: false })).splitCommands).toBe(false);
+    expect(unwrap(parseClusterConfigJson({ split_commands: false })).splitCommands).toBe(false);
   });
 
-  it('brings ranges into normal form', () => {
+  it("normalizes ranges", () => {
     const ranges = [
       [9, 5],
       [0, 4],
       [20, 20],
     ];
-    expect(valueOf(parseTaggedSlotsJson({ range_list: ranges, tag: 'None' })).ranges).toEqual([
+    expect(unwrap(parseTaggedSlotsJson({ range_list: ranges, tag: 'None' })).ranges).toEqual([
       [0, 9],
       [20, 20],
     ]);
   });
 });
 
-describe('refusals name the path of the field', () => {
+describe("errors name the path of the field", () => {
   it.each<[unknown, string]>([
     [null, 'not an object'],
     [[], 'not an object'],
     ['text', 'not an object'],
     [{}, 'address: missing, should be an address host:port'],
     [{ ...MEMBER_PROXY, address: 'nowhere' }, 'address: not an address host:port'],
-    [{ ...MEMBER_PROXY, epoch: '7' }, 'epoch: not a whole number from 0 to 9007199254740991'],
-    [{ ...MEMBER_PROXY, epoch: 2 ** 53 }, 'epoch: not a whole number from 0 to 9007199254740991'],
+    [{ ...MEMBER_PROXY, epoch: '7' }, 'epoch: not an integer from 0 to 9007199254740991'],
+    [{ ...MEMBER_PROXY, epoch: 2 ** 53 }, 'epoch: not an integer from 0 to 9007199254740991'],
     [{ ...MEMBER_PROXY, cluster_name: 'a b' }, 'cluster_name: not a cluster name'],
     [{ ...MEMBER_PROXY, nodes: {} }, 'nodes: not an array'],
     [{ ...MEMBER_PROXY, peers: undefined }, 'peers: missing, should be an array'],
@@ -137,7 +137,7 @@ describe('refusals name the path of the field', () => {
     ],
     [
       proxyWith({ slots: [{ range_list: [], tag: { Migrating: { epoch: -1 } } }] }),
-      'nodes[1].slots[0].tag.Migrating.epoch: not a whole number',
+      'nodes[1].slots[0].tag.Migrating.epoch: not an integer',
     ],
     [
       { ...MEMBER_PROXY, cluster_config: { compression_strategy: 'zip' } },
@@ -145,7 +145,7 @@ describe('refusals name the path of the field', () => {
     ],
     [
       { ...MEMBER_PROXY, cluster_config: { migration_config: { max_migration_time: 1 } } },
-      'cluster_config.migration_config.max_blocking_time: not a whole number',
+      'cluster_config.migration_config.max_blocking_time: not an integer',
     ],
     [
       { ...MEMBER_PROXY, cluster_config: { split_commands: 'true' } },
@@ -156,25 +156,25 @@ describe('refusals name the path of the field', () => {
       'cluster_config.migration_config: not an object',
     ],
   ])('%j: %s', (document, message) => {
-    expect(refusalOf(parseProxyJson(document))).toContain(`INVALID_JSON_FIELD: ${message}`);
+    expect(expectError(parseProxyJson(document))).toContain(`INVALID_JSON_FIELD: ${message}`);
   });
 
-  it('under the path of the caller', () => {
-    expect(refusalOf(parseClusterJson({ name: '' }, 'clusters.demo'))).toContain(
+  it("with the path prefix of the caller", () => {
+    expect(expectError(parseClusterJson({ name: '' }, 'clusters.demo'))).toContain(
       'clusters.demo.name: not a cluster name',
     );
-    expect(refusalOf(parseClusterConfigJson(1, 'config'))).toContain('config: not an object');
+    expect(expectError(parseClusterConfigJson(1, 'config'))).toContain('config: not an object');
   });
 
   it('for tasks without a tag', () => {
     const body = COMMIT_BODY.replace(/"tag":\{.*?\}\}/, '"tag":"None"');
-    expect(refusalOf(parseMigrationTaskJson(JSON.parse(body)))).toBe(
+    expect(expectError(parseMigrationTaskJson(JSON.parse(body)))).toBe(
       'INVALID_JSON_FIELD: slot_range.tag: not {"Migrating": …} or {"Importing": …}',
     );
   });
 });
 
-it('any JSON is read or refused, never thrown at', () => {
+it("never throws on arbitrary JSON", () => {
   fc.assert(
     fc.property(fc.jsonValue(), (value) => {
       for (const parse of [

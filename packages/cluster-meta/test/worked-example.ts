@@ -2,7 +2,7 @@ interface Members {
   readonly [name: string]: unknown;
 }
 
-/** What the tests look at in the JSON form of a proxy's metadata. */
+/** The parts of a proxy's JSON metadata that the tests use. */
 interface ProxyJson extends Members {
   readonly nodes: readonly (Members & { readonly repl: object })[];
   readonly peers: readonly Members[];
@@ -80,35 +80,35 @@ export const FREE_PROXY: ProxyJson = {
   cluster_config: null,
 };
 
-const CONFIG_WORDS = `CONFIG
+const CONFIG_ARGS = `CONFIG
   compression_strategy disabled migration_max_migration_time 10800 migration_max_blocking_time 10000
   migration_scan_interval 500 migration_scan_count 16`;
 
-/** Splits at blanks and line ends; `""` is the empty word. */
-export function words(text: string): string[] {
+/** Splits on whitespace; `""` stands for an empty argument. */
+export function splitArgs(text: string): string[] {
   return text
     .trim()
     .split(/\s+/)
-    .map((word) => (word === '""' ? '' : word));
+    .map((arg) => (arg === '""' ? '' : arg));
 }
 
-export const MEMBER_SET_REPL: readonly string[] = words(`7 NOFLAG
+export const MEMBER_SET_REPL: readonly string[] = splitArgs(`7 NOFLAG
   master  demo 10.0.1.1:7001 1 10.0.1.2:7002 10.0.1.2:6001
   replica demo 10.0.1.1:7002 1 10.0.1.2:7001 10.0.1.2:6001`);
 
-export const MEMBER_SET_CLUSTER: readonly string[] = words(`v2 7 NOFLAG demo
+export const MEMBER_SET_CLUSTER: readonly string[] = splitArgs(`v2 7 NOFLAG demo
   10.0.1.1:7001 1 0-4095
   10.0.1.1:7001 MIGRATING 1 4096-8191 7 10.0.1.1:6001 10.0.1.1:7001 10.0.1.3:6001 10.0.1.3:7001
   PEER
   10.0.1.2:6001 1 8192-16383
   10.0.1.3:6001 IMPORTING 1 4096-8191 7 10.0.1.1:6001 10.0.1.1:7001 10.0.1.3:6001 10.0.1.3:7001
-  ${CONFIG_WORDS}`);
+  ${CONFIG_ARGS}`);
 
-export const FREE_SET_REPL: readonly string[] = words(
+export const FREE_SET_REPL: readonly string[] = splitArgs(
   '8 NOFLAG master "" 10.0.1.9:7001 0 master "" 10.0.1.9:7002 0',
 );
 
-export const FREE_SET_CLUSTER: readonly string[] = words(`v2 8 NOFLAG "" ${CONFIG_WORDS}`);
+export const FREE_SET_CLUSTER: readonly string[] = splitArgs(`v2 8 NOFLAG "" ${CONFIG_ARGS}`);
 
 export const INFOMGR_ELEMENT =
   'demo MIGRATING 1 4096-8191 7 10.0.1.1:6001 10.0.1.1:7001 10.0.1.3:6001 10.0.1.3:7001';

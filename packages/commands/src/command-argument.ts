@@ -3,45 +3,45 @@ import type { CommandFrame } from './command-lookup.ts';
 const ZERO = 48;
 const NINE = 57;
 const MINUS = 45;
-// All values with so many digits are exact and fit into 64 bits.
+// Any value with at most this many digits fits in a signed 64-bit integer.
 const DIGITS_MAX = 18;
 const INT64_MAX = 9_223_372_036_854_775_807n;
 
 /**
- * Checks whether argument `index` is the option `word`, which has to be in upper case. It compares as Redis does with
- * `strcasecmp`: regardless of case, and only up to a zero byte. Otherwise a client could hide an option from the proxy.
+ * Checks whether argument `index` equals `keyword`, which must be upper case. Like `strcasecmp` in Redis, the
+ * comparison ignores case and stops at a NUL byte; otherwise a client could hide an option from the proxy.
  */
 export function argumentIs(
-  word: string,
+  keyword: string,
   bytes: Uint8Array,
   frame: CommandFrame,
   index: number,
 ): boolean {
   const start = frame.argStart[index] ?? 0;
   const length = (frame.argEnd[index] ?? 0) - start;
-  if (length < word.length || (length > word.length && bytes[start + word.length] !== 0))
+  if (length < keyword.length || (length > keyword.length && bytes[start + keyword.length] !== 0))
     return false;
-  for (let i = 0; i < word.length; i++) {
+  for (let i = 0; i < keyword.length; i++) {
     const byte = bytes[start + i] ?? 0;
-    if ((byte >= 97 && byte <= 122 ? byte - 32 : byte) !== word.charCodeAt(i)) return false;
+    if ((byte >= 97 && byte <= 122 ? byte - 32 : byte) !== keyword.charCodeAt(i)) return false;
   }
   return true;
 }
 
 /**
- * Reads argument `index` as Redis reads integers: 64 bits, with '-' as the only sign and without leading zeros. NaN:
- * it is none. Values beyond 53 bits are rounded.
+ * Parses argument `index` like Redis: a signed 64-bit integer without a plus sign or leading zeros.
+ * @returns The value, rounded if it exceeds 53 bits, or `NaN` if the argument is not a valid integer.
  */
 export function integerArgument(bytes: Uint8Array, frame: CommandFrame, index: number): number {
-  return integerIn(bytes, frame.argStart[index] ?? 0, frame.argEnd[index] ?? 0);
+  return parseIntegerRange(bytes, frame.argStart[index] ?? 0, frame.argEnd[index] ?? 0);
 }
 
-/** Reads all of `bytes` in the same way. */
+/** Parses all of `bytes` by the rules of `integerArgument`. */
 export function integerOf(bytes: Uint8Array): number {
-  return integerIn(bytes, 0, bytes.length);
+  return parseIntegerRange(bytes, 0, bytes.length);
 }
 
-function integerIn(bytes: Uint8Array, start: number, end: number): number {
+function parseIntegerRange(bytes: Uint8Array, start: number, end: number): number {
   const isNegative = end > start && bytes[start] === MINUS;
   const from = isNegative ? start + 1 : start;
   const length = end - from;
@@ -63,19 +63,19 @@ function isBeyondInt64(digits: Uint8Array, isNegative: boolean): boolean {
   return value > (isNegative ? INT64_MAX + 1n : INT64_MAX);
 }
 
-/** Argument `index` as text in lower case, with one character per byte. */
+/** Returns argument `index` as a lower-case latin1 string. */
 export function wordAt(bytes: Buffer, frame: CommandFrame, index: number): string {
   return bytes.toString('latin1', frame.argStart[index], frame.argEnd[index]).toLowerCase();
 }
 
-/** The words of a command as views of its bytes, which last only as long as these are not overwritten. */
+/** Returns the arguments as views into `bytes`. They are valid only until the buffer is reused. */
 export function argumentViewsOf(frame: CommandFrame, bytes: Buffer): Buffer[] {
   return Array.from({ length: frame.argc }, (_, index) =>
     bytes.subarray(frame.argStart[index], frame.argEnd[index]),
   );
 }
 
-/** Copies of the words of a command. */
+/** Returns copies of the arguments. */
 export function argumentsOf(frame: CommandFrame, bytes: Buffer): Buffer[] {
   const args: Buffer[] = [];
   for (let i = 0; i < frame.argc; i++) {

@@ -4,28 +4,28 @@ import { COMMAND_ID } from './command-table.generated.ts';
 
 /** All options are supported. */
 const CONDITION_OK = 0;
-/** XREAD and XREADGROUP with BLOCK. They may wait, so they need a connection of their own. */
+/** XREAD or XREADGROUP with BLOCK, which needs a dedicated connection. */
 export const BLOCKS = -11;
-/** SORT with a BY pattern. It may lead to keys on other nodes, and Redis Cluster refuses it, too. */
+/** SORT with a BY pattern. It can access keys on other nodes, so Redis Cluster rejects it too. */
 export const SORT_BY_PATTERN = -12;
 /** SORT with a GET pattern, for the same reason. */
 export const SORT_GET = -13;
-/** Whether the code is about patterns of SORT, which lead to keys that may be anywhere. */
+/** Checks whether the code reports a SORT pattern, which can access keys in any slot. */
 export function hasPatterns(code: number): boolean {
   return code === SORT_BY_PATTERN || code === SORT_GET;
 }
 
-/** COPY with another database than 0. */
+/** COPY to a database other than 0. */
 export const OTHER_DATABASE = -14;
-/** COPY with a database that no server has unless it is configured to. */
+/** COPY to a database index outside the default range of Redis. */
 export const NO_SUCH_DATABASE = -15;
 
 /** The number of databases that Redis has by default. */
 const DATABASES = 16;
 
 /**
- * Whether the code is about an option. Redis Cluster reports such a fault only after it has checked where the keys
- * are.
+ * Checks whether the code reports an unsupported option. Redis Cluster reports these errors only after it has
+ * checked the slots of the keys.
  */
 export function isOptionFault(code: number): boolean {
   return code <= SORT_BY_PATTERN && code >= NO_SUCH_DATABASE;
@@ -54,7 +54,7 @@ function checkCopy(bytes: Uint8Array, frame: CommandFrame): number {
   let isOther = false;
   for (let i = 3; i < frame.argc; i++) {
     if (argumentIs('REPLACE', bytes, frame, i)) continue;
-    // All other faults are left to the server, which then copies nothing.
+    // Leave all other errors to the server, which rejects the command without copying.
     if (!argumentIs('DB', bytes, frame, i) || i + 1 === frame.argc) return CONDITION_OK;
     i++;
     const database = integerArgument(bytes, frame, i);

@@ -13,7 +13,7 @@ import {
   COMMAND_TEXTS,
   COMMAND_TIP,
   COMMAND_TIPS,
-  COMMAND_VERDICT,
+  COMMAND_POLICY,
   FIRST_KEY,
   KEY_FLAG_NAMES,
   KEY_SPEC_FLAGS,
@@ -24,10 +24,10 @@ import {
   LAST_KEY,
   SERVER_FLAG_NAMES,
   SUBCOMMAND_COUNT,
-  VERDICT,
+  POLICY,
 } from './command-table.generated.ts';
 
-// The methods of a key spec, in the order of their numbers in KEY_SPECS.
+// Key spec search methods, indexed by their codes in KEY_SPECS.
 const BEGIN_KINDS: readonly string[] = ['index', 'keyword', 'unknown'];
 const FIND_KINDS: readonly string[] = ['range', 'keynum', 'unknown'];
 const FIND_FIELDS: readonly (readonly string[])[] = [
@@ -37,9 +37,9 @@ const FIND_FIELDS: readonly (readonly string[])[] = [
 ];
 const SPEC_SIZE = 7;
 
-/** Whether COMMAND lists the command, because it is forwarded or answered. */
+/** Checks whether COMMAND lists the command. It omits the commands that the proxy rejects. */
 export function isListed(id: number): boolean {
-  return COMMAND_VERDICT[id] !== VERDICT.REFUSE;
+  return COMMAND_POLICY[id] !== POLICY.REJECT;
 }
 
 /** The ids of all commands that COMMAND lists, without subcommands. */
@@ -53,13 +53,13 @@ export function listedSubcommands(id: number): readonly number[] {
   return Array.from({ length: count }, (_, i) => id + 1 + i).filter(isListed);
 }
 
-/** Whether the command is in an ACL category. `category`: without the '@'. */
+/** Checks whether the command is in an ACL category, given without the '@'. */
 export function isInCategory(id: number, category: string): boolean {
   const bit = ACL_CATEGORY_NAMES.indexOf(category.toLowerCase());
   return bit >= 0 && ((COMMAND_ACL[id] ?? 0) & (2 ** bit)) !== 0;
 }
 
-/** Writes one entry of a COMMAND reply. Subcommands have entries of their own inside of it. */
+/** Writes one entry of a COMMAND reply, with nested entries for subcommands. */
 export function writeInfo(writer: RespWriter, id: number): void {
   const tips = (COMMAND_TIPS[COMMAND_TIP[id] ?? 0] ?? '').split(' ').filter(Boolean);
   const subcommands = listedSubcommands(id);
@@ -67,12 +67,12 @@ export function writeInfo(writer: RespWriter, id: number): void {
     .array(10)
     .bulk(commandName(id))
     .integer(COMMAND_ARITY[id] ?? 0);
-  writeNames(writer, namesOf(COMMAND_FLAGS[id] ?? 0, SERVER_FLAG_NAMES));
+  writeNames(writer, decodeBits(COMMAND_FLAGS[id] ?? 0, SERVER_FLAG_NAMES));
   writer
     .integer(FIRST_KEY[id] ?? 0)
     .integer(LAST_KEY[id] ?? 0)
     .integer(KEY_STEP[id] ?? 0);
-  const categories = namesOf(COMMAND_ACL[id] ?? 0, ACL_CATEGORY_NAMES);
+  const categories = decodeBits(COMMAND_ACL[id] ?? 0, ACL_CATEGORY_NAMES);
   writeNames(
     writer,
     categories.map((category) => `@${category}`),
@@ -80,7 +80,7 @@ export function writeInfo(writer: RespWriter, id: number): void {
   writer.set(tips.length);
   for (const tip of tips) writer.bulk(tip);
   writeKeySpecs(writer, id);
-  // This is how Redis does it: an empty set if there are none, otherwise an array.
+  // Like Redis, write an empty set if there are no subcommands, otherwise an array.
   if (subcommands.length === 0) writer.set(0);
   else writer.array(subcommands.length);
   for (const subcommand of subcommands) writeInfo(writer, subcommand);
@@ -103,7 +103,7 @@ export function writeDocs(writer: RespWriter, id: number): void {
   for (const subcommand of subcommands) writeDocs(writer, subcommand);
 }
 
-/** Writes the answer to a container's HELP. */
+/** Writes the reply to the HELP subcommand of a container. */
 export function writeHelp(writer: RespWriter, id: number): void {
   const subcommands = listedSubcommands(id);
   writer.array(1 + 2 * subcommands.length);
@@ -116,15 +116,15 @@ export function writeHelp(writer: RespWriter, id: number): void {
   }
 }
 
-/** What the command does to the key at argument `index`, in the words of Redis' key specs. */
+/** Returns the Redis key spec flags, such as `RW` or `access`, for the key at argument `index`. */
 export function keyFlagsOf(id: number, index: number, argc: number): readonly string[] {
   const end = KEY_SPEC_OFFSET[id + 1] ?? 0;
   let spec = KEY_SPEC_OFFSET[id] ?? 0;
   while (spec + 1 < end && !coversArgument(spec, index, argc)) spec++;
-  return namesOf(KEY_SPEC_FLAGS[spec] ?? 0, KEY_FLAG_NAMES);
+  return decodeBits(KEY_SPEC_FLAGS[spec] ?? 0, KEY_FLAG_NAMES);
 }
 
-/** Whether a key spec without a keyword covers the argument. */
+/** Checks whether an index-based key spec covers the argument. */
 function coversArgument(spec: number, index: number, argc: number): boolean {
   const [begin = 0, first = 0, , find = 0, lastKey = 0] = specNumbers(spec);
   if (BEGIN_KINDS[begin] !== 'index' || index < first) return false;
@@ -137,9 +137,9 @@ function writeKeySpecs(writer: RespWriter, id: number): void {
   const end = KEY_SPEC_OFFSET[id + 1] ?? 0;
   writer.set(end - start);
   for (let spec = start; spec < end; spec++) {
-    const [begin = 0, first = 0, word = 0, find = 0, ...values] = specNumbers(spec);
+    const [begin = 0, first = 0, keyword = 0, find = 0, ...values] = specNumbers(spec);
     writer.map(3).bulk('flags');
-    writeNames(writer, namesOf(KEY_SPEC_FLAGS[spec] ?? 0, KEY_FLAG_NAMES));
+    writeNames(writer, decodeBits(KEY_SPEC_FLAGS[spec] ?? 0, KEY_FLAG_NAMES));
     const kind = BEGIN_KINDS[begin] ?? '';
     writer.bulk('begin_search').map(2).bulk('type').bulk(kind).bulk('spec');
     if (kind === 'index') writer.map(1).bulk('index').integer(first);
@@ -147,7 +147,7 @@ function writeKeySpecs(writer: RespWriter, id: number): void {
       writer
         .map(2)
         .bulk('keyword')
-        .bulk(KEY_WORDS[word] ?? '');
+        .bulk(KEY_WORDS[keyword] ?? '');
       writer.bulk('startfrom').integer(first);
     } else writer.map(0);
     const fields = FIND_FIELDS[find] ?? [];
@@ -165,7 +165,7 @@ function specNumbers(spec: number): Int8Array {
   return KEY_SPECS.subarray(spec * SPEC_SIZE, (spec + 1) * SPEC_SIZE);
 }
 
-function namesOf(bits: number, names: readonly string[]): readonly string[] {
+function decodeBits(bits: number, names: readonly string[]): readonly string[] {
   return names.filter((_, bit) => (bits & (2 ** bit)) !== 0);
 }
 
@@ -174,16 +174,16 @@ function writeNames(writer: RespWriter, names: readonly string[]): void {
   for (const name of names) writer.simple(name);
 }
 
-/** Whether the command takes keys. Shard channels do not count. */
+/** Checks whether the command takes keys. Shard channels do not count. */
 export function takesKeys(id: number): boolean {
   const start = KEY_SPEC_OFFSET[id] ?? 0;
   const end = KEY_SPEC_OFFSET[id + 1] ?? 0;
   return KEY_SPEC_FLAGS.subarray(start, end).some(
-    (flags) => !namesOf(flags, KEY_FLAG_NAMES).includes('not_key'),
+    (flags) => !decodeBits(flags, KEY_FLAG_NAMES).includes('not_key'),
   );
 }
 
-/** Whether the command also works without a key. */
+/** Checks whether the keys of the command are optional. */
 export function mayLackKeys(id: number): boolean {
   return ((COMMAND_FLAGS[id] ?? 0) & COMMAND_FLAG.NO_MANDATORY_KEYS) !== 0;
 }

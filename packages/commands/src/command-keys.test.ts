@@ -27,28 +27,28 @@ interface Request {
   readonly id: number;
 }
 
-/** A request with one byte between its words, split at blanks. `''` is an empty word. */
+/** Builds a request from space-separated arguments. `''` stands for an empty argument. */
 function request(line: string): Request {
-  return requestOf(line.split(' ').map((word) => (word === "''" ? '' : word)));
+  return createRequest(line.split(' ').map((word) => (word === "''" ? '' : word)));
 }
 
-function requestOf(words: readonly string[]): Request {
-  const bytes = Buffer.from(` ${words.join(' ')} `);
+function createRequest(args: readonly string[]): Request {
+  const bytes = Buffer.from(` ${args.join(' ')} `);
   let offset = 0;
-  const argEnd = Int32Array.from(words, (word) => (offset += Buffer.byteLength(word) + 1));
-  const argStart = argEnd.map((end, i) => end - Buffer.byteLength(words[i] ?? ''));
-  const frame = { argc: words.length, argStart, argEnd };
+  const argEnd = Int32Array.from(args, (word) => (offset += Buffer.byteLength(word) + 1));
+  const argStart = argEnd.map((end, i) => end - Buffer.byteLength(args[i] ?? ''));
+  const frame = { argc: args.length, argStart, argEnd };
   return { bytes, frame, id: resolveCommand(bytes, frame) };
 }
 
-function keysOf(line: string): number[] | number {
+function findKeyIndexes(line: string): number[] | number {
   const { bytes, frame, id } = request(line);
   const keys = new KeyPositions();
   const count = findKeys(id, bytes, frame, keys);
   return count < 0 ? count : [...keys.indexes.subarray(0, count)];
 }
 
-function errorOf(line: string): string {
+function getError(line: string): string {
   const { bytes, frame, id } = request(line);
   return keyErrorText(id, findKeys(id, bytes, frame, new KeyPositions()));
 }
@@ -82,7 +82,7 @@ describe('findKeys', () => {
     ['COPY a b DB 0 REPLACE', [1, 2]],
     ['SET a b GET', [1]],
   ])('%s', (line, keys) => {
-    expect(keysOf(line)).toEqual(keys);
+    expect(findKeyIndexes(line)).toEqual(keys);
   });
 
   test.each<[string, number, string]>([
@@ -110,9 +110,9 @@ describe('findKeys', () => {
     ['LMPOP x a LEFT', NUMKEYS_NOT_INTEGER, 'ERR numkeys should be greater than 0'],
     ['XREAD COUNT 1 a', KEYS_SYNTAX, 'ERR syntax error'],
     ['XREAD NONSENSE STREAMS a 0', KEYS_SYNTAX, 'ERR syntax error'],
-  ])('%s is refused', (line, code, text) => {
-    expect(keysOf(line)).toBe(code);
-    expect(errorOf(line)).toBe(text);
+  ])("rejects %s", (line, code, text) => {
+    expect(findKeyIndexes(line)).toBe(code);
+    expect(getError(line)).toBe(text);
   });
 
   test.each<[string, RegExp]>([
@@ -123,9 +123,9 @@ describe('findKeys', () => {
     ['COPY a b DB 16', /^ERR DB index is out of range/],
     ['COPY a b DB -1', /^ERR DB index is out of range/],
     ['XREAD STREAMS a 0 1', /^ERR Unbalanced 'xread' list/],
-  ])('%s is refused for its option', (line, error) => {
-    expect(keysOf(line)).toBeTypeOf('number');
-    expect(errorOf(line)).toMatch(error);
+  ])("rejects the unsupported option in %s", (line, error) => {
+    expect(findKeyIndexes(line)).toBeTypeOf('number');
+    expect(getError(line)).toMatch(error);
   });
 
   test.each([
@@ -135,27 +135,27 @@ describe('findKeys', () => {
     'SORT GET STORE BY',
     'SORT a STORE GET',
     'COPY DB b REPLACE',
-    // The server finds these faults and copies nothing.
+    // The server detects these errors and copies nothing.
     'COPY a b DB 1 nonsense',
     'COPY a b DB 4294967296',
     'COPY a b DB',
-  ])('%s: a word in the place of an argument is no option', (line) => {
-    expect(keysOf(line)).toBeInstanceOf(Array);
+  ])("does not mistake a value for an option in %s", (line) => {
+    expect(findKeyIndexes(line)).toBeInstanceOf(Array);
   });
 
-  test('grows with the request and no further', () => {
-    const words = ['DEL', ...Array.from({ length: 1000 }, (_, i) => `k${i}`)];
-    const { bytes, frame, id } = requestOf(words);
+  test("grows the key list only as far as the request needs", () => {
+    const args = ['DEL', ...Array.from({ length: 1000 }, (_, i) => `k${i}`)];
+    const { bytes, frame, id } = createRequest(args);
     const keys = new KeyPositions();
     expect(findKeys(id, bytes, frame, keys)).toBe(1000);
-    expect([...keys.indexes.subarray(0, 1000)]).toEqual(words.slice(1).map((_, i) => i + 1));
+    expect([...keys.indexes.subarray(0, 1000)]).toEqual(args.slice(1).map((_, i) => i + 1));
     expect(keys.indexes.length).toBeLessThanOrEqual(2048);
     const small = request('GET a');
     expect(findKeys(small.id, small.bytes, small.frame, keys)).toBe(1);
     expect(keys.count).toBe(1);
   });
 
-  test('any words give argument indexes or an error', () => {
+  test("returns argument indexes or an error for any input", () => {
     const word = fc.oneof(
       fc.constantFrom(
         'STORE',
@@ -174,13 +174,13 @@ describe('findKeys', () => {
       fc.string({ maxLength: 3 }).map((text) => text.replaceAll(' ', '_')),
     );
     const names = COMMAND_NAMES.map((name) => name.split('|'));
-    const words = fc
+    const args = fc
       .tuple(fc.constantFrom(...names), fc.array(word, { maxLength: 8 }))
       .map(([name, rest]) => [...name, ...rest]);
     const keys = new KeyPositions();
     const result = fc.check(
-      fc.property(words, (list) => {
-        const { bytes, frame, id } = requestOf(list);
+      fc.property(args, (list) => {
+        const { bytes, frame, id } = createRequest(list);
         const count = findKeys(id, bytes, frame, keys);
         if (count < 0) return keyErrorText(id, count).startsWith('ERR ');
         const found = keys.indexes.subarray(0, count);
@@ -194,16 +194,16 @@ describe('findKeys', () => {
 });
 
 describe('singleKeyIndex', () => {
-  test('agrees with findKeys and is for forwarded commands only', () => {
+  test("agrees with findKeys and applies only to forwarded commands", () => {
     for (const id of COMMAND_NAMES.keys()) {
       const index = singleKeyIndex(id);
       if (index <= 0) continue;
       expect(isForwarded(id)).toBe(true);
       for (let argc = 1; argc < 12; argc++) {
         if (!isArityOk(id, argc)) continue;
-        const words = COMMAND_NAMES[id]!.split('|');
-        while (words.length < argc) words.push('STORE');
-        const { bytes, frame } = requestOf(words);
+        const args = COMMAND_NAMES[id]!.split('|');
+        while (args.length < argc) args.push('STORE');
+        const { bytes, frame } = createRequest(args);
         const keys = new KeyPositions();
         expect(findKeys(id, bytes, frame, keys)).toBe(1);
         expect(keys.indexes[0]).toBe(index);
@@ -211,7 +211,7 @@ describe('singleKeyIndex', () => {
     }
   });
 
-  test('is 0 without keys and -1 where it depends', () => {
+  test("returns 0 without keys and -1 if the keys depend on the arguments", () => {
     expect(singleKeyIndex(COMMAND_ID.PING)).toBe(0);
     expect(singleKeyIndex(COMMAND_ID.GET)).toBe(1);
     expect(singleKeyIndex(COMMAND_ID.OBJECT_FREQ)).toBe(2);
@@ -231,7 +231,7 @@ describe('slotOfKeys', () => {
     return slotOfKeys(bytes, frame, keys);
   }
 
-  test('is the slot that all keys share', () => {
+  test("returns the slot that all keys share", () => {
     expect(slotOf('GET a')).toBe(keySlotOf('a'));
     expect(slotOf('MSET {a}1 x {a}2 y a z')).toBe(keySlotOf('a'));
     expect(slotOf('EVAL x 0 a')).toBe(SLOT_NONE);

@@ -23,32 +23,29 @@ import {
   LAST_KEY,
   SINGLE_KEY,
 } from './command-table.generated.ts';
-import { namesStreams, streamReadFault, streamReadFaultText } from './stream-read-fault.ts';
+import { hasValidStreams, findStreamReadError, formatStreamReadError } from './stream-read-error.ts';
 
-/** findKeys: the number of arguments does not fit the command. */
+/** Result of `findKeys`: wrong number of arguments. */
 export const BAD_ARITY = -1;
-/** findKeys: the argument that counts the keys is no integer. */
+/** Result of `findKeys`: `numkeys` is not an integer. */
 export const NUMKEYS_NOT_INTEGER = -2;
-/** findKeys: the count of keys is negative, or zero where a key is needed. */
+/** Result of `findKeys`: `numkeys` is negative, or zero although a key is required. */
 export const NUMKEYS_TOO_SMALL = -3;
-/** findKeys: more keys are announced than there are arguments. */
+/** Result of `findKeys`: `numkeys` exceeds the number of arguments. */
 export const NUMKEYS_TOO_LARGE = -4;
-/** findKeys: the arguments do not lead to keys in another way. */
+/** Result of `findKeys`: any other syntax error that prevents finding the keys. */
 export const KEYS_SYNTAX = -5;
-/** findKeys: a script without keys, which any server may run. */
+/** Result of `findKeys`: a script without keys, which can run on any server. */
 export const SCRIPT_WITHOUT_KEYS = -6;
 
-/** slotOfKeys: there is no key. */
+/** Result of `findCommonSlot`: there are no keys. */
 export const SLOT_NONE = -1;
-/** slotOfKeys: the keys are in different slots. */
+/** Result of `findCommonSlot`: the keys are in different slots. */
 export const SLOTS_DIFFER = -2;
 
-/** The indexes of the arguments that are keys. `findKeys` fills it, and it is reused for every command. */
+/** The indexes of the key arguments. `findKeys` fills it; reuse one instance for all commands. */
 export class KeyPositions {
-  /**
-   * Only the first `count` are valid. The array is replaced when it has to grow, so it must be read anew after each
-   * call.
-   */
+  /** Only the first `count` entries are valid. The array is replaced when it grows, so do not cache it. */
   indexes: Int32Array = new Int32Array(16);
   count = 0;
 
@@ -62,24 +59,24 @@ export class KeyPositions {
   }
 }
 
-/** Whether the command accepts `argc` words, including its name. */
+/** Checks whether the command accepts `argc` arguments, including its name. */
 export function isArityOk(id: number, argc: number): boolean {
   const arity = COMMAND_ARITY[id]!;
   return arity >= 0 ? argc === arity : argc >= -arity;
 }
 
 /**
- * The index of the argument that is the only key of a command; 0: it takes no key; -1: `findKeys` has to look,
- * because the command has several keys, keys at varying places, options that are not supported, or is refused.
+ * Returns the index of the only key of a command, or 0 if it takes no keys. Returns -1 if `findKeys` is needed
+ * because the command has multiple keys, movable keys or unsupported options, or is rejected.
  */
 export function singleKeyIndex(id: number): number {
   return SINGLE_KEY[id]!;
 }
 
 /**
- * Finds the arguments that are keys. Returns how many there are; 0 only for commands that never have one. Otherwise
- * it returns a negative code: BLOCKS, SCRIPT_WITHOUT_KEYS, or one for `keyErrorText` if the arguments do not fit or
- * have an option that is not supported. For a container, `id` is that of the subcommand.
+ * Finds the key arguments. For a container command, `id` must be that of the subcommand.
+ * @returns The number of keys (0 only for commands that never take keys) or a negative code: BLOCKS,
+ * SCRIPT_WITHOUT_KEYS, or an error that `keyErrorText` formats.
  */
 export function findKeys(
   id: number,
@@ -89,16 +86,16 @@ export function findKeys(
 ): number {
   const count = locateKeys(id, bytes, frame, out);
   const isStreamRead = id === COMMAND_ID.XREAD || id === COMMAND_ID.XREADGROUP;
-  if (isStreamRead && count !== BAD_ARITY && !namesStreams(bytes, frame)) {
-    return streamReadFault(id, bytes, frame);
+  if (isStreamRead && count !== BAD_ARITY && !hasValidStreams(bytes, frame)) {
+    return findStreamReadError(id, bytes, frame);
   }
   if (count === 0 && hasOptionalKeys(id)) return SCRIPT_WITHOUT_KEYS;
   if (count <= 0 || (COMMAND_FLAGS[id]! & COMMAND_FLAG.HAS_CONDITION) === 0) return count;
-  const refusal = checkCondition(id, bytes, frame);
-  return refusal < 0 ? refusal : count;
+  const code = checkCondition(id, bytes, frame);
+  return code < 0 ? code : count;
 }
 
-/** Finds keys as COMMAND GETKEYS of Redis does. That allows any command, any option, and scripts without keys. */
+/** Finds keys like COMMAND GETKEYS in Redis, which allows any command, any option, and scripts without keys. */
 export function locateKeys(
   id: number,
   bytes: Uint8Array,
@@ -129,10 +126,10 @@ export function locateKeys(
 }
 
 /**
- * The error for a negative result of `findKeys`, without the '-'. It is Redis' own text where there is one.
- * `isPlain`: for a client that sees a server without cluster mode, which has one database.
+ * Formats a negative result of `findKeys` as an error reply without the '-', using the text of Redis where it has
+ * one. Set `isStandalone` for clients that see a non-cluster server with a single database.
  */
-export function keyErrorText(id: number, code: number, isPlain = false): string {
+export function keyErrorText(id: number, code: number, isStandalone = false): string {
   const name = commandName(id);
   switch (code) {
     case BAD_ARITY:
@@ -140,13 +137,13 @@ export function keyErrorText(id: number, code: number, isPlain = false): string 
     case NUMKEYS_NOT_INTEGER:
       if (id === COMMAND_ID.FCALL || id === COMMAND_ID.FCALL_RO)
         return 'ERR Bad number of keys provided';
-      return wantsPositive(id) ? NOT_POSITIVE : 'ERR value is not an integer or out of range';
+      return requiresPositiveNumKeys(id) ? NOT_POSITIVE : 'ERR value is not an integer or out of range';
     case NUMKEYS_TOO_SMALL:
       if (hasOptionalKeys(id)) return "ERR Number of keys can't be negative";
-      if (wantsPositive(id)) return NOT_POSITIVE;
+      if (requiresPositiveNumKeys(id)) return NOT_POSITIVE;
       return `ERR at least 1 input key is needed for '${name}' command`;
     case NUMKEYS_TOO_LARGE:
-      return hasOptionalKeys(id) || id === COMMAND_ID.SINTERCARD ? MORE_KEYS_THAN_WORDS : SYNTAX;
+      return hasOptionalKeys(id) || id === COMMAND_ID.SINTERCARD ? MORE_KEYS_THAN_ARGS : SYNTAX;
     case SORT_BY_PATTERN:
       return 'ERR BY option of SORT denied in Cluster mode.';
     case SORT_GET:
@@ -154,20 +151,20 @@ export function keyErrorText(id: number, code: number, isPlain = false): string 
     case NO_SUCH_DATABASE:
       return NO_SUCH_DATABASE_TEXT;
     case OTHER_DATABASE:
-      return isPlain
+      return isStandalone
         ? NO_SUCH_DATABASE_TEXT
         : 'ERR Copying to another database is not allowed in cluster mode';
     default:
-      return streamReadFaultText(name, code) || SYNTAX;
+      return formatStreamReadError(name, code) || SYNTAX;
   }
 }
 
 const SYNTAX = 'ERR syntax error';
 const NO_SUCH_DATABASE_TEXT = 'ERR DB index is out of range';
 const NOT_POSITIVE = 'ERR numkeys should be greater than 0';
-const MORE_KEYS_THAN_WORDS = "ERR Number of keys can't be greater than number of args";
+const MORE_KEYS_THAN_ARGS = "ERR Number of keys can't be greater than number of args";
 
-function wantsPositive(id: number): boolean {
+function requiresPositiveNumKeys(id: number): boolean {
   switch (id) {
     case COMMAND_ID.SINTERCARD:
     case COMMAND_ID.LMPOP:
@@ -180,7 +177,7 @@ function wantsPositive(id: number): boolean {
   }
 }
 
-/** The slot of all keys that were found, or SLOT_NONE or SLOTS_DIFFER. */
+/** Returns the slot shared by all keys, SLOT_NONE or SLOTS_DIFFER. */
 export function slotOfKeys(bytes: Uint8Array, frame: CommandFrame, keys: KeyPositions): number {
   const { indexes, count } = keys;
   let slot = SLOT_NONE;
@@ -220,7 +217,7 @@ function findBySpecs(
     }
     let code = 0;
     if (KEY_SPECS[at + 3] === FIND_KEYNUM) {
-      const count = countOf(id, first + KEY_SPECS[at + 4]!, bytes, frame);
+      const count = readNumKeys(id, first + KEY_SPECS[at + 4]!, bytes, frame);
       code = count < 0 ? count : addCounted(first + KEY_SPECS[at + 5]!, count, frame.argc, out);
     } else code = addRange(first, at, frame.argc, out);
     if (code < 0) return code;
@@ -228,7 +225,7 @@ function findBySpecs(
   return out.count > 0 || hasOptionalKeys(id) ? out.count : KEYS_SYNTAX;
 }
 
-/** The index of the argument after the keyword; -1: there is none. The last argument is never taken for the keyword. */
+/** Returns the index of the argument after the keyword, or -1. The last argument never matches. */
 function findKeyword(
   keyword: string,
   from: number,
@@ -255,8 +252,8 @@ function addRange(first: number, at: number, argc: number, out: KeyPositions): n
   return 0;
 }
 
-/** The number of keys that an argument announces, or a code that tells why it is wrong. */
-function countOf(id: number, index: number, bytes: Uint8Array, frame: CommandFrame): number {
+/** Reads the `numkeys` argument. Returns a negative error code if it is invalid. */
+function readNumKeys(id: number, index: number, bytes: Uint8Array, frame: CommandFrame): number {
   const count = integerArgument(bytes, frame, index);
   if (Number.isNaN(count)) return NUMKEYS_NOT_INTEGER;
   return count < 0 || (count === 0 && !hasOptionalKeys(id)) ? NUMKEYS_TOO_SMALL : count;
@@ -272,7 +269,7 @@ function hasOptionalKeys(id: number): boolean {
   return hasFlag(id, COMMAND_FLAG.NO_MANDATORY_KEYS);
 }
 
-/** SORT has its key, and a second one after the last STORE. The arguments of other options are skipped. */
+/** SORT has a source key, and a destination key after the last STORE. Values of other options are skipped. */
 function findSortKeys(bytes: Uint8Array, frame: CommandFrame, out: KeyPositions): number {
   out.add(1);
   let store = -1;
@@ -290,7 +287,7 @@ function findSortKeys(bytes: Uint8Array, frame: CommandFrame, out: KeyPositions)
 function findMigrateKeys(bytes: Uint8Array, frame: CommandFrame, out: KeyPositions): number {
   let first = 3;
   let last = 3;
-  // As in Redis' key specs, KEYS is no keyword if it is the last word, unless another KEYS comes before it.
+  // As in the Redis key specs, a trailing KEYS is not a keyword unless another KEYS precedes it.
   const end = findKeyword('KEYS', 2, bytes, frame) < 0 ? 0 : frame.argc;
   for (let i = 6; i < end; i++) {
     if (argumentIs('KEYS', bytes, frame, i)) {

@@ -5,7 +5,7 @@ import {
   type CommandFrame,
   commandName,
   hasFlag,
-  isAnswered,
+  isHandledLocally,
   isDedicated,
   isFannedOut,
   isForwarded,
@@ -37,16 +37,16 @@ function expectedId(name: string): number {
   return IDS_BY_NAME.get(name.toLowerCase()) ?? UNKNOWN_COMMAND;
 }
 
-function frameOf(words: readonly string[]): { bytes: Buffer; frame: CommandFrame } {
-  const bytes = Buffer.from(words.join(''));
+function createFrame(args: readonly string[]): { bytes: Buffer; frame: CommandFrame } {
+  const bytes = Buffer.from(args.join(''));
   let offset = 0;
-  const argEnd = Int32Array.from(words, (word) => (offset += word.length));
-  const argStart = argEnd.map((end, i) => end - (words[i]?.length ?? 0));
-  return { bytes, frame: { argc: words.length, argStart, argEnd } };
+  const argEnd = Int32Array.from(args, (word) => (offset += word.length));
+  const argStart = argEnd.map((end, i) => end - (args[i]?.length ?? 0));
+  return { bytes, frame: { argc: args.length, argStart, argEnd } };
 }
 
-function resolve(...words: string[]): number {
-  const { bytes, frame } = frameOf(words);
+function resolve(...args: string[]): number {
+  const { bytes, frame } = createFrame(args);
   return resolveCommand(bytes, frame);
 }
 
@@ -60,13 +60,13 @@ describe('lookupCommand', () => {
     }
   });
 
-  test('finds no near miss', () => {
+  test("does not match similar names", () => {
     const wrong: string[] = [];
     for (const id of TOP_LEVEL) {
       const name = COMMAND_NAMES[id]!;
       const misses = [name.slice(1), name.slice(0, -1), `${name}s`, `x${name}`, `${name}\0`];
       for (let i = 0; i < name.length; i++) {
-        // Bytes that differ from the right one in one bit, 0x20 among them.
+        // Flip each bit in turn, including the case bit 0x20.
         for (let bit = 0; bit < 8; bit++) {
           const bytes = Buffer.from(name);
           bytes[i]! ^= 1 << bit;
@@ -80,16 +80,16 @@ describe('lookupCommand', () => {
     expect(wrong).toEqual([]);
   });
 
-  test('finds no other bytes', () => {
+  test("does not match random bytes", () => {
     const letters = 'abcdefghijklmnopqrstuvwxyz_-|GETS\r@'.split('');
-    const words = fc.oneof(
+    const args = fc.oneof(
       fc.uint8Array({ maxLength: 30 }),
       fc
         .string({ unit: fc.constantFrom(...letters), maxLength: 8 })
         .map((text) => Buffer.from(text)),
     );
     const result = fc.check(
-      fc.property(words, (word) => {
+      fc.property(args, (word) => {
         const bytes = Buffer.from(word);
         return find(bytes) === expectedId(bytes.toString('latin1'));
       }),
@@ -99,7 +99,7 @@ describe('lookupCommand', () => {
     expect(fc.defaultReportMessage(result)).toBeUndefined();
   });
 
-  test('takes no time for a name of a megabyte', () => {
+  test("rejects a 1 MB name without hashing it", () => {
     expect(find(Buffer.alloc(1024 * 1024, 'g'))).toBe(UNKNOWN_COMMAND);
     expect(find('')).toBe(UNKNOWN_COMMAND);
   });
@@ -111,7 +111,7 @@ describe('lookupCommand', () => {
 });
 
 describe('lookupSubcommand and resolveCommand', () => {
-  test('find every subcommand in its container only', () => {
+  test("find each subcommand only in its own container", () => {
     const ids = new Map(COMMAND_NAMES.map((name, id) => [name, id]));
     const wrong: string[] = [];
     for (const id of SUBCOMMANDS) {
@@ -128,7 +128,7 @@ describe('lookupSubcommand and resolveCommand', () => {
     expect(wrong).toEqual([]);
   });
 
-  test('tell unknown commands from unknown subcommands', () => {
+  test("distinguish unknown commands from unknown subcommands", () => {
     expect(resolve('nope', 'encoding')).toBe(UNKNOWN_COMMAND);
     expect(resolve('object', 'nope')).toBe(UNKNOWN_SUBCOMMAND);
     expect(resolve('object')).toBe(COMMAND_ID.OBJECT);
@@ -137,56 +137,56 @@ describe('lookupSubcommand and resolveCommand', () => {
   });
 });
 
-describe('verdicts', () => {
-  test('every command has one; only refused ones have a reason', () => {
+describe("command policies", () => {
+  test("every command has a policy, and only rejected commands have a reason", () => {
     for (const id of IDS) {
       const isRefused = refusalOf(id) !== '';
       expect(
-        [isForwarded(id), isDedicated(id), isFannedOut(id), isAnswered(id), isRefused].filter(
+        [isForwarded(id), isDedicated(id), isFannedOut(id), isHandledLocally(id), isRefused].filter(
           Boolean,
         ),
       ).toHaveLength(1);
     }
   });
 
-  test('are those that were agreed on', () => {
-    const verdictOf = (...words: string[]): string => {
-      const id = resolve(...words);
+  test("match the expected policy of selected commands", () => {
+    const getPolicy = (...args: string[]): string => {
+      const id = resolve(...args);
       if (isForwarded(id)) return 'forward';
-      return isAnswered(id) ? 'answer' : 'refuse';
+      return isHandledLocally(id) ? 'local' : 'reject';
     };
-    const namesWith = (verdict: string, names: string): string =>
+    const namesWith = (policy: string, names: string): string =>
       names
         .split(' ')
-        .filter((name) => verdictOf(name) === verdict)
+        .filter((name) => getPolicy(name) === policy)
         .join(' ');
     const forwarded = 'get set del mget eval xread sort xgroup copy object';
     expect(namesWith('forward', forwarded)).toBe(forwarded);
-    const answered =
+    const local =
       'ping echo select quit reset command info readonly readwrite auth hello client cluster config umctl asking subscribe publish acl time role monitor';
-    expect(namesWith('answer', answered)).toBe(answered);
-    const refused = 'scan keys dbsize flushall psync debug save shutdown';
-    expect(namesWith('refuse', refused)).toBe(refused);
-    expect(verdictOf('client', 'tracking')).toBe('answer');
-    expect(verdictOf('memory', 'usage')).toBe('forward');
-    expect(verdictOf('acl', 'deluser')).toBe('refuse');
+    expect(namesWith('local', local)).toBe(local);
+    const rejected = 'scan keys dbsize flushall psync debug save shutdown';
+    expect(namesWith('reject', rejected)).toBe(rejected);
+    expect(getPolicy('client', 'tracking')).toBe('local');
+    expect(getPolicy('memory', 'usage')).toBe('forward');
+    expect(getPolicy('acl', 'deluser')).toBe('reject');
   });
 
-  test('nothing that holds a connection is forwarded', () => {
+  test("blocking commands are not forwarded on shared connections", () => {
     const isStateful = (id: number): boolean =>
       hasFlag(id, COMMAND_FLAG.BLOCKING | COMMAND_FLAG.PUBSUB | COMMAND_FLAG.TRANSACTION);
     const forwarded = IDS.filter((id) => isForwarded(id) && isStateful(id));
-    // With BLOCK they are told apart when their keys are found.
+    // findKeys detects their BLOCK option.
     expect(forwarded).toEqual([COMMAND_ID.XREAD, COMMAND_ID.XREADGROUP]);
-    // PFDEBUG is about one key alone.
+    // PFDEBUG operates on a single key.
     expect(IDS.filter((id) => isForwarded(id) && hasFlag(id, COMMAND_FLAG.ADMIN))).toEqual([
       COMMAND_ID.PFDEBUG,
     ]);
   });
 
-  test('a refusal is a whole error with its reason', () => {
+  test("an unsupported command has a complete error message with a reason", () => {
     expect(refusalOf(COMMAND_ID.MOVE)).toBe(
-      "ERR 'move' is not available through this proxy: a cluster has one database; at the plain port use COPY with DB, then DEL",
+      "ERR 'move' is not available through this proxy: a cluster has one database; on the standalone port use COPY with DB, then DEL",
     );
     expect(refusalOf(COMMAND_ID.ACL_DELUSER)).toMatch(/^ERR 'acl deluser' is not available/);
   });

@@ -5,12 +5,12 @@ import {
   COMMAND_NAMES,
   COMMAND_PARENT,
   COMMAND_REASON,
-  COMMAND_VERDICT,
-  REFUSAL_REASONS,
-  VERDICT,
+  COMMAND_POLICY,
+  REJECTION_REASONS,
+  POLICY,
 } from './command-table.generated.ts';
 
-/** The words of a request, as offsets into a buffer. A `RequestScanner` is one after each scan. */
+/** The arguments of a request, as offsets into a buffer. `RequestScanner` implements this interface. */
 export interface CommandFrame {
   readonly argc: number;
   readonly argStart: Int32Array;
@@ -21,14 +21,14 @@ export const UNKNOWN_COMMAND = -1;
 /** Returned by lookups when the container command has no subcommand of that name. */
 export const UNKNOWN_SUBCOMMAND = -2;
 
-// Open addressing over a hash of the case-folded name, filled to a fifth. Subcommands are in the same
-// table; their hash starts from their container's id, so that CLIENT INFO and CLUSTER INFO lie apart.
+// An open-addressing hash table of case-folded names, with a load factor of about 0.2. Subcommands share the table;
+// their hash is seeded with the container id, so CLIENT INFO and CLUSTER INFO do not collide.
 const SLOT_BITS = 11;
 const SLOT_MASK = (1 << SLOT_BITS) - 1;
 const IDS: Int16Array = new Int16Array(1 << SLOT_BITS).fill(-1);
 const NAME_START: Uint16Array = new Uint16Array(COMMAND_NAMES.length);
 const NAME_LENGTH: Uint8Array = new Uint8Array(COMMAND_NAMES.length);
-const NAME_BYTES: Uint8Array = layOutNames();
+const NAME_BYTES: Uint8Array = packNames();
 const NAME_LENGTH_MAX: number = Math.max(...NAME_LENGTH);
 // Only letters are folded: `| 0x20` for all bytes would also change '@' to '`', for instance.
 const FOLD: Uint8Array = Uint8Array.from({ length: 256 }, (_, byte) =>
@@ -36,12 +36,12 @@ const FOLD: Uint8Array = Uint8Array.from({ length: 256 }, (_, byte) =>
 );
 fillIds();
 
-/** The id of the command with the name `bytes[start, end)`, regardless of case; or UNKNOWN_COMMAND. */
+/** Returns the id of the command named `bytes[start, end)`, ignoring case, or UNKNOWN_COMMAND. */
 export function lookupCommand(bytes: Uint8Array, start: number, end: number): number {
   return lookup(bytes, start, end, -1);
 }
 
-/** The id of the container's subcommand with the name `bytes[start, end)`; or UNKNOWN_SUBCOMMAND. */
+/** Returns the id of the container's subcommand named `bytes[start, end)`, or UNKNOWN_SUBCOMMAND. */
 export function lookupSubcommand(
   container: number,
   bytes: Uint8Array,
@@ -53,15 +53,15 @@ export function lookupSubcommand(
 }
 
 /**
- * The id of a whole request, with its subcommand if it has one; UNKNOWN_COMMAND or UNKNOWN_SUBCOMMAND if there is
- * none. A container without a subcommand (`OBJECT`) has its own id, and a wrong number of arguments.
+ * Returns the id of the request's command or subcommand, UNKNOWN_COMMAND or UNKNOWN_SUBCOMMAND. A container without
+ * a subcommand (a bare `OBJECT`) resolves to its own id and later fails the arity check.
  */
 export function resolveCommand(bytes: Uint8Array, frame: CommandFrame): number {
   if (frame.argc === 0) return UNKNOWN_COMMAND;
   return resolveSubcommand(lookup(bytes, frame.argStart[0]!, frame.argEnd[0]!, -1), bytes, frame);
 }
 
-/** The same if the id of the first word is known already. */
+/** Like `resolveCommand`, for callers that have already looked up the first argument. */
 export function resolveSubcommand(id: number, bytes: Uint8Array, frame: CommandFrame): number {
   if (id < 0 || frame.argc < 2 || (COMMAND_FLAGS[id]! & COMMAND_FLAG.HAS_SUBCOMMANDS) === 0) {
     return id;
@@ -85,17 +85,20 @@ export function hasFlag(id: number, flag: number): boolean {
   return (COMMAND_FLAGS[id]! & flag) !== 0;
 }
 
-/** Whether the command goes to the Redis server of its keys. For a container: whether any subcommand does. */
+/**
+ * Checks whether the command is forwarded to the server that owns its keys. True for a container if any subcommand
+ * is.
+ */
 export function isForwarded(id: number): boolean {
-  return COMMAND_VERDICT[id] === VERDICT.FORWARD;
+  return COMMAND_POLICY[id] === POLICY.FORWARD;
 }
 
-/** Whether the command needs a connection of its own, because it may wait at the server. */
+/** Checks whether the command needs a dedicated connection because it can block on the server. */
 export function isDedicated(id: number): boolean {
-  return COMMAND_VERDICT[id] === VERDICT.DEDICATED;
+  return COMMAND_POLICY[id] === POLICY.DEDICATED;
 }
 
-/** Whether the command runs a script by its digest. The server may not have that script. */
+/** Checks whether the command runs a script by its SHA1 digest, and can therefore fail with NOSCRIPT. */
 export function isScriptCall(id: number): boolean {
   return id === COMMAND_ID.EVALSHA || id === COMMAND_ID.EVALSHA_RO;
 }
@@ -105,36 +108,36 @@ export function isFunctionCall(id: number): boolean {
   return id === COMMAND_ID.FCALL || id === COMMAND_ID.FCALL_RO;
 }
 
-/** Whether the command runs a script or function, which may write or not. */
+/** Checks whether the command runs a script or a function. */
 export function isScript(id: number): boolean {
   return isScriptText(id) || isScriptCall(id) || isFunctionCall(id);
 }
 
-/** Whether the command contains the text of the script that it runs. The server knows the script from then on. */
+/** Checks whether the command includes the script source, which the server then caches. */
 export function isScriptText(id: number): boolean {
   return id === COMMAND_ID.EVAL || id === COMMAND_ID.EVAL_RO;
 }
 
-/** Whether the command goes to several servers. */
+/** Checks whether the command is sent to multiple servers. */
 export function isFannedOut(id: number): boolean {
-  return COMMAND_VERDICT[id] === VERDICT.FANOUT;
+  return COMMAND_POLICY[id] === POLICY.FANOUT;
 }
 
 /**
- * Whether the proxy answers the command itself. For a container: no subcommand is forwarded, and at least one is
- * answered.
+ * Checks whether the proxy handles the command itself. True for a container if it handles at least one subcommand
+ * and forwards none.
  */
-export function isAnswered(id: number): boolean {
-  return COMMAND_VERDICT[id] === VERDICT.ANSWER;
+export function isHandledLocally(id: number): boolean {
+  return COMMAND_POLICY[id] === POLICY.LOCAL;
 }
 
-/** The error for a command that is not supported, without the '-'; '' for all others. */
+/** Returns the error reply for an unsupported command, without the '-', or '' if the command is supported. */
 export function refusalOf(id: number): string {
-  if (COMMAND_VERDICT[id] !== VERDICT.REFUSE) return '';
-  return refusalText(commandName(id), REFUSAL_REASONS[COMMAND_REASON[id]!]!);
+  if (COMMAND_POLICY[id] !== POLICY.REJECT) return '';
+  return refusalText(commandName(id), REJECTION_REASONS[COMMAND_REASON[id]!]!);
 }
 
-/** The error that `what` is not available. `reason`: a sentence without its full stop. */
+/** Formats the error reply for an unsupported command or option. `reason` must not end with a period. */
 export function refusalText(what: string, reason: string): string {
   return `ERR '${what.replace('|', ' ')}' is not available through this proxy: ${reason}`;
 }
@@ -161,8 +164,8 @@ function lookup(bytes: Uint8Array, start: number, end: number, container: number
   }
 }
 
-/** The names of all commands in one piece of memory. For subcommands the container's name is left out. */
-function layOutNames(): Uint8Array {
+/** Packs all command names into one array. Subcommands are stored without their container's name. */
+function packNames(): Uint8Array {
   let text = '';
   for (let id = 0; id < COMMAND_NAMES.length; id++) {
     const name = COMMAND_NAMES[id]!;

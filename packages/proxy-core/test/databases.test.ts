@@ -278,8 +278,8 @@ describe.each([
     // The server adds the digest of the changed script.
     expect(errors.map((error) => error.replace(/ script: .*/, ''))).toMatchInlineSnapshot(`
       [
-        "ERR 'move' is not available through this proxy: a cluster has one database; at the plain port use COPY with DB, then DEL",
-        "ERR 'swapdb' is not available through this proxy: a cluster has one database; at the plain port use COPY with DB, then DEL",
+        "ERR 'move' is not available through this proxy: a cluster has one database; on the standalone port use COPY with DB, then DEL",
+        "ERR 'swapdb' is not available through this proxy: a cluster has one database; on the standalone port use COPY with DB, then DEL",
         "ERR CLIENT TRACKING is available in database 0 only",
         "ERR 'a subscription to key events' is not available through this proxy: key events name the keys as the servers do; subscribe to those of database 0",
         "ERR 'KEYS' in a script is available in database 0 only",

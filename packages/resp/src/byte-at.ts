@@ -1,4 +1,4 @@
-/** The byte at an offset, -1 outside the buffer: for code that is not worth an unchecked access. */
+/** Returns the byte at `offset`, or -1 if it is out of bounds. Hot loops use unchecked access instead. */
 export function byteAt(buf: Uint8Array, offset: number): number {
   return buf[offset] ?? -1;
 }

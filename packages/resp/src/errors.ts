@@ -1,4 +1,4 @@
-/** Why a peer's bytes were refused. */
+/** The kind of protocol violation or exceeded limit. */
 export type RespErrorCode =
   | 'UNKNOWN_TYPE'
   | 'INVALID_LENGTH'
@@ -12,8 +12,8 @@ export type RespErrorCode =
   | 'INPUT_NOT_DRAINED';
 
 /**
- * The peer broke the protocol or a limit; `code` says how. The connection it came from cannot be
- * read any further, because the start of the next reply is unknown.
+ * The peer violated the protocol or exceeded a limit; see `code`. Close the connection, because the start of the
+ * next reply can no longer be found.
  */
 export class RespProtocolError extends Error {
   readonly code: RespErrorCode;

@@ -8,7 +8,7 @@ function split(line: string): string[] | null {
 }
 
 describe('splitInline', () => {
-  // Checked against the answers of a Redis server to `ECHO …`.
+  // The expected values match the replies of Redis to `ECHO …`.
   it.each([
     ['', []],
     [' \t\r\n', []],
@@ -26,18 +26,18 @@ describe('splitInline', () => {
     ["'a\\'b\\n'", ["a'b\\n"]],
     ['back\\slash', ['back\\slash']],
     ['\x00nul\x00', ['\x00nul\x00']],
-  ])('%j', (line, words) => {
-    expect(split(line)).toStrictEqual(words);
+  ])('%j', (line, args) => {
+    expect(split(line)).toStrictEqual(args);
   });
 
   it.each(['"a', "'a", '"a\r\n', '"a"b', "'a'b", '"\\"', "'\\'", '"\\x4', '"\\', 'x "', '"a""b"'])(
-    'refuses %j, whose quotes are unbalanced',
+    "rejects unbalanced quotes in %j",
     (line) => {
       expect(split(line)).toBe(null);
     },
   );
 
-  it('reads only from pos to end, and gives copies', () => {
+  it("reads only from pos to end and returns copies", () => {
     const bytes = Buffer.from('"GET k"');
     expect(splitInline(bytes, 1, 6)).toStrictEqual([Buffer.from('GET'), Buffer.from('k')]);
     const [get] = splitInline(bytes, 1, 4) ?? [];
@@ -45,14 +45,14 @@ describe('splitInline', () => {
     expect(get).toStrictEqual(Buffer.from('GET'));
   });
 
-  it('gives back all words that were quoted', () => {
+  it("round-trips quoted arguments", () => {
     const quoted = (word: Uint8Array): string =>
       `"${Array.from(word, (byte) => `\\x${byte.toString(16).padStart(2, '0')}`).join('')}"`;
     fc.assert(
-      fc.property(fc.array(fc.uint8Array({ maxLength: 20 })), (words) => {
-        const line = words.map(quoted).join(' ');
+      fc.property(fc.array(fc.uint8Array({ maxLength: 20 })), (args) => {
+        const line = args.map(quoted).join(' ');
         expect(split(line)).toStrictEqual(
-          words.map((word) => Buffer.from(word).toString('latin1')),
+          args.map((word) => Buffer.from(word).toString('latin1')),
         );
       }),
     );

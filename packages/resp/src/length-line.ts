@@ -3,12 +3,13 @@ import { LENGTH_CEILING } from './limits.ts';
 import { CR, LF } from './reply-grammar.ts';
 import { INCOMPLETE, MALFORMED } from './scan-result.ts';
 
-/** A length up to here can take one more digit without passing the ceiling. */
+/** The largest length to which another digit can be appended without exceeding `LENGTH_CEILING`. */
 export const LENGTH_GROWS_MAX: number = (LENGTH_CEILING - 9) / 10;
 
 /**
- * Reads the digits and CR LF of a header line from `from`, which is behind its type byte: the
- * length, INCOMPLETE or MALFORMED. As in Redis' `string2ll` there are no leading zeros.
+ * Parses the digits and CRLF of a header line; `from` is the offset after the type byte. Leading zeros are
+ * rejected, as in Redis' `string2ll`.
+ * @returns The length, INCOMPLETE or MALFORMED.
  */
 export function readLength(buf: Uint8Array, from: number, end: number): number {
   let length = 0;
@@ -26,7 +27,7 @@ export function readLength(buf: Uint8Array, from: number, end: number): number {
   return buf[q + 1] === LF ? length : MALFORMED;
 }
 
-/** Bytes that `readLength` read to find this length: its digits and CR LF. */
+/** Returns the number of bytes that `readLength` consumed for this length: its digits and CRLF. */
 export function lengthLineBytes(length: number): number {
   let bytes = 3;
   for (let rest = length; rest > 9; rest = Math.floor(rest / 10)) bytes++;

@@ -1,21 +1,21 @@
-/** Bounds on what a peer may claim. All are inclusive; a value past one is refused, never cut down. */
+/** Limits on input from a peer. All are inclusive; input that exceeds one is rejected, never truncated. */
 export interface RespLimits {
   /** Longest bulk string (also verbatim string, bulk error, simple line) in bytes. */
   readonly bulkBytesMax: number;
   /**
-   * Most elements of one aggregate, keys and values counted each; for decoded values, of all
-   * aggregates of one reply together.
+   * Maximum number of elements in one aggregate; a map entry counts as two. `ValueDecoder` applies it to the total
+   * of all aggregates in a reply.
    */
   readonly arrayLengthMax: number;
-  /** Most aggregates open inside each other in a decoded value. */
+  /** Maximum nesting depth of aggregates in a decoded value. */
   readonly nestingDepthMax: number;
   /** Longest inline command line, and longest header line of a request, in bytes. */
   readonly inlineBytesMax: number;
 }
 
 /**
- * Lengths stay below this in every reader, so that ten times a length fits 32-bit arithmetic, which
- * the engine would otherwise leave for floating point after one hostile header.
+ * Upper bound for all lengths. It keeps length parsing within 32-bit integers; otherwise one malicious header would
+ * make V8 deoptimize the loop to floating point.
  */
 export const LENGTH_CEILING = 2_147_483_639;
 
@@ -28,8 +28,8 @@ export const DEFAULT_RESP_LIMITS: Readonly<RespLimits> = {
 };
 
 /**
- * Defaults where replies are passed through and not kept: a server may well answer with more than
- * 1024 * 1024 elements, and since nothing is stored only the arithmetic needs a bound.
+ * Defaults for replies that are forwarded without buffering. A server can reply with more than 1024 * 1024
+ * elements, and since nothing is stored, only the arithmetic needs a bound.
  */
 export const PASS_THROUGH_LIMITS: Readonly<RespLimits> = {
   ...DEFAULT_RESP_LIMITS,
@@ -37,21 +37,21 @@ export const PASS_THROUGH_LIMITS: Readonly<RespLimits> = {
   arrayLengthMax: LENGTH_CEILING,
 };
 
-/** Fills in the defaults. Throws a RangeError that names the field when a limit makes no sense. */
+/** Applies the defaults. Throws a RangeError that names the option if a limit is invalid. */
 export function resolveLimits(
   limits: Partial<RespLimits> | undefined,
   defaults: Readonly<RespLimits>,
 ): RespLimits {
   const from = limits ?? {};
   return {
-    bulkBytesMax: checked('bulkBytesMax', from.bulkBytesMax ?? defaults.bulkBytesMax),
-    arrayLengthMax: checked('arrayLengthMax', from.arrayLengthMax ?? defaults.arrayLengthMax),
-    nestingDepthMax: checked('nestingDepthMax', from.nestingDepthMax ?? defaults.nestingDepthMax),
-    inlineBytesMax: checked('inlineBytesMax', from.inlineBytesMax ?? defaults.inlineBytesMax),
+    bulkBytesMax: validateLimit('bulkBytesMax', from.bulkBytesMax ?? defaults.bulkBytesMax),
+    arrayLengthMax: validateLimit('arrayLengthMax', from.arrayLengthMax ?? defaults.arrayLengthMax),
+    nestingDepthMax: validateLimit('nestingDepthMax', from.nestingDepthMax ?? defaults.nestingDepthMax),
+    inlineBytesMax: validateLimit('inlineBytesMax', from.inlineBytesMax ?? defaults.inlineBytesMax),
   };
 }
 
-function checked(field: keyof RespLimits, value: number): number {
+function validateLimit(field: keyof RespLimits, value: number): number {
   if (Number.isInteger(value) && value >= 1 && value <= LENGTH_CEILING) return value;
   throw new RangeError(`${field} must be an integer from 1 to ${LENGTH_CEILING}, not ${value}`);
 }

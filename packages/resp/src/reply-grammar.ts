@@ -1,12 +1,12 @@
 /*
- * Tables shared by the reply readers: what each type byte announces, and an automaton for the lines
- * that hold a number, a boolean or a null. Sharing them is what makes the readers agree.
+ * Tables shared by the reply parsers, so that they accept the same input: the element kind of each type byte, and a
+ * finite automaton for number, boolean and null lines.
  */
 
 export const CR = 13;
 export const LF = 10;
 
-/** Kinds of element. The order matters: from BULK on, a length comes first. */
+/** Element kinds. The order matters: BULK and all later kinds are length-prefixed. */
 export const UNKNOWN = 0;
 export const TEXT_LINE = 1;
 export const NUMBER_LINE = 2;
@@ -18,7 +18,7 @@ export const ATTRIBUTE = 7;
 
 export const KINDS: Uint8Array = new Uint8Array(256);
 for (const [types, kind] of [
-  // Redis checks nothing of the big numbers that a script returns.
+  // Redis does not validate big numbers returned by scripts, so they are read as text.
   ['+-(', TEXT_LINE],
   [':,#_', NUMBER_LINE],
   ['$!', BULK],
@@ -30,27 +30,27 @@ for (const [types, kind] of [
   for (const type of types) KINDS[type.charCodeAt(0)] = kind;
 }
 
-/** Kind of the element that begins with this byte. */
-export function kindOf(type: number): number {
+/** Returns the element kind for a type byte. */
+export function getElementKind(type: number): number {
   return KINDS[type] ?? UNKNOWN;
 }
 
-/** Whether elements of this kind are followed by others that belong to them. */
+/** Checks whether elements of this kind contain child elements. */
 export function isAggregate(kind: number): boolean {
   return kind >= SEQUENCE;
 }
 
-/** Length of "txt:", the format in front of a verbatim string, and its last byte. */
+/** Length of the format prefix of a verbatim string, such as "txt:". */
 export const VERBATIM_PREFIX = 4;
 export const COLON = 58;
 
-/** Only these two have a null form, `$-1` and `*-1`. */
+/** Checks for the two types that have a RESP2 null form: `$-1` and `*-1`. */
 export function hasNullForm(type: number): boolean {
   return type === 36 || type === 42;
 }
 
 /*
- * Automaton for number lines, state by state. State 0 is the refusal.
+ * Transitions of the automaton for number lines. State 0 rejects the input.
  *
  *   integer               [+-]? digit+
  *   double                [+-]? digit+ ("." digit+)? ([eE] [+-]? digit+)?  |  [+-]? "inf"  |  "-"? "nan"
@@ -65,17 +65,17 @@ const RULES: readonly (readonly [from: string, bytes: string, to: string])[] = [
   ['boolean', 'tf', 'empty-end'],
   ['double', '+', 'double-plus'],
   ['double', '-', 'double-minus'],
-  ['double', '0-9', 'whole-end'],
+  ['double', '0-9', 'digits-end'],
   ['double', 'i', 'inf-1'],
   ['double', 'n', 'nan-1'],
-  ['double-plus', '0-9', 'whole-end'],
+  ['double-plus', '0-9', 'digits-end'],
   ['double-plus', 'i', 'inf-1'],
-  ['double-minus', '0-9', 'whole-end'],
+  ['double-minus', '0-9', 'digits-end'],
   ['double-minus', 'i', 'inf-1'],
   ['double-minus', 'n', 'nan-1'],
-  ['whole-end', '0-9', 'whole-end'],
-  ['whole-end', '.', 'point'],
-  ['whole-end', 'eE', 'exponent'],
+  ['digits-end', '0-9', 'digits-end'],
+  ['digits-end', '.', 'point'],
+  ['digits-end', 'eE', 'exponent'],
   ['point', '0-9', 'fraction-end'],
   ['fraction-end', '0-9', 'fraction-end'],
   ['fraction-end', 'eE', 'exponent'],
@@ -90,7 +90,7 @@ const RULES: readonly (readonly [from: string, bytes: string, to: string])[] = [
 ];
 
 const stateNames = Array.from(
-  new Set(['refused'].concat(RULES.flatMap(([from, , to]) => [from, to]))),
+  new Set(['rejected'].concat(RULES.flatMap(([from, , to]) => [from, to]))),
 );
 
 /** `NUMBER_STEPS[state << 8 | byte]` is the next state, 0 when the byte cannot follow. */
@@ -101,12 +101,12 @@ for (const [from, bytes, to] of RULES) {
   }
 }
 
-/** 1 for the states in which the line may end. */
+/** 1 for the accepting states, in which the line may end. */
 export const NUMBER_ENDS: Uint8Array = Uint8Array.from(stateNames, (name) =>
   name.endsWith('-end') ? 1 : 0,
 );
 
-/** State in which the line after each type byte begins. */
+/** The initial state for each type byte. */
 export const NUMBER_STARTS: Uint8Array = new Uint8Array(256);
 for (const [type, state] of [
   [':', 'integer'],
@@ -120,10 +120,10 @@ for (const [type, state] of [
 const INTEGER_TYPE = 58;
 /** A sign and the 20 digits of the largest unsigned 64-bit number. */
 const INTEGER_BYTES_MAX = 21;
-/** Redis prints doubles in up to 5 KiB; longer numbers would only cost time to convert. */
+/** Redis prints doubles in up to 5 KiB. The limit bounds the CPU time spent on conversion. */
 const NUMBER_BYTES_MAX = 8192;
 
-/** Longest content of a number line of this type. */
+/** Returns the maximum content length of a number line of this type. */
 export function numberBytesMax(type: number): number {
   return type === INTEGER_TYPE ? INTEGER_BYTES_MAX : NUMBER_BYTES_MAX;
 }

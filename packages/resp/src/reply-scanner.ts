@@ -20,26 +20,26 @@ import {
 } from './reply-grammar.ts';
 import { INCOMPLETE, MALFORMED } from './scan-result.ts';
 
-/** `_\r\n` is the shortest. */
+/** The shortest element is `_\r\n`. */
 const ELEMENT_BYTES_MIN = 3;
 
 /**
- * Finds the end of the RESP2 or RESP3 reply that begins at `pos`: its end offset, INCOMPLETE or
- * MALFORMED. Attributes count as part of the reply after them. Allocates nothing and keeps no state;
- * nesting costs a counter of elements still owed, so depth has no limit here. Bytes from `end` on
- * are not looked at. A reply found MALFORMED is so at every longer `end` too.
+ * Finds the end of the RESP2 or RESP3 reply that starts at `pos`, including any leading attributes. It allocates
+ * nothing, keeps no state and never reads at or after `end`. Nesting is tracked by counting the remaining elements,
+ * so there is no depth limit.
+ * @returns The end offset, INCOMPLETE or MALFORMED. More input never makes a MALFORMED reply valid.
  */
 export function scanReply(buf: Uint8Array, pos: number, end: number): number {
   let at = pos;
-  let owed = 1;
+  let remaining = 1;
   do {
-    if (at + ELEMENT_BYTES_MIN > end) return judgeShort(buf, at, end);
+    if (at + ELEMENT_BYTES_MIN > end) return scanShortPrefix(buf, at, end);
     const kind = KINDS[buf[at]!]!;
     let length = buf[at + 1]! - 48;
     if (kind <= NUMBER_LINE || length < 0 || length > 9) {
       at = scanLine(buf, at, end);
       if (at < 0) return at;
-      owed--;
+      remaining--;
       continue;
     }
     let q = at + 3;
@@ -58,18 +58,18 @@ export function scanReply(buf: Uint8Array, pos: number, end: number): number {
       at = q + length + 2;
       if (at > end) return at - 1 === end && buf[end - 1] !== CR ? MALFORMED : INCOMPLETE;
       if (buf[at - 2] !== CR || buf[at - 1] !== LF) return MALFORMED;
-      owed--;
+      remaining--;
     } else {
       at = q;
-      // An attribute is no element itself: the value it describes is still owed.
-      owed += kind === SEQUENCE ? length - 1 : kind === MAP ? 2 * length - 1 : 2 * length;
-      if (owed > LENGTH_CEILING) return MALFORMED;
+      // An attribute does not count as an element: the value it describes is still to come.
+      remaining += kind === SEQUENCE ? length - 1 : kind === MAP ? 2 * length - 1 : 2 * length;
+      if (remaining > LENGTH_CEILING) return MALFORMED;
     }
-  } while (owed > 0);
+  } while (remaining > 0);
   return at;
 }
 
-/** Elements of one line: text, numbers and the null forms of RESP2. */
+/** Scans a single-line element: text, a number or a RESP2 null. */
 function scanLine(buf: Uint8Array, at: number, end: number): number {
   const type = buf[at]!;
   if (type === COLON) return scanInteger(buf, at, end);
@@ -90,7 +90,7 @@ function scanText(buf: Uint8Array, at: number, end: number): number {
   return lineEnd(buf, q, end);
 }
 
-/** Integers without a sign; every other one goes through the automaton. */
+/** Fast path for unsigned integers; all others go through the automaton. */
 function scanInteger(buf: Uint8Array, at: number, end: number): number {
   let q = at + 1;
   while (q < end && buf[q]! >= 48 && buf[q]! <= 57) q++;
@@ -131,8 +131,8 @@ function isVerbatim(buf: Uint8Array, start: number, end: number, length: number)
   return colon >= end || buf[colon] === COLON;
 }
 
-/** For fewer bytes than the shortest element has: can they begin one? */
-function judgeShort(buf: Uint8Array, at: number, end: number): number {
+/** Checks whether input shorter than the shortest element is a valid prefix of one. */
+function scanShortPrefix(buf: Uint8Array, at: number, end: number): number {
   if (at >= end) return INCOMPLETE;
   const type = buf[at]!;
   const kind = KINDS[type]!;

@@ -24,7 +24,7 @@ import { scanReply } from './reply-scanner.ts';
 import { MALFORMED } from './scan-result.ts';
 
 /*
- * Where the next byte stands:
+ * Parser states and their transitions:
  *
  *   TYPE          -> TEXT | NUMBER | LENGTH_FIRST
  *   TEXT          -> TEXT | VALUE_LF (at CR)
@@ -38,7 +38,7 @@ import { MALFORMED } from './scan-result.ts';
  *   VALUE_CR      -> VALUE_LF
  *   VALUE_LF      -> TYPE
  *
- * The reply is over when VALUE_LF, or LENGTH_LF of an empty aggregate, leaves no element owed.
+ * The reply is complete when no element remains after VALUE_LF, or after LENGTH_LF of an empty aggregate.
  */
 const TYPE = 0;
 const TEXT = 1;
@@ -55,23 +55,22 @@ const VALUE_LF = 11;
 const BROKEN = 12;
 
 /**
- * Follows one reply after another through any split of their bytes, without keeping them: for
- * replies that are passed on as they come. Memory use is the same for every reply; of the limits,
- * `bulkBytesMax` and `arrayLengthMax` apply, and both default to just under 2^31, because a server
- * may answer with more than one would accept in a request.
+ * Tracks reply boundaries across arbitrarily split chunks in constant memory, for replies that are forwarded as
+ * they arrive. Only `bulkBytesMax` and `arrayLengthMax` apply. Both default to just under 2^31, because replies can
+ * be larger than any acceptable request.
  */
 export class ReplyStream {
   /** True between the first and the last byte of a reply. */
   isActive: boolean;
   #phase: number;
-  /** Elements still to come before the reply is whole, the one being read included. */
-  #owed: number;
+  /** Elements remaining in the reply, including the current one. */
+  #remaining: number;
   #type: number;
   #kind: number;
-  /** The length being read, then the payload bytes still to come. */
+  /** The length being parsed, then the number of payload bytes remaining. */
   #left: number;
   #numberState: number;
-  /** Bytes so far of the number line or of the verbatim format. */
+  /** Bytes consumed of the current number line or verbatim format prefix. */
   #counted: number;
   readonly #bulkBytesMax: number;
   readonly #arrayLengthMax: number;
@@ -80,7 +79,7 @@ export class ReplyStream {
     const resolved = resolveLimits(limits, PASS_THROUGH_LIMITS);
     this.isActive = false;
     this.#phase = TYPE;
-    this.#owed = 0;
+    this.#remaining = 0;
     this.#type = 0;
     this.#kind = 0;
     this.#left = 0;
@@ -91,9 +90,9 @@ export class ReplyStream {
   }
 
   /**
-   * Consumes bytes of the current reply, or of a new one when none is active. Returns the offset
-   * after the last byte that belongs to it; `isActive` tells whether it goes on, in which case that
-   * offset is `end`. After MALFORMED the stream stays MALFORMED.
+   * Consumes bytes of the current reply, or starts a new one if none is active.
+   * @returns The offset after the last consumed byte, which is `end` if the reply continues (`isActive`), or
+   * MALFORMED. After MALFORMED, all later calls fail too.
    */
   feed(buf: Uint8Array, pos: number, end: number): number {
     let q = pos;
@@ -107,7 +106,7 @@ export class ReplyStream {
       } else {
         q = this.#step(buf[q]!) ? q + 1 : MALFORMED;
       }
-      if (q < 0) return this.#break();
+      if (q < 0) return this.#fail();
       if (!this.isActive) return q;
     }
     return end;
@@ -119,15 +118,15 @@ export class ReplyStream {
     if (kind === UNKNOWN) return MALFORMED;
     if (!this.isActive) {
       this.isActive = true;
-      this.#owed = 1;
+      this.#remaining = 1;
     }
-    // An element that is here whole needs no steps. Aggregates take them always: their elements
-    // could be cut, and then would be read once for every level.
+    // Fast path for an element that is fully buffered. Aggregates are excluded, because an incomplete one would be
+    // rescanned once per nesting level.
     if (!isAggregate(kind) && end - at <= this.#bulkBytesMax) {
       const next = scanReply(buf, at, end);
       if (next === MALFORMED) return MALFORMED;
       if (next > at) {
-        this.#settle(1);
+        this.#completeElements(1);
         return next;
       }
     }
@@ -141,10 +140,10 @@ export class ReplyStream {
   }
 
   #skipPayload(q: number, end: number): number {
-    const taken = Math.min(this.#left, end - q);
-    this.#left -= taken;
+    const skipped = Math.min(this.#left, end - q);
+    this.#left -= skipped;
     if (this.#left === 0) this.#phase = VALUE_CR;
-    return q + taken;
+    return q + skipped;
   }
 
   #skipText(buf: Uint8Array, from: number, end: number): number {
@@ -159,7 +158,7 @@ export class ReplyStream {
     return end;
   }
 
-  /** Takes one byte in the phases that are short; false when it cannot stand there. */
+  /** Advances the state machine by one byte. Returns false if the byte is invalid in this state. */
   #step(c: number): boolean {
     switch (this.#phase) {
       case NUMBER:
@@ -179,7 +178,7 @@ export class ReplyStream {
       case VALUE_CR:
         return c === CR && this.#enter(VALUE_LF);
       case VALUE_LF:
-        return c === LF && this.#settle(1);
+        return c === LF && this.#completeElements(1);
       default:
         return false;
     }
@@ -203,16 +202,16 @@ export class ReplyStream {
     return true;
   }
 
-  /** The header line is whole: goes on to the payload, or to the elements of the aggregate. */
+  /** Handles a complete header line: continues with the payload or the elements of the aggregate. */
   #useLength(): boolean {
     const length = this.#left;
     if (isAggregate(this.#kind)) {
       const elements = this.#kind === MAP || this.#kind === ATTRIBUTE ? 2 * length : length;
       if (elements > this.#arrayLengthMax) return false;
-      this.#owed += elements;
-      // An attribute is no element itself: the value it describes is still owed.
-      this.#settle(this.#kind === ATTRIBUTE ? 0 : 1);
-      return this.#owed <= LENGTH_CEILING;
+      this.#remaining += elements;
+      // An attribute does not count as an element: the value it describes is still to come.
+      this.#completeElements(this.#kind === ATTRIBUTE ? 0 : 1);
+      return this.#remaining <= LENGTH_CEILING;
     }
     if (length > this.#bulkBytesMax) return false;
     if (this.#kind === VERBATIM) return length >= VERBATIM_PREFIX && this.#enter(PREFIX);
@@ -227,14 +226,14 @@ export class ReplyStream {
     return c === COLON && this.#enter(this.#left === 0 ? VALUE_CR : PAYLOAD);
   }
 
-  #settle(elements: number): boolean {
-    this.#owed -= elements;
+  #completeElements(elements: number): boolean {
+    this.#remaining -= elements;
     this.#phase = TYPE;
-    if (this.#owed === 0) this.isActive = false;
+    if (this.#remaining === 0) this.isActive = false;
     return true;
   }
 
-  #break(): number {
+  #fail(): number {
     this.#phase = BROKEN;
     this.isActive = true;
     return MALFORMED;

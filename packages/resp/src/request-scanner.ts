@@ -12,7 +12,7 @@ const NINE = 9;
 
 const INVALID_COUNT = 'invalid multibulk length';
 
-/** Error text, without `-ERR `, for an inline command that `splitInline` refused. */
+/** Error text, without `-ERR `, for an inline command that `splitInline` rejected. */
 export const UNBALANCED_QUOTES_TEXT = 'Protocol error: unbalanced quotes in request';
 
 /** Shortest argument, `$0\r\n\r\n`, and shortest header line, `*0\r\n`. */
@@ -21,12 +21,12 @@ const HEADER_BYTES_MIN = 4;
 
 /** Offsets are kept as 32-bit integers. */
 const BUFFER_BYTES_MAX = 2 ** 31 - 1;
-const ARGUMENTS_AT_START = 64;
+const INITIAL_ARG_CAPACITY = 64;
 
 /**
- * Finds request frames in a buffer: where each ends and where its arguments are. It keeps no bytes,
- * and all fields are about the last scan only, so one scanner serves all connections of an event
- * loop. It accepts no frame that Redis would refuse, so accepted frames can share a connection.
+ * Finds the boundaries of request frames and their arguments. It retains no bytes,
+ * and its fields describe only the last scan, so one scanner serves all connections of an event
+ * loop. It rejects every frame that Redis would reject, so accepted frames can share a connection.
  *
  * ```text
  *   *2\r\n $3\r\n GET \r\n $3\r\n key \r\n
@@ -42,27 +42,27 @@ export class RequestScanner {
   argStart: Int32Array;
   /** Offsets after the last byte of each argument. Replaced when it grows: read it after each scan. */
   argEnd: Int32Array;
-  /** The frame is an inline command with at least one word; `splitInline` gives its words. */
+  /** True if the frame is a non-empty inline command. Use `splitInline` to get its arguments. */
   isInline: boolean;
   /** After MALFORMED: the text of Redis' error reply, without `-ERR `. */
   errorText: string;
-  /** After INCOMPLETE: arguments not yet complete; -1 when the header line is not, or inline. */
+  /** After INCOMPLETE: the number of arguments remaining, or -1 for an incomplete header line or inline command. */
   argsLeft: number;
-  /** After INCOMPLETE: offset from the frame's start at which `resume` goes on. */
+  /** After INCOMPLETE: the offset, relative to the start of the frame, at which `resume` continues. */
   resumeOffset: number;
-  /** After INCOMPLETE: the frame has at least so many bytes; with fewer, scanning is in vain. */
+  /** After INCOMPLETE: a lower bound on the frame size. Do not rescan until this many bytes have arrived. */
   neededBytes: number;
 
   readonly #bulkBytesMax: number;
   readonly #arrayLengthMax: number;
   readonly #lineBytesMax: number;
 
-  /** Uses the limits of Redis where none are given. Throws a RangeError on a senseless limit. */
+  /** Limits default to those of Redis. Throws a RangeError if a limit is invalid. */
   constructor(limits?: Partial<RespLimits>) {
     const resolved = resolveLimits(limits, DEFAULT_RESP_LIMITS);
     this.argc = 0;
-    this.argStart = new Int32Array(ARGUMENTS_AT_START);
-    this.argEnd = new Int32Array(ARGUMENTS_AT_START);
+    this.argStart = new Int32Array(INITIAL_ARG_CAPACITY);
+    this.argEnd = new Int32Array(INITIAL_ARG_CAPACITY);
     this.isInline = false;
     this.errorText = '';
     this.argsLeft = 0;
@@ -74,9 +74,9 @@ export class RequestScanner {
   }
 
   /**
-   * Reads the frame that begins at `pos`: its end offset, INCOMPLETE or MALFORMED. A frame with
-   * `argc` 0 that is not inline (`*0`, a negative count, a blank line) is to be ignored, as Redis
-   * does. Bytes from `end` on are not looked at. The buffer may be up to 2 GiB long.
+   * Scans the frame that starts at `pos`, never reading at or after `end`. Ignore a frame with `argc` 0 that is not
+   * inline (`*0`, a negative count, a blank line), as Redis does. The buffer may be up to 2 GiB long.
+   * @returns The end offset, INCOMPLETE or MALFORMED.
    */
   scan(buf: Uint8Array, pos: number, end: number): number {
     if (end > BUFFER_BYTES_MAX) throw new RangeError('end must be below 2 GiB');
@@ -84,8 +84,8 @@ export class RequestScanner {
     this.isInline = false;
     if (pos + HEADER_BYTES_MIN <= end && buf[pos] === ASTERISK && buf[pos + 2] === CR) {
       const count = buf[pos + 1]! - 48;
-      const isPlain = count > 0 && count <= NINE && count <= this.#arrayLengthMax;
-      if (isPlain && buf[pos + 3] === LF) {
+      const isSingleDigit = count > 0 && count <= NINE && count <= this.#arrayLengthMax;
+      if (isSingleDigit && buf[pos + 3] === LF) {
         return this.#scanArguments(buf, pos, pos + HEADER_BYTES_MIN, end, count);
       }
     }
@@ -93,10 +93,9 @@ export class RequestScanner {
   }
 
   /**
-   * Goes on with a frame that was INCOMPLETE, whose bytes are now at `frameStart`; `argsLeft` and
-   * `resumeOffset` are those of the scan that said so. Returns as `scan` does but fills no
-   * arguments: scan the frame once more when it is complete. However the frame is cut, the work
-   * is linear in its length.
+   * Continues an INCOMPLETE frame that now starts at `frameStart`, using the `argsLeft` and `resumeOffset` of the
+   * previous scan. Returns the same values as `scan` but does not record arguments, so scan the frame again once it
+   * is complete. The total work is linear in the frame length, however it is split.
    */
   resume(
     buf: Uint8Array,
@@ -116,16 +115,16 @@ export class RequestScanner {
   }
 
   /**
-   * Reads the last `count` arguments of a frame whose part before `pos` is known to be right: the frame's end,
-   * or a negative number, and `scan` of the whole frame tells what is the matter. They fill the first places of
-   * `argStart` and `argEnd`, and `argc` is their number.
+   * Scans the last `count` arguments of a frame whose bytes before `pos` are already validated. They are stored
+   * from index 0 of `argStart` and `argEnd`, and `argc` is set to `count`.
+   * @returns The end offset, or a negative number; call `scan` on the entire frame to get the reason.
    */
   scanRest(buf: Uint8Array, pos: number, end: number, count: number): number {
     this.isInline = false;
     return this.#scanArguments(buf, pos, pos, end, count);
   }
 
-  /** The hot loop. Whatever is not plainly right leaves it for `#stopAtArgument`. */
+  /** The hot loop. Incomplete and malformed arguments are left to `#stopAtArgument`. */
   #scanArguments(
     buf: Uint8Array,
     frameStart: number,
@@ -166,7 +165,7 @@ export class RequestScanner {
     return this.#stopAtArgument(buf, frameStart, at, end, count - i);
   }
 
-  /** Any frame from its first byte; of an inline one the first `searched` bytes hold no line end. */
+  /** Scans any frame from its start. For an inline command, the first `searched` bytes are known to contain no LF. */
   #scanFrame(buf: Uint8Array, pos: number, end: number, searched: number): number {
     if (pos >= end) return this.#wait(-1, 0, 1);
     if (buf[pos] !== ASTERISK) return this.#scanInline(buf, pos, end, searched);
@@ -174,11 +173,12 @@ export class RequestScanner {
     const digits = isNegative ? pos + 2 : pos + 1;
     const count = readLength(buf, digits, end);
     if (count === INCOMPLETE) {
-      // Not the length of the shortest right header: a wrong one may be shorter, and is answered at once.
+      // Wait for just one more byte: a malformed header can be shorter than any valid one and must be rejected at
+      // once.
       return this.#wait(-1, 0, end - pos + 1);
     }
     if (count === MALFORMED || (isNegative ? count === 0 : count > this.#arrayLengthMax)) {
-      return this.#refuseLine(buf, pos, end, INVALID_COUNT);
+      return this.#rejectLine(buf, pos, end, INVALID_COUNT);
     }
     const at = digits + lengthLineBytes(count);
     return isNegative || count === 0 ? at : this.#scanArguments(buf, pos, at, end, count);
@@ -190,7 +190,7 @@ export class RequestScanner {
     let q = pos + searched;
     while (q < searchEnd && buf[q] !== LF) q++;
     if (q === searchEnd) {
-      if (end > lineEndMax) return this.#refuse('too big inline request');
+      if (end > lineEndMax) return this.#reject('too big inline request');
       return this.#wait(-1, end - pos, end - pos + 1);
     }
     let first = pos;
@@ -199,7 +199,7 @@ export class RequestScanner {
     return q + 1;
   }
 
-  /** Finds out what is the matter with the argument at `at`: not here yet, or wrong. */
+  /** Determines whether the argument at `at` is incomplete or malformed. */
   #stopAtArgument(
     buf: Uint8Array,
     frameStart: number,
@@ -210,18 +210,18 @@ export class RequestScanner {
     const offset = at - frameStart;
     if (at >= end) return this.#wait(argsLeft, offset, end - frameStart + 1);
     if (buf[at] !== DOLLAR) {
-      return this.#refuseLine(buf, at, end, `expected '$', got '${printable(buf[at]!)}'`);
+      return this.#rejectLine(buf, at, end, `expected '$', got '${printable(buf[at]!)}'`);
     }
     const length = readLength(buf, at + 1, end);
     if (length === INCOMPLETE) {
       return this.#wait(argsLeft, offset, end - frameStart + 1);
     }
     if (length === MALFORMED || length > this.#bulkBytesMax) {
-      return this.#refuseLine(buf, at, end, 'invalid bulk length');
+      return this.#rejectLine(buf, at, end, 'invalid bulk length');
     }
     const stop = at + 1 + lengthLineBytes(length) + length;
     if ((stop < end && buf[stop] !== CR) || (stop + 1 < end && buf[stop + 1] !== LF)) {
-      return this.#refuse('invalid bulk length');
+      return this.#reject('invalid bulk length');
     }
     return this.#wait(argsLeft, offset, stop + 2 - frameStart);
   }
@@ -233,16 +233,16 @@ export class RequestScanner {
     return INCOMPLETE;
   }
 
-  /** Redis looks at a header line only when it is whole, so an overlong one has an error of its own. */
-  #refuseLine(buf: Uint8Array, lineStart: number, end: number, reason: string): number {
+  /** Redis parses a header line only once it is complete, so an overlong line gets a different error. */
+  #rejectLine(buf: Uint8Array, lineStart: number, end: number, reason: string): number {
     const lineEndMax = lineStart + this.#lineBytesMax;
     const lineEnd = buf.indexOf(CR, lineStart);
-    if (end <= lineEndMax || (lineEnd >= 0 && lineEnd <= lineEndMax)) return this.#refuse(reason);
+    if (end <= lineEndMax || (lineEnd >= 0 && lineEnd <= lineEndMax)) return this.#reject(reason);
     const isCount = buf[lineStart] === ASTERISK && reason === INVALID_COUNT;
-    return this.#refuse(isCount ? 'too big mbulk count string' : 'too big bulk count string');
+    return this.#reject(isCount ? 'too big mbulk count string' : 'too big bulk count string');
   }
 
-  #refuse(reason: string): number {
+  #reject(reason: string): number {
     this.errorText = `Protocol error: ${reason}`;
     return MALFORMED;
   }
@@ -258,7 +258,10 @@ export class RequestScanner {
   }
 }
 
-/** Redis prints the byte itself, with blanks for line ends; other control bytes would garble a log. */
+/**
+ * Formats a byte for an error reply. Like Redis, replaces CR and LF with a space; other non-printable bytes become
+ * `?` to keep logs clean.
+ */
 function printable(byte: number): string {
   if (byte === CR || byte === LF) return ' ';
   return byte >= 32 && byte <= 126 ? String.fromCharCode(byte) : '?';

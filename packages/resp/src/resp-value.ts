@@ -18,10 +18,10 @@ export interface ErrorValue extends Attributed {
   readonly value: string;
 }
 
-/** A `:` line. */
+/** An integer, `:`. */
 export interface IntegerValue extends Attributed {
   readonly type: 'integer';
-  /** A bigint only where a number would not be exact. */
+  /** A bigint only if the value is outside the safe integer range. */
   readonly value: number | bigint;
 }
 
@@ -48,19 +48,19 @@ export interface MapValue extends Attributed {
   readonly entries: RespPairs;
 }
 
-/** A `,` line; may be infinite or NaN. */
+/** A double, `,`. May be infinite or NaN. */
 export interface DoubleValue extends Attributed {
   readonly type: 'double';
   readonly value: number;
 }
 
-/** A `#` line. */
+/** A boolean, `#`. */
 export interface BooleanValue extends Attributed {
   readonly type: 'boolean';
   readonly value: boolean;
 }
 
-/** A `(` line. */
+/** A big number, `(`. */
 export interface BigNumberValue extends Attributed {
   readonly type: 'bignumber';
   readonly value: bigint;
@@ -74,7 +74,7 @@ export interface VerbatimValue extends Attributed {
   readonly value: Buffer;
 }
 
-/** One decoded reply of RESP2 or RESP3, told apart by `type`. It owns all its bytes. */
+/** A decoded RESP2 or RESP3 reply, discriminated by `type`. It does not share memory with the input. */
 export type RespValue =
   | SimpleValue
   | ErrorValue
@@ -88,7 +88,7 @@ export type RespValue =
   | BigNumberValue
   | VerbatimValue;
 
-/** The text of a simple, bulk, verbatim or integer value, read as UTF-8; null for all others. */
+/** Returns a simple, bulk, verbatim or integer value as a UTF-8 string, or `null` for any other type. */
 export function textOf(value: RespValue): string | null {
   switch (value.type) {
     case 'simple':

@@ -1,5 +1,5 @@
-/** Result of a scan: the bytes so far are right, and the frame goes on past the end of the buffer. */
+/** Scan result: the input is valid so far, but the frame continues past the end of the buffer. */
 export const INCOMPLETE = -1;
 
-/** Result of a scan: whatever follows, these bytes are not a frame. */
+/** Scan result: the input is not a valid frame, regardless of what follows. */
 export const MALFORMED = -2;

@@ -9,7 +9,7 @@ import type { RespLimits } from './limits.ts';
 import {
   ATTRIBUTE,
   isAggregate,
-  kindOf,
+  getElementKind,
   LF,
   MAP,
   NUMBER_LINE,
@@ -20,23 +20,23 @@ import { scanReply } from './reply-scanner.ts';
 import type { RespPairs, RespValue } from './resp-value.ts';
 import { INCOMPLETE, MALFORMED } from './scan-result.ts';
 
-/** Room for a header line, or for the longest number line, beside a bulk of the longest length. */
+/** Allowance on top of `bulkBytesMax` for a header line or the longest number line. */
 const LINE_SLACK_BYTES = 16 * 1024;
 
-/** An aggregate whose elements are still coming. */
+/** A partially decoded aggregate. */
 interface OpenAggregate {
   readonly type: number;
   readonly items: RespValue[];
-  /** Elements to come; keys and values count each. */
+  /** Elements remaining; a map entry counts as two. */
   left: number;
-  /** Attributes that stood in front of it. */
+  /** Attributes that preceded the aggregate. */
   readonly attributes: RespPairs | null;
 }
 
 /**
- * Decodes replies to values, from chunks cut anywhere. Aggregates are kept on an explicit stack,
- * so an incomplete reply is not read again from its start; `arrayLengthMax` counts all elements of
- * one reply together. Nothing is sized from an announced length.
+ * Decodes replies from arbitrarily split chunks. Aggregates are kept on an explicit stack, so an incomplete reply
+ * is never parsed again from its start. `arrayLengthMax` applies to the total number of elements in a reply. Memory
+ * is never preallocated from a declared length.
  */
 export class ValueDecoder {
   readonly #limits: RespLimits;
@@ -44,9 +44,9 @@ export class ValueDecoder {
   readonly #stack: OpenAggregate[];
   /** Attributes for the value that comes next. */
   #attributes: RespPairs | null;
-  /** Elements that the headers of this reply announced. */
+  /** Total number of elements declared by the headers of the current reply. */
   #elements: number;
-  /** Bytes of the text line at the start of the input that hold no line end. */
+  /** Bytes of the current text line that were already searched for LF. */
   #searched: number;
   #failure: RespProtocolError | null;
 
@@ -61,8 +61,8 @@ export class ValueDecoder {
   }
 
   /**
-   * Takes a copy of the bytes. Call `next` until it returns undefined before pushing more: unread
-   * input beyond the longest possible bulk fails with INPUT_NOT_DRAINED.
+   * Appends a copy of the bytes. Call `next` until it returns `undefined` before pushing more; if the unread input
+   * exceeds the maximum bulk size, this throws INPUT_NOT_DRAINED.
    */
   push(bytes: Uint8Array): void {
     if (this.#failure !== null) throw this.#failure;
@@ -74,29 +74,32 @@ export class ValueDecoder {
   }
 
   /**
-   * The next whole reply, or undefined when more bytes are needed. Throws RespProtocolError when
-   * the bytes break the protocol or a limit, and the same one at every later call.
+   * Returns the next complete reply, or `undefined` if more input is needed.
+   * @throws RespProtocolError if the input violates the protocol or a limit. Later calls throw the same error.
    */
   next(): RespValue | undefined {
     if (this.#failure !== null) throw this.#failure;
     const input = this.#input;
     while (input.start < input.end) {
-      const kind = kindOf(byteAt(input.bytes, input.start));
+      const kind = getElementKind(byteAt(input.bytes, input.start));
       const value = isAggregate(kind) ? this.#open(kind) : this.#readLeaf(kind);
       if (value === undefined) return undefined;
-      const reply = value === null ? undefined : this.#settle(value);
+      const reply = value === null ? undefined : this.#addToParent(value);
       if (reply !== undefined) return reply;
     }
     return undefined;
   }
 
-  /** The value when it is empty or null, null when its elements follow, undefined when cut off. */
+  /**
+   * Starts an aggregate. Returns its value if it is empty or null, `null` if elements follow, or `undefined` if the
+   * header is incomplete.
+   */
   #open(kind: number): RespValue | null | undefined {
     const { bytes, start, end } = this.#input;
     if (end - start > 1 && isNull(bytes, start)) return this.#readLeaf(kind);
     const length = readLength(bytes, start + 1, end);
     if (length === INCOMPLETE) return undefined;
-    if (length === MALFORMED) return this.#refuse(kind);
+    if (length === MALFORMED) return this.#failMalformed(kind);
     const left = kind === MAP || kind === ATTRIBUTE ? 2 * length : length;
     this.#elements += left;
     const { arrayLengthMax, nestingDepthMax } = this.#limits;
@@ -133,27 +136,27 @@ export class ValueDecoder {
     }
     const next = scanReply(bytes, start, end);
     if (next === INCOMPLETE) return undefined;
-    if (next === MALFORMED) return this.#refuse(kind);
+    if (next === MALFORMED) return this.#failMalformed(kind);
     const value = withAttributes(decodeLeaf(bytes, start, next), this.#takeAttributes());
     this.#input.consume(next);
     this.#searched = 0;
     return value;
   }
 
-  /** Whether the text line at the start is whole; each byte of it is searched once. */
+  /** Checks whether the current text line is complete, searching each byte only once. */
   #hasLine(): boolean {
     const { bytes, start, end } = this.#input;
     const found = bytes.subarray(0, end).indexOf(LF, start + this.#searched);
     this.#searched = (found < 0 ? end : found) - start;
-    // The line holds a type byte before its content, and perhaps a CR after it.
+    // Allow for the type byte and a trailing CR.
     if (this.#searched > this.#limits.bulkBytesMax + 2) {
       this.#fail('LINE_TOO_LONG', `line is longer than bulkBytesMax ${this.#limits.bulkBytesMax}`);
     }
     return found >= 0;
   }
 
-  /** Gives a complete value to the aggregate it belongs to; returns the reply that this completes. */
-  #settle(value: RespValue): RespValue | undefined {
+  /** Adds a value to its parent aggregate. Returns the reply if this completes it. */
+  #addToParent(value: RespValue): RespValue | undefined {
     let complete: RespValue | null = value;
     while (complete !== null) {
       const parent = this.#stack.at(-1);
@@ -170,15 +173,15 @@ export class ValueDecoder {
     return undefined;
   }
 
-  /** The value of a whole aggregate; null for attributes, which wait for the value they describe. */
+  /** Builds the value of a complete aggregate. Returns `null` for attributes, which are attached to the next value. */
   #close(aggregate: OpenAggregate): RespValue | null {
     const { type, items, attributes } = aggregate;
-    if (kindOf(type) === ATTRIBUTE) {
-      const all = [...(attributes ?? []), ...pairsOf(items)];
+    if (getElementKind(type) === ATTRIBUTE) {
+      const all = [...(attributes ?? []), ...toPairs(items)];
       this.#attributes = all.length === 0 ? null : all;
       return null;
     }
-    return withAttributes(aggregateOf(type, items), attributes);
+    return withAttributes(createAggregate(type, items), attributes);
   }
 
   #takeAttributes(): RespPairs | null {
@@ -187,16 +190,16 @@ export class ValueDecoder {
     return attributes;
   }
 
-  #refuse(kind: number): never {
+  #failMalformed(kind: number): never {
     const { bytes, start, end } = this.#input;
     const type = `type byte 0x${byteAt(bytes, start).toString(16).padStart(2, '0')}`;
     if (kind === UNKNOWN) this.#fail('UNKNOWN_TYPE', `reply has unknown ${type}`);
     if (kind === TEXT_LINE) this.#fail('INVALID_LINE', `line of ${type} has a bare CR or LF`);
-    if (kind === NUMBER_LINE) this.#fail('INVALID_NUMBER', `line of ${type} has a wrong content`);
+    if (kind === NUMBER_LINE) this.#fail('INVALID_NUMBER', `line of ${type} has invalid content`);
     if (readLength(bytes, start + 1, end) === MALFORMED) {
       this.#fail('INVALID_LENGTH', `header of ${type} has no valid length`);
     }
-    this.#fail('INVALID_BULK', `bulk of ${type} is not as long as announced, or has no format`);
+    this.#fail('INVALID_BULK', `bulk of ${type} does not match its declared length or has no format prefix`);
   }
 
   #fail(code: RespErrorCode, message: string): never {
@@ -207,12 +210,12 @@ export class ValueDecoder {
   }
 }
 
-function aggregateOf(type: number, items: RespValue[]): RespValue {
-  if (type === 37) return { type: 'map', entries: pairsOf(items) };
+function createAggregate(type: number, items: RespValue[]): RespValue {
+  if (type === 37) return { type: 'map', entries: toPairs(items) };
   return { type: type === 126 ? 'set' : type === 62 ? 'push' : 'array', items };
 }
 
-function pairsOf(items: readonly RespValue[]): RespPairs {
+function toPairs(items: readonly RespValue[]): RespPairs {
   const pairs: [RespValue, RespValue][] = [];
   let key: RespValue | null = null;
   for (const item of items) {

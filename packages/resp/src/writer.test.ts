@@ -3,7 +3,7 @@ import { RespWriter } from './writer.ts';
 
 type Write = (writer: RespWriter) => void;
 
-/** What Redis writes for the same reply in each protocol. */
+/** The bytes that Redis sends for the same reply in RESP2 and RESP3. */
 const FORMS: readonly (readonly [name: string, write: Write, resp2: string, resp3: string])[] = [
   ['simple', (w) => w.simple('OK'), '+OK\r\n', '+OK\r\n'],
   ['error', (w) => w.error('ERR no'), '-ERR no\r\n', '-ERR no\r\n'],
@@ -57,20 +57,20 @@ describe('RespWriter', () => {
     },
   );
 
-  it('speaks protocol 2 first, and can be switched', () => {
+  it("defaults to RESP2 and can switch protocols", () => {
     const writer = new RespWriter();
     writer.null();
     writer.protocol = 3;
     expect(writer.null().take().toString()).toBe('$-1\r\n_\r\n');
   });
 
-  it('keeps text of lines on its line', () => {
+  it("replaces CR and LF in simple strings and errors", () => {
     const writer = new RespWriter();
     writer.simple('a\r\n$1').error('ERR b\nc\rd');
     expect(writer.take().toString()).toBe('+a  $1\r\n-ERR b c d\r\n');
   });
 
-  it('refuses what would not be a reply', () => {
+  it("rejects values that cannot be encoded", () => {
     const writer = new RespWriter(3);
     expect(() => writer.integer(1.5)).toThrow(RangeError);
     expect(() => writer.integer(2 ** 53)).toThrow(RangeError);
@@ -81,7 +81,7 @@ describe('RespWriter', () => {
     expect(writer.length).toBe(0);
   });
 
-  it('grows for any reply, in one piece or in many', () => {
+  it("grows for one large write and for many small ones", () => {
     const writer = new RespWriter();
     const big = Buffer.alloc(100_000, 'b');
     writer.array(1001).bulk(big);
@@ -102,11 +102,11 @@ describe('RespWriter', () => {
     }
   });
 
-  it('gives its buffer away with a large reply and is small again', () => {
+  it("transfers its buffer with a large reply and shrinks again", () => {
     const writer = new RespWriter();
     const large = writer.bulk(Buffer.alloc(1_000_000)).take();
     expect(large.buffer.byteLength).toBeGreaterThanOrEqual(1_000_000);
-    // A reply just below the size that is copied shows how large the buffer behind it is now.
+    // A reply this large is not copied, so it reveals the size of the underlying buffer.
     const next = writer.bulk(Buffer.alloc(20_000)).take();
     expect(next.buffer.byteLength).toBeLessThan(50_000);
   });

@@ -1,18 +1,16 @@
-const FIRST_BYTES = 1024;
+const INITIAL_BYTES = 1024;
 const ZERO = 0x30;
 const SMALL_NUMBERS = 1_000_000;
-/** Type, digits and line end of a number below that. */
+/** Maximum encoded size of a number below `SMALL_NUMBERS`: type byte, digits and CRLF. */
 const SMALL_NUMBER_BYTES = 9;
-/** A reply from this size on is given away with its buffer; smaller ones are copied out of it. */
-const GIVEN_AWAY_BYTES = 16 * 1024;
+/** From this size on, `take` returns the internal buffer instead of a copy. */
+const ZERO_COPY_BYTES_MIN = 16 * 1024;
 
 /**
- * Writes replies for one connection into a growing buffer. In protocol 2 the types of RESP3 are
- * written as Redis writes them there: maps as flat arrays, sets and pushes as arrays, doubles,
- * big numbers and verbatim strings as bulk strings, booleans as 1 and 0.
- *
- * The headers `array`, `map`, `set` and `push` are followed by so many elements (for a map, pairs),
- * which the caller writes next.
+ * Encodes replies for one connection into a growing buffer. In RESP2, the RESP3 types are downgraded as in Redis:
+ * maps to flat arrays, sets and pushes to arrays, doubles, big numbers and verbatim strings to bulk strings, and
+ * booleans to 1 and 0.
+ * `array`, `map`, `set` and `push` write only the header; the caller must write the elements next.
  */
 export class RespWriter {
   /** May be changed between replies, as `HELLO` does. */
@@ -22,7 +20,7 @@ export class RespWriter {
 
   constructor(protocol: 2 | 3 = 2) {
     this.protocol = protocol;
-    this.#bytes = Buffer.allocUnsafeSlow(FIRST_BYTES);
+    this.#bytes = Buffer.allocUnsafeSlow(INITIAL_BYTES);
     this.#end = 0;
   }
 
@@ -31,14 +29,14 @@ export class RespWriter {
     return this.#end;
   }
 
-  /** A status line. CR and LF in it become blanks, so that text cannot end the line early. */
+  /** Writes a simple string. CR and LF are replaced with spaces to prevent reply injection. */
   simple(text: string): this {
-    return this.#line('+', flat(text));
+    return this.#line('+', replaceNewlines(text));
   }
 
-  /** An error line with its prefix, such as `ERR no such key`. CR and LF become blanks. */
+  /** Writes an error, including its prefix, such as `ERR no such key`. CR and LF are replaced with spaces. */
   error(text: string): this {
-    return this.#line('-', flat(text));
+    return this.#line('-', replaceNewlines(text));
   }
 
   /** Throws a RangeError for a number that is not an integer. */
@@ -79,7 +77,7 @@ export class RespWriter {
   }
 
   double(value: number): this {
-    const text = doubleText(value);
+    const text = formatDouble(value);
     return this.protocol === 3 ? this.#line(',', text) : this.bulk(text);
   }
 
@@ -100,7 +98,7 @@ export class RespWriter {
     return this.protocol === 3 ? this.#line('(', String(value)) : this.bulk(String(value));
   }
 
-  /** Bytes that are encoded already. */
+  /** Appends bytes that are already RESP-encoded. */
   raw(bytes: Uint8Array): this {
     this.#reserve(bytes.length);
     this.#bytes.set(bytes, this.#end);
@@ -108,18 +106,18 @@ export class RespWriter {
     return this;
   }
 
-  /** Hands over what was written and begins anew. The buffer belongs to the caller. */
+  /** Returns the written bytes and resets the writer. The caller owns the returned buffer. */
   take(): Buffer {
     const written = this.#bytes.subarray(0, this.#end);
     this.#end = 0;
-    if (written.length < GIVEN_AWAY_BYTES) return Buffer.from(written);
-    this.#bytes = Buffer.allocUnsafeSlow(FIRST_BYTES);
+    if (written.length < ZERO_COPY_BYTES_MIN) return Buffer.from(written);
+    this.#bytes = Buffer.allocUnsafeSlow(INITIAL_BYTES);
     return written;
   }
 
   #header(type: string, length: number): this {
     if (!Number.isSafeInteger(length) || length < 0) {
-      throw new RangeError(`length must be an integer from 0, not ${length}`);
+      throw new RangeError(`length must be a non-negative integer, not ${length}`);
     }
     return this.#number(type, length);
   }
@@ -137,7 +135,7 @@ export class RespWriter {
     return this;
   }
 
-  /** Most numbers are small: their digits are written without a text in between. */
+  /** Writes small numbers, the common case, without creating a string. */
   #number(type: string, value: number): this {
     if (value < 0 || value >= SMALL_NUMBERS) {
       return this.#line(type, String(value));
@@ -180,11 +178,11 @@ export class RespWriter {
   }
 }
 
-function flat(text: string): string {
+function replaceNewlines(text: string): string {
   return text.replace(/[\r\n]/g, ' ');
 }
 
-function doubleText(value: number): string {
+function formatDouble(value: number): string {
   if (Number.isNaN(value)) return 'nan';
   if (value === Infinity) return 'inf';
   if (value === -Infinity) return '-inf';

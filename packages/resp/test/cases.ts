@@ -1,8 +1,6 @@
 import type { RespPairs, RespValue } from '../src/resp-value.ts';
 
-/*
- * The table that every reader is run over: whole, cut at every byte and at random cuts.
- */
+/* Test cases for all parsers. Each is run unsplit, split at every byte, and split at random offsets. */
 
 export interface ReplyCase {
   readonly name: string;
@@ -50,7 +48,7 @@ export const REPLY_CASES: readonly ReplyCase[] = [
   reply('minus zero', ':-0\r\n', integer(0)),
   reply('largest exact integer', ':9007199254740991\r\n', integer(9007199254740991)),
   reply('integer beyond 2^53', ':9007199254740993\r\n', integer(9007199254740993n)),
-  reply('least 64-bit integer', ':-9223372036854775808\r\n', integer(-9223372036854775808n)),
+  reply('smallest 64-bit integer', ':-9223372036854775808\r\n', integer(-9223372036854775808n)),
   reply('largest unsigned integer', ':18446744073709551615\r\n', integer(18446744073709551615n)),
   reply('bulk', '$5\r\nhello\r\n', bulk('hello')),
   reply('empty bulk', '$0\r\n\r\n', bulk('')),
@@ -75,7 +73,7 @@ export const REPLY_CASES: readonly ReplyCase[] = [
   ),
   reply('nested 100 deep', `${'*1\r\n'.repeat(100)}:1\r\n`, nested(100)),
   reply('double', ',3.25\r\n', double(3.25)),
-  reply('whole double', ',10\r\n', double(10)),
+  reply('double without a fraction', ',10\r\n', double(10)),
   reply('double with exponent', ',-1.5e-10\r\n', double(-1.5e-10)),
   reply('double with plus in exponent', ',1E+20\r\n', double(1e20)),
   reply('minus zero double', ',-0\r\n', double(-0)),
@@ -91,7 +89,7 @@ export const REPLY_CASES: readonly ReplyCase[] = [
     value: 3492890328409238509324850943850943825024385n,
   }),
   reply('negative big number', '(-42\r\n', { type: 'bignumber', value: -42n }),
-  reply('big number that is none', '(abc\r\n', simple('abc')),
+  reply('non-numeric big number', '(abc\r\n', simple('abc')),
   reply('empty big number', '(\r\n', simple('')),
   reply('bulk error', '!10\r\nERR a\r\nbc!\r\n', error('ERR a\r\nbc!')),
   reply('verbatim', '=8\r\ntxt:some\r\n', {
@@ -179,7 +177,7 @@ export const REPLY_CASES: readonly ReplyCase[] = [
   ),
 ];
 
-/** Never the beginning of a reply, and the code under which the decoder refuses it. */
+/** Input that cannot start a valid reply, with the error code of the decoder. */
 export const MALFORMED_REPLIES: readonly (readonly [text: string, code: string])[] = [
   ['hello\r\n', 'UNKNOWN_TYPE'],
   ['\r\n', 'UNKNOWN_TYPE'],
@@ -238,17 +236,17 @@ export const MALFORMED_REPLIES: readonly (readonly [text: string, code: string])
 export interface RequestCase {
   readonly name: string;
   readonly bytes: Buffer;
-  readonly words: readonly string[];
-  /** Inline commands have their words from `splitInline`. */
+  readonly args: readonly string[];
+  /** The arguments of an inline command come from `splitInline`. */
   readonly isInline: boolean;
 }
 
-function request(text: string, words: readonly string[], isInline = false): RequestCase {
+function request(text: string, args: readonly string[], isInline = false): RequestCase {
   const name = JSON.stringify(text.length > 50 ? `${text.slice(0, 50)}…` : text);
-  return { name, bytes: Buffer.from(text, 'latin1'), words, isInline };
+  return { name, bytes: Buffer.from(text, 'latin1'), args, isInline };
 }
 
-const manyWords = Array.from({ length: 150 }, (_, i) => 'w'.repeat(i % 13));
+const manyArgs = Array.from({ length: 150 }, (_, i) => 'w'.repeat(i % 13));
 
 export const REQUEST_CASES: readonly RequestCase[] = [
   request('*1\r\n$4\r\nPING\r\n', ['PING']),
@@ -258,8 +256,8 @@ export const REQUEST_CASES: readonly RequestCase[] = [
   request('*1\r\n$0\r\n\r\n', ['']),
   request('*10\r\n'.concat('$1\r\na\r\n'.repeat(10)), Array<string>(10).fill('a')),
   request(
-    `*150\r\n${manyWords.map((word) => `$${word.length}\r\n${word}\r\n`).join('')}`,
-    manyWords,
+    `*150\r\n${manyArgs.map((arg) => `$${arg.length}\r\n${arg}\r\n`).join('')}`,
+    manyArgs,
   ),
   request('*0\r\n', []),
   request('*-1\r\n', []),
@@ -273,7 +271,7 @@ export const REQUEST_CASES: readonly RequestCase[] = [
   request('$3\r\n', ['$3'], true),
 ];
 
-/** Never the beginning of a request, and Redis' text for it. */
+/** Input that cannot start a valid request, with the error text of Redis. */
 export const MALFORMED_REQUESTS: readonly (readonly [text: string, reason: string])[] = [
   ['*\r\n', 'invalid multibulk length'],
   ['*a\r\n', 'invalid multibulk length'],

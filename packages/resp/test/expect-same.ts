@@ -1,7 +1,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import { expect } from 'vitest';
 
-/** `toStrictEqual` for loops: it is asked only for its report, since it is slow on buffers. */
+/** A fast `toStrictEqual` for loops. The matcher is slow on buffers, so it only runs to report a difference. */
 export function expectSame(actual: unknown, expected: unknown): void {
   if (!isDeepStrictEqual(actual, expected)) {
     expect(actual).toStrictEqual(expected);

@@ -11,7 +11,7 @@ import {
   ValueDecoder,
 } from '../src/index.ts';
 import { MALFORMED_REPLIES, MALFORMED_REQUESTS, REPLY_CASES, REQUEST_CASES } from './cases.ts';
-import { randomFrom, runSeed } from './cuts.ts';
+import { createRandom, runSeed } from './splits.ts';
 
 const RUNS = 30_000;
 const ALPHABET = Buffer.from('\r\n\r\n\r\n0123456789-+:$*_,#!=(%~>|tfe."\'\\ x\x00\xff', 'latin1');
@@ -20,7 +20,7 @@ const LIMIT_CODES = ['BULK_TOO_LONG', 'LINE_TOO_LONG', 'TOO_MANY_ELEMENTS', 'TOO
 const seed = runSeed();
 console.log(`fuzz.test.ts: RESP_SEED=${seed}`);
 
-/** Valid frames, malformed ones, pairs of them, with a few bytes changed, added or taken out. */
+/** Generates valid, malformed or concatenated frames with a few bytes changed, inserted or removed. */
 function mutated(seeds: readonly Buffer[], random: () => number): Buffer {
   const pick = (n: number): number => Math.floor(random() * n);
   const some = (): Buffer => seeds[pick(seeds.length)] ?? Buffer.alloc(0);
@@ -42,8 +42,8 @@ function fail(bytes: Buffer, what: string): never {
   throw new Error(`RESP_SEED=${seed}: ${what}: ${JSON.stringify(bytes.toString('latin1'))}`);
 }
 
-it('replies end alike for all readers, or are refused with a code', () => {
-  const random = randomFrom(seed);
+it("all parsers agree on the end of a reply, or reject it with a code", () => {
+  const random = createRandom(seed);
   const seeds = REPLY_CASES.map(({ bytes }) => bytes).concat(
     MALFORMED_REPLIES.map(([text]) => Buffer.from(text, 'latin1')),
   );
@@ -85,7 +85,7 @@ function checkDecoder(bytes: Buffer, cut: number, end: number): void {
     if ((value !== undefined) !== end > 0 && end !== MALFORMED) fail(bytes, `decoded: ${end}`);
     while (value !== undefined) value = decoder.next();
     if (end === MALFORMED) {
-      // A text line is looked at when its LF is there.
+      // The decoder validates a text line only once its LF has arrived.
       decoder.push(Buffer.from('\n'));
       fail(bytes, `decoded though malformed: ${decoder.next()?.type}`);
     }
@@ -97,8 +97,8 @@ function checkDecoder(bytes: Buffer, cut: number, end: number): void {
   }
 }
 
-it('requests are complete in their one canonical form, incomplete, or refused with a text', () => {
-  const random = randomFrom(seed);
+it("a request is canonical and complete, incomplete, or rejected with an error text", () => {
+  const random = createRandom(seed);
   const seeds = REQUEST_CASES.map(({ bytes }) => bytes).concat(
     MALFORMED_REQUESTS.filter(([text]) => text.length < 100).map(([text]) =>
       Buffer.from(text, 'latin1'),
@@ -124,7 +124,7 @@ it('requests are complete in their one canonical form, incomplete, or refused wi
   expect(Math.min(tally.whole, tally.incomplete, tally.malformed)).toBeGreaterThan(RUNS / 50);
 });
 
-/** What a server would read in an accepted frame is what was read here. */
+/** Checks that a server would parse an accepted frame into the same arguments. */
 function checkFrame(scanner: RequestScanner, bytes: Buffer, end: number): void {
   if (scanner.isInline) {
     if (splitInline(bytes, 0, end)?.length === 0) fail(bytes, 'inline command without words');
@@ -137,12 +137,12 @@ function checkFrame(scanner: RequestScanner, bytes: Buffer, end: number): void {
   if (!encodeCommand(words).equals(bytes.subarray(0, end))) fail(bytes, 'not as it is encoded');
 }
 
-function checkResume(scanner: RequestScanner, bytes: Buffer, cut: number, whole: number): void {
+function checkResume(scanner: RequestScanner, bytes: Buffer, cut: number, expectedEnd: number): void {
   let end = scanner.scan(bytes, 0, cut);
   if (end === INCOMPLETE) {
     const { argsLeft, resumeOffset, neededBytes } = scanner;
-    if (whole > 0 && neededBytes > whole) fail(bytes, `at ${cut} needs too many bytes`);
+    if (expectedEnd > 0 && neededBytes > expectedEnd) fail(bytes, `at ${cut} needs too many bytes`);
     end = scanner.resume(bytes, 0, bytes.length, argsLeft, resumeOffset);
   }
-  if (end !== whole) fail(bytes, `${whole}, but ${end} when cut at ${cut}`);
+  if (end !== expectedEnd) fail(bytes, `${expectedEnd}, but ${end} when cut at ${cut}`);
 }

@@ -8,28 +8,28 @@ import {
   ValueDecoder,
 } from '../src/index.ts';
 import { MALFORMED_REQUESTS, REQUEST_CASES } from './cases.ts';
-import { cutsOf, followedBy, randomFrom, runSeed } from './cuts.ts';
+import { generateSplits, followedBy, createRandom, runSeed } from './splits.ts';
 
 const seed = runSeed();
 console.log(`requests.test.ts: RESP_SEED=${seed}`);
 
-function wordsOf(scanner: RequestScanner, buf: Buffer, pos: number, end: number): string[] {
+function readArgs(scanner: RequestScanner, buf: Buffer, pos: number, end: number): string[] {
   if (scanner.isInline) {
     return (splitInline(buf, pos, end) ?? []).map((word) => word.toString('latin1'));
   }
-  const words: string[] = [];
+  const args: string[] = [];
   for (let i = 0; i < scanner.argc; i++) {
-    words.push(buf.toString('latin1', scanner.argStart[i], scanner.argEnd[i]));
+    args.push(buf.toString('latin1', scanner.argStart[i], scanner.argEnd[i]));
   }
-  return words;
+  return args;
 }
 
-/** Reads a frame that comes in pieces as a connection does: carry what is there, resume. */
-function resumedEnd(scanner: RequestScanner, pieces: readonly Uint8Array[]): number {
+/** Reads a chunked frame like a connection does: buffers the partial frame and resumes. */
+function resumedEnd(scanner: RequestScanner, chunks: readonly Uint8Array[]): number {
   let carry = Buffer.alloc(0);
   let result = INCOMPLETE;
   let isStarted = false;
-  for (const piece of pieces) {
+  for (const piece of chunks) {
     carry = Buffer.concat([carry, piece]);
     if (isStarted && carry.length < scanner.neededBytes) continue;
     result = isStarted
@@ -41,26 +41,26 @@ function resumedEnd(scanner: RequestScanner, pieces: readonly Uint8Array[]): num
   return result;
 }
 
-describe.each(REQUEST_CASES)('request $name', ({ bytes, words, isInline }) => {
-  it('ends where it ends and has its words, whatever follows', () => {
+describe.each(REQUEST_CASES)('request $name', ({ bytes, args, isInline }) => {
+  it("has the expected end and arguments, whatever follows", () => {
     const scanner = new RequestScanner();
     for (const tail of ['', '*1\r\n$4\r\nPING\r\n', '\r\n\r\n', '$1']) {
       const buf = followedBy(bytes, tail);
       expect(scanner.scan(buf, 0, buf.length)).toBe(bytes.length);
       expect(scanner.isInline).toBe(isInline);
-      expect(wordsOf(scanner, buf, 0, bytes.length)).toStrictEqual(words);
-      expect(scanner.argc).toBe(isInline ? 0 : words.length);
+      expect(readArgs(scanner, buf, 0, bytes.length)).toStrictEqual(args);
+      expect(scanner.argc).toBe(isInline ? 0 : args.length);
     }
   });
 
-  it('is found behind other bytes of a buffer', () => {
+  it("is found at a non-zero offset", () => {
     const scanner = new RequestScanner();
     const buf = Buffer.concat([Buffer.from('x\r\n'), bytes, Buffer.from('*1')]);
     expect(scanner.scan(buf, 3, buf.length)).toBe(3 + bytes.length);
-    expect(wordsOf(scanner, buf, 3, 3 + bytes.length)).toStrictEqual(words);
+    expect(readArgs(scanner, buf, 3, 3 + bytes.length)).toStrictEqual(args);
   });
 
-  it('is INCOMPLETE at every shorter end, with a true lower bound of its size', () => {
+  it("is INCOMPLETE when truncated, with a valid lower bound on its size", () => {
     const scanner = new RequestScanner();
     for (let end = 0; end < bytes.length; end++) {
       expect(scanner.scan(bytes, 0, end)).toBe(INCOMPLETE);
@@ -71,14 +71,14 @@ describe.each(REQUEST_CASES)('request $name', ({ bytes, words, isInline }) => {
     }
   });
 
-  it('is resumed to the same end from every cut', () => {
+  it("resumes to the same end for every split", () => {
     const scanner = new RequestScanner();
-    for (const pieces of cutsOf(bytes, randomFrom(seed))) {
-      expect(resumedEnd(scanner, pieces)).toBe(bytes.length);
+    for (const chunks of generateSplits(bytes, createRandom(seed))) {
+      expect(resumedEnd(scanner, chunks)).toBe(bytes.length);
       expect(scanner.isInline).toBe(isInline);
     }
     expect(scanner.scan(bytes, 0, bytes.length)).toBe(bytes.length);
-    expect(wordsOf(scanner, bytes, 0, bytes.length)).toStrictEqual(words);
+    expect(readArgs(scanner, bytes, 0, bytes.length)).toStrictEqual(args);
   });
 
   it('is resumed at an offset of a larger buffer', () => {
@@ -97,15 +97,15 @@ describe.each(
 )('malformed request $name', ({ text, reason }) => {
   const bytes = Buffer.from(text, 'latin1');
 
-  it('is refused with the text of Redis', () => {
+  it("is rejected with the error text of Redis", () => {
     const scanner = new RequestScanner();
     expect(scanner.scan(bytes, 0, bytes.length)).toBe(MALFORMED);
     expect(scanner.errorText).toBe(`Protocol error: ${reason}`);
   });
 
-  it('is refused at every cut, and for good', () => {
+  it("is rejected permanently for every split", () => {
     const scanner = new RequestScanner();
-    // Long lines are cut near their ends only: in between nothing changes.
+    // Split long lines only near their ends; all splits in between behave the same.
     const middle = bytes.length > 1000 ? bytes.length - 20 : 0;
     let isRefused = false;
     for (let end = middle; end <= bytes.length; end++) {
@@ -122,7 +122,7 @@ describe.each(
   });
 });
 
-it('reads the last arguments of a frame by themselves', () => {
+it("scans only the trailing arguments of a frame", () => {
   const scanner = new RequestScanner();
   const frame = Buffer.from('*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$2\r\nvv\r\n');
   const rest = frame.indexOf('$1');
@@ -140,29 +140,29 @@ it('reads a chunk of pipelined frames one after another', () => {
   const scanner = new RequestScanner();
   const chunk = Buffer.concat(REQUEST_CASES.map(({ bytes }) => bytes));
   let at = 0;
-  for (const { bytes, words } of REQUEST_CASES) {
+  for (const { bytes, args } of REQUEST_CASES) {
     const end = scanner.scan(chunk, at, chunk.length);
     expect(end).toBe(at + bytes.length);
-    expect(wordsOf(scanner, chunk, at, end)).toStrictEqual(words);
+    expect(readArgs(scanner, chunk, at, end)).toStrictEqual(args);
     at = end;
   }
   expect(at).toBe(chunk.length);
 });
 
-it('agrees with the reply readers on every multibulk frame', () => {
-  for (const { bytes, words, isInline } of REQUEST_CASES) {
-    if (isInline || words.length === 0) continue;
+it("agrees with the reply parsers on every multibulk frame", () => {
+  for (const { bytes, args, isInline } of REQUEST_CASES) {
+    if (isInline || args.length === 0) continue;
     const decoder = new ValueDecoder();
     decoder.push(bytes);
     expect(decoder.next()).toStrictEqual({
       type: 'array',
-      items: words.map((word) => ({ type: 'bulk', value: Buffer.from(word) })),
+      items: args.map((word) => ({ type: 'bulk', value: Buffer.from(word) })),
     });
-    expect(encodeCommand(words)).toStrictEqual(bytes);
+    expect(encodeCommand(args)).toStrictEqual(bytes);
   }
 });
 
-/** Counts the byte reads of a scanner, which has no other access to a buffer than by index. */
+/** Counts the bytes that a scanner reads. It only accesses the buffer by index. */
 function counting(bytes: Buffer): { buf: Uint8Array; reads: () => number } {
   let reads = 0;
   const buf = new Proxy<Uint8Array>(bytes, {
@@ -187,20 +187,20 @@ describe('work over many chunks is linear', () => {
       result = scanner.resume(buf, 0, end, scanner.argsLeft, scanner.resumeOffset);
     }
     expect(result).toBe(bytes.length);
-    // Even byte by byte no more than the header line of one argument is read again.
+    // Even with one-byte chunks, at most the header line of one argument is rescanned.
     expect(reads()).toBeLessThan(bytes.length * 25);
   });
 
-  it('a fault that is shorter than what was awaited is found as soon as it is there', () => {
+  it("detects a malformed header that is shorter than a valid one immediately", () => {
     const scanner = new RequestScanner();
     for (const text of ['*x', '*1\r\n$x\r\n', '*2\r\n$3\r\nGET\r\n+\r\n', '*1\r\n$-5\r\n']) {
       const bytes = Buffer.from(text);
-      const pieces = Array.from(bytes, (byte) => Uint8Array.of(byte));
-      expect(resumedEnd(scanner, pieces)).toBe(MALFORMED);
+      const chunks = Array.from(bytes, (byte) => Uint8Array.of(byte));
+      expect(resumedEnd(scanner, chunks)).toBe(MALFORMED);
     }
   });
 
-  it('neededBytes lets a large bulk be awaited without a look at it', () => {
+  it("neededBytes avoids rescanning while a large bulk string arrives", () => {
     const scanner = new RequestScanner();
     const head = Buffer.from('*3\r\n$3\r\nSET\r\n$3\r\nkey\r\n$500000000\r\nabc');
     expect(scanner.scan(head, 0, head.length)).toBe(INCOMPLETE);

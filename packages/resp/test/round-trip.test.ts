@@ -17,7 +17,7 @@ const line = fc
   .map((text) => text.replace(/[\r\n]/g, ''));
 const bytes = fc.uint8Array({ maxLength: 40 }).map((array) => Buffer.from(array));
 
-/** Records as the decoder makes them: plain objects. */
+/** Generates plain objects, like those of the decoder. */
 function record<T>(model: { [K in keyof T]: fc.Arbitrary<T[K]> }): fc.Arbitrary<T> {
   return fc.record<T>(model, { noNullPrototype: true });
 }
@@ -86,7 +86,7 @@ function write(writer: RespWriter, value: RespValue): void {
   }
 }
 
-/** What is left of a value in protocol 2. */
+/** Downgrades a value to its RESP2 form. */
 function inProtocol2(value: RespValue): RespValue {
   const bulk = (text: string): RespValue => ({ type: 'bulk', value: Buffer.from(text) });
   switch (value.type) {
@@ -111,7 +111,7 @@ function inProtocol2(value: RespValue): RespValue {
   }
 }
 
-it.each([2, 3] as const)('what is written in protocol %d is decoded again', (protocol) => {
+it.each([2, 3] as const)("values round-trip in RESP%d", (protocol) => {
   fc.assert(
     fc.property(anyValue, fc.nat(), (value, cut) => {
       const writer = new RespWriter(protocol);
@@ -132,29 +132,29 @@ it.each([2, 3] as const)('what is written in protocol %d is decoded again', (pro
   );
 });
 
-it('what is encoded as a command is scanned to the same words', () => {
+it("an encoded command scans to the same arguments", () => {
   const scanner = new RequestScanner();
   fc.assert(
-    fc.property(fc.array(bytes, { minLength: 1, maxLength: 200 }), (words) => {
-      const frame = encodeCommand(words);
+    fc.property(fc.array(bytes, { minLength: 1, maxLength: 200 }), (args) => {
+      const frame = encodeCommand(args);
       expect(scanner.scan(frame, 0, frame.length - 1)).toBe(INCOMPLETE);
       expect(scanner.scan(frame, 0, frame.length)).toBe(frame.length);
       const { argc, argStart, argEnd } = scanner;
       const read = Array.from({ length: argc }, (_, i) => frame.subarray(argStart[i], argEnd[i]));
       expectSame(
         read.map((word) => word.toString('hex')),
-        words.map((word) => word.toString('hex')),
+        args.map((word) => word.toString('hex')),
       );
     }),
   );
 });
 
-it('an inline command re-encoded is the same command', () => {
+it("re-encoding an inline command preserves its arguments", () => {
   const scanner = new RequestScanner();
   const text = Buffer.from(`SET "a key" 'it\\'s' \\x\r\n`);
   const end = scanner.scan(text, 0, text.length);
-  const words = splitInline(text, 0, end) ?? [];
-  const frame = encodeCommand(words);
+  const args = splitInline(text, 0, end) ?? [];
+  const frame = encodeCommand(args);
   expect(frame.toString()).toBe("*4\r\n$3\r\nSET\r\n$5\r\na key\r\n$4\r\nit's\r\n$2\r\n\\x\r\n");
   expect(scanner.scan(frame, 0, frame.length)).toBe(frame.length);
   expect(scanner.argc).toBe(4);

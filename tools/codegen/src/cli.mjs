@@ -1,5 +1,4 @@
-// Writes the files that are generated from data/. With --check it writes nothing and fails when one of
-// them differs from what it would write.
+// Generates files from data/. With --check, writes nothing and fails if a generated file is out of date.
 import { readFileSync, writeFileSync } from 'node:fs';
 import { readReasons, readRows } from './read-data.mjs';
 import { renderDocs } from './render-docs.mjs';
@@ -14,7 +13,7 @@ const files = {
 };
 
 for (const [path, text] of Object.entries(files)) {
-  if (textOf(path) === text) continue;
+  if (readIfExists(path) === text) continue;
   if (isCheck) {
     console.error(`${path} differs from tools/codegen/data: run pnpm codegen`);
     process.exitCode = 1;
@@ -24,7 +23,7 @@ for (const [path, text] of Object.entries(files)) {
   }
 }
 
-function textOf(path) {
+function readIfExists(path) {
   try {
     return readFileSync(new URL(path, ROOT), 'utf8');
   } catch (error) {

@@ -1,73 +1,73 @@
-// Joins data/commands.json (facts) and data/policy.json (what the proxy does with each command) into
-// one row per command and subcommand, and refuses data that does not fit together.
+// Joins data/commands.json (Redis metadata) and data/policy.json (how the proxy handles each command) into one row
+// per command and subcommand. Throws if the two are inconsistent.
 import { readFileSync } from 'node:fs';
 
 const DATA = new URL('../data/', import.meta.url);
 
-/** The order of the lists in a COMMAND reply, and so the order of the bits. */
-export const SERVER_FLAGS = words(
+/** Flags in the order of a COMMAND reply, which is also their bit order. */
+export const SERVER_FLAGS = splitNames(
   'write readonly denyoom admin pubsub noscript blocking loading stale skip_monitor skip_slowlog',
   'asking fast no_auth no_async_loading no_multi allow_busy no_mandatory_keys movablekeys',
 );
-export const ACL_CATEGORIES = words(
+export const ACL_CATEGORIES = splitNames(
   'keyspace read write set sortedset list hash string bitmap hyperloglog geo stream pubsub admin',
   'fast slow blocking dangerous connection transaction scripting',
 );
-export const KEY_FLAGS = words(
+export const KEY_FLAGS = splitNames(
   'RO RW OW RM access update insert delete not_key incomplete variable_flags',
 );
-const VERDICTS = ['forward', 'dedicated', 'fanout', 'answer', 'refuse'];
-/** Which family a command is of that policy.json names under none. */
-const FAMILY_OF_VERDICT = {
+const POLICIES = ['forward', 'dedicated', 'fanout', 'local', 'reject'];
+/** The default family for commands that policy.json does not assign to one. */
+const DEFAULT_FAMILY = {
   forward: 'keys',
   dedicated: 'keys',
   fanout: 'all-servers',
-  answer: 'local',
-  refuse: 'local',
+  local: 'local',
+  reject: 'local',
 };
 
 /** Rows sorted by name, each container followed by its subcommands; the index of a row is its id. */
 export function readRows() {
-  const facts = readJson('commands.json');
+  const metadata = readJson('commands.json');
   const policy = readJson('policy.json');
-  const all = { ...facts, ...policy.own };
-  const verdicts = verdictsOf(policy);
+  const all = { ...metadata, ...policy.own };
+  const policies = readPolicies(policy);
   const names = Object.keys(all).toSorted(byContainer);
-  const rows = names.map((name) => rowOf(name, all[name], policy));
+  const rows = names.map((name) => createRow(name, all[name], policy));
   for (const row of rows) {
     row.subcommands = rows.filter((sub) => sub.parent === row.name);
     if (!(row.name in policy.containers) && !row.isHelp)
-      Object.assign(row, take(verdicts, row.name));
+      Object.assign(row, take(policies, row.name));
   }
-  for (const row of rows) if (row.subcommands.length > 0) settleContainer(row);
-  const families = familiesOf(policy, names);
+  for (const row of rows) if (row.subcommands.length > 0) resolveContainerPolicy(row);
+  const families = readFamilies(policy, names);
   for (const row of rows) {
-    const isAnswered = row.verdict === 'answer';
-    const named = families.get(row.name) ?? (isAnswered ? families.get(row.parent) : undefined);
-    row.family = named ?? FAMILY_OF_VERDICT[row.verdict];
+    const isLocal = row.handling === 'local';
+    const named = families.get(row.name) ?? (isLocal ? families.get(row.parent) : undefined);
+    row.family = named ?? DEFAULT_FAMILY[row.handling];
   }
-  if (verdicts.size > 0)
-    fail(`policy.json names unknown commands: ${[...verdicts.keys()].join(', ')}`);
+  if (policies.size > 0)
+    fail(`policy.json names unknown commands: ${[...policies.keys()].join(', ')}`);
   return rows;
 }
 
-/** Text of each refusal, in the order of the reason numbers. */
+/** Returns the rejection reasons as `[key, text]` pairs, ordered by reason number. */
 export function readReasons() {
   return Object.entries(readJson('policy.json').reasons);
 }
 
-function rowOf(name, fact, policy) {
+function createRow(name, info, policy) {
   const parent = name.includes('|') ? name.slice(0, name.indexOf('|')) : null;
-  const [first, last, step] = fact.keys.split(' ').map(Number);
-  const row = { name, parent, arity: fact.arity, first, last, step };
-  row.flags = inOrder(name, words(fact.flags), SERVER_FLAGS);
-  row.acl = words(fact.acl).toSorted(byIndexIn(ACL_CATEGORIES));
+  const [first, last, step] = info.keys.split(' ').map(Number);
+  const row = { name, parent, arity: info.arity, first, last, step };
+  row.flags = inOrder(name, splitNames(info.flags), SERVER_FLAGS);
+  row.acl = splitNames(info.acl).toSorted(byIndexIn(ACL_CATEGORIES));
   if (row.acl.some((category) => !ACL_CATEGORIES.includes(category))) fail(`${name}: ACL category`);
-  row.tips = words(fact.tips);
-  row.specs = fact.specs === '' ? [] : fact.specs.split('; ').map((text) => specOf(name, text));
-  row.group = fact.group;
-  row.since = fact.since;
-  row.deprecated = fact.deprecated ?? '';
+  row.tips = splitNames(info.tips);
+  row.specs = info.specs === '' ? [] : info.specs.split('; ').map((text) => parseSpec(name, text));
+  row.group = info.group;
+  row.since = info.since;
+  row.deprecated = info.deprecated ?? '';
   row.condition = policy.conditions[name] ?? '';
   row.dedicatedWhen = policy.dedicatedWhen[name] ?? '';
   row.isHelp = name.endsWith('|help');
@@ -77,35 +77,35 @@ function rowOf(name, fact, policy) {
   return row;
 }
 
-function specOf(name, text) {
+function parseSpec(name, text) {
   const [flags, begin, find] = text.split(' | ');
   const [beginKind, ...beginValues] = begin.split(' ');
   const [findKind, ...findValues] = find.split(' ');
   return {
-    flags: inOrder(name, words(flags), KEY_FLAGS),
+    flags: inOrder(name, splitNames(flags), KEY_FLAGS),
     begin: { kind: beginKind, values: beginValues },
     find: { kind: findKind, values: findValues.map(Number) },
   };
 }
 
-function verdictsOf(policy) {
-  const verdicts = new Map();
+function readPolicies(policy) {
+  const policies = new Map();
   const add = (name, value) => {
-    if (verdicts.has(name)) fail(`policy.json has two verdicts for '${name}'`);
-    verdicts.set(name, value);
+    if (policies.has(name)) fail(`policy.json has two policies for '${name}'`);
+    policies.set(name, value);
   };
-  for (const verdict of VERDICTS.filter((word) => word !== 'refuse')) {
-    for (const [name, summary] of Object.entries(policy[verdict])) add(name, { verdict, summary });
+  for (const handling of POLICIES.filter((item) => item !== 'reject')) {
+    for (const [name, summary] of Object.entries(policy[handling])) add(name, { handling, summary });
   }
-  for (const [reason, names] of Object.entries(policy.refuse)) {
-    if (!(reason in policy.reasons)) fail(`policy.json refuses for an unknown reason '${reason}'`);
-    for (const name of names) add(name, { verdict: 'refuse', reason, summary: '' });
+  for (const [reason, names] of Object.entries(policy.reject)) {
+    if (!(reason in policy.reasons)) fail(`policy.json uses the unknown rejection reason '${reason}'`);
+    for (const name of names) add(name, { handling: 'reject', reason, summary: '' });
   }
-  return verdicts;
+  return policies;
 }
 
-/** The family of each command that policy.json names; a container's is that of its subcommands. */
-function familiesOf(policy, names) {
+/** Maps the commands listed under `families` in policy.json to their family. */
+function readFamilies(policy, names) {
   const families = new Map();
   for (const [family, members] of Object.entries(policy.families)) {
     for (const name of members) {
@@ -118,30 +118,30 @@ function familiesOf(policy, names) {
 }
 
 /**
- * A container's verdict is the best of its subcommands' (COMMAND, which runs alone too, has its own).
- * HELP is answered unless the whole container is refused.
+ * Gives a container the most permissive policy among its subcommands (COMMAND also runs alone and has its own).
+ * HELP is handled locally unless the entire container is rejected.
  */
-function settleContainer(row) {
+function resolveContainerPolicy(row) {
   const subs = row.subcommands.filter((sub) => !sub.isHelp);
   const best = subs.toSorted(
-    (a, b) => VERDICTS.indexOf(a.verdict) - VERDICTS.indexOf(b.verdict),
+    (a, b) => POLICIES.indexOf(a.handling) - POLICIES.indexOf(b.handling),
   )[0];
-  row.verdict ??= best.verdict;
+  row.handling ??= best.handling;
   row.reason ??= best.reason;
   for (const help of row.subcommands.filter((sub) => sub.isHelp)) {
-    help.verdict = row.verdict === 'refuse' ? 'refuse' : 'answer';
+    help.handling = row.handling === 'reject' ? 'reject' : 'local';
     help.reason = row.reason;
   }
 }
 
-function take(verdicts, name) {
-  const verdict = verdicts.get(name) ?? fail(`policy.json has no verdict for '${name}'`);
-  verdicts.delete(name);
-  return verdict;
+function take(policies, name) {
+  const handling = policies.get(name) ?? fail(`policy.json has no policy for '${name}'`);
+  policies.delete(name);
+  return handling;
 }
 
 function inOrder(name, list, order) {
-  if (list.some((word) => !order.includes(word))) fail(`${name}: unknown word in '${list}'`);
+  if (list.some((item) => !order.includes(item))) fail(`${name}: unknown flag in '${list}'`);
   return list.toSorted(byIndexIn(order));
 }
 
@@ -150,11 +150,11 @@ function byIndexIn(order) {
 }
 
 function byContainer(left, right) {
-  // '|' sorts after '_' and '-', but a subcommand belongs right behind its container.
+  // '|' sorts after '_' and '-', but subcommands must directly follow their container.
   return left.replace('|', '\u0001') < right.replace('|', '\u0001') ? -1 : 1;
 }
 
-function words(...texts) {
+function splitNames(...texts) {
   return texts.join(' ').split(' ').filter(Boolean);
 }
 

@@ -4,7 +4,7 @@ const TITLES = {
   cluster: 'Cluster',
   connection: 'Connection',
   generic: 'Keys of any type',
-  geo: 'Places',
+  geo: 'Geospatial indexes',
   hash: 'Hashes',
   hyperloglog: 'HyperLogLog',
   list: 'Lists',
@@ -18,19 +18,19 @@ const TITLES = {
   transactions: 'Transactions',
   undermoon: 'undermoon',
 };
-const VERDICT_WORDS = {
+const POLICY_LABELS = {
   forward: 'forwarded',
   dedicated: 'dedicated',
   fanout: 'fanned out',
-  answer: 'answered',
-  refuse: 'refused',
+  local: 'local',
+  reject: 'rejected',
 };
 
 export function renderDocs(rows, reasons) {
   const listed = rows.filter((row) => row.subcommands.length === 0 || row.name === 'command');
   const texts = new Map(reasons);
-  const counts = Object.keys(VERDICT_WORDS).map(
-    (verdict) => listed.filter((row) => row.verdict === verdict).length,
+  const counts = Object.keys(POLICY_LABELS).map(
+    (handling) => listed.filter((row) => row.handling === handling).length,
   );
   const parts = [header(counts)];
   for (const group of Object.keys(TITLES)) {
@@ -42,7 +42,7 @@ export function renderDocs(rows, reasons) {
   return `${parts.join('\n\n')}\n`;
 }
 
-function header([forwarded, dedicated, fannedOut, answered, refused]) {
+function header([forwarded, dedicated, fannedOut, local, rejected]) {
   return `<!-- Generated from tools/codegen/data by \`pnpm codegen\`. Change the data, not this file. -->
 
 # Commands
@@ -53,10 +53,10 @@ The proxy handles each Redis 7.2 command in one of five ways:
 - **dedicated** (${dedicated}): forwarded over a connection that is reserved for the client.
 - **fanned out** (${fannedOut}): sent to all servers of this proxy (of the cluster, on the standalone port), and the replies
   are merged.
-- **answered** (${answered}): handled by the proxy itself.
-- **refused** (${refused}): rejected with an error that gives the reason below.
+- **local** (${local}): handled by the proxy itself.
+- **rejected** (${rejected}): fails with an error that gives the reason below.
 
-\`COMMAND\` lists all commands that are not refused.
+\`COMMAND\` lists all commands that are not rejected.
 
 ## Module commands and newer commands
 
@@ -75,15 +75,15 @@ by sending \`COMMAND INFO\` to its servers on first use. If that does not locate
 
 function cells(row, reasons) {
   const name = row.name.toUpperCase().replace('|', ' ');
-  const note = row.verdict === 'refuse' ? reasons.get(row.reason) : row.summary;
+  const note = row.handling === 'reject' ? reasons.get(row.reason) : row.summary;
   const condition = row.condition === '' ? '' : ` (only ${row.condition})`;
   const when = row.dedicatedWhen === '' ? '' : ` (${row.dedicatedWhen}: dedicated)`;
-  return [`\`${name}\``, VERDICT_WORDS[row.verdict], `${note}${condition}${when}`];
+  return [`\`${name}\``, POLICY_LABELS[row.handling], `${note}${condition}${when}`];
 }
 
-/** A table with cells padded to one width, as the formatter wants it. */
+/** Renders a Markdown table, padded the way the formatter would pad it. */
 function table(body) {
-  const all = [['command', 'here', 'note'], ...body];
+  const all = [['Command', 'Handling', 'Description'], ...body];
   const widths = [0, 1, 2].map((column) => Math.max(...all.map((row) => row[column].length)));
   const line = (row) => `| ${row.map((cell, i) => cell.padEnd(widths[i])).join(' | ')} |`;
   const rule = `| ${widths.map((width) => '-'.repeat(width)).join(' | ')} |`;

@@ -1,21 +1,21 @@
 // Renders the rows as packages/commands/src/command-table.generated.ts.
 import { ACL_CATEGORIES, KEY_FLAGS, readReasons, SERVER_FLAGS } from './read-data.mjs';
 
-const VERDICT = { FORWARD: 0, ANSWER: 1, REFUSE: 2, DEDICATED: 3, FANOUT: 4 };
+const POLICY = { FORWARD: 0, LOCAL: 1, REJECT: 2, DEDICATED: 3, FANOUT: 4 };
 const KEY_FINDER = { NONE: 0, FIXED: 1, RANGE: 2, SPECS: 3, SORT: 4, MIGRATE: 5, SUBCOMMAND: 6 };
 const BEGIN = { index: 0, keyword: 1, unknown: 2 };
 const FIND = { range: 0, keynum: 1, unknown: 2 };
-// Own flags follow the server's, which are 19 today.
+// Our own flags use bits above the 19 flags of Redis.
 const OWN_FLAGS = { HAS_SUBCOMMANDS: 2 ** 24, TRANSACTION: 2 ** 25, HAS_CONDITION: 2 ** 26 };
 
-/** Lists of numbers with one entry per command: name, type, and the entry for a row. */
+/** Numeric columns with one entry per command: name, array type, and a function that computes the entry. */
 const NUMBER_COLUMNS = [
   ['COMMAND_PARENT', 'Int16Array', (row, { ids }) => ids.get(row.parent) ?? -1],
   ['SUBCOMMAND_COUNT', 'Uint8Array', (row) => row.subcommands.length],
   ['COMMAND_ARITY', 'Int16Array', (row) => row.arity],
   ['COMMAND_FLAGS', 'Uint32Array', flagBits],
   ['COMMAND_ACL', 'Uint32Array', (row) => bits(row.acl, ACL_CATEGORIES)],
-  ['COMMAND_VERDICT', 'Uint8Array', (row) => VERDICT[row.verdict.toUpperCase()]],
+  ['COMMAND_POLICY', 'Uint8Array', (row) => POLICY[row.handling.toUpperCase()]],
   ['COMMAND_FAMILY', 'Uint8Array', (row, { families }) => families.indexOf(row.family)],
   ['COMMAND_REASON', 'Int8Array', (row, { reasons }) => reasons.indexOf(row.reason)],
   ['COMMAND_GROUP', 'Uint8Array', (row, { groups }) => groups.indexOf(row.group)],
@@ -23,51 +23,51 @@ const NUMBER_COLUMNS = [
   ['FIRST_KEY', 'Int8Array', (row) => row.first],
   ['LAST_KEY', 'Int8Array', (row) => row.last],
   ['KEY_STEP', 'Int8Array', (row) => row.step],
-  ['COMMAND_KEY_FINDER', 'Uint8Array', finderOf],
-  ['SINGLE_KEY', 'Int8Array', singleKeyOf],
+  ['COMMAND_KEY_FINDER', 'Uint8Array', selectKeyFinder],
+  ['SINGLE_KEY', 'Int8Array', findSingleKey],
 ];
 
 export function renderTable(rows) {
-  const words = vocabularyOf(rows);
+  const lookups = buildLookups(rows);
   const specs = rows.flatMap((row) => row.specs);
   const parts = [
     HEADER,
     record(
       'COMMAND_ID',
-      [...words.ids].map(([name, id]) => [constantName(name), id]),
+      [...lookups.ids].map(([name, id]) => [constantName(name), id]),
     ),
     record('COMMAND_FLAG', [
       ...SERVER_FLAGS.map((flag, bit) => [constantName(flag), 2 ** bit]),
       ...Object.entries(OWN_FLAGS),
     ]),
-    record('VERDICT', Object.entries(VERDICT)),
+    record('POLICY', Object.entries(POLICY)),
     record(
       'FAMILY',
-      words.families.map((family, index) => [constantName(family), index]),
+      lookups.families.map((family, index) => [constantName(family), index]),
     ),
     record('KEY_FINDER', Object.entries(KEY_FINDER)),
     strings('SERVER_FLAG_NAMES', SERVER_FLAGS),
     strings('ACL_CATEGORY_NAMES', ACL_CATEGORIES),
     strings('KEY_FLAG_NAMES', KEY_FLAGS),
-    strings('KEY_WORDS', words.keywords),
-    strings('REFUSAL_REASONS', words.reasonTexts),
-    strings('COMMAND_GROUPS', words.groups),
-    strings('COMMAND_TIPS', words.tips),
+    strings('KEY_WORDS', lookups.keywords),
+    strings('REJECTION_REASONS', lookups.reasonTexts),
+    strings('COMMAND_GROUPS', lookups.groups),
+    strings('COMMAND_TIPS', lookups.tips),
     texts(rows),
   ];
-  for (const [name, type, entryOf] of NUMBER_COLUMNS) {
-    const entries = rows.map((row) => entryOf(row, words));
+  for (const [name, type, getEntry] of NUMBER_COLUMNS) {
+    const entries = rows.map((row) => getEntry(row, lookups));
     parts.push(numbers(name, type, entries));
   }
   const flags = specs.map((spec) => bits(spec.flags, KEY_FLAGS));
-  const layout = specs.flatMap((spec) => specNumbers(spec, words.keywords));
+  const layout = specs.flatMap((spec) => specNumbers(spec, lookups.keywords));
   parts.push(numbers('KEY_SPEC_OFFSET', 'Uint16Array', specOffsets(rows)));
   parts.push(numbers('KEY_SPEC_FLAGS', 'Uint16Array', flags));
   parts.push(numbers('KEY_SPECS', 'Int8Array', layout));
   return parts.map(addDocComment).join('\n');
 }
 
-function vocabularyOf(rows) {
+function buildLookups(rows) {
   const reasons = readReasons();
   return {
     ids: new Map(rows.map((row, id) => [row.name, id])),
@@ -76,11 +76,11 @@ function vocabularyOf(rows) {
     groups: unique(rows.map((row) => row.group)),
     tips: unique(rows.map((row) => row.tips.join(' '))),
     families: unique(rows.map((row) => row.family)),
-    keywords: unique(rows.flatMap((row) => row.specs.flatMap(keywordOf))),
+    keywords: unique(rows.flatMap((row) => row.specs.flatMap(getKeywords))),
   };
 }
 
-/** Where the key specs of each row start; one more entry marks the end of the last. */
+/** Returns the index of each row's first key spec, plus a final entry that marks the end. */
 function specOffsets(rows) {
   const offsets = [0];
   for (const row of rows) offsets.push(offsets.at(-1) + row.specs.length);
@@ -132,20 +132,20 @@ function flagBits(row) {
   return value;
 }
 
-function finderOf(row) {
+function selectKeyFinder(row) {
   if (row.subcommands.some((sub) => sub.specs.length > 0)) return KEY_FINDER.SUBCOMMAND;
   if (row.name === 'sort') return KEY_FINDER.SORT;
   if (row.name === 'migrate') return KEY_FINDER.MIGRATE;
   if (row.specs.length === 0) return KEY_FINDER.NONE;
-  // SORT_RO reads keys named by its patterns too, but those are refused: its key is the first argument.
+  // SORT_RO can also read keys through patterns, but those are rejected, so its only key is the first argument.
   if (row.flags.includes('movablekeys') && row.name !== 'sort_ro') return KEY_FINDER.SPECS;
   return row.first === row.last && row.condition === '' ? KEY_FINDER.FIXED : KEY_FINDER.RANGE;
 }
 
-function singleKeyOf(row) {
-  const finder = finderOf(row);
+function findSingleKey(row) {
+  const finder = selectKeyFinder(row);
   if (finder === KEY_FINDER.NONE) return 0;
-  return finder === KEY_FINDER.FIXED && row.verdict === 'forward' ? row.first : -1;
+  return finder === KEY_FINDER.FIXED && row.handling === 'forward' ? row.first : -1;
 }
 
 function specNumbers({ begin, find }, keywords) {
@@ -158,12 +158,12 @@ function specNumbers({ begin, find }, keywords) {
   return [...head, FIND[find.kind], a, b, c];
 }
 
-function keywordOf({ begin }) {
+function getKeywords({ begin }) {
   return begin.kind === 'keyword' ? [begin.values[0]] : [];
 }
 
-function bits(words, order) {
-  return words.reduce((sum, word) => sum + 2 ** order.indexOf(word), 0);
+function bits(names, order) {
+  return names.reduce((sum, item) => sum + 2 ** order.indexOf(item), 0);
 }
 
 function unique(list) {
@@ -209,11 +209,11 @@ function numbers(name, type, list) {
   let lines = '';
   let line = '';
   for (const value of list) {
-    const piece = `${line === '' ? '  ' : ' '}${value},`;
-    if (line.length + piece.length > 100) {
+    const item = `${line === '' ? '  ' : ' '}${value},`;
+    if (line.length + item.length > 100) {
       lines += `${line}\n`;
       line = `  ${value},`;
-    } else line += piece;
+    } else line += item;
   }
   return `export const ${name}: ${type} = new ${type}([\n${lines}${line}\n]);\n`;
 }

@@ -1,77 +1,77 @@
 import {
   ADDED_FIELDS,
-  addedFieldsOf,
+  listNonDefaultAddedFields,
   MIGRATION_FIELDS,
   STRATEGY_FIELD,
   type ConfigField,
 } from '../cluster-config-fields.ts';
 import { DEFAULT_CLUSTER_CONFIG, type ClusterConfig } from '../cluster-config.ts';
-import { isJsonObject, JsonFault, readJson, type JsonForm, type JsonOutcome } from './form.ts';
+import { isJsonObject, JsonFieldError, readJson, type JsonCodec, type JsonOutcome } from './form.ts';
 
-export const CLUSTER_CONFIG: JsonForm<ClusterConfig> = {
+export const CLUSTER_CONFIG: JsonCodec<ClusterConfig> = {
   read: (value) => {
-    const { config, faults } = readLeniently(value);
-    if (faults[0] !== undefined) throw faults[0];
+    const { config, errors } = readLeniently(value);
+    if (errors[0] !== undefined) throw errors[0];
     return config;
   },
   write: (config) => ({
-    [STRATEGY_FIELD.name]: STRATEGY_FIELD.valueIn(config),
+    [STRATEGY_FIELD.name]: STRATEGY_FIELD.getValue(config),
     migration_config: Object.fromEntries(
-      MIGRATION_FIELDS.map((field) => [memberOf(field), field.valueIn(config)]),
+      MIGRATION_FIELDS.map((field) => [toJsonKey(field), field.getValue(config)]),
     ),
     ...Object.fromEntries(
-      addedFieldsOf(config).map(({ name, valueIn }) => [name, valueIn(config)]),
+      listNonDefaultAddedFields(config).map(({ name, getValue }) => [name, getValue(config)]),
     ),
   }),
 };
 
-/** The JSON form of a configuration. */
+/** Converts a configuration to its JSON form. */
 export function clusterConfigToJson(config: ClusterConfig): unknown {
   return CLUSTER_CONFIG.write(config);
 }
 
 /**
- * Reads a configuration. Each member may be absent (defaults), but a `migration_config` that is there
- * has all four numbers. Refuses with the path of the first field at fault.
+ * Parses a configuration. Missing members get their deerrors, but `migration_config`, if present, must have all
+ * four numbers. An error names the path of the first invalid field.
  */
 export function parseClusterConfigJson(value: unknown, path = ''): JsonOutcome<ClusterConfig> {
   return readJson(CLUSTER_CONFIG, value, path);
 }
 
-/** A configuration in which what was at fault has its default. */
+/** A configuration whose invalid fields were replaced by their deerrors. */
 export interface LenientConfig {
   readonly config: ClusterConfig;
-  readonly faults: readonly JsonFault[];
+  readonly errors: readonly JsonFieldError[];
 }
 
-/** Reads what is valid of an object, takes the default for the rest, and says what was at fault. */
+/** Parses a configuration, using the default for each invalid field and collecting the errors. */
 export function readLeniently(value: unknown): LenientConfig {
-  if (!isJsonObject(value)) throw new JsonFault(value, 'an object');
-  const faults: JsonFault[] = [];
+  if (!isJsonObject(value)) throw new JsonFieldError(value, 'an object');
+  const errors: JsonFieldError[] = [];
   let config = DEFAULT_CLUSTER_CONFIG;
-  const take = (field: ConfigField, member: unknown, place: string): void => {
-    const changed = field.changed(config, member);
-    if (changed === null) faults.push(new JsonFault(member, field.expected).within(place));
+  const applyField = (field: ConfigField, member: unknown, path: string): void => {
+    const changed = field.withValue(config, member);
+    if (changed === null) errors.push(new JsonFieldError(member, field.expected).within(path));
     else config = changed;
   };
-  const takeIfThere = (field: ConfigField): void => {
+  const applyIfPresent = (field: ConfigField): void => {
     const member = value[field.name] ?? null;
-    if (member !== null) take(field, member, field.name);
+    if (member !== null) applyField(field, member, field.name);
   };
-  takeIfThere(STRATEGY_FIELD);
+  applyIfPresent(STRATEGY_FIELD);
   const numbers = value['migration_config'] ?? null;
   if (isJsonObject(numbers)) {
     for (const field of MIGRATION_FIELDS) {
-      const member = memberOf(field);
-      take(field, numbers[member] ?? null, `migration_config.${member}`);
+      const member = toJsonKey(field);
+      applyField(field, numbers[member] ?? null, `migration_config.${member}`);
     }
   } else if (numbers !== null) {
-    faults.push(new JsonFault(numbers, 'an object').within('migration_config'));
+    errors.push(new JsonFieldError(numbers, 'an object').within('migration_config'));
   }
-  ADDED_FIELDS.forEach(takeIfThere);
-  return { config, faults };
+  ADDED_FIELDS.forEach(applyIfPresent);
+  return { config, errors };
 }
 
-function memberOf({ name }: ConfigField): string {
+function toJsonKey({ name }: ConfigField): string {
   return name.replace('migration_', '');
 }

@@ -14,31 +14,31 @@ import {
   arrayOf,
   CLUSTER_NAME,
   EPOCH,
-  JsonFault,
+  JsonFieldError,
   nullable,
   objectOf,
   optional,
   optionalArrayOf,
-  plain,
+  scalar,
   readJson,
-  type JsonForm,
+  type JsonCodec,
   type JsonOutcome,
 } from './form.ts';
 import { TAGGED_SLOTS } from './tagged-slots.ts';
 
-export const LISTED_REPLICA: JsonForm<ListedReplica> = objectOf<ListedReplica>({
+export const LISTED_REPLICA: JsonCodec<ListedReplica> = objectOf<ListedReplica>({
   master: ['master', ADDRESS],
   address: ['address', ADDRESS],
 });
 
-/** The name of a cluster. "In no cluster" is null or absent, or the empty text. */
+/** An optional cluster name. `null`, a missing member and the empty string all mean no cluster. */
 const CLUSTER_OR_NONE = nullable<ProxyMeta['clusterName']>({
   read: (value) => (value === '' ? null : CLUSTER_NAME.read(value)),
   write: (name) => name,
 });
 
-// In any case.
-const ROLE = plain((value): Role | null => {
+// Roles are case-insensitive.
+const ROLE = scalar((value): Role | null => {
   const role = typeof value === 'string' ? value.toLowerCase() : value;
   return role === 'master' || role === 'replica' ? role : null;
 }, '"master" or "replica"');
@@ -68,7 +68,7 @@ const NODE_WITH_REPL = objectOf<Omit<NodeMeta, keyof Replication> & { readonly r
   },
 );
 
-const NODE: JsonForm<NodeMeta> = {
+const NODE: JsonCodec<NodeMeta> = {
   read: (value) => {
     const { repl, ...node } = NODE_WITH_REPL.read(value);
     return { ...node, ...repl };
@@ -76,12 +76,12 @@ const NODE: JsonForm<NodeMeta> = {
   write: (node) => NODE_WITH_REPL.write({ ...node, repl: node }),
 };
 
-/** The JSON form of a node. */
+/** Converts a node to its JSON form. */
 export function nodeToJson(node: NodeMeta): unknown {
   return NODE.write(node);
 }
 
-/** Reads a node; its role in any case. Refuses with the path of the field. */
+/** Parses a node; the role is case-insensitive. An error names the path of the invalid field. */
 export function parseNodeJson(value: unknown, path = ''): JsonOutcome<NodeMeta> {
   return readJson(NODE, value, path);
 }
@@ -109,13 +109,16 @@ const CLUSTER = objectOf<ClusterMeta>({
   ],
 });
 
-/** The JSON form of a cluster. `replicas` are told if some proxy has a second address, which 0.6.2 does not know. */
+/**
+ * Converts a cluster to its JSON form. For compatibility with 0.6.2, `replicas` is omitted unless a proxy has a
+ * replica address.
+ */
 export function clusterToJson(cluster: ClusterMeta): unknown {
   const { replicas, replicaAddresses } = cluster;
   return CLUSTER.write({ ...cluster, replicas: replicaAddresses.length === 0 ? [] : replicas });
 }
 
-/** Reads a cluster; an absent `config` is the default one. Refuses with the path of the field. */
+/** Parses a cluster; a missing `config` means the default. An error names the path of the invalid field. */
 export function parseClusterJson(value: unknown, path = ''): JsonOutcome<ClusterMeta> {
   return readJson(CLUSTER, value, path);
 }
@@ -139,14 +142,14 @@ const PROXY = objectOf<ProxyMeta>({
   clusterConfig: ['cluster_config', nullable(CLUSTER_CONFIG)],
 });
 
-/** The JSON form of a proxy's metadata. */
+/** Converts a proxy's metadata to its JSON form. */
 export function proxyToJson(proxy: ProxyMeta): unknown {
   return PROXY.write(proxy);
 }
 
 /**
- * Reads a proxy's metadata. `cluster_name` and `cluster_config` may be null or absent. Refuses with the
- * path of the field.
+ * Parses a proxy's metadata. `cluster_name` and `cluster_config` may be null or missing. An error names the path of
+ * the invalid field.
  */
 export function parseProxyJson(value: unknown, path = ''): JsonOutcome<ProxyMeta> {
   return readJson(PROXY, value, path);
@@ -160,19 +163,19 @@ const MIGRATION_TASK = objectOf<MigrationTask>({
       read: (value) => {
         const slots = TAGGED_SLOTS.read(value);
         if (slots.tag.kind !== 'none') return slots;
-        throw new JsonFault('None', '{"Migrating": …} or {"Importing": …}').within('tag');
+        throw new JsonFieldError('None', '{"Migrating": …} or {"Importing": …}').within('tag');
       },
       write: TAGGED_SLOTS.write,
     },
   ],
 });
 
-/** The JSON form of a migration to commit. */
+/** Converts a migration task to its JSON form. */
 export function migrationTaskToJson(task: MigrationTask): unknown {
   return MIGRATION_TASK.write(task);
 }
 
-/** Reads a migration to commit; its slots have a tag. Refuses with the path of the field. */
+/** Parses a migration task, whose slots must be tagged. An error names the path of the invalid field. */
 export function parseMigrationTaskJson(value: unknown, path = ''): JsonOutcome<MigrationTask> {
   return readJson(MIGRATION_TASK, value, path);
 }

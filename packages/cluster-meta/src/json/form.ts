@@ -3,72 +3,72 @@ import { parseClusterName, type ClusterName } from '../cluster-name.ts';
 import { parseEpoch, type Epoch } from '../epoch.ts';
 import { parseNodeAddress, type NodeAddress } from '../node-address.ts';
 
-/** The outcome of reading a JSON value; the message begins with the path of the field at fault. */
+/** The result of parsing a JSON value. An error message starts with the path of the invalid field. */
 export type JsonOutcome<T> = Outcome<T, 'INVALID_JSON_FIELD'>;
 
-/** How a value is read from decoded JSON, and how it is written. */
-export interface JsonForm<T> {
-  /** Throws a `JsonFault`. */
+/** Converts between a value and its JSON representation. */
+export interface JsonCodec<T> {
+  /** Throws a `JsonFieldError` if the value is invalid. */
   readonly read: (value: unknown) => T;
-  /** Undefined: the member is left out. */
+  /** Returning `undefined` omits the member. */
   readonly write: (value: T) => unknown;
 }
 
-/** What is wrong with a JSON value. Whoever reads what is around it adds where it stands. */
-export class JsonFault extends Error {
-  readonly #fault: string;
+/** An invalid JSON value. Each enclosing parser prepends its part of the path. */
+export class JsonFieldError extends Error {
+  readonly #reason: string;
   #path = '';
 
-  /** `expected` completes "not …". */
+  /** `expected` is phrased to follow "not" in the message. */
   constructor(value: unknown, expected: string) {
     super();
-    this.#fault = value === undefined ? `missing, should be ${expected}` : `not ${expected}`;
-    this.message = this.#fault;
+    this.#reason = value === undefined ? `missing, should be ${expected}` : `not ${expected}`;
+    this.message = this.#reason;
   }
 
-  /** The same within a member or an element, such as `nodes` or `[2]`. */
-  within(place: string): this {
-    const dot = place === '' || this.#path === '' || this.#path.startsWith('[') ? '' : '.';
-    this.#path = `${place}${dot}${this.#path}`;
-    this.message = this.#path === '' ? this.#fault : `${this.#path}: ${this.#fault}`;
+  /** Prepends a path segment, such as `nodes` or `[2]`. */
+  within(segment: string): this {
+    const dot = segment === '' || this.#path === '' || this.#path.startsWith('[') ? '' : '.';
+    this.#path = `${segment}${dot}${this.#path}`;
+    this.message = this.#path === '' ? this.#reason : `${this.#path}: ${this.#reason}`;
     return this;
   }
 }
 
-/** Reads a whole value, of which `path` says where it stands. */
-export function readJson<T>({ read }: JsonForm<T>, value: unknown, path: string): JsonOutcome<T> {
+/** Parses a value and returns errors as an outcome. `path` is the prefix for error messages. */
+export function readJson<T>({ read }: JsonCodec<T>, value: unknown, path: string): JsonOutcome<T> {
   try {
     return accept(read(value));
   } catch (error) {
-    return refuse('INVALID_JSON_FIELD', faultWithin(path, error).message);
+    return refuse('INVALID_JSON_FIELD', prependPath(path, error).message);
   }
 }
 
-/** Adds a place to a fault. Anything else that was thrown is thrown again. */
-export function faultWithin(place: string, error: unknown): JsonFault {
-  if (error instanceof JsonFault) return error.within(place);
+/** Prepends a path segment to a `JsonFieldError`. Rethrows any other error. */
+export function prependPath(segment: string, error: unknown): JsonFieldError {
+  if (error instanceof JsonFieldError) return error.within(segment);
   throw error;
 }
 
-/** Whether the value is a JSON object (not an array, not null). */
+/** Checks for a JSON object (not an array or null). */
 export function isJsonObject(value: unknown): value is Readonly<Record<string, unknown>> {
   return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
 
-/** An object with a member for each property of `T`. Members that are not asked for are ignored. */
+/** A codec for an object with one member per property of `T`. Unknown members are ignored. */
 export function objectOf<T extends object>(fields: {
-  readonly [K in keyof T]-?: readonly [key: string, form: JsonForm<T[K]>];
-}): JsonForm<T> {
+  readonly [K in keyof T]-?: readonly [key: string, form: JsonCodec<T[K]>];
+}): JsonCodec<T> {
   return {
     read: (value) => {
-      if (!isJsonObject(value)) throw new JsonFault(value, 'an object');
+      if (!isJsonObject(value)) throw new JsonFieldError(value, 'an object');
       const result: Partial<T> = {};
       for (const name in fields) {
-        const [key, form] = fields[name];
+        const [key, codec] = fields[name];
         try {
-          result[name] = form.read(value[key]);
+          result[name] = codec.read(value[key]);
         } catch (error) {
-          throw faultWithin(key, error);
+          throw prependPath(key, error);
         }
       }
       // oxlint-disable-next-line typescript/no-unsafe-type-assertion -- the loop has set every property
@@ -77,8 +77,8 @@ export function objectOf<T extends object>(fields: {
     write: (value) => {
       const json: Record<string, unknown> = {};
       for (const name in fields) {
-        const [key, form] = fields[name];
-        const member = form.write(value[name]);
+        const [key, codec] = fields[name];
+        const member = codec.write(value[name]);
         if (member !== undefined) json[key] = member;
       }
       return json;
@@ -86,72 +86,72 @@ export function objectOf<T extends object>(fields: {
   };
 }
 
-/** An array. */
+/** A codec for an array of at most `lengthMax` elements. */
 export function arrayOf<T>(
-  form: JsonForm<T>,
+  codec: JsonCodec<T>,
   lengthMax: number = Infinity,
-): JsonForm<readonly T[]> {
+): JsonCodec<readonly T[]> {
   return {
     read: (value) => {
       if (!Array.isArray(value) || value.length > lengthMax) {
         const limit = lengthMax === Infinity ? '' : ` of at most ${lengthMax} elements`;
-        throw new JsonFault(value, `an array${limit}`);
+        throw new JsonFieldError(value, `an array${limit}`);
       }
       return value.map((item: unknown, index) => {
         try {
-          return form.read(item);
+          return codec.read(item);
         } catch (error) {
-          throw faultWithin(`[${index}]`, error);
+          throw prependPath(`[${index}]`, error);
         }
       });
     },
-    write: (value) => value.map((item) => form.write(item)),
+    write: (value) => value.map((item) => codec.write(item)),
   };
 }
 
-/** A member that may be null or absent; null is written. */
-export function nullable<T>({ read, write }: JsonForm<T>): JsonForm<T | null> {
+/** A codec for a member that may be null or missing. `null` is written as `null`. */
+export function nullable<T>({ read, write }: JsonCodec<T>): JsonCodec<T | null> {
   return {
     read: (value) => (value === undefined || value === null ? null : read(value)),
     write: (value) => (value === null ? null : write(value)),
   };
 }
 
-/** The same, but left out instead of null. */
-export function optional<T>(form: JsonForm<T>): JsonForm<T | null> {
-  const { read, write } = nullable(form);
+/** Like `nullable`, but omits the member instead of writing `null`. */
+export function optional<T>(codec: JsonCodec<T>): JsonCodec<T | null> {
+  const { read, write } = nullable(codec);
   return { read, write: (value) => write(value) ?? undefined };
 }
 
-/** An array that is left out when it is empty. */
-export function optionalArrayOf<T>(form: JsonForm<T>): JsonForm<readonly T[]> {
-  const { read, write } = optional(arrayOf(form));
+/** A codec for an array that is omitted when empty. */
+export function optionalArrayOf<T>(codec: JsonCodec<T>): JsonCodec<readonly T[]> {
+  const { read, write } = optional(arrayOf(codec));
   return {
     read: (value) => read(value) ?? [],
     write: (value) => write(value.length === 0 ? null : value),
   };
 }
 
-/** A value that is the same in JSON. `parse` returns null for what it does not accept. */
-export function plain<T>(parse: (value: unknown) => T | null, expected: string): JsonForm<T> {
+/** A codec for a value that needs validation but no conversion. `parse` returns `null` for invalid input. */
+export function scalar<T>(parse: (value: unknown) => T | null, expected: string): JsonCodec<T> {
   return {
     read: (value) => {
       const parsed = parse(value);
-      if (parsed === null) throw new JsonFault(value, expected);
+      if (parsed === null) throw new JsonFieldError(value, expected);
       return parsed;
     },
     write: (value) => value,
   };
 }
 
-export const EPOCH: JsonForm<Epoch> = plain(
+export const EPOCH: JsonCodec<Epoch> = scalar(
   (value) => (typeof value === 'number' ? parseEpoch(value) : null),
-  `a whole number from 0 to ${Number.MAX_SAFE_INTEGER}`,
+  `an integer from 0 to ${Number.MAX_SAFE_INTEGER}`,
 );
 
-export const ADDRESS: JsonForm<NodeAddress> = plain(parseNodeAddress, 'an address host:port');
+export const ADDRESS: JsonCodec<NodeAddress> = scalar(parseNodeAddress, 'an address host:port');
 
-export const CLUSTER_NAME: JsonForm<ClusterName> = plain(
+export const CLUSTER_NAME: JsonCodec<ClusterName> = scalar(
   parseClusterName,
   'a cluster name (1 to 31 of A-Z a-z 0-9 @ - _)',
 );

@@ -1,48 +1,48 @@
 import type { NodeAddress } from '../node-address.ts';
 import type { AddressSlots, SetCluster } from '../umctl/commands.ts';
-import { configWarning } from '../umctl/config-words.ts';
+import { configWarning } from '../umctl/config-args.ts';
 import { CLUSTER_CONFIG, readLeniently, type LenientConfig } from './cluster-config.ts';
 import { LISTED_REPLICA } from './documents.ts';
 import {
   ADDRESS,
   arrayOf,
   CLUSTER_NAME,
-  faultWithin,
+  prependPath,
   isJsonObject,
-  JsonFault,
+  JsonFieldError,
   objectOf,
   optional,
-  type JsonForm,
+  type JsonCodec,
 } from './form.ts';
 import { TAGGED_SLOTS } from './tagged-slots.ts';
 
-/** What a SETCLUSTER says past its epoch and flags. */
+/** The content of a SETCLUSTER command after its epoch and flags. */
 export type SetClusterPayload = Omit<SetCluster, 'epoch' | 'force' | 'recipient'>;
 
 interface PayloadMembers extends Omit<SetClusterPayload, 'config' | 'configWarning'> {
   readonly config: LenientConfig;
 }
 
-/** The JSON form of it: the COMPRESS payload; addresses in the given order. */
+/** Converts the payload to the JSON used with COMPRESS, preserving the order of addresses. */
 export function setClusterToJson({ config, ...payload }: SetClusterPayload): unknown {
-  return payloadForm(Infinity).write({ ...payload, config: { config, faults: [] } });
+  return createPayloadCodec(Infinity).write({ ...payload, config: { config, errors: [] } });
 }
 
 /**
- * Reads the JSON form, in which each part may name `nodesMax` addresses. Only `cluster_config` is read leniently, as in the
- * plain form. Throws a `JsonFault`.
+ * Parses the JSON payload, allowing up to `nodesMax` addresses per section. As in the uncompressed form, only
+ * `cluster_config` is parsed leniently. Throws a `JsonFieldError`.
  */
 export function readSetClusterJson(value: unknown, nodesMax: number): SetClusterPayload {
   try {
-    const { config, ...payload } = payloadForm(nodesMax).read(value);
-    const faults = config.faults.map((fault) => fault.within('payload.cluster_config').message);
-    return { ...payload, config: config.config, configWarning: configWarning(faults) };
+    const { config, ...payload } = createPayloadCodec(nodesMax).read(value);
+    const errors = config.errors.map((fieldError) => fieldError.within('payload.cluster_config').message);
+    return { ...payload, config: config.config, configWarning: configWarning(errors) };
   } catch (error) {
-    throw faultWithin('payload', error);
+    throw prependPath('payload', error);
   }
 }
 
-function payloadForm(nodesMax: number): JsonForm<PayloadMembers> {
+function createPayloadCodec(nodesMax: number): JsonCodec<PayloadMembers> {
   return objectOf<PayloadMembers>({
     clusterName: [
       'cluster_name',
@@ -63,32 +63,32 @@ function payloadForm(nodesMax: number): JsonForm<PayloadMembers> {
 
 const SLOT_LISTS = arrayOf(TAGGED_SLOTS);
 
-/** An object with the slots of each address. */
-function addressSlots(nodesMax: number): JsonForm<readonly AddressSlots[]> {
+/** A codec for an object that maps addresses to slots. */
+function addressSlots(nodesMax: number): JsonCodec<readonly AddressSlots[]> {
   return {
     read: (value) => {
-      if (!isJsonObject(value)) throw new JsonFault(value, 'an object');
+      if (!isJsonObject(value)) throw new JsonFieldError(value, 'an object');
       const entries = Object.entries(value);
       if (entries.length > nodesMax) {
-        throw new JsonFault(value, `an object of at most ${nodesMax} addresses`);
+        throw new JsonFieldError(value, `an object of at most ${nodesMax} addresses`);
       }
       const list = entries.map(([key, items]): AddressSlots => {
         try {
           return { address: ADDRESS.read(key), slots: SLOT_LISTS.read(items) };
         } catch (error) {
-          throw faultWithin(JSON.stringify(key), error);
+          throw prependPath(JSON.stringify(key), error);
         }
       });
-      // The plain form has no room for an address without slots.
+      // Match the uncompressed form, which cannot represent an address without slots.
       return list.filter(({ slots }) => slots.length > 0);
     },
     write: (list) => {
-      const slotsOf = new Map<NodeAddress, AddressSlots['slots']>();
+      const slotsByAddress = new Map<NodeAddress, AddressSlots['slots']>();
       for (const { address, slots } of list) {
-        slotsOf.set(address, [...(slotsOf.get(address) ?? []), ...slots]);
+        slotsByAddress.set(address, [...(slotsByAddress.get(address) ?? []), ...slots]);
       }
       return Object.fromEntries(
-        [...slotsOf].map(([address, slots]) => [address, SLOT_LISTS.write(slots)]),
+        [...slotsByAddress].map(([address, slots]) => [address, SLOT_LISTS.write(slots)]),
       );
     },
   };

@@ -9,12 +9,12 @@ import { NO_TAG, type MigrationMeta, type MigrationTag, type TaggedSlots } from 
 import {
   ADDRESS,
   EPOCH,
-  faultWithin,
+  prependPath,
   isJsonObject,
-  JsonFault,
+  JsonFieldError,
   objectOf,
   readJson,
-  type JsonForm,
+  type JsonCodec,
   type JsonOutcome,
 } from './form.ts';
 
@@ -26,32 +26,32 @@ const MIGRATION_META = objectOf<MigrationMeta>({
   dstNodeAddress: ['dst_node_address', ADDRESS],
 });
 
-export const TAGGED_SLOTS: JsonForm<TaggedSlots> = objectOf<TaggedSlots>({
+export const TAGGED_SLOTS: JsonCodec<TaggedSlots> = objectOf<TaggedSlots>({
   ranges: ['range_list', { read: readRanges, write: (ranges) => ranges }],
   tag: ['tag', { read: readTag, write: writeTag }],
 });
 
-/** The JSON form of slots with their tag. */
+/** Converts tagged slots to their JSON form. */
 export function taggedSlotsToJson(slots: TaggedSlots): unknown {
   return TAGGED_SLOTS.write(slots);
 }
 
-/** Reads slots with their tag; the ranges come out in normal form. Refuses with the path of the field. */
+/** Parses tagged slots and normalizes the ranges. An error names the path of the invalid field. */
 export function parseTaggedSlotsJson(value: unknown, path = ''): JsonOutcome<TaggedSlots> {
   return readJson(TAGGED_SLOTS, value, path);
 }
 
 function readRanges(value: unknown): SlotRanges {
-  if (!Array.isArray(value)) throw new JsonFault(value, 'an array');
-  if (value.length > SLOT_COUNT) throw new JsonFault(value, 'at most as many ranges as slots');
+  if (!Array.isArray(value)) throw new JsonFieldError(value, 'an array');
+  if (value.length > SLOT_COUNT) throw new JsonFieldError(value, 'at most as many ranges as slots');
   const ranges: SlotRange[] = [];
   for (const item of value as readonly unknown[]) {
     if (!isRange(item)) {
-      throw new JsonFault(item, 'a pair of slots [start, end]').within(`[${ranges.length}]`);
+      throw new JsonFieldError(item, 'a pair of slots [start, end]').within(`[${ranges.length}]`);
     }
     ranges.push(item);
   }
-  // Every end has been checked, so there is a normal form.
+  // All bounds were validated, so normalization cannot fail.
   return normalizeRanges(ranges) ?? [];
 }
 
@@ -65,13 +65,13 @@ function readTag(value: unknown): MigrationTag {
   if (value === 'None') return NO_TAG;
   const [key, ...others] = isJsonObject(value) ? Object.keys(value) : [];
   if (!isJsonObject(value) || others.length > 0 || (key !== 'Migrating' && key !== 'Importing')) {
-    throw new JsonFault(value, '"None", {"Migrating": …} or {"Importing": …}');
+    throw new JsonFieldError(value, '"None", {"Migrating": …} or {"Importing": …}');
   }
   try {
     const meta = MIGRATION_META.read(value[key]);
     return { kind: key === 'Migrating' ? 'migrating' : 'importing', meta };
   } catch (error) {
-    throw faultWithin(key, error);
+    throw prependPath(key, error);
   }
 }
 

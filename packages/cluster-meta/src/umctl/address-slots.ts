@@ -1,43 +1,43 @@
 import type { TaggedSlots } from '../migration.ts';
 import type { NodeAddress } from '../node-address.ts';
 import type { AddressSlots } from './commands.ts';
-import { pushTaggedSlots, takeTaggedSlots } from './tagged-slots.ts';
-import { within, WordsFault, type WordCursor } from './word-cursor.ts';
+import { pushTaggedSlots, readTaggedSlots } from './tagged-slots.ts';
+import { within, ArgsError, type ArgCursor } from './arg-cursor.ts';
 
-/** Appends one `<address> <slots>` item per entry of `slots`. An address without any leaves no trace. */
-export function pushAddressSlots(words: string[], list: readonly AddressSlots[]): void {
+/** Appends one `<address> <slots>` item per entry of `slots`. Addresses without slots are omitted. */
+export function pushAddressSlots(args: string[], list: readonly AddressSlots[]): void {
   for (const { address, slots } of list) {
     for (const item of slots) {
-      words.push(address);
-      pushTaggedSlots(words, item);
+      args.push(address);
+      pushTaggedSlots(args, item);
     }
   }
 }
 
-/** Which part of a command items belong to. */
+/** A section of a command that lists addresses. */
 export interface AddressSection {
-  /** Names the part in messages. */
+  /** The section name used in error messages. */
   readonly name: string;
-  /** Addresses it may name. */
+  /** Maximum number of addresses. */
   readonly nodesMax: number;
-  /** Whether a word begins another part. */
-  readonly isEnd: (word: string) => boolean;
+  /** Checks whether an argument starts another section. */
+  readonly isEnd: (arg: string) => boolean;
 }
 
-/** Takes items up to the end or a word that begins another section. Those of one address become one entry. */
-export function takeAddressSlots(
-  cursor: WordCursor,
+/** Reads items up to the next section or the end, grouping them by address. */
+export function readAddressSlots(
+  cursor: ArgCursor,
   { name, nodesMax, isEnd }: AddressSection,
 ): readonly AddressSlots[] {
   const lists = new Map<NodeAddress, TaggedSlots[]>();
   let count = 0;
-  for (let word = cursor.peek(); word !== undefined && !isEnd(word); word = cursor.peek()) {
+  for (let arg = cursor.peek(); arg !== undefined && !isEnd(arg); arg = cursor.peek()) {
     within(`${name}[${count}]`, () => {
       const address = cursor.address('address');
       const list = lists.get(address) ?? [];
       lists.set(address, list);
-      if (lists.size > nodesMax) throw new WordsFault(`more than ${nodesMax} addresses`);
-      list.push(takeTaggedSlots(cursor));
+      if (lists.size > nodesMax) throw new ArgsError(`more than ${nodesMax} addresses`);
+      list.push(readTaggedSlots(cursor));
     });
     count += 1;
   }

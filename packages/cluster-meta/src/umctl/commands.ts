@@ -12,39 +12,39 @@ export interface AddressSlots {
   readonly slots: readonly TaggedSlots[];
 }
 
-/** `UMCTL SETCLUSTER v2`: the whole routing metadata of one proxy. */
+/** `UMCTL SETCLUSTER v2`: the complete routing metadata of one proxy. */
 export interface SetCluster {
   readonly epoch: Epoch;
   /** Accept even if the epoch is not higher than the proxy's. */
   readonly force: boolean;
   /**
-   * The proxy that it is meant for. Left out when the servers beside it have its host, which tells the same, and by
-   * coordinators of undermoon 0.6.2.
+   * The intended proxy. Omitted if its Redis servers have the same host, which already identifies it. Coordinators
+   * of undermoon 0.6.2 never send it.
    */
   readonly recipient?: NodeAddress | undefined;
-  /** Null: the proxy is in no cluster. */
+  /** `null` if the proxy is not in a cluster. */
   readonly clusterName: ClusterName | null;
-  /** Redis masters beside this proxy. */
+  /** The local masters of this proxy. */
   readonly local: readonly AddressSlots[];
   /** Other proxies. */
   readonly peers: readonly AddressSlots[];
-  /** All addresses to list as replicas. Null: not told. */
+  /** The addresses to advertise as replicas, or `null` if the command has no REPLICA section. */
   readonly replicas: readonly ListedReplica[] | null;
   readonly config: ClusterConfig;
-  /** Which part of CONFIG was skipped or replaced by its default, or null. Set by the parser only. */
+  /** Describes CONFIG fields that were skipped or reset to their defaults, if any. Set only by the parser. */
   readonly configWarning: string | null;
 }
 
-/** The wanted role of one Redis server beside this proxy. */
+/** The desired role of one local Redis server. */
 export interface ReplEntry {
   readonly role: Role;
-  /** Null: a free node, a stand-alone master. */
+  /** `null` for a free node, which is a standalone master. */
   readonly clusterName: ClusterName | null;
   readonly nodeAddress: NodeAddress;
   readonly peers: readonly ReplPeer[];
 }
 
-/** `UMCTL SETREPL`: the wanted roles of all Redis servers beside this proxy. */
+/** `UMCTL SETREPL`: the desired roles of all local Redis servers of a proxy. */
 export interface SetRepl {
   readonly epoch: Epoch;
   readonly force: boolean;

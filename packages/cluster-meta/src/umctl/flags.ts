@@ -1,6 +1,6 @@
 import { parseNodeAddress, type NodeAddress } from '../node-address.ts';
 
-/** The flags word of SETCLUSTER and SETREPL. */
+/** The flags argument of SETCLUSTER and SETREPL. */
 export interface CommandFlags {
   readonly force: boolean;
   readonly compress: boolean;
@@ -18,13 +18,13 @@ export function encodeFlags({ force, compress, recipient }: CommandFlags): strin
   return flags.length === 0 ? 'NOFLAG' : flags.join(',');
 }
 
-/** Reads a comma list in any case. Unknown words are ignored, as peers may add some. */
-export function parseFlags(word: string): CommandFlags {
-  // Searched, not split: the word may be a megabyte of commas.
-  const address = /(?:^|,)to=([^,]+)/i.exec(word)?.[1];
+/** Parses a case-insensitive, comma-separated list. Unknown flags are ignored for forward compatibility. */
+export function parseFlags(arg: string): CommandFlags {
+  // Search instead of splitting: the argument could be a megabyte of commas.
+  const address = /(?:^|,)to=([^,]+)/i.exec(arg)?.[1];
   return {
-    force: /(?:^|,)force(?:,|$)/i.test(word),
-    compress: /(?:^|,)compress(?:,|$)/i.test(word),
+    force: /(?:^|,)force(?:,|$)/i.test(arg),
+    compress: /(?:^|,)compress(?:,|$)/i.test(arg),
     recipient: parseNodeAddress(address) ?? undefined,
   };
 }

@@ -1,19 +1,19 @@
-/** Bounds on what a sender of metadata may claim. */
+/** Size limits for UMCTL metadata. */
 export interface UmctlLimits {
-  /** Words of one command or of one INFOMGR element. */
-  readonly wordsMax: number;
-  /** Bytes of a COMPRESS payload after inflating. Its base64 text may be at most twice as long. */
+  /** Maximum number of arguments in a command or an INFOMGR element. */
+  readonly argsMax: number;
+  /** Maximum decompressed size of a COMPRESS payload. Its base64 text may be at most twice as long. */
   readonly inflatedBytesMax: number;
-  /** Addresses that one SETCLUSTER, or peers that one SETREPL, may name. */
+  /** Maximum number of addresses per SETCLUSTER section, and of peers per SETREPL. */
   readonly nodesMax: number;
 }
 
 /**
- * Room for every slot in an item of its own on both sides of a migration (16 words and 1,024 bytes for
- * each of the 16,384 slots).
+ * Large enough for a separate item per slot on both sides of a migration (16 arguments and 1,024 bytes for each of
+ * the 16,384 slots).
  */
 export const DEFAULT_UMCTL_LIMITS: UmctlLimits = {
-  wordsMax: 16 * 16_384,
+  argsMax: 16 * 16_384,
   inflatedBytesMax: 16 * 1024 * 1024,
   nodesMax: 10_000,
 };

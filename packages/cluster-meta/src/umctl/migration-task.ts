@@ -4,32 +4,32 @@ import { parseClusterName } from '../cluster-name.ts';
 import type { MigrationTask } from '../migration.ts';
 import { quote } from '../quote.ts';
 import { DEFAULT_UMCTL_LIMITS, type UmctlLimits } from './limits.ts';
-import { pushTaggedSlots, takeTaggedSlots } from './tagged-slots.ts';
-import { outcomeOf, WordCursor, WordsFault, type UmctlErrorCode } from './word-cursor.ts';
+import { pushTaggedSlots, readTaggedSlots } from './tagged-slots.ts';
+import { catchArgsError, ArgCursor, ArgsError, type UmctlErrorCode } from './arg-cursor.ts';
 
-/** One element of the reply to `UMCTL INFOMGR`: words with single blanks between. The task must have a tag. */
+/** Encodes one element of the `UMCTL INFOMGR` reply as space-separated arguments. The task must have a tag. */
 export function encodeMigrationTask(task: MigrationTask): string {
-  assert(task.slots.tag.kind !== 'none', 'a migration task has a tag');
-  const words: string[] = [task.clusterName];
-  pushTaggedSlots(words, task.slots);
-  return words.join(' ');
+  assert(task.slots.tag.kind !== 'none', 'a migration task must have a tag');
+  const args: string[] = [task.clusterName];
+  pushTaggedSlots(args, task.slots);
+  return args.join(' ');
 }
 
-/** Reads one element of the reply to `UMCTL INFOMGR`. Words past the known ones are ignored. */
+/** Parses one element of the `UMCTL INFOMGR` reply. Trailing arguments are ignored. */
 export function parseMigrationTask(
   text: string,
-  limits: Partial<Pick<UmctlLimits, 'wordsMax'>> = {},
+  limits: Partial<Pick<UmctlLimits, 'argsMax'>> = {},
 ): Outcome<MigrationTask, UmctlErrorCode> {
-  const { wordsMax } = { ...DEFAULT_UMCTL_LIMITS, ...limits };
-  return outcomeOf(() => {
-    const cursor = new WordCursor(text.split(' ', wordsMax + 1), wordsMax);
-    const word = cursor.word('cluster name');
-    const clusterName = parseClusterName(word);
+  const { argsMax } = { ...DEFAULT_UMCTL_LIMITS, ...limits };
+  return catchArgsError(() => {
+    const cursor = new ArgCursor(text.split(' ', argsMax + 1), argsMax);
+    const arg = cursor.required('cluster name');
+    const clusterName = parseClusterName(arg);
     if (clusterName === null) {
-      throw new WordsFault(`cluster name ${quote(word)}: not a cluster name`);
+      throw new ArgsError(`cluster name ${quote(arg)}: not a cluster name`);
     }
-    const slots = takeTaggedSlots(cursor);
-    if (slots.tag.kind === 'none') throw new WordsFault('tag: not MIGRATING or IMPORTING');
+    const slots = readTaggedSlots(cursor);
+    if (slots.tag.kind === 'none') throw new ArgsError('tag: not MIGRATING or IMPORTING');
     return { clusterName, slots };
   });
 }

@@ -1,7 +1,7 @@
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { setCluster } from '../../test/arbitraries.ts';
-import { refusalOf, valueOf } from '../../test/outcomes.ts';
+import { expectError, unwrap } from '../../test/outcomes.ts';
 import {
   FREE_PROXY,
   FREE_SET_CLUSTER,
@@ -9,7 +9,7 @@ import {
   MEMBER_SET_CLUSTER,
   REFERENCE_JSON,
   REFERENCE_PAYLOAD,
-  words,
+  splitArgs,
 } from '../../test/worked-example.ts';
 import { DEFAULT_CLUSTER_CONFIG } from '../cluster-config.ts';
 import { EPOCH_ZERO } from '../epoch.ts';
@@ -17,15 +17,15 @@ import { parseProxyJson } from '../json/documents.ts';
 import { readSetClusterJson } from '../json/set-cluster.ts';
 import type { SetCluster } from './commands.ts';
 import { compressJson, decompressJson } from './compress.ts';
-import { setClusterOf } from './of-proxy-meta.ts';
+import { setClusterOf } from './build-commands.ts';
 import { encodeSetCluster, parseSetCluster } from './set-cluster.ts';
 
-const parse = (text: string): ReturnType<typeof parseSetCluster> => parseSetCluster(words(text));
-const member = valueOf(parseProxyJson(MEMBER_PROXY));
-const free = valueOf(parseProxyJson(FREE_PROXY));
-const config = (text: string): SetCluster => valueOf(parse(`v2 1 NOFLAG c CONFIG ${text}`));
+const parse = (text: string): ReturnType<typeof parseSetCluster> => parseSetCluster(splitArgs(text));
+const member = unwrap(parseProxyJson(MEMBER_PROXY));
+const free = unwrap(parseProxyJson(FREE_PROXY));
+const config = (text: string): SetCluster => unwrap(parse(`v2 1 NOFLAG c CONFIG ${text}`));
 
-/** Addresses without slots have no plain form, and the parser drops them from the compressed one. */
+/** Drops addresses without slots, as the parser does for both encodings. */
 function asReceived(command: SetCluster): SetCluster {
   const local = command.local.filter(({ slots }) => slots.length > 0);
   const peers = command.peers.filter(({ slots }) => slots.length > 0);
@@ -33,12 +33,12 @@ function asReceived(command: SetCluster): SetCluster {
 }
 
 describe('encodeSetCluster', () => {
-  it('writes the worked example word for word', () => {
+  it("encodes the worked example exactly", () => {
     const command = setClusterOf(member);
     expect(encodeSetCluster(command, { compress: false })).toEqual(MEMBER_SET_CLUSTER);
   });
 
-  it('writes a free proxy as in no cluster, with the configuration', () => {
+  it("encodes a free proxy with an empty cluster name and the configuration", () => {
     const command = setClusterOf(free);
     expect(encodeSetCluster(command, { compress: false })).toEqual(FREE_SET_CLUSTER);
   });
@@ -60,10 +60,10 @@ describe('encodeSetCluster', () => {
     });
   });
 
-  it('writes single slots as ranges, and all four flag words', () => {
-    const command = valueOf(parse('v2 1 FORCE c 127.0.0.1:1 2 5-5 7-7'));
+  it("encodes single slots as ranges, and all four flag combinations", () => {
+    const command = unwrap(parse('v2 1 FORCE c 127.0.0.1:1 2 5-5 7-7'));
     expect(encodeSetCluster(command, { compress: false }).slice(0, 7)).toEqual(
-      words('v2 1 FORCE c 127.0.0.1:1 2 5-5'),
+      splitArgs('v2 1 FORCE c 127.0.0.1:1 2 5-5'),
     );
     expect(encodeSetCluster(command, { compress: true })[2]).toBe('FORCE,COMPRESS');
     const calm = { ...command, force: false };
@@ -71,8 +71,8 @@ describe('encodeSetCluster', () => {
     expect(encodeSetCluster(calm, { compress: true })[2]).toBe('COMPRESS');
   });
 
-  it('says PEER only when a peer has slots', () => {
-    const command = valueOf(parse('v2 1 NOFLAG c 127.0.0.1:1 1 5-5'));
+  it("includes PEER only if a peer has slots", () => {
+    const command = unwrap(parse('v2 1 NOFLAG c 127.0.0.1:1 1 5-5'));
     const [peer] = setClusterOf(member).peers.slice(-1);
     expect(encodeSetCluster({ ...command, peers: [peer!] }, { compress: false })).not.toContain(
       'PEER',
@@ -82,7 +82,7 @@ describe('encodeSetCluster', () => {
 
 describe('parseSetCluster', () => {
   it('reads the reference payload of the compressed form', () => {
-    const command = valueOf(parseSetCluster(['v2', '9', 'COMPRESS', REFERENCE_PAYLOAD]));
+    const command = unwrap(parseSetCluster(['v2', '9', 'COMPRESS', REFERENCE_PAYLOAD]));
     expect(command).toEqual({
       epoch: 9,
       force: false,
@@ -102,22 +102,22 @@ describe('parseSetCluster', () => {
     expect(JSON.stringify(decompressJson(REFERENCE_PAYLOAD, 10_000))).toBe(REFERENCE_JSON);
   });
 
-  it('reads back whatever is encoded, in both forms', () => {
+  it("round-trips any command in both encodings", () => {
     fc.assert(
       fc.property(setCluster, fc.boolean(), (command, compress) => {
         const encoded = encodeSetCluster(command, { compress });
-        expect(valueOf(parseSetCluster(encoded))).toEqual(asReceived(command));
+        expect(unwrap(parseSetCluster(encoded))).toEqual(asReceived(command));
       }),
     );
   });
 
-  it('gives the same command for the plain and the compressed form, whatever the case', () => {
+  it("returns the same command for both encodings, ignoring case", () => {
     const lower = MEMBER_SET_CLUSTER.map((word) =>
       /^(?:PEER|CONFIG|MIGRATING|IMPORTING)$/.test(word) ? word.toLowerCase() : word,
     );
-    const plain = valueOf(parseSetCluster(lower));
+    const plain = unwrap(parseSetCluster(lower));
     const packed = encodeSetCluster(setClusterOf(member), { compress: true });
-    expect(valueOf(parseSetCluster(packed))).toEqual(plain);
+    expect(unwrap(parseSetCluster(packed))).toEqual(plain);
   });
 
   it.each([
@@ -127,13 +127,13 @@ describe('parseSetCluster', () => {
     ['later,Force', true],
     ['FORCED', false],
     ['', false],
-  ])('reads the flags word %j', (flags, force) => {
-    expect(valueOf(parseSetCluster(['v2', '1', flags, 'c']))).toMatchObject({ force });
+  ])("parses the flags %j", (flags, force) => {
+    expect(unwrap(parseSetCluster(['v2', '1', flags, 'c']))).toMatchObject({ force });
   });
 
-  it('reads compressed words of any case, and ignores words after the payload', () => {
+  it("accepts COMPRESS in any case and ignores arguments after the payload", () => {
     const sent = ['v2', '1', 'compress,force', REFERENCE_PAYLOAD, 'PEER', 'x'];
-    expect(valueOf(parseSetCluster(sent))).toMatchObject({ force: true, clusterName: 'mydb' });
+    expect(unwrap(parseSetCluster(sent))).toMatchObject({ force: true, clusterName: 'mydb' });
   });
 
   it('swaps, sorts and merges ranges, in both forms', () => {
@@ -141,7 +141,7 @@ describe('parseSetCluster', () => {
       [10, 30],
       [40, 41],
     ];
-    const plain = valueOf(parse('v2 1 NOFLAG c h:1 4 30-20 41-40 10-19 12-13'));
+    const plain = unwrap(parse('v2 1 NOFLAG c h:1 4 30-20 41-40 10-19 12-13'));
     expect(plain.local[0]!.slots[0]!.ranges).toEqual(ranges);
     const list = [
       [30, 20],
@@ -155,12 +155,12 @@ describe('parseSetCluster', () => {
       peer: {},
       cluster_config: {},
     };
-    const packed = valueOf(parseSetCluster(['v2', '1', 'COMPRESS', compressJson(json)]));
+    const packed = unwrap(parseSetCluster(['v2', '1', 'COMPRESS', compressJson(json)]));
     expect(packed).toEqual(plain);
   });
 
-  it('gathers the items of one address, and takes empty lists of ranges', () => {
-    const command = valueOf(parse('v2 1 NOFLAG c h:1 1 0-1 h:2 0 h:1 0 PEER'));
+  it("groups items by address and accepts empty range lists", () => {
+    const command = unwrap(parse('v2 1 NOFLAG c h:1 1 0-1 h:2 0 h:1 0 PEER'));
     expect(command.local).toEqual([
       {
         address: 'h:1',
@@ -174,7 +174,7 @@ describe('parseSetCluster', () => {
   });
 
   it('lets the last of repeated sections win', () => {
-    const command = valueOf(
+    const command = unwrap(
       parse(`v2 1 NOFLAG c PEER h:1 1 0-1 CONFIG migration_scan_count 3 bad 1
         PEER h:2 1 2-3 CONFIG migration_scan_interval 9`),
     );
@@ -188,11 +188,11 @@ describe('parseSetCluster', () => {
     ['v1 1 NOFLAG c', 'InvalidVersion: version "v1": not v2'],
     ['V2 1 NOFLAG c', 'InvalidVersion: version "V2": not v2'],
     ['v2', 'InvalidArgs: epoch: missing'],
-    ['v2 0x10 NOFLAG c', 'InvalidArgs: epoch "0x10": not a whole number up to 9007199254740991'],
-    ['v2 -1 NOFLAG c', 'InvalidArgs: epoch "-1": not a whole number up to 9007199254740991'],
+    ['v2 0x10 NOFLAG c', 'InvalidArgs: epoch "0x10": not an integer up to 9007199254740991'],
+    ['v2 -1 NOFLAG c', 'InvalidArgs: epoch "-1": not an integer up to 9007199254740991'],
     [
       'v2 9007199254740992 NOFLAG c',
-      'InvalidArgs: epoch "9007199254740992": not a whole number up to 9007199254740991',
+      'InvalidArgs: epoch "9007199254740992": not an integer up to 9007199254740991',
     ],
     ['v2 1', 'InvalidArgs: flags: missing'],
     ['v2 1 NOFLAG', 'InvalidArgs: cluster name: missing'],
@@ -203,22 +203,22 @@ describe('parseSetCluster', () => {
     ],
     ['v2 1 NOFLAG c stray', 'InvalidArgs: local[0]: address "stray": not host:port'],
     ['v2 1 NOFLAG c h:1', 'InvalidArgs: local[0]: slot range count: missing'],
-    ['v2 1 NOFLAG c h:1 x', 'InvalidArgs: local[0]: slot range count "x": not a whole number'],
-    ['v2 1 NOFLAG c h:1 2 1-2', 'InvalidArgs: local[0]: slot range count 2: only 1 words follow'],
+    ['v2 1 NOFLAG c h:1 x', 'InvalidArgs: local[0]: slot range count "x": not an integer'],
+    ['v2 1 NOFLAG c h:1 2 1-2', 'InvalidArgs: local[0]: slot range count 2: only 1 arguments remain'],
     ['v2 1 NOFLAG c h:1 1 1-2 3-4', 'InvalidArgs: local[1]: address "3-4": not host:port'],
     ['v2 1 NOFLAG c h:1 1 7', 'InvalidArgs: local[0]: slot range "7": not start-end'],
     ['v2 1 NOFLAG c h:1 1 1-2-3', 'InvalidArgs: local[0]: slot range "1-2-3": not start-end'],
     [
       'v2 1 NOFLAG c h:1 1 1-2 h:2 1 3-4 h:1 1 12-99999',
-      'InvalidArgs: local[2]: slot range "12-99999": not a slot (they end at 16383)',
+      'InvalidArgs: local[2]: slot range "12-99999": out of range (the last slot is 16383)',
     ],
     [
       'v2 1 NOFLAG c PEER h:1 1 0-16384',
-      'InvalidArgs: peer[0]: slot range "0-16384": not a slot (they end at 16383)',
+      'InvalidArgs: peer[0]: slot range "0-16384": out of range (the last slot is 16383)',
     ],
     [
       'v2 1 NOFLAG c h:1 MIGRATING 1 1-2 one a:1 b:2 c:3 d:4',
-      'InvalidArgs: local[0]: epoch "one": not a whole number up to 9007199254740991',
+      'InvalidArgs: local[0]: epoch "one": not an integer up to 9007199254740991',
     ],
     [
       'v2 1 NOFLAG c h:1 IMPORTING 1 1-2 1 a:1 b:2 c:3',
@@ -237,54 +237,54 @@ describe('parseSetCluster', () => {
     ['v2 1 NOFLAG c REPLICA x h:2', 'InvalidArgs: replica[0]: master "x": not host:port'],
     ['v2 1 NOFLAG c CONFIG a', 'InvalidArgs: config: field "a" has no value'],
     ['v2 1 COMPRESS e30=', 'InvalidArgs: payload: not gzip (Z_DATA_ERROR)'],
-  ])('refuses %j: %s', (text, refusal) => {
-    expect(refusalOf(parseSetCluster(text === '' ? [] : words(text)))).toBe(refusal);
+  ])("rejects %j: %s", (text, error) => {
+    expect(expectError(parseSetCluster(text === '' ? [] : splitArgs(text)))).toBe(error);
   });
 
-  it('quotes foreign words cut and escaped', () => {
-    const refusal = refusalOf(parseSetCluster(['v2', '1', '', 'c', `\r\n${'x'.repeat(10_000)}`]));
-    expect(refusal).toMatch(
+  it("truncates and escapes untrusted arguments in errors", () => {
+    const error = expectError(parseSetCluster(['v2', '1', '', 'c', `\r\n${'x'.repeat(10_000)}`]));
+    expect(error).toMatch(
       /^InvalidArgs: local\[0\]: address "\\r\\nx{62}"… \(10002 characters\)/,
     );
   });
 
-  it('reads replicas in any place, and refuses more than the limit in both forms', () => {
+  it("accepts REPLICA in any position and enforces its limit in both encodings", () => {
     const sent = 'v2 1 NOFLAG c replica h:1 h:2 h:3 h:4 PEER h:1 1 1-2';
-    const command = valueOf(parse(sent));
-    expect(valueOf(parse('v2 1 NOFLAG c REPLICA')).replicas).toEqual([]);
+    const command = unwrap(parse(sent));
+    expect(unwrap(parse('v2 1 NOFLAG c REPLICA')).replicas).toEqual([]);
     expect(command.replicas).toEqual([
       { master: 'h:1', address: 'h:2' },
       { master: 'h:3', address: 'h:4' },
     ]);
     expect(command.peers).toHaveLength(1);
     const nodesMax = 1;
-    expect(refusalOf(parseSetCluster(words(sent), { nodesMax }))).toBe(
+    expect(expectError(parseSetCluster(splitArgs(sent), { nodesMax }))).toBe(
       'InvalidArgs: replica[1]: more than 1 replicas',
     );
     const packed = encodeSetCluster(command, { compress: true });
-    expect(refusalOf(parseSetCluster(packed, { nodesMax }))).toBe(
+    expect(expectError(parseSetCluster(packed, { nodesMax }))).toBe(
       'InvalidArgs: payload.replicas: not an array of at most 1 elements',
     );
   });
 
-  it('refuses more words than the limit', () => {
-    const sent = words('v2 1 NOFLAG c h:1 1 1-2');
-    expect(parseSetCluster(sent, { wordsMax: 7 }).ok).toBe(true);
-    expect(refusalOf(parseSetCluster(sent, { wordsMax: 6 }))).toBe(
-      'InvalidArgs: more than 6 words',
+  it("rejects too many arguments", () => {
+    const sent = splitArgs('v2 1 NOFLAG c h:1 1 1-2');
+    expect(parseSetCluster(sent, { argsMax: 7 }).ok).toBe(true);
+    expect(expectError(parseSetCluster(sent, { argsMax: 6 }))).toBe(
+      'InvalidArgs: more than 6 arguments',
     );
   });
 
-  it('refuses a payload that inflates past the limit', () => {
+  it("rejects a payload that decompresses beyond the limit", () => {
     const payload = compressJson({ padding: ' '.repeat(1_000_000) });
     const sent = ['v2', '1', 'COMPRESS', payload];
-    expect(refusalOf(parseSetCluster(sent, { inflatedBytesMax: 100_000 }))).toBe(
+    expect(expectError(parseSetCluster(sent, { inflatedBytesMax: 100_000 }))).toBe(
       'InvalidArgs: payload: inflates to more than 100000 bytes',
     );
   });
 
-  it('reads a command of a slot an item, each word a few times only', () => {
-    const sent = words('v2 1 NOFLAG c');
+  it("parses a command with one item per slot in linear time", () => {
+    const sent = splitArgs('v2 1 NOFLAG c');
     for (let id = 0; id < 16_384; id++) sent.push(`10.0.0.${id % 200}:7001`, '1', `${id}-${id}`);
     sent.push('PEER');
     for (let id = 16_383; id >= 0; id--) sent.push('h:1', '1', `${id}-${id}`);
@@ -293,7 +293,7 @@ describe('parseSetCluster', () => {
       if (typeof key === 'string' && /^\d+$/.test(key)) reads += 1;
       return Reflect.get(target, key);
     };
-    const command = valueOf(parseSetCluster(new Proxy(sent, { get })));
+    const command = unwrap(parseSetCluster(new Proxy(sent, { get })));
     expect(reads).toBeLessThan(3 * sent.length);
     expect(command.local).toHaveLength(200);
     expect(command.peers[0]!.slots).toHaveLength(16_384);
@@ -301,7 +301,7 @@ describe('parseSetCluster', () => {
 });
 
 describe('the CONFIG part is read leniently', () => {
-  it('takes fields and strategies in any case', () => {
+  it("accepts fields and strategies in any case", () => {
     const command = config('Compression_Strategy ALLOW_ALL MIGRATION_SCAN_COUNT 99');
     expect(command.config).toEqual({
       compressionStrategy: 'allow_all',
@@ -315,7 +315,7 @@ describe('the CONFIG part is read leniently', () => {
     expect(command.configWarning).toBeNull();
   });
 
-  it('skips unknown fields and keeps the known ones, wherever they stand', () => {
+  it("skips unknown fields in any position", () => {
     const command = config('migration_scan_count 99 newer_field PEER migration_scan_interval 7');
     expect(command.config.migration).toMatchObject({ scanCount: 99, scanInterval: 7 });
     expect(command.configWarning).toBe(
@@ -323,18 +323,18 @@ describe('the CONFIG part is read leniently', () => {
     );
   });
 
-  it('takes the default for an invalid value, even after a valid one', () => {
+  it("uses the default for an invalid value, even after a valid one", () => {
     const command = config(
       'migration_scan_count 99 migration_scan_count 0 compression_strategy zip',
     );
     expect(command.config).toEqual(DEFAULT_CLUSTER_CONFIG);
     expect(command.configWarning).toBe(
-      'ignored invalid config: migration_scan_count "0": not a whole number from 1 to 9007199254740991; ' +
+      'ignored invalid config: migration_scan_count "0": not an integer from 1 to 9007199254740991; ' +
         'compression_strategy "zip": not one of disabled, set_get_only, allow_all',
     );
   });
 
-  it('takes split_commands, which is off unless it says true', () => {
+  it("enables split_commands only if it is true", () => {
     expect(config('SPLIT_COMMANDS True').config.splitCommands).toBe(true);
     const wrong = config('split_commands true split_commands yes');
     expect(wrong.config.splitCommands).toBe(false);
@@ -371,8 +371,8 @@ describe('the CONFIG part is read leniently', () => {
     });
     expect(command.configWarning).toBe(
       'ignored invalid config: payload.cluster_config.compression_strategy: not one of disabled, set_get_only, allow_all; ' +
-        'payload.cluster_config.migration_config.max_blocking_time: not a whole number from 0 to 9007199254740991; ' +
-        'payload.cluster_config.migration_config.scan_count: not a whole number from 1 to 9007199254740991',
+        'payload.cluster_config.migration_config.max_blocking_time: not an integer from 0 to 9007199254740991; ' +
+        'payload.cluster_config.migration_config.scan_count: not an integer from 1 to 9007199254740991',
     );
   });
 
@@ -385,7 +385,7 @@ describe('the CONFIG part is read leniently', () => {
   });
 });
 
-describe('the compressed form is checked as the plain one', () => {
+describe("validation of the compressed form", () => {
   const slots = [{ range_list: [[0, 1]], tag: 'None' }];
   const valid = { cluster_name: 'c', local: {}, peer: {}, cluster_config: {} };
 
@@ -404,15 +404,15 @@ describe('the compressed form is checked as the plain one', () => {
     [{ ...valid, replicas: {} }, 'payload.replicas: not an array of at most'],
     [{ ...valid, replicas: [{ master: 'h:1' }] }, 'payload.replicas[0].address: missing'],
     [{ ...valid, cluster_config: undefined }, 'payload.cluster_config: missing'],
-  ])('refuses %j: %s', (json, message) => {
+  ])("rejects %j: %s", (json, message) => {
     const outcome = parseSetCluster(['v2', '1', 'COMPRESS', compressJson(json)]);
-    expect(refusalOf(outcome)).toContain(`InvalidArgs: ${message}`);
+    expect(expectError(outcome)).toContain(`InvalidArgs: ${message}`);
   });
 
-  it('reads an empty name as "in no cluster", in any order of members, ignoring unknown ones', () => {
+  it("treats an empty name as no cluster, and ignores member order and unknown members", () => {
     const json = '{"cluster_config":{},"peer":{},"__proto__":{"x":1},"local":{},"cluster_name":""}';
     const payload = compressJson(JSON.parse(json));
-    expect(valueOf(parseSetCluster(['v2', '0', 'COMPRESS', payload]))).toEqual({
+    expect(unwrap(parseSetCluster(['v2', '0', 'COMPRESS', payload]))).toEqual({
       epoch: EPOCH_ZERO,
       force: false,
       clusterName: null,

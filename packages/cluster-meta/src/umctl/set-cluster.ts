@@ -2,26 +2,26 @@ import type { Outcome } from '@undermoon/runtime';
 import { clusterConfigFields } from '../cluster-config-fields.ts';
 import { DEFAULT_CLUSTER_CONFIG } from '../cluster-config.ts';
 import type { ListedReplica } from '../cluster.ts';
-import { JsonFault } from '../json/form.ts';
+import { JsonFieldError } from '../json/form.ts';
 import {
   readSetClusterJson,
   setClusterToJson,
   type SetClusterPayload,
 } from '../json/set-cluster.ts';
 import { quote } from '../quote.ts';
-import { pushAddressSlots, takeAddressSlots, type AddressSection } from './address-slots.ts';
+import { pushAddressSlots, readAddressSlots, type AddressSection } from './address-slots.ts';
 import type { SetCluster } from './commands.ts';
 import { compressJson, decompressJson } from './compress.ts';
-import { takeConfig } from './config-words.ts';
+import { readConfig } from './config-args.ts';
 import { encodeFlags, parseFlags } from './flags.ts';
 import { DEFAULT_UMCTL_LIMITS, type UmctlLimits } from './limits.ts';
-import { outcomeOf, within, WordCursor, WordsFault, type UmctlErrorCode } from './word-cursor.ts';
+import { catchArgsError, within, ArgCursor, ArgsError, type UmctlErrorCode } from './arg-cursor.ts';
 
 const VERSION = 'v2';
 
 /**
- * The words after `UMCTL SETCLUSTER`. The plain form has no room for an address without slots; the
- * compressed form keeps it as an empty list. Receivers must treat both alike.
+ * Encodes the arguments after `UMCTL SETCLUSTER`. An address without slots is omitted from the uncompressed form
+ * and kept as an empty list in the compressed form; receivers must treat both alike.
  */
 export function encodeSetCluster(
   command: SetCluster,
@@ -29,67 +29,66 @@ export function encodeSetCluster(
 ): string[] {
   const { force, recipient } = command;
   const { compress } = options;
-  const words = [VERSION, String(command.epoch), encodeFlags({ force, compress, recipient })];
+  const args = [VERSION, String(command.epoch), encodeFlags({ force, compress, recipient })];
   if (compress) {
-    words.push(compressJson(setClusterToJson(command)));
-    return words;
+    args.push(compressJson(setClusterToJson(command)));
+    return args;
   }
-  words.push(command.clusterName ?? '');
-  pushAddressSlots(words, command.local);
+  args.push(command.clusterName ?? '');
+  pushAddressSlots(args, command.local);
   if (command.peers.some(({ slots }) => slots.length > 0)) {
-    words.push('PEER');
-    pushAddressSlots(words, command.peers);
+    args.push('PEER');
+    pushAddressSlots(args, command.peers);
   }
-  pushListedReplicas(words, command.replicas);
-  words.push('CONFIG');
-  for (const [field, value] of clusterConfigFields(command.config)) words.push(field, value);
-  return words;
+  pushListedReplicas(args, command.replicas);
+  args.push('CONFIG');
+  for (const [field, value] of clusterConfigFields(command.config)) args.push(field, value);
+  return args;
 }
 
 /**
- * Reads the words after `UMCTL SETCLUSTER`, decoded as UTF-8. Ranges come out in normal form, and
- * addresses without slots are dropped, so that both forms of one command give one result. A CONFIG part
- * with unknown fields or invalid values is accepted with `configWarning` set; everything else that does
- * not fit the grammar is refused with a message that names the place.
+ * Parses the arguments after `UMCTL SETCLUSTER`, decoded as UTF-8. Ranges are normalized and addresses without
+ * slots are dropped, so both encodings give the same result. Unknown or invalid CONFIG fields only set
+ * `configWarning`; any other syntax error fails with a message that names its location.
  */
 export function parseSetCluster(
-  words: readonly string[],
+  args: readonly string[],
   limits: Partial<UmctlLimits> = {},
 ): Outcome<SetCluster, UmctlErrorCode> {
-  const { wordsMax, inflatedBytesMax, nodesMax } = { ...DEFAULT_UMCTL_LIMITS, ...limits };
-  return outcomeOf(() => {
-    const cursor = new WordCursor(words, wordsMax);
-    const version = cursor.word('version');
+  const { argsMax, inflatedBytesMax, nodesMax } = { ...DEFAULT_UMCTL_LIMITS, ...limits };
+  return catchArgsError(() => {
+    const cursor = new ArgCursor(args, argsMax);
+    const version = cursor.required('version');
     if (version !== VERSION) {
-      throw new WordsFault(`version ${quote(version)}: not ${VERSION}`, 'InvalidVersion');
+      throw new ArgsError(`version ${quote(version)}: not ${VERSION}`, 'InvalidVersion');
     }
     const epoch = cursor.epoch();
-    const { force, compress, recipient } = parseFlags(cursor.word('flags'));
+    const { force, compress, recipient } = parseFlags(cursor.required('flags'));
     const payload = compress
-      ? takeCompressed(cursor, inflatedBytesMax, nodesMax)
-      : takePlain(cursor, nodesMax);
+      ? readCompressed(cursor, inflatedBytesMax, nodesMax)
+      : readUncompressed(cursor, nodesMax);
     return { epoch, force, recipient, ...payload };
   });
 }
 
-/** Words after the payload are ignored in this form, as the original does. */
-function takeCompressed(
-  cursor: WordCursor,
+/** Arguments after the payload are ignored, as in undermoon 0.6.2. */
+function readCompressed(
+  cursor: ArgCursor,
   inflatedBytesMax: number,
   nodesMax: number,
 ): SetClusterPayload {
-  const json = decompressJson(cursor.word('payload'), inflatedBytesMax);
+  const json = decompressJson(cursor.required('payload'), inflatedBytesMax);
   try {
     return readSetClusterJson(json, nodesMax);
   } catch (error) {
-    throw error instanceof JsonFault ? new WordsFault(error.message) : error;
+    throw error instanceof JsonFieldError ? new ArgsError(error.message) : error;
   }
 }
 
-function takePlain(cursor: WordCursor, nodesMax: number): SetClusterPayload {
+function readUncompressed(cursor: ArgCursor, nodesMax: number): SetClusterPayload {
   const clusterName = cursor.clusterName();
-  const section = { name: 'local', nodesMax, isEnd: isSectionWord };
-  const local = takeAddressSlots(cursor, section);
+  const section = { name: 'local', nodesMax, isEnd: isSectionKeyword };
+  const local = readAddressSlots(cursor, section);
   let payload: SetClusterPayload = {
     clusterName,
     local,
@@ -100,48 +99,48 @@ function takePlain(cursor: WordCursor, nodesMax: number): SetClusterPayload {
   };
   // A section that is repeated replaces the earlier one.
   for (let part = cursor.next(); part !== undefined; part = cursor.next()) {
-    if (isPeerWord(part)) {
-      payload = { ...payload, peers: takeAddressSlots(cursor, { ...section, name: 'peer' }) };
-    } else if (isReplicaWord(part)) {
-      const replicas = takeListedReplicas(cursor, { ...section, name: 'replica' });
+    if (isPeerKeyword(part)) {
+      payload = { ...payload, peers: readAddressSlots(cursor, { ...section, name: 'peer' }) };
+    } else if (isReplicaKeyword(part)) {
+      const replicas = readListedReplicas(cursor, { ...section, name: 'replica' });
       payload = { ...payload, replicas };
     } else {
-      payload = { ...payload, ...takeConfig(cursor, isSectionWord) };
+      payload = { ...payload, ...readConfig(cursor, isSectionKeyword) };
     }
   }
   return payload;
 }
 
-/** Appends the section of replicas; nothing when they are not told, since proxies of undermoon 0.6.2 do not know it. */
-function pushListedReplicas(words: string[], replicas: readonly ListedReplica[] | null): void {
+/** Appends the REPLICA section. It is omitted for `null`, because undermoon 0.6.2 proxies do not support it. */
+function pushListedReplicas(args: string[], replicas: readonly ListedReplica[] | null): void {
   if (replicas === null) return;
-  words.push('REPLICA');
-  for (const { master, address } of replicas) words.push(master, address);
+  args.push('REPLICA');
+  for (const { master, address } of replicas) args.push(master, address);
 }
 
-/** Takes pairs `<master> <address>` up to the end or a word that begins another section. */
-function takeListedReplicas(
-  cursor: WordCursor,
+/** Reads `<master> <address>` pairs up to the next section or the end. */
+function readListedReplicas(
+  cursor: ArgCursor,
   { name, nodesMax, isEnd }: AddressSection,
 ): readonly ListedReplica[] {
   const replicas: ListedReplica[] = [];
-  for (let word = cursor.peek(); word !== undefined && !isEnd(word); word = cursor.peek()) {
+  for (let arg = cursor.peek(); arg !== undefined && !isEnd(arg); arg = cursor.peek()) {
     within(`${name}[${replicas.length}]`, () => {
-      if (replicas.length >= nodesMax) throw new WordsFault(`more than ${nodesMax} replicas`);
+      if (replicas.length >= nodesMax) throw new ArgsError(`more than ${nodesMax} replicas`);
       replicas.push({ master: cursor.address('master'), address: cursor.address('address') });
     });
   }
   return replicas;
 }
 
-function isPeerWord(word: string): boolean {
-  return /^peer$/i.test(word);
+function isPeerKeyword(arg: string): boolean {
+  return /^peer$/i.test(arg);
 }
 
-function isReplicaWord(word: string): boolean {
-  return /^replica$/i.test(word);
+function isReplicaKeyword(arg: string): boolean {
+  return /^replica$/i.test(arg);
 }
 
-function isSectionWord(word: string): boolean {
-  return isPeerWord(word) || isReplicaWord(word) || /^config$/i.test(word);
+function isSectionKeyword(arg: string): boolean {
+  return isPeerKeyword(arg) || isReplicaKeyword(arg) || /^config$/i.test(arg);
 }

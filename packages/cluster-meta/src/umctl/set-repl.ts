@@ -5,44 +5,44 @@ import { quote } from '../quote.ts';
 import type { ReplEntry, SetRepl } from './commands.ts';
 import { encodeFlags, parseFlags } from './flags.ts';
 import { DEFAULT_UMCTL_LIMITS, type UmctlLimits } from './limits.ts';
-import { outcomeOf, within, WordCursor, WordsFault, type UmctlErrorCode } from './word-cursor.ts';
+import { catchArgsError, within, ArgCursor, ArgsError, type UmctlErrorCode } from './arg-cursor.ts';
 
-/** The words after `UMCTL SETREPL`, entries in the given order. */
+/** Encodes the arguments after `UMCTL SETREPL`, preserving the order of entries. */
 export function encodeSetRepl(command: SetRepl): string[] {
   const { force, recipient } = command;
-  const words = [String(command.epoch), encodeFlags({ force, recipient, compress: false })];
+  const args = [String(command.epoch), encodeFlags({ force, recipient, compress: false })];
   for (const { role, clusterName, nodeAddress, peers } of command.entries) {
-    words.push(role, clusterName ?? '', nodeAddress, String(peers.length));
-    for (const peer of peers) words.push(peer.nodeAddress, peer.proxyAddress);
+    args.push(role, clusterName ?? '', nodeAddress, String(peers.length));
+    for (const peer of peers) args.push(peer.nodeAddress, peer.proxyAddress);
   }
-  return words;
+  return args;
 }
 
 /**
- * Reads the words after `UMCTL SETREPL`, decoded as UTF-8. Refuses a node that is named twice, since it
- * can have only one role; the message names the entry.
+ * Parses the arguments after `UMCTL SETREPL`, decoded as UTF-8. A node that is listed twice is an error, since it
+ * can have only one role. Error messages name the entry.
  */
 export function parseSetRepl(
-  words: readonly string[],
-  limits: Partial<Pick<UmctlLimits, 'wordsMax' | 'nodesMax'>> = {},
+  args: readonly string[],
+  limits: Partial<Pick<UmctlLimits, 'argsMax' | 'nodesMax'>> = {},
 ): Outcome<SetRepl, UmctlErrorCode> {
-  const { wordsMax, nodesMax } = { ...DEFAULT_UMCTL_LIMITS, ...limits };
-  return outcomeOf(() => {
-    const cursor = new WordCursor(words, wordsMax);
+  const { argsMax, nodesMax } = { ...DEFAULT_UMCTL_LIMITS, ...limits };
+  return catchArgsError(() => {
+    const cursor = new ArgCursor(args, argsMax);
     const epoch = cursor.epoch();
-    const { force, recipient } = parseFlags(cursor.word('flags'));
-    return { epoch, force, recipient, entries: takeEntries(cursor, nodesMax) };
+    const { force, recipient } = parseFlags(cursor.required('flags'));
+    return { epoch, force, recipient, entries: readEntries(cursor, nodesMax) };
   });
 }
 
-function takeEntries(cursor: WordCursor, nodesMax: number): readonly ReplEntry[] {
+function readEntries(cursor: ArgCursor, nodesMax: number): readonly ReplEntry[] {
   const entries = new Map<NodeAddress, ReplEntry>();
   let peersLeft = nodesMax;
   while (cursor.remaining > 0) {
     within(`entries[${entries.size}]`, () => {
-      const entry = takeEntry(cursor, peersLeft);
+      const entry = readEntry(cursor, peersLeft);
       const { nodeAddress, peers } = entry;
-      if (entries.has(nodeAddress)) throw new WordsFault(`node ${nodeAddress} is named twice`);
+      if (entries.has(nodeAddress)) throw new ArgsError(`node ${nodeAddress} is listed twice`);
       entries.set(nodeAddress, entry);
       peersLeft -= peers.length;
     });
@@ -50,12 +50,12 @@ function takeEntries(cursor: WordCursor, nodesMax: number): readonly ReplEntry[]
   return [...entries.values()];
 }
 
-function takeEntry(cursor: WordCursor, peersMax: number): ReplEntry {
-  const role = takeRole(cursor);
+function readEntry(cursor: ArgCursor, peersMax: number): ReplEntry {
+  const role = readRole(cursor);
   const clusterName = cursor.clusterName();
   const nodeAddress = cursor.address('node address');
   const count = cursor.count('peer count', 2);
-  if (count > peersMax) throw new WordsFault(`peer count ${count}: over the limit`);
+  if (count > peersMax) throw new ArgsError(`peer count ${count}: over the limit`);
   const peers = Array.from({ length: count }, (_, i) => ({
     nodeAddress: cursor.address(`peers[${i}]: node address`),
     proxyAddress: cursor.address(`peers[${i}]: proxy address`),
@@ -63,9 +63,9 @@ function takeEntry(cursor: WordCursor, peersMax: number): ReplEntry {
   return { role, clusterName, nodeAddress, peers };
 }
 
-function takeRole(cursor: WordCursor): Role {
-  const word = cursor.word('role');
-  if (/^master$/i.test(word)) return 'master';
-  if (/^replica$/i.test(word)) return 'replica';
-  throw new WordsFault(`role ${quote(word)}: not master or replica`);
+function readRole(cursor: ArgCursor): Role {
+  const arg = cursor.required('role');
+  if (/^master$/i.test(arg)) return 'master';
+  if (/^replica$/i.test(arg)) return 'replica';
+  throw new ArgsError(`role ${quote(arg)}: not master or replica`);
 }

@@ -1,22 +1,22 @@
 import { normalizeRanges, SLOT_COUNT, type SlotRange, type SlotRanges } from '@undermoon/slots';
 import { NO_TAG, type MigrationTag, type TaggedSlots } from '../migration.ts';
 import { quote } from '../quote.ts';
-import { WordsFault, type WordCursor } from './word-cursor.ts';
+import { ArgsError, type ArgCursor } from './arg-cursor.ts';
 
 /** Appends `[MIGRATING|IMPORTING] <n> <s>-<e>*n [<epoch> <src…> <dst…>]`. */
-export function pushTaggedSlots(words: string[], { ranges, tag }: TaggedSlots): void {
-  if (tag.kind !== 'none') words.push(tag.kind === 'migrating' ? 'MIGRATING' : 'IMPORTING');
-  words.push(String(ranges.length));
-  for (const [start, end] of ranges) words.push(`${start}-${end}`);
+export function pushTaggedSlots(args: string[], { ranges, tag }: TaggedSlots): void {
+  if (tag.kind !== 'none') args.push(tag.kind === 'migrating' ? 'MIGRATING' : 'IMPORTING');
+  args.push(String(ranges.length));
+  for (const [start, end] of ranges) args.push(`${start}-${end}`);
   if (tag.kind === 'none') return;
   const { epoch, srcProxyAddress, srcNodeAddress, dstProxyAddress, dstNodeAddress } = tag.meta;
-  words.push(String(epoch), srcProxyAddress, srcNodeAddress, dstProxyAddress, dstNodeAddress);
+  args.push(String(epoch), srcProxyAddress, srcNodeAddress, dstProxyAddress, dstNodeAddress);
 }
 
-/** Takes what `pushTaggedSlots` wrote; the tag word in any case, the ranges in any order. */
-export function takeTaggedSlots(cursor: WordCursor): TaggedSlots {
-  const kind = takeTagKind(cursor);
-  const ranges = takeRanges(cursor);
+/** Reverses `pushTaggedSlots`. The tag is case-insensitive, and ranges may be in any order. */
+export function readTaggedSlots(cursor: ArgCursor): TaggedSlots {
+  const kind = readTagKind(cursor);
+  const ranges = readRanges(cursor);
   if (kind === 'none') return { ranges, tag: NO_TAG };
   const meta = {
     epoch: cursor.epoch(),
@@ -28,30 +28,30 @@ export function takeTaggedSlots(cursor: WordCursor): TaggedSlots {
   return { ranges, tag: { kind, meta } };
 }
 
-function takeTagKind(cursor: WordCursor): MigrationTag['kind'] {
-  const word = cursor.peek();
-  if (word === undefined || !/^(?:migrating|importing)$/i.test(word)) return 'none';
+function readTagKind(cursor: ArgCursor): MigrationTag['kind'] {
+  const arg = cursor.peek();
+  if (arg === undefined || !/^(?:migrating|importing)$/i.test(arg)) return 'none';
   cursor.next();
-  return /^m/i.test(word) ? 'migrating' : 'importing';
+  return /^m/i.test(arg) ? 'migrating' : 'importing';
 }
 
-function takeRanges(cursor: WordCursor): SlotRanges {
+function readRanges(cursor: ArgCursor): SlotRanges {
   const count = cursor.count('slot range count', 1);
   if (count > SLOT_COUNT) {
-    throw new WordsFault(`slot range count ${count}: more than there are slots`);
+    throw new ArgsError(`slot range count ${count}: exceeds the number of slots`);
   }
   const ranges: SlotRange[] = [];
   for (let i = 0; i < count; i++) {
-    const word = cursor.next() ?? '';
-    const match = /^(\d{1,20})-(\d{1,20})$/.exec(word);
-    if (match === null) throw new WordsFault(`slot range ${quote(word)}: not start-end`);
+    const arg = cursor.next() ?? '';
+    const match = /^(\d{1,20})-(\d{1,20})$/.exec(arg);
+    if (match === null) throw new ArgsError(`slot range ${quote(arg)}: not start-end`);
     const [start, end] = [Number(match[1]), Number(match[2])];
     if (Math.max(start, end) >= SLOT_COUNT) {
-      const fault = `not a slot (they end at ${SLOT_COUNT - 1})`;
-      throw new WordsFault(`slot range ${quote(word)}: ${fault}`);
+      const reason = `out of range (the last slot is ${SLOT_COUNT - 1})`;
+      throw new ArgsError(`slot range ${quote(arg)}: ${reason}`);
     }
     ranges.push([start, end]);
   }
-  // Every end is a slot, so there is a normal form.
+  // All bounds were validated, so normalization cannot fail.
   return normalizeRanges(ranges) ?? [];
 }

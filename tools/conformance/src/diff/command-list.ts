@@ -29,7 +29,7 @@ const NO_VERDICT: ReadonlySet<string> = new Set([
   'own',
   'families',
   'containers',
-  'refuse',
+  'reject',
 ]);
 
 /** Reads the source data of the command table. Throws a TypeError for data of another form. */
@@ -52,7 +52,7 @@ export function readCommandList(): CommandList {
   for (const name of [...Object.keys(all), ...Object.keys(added)]) {
     const [container = '', subcommand] = name.split('|');
     if (subcommand === 'help' && answered.has(container))
-      supported.push({ name, verdict: 'answer' });
+      supported.push({ name, verdict: 'local' });
   }
   return {
     supported,

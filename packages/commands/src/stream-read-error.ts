@@ -5,18 +5,18 @@ import { COMMAND_ID } from './command-table.generated.ts';
 const COUNT_NOT_INTEGER = -21;
 const BLOCK_NOT_INTEGER = -22;
 const BLOCK_NEGATIVE = -23;
-/** Not as many ids as streams. */
+/** The number of IDs differs from the number of streams. */
 const STREAMS_UNBALANCED = -24;
 const GROUP_IN_XREAD = -25;
 const NOACK_IN_XREAD = -26;
-/** A word in the place of an option is not one. */
-const NO_OPTION = -5;
+/** An unknown option. Same value as KEYS_SYNTAX. */
+const UNKNOWN_OPTION = -5;
 
 /**
- * Whether an XREAD or XREADGROUP has streams where Redis Cluster looks for them: after the options, with an id for
- * each. If not, the command has no keys, and any node can report the fault.
+ * Checks whether an XREAD or XREADGROUP lists streams where Redis Cluster expects them: after the options, with one
+ * ID each. Otherwise the command has no keys, and any node can report the error.
  */
-export function namesStreams(bytes: Uint8Array, frame: CommandFrame): boolean {
+export function hasValidStreams(bytes: Uint8Array, frame: CommandFrame): boolean {
   for (let i = 1; i < frame.argc; i++) {
     if (argumentIs('STREAMS', bytes, frame, i)) {
       const left = frame.argc - i - 1;
@@ -29,8 +29,8 @@ export function namesStreams(bytes: Uint8Array, frame: CommandFrame): boolean {
   return false;
 }
 
-/** Why an XREAD or XREADGROUP is wrong. Like Redis, this reports the first fault from the left. */
-export function streamReadFault(id: number, bytes: Uint8Array, frame: CommandFrame): number {
+/** Returns the error code of an invalid XREAD or XREADGROUP. Like Redis, it reports the leftmost error. */
+export function findStreamReadError(id: number, bytes: Uint8Array, frame: CommandFrame): number {
   const isGroup = id === COMMAND_ID.XREADGROUP;
   for (let i = 1; i < frame.argc; i++) {
     const left = frame.argc - i - 1;
@@ -41,20 +41,20 @@ export function streamReadFault(id: number, bytes: Uint8Array, frame: CommandFra
     } else if (left > 0 && argumentIs('COUNT', bytes, frame, i)) {
       if (Number.isNaN(integerArgument(bytes, frame, ++i))) return COUNT_NOT_INTEGER;
     } else if (left > 0 && argumentIs('STREAMS', bytes, frame, i)) {
-      return left % 2 === 0 ? NO_OPTION : STREAMS_UNBALANCED;
+      return left % 2 === 0 ? UNKNOWN_OPTION : STREAMS_UNBALANCED;
     } else if (left > 1 && argumentIs('GROUP', bytes, frame, i)) {
       if (!isGroup) return GROUP_IN_XREAD;
       i += 2;
     } else if (argumentIs('NOACK', bytes, frame, i)) {
       if (!isGroup) return NOACK_IN_XREAD;
-    } else return NO_OPTION;
+    } else return UNKNOWN_OPTION;
   }
-  return NO_OPTION;
+  return UNKNOWN_OPTION;
 }
 
-/** The error of Redis for a fault, without the '-'; '' for a syntax error. */
-export function streamReadFaultText(name: string, fault: number): string {
-  switch (fault) {
+/** Returns the Redis error text for a code, without the '-', or '' for a generic syntax error. */
+export function formatStreamReadError(name: string, code: number): string {
+  switch (code) {
     case COUNT_NOT_INTEGER:
       return 'ERR value is not an integer or out of range';
     case BLOCK_NOT_INTEGER:

@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest';
 import { findKeys, keyErrorText, KeyPositions } from './command-keys.ts';
 import { resolveCommand } from './command-lookup.ts';
 
-function errorOf(line: string): string {
+function getError(line: string): string {
   const bytes = encodeCommand(line.split(' '));
   const scanner = new RequestScanner();
   scanner.scan(bytes, 0, bytes.length);
@@ -11,7 +11,7 @@ function errorOf(line: string): string {
   return keyErrorText(id, findKeys(id, bytes, scanner, new KeyPositions()));
 }
 
-describe('a stream read without streams gets the first fault from the left', () => {
+describe("reports the leftmost error of a stream read without valid streams", () => {
   test.each([
     ['XREAD COUNT x a b c', 'ERR value is not an integer or out of range'],
     ['XREAD COUNT 1 a b c', 'ERR syntax error'],
@@ -29,6 +29,6 @@ describe('a stream read without streams gets the first fault from the left', () 
     ],
     ['XREADGROUP GROUP g c COUNT 1 STREAMS', 'ERR syntax error'],
   ])('%s', (line, text) => {
-    expect(errorOf(line).slice(0, text.length)).toBe(text);
+    expect(getError(line).slice(0, text.length)).toBe(text);
   });
 });

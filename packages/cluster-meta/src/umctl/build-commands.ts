@@ -4,18 +4,18 @@ import { hostOf, type NodeAddress } from '../node-address.ts';
 import type { NodeMeta } from '../node.ts';
 import type { ReplEntry, SetCluster, SetRepl } from './commands.ts';
 
-/** Options of the two builders. */
+/** Options of `buildSetCluster` and `buildSetRepl`. */
 export interface CommandOptions {
-  /** Have the proxy accept metadata that is not newer than its own. Default false. */
+  /** Makes the proxy accept metadata that is not newer than its own. Default: false. */
   readonly force?: boolean;
 }
 
-/** The routing metadata to push to the proxy: its masters and the other proxies, with all their slots. */
+/** Builds the routing metadata to push to a proxy: its masters and the other proxies, with their slots. */
 export function setClusterOf(meta: ProxyMeta, options: CommandOptions = {}): SetCluster {
   return {
     epoch: meta.epoch,
     force: options.force ?? false,
-    recipient: recipientOf(meta),
+    recipient: getRecipient(meta),
     clusterName: meta.clusterName,
     local: meta.nodes
       .filter(({ role }) => role === 'master')
@@ -27,7 +27,7 @@ export function setClusterOf(meta: ProxyMeta, options: CommandOptions = {}): Set
   };
 }
 
-/** The roles to push to the proxy, masters first. The nodes of a free proxy become stand-alone masters. */
+/** Builds the roles to push to a proxy, masters first. The nodes of a free proxy become standalone masters. */
 export function setReplOf(meta: ProxyMeta, options: CommandOptions = {}): SetRepl {
   const { clusterName } = meta;
   const entry = (node: NodeMeta): ReplEntry =>
@@ -38,7 +38,7 @@ export function setReplOf(meta: ProxyMeta, options: CommandOptions = {}): SetRep
   return {
     epoch: meta.epoch,
     force: options.force ?? false,
-    recipient: recipientOf(meta),
+    recipient: getRecipient(meta),
     entries: [
       ...entries.filter(({ role }) => role === 'master'),
       ...entries.filter(({ role }) => role === 'replica'),
@@ -46,8 +46,11 @@ export function setReplOf(meta: ProxyMeta, options: CommandOptions = {}): SetRep
   };
 }
 
-/** Only told where hosts do not tell it: so all else is word for word what a coordinator of undermoon 0.6.2 sends. */
-function recipientOf({ address, nodes }: ProxyMeta): NodeAddress | undefined {
+/**
+ * Names the recipient only if the hosts do not identify it, so that other commands stay identical to those of
+ * undermoon 0.6.2.
+ */
+function getRecipient({ address, nodes }: ProxyMeta): NodeAddress | undefined {
   const host = hostOf(address);
   return nodes.every((node) => hostOf(node.address) === host) ? undefined : address;
 }
