@@ -8,8 +8,8 @@ import { DEFAULT_CLUSTER_CONFIG } from './cluster-config.ts';
 const apply = (field: string, value: string): ReturnType<typeof applyConfigField> =>
   applyConfigField(DEFAULT_CLUSTER_CONFIG, field, value);
 
-describe("flat configuration fields", () => {
-  it("lists five fields by default, in a fixed order", () => {
+describe('flat configuration fields', () => {
+  it('lists five fields by default, in a fixed order', () => {
     expect(clusterConfigFields(DEFAULT_CLUSTER_CONFIG)).toEqual([
       ['compression_strategy', 'disabled'],
       ['migration_max_migration_time', '10800'],
@@ -19,15 +19,13 @@ describe("flat configuration fields", () => {
     ]);
   });
 
-  it("includes split_commands only when it is enabled", () => {
+  it('includes split_commands only when it is enabled', () => {
     const on = unwrap(apply('split_commands', 'TRUE'));
     expect(clusterConfigFields(on).slice(5)).toEqual([['split_commands', 'true']]);
-    expect(unwrap(applyConfigField(on, 'split_commands', 'false'))).toEqual(
-      DEFAULT_CLUSTER_CONFIG,
-    );
+    expect(unwrap(applyConfigField(on, 'split_commands', 'false'))).toEqual(DEFAULT_CLUSTER_CONFIG);
   });
 
-  it("round-trips a configuration", () => {
+  it('round-trips a configuration', () => {
     fc.assert(
       fc.property(clusterConfig, (config) => {
         let rebuilt = DEFAULT_CLUSTER_CONFIG;
@@ -39,7 +37,7 @@ describe("flat configuration fields", () => {
     );
   });
 
-  it("changes one field without mutating the input", () => {
+  it('changes one field without mutating the input', () => {
     const before = structuredClone(DEFAULT_CLUSTER_CONFIG);
     expect(unwrap(apply('migration_scan_count', '1'))).toEqual({
       ...before,
@@ -68,12 +66,12 @@ describe("flat configuration fields", () => {
       'INVALID_VALUE: migration_max_blocking_time "9007199254740992": not an integer from 0 to 9007199254740991',
     ],
     ['split_commands', '1', 'INVALID_VALUE: split_commands "1": not one of true, false'],
-  ])("rejects %s %j", (field, value, error) => {
+  ])('rejects %s %j', (field, value, error) => {
     expect(expectError(apply(field, value))).toBe(error);
   });
 
   it.each(['', '-1', '+1', '1.5', '1e3', '0x10', ' 1', 'NaN', '٣'])(
-    "rejects the number %j",
+    'rejects the number %j',
     (value) => {
       expect(expectError(apply('migration_scan_interval', value))).toContain('INVALID_VALUE');
     },

@@ -65,7 +65,9 @@ export const ADDED_FIELDS: readonly ConfigField[] = [
 
 /** Returns the added fields that have a non-default value. */
 export function listNonDefaultAddedFields(config: ClusterConfig): readonly ConfigField[] {
-  return ADDED_FIELDS.filter(({ getValue }) => getValue(config) !== getValue(DEFAULT_CLUSTER_CONFIG));
+  return ADDED_FIELDS.filter(
+    ({ getValue }) => getValue(config) !== getValue(DEFAULT_CLUSTER_CONFIG),
+  );
 }
 
 /** The flat fields with their values as text, always in the same order. */

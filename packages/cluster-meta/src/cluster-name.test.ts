@@ -7,7 +7,7 @@ describe('parseClusterName', () => {
   });
 
   it.each<[unknown]>([[''], ['x'.repeat(32)], ['a b'], ['ä'], ['a\n'], ['a/b'], [null], [1]])(
-    "rejects %j",
+    'rejects %j',
     (text) => {
       expect(parseClusterName(text)).toBeNull();
     },

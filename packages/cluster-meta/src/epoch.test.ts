@@ -25,17 +25,17 @@ describe('parseEpoch', () => {
     [null],
     [1n],
     [[1]],
-  ])("rejects %s", (value) => {
+  ])('rejects %s', (value) => {
     expect(parseEpoch(value)).toBeNull();
   });
 });
 
 describe('nextEpoch', () => {
-  it("increments the epoch", () => {
+  it('increments the epoch', () => {
     expect(nextEpoch(EPOCH_ZERO)).toBe(1);
   });
 
-  it("throws beyond the safe integer range", () => {
+  it('throws beyond the safe integer range', () => {
     const last = parseEpoch(LAST);
     expect(() => nextEpoch(last!)).toThrow(RangeError);
   });

@@ -34,7 +34,7 @@ describe('parseNodeAddress', () => {
     [`${'a'.repeat(300)}:1`],
     [6379],
     [null],
-  ])("rejects %j", (text) => {
+  ])('rejects %j', (text) => {
     expect(parseNodeAddress(text)).toBeNull();
   });
 });

@@ -60,7 +60,7 @@ const checkSetReplArgs = (args: readonly string[]): string[] => {
   return outcome.ok ? checkSetRepl(outcome.value) : [];
 };
 
-describe("a command with one corrupted argument is rejected or keeps all invariants", () => {
+describe('a command with one corrupted argument is rejected or keeps all invariants', () => {
   it('SETCLUSTER', () => {
     const variants = [...mutateOneArg(MEMBER_SET_CLUSTER)];
     expect(variants.filter((args) => checkSetClusterArgs(args).length > 0)).toEqual([]);
@@ -76,7 +76,7 @@ describe("a command with one corrupted argument is rejected or keeps all invaria
     expect(rejected.length).toBeGreaterThan(variants.length / 2);
   });
 
-  it("rejects SETCLUSTER with an argument missing from the slot maps", () => {
+  it('rejects SETCLUSTER with an argument missing from the slot maps', () => {
     const configAt = MEMBER_SET_CLUSTER.indexOf('CONFIG');
     // Without PEER, the peers parse as local addresses, which the proxy rejects because their hosts differ.
     const peerAt = MEMBER_SET_CLUSTER.indexOf('PEER');
@@ -90,7 +90,7 @@ describe("a command with one corrupted argument is rejected or keeps all invaria
     expect(accepted).toEqual([]);
   });
 
-  it("rejects SETCLUSTER truncated within the slot maps, except between two items", () => {
+  it('rejects SETCLUSTER truncated within the slot maps, except between two items', () => {
     const ends = [...MEMBER_SET_CLUSTER.keys()].filter(
       (end) => parseSetCluster(MEMBER_SET_CLUSTER.slice(0, end)).ok,
     );
@@ -99,7 +99,7 @@ describe("a command with one corrupted argument is rejected or keeps all invaria
   });
 });
 
-describe("commands with several corrupted arguments", () => {
+describe('commands with several corrupted arguments', () => {
   const edits = fc.array(
     fc.record({
       at: fc.nat(),
@@ -125,7 +125,7 @@ describe("commands with several corrupted arguments", () => {
     );
   });
 
-  it("random arguments", () => {
+  it('random arguments', () => {
     const anyWords = fc.array(fc.oneof(fc.constantFrom(...JUNK_ARGS), fc.string()));
     fc.assert(
       fc.property(anyWords, (args) => {

@@ -58,7 +58,7 @@ describe('round trips', () => {
 });
 
 describe('leniency', () => {
-  it("ignores unknown members and accepts missing optional ones", () => {
+  it('ignores unknown members and accepts missing optional ones', () => {
     const { cluster_name: _name, cluster_config: _config, ...rest } = FREE_PROXY;
     const document = { ...rest, free_nodes: [], clusters_config: {} };
     expect(parseProxyJson(document)).toEqual(parseProxyJson(FREE_PROXY));
@@ -79,7 +79,7 @@ describe('leniency', () => {
     ).toBe('set_get_only');
   });
 
-  it("includes split_commands only if it is true", () => {
+  it('includes split_commands only if it is true', () => {
     const on = { ...DEFAULT_CLUSTER_CONFIG, splitCommands: true };
     expect(clusterConfigToJson(on)).toHaveProperty('split_commands', true);
     expect(unwrap(parseClusterConfigJson(clusterConfigToJson(on)))).toEqual(on);
@@ -87,7 +87,7 @@ describe('leniency', () => {
     expect(unwrap(parseClusterConfigJson({ split_commands: false })).splitCommands).toBe(false);
   });
 
-  it("normalizes ranges", () => {
+  it('normalizes ranges', () => {
     const ranges = [
       [9, 5],
       [0, 4],
@@ -100,7 +100,7 @@ describe('leniency', () => {
   });
 });
 
-describe("errors name the path of the field", () => {
+describe('errors name the path of the field', () => {
   it.each<[unknown, string]>([
     [null, 'not an object'],
     [[], 'not an object'],
@@ -159,7 +159,7 @@ describe("errors name the path of the field", () => {
     expect(expectError(parseProxyJson(document))).toContain(`INVALID_JSON_FIELD: ${message}`);
   });
 
-  it("with the path prefix of the caller", () => {
+  it('with the path prefix of the caller', () => {
     expect(expectError(parseClusterJson({ name: '' }, 'clusters.demo'))).toContain(
       'clusters.demo.name: not a cluster name',
     );
@@ -174,7 +174,7 @@ describe("errors name the path of the field", () => {
   });
 });
 
-it("never throws on arbitrary JSON", () => {
+it('never throws on arbitrary JSON', () => {
   fc.assert(
     fc.property(fc.jsonValue(), (value) => {
       for (const parse of [

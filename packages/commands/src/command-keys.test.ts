@@ -110,7 +110,7 @@ describe('findKeys', () => {
     ['LMPOP x a LEFT', NUMKEYS_NOT_INTEGER, 'ERR numkeys should be greater than 0'],
     ['XREAD COUNT 1 a', KEYS_SYNTAX, 'ERR syntax error'],
     ['XREAD NONSENSE STREAMS a 0', KEYS_SYNTAX, 'ERR syntax error'],
-  ])("rejects %s", (line, code, text) => {
+  ])('rejects %s', (line, code, text) => {
     expect(findKeyIndexes(line)).toBe(code);
     expect(getError(line)).toBe(text);
   });
@@ -123,7 +123,7 @@ describe('findKeys', () => {
     ['COPY a b DB 16', /^ERR DB index is out of range/],
     ['COPY a b DB -1', /^ERR DB index is out of range/],
     ['XREAD STREAMS a 0 1', /^ERR Unbalanced 'xread' list/],
-  ])("rejects the unsupported option in %s", (line, error) => {
+  ])('rejects the unsupported option in %s', (line, error) => {
     expect(findKeyIndexes(line)).toBeTypeOf('number');
     expect(getError(line)).toMatch(error);
   });
@@ -139,11 +139,11 @@ describe('findKeys', () => {
     'COPY a b DB 1 nonsense',
     'COPY a b DB 4294967296',
     'COPY a b DB',
-  ])("does not mistake a value for an option in %s", (line) => {
+  ])('does not mistake a value for an option in %s', (line) => {
     expect(findKeyIndexes(line)).toBeInstanceOf(Array);
   });
 
-  test("grows the key list only as far as the request needs", () => {
+  test('grows the key list only as far as the request needs', () => {
     const args = ['DEL', ...Array.from({ length: 1000 }, (_, i) => `k${i}`)];
     const { bytes, frame, id } = createRequest(args);
     const keys = new KeyPositions();
@@ -155,7 +155,7 @@ describe('findKeys', () => {
     expect(keys.count).toBe(1);
   });
 
-  test("returns argument indexes or an error for any input", () => {
+  test('returns argument indexes or an error for any input', () => {
     const word = fc.oneof(
       fc.constantFrom(
         'STORE',
@@ -194,7 +194,7 @@ describe('findKeys', () => {
 });
 
 describe('singleKeyIndex', () => {
-  test("agrees with findKeys and applies only to forwarded commands", () => {
+  test('agrees with findKeys and applies only to forwarded commands', () => {
     for (const id of COMMAND_NAMES.keys()) {
       const index = singleKeyIndex(id);
       if (index <= 0) continue;
@@ -211,7 +211,7 @@ describe('singleKeyIndex', () => {
     }
   });
 
-  test("returns 0 without keys and -1 if the keys depend on the arguments", () => {
+  test('returns 0 without keys and -1 if the keys depend on the arguments', () => {
     expect(singleKeyIndex(COMMAND_ID.PING)).toBe(0);
     expect(singleKeyIndex(COMMAND_ID.GET)).toBe(1);
     expect(singleKeyIndex(COMMAND_ID.OBJECT_FREQ)).toBe(2);
@@ -231,7 +231,7 @@ describe('slotOfKeys', () => {
     return slotOfKeys(bytes, frame, keys);
   }
 
-  test("returns the slot that all keys share", () => {
+  test('returns the slot that all keys share', () => {
     expect(slotOf('GET a')).toBe(keySlotOf('a'));
     expect(slotOf('MSET {a}1 x {a}2 y a z')).toBe(keySlotOf('a'));
     expect(slotOf('EVAL x 0 a')).toBe(SLOT_NONE);

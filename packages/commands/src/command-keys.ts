@@ -23,7 +23,11 @@ import {
   LAST_KEY,
   SINGLE_KEY,
 } from './command-table.generated.ts';
-import { hasValidStreams, findStreamReadError, formatStreamReadError } from './stream-read-error.ts';
+import {
+  hasValidStreams,
+  findStreamReadError,
+  formatStreamReadError,
+} from './stream-read-error.ts';
 
 /** Result of `findKeys`: wrong number of arguments. */
 export const BAD_ARITY = -1;
@@ -137,7 +141,9 @@ export function keyErrorText(id: number, code: number, isStandalone = false): st
     case NUMKEYS_NOT_INTEGER:
       if (id === COMMAND_ID.FCALL || id === COMMAND_ID.FCALL_RO)
         return 'ERR Bad number of keys provided';
-      return requiresPositiveNumKeys(id) ? NOT_POSITIVE : 'ERR value is not an integer or out of range';
+      return requiresPositiveNumKeys(id)
+        ? NOT_POSITIVE
+        : 'ERR value is not an integer or out of range';
     case NUMKEYS_TOO_SMALL:
       if (hasOptionalKeys(id)) return "ERR Number of keys can't be negative";
       if (requiresPositiveNumKeys(id)) return NOT_POSITIVE;

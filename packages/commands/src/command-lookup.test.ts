@@ -60,7 +60,7 @@ describe('lookupCommand', () => {
     }
   });
 
-  test("does not match similar names", () => {
+  test('does not match similar names', () => {
     const wrong: string[] = [];
     for (const id of TOP_LEVEL) {
       const name = COMMAND_NAMES[id]!;
@@ -80,7 +80,7 @@ describe('lookupCommand', () => {
     expect(wrong).toEqual([]);
   });
 
-  test("does not match random bytes", () => {
+  test('does not match random bytes', () => {
     const letters = 'abcdefghijklmnopqrstuvwxyz_-|GETS\r@'.split('');
     const args = fc.oneof(
       fc.uint8Array({ maxLength: 30 }),
@@ -99,7 +99,7 @@ describe('lookupCommand', () => {
     expect(fc.defaultReportMessage(result)).toBeUndefined();
   });
 
-  test("rejects a 1 MB name without hashing it", () => {
+  test('rejects a 1 MB name without hashing it', () => {
     expect(find(Buffer.alloc(1024 * 1024, 'g'))).toBe(UNKNOWN_COMMAND);
     expect(find('')).toBe(UNKNOWN_COMMAND);
   });
@@ -111,7 +111,7 @@ describe('lookupCommand', () => {
 });
 
 describe('lookupSubcommand and resolveCommand', () => {
-  test("find each subcommand only in its own container", () => {
+  test('find each subcommand only in its own container', () => {
     const ids = new Map(COMMAND_NAMES.map((name, id) => [name, id]));
     const wrong: string[] = [];
     for (const id of SUBCOMMANDS) {
@@ -128,7 +128,7 @@ describe('lookupSubcommand and resolveCommand', () => {
     expect(wrong).toEqual([]);
   });
 
-  test("distinguish unknown commands from unknown subcommands", () => {
+  test('distinguish unknown commands from unknown subcommands', () => {
     expect(resolve('nope', 'encoding')).toBe(UNKNOWN_COMMAND);
     expect(resolve('object', 'nope')).toBe(UNKNOWN_SUBCOMMAND);
     expect(resolve('object')).toBe(COMMAND_ID.OBJECT);
@@ -137,8 +137,8 @@ describe('lookupSubcommand and resolveCommand', () => {
   });
 });
 
-describe("command policies", () => {
-  test("every command has a policy, and only rejected commands have a reason", () => {
+describe('command policies', () => {
+  test('every command has a policy, and only rejected commands have a reason', () => {
     for (const id of IDS) {
       const isRefused = refusalOf(id) !== '';
       expect(
@@ -149,7 +149,7 @@ describe("command policies", () => {
     }
   });
 
-  test("match the expected policy of selected commands", () => {
+  test('match the expected policy of selected commands', () => {
     const getPolicy = (...args: string[]): string => {
       const id = resolve(...args);
       if (isForwarded(id)) return 'forward';
@@ -172,7 +172,7 @@ describe("command policies", () => {
     expect(getPolicy('acl', 'deluser')).toBe('reject');
   });
 
-  test("blocking commands are not forwarded on shared connections", () => {
+  test('blocking commands are not forwarded on shared connections', () => {
     const isStateful = (id: number): boolean =>
       hasFlag(id, COMMAND_FLAG.BLOCKING | COMMAND_FLAG.PUBSUB | COMMAND_FLAG.TRANSACTION);
     const forwarded = IDS.filter((id) => isForwarded(id) && isStateful(id));
@@ -184,7 +184,7 @@ describe("command policies", () => {
     ]);
   });
 
-  test("an unsupported command has a complete error message with a reason", () => {
+  test('an unsupported command has a complete error message with a reason', () => {
     expect(refusalOf(COMMAND_ID.MOVE)).toBe(
       "ERR 'move' is not available through this proxy: a cluster has one database; on the standalone port use COPY with DB, then DEL",
     );

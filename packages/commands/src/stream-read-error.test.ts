@@ -11,7 +11,7 @@ function getError(line: string): string {
   return keyErrorText(id, findKeys(id, bytes, scanner, new KeyPositions()));
 }
 
-describe("reports the leftmost error of a stream read without valid streams", () => {
+describe('reports the leftmost error of a stream read without valid streams', () => {
   test.each([
     ['XREAD COUNT x a b c', 'ERR value is not an integer or out of range'],
     ['XREAD COUNT 1 a b c', 'ERR syntax error'],

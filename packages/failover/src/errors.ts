@@ -1,13 +1,13 @@
 /**
- * What this package fails with, and the codes found in notices:
- * - `INVALID_OPTION`: an option of `createCoordinator`; the message names it;
+ * Error codes of this package, which also appear in notices:
+ * - `INVALID_OPTION`: an option of `createCoordinator` is invalid; the message names it;
  * - `LISTEN_FAILED`: the address cannot be listened on; the cause is the operating system's error;
  * - `CLOSED`: the coordinator, or the connection, was closed meanwhile;
- * - `PROXY_UNREACHABLE`, `PROXY_TIMEOUT`, `PROXY_CONNECTION_LOST`: no answer from a proxy;
+ * - `PROXY_UNREACHABLE`, `PROXY_TIMEOUT`, `PROXY_CONNECTION_LOST`: a proxy did not reply;
  * - `PROXY_NOT_MY_META`: the proxy announces another host than the metadata gives it;
- * - `PROXY_TRY_AGAIN`, `PROXY_REFUSED`, `PROXY_BAD_REPLY`: it answered, but did not do it;
- * - `EFFECT_TIMEOUT`: work that outlived its time limit;
- * - `UNEXPECTED`: a defect; the log has the details.
+ * - `PROXY_TRY_AGAIN`, `PROXY_REFUSED`, `PROXY_BAD_REPLY`: the proxy rejected the command or sent an invalid reply;
+ * - `EFFECT_TIMEOUT`: an operation timed out;
+ * - `UNEXPECTED`: a bug; the log has the details.
  */
 export type FailoverErrorCode =
   | 'INVALID_OPTION'
@@ -23,7 +23,7 @@ export type FailoverErrorCode =
   | 'EFFECT_TIMEOUT'
   | 'UNEXPECTED';
 
-/** A failure with a code. */
+/** An error with a stable `code`. */
 export class FailoverError extends Error {
   readonly code: FailoverErrorCode;
 

@@ -8,17 +8,17 @@ import type { CoordinatorSettings } from './core/settings.ts';
 import { DEFAULT_SETTINGS } from './core/settings.ts';
 import { FailoverError } from './errors.ts';
 
-/** Options of a coordinator. The defaults are the original's where it has the setting. */
+/** Options of a coordinator. Settings that exist in undermoon 0.6.2 have the same defaults. */
 export interface CoordinatorOptions {
-  /** Where its own commands are served, `host:port`. Port 0 takes a free one. Default `127.0.0.1:6699`. */
+  /** Listen address of the admin port, `host:port`. Port 0 picks a free port. Default `127.0.0.1:6699`. */
   readonly address?: string;
   /** Brokers, `host:port`, the preferred one first. May be empty until `CONFIG SET brokers`. Default `127.0.0.1:7799`. */
   readonly brokers?: readonly string[];
   /** Name in failure reports; every coordinator needs its own. Default: the address. */
   readonly reporterId?: string;
-  /** Time limit for connecting to a proxy, and for each of its replies; a probe has a round at most. Default 2000. */
+  /** Timeout for connecting to a proxy and for each reply. Probes time out after `tickMs` at most. Default 2000. */
   readonly proxyTimeoutMs?: number;
-  /** Time limit for one answer of a broker. Default 3000. */
+  /** Timeout for one broker request. Default 3000. */
   readonly brokerTimeoutMs?: number;
   /** The `token` of the brokers. Default: none. */
   readonly brokerToken?: string | null;
@@ -30,47 +30,53 @@ export interface CoordinatorOptions {
   readonly disableFailover?: boolean;
   /** Ask the broker to raise its epoch when proxies are ahead of it. Default false: only the alarm is raised. */
   readonly autoRecoverEpochs?: boolean;
-  /** Wait at the broker for changes and push them at once, where it offers that. Default true. */
+  /** Long-poll the broker for changes and push them immediately, if it supports that. Default true. */
   readonly watchBroker?: boolean;
-  /** Period of the rounds; probes run at four times this rate. Default 1000. */
+  /** Polling interval; probes run at four times this rate. Default 1000. */
   readonly tickMs?: number;
-  /** Misses without an answer in between after which a proxy is reported. Default 3. */
+  /** Consecutive failed probes after which a proxy is reported. Default 3. */
   readonly missesToReport?: number;
-  /** Reports stop while a larger share of the proxies than this fails at once. 1 switches the brake off. Default 0.5. */
+  /**
+   * Reports are suspended while more than this fraction of proxies fails. 1 disables this circuit breaker. Default
+   * 0.5.
+   */
   readonly massFailureRatio?: number;
-  /** Fewer failing proxies than this never stop the reports. Default 2. */
+  /** With fewer failing proxies than this, reports are suspended only if no proxy responds. Default 4. */
   readonly massFailureMin?: number;
   /**
-   * How long a proxy that answers may say that it cannot reach a Redis master before it is reported as failed; 0
-   * switches this off. Default 5000.
+   * How long a Redis master may be unreachable before its proxy is reported as failed; 0 disables this. Default
+   * 5000.
    */
   readonly redisDownMs?: number;
-  /** Not reported if the replica was complete for the last time so long before that. Default 10,000. */
+  /**
+   * Blocks that report if the replica was last in sync more than this long before the master failed. Default
+   * 10,000.
+   */
   readonly copyGapMs?: number;
   /**
-   * How long a proxy may serve without hearing that the broker has nothing newer for it; 0 switches this off. Default
-   * 2000. Proxies of undermoon 0.6 know no leases.
+   * How long a proxy may serve without confirmation that its metadata is current; 0 disables leases. Default 2000.
+   * Proxies of undermoon 0.6 do not support leases.
    */
   readonly leaseMs?: number;
   /**
-   * How long a failed proxy has to answer, with its Redis servers, before it is registered again; longer if it failed
-   * several times lately. 0: nobody but people do that. Default 10,000.
+   * How long a failed proxy and its Redis servers must be healthy before it is registered again; longer if it is
+   * flapping. 0 requires manual registration. Default 10,000.
    */
   readonly returnAfterMs?: number;
-  /** Have a broker that looks for sure copies give masters back to proxies that lost them in a failover. Default true. */
+  /** Move masters back to proxies that lost them in a failover, if the broker checks replica sync. Default true. */
   readonly balanceRoles?: boolean;
-  /** Pushes at a time. Default 32. */
+  /** Maximum number of concurrent metadata pushes. Default 32. */
   readonly pushesMax?: number;
-  /** Connections to the coordinator's own port. Default 1000. */
+  /** Maximum number of connections to the admin port. Default 1000. */
   readonly sessionsMax?: number;
-  /** A connection to that port that sends nothing for so long is closed. Default 300,000. */
+  /** Idle timeout for connections to the admin port. Default 300,000. */
   readonly sessionIdleMs?: number;
-  /** Told by HELLO and INFO. Default `unknown`. */
+  /** The version reported by HELLO and INFO. Default `unknown`. */
   readonly version?: string;
   readonly logger?: Logger;
   readonly clock?: Clock;
   readonly random?: Random;
-  /** Called for everything worth telling, besides the log line. Must not throw. */
+  /** Called for each notice, in addition to its log line. Must not throw. */
   readonly onEvent?: (notice: CoordinatorNotice) => void;
 }
 
@@ -96,7 +102,7 @@ export interface ResolvedOptions {
 
 const REPORTER_ID = /^[A-Za-z0-9._:@[\]-]{1,128}$/;
 
-/** Checks options. Throws INVALID_OPTION with the name of the one at fault. */
+/** Validates options and applies defaults. Throws INVALID_OPTION with the name of the invalid option. */
 export function resolveOptions(options: CoordinatorOptions): ResolvedOptions {
   const address = parseNodeAddress(options.address ?? '127.0.0.1:6699');
   if (address === null) throw invalid('address', options.address, 'host:port');
@@ -111,14 +117,14 @@ export function resolveOptions(options: CoordinatorOptions): ResolvedOptions {
     address,
     brokers,
     reporterId,
-    proxyTimeoutMs: whole('proxyTimeoutMs', options.proxyTimeoutMs ?? 2000),
-    brokerTimeoutMs: whole('brokerTimeoutMs', options.brokerTimeoutMs ?? 3000),
+    proxyTimeoutMs: requirePositiveInteger('proxyTimeoutMs', options.proxyTimeoutMs ?? 2000),
+    brokerTimeoutMs: requirePositiveInteger('brokerTimeoutMs', options.brokerTimeoutMs ?? 3000),
     brokerToken: options.brokerToken ?? null,
     controlPassword: options.controlPassword ?? null,
     enableCompression: options.enableCompression ?? false,
-    settings: settingsOf(options),
-    sessionsMax: whole('sessionsMax', options.sessionsMax ?? 1000),
-    sessionIdleMs: whole('sessionIdleMs', options.sessionIdleMs ?? 300_000),
+    settings: resolveSettings(options),
+    sessionsMax: requirePositiveInteger('sessionsMax', options.sessionsMax ?? 1000),
+    sessionIdleMs: requirePositiveInteger('sessionIdleMs', options.sessionIdleMs ?? 300_000),
     version: options.version ?? 'unknown',
     logger: options.logger ?? silentLogger,
     clock: options.clock ?? systemClock,
@@ -130,16 +136,16 @@ export function resolveOptions(options: CoordinatorOptions): ResolvedOptions {
 /** Options that are settings under the same name. */
 type NumberOption = Exclude<keyof CoordinatorOptions & keyof CoordinatorSettings, 'tickMs'>;
 
-function settingsOf(options: CoordinatorOptions): CoordinatorSettings {
-  const tickMs = whole('tickMs', options.tickMs ?? DEFAULT_SETTINGS.tickMs);
+function resolveSettings(options: CoordinatorOptions): CoordinatorSettings {
+  const tickMs = requirePositiveInteger('tickMs', options.tickMs ?? DEFAULT_SETTINGS.tickMs);
   if (tickMs < 20) throw invalid('tickMs', tickMs, 'at least 20');
   const massFailureRatio = options.massFailureRatio ?? DEFAULT_SETTINGS.massFailureRatio;
   if (!(massFailureRatio > 0 && massFailureRatio <= 1)) {
     throw invalid('massFailureRatio', massFailureRatio, 'above 0, at most 1');
   }
-  const number = (name: NumberOption, mayBeNone = false): number => {
+  const number = (name: NumberOption, allowsZero = false): number => {
     const value = options[name] ?? DEFAULT_SETTINGS[name];
-    return mayBeNone && value === 0 ? 0 : whole(name, value);
+    return allowsZero && value === 0 ? 0 : requirePositiveInteger(name, value);
   };
   return {
     ...DEFAULT_SETTINGS,
@@ -167,9 +173,9 @@ function settingsOf(options: CoordinatorOptions): CoordinatorSettings {
   };
 }
 
-function whole(name: string, value: number): number {
+function requirePositiveInteger(name: string, value: number): number {
   if (Number.isSafeInteger(value) && value > 0) return value;
-  throw invalid(name, value, 'a whole number above 0');
+  throw invalid(name, value, 'a positive integer');
 }
 
 function invalid(name: string, value: unknown, expected: string): FailoverError {

@@ -1,14 +1,14 @@
 import type { ClusterMeta, ClusterName, NodeAddress, ProxyMeta } from '@undermoon/cluster-meta';
-import { documentsOf } from '../src/core/documents.ts';
+import { buildDocuments } from '../src/core/documents.ts';
 import type { ChunkPlan } from './fixtures.ts';
-import { clusterName, clusterOf, freeProxy } from './fixtures.ts';
+import { clusterName, createCluster, freeProxy } from './fixtures.ts';
 
 interface ClusterModel {
   epoch: number;
   chunks: ChunkPlan[];
 }
 
-/** The parts of a broker's behaviour that a coordinator depends on, by the rules of the reference. */
+/** A model of the broker behavior that a coordinator depends on, following undermoon 0.6.2. */
 export class BrokerModel {
   epoch = 0;
   isDown = false;
@@ -36,7 +36,7 @@ export class BrokerModel {
     this.clusters.set(clusterName(name), { epoch: this.epoch, chunks: [...chunks] });
   }
 
-  /** Other slots for the two parts of a cluster's first chunk. */
+  /** Replaces the slots of the two halves of a cluster's first chunk. */
   setParts(name: string, parts: ChunkPlan['parts']): void {
     const model = this.clusters.get(clusterName(name))!;
     model.chunks[0] = { ...model.chunks[0]!, parts };
@@ -51,7 +51,7 @@ export class BrokerModel {
 
   cluster(name: ClusterName): ClusterMeta | null {
     const model = this.clusters.get(name);
-    return model === undefined ? null : clusterOf(name, model.epoch, model.chunks);
+    return model === undefined ? null : createCluster(name, model.epoch, model.chunks);
   }
 
   clusterOfProxy(proxy: NodeAddress): ClusterName | null {
@@ -61,12 +61,12 @@ export class BrokerModel {
     return null;
   }
 
-  /** What the broker would serve for one proxy. */
+  /** Returns the document that the broker would serve for a proxy. */
   document(proxy: NodeAddress): ProxyMeta | null {
     const name = this.clusterOfProxy(proxy);
     const cluster = name === null ? null : this.cluster(name);
     if (cluster !== null) {
-      const found = documentsOf(cluster, []).find(({ meta }) => meta.address === proxy);
+      const found = buildDocuments(cluster, []).find(({ meta }) => meta.address === proxy);
       return found?.meta ?? null;
     }
     return this.registered.has(proxy) ? freeProxy(proxy, this.epoch) : null;
@@ -92,7 +92,7 @@ export class BrokerModel {
       .map(([proxy]) => proxy);
   }
 
-  /** The replacement, null for a free proxy, or a refusal. */
+  /** Returns the replacement (`null` for a free proxy) or an error code. */
   failover(proxy: NodeAddress): { code: string } | { replacement: ProxyMeta | null } {
     this.failoverCalls += 1;
     if (!this.registered.has(proxy)) return { code: 'PROXY_NOT_FOUND' };

@@ -10,30 +10,30 @@ const RUNS = Number(process.env['FAILOVER_RUNS'] ?? 15);
 const FIRST_SEED = Number(process.env['FAILOVER_SEED'] ?? 1);
 
 interface Knowledge {
-  /** Deliveries of answers to probes. */
-  answeredAt: Map<NodeAddress, number>;
+  /** The times at which probe replies were delivered. */
+  repliedAt: Map<NodeAddress, number>;
   pushing: Map<NodeAddress, number>;
   acked: Map<NodeAddress, number>;
 }
 
-/** Checks what must hold of each coordinator's effects, from what was delivered to it. */
+/** Checks the effects of each coordinator against the events that were delivered to it. */
 function watchInvariants(world: World, label: string): void {
   const known = new Map<SimulatedCoordinator, Knowledge>();
   const of = (coordinator: SimulatedCoordinator): Knowledge => {
     const found = known.get(coordinator);
     if (found !== undefined) return found;
-    const fresh = { answeredAt: new Map(), pushing: new Map(), acked: new Map() };
+    const fresh = { repliedAt: new Map(), pushing: new Map(), acked: new Map() };
     known.set(coordinator, fresh);
     return fresh;
   };
   const windowMs = (DEFAULT_SETTINGS.missesToReport - 1) * DEFAULT_SETTINGS.missSpacingMs;
 
   world.onDeliver = (to, input) => {
-    const { answeredAt, pushing, acked } = of(to);
+    const { repliedAt, pushing, acked } = of(to);
     if (input.kind === 'probe-answered') {
-      // An answer that arrives twice is old news the second time.
+      // A duplicated reply is ignored the second time.
       const probes = to.state.detector.targets.get(input.address)?.probes ?? [];
-      if (probes.some(({ id }) => id === input.id)) answeredAt.set(input.address, world.now);
+      if (probes.some(({ id }) => id === input.id)) repliedAt.set(input.address, world.now);
     }
     if (input.kind !== 'pushed' && input.kind !== 'push-failed') return;
     if (pushing.get(input.address) !== input.id) return;
@@ -45,10 +45,10 @@ function watchInvariants(world: World, label: string): void {
   };
 
   world.onEffect = (by, effect) => {
-    const { answeredAt, pushing, acked } = of(by);
+    const { repliedAt, pushing, acked } = of(by);
     const where = `${label}, ${by.name} at ${Math.round(world.now)} ms`;
     if (effect.kind === 'failover' || effect.kind === 'report-failure') {
-      const silentMs = world.now - (answeredAt.get(effect.address) ?? -Infinity);
+      const silentMs = world.now - (repliedAt.get(effect.address) ?? -Infinity);
       expect(silentMs, `${where}: ${effect.kind} of ${effect.address}`).toBeGreaterThan(windowMs);
       expect(by.state.detector.isBrokerLost, where).toBe(false);
       const targets = [...by.state.detector.targets.values()].filter((t) => !t.isMarkedFailed);
@@ -57,8 +57,8 @@ function watchInvariants(world: World, label: string): void {
       );
       const counts = { failing: failing.length, targets: targets.length };
       const isMass = isMassFailure(counts, DEFAULT_SETTINGS);
-      // Failovers are decided with the brake of the last look, so only reports are this exact.
-      if (effect.kind === 'report-failure') expect(isMass, `${where}: brake`).toBe(false);
+      // Failovers use the circuit breaker state of the previous check, so this is exact only for reports.
+      if (effect.kind === 'report-failure') expect(isMass, `${where}: circuit breaker`).toBe(false);
     }
     if (effect.kind === 'probe') expectFenced(world, where);
     if (effect.kind === 'push') {
@@ -78,7 +78,7 @@ function watchInvariants(world: World, label: string): void {
   };
 }
 
-/** Whoever has old metadata as a member may serve for no longer than a lease after the broker had something newer. */
+/** Checks that a member with stale metadata serves for at most one lease after the broker had a newer version. */
 function expectFenced(world: World, where: string): void {
   for (const [proxy, { meta, clusterEpoch, servesUntil }] of world.proxies) {
     const name = meta?.clusterName ?? null;
@@ -94,7 +94,7 @@ function expectFenced(world: World, where: string): void {
 
 function buildWorld(seed: number): World {
   const world = new World(seed);
-  // Half of the worlds have a broker that tells changes as they are made.
+  // Half of the simulations use a broker with watch support.
   world.offersWatch = seed % 2 === 1;
   const [a, b, c, d, ...spares] = PROXIES as [
     NodeAddress,
@@ -117,7 +117,7 @@ function buildWorld(seed: number): World {
   return world;
 }
 
-/** One random misfortune. */
+/** Injects one random fault. */
 function disturb(world: World): void {
   const { random, broker, faults } = world;
   const proxy = random.pick(PROXIES);
@@ -176,10 +176,10 @@ function expectConverged(world: World, label: string): void {
   }
 }
 
-describe('two coordinators under random misfortune', () => {
-  // One test per seed, so that each ends in time on a machine that does much else.
+describe('two coordinators under random faults', () => {
+  // One test per seed, so that none times out on a busy machine.
   test.each(Array.from({ length: RUNS }, (_, run) => FIRST_SEED + run))(
-    'the invariants hold after each event, and everything converges once it is over: seed %i',
+    'invariants hold after each event, and the system converges once faults stop: seed %i',
     (seed) => {
       const label = `seed ${seed}`;
       const world = buildWorld(seed);
@@ -199,7 +199,7 @@ describe('two coordinators under random misfortune', () => {
   );
 
   test(
-    'a coordinator cut off from all proxies reports none of the live ones, also when it is let back',
+    'a partitioned coordinator reports no live proxy, even after the partition heals',
     () => {
       for (let seed = FIRST_SEED; seed < FIRST_SEED + RUNS; seed++) {
         const world = buildWorld(seed);
@@ -240,7 +240,7 @@ describe('two coordinators under random misfortune', () => {
     60_000 + RUNS * 1000,
   );
 
-  test('with a quorum of two, one coordinator alone fails nobody over, and two do', () => {
+  test('with a quorum of two, a failover needs both coordinators', () => {
     const world = new World(5, 2);
     for (const proxy of PROXIES) world.addProxy(proxy);
     const [a, b] = PROXIES as [NodeAddress, NodeAddress];

@@ -7,19 +7,19 @@ import { clusterToJson, proxyToJson } from '@undermoon/cluster-meta';
 import { BrokerModel } from './broker-model.ts';
 import { address, clusterName } from './fixtures.ts';
 
-/** What goes wrong with one request. */
+/** A fault to inject into one request. */
 export type HttpFault = 'hang' | 'error' | 'garbage' | 'not-json' | 'cut' | null;
 
-/** Speaks the broker's HTTP contract for a model, and misbehaves when told to. */
+/** Serves the broker's HTTP API from a model, with fault injection. */
 export class ContractBroker {
   readonly model: BrokerModel;
   readonly requests: string[] = [];
   readonly commits: unknown[] = [];
-  /** Whether it has the route for watching; an original broker has not. */
+  /** Enables the watch route, which undermoon 0.6.2 lacks. */
   offersWatch = false;
-  /** Whether a report can be taken back; at an original broker it cannot. */
+  /** Enables report withdrawal, which undermoon 0.6.2 lacks. */
   offersWithdrawal = false;
-  /** Names one history of this broker. */
+  /** The ID of this broker's change stream. */
   stream = 'first';
   #watchers: ServerResponse[] = [];
   #onWatcher: () => void = () => undefined;
@@ -42,9 +42,9 @@ export class ContractBroker {
     await new Promise<void>((resolve) => (this.#onWatcher = resolve));
   }
 
-  /** Tells who waits what changed. */
+  /** Responds to all pending watch requests with these changes. */
   announce(changes: { clusters?: string[]; proxies?: string[]; resync?: boolean }): void {
-    for (const response of this.#watchers.splice(0)) this.#answerWatch(response, changes);
+    for (const response of this.#watchers.splice(0)) this.#respondToWatch(response, changes);
   }
 
   async listen(): Promise<this> {
@@ -64,7 +64,7 @@ export class ContractBroker {
     const path = decodeURIComponent(url.pathname).replace('/api/v3', '');
     this.requests.push(`${method} ${path}`);
     const body = await buffer(request).catch(() => null);
-    // Whoever asked has gone before all of it was here.
+    // The client disconnected before sending the entire body.
     if (body === null) return;
     const fault = this.fault(method, path);
     if (fault === 'hang') return;
@@ -77,11 +77,11 @@ export class ContractBroker {
     } else if (fault === 'garbage') {
       response.writeHead(200, { 'content-type': 'application/json' }).end('{"proxy":7,"names":{}}');
     } else {
-      this.#answer({ method, path, query: url.searchParams, body }, response);
+      this.#respond({ method, path, query: url.searchParams, body }, response);
     }
   }
 
-  #answerWatch(
+  #respondToWatch(
     response: ServerResponse,
     changes: { clusters?: string[]; proxies?: string[]; resync?: boolean },
   ): void {
@@ -93,14 +93,14 @@ export class ContractBroker {
 
   #watch(query: URLSearchParams, response: ServerResponse): void {
     if (query.get('stream') !== this.stream) {
-      this.#answerWatch(response, { resync: true });
+      this.#respondToWatch(response, { resync: true });
       return;
     }
     this.#watchers.push(response);
     this.#onWatcher();
   }
 
-  #answer(
+  #respond(
     request: { method: string; path: string; query: URLSearchParams; body: Buffer },
     response: ServerResponse,
   ): void {

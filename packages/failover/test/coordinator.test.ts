@@ -14,7 +14,7 @@ afterEach(async () => {
   for (const cleanup of cleanups.splice(0).toReversed()) await cleanup();
 });
 
-/** Notices in order, and a way to wait for one. */
+/** Records notices in order and lets tests wait for one. */
 class Notices {
   readonly all: CoordinatorNotice[] = [];
   #waiting: (() => void)[] = [];
@@ -86,7 +86,7 @@ function isCurrent({ broker, peers }: Fleet): boolean {
 }
 
 describe('on real sockets', () => {
-  test('everybody gets metadata; a dead member is failed over and its spare is told', async () => {
+  test('pushes metadata to all proxies, fails over a dead member and updates its replacement', async () => {
     const parts = await fleet();
     const { broker, peers } = parts;
     const { subject, notices } = await coordinator(broker);
@@ -107,11 +107,11 @@ describe('on real sockets', () => {
     await notices.until(() => broker.model.failed.has(deadAddress));
   });
 
-  test('a change that the broker tells is pushed at once, without any round', async () => {
+  test('pushes a watched change immediately, without polling', async () => {
     const parts = await fleet();
     const { broker, peers } = parts;
     broker.offersWatch = true;
-    // The rounds after the first one come too late for the test.
+    // The second poll would come too late for the test.
     const { subject, notices } = await coordinator(broker, { tickMs: 20_000 });
     await broker.untilWatched();
     await notices.until(() => isCurrent(parts));
@@ -129,17 +129,17 @@ describe('on real sockets', () => {
     }
     expect(notices.of('broker-watched')).toHaveLength(1);
 
-    // A restarted broker knows nothing of the cursor: everything is read again.
+    // A restarted broker does not recognize the cursor, which triggers a full read.
     broker.model.touch('demo');
     broker.stream = 'second';
     broker.announce({});
     await notices.until(() => isCurrent(parts));
-    // The watch that waits does not hold up the end.
+    // The pending watch must not delay shutdown.
     await broker.untilWatched();
     await subject.close({ drainTimeoutMs: 60_000 });
   });
 
-  test('two side by side, one of them with compression, do not disturb each other', async () => {
+  test('two coordinators, one with compression, do not interfere', async () => {
     const parts = await fleet();
     const left = await coordinator(parts.broker, { reporterId: 'left' });
     const right = await coordinator(parts.broker, { reporterId: 'right', enableCompression: true });
@@ -154,15 +154,15 @@ describe('on real sockets', () => {
       () => survivor.clusterEpoch === parts.broker.model.document(survivor.address)?.epoch,
     );
     for (const peer of parts.peers) {
-      const epochs = peer.received('UMCTL', 'SETCLUSTER').map((words) => Number(words[3]));
-      // From each coordinator epochs only rise, so at most two of a kind.
+      const epochs = peer.received('UMCTL', 'SETCLUSTER').map((args) => Number(args[3]));
+      // Each coordinator sends increasing epochs, so an epoch appears at most twice.
       for (const value of epochs) {
         expect(epochs.filter((other) => other === value).length).toBeLessThanOrEqual(2);
       }
     }
   });
 
-  test('a finished migration is committed once, and the destination is told before the source', async () => {
+  test('commits a finished migration once, and updates the destination before the source', async () => {
     const parts = await fleet();
     const [source, destination] = parts.peers as [PeerProxy, PeerProxy];
     const [from, to] = ['127.0.0.1:7001', '127.0.0.1:7002'];
@@ -183,9 +183,9 @@ describe('on real sockets', () => {
     const order: string[] = [];
     for (const peer of [source, destination]) {
       const plain = peer.answer;
-      peer.answer = (words, self) => {
-        if (words[1] === 'SETREPL') order.push(self.address);
-        return plain(words, self);
+      peer.answer = (args, self) => {
+        if (args[1] === 'SETREPL') order.push(self.address);
+        return plain(args, self);
       };
     }
     parts.broker.fault = (method, path) => {
@@ -208,7 +208,7 @@ describe('on real sockets', () => {
   });
 
   test.each(['error', 'not-json', 'hang', 'cut'] as const)(
-    'a broker that answers with nothing but trouble (%s) is survived',
+    'survives a broker that fails every request (%s)',
     async (fault) => {
       const parts = await fleet();
       const { subject, notices } = await coordinator(parts.broker, { brokerTimeoutMs: 200 });
@@ -218,7 +218,7 @@ describe('on real sockets', () => {
       parts.broker.fault = () => null;
       parts.broker.model.touch('demo');
       await notices.until(() => isCurrent(parts));
-      // Each change is told once. On a busy machine there may be more than one: the time limit is short.
+      // Each state change is reported once. The timeout is short, so a busy machine may see several.
       const told = notices.all
         .map(({ kind }) => kind)
         .filter((kind) => /^broker-(un)?reachable$/.test(kind));
@@ -230,7 +230,7 @@ describe('on real sockets', () => {
     },
   );
 
-  test('CONFIG SET brokers sends it elsewhere', async () => {
+  test('CONFIG SET brokers switches to another broker', async () => {
     const first = await fleet();
     const second = await fleet();
     const { subject, notices } = await coordinator(first.broker, { brokers: [] });
@@ -264,7 +264,7 @@ describe('lifetime', () => {
     await expect(subject.listen()).rejects.toMatchObject({ code: 'CLOSED' });
   });
 
-  test('no timer of its clock is left, whatever was under way', async () => {
+  test('leaves no timer behind, whatever was in flight', async () => {
     const parts = await fleet();
     const timers = new Set<NodeJS.Timeout>();
     const start = performance.now();
@@ -295,7 +295,7 @@ describe('lifetime', () => {
     expect(timers.size).toBe(0);
   });
 
-  test('destroy ends it at once; close afterwards waits for the end', async () => {
+  test('destroy stops immediately, and a later close waits for it', async () => {
     const parts = await fleet();
     const { subject, notices } = await coordinator(parts.broker);
     await notices.until((all) => all.length > 0);
@@ -307,7 +307,7 @@ describe('lifetime', () => {
     expect(notices.all).toHaveLength(told);
   });
 
-  test('one that was never started can be closed, also while its port is opened', async () => {
+  test('can be closed before it starts or while its port is opening', async () => {
     const idle = createCoordinator({ address: '127.0.0.1:0' });
     await idle.close();
     await expect(idle.listen()).rejects.toMatchObject({ code: 'CLOSED' });
@@ -318,7 +318,7 @@ describe('lifetime', () => {
     await early.close();
   });
 
-  test('a taken port is told, and nothing is left open', async () => {
+  test('reports a port that is in use and leaves nothing open', async () => {
     const parts = await fleet();
     const { subject } = await coordinator(parts.broker);
     const second = createCoordinator({ address: subject.address, brokers: [] });
@@ -326,7 +326,7 @@ describe('lifetime', () => {
     await second.close();
   });
 
-  test('a listener that throws, and a logger that is given, change nothing', async () => {
+  test('logs a throwing listener and keeps working', async () => {
     const parts = await fleet();
     const lines: string[] = [];
     const write = (_: unknown, message: string): void => void lines.push(message);
@@ -340,9 +340,9 @@ describe('lifetime', () => {
     const [peer] = parts.peers;
     await peer!.until(() => isCurrent(parts));
     expect(subject.status().proxies).toBe(4);
-    // A proxy has its metadata before the coordinator has the reply and tells anybody.
+    // The proxy applies its metadata before the coordinator gets the reply and emits the notice.
     await expect.poll(() => lines, { timeout: 10_000 }).toContain('onEvent failed');
-    expect(lines).toContain('coordinator listens');
+    expect(lines).toContain('coordinator listening');
   });
 });
 
@@ -364,7 +364,7 @@ describe('options', () => {
     [{ pushesMax: Number.NaN }, 'pushesMax'],
     [{ sessionsMax: 0 }, 'sessionsMax'],
     [{ sessionIdleMs: 0 }, 'sessionIdleMs'],
-  ])('%j is refused by name', (options, name) => {
+  ])('rejects %j and names the option', (options, name) => {
     expect(() => createCoordinator(options)).toThrow(
       expect.objectContaining({
         code: 'INVALID_OPTION',
@@ -373,7 +373,7 @@ describe('options', () => {
     );
   });
 
-  test("the defaults are the original's", () => {
+  test('the defaults match undermoon 0.6.2', () => {
     const subject = createCoordinator();
     expect(subject.address).toBe('127.0.0.1:6699');
     expect(subject.brokers).toEqual(['127.0.0.1:7799']);

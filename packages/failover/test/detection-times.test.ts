@@ -9,7 +9,7 @@ const B = address('10.0.0.2:6001');
 const SPARES = [address('10.0.0.3:6001'), address('10.0.0.4:6001')];
 const SEEDS = Array.from({ length: 25 }, (_, index) => index + 1);
 
-function nodeOf(world: World, proxy: NodeAddress, role: Role): NodeAddress {
+function findNode(world: World, proxy: NodeAddress, role: Role): NodeAddress {
   const nodes = world.broker.document(proxy)?.nodes ?? [];
   return nodes.find((node) => node.role === role)!.address;
 }
@@ -78,22 +78,28 @@ describe('in virtual time, for many seeds', () => {
     (quorum) => {
       for (const seed of SEEDS) {
         const world = settledWorld(seed, 2, SPARES, quorum);
-        const masters = new Map([A, B].map((proxy) => [proxy, nodeOf(world, proxy, 'master')]));
+        const masters = new Map([A, B].map((proxy) => [proxy, findNode(world, proxy, 'master')]));
         let diedAt = Infinity;
         for (const proxy of [A, B]) {
           const partner = masters.get(proxy === A ? B : A)!;
-          const replica = nodeOf(world, proxy, 'replica');
+          const replica = findNode(world, proxy, 'replica');
           world.proxy(proxy).servers = () => {
             const downMs = proxy === A ? Math.max(0, Math.round(world.now - diedAt)) : 0;
             const own = {
               node: masters.get(proxy)!,
               master: null,
-              isSilent: false,
-              hasLostMemory: false,
+              isUnresponsive: false,
+              hasDataLoss: false,
             };
             return [
-              { ...own, missedMs: downMs, copiedMs: downMs + 900 },
-              { ...own, node: replica, master: partner, missedMs: 0, copiedMs: downMs + 900 },
+              { ...own, downForMs: downMs, lastInSyncAgoMs: downMs + 900 },
+              {
+                ...own,
+                node: replica,
+                master: partner,
+                downForMs: 0,
+                lastInSyncAgoMs: downMs + 900,
+              },
             ];
           };
         }
@@ -113,7 +119,7 @@ describe('in virtual time, for many seeds', () => {
     },
   );
 
-  test('a pause of a second and a half is no failure', () => {
+  test('a 1.5-second pause is not a failure', () => {
     for (const seed of SEEDS) {
       const world = settledWorld(seed, 2);
       world.proxy(A).mode = 'frozen';
@@ -135,7 +141,7 @@ describe('in virtual time, for many seeds', () => {
   });
 
   test.each([
-    ['within a tenth of a second where the broker tells it', true, 100],
+    ['within 100 ms with a watch', true, 100],
     ['in a round where it does not', false, 1400],
   ])('a change reaches every proxy %s', (_, offersWatch, limitMs) => {
     for (const seed of SEEDS) {
@@ -154,7 +160,7 @@ describe('in virtual time, for many seeds', () => {
     }
   });
 
-  test('permissions to serve do not run out while a coordinator reaches proxy and broker', () => {
+  test('leases do not expire while a coordinator reaches the proxy and the broker', () => {
     for (const seed of SEEDS) {
       const world = settledWorld(seed, 1);
       for (let round = 0; round < 100; round++) {
@@ -169,7 +175,7 @@ describe('in virtual time, for many seeds', () => {
     }
   });
 
-  test('without changes nothing is sent, however long', () => {
+  test('sends no metadata while nothing changes', () => {
     const world = settledWorld(7, 2);
     const before = world.log.length;
     world.run(60_000);
@@ -197,7 +203,7 @@ describe('in virtual time, for many seeds', () => {
     expect(world.proxy(SPARES[0]!).meta?.clusterName).toBe('demo');
   });
 
-  test('LIM-5: a replaced proxy that returns is told that it is free', () => {
+  test('LIM-5: a replaced proxy that returns gets the metadata of a free proxy', () => {
     const world = settledWorld(4, 2);
     world.proxy(A).mode = 'frozen';
     world.run(10_000);
@@ -209,9 +215,9 @@ describe('in virtual time, for many seeds', () => {
     expect(world.broker.failed.has(A)).toBe(true);
   });
 
-  test('what was reported about a proxy counts no more when it answers again', () => {
+  test('reports about a proxy stop counting once it recovers', () => {
     for (const seed of SEEDS) {
-      // One report is never enough here, and of three coordinators only one cannot reach it in the end.
+      // The quorum is two, and in the end only one of three coordinators cannot reach the proxy.
       const world = new World(seed, 2);
       for (const proxy of [A, B, ...SPARES]) world.addProxy(proxy);
       world.broker.createCluster('demo', [
@@ -232,7 +238,7 @@ describe('in virtual time, for many seeds', () => {
     }
   });
 
-  test('a change by somebody else reaches all members within two seconds', () => {
+  test('an external change reaches all members within two seconds', () => {
     for (const seed of SEEDS) {
       const world = settledWorld(seed, 1);
       world.broker.touch('demo');

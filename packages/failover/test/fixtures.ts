@@ -35,7 +35,7 @@ export function clusterName(text: string): ClusterName {
   return parsed;
 }
 
-/** Who is master in a chunk: both halves, or all in the first or in the second one. */
+/** The location of a chunk's masters: one per proxy, or both on the first or the second proxy. */
 export type RolePosition = 'normal' | 'first' | 'second';
 
 export interface ChunkPlan {
@@ -58,8 +58,8 @@ export function tagged(
   return { ...slots, tag: { kind, meta } };
 }
 
-/** The two Redis servers beside a proxy: same host, the proxy's port plus 1000 and 2000. */
-function nodesOf(proxy: NodeAddress): readonly [NodeAddress, NodeAddress] {
+/** Returns the two Redis servers of a proxy: same host, the proxy's port plus 1000 and 2000. */
+function getNodeAddresses(proxy: NodeAddress): readonly [NodeAddress, NodeAddress] {
   const colon = proxy.lastIndexOf(':');
   const port = Number(proxy.slice(colon + 1));
   const host = proxy.slice(0, colon);
@@ -69,7 +69,7 @@ function nodesOf(proxy: NodeAddress): readonly [NodeAddress, NodeAddress] {
 const PARTNER = [3, 2, 1, 0] as const;
 const MASTERS = { normal: [0, 2], first: [0, 1], second: [3, 2] } as const;
 
-export function clusterOf(
+export function createCluster(
   name: string,
   atEpoch: number,
   chunks: readonly ChunkPlan[],
@@ -90,7 +90,7 @@ export function freeProxy(proxy: NodeAddress, atEpoch: number): ProxyMeta {
     replicaAddress: null,
     clusterName: null,
     epoch: epoch(atEpoch),
-    nodes: nodesOf(proxy).map((node) => nodeMeta(node, proxy, 'master', [])),
+    nodes: getNodeAddresses(proxy).map((node) => nodeMeta(node, proxy, 'master', [])),
     peers: [],
     replicas: null,
     clusterConfig: null,
@@ -107,7 +107,7 @@ export function migrationTask(
 }
 
 function chunkNodes(chunk: ChunkPlan): readonly NodeMeta[] {
-  const addresses = chunk.proxies.flatMap((proxy) => nodesOf(proxy));
+  const addresses = chunk.proxies.flatMap((proxy) => getNodeAddresses(proxy));
   const masters: readonly number[] = MASTERS[chunk.position];
   return addresses.map((node, index) => {
     const proxy = chunk.proxies[index < 2 ? 0 : 1];

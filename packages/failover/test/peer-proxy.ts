@@ -4,10 +4,10 @@ import type { NodeAddress } from '@undermoon/cluster-meta';
 import { RespWriter, textOf, ValueDecoder } from '@undermoon/resp';
 import { address } from './fixtures.ts';
 
-/** What to answer: bytes, or null for silence. */
-export type Answer = (words: readonly string[], peer: PeerProxy) => Uint8Array | null;
+/** Returns the reply to a command, or `null` to send none. */
+export type Handler = (args: readonly string[], peer: PeerProxy) => Uint8Array | null;
 
-/** A proxy on the wire, as a script: it takes metadata by the rule of epochs. */
+/** A scripted RESP server that accepts metadata by epoch, like a proxy. */
 export class PeerProxy {
   readonly commands: (readonly string[])[] = [];
   readonly connections: Set<Socket> = new Set();
@@ -16,7 +16,7 @@ export class PeerProxy {
   clusterEpoch = 0;
   finished: string[] = [];
   isFrozen = false;
-  answer: Answer = answerAsProxy;
+  answer: Handler = replyAsProxy;
   readonly #server: Server;
   #waiting: (() => void)[] = [];
 
@@ -43,14 +43,14 @@ export class PeerProxy {
     for (const socket of this.connections) socket.destroy();
   }
 
-  /** Commands whose first words are these, upper-cased. */
+  /** Returns the received commands that start with these upper-case arguments. */
   received(...start: readonly string[]): (readonly string[])[] {
-    return this.commands.filter((words) =>
-      start.every((word, index) => words[index]?.toUpperCase() === word),
+    return this.commands.filter((args) =>
+      start.every((arg, index) => args[index]?.toUpperCase() === arg),
     );
   }
 
-  /** Resolves when the condition holds; it is looked at after each command and each closed connection. */
+  /** Resolves when the condition holds. It is checked after each command and each closed connection. */
   async until(condition: () => boolean): Promise<void> {
     while (!condition()) {
       await new Promise<void>((resolve) => {
@@ -78,9 +78,9 @@ export class PeerProxy {
       decoder.push(chunk);
       for (let value = decoder.next(); value !== undefined; value = decoder.next()) {
         if (value.type !== 'array') throw new Error(`a ${value.type} as a command`);
-        const words = value.items.map((item) => textOf(item) ?? '');
-        this.commands.push(words);
-        const reply = this.isFrozen ? null : this.answer(words, this);
+        const args = value.items.map((item) => textOf(item) ?? '');
+        this.commands.push(args);
+        const reply = this.isFrozen ? null : this.answer(args, this);
         if (reply !== null && socket.writable) socket.write(reply);
       }
       this.#changed();
@@ -88,10 +88,10 @@ export class PeerProxy {
   }
 }
 
-/** What a proxy answers. */
-export function answerAsProxy(words: readonly string[], peer: PeerProxy): Uint8Array {
+/** The default handler, which replies like a proxy. */
+export function replyAsProxy(args: readonly string[], peer: PeerProxy): Uint8Array {
   const reply = new RespWriter(2);
-  const [name = '', sub = ''] = words.map((word) => word.toUpperCase());
+  const [name = '', sub = ''] = args.map((arg) => arg.toUpperCase());
   if (name === 'PING') return reply.simple('PONG').take();
   if (name !== 'UMCTL') return reply.error(`ERR unknown command '${name}'`).take();
   switch (sub) {
@@ -102,13 +102,13 @@ export function answerAsProxy(words: readonly string[], peer: PeerProxy): Uint8A
       for (const task of peer.finished) reply.bulk(task);
       return reply.take();
     case 'SETREPL': {
-      const epoch = Number(words[2]);
+      const epoch = Number(args[2]);
       if (epoch <= peer.replEpoch) return reply.error('OLD_EPOCH').take();
       peer.replEpoch = epoch;
       return reply.simple('OK').take();
     }
     case 'SETCLUSTER': {
-      const epoch = Number(words[3]);
+      const epoch = Number(args[3]);
       if (epoch <= peer.clusterEpoch) return reply.error('OLD_EPOCH').take();
       peer.clusterEpoch = epoch;
       return reply.simple('OK').take();

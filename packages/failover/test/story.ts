@@ -14,7 +14,7 @@ type Probe = Pick<EffectOf<'probe'>, 'id' | 'address'>;
 
 const TICK_MS = 50;
 
-/** Runs the reducer by hand in virtual time: events in, the effects since the last look out. */
+/** Drives the reducer in virtual time and collects its effects. */
 export class Story {
   state: CoordinatorState;
   now = 0;
@@ -31,7 +31,7 @@ export class Story {
     return this;
   }
 
-  /** The proxy answers a probe; with a token if it knows leases. */
+  /** Delivers a probe reply, with a token if the proxy supports leases. */
   answer(probe: Probe, token: number | null = null): this {
     return this.event({ kind: 'probe-answered', id: probe.id, address: probe.address, token });
   }
@@ -41,7 +41,7 @@ export class Story {
     return this.event({ kind: 'probe-failed', id: probe.id, address: probe.address });
   }
 
-  /** Lets time pass, tick by tick; `each` sees the effects of each tick as they come. */
+  /** Advances time tick by tick, calling `each` after every tick. */
   pass(ms: number, each: (story: Story) => void = () => undefined): this {
     const end = this.now + ms;
     while (this.now < end) {
@@ -52,7 +52,7 @@ export class Story {
     return this;
   }
 
-  /** Takes the effects of one kind out of the list. */
+  /** Removes and returns the effects of one kind. */
   take<K extends CoordinatorEffect['kind']>(kind: K): EffectOf<K>[] {
     const taken = this.effects.filter((effect): effect is EffectOf<K> => effect.kind === kind);
     const rest = this.effects.filter((effect) => effect.kind !== kind);
@@ -61,14 +61,14 @@ export class Story {
     return taken;
   }
 
-  /** The one effect of a kind that is expected now. */
+  /** Removes and returns the effect of one kind. Throws unless there is exactly one. */
   one<K extends CoordinatorEffect['kind']>(kind: K): EffectOf<K> {
     const taken = this.take(kind);
     if (taken.length !== 1) throw new Error(`expected one ${kind}, got ${taken.length}`);
     return taken[0]!;
   }
 
-  /** Takes the notices of one kind out of the list. */
+  /** Removes and returns the notices of one kind. */
   notices<K extends CoordinatorNotice['kind']>(kind: K): NoticeOf<K>[] {
     const found: NoticeOf<K>[] = [];
     const rest = this.effects.filter((effect) => {

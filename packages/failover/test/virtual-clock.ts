@@ -6,7 +6,7 @@ interface Timer {
   readonly callback: () => void;
 }
 
-/** A clock that stands still until it is told to go on. */
+/** A clock that advances only manually. */
 export class VirtualClock implements Clock {
   #now = 0;
   #order = 0;
@@ -31,7 +31,7 @@ export class VirtualClock implements Clock {
     return () => this.#timers.delete(timer);
   }
 
-  /** Fires what is due within `ms`, in order. */
+  /** Advances by `ms` and fires the due timers in order. */
   advance(ms: number): void {
     const end = this.#now + ms;
     for (let timer = this.#next(end); timer !== null; timer = this.#next(end)) {

@@ -4,7 +4,7 @@ import { step } from '../src/core/coordinator.ts';
 import type { CoordinatorEffect } from '../src/core/effect.ts';
 import type { CoordinatorInput, PushReply } from '../src/core/event.ts';
 import type { CoordinatorNotice } from '../src/core/notice.ts';
-import type { ServerSight } from '../src/core/server-sight.ts';
+import type { ServerStatus } from '../src/core/server-status.ts';
 import type { CoordinatorSettings } from '../src/core/settings.ts';
 import { DEFAULT_SETTINGS } from '../src/core/settings.ts';
 import { newCoordinatorState } from '../src/core/state.ts';
@@ -21,13 +21,13 @@ export interface ProxyModel {
   meta: ProxyMeta | null;
   /** When its metadata changed last. */
   changedAt: number;
-  /** What it was permitted, but for being alone; its clock is that of the world. */
+  /** The end of its lease in simulation time, ignoring the ALONE flag. */
   servesUntil: number;
-  /** Tells of its servers; null: it does not. */
-  servers: (() => readonly ServerSight[]) | null;
+  /** Returns the status of its servers; `null` for a proxy that reports none. */
+  servers: (() => readonly ServerStatus[]) | null;
 }
 
-/** What goes wrong on the way, each from 0 to 1. */
+/** Network faults. `drop` and `duplicate` are probabilities from 0 to 1. */
 export interface Faults {
   drop: number;
   duplicate: number;
@@ -50,7 +50,7 @@ export interface Observation {
 }
 
 type EffectOf<K extends CoordinatorEffect['kind']> = Extract<CoordinatorEffect, { kind: K }>;
-type Answered = Exclude<CoordinatorEffect, { kind: 'notice' | 'forget' }>;
+type Request = Exclude<CoordinatorEffect, { kind: 'notice' | 'forget' }>;
 
 const PROXY_TIMEOUT_MS = 2000;
 const BROKER_TIMEOUT_MS = 3000;
@@ -58,14 +58,17 @@ const TICK_MS = 50;
 const WATCH_MS = 10_000;
 const WATCH_STEP_MS = 5;
 
-/** A broker, proxies and coordinators in virtual time, with a network that loses, delays and repeats. */
+/**
+ * Simulates a broker, proxies and coordinators in virtual time, on a network that drops, delays and duplicates
+ * messages.
+ */
 export class World {
   now = 0;
   readonly random: SeededRandom;
   readonly broker: BrokerModel;
   readonly proxies: Map<NodeAddress, ProxyModel> = new Map();
   readonly coordinators: SimulatedCoordinator[] = [];
-  /** Whether the broker tells changes as they are made. */
+  /** Enables the broker's watch route. */
   offersWatch = false;
   readonly faults: Faults = { drop: 0, duplicate: 0, delayMs: 5 };
   readonly log: Observation[] = [];
@@ -146,7 +149,7 @@ export class World {
     return last !== undefined && last.at <= end ? this.#queue.pop() : undefined;
   }
 
-  /** The queue is sorted, the next one last; of two at one time, the older one is next. */
+  /** Schedules a task. The queue is sorted with the next task last; ties run in insertion order. */
   #at(at: number, run: () => void): void {
     let low = 0;
     let high = this.#queue.length;
@@ -174,8 +177,8 @@ export class World {
     }
   }
 
-  /** Request and answer travel on their own; either may be lost, which shows as a timeout. */
-  #start(by: SimulatedCoordinator, effect: Answered): void {
+  /** Sends a request. It or its response may be dropped, which results in a timeout. */
+  #start(by: SimulatedCoordinator, effect: Request): void {
     const isToProxy =
       effect.kind === 'probe' || effect.kind === 'inspect' || effect.kind === 'push';
     const limitMs = isToProxy ? PROXY_TIMEOUT_MS : BROKER_TIMEOUT_MS;
@@ -193,8 +196,8 @@ export class World {
       return;
     }
     this.#at(this.now + this.#delay(), () => {
-      const answer = isToProxy ? this.#askProxy(effect) : this.#askBroker(by, effect);
-      if (answer === null || this.random.chance(this.faults.drop)) {
+      const response = isToProxy ? this.#handleAtProxy(effect) : this.#handleAtBroker(by, effect);
+      if (response === null || this.random.chance(this.faults.drop)) {
         expire();
         return;
       }
@@ -203,18 +206,18 @@ export class World {
         expire();
         return;
       }
-      this.#at(arrivesAt, () => this.#deliver(by, answer));
+      this.#at(arrivesAt, () => this.#deliver(by, response));
       if (this.random.chance(this.faults.duplicate)) {
-        this.#at(arrivesAt + this.#delay() * 10, () => this.#deliver(by, answer));
+        this.#at(arrivesAt + this.#delay() * 10, () => this.#deliver(by, response));
       }
     });
   }
 
-  // Looked at again and again until there is something to tell. It may tell more than what changed.
+  // Polls the model until there is a change. The response may include unchanged documents.
   #watch(by: SimulatedCoordinator, effect: EffectOf<'watch'>, until: number): void {
     const { broker } = this;
     const { id, since } = effect;
-    const answer = (input: CoordinatorInput): void => {
+    const response = (input: CoordinatorInput): void => {
       if (!this.random.chance(this.faults.drop)) {
         this.#at(this.now + this.#delay(), () => this.#deliver(by, input));
         return;
@@ -224,7 +227,7 @@ export class World {
       );
     };
     if (broker.isDown) {
-      answer(failureOf(effect, 'BROKER_UNREACHABLE'));
+      response(failureOf(effect, 'BROKER_UNREACHABLE'));
     } else if (since === null || since.epoch < broker.epoch || this.now >= until) {
       const isResync = since === null || since.epoch > broker.epoch;
       const cursor = { epoch: epoch(broker.epoch), stream: 's' };
@@ -240,7 +243,7 @@ export class World {
         freeProxies,
         removedProxies: [],
       };
-      answer({ kind: 'watched', id, cursor, ...changes } as CoordinatorInput);
+      response({ kind: 'watched', id, cursor, ...changes } as CoordinatorInput);
     } else {
       this.#at(this.now + WATCH_STEP_MS, () => this.#watch(by, effect, until));
     }
@@ -250,7 +253,7 @@ export class World {
     return this.random.next() * this.faults.delayMs;
   }
 
-  #askProxy(effect: Answered): CoordinatorInput | null {
+  #handleAtProxy(effect: Request): CoordinatorInput | null {
     if (effect.kind !== 'probe' && effect.kind !== 'inspect' && effect.kind !== 'push') return null;
     const model = this.proxies.get(effect.address);
     if (model === undefined || model.mode === 'dead') {
@@ -294,7 +297,7 @@ export class World {
     return { kind: 'pushed', id, address, repl, cluster };
   }
 
-  #askBroker(by: SimulatedCoordinator, effect: Answered): CoordinatorInput | null {
+  #handleAtBroker(by: SimulatedCoordinator, effect: Request): CoordinatorInput | null {
     const { broker } = this;
     if (broker.isDown) return failureOf(effect, 'BROKER_UNREACHABLE');
     switch (effect.kind) {

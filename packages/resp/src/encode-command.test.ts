@@ -8,6 +8,6 @@ it('encodes strings as UTF-8 and bytes as they are', () => {
   );
 });
 
-it("rejects an empty command", () => {
+it('rejects an empty command', () => {
   expect(() => encodeCommand([])).toThrow(RangeError);
 });

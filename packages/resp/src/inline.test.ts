@@ -31,13 +31,13 @@ describe('splitInline', () => {
   });
 
   it.each(['"a', "'a", '"a\r\n', '"a"b', "'a'b", '"\\"', "'\\'", '"\\x4', '"\\', 'x "', '"a""b"'])(
-    "rejects unbalanced quotes in %j",
+    'rejects unbalanced quotes in %j',
     (line) => {
       expect(split(line)).toBe(null);
     },
   );
 
-  it("reads only from pos to end and returns copies", () => {
+  it('reads only from pos to end and returns copies', () => {
     const bytes = Buffer.from('"GET k"');
     expect(splitInline(bytes, 1, 6)).toStrictEqual([Buffer.from('GET'), Buffer.from('k')]);
     const [get] = splitInline(bytes, 1, 4) ?? [];
@@ -45,15 +45,13 @@ describe('splitInline', () => {
     expect(get).toStrictEqual(Buffer.from('GET'));
   });
 
-  it("round-trips quoted arguments", () => {
+  it('round-trips quoted arguments', () => {
     const quoted = (word: Uint8Array): string =>
       `"${Array.from(word, (byte) => `\\x${byte.toString(16).padStart(2, '0')}`).join('')}"`;
     fc.assert(
       fc.property(fc.array(fc.uint8Array({ maxLength: 20 })), (args) => {
         const line = args.map(quoted).join(' ');
-        expect(split(line)).toStrictEqual(
-          args.map((word) => Buffer.from(word).toString('latin1')),
-        );
+        expect(split(line)).toStrictEqual(args.map((word) => Buffer.from(word).toString('latin1')));
       }),
     );
   });

@@ -32,7 +32,10 @@ export function splitInline(buf: Uint8Array, pos: number, end: number): Buffer[]
         continue;
       }
       const target = { buf: arg, length };
-      at = c === DOUBLE_QUOTE ? readDoubleQuoted(buf, at, end, target) : readSingleQuoted(buf, at, end, target);
+      at =
+        c === DOUBLE_QUOTE
+          ? readDoubleQuoted(buf, at, end, target)
+          : readSingleQuoted(buf, at, end, target);
       if (at < 0) return null;
       length = target.length;
       break;

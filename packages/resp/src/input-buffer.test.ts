@@ -5,7 +5,7 @@ function unread(input: InputBuffer): string {
   return input.bytes.toString('latin1', input.start, input.end);
 }
 
-it("preserves unread bytes in order across appends and reads", () => {
+it('preserves unread bytes in order across appends and reads', () => {
   const input = new InputBuffer();
   let expected = '';
   for (let i = 0; i < 3000; i++) {
@@ -28,7 +28,7 @@ it('copies the chunk', () => {
   expect(unread(input)).toBe('abc');
 });
 
-it("does not reallocate while the reader keeps up", () => {
+it('does not reallocate while the reader keeps up', () => {
   const input = new InputBuffer();
   const { bytes } = input;
   for (let i = 0; i < 10_000; i++) {
@@ -38,7 +38,7 @@ it("does not reallocate while the reader keeps up", () => {
   expect(input.bytes).toBe(bytes);
 });
 
-it("releases a large buffer once it is fully consumed", () => {
+it('releases a large buffer once it is fully consumed', () => {
   const input = new InputBuffer();
   input.append(Buffer.alloc(5_000_000));
   expect(input.bytes.length).toBeGreaterThanOrEqual(5_000_000);
@@ -46,7 +46,7 @@ it("releases a large buffer once it is fully consumed", () => {
   expect(input.bytes.length).toBeLessThanOrEqual(65_536);
 });
 
-it("shrinks when a large buffer has few unread bytes", () => {
+it('shrinks when a large buffer has few unread bytes', () => {
   const input = new InputBuffer();
   input.append(Buffer.alloc(1_000_000));
   input.consume(input.end - 10);
@@ -67,7 +67,7 @@ it('copies a long input only a few times, however small its chunks', () => {
   expect(replaced).toBeLessThan(10);
 });
 
-it("rarely compacts a large backlog that is consumed in small steps", () => {
+it('rarely compacts a large backlog that is consumed in small steps', () => {
   const input = new InputBuffer();
   input.append(Buffer.alloc(60_000));
   let moved = 0;

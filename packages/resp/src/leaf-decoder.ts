@@ -12,7 +12,9 @@ export function decodeLeaf(buf: Buffer, at: number, next: number): RespValue {
   const lineEnd = next - 2;
   switch (buf[at]) {
     case 36: // $
-      return isNull(buf, at) ? { type: 'null' } : { type: 'bulk', value: copyPayload(buf, at, next) };
+      return isNull(buf, at)
+        ? { type: 'null' }
+        : { type: 'bulk', value: copyPayload(buf, at, next) };
     case 43: // +
       return { type: 'simple', value: buf.toString('utf8', at + 1, lineEnd) };
     case 58: // :

@@ -10,9 +10,12 @@ describe('resolveLimits', () => {
     });
   });
 
-  it.each([0, -1, 1.5, NaN, Infinity, LENGTH_CEILING + 1])("rejects %d and names the option", (value) => {
-    expect(() => resolveLimits({ arrayLengthMax: value }, DEFAULT_RESP_LIMITS)).toThrow(
-      /^arrayLengthMax must be an integer from 1 to 2147483639/,
-    );
-  });
+  it.each([0, -1, 1.5, NaN, Infinity, LENGTH_CEILING + 1])(
+    'rejects %d and names the option',
+    (value) => {
+      expect(() => resolveLimits({ arrayLengthMax: value }, DEFAULT_RESP_LIMITS)).toThrow(
+        /^arrayLengthMax must be an integer from 1 to 2147483639/,
+      );
+    },
+  );
 });

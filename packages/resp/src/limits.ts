@@ -46,7 +46,10 @@ export function resolveLimits(
   return {
     bulkBytesMax: validateLimit('bulkBytesMax', from.bulkBytesMax ?? defaults.bulkBytesMax),
     arrayLengthMax: validateLimit('arrayLengthMax', from.arrayLengthMax ?? defaults.arrayLengthMax),
-    nestingDepthMax: validateLimit('nestingDepthMax', from.nestingDepthMax ?? defaults.nestingDepthMax),
+    nestingDepthMax: validateLimit(
+      'nestingDepthMax',
+      from.nestingDepthMax ?? defaults.nestingDepthMax,
+    ),
     inlineBytesMax: validateLimit('inlineBytesMax', from.inlineBytesMax ?? defaults.inlineBytesMax),
   };
 }

@@ -19,7 +19,7 @@ it('is active from the first byte of a reply to its last', () => {
   expect(stream.isActive).toBe(false);
 });
 
-it("stays MALFORMED and active after an error", () => {
+it('stays MALFORMED and active after an error', () => {
   const stream = new ReplyStream();
   expect(feed(stream, '*1\r\n?')).toBe(MALFORMED);
   expect(feed(stream, '+OK\r\n')).toBe(MALFORMED);

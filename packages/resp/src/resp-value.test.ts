@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { textOf } from './resp-value.ts';
 
-it("returns text only for simple, bulk, verbatim and integer values", () => {
+it('returns text only for simple, bulk, verbatim and integer values', () => {
   expect(textOf({ type: 'simple', value: 'OK' })).toBe('OK');
   expect(textOf({ type: 'bulk', value: Buffer.from('é') })).toBe('é');
   expect(textOf({ type: 'verbatim', format: 'txt', value: Buffer.from('v') })).toBe('v');

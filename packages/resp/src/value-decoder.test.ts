@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { ValueDecoder } from './value-decoder.ts';
 
-it("shares no memory with its input or its results", () => {
+it('shares no memory with its input or its results', () => {
   const decoder = new ValueDecoder();
   const chunk = Buffer.from('*2\r\n$3\r\nabc\r\n=7\r\ntxt:def\r\n$3\r\nxyz\r\n');
   decoder.push(chunk);
@@ -35,7 +35,7 @@ it('decodes a large bulk that comes in small chunks', () => {
   expect(value.items[0].value.equals(Buffer.alloc(size, 'x'))).toBe(true);
 });
 
-it("resets the element count and depth for each reply", () => {
+it('resets the element count and depth for each reply', () => {
   const decoder = new ValueDecoder({ arrayLengthMax: 3, nestingDepthMax: 2 });
   for (let i = 0; i < 10; i++) {
     decoder.push(Buffer.from('*2\r\n*1\r\n:1\r\n:2\r\n'));

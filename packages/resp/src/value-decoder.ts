@@ -199,7 +199,10 @@ export class ValueDecoder {
     if (readLength(bytes, start + 1, end) === MALFORMED) {
       this.#fail('INVALID_LENGTH', `header of ${type} has no valid length`);
     }
-    this.#fail('INVALID_BULK', `bulk of ${type} does not match its declared length or has no format prefix`);
+    this.#fail(
+      'INVALID_BULK',
+      `bulk of ${type} does not match its declared length or has no format prefix`,
+    );
   }
 
   #fail(code: RespErrorCode, message: string): never {

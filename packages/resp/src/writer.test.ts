@@ -57,20 +57,20 @@ describe('RespWriter', () => {
     },
   );
 
-  it("defaults to RESP2 and can switch protocols", () => {
+  it('defaults to RESP2 and can switch protocols', () => {
     const writer = new RespWriter();
     writer.null();
     writer.protocol = 3;
     expect(writer.null().take().toString()).toBe('$-1\r\n_\r\n');
   });
 
-  it("replaces CR and LF in simple strings and errors", () => {
+  it('replaces CR and LF in simple strings and errors', () => {
     const writer = new RespWriter();
     writer.simple('a\r\n$1').error('ERR b\nc\rd');
     expect(writer.take().toString()).toBe('+a  $1\r\n-ERR b c d\r\n');
   });
 
-  it("rejects values that cannot be encoded", () => {
+  it('rejects values that cannot be encoded', () => {
     const writer = new RespWriter(3);
     expect(() => writer.integer(1.5)).toThrow(RangeError);
     expect(() => writer.integer(2 ** 53)).toThrow(RangeError);
@@ -81,7 +81,7 @@ describe('RespWriter', () => {
     expect(writer.length).toBe(0);
   });
 
-  it("grows for one large write and for many small ones", () => {
+  it('grows for one large write and for many small ones', () => {
     const writer = new RespWriter();
     const big = Buffer.alloc(100_000, 'b');
     writer.array(1001).bulk(big);
@@ -102,7 +102,7 @@ describe('RespWriter', () => {
     }
   });
 
-  it("transfers its buffer with a large reply and shrinks again", () => {
+  it('transfers its buffer with a large reply and shrinks again', () => {
     const writer = new RespWriter();
     const large = writer.bulk(Buffer.alloc(1_000_000)).take();
     expect(large.buffer.byteLength).toBeGreaterThanOrEqual(1_000_000);

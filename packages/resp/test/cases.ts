@@ -255,10 +255,7 @@ export const REQUEST_CASES: readonly RequestCase[] = [
   request(`*2\r\n$4\r\nECHO\r\n$1500\r\n${'e'.repeat(1500)}\r\n`, ['ECHO', 'e'.repeat(1500)]),
   request('*1\r\n$0\r\n\r\n', ['']),
   request('*10\r\n'.concat('$1\r\na\r\n'.repeat(10)), Array<string>(10).fill('a')),
-  request(
-    `*150\r\n${manyArgs.map((arg) => `$${arg.length}\r\n${arg}\r\n`).join('')}`,
-    manyArgs,
-  ),
+  request(`*150\r\n${manyArgs.map((arg) => `$${arg.length}\r\n${arg}\r\n`).join('')}`, manyArgs),
   request('*0\r\n', []),
   request('*-1\r\n', []),
   request('*-10\r\n', []),

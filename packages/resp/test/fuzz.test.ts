@@ -42,7 +42,7 @@ function fail(bytes: Buffer, what: string): never {
   throw new Error(`RESP_SEED=${seed}: ${what}: ${JSON.stringify(bytes.toString('latin1'))}`);
 }
 
-it("all parsers agree on the end of a reply, or reject it with a code", () => {
+it('all parsers agree on the end of a reply, or reject it with a code', () => {
   const random = createRandom(seed);
   const seeds = REPLY_CASES.map(({ bytes }) => bytes).concat(
     MALFORMED_REPLIES.map(([text]) => Buffer.from(text, 'latin1')),
@@ -97,7 +97,7 @@ function checkDecoder(bytes: Buffer, cut: number, end: number): void {
   }
 }
 
-it("a request is canonical and complete, incomplete, or rejected with an error text", () => {
+it('a request is canonical and complete, incomplete, or rejected with an error text', () => {
   const random = createRandom(seed);
   const seeds = REQUEST_CASES.map(({ bytes }) => bytes).concat(
     MALFORMED_REQUESTS.filter(([text]) => text.length < 100).map(([text]) =>
@@ -137,7 +137,12 @@ function checkFrame(scanner: RequestScanner, bytes: Buffer, end: number): void {
   if (!encodeCommand(words).equals(bytes.subarray(0, end))) fail(bytes, 'not as it is encoded');
 }
 
-function checkResume(scanner: RequestScanner, bytes: Buffer, cut: number, expectedEnd: number): void {
+function checkResume(
+  scanner: RequestScanner,
+  bytes: Buffer,
+  cut: number,
+  expectedEnd: number,
+): void {
   let end = scanner.scan(bytes, 0, cut);
   if (end === INCOMPLETE) {
     const { argsLeft, resumeOffset, neededBytes } = scanner;

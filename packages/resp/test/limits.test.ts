@@ -32,8 +32,8 @@ function decoded(text: string, limits?: Partial<RespLimits>): string {
   }
 }
 
-describe("accepts input at a limit and rejects input above it", () => {
-  it("request limits", () => {
+describe('accepts input at a limit and rejects input above it', () => {
+  it('request limits', () => {
     expect(requestResult('*1\r\n$5\r\n12345\r\n', { bulkBytesMax: 5 })).toBe(15);
     expect(requestResult('*1\r\n$6\r\n123456\r\n', { bulkBytesMax: 5 })).toMatch('bulk length');
     expect(requestResult('*1\r\n$10\r\n', { bulkBytesMax: 9 })).toMatch('invalid bulk length');
@@ -51,12 +51,12 @@ describe("accepts input at a limit and rejects input above it", () => {
     expect(requestResult('*xxxx\rx', { inlineBytesMax: 6 })).toMatch('invalid multibulk length');
   });
 
-  it("default inline command length", () => {
+  it('default inline command length', () => {
     expect(requestResult(`${'x'.repeat(65_536)}\n`)).toBe(65_537);
     expect(requestResult(`${'x'.repeat(65_537)}\n`)).toMatch('too big inline request');
   });
 
-  it("stream limits", () => {
+  it('stream limits', () => {
     expect(streamResult('$5\r\n12345\r\n', { bulkBytesMax: 5 })).toBe(11);
     expect(streamResult('$6\r\n', { bulkBytesMax: 5 })).toBe(MALFORMED);
     expect(streamResult('$6\r\n123456\r\n', { bulkBytesMax: 5 })).toBe(MALFORMED);
@@ -66,7 +66,7 @@ describe("accepts input at a limit and rejects input above it", () => {
     expect(streamResult('%1\r\n', { arrayLengthMax: 1 })).toBe(MALFORMED);
   });
 
-  it("decoder limits", () => {
+  it('decoder limits', () => {
     expect(decoded('$5\r\n12345\r\n', { bulkBytesMax: 5 })).toBe('bulk');
     expect(decoded('$6\r\n', { bulkBytesMax: 5 })).toBe('BULK_TOO_LONG');
     expect(decoded('$6\r\n123456\r\n', { bulkBytesMax: 5 })).toBe('BULK_TOO_LONG');
@@ -85,7 +85,7 @@ describe("accepts input at a limit and rejects input above it", () => {
     expect(decoded('|1\r\n*1\r\n|1\r\n', { nestingDepthMax: 2 })).toBe('TOO_DEEP');
   });
 
-  it("number length, in all parsers", () => {
+  it('number length, in all parsers', () => {
     const digits = '1'.repeat(8192);
     expect(scanReply(Buffer.from(`,${digits}\r\n`), 0, 8195)).toBe(8195);
     expect(decoded(`,${digits}\r\n`)).toBe('double');
@@ -96,7 +96,7 @@ describe("accepts input at a limit and rejects input above it", () => {
     expect(decoded(`(${digits}1\r\n`)).toBe('simple');
   });
 
-  it("remaining elements, in all parsers", () => {
+  it('remaining elements, in all parsers', () => {
     const level = '*2147483639\r\n';
     expect(scanReply(Buffer.from(level), 0, level.length)).toBe(INCOMPLETE);
     expect(streamResult(level)).toBe(level.length);
@@ -107,7 +107,7 @@ describe("accepts input at a limit and rejects input above it", () => {
     expect(streamResult('%2147483639\r\n')).toBe(MALFORMED);
   });
 
-  it("default nesting depth, in the decoder only", () => {
+  it('default nesting depth, in the decoder only', () => {
     const deep = (depth: number): string => `${'*1\r\n'.repeat(depth)}:1\r\n`;
     expect(decoded(deep(128))).toBe('array');
     expect(decoded(deep(129))).toBe('TOO_DEEP');
@@ -117,7 +117,7 @@ describe("accepts input at a limit and rejects input above it", () => {
     expect(decoded('|1\r\n'.repeat(200_000))).toBe('TOO_DEEP');
   });
 
-  it("unread input", () => {
+  it('unread input', () => {
     const decoder = new ValueDecoder({ bulkBytesMax: 100 });
     const push = (): void => {
       for (let i = 0; i < 100; i++) decoder.push(Buffer.from('+a\r\n'.repeat(100)));
@@ -125,12 +125,12 @@ describe("accepts input at a limit and rejects input above it", () => {
     expect(push).toThrow(expect.objectContaining({ code: 'INPUT_NOT_DRAINED' }));
   });
 
-  it("buffer size addressable by 32-bit offsets", () => {
+  it('buffer size addressable by 32-bit offsets', () => {
     expect(() => new RequestScanner().scan(Buffer.alloc(1), 0, 2 ** 31)).toThrow(RangeError);
   });
 });
 
-describe("declared lengths allocate nothing", () => {
+describe('declared lengths allocate nothing', () => {
   const ANNOUNCED = [
     '*1000000000\r\n',
     '*1048576\r\n',

@@ -42,7 +42,7 @@ function decodeAll(chunks: readonly Uint8Array[]): RespValue[] {
 }
 
 describe.each(REPLY_CASES)('reply: $name', ({ bytes, value }) => {
-  it("has the same end in the scanner and the stream, whatever follows", () => {
+  it('has the same end in the scanner and the stream, whatever follows', () => {
     for (const tail of TAILS) {
       const buf = followedBy(bytes, tail);
       expect(scanReply(buf, 0, buf.length)).toBe(bytes.length);
@@ -51,20 +51,20 @@ describe.each(REPLY_CASES)('reply: $name', ({ bytes, value }) => {
     }
   });
 
-  it("is found at a non-zero offset", () => {
+  it('is found at a non-zero offset', () => {
     const buf = Buffer.concat([Buffer.from('$1\r\n'), bytes, Buffer.from('$1\r\n')]);
     expect(scanReply(buf, 4, buf.length)).toBe(4 + bytes.length);
     expect(new ReplyStream().feed(buf, 4, buf.length)).toBe(4 + bytes.length);
   });
 
-  it("is INCOMPLETE when truncated", () => {
+  it('is INCOMPLETE when truncated', () => {
     for (let end = 0; end < bytes.length; end++) {
       expect(scanReply(bytes, 0, end)).toBe(INCOMPLETE);
       expect(streamEnd([bytes.subarray(0, end)])).toBe(INCOMPLETE);
     }
   });
 
-  it("passes through the stream for every split and leaves it idle", () => {
+  it('passes through the stream for every split and leaves it idle', () => {
     const random = createRandom(seed);
     const stream = new ReplyStream();
     for (const chunks of generateSplits(bytes, random)) {
@@ -73,7 +73,7 @@ describe.each(REPLY_CASES)('reply: $name', ({ bytes, value }) => {
     }
   });
 
-  it("decodes to its value for every split", () => {
+  it('decodes to its value for every split', () => {
     let cuts = 0;
     for (const chunks of generateSplits(bytes, createRandom(seed))) {
       expectSame(decodeAll(chunks), [value]);
@@ -82,7 +82,7 @@ describe.each(REPLY_CASES)('reply: $name', ({ bytes, value }) => {
     expect(cuts).toBeGreaterThan(bytes.length);
   });
 
-  it("decodes twice when sent twice, for every split", () => {
+  it('decodes twice when sent twice, for every split', () => {
     const twice = Buffer.concat([bytes, bytes]);
     for (let at = 0; at <= twice.length; at++) {
       const chunks = [twice.subarray(0, at), twice.subarray(at)];
@@ -95,7 +95,7 @@ describe.each(REPLY_CASES)('reply: $name', ({ bytes, value }) => {
 describe.each(MALFORMED_REPLIES)('malformed reply %j', (text, code) => {
   const bytes = Buffer.from(text, 'latin1');
 
-  it("is rejected by the scanner and the stream at the same byte", () => {
+  it('is rejected by the scanner and the stream at the same byte', () => {
     let isRejected = false;
     for (let end = 0; end <= bytes.length; end++) {
       const result = scanReply(bytes, 0, end);
@@ -109,7 +109,7 @@ describe.each(MALFORMED_REPLIES)('malformed reply %j', (text, code) => {
     expect(isRejected).toBe(true);
   });
 
-  it("is rejected inside an aggregate and after an attribute", () => {
+  it('is rejected inside an aggregate and after an attribute', () => {
     for (const before of ['*2\r\n:1\r\n', '|1\r\n+a\r\n:1\r\n', '%1\r\n']) {
       const buf = Buffer.concat([Buffer.from(before), bytes]);
       expect(scanReply(buf, 0, buf.length)).toBe(MALFORMED);
@@ -133,7 +133,7 @@ describe.each(MALFORMED_REPLIES)('malformed reply %j', (text, code) => {
   });
 });
 
-it("one stream and one decoder handle all replies in sequence, for any split", () => {
+it('one stream and one decoder handle all replies in sequence, for any split', () => {
   const all = Buffer.concat(REPLY_CASES.map(({ bytes }) => bytes));
   const random = createRandom(seed);
   expect(replyEnds([all])).toHaveLength(REPLY_CASES.length);

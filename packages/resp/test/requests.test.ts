@@ -42,7 +42,7 @@ function resumedEnd(scanner: RequestScanner, chunks: readonly Uint8Array[]): num
 }
 
 describe.each(REQUEST_CASES)('request $name', ({ bytes, args, isInline }) => {
-  it("has the expected end and arguments, whatever follows", () => {
+  it('has the expected end and arguments, whatever follows', () => {
     const scanner = new RequestScanner();
     for (const tail of ['', '*1\r\n$4\r\nPING\r\n', '\r\n\r\n', '$1']) {
       const buf = followedBy(bytes, tail);
@@ -53,14 +53,14 @@ describe.each(REQUEST_CASES)('request $name', ({ bytes, args, isInline }) => {
     }
   });
 
-  it("is found at a non-zero offset", () => {
+  it('is found at a non-zero offset', () => {
     const scanner = new RequestScanner();
     const buf = Buffer.concat([Buffer.from('x\r\n'), bytes, Buffer.from('*1')]);
     expect(scanner.scan(buf, 3, buf.length)).toBe(3 + bytes.length);
     expect(readArgs(scanner, buf, 3, 3 + bytes.length)).toStrictEqual(args);
   });
 
-  it("is INCOMPLETE when truncated, with a valid lower bound on its size", () => {
+  it('is INCOMPLETE when truncated, with a valid lower bound on its size', () => {
     const scanner = new RequestScanner();
     for (let end = 0; end < bytes.length; end++) {
       expect(scanner.scan(bytes, 0, end)).toBe(INCOMPLETE);
@@ -71,7 +71,7 @@ describe.each(REQUEST_CASES)('request $name', ({ bytes, args, isInline }) => {
     }
   });
 
-  it("resumes to the same end for every split", () => {
+  it('resumes to the same end for every split', () => {
     const scanner = new RequestScanner();
     for (const chunks of generateSplits(bytes, createRandom(seed))) {
       expect(resumedEnd(scanner, chunks)).toBe(bytes.length);
@@ -97,13 +97,13 @@ describe.each(
 )('malformed request $name', ({ text, reason }) => {
   const bytes = Buffer.from(text, 'latin1');
 
-  it("is rejected with the error text of Redis", () => {
+  it('is rejected with the error text of Redis', () => {
     const scanner = new RequestScanner();
     expect(scanner.scan(bytes, 0, bytes.length)).toBe(MALFORMED);
     expect(scanner.errorText).toBe(`Protocol error: ${reason}`);
   });
 
-  it("is rejected permanently for every split", () => {
+  it('is rejected permanently for every split', () => {
     const scanner = new RequestScanner();
     // Split long lines only near their ends; all splits in between behave the same.
     const middle = bytes.length > 1000 ? bytes.length - 20 : 0;
@@ -122,7 +122,7 @@ describe.each(
   });
 });
 
-it("scans only the trailing arguments of a frame", () => {
+it('scans only the trailing arguments of a frame', () => {
   const scanner = new RequestScanner();
   const frame = Buffer.from('*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$2\r\nvv\r\n');
   const rest = frame.indexOf('$1');
@@ -149,7 +149,7 @@ it('reads a chunk of pipelined frames one after another', () => {
   expect(at).toBe(chunk.length);
 });
 
-it("agrees with the reply parsers on every multibulk frame", () => {
+it('agrees with the reply parsers on every multibulk frame', () => {
   for (const { bytes, args, isInline } of REQUEST_CASES) {
     if (isInline || args.length === 0) continue;
     const decoder = new ValueDecoder();
@@ -191,7 +191,7 @@ describe('work over many chunks is linear', () => {
     expect(reads()).toBeLessThan(bytes.length * 25);
   });
 
-  it("detects a malformed header that is shorter than a valid one immediately", () => {
+  it('detects a malformed header that is shorter than a valid one immediately', () => {
     const scanner = new RequestScanner();
     for (const text of ['*x', '*1\r\n$x\r\n', '*2\r\n$3\r\nGET\r\n+\r\n', '*1\r\n$-5\r\n']) {
       const bytes = Buffer.from(text);
@@ -200,7 +200,7 @@ describe('work over many chunks is linear', () => {
     }
   });
 
-  it("neededBytes avoids rescanning while a large bulk string arrives", () => {
+  it('neededBytes avoids rescanning while a large bulk string arrives', () => {
     const scanner = new RequestScanner();
     const head = Buffer.from('*3\r\n$3\r\nSET\r\n$3\r\nkey\r\n$500000000\r\nabc');
     expect(scanner.scan(head, 0, head.length)).toBe(INCOMPLETE);

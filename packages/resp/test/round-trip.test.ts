@@ -111,7 +111,7 @@ function inProtocol2(value: RespValue): RespValue {
   }
 }
 
-it.each([2, 3] as const)("values round-trip in RESP%d", (protocol) => {
+it.each([2, 3] as const)('values round-trip in RESP%d', (protocol) => {
   fc.assert(
     fc.property(anyValue, fc.nat(), (value, cut) => {
       const writer = new RespWriter(protocol);
@@ -132,7 +132,7 @@ it.each([2, 3] as const)("values round-trip in RESP%d", (protocol) => {
   );
 });
 
-it("an encoded command scans to the same arguments", () => {
+it('an encoded command scans to the same arguments', () => {
   const scanner = new RequestScanner();
   fc.assert(
     fc.property(fc.array(bytes, { minLength: 1, maxLength: 200 }), (args) => {
@@ -149,7 +149,7 @@ it("an encoded command scans to the same arguments", () => {
   );
 });
 
-it("re-encoding an inline command preserves its arguments", () => {
+it('re-encoding an inline command preserves its arguments', () => {
   const scanner = new RequestScanner();
   const text = Buffer.from(`SET "a key" 'it\\'s' \\x\r\n`);
   const end = scanner.scan(text, 0, text.length);

@@ -95,10 +95,12 @@ function readPolicies(policy) {
     policies.set(name, value);
   };
   for (const handling of POLICIES.filter((item) => item !== 'reject')) {
-    for (const [name, summary] of Object.entries(policy[handling])) add(name, { handling, summary });
+    for (const [name, summary] of Object.entries(policy[handling]))
+      add(name, { handling, summary });
   }
   for (const [reason, names] of Object.entries(policy.reject)) {
-    if (!(reason in policy.reasons)) fail(`policy.json uses the unknown rejection reason '${reason}'`);
+    if (!(reason in policy.reasons))
+      fail(`policy.json uses the unknown rejection reason '${reason}'`);
     for (const name of names) add(name, { handling: 'reject', reason, summary: '' });
   }
   return policies;

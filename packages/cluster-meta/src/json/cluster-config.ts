@@ -6,7 +6,13 @@ import {
   type ConfigField,
 } from '../cluster-config-fields.ts';
 import { DEFAULT_CLUSTER_CONFIG, type ClusterConfig } from '../cluster-config.ts';
-import { isJsonObject, JsonFieldError, readJson, type JsonCodec, type JsonOutcome } from './form.ts';
+import {
+  isJsonObject,
+  JsonFieldError,
+  readJson,
+  type JsonCodec,
+  type JsonOutcome,
+} from './form.ts';
 
 export const CLUSTER_CONFIG: JsonCodec<ClusterConfig> = {
   read: (value) => {

@@ -35,7 +35,9 @@ export function setClusterToJson({ config, ...payload }: SetClusterPayload): unk
 export function readSetClusterJson(value: unknown, nodesMax: number): SetClusterPayload {
   try {
     const { config, ...payload } = createPayloadCodec(nodesMax).read(value);
-    const errors = config.errors.map((fieldError) => fieldError.within('payload.cluster_config').message);
+    const errors = config.errors.map(
+      (fieldError) => fieldError.within('payload.cluster_config').message,
+    );
     return { ...payload, config: config.config, configWarning: configWarning(errors) };
   } catch (error) {
     throw prependPath('payload', error);

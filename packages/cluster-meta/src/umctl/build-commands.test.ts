@@ -10,14 +10,14 @@ import { encodeSetCluster, parseSetCluster } from './set-cluster.ts';
 import { encodeSetRepl, parseSetRepl } from './set-repl.ts';
 
 describe('commands for a proxy', () => {
-  it("include only its masters, and all peers", () => {
+  it('include only its masters, and all peers', () => {
     const command = setClusterOf(unwrap(parseProxyJson(MEMBER_PROXY)));
     expect(command.local.map(({ address }) => address)).toEqual(['10.0.1.1:7001']);
     expect(command.peers.map(({ slots }) => slots.length)).toEqual([1, 1, 0]);
     expect(command).toMatchObject({ epoch: 7, force: false, clusterName: 'demo' });
   });
 
-  it("make the nodes of a free proxy standalone masters with the default configuration", () => {
+  it('make the nodes of a free proxy standalone masters with the default configuration', () => {
     const free = unwrap(parseProxyJson(FREE_PROXY));
     expect(setClusterOf(free).config).toEqual(DEFAULT_CLUSTER_CONFIG);
     const nodes = free.nodes.map((node) => ({
@@ -29,13 +29,13 @@ describe('commands for a proxy', () => {
     expect(setReplOf(free).entries[0]).toMatchObject({ role: 'master', peers: [] });
   });
 
-  it("list masters before replicas", () => {
+  it('list masters before replicas', () => {
     const member = unwrap(parseProxyJson(MEMBER_PROXY));
     const { entries } = setReplOf({ ...member, nodes: member.nodes.toReversed() });
     expect(entries.map(({ role }) => role)).toEqual(['master', 'replica']);
   });
 
-  it("name the recipient only if its servers are on other hosts", () => {
+  it('name the recipient only if its servers are on other hosts', () => {
     const member = unwrap(parseProxyJson(MEMBER_PROXY));
     const address = unwrap(parseProxyJson({ ...MEMBER_PROXY, address: 'proxy-a:7000' }));
     expect(encodeSetRepl(setReplOf(member))[1]).toBe('NOFLAG');
@@ -51,7 +51,7 @@ describe('commands for a proxy', () => {
     expect(setReplOf(member, { force: true }).force).toBe(true);
   });
 
-  it("round-trip through the parsers for any metadata", () => {
+  it('round-trip through the parsers for any metadata', () => {
     fc.assert(
       fc.property(proxyMeta, fc.boolean(), (meta, force) => {
         const command = setClusterOf(meta, { force });

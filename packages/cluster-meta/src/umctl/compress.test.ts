@@ -11,7 +11,7 @@ const unpack = (text: string): ReturnType<typeof catchArgsError> =>
 const pack = (bytes: string | Uint8Array): string => gzipSync(bytes).toString('base64');
 
 describe('compressed JSON', () => {
-  it("round-trips", () => {
+  it('round-trips', () => {
     fc.assert(
       fc.property(fc.jsonValue(), (value) => {
         const expected: unknown = JSON.parse(JSON.stringify(value));
@@ -20,7 +20,7 @@ describe('compressed JSON', () => {
     );
   });
 
-  it("is deterministic", () => {
+  it('is deterministic', () => {
     expect(compressJson({ a: 1 })).toBe(compressJson({ a: 1 }));
   });
 
@@ -32,19 +32,19 @@ describe('compressed JSON', () => {
     );
   });
 
-  it("rejects a decompression bomb", () => {
+  it('rejects a decompression bomb', () => {
     const bomb = pack(Buffer.alloc(64 * LIMIT));
     expect(bomb.length).toBeLessThan(LIMIT / 4);
     expect(expectError(unpack(bomb))).toContain('inflates to more than');
   });
 
-  it("rejects oversized base64 before decoding it", () => {
+  it('rejects oversized base64 before decoding it', () => {
     expect(expectError(unpack('A'.repeat(2 * LIMIT + 4)))).toBe(
       `InvalidArgs: payload: ${2 * LIMIT + 4} characters of base64, over the limit`,
     );
   });
 
-  it("parses deeply nested JSON without a stack overflow", () => {
+  it('parses deeply nested JSON without a stack overflow', () => {
     const deep = `${'['.repeat(400_000)}${']'.repeat(400_000)}`;
     expect(unpack(pack(deep)).ok).toBe(true);
   });
@@ -62,11 +62,11 @@ describe('compressed JSON', () => {
     [pack('{"a":'), 'not JSON'],
     [pack(''), 'not JSON'],
     [pack(Buffer.from([34, 0xc3, 34])), 'not JSON'],
-  ])("rejects %j: %s", (text, message) => {
+  ])('rejects %j: %s', (text, message) => {
     expect(expectError(unpack(text))).toContain(message);
   });
 
-  it("rejects truncated input and never throws on corrupted input", () => {
+  it('rejects truncated input and never throws on corrupted input', () => {
     const packed = gzipSync(JSON.stringify({ some: 'value', list: [1, 2, 3] }));
     for (let end = 0; end < packed.length; end++) {
       expect(unpack(packed.subarray(0, end).toString('base64')).ok).toBe(false);

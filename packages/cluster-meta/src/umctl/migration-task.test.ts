@@ -7,7 +7,7 @@ import { migrationTaskToJson, parseMigrationTaskJson } from '../json/documents.t
 import { encodeMigrationTask, parseMigrationTask } from './migration-task.ts';
 
 describe('migration tasks', () => {
-  it("match the INFOMGR element and commit body of the worked example", () => {
+  it('match the INFOMGR element and commit body of the worked example', () => {
     const task = unwrap(parseMigrationTask(INFOMGR_ELEMENT));
     expect(JSON.stringify(migrationTaskToJson(task))).toBe(COMMIT_BODY);
     expect(encodeMigrationTask(unwrap(parseMigrationTaskJson(JSON.parse(COMMIT_BODY))))).toBe(
@@ -15,7 +15,7 @@ describe('migration tasks', () => {
     );
   });
 
-  it("round-trip in both encodings", () => {
+  it('round-trip in both encodings', () => {
     fc.assert(
       fc.property(migrationTask, (task) => {
         expect(unwrap(parseMigrationTask(encodeMigrationTask(task)))).toEqual(task);
@@ -25,13 +25,13 @@ describe('migration tasks', () => {
     );
   });
 
-  it("may have trailing arguments from later versions", () => {
+  it('may have trailing arguments from later versions', () => {
     expect(parseMigrationTask(`${INFOMGR_ELEMENT} more words`)).toEqual(
       parseMigrationTask(INFOMGR_ELEMENT.replace('MIGRATING', 'Migrating')),
     );
   });
 
-  it("require a tag", () => {
+  it('require a tag', () => {
     const task = unwrap(parseMigrationTask(INFOMGR_ELEMENT));
     const untagged = { ...task, slots: { ...task.slots, tag: { kind: 'none' as const } } };
     expect(() => encodeMigrationTask(untagged)).toThrow('a migration task must have a tag');
@@ -45,11 +45,11 @@ describe('migration tasks', () => {
     [INFOMGR_ELEMENT.replace(' 10.0.1.3:7001', ''), 'destination node address: missing'],
     [INFOMGR_ELEMENT.replace('4096-8191', '4096'), 'slot range "4096": not start-end'],
     [INFOMGR_ELEMENT.replace(' 1 ', ' 10 '), 'slot range count 10: only 6 arguments remain'],
-  ])("rejects %j: %s", (text, message) => {
+  ])('rejects %j: %s', (text, message) => {
     expect(expectError(parseMigrationTask(text))).toBe(`InvalidArgs: ${message}`);
   });
 
-  it("rejects too many arguments", () => {
+  it('rejects too many arguments', () => {
     expect(parseMigrationTask(INFOMGR_ELEMENT, { argsMax: 9 }).ok).toBe(true);
     expect(expectError(parseMigrationTask(INFOMGR_ELEMENT, { argsMax: 8 }))).toBe(
       'InvalidArgs: more than 8 arguments',

@@ -20,7 +20,8 @@ import { compressJson, decompressJson } from './compress.ts';
 import { setClusterOf } from './build-commands.ts';
 import { encodeSetCluster, parseSetCluster } from './set-cluster.ts';
 
-const parse = (text: string): ReturnType<typeof parseSetCluster> => parseSetCluster(splitArgs(text));
+const parse = (text: string): ReturnType<typeof parseSetCluster> =>
+  parseSetCluster(splitArgs(text));
 const member = unwrap(parseProxyJson(MEMBER_PROXY));
 const free = unwrap(parseProxyJson(FREE_PROXY));
 const config = (text: string): SetCluster => unwrap(parse(`v2 1 NOFLAG c CONFIG ${text}`));
@@ -33,12 +34,12 @@ function asReceived(command: SetCluster): SetCluster {
 }
 
 describe('encodeSetCluster', () => {
-  it("encodes the worked example exactly", () => {
+  it('encodes the worked example exactly', () => {
     const command = setClusterOf(member);
     expect(encodeSetCluster(command, { compress: false })).toEqual(MEMBER_SET_CLUSTER);
   });
 
-  it("encodes a free proxy with an empty cluster name and the configuration", () => {
+  it('encodes a free proxy with an empty cluster name and the configuration', () => {
     const command = setClusterOf(free);
     expect(encodeSetCluster(command, { compress: false })).toEqual(FREE_SET_CLUSTER);
   });
@@ -60,7 +61,7 @@ describe('encodeSetCluster', () => {
     });
   });
 
-  it("encodes single slots as ranges, and all four flag combinations", () => {
+  it('encodes single slots as ranges, and all four flag combinations', () => {
     const command = unwrap(parse('v2 1 FORCE c 127.0.0.1:1 2 5-5 7-7'));
     expect(encodeSetCluster(command, { compress: false }).slice(0, 7)).toEqual(
       splitArgs('v2 1 FORCE c 127.0.0.1:1 2 5-5'),
@@ -71,7 +72,7 @@ describe('encodeSetCluster', () => {
     expect(encodeSetCluster(calm, { compress: true })[2]).toBe('COMPRESS');
   });
 
-  it("includes PEER only if a peer has slots", () => {
+  it('includes PEER only if a peer has slots', () => {
     const command = unwrap(parse('v2 1 NOFLAG c 127.0.0.1:1 1 5-5'));
     const [peer] = setClusterOf(member).peers.slice(-1);
     expect(encodeSetCluster({ ...command, peers: [peer!] }, { compress: false })).not.toContain(
@@ -102,7 +103,7 @@ describe('parseSetCluster', () => {
     expect(JSON.stringify(decompressJson(REFERENCE_PAYLOAD, 10_000))).toBe(REFERENCE_JSON);
   });
 
-  it("round-trips any command in both encodings", () => {
+  it('round-trips any command in both encodings', () => {
     fc.assert(
       fc.property(setCluster, fc.boolean(), (command, compress) => {
         const encoded = encodeSetCluster(command, { compress });
@@ -111,7 +112,7 @@ describe('parseSetCluster', () => {
     );
   });
 
-  it("returns the same command for both encodings, ignoring case", () => {
+  it('returns the same command for both encodings, ignoring case', () => {
     const lower = MEMBER_SET_CLUSTER.map((word) =>
       /^(?:PEER|CONFIG|MIGRATING|IMPORTING)$/.test(word) ? word.toLowerCase() : word,
     );
@@ -127,11 +128,11 @@ describe('parseSetCluster', () => {
     ['later,Force', true],
     ['FORCED', false],
     ['', false],
-  ])("parses the flags %j", (flags, force) => {
+  ])('parses the flags %j', (flags, force) => {
     expect(unwrap(parseSetCluster(['v2', '1', flags, 'c']))).toMatchObject({ force });
   });
 
-  it("accepts COMPRESS in any case and ignores arguments after the payload", () => {
+  it('accepts COMPRESS in any case and ignores arguments after the payload', () => {
     const sent = ['v2', '1', 'compress,force', REFERENCE_PAYLOAD, 'PEER', 'x'];
     expect(unwrap(parseSetCluster(sent))).toMatchObject({ force: true, clusterName: 'mydb' });
   });
@@ -159,7 +160,7 @@ describe('parseSetCluster', () => {
     expect(packed).toEqual(plain);
   });
 
-  it("groups items by address and accepts empty range lists", () => {
+  it('groups items by address and accepts empty range lists', () => {
     const command = unwrap(parse('v2 1 NOFLAG c h:1 1 0-1 h:2 0 h:1 0 PEER'));
     expect(command.local).toEqual([
       {
@@ -204,7 +205,10 @@ describe('parseSetCluster', () => {
     ['v2 1 NOFLAG c stray', 'InvalidArgs: local[0]: address "stray": not host:port'],
     ['v2 1 NOFLAG c h:1', 'InvalidArgs: local[0]: slot range count: missing'],
     ['v2 1 NOFLAG c h:1 x', 'InvalidArgs: local[0]: slot range count "x": not an integer'],
-    ['v2 1 NOFLAG c h:1 2 1-2', 'InvalidArgs: local[0]: slot range count 2: only 1 arguments remain'],
+    [
+      'v2 1 NOFLAG c h:1 2 1-2',
+      'InvalidArgs: local[0]: slot range count 2: only 1 arguments remain',
+    ],
     ['v2 1 NOFLAG c h:1 1 1-2 3-4', 'InvalidArgs: local[1]: address "3-4": not host:port'],
     ['v2 1 NOFLAG c h:1 1 7', 'InvalidArgs: local[0]: slot range "7": not start-end'],
     ['v2 1 NOFLAG c h:1 1 1-2-3', 'InvalidArgs: local[0]: slot range "1-2-3": not start-end'],
@@ -237,18 +241,16 @@ describe('parseSetCluster', () => {
     ['v2 1 NOFLAG c REPLICA x h:2', 'InvalidArgs: replica[0]: master "x": not host:port'],
     ['v2 1 NOFLAG c CONFIG a', 'InvalidArgs: config: field "a" has no value'],
     ['v2 1 COMPRESS e30=', 'InvalidArgs: payload: not gzip (Z_DATA_ERROR)'],
-  ])("rejects %j: %s", (text, error) => {
+  ])('rejects %j: %s', (text, error) => {
     expect(expectError(parseSetCluster(text === '' ? [] : splitArgs(text)))).toBe(error);
   });
 
-  it("truncates and escapes untrusted arguments in errors", () => {
+  it('truncates and escapes untrusted arguments in errors', () => {
     const error = expectError(parseSetCluster(['v2', '1', '', 'c', `\r\n${'x'.repeat(10_000)}`]));
-    expect(error).toMatch(
-      /^InvalidArgs: local\[0\]: address "\\r\\nx{62}"… \(10002 characters\)/,
-    );
+    expect(error).toMatch(/^InvalidArgs: local\[0\]: address "\\r\\nx{62}"… \(10002 characters\)/);
   });
 
-  it("accepts REPLICA in any position and enforces its limit in both encodings", () => {
+  it('accepts REPLICA in any position and enforces its limit in both encodings', () => {
     const sent = 'v2 1 NOFLAG c replica h:1 h:2 h:3 h:4 PEER h:1 1 1-2';
     const command = unwrap(parse(sent));
     expect(unwrap(parse('v2 1 NOFLAG c REPLICA')).replicas).toEqual([]);
@@ -267,7 +269,7 @@ describe('parseSetCluster', () => {
     );
   });
 
-  it("rejects too many arguments", () => {
+  it('rejects too many arguments', () => {
     const sent = splitArgs('v2 1 NOFLAG c h:1 1 1-2');
     expect(parseSetCluster(sent, { argsMax: 7 }).ok).toBe(true);
     expect(expectError(parseSetCluster(sent, { argsMax: 6 }))).toBe(
@@ -275,7 +277,7 @@ describe('parseSetCluster', () => {
     );
   });
 
-  it("rejects a payload that decompresses beyond the limit", () => {
+  it('rejects a payload that decompresses beyond the limit', () => {
     const payload = compressJson({ padding: ' '.repeat(1_000_000) });
     const sent = ['v2', '1', 'COMPRESS', payload];
     expect(expectError(parseSetCluster(sent, { inflatedBytesMax: 100_000 }))).toBe(
@@ -283,7 +285,7 @@ describe('parseSetCluster', () => {
     );
   });
 
-  it("parses a command with one item per slot in linear time", () => {
+  it('parses a command with one item per slot in linear time', () => {
     const sent = splitArgs('v2 1 NOFLAG c');
     for (let id = 0; id < 16_384; id++) sent.push(`10.0.0.${id % 200}:7001`, '1', `${id}-${id}`);
     sent.push('PEER');
@@ -301,7 +303,7 @@ describe('parseSetCluster', () => {
 });
 
 describe('the CONFIG part is read leniently', () => {
-  it("accepts fields and strategies in any case", () => {
+  it('accepts fields and strategies in any case', () => {
     const command = config('Compression_Strategy ALLOW_ALL MIGRATION_SCAN_COUNT 99');
     expect(command.config).toEqual({
       compressionStrategy: 'allow_all',
@@ -315,7 +317,7 @@ describe('the CONFIG part is read leniently', () => {
     expect(command.configWarning).toBeNull();
   });
 
-  it("skips unknown fields in any position", () => {
+  it('skips unknown fields in any position', () => {
     const command = config('migration_scan_count 99 newer_field PEER migration_scan_interval 7');
     expect(command.config.migration).toMatchObject({ scanCount: 99, scanInterval: 7 });
     expect(command.configWarning).toBe(
@@ -323,7 +325,7 @@ describe('the CONFIG part is read leniently', () => {
     );
   });
 
-  it("uses the default for an invalid value, even after a valid one", () => {
+  it('uses the default for an invalid value, even after a valid one', () => {
     const command = config(
       'migration_scan_count 99 migration_scan_count 0 compression_strategy zip',
     );
@@ -334,7 +336,7 @@ describe('the CONFIG part is read leniently', () => {
     );
   });
 
-  it("enables split_commands only if it is true", () => {
+  it('enables split_commands only if it is true', () => {
     expect(config('SPLIT_COMMANDS True').config.splitCommands).toBe(true);
     const wrong = config('split_commands true split_commands yes');
     expect(wrong.config.splitCommands).toBe(false);
@@ -385,7 +387,7 @@ describe('the CONFIG part is read leniently', () => {
   });
 });
 
-describe("validation of the compressed form", () => {
+describe('validation of the compressed form', () => {
   const slots = [{ range_list: [[0, 1]], tag: 'None' }];
   const valid = { cluster_name: 'c', local: {}, peer: {}, cluster_config: {} };
 
@@ -404,12 +406,12 @@ describe("validation of the compressed form", () => {
     [{ ...valid, replicas: {} }, 'payload.replicas: not an array of at most'],
     [{ ...valid, replicas: [{ master: 'h:1' }] }, 'payload.replicas[0].address: missing'],
     [{ ...valid, cluster_config: undefined }, 'payload.cluster_config: missing'],
-  ])("rejects %j: %s", (json, message) => {
+  ])('rejects %j: %s', (json, message) => {
     const outcome = parseSetCluster(['v2', '1', 'COMPRESS', compressJson(json)]);
     expect(expectError(outcome)).toContain(`InvalidArgs: ${message}`);
   });
 
-  it("treats an empty name as no cluster, and ignores member order and unknown members", () => {
+  it('treats an empty name as no cluster, and ignores member order and unknown members', () => {
     const json = '{"cluster_config":{},"peer":{},"__proto__":{"x":1},"local":{},"cluster_name":""}';
     const payload = compressJson(JSON.parse(json));
     expect(unwrap(parseSetCluster(['v2', '0', 'COMPRESS', payload]))).toEqual({

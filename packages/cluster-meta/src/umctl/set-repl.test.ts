@@ -14,7 +14,7 @@ import { setReplOf } from './build-commands.ts';
 import { encodeSetRepl, parseSetRepl } from './set-repl.ts';
 
 describe('encodeSetRepl', () => {
-  it("encodes the worked examples exactly", () => {
+  it('encodes the worked examples exactly', () => {
     const member = unwrap(parseProxyJson(MEMBER_PROXY));
     expect(encodeSetRepl(setReplOf(member))).toEqual(MEMBER_SET_REPL);
     const free = unwrap(parseProxyJson(FREE_PROXY));
@@ -23,7 +23,7 @@ describe('encodeSetRepl', () => {
 });
 
 describe('parseSetRepl', () => {
-  it("round-trips any command", () => {
+  it('round-trips any command', () => {
     fc.assert(
       fc.property(setRepl, (command) => {
         expect(unwrap(parseSetRepl(encodeSetRepl(command)))).toEqual(command);
@@ -31,7 +31,7 @@ describe('parseSetRepl', () => {
     );
   });
 
-  it("accepts roles and flags in any case, and an empty entry list", () => {
+  it('accepts roles and flags in any case, and an empty entry list', () => {
     expect(unwrap(parseSetRepl(splitArgs('1 x,force MASTER "" h:1 0')))).toEqual({
       epoch: 1,
       force: true,
@@ -52,7 +52,10 @@ describe('parseSetRepl', () => {
     ['1 NOFLAG master c h 0', 'InvalidArgs: entries[0]: node address "h": not host:port'],
     ['1 NOFLAG master c h:1', 'InvalidArgs: entries[0]: peer count: missing'],
     ['1 NOFLAG master c h:1 -1', 'InvalidArgs: entries[0]: peer count "-1": not an integer'],
-    ['1 NOFLAG master c h:1 1 p:1', 'InvalidArgs: entries[0]: peer count 1: only 1 arguments remain'],
+    [
+      '1 NOFLAG master c h:1 1 p:1',
+      'InvalidArgs: entries[0]: peer count 1: only 1 arguments remain',
+    ],
     [
       '1 NOFLAG master c h:1 999999999 p:1 q:1',
       'InvalidArgs: entries[0]: peer count 999999999: only 2 arguments remain',
@@ -61,13 +64,16 @@ describe('parseSetRepl', () => {
       '1 NOFLAG master c h:1 2 p:1 q:1 p:2 q',
       'InvalidArgs: entries[0]: peers[1]: proxy address "q": not host:port',
     ],
-    ['1 NOFLAG master c h:1 0 replica c h:1 0', 'InvalidArgs: entries[1]: node h:1 is listed twice'],
+    [
+      '1 NOFLAG master c h:1 0 replica c h:1 0',
+      'InvalidArgs: entries[1]: node h:1 is listed twice',
+    ],
     ['1 NOFLAG master c h:1 0 p:1', 'InvalidArgs: entries[1]: role "p:1": not master or replica'],
-  ])("rejects %j: %s", (text, error) => {
+  ])('rejects %j: %s', (text, error) => {
     expect(expectError(parseSetRepl(splitArgs(text)))).toBe(error);
   });
 
-  it("rejects too many arguments", () => {
+  it('rejects too many arguments', () => {
     expect(parseSetRepl(MEMBER_SET_REPL, { argsMax: 14 }).ok).toBe(true);
     expect(expectError(parseSetRepl(MEMBER_SET_REPL, { argsMax: 13 }))).toBe(
       'InvalidArgs: more than 13 arguments',

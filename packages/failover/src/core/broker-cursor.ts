@@ -1,6 +1,6 @@
 import type { Epoch } from '@undermoon/cluster-meta';
 
-/** What is known up to here, and the history of which broker that belongs to. */
+/** A position in the broker's change stream: the last epoch seen, and the ID of the stream it belongs to. */
 export interface BrokerCursor {
   readonly epoch: Epoch;
   readonly stream: string;

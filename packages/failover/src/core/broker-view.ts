@@ -1,6 +1,6 @@
-// What the broker told last: which proxies exist, which are failed, and the clusters' documents. The epoch
-// tells whether anything changed. What a watch tells of every change since everything was read need not be read
-// again; otherwise everything is, when the epoch rose.
+// The coordinator's cache of the broker's state: registered proxies, failed proxies and cluster documents. When the
+// broker's epoch rises, everything is read again, unless the watch has delivered every change since the last full
+// read.
 
 import type {
   ClusterMeta,
@@ -11,7 +11,7 @@ import type {
 } from '@undermoon/cluster-meta';
 import type { Step } from '@undermoon/runtime';
 import type { BrokerCursor } from './broker-cursor.ts';
-import { membersOf } from './documents.ts';
+import { listMembers } from './documents.ts';
 import type { CoordinatorEffect } from './effect.ts';
 import { notify } from './effect.ts';
 import type { CoordinatorEvent, Moment } from './event.ts';
@@ -24,13 +24,13 @@ export interface BrokerView {
   readonly documents: ReadSlot;
   /** Epoch of the last inventory. */
   readonly epoch: Epoch | null;
-  /** Epoch before the documents were read that we hold completely. */
+  /** The broker's epoch before the last complete read of the documents. */
   readonly documentsEpoch: Epoch | null;
-  /** Epoch before the documents are read that are under way. */
+  /** The broker's epoch before the read of the documents that is in flight. */
   readonly readingEpoch: Epoch | null;
-  /** Every change above `from` and up to `to` was told by a watch, and taken. Null: none was. */
+  /** The epoch range `(from, to]` for which the watch delivered every change, or `null` if there is none. */
   readonly watched: { readonly from: Epoch; readonly to: Epoch } | null;
-  /** Since when the inventory is ahead of what is held. */
+  /** The time since which the inventory has been ahead of the cached documents. */
   readonly staleSince: number;
   readonly registered: readonly NodeAddress[];
   readonly failed: ReadonlySet<NodeAddress>;
@@ -40,7 +40,7 @@ export interface BrokerView {
   readonly nextId: number;
 }
 
-/** A read that runs once at a time. */
+/** The schedule of a recurring read. At most one is in flight. */
 export interface ReadSlot {
   readonly runningId: number | null;
   readonly startedAt: number;
@@ -54,10 +54,10 @@ type Inventory = Extract<CoordinatorEvent, { kind: 'inventory' }>;
 type Documents = Extract<CoordinatorEvent, { kind: 'documents' }>;
 type FreeDocuments = Extract<CoordinatorEvent, { kind: 'free-documents' }>;
 
-/** What a watch told. */
+/** The changes delivered by one watch response. */
 export interface WatchedChanges {
   readonly cursor: BrokerCursor;
-  /** It continues the answer before, and all that it names was read. */
+  /** True if it directly follows the previous response and all changed documents were read. */
   readonly isGapless: boolean;
   readonly clusters: readonly ClusterMeta[];
   readonly removedClusters: readonly ClusterName[];
@@ -65,7 +65,7 @@ export interface WatchedChanges {
   readonly removedProxies: readonly NodeAddress[];
 }
 
-/** A broker never heard of. */
+/** Creates an empty view. */
 export function newBrokerView(): BrokerView {
   return {
     reach: 'unknown',
@@ -90,12 +90,12 @@ export function knownProxies(view: BrokerView): ReadonlySet<NodeAddress> {
   return new Set([...view.registered, ...view.clusterOf.keys()]);
 }
 
-/** Members of clusters that are marked failed: still to be replaced. */
+/** Returns cluster members that are marked as failed and have not been replaced yet. */
 export function unreplacedProxies(view: BrokerView): readonly NodeAddress[] {
   return [...view.failed].filter((address) => view.clusterOf.has(address));
 }
 
-/** Up to which epoch everything that is there is held. */
+/** Returns the epoch up to which the cache is complete. */
 export function coveredEpoch({ documentsEpoch, watched }: BrokerView): Epoch | null {
   if (documentsEpoch === null || watched === null || documentsEpoch < watched.from) {
     return documentsEpoch;
@@ -128,7 +128,7 @@ export function planReads(
     };
   }
   const isStale = view.epoch !== null && (covered === null || view.epoch > covered);
-  // The answer of the watch is on its way, unless it has got lost.
+  // Give the watch one tick to deliver the change before falling back to a full read.
   const isAwaited =
     moment.isWatching && covered !== null && moment.at < view.staleSince + settings.tickMs;
   if (
@@ -149,18 +149,20 @@ export function planReads(
   return { state: next, effects };
 }
 
-/** Takes an inventory. An epoch below the one before means another, older store. */
-export function tookInventory(
+/** Applies an inventory. An epoch regression means that the broker now has a different, older store. */
+export function applyInventory(
   view: BrokerView,
   event: Inventory,
-): ViewStep & { readonly wentBack: boolean } {
+): ViewStep & { readonly hasRegressed: boolean } {
   const effects: CoordinatorEffect[] = [];
   if (view.reach === 'unreachable') effects.push(notify({ kind: 'broker-reachable' }));
-  const wentBack = view.epoch !== null && event.epoch < view.epoch;
-  if (wentBack && view.epoch !== null) {
-    effects.push(notify({ kind: 'broker-went-back', fromEpoch: view.epoch, toEpoch: event.epoch }));
+  const hasRegressed = view.epoch !== null && event.epoch < view.epoch;
+  if (hasRegressed && view.epoch !== null) {
+    effects.push(
+      notify({ kind: 'broker-epoch-regressed', fromEpoch: view.epoch, toEpoch: event.epoch }),
+    );
   }
-  const base = withAddresses(wentBack ? withoutDocuments(view) : view, event);
+  const base = withAddresses(hasRegressed ? withoutDocuments(view) : view, event);
   const covered = coveredEpoch(base);
   const wasStale = view.epoch !== null && covered !== null && view.epoch > covered;
   const state: BrokerView = {
@@ -171,10 +173,10 @@ export function tookInventory(
     failed: new Set(event.failed),
     inventory: { ...view.inventory, runningId: null },
   };
-  return { state, effects, wentBack };
+  return { state, effects, hasRegressed };
 }
 
-// A list that was made before the latest answer of the watch does not have what that told.
+// An inventory older than the latest watch response must not undo its changes.
 function withAddresses(view: BrokerView, { epoch, addresses }: Inventory): BrokerView {
   const { watched } = view;
   if (addresses === null) return view;
@@ -184,28 +186,28 @@ function withAddresses(view: BrokerView, { epoch, addresses }: Inventory): Broke
   return { ...view, registered: addresses, watched: { from: watched.to, to: watched.to } };
 }
 
-/** The broker did not give an inventory. */
-export function missedInventory(view: BrokerView, code: string): ViewStep {
+/** Marks the broker as unreachable after a failed inventory request. */
+export function handleInventoryFailure(view: BrokerView, code: string): ViewStep {
   const effects =
     view.reach === 'unreachable' ? [] : [notify({ kind: 'broker-unreachable', code })];
   const inventory = { ...view.inventory, runningId: null };
   return { state: { ...view, reach: 'unreachable', inventory }, effects };
 }
 
-/** Takes the clusters' documents, and asks for those of the proxies in no cluster. */
-export function tookDocuments(
+/** Applies the cluster documents, then requests the documents of the free proxies. */
+export function applyDocuments(
   view: BrokerView,
   settings: CoordinatorSettings,
   event: Documents,
 ): ViewStep {
   const clusters = new Map<ClusterName, ClusterMeta>();
   for (const name of event.names) {
-    const known = view.clusters.get(name);
-    if (known !== undefined) clusters.set(name, known);
+    const cached = view.clusters.get(name);
+    if (cached !== undefined) clusters.set(name, cached);
   }
   for (const cluster of event.clusters) {
-    const known = clusters.get(cluster.name);
-    if (known === undefined || known.epoch <= cluster.epoch) clusters.set(cluster.name, cluster);
+    const cached = clusters.get(cluster.name);
+    if (cached === undefined || cached.epoch <= cluster.epoch) clusters.set(cluster.name, cluster);
   }
   const next = withClusters(view, clusters);
   const addresses = next.registered.filter((address) => !next.clusterOf.has(address));
@@ -219,8 +221,8 @@ export function tookDocuments(
   };
 }
 
-/** The end of a read of documents. */
-export function tookFreeDocuments(
+/** Completes a full read of the documents. */
+export function applyFreeDocuments(
   view: BrokerView,
   settings: CoordinatorSettings,
   event: FreeDocuments,
@@ -229,8 +231,8 @@ export function tookFreeDocuments(
   return endRead(view, settings, event, isIncomplete);
 }
 
-/** The documents could not be read: again after a tick. */
-export function missedDocuments(
+/** Schedules a retry one tick after a failed read of the documents. */
+export function handleDocumentsFailure(
   view: BrokerView,
   settings: CoordinatorSettings,
   event: Moment & { readonly code: string },
@@ -239,20 +241,20 @@ export function missedDocuments(
   return { state: endRead(view, settings, event, true), effects: [notice] };
 }
 
-/** Takes one cluster's document, read ahead of the others. */
-export function tookCluster(view: BrokerView, cluster: ClusterMeta): BrokerView {
-  const known = view.clusters.get(cluster.name);
-  if (known !== undefined && known.epoch > cluster.epoch) return view;
+/** Applies a single cluster document that was fetched ahead of the full read. */
+export function applyCluster(view: BrokerView, cluster: ClusterMeta): BrokerView {
+  const cached = view.clusters.get(cluster.name);
+  if (cached !== undefined && cached.epoch > cluster.epoch) return view;
   return withClusters(view, new Map([...view.clusters, [cluster.name, cluster]]));
 }
 
-/** Takes what a watch told. A free proxy that was not known yet is registered now. */
-export function tookChanges(view: BrokerView, changes: WatchedChanges): BrokerView {
+/** Applies a watch response. Proxies that it mentions for the first time are added as registered. */
+export function applyChanges(view: BrokerView, changes: WatchedChanges): BrokerView {
   const clusters = new Map(view.clusters);
   for (const name of changes.removedClusters) clusters.delete(name);
   for (const cluster of changes.clusters) {
-    const known = clusters.get(cluster.name);
-    if (known === undefined || known.epoch <= cluster.epoch) clusters.set(cluster.name, cluster);
+    const cached = clusters.get(cluster.name);
+    if (cached === undefined || cached.epoch <= cluster.epoch) clusters.set(cluster.name, cluster);
   }
   const registered = new Set(view.registered);
   for (const { address } of changes.freeProxies) registered.add(address);
@@ -260,36 +262,36 @@ export function tookChanges(view: BrokerView, changes: WatchedChanges): BrokerVi
     for (const { proxyAddress } of cluster.nodes) registered.add(proxyAddress);
   }
   for (const address of changes.removedProxies) registered.delete(address);
-  const watched = watchedAfter(view, changes);
+  const watched = extendWatchedRange(view, changes);
   return { ...withClusters(view, clusters), registered: [...registered], watched };
 }
 
-// What is read as a whole at this time may lack what is told now, and have what is told to be gone.
-function watchedAfter(
+// A full read in flight may miss these changes or restore deleted entries, so it breaks the gapless range.
+function extendWatchedRange(
   view: BrokerView,
   { cursor, isGapless }: WatchedChanges,
 ): BrokerView['watched'] {
   const { epoch: to } = cursor;
-  const goesOn = isGapless && view.documents.runningId === null;
-  return goesOn && view.watched !== null ? { from: view.watched.from, to } : { from: to, to };
+  const isContiguous = isGapless && view.documents.runningId === null;
+  return isContiguous && view.watched !== null ? { from: view.watched.from, to } : { from: to, to };
 }
 
-/** Makes the next tick look whether anything changed, and read it if the watch does not tell. */
+/** Polls the inventory on the next tick. Changes that the watch does not deliver are then read. */
 export function recheck(view: BrokerView): BrokerView {
   return { ...view, inventory: { ...view.inventory, nextAt: -Infinity } };
 }
 
-/** Makes the next tick read everything again. */
+/** Forces a full read on the next tick. */
 export function forgetEpoch(view: BrokerView): BrokerView {
   return { ...view, documentsEpoch: null, inventory: { ...view.inventory, nextAt: -Infinity } };
 }
 
-/** Another broker may answer from now on. Answers under way belong to the old one and are dropped. */
+/** Resets the view after the broker list changed. Responses in flight belong to the old broker and are dropped. */
 export function brokersChanged(view: BrokerView): BrokerView {
   return { ...withoutDocuments(view), epoch: null, inventory: IDLE };
 }
 
-/** Without documents, and without waiting for those under way. */
+/** Clears the cached documents and abandons any read in flight. */
 function withoutDocuments(view: BrokerView): BrokerView {
   return {
     ...withClusters(view, new Map()),
@@ -325,7 +327,7 @@ function withClusters(
   const members = new Map<ClusterName, readonly NodeAddress[]>();
   const clusterOf = new Map<NodeAddress, ClusterName>();
   for (const [name, cluster] of clusters) {
-    const addresses = membersOf(cluster);
+    const addresses = listMembers(cluster);
     members.set(name, addresses);
     for (const address of addresses) clusterOf.set(address, name);
   }

@@ -1,8 +1,8 @@
-// The request that waits at the broker for the next change, so that metadata goes out at once instead of
-// with the next round. The rounds go on beside it: a broker that cannot be watched costs time, nothing else.
+// Long-polls the broker for changes, so that metadata is pushed immediately instead of
+// on the next poll. Periodic polling continues, so a broker without watch support only adds latency.
 //
-//   idle -- due --> asked -- changes, nothing --> asked again at once
-//                         -- failed ------------> idle, with growing pauses
+//   idle -- due --> in flight -- response --> next request immediately
+//                             -- failure ---> idle, with exponential backoff
 
 import type { Epoch } from '@undermoon/cluster-meta';
 import type { Step } from '@undermoon/runtime';
@@ -18,7 +18,7 @@ export interface BrokerWatch {
   readonly runningId: number | null;
   readonly nextAt: number;
   readonly attempts: number;
-  /** The latest answer was a good one. */
+  /** True if the latest watch request succeeded. */
   readonly isWatching: boolean;
   readonly nextId: number;
 }
@@ -26,7 +26,7 @@ export interface BrokerWatch {
 type WatchStep = Step<BrokerWatch, CoordinatorEffect>;
 type Watched = Extract<CoordinatorEvent, { kind: 'watched' }>;
 
-/** Nothing was asked yet. */
+/** Creates a watch that has not started yet. */
 export function newBrokerWatch(): BrokerWatch {
   return {
     cursor: null,
@@ -54,16 +54,16 @@ export function planWatch(
   };
 }
 
-/** Takes an answer; the next watch goes on from it. */
-export function tookWatch(watch: BrokerWatch, event: Watched): WatchStep {
+/** Applies a response. The next request continues from its cursor. */
+export function applyWatchResponse(watch: BrokerWatch, event: Watched): WatchStep {
   const effects = watch.isWatching ? [] : [notify({ kind: 'broker-watched' })];
   const { cursor, at } = event;
   const state = { ...watch, cursor, runningId: null, attempts: 0, isWatching: true, nextAt: at };
   return { state, effects };
 }
 
-/** No answer: again after a pause. A broker without this route is asked again now and then. */
-export function missedWatch(
+/** Retries with backoff. A broker without the watch route is retried at the maximum interval. */
+export function handleWatchFailure(
   watch: BrokerWatch,
   settings: CoordinatorSettings,
   event: Moment & { readonly code: string },
@@ -77,22 +77,22 @@ export function missedWatch(
   return { state: { ...watch, runningId: null, isWatching: false, attempts, nextAt }, effects };
 }
 
-/** Another broker may answer from now on; an answer under way is dropped. */
+/** Restarts the watch after the broker list changed, dropping any response in flight. */
 export function restartWatch(watch: BrokerWatch): BrokerWatch {
   return { ...newBrokerWatch(), nextId: watch.nextId };
 }
 
-/** Whether everything has to be read again because of this answer. */
+/** Checks whether this response requires a full read of the documents. */
 export function needsFullRead(
   before: BrokerCursor | null,
   viewEpoch: Epoch | null,
   event: Watched,
 ): boolean {
-  // A history that goes on under another name says nothing about what came before it.
+  // Cursors of different streams are not comparable, so changes may have been missed.
   if (before !== null && before.stream !== event.cursor.stream) return true;
   if (!event.isResync) return !event.isComplete;
-  // The first answer only tells where to begin. Without an inventory yet, one is on its way; the one after
-  // it finds what changed in between.
+  // The first response only provides the starting cursor. If there is no inventory yet, one is in flight, and the
+  // next one detects any change in between.
   if (before === null) return viewEpoch !== null && viewEpoch !== event.cursor.epoch;
   return true;
 }

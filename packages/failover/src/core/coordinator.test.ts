@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest';
 import {
   address,
   clusterName,
-  clusterOf,
+  createCluster,
   epoch,
   freeProxy,
   migrationTask,
@@ -12,7 +12,7 @@ import {
 } from '../../test/fixtures.ts';
 import { Story } from '../../test/story.ts';
 import type { CoordinatorSettings } from './settings.ts';
-import { statusOf } from './state.ts';
+import { getStatus } from './state.ts';
 
 const A = address('10.0.0.1:6001');
 const B = address('10.0.0.2:6001');
@@ -21,10 +21,10 @@ const FREE = address('10.0.0.9:6001');
 const PARTS = [[stable(0, 8191)], [stable(8192, 16_383)]] as const;
 
 function demo(atEpoch: number, position: 'normal' | 'first' | 'second' = 'normal') {
-  return clusterOf('demo', atEpoch, [{ proxies: [A, B], position, parts: PARTS }]);
+  return createCluster('demo', atEpoch, [{ proxies: [A, B], position, parts: PARTS }]);
 }
 
-/** Answers the inventory that is asked for. */
+/** Responds to the pending inventory request. */
 function giveInventory(
   story: Story,
   atEpoch: number,
@@ -51,14 +51,14 @@ function giveDocuments(story: Story, atEpoch: number): void {
   story.event({ kind: 'free-documents', id: free.id, documents, unread: [] });
 }
 
-function answerProbes(story: Story, silent: readonly NodeAddress[] = []): void {
+function replyToProbes(story: Story, unresponsive: readonly NodeAddress[] = []): void {
   for (const probe of story.take('probe')) {
-    if (silent.includes(probe.address)) story.miss(probe);
+    if (unresponsive.includes(probe.address)) story.miss(probe);
     else story.answer(probe);
   }
 }
 
-function answerInspections(story: Story, at: Readonly<Record<string, number>> = {}): void {
+function replyToInspections(story: Story, at: Readonly<Record<string, number>> = {}): void {
   for (const { id, address: proxy } of story.take('inspect')) {
     story.event({
       kind: 'inspected',
@@ -89,55 +89,55 @@ function acceptPushes(story: Story): NodeAddress[] {
   return order;
 }
 
-/** Everybody is alive, has epoch 5, and the coordinator knows it. */
+/** Creates a coordinator that has seen all proxies alive at epoch 5. */
 function settled(settings: Partial<CoordinatorSettings> = {}): Story {
   const story = new Story(settings);
   story.event({ kind: 'tick' });
   giveInventory(story, 5);
   story.pass(50);
-  answerProbes(story);
-  answerInspections(story);
+  replyToProbes(story);
+  replyToInspections(story);
   giveDocuments(story, 5);
   expect(acceptPushes(story).toSorted()).toEqual([A, B, FREE]);
   story.effects.length = 0;
   return story;
 }
 
-/** One second with everybody well except the silent ones. */
-function passSecond(story: Story, silent: readonly NodeAddress[] = [], seen = 5): void {
+/** Advances one second in which all proxies respond, except those in `unresponsive`. */
+function passSecond(story: Story, unresponsive: readonly NodeAddress[] = [], seen = 5): void {
   story.pass(1000, () => {
-    answerProbes(story, silent);
-    answerInspections(story, { [A]: seen, [B]: seen, [FREE]: seen });
+    replyToProbes(story, unresponsive);
+    replyToInspections(story, { [A]: seen, [B]: seen, [FREE]: seen });
   });
 }
 
 describe('metadata', () => {
-  test('nothing is sent to a proxy before it has answered and told its epoch', () => {
+  test('sends nothing to a proxy until it has responded and reported its epoch', () => {
     const story = new Story();
     story.event({ kind: 'tick' });
     giveInventory(story, 5);
     giveDocuments(story, 5);
     story.pass(200);
     expect(story.take('push')).toEqual([]);
-    answerProbes(story);
+    replyToProbes(story);
     expect(story.take('push')).toEqual([]);
-    answerInspections(story);
+    replyToInspections(story);
     expect(story.take('push').map((push) => push.address)).toEqual(expect.arrayContaining([A, B]));
   });
 
-  test('a proxy that has this epoch already, from somebody else, is left alone', () => {
+  test('skips a proxy that already has this epoch from another coordinator', () => {
     const story = new Story();
     story.event({ kind: 'tick' });
     giveInventory(story, 5);
     story.pass(50);
-    answerProbes(story);
-    answerInspections(story, { [A]: 5, [B]: 4, [FREE]: 5 });
+    replyToProbes(story);
+    replyToInspections(story, { [A]: 5, [B]: 4, [FREE]: 5 });
     giveDocuments(story, 5);
     expect(story.take('push').map((push) => push.address)).toEqual([B]);
-    expect(statusOf(story.state)).toMatchObject({ proxies: 3, alive: 3, behind: 1, ahead: 0 });
+    expect(getStatus(story.state)).toMatchObject({ proxies: 3, alive: 3, behind: 1, ahead: 0 });
   });
 
-  test('documents are read again when the epoch rose, and only what is newer is sent', () => {
+  test('rereads documents when the epoch rises, and pushes only newer ones', () => {
     const story = settled();
     passSecond(story);
     giveInventory(story, 5);
@@ -153,7 +153,7 @@ describe('metadata', () => {
     expect(story.take('push').map((push) => [push.address, push.meta.epoch])).toEqual([[FREE, 6]]);
   });
 
-  test('one push at a time; a document that became newer meanwhile follows', () => {
+  test('runs one push at a time, then pushes a document that changed meanwhile', () => {
     const story = settled();
     const first = [A];
     story.event({ kind: 'cluster-document', cluster: demo(6), first });
@@ -172,7 +172,7 @@ describe('metadata', () => {
     expect(story.take('push').map((push) => [push.address, push.meta.epoch])).toEqual([[A, 7]]);
   });
 
-  test('an answer to a push that nobody waits for changes nothing', () => {
+  test('ignores the result of an unknown push', () => {
     const story = settled();
     story.event({ kind: 'cluster-document', cluster: demo(6), first: [A] });
     const running = story.one('push');
@@ -188,7 +188,7 @@ describe('metadata', () => {
     expect(story.state.sync.entries).toEqual(before.sync.entries);
   });
 
-  test('the more urgent proxy goes first; the others follow it, or 200 ms later without it', () => {
+  test('pushes to the higher-priority proxy first; the others wait at most 200 ms', () => {
     const story = settled();
     story.event({ kind: 'cluster-document', cluster: demo(6), first: [B] });
     expect(story.one('push').address).toBe(B);
@@ -198,7 +198,7 @@ describe('metadata', () => {
     expect(story.one('push').address).toBe(A);
   });
 
-  test('a proxy that does not answer holds up nobody', () => {
+  test('an unresponsive proxy does not delay the others', () => {
     const story = settled();
     passSecond(story, [B]);
     story.effects.length = 0;
@@ -206,7 +206,7 @@ describe('metadata', () => {
     expect(story.one('push').address).toBe(A);
   });
 
-  test('a refused push is tried again with growing pauses, and at once when the proxy returns', () => {
+  test('retries a rejected push with backoff, and immediately when the proxy returns', () => {
     const story = settled();
     story.event({ kind: 'cluster-document', cluster: demo(6), first: [A] });
     const pauses: number[] = [];
@@ -221,15 +221,15 @@ describe('metadata', () => {
       });
       const [notice] = story.notices('push-failed');
       pauses.push(notice!.retryInMs);
-      if (round < 3) story.pass(notice!.retryInMs + 50, () => answerProbes(story));
+      if (round < 3) story.pass(notice!.retryInMs + 50, () => replyToProbes(story));
     }
     expect(pauses[0]).toBeLessThan(1200);
     expect(pauses[3]).toBeGreaterThan(7000);
-    story.pass(1000, () => answerProbes(story, [A]));
+    story.pass(1000, () => replyToProbes(story, [A]));
     story.take('push');
     story.pass(500, () => {
-      answerProbes(story);
-      answerInspections(story, { [A]: 5, [B]: 5, [FREE]: 5 });
+      replyToProbes(story);
+      replyToInspections(story, { [A]: 5, [B]: 5, [FREE]: 5 });
     });
     expect(story.take('push').map((push) => push.address)).toContain(A);
   });
@@ -246,18 +246,18 @@ describe('metadata', () => {
       repl: { kind: 'ok' },
       code: 'PROXY_TIMEOUT',
     });
-    story.pass(2000, () => answerProbes(story));
+    story.pass(2000, () => replyToProbes(story));
     const [again] = story.take('push').filter((effect) => effect.address === A);
     expect(again!.parts).toEqual({ repl: false, cluster: true });
   });
 
-  test('a proxy whose epoch fell has restarted and gets everything again', () => {
+  test('treats an epoch decrease as a restart and resends all metadata', () => {
     const story = settled();
     passSecond(story);
     expect(story.take('push')).toEqual([]);
     story.pass(1200, () => {
-      answerProbes(story);
-      answerInspections(story, { [A]: 0, [B]: 5, [FREE]: 5 });
+      replyToProbes(story);
+      replyToInspections(story, { [A]: 0, [B]: 5, [FREE]: 5 });
     });
     expect(story.notices('proxy-restarted')).toEqual([
       { kind: 'proxy-restarted', address: A, fromEpoch: 5, toEpoch: 0 },
@@ -266,11 +266,11 @@ describe('metadata', () => {
     expect([push.address, push.parts]).toEqual([A, { repl: true, cluster: true }]);
   });
 
-  test('an epoch asked for before the last acknowledgement is no restart', () => {
+  test('does not treat an epoch requested before the last acknowledgement as a restart', () => {
     const story = settled();
     passSecond(story);
     story.effects.length = 0;
-    story.pass(1200, () => answerProbes(story));
+    story.pass(1200, () => replyToProbes(story));
     const [inspection] = story.take('inspect').filter((effect) => effect.address === A);
     story.event({ kind: 'cluster-document', cluster: demo(6), first: [A] });
     const push = story.one('push');
@@ -295,7 +295,7 @@ describe('metadata', () => {
     expect(story.take('push').filter((effect) => effect.address === A)).toEqual([]);
   });
 
-  test('a warning of the proxy is passed on', () => {
+  test('reports a warning from the proxy', () => {
     const story = settled();
     story.event({ kind: 'cluster-document', cluster: demo(6), first: [A] });
     const { id } = story.one('push');
@@ -310,7 +310,7 @@ describe('metadata', () => {
     passSecond(story);
     giveInventory(story, 6, { addresses: [A, B] });
     expect(story.take('forget')).toEqual([{ kind: 'forget', address: FREE }]);
-    expect(statusOf(story.state).proxies).toBe(2);
+    expect(getStatus(story.state).proxies).toBe(2);
   });
 
   test('a cluster that cannot be read keeps its last document, and is read again', () => {
@@ -323,14 +323,14 @@ describe('metadata', () => {
     const free = story.one('read-free-documents');
     expect(free.addresses).toEqual([FREE]);
     story.event({ kind: 'free-documents', id, documents: [], unread: [] });
-    expect(statusOf(story.state).clusters).toEqual(['demo']);
+    expect(getStatus(story.state).clusters).toEqual(['demo']);
     story.pass(500);
     expect(story.take('read-documents')).toEqual([]);
     story.pass(700);
     expect(story.take('read-documents')).toHaveLength(1);
   });
 
-  test('a listing that fails is told, and tried again after a tick', () => {
+  test('reports a failed listing and retries after a tick', () => {
     const story = settled();
     passSecond(story);
     giveInventory(story, 6);
@@ -347,42 +347,42 @@ describe('failover', () => {
     const story = settled();
     const reports: NodeAddress[] = [];
     for (let round = 0; round < 40 && reports.length === 0; round++) {
-      story.pass(50, () => answerProbes(story, [A]));
+      story.pass(50, () => replyToProbes(story, [A]));
       reports.push(...story.take('report-failure').map(({ address: dead }) => dead));
     }
     expect(reports).toEqual([A]);
     return story;
   }
 
-  test('it is asked for just after a miss, not on what was seen a while ago', () => {
+  test('requests a failover only right after a failed probe', () => {
     const story = reportedDead();
     story.pass(350);
     story.event({ kind: 'failures', addresses: [A] });
     expect(story.take('failover')).toEqual([]);
-    story.pass(1200, () => answerProbes(story, [A]));
+    story.pass(1200, () => replyToProbes(story, [A]));
     const { id } = story.one('failover');
     story.event({ kind: 'failover-failed', id, address: A, code: 'BROKER_TIMEOUT', reason: null });
-    // Its time comes, and passes: it may have returned since.
-    const owed: number[] = [];
+    // The retry becomes due but is skipped, because the proxy may have recovered.
+    const pending: number[] = [];
     story.pass(3000, () => {
       for (const probe of story.take('probe')) {
-        if (probe.address === A) owed.push(probe.id);
+        if (probe.address === A) pending.push(probe.id);
         else story.answer(probe);
       }
     });
     expect(story.take('failover')).toEqual([]);
-    story.miss({ id: owed[0] ?? -1, address: A });
+    story.miss({ id: pending[0] ?? -1, address: A });
     expect(story.take('failover')).toHaveLength(1);
   });
 
-  test('after the report the failures are read; then the failover; then the survivor learns first', () => {
+  test('reads the failures after a report, fails over, then updates the survivor first', () => {
     const story = reportedDead();
     story.event({ kind: 'report-done', address: A });
     story.one('read-failures');
     story.event({ kind: 'failures', addresses: [A] });
     const failover = story.one('failover');
     expect(failover.address).toBe(A);
-    // Twice on the list, asked for once.
+    // Listed twice, but only one failover is requested.
     story.event({ kind: 'failures', addresses: [A] });
     expect(story.take('failover')).toEqual([]);
     story.take('push');
@@ -392,7 +392,7 @@ describe('failover', () => {
     expect(story.one('push')).toMatchObject({ address: B, meta: { epoch: 7 } });
   });
 
-  test('none for a proxy that answers this coordinator, whatever others report', () => {
+  test('never fails over a proxy that responds to this coordinator, whatever others report', () => {
     const story = settled();
     passSecond(story);
     story.event({ kind: 'failures', addresses: [A] });
@@ -400,7 +400,7 @@ describe('failover', () => {
     expect(story.take('failover')).toEqual([]);
   });
 
-  test('none when it answered again before the list came', () => {
+  test('does not fail over a proxy that recovered before the failure list arrived', () => {
     const story = reportedDead();
     story.event({ kind: 'report-done', address: A });
     passSecond(story);
@@ -409,40 +409,40 @@ describe('failover', () => {
     expect(story.take('failover')).toEqual([]);
   });
 
-  test('a report is taken back when the proxy answers, and again until the broker has heard it', () => {
+  test('withdraws a report when the proxy responds, and retries until the broker confirms', () => {
     const story = reportedDead();
     passSecond(story);
     const first = story.one('withdraw-report');
     expect(first.address).toBe(A);
-    // The report that was under way arrives later than that.
+    // The report in flight arrives after the withdrawal.
     story.event({ kind: 'report-done', address: A });
     const second = story.one('withdraw-report');
     story.event({ kind: 'withdrawal-done', id: first.id, address: A });
     story.event({ kind: 'withdrawal-failed', id: second.id, address: A });
-    story.pass(4000, () => answerProbes(story));
+    story.pass(4000, () => replyToProbes(story));
     expect(story.take('withdraw-report')).toEqual([]);
-    story.pass(1500, () => answerProbes(story));
+    story.pass(1500, () => replyToProbes(story));
     const { id } = story.one('withdraw-report');
     story.event({ kind: 'withdrawal-done', id, address: A });
-    story.pass(20_000, () => answerProbes(story));
+    story.pass(20_000, () => replyToProbes(story));
     expect(story.take('withdraw-report')).toEqual([]);
     expect(story.state.withdrawals.open.size).toBe(0);
   });
 
-  test('a report is not taken back when the proxy was reported anew, or is gone', () => {
+  test('does not withdraw a report if the proxy was reported again or removed', () => {
     const story = reportedDead();
     story.event({ kind: 'report-done', address: A });
     passSecond(story);
     const { id } = story.one('withdraw-report');
     story.event({ kind: 'withdrawal-failed', id, address: A });
-    story.pass(3000, () => answerProbes(story, [A]));
+    story.pass(3000, () => replyToProbes(story, [A]));
     expect(story.take('report-failure').map((report) => report.address)).toEqual([A]);
-    story.pass(5000, () => answerProbes(story, [A]));
+    story.pass(5000, () => replyToProbes(story, [A]));
     expect(story.take('withdraw-report')).toEqual([]);
     expect(story.state.withdrawals.open.size).toBe(0);
   });
 
-  test('others are told how many slots nobody serves, also while the brake is set', () => {
+  test('sends other proxies the number of unserved slots, even while the circuit breaker is open', () => {
     const story = reportedDead();
     const told = (): unknown => {
       const counts = new Map<NodeAddress, number>();
@@ -460,22 +460,22 @@ describe('failover', () => {
     expect(told()).toEqual({ [A]: 0, [B]: 0, [FREE]: 0 });
     story.event({ kind: 'cluster-document', cluster: demo(7), first: [] });
     for (let n = 0; n < 5; n++) passSecond(story, [A, B, FREE]);
-    expect(story.notices('brake-set')).toHaveLength(1);
+    expect(story.notices('circuit-breaker-opened')).toHaveLength(1);
     story.pass(1000);
     const probes = story.take('probe');
     expect(probes.find((probe) => probe.address === A)?.lease.downSlots).toBe(8192);
   });
 
-  test('none while the brake is set', () => {
+  test('does not fail over while the circuit breaker is open', () => {
     const story = reportedDead();
     passSecond(story, [A, B, FREE]);
     story.event({ kind: 'failures', addresses: [A] });
-    expect(story.notices('brake-set')).toHaveLength(1);
-    expect(statusOf(story.state).massFailure).toEqual({ what: 'proxies', failing: 3, targets: 3 });
+    expect(story.notices('circuit-breaker-opened')).toHaveLength(1);
+    expect(getStatus(story.state).massFailure).toEqual({ what: 'proxies', failing: 3, targets: 3 });
     expect(story.take('failover')).toEqual([]);
   });
 
-  test('none when failovers are disabled, and the list is not even read', () => {
+  test('neither fails over nor reads the failure list when failover is disabled', () => {
     const story = settled({ isFailoverDisabled: true });
     passSecond(story, [A]);
     passSecond(story, [A]);
@@ -487,30 +487,30 @@ describe('failover', () => {
     expect(story.take('read-inventory').every((effect) => !effect.withFailures)).toBe(true);
   });
 
-  test('a refused one is retried as long as the member is marked failed and still not replaced', () => {
+  test('retries a rejected failover while the member is marked failed and not replaced', () => {
     const story = reportedDead();
     story.event({ kind: 'failures', addresses: [A] });
     let failover = story.one('failover');
     const code = 'NO_AVAILABLE_RESOURCE';
     story.event({ kind: 'failover-failed', id: failover.id, address: A, code, reason: null });
-    // Roles may have changed all the same.
+    // Roles may have changed despite the error.
     expect(story.one('read-cluster').first).toEqual([B]);
     giveInventory(story, 6, { failed: [A], failures: [] });
-    // After a pause of a second, with the next probe that fails.
-    story.pass(2200, () => answerProbes(story, [A]));
+    // The retry follows the first failed probe after a one-second backoff.
+    story.pass(2200, () => replyToProbes(story, [A]));
     failover = story.one('failover');
     story.event({ kind: 'failover-failed', id: failover.id, address: A, code, reason: null });
     const pauses = story.notices('failover-failed').map((notice) => notice.retryInMs);
     expect(pauses[1]).toBeGreaterThan(pauses[0]!);
-    // It returns before the next try.
-    story.pass(4000, () => answerProbes(story));
+    // The proxy recovers before the next retry.
+    story.pass(4000, () => replyToProbes(story));
     expect(story.take('failover')).toEqual([]);
     expect(story.notices('proxy-returned')).toEqual([
       { kind: 'proxy-returned', address: A, isMarkedFailed: true },
     ]);
   });
 
-  test('one that is withheld is asked for again every second, and each reason is told once', () => {
+  test('retries a blocked failover every second and reports each reason once', () => {
     const story = reportedDead();
     story.event({ kind: 'failures', addresses: [A] });
     const code = 'FAILOVER_WITHHELD';
@@ -518,8 +518,8 @@ describe('failover', () => {
     for (const reason of reasons) {
       const { id } = story.one('failover');
       story.event({ kind: 'failover-failed', id, address: A, code, reason });
-      expect(statusOf(story.state).heldBack).toEqual([{ address: A, what: 'failover', reason }]);
-      story.pass(1700, () => answerProbes(story, [A]));
+      expect(getStatus(story.state).blocked).toEqual([{ address: A, what: 'failover', reason }]);
+      story.pass(1700, () => replyToProbes(story, [A]));
     }
     expect(story.notices('failover-withheld').map(({ reason }) => reason)).toEqual([
       'COPY_OLD',
@@ -528,7 +528,7 @@ describe('failover', () => {
     expect(story.notices('failover-failed')).toEqual([]);
   });
 
-  test('answers that belong to no running failover are dropped', () => {
+  test('ignores responses for failovers that are not in flight', () => {
     const story = settled();
     const before = story.state;
     story.event({ kind: 'failover-done', id: 1, address: A, replacement: null });
@@ -560,9 +560,9 @@ describe('migrations', () => {
     });
   }
 
-  test('both ends report one task: one commit, then the destination and the source are told', () => {
+  test('commits a task reported by both ends once, then updates the destination and the source', () => {
     const story = settled();
-    story.pass(1200, () => answerProbes(story));
+    story.pass(1200, () => replyToProbes(story));
     const inspections = story.take('inspect');
     story.effects.push(...inspections);
     finish(story, A, 'migrating');
@@ -577,8 +577,8 @@ describe('migrations', () => {
     expect(acceptPushes(story)).toEqual([B, A]);
   });
 
-  test('the destination is told first, too, when a commit shows before it is answered', () => {
-    const planned = clusterOf('demo', 6, [
+  test('updates the destination first even if a commit is visible before its response', () => {
+    const planned = createCluster('demo', 6, [
       {
         proxies: [A, B],
         position: 'normal',
@@ -592,7 +592,7 @@ describe('migrations', () => {
     story.event({ kind: 'cluster-document', cluster: planned, first: [] });
     expect(acceptPushes(story)).toEqual([B, A]);
     story.event({ kind: 'cluster-document', cluster: demo(7), first: [] });
-    // Another change, while the destination has not taken the one before.
+    // Another change arrives before the destination has acknowledged the previous one.
     expect(story.take('push')).toMatchObject([{ address: B }]);
     story.event({ kind: 'cluster-document', cluster: demo(8), first: [] });
     expect(story.take('push')).toEqual([]);
@@ -600,30 +600,30 @@ describe('migrations', () => {
     expect(story.take('push')).toEqual([]);
   });
 
-  test('a commit that worked is not repeated; one that failed is, with a pause', () => {
+  test('does not repeat a successful commit, and retries a failed one with backoff', () => {
     const story = settled();
-    story.pass(1200, () => answerProbes(story));
+    story.pass(1200, () => replyToProbes(story));
     finish(story, A, 'migrating');
     let commit = story.one('commit');
     story.event({ kind: 'commit-failed', id: commit.id, key: commit.key, code: 'RETRY' });
     expect(story.notices('commit-failed')).toHaveLength(1);
     expect(story.take('commit')).toEqual([]);
-    story.pass(1300, () => answerProbes(story));
+    story.pass(1300, () => replyToProbes(story));
     finish(story, A, 'migrating');
     commit = story.one('commit');
     story.event({ kind: 'commit-done', id: commit.id, key: commit.key });
     story.pass(60_000, () => {
-      answerProbes(story);
-      answerInspections(story, { [A]: 5, [B]: 5, [FREE]: 5 });
+      replyToProbes(story);
+      replyToInspections(story, { [A]: 5, [B]: 5, [FREE]: 5 });
     });
     expect(story.take('commit')).toEqual([]);
     story.pass(30_000);
     expect(story.state.migrations.tasks.size).toBe(0);
   });
 
-  test('no more tasks are remembered than allowed', () => {
+  test('limits the number of tracked tasks', () => {
     const story = settled({ migrationsMax: 3 });
-    story.pass(1200, () => answerProbes(story));
+    story.pass(1200, () => replyToProbes(story));
     const [inspection] = story.take('inspect').filter((effect) => effect.address === A);
     const tasks = Array.from({ length: 9 }, (_, index) =>
       migrationTask('demo', META, [index * 10, index * 10 + 5]),
@@ -643,27 +643,27 @@ describe('migrations', () => {
 });
 
 describe("epochs above the broker's", () => {
-  /** Proxy A tells epoch 90, and then the broker is asked and tells 5. */
+  /** Proxy A reports epoch 90, then the broker reports 5. */
   function goAhead(story: Story): void {
     for (let round = 0; round < 2; round++) {
       story.pass(1200, () => {
-        answerProbes(story);
-        answerInspections(story, { [A]: 90, [B]: 5, [FREE]: 5 });
+        replyToProbes(story);
+        replyToInspections(story, { [A]: 90, [B]: 5, [FREE]: 5 });
       });
       giveInventory(story, 5);
     }
   }
 
-  test('are an alarm, and the proxy is held back until the broker has caught up', () => {
+  test('raise an alarm and suspend the proxy until the broker has caught up', () => {
     const story = settled();
     goAhead(story);
     expect(story.notices('epoch-ahead')).toEqual([
       { kind: 'epoch-ahead', address: A, proxyEpoch: 90, brokerEpoch: 5 },
     ]);
-    expect(statusOf(story.state).ahead).toBe(1);
-    // Half of its cluster: the cluster is held back too.
+    expect(getStatus(story.state).ahead).toBe(1);
+    // The proxy is half of its cluster, so the cluster is suspended too.
     story.event({ kind: 'cluster-document', cluster: demo(6), first: [] });
-    story.pass(1000, () => answerProbes(story));
+    story.pass(1000, () => replyToProbes(story));
     expect(story.take('push').filter((push) => push.address !== FREE)).toEqual([]);
     giveInventory(story, 92);
     expect(story.notices('epoch-caught-up')).toHaveLength(1);
@@ -671,20 +671,20 @@ describe("epochs above the broker's", () => {
     expect(story.take('push').map((push) => push.address)).toEqual([A, B]);
   });
 
-  test('a newer epoch told after the broker was asked is no alarm', () => {
+  test('raise no alarm if reported after the broker was polled', () => {
     const story = settled();
-    story.pass(1200, () => answerProbes(story));
+    story.pass(1200, () => replyToProbes(story));
     const inventory = story.take('read-inventory')[0]!;
-    answerInspections(story, { [A]: 6, [B]: 6, [FREE]: 5 });
+    replyToInspections(story, { [A]: 6, [B]: 6, [FREE]: 5 });
     const listing = { addresses: null, failed: [], failures: [] };
     story.event({ kind: 'inventory', id: inventory.id, epoch: epoch(5), ...listing });
     expect(story.notices('epoch-ahead')).toEqual([]);
   });
 
-  test('start a recovery, once in a while, if that is wanted', () => {
+  test('trigger a rate-limited recovery if that is enabled', () => {
     const story = settled({ isEpochRecoveryAutomatic: true });
     goAhead(story);
-    story.pass(5000, () => answerProbes(story));
+    story.pass(5000, () => replyToProbes(story));
     expect(story.take('recover-epochs')).toHaveLength(1);
     story.event({ kind: 'recovery-done', code: null });
     expect(story.notices('epoch-recovery')).toEqual([{ kind: 'epoch-recovery', code: null }]);
@@ -694,25 +694,25 @@ describe("epochs above the broker's", () => {
     expect(plain.take('recover-epochs')).toEqual([]);
   });
 
-  test('a broker whose epoch fell is told, and what it has lost is still brought to all, until it has learnt from them', () => {
+  test('after a broker epoch regression, the lost metadata is still pushed until the broker has recovered it', () => {
     const story = settled();
     passSecond(story, [B]);
     giveInventory(story, 8);
     const lost = story.one('read-documents');
     story.event({ kind: 'cluster-document', cluster: demo(8), first: [] });
-    // B is silent, so nothing went there yet; A is answered for below.
+    // B is unresponsive, so nothing was pushed to it yet. A responds below.
     acceptPushes(story);
     passSecond(story, [B], 8);
     giveInventory(story, 6);
-    expect(story.notices('broker-went-back')).toEqual([
-      { kind: 'broker-went-back', fromEpoch: 8, toEpoch: 6 },
+    expect(story.notices('broker-epoch-regressed')).toEqual([
+      { kind: 'broker-epoch-regressed', fromEpoch: 8, toEpoch: 6 },
     ]);
     const names = [clusterName('demo')];
     const documents = { kind: 'documents', names, unread: [] } as const;
     story.event({ ...documents, id: lost.id, clusters: [demo(8)] });
     const { id } = story.one('read-documents');
     story.event({ ...documents, id, clusters: [demo(6)] });
-    // Both were without power, and know nothing.
+    // Both proxies restarted without metadata.
     passSecond(story, [], 0);
     const sent = story.take('push').filter((push) => push.address !== FREE);
     expect(new Map(sent.map((push) => [push.address, push.meta.epoch]))).toEqual(
@@ -729,7 +729,7 @@ describe("epochs above the broker's", () => {
       passSecond(story, [], 8);
       giveInventory(story, 6);
     }
-    story.pass(1000, () => answerProbes(story));
+    story.pass(1000, () => replyToProbes(story));
     expect(story.take('recover-epochs')).toHaveLength(1);
     giveInventory(story, 9);
     story.event({ kind: 'cluster-document', cluster: demo(9), first: [] });
@@ -737,7 +737,7 @@ describe("epochs above the broker's", () => {
     expect(story.state.epochs.lostEpoch).toBeNull();
   });
 
-  test('another list of brokers starts from nothing, without an alarm', () => {
+  test('a new broker list resets the state without an alarm', () => {
     const story = settled();
     passSecond(story);
     const old = story.take('read-inventory');
@@ -748,22 +748,22 @@ describe("epochs above the broker's", () => {
     for (const { id } of old) {
       story.event({ kind: 'inventory', id, epoch: epoch(99), ...listing });
     }
-    expect(statusOf(story.state)).toMatchObject({ proxies: 3, brokerEpoch: null });
+    expect(getStatus(story.state)).toMatchObject({ proxies: 3, brokerEpoch: null });
     story.event({ kind: 'inventory', id: fresh.id, epoch: epoch(2), ...listing });
-    expect(story.notices('broker-went-back')).toEqual([]);
-    expect(statusOf(story.state)).toMatchObject({ proxies: 1, brokerEpoch: 2 });
+    expect(story.notices('broker-epoch-regressed')).toEqual([]);
+    expect(getStatus(story.state)).toMatchObject({ proxies: 1, brokerEpoch: 2 });
   });
 });
 
 describe('inspections', () => {
-  test('a proxy that refuses to tell is named once, and gets its metadata all the same', () => {
+  test('reports a proxy that rejects inspection once, and still pushes its metadata', () => {
     const story = new Story();
     story.event({ kind: 'tick' });
     giveInventory(story, 5);
     giveDocuments(story, 5);
     for (let round = 0; round < 3; round++) {
       story.pass(1200, () => {
-        answerProbes(story);
+        replyToProbes(story);
         for (const { id, address: proxy } of story.take('inspect')) {
           const code = 'PROXY_REFUSED';
           story.event({ kind: 'inspection-failed', id, address: proxy, code });
@@ -786,7 +786,7 @@ describe('watching the broker', () => {
     removedProxies: [],
   };
 
-  /** A settled coordinator whose watch has begun at epoch 5. */
+  /** Creates a settled coordinator whose watch started at epoch 5. */
   function watching(): Story {
     const story = new Story();
     story.event({ kind: 'tick' });
@@ -794,18 +794,18 @@ describe('watching the broker', () => {
     expect(first.since).toBeNull();
     giveInventory(story, 5);
     story.pass(50);
-    answerProbes(story);
-    answerInspections(story);
+    replyToProbes(story);
+    replyToInspections(story);
     giveDocuments(story, 5);
     acceptPushes(story);
     story.event({ kind: 'watched', id: first.id, cursor: AT_5, ...NOTHING, isResync: true });
     expect(story.notices('broker-watched')).toHaveLength(1);
-    // It was told where to begin; what it has is from that epoch already.
+    // The starting cursor matches the cached epoch, so nothing is read.
     expect(story.take('read-inventory')).toEqual([]);
     return story;
   }
 
-  test('a change is pushed with the answer that tells it, and the watch goes on from there', () => {
+  test('pushes a change as soon as the watch delivers it, and continues from its cursor', () => {
     const story = watching();
     const { id, since } = story.one('watch');
     expect(since).toEqual(AT_5);
@@ -824,25 +824,25 @@ describe('watching the broker', () => {
     const removedClusters = [clusterName('demo')];
     story.event({ kind: 'watched', id, cursor, ...NOTHING, removedClusters, freeProxies });
     expect(acceptPushes(story).toSorted()).toEqual([A, B]);
-    expect(statusOf(story.state).clusters).toEqual([]);
+    expect(getStatus(story.state).clusters).toEqual([]);
   });
 
-  test('a proxy that was just registered is asked for its epoch, then told its own', () => {
+  test('inspects a newly registered proxy, then pushes its metadata', () => {
     const story = watching();
     const { id } = story.one('watch');
     const cursor = { epoch: epoch(6), stream: 's1' };
     story.event({ kind: 'watched', id, cursor, ...NOTHING, freeProxies: [freeProxy(C, 6)] });
     expect(acceptPushes(story)).toEqual([]);
     story.event({ kind: 'tick' });
-    answerProbes(story);
-    answerInspections(story);
+    replyToProbes(story);
+    replyToInspections(story);
     expect(acceptPushes(story)).toEqual([C]);
   });
 
   test.each([
     ['a resync', { isResync: true }],
     ['documents that could not be read', { isComplete: false }],
-  ])('%s makes it read everything at once', (_, more) => {
+  ])('%s triggers an immediate full read', (_, more) => {
     const story = watching();
     const { id } = story.one('watch');
     const cursor = { epoch: epoch(9), stream: 's2' };
@@ -856,7 +856,7 @@ describe('watching the broker', () => {
     ['ROUTE_NOT_FOUND', 13_000],
     ['METHOD_NOT_ALLOWED', 13_000],
     ['BROKER_UNREACHABLE', 800],
-  ])('after %s it asks in rounds, and tries again later', (code, quietMs) => {
+  ])('falls back to polling after %s and retries later', (code, quietMs) => {
     const story = watching();
     story.event({ kind: 'watch-failed', id: story.one('watch').id, code });
     expect(story.notices('broker-watch-lost')).toEqual([{ kind: 'broker-watch-lost', code }]);
@@ -870,7 +870,7 @@ describe('watching the broker', () => {
     expect(story.notices('broker-watch-lost')).toEqual([]);
   });
 
-  test('another broker is watched from its beginning; an answer of the one before is dropped', () => {
+  test('watches a new broker from the start and drops responses from the old one', () => {
     const story = watching();
     const old = story.one('watch');
     story.event({ kind: 'brokers-changed' });
@@ -881,15 +881,15 @@ describe('watching the broker', () => {
     expect(story.take('watch')).toEqual([]);
   });
 
-  describe('spares reading everything', () => {
+  describe('avoids a full read', () => {
     const at = (value: number) => ({ epoch: epoch(value), stream: 's1' });
 
-    /** Seconds in which the broker is at `atEpoch`; the inventories that were asked for. */
+    /** Advances `seconds` with the broker at `atEpoch`, and returns the inventory requests. */
     function rounds(story: Story, seconds: number, atEpoch: number, seen = atEpoch) {
       const asked: { knownEpoch: number | null }[] = [];
       story.pass(seconds * 1000, () => {
-        answerProbes(story);
-        answerInspections(story, { [A]: seen, [B]: seen, [FREE]: 5 });
+        replyToProbes(story);
+        replyToInspections(story, { [A]: seen, [B]: seen, [FREE]: 5 });
         for (const { id, knownEpoch } of story.take('read-inventory')) {
           asked.push({ knownEpoch });
           const addresses = knownEpoch === atEpoch ? null : [A, B, FREE];
@@ -900,7 +900,7 @@ describe('watching the broker', () => {
       return asked;
     }
 
-    test('after a change that was told', () => {
+    test('after a change delivered by the watch', () => {
       const story = watching();
       const { id } = story.one('watch');
       story.event({ kind: 'watched', id, cursor: at(6), ...NOTHING, clusters: [demo(6, 'first')] });
@@ -913,10 +913,10 @@ describe('watching the broker', () => {
       expect(story.take('push')).toEqual([]);
     });
 
-    test('also when the inventory has the new epoch first', () => {
+    test('even if the inventory shows the new epoch first', () => {
       const story = watching();
       const { id } = story.one('watch');
-      story.pass(1200, () => answerProbes(story));
+      story.pass(1200, () => replyToProbes(story));
       giveInventory(story, 6);
       story.pass(500);
       expect(story.take('read-documents')).toEqual([]);
@@ -925,22 +925,22 @@ describe('watching the broker', () => {
       expect(story.take('read-documents')).toEqual([]);
     });
 
-    test('but not when no watch tells for a second', () => {
+    test('unless the watch delivers nothing for a second', () => {
       const story = watching();
       rounds(story, 3, 6, 5);
       expect(story.take('read-documents')).toHaveLength(1);
     });
 
-    test('but not when the watch failed', () => {
+    test('unless the watch failed', () => {
       const story = watching();
       const { id } = story.one('watch');
       story.event({ kind: 'watch-failed', id, code: 'BROKER_UNREACHABLE' });
-      story.pass(1200, () => answerProbes(story));
+      story.pass(1200, () => replyToProbes(story));
       giveInventory(story, 6);
       expect(story.take('read-documents')).toHaveLength(1);
     });
 
-    test('but not when it told something while everything was read', () => {
+    test('unless a change arrived during a full read', () => {
       const story = watching();
       const resync = { ...NOTHING, isResync: true };
       story.event({ kind: 'watched', id: story.one('watch').id, cursor: at(6), ...resync });
@@ -949,7 +949,7 @@ describe('watching the broker', () => {
       const names = [clusterName('other')];
       const change = { kind: 'watched', cursor: at(7), ...NOTHING, clusters: [demo(7)] } as const;
       story.event({ ...change, id: story.one('watch').id });
-      // This list was made before the cluster that was just told of.
+      // This list predates the cluster that the watch just delivered.
       story.event({ kind: 'documents', id: read, names, clusters: [], unread: [] });
       const free = story.one('read-free-documents');
       story.event({ kind: 'free-documents', id: free.id, documents: [], unread: [] });
@@ -957,52 +957,52 @@ describe('watching the broker', () => {
       expect(story.take('read-documents')).toHaveLength(1);
     });
 
-    test('a list of proxies from before a change does not undo it', () => {
+    test('a stale proxy list does not undo a change', () => {
       const story = watching();
-      story.pass(1200, () => answerProbes(story));
+      story.pass(1200, () => replyToProbes(story));
       const [inventory] = story.take('read-inventory');
       const change = { ...NOTHING, freeProxies: [freeProxy(C, 7)], removedProxies: [FREE] };
       story.event({ kind: 'watched', id: story.one('watch').id, cursor: at(7), ...change });
-      expect(statusOf(story.state)).toMatchObject({ proxies: 3 });
+      expect(getStatus(story.state)).toMatchObject({ proxies: 3 });
       const listing = { addresses: [A, B, FREE], failed: [], failures: [] };
       story.event({ kind: 'inventory', id: inventory!.id, epoch: epoch(6), ...listing });
       expect(story.take('forget').map((effect) => effect.address)).toEqual([FREE]);
-      expect(statusOf(story.state)).toMatchObject({ proxies: 3 });
+      expect(getStatus(story.state)).toMatchObject({ proxies: 3 });
       const asked = rounds(story, 2, 7);
       expect(asked.at(-1)).toEqual({ knownEpoch: 7 });
-      expect(statusOf(story.state)).toMatchObject({ proxies: 3 });
+      expect(getStatus(story.state)).toMatchObject({ proxies: 3 });
     });
 
-    test('a free proxy with metadata of an earlier life gets its document anew', () => {
+    test('refetches the document of a free proxy that has leftover metadata', () => {
       const story = watching();
       const { id } = story.one('watch');
-      // The broker goes on to 40; nothing of that is about C, whose document is of epoch 6.
+      // The broker advances to epoch 40 without changing C, whose document has epoch 6.
       const change = { ...NOTHING, freeProxies: [freeProxy(C, 6)] };
       story.event({ kind: 'watched', id, cursor: at(40), ...change });
-      const tell = (value: number): void => {
+      const reportEpoch = (value: number): void => {
         story.pass(1200, () => {
-          answerProbes(story);
+          replyToProbes(story);
           for (const { id: asked, knownEpoch } of story.take('read-inventory')) {
             expect(knownEpoch).toBe(40);
             const listing = { addresses: null, failed: [], failures: [] };
             story.event({ kind: 'inventory', id: asked, epoch: epoch(40), ...listing });
           }
-          answerInspections(story, { [A]: 5, [B]: 5, [FREE]: 5, [C]: value });
+          replyToInspections(story, { [A]: 5, [B]: 5, [FREE]: 5, [C]: value });
         });
       };
-      tell(30);
+      reportEpoch(30);
       expect(story.take('push')).toEqual([]);
       expect(story.take('read-proxy').at(-1)).toMatchObject({ address: C });
       story.event({ kind: 'proxy-document', document: freeProxy(C, 40) });
       expect(acceptPushes(story)).toEqual([C]);
-      tell(40);
-      // Another coordinator's document of the same.
-      tell(41);
+      reportEpoch(40);
+      // Another coordinator pushes the same metadata.
+      reportEpoch(41);
       expect(story.take('read-proxy')).toEqual([]);
     });
   });
 
-  test('can be switched off', () => {
+  test('can be disabled', () => {
     const story = settled({ isWatching: false });
     passSecond(story);
     expect(story.take('watch')).toEqual([]);

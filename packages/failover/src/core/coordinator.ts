@@ -1,5 +1,5 @@
-// The coordinator as one reducer: an event in, the next state and effects out. Each concern has a slice of
-// the state and a file of its own; this file passes events on and lets the concerns react to each other:
+// The coordinator's root reducer: it maps an event to the next state and effects. Each concern has its own
+// state slice and file; this file dispatches events and connects the slices:
 //
 //   inventory   -> watched proxies, epoch alarm, failovers
 //   documents   -> pushes            inspected -> restarts, pushes, commits, reports
@@ -10,7 +10,7 @@ import { unreachable } from '@undermoon/runtime';
 import * as view from './broker-view.ts';
 import * as watching from './broker-watch.ts';
 import * as detector from './detector.ts';
-import { documentsOf, partnersOf } from './documents.ts';
+import { buildDocuments, findPartners } from './documents.ts';
 import type { CoordinatorEffect } from './effect.ts';
 import { notify } from './effect.ts';
 import * as epochs from './epoch-recovery.ts';
@@ -30,7 +30,7 @@ import {
   planPushes,
   planWatch,
   planWithdrawals,
-  quiet,
+  noEffects,
   retargetAll,
   andThen,
   withDetector,
@@ -47,13 +47,13 @@ type EventOf<K extends CoordinatorEvent['kind']> = Extract<CoordinatorEvent, { k
 
 const RANK_FREE = 1;
 
-/** Takes one event. Effects are to be started in order; none has to wait for the one before. */
+/** Handles one event. Start the effects in order, without waiting for one to finish before the next. */
 export function step(state: CoordinatorState, event: CoordinatorEvent): CoordinatorStep {
   switch (event.kind) {
     case 'tick':
       return onTick(state, event);
     case 'brokers-changed':
-      return onOtherBrokers(state, event);
+      return onBrokersChanged(state, event);
     case 'probe-answered':
     case 'probe-failed':
       return onProbe(state, event);
@@ -70,7 +70,10 @@ export function step(state: CoordinatorState, event: CoordinatorEvent): Coordina
       return onEpoch(state, event);
     case 'failures':
       return andThen(
-        quiet({ ...state, failures: failures.confirmFailures(state.failures, event.addresses) }),
+        noEffects({
+          ...state,
+          failures: failures.confirmFailures(state.failures, event.addresses),
+        }),
         (next) => planFailovers(next, event.at),
       );
     case 'documents':
@@ -111,7 +114,7 @@ export function step(state: CoordinatorState, event: CoordinatorEvent): Coordina
   }
 }
 
-function onOtherBrokers(
+function onBrokersChanged(
   state: CoordinatorState,
   event: EventOf<'brokers-changed'>,
 ): CoordinatorStep {
@@ -120,7 +123,7 @@ function onOtherBrokers(
     broker: view.brokersChanged(state.broker),
     watch: watching.restartWatch(state.watch),
     leases: leases.forgetExchanges(state.leases),
-    sync: sync.dropWanted(state.sync),
+    sync: sync.clearDesired(state.sync),
     epochs: { ...state.epochs, lostEpoch: null },
   };
   return andThen(planBrokerReads(next, event), (last) => planWatch(last, event.at));
@@ -171,40 +174,40 @@ function onInventory(
 ): CoordinatorStep {
   const { broker } = state;
   const slot = broker.inventory;
-  if (slot.runningId !== event.id) return quiet(state);
+  if (slot.runningId !== event.id) return noEffects(state);
   if (event.kind === 'inventory-failed') {
-    const missed = lift(state, 'broker', view.missedInventory(state.broker, event.code));
+    const missed = lift(state, 'broker', view.handleInventoryFailure(state.broker, event.code));
     return andThen(missed, (next) =>
-      quiet(withDetector(next, detector.brokerReach(next.detector, true, event.at))),
+      noEffects(withDetector(next, detector.setBrokerUnreachable(next.detector, true, event.at))),
     );
   }
-  const taken = view.tookInventory(state.broker, event);
+  const applied = view.applyInventory(state.broker, event);
   const failureState =
     event.failures === null
       ? state.failures
       : failures.confirmFailures(state.failures, event.failures);
   const exchange = { startedAt: slot.startedAt, epoch: event.epoch };
-  const trusted = taken.wentBack ? leases.forgetExchanges(state.leases) : state.leases;
+  const trusted = applied.hasRegressed ? leases.forgetExchanges(state.leases) : state.leases;
   const next: CoordinatorState = {
     ...state,
-    broker: taken.state,
-    leases: leases.tookEpoch(trusted, state.settings, exchange, event.at),
-    returns: returns.sawFailed(state.returns, broker.failed, taken.state.failed, event.at),
+    broker: applied.state,
+    leases: leases.recordExchange(trusted, state.settings, exchange, event.at),
+    returns: returns.recordFailures(state.returns, broker.failed, applied.state.failed, event.at),
     failures: failureState,
     epochs:
-      taken.wentBack && broker.epoch !== null
-        ? epochs.brokerWentBack(state.epochs, broker.epoch)
+      applied.hasRegressed && broker.epoch !== null
+        ? epochs.recordRegression(state.epochs, broker.epoch)
         : state.epochs,
-    detector: detector.brokerReach(state.detector, false, event.at),
+    detector: detector.setBrokerUnreachable(state.detector, false, event.at),
   };
-  const asked = { epoch: event.epoch, askedAt: slot.startedAt };
+  const polled = { epoch: event.epoch, requestedAt: slot.startedAt };
   return [
     (from: CoordinatorState) => retargetAll(from, event.at),
     (from: CoordinatorState) =>
-      lift(from, 'epochs', epochs.judgeEpochs(from.epochs, asked, from.broker.members)),
+      lift(from, 'epochs', epochs.compareEpochs(from.epochs, polled, from.broker.members)),
     (from: CoordinatorState) => planBrokerReads(from, event),
     (from: CoordinatorState) => planFailovers(from, event.at),
-  ].reduce<CoordinatorStep>(andThen, { state: next, effects: taken.effects });
+  ].reduce<CoordinatorStep>(andThen, { state: next, effects: applied.effects });
 }
 
 function onDocuments(
@@ -212,40 +215,40 @@ function onDocuments(
   event: EventOf<'documents' | 'documents-failed' | 'free-documents'>,
 ): CoordinatorStep {
   const { settings } = state;
-  if (state.broker.documents.runningId !== event.id) return quiet(state);
+  if (state.broker.documents.runningId !== event.id) return noEffects(state);
   if (event.kind === 'documents-failed') {
-    return lift(state, 'broker', view.missedDocuments(state.broker, settings, event));
+    return lift(state, 'broker', view.handleDocumentsFailure(state.broker, settings, event));
   }
   if (event.kind === 'free-documents') {
     const documents = event.documents.map((meta) => ({ meta, rank: RANK_FREE }));
     const next: CoordinatorState = {
       ...state,
-      broker: view.tookFreeDocuments(state.broker, settings, event),
-      sync: sync.wantDocuments(state.sync, documents, event.at),
+      broker: view.applyFreeDocuments(state.broker, settings, event),
+      sync: sync.setDesiredDocuments(state.sync, documents, event.at),
     };
     return planPushes(next, event.at);
   }
-  const taken = lift(state, 'broker', view.tookDocuments(state.broker, settings, event));
+  const applied = lift(state, 'broker', view.applyDocuments(state.broker, settings, event));
   return andThen(
-    andThen(taken, (next) => retargetAll(next, event.at)),
+    andThen(applied, (next) => retargetAll(next, event.at)),
     (next) => {
-      const documents = event.clusters.flatMap((cluster) => documentsOf(cluster, []));
-      const wanted = sync.wantDocuments(next.sync, documents, event.at);
-      return planPushes({ ...next, sync: wanted }, event.at);
+      const documents = event.clusters.flatMap((cluster) => buildDocuments(cluster, []));
+      const desired = sync.setDesiredDocuments(next.sync, documents, event.at);
+      return planPushes({ ...next, sync: desired }, event.at);
     },
   );
 }
 
 function onCluster(state: CoordinatorState, event: EventOf<'cluster-document'>): CoordinatorStep {
   const { cluster, first } = event;
-  if (cluster === null) return quiet({ ...state, broker: view.forgetEpoch(state.broker) });
-  const taken = retargetAll(
-    { ...state, broker: view.tookCluster(state.broker, cluster) },
+  if (cluster === null) return noEffects({ ...state, broker: view.forgetEpoch(state.broker) });
+  const applied = retargetAll(
+    { ...state, broker: view.applyCluster(state.broker, cluster) },
     event.at,
   );
-  return andThen(taken, (next) => {
-    const wanted = sync.wantDocuments(next.sync, documentsOf(cluster, first), event.at);
-    return planPushes({ ...next, sync: wanted }, event.at);
+  return andThen(applied, (next) => {
+    const desired = sync.setDesiredDocuments(next.sync, buildDocuments(cluster, first), event.at);
+    return planPushes({ ...next, sync: desired }, event.at);
   });
 }
 
@@ -253,10 +256,10 @@ function onProxyDocument(
   state: CoordinatorState,
   { document, at }: EventOf<'proxy-document'>,
 ): CoordinatorStep {
-  // A member gets its metadata out of its cluster's document.
-  if (document === null || document.clusterName !== null) return quiet(state);
-  const wanted = sync.wantDocuments(state.sync, [{ meta: document, rank: RANK_FREE }], at);
-  return planPushes({ ...state, sync: wanted }, at);
+  // A cluster member gets its metadata from the cluster document.
+  if (document === null || document.clusterName !== null) return noEffects(state);
+  const desired = sync.setDesiredDocuments(state.sync, [{ meta: document, rank: RANK_FREE }], at);
+  return planPushes({ ...state, sync: desired }, at);
 }
 
 function onWatch(
@@ -264,35 +267,35 @@ function onWatch(
   event: EventOf<'watched' | 'watch-failed'>,
 ): CoordinatorStep {
   const { settings, watch } = state;
-  if (watch.runningId !== event.id) return quiet(state);
+  if (watch.runningId !== event.id) return noEffects(state);
   if (event.kind === 'watch-failed') {
-    return lift(state, 'watch', watching.missedWatch(watch, settings, event));
+    return lift(state, 'watch', watching.handleWatchFailure(watch, settings, event));
   }
-  const isAllRead = watching.needsFullRead(watch.cursor, state.broker.epoch, event);
-  const isGapless = !isAllRead && !event.isResync;
-  const taken = andThen(lift(state, 'watch', watching.tookWatch(watch, event)), (next) =>
+  const needsFullRead = watching.needsFullRead(watch.cursor, state.broker.epoch, event);
+  const isGapless = !needsFullRead && !event.isResync;
+  const applied = andThen(lift(state, 'watch', watching.applyWatchResponse(watch, event)), (next) =>
     planWatch(next, event.at),
   );
-  const seen = view.tookChanges(taken.state.broker, { ...event, isGapless });
-  const broker = isAllRead ? view.forgetEpoch(seen) : seen;
+  const seen = view.applyChanges(applied.state.broker, { ...event, isGapless });
+  const broker = needsFullRead ? view.forgetEpoch(seen) : seen;
   return [
     (from: CoordinatorState) => retargetAll({ ...from, broker }, event.at),
     (from: CoordinatorState) => {
       const free = event.freeProxies.map((meta) => ({ meta, rank: RANK_FREE }));
-      const members = event.clusters.flatMap((cluster) => documentsOf(cluster, []));
-      const wanted = sync.wantDocuments(from.sync, [...members, ...free], event.at);
-      return planPushes({ ...from, sync: wanted }, event.at);
+      const members = event.clusters.flatMap((cluster) => buildDocuments(cluster, []));
+      const desired = sync.setDesiredDocuments(from.sync, [...members, ...free], event.at);
+      return planPushes({ ...from, sync: desired }, event.at);
     },
     (from: CoordinatorState) => planInspections(from, event),
     (from: CoordinatorState) => planBrokerReads(from, event),
-  ].reduce<CoordinatorStep>(andThen, taken);
+  ].reduce<CoordinatorStep>(andThen, applied);
 }
 
 function onReadFailed(
   state: CoordinatorState,
   { what, code }: EventOf<'read-failed'>,
 ): CoordinatorStep {
-  // One that is still needed is read again after the next inspection of its proxy.
+  // A proxy document that is still needed is read again after the next inspection of that proxy.
   const broker = what === 'read-proxy' ? state.broker : view.forgetEpoch(state.broker);
   const notice = notify({ kind: 'broker-read-failed', what, code });
   return { state: { ...state, broker }, effects: [notice] };
@@ -303,12 +306,12 @@ function onFailover(
   event: EventOf<'failover-done' | 'failover-failed'>,
 ): CoordinatorStep {
   const running = state.failures.cases.get(event.address)?.runningId ?? null;
-  if (running !== event.id) return quiet(state);
+  if (running !== event.id) return noEffects(state);
   const done =
     event.kind === 'failover-done'
       ? failures.failoverDone(state.failures, state.settings, event)
       : failures.failoverFailed(state.failures, state.settings, event);
-  // Even a refusal may have changed roles: without a spare, the partner still takes over.
+  // Even a failed request may have changed roles: without a spare, the partner proxy is still promoted.
   const lifted = lift(state, 'failures', done);
   const name = state.broker.clusterOf.get(event.address);
   const cluster = name === undefined ? undefined : state.broker.clusters.get(name);
@@ -324,7 +327,7 @@ function onFailover(
           {
             kind: 'read-cluster',
             name: cluster.name,
-            first: partnersOf(cluster, event.address),
+            first: findPartners(cluster, event.address),
           },
         ];
   const effects = [...lifted.effects, ...reads];

@@ -11,7 +11,7 @@ const C = address('10.0.0.3:6001');
 const D = address('10.0.0.4:6001');
 const ALL = [A, B, C, D];
 
-/** A coordinator that knows four proxies, and answers all inspections and inventories. */
+/** A coordinator with four proxies. All inspections and inventory requests succeed. */
 class Watch {
   readonly story: Story;
   readonly down = new Set<NodeAddress>();
@@ -19,11 +19,11 @@ class Watch {
   isBrokerDown = false;
   reports: { at: number; address: NodeAddress }[] = [];
   failsReports = false;
-  /** When probes failed. */
+  /** Times of the failed probes. */
   misses: number[] = [];
-  /** Probes of this one are not answered yet; `owed` has them. */
+  /** A proxy whose probes are left pending. */
   slow: NodeAddress | null = null;
-  owed: number[] = [];
+  pending: number[] = [];
 
   constructor(settings: Partial<CoordinatorSettings> = {}, marked: readonly NodeAddress[] = []) {
     for (const proxy of marked) this.marked.add(proxy);
@@ -72,7 +72,7 @@ class Watch {
     }
     for (const probe of story.take('probe')) {
       if (probe.address === this.slow) {
-        this.owed.push(probe.id);
+        this.pending.push(probe.id);
       } else if (this.down.has(probe.address)) {
         this.misses.push(story.now);
         story.miss(probe);
@@ -92,7 +92,7 @@ class Watch {
 }
 
 describe('one proxy', () => {
-  test('is reported after three misses at a distance, and again while it stays dead', () => {
+  test('is reported after three spaced misses, and repeatedly while it stays down', () => {
     const watch = new Watch().pass(3000);
     watch.down.add(A);
     const diedAt = watch.story.now;
@@ -105,11 +105,11 @@ describe('one proxy', () => {
     expect(isSuspended(watch.story.state.detector)).toBe(false);
     watch.pass(5000);
     expect(watch.reports).toHaveLength(2);
-    // Told once, however often it is repeated.
+    // The notice is emitted once, although the report is repeated.
     expect(watch.story.notices('failure-reported')).toHaveLength(0);
   });
 
-  test('that has never answered is given more time', () => {
+  test('gets more time if it has never responded', () => {
     const watch = new Watch();
     watch.down.add(A);
     watch.pass(2500);
@@ -118,7 +118,7 @@ describe('one proxy', () => {
     expect(watch.reports.map((report) => report.address)).toEqual([A]);
   });
 
-  test('an answer between misses starts the count anew', () => {
+  test('a reply resets the miss count', () => {
     const watch = new Watch().pass(3000);
     for (let round = 0; round < 10; round++) {
       watch.down.add(A);
@@ -147,7 +147,7 @@ describe('one proxy', () => {
     });
   });
 
-  test('a failure of a probe older than the last answer, or an answer nobody waits for, changes nothing', () => {
+  test('ignores the failure of a probe older than the last reply, and replies to unknown probes', () => {
     const story = new Story();
     story.event({ kind: 'tick' });
     const { id } = story.one('read-inventory');
@@ -164,7 +164,7 @@ describe('one proxy', () => {
     expect(story.state.detector.targets.get(A)?.health).toEqual(alive.targets.get(A)?.health);
   });
 
-  test('a report that was lost is repeated after a tick', () => {
+  test('retries a lost report after a tick', () => {
     const watch = new Watch().pass(3000);
     watch.down.add(A);
     watch.failsReports = true;
@@ -176,7 +176,7 @@ describe('one proxy', () => {
     expect(watch.story.notices('failure-reported')).toHaveLength(1);
   });
 
-  test('one that is marked failed is not reported, but still probed, and its return is told', () => {
+  test('is still probed but not reported while marked failed, and its recovery emits a notice', () => {
     const watch = new Watch({}, [A]);
     watch.down.add(A);
     watch.pass(10_000);
@@ -188,26 +188,26 @@ describe('one proxy', () => {
     ]);
   });
 
-  test('registered again, one is watched like a new one: by nothing that was seen before', () => {
+  test('starts with a clean history after it is registered again', () => {
     const watch = new Watch({}, [A]);
     watch.down.add(A);
     watch.pass(10_000);
     expect(watch.story.state.detector.targets.get(A)?.health.kind).toBe('reported');
-    // It is back before a probe says so, and one is under way that was sent before.
+    // The proxy recovers while an earlier probe is still in flight.
     watch.slow = A;
     watch.pass(1200);
-    expect(watch.owed).toHaveLength(1);
+    expect(watch.pending).toHaveLength(1);
     watch.slow = null;
     watch.marked.delete(A);
     watch.down.delete(A);
     watch.pass(1100);
-    watch.story.miss({ id: watch.owed[0]!, address: A });
+    watch.story.miss({ id: watch.pending[0]!, address: A });
     watch.pass(10_000);
     expect(watch.reports).toEqual([]);
     expect(watch.story.state.detector.targets.get(A)?.health.kind).toBe('alive');
   });
 
-  test('registered again though it is still dead, it is reported after the time that a new one gets', () => {
+  test('gets the grace period of a new proxy if it is registered again while still down', () => {
     const watch = new Watch({}, [A]);
     watch.down.add(A);
     watch.pass(10_000);
@@ -220,7 +220,7 @@ describe('one proxy', () => {
     expect(watch.reports[0]!.at - registeredAt).toBeGreaterThan(2500);
   });
 
-  test('a report is repeated just after a miss, not on what was seen a while ago', () => {
+  test('repeats a report only right after a failed probe', () => {
     const watch = new Watch().pass(3000);
     watch.down.add(A);
     watch.pass(12_000);
@@ -228,7 +228,7 @@ describe('one proxy', () => {
     for (const { at } of watch.reports) expect(watch.misses).toContain(at);
   });
 
-  test('a probe is not sent while too many wait for an answer', () => {
+  test('limits the probes in flight', () => {
     const story = new Story({ probesPerProxyMax: 3 });
     story.event({ kind: 'tick' });
     const { id } = story.one('read-inventory');
@@ -238,7 +238,7 @@ describe('one proxy', () => {
     expect(story.take('probe')).toHaveLength(3);
   });
 
-  test('the cap on all probes lets live proxies go first', () => {
+  test('live proxies have priority under the global probe limit', () => {
     const watch = new Watch({ massFailureRatio: 1 }).pass(3000);
     watch.down.add(A).add(B).add(C);
     watch.pass(3000);
@@ -252,32 +252,32 @@ describe('one proxy', () => {
   });
 });
 
-describe('a coordinator that doubts itself', () => {
-  test('reports most of a few proxies when they fail at once, as another one answers', () => {
+describe('suspended failure detection', () => {
+  test('reports a majority of a few proxies as long as another one responds', () => {
     const watch = new Watch().pass(3000);
     watch.down.add(A).add(B).add(C);
     watch.pass(3000);
-    expect(watch.story.notices('brake-set')).toEqual([]);
+    expect(watch.story.notices('circuit-breaker-opened')).toEqual([]);
     expect(watch.reports.map((report) => report.address).toSorted()).toEqual([A, B, C]);
   });
 
-  test('reports nobody when most of many proxies fail at once, and says so', () => {
+  test('opens the circuit breaker when most of many proxies fail at once', () => {
     const watch = new Watch({ massFailureMin: 3 }).pass(3000);
     watch.down.add(A).add(B).add(C);
     watch.pass(20_000);
     expect(watch.reports).toEqual([]);
-    expect(watch.story.notices('brake-set')).toHaveLength(1);
+    expect(watch.story.notices('circuit-breaker-opened')).toHaveLength(1);
     watch.down.delete(A);
     watch.down.delete(B);
     watch.pass(300);
-    // One of four: the brake is off, and C gets a fresh count.
-    expect(watch.story.notices('brake-released')).toHaveLength(1);
+    // With one of four failing, the circuit breaker closes and the miss count of C is reset.
+    expect(watch.story.notices('circuit-breaker-closed')).toHaveLength(1);
     expect(watch.reports).toEqual([]);
     watch.pass(2000);
     expect(watch.reports.map((report) => report.address)).toEqual([C]);
   });
 
-  test('probes from the doubtful time prove nothing when they fail after it', () => {
+  test('ignores failures of probes that started during the suspension', () => {
     const watch = new Watch().pass(3000);
     const { story } = watch;
     story.pass(1500);
@@ -287,12 +287,12 @@ describe('a coordinator that doubts itself', () => {
     for (const proxy of [A, B, C]) {
       story.miss({ id: of(proxy)[0]!.id, address: proxy });
     }
-    expect(story.notices('brake-set')).toHaveLength(1);
+    expect(story.notices('circuit-breaker-opened')).toHaveLength(1);
     for (const proxy of [A, B, D]) {
       story.answer({ id: of(proxy).at(-1)!.id, address: proxy });
     }
     story.pass(50);
-    expect(story.notices('brake-released')).toHaveLength(1);
+    expect(story.notices('circuit-breaker-closed')).toHaveLength(1);
     for (const { id } of of(C).slice(1)) {
       story.pass(250, () => {
         for (const probe of story.take('probe').filter((other) => other.address !== C)) {
@@ -304,21 +304,21 @@ describe('a coordinator that doubts itself', () => {
     expect(story.state.detector.targets.get(C)?.health).toMatchObject({ misses: 0 });
   });
 
-  test('half of the proxies is not most of them', () => {
+  test('keeps the circuit breaker closed when exactly half of the proxies fail', () => {
     const watch = new Watch().pass(3000);
     watch.down.add(A).add(B);
     watch.pass(3000);
     expect(new Set(watch.reports.map((report) => report.address))).toEqual(new Set([A, B]));
   });
 
-  test('with the brake switched off everybody is reported', () => {
+  test('reports all proxies when the circuit breaker is disabled', () => {
     const watch = new Watch({ massFailureRatio: 1 }).pass(3000);
     for (const proxy of ALL) watch.down.add(proxy);
     watch.pass(3000);
     expect(new Set(watch.reports.map((report) => report.address))).toEqual(new Set(ALL));
   });
 
-  test('those that the broker has marked failed do not count as failing', () => {
+  test('does not count proxies that the broker has marked failed', () => {
     const watch = new Watch({}, [A, B]);
     watch.down.add(A).add(B);
     watch.pass(5000);
@@ -327,7 +327,7 @@ describe('a coordinator that doubts itself', () => {
     expect(watch.reports.map((report) => report.address)).toEqual([C]);
   });
 
-  test('reports nobody while the broker does not answer, and counts anew afterwards', () => {
+  test('reports nothing while the broker is unreachable, and resets the counts afterwards', () => {
     const watch = new Watch().pass(3000);
     watch.isBrokerDown = true;
     watch.pass(1500);
@@ -342,13 +342,13 @@ describe('a coordinator that doubts itself', () => {
     expect(watch.reports.map((report) => report.address)).toEqual([A]);
   });
 
-  test('after it stood still itself, the probes that ran meanwhile prove nothing', () => {
+  test('ignores probes that were in flight while the process stalled', () => {
     const watch = new Watch().pass(3000);
     const { story } = watch;
     story.pass(1200);
     const probes = story.take('probe');
     expect(probes.length).toBeGreaterThan(4);
-    // Twenty seconds of nothing; then the time limits of the probes expire before anything is read.
+    // After a 20-second stall, the probe timeouts fire before any reply is read.
     story.now += 20_000;
     for (const { id, address: proxy } of probes) {
       story.miss({ id, address: proxy });

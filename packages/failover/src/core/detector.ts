@@ -1,22 +1,22 @@
-// Health of one proxy. A miss counts only when it lies `missSpacingMs` after the one before, so that one
-// lost connection with several probes in flight is one piece of evidence. Any answer makes it alive.
+// Failure detector for proxies. A failed probe (a miss) counts only `missSpacingMs` after the previous one, so
+// that one lost connection with several probes in flight counts once. Any reply marks the proxy alive.
 //
-//   state     answer   miss                        brake released   marked failed    mark taken away
+//   state     reply    miss                        breaker closes   marked failed    mark cleared
 //   unknown   alive    suspect (1)                 -                -                unknown
 //   alive     alive    suspect (1)                 -                -                -
 //   suspect   alive    suspect (n+1); at           suspect (0)      reported,        unknown
 //                      `missesToReport` (five                       without a
 //                      times as many if it never                    report
-//                      answered): reported
+//                      replied): reported
 //   reported  alive    reported; every             -                -                unknown
 //                      `reportIntervalMs` a
 //                      report
 //
-// The broker takes a mark away when the proxy is registered again. What was seen before says nothing about the
-// process that was registered, so it is watched like a new one.
+// The broker clears the mark when the proxy is registered again. Earlier probes say nothing about the
+// newly registered process, so it is treated as a new proxy.
 //
-// The last step of `suspect` is suspended while the coordinator doubts itself: when most targets fail at
-// once (the brake), or while the broker is unreachable. Afterwards the misses are counted anew.
+// The transition to `reported` is suspended while the coordinator itself may be partitioned: when most targets fail at
+// once (the circuit breaker), or while the broker is unreachable. The miss counts are reset afterwards.
 
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import type { Step } from '@undermoon/runtime';
@@ -38,30 +38,30 @@ export type Health =
       readonly isAcknowledged: boolean;
     };
 
-/** One proxy under watch. */
+/** A monitored proxy. */
 export interface Target {
   readonly health: Health;
-  readonly answeredAt: number;
+  readonly repliedAt: number;
   readonly watchedSince: number;
   readonly nextProbeAt: number;
-  /** Probes without a result. */
+  /** Probes in flight. */
   readonly probes: readonly { readonly id: number; readonly startedAt: number }[];
-  /** The broker has it in its list of failed proxies. */
+  /** True if the broker lists the proxy as failed. */
   readonly isMarkedFailed: boolean;
 }
 
 export interface DetectorState {
   readonly targets: ReadonlyMap<NodeAddress, Target>;
-  /** Most targets fail at once, so nothing is reported; null: they do not. */
-  readonly brake: FailingCount | null;
+  /** The counts that keep the circuit breaker open, which suspends reports, or `null` while it is closed. */
+  readonly circuitBreaker: FailingCount | null;
   readonly isBrokerLost: boolean;
   readonly nextId: number;
-  /** A probe started before this proves nothing by failing. */
+  /** Failures of probes that started before this time are ignored. */
   readonly distrustBefore: number;
 }
 
-/** A proxy that has never answered may still be starting: it is given so many times the misses. */
-const NEW_PATIENCE = 5;
+/** Multiplies the miss threshold for a proxy that has never responded, since it may still be starting. */
+const STARTUP_GRACE_FACTOR = 5;
 
 type DetectorStep = Step<DetectorState, CoordinatorEffect>;
 
@@ -69,31 +69,31 @@ type DetectorStep = Step<DetectorState, CoordinatorEffect>;
 export function newDetector(): DetectorState {
   return {
     targets: new Map(),
-    brake: null,
+    circuitBreaker: null,
     isBrokerLost: false,
     nextId: 1,
     distrustBefore: -Infinity,
   };
 }
 
-/** Answered its last probe. */
+/** Checks whether the proxy replied to its last probe. */
 export function isAlive(state: DetectorState, address: NodeAddress): boolean {
   return state.targets.get(address)?.health.kind === 'alive';
 }
 
-/** This coordinator has reported it, or holds it for dead because the broker does. */
+/** Checks whether this coordinator has reported the proxy, or has confirmed the broker's failure mark. */
 export function isReported(state: DetectorState, address: NodeAddress): boolean {
   return state.targets.get(address)?.health.kind === 'reported';
 }
 
-/** Did not answer its last probe. */
-export function isUnanswered(state: DetectorState, address: NodeAddress): boolean {
+/** Checks whether the last probe of the proxy failed. */
+export function isUnresponsive(state: DetectorState, address: NodeAddress): boolean {
   const kind = state.targets.get(address)?.health.kind;
   return kind === 'suspect' || kind === 'reported';
 }
 
-/** Those that have missed as many probes as a dead one, also while the coordinator doubts itself. */
-export function goneProxies(
+/** Returns the proxies that have reached the miss threshold, even while reports are suspended. */
+export function listDownProxies(
   state: DetectorState,
   { missesToReport }: CoordinatorSettings,
 ): readonly NodeAddress[] {
@@ -105,18 +105,18 @@ export function goneProxies(
   return gone;
 }
 
-/** How long ago a reported proxy was last seen dead; Infinity for others. */
+/** Returns the time since the last failed probe of a reported proxy, or `Infinity` for other proxies. */
 export function missAgeMs(state: DetectorState, address: NodeAddress, at: number): number {
   const health = state.targets.get(address)?.health;
   return health?.kind === 'reported' ? at - health.missedAt : Infinity;
 }
 
-/** Whether reports and failovers are suspended. */
+/** Checks whether reports and failovers are suspended. */
 export function isSuspended(state: DetectorState): boolean {
-  return state.brake !== null || state.isBrokerLost;
+  return state.circuitBreaker !== null || state.isBrokerLost;
 }
 
-/** Watches exactly these proxies. New ones are probed at once. */
+/** Sets the monitored proxies. New ones are probed immediately. */
 export function watch(
   state: DetectorState,
   addresses: ReadonlySet<NodeAddress>,
@@ -128,18 +128,18 @@ export function watch(
   for (const [address, target] of map) {
     const isMarkedFailed = failed.has(address);
     if (isMarkedFailed === target.isMarkedFailed) continue;
-    const isForgiven = !isMarkedFailed && target.health.kind !== 'alive';
-    changed.push([address, isForgiven ? newTarget(at) : { ...target, isMarkedFailed }]);
+    const isMarkCleared = !isMarkedFailed && target.health.kind !== 'alive';
+    changed.push([address, isMarkCleared ? newTarget(at) : { ...target, isMarkedFailed }]);
   }
   return { ...state, targets: withEntries(map, changed) };
 }
 
-/** Starts the probes that are due: those of live proxies first, when the cap is tight. */
+/** Starts the probes that are due. Live proxies have priority under the concurrency limit. */
 export function planProbes(
   state: DetectorState,
   settings: CoordinatorSettings,
   moment: Moment,
-  grantOf: (address: NodeAddress) => LeaseGrant,
+  getGrant: (address: NodeAddress) => LeaseGrant,
 ): DetectorStep {
   let running = 0;
   const due: [NodeAddress, Target][] = [];
@@ -155,7 +155,7 @@ export function planProbes(
   const entries = chosen.map(([address, target], index): [NodeAddress, Target] => {
     const id = nextId;
     nextId += 1;
-    effects.push({ kind: 'probe', id, address, lease: grantOf(address) });
+    effects.push({ kind: 'probe', id, address, lease: getGrant(address) });
     const pause = jittered(probePause(target.health, settings), drawAt(moment.draw, index));
     return [
       address,
@@ -169,8 +169,8 @@ export function planProbes(
   return { state: { ...state, targets: withEntries(state.targets, entries), nextId }, effects };
 }
 
-/** Any answer counts, however late, as long as somebody waits for it. */
-export function probeAnswered(
+/** Marks the proxy alive. A late reply counts as long as its probe is still tracked. */
+export function handleProbeReply(
   state: DetectorState,
   probe: { readonly id: number; readonly address: NodeAddress },
   at: number,
@@ -182,7 +182,7 @@ export function probeAnswered(
   const next: Target = {
     ...target,
     health: { kind: 'alive' },
-    answeredAt: at,
+    repliedAt: at,
     probes: target.probes.filter((entry) => entry.id !== probe.id),
   };
   const isReturn =
@@ -199,7 +199,7 @@ export function probeAnswered(
   return { state: withTarget(state, probe.address, next), effects };
 }
 
-/** Counts a miss, unless something better is known since the probe started. */
+/** Counts a miss, unless the proxy has replied since the probe started or the probe is distrusted. */
 export function probeFailed(
   state: DetectorState,
   settings: CoordinatorSettings,
@@ -210,55 +210,60 @@ export function probeFailed(
   const started = target?.probes.find((entry) => entry.id === probe.id);
   if (target === undefined || started === undefined) return state;
   const probes = target.probes.filter((entry) => entry.id !== probe.id);
-  const isVoid = started.startedAt < target.answeredAt || started.startedAt < state.distrustBefore;
-  if (isVoid) return withTarget(state, probe.address, { ...target, probes });
+  const isStale = started.startedAt < target.repliedAt || started.startedAt < state.distrustBefore;
+  if (isStale) return withTarget(state, probe.address, { ...target, probes });
   const health = afterMiss(target.health, settings, at);
   const nextProbeAt = Math.min(target.nextProbeAt, at + probePause(health, settings));
   return withTarget(state, probe.address, { ...target, probes, health, nextProbeAt });
 }
 
-/** This process stood still: the probes that run now prove nothing by failing. */
+/** Ignores failures of the probes in flight. Called after this process stalled. */
 export function distrustRunningProbes(state: DetectorState, at: number): DetectorState {
   return { ...state, distrustBefore: at };
 }
 
-/** Notes whether the broker answers. When it comes back, misses are counted anew. */
-export function brokerReach(
+/** Records whether the broker is reachable. Miss counts are reset when it recovers. */
+export function setBrokerUnreachable(
   state: DetectorState,
   isBrokerLost: boolean,
   at: number,
 ): DetectorState {
   if (isBrokerLost === state.isBrokerLost) return state;
   const next = { ...state, isBrokerLost };
-  return isBrokerLost ? next : startAfresh(next, at);
+  return isBrokerLost ? next : resetMisses(next, at);
 }
 
-/** Sets or releases the brake, then reports those who are due unless reporting is suspended. */
+/** Updates the circuit breaker, then sends the reports that are due unless reporting is suspended. */
 export function planReports(
   state: DetectorState,
   settings: CoordinatorSettings,
   at: number,
 ): DetectorStep {
-  const braked = reviewBrake(state, settings, at);
-  const effects = [...braked.effects];
+  const reviewed = updateCircuitBreaker(state, settings, at);
+  const effects = [...reviewed.effects];
   const changed: [NodeAddress, Target][] = [];
-  let room = settings.reportsMax;
-  for (const [address, target] of braked.state.targets) {
-    const verdict = judge(target, settings, at, isSuspended(braked.state) || room === 0);
-    if (verdict === null) continue;
-    changed.push([address, { ...target, health: verdict.health }]);
-    if (!verdict.isReport) continue;
-    room -= 1;
-    const downMs = at - Math.max(target.answeredAt, target.watchedSince);
+  let capacity = settings.reportsMax;
+  for (const [address, target] of reviewed.state.targets) {
+    const decision = evaluateTarget(
+      target,
+      settings,
+      at,
+      isSuspended(reviewed.state) || capacity === 0,
+    );
+    if (decision === null) continue;
+    changed.push([address, { ...target, health: decision.health }]);
+    if (!decision.isReport) continue;
+    capacity -= 1;
+    const downMs = at - Math.max(target.repliedAt, target.watchedSince);
     effects.push({ kind: 'report-failure', address, downMs });
   }
   return {
-    state: { ...braked.state, targets: withEntries(braked.state.targets, changed) },
+    state: { ...reviewed.state, targets: withEntries(reviewed.state.targets, changed) },
     effects,
   };
 }
 
-/** The broker took the report. */
+/** Records that the broker acknowledged the report. */
 export function reportDone(state: DetectorState, address: NodeAddress): DetectorStep {
   const target = state.targets.get(address);
   if (target?.health.kind !== 'reported' || target.health.isAcknowledged) {
@@ -271,7 +276,7 @@ export function reportDone(state: DetectorState, address: NodeAddress): Detector
   };
 }
 
-/** The report did not arrive: again after a tick. */
+/** Schedules a retry of a failed report after one tick. */
 export function reportFailed(
   state: DetectorState,
   settings: CoordinatorSettings,
@@ -288,11 +293,11 @@ export function reportFailed(
   };
 }
 
-/** A proxy of which nothing is known. Results of probes that were sent before are not waited for. */
+/** Creates a target without history. Results of earlier probes are ignored. */
 function newTarget(at: number): Target {
   return {
     health: { kind: 'unknown' },
-    answeredAt: -Infinity,
+    repliedAt: -Infinity,
     watchedSince: at,
     nextProbeAt: at,
     probes: [],
@@ -320,8 +325,8 @@ function afterMiss(health: Health, settings: CoordinatorSettings, at: number): H
   return { kind: 'suspect', misses: health.misses + 1, lastMissAt: at };
 }
 
-/** Forgets what was seen in doubtful times: the misses so far, and the probes still under way. */
-function startAfresh(state: DetectorState, at: number): DetectorState {
+/** Discards the evidence from a suspension: the miss counts and the probes in flight. */
+function resetMisses(state: DetectorState, at: number): DetectorState {
   const changed: [NodeAddress, Target][] = [];
   for (const [address, target] of state.targets) {
     if (target.health.kind === 'suspect') {
@@ -331,7 +336,7 @@ function startAfresh(state: DetectorState, at: number): DetectorState {
   return { ...state, targets: withEntries(state.targets, changed), distrustBefore: at };
 }
 
-function reviewBrake(
+function updateCircuitBreaker(
   state: DetectorState,
   settings: CoordinatorSettings,
   at: number,
@@ -340,40 +345,42 @@ function reviewBrake(
   let missing = 0;
   let failing = 0;
   for (const target of state.targets.values()) {
-    // The broker has dealt with the marked ones: they are old news, not a sudden loss of most targets.
+    // The broker has already handled marked proxies, so they do not indicate a sudden mass failure.
     if (target.isMarkedFailed) continue;
     targets += 1;
     const isMissing = target.health.kind === 'suspect' || target.health.kind === 'reported';
     if (isMissing) missing += 1;
     if (isMissing || isOverdue(target, settings, at)) failing += 1;
   }
-  const isBraking = missing > 0 && isMassFailure({ failing, targets }, settings);
-  const next = { ...state, brake: isBraking ? { failing, targets } : null };
-  if (isBraking === (state.brake !== null)) return { state: isBraking ? next : state, effects: [] };
-  const kind = isBraking ? 'brake-set' : 'brake-released';
+  const isOpen = missing > 0 && isMassFailure({ failing, targets }, settings);
+  const next = { ...state, circuitBreaker: isOpen ? { failing, targets } : null };
+  if (isOpen === (state.circuitBreaker !== null))
+    return { state: isOpen ? next : state, effects: [] };
+  const kind = isOpen ? 'circuit-breaker-opened' : 'circuit-breaker-closed';
   return {
-    state: isBraking ? next : startAfresh(next, at),
+    state: isOpen ? next : resetMisses(next, at),
     effects: [notify({ kind, failing, targets })],
   };
 }
 
-/** Has owed an answer for longer than between two probes: no miss yet, but a sign of trouble. */
+/** Checks for a probe pending for several probe intervals. It is not a miss yet, but counts for the circuit breaker. */
 function isOverdue(target: Target, settings: CoordinatorSettings, at: number): boolean {
   const oldest = target.probes[0];
   if (oldest === undefined) return false;
-  return at - Math.max(oldest.startedAt, target.answeredAt) > 3 * settings.probeIntervalMs;
+  return at - Math.max(oldest.startedAt, target.repliedAt) > 3 * settings.probeIntervalMs;
 }
 
-function judge(
+function evaluateTarget(
   target: Target,
   settings: CoordinatorSettings,
   at: number,
-  isHeld: boolean,
+  isBlocked: boolean,
 ): { readonly health: Health; readonly isReport: boolean } | null {
   const { health, isMarkedFailed } = target;
-  const needed = settings.missesToReport * (target.answeredAt === -Infinity ? NEW_PATIENCE : 1);
+  const needed =
+    settings.missesToReport * (target.repliedAt === -Infinity ? STARTUP_GRACE_FACTOR : 1);
   const isDead = health.kind === 'suspect' && health.misses >= needed;
-  // Repeated only on what was seen just now: it may have returned since the miss before.
+  // Repeat a report only after a fresh miss, since the proxy may have recovered.
   const isDueAgain =
     health.kind === 'reported' &&
     health.nextReportAt <= at &&
@@ -386,7 +393,7 @@ function judge(
       isReport: false,
     };
   }
-  if (isHeld) return null;
+  if (isBlocked) return null;
   const nextReportAt = at + settings.reportIntervalMs;
   const isRepeated = health.kind === 'reported';
   const missedAt = isRepeated ? health.missedAt : at;

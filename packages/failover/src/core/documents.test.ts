@@ -1,7 +1,7 @@
 import { encodeSetCluster, encodeSetRepl, setClusterOf, setReplOf } from '@undermoon/cluster-meta';
 import { describe, expect, test } from 'vitest';
-import { address, clusterOf, epoch, stable, tagged } from '../../test/fixtures.ts';
-import { documentsOf, membersOf, partnersOf } from './documents.ts';
+import { address, createCluster, epoch, stable, tagged } from '../../test/fixtures.ts';
+import { buildDocuments, listMembers, findPartners } from './documents.ts';
 
 const A = address('10.0.1.1:6001');
 const B = address('10.0.1.2:6001');
@@ -16,7 +16,7 @@ const MIGRATION = {
   dstNodeAddress: address('10.0.1.3:7001'),
 };
 
-const CLUSTER = clusterOf('demo', 7, [
+const CLUSTER = createCluster('demo', 7, [
   {
     proxies: [A, B],
     position: 'normal',
@@ -33,8 +33,8 @@ const CLUSTER = clusterOf('demo', 7, [
 ]);
 
 describe('documents of a cluster', () => {
-  test('each is what the broker serves: own nodes, and all other proxies with masters', () => {
-    const documents = documentsOf(CLUSTER, []);
+  test('match those of the broker: own nodes, and all other proxies with masters', () => {
+    const documents = buildDocuments(CLUSTER, []);
     expect(documents.map(({ meta }) => meta.address)).toEqual([A, B, C, D]);
     const [first] = documents;
     expect(first!.meta.nodes.map((node) => node.role)).toEqual(['master', 'replica']);
@@ -46,8 +46,8 @@ describe('documents of a cluster', () => {
     expect(first!.meta).toMatchObject({ clusterName: 'demo', epoch: 7 });
   });
 
-  test('encode to the commands of the specification, word for word', () => {
-    const { meta } = documentsOf(CLUSTER, [])[0]!;
+  test('encode to exactly the commands in the specification', () => {
+    const { meta } = buildDocuments(CLUSTER, [])[0]!;
     expect(encodeSetRepl(setReplOf(meta)).join(' ')).toBe(
       '7 NOFLAG master demo 10.0.1.1:7001 1 10.0.1.2:8001 10.0.1.2:6001 replica demo 10.0.1.1:8001 1 10.0.1.2:7001 10.0.1.2:6001',
     );
@@ -60,11 +60,11 @@ describe('documents of a cluster', () => {
     );
   });
 
-  test('replicas are told to proxies that have an address as a replica', () => {
+  test('include replicas only for proxies with a replica address', () => {
     const replicaAddress = address('10.0.1.1:6002');
     const replicas = [{ master: B, address: replicaAddress }];
     const replicaAddresses = [{ proxyAddress: A, replicaAddress }];
-    const [a, b] = documentsOf({ ...CLUSTER, replicas, replicaAddresses }, []);
+    const [a, b] = buildDocuments({ ...CLUSTER, replicas, replicaAddresses }, []);
     expect(a!.meta).toMatchObject({ replicaAddress, replicas });
     expect(b!.meta).toMatchObject({ replicaAddress: null, replicas: null });
     expect(encodeSetCluster(setClusterOf(a!.meta), { compress: false }).join(' ')).toContain(
@@ -72,27 +72,29 @@ describe('documents of a cluster', () => {
     );
   });
 
-  test('rank: asked for first, then importing, then without slots, then the rest', () => {
+  test('are ranked: explicitly requested, importing, without slots, then the rest', () => {
     const rankOf = (first: readonly (typeof A)[]): Record<string, number> =>
-      Object.fromEntries(documentsOf(CLUSTER, first).map(({ meta, rank }) => [meta.address, rank]));
+      Object.fromEntries(
+        buildDocuments(CLUSTER, first).map(({ meta, rank }) => [meta.address, rank]),
+      );
     expect(rankOf([])).toEqual({ [A]: 2, [B]: 2, [C]: 0, [D]: 1 });
     expect(rankOf([B, A])).toEqual({ [B]: -2, [A]: -1, [C]: 0, [D]: 1 });
   });
 
-  test('a proxy with replicas only has a document, but is no peer of the others', () => {
-    const flipped = clusterOf('demo', 8, [
+  test('exist for a proxy with only replicas, which is not listed as a peer', () => {
+    const flipped = createCluster('demo', 8, [
       { proxies: [A, B], position: 'second', parts: [[stable(0, 8191)], [stable(8192, 16_383)]] },
     ]);
-    const [a, b] = documentsOf(flipped, []);
+    const [a, b] = buildDocuments(flipped, []);
     expect(a!.meta.nodes.map((node) => node.role)).toEqual(['replica', 'replica']);
     expect(a!.meta.peers.map((peer) => peer.proxyAddress)).toEqual([B]);
     expect(b!.meta.peers).toEqual([]);
-    expect(membersOf(flipped)).toEqual([A, B]);
+    expect(listMembers(flipped)).toEqual([A, B]);
   });
 
   test('the partner holds the other ends of the replication pairs', () => {
-    expect(partnersOf(CLUSTER, A)).toEqual([B]);
-    expect(partnersOf(CLUSTER, D)).toEqual([C]);
-    expect(partnersOf(CLUSTER, address('10.9.9.9:1'))).toEqual([]);
+    expect(findPartners(CLUSTER, A)).toEqual([B]);
+    expect(findPartners(CLUSTER, D)).toEqual([C]);
+    expect(findPartners(CLUSTER, address('10.9.9.9:1'))).toEqual([]);
   });
 });

@@ -9,22 +9,23 @@ import type {
 
 import type { WatchedMaster } from './server-watch.ts';
 
-/** What one proxy has to know, and its place in the order of sending: lower ranks go first. */
+/** The metadata of one proxy with its push priority. Lower ranks are pushed first. */
 export interface RankedDocument {
   readonly meta: ProxyMeta;
   readonly rank: number;
 }
 
-/** Of a proxy that takes slots over. */
+/** The rank of a proxy that imports slots. */
 export const RANK_IMPORTING = 0;
 const RANK_WITHOUT_SLOTS = 1;
 const RANK_OTHER = 2;
 
 /**
- * The documents of all proxies of a cluster, as the broker would serve them one by one. Proxies in `first` rank before all
- * others, in that order; then those that import slots, so that the new owner knows before the old one redirects clients to it.
+ * Derives the per-proxy documents that the broker would serve for a cluster. Proxies in `first` rank highest, in
+ * that order. Importing proxies follow, so that the new owner is updated before the old one redirects clients to
+ * it.
  */
-export function documentsOf(
+export function buildDocuments(
   cluster: ClusterMeta,
   first: readonly NodeAddress[],
 ): readonly RankedDocument[] {
@@ -41,7 +42,7 @@ export function documentsOf(
   return [...nodesByProxy].map(([address, nodes]) => {
     const replicaAddress = replicaAddresses.get(address) ?? null;
     return {
-      rank: rankOf(address, nodes, first),
+      rank: computeRank(address, nodes, first),
       meta: {
         address,
         replicaAddress,
@@ -49,7 +50,7 @@ export function documentsOf(
         epoch: cluster.epoch,
         nodes,
         peers: peers.filter((peer) => peer.proxyAddress !== address),
-        // Others may be of a version that refuses what it does not know.
+        // Proxies without a replica address may run an older version that rejects the REPLICA section.
         replicas: replicaAddress === null ? null : cluster.replicas,
         clusterConfig: cluster.config,
       },
@@ -58,18 +59,18 @@ export function documentsOf(
 }
 
 /** The proxies of a cluster, each once, in chunk order. */
-export function membersOf(cluster: ClusterMeta): readonly NodeAddress[] {
+export function listMembers(cluster: ClusterMeta): readonly NodeAddress[] {
   return [...groupByProxy(cluster).keys()];
 }
 
-/** The proxies that hold the other ends of this proxy's replication pairs: its half of the chunk's survivors. */
-export function partnersOf(cluster: ClusterMeta, address: NodeAddress): readonly NodeAddress[] {
+/** Returns the proxies at the other ends of this proxy's replication pairs. */
+export function findPartners(cluster: ClusterMeta, address: NodeAddress): readonly NodeAddress[] {
   const own = cluster.nodes.filter((node) => node.proxyAddress === address);
   return [...new Set(own.flatMap((node) => node.peers.map((peer) => peer.proxyAddress)))];
 }
 
-/** The masters with slots beside this proxy, and the replica that would take the place of each. */
-export function servingMastersOf(
+/** Returns this proxy's masters that own slots, each with the replica that would replace it. */
+export function listServingMasters(
   cluster: ClusterMeta,
   address: NodeAddress,
 ): readonly WatchedMaster[] {
@@ -81,8 +82,8 @@ export function servingMastersOf(
     }));
 }
 
-/** How many slots a proxy serves with this master, or with all of its masters if `node` is null. */
-export function servedSlotsOf(
+/** Counts the slots that a proxy serves from one master, or from all of its masters if `node` is `null`. */
+export function countServedSlots(
   cluster: ClusterMeta,
   address: NodeAddress,
   node: NodeAddress | null,
@@ -91,13 +92,13 @@ export function servedSlotsOf(
     ({ role, proxyAddress, address: own }) =>
       role === 'master' && proxyAddress === address && (node === null || node === own),
   );
-  // What is on its way to a master is still served by another one.
-  const served = slotsOf(masters).filter(({ tag }) => tag.kind !== 'importing');
+  // Importing slots are still served by their source.
+  const served = listMasterSlots(masters).filter(({ tag }) => tag.kind !== 'importing');
   const ranges = served.flatMap((entry) => entry.ranges);
   return ranges.reduce((sum, [start, end]) => sum + end - start + 1, 0);
 }
 
-/** A master with slots. */
+/** Checks whether the node is a master with slots. */
 export function isServing(node: NodeMeta): boolean {
   return node.role === 'master' && node.slots.length > 0;
 }
@@ -112,22 +113,22 @@ function groupByProxy(cluster: ClusterMeta): ReadonlyMap<NodeAddress, readonly N
   return groups;
 }
 
-function rankOf(
+function computeRank(
   address: NodeAddress,
   nodes: readonly NodeMeta[],
   first: readonly NodeAddress[],
 ): number {
-  const place = first.indexOf(address);
-  if (place >= 0) return place - first.length;
+  const index = first.indexOf(address);
+  if (index >= 0) return index - first.length;
   if (isImporting(nodes)) return RANK_IMPORTING;
-  return slotsOf(nodes).length === 0 ? RANK_WITHOUT_SLOTS : RANK_OTHER;
+  return listMasterSlots(nodes).length === 0 ? RANK_WITHOUT_SLOTS : RANK_OTHER;
 }
 
-/** Whether the nodes of a proxy take slots over from others. */
+/** Checks whether any of the nodes imports slots. */
 export function isImporting(nodes: readonly NodeMeta[]): boolean {
-  return slotsOf(nodes).some((entry) => entry.tag.kind === 'importing');
+  return listMasterSlots(nodes).some((entry) => entry.tag.kind === 'importing');
 }
 
-function slotsOf(nodes: readonly NodeMeta[]): readonly TaggedSlots[] {
+function listMasterSlots(nodes: readonly NodeMeta[]): readonly TaggedSlots[] {
   return nodes.filter((node) => node.role === 'master').flatMap((node) => node.slots);
 }

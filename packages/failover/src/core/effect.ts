@@ -15,20 +15,20 @@ export interface PushParts {
   readonly cluster: boolean;
 }
 
-/** A permission to serve, for `leaseMs` from the time of the token on; with 0, without end. */
+/** A lease to serve for `leaseMs`, counted from the token's time. A `leaseMs` of 0 never expires. */
 export interface LeaseGrant {
-  /** On the proxy's clock; 0: it has none to refer to yet, and may serve no longer than it could before. */
+  /** A timestamp on the proxy's clock, or 0 if this grant does not extend the lease. */
   readonly token: number;
   readonly leaseMs: number;
-  /** Of the newest metadata that is known for the proxy: with an older one it has no permission. */
+  /** The epoch of the newest known metadata for the proxy. The lease is invalid with older metadata. */
   readonly epoch: Epoch;
-  /** Nobody could take over: it may serve until it hears otherwise. */
+  /** No other proxy could take over, so this one may serve until further notice. */
   readonly isAlone: boolean;
-  /** How many slots of other proxies of its cluster nobody serves, as far as this coordinator sees. */
+  /** The number of unserved slots on other proxies of the cluster, as seen by this coordinator. */
   readonly downSlots: number;
 }
 
-/** What the shell has to do. Each is answered by exactly one event, within its time limit. */
+/** A side effect for the shell to run. Unless noted, it produces exactly one event within its timeout. */
 export type CoordinatorEffect = Variants<Effects>;
 
 interface Effects {
@@ -37,13 +37,13 @@ interface Effects {
   push: { id: number; address: NodeAddress; meta: ProxyMeta; parts: PushParts };
   'read-inventory': {
     id: number;
-    /** The addresses need not be listed again while the epoch is this one. */
+    /** Skips listing the addresses if the broker still has this epoch. */
     knownEpoch: Epoch | null;
     withFailures: boolean;
   };
   'read-epoch': { id: number };
   'read-failures': object;
-  /** Wait for what changes after `since`, and read what it names. Null: only ask where to begin. */
+  /** Waits for changes after `since` and reads the changed documents. With `null`, only fetches the starting cursor. */
   watch: { id: number; since: BrokerCursor | null };
   'read-documents': { id: number };
   'read-free-documents': { id: number; addresses: readonly NodeAddress[] };
@@ -52,11 +52,11 @@ interface Effects {
     /** Proxies to push to before the others, in this order. */
     first: readonly NodeAddress[];
   };
-  /** The document of a proxy that is in no cluster. */
+  /** Reads the document of a free proxy. */
   'read-proxy': { address: NodeAddress };
   'report-failure': {
     address: NodeAddress;
-    /** For how long it, or its Redis server, has not answered already. */
+    /** How long the proxy or its Redis server has been unreachable. */
     downMs: number;
   };
   'withdraw-report': { id: number; address: NodeAddress };
@@ -66,13 +66,13 @@ interface Effects {
   balance: { id: number; name: ClusterName };
   commit: { id: number; key: string; task: MigrationTask };
   'recover-epochs': object;
-  /** Not answered: close what is open towards this address. */
+  /** Closes the connections to this address. Produces no event. */
   forget: { address: NodeAddress };
-  /** Not answered. */
+  /** Produces no event. */
   notice: { notice: CoordinatorNotice };
 }
 
-/** A notice as an effect. */
+/** Wraps a notice in an effect. */
 export function notify(notice: CoordinatorNotice): CoordinatorEffect {
   return { kind: 'notice', notice };
 }

@@ -1,7 +1,7 @@
-// Proxies that know a higher epoch than the broker: its store was restored from an older copy, or the proxy
-// belongs to somebody else. Such a proxy refuses all we send, silently. It is held back and an alarm is
-// raised; when it is half of its cluster or more, the whole cluster is held back, because an old document
-// would be taken by those members that have restarted, and slots would have two owners.
+// Detects proxies with a higher epoch than the broker, which means that the broker was restored from a backup or
+// the proxy belongs to another broker. Such a proxy ignores our pushes, so it is suspended and an alarm is raised.
+// If half or more of a cluster is ahead, the entire cluster is suspended: restarted members would accept the stale
+// document, and slots would have two owners (split brain).
 
 import type { ClusterName, Epoch, NodeAddress } from '@undermoon/cluster-meta';
 import type { Step } from '@undermoon/runtime';
@@ -11,34 +11,34 @@ import { retarget, withEntries } from './schedule.ts';
 import type { CoordinatorSettings } from './settings.ts';
 
 export interface EpochWatchState {
-  /** What each proxy told last, and when it was asked. */
+  /** The last epoch that each proxy reported, and when it was requested. */
   readonly seen: ReadonlyMap<
     NodeAddress,
-    { readonly epoch: Epoch; readonly askedAt: number } | null
+    { readonly epoch: Epoch; readonly requestedAt: number } | null
   >;
   readonly ahead: ReadonlySet<NodeAddress>;
-  readonly heldClusters: ReadonlySet<ClusterName>;
+  readonly suspendedClusters: ReadonlySet<ClusterName>;
   readonly nextRecoveryAt: number;
   /**
-   * The broker's epoch before it fell. Until it is above that again, the broker's state is an old copy, and the documents
-   * that are remembered here are newer. Null: it never fell, or has caught up.
+   * The broker's epoch before it regressed, or `null` if it never did or has caught up. Until the broker passes
+   * this epoch again, the documents cached here are newer than its state.
    */
   readonly lostEpoch: Epoch | null;
 }
 
 type EpochStep = Step<EpochWatchState, CoordinatorEffect>;
 
-/** Nothing known. */
+/** Creates the initial state. */
 export function newEpochWatch(): EpochWatchState {
-  const nothing = {
+  const empty = {
     seen: new Map(),
     ahead: new Set<NodeAddress>(),
-    heldClusters: new Set<ClusterName>(),
+    suspendedClusters: new Set<ClusterName>(),
   };
-  return { ...nothing, nextRecoveryAt: -Infinity, lostEpoch: null };
+  return { ...empty, nextRecoveryAt: -Infinity, lostEpoch: null };
 }
 
-/** Watches exactly these proxies. */
+/** Sets the monitored proxies. */
 export function watchEpochs(
   state: EpochWatchState,
   addresses: ReadonlySet<NodeAddress>,
@@ -49,31 +49,34 @@ export function watchEpochs(
   return { ...state, seen: map, ahead };
 }
 
-/** Takes the epoch that a proxy told when asked at `askedAt`. One it has had before keeps its earlier time. */
-export function sawEpoch(
+/**
+ * Records the epoch that a proxy reported for a request sent at `requestedAt`. An unchanged epoch keeps its earlier
+ * time.
+ */
+export function recordEpoch(
   state: EpochWatchState,
   address: NodeAddress,
   epoch: Epoch,
-  askedAt: number,
+  requestedAt: number,
 ): EpochWatchState {
-  const known = state.seen.get(address);
-  if (known === undefined || known?.epoch === epoch) return state;
-  return { ...state, seen: withEntries(state.seen, [[address, { epoch, askedAt }]]) };
+  const previous = state.seen.get(address);
+  if (previous === undefined || previous?.epoch === epoch) return state;
+  return { ...state, seen: withEntries(state.seen, [[address, { epoch, requestedAt }]]) };
 }
 
-/** The broker answers with an older epoch than it had, which was `epoch`. */
-export function brokerWentBack(state: EpochWatchState, epoch: Epoch): EpochWatchState {
+/** Records an epoch regression of the broker. `epoch` is the value before the regression. */
+export function recordRegression(state: EpochWatchState, epoch: Epoch): EpochWatchState {
   const { lostEpoch } = state;
   return { ...state, lostEpoch: lostEpoch !== null && lostEpoch > epoch ? lostEpoch : epoch };
 }
 
 /**
- * Judges all proxies against the broker's epoch. Only what a proxy told before the broker was asked
- * counts: later answers may be newer because somebody has just pushed something newer.
+ * Compares all proxies with the broker's epoch. Only epochs requested before the broker was polled count, because
+ * later ones may come from a newer push by another coordinator.
  */
-export function judgeEpochs(
+export function compareEpochs(
   state: EpochWatchState,
-  broker: { readonly epoch: Epoch; readonly askedAt: number },
+  broker: { readonly epoch: Epoch; readonly requestedAt: number },
   members: ReadonlyMap<ClusterName, readonly NodeAddress[]>,
 ): EpochStep {
   const ahead = new Set<NodeAddress>();
@@ -81,8 +84,8 @@ export function judgeEpochs(
   for (const [address, entry] of state.seen) {
     if (entry === null) continue;
     const wasAhead = state.ahead.has(address);
-    const isJudged = entry.askedAt < broker.askedAt;
-    const isAhead = isJudged ? entry.epoch > broker.epoch : wasAhead;
+    const isComparable = entry.requestedAt < broker.requestedAt;
+    const isAhead = isComparable ? entry.epoch > broker.epoch : wasAhead;
     if (isAhead) ahead.add(address);
     if (isAhead === wasAhead) continue;
     const { epoch: proxyEpoch } = entry;
@@ -94,20 +97,20 @@ export function judgeEpochs(
       ),
     );
   }
-  const heldClusters = new Set<ClusterName>();
+  const suspendedClusters = new Set<ClusterName>();
   for (const [name, addresses] of members) {
-    const told = addresses.filter((address) => (state.seen.get(address)?.epoch ?? 0) > 0);
-    const aheadCount = told.filter((address) => ahead.has(address)).length;
-    if (aheadCount > 0 && 2 * aheadCount >= told.length) heldClusters.add(name);
+    const reporting = addresses.filter((address) => (state.seen.get(address)?.epoch ?? 0) > 0);
+    const aheadCount = reporting.filter((address) => ahead.has(address)).length;
+    if (aheadCount > 0 && 2 * aheadCount >= reporting.length) suspendedClusters.add(name);
   }
   const isLost = state.lostEpoch !== null && broker.epoch <= state.lostEpoch;
   const lostEpoch = isLost ? state.lostEpoch : null;
-  return { state: { ...state, ahead, heldClusters, lostEpoch }, effects };
+  return { state: { ...state, ahead, suspendedClusters, lostEpoch }, effects };
 }
 
 /**
- * Asks the broker to learn from its proxies, if that is wanted and needed, and not again before `backoffMaxMs`. It is always
- * wanted where the coordinator has seen that the broker's state is an old copy.
+ * Requests an epoch recovery if proxies are ahead, at most once per `backoffMaxMs`. This requires automatic
+ * recovery to be enabled, unless this coordinator has observed the regression itself.
  */
 export function planRecovery(
   state: EpochWatchState,
@@ -125,11 +128,13 @@ export function planRecovery(
   };
 }
 
-/** Whether decisions about this proxy are held back. */
-export function isHeldBack(
+/** Checks whether pushes and failovers for this proxy are suspended. */
+export function isSuspendedByEpoch(
   state: EpochWatchState,
   address: NodeAddress,
   clusterName: ClusterName | null,
 ): boolean {
-  return state.ahead.has(address) || (clusterName !== null && state.heldClusters.has(clusterName));
+  return (
+    state.ahead.has(address) || (clusterName !== null && state.suspendedClusters.has(clusterName))
+  );
 }

@@ -8,23 +8,23 @@ import type {
 } from '@undermoon/cluster-meta';
 import type { Variants } from '@undermoon/runtime';
 import type { BrokerCursor } from './broker-cursor.ts';
-import type { ServerSight } from './server-sight.ts';
+import type { ServerStatus } from './server-status.ts';
 
-/** When an event is handled, and one random number for whatever it decides. */
+/** The time and the random number that the reducer uses for one event. */
 export interface Moment {
   /** Monotonic milliseconds. */
   readonly at: number;
-  /** At least 0, below 1. */
+  /** A random number in [0, 1). */
   readonly draw: number;
 }
 
-/** How a proxy took one of the two metadata commands: `old` means that it has this epoch or a newer one. */
+/** A proxy's reply to SETREPL or SETCLUSTER. `old` means that it already has this epoch or a newer one. */
 export type PushReply =
   | { readonly kind: 'ok' }
   | { readonly kind: 'old' }
   | { readonly kind: 'warning'; readonly text: string };
 
-/** What happened outside. `id` is that of the effect it answers; an answer nobody waits for is dropped. */
+/** An input to the reducer. `id` identifies the effect that produced it; results with an unknown `id` are dropped. */
 export type CoordinatorInput = Variants<Inputs>;
 
 interface Inputs {
@@ -33,26 +33,26 @@ interface Inputs {
   'probe-answered': {
     id: number;
     address: NodeAddress;
-    /** Its time, on its own clock, for the next permission; null: it knows no leases. */
+    /** A timestamp on the proxy's clock for the next lease, or `null` if it does not support leases. */
     token: number | null;
   };
   'probe-failed': { id: number; address: NodeAddress };
   inspected: {
     id: number;
     address: NodeAddress;
-    /** Null: the proxy did not tell. */
+    /** `null` if the proxy did not report its epoch. */
     epoch: Epoch | null;
     tasks: readonly MigrationTask[];
-    /** Its Redis servers; null: it did not tell. */
-    servers: readonly ServerSight[] | null;
-    /** Why an answer could not be used, or null. */
+    /** The status of its Redis servers, or `null` if it did not report any. */
+    servers: readonly ServerStatus[] | null;
+    /** The error code if a reply was unusable. */
     code: string | null;
   };
   'inspection-failed': { id: number; address: NodeAddress; code: string };
   pushed: {
     id: number;
     address: NodeAddress;
-    /** Null: that command was not asked for. */
+    /** `null` if the command was not sent. */
     repl: PushReply | null;
     cluster: PushReply | null;
   };
@@ -66,14 +66,14 @@ interface Inputs {
   inventory: {
     id: number;
     epoch: Epoch;
-    /** Null: as before. */
+    /** `null` if the list is unchanged. */
     addresses: readonly NodeAddress[] | null;
     failed: readonly NodeAddress[];
-    /** Null: not asked for. */
+    /** `null` if the list was not requested. */
     failures: readonly NodeAddress[] | null;
   };
   'inventory-failed': { id: number; code: string };
-  /** Null: the broker did not tell. */
+  /** `epoch` is `null` if the request failed. */
   epoch: { id: number; epoch: Epoch | null };
   failures: { addresses: readonly NodeAddress[] };
   documents: {
@@ -91,9 +91,9 @@ interface Inputs {
   watched: {
     id: number;
     cursor: BrokerCursor;
-    /** The broker cannot say what changed. */
+    /** The broker cannot list the changes, so a full read is needed. */
     isResync: boolean;
-    /** False: some of what changed could not be read, or is too much to be read one by one. */
+    /** False if some changed documents could not be read, or there were too many to read individually. */
     isComplete: boolean;
     clusters: readonly ClusterMeta[];
     removedClusters: readonly ClusterName[];
@@ -111,12 +111,12 @@ interface Inputs {
     id: number;
     address: NodeAddress;
     code: string;
-    /** Why the broker withholds it; null: it does not, or does not tell. */
+    /** The reason the broker blocked the failover, if it gave one. */
     reason: string | null;
   };
   registered: { id: number; address: NodeAddress };
   'register-failed': { id: number; address: NodeAddress; code: string };
-  /** With a code, not all of it could be balanced, or nothing. */
+  /** A `code` means that balancing failed in part or entirely. */
   balanced: { id: number; name: ClusterName; code: string | null };
   'commit-done': { id: number; key: string };
   'commit-failed': { id: number; key: string; code: string };
@@ -124,5 +124,5 @@ interface Inputs {
   'read-failed': { what: string; code: string };
 }
 
-/** An input with its moment. */
+/** An input with its time and random number. */
 export type CoordinatorEvent = CoordinatorInput & Moment;

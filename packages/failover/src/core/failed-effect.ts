@@ -2,10 +2,10 @@ import { unreachable } from '@undermoon/runtime';
 import type { CoordinatorEffect } from './effect.ts';
 import type { CoordinatorInput } from './event.ts';
 
-/** An effect that is answered by one event. */
+/** An effect that produces one result event. */
 export type AnsweredEffect = Exclude<CoordinatorEffect, { kind: 'notice' | 'forget' }>;
 
-/** The event for an effect that failed. */
+/** Creates the result event for a failed effect. */
 export function failureOf(
   effect: AnsweredEffect,
   code: string,

@@ -1,7 +1,7 @@
-// Which failovers to ask for. A proxy qualifies when the broker's quorum counts it as failed, or when it is
-// marked failed but still holds its place in a cluster for want of a replacement; and in either case only
-// while this coordinator, too, finds it dead. It is asked for again, with growing pauses, until it qualifies no more;
-// each time on a miss that was just seen, since the proxy may have returned since the one before.
+// Decides which failovers to request. A proxy qualifies if a quorum has reported it to the broker, or if it is
+// marked as failed but not yet replaced; in both cases this coordinator must also see it as down. Requests are
+// retried with backoff while the proxy qualifies, each only after a fresh failed probe, since it may have
+// recovered.
 
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import type { Step } from '@undermoon/runtime';
@@ -16,37 +16,37 @@ export interface FailureCase {
   readonly runningId: number | null;
   readonly attempts: number;
   readonly nextAt: number;
-  /** Why the broker withheld it last. */
-  readonly withheld: string | null;
+  /** The last reason the broker gave for blocking the failover. */
+  readonly blockedReason: string | null;
 }
 
 export interface FailureHandlerState {
-  /** The broker's quorum counts these as failed. */
+  /** Proxies that a quorum has reported as failed. */
   readonly confirmed: ReadonlySet<NodeAddress>;
   readonly cases: ReadonlyMap<NodeAddress, FailureCase>;
   readonly nextId: number;
 }
 
-/** What the choice depends on besides the broker's list. */
+/** Inputs from the other state slices. */
 export interface FailureConditions {
   /** Members of clusters that are marked failed. */
   readonly unreplaced: readonly NodeAddress[];
   readonly isDown: (address: NodeAddress) => boolean;
-  /** How long ago a probe of it failed last. */
+  /** Returns the time since the last failed probe of the proxy. */
   readonly missAgeMs: (address: NodeAddress) => number;
-  readonly isHeld: (address: NodeAddress) => boolean;
+  readonly isBlocked: (address: NodeAddress) => boolean;
 }
 
 type FailureStep = Step<FailureHandlerState, CoordinatorEffect>;
 type FailoverDone = Extract<CoordinatorEvent, { kind: 'failover-done' }>;
 type FailoverFailed = Extract<CoordinatorEvent, { kind: 'failover-failed' }>;
 
-/** No failures. */
+/** Creates the initial state. */
 export function newFailureHandler(): FailureHandlerState {
   return { confirmed: new Set(), cases: new Map(), nextId: 1 };
 }
 
-/** Takes the broker's list. */
+/** Stores the broker's list of confirmed failures. */
 export function confirmFailures(
   state: FailureHandlerState,
   addresses: readonly NodeAddress[],
@@ -54,7 +54,7 @@ export function confirmFailures(
   return { ...state, confirmed: new Set(addresses) };
 }
 
-/** Asks for the failovers that are due, and closes the cases that are over. */
+/** Requests the failovers that are due, and drops cases that no longer qualify. */
 export function planFailovers(
   state: FailureHandlerState,
   settings: CoordinatorSettings,
@@ -66,9 +66,9 @@ export function planFailovers(
     [...state.confirmed, ...conditions.unreplaced].filter(conditions.isDown),
   );
   const cases = new Map<NodeAddress, FailureCase>();
-  let room = settings.failoversMax;
+  let capacity = settings.failoversMax;
   for (const [address, entry] of state.cases) {
-    if (entry.runningId !== null) room -= 1;
+    if (entry.runningId !== null) capacity -= 1;
     if (entry.runningId !== null || qualified.has(address)) cases.set(address, entry);
   }
   let nextId = state.nextId;
@@ -78,16 +78,16 @@ export function planFailovers(
       runningId: null,
       attempts: 0,
       nextAt: at,
-      withheld: null,
+      blockedReason: null,
     };
-    const isDue = entry.runningId === null && entry.nextAt <= at && room > 0;
-    // The broker's list takes a moment to come after the report that completes the quorum.
+    const isDue = entry.runningId === null && entry.nextAt <= at && capacity > 0;
+    // Allow for the round trip between the report that completes the quorum and the broker's list.
     const ageMax = entry.attempts === 0 ? 2 * settings.missSpacingMs : 0;
-    if (!isDue || conditions.missAgeMs(address) > ageMax || conditions.isHeld(address)) {
+    if (!isDue || conditions.missAgeMs(address) > ageMax || conditions.isBlocked(address)) {
       cases.set(address, entry);
       continue;
     }
-    room -= 1;
+    capacity -= 1;
     effects.push({ kind: 'failover', id: nextId, address });
     cases.set(address, { ...entry, runningId: nextId, attempts: entry.attempts + 1 });
     nextId += 1;
@@ -96,8 +96,8 @@ export function planFailovers(
 }
 
 /**
- * Done. The proxy is on the broker's list once more until the next call clears its reports, so the case
- * stays, and a later call comes after a pause.
+ * Handles a successful failover. The broker keeps listing the proxy until the next request clears its reports, so
+ * the case stays open and that request follows after a backoff.
  */
 export function failoverDone(
   state: FailureHandlerState,
@@ -106,16 +106,23 @@ export function failoverDone(
 ): FailureStep {
   const entry = state.cases.get(event.address);
   if (entry === undefined || entry.runningId !== event.id) return { state, effects: [] };
-  const nextAt = event.at + pause(entry, settings, event.draw);
+  const nextAt = event.at + computeBackoff(entry, settings, event.draw);
   const replacement = event.replacement?.address ?? null;
-  const isNews = entry.attempts === 1 || replacement !== null;
+  const shouldNotify = entry.attempts === 1 || replacement !== null;
   return {
-    state: withCase(state, event.address, { ...entry, runningId: null, nextAt, withheld: null }),
-    effects: isNews ? [notify({ kind: 'failover-done', address: event.address, replacement })] : [],
+    state: withCase(state, event.address, {
+      ...entry,
+      runningId: null,
+      nextAt,
+      blockedReason: null,
+    }),
+    effects: shouldNotify
+      ? [notify({ kind: 'failover-done', address: event.address, replacement })]
+      : [],
   };
 }
 
-/** Refused or lost: again after a pause. */
+/** Schedules a retry of a rejected or lost request with backoff. */
 export function failoverFailed(
   state: FailureHandlerState,
   settings: CoordinatorSettings,
@@ -124,17 +131,17 @@ export function failoverFailed(
   const { address, code } = event;
   const entry = state.cases.get(address);
   if (entry === undefined || entry.runningId !== event.id) return { state, effects: [] };
-  if (code === 'FAILOVER_WITHHELD') return withheld(state, settings, event, entry);
-  const retryInMs = pause(entry, settings, event.draw);
-  const next = { ...entry, runningId: null, nextAt: event.at + retryInMs, withheld: null };
+  if (code === 'FAILOVER_WITHHELD') return handleBlocked(state, settings, event, entry);
+  const retryInMs = computeBackoff(entry, settings, event.draw);
+  const next = { ...entry, runningId: null, nextAt: event.at + retryInMs, blockedReason: null };
   return {
     state: withCase(state, address, next),
     effects: [notify({ kind: 'failover-failed', address, code, retryInMs })],
   };
 }
 
-/** Soon again: a copy may become sure, or its proxy may answer again. Each reason is told once. */
-function withheld(
+/** Retries after one tick, since the replica may catch up or its proxy may recover. Each reason is reported once. */
+function handleBlocked(
   state: FailureHandlerState,
   settings: CoordinatorSettings,
   event: FailoverFailed,
@@ -143,15 +150,15 @@ function withheld(
   const { address, at, draw } = event;
   const reason = event.reason ?? event.code;
   const nextAt = at + jittered(settings.tickMs, draw);
-  const next = { ...entry, runningId: null, attempts: 1, nextAt, withheld: reason };
-  const isNews = entry.withheld !== reason;
+  const next = { ...entry, runningId: null, attempts: 1, nextAt, blockedReason: reason };
+  const shouldNotify = entry.blockedReason !== reason;
   return {
     state: withCase(state, address, next),
-    effects: isNews ? [notify({ kind: 'failover-withheld', address, reason })] : [],
+    effects: shouldNotify ? [notify({ kind: 'failover-withheld', address, reason })] : [],
   };
 }
 
-function pause(entry: FailureCase, settings: CoordinatorSettings, draw: number): number {
+function computeBackoff(entry: FailureCase, settings: CoordinatorSettings, draw: number): number {
   const limits = { minMs: settings.backoffMinMs, maxMs: settings.backoffMaxMs };
   return backoffMs(entry.attempts, limits, drawAt(draw, entry.attempts));
 }

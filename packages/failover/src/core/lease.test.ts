@@ -3,12 +3,12 @@ import { address, epoch } from '../../test/fixtures.ts';
 import type { LeaseConditions } from './lease.ts';
 import {
   forgetExchanges,
-  grantOf,
+  computeGrant,
   keepLeases,
   newLeases,
   planExchange,
-  tookEpoch,
-  tookToken,
+  recordExchange,
+  recordToken,
 } from './lease.ts';
 import { DEFAULT_SETTINGS } from './settings.ts';
 
@@ -16,7 +16,7 @@ const A = address('10.0.0.1:6001');
 const SETTINGS = { ...DEFAULT_SETTINGS, leaseMs: 2000 };
 const CONDITIONS: LeaseConditions = {
   coveredEpoch: epoch(7),
-  wantedEpoch: () => epoch(5),
+  desiredEpoch: () => epoch(5),
   isUpToDate: () => true,
   isAlone: () => false,
   downSlots: () => 0,
@@ -24,46 +24,52 @@ const CONDITIONS: LeaseConditions = {
 
 /** Tokens 101 at 100 ms and 201 at 200 ms, and an exchange in between. */
 function between() {
-  const first = tookToken(newLeases(), SETTINGS, { address: A, token: 101 }, 100);
-  const exchanged = tookEpoch(first, SETTINGS, { startedAt: 150, epoch: epoch(7) }, 160);
-  return tookToken(exchanged, SETTINGS, { address: A, token: 201 }, 200);
+  const first = recordToken(newLeases(), SETTINGS, { address: A, token: 101 }, 100);
+  const exchanged = recordExchange(first, SETTINGS, { startedAt: 150, epoch: epoch(7) }, 160);
+  return recordToken(exchanged, SETTINGS, { address: A, token: 201 }, 200);
 }
 
-test('the token that was there before the exchange began is the one that counts', () => {
-  const grant = grantOf(between(), SETTINGS, CONDITIONS, A);
+test('grants the newest token received before the broker request started', () => {
+  const grant = computeGrant(between(), SETTINGS, CONDITIONS, A);
   expect(grant).toEqual({ token: 101, leaseMs: 2000, epoch: 5, isAlone: false, downSlots: 0 });
-  const later = tookEpoch(between(), SETTINGS, { startedAt: 200, epoch: epoch(7) }, 230);
-  expect(grantOf(later, SETTINGS, CONDITIONS, A)).toMatchObject({ token: 201 });
+  const later = recordExchange(between(), SETTINGS, { startedAt: 200, epoch: epoch(7) }, 230);
+  expect(computeGrant(later, SETTINGS, CONDITIONS, A)).toMatchObject({ token: 201 });
 });
 
-test('a proxy that nobody could take over from is told so', () => {
+test('marks the grant as alone if no proxy could take over', () => {
   const conditions = { ...CONDITIONS, isAlone: () => true };
-  expect(grantOf(between(), SETTINGS, conditions, A)).toMatchObject({ token: 101, isAlone: true });
-  expect(grantOf(newLeases(), SETTINGS, conditions, A)).toMatchObject({ token: 0, isAlone: false });
+  expect(computeGrant(between(), SETTINGS, conditions, A)).toMatchObject({
+    token: 101,
+    isAlone: true,
+  });
+  expect(computeGrant(newLeases(), SETTINGS, conditions, A)).toMatchObject({
+    token: 0,
+    isAlone: false,
+  });
 });
 
 test.each([
   ['the broker has something that is not known here', { coveredEpoch: epoch(6) }],
   ['nothing is known of the broker', { coveredEpoch: null }],
   ['the proxy lacks its newest metadata', { isUpToDate: () => false }],
-])('no permission when %s', (_, change) => {
-  const grant = grantOf(between(), SETTINGS, { ...CONDITIONS, ...change }, A);
+])('grants no lease when %s', (_, change) => {
+  const grant = computeGrant(between(), SETTINGS, { ...CONDITIONS, ...change }, A);
   expect(grant).toEqual({ token: 0, leaseMs: 2000, epoch: 5, isAlone: false, downSlots: 0 });
 });
 
-test('no permission from a broker before this one', () => {
+test('grants no lease based on a previous broker', () => {
   const state = forgetExchanges(between());
-  expect(grantOf(state, SETTINGS, CONDITIONS, A)).toMatchObject({ token: 0 });
+  expect(computeGrant(state, SETTINGS, CONDITIONS, A)).toMatchObject({ token: 0 });
 });
 
-test('switched off, proxies are told so, and the broker is not asked', () => {
+test('tells proxies that leases are disabled and does not poll the broker', () => {
   const settings = { ...SETTINGS, leaseMs: 0 };
-  const grant = grantOf(between(), settings, CONDITIONS, A);
+  const grant = computeGrant(between(), settings, CONDITIONS, A);
   expect(grant).toEqual({ token: 0, leaseMs: 0, epoch: 5, isAlone: false, downSlots: 0 });
   expect(planExchange(between(), settings, 9000).effects).toEqual([]);
 });
 
-test('the broker is asked eight times within a lease, one question at a time, and only for proxies that know leases', () => {
+test('polls the broker eight times per lease, one request at a time, if any proxy supports leases', () => {
   expect(planExchange(newLeases(), SETTINGS, 1000).effects).toEqual([]);
   const state = between();
   expect(planExchange(state, SETTINGS, 399).effects).toEqual([]);
@@ -73,11 +79,11 @@ test('the broker is asked eight times within a lease, one question at a time, an
   expect(planExchange(keepLeases(state, new Set()), SETTINGS, 9000).effects).toEqual([]);
 });
 
-test('what is older than a lease is not kept', () => {
+test('discards entries older than a lease', () => {
   let state = newLeases();
   for (let at = 0; at < 60_000; at += 250) {
-    state = tookToken(state, SETTINGS, { address: A, token: at + 1 }, at);
-    state = tookEpoch(state, SETTINGS, { startedAt: at, epoch: epoch(7) }, at);
+    state = recordToken(state, SETTINGS, { address: A, token: at + 1 }, at);
+    state = recordExchange(state, SETTINGS, { startedAt: at, epoch: epoch(7) }, at);
   }
   expect(state.exchanges).toHaveLength(8);
   expect(state.tokens.get(A)).toHaveLength(8);

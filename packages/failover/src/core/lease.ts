@@ -1,6 +1,6 @@
-// Permissions to serve, which proxies get with each probe. A proxy answers a probe with a token, the time on its own clock.
+// Leases, which proxies receive with each probe. A proxy replies to a probe with a token, the time on its own clock.
 // It gets back the newest token that was here before the latest exchange with the broker began, and may serve for the
-// length of the lease from that time on. So whatever is delayed or frozen on the way, its permission ends at most one
+// length of the lease from that time on. So despite any delay or process pause, its lease ends at most one
 // lease after the broker had nothing newer for it.
 //
 //   proxy        token 1 ........ token 2 ........ token 3
@@ -13,7 +13,7 @@ import type { CoordinatorEffect, LeaseGrant } from './effect.ts';
 import { withEntries } from './schedule.ts';
 import type { CoordinatorSettings } from './settings.ts';
 
-/** An answer of the broker with its epoch. It was asked at `startedAt`. */
+/** The broker's epoch, from a request sent at `startedAt`. */
 interface Exchange {
   readonly startedAt: number;
   readonly epoch: Epoch;
@@ -25,7 +25,7 @@ interface Token {
 }
 
 export interface LeaseState {
-  /** The answers that are not older than a lease, the oldest first. */
+  /** The broker responses within the last lease period, oldest first. */
   readonly exchanges: readonly Exchange[];
   readonly tokens: ReadonlyMap<NodeAddress, readonly Token[]>;
   readonly runningId: number | null;
@@ -33,27 +33,27 @@ export interface LeaseState {
   readonly nextId: number;
 }
 
-/** The other facts that a lease depends on. */
+/** Inputs from the other state slices. */
 export interface LeaseConditions {
   /** All changes that the broker had made up to this epoch are known here. */
   readonly coveredEpoch: Epoch | null;
   /** The epoch of the newest metadata that is known for the proxy. */
-  readonly wantedEpoch: (address: NodeAddress) => Epoch;
-  /** Whether the proxy has that metadata. */
+  readonly desiredEpoch: (address: NodeAddress) => Epoch;
+  /** Checks whether the proxy has that metadata. */
   readonly isUpToDate: (address: NodeAddress) => boolean;
-  /** Whether the broker thinks that every proxy which could take over from this one has failed. */
+  /** Checks whether the broker has marked all proxies that could take over from this one as failed. */
   readonly isAlone: (address: NodeAddress) => boolean;
   readonly downSlots: (address: NodeAddress) => number;
 }
 
-/** The broker is asked again if it was not asked within this share of a lease. */
+/** The number of times the broker is polled per lease period. */
 const EXCHANGES_PER_LEASE = 8;
 
 export function newLeases(): LeaseState {
   return { exchanges: [], tokens: new Map(), runningId: null, startedAt: -Infinity, nextId: 1 };
 }
 
-/** Asks the broker for its epoch, unless it has just told it. */
+/** Polls the broker's epoch, unless a recent response is available. */
 export function planExchange(
   state: LeaseState,
   settings: CoordinatorSettings,
@@ -70,8 +70,8 @@ export function planExchange(
   };
 }
 
-/** The broker has told its epoch. */
-export function tookEpoch(
+/** Records an epoch response from the broker. */
+export function recordExchange(
   state: LeaseState,
   settings: CoordinatorSettings,
   exchange: Exchange,
@@ -83,13 +83,13 @@ export function tookEpoch(
   return { ...state, exchanges };
 }
 
-/** Another broker may answer from now on, or the same one with an older state. */
+/** Discards all broker responses after the broker changed or its epoch regressed. */
 export function forgetExchanges(state: LeaseState): LeaseState {
   return { ...state, exchanges: [], runningId: null };
 }
 
-/** A proxy has answered a ping with this token. */
-export function tookToken(
+/** Records the token from a probe reply. */
+export function recordToken(
   state: LeaseState,
   settings: CoordinatorSettings,
   { address, token }: { readonly address: NodeAddress; readonly token: number },
@@ -108,8 +108,8 @@ export function keepLeases(state: LeaseState, known: ReadonlySet<NodeAddress>): 
   return { ...state, tokens };
 }
 
-/** The lease that the next ping of a proxy brings. */
-export function grantOf(
+/** Computes the lease to send with the next probe of a proxy. */
+export function computeGrant(
   state: LeaseState,
   settings: CoordinatorSettings,
   conditions: LeaseConditions,
@@ -118,7 +118,7 @@ export function grantOf(
   const { leaseMs } = settings;
   const { coveredEpoch } = conditions;
   const tokens = state.tokens.get(address);
-  // All changes up to that answer are known here, and the proxy has them.
+  // Use the latest response whose changes are all cached here and delivered to the proxy.
   const exchange =
     coveredEpoch !== null && tokens !== undefined && conditions.isUpToDate(address)
       ? state.exchanges.findLast(({ epoch }) => epoch <= coveredEpoch)
@@ -127,7 +127,7 @@ export function grantOf(
     exchange === undefined
       ? undefined
       : tokens?.findLast(({ gotAt }) => gotAt <= exchange.startedAt);
-  const epoch = conditions.wantedEpoch(address);
+  const epoch = conditions.desiredEpoch(address);
   const common = { leaseMs, epoch, downSlots: conditions.downSlots(address) };
   return token === undefined || leaseMs === 0
     ? { ...common, token: 0, isAlone: false }

@@ -1,5 +1,5 @@
-// What each proxy should know, and what it is known to have. A document is sent when its epoch is above
-// what the proxy acknowledged; a proxy whose own epoch fell below that has restarted and gets it again.
+// Reconciles the desired metadata of each proxy with what it has acknowledged. A document is pushed when its epoch
+// is above the acknowledged one. A proxy whose epoch fell below that has restarted and gets the document again.
 
 import type { ClusterName, Epoch, NodeAddress, ProxyMeta } from '@undermoon/cluster-meta';
 import { EPOCH_ZERO } from '@undermoon/cluster-meta';
@@ -13,26 +13,23 @@ import { backoffMs, retarget, drawAt, withEntries } from './schedule.ts';
 import type { CoordinatorSettings } from './settings.ts';
 
 export interface SyncEntry {
-  readonly wanted: ProxyMeta | null;
-  readonly wantedAt: number;
+  readonly desired: ProxyMeta | null;
+  readonly desiredAt: number;
   readonly rank: number;
   /** The highest epochs that the proxy is known to have, for each command. */
   readonly ackedRepl: Epoch;
   readonly ackedCluster: Epoch;
   readonly ackedAt: number;
-  /**
-   * The epoch of the last metadata that the proxy took from this coordinator. It does not count if the proxy had
-   * newer metadata.
-   */
-  readonly takenEpoch: Epoch;
-  /** Whether the proxy has told its epoch, or refused to, since it is watched. Nothing is sent before that. */
+  /** The epoch of the last push that the proxy applied. Pushes rejected with OLD_EPOCH do not count. */
+  readonly appliedEpoch: Epoch;
+  /** True once the first inspection has completed, successfully or not. Nothing is pushed before that. */
   readonly isInspected: boolean;
   readonly push: RunningPush | null;
   readonly attempts: number;
   readonly retryAt: number;
 }
 
-/** Metadata that is being sent to a proxy now. There is at most one for each proxy. */
+/** A push in flight. There is at most one per proxy. */
 export interface RunningPush {
   readonly id: number;
   readonly epoch: Epoch;
@@ -44,10 +41,10 @@ export interface MetaSyncState {
   readonly nextId: number;
 }
 
-/** The other facts that decide what is sent next. */
+/** Inputs from the other state slices. */
 export interface PushConditions {
   readonly isAlive: (address: NodeAddress) => boolean;
-  readonly isHeld: (address: NodeAddress) => boolean;
+  readonly isBlocked: (address: NodeAddress) => boolean;
 }
 
 type SyncStep = Step<MetaSyncState, CoordinatorEffect>;
@@ -55,13 +52,13 @@ type Pushed = Extract<CoordinatorEvent, { kind: 'pushed' }>;
 type PushFailed = Extract<CoordinatorEvent, { kind: 'push-failed' }>;
 
 const NEW_ENTRY: SyncEntry = {
-  wanted: null,
-  wantedAt: 0,
+  desired: null,
+  desiredAt: 0,
   rank: 0,
   ackedRepl: EPOCH_ZERO,
   ackedCluster: EPOCH_ZERO,
   ackedAt: -Infinity,
-  takenEpoch: EPOCH_ZERO,
+  appliedEpoch: EPOCH_ZERO,
   isInspected: false,
   push: null,
   attempts: 0,
@@ -80,8 +77,8 @@ export function keepProxies(
   return { state: map === state.entries ? state : { ...state, entries: map }, gone };
 }
 
-/** Takes new metadata. It is ignored if newer metadata is known already. */
-export function wantDocuments(
+/** Sets the desired metadata, ignoring documents older than the current ones. */
+export function setDesiredDocuments(
   state: MetaSyncState,
   documents: readonly RankedDocument[],
   at: number,
@@ -90,16 +87,16 @@ export function wantDocuments(
   for (const { meta, rank } of documents) {
     const entry = state.entries.get(meta.address);
     if (entry === undefined) continue;
-    const wantedEpoch = entry.wanted?.epoch ?? -1;
-    if (meta.epoch < wantedEpoch) continue;
-    const isNewer = meta.epoch > wantedEpoch;
+    const desiredEpoch = entry.desired?.epoch ?? -1;
+    if (meta.epoch < desiredEpoch) continue;
+    const isNewer = meta.epoch > desiredEpoch;
     changed.push([
       meta.address,
       {
         ...entry,
-        wanted: meta,
-        rank: Math.min(rank, isNewer ? rankAfter(entry, meta) : entry.rank),
-        wantedAt: isNewer ? at : entry.wantedAt,
+        desired: meta,
+        rank: Math.min(rank, isNewer ? computeRankLimit(entry, meta) : entry.rank),
+        desiredAt: isNewer ? at : entry.desiredAt,
         attempts: isNewer ? 0 : entry.attempts,
         retryAt: isNewer ? at : entry.retryAt,
       },
@@ -109,69 +106,72 @@ export function wantDocuments(
 }
 
 /**
- * The highest rank that metadata may get. A proxy that gets masters from another one is told first. It makes the
- * other proxy give them up, and knows about them before clients are redirected to it.
+ * Returns the upper bound for the rank of a document. A proxy whose replicas are being promoted is updated first,
+ * so that it can demote the old masters and is ready before clients are redirected to it.
  */
-function rankAfter(entry: SyncEntry, meta: ProxyMeta): number {
+function computeRankLimit(entry: SyncEntry, meta: ProxyMeta): number {
   const replicas = new Set(
-    entry.wanted?.nodes.filter(({ role }) => role === 'replica').map(({ address }) => address),
+    entry.desired?.nodes.filter(({ role }) => role === 'replica').map(({ address }) => address),
   );
   const isTakingOver = meta.nodes.some(
     ({ role, address }) => role === 'master' && replicas.has(address),
   );
-  return isTakingOver ? RANK_IMPORTING : rankLeft(entry);
+  return isTakingOver ? RANK_IMPORTING : computeInheritedRank(entry);
 }
 
 /**
- * The rank that the next metadata of a proxy inherits. A proxy that imported slots may own them by now, so its next
- * metadata is sent first, whoever brings the news. The same is true if it still lacks metadata that was to be sent
- * first.
+ * Returns the rank that the next document of a proxy inherits. A proxy that was importing slots may own them now,
+ * so it stays first, whichever event delivers the document. An undelivered document also passes on its rank.
  */
-function rankLeft(entry: SyncEntry): number {
-  const { wanted, rank } = entry;
-  if (wanted === null) return Infinity;
-  if (!isSettled(entry, wanted)) return rank;
-  return isImporting(wanted.nodes) ? RANK_IMPORTING : Infinity;
+function computeInheritedRank(entry: SyncEntry): number {
+  const { desired, rank } = entry;
+  if (desired === null) return Infinity;
+  if (!isSettled(entry, desired)) return rank;
+  return isImporting(desired.nodes) ? RANK_IMPORTING : Infinity;
 }
 
-/** Forgets all metadata, because another broker answers now. */
-export function dropWanted(state: MetaSyncState): MetaSyncState {
+/** Clears the desired metadata after the broker list changed. */
+export function clearDesired(state: MetaSyncState): MetaSyncState {
   const entries = new Map<NodeAddress, SyncEntry>();
-  for (const [address, entry] of state.entries) entries.set(address, { ...entry, wanted: null });
+  for (const [address, entry] of state.entries) entries.set(address, { ...entry, desired: null });
   return { ...state, entries };
 }
 
-/** The epoch of the metadata that is known for a proxy; 0: there is none. */
-export function epochToHave(state: MetaSyncState, address: NodeAddress): Epoch {
-  return state.entries.get(address)?.wanted?.epoch ?? EPOCH_ZERO;
+/** Returns the epoch of the desired metadata of a proxy, or 0 if there is none. */
+export function getDesiredEpoch(state: MetaSyncState, address: NodeAddress): Epoch {
+  return state.entries.get(address)?.desired?.epoch ?? EPOCH_ZERO;
 }
 
-/** Whether a proxy has the metadata that is known for it, or newer metadata. */
+/** Checks whether a proxy has its desired metadata or a newer version. */
 export function isUpToDate(state: MetaSyncState, address: NodeAddress): boolean {
   const entry = state.entries.get(address);
-  return entry !== undefined && entry.wanted !== null && isSettled(entry, entry.wanted);
+  return entry !== undefined && entry.desired !== null && isSettled(entry, entry.desired);
 }
 
-/** The proxy answers again, so there is no need to wait any longer. */
-export function hurry(state: MetaSyncState, address: NodeAddress): MetaSyncState {
+/** Cancels the retry backoff of a proxy that has recovered. */
+export function resetBackoff(state: MetaSyncState, address: NodeAddress): MetaSyncState {
   const entry = state.entries.get(address);
   if (entry === undefined || entry.attempts === 0) return state;
   return withEntry(state, address, { ...entry, attempts: 0, retryAt: 0 });
 }
 
 /**
- * Whether a proxy has newer metadata than the one that is known here, although it never took that. Its metadata may
- * be from an earlier time. If its epoch is above `epochMax`, no other metadata could replace it.
+ * Checks whether a proxy is ahead of a desired document that it never applied, so that its metadata may be left
+ * over from an earlier assignment. False above `epochMax`, where no document could replace it.
  */
-export function isOutrun(state: MetaSyncState, address: NodeAddress, epochMax: Epoch): boolean {
+export function hasLeftoverMetadata(
+  state: MetaSyncState,
+  address: NodeAddress,
+  epochMax: Epoch,
+): boolean {
   const entry = state.entries.get(address);
-  const wanted = entry?.wanted ?? null;
-  if (entry === undefined || wanted === null || entry.push !== null) return false;
+  const desired = entry?.desired ?? null;
+  if (entry === undefined || desired === null || entry.push !== null) return false;
   if (entry.ackedCluster > epochMax) return false;
-  return entry.ackedCluster > wanted.epoch && entry.takenEpoch < wanted.epoch;
+  return entry.ackedCluster > desired.epoch && entry.appliedEpoch < desired.epoch;
 }
 
-/** Compares the epoch of a proxy with the one that it has acknowledged. `startedAt`: when it was asked. */
+/** Compares the epoch that a proxy reports with its acknowledged one. `startedAt` is the time of the request. */
 export function observeEpoch(
   state: MetaSyncState,
   seen: { readonly address: NodeAddress; readonly epoch: Epoch | null; readonly startedAt: number },
@@ -184,12 +184,12 @@ export function observeEpoch(
     return { state: withEntry(state, address, inspected), effects: [] };
   }
   if (epoch > entry.ackedCluster) {
-    // Another coordinator has sent it. Every coordinator sends SETREPL first, so the proxy has that epoch, too.
+    // Another coordinator pushed it. SETREPL is always sent first, so the proxy has that epoch for both commands.
     const ackedRepl = epoch > entry.ackedRepl ? epoch : entry.ackedRepl;
     const next = { ...inspected, ackedRepl, ackedCluster: epoch, ackedAt: startedAt };
     return { state: withEntry(state, address, next), effects: [] };
   }
-  // The proxy was asked before it acknowledged the last metadata. So this is an old answer, not a restart.
+  // The request predates the last acknowledgement, so this is a stale reply and not a restart.
   if (startedAt <= entry.ackedAt) {
     return { state: withEntry(state, address, inspected), effects: [] };
   }
@@ -202,10 +202,7 @@ export function observeEpoch(
   };
 }
 
-/**
- * Starts to send metadata: the highest ranks first, one at a time for each proxy, only to proxies that are alive, and
- * within the limit.
- */
+/** Starts pushes to live proxies in rank order, one per proxy and within the concurrency limit. */
 export function planPushes(
   state: MetaSyncState,
   settings: CoordinatorSettings,
@@ -217,10 +214,11 @@ export function planPushes(
   const firstRanks = new Map<ClusterName, number>();
   for (const [address, entry] of state.entries) {
     if (entry.push !== null) running += 1;
-    const meta = entry.wanted;
+    const meta = entry.desired;
     if (meta === null || isSettled(entry, meta)) continue;
-    if (!entry.isInspected || !conditions.isAlive(address) || conditions.isHeld(address)) continue;
-    if (meta.clusterName !== null && at < entry.wantedAt + settings.pushOrderWaitMs) {
+    if (!entry.isInspected || !conditions.isAlive(address) || conditions.isBlocked(address))
+      continue;
+    if (meta.clusterName !== null && at < entry.desiredAt + settings.pushOrderWaitMs) {
       const first = firstRanks.get(meta.clusterName) ?? entry.rank;
       firstRanks.set(meta.clusterName, Math.min(first, entry.rank));
     }
@@ -235,7 +233,7 @@ export function planPushes(
   return startPushes(state, chosen, at);
 }
 
-/** The proxy took both commands, or had newer metadata. */
+/** Handles a push that the proxy accepted, or that was redundant because it had newer metadata. */
 export function pushDone(state: MetaSyncState, event: Pushed): SyncStep {
   const { entry, push } = runningPush(state, event);
   if (entry === null || push === null) return { state, effects: [] };
@@ -247,15 +245,15 @@ export function pushDone(state: MetaSyncState, event: Pushed): SyncStep {
     ackedRepl: raise(entry.ackedRepl, push.epoch),
     ackedCluster: raise(entry.ackedCluster, push.epoch),
     ackedAt: event.at,
-    takenEpoch: event.cluster?.kind === 'old' ? entry.takenEpoch : push.epoch,
+    appliedEpoch: event.cluster?.kind === 'old' ? entry.appliedEpoch : push.epoch,
   };
   const replies = [event.repl, event.cluster].filter((reply) => reply !== null);
-  const effects = replies.flatMap((reply) => warningOf(reply, address, push.epoch));
+  const effects = replies.flatMap((reply) => createWarning(reply, address, push.epoch));
   effects.push(
     notify({
       kind: 'metadata-pushed',
       address,
-      clusterName: entry.wanted?.clusterName ?? null,
+      clusterName: entry.desired?.clusterName ?? null,
       epoch: push.epoch,
       isNew: replies.some((reply) => reply.kind !== 'old'),
       tookMs: Math.round(event.at - push.startedAt),
@@ -264,10 +262,7 @@ export function pushDone(state: MetaSyncState, event: Pushed): SyncStep {
   return { state: withEntry(state, address, next), effects };
 }
 
-/**
- * The proxy refused, or the connection was lost. It is tried again after a pause. If SETREPL was taken, that is
- * remembered.
- */
+/** Schedules a retry of a rejected or lost push with backoff. A successful SETREPL is not repeated. */
 export function pushFailed(
   state: MetaSyncState,
   settings: CoordinatorSettings,
@@ -286,7 +281,7 @@ export function pushFailed(
     ackedRepl: event.repl === null ? entry.ackedRepl : raise(entry.ackedRepl, push.epoch),
   };
   const { address, code } = event;
-  const effects = event.repl === null ? [] : warningOf(event.repl, address, push.epoch);
+  const effects = event.repl === null ? [] : createWarning(event.repl, address, push.epoch);
   effects.push(notify({ kind: 'push-failed', address, epoch: push.epoch, code, retryInMs }));
   return { state: withEntry(state, address, next), effects };
 }
@@ -328,7 +323,7 @@ function raise(current: Epoch, epoch: Epoch): Epoch {
   return epoch > current ? epoch : current;
 }
 
-function warningOf(reply: PushReply, address: NodeAddress, epoch: Epoch): CoordinatorEffect[] {
+function createWarning(reply: PushReply, address: NodeAddress, epoch: Epoch): CoordinatorEffect[] {
   if (reply.kind !== 'warning') return [];
   return [notify({ kind: 'metadata-warning', address, epoch, text: reply.text })];
 }

@@ -1,5 +1,5 @@
-// Finished migrations, as proxies report them, until the broker has committed them. Both ends and every
-// coordinator report the same task; the broker's answer to the second one is as good as success.
+// Tracks the finished migrations that proxies report until the broker has committed them. Both ends and all
+// coordinators report the same task, so a duplicate commit counts as success.
 
 import type { MigrationMeta, MigrationTask } from '@undermoon/cluster-meta';
 import type { Step } from '@undermoon/runtime';
@@ -14,7 +14,7 @@ export interface FinishedMigration {
   readonly meta: MigrationMeta;
   readonly seenAt: number;
   readonly runningId: number | null;
-  /** How often the broker was asked to complete it since it was first reported. */
+  /** The number of commit requests since the migration was first reported. */
   readonly attempts: number;
   readonly nextAt: number;
 }
@@ -43,7 +43,7 @@ function migrationKey(task: MigrationTask, meta: MigrationMeta): string {
   return [task.clusterName, meta.epoch, ...ends, JSON.stringify(task.slots.ranges)].join(' ');
 }
 
-/** A proxy has reported these migrations as finished. */
+/** Records migrations that a proxy has reported as finished. */
 export function reportFinished(
   state: MigrationSyncState,
   settings: CoordinatorSettings,
@@ -51,29 +51,29 @@ export function reportFinished(
   at: number,
 ): MigrationSyncState {
   const changed: [string, FinishedMigration][] = [];
-  let room = settings.migrationsMax - state.tasks.size;
+  let capacity = settings.migrationsMax - state.tasks.size;
   for (const task of tasks) {
     if (task.slots.tag.kind === 'none') continue;
     const { meta } = task.slots.tag;
     const key = migrationKey(task, meta);
-    const known = state.tasks.get(key);
-    if (known === undefined && room <= 0) continue;
-    if (known === undefined) room -= 1;
+    const existing = state.tasks.get(key);
+    if (existing === undefined && capacity <= 0) continue;
+    if (existing === undefined) capacity -= 1;
     changed.push([
       key,
-      known === undefined
+      existing === undefined
         ? { task, meta, seenAt: at, runningId: null, attempts: 0, nextAt: at }
-        : { ...known, seenAt: at },
+        : { ...existing, seenAt: at },
     ]);
   }
   return { ...state, tasks: withEntries(state.tasks, changed) };
 }
 
-/** Asks the broker to complete migrations, and forgets those that no proxy has reported for a while. */
+/** Requests the commits that are due, and drops migrations that no proxy has reported recently. */
 export function planCommits(
   state: MigrationSyncState,
   settings: CoordinatorSettings,
-  isHeld: (task: MigrationTask) => boolean,
+  isBlocked: (task: MigrationTask) => boolean,
   at: number,
 ): MigrationStep {
   const forgetMs = 4 * settings.backoffMaxMs;
@@ -83,16 +83,16 @@ export function planCommits(
   if ([...tasks.values()].some(isStale)) {
     tasks = new Map([...tasks].filter(([, entry]) => !isStale(entry)));
   }
-  let room = settings.commitsMax;
-  for (const entry of tasks.values()) if (entry.runningId !== null) room -= 1;
+  let capacity = settings.commitsMax;
+  for (const entry of tasks.values()) if (entry.runningId !== null) capacity -= 1;
   let nextId = state.nextId;
   const effects: CoordinatorEffect[] = [];
   const changed: [string, FinishedMigration][] = [];
   for (const [key, entry] of tasks) {
-    // A proxy still reports it since the last attempt. After a successful one, proxies forget the migration.
+    // Retry only if a proxy has reported it since the last attempt. Proxies drop a migration once it is committed.
     const isDue = entry.runningId === null && entry.nextAt <= at && entry.seenAt >= entry.nextAt;
-    if (!isDue || room <= 0 || isHeld(entry.task)) continue;
-    room -= 1;
+    if (!isDue || capacity <= 0 || isBlocked(entry.task)) continue;
+    capacity -= 1;
     effects.push({ kind: 'commit', id: nextId, key, task: entry.task });
     changed.push([key, { ...entry, runningId: nextId, attempts: entry.attempts + 1 }]);
     nextId += 1;
@@ -101,8 +101,8 @@ export function planCommits(
 }
 
 /**
- * The migration is completed. The destination gets its new metadata before the source, so that the slots always have
- * an owner.
+ * Handles a successful commit. The destination is updated before the source, so that the slots always have an
+ * owner.
  */
 export function commitDone(
   state: MigrationSyncState,
@@ -116,7 +116,12 @@ export function commitDone(
   const destination = meta.dstProxyAddress;
   const { clusterName } = task;
   return {
-    state: settle(state, event.key, entry, event.at + pauseAfter(entry, settings, event)),
+    state: scheduleRetry(
+      state,
+      event.key,
+      entry,
+      event.at + computeBackoff(entry, settings, event),
+    ),
     effects: [
       ...(entry.attempts > 1
         ? []
@@ -134,7 +139,7 @@ export function commitDone(
   };
 }
 
-/** The broker refused, or did not answer. If a proxy still reports the migration after a pause, it is tried again. */
+/** Handles a failed commit. It is retried if a proxy still reports the migration after the backoff. */
 export function commitFailed(
   state: MigrationSyncState,
   settings: CoordinatorSettings,
@@ -142,15 +147,15 @@ export function commitFailed(
 ): MigrationStep {
   const entry = state.tasks.get(event.key);
   if (entry === undefined || entry.runningId !== event.id) return { state, effects: [] };
-  const retryInMs = pauseAfter(entry, settings, event);
+  const retryInMs = computeBackoff(entry, settings, event);
   const { clusterName } = entry.task;
   return {
-    state: settle(state, event.key, entry, event.at + retryInMs),
+    state: scheduleRetry(state, event.key, entry, event.at + retryInMs),
     effects: [notify({ kind: 'commit-failed', clusterName, code: event.code, retryInMs })],
   };
 }
 
-function settle(
+function scheduleRetry(
   state: MigrationSyncState,
   key: string,
   entry: FinishedMigration,
@@ -160,7 +165,7 @@ function settle(
   return { ...state, tasks: withEntries(state.tasks, [[key, next]]) };
 }
 
-function pauseAfter(
+function computeBackoff(
   entry: FinishedMigration,
   settings: CoordinatorSettings,
   moment: Moment,

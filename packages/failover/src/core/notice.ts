@@ -1,31 +1,31 @@
 import type { ClusterName, Epoch, NodeAddress } from '@undermoon/cluster-meta';
 import type { Variants } from '@undermoon/runtime';
-import type { WithheldReason } from './withheld-reason.ts';
+import type { BlockedReason } from './blocked-reason.ts';
 
 /**
- * Something worth telling people: each becomes one log line and one call of the `onEvent` option.
- * `code` fields hold the error codes of this package, of the broker's contract, or of the operating system.
+ * An event for operators. Each produces one log line and one call of the `onEvent` option. `code` fields contain
+ * error codes of this package, the broker API or the operating system.
  */
 export type CoordinatorNotice = Variants<Notices>;
 
 interface Notices {
   'failure-reported': { address: NodeAddress };
   'report-failed': { address: NodeAddress; code: string };
-  /** A proxy that answers cannot reach a Redis server that is a master. */
-  'server-missed': { address: NodeAddress; node: NodeAddress };
-  /** The broker took the report about this proxy, which is for this server. */
+  /** A live proxy cannot reach one of its Redis masters. */
+  'server-unreachable': { address: NodeAddress; node: NodeAddress };
+  /** The broker acknowledged the report of this proxy for its unreachable server. */
   'server-reported': { address: NodeAddress; node: NodeAddress };
-  /** It has been missed for long enough, but its proxy is not failed over. Told once for each reason. */
-  'server-failover-withheld': { address: NodeAddress; node: NodeAddress; reason: WithheldReason };
-  /** No master of this proxy is missed any more. */
-  'server-settled': {
+  /** The master has been down long enough, but failover is blocked. Emitted once per reason. */
+  'server-failover-blocked': { address: NodeAddress; node: NodeAddress; reason: BlockedReason };
+  /** The proxy no longer has an unreachable master. */
+  'server-alert-cleared': {
     address: NodeAddress;
     node: NodeAddress;
-    /** The server answers again. Otherwise it is no master any more, or nothing is known of it. */
-    isReached: boolean;
+    /** True if the server recovered; false if it is no longer a master or its status is unknown. */
+    isReachable: boolean;
   };
-  'server-brake-set': { failing: number; targets: number };
-  'server-brake-released': { failing: number; targets: number };
+  'server-circuit-breaker-opened': { failing: number; targets: number };
+  'server-circuit-breaker-closed': { failing: number; targets: number };
   'proxy-returned': {
     address: NodeAddress;
     /** The broker still lists it as failed: it has to be registered again before it is used. */
@@ -34,20 +34,20 @@ interface Notices {
   'proxy-restarted': { address: NodeAddress; fromEpoch: Epoch; toEpoch: Epoch };
   'failover-done': { address: NodeAddress; replacement: NodeAddress | null };
   'failover-failed': { address: NodeAddress; code: string; retryInMs: number };
-  /** Nobody takes over from a proxy that is down, because nobody is known to have a copy. Told once for each reason. */
+  /** Failover is blocked because no replica is known to be in sync. Emitted once per reason. */
   'failover-withheld': { address: NodeAddress; reason: string };
-  /** A failed proxy answers again, and has to be well for longer than usual, since it failed several times lately. */
-  'return-held-back': { address: NodeAddress; neededMs: number };
-  /** A failed proxy has been well for a while, and may be used again. */
+  /** A failed proxy responds again but has been flapping, so it must stay healthy for longer than usual. */
+  'rejoin-delayed': { address: NodeAddress; neededMs: number };
+  /** A failed proxy has stayed healthy long enough and was registered again. */
   'proxy-registered': { address: NodeAddress };
   'register-failed': { address: NodeAddress; code: string; retryInMs: number };
-  /** Masters were given back to proxies without any. With a code, not to all of them. */
+  /** Masters were moved back to proxies that had none. A `code` means that this was incomplete. */
   'roles-balanced': { name: ClusterName; code: string | null };
   'metadata-pushed': {
     address: NodeAddress;
     clusterName: ClusterName | null;
     epoch: Epoch;
-    /** False: the proxy had this or newer metadata already. */
+    /** False if the proxy already had this metadata or a newer version. */
     isNew: boolean;
     tookMs: number;
   };
@@ -61,16 +61,16 @@ interface Notices {
   };
   'commit-failed': { clusterName: ClusterName; code: string; retryInMs: number };
   'inspection-failed': { address: NodeAddress; code: string };
-  'brake-set': { failing: number; targets: number };
-  'brake-released': { failing: number; targets: number };
+  'circuit-breaker-opened': { failing: number; targets: number };
+  'circuit-breaker-closed': { failing: number; targets: number };
   'broker-unreachable': { code: string };
   'broker-reachable': object;
-  /** The broker tells changes as they are made. */
+  /** The watch on the broker is established. */
   'broker-watched': object;
-  /** It does not any more; changes are found by the rounds until it does again. */
+  /** The watch failed. Changes are detected by polling until it recovers. */
   'broker-watch-lost': { code: string };
   'broker-read-failed': { what: string; code: string };
-  'broker-went-back': { fromEpoch: Epoch; toEpoch: Epoch };
+  'broker-epoch-regressed': { fromEpoch: Epoch; toEpoch: Epoch };
   'epoch-ahead': { address: NodeAddress; proxyEpoch: Epoch; brokerEpoch: Epoch };
   'epoch-caught-up': { address: NodeAddress };
   'epoch-recovery': { code: string | null };

@@ -1,8 +1,8 @@
-// What follows from the broker's answers to reports, and to their withdrawal.
+// Handles the broker's responses to failure reports and their withdrawals.
 
 import * as detector from './detector.ts';
 import type { CoordinatorEvent } from './event.ts';
-import { andThen, isReported, lift, planWithdrawals, quiet } from './plan.ts';
+import { andThen, isReported, lift, planWithdrawals, noEffects } from './plan.ts';
 import type { CoordinatorStep } from './plan.ts';
 import { openWithdrawal, withdrawalDone, withdrawalFailed } from './report-withdrawal.ts';
 import { serverReportDone, serverReportFailed } from './server-watch.ts';
@@ -10,14 +10,15 @@ import type { CoordinatorState } from './state.ts';
 
 type EventOf<K extends CoordinatorEvent['kind']> = Extract<CoordinatorEvent, { kind: K }>;
 
-/** The broker has taken a report, or has not answered. */
+/** Handles the result of a failure report. */
 export function onReport(
   state: CoordinatorState,
   event: EventOf<'report-done' | 'report-failed'>,
 ): CoordinatorStep {
   const { settings } = state;
   if (!isReported(state, event.address)) {
-    // The proxy has answered meanwhile. The report may still reach the broker later than its withdrawal.
+    // The proxy has recovered meanwhile. Withdraw again, since the report may have arrived after the first
+    // withdrawal.
     const withdrawals = openWithdrawal(state.withdrawals, event.address, event.at);
     return planWithdrawals({ ...state, withdrawals }, event.at);
   }
@@ -27,16 +28,16 @@ export function onReport(
       lift(next, 'servers', serverReportFailed(next.servers, settings, event)),
     );
   }
-  const taken = lift(state, 'detector', detector.reportDone(state.detector, event.address));
-  const done = andThen(taken, (next) =>
+  const acknowledged = lift(state, 'detector', detector.reportDone(state.detector, event.address));
+  const done = andThen(acknowledged, (next) =>
     lift(next, 'servers', serverReportDone(next.servers, event.address)),
   );
   if (settings.isFailoverDisabled) return done;
-  // This report may complete the number that a failover needs.
+  // This report may complete the quorum for a failover.
   return { ...done, effects: [...done.effects, { kind: 'read-failures' }] };
 }
 
-/** The broker has dropped a report, or has not answered. */
+/** Handles the result of a withdrawal. */
 export function onWithdrawal(
   state: CoordinatorState,
   event: EventOf<'withdrawal-done' | 'withdrawal-failed'>,
@@ -45,5 +46,5 @@ export function onWithdrawal(
     event.kind === 'withdrawal-done'
       ? withdrawalDone(state.withdrawals, event)
       : withdrawalFailed(state.withdrawals, state.settings, event);
-  return quiet({ ...state, withdrawals });
+  return noEffects({ ...state, withdrawals });
 }

@@ -1,26 +1,26 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { describe, expect, test } from 'vitest';
-import { address, clusterName, clusterOf, epoch, stable } from '../../test/fixtures.ts';
+import { address, clusterName, createCluster, epoch, stable } from '../../test/fixtures.ts';
 import type { RolePosition } from '../../test/fixtures.ts';
 import { Story } from '../../test/story.ts';
-import type { ServerSight } from './server-sight.ts';
+import type { ServerStatus } from './server-status.ts';
 import type { CoordinatorSettings } from './settings.ts';
-import { statusOf } from './state.ts';
+import { getStatus } from './state.ts';
 
 const A = address('10.0.0.1:6001');
 const B = address('10.0.0.2:6001');
 
-/** Two proxies and no spare. A failover leaves all masters to one of them. */
+/** Two proxies and no spare, so a failover leaves all masters on one of them. */
 class Pair {
   readonly story: Story;
   readonly silent = new Set<NodeAddress>();
   readonly failed = new Set<NodeAddress>();
-  /** Proxies of which a Redis server cannot be reached. */
-  readonly maimed = new Set<NodeAddress>();
+  /** Proxies with an unreachable Redis server. */
+  readonly degraded = new Set<NodeAddress>();
   readonly registered: { readonly at: number; readonly address: NodeAddress }[] = [];
   readonly balanced: number[] = [];
   isCopied = true;
-  /** What the broker answers. */
+  /** The error code of the broker's response, if any. */
   registerCode: string | null = null;
   isDrained = false;
   position: RolePosition = 'normal';
@@ -53,19 +53,19 @@ class Pair {
   #cluster() {
     const parts = [[stable(0, 9)], [stable(10, 99)]] as const;
     const chunk = { proxies: [A, B], position: this.position, parts } as const;
-    return clusterOf('demo', this.#epoch, [chunk]);
+    return createCluster('demo', this.#epoch, [chunk]);
   }
 
-  #sights(proxy: NodeAddress): readonly ServerSight[] {
+  #statuses(proxy: NodeAddress): readonly ServerStatus[] {
     return this.#cluster()
       .nodes.filter((node) => node.proxyAddress === proxy)
       .map(({ address: node, role, peers }) => ({
         node,
         master: role === 'master' ? null : peers[0]!.nodeAddress,
-        missedMs: this.maimed.has(proxy) ? 100 : 0,
-        copiedMs: this.isCopied ? 0 : null,
-        isSilent: false,
-        hasLostMemory: false,
+        downForMs: this.degraded.has(proxy) ? 100 : 0,
+        lastInSyncAgoMs: this.isCopied ? 0 : null,
+        isUnresponsive: false,
+        hasDataLoss: false,
       }));
   }
 
@@ -81,7 +81,7 @@ class Pair {
       const names = [clusterName('demo')];
       story.event({ kind: 'documents', id, names, clusters: [this.#cluster()], unread: [] });
     }
-    // It tells where to begin, and then what the rounds find as well.
+    // The watch only returns its starting cursor; polling finds the changes.
     for (const { id } of this.#wasWatched ? [] : story.take('watch')) {
       this.#wasWatched = true;
       const nothing = { clusters: [], removedClusters: [], freeProxies: [], removedProxies: [] };
@@ -93,7 +93,7 @@ class Pair {
       else story.answer(probe);
     }
     for (const { id, address: proxy } of story.take('inspect')) {
-      const told = { epoch: atEpoch, tasks: [], servers: this.#sights(proxy), code: null };
+      const told = { epoch: atEpoch, tasks: [], servers: this.#statuses(proxy), code: null };
       story.event({ kind: 'inspected', id, address: proxy, ...told });
     }
     for (const { id, address: proxy } of story.take('register')) {
@@ -115,34 +115,34 @@ class Pair {
   }
 }
 
-describe('a failed proxy that answers again', () => {
-  test('is registered again when it has been well for ten seconds, as its document describes it', () => {
+describe('a failed proxy that recovers', () => {
+  test('is registered again from its document after ten healthy seconds', () => {
     const pair = new Pair().failOver().pass(20_000);
     expect(pair.registered).toEqual([]);
     pair.silent.delete(A);
     const backAt = pair.story.now;
     pair.pass(9500);
     expect(pair.registered).toEqual([]);
-    expect(statusOf(pair.story.state).heldBack).toEqual([
-      { address: A, what: 'return', reason: 'well for less than 10 s' },
+    expect(getStatus(pair.story.state).blocked).toEqual([
+      { address: A, what: 'return', reason: 'healthy for less than 10 s' },
     ]);
     pair.pass(2500);
     expect(pair.registered.map((one) => one.address)).toEqual([A]);
     expect(pair.registered[0]!.at - backAt).toBeLessThan(12_000);
     expect(pair.story.notices('proxy-registered')).toHaveLength(1);
     pair.pass(2000);
-    expect(statusOf(pair.story.state).heldBack).toEqual([]);
+    expect(getStatus(pair.story.state).blocked).toEqual([]);
     pair.pass(60_000);
     expect(pair.registered).toHaveLength(1);
   });
 
-  test('is not while a Redis server beside it cannot be reached, or while it comes and goes', () => {
+  test('is not registered while one of its Redis servers is unreachable or it is flapping', () => {
     const pair = new Pair().failOver();
     pair.silent.delete(A);
-    pair.maimed.add(A);
+    pair.degraded.add(A);
     pair.pass(30_000);
     expect(pair.registered).toEqual([]);
-    pair.maimed.delete(A);
+    pair.degraded.delete(A);
     for (let round = 0; round < 5; round++) {
       pair.pass(8000);
       pair.silent.add(A);
@@ -154,7 +154,7 @@ describe('a failed proxy that answers again', () => {
     expect(pair.registered).toHaveLength(1);
   });
 
-  test('has to be well for twice as long after each failure of the last ten minutes', () => {
+  test('must stay healthy twice as long for each failure in the last ten minutes', () => {
     const pair = new Pair({ isBalancing: false });
     const neededMs: number[] = [];
     for (let round = 0; round < 4; round++) {
@@ -169,7 +169,7 @@ describe('a failed proxy that answers again', () => {
       expect(ms).toBeGreaterThanOrEqual(10_000 * 2 ** index);
       expect(ms).toBeLessThan(10_000 * 2 ** index + 2000);
     }
-    const told = pair.story.notices('return-held-back').map((notice) => notice.neededMs);
+    const told = pair.story.notices('rejoin-delayed').map((notice) => notice.neededMs);
     expect(told).toEqual([20_000, 40_000, 80_000]);
     pair.pass(600_000).failOver();
     pair.silent.delete(A);
@@ -177,7 +177,7 @@ describe('a failed proxy that answers again', () => {
     expect(pair.registered).toHaveLength(5);
   });
 
-  test('that the broker refuses is tried again with growing pauses', () => {
+  test('is retried with backoff if the broker rejects it', () => {
     const pair = new Pair();
     pair.registerCode = 'MISSING_SERVER_PROXY_INDEX';
     pair.failOver();
@@ -189,7 +189,7 @@ describe('a failed proxy that answers again', () => {
     expect(pauses).toEqual(pauses.toSorted((one, other) => one - other));
   });
 
-  test('can be left to people', () => {
+  test('can be left for manual registration', () => {
     const pair = new Pair({ returnAfterMs: 0 }).failOver();
     pair.silent.delete(A);
     pair.pass(60_000);
@@ -197,17 +197,17 @@ describe('a failed proxy that answers again', () => {
   });
 });
 
-describe('masters that are all beside one proxy', () => {
+describe('masters that are all on one proxy', () => {
   /** A is back, and B has both masters. */
-  function lopsided(settings: Partial<CoordinatorSettings> = {}): Pair {
+  function createUnbalanced(settings: Partial<CoordinatorSettings> = {}): Pair {
     const pair = new Pair(settings).failOver();
     pair.silent.delete(A);
     while (pair.registered.length === 0) pair.pass(500);
     return pair;
   }
 
-  test('are shared again when the copies have been sure for ten seconds', () => {
-    const pair = lopsided();
+  test('are rebalanced once the replicas have been in sync for ten seconds', () => {
+    const pair = createUnbalanced();
     const backAt = pair.story.now;
     pair.pass(8500);
     expect(pair.balanced).toEqual([]);
@@ -219,17 +219,17 @@ describe('masters that are all beside one proxy', () => {
     expect(pair.balanced).toHaveLength(1);
   });
 
-  test('stay there without sure copies, and with another kind of broker', () => {
-    const pair = lopsided();
+  test('are not rebalanced without in-sync replicas, or with a legacy broker', () => {
+    const pair = createUnbalanced();
     pair.isCopied = false;
     pair.pass(60_000);
     expect(pair.balanced).toEqual([]);
-    expect(lopsided({ isWatching: false }).pass(60_000).balanced).toEqual([]);
-    expect(lopsided({ isBalancing: false }).pass(60_000).balanced).toEqual([]);
+    expect(createUnbalanced({ isWatching: false }).pass(60_000).balanced).toEqual([]);
+    expect(createUnbalanced({ isBalancing: false }).pass(60_000).balanced).toEqual([]);
   });
 
-  test('are left to a broker that keeps them there, which is asked less and less often', () => {
-    const pair = lopsided();
+  test('are retried with backoff if the broker does not move them', () => {
+    const pair = createUnbalanced();
     pair.isDrained = true;
     pair.pass(600_000);
     expect(pair.balanced.length).toBeGreaterThan(3);

@@ -1,8 +1,8 @@
-// The watch of the Redis servers as a part of the whole: what it needs to know, and what follows from it.
+// Connects the monitoring of Redis servers to the other state slices.
 
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import * as detector from './detector.ts';
-import { isServing, servingMastersOf } from './documents.ts';
+import { isServing, listServingMasters } from './documents.ts';
 import type { CoordinatorEvent } from './event.ts';
 import { andThen, lift, planFailovers, planWithdrawals } from './plan.ts';
 import type { CoordinatorStep } from './plan.ts';
@@ -10,68 +10,71 @@ import { openWithdrawal } from './report-withdrawal.ts';
 import * as servers from './server-watch.ts';
 import type { FailingCount } from './settings.ts';
 import type { CoordinatorState } from './state.ts';
-import type { WithheldReason } from './withheld-reason.ts';
+import type { BlockedReason } from './blocked-reason.ts';
 
 type Inspection = Extract<CoordinatorEvent, { kind: 'inspected' | 'inspection-failed' }>;
 
-/** Checks whether the coordinator should still believe what proxies say about their servers. */
+/** Updates the circuit breaker and the suspension of server monitoring. */
 export function reviewServers(state: CoordinatorState, at: number): CoordinatorStep {
-  const doubts = {
+  const inputs = {
     isSuspended: detector.isSuspended(state.detector),
     count: () => countServing(state),
   };
-  return lift(state, 'servers', servers.reviewServers(state.servers, state.settings, doubts, at));
+  return lift(state, 'servers', servers.reviewServers(state.servers, state.settings, inputs, at));
 }
 
-/** Decides about a proxy by what it has said about its servers. */
-export function judgeServers(state: CoordinatorState, event: Inspection): CoordinatorStep {
+/** Evaluates the server status that a proxy reported, and plans the resulting failover or withdrawal. */
+export function evaluateServers(state: CoordinatorState, event: Inspection): CoordinatorStep {
   const { address: proxy, at } = event;
-  const told = { proxy, servers: event.kind === 'inspected' ? event.servers : null, at };
+  const report = { proxy, servers: event.kind === 'inspected' ? event.servers : null, at };
   const wasReported = servers.isReported(state.servers, proxy);
-  const judged = lift(
+  const evaluated = lift(
     state,
     'servers',
-    servers.tookSight(state.servers, state.settings, conditionsOf(state), told),
+    servers.applyServerStatus(state.servers, state.settings, buildConditions(state), report),
   );
-  const isReported = servers.isReported(judged.state.servers, proxy);
-  if (!wasReported && !isReported) return judged;
-  if (isReported) return andThen(judged, (next) => planFailovers(next, at));
-  return andThen(judged, (next) => {
+  const isReported = servers.isReported(evaluated.state.servers, proxy);
+  if (!wasReported && !isReported) return evaluated;
+  if (isReported) return andThen(evaluated, (next) => planFailovers(next, at));
+  return andThen(evaluated, (next) => {
     const withdrawals = openWithdrawal(next.withdrawals, proxy, at);
     return planWithdrawals({ ...next, withdrawals }, at);
   });
 }
 
-/** Why nobody could take over from this proxy now; null: somebody could. */
-export function hindranceOf(
+/** Returns the reason this proxy cannot be failed over now, or `null` if it can. */
+export function getFailoverBlocker(
   state: CoordinatorState,
   proxy: NodeAddress,
   at: number,
-): WithheldReason | null {
-  return servers.hindrance(state.servers, state.settings, conditionsOf(state), { proxy, at });
+): BlockedReason | null {
+  return servers.findFailoverBlocker(state.servers, state.settings, buildConditions(state), {
+    proxy,
+    at,
+  });
 }
 
-function conditionsOf(state: CoordinatorState): servers.ServerConditions {
+function buildConditions(state: CoordinatorState): servers.ServerConditions {
   const { broker } = state;
   return {
     isSpare: (address) => !broker.clusterOf.has(address) && broker.registered.includes(address),
-    mastersOf: (address) => mastersOf(state, address),
+    getMasters: (address) => listMasters(state, address),
     isAlive: (address) => detector.isAlive(state.detector, address),
     isMarkedFailed: (address) => state.broker.failed.has(address),
   };
 }
 
-function mastersOf(
+function listMasters(
   { broker }: CoordinatorState,
   address: NodeAddress,
 ): readonly servers.WatchedMaster[] {
   const name = broker.clusterOf.get(address);
   const cluster = name === undefined ? undefined : broker.clusters.get(name);
-  return cluster === undefined ? [] : servingMastersOf(cluster, address);
+  return cluster === undefined ? [] : listServingMasters(cluster, address);
 }
 
 /**
- * Counts the proxies with masters, and how many of them do not answer or cannot reach a master. Proxies that are
+ * Counts the proxies with masters, and how many of them are unresponsive or cannot reach a master. Proxies that are
  * marked as failed do not count.
  */
 function countServing(state: CoordinatorState): FailingCount {
@@ -85,7 +88,7 @@ function countServing(state: CoordinatorState): FailingCount {
     if (state.broker.failed.has(address)) continue;
     targets += 1;
     const isFailing =
-      state.servers.cases.has(address) || detector.isUnanswered(state.detector, address);
+      state.servers.cases.has(address) || detector.isUnresponsive(state.detector, address);
     if (isFailing) failing += 1;
   }
   return { targets, failing };

@@ -1,4 +1,4 @@
-// What is due now in each slice of the state, and how steps of slices are put together.
+// Plans the due work of each state slice, and provides helpers to compose their steps.
 
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import type { Step } from '@undermoon/runtime';
@@ -19,7 +19,7 @@ import type { CoordinatorState } from './state.ts';
 
 export type CoordinatorStep = Step<CoordinatorState, CoordinatorEffect>;
 
-/** Asks the broker for whatever is due. */
+/** Starts the broker reads that are due. */
 export function planBrokerReads(state: CoordinatorState, event: CoordinatorEvent): CoordinatorStep {
   const moment = { at: event.at, draw: event.draw, isWatching: state.watch.isWatching };
   return lift(state, 'broker', view.planReads(state.broker, state.settings, moment));
@@ -29,7 +29,7 @@ export function planWatch(state: CoordinatorState, at: number): CoordinatorStep 
   return lift(state, 'watch', watching.planWatch(state.watch, state.settings, at));
 }
 
-/** Asks live proxies for their epoch and their finished migrations, when it is their turn. */
+/** Starts the inspections of live proxies that are due. */
 export function planInspections(state: CoordinatorState, event: CoordinatorEvent): CoordinatorStep {
   const { settings } = state;
   const due = dueJobs(state.inspections, event.at, settings.inspectionsMax, (address) =>
@@ -54,7 +54,7 @@ export function planInspections(state: CoordinatorState, event: CoordinatorEvent
   };
 }
 
-/** Takes reports back where that is due. */
+/** Starts the report withdrawals that are due. */
 export function planWithdrawals(state: CoordinatorState, at: number): CoordinatorStep {
   const proxies = {
     isAlive: (address: NodeAddress) => detector.isAlive(state.detector, address),
@@ -67,7 +67,7 @@ export function planWithdrawals(state: CoordinatorState, at: number): Coordinato
   );
 }
 
-/** Whether this coordinator has reported the proxy, because it does not answer or a Redis master beside it does not. */
+/** Checks whether this coordinator has reported the proxy, because it or one of its Redis masters is down. */
 export function isReported(state: CoordinatorState, address: NodeAddress): boolean {
   return detector.isReported(state.detector, address) || servers.isReported(state.servers, address);
 }
@@ -77,17 +77,17 @@ export function reportedProxies(state: CoordinatorState): readonly NodeAddress[]
 }
 
 export function planFailovers(state: CoordinatorState, at: number): CoordinatorStep {
-  // A coordinator that doubts itself reports nothing and asks for no failover.
-  const isTrusting = !detector.isSuspended(state.detector);
+  // No failover is requested while the detector is suspended.
+  const isActive = !detector.isSuspended(state.detector);
   const conditions: failures.FailureConditions = {
     unreplaced: view.unreplacedProxies(state.broker),
-    isDown: (address) => isTrusting && isReported(state, address),
+    isDown: (address) => isActive && isReported(state, address),
     missAgeMs: (address) =>
       Math.min(
         detector.missAgeMs(state.detector, address, at),
-        servers.sightAgeMs(state.servers, address, at),
+        servers.getStatusAgeMs(state.servers, address, at),
       ),
-    isHeld: (address) => isHeld(state, address),
+    isBlocked: (address) => isBlocked(state, address),
   };
   return lift(
     state,
@@ -100,7 +100,7 @@ export function planCommits(state: CoordinatorState, at: number): CoordinatorSte
   const planned = migrations.planCommits(
     state.migrations,
     state.settings,
-    (task) => state.epochs.heldClusters.has(task.clusterName),
+    (task) => state.epochs.suspendedClusters.has(task.clusterName),
     at,
   );
   return lift(state, 'migrations', planned);
@@ -109,27 +109,28 @@ export function planCommits(state: CoordinatorState, at: number): CoordinatorSte
 export function planPushes(state: CoordinatorState, at: number): CoordinatorStep {
   const conditions: sync.PushConditions = {
     isAlive: (address) => detector.isAlive(state.detector, address),
-    isHeld: (address) => isHeld(state, address) && !isRemembered(state, address),
+    isBlocked: (address) => isBlocked(state, address) && !predatesRegression(state, address),
   };
   return lift(state, 'sync', sync.planPushes(state.sync, state.settings, conditions, at));
 }
 
 /**
- * Whether the document for this proxy is from before the broker lost its newest state. Nobody may know better, for
- * instance when all proxies were without power meanwhile, so they still get it; then the broker can learn from them.
+ * Checks whether the cached document for this proxy predates the broker's epoch regression. It may be the only
+ * up-to-date version, for example if all proxies restarted, so it is still pushed; the broker can then recover it
+ * from them.
  */
-function isRemembered(
+function predatesRegression(
   { broker, epochs: { lostEpoch }, sync: documents }: CoordinatorState,
   address: NodeAddress,
 ): boolean {
   const { epoch } = broker;
-  return lostEpoch !== null && epoch !== null && sync.epochToHave(documents, address) > epoch;
+  return lostEpoch !== null && epoch !== null && sync.getDesiredEpoch(documents, address) > epoch;
 }
 
-/** Whether nothing is decided about this proxy at present, because of its epoch. */
-export function isHeld(state: CoordinatorState, address: NodeAddress): boolean {
+/** Checks whether pushes and failovers for this proxy are suspended because of its epoch. */
+export function isBlocked(state: CoordinatorState, address: NodeAddress): boolean {
   const name = state.broker.clusterOf.get(address) ?? null;
-  return epochs.isHeldBack(state.epochs, address, name);
+  return epochs.isSuspendedByEpoch(state.epochs, address, name);
 }
 
 /** Adds new proxies to all parts of the state, and removes those that no longer exist. */
@@ -153,7 +154,7 @@ export function retargetAll(state: CoordinatorState, at: number): CoordinatorSte
   };
 }
 
-export function quiet(state: CoordinatorState): CoordinatorStep {
+export function noEffects(state: CoordinatorState): CoordinatorStep {
   return { state, effects: [] };
 }
 
@@ -178,7 +179,7 @@ type Slice =
   | 'failures'
   | 'epochs';
 
-/** Makes the step of one part into a step of the whole state. */
+/** Lifts the step of one slice to a step of the entire state. */
 export function lift<K extends Slice>(
   state: CoordinatorState,
   slice: K,

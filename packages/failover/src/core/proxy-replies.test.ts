@@ -1,5 +1,10 @@
 import { describe, expect, test } from 'vitest';
-import { epochReplyOf, finishedTasksOf, pushRefusalOf, pushReplyOf } from './proxy-replies.ts';
+import {
+  parseEpochReply,
+  parseFinishedTasks,
+  parsePushError,
+  parsePushReply,
+} from './proxy-replies.ts';
 
 const TASK = 'demo MIGRATING 1 4096-8191 7 10.0.1.1:6001 10.0.1.1:7001 10.0.1.3:6001 10.0.1.3:7001';
 
@@ -13,8 +18,8 @@ describe('replies to metadata', () => {
     [1, { kind: 'ok' }],
     [[], { kind: 'ok' }],
     [null, { kind: 'ok' }],
-  ])('%j is taken', (value, expected) => {
-    expect(pushReplyOf(value)).toEqual(expected);
+  ])('accepts %j', (value, expected) => {
+    expect(parsePushReply(value)).toEqual(expected);
   });
 
   test.each([
@@ -26,7 +31,7 @@ describe('replies to metadata', () => {
     ['Invalid arguments', 'PROXY_REFUSED'],
     ['', 'PROXY_REFUSED'],
   ])('-%s', (text, code) => {
-    const outcome = pushRefusalOf(text);
+    const outcome = parsePushError(text);
     expect(outcome.ok ? null : outcome.code).toBe(code);
   });
 });
@@ -42,18 +47,18 @@ describe('GETEPOCH', () => {
     [null, null],
     [[], null],
   ])('%j', (value, expected) => {
-    expect(epochReplyOf(value)).toBe(expected);
+    expect(parseEpochReply(value)).toBe(expected);
   });
 });
 
 describe('INFOMGR', () => {
   test('lists finished tasks', () => {
-    const outcome = finishedTasksOf([TASK, TASK.replace('MIGRATING', 'importing')]);
+    const outcome = parseFinishedTasks([TASK, TASK.replace('MIGRATING', 'importing')]);
     expect(outcome.ok && outcome.value.map((task) => task.slots.tag.kind)).toEqual([
       'migrating',
       'importing',
     ]);
-    expect(finishedTasksOf([])).toEqual({ ok: true, value: [] });
+    expect(parseFinishedTasks([])).toEqual({ ok: true, value: [] });
   });
 
   test.each([
@@ -65,7 +70,7 @@ describe('INFOMGR', () => {
     [[[TASK]]],
     [[null]],
     [Array.from({ length: 20_000 }, () => TASK)],
-  ])('one wrong element voids the reply (%#)', (value) => {
-    expect(finishedTasksOf(value)).toMatchObject({ ok: false, code: 'PROXY_BAD_REPLY' });
+  ])('one invalid element invalidates the reply (%#)', (value) => {
+    expect(parseFinishedTasks(value)).toMatchObject({ ok: false, code: 'PROXY_BAD_REPLY' });
   });
 });

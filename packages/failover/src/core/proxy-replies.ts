@@ -4,39 +4,39 @@ import type { Outcome } from '@undermoon/runtime';
 import { accept, refuse } from '@undermoon/runtime';
 import type { PushReply } from './event.ts';
 
-/** Why a proxy did not take metadata. */
-export type PushRefusalCode = 'PROXY_NOT_MY_META' | 'PROXY_TRY_AGAIN' | 'PROXY_REFUSED';
+/** The reason a proxy rejected metadata. */
+export type PushErrorCode = 'PROXY_NOT_MY_META' | 'PROXY_TRY_AGAIN' | 'PROXY_REFUSED';
 
 const INFOMGR_TASKS_MAX = 16_384;
 
-/** A reply to SETREPL or SETCLUSTER that is no error: a text other than `OK` is taken, with a warning. */
-export function pushReplyOf(value: unknown): PushReply {
+/** Parses a non-error reply to SETREPL or SETCLUSTER. Any text other than `OK` is a success with a warning. */
+export function parsePushReply(value: unknown): PushReply {
   return typeof value === 'string' && value !== 'OK'
     ? { kind: 'warning', text: value }
     : { kind: 'ok' };
 }
 
-/** An error reply to SETREPL or SETCLUSTER. `OLD_EPOCH` is as good as success. */
-export function pushRefusalOf(text: string): Outcome<PushReply, PushRefusalCode> {
-  const word = text.split(' ', 1)[0];
-  if (word === 'OLD_EPOCH') return accept({ kind: 'old' });
-  if (word === 'ERR_NOT_MY_META') return refuse('PROXY_NOT_MY_META', text);
-  return refuse(word === 'TRY_AGAIN' ? 'PROXY_TRY_AGAIN' : 'PROXY_REFUSED', text);
+/** Parses an error reply to SETREPL or SETCLUSTER. `OLD_EPOCH` counts as success. */
+export function parsePushError(text: string): Outcome<PushReply, PushErrorCode> {
+  const prefix = text.split(' ', 1)[0];
+  if (prefix === 'OLD_EPOCH') return accept({ kind: 'old' });
+  if (prefix === 'ERR_NOT_MY_META') return refuse('PROXY_NOT_MY_META', text);
+  return refuse(prefix === 'TRY_AGAIN' ? 'PROXY_TRY_AGAIN' : 'PROXY_REFUSED', text);
 }
 
-/** The reply to GETEPOCH; null when it is not an epoch. */
-export function epochReplyOf(value: unknown): Epoch | null {
+/** Parses the reply to GETEPOCH. Returns `null` if it is invalid. */
+export function parseEpochReply(value: unknown): Epoch | null {
   return parseEpoch(value);
 }
 
-/** The reply to LEASE; null when it is not a token. */
-export function tokenOf(value: unknown): number | null {
+/** Parses the reply to LEASE. Returns `null` if it is not a token. */
+export function parseLeaseToken(value: unknown): number | null {
   const token = typeof value === 'string' && /^\d{1,15}$/.test(value) ? Number(value) : 0;
   return token === 0 ? null : token;
 }
 
-/** The reply to INFOMGR. One element that is not a task voids the whole reply. */
-export function finishedTasksOf(
+/** Parses the reply to INFOMGR. One invalid element invalidates the entire reply. */
+export function parseFinishedTasks(
   value: unknown,
 ): Outcome<readonly MigrationTask[], 'PROXY_BAD_REPLY'> {
   if (!Array.isArray(value)) return refuse('PROXY_BAD_REPLY', 'INFOMGR: expected an array');

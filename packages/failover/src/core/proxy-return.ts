@@ -1,9 +1,6 @@
-// Failed proxies that answer again. The broker uses one no more until it is registered again, which is done here once it has been
-// well for a while: it answers, and reaches its Redis servers. One that failed several times lately has to be well for longer.
-//
-//   state     well                                not well    no longer marked failed
-//   (none)    well, since now                     -           -
-//   well      after its time: registered again    (none)      (none)
+// Registers recovered proxies again, since the broker does not use a failed proxy until then. A proxy must first
+// stay healthy for a while: it must respond and reach its Redis servers. The timer restarts on any failure, and the
+// required time grows for a flapping proxy.
 
 import type { NodeAddress, ProxyMeta } from '@undermoon/cluster-meta';
 import type { Step } from '@undermoon/runtime';
@@ -14,8 +11,8 @@ import { backoffMs, withEntries } from './schedule.ts';
 import type { CoordinatorSettings } from './settings.ts';
 
 export interface ReturningProxy {
-  readonly wellSince: number;
-  /** How long it has to answer without a failure. */
+  readonly healthySince: number;
+  /** How long the proxy must stay healthy. */
   readonly neededMs: number;
   readonly runningId: number | null;
   readonly attempts: number;
@@ -24,16 +21,16 @@ export interface ReturningProxy {
 
 export interface ReturnState {
   readonly returning: ReadonlyMap<NodeAddress, ReturningProxy>;
-  /** For each proxy, when the broker was found to have marked it as failed, within the last `FLAP_WINDOW_MS`. */
+  /** The times within `FLAP_WINDOW_MS` at which each proxy was newly marked as failed. */
   readonly failures: ReadonlyMap<NodeAddress, readonly number[]>;
   readonly nextId: number;
 }
 
 export interface ReturnConditions {
   readonly failed: ReadonlySet<NodeAddress>;
-  /** Whether the proxy answers, and can reach its Redis servers as far as it tells. */
-  readonly isWell: (address: NodeAddress) => boolean;
-  readonly documentOf: (address: NodeAddress) => ProxyMeta | null;
+  /** Checks whether the proxy responds and reports no unreachable Redis server. */
+  readonly isHealthy: (address: NodeAddress) => boolean;
+  readonly getDocument: (address: NodeAddress) => ProxyMeta | null;
 }
 
 type ReturnStep = Step<ReturnState, CoordinatorEffect>;
@@ -46,8 +43,8 @@ export function newReturns(): ReturnState {
   return { returning: new Map(), failures: new Map(), nextId: 1 };
 }
 
-/** Remembers which proxies the broker has marked since it was last asked. */
-export function sawFailed(
+/** Records the proxies that the broker has marked as failed since the last poll. */
+export function recordFailures(
   state: ReturnState,
   before: ReadonlySet<NodeAddress>,
   failed: ReadonlySet<NodeAddress>,
@@ -64,7 +61,7 @@ export function sawFailed(
   return { ...state, failures };
 }
 
-/** Registers proxies again that have answered for long enough. */
+/** Registers the proxies that have been healthy for long enough. */
 export function planReturns(
   state: ReturnState,
   settings: CoordinatorSettings,
@@ -77,12 +74,12 @@ export function planReturns(
   const effects: CoordinatorEffect[] = [];
   let { nextId } = state;
   for (const address of conditions.failed) {
-    if (!conditions.isWell(address)) continue;
+    if (!conditions.isHealthy(address)) continue;
     const entry = state.returning.get(address) ?? beginReturn(state, settings, address, at);
-    const document = conditions.documentOf(address);
-    if (entry.wellSince === at && entry.neededMs > settings.returnAfterMs) {
+    const document = conditions.getDocument(address);
+    if (entry.healthySince === at && entry.neededMs > settings.returnAfterMs) {
       const { neededMs } = entry;
-      effects.push(notify({ kind: 'return-held-back', address, neededMs }));
+      effects.push(notify({ kind: 'rejoin-delayed', address, neededMs }));
     }
     if (entry.runningId !== null || entry.nextAt > at || document === null) {
       returning.set(address, entry);
@@ -95,8 +92,8 @@ export function planReturns(
   return { state: { ...state, returning, nextId }, effects };
 }
 
-/** The broker has registered the proxy. */
-export function registered(
+/** Handles a successful registration. */
+export function handleRegistered(
   state: ReturnState,
   settings: CoordinatorSettings,
   event: { readonly id: number; readonly address: NodeAddress; readonly at: number },
@@ -104,7 +101,7 @@ export function registered(
   const { address } = event;
   const entry = state.returning.get(address);
   if (entry?.runningId !== event.id) return { state, effects: [] };
-  // The next list of the broker will show that the mark is gone.
+  // The next inventory will show that the mark is cleared.
   const next = { ...entry, runningId: null, nextAt: event.at + settings.backoffMaxMs };
   return {
     state: { ...state, returning: withEntries(state.returning, [[address, next]]) },
@@ -112,7 +109,7 @@ export function registered(
   };
 }
 
-/** The broker refused, or did not answer. It is tried again after a pause. */
+/** Schedules a retry of a failed registration with backoff. */
 export function registerFailed(
   state: ReturnState,
   settings: CoordinatorSettings,
@@ -130,7 +127,7 @@ export function registerFailed(
   };
 }
 
-/** For each failure before the last one, the time doubles. */
+/** Starts the health timer. Its duration doubles for each earlier failure (flap damping). */
 function beginReturn(
   state: ReturnState,
   settings: CoordinatorSettings,
@@ -141,5 +138,5 @@ function beginReturn(
   const earlier = times.filter((time) => time > at - FLAP_WINDOW_MS).length - 1;
   const doubled = settings.returnAfterMs * 2 ** Math.max(earlier, 0);
   const neededMs = Math.max(Math.min(doubled, NEEDED_MS_MAX), settings.returnAfterMs);
-  return { wellSince: at, neededMs, runningId: null, attempts: 0, nextAt: at + neededMs };
+  return { healthySince: at, neededMs, runningId: null, attempts: 0, nextAt: at + neededMs };
 }

@@ -10,7 +10,7 @@ import {
 } from './report-withdrawal.ts';
 import { DEFAULT_SETTINGS } from './settings.ts';
 
-test('so many reports are taken back at a time, the others as those are done', () => {
+test('limits concurrent withdrawals and starts the rest as they complete', () => {
   const many = Array.from({ length: 5 }, (_, index) => address(`10.3.0.${index + 1}:6001`));
   const everyone = { isAlive: () => true, isReported: () => false };
   const settings = { ...DEFAULT_SETTINGS, reportsMax: 2 };
@@ -30,7 +30,7 @@ test('so many reports are taken back at a time, the others as those are done', (
   expect(asked).toEqual(many);
 });
 
-test('a proxy that is not known any more is forgotten', () => {
+test('drops the withdrawal for a removed proxy', () => {
   const [gone, kept] = [address('10.3.0.1:6001'), address('10.3.0.2:6001')];
   const state = openWithdrawal(openWithdrawal(newWithdrawals(), gone, 0), kept, 0);
   expect([...keepWithdrawals(state, new Set([kept])).open.keys()]).toEqual([kept]);

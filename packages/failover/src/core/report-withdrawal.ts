@@ -1,5 +1,5 @@
-// Takes reports back about proxies that answer again. The broker keeps a report for a minute: until then it would count
-// with one of another coordinator, keep a free proxy from being used, and keep slots from being failed over to it.
+// Withdraws failure reports for proxies that have recovered. The broker keeps a report for a minute, during which
+// it would count towards the quorum, keep a free proxy from being allocated, and block failovers to that proxy.
 
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import type { Step } from '@undermoon/runtime';
@@ -7,7 +7,7 @@ import type { CoordinatorEffect } from './effect.ts';
 import { withEntries } from './schedule.ts';
 import type { CoordinatorSettings } from './settings.ts';
 
-/** A report that the broker may still have although it is no longer true. */
+/** A pending withdrawal of an outdated report. */
 interface Withdrawal {
   readonly runningId: number | null;
   readonly nextAt: number;
@@ -22,10 +22,7 @@ export function newWithdrawals(): WithdrawalState {
   return { open: new Map(), nextId: 1 };
 }
 
-/**
- * The report about this proxy has to be taken back. That is also so if it is being done already, because there may be
- * a newer report.
- */
+/** Schedules a withdrawal, even if one is in flight, because there may be a newer report. */
 export function openWithdrawal(
   state: WithdrawalState,
   address: NodeAddress,
@@ -43,7 +40,7 @@ export function keepWithdrawals(
   return kept.length === state.open.size ? state : { ...state, open: new Map(kept) };
 }
 
-/** Takes reports back about proxies that answer. If a proxy was reported again, the report stays. */
+/** Withdraws the reports for live proxies. A withdrawal is cancelled if the proxy was reported again. */
 export function planWithdrawals(
   state: WithdrawalState,
   settings: CoordinatorSettings,
@@ -55,18 +52,18 @@ export function planWithdrawals(
 ): Step<WithdrawalState, CoordinatorEffect> {
   if (state.open.size === 0) return { state, effects: [] };
   const open = new Map<NodeAddress, Withdrawal>();
-  let room = settings.reportsMax;
-  for (const { runningId } of state.open.values()) if (runningId !== null) room -= 1;
+  let capacity = settings.reportsMax;
+  for (const { runningId } of state.open.values()) if (runningId !== null) capacity -= 1;
   let { nextId } = state;
   const effects: CoordinatorEffect[] = [];
   for (const [address, entry] of state.open) {
     if (proxies.isReported(address)) continue;
-    const isDue = entry.runningId === null && entry.nextAt <= at && room > 0;
+    const isDue = entry.runningId === null && entry.nextAt <= at && capacity > 0;
     if (!isDue || !proxies.isAlive(address)) {
       open.set(address, entry);
       continue;
     }
-    room -= 1;
+    capacity -= 1;
     effects.push({ kind: 'withdraw-report', id: nextId, address });
     open.set(address, { ...entry, runningId: nextId });
     nextId += 1;
@@ -74,7 +71,7 @@ export function planWithdrawals(
   return { state: { open, nextId }, effects };
 }
 
-/** The broker has dropped the report, or has no command for that. */
+/** Handles a withdrawal that succeeded or that the broker does not support. */
 export function withdrawalDone(
   state: WithdrawalState,
   event: { readonly id: number; readonly address: NodeAddress },
@@ -85,7 +82,7 @@ export function withdrawalDone(
   return { ...state, open };
 }
 
-/** The broker did not answer. It is tried again when a report would be repeated. */
+/** Schedules a retry of a failed withdrawal after `reportIntervalMs`. */
 export function withdrawalFailed(
   state: WithdrawalState,
   settings: CoordinatorSettings,

@@ -1,6 +1,6 @@
-// Gives both halves of a chunk a master again, after a failover left all of them to one: once both proxies are well and there are
-// sure copies for a while. The broker decides what moves. It may leave roles as they are, say for a half that is drained; then it
-// is asked again after growing pauses.
+// Restores one master per proxy after a failover left both masters of a chunk on one, once both proxies have been
+// healthy with in-sync replicas for a while. The broker decides what moves. If it changes nothing, for example
+// because a proxy is drained, the request is retried with backoff.
 
 import type { ClusterMeta, ClusterName, NodeAddress } from '@undermoon/cluster-meta';
 import type { Step } from '@undermoon/runtime';
@@ -24,19 +24,16 @@ export interface BalanceState {
 type BalanceStep = Step<BalanceState, CoordinatorEffect>;
 type Balanced = Extract<CoordinatorEvent, { kind: 'balanced' }>;
 
-/** Roles have to be uneven, and copies sure, for so long. */
-const SURE_MS = 10_000;
+/** How long a cluster must be unbalanced with in-sync replicas before it is rebalanced. */
+const STABLE_MS = 10_000;
 const PAUSE_MS_MAX = 600_000;
 
 export function newBalances(): BalanceState {
   return { uneven: new Map(), nextId: 1 };
 }
 
-/**
- * Proxies that have both masters of their chunk, and slots. With each comes the other proxy of the chunk, which has
- * no master.
- */
-export function lopsidedPairs(
+/** Finds proxies that have slots and both masters of their chunk, each with its partner proxy. */
+export function findUnbalancedPairs(
   cluster: ClusterMeta,
 ): readonly { readonly holder: NodeAddress; readonly partner: NodeAddress }[] {
   const masters = new Set<NodeAddress>();
@@ -66,11 +63,11 @@ export function planBalances(
   const effects: CoordinatorEffect[] = [];
   let { nextId } = state;
   for (const name of ready) {
-    const pause = { minMs: SURE_MS, maxMs: PAUSE_MS_MAX };
+    const pause = { minMs: STABLE_MS, maxMs: PAUSE_MS_MAX };
     const entry = state.uneven.get(name) ?? {
       runningId: null,
       attempts: 0,
-      // Coordinators wait for different times, so that the others see what the first one has done.
+      // Jitter lets the other coordinators see the result of the first one before they act.
       nextAt: at + backoffMs(1, pause, draw),
     };
     if (entry.runningId !== null || entry.nextAt > at) {
@@ -89,13 +86,13 @@ export function planBalances(
   return { state: { uneven, nextId }, effects };
 }
 
-/** The broker has balanced as much as it could. */
-export function balanced(state: BalanceState, event: Balanced): BalanceStep {
+/** Handles the result of a balance request. */
+export function handleBalanced(state: BalanceState, event: Balanced): BalanceStep {
   const { id, name, code } = event;
   const entry = state.uneven.get(name);
   if (entry?.runningId !== id) return { state, effects: [] };
   const next = { ...entry, runningId: null };
-  // If it left something as it was, that is only reported once.
+  // Report only the first attempt, even if the cluster stays unbalanced.
   const effects = entry.attempts > 1 ? [] : [notify({ kind: 'roles-balanced', name, code })];
   return { state: { ...state, uneven: withEntries(state.uneven, [[name, next]]) }, effects };
 }

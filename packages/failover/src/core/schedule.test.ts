@@ -19,7 +19,7 @@ describe('schedule', () => {
     );
   });
 
-  test('jitter is at most a tenth, and the draws of a series stay in range and apart', () => {
+  test('jitter is at most 10%, and successive draws are in range and spread out', () => {
     fc.assert(
       fc.property(draws, fc.nat(10_000), (draw, index) => {
         const next = drawAt(draw, index);
@@ -31,7 +31,7 @@ describe('schedule', () => {
     expect(new Set([0, 1, 2, 3].map((index) => drawAt(0.3, index).toFixed(2))).size).toBe(4);
   });
 
-  test('jobs that are due run under a cap, the longest due ones first', () => {
+  test('selects due jobs up to the limit, most overdue first', () => {
     const jobs = new Map([
       ['late', { ...newJob(0), nextAt: 10 }],
       ['later', { ...newJob(0), nextAt: 5 }],
@@ -45,7 +45,7 @@ describe('schedule', () => {
     expect(dueJobs(jobs, 20, 1, isEligible)).toEqual([]);
   });
 
-  test('retargeting keeps what stays, creates what is new, and names what went', () => {
+  test('retarget keeps existing entries, creates new ones and returns the removed keys', () => {
     const before = new Map([
       ['a', 1],
       ['b', 2],

@@ -1,19 +1,19 @@
-// When things happen again: jitter, back-off, and rounds of one job per proxy under a concurrency cap.
-// A round has no barrier: each proxy has its own next time, so a slow one delays nobody else.
+// Scheduling helpers: jitter, backoff, and recurring per-proxy jobs under a concurrency limit. Each proxy has its
+// own schedule, so a slow one does not delay the others.
 
 const GOLDEN_RATIO = 0.618_033_988_749_895;
 
-/** The `index`-th of a series of evenly spread numbers in [0, 1) that starts at `draw`. */
+/** Returns element `index` of a low-discrepancy sequence in [0, 1) that starts at `draw`. */
 export function drawAt(draw: number, index: number): number {
   return (draw + index * GOLDEN_RATIO) % 1;
 }
 
-/** `periodMs` up to a tenth longer or shorter, so that coordinators do not run in step. */
+/** Adds up to ±10% of jitter to `periodMs`, so that coordinators do not run in lockstep. */
 export function jittered(periodMs: number, draw: number): number {
   return periodMs * (0.9 + 0.2 * draw);
 }
 
-/** The pause after `attempts` failures in a row: doubled each time, at most `maxMs`, then jittered. */
+/** Returns the exponential backoff after `attempts` consecutive failures, capped at `maxMs` before jitter. */
 export function backoffMs(
   attempts: number,
   limits: { readonly minMs: number; readonly maxMs: number },
@@ -24,7 +24,7 @@ export function backoffMs(
 }
 
 export interface Job {
-  /** The id of the effect that is running; null: none is. */
+  /** The ID of the effect in flight, if any. */
   readonly runningId: number | null;
   readonly startedAt: number;
   readonly nextAt: number;
@@ -34,7 +34,7 @@ export function newJob(at: number): Job {
   return { runningId: null, startedAt: at, nextAt: at };
 }
 
-/** The keys whose job is due, the oldest first. There are no more than the limit leaves room for. */
+/** Returns the keys of due jobs, most overdue first, so that at most `cap` jobs run at once. */
 export function dueJobs<K>(
   jobs: ReadonlyMap<K, Job>,
   at: number,
@@ -62,18 +62,18 @@ export function withEntries<K, V>(
   return copy;
 }
 
-/** Reduces a map to the wanted keys and adds a new value for each new key. Also returns the keys that were removed. */
+/** Reduces a map to the desired keys and adds a new value for each new key. Also returns the keys that were removed. */
 export function retarget<K, V>(
   map: ReadonlyMap<K, V>,
-  wanted: ReadonlySet<K>,
+  keys: ReadonlySet<K>,
   create: (key: K, index: number) => V,
 ): { readonly map: ReadonlyMap<K, V>; readonly gone: readonly K[] } {
-  const gone = [...map.keys()].filter((key) => !wanted.has(key));
-  const isSame = gone.length === 0 && wanted.size === map.size;
+  const gone = [...map.keys()].filter((key) => !keys.has(key));
+  const isSame = gone.length === 0 && keys.size === map.size;
   if (isSame) return { map, gone };
   const next = new Map<K, V>();
   let index = 0;
-  for (const key of wanted) {
+  for (const key of keys) {
     next.set(key, map.get(key) ?? create(key, index));
     index += 1;
   }

@@ -1,12 +1,12 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { describe, expect, test } from 'vitest';
-import { address, clusterName, clusterOf, epoch, stable } from '../../test/fixtures.ts';
+import { address, clusterName, createCluster, epoch, stable } from '../../test/fixtures.ts';
 import type { RolePosition } from '../../test/fixtures.ts';
 import { SeededRandom } from '../../test/seeded-random.ts';
 import { Story } from '../../test/story.ts';
-import type { ServerSight } from './server-sight.ts';
+import type { ServerStatus } from './server-status.ts';
 import type { CoordinatorSettings } from './settings.ts';
-import { statusOf } from './state.ts';
+import { getStatus } from './state.ts';
 
 const PROXIES = [1, 2, 3, 4, 5, 6].map((n) => address(`10.0.0.${n}:6001`));
 const [A, B, C, D] = PROXIES as [NodeAddress, NodeAddress, NodeAddress, NodeAddress];
@@ -21,19 +21,19 @@ const [A1, A2, B1, B2] = [
 
 interface ServerModel {
   downSince: number | null;
-  /** Null: it copies all the time. */
-  copiedAt: number | null | 'never';
+  /** `null` if replication is continuously in sync. */
+  inSyncAt: number | null | 'never';
 }
 
-/** A coordinator, six proxies in three chunks, and what these say about their servers. */
+/** A coordinator with six proxies in three chunks, and a model of their Redis servers. */
 class ServerStory {
   readonly story: Story;
   readonly servers = new Map<NodeAddress, ServerModel>();
   readonly silent = new Set<NodeAddress>();
   readonly mute = new Set<NodeAddress>();
-  /** Servers that take connections and do not answer. */
+  /** Servers that accept connections but do not reply. */
   readonly hanging = new Set<NodeAddress>();
-  /** Servers that were started again without their data. */
+  /** Servers that restarted without their data. */
   readonly empty = new Set<NodeAddress>();
   readonly marked = new Set<NodeAddress>();
   readonly reports: { at: number; address: NodeAddress }[] = [];
@@ -47,10 +47,10 @@ class ServerStory {
     this.story = new Story({ redisDownMs: 3000, ...settings });
     for (const proxy of PROXIES) {
       for (const node of this.nodesOf(proxy)) {
-        this.servers.set(node, { downSince: null, copiedAt: null });
+        this.servers.set(node, { downSince: null, inSyncAt: null });
       }
     }
-    this.servers.set(SPARE1, { downSince: null, copiedAt: null });
+    this.servers.set(SPARE1, { downSince: null, inSyncAt: null });
     this.pass(3000);
   }
 
@@ -83,7 +83,7 @@ class ServerStory {
         [stable(index * 200 + 100, index * 200 + 199)],
       ] as const,
     }));
-    return clusterOf('demo', this.epoch, chunks);
+    return createCluster('demo', this.epoch, chunks);
   }
 
   pass(ms: number): this {
@@ -110,7 +110,7 @@ class ServerStory {
       else story.answer(probe);
     }
     for (const { id, address: proxy } of story.take('inspect')) {
-      const servers = this.mute.has(proxy) ? null : this.sights(proxy);
+      const servers = this.mute.has(proxy) ? null : this.statuses(proxy);
       const told = { epoch: epoch(this.epoch), tasks: [], servers, code: null };
       story.event({ kind: 'inspected', id, address: proxy, ...told });
     }
@@ -133,51 +133,52 @@ class ServerStory {
     for (const { address: proxy } of story.take('failover')) this.failovers.push(proxy);
   }
 
-  sights(proxy: NodeAddress): readonly ServerSight[] {
+  statuses(proxy: NodeAddress): readonly ServerStatus[] {
     if (proxy === SPARE) {
       const { downSince } = this.server(SPARE1);
-      const missedMs = downSince === null ? 0 : Math.max(1, this.now - downSince);
-      const rest = { isSilent: false, hasLostMemory: false, copiedMs: null };
-      return [{ node: SPARE1, master: null, missedMs, ...rest }];
+      const downForMs = downSince === null ? 0 : Math.max(1, this.now - downSince);
+      const rest = { isUnresponsive: false, hasDataLoss: false, lastInSyncAgoMs: null };
+      return [{ node: SPARE1, master: null, downForMs, ...rest }];
     }
     const nodes = this.cluster().nodes.filter((node) => node.proxyAddress === proxy);
     return nodes.map((node) => {
-      const { downSince, copiedAt } = this.server(node.address);
+      const { downSince, inSyncAt } = this.server(node.address);
       const partner = node.peers[0]!.nodeAddress;
       const master = node.role === 'master' ? null : partner;
       const ends = [downSince, this.server(partner).downSince].filter((time) => time !== null);
-      const at = copiedAt === null ? Math.min(this.now, ...ends) : copiedAt;
+      const at = inSyncAt === null ? Math.min(this.now, ...ends) : inSyncAt;
       return {
         node: node.address,
         master,
-        isSilent: this.hanging.has(node.address),
-        hasLostMemory: this.empty.has(node.address),
-        missedMs: downSince === null ? 0 : Math.max(1, this.now - downSince),
-        copiedMs: at === 'never' || (downSince !== null && master !== null) ? null : this.now - at,
+        isUnresponsive: this.hanging.has(node.address),
+        hasDataLoss: this.empty.has(node.address),
+        downForMs: downSince === null ? 0 : Math.max(1, this.now - downSince),
+        lastInSyncAgoMs:
+          at === 'never' || (downSince !== null && master !== null) ? null : this.now - at,
       };
     });
   }
 
   reasons(): readonly string[] {
-    return this.story.notices('server-failover-withheld').map(({ reason }) => reason);
+    return this.story.notices('server-failover-blocked').map(({ reason }) => reason);
   }
 }
 
-test('a spare whose Redis server is dead is reported, so that it replaces nobody', () => {
+test('reports a spare whose Redis server is down, so that it is not used as a replacement', () => {
   const story = new ServerStory().kill(SPARE1).pass(5000);
   expect(story.reports.map((report) => report.address)).toEqual([SPARE]);
 });
 
-describe('a dead master behind a living proxy', () => {
+describe('a dead master behind a live proxy', () => {
   test('is tolerated for a while; then its proxy is reported and failed over', () => {
     const story = new ServerStory().kill(A1);
     const killedAt = story.now;
     story.pass(2900);
     expect(story.reports).toEqual([]);
-    expect(story.story.notices('server-missed')).toEqual([
-      { kind: 'server-missed', address: A, node: A1 },
+    expect(story.story.notices('server-unreachable')).toEqual([
+      { kind: 'server-unreachable', address: A, node: A1 },
     ]);
-    expect(statusOf(story.story.state)).toMatchObject({ missingMasters: 1, reported: 0 });
+    expect(getStatus(story.story.state)).toMatchObject({ missingMasters: 1, reported: 0 });
     story.pass(1300);
     expect(story.reports.map((report) => report.address)).toEqual([A]);
     expect(story.reports[0]!.at - killedAt).toBeGreaterThanOrEqual(3000);
@@ -185,14 +186,14 @@ describe('a dead master behind a living proxy', () => {
     expect(story.story.notices('server-reported')).toEqual([
       { kind: 'server-reported', address: A, node: A1 },
     ]);
-    // Repeated while it lasts, as the broker forgets a report; told once.
+    // The report is repeated because it expires at the broker, but the notice is emitted once.
     story.pass(6000);
     expect(story.reports).toHaveLength(2);
     expect(story.story.notices('server-reported')).toEqual([]);
     expect(story.withdrawn).toEqual([]);
   });
 
-  test('that was started again without its data is not waited for', () => {
+  test('is reported immediately if it restarted empty', () => {
     const story = new ServerStory().kill(A1);
     const killedAt = story.now;
     story.empty.add(A1);
@@ -201,14 +202,14 @@ describe('a dead master behind a living proxy', () => {
     expect(story.reports[0]!.at - killedAt).toBeLessThan(1200);
     expect(story.failovers).toEqual([A]);
     const unsure = new ServerStory();
-    unsure.server(B2).copiedAt = 'never';
+    unsure.server(B2).inSyncAt = 'never';
     unsure.pass(1200);
     unsure.empty.add(A1);
     unsure.kill(A1).pass(1200);
     expect(unsure.failovers).toEqual([A]);
   });
 
-  test('that takes connections may be busy: it has three times as long', () => {
+  test('gets three times as long if it still accepts connections', () => {
     const story = new ServerStory().kill(A1);
     const hungAt = story.now;
     story.hanging.add(A1);
@@ -219,40 +220,40 @@ describe('a dead master behind a living proxy', () => {
     expect(story.reports[0]!.at - hungAt).toBeGreaterThanOrEqual(9000);
   });
 
-  test('that is back in time is no failure', () => {
+  test('is not reported if it recovers in time', () => {
     const story = new ServerStory().kill(A1).pass(2900);
     story.server(A1).downSince = null;
     story.pass(5000);
     expect(story.reports).toEqual([]);
-    expect(story.story.notices('server-settled')).toEqual([
-      { kind: 'server-settled', address: A, node: A1, isReached: true },
+    expect(story.story.notices('server-alert-cleared')).toEqual([
+      { kind: 'server-alert-cleared', address: A, node: A1, isReachable: true },
     ]);
   });
 
-  test('that is back after the report: the report is taken back', () => {
+  test('has its report withdrawn if it recovers later', () => {
     const story = new ServerStory({ isFailoverDisabled: true }).kill(A1).pass(4500);
     expect(story.reports).toHaveLength(1);
     expect(story.failovers).toEqual([]);
     story.server(A1).downSince = null;
     story.pass(1200);
     expect(story.withdrawn).toEqual([A]);
-    expect(statusOf(story.story.state).missingMasters).toBe(0);
+    expect(getStatus(story.story.state).missingMasters).toBe(0);
   });
 
-  test('whose slots have moved is no case any more', () => {
+  test('is no longer tracked once its slots have moved', () => {
     const story = new ServerStory().kill(A1).pass(4500);
     story.position = 'second';
     story.epoch = 6;
     story.marked.add(A);
     story.pass(3000);
     expect(story.withdrawn).toEqual([A]);
-    expect(story.story.notices('server-settled')).toEqual([
-      { kind: 'server-settled', address: A, node: A1, isReached: false },
+    expect(story.story.notices('server-alert-cleared')).toEqual([
+      { kind: 'server-alert-cleared', address: A, node: A1, isReachable: false },
     ]);
     expect(story.failovers).toEqual([A]);
   });
 
-  test('a report that was lost is repeated after a tick', () => {
+  test('has a lost report retried after a tick', () => {
     const story = new ServerStory();
     story.failsReports = true;
     story.kill(A1).pass(6500);
@@ -263,18 +264,18 @@ describe('a dead master behind a living proxy', () => {
     expect(story.story.notices('server-reported')).toHaveLength(1);
   });
 
-  test('can be left alone', () => {
+  test('is ignored if server monitoring is disabled', () => {
     const story = new ServerStory({ redisDownMs: 0 }).kill(A1).pass(20_000);
     expect(story.reports).toEqual([]);
-    expect(statusOf(story.story.state).missingMasters).toBe(0);
+    expect(getStatus(story.story.state).missingMasters).toBe(0);
   });
 
-  test('a dead replica is no case', () => {
+  test('a dead replica is ignored', () => {
     const story = new ServerStory().kill(A2).pass(20_000);
     expect(story.reports).toEqual([]);
   });
 
-  test('a proxy that does not tell is not judged', () => {
+  test('a proxy that reports no server status is not evaluated', () => {
     const story = new ServerStory();
     story.mute.add(A);
     story.kill(A1).pass(20_000);
@@ -283,7 +284,7 @@ describe('a dead master behind a living proxy', () => {
 });
 
 describe('nothing is reported', () => {
-  test('while the proxy beside the replica does not answer, and that one is failed over instead', () => {
+  test("while the replica's proxy is down, which is failed over instead", () => {
     const story = new ServerStory();
     story.silent.add(B);
     story.kill(A1).pass(6000);
@@ -292,7 +293,7 @@ describe('nothing is reported', () => {
     expect(story.failovers).toEqual([B]);
   });
 
-  test('when it dies later, either: the report is taken back so that it can be failed over', () => {
+  test("if the replica's proxy dies later; the report is withdrawn so that it can be failed over", () => {
     const story = new ServerStory({ isFailoverDisabled: true }).kill(A1).pass(4500);
     expect(story.reports.map((report) => report.address)).toEqual([A]);
     story.silent.add(B);
@@ -319,13 +320,13 @@ describe('nothing is reported', () => {
     ['the replica is no complete copy since it was reached', B2],
   ])('while %s', (_, node) => {
     const story = new ServerStory();
-    story.server(node).copiedAt = 'never';
+    story.server(node).inSyncAt = 'never';
     story.kill(A1).pass(8000);
     expect(story.reports).toEqual([]);
     expect(story.reasons()).toEqual(['COPY_UNKNOWN']);
   });
 
-  test('while the partner does not tell', () => {
+  test('while the partner reports no server status', () => {
     const story = new ServerStory();
     story.mute.add(B);
     story.kill(A1).pass(8000);
@@ -333,64 +334,64 @@ describe('nothing is reported', () => {
     expect(story.reasons()).toEqual(['COPY_UNKNOWN']);
   });
 
-  test.each([A1, B2])('for a copy that was old when the master died (%s)', (node) => {
+  test.each([A1, B2])('for a replica that was stale when the master died (%s)', (node) => {
     const story = new ServerStory({ copyGapMs: 4000 });
-    story.server(node).copiedAt = story.now;
+    story.server(node).inSyncAt = story.now;
     story.pass(5000).kill(A1).pass(8000);
     expect(story.reports).toEqual([]);
     expect(story.reasons()).toEqual(['COPY_OLD']);
     const other = new ServerStory({ copyGapMs: 6000 });
-    other.server(node).copiedAt = other.now;
+    other.server(node).inSyncAt = other.now;
     other.pass(5000).kill(A1).pass(8000);
     expect(other.reports.length).toBeGreaterThan(0);
   });
 
-  test('while another master of the proxy has no copy', () => {
+  test('while another master of the proxy has no in-sync replica', () => {
     const story = new ServerStory();
     story.position = 'first';
     story.epoch = 6;
     story.pass(3000);
-    story.server(A2).copiedAt = 'never';
+    story.server(A2).inSyncAt = 'never';
     story.kill(A1).pass(8000);
     expect(story.reports).toEqual([]);
-    story.server(A2).copiedAt = null;
+    story.server(A2).inSyncAt = null;
     story.pass(3000);
     expect(story.reports.map((report) => report.address)).toEqual([A]);
   });
 });
 
-describe('the brake', () => {
+describe('the circuit breaker', () => {
   const MASTERS = [A1, B1, address('10.0.0.3:7001'), address('10.0.0.4:7001')];
 
-  test('masters of most proxies that are missed at once are nobody’s failure, also when some come back', () => {
+  test('suppresses reports when most masters become unreachable at once, even if some recover', () => {
     const story = new ServerStory().kill(...MASTERS).pass(10_000);
     expect(story.reports).toEqual([]);
-    expect(story.story.notices('server-brake-set')).toEqual([
-      { kind: 'server-brake-set', failing: 4, targets: 6 },
+    expect(story.story.notices('server-circuit-breaker-opened')).toEqual([
+      { kind: 'server-circuit-breaker-opened', failing: 4, targets: 6 },
     ]);
-    expect(statusOf(story.story.state).massFailure?.what).toBe('masters');
+    expect(getStatus(story.story.state).massFailure?.what).toBe('masters');
     for (const node of MASTERS.slice(1)) story.server(node).downSince = null;
     const releasedAt = story.now;
     story.pass(10_000);
-    expect(story.story.notices('server-brake-released')).toHaveLength(1);
-    // The rest of them is missed anew.
+    expect(story.story.notices('server-circuit-breaker-closed')).toHaveLength(1);
+    // The timers of the remaining masters restart.
     expect(story.reports[0]?.address).toBe(A);
     expect(story.reports[0]!.at - releasedAt).toBeGreaterThanOrEqual(3000);
   });
 
-  test('a master that came back without its data is reported all the same: it says so itself', () => {
+  test('does not suppress the report of a master that restarted empty', () => {
     const story = new ServerStory().kill(...MASTERS).pass(10_000);
     story.empty.add(A1);
     story.pass(2000);
     expect(new Set(story.reports.map((report) => report.address))).toEqual(new Set([A]));
   });
 
-  test('half of them are failed over', () => {
+  test('allows failover when half of the masters fail', () => {
     const story = new ServerStory().kill(...MASTERS.slice(1)).pass(5000);
     expect(new Set(story.reports.map((report) => report.address))).toEqual(new Set([B, C, D]));
   });
 
-  test('one after the other, each back in time, are no failure', () => {
+  test('reports nothing when masters fail in turn and each recovers in time', () => {
     const story = new ServerStory();
     for (let round = 0; round < 3; round++) {
       for (const node of MASTERS) {
@@ -402,7 +403,7 @@ describe('the brake', () => {
     expect(story.reports).toEqual([]);
   });
 
-  test('a process that stood still, and a coordinator that starts, count from then on', () => {
+  test('counts downtime only from the end of a stall or from startup', () => {
     const story = new ServerStory().kill(A1);
     story.story.now += 60_000;
     const wokeAt = story.now;
@@ -413,16 +414,16 @@ describe('the brake', () => {
   });
 });
 
-describe('whatever happens', () => {
+describe('under random faults', () => {
   const RUNS = Number(process.env['FAILOVER_RUNS'] ?? 15);
 
-  test('a proxy is reported only for a master that is dead and has a copy beside a living proxy', () => {
+  test('a proxy is reported only for a dead master with an in-sync replica behind a live proxy', () => {
     let judged = 0;
     for (let seed = 1; seed <= RUNS; seed++) judged += runAtRandom(seed);
     expect(judged).toBeGreaterThan(RUNS);
   });
 
-  /** Returns how many reports were for servers. */
+  /** Returns the number of reports caused by servers. */
   function runAtRandom(seed: number): number {
     let judged = 0;
     const random = new SeededRandom(seed);
@@ -432,7 +433,7 @@ describe('whatever happens', () => {
       const proxy = random.pick(PROXIES);
       const server = story.server(node);
       if (random.chance(0.4)) server.downSince = server.downSince === null ? story.now : null;
-      else if (random.chance(0.5)) server.copiedAt = random.pick([null, 'never', story.now]);
+      else if (random.chance(0.5)) server.inSyncAt = random.pick([null, 'never', story.now]);
       else if (story.silent.has(proxy)) story.silent.delete(proxy);
       else if (random.chance(0.3)) story.silent.add(proxy);
       const known = story.reports.length;
@@ -446,7 +447,7 @@ describe('whatever happens', () => {
     return judged;
   }
 
-  // Between two changes everything is as it was at their beginning.
+  // The state is constant between two changes.
   function check(
     story: ServerStory,
     { at, address: proxy }: { readonly at: number; readonly address: NodeAddress },
@@ -460,9 +461,9 @@ describe('whatever happens', () => {
     expect(at - Math.min(...since), where).toBeGreaterThanOrEqual(3000);
     for (const master of masters) {
       const copy = master.peers[0]!;
-      expect(story.server(master.address).copiedAt, where).not.toBe('never');
+      expect(story.server(master.address).inSyncAt, where).not.toBe('never');
       expect(story.server(copy.nodeAddress), where).toMatchObject({ downSince: null });
-      expect(story.server(copy.nodeAddress).copiedAt, where).not.toBe('never');
+      expect(story.server(copy.nodeAddress).inSyncAt, where).not.toBe('never');
     }
   }
 });

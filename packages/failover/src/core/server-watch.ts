@@ -1,60 +1,60 @@
-// Redis masters, and servers of spares, that a living proxy cannot reach. What counts is what the proxy itself says with each inspection: since
-// when it misses a server, and whether there was a complete copy of it. A case is about one proxy, and is judged anew
-// with each inspection of it:
+// Tracks Redis masters, and servers of spares, that a live proxy cannot reach. Each inspection reports
+// how long a server has been down and when its replica was last in sync. There is one case per proxy, reevaluated
+// on each inspection:
 //
-//   state      no master missed,      missed for less      missed for long, and   missed for long, and each
-//              or nothing told        than the limit       a copy is not sure     master has a sure copy
-//   (none)     -                      missed               withheld               reported
-//   missed     closed                 missed               withheld               reported
-//   withheld   closed                 missed               withheld               reported
-//   reported   closed, withdrawn      missed, withdrawn    withheld, withdrawn    reported; every
+//   state      no master down,        down for less        down for long, and a   down for long, and all
+//              or no status           than the limit       replica is not in sync replicas are in sync
+//   (none)     -                      down                 blocked                reported
+//   down       closed                 down                 blocked                reported
+//   blocked    closed                 down                 blocked                reported
+//   reported   closed, withdrawn      down, withdrawn      blocked, withdrawn     reported; every
 //                                                                                 `reportIntervalMs` a report
 //
-// A report stands for "its partner can take over": as soon as that is in doubt it is taken back, since the broker fails
-// nothing over to a proxy that is reported.
+// A report implies that the partner proxy can take over. It is withdrawn as soon as that is uncertain, since the broker
+// never fails over to a reported proxy.
 //
-// Time during which the coordinator doubts itself does not count: while masters of most proxies are missed at once (the
-// brake), while most proxies or the broker do not answer, or while this process stood still.
+// Downtime does not count while detection is suspended: while masters of most proxies are down at once (the
+// circuit breaker), while most proxies or the broker are unreachable, or while this process is stalled.
 
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import type { Step } from '@undermoon/runtime';
 import type { CoordinatorEffect } from './effect.ts';
 import { notify } from './effect.ts';
 import { withEntries } from './schedule.ts';
-import type { ServerSight } from './server-sight.ts';
+import type { ServerStatus } from './server-status.ts';
 import { type CoordinatorSettings, type FailingCount, isMassFailure } from './settings.ts';
-import type { WithheldReason } from './withheld-reason.ts';
+import type { BlockedReason } from './blocked-reason.ts';
 
-/** A proxy that cannot reach a master beside it. */
+/** A proxy that cannot reach one of its masters. */
 export type ServerCase = {
   readonly node: NodeAddress;
-  /** When this coordinator first heard of it, and when it last did. */
+  /** When this coordinator first and last observed the problem. */
   readonly firstSeenAt: number;
   readonly seenAt: number;
 } & (
-  | { readonly kind: 'missed' }
-  | { readonly kind: 'withheld'; readonly reason: WithheldReason }
+  | { readonly kind: 'down' }
+  | { readonly kind: 'blocked'; readonly reason: BlockedReason }
   | {
       readonly kind: 'reported';
       readonly nextReportAt: number;
-      /** Whether a report has reached the broker. */
+      /** True once the broker has acknowledged a report. */
       readonly isAcknowledged: boolean;
     }
 );
 
 export interface ServerWatchState {
-  /** The last answer of each proxy about its servers. */
-  readonly sights: ReadonlyMap<NodeAddress, ProxySight>;
+  /** The latest server status from each proxy. */
+  readonly statuses: ReadonlyMap<NodeAddress, ProxyStatus>;
   readonly cases: ReadonlyMap<NodeAddress, ServerCase>;
-  /** Masters of most proxies are missed at once, so nothing is reported; null: they are not. */
-  readonly brake: FailingCount | null;
-  /** What happened before this time does not count. Infinity: the watch has not begun. */
+  /** The counts that keep the circuit breaker open, which suspends reports, or `null` while it is closed. */
+  readonly circuitBreaker: FailingCount | null;
+  /** Downtime before this time is ignored. `Infinity` until monitoring starts. */
   readonly trustedSince: number;
 }
 
-interface ProxySight {
+interface ProxyStatus {
   readonly at: number;
-  readonly servers: readonly ServerSight[];
+  readonly servers: readonly ServerStatus[];
 }
 
 /** A master according to the broker, and the replica that would replace it. */
@@ -63,50 +63,48 @@ export interface WatchedMaster {
   readonly replica: { readonly node: NodeAddress; readonly proxy: NodeAddress } | null;
 }
 
-/** The other facts that a decision depends on. */
+/** Inputs from the other state slices. */
 export interface ServerConditions {
-  /**
-   * Whether the proxy is in no cluster. Then all of its servers have to work, or it could not replace another proxy.
-   */
+  /** Checks whether the proxy is free. All servers of a spare must be up, or it could not replace another proxy. */
   readonly isSpare: (proxy: NodeAddress) => boolean;
-  readonly mastersOf: (proxy: NodeAddress) => readonly WatchedMaster[];
+  readonly getMasters: (proxy: NodeAddress) => readonly WatchedMaster[];
   readonly isAlive: (proxy: NodeAddress) => boolean;
   readonly isMarkedFailed: (proxy: NodeAddress) => boolean;
 }
 
 type WatchStep = Step<ServerWatchState, CoordinatorEffect>;
 
-/** An answer that is older than so many rounds says nothing about the present. */
-const SIGHT_ROUNDS_MAX = 3;
+/** A status older than this many ticks is stale. */
+const STATUS_AGE_TICKS_MAX = 3;
 
-/** A server that accepts connections is probably busy, not dead. So it has so many times as long to answer. */
-const SILENT_PATIENCE = 3;
+/** Multiplies the time limit for a server that accepts connections, since it is probably busy rather than dead. */
+const UNRESPONSIVE_GRACE_FACTOR = 3;
 
 export function newServerWatch(): ServerWatchState {
-  return { sights: new Map(), cases: new Map(), brake: null, trustedSince: Infinity };
+  return { statuses: new Map(), cases: new Map(), circuitBreaker: null, trustedSince: Infinity };
 }
 
-/** Whether this coordinator has reported the proxy because of a dead server. */
+/** Checks whether this coordinator has reported the proxy because of a dead server. */
 export function isReported(state: ServerWatchState, proxy: NodeAddress): boolean {
   return state.cases.get(proxy)?.kind === 'reported';
 }
 
-/** How long ago a reported proxy last said that it cannot reach a master; Infinity for other proxies. */
-export function sightAgeMs(state: ServerWatchState, proxy: NodeAddress, at: number): number {
+/** Returns the time since a reported proxy last confirmed that a master is down, or `Infinity` for other proxies. */
+export function getStatusAgeMs(state: ServerWatchState, proxy: NodeAddress, at: number): number {
   const entry = state.cases.get(proxy);
   return entry?.kind === 'reported' ? at - entry.seenAt : Infinity;
 }
 
-/** Whether a proxy has lately said that it reaches all of its servers, or that it does not tell. */
+/** Checks whether a recent inspection of the proxy found no unreachable server. */
 export function reachesAll(
   state: ServerWatchState,
   settings: CoordinatorSettings,
   proxy: NodeAddress,
   at: number,
 ): boolean {
-  const sight = state.sights.get(proxy);
-  if (sight === undefined || at - sight.at > SIGHT_ROUNDS_MAX * settings.tickMs) return false;
-  return sight.servers.every(({ missedMs }) => missedMs === 0);
+  const status = state.statuses.get(proxy);
+  if (status === undefined || at - status.at > STATUS_AGE_TICKS_MAX * settings.tickMs) return false;
+  return status.servers.every(({ downForMs }) => downForMs === 0);
 }
 
 /** Forgets proxies that no longer exist. */
@@ -114,18 +112,18 @@ export function keepServers(
   state: ServerWatchState,
   known: ReadonlySet<NodeAddress>,
 ): ServerWatchState {
-  if (![...state.sights.keys()].some((proxy) => !known.has(proxy))) return state;
-  const sights = new Map([...state.sights].filter(([proxy]) => known.has(proxy)));
+  if (![...state.statuses.keys()].some((proxy) => !known.has(proxy))) return state;
+  const statuses = new Map([...state.statuses].filter(([proxy]) => known.has(proxy)));
   const cases = new Map([...state.cases].filter(([proxy]) => known.has(proxy)));
-  return { ...state, sights, cases };
+  return { ...state, statuses, cases };
 }
 
-/** What happened before now does not count. */
+/** Ignores all downtime before `at`. */
 export function distrustPast(state: ServerWatchState, at: number): ServerWatchState {
   return { ...state, trustedSince: at };
 }
 
-/** Stops or allows reports. `count` is only called if there are cases. */
+/** Updates the circuit breaker. `count` is called only if there are open cases. */
 export function reviewServers(
   state: ServerWatchState,
   settings: CoordinatorSettings,
@@ -133,53 +131,53 @@ export function reviewServers(
   at: number,
 ): WatchStep {
   const { targets, failing } = state.cases.size === 0 ? { targets: 0, failing: 0 } : count();
-  const isBraking = isMassFailure({ failing, targets }, settings);
-  const isDoubtful = isBraking || isSuspended || state.trustedSince === Infinity;
-  const isSame = isBraking === (state.brake !== null);
-  if (isSame && !isDoubtful) return { state, effects: [] };
-  const trustedSince = isDoubtful ? at : state.trustedSince;
-  const kind = isBraking ? 'server-brake-set' : 'server-brake-released';
+  const isOpen = isMassFailure({ failing, targets }, settings);
+  const isPaused = isOpen || isSuspended || state.trustedSince === Infinity;
+  const isSame = isOpen === (state.circuitBreaker !== null);
+  if (isSame && !isPaused) return { state, effects: [] };
+  const trustedSince = isPaused ? at : state.trustedSince;
+  const kind = isOpen ? 'server-circuit-breaker-opened' : 'server-circuit-breaker-closed';
   const effects = isSame ? [] : [notify({ kind, failing, targets })];
-  const brake = isBraking ? { failing, targets } : null;
-  return { state: { ...state, brake, trustedSince }, effects };
+  const circuitBreaker = isOpen ? { failing, targets } : null;
+  return { state: { ...state, circuitBreaker, trustedSince }, effects };
 }
 
-/** Takes the answer of a proxy about its servers, and decides about it; null: it did not tell. */
-export function tookSight(
+/** Records and evaluates the server status of a proxy. `servers` is `null` if the proxy reported none. */
+export function applyServerStatus(
   state: ServerWatchState,
   settings: CoordinatorSettings,
   conditions: ServerConditions,
-  told: {
+  report: {
     readonly proxy: NodeAddress;
-    readonly servers: readonly ServerSight[] | null;
+    readonly servers: readonly ServerStatus[] | null;
     readonly at: number;
   },
 ): WatchStep {
-  const { proxy, at } = told;
-  const servers = told.servers ?? [];
-  const seen = { ...state, sights: withEntries(state.sights, [[proxy, { at, servers }]]) };
+  const { proxy, at } = report;
+  const servers = report.servers ?? [];
+  const seen = { ...state, statuses: withEntries(state.statuses, [[proxy, { at, servers }]]) };
   const before = state.cases.get(proxy);
-  const isQuiet = servers.every(({ missedMs, hasLostMemory }) => missedMs === 0 && !hasLostMemory);
-  if (isQuiet && before === undefined) return { state: seen, effects: [] };
-  const lost = settings.redisDownMs === 0 ? null : lostMaster(conditions, proxy, servers);
-  if (lost === null) return closed(seen, proxy, servers);
+  const isHealthy = servers.every(({ downForMs, hasDataLoss }) => downForMs === 0 && !hasDataLoss);
+  if (isHealthy && before === undefined) return { state: seen, effects: [] };
+  const lost = settings.redisDownMs === 0 ? null : findDownMaster(conditions, proxy, servers);
+  if (lost === null) return closeCase(seen, proxy, servers);
   const isKnown = before?.node === lost.node;
   const base = { node: lost.node, firstSeenAt: isKnown ? before.firstSeenAt : at, seenAt: at };
-  const missedMs = Math.min(lost.missedMs, at - state.trustedSince);
-  // After a full round there are also answers about the servers of all other proxies.
-  const limitMs = settings.redisDownMs * (lost.isSilent ? SILENT_PATIENCE : 1);
-  const isLong = missedMs >= limitMs && at - base.firstSeenAt >= settings.tickMs;
-  // A server that answers but has lost its data will not get better with time.
-  const isHopeless = lost.hasLostMemory;
-  if (!(isLong || isHopeless) || conditions.isMarkedFailed(proxy)) {
+  const downForMs = Math.min(lost.downForMs, at - state.trustedSince);
+  // Also wait one tick, so that the status of all other proxies is available.
+  const limitMs = settings.redisDownMs * (lost.isUnresponsive ? UNRESPONSIVE_GRACE_FACTOR : 1);
+  const isLong = downForMs >= limitMs && at - base.firstSeenAt >= settings.tickMs;
+  // Waiting does not help a server that has lost its data.
+  const isPermanent = lost.hasDataLoss;
+  if (!(isLong || isPermanent) || conditions.isMarkedFailed(proxy)) {
     const { node } = lost;
-    const notice = notify({ kind: 'server-missed', address: proxy, node });
-    return withCase(seen, proxy, { ...base, kind: 'missed' }, isKnown ? [] : [notice]);
+    const notice = notify({ kind: 'server-unreachable', address: proxy, node });
+    return withCase(seen, proxy, { ...base, kind: 'down' }, isKnown ? [] : [notice]);
   }
-  const reason = hindrance(seen, settings, conditions, { proxy, at });
+  const reason = findFailoverBlocker(seen, settings, conditions, { proxy, at });
   return reason === null
-    ? reported(seen, settings, { proxy, at, downMs: lost.missedMs }, base)
-    : withheld(seen, proxy, { ...base, kind: 'withheld', reason });
+    ? markReported(seen, settings, { proxy, at, downMs: lost.downForMs }, base)
+    : markBlocked(seen, proxy, { ...base, kind: 'blocked', reason });
 }
 
 export function serverReportDone(state: ServerWatchState, proxy: NodeAddress): WatchStep {
@@ -189,7 +187,7 @@ export function serverReportDone(state: ServerWatchState, proxy: NodeAddress): W
   return withCase(state, proxy, { ...entry, isAcknowledged: true }, [notice]);
 }
 
-/** The report did not reach the broker. It is sent again after a tick. */
+/** Schedules a retry of a failed report after one tick. */
 export function serverReportFailed(
   state: ServerWatchState,
   settings: CoordinatorSettings,
@@ -202,58 +200,62 @@ export function serverReportFailed(
   return withCase(state, address, { ...entry, nextReportAt: at + settings.tickMs }, [notice]);
 }
 
-/** The master of this proxy, or the server of a spare proxy, that has been out of reach for the longest time. */
-function lostMaster(
+/** Finds the master of this proxy, or any server of a spare, that has been down the longest. */
+function findDownMaster(
   conditions: ServerConditions,
   proxy: NodeAddress,
-  servers: readonly ServerSight[],
-): ServerSight | null {
+  servers: readonly ServerStatus[],
+): ServerStatus | null {
   if (!conditions.isAlive(proxy)) return null;
-  const masters = conditions.mastersOf(proxy);
+  const masters = conditions.getMasters(proxy);
   const isSpare = conditions.isSpare(proxy);
   const lost = servers.filter(
-    ({ node, missedMs, hasLostMemory }) =>
-      (missedMs > 0 || hasLostMemory) &&
-      (isSpare || masters.some((master) => master.node === node)),
+    ({ node, downForMs, hasDataLoss }) =>
+      (downForMs > 0 || hasDataLoss) && (isSpare || masters.some((master) => master.node === node)),
   );
-  return lost.toSorted((one, other) => other.missedMs - one.missedMs)[0] ?? null;
+  return lost.toSorted((one, other) => other.downForMs - one.downForMs)[0] ?? null;
 }
 
 /**
- * Why the proxy cannot be failed over; null: it can. A failover moves all of its masters, so each of them needs a
- * copy.
+ * Returns the reason the proxy cannot be failed over, or `null` if it can. A failover moves all of its masters, so
+ * each needs an in-sync replica.
  */
-export function hindrance(
+export function findFailoverBlocker(
   state: ServerWatchState,
   settings: CoordinatorSettings,
   conditions: ServerConditions,
   { proxy, at }: { readonly proxy: NodeAddress; readonly at: number },
-): WithheldReason | null {
-  const servers = state.sights.get(proxy)?.servers ?? [];
-  // A master without its data says so itself, so this is no problem of the proxy that watches it.
-  if (state.brake !== null && !servers.some((server) => server.hasLostMemory))
+): BlockedReason | null {
+  const servers = state.statuses.get(proxy)?.servers ?? [];
+  // Data loss is reported by the master itself and cannot be a network problem, so it bypasses the circuit breaker.
+  if (state.circuitBreaker !== null && !servers.some((server) => server.hasDataLoss))
     return 'MASS_FAILURE';
-  for (const { node, replica } of conditions.mastersOf(proxy)) {
+  for (const { node, replica } of conditions.getMasters(proxy)) {
     const own = servers.find((server) => server.node === node);
     if (replica === null || own === undefined) return 'COPY_UNKNOWN';
     const isMarked = conditions.isMarkedFailed(replica.proxy);
     if (isMarked || !conditions.isAlive(replica.proxy)) return 'PARTNER_DOWN';
-    const partner = state.sights.get(replica.proxy);
-    const copy = partner?.servers.find((server) => server.node === replica.node);
-    const isFresh = partner !== undefined && at - partner.at <= SIGHT_ROUNDS_MAX * settings.tickMs;
-    if (!isFresh || copy?.master !== node) return 'COPY_UNKNOWN';
-    if (copy.missedMs > 0) return 'REPLICA_DOWN';
-    // Any copy is better than a master without its data. The broker decides in the end.
-    if (own.hasLostMemory) continue;
-    if (own.copiedMs === null || copy.copiedMs === null) return 'COPY_UNKNOWN';
-    // Both times count from the moment when each proxy was asked. Later writes of the master would be lost.
-    const completeAt = Math.min(at - own.copiedMs, partner.at - copy.copiedMs);
-    if (at - own.missedMs - completeAt > settings.copyGapMs) return 'COPY_OLD';
+    const partner = state.statuses.get(replica.proxy);
+    const replicaStatus = partner?.servers.find((server) => server.node === replica.node);
+    const isFresh =
+      partner !== undefined && at - partner.at <= STATUS_AGE_TICKS_MAX * settings.tickMs;
+    if (!isFresh || replicaStatus?.master !== node) return 'COPY_UNKNOWN';
+    if (replicaStatus.downForMs > 0) return 'REPLICA_DOWN';
+    // Any replica is better than an empty master. The broker makes the final decision.
+    if (own.hasDataLoss) continue;
+    if (own.lastInSyncAgoMs === null || replicaStatus.lastInSyncAgoMs === null)
+      return 'COPY_UNKNOWN';
+    // Each age is relative to the inspection of its proxy. Writes after the earlier of the two times would be lost.
+    const completeAt = Math.min(
+      at - own.lastInSyncAgoMs,
+      partner.at - replicaStatus.lastInSyncAgoMs,
+    );
+    if (at - own.downForMs - completeAt > settings.copyGapMs) return 'COPY_OLD';
   }
   return null;
 }
 
-function reported(
+function markReported(
   state: ServerWatchState,
   settings: CoordinatorSettings,
   {
@@ -277,31 +279,32 @@ function reported(
   );
 }
 
-/** Each reason is only reported once. */
-function withheld(
+/** Records a blocked failover. Each reason is reported once. */
+function markBlocked(
   state: ServerWatchState,
   proxy: NodeAddress,
-  entry: Extract<ServerCase, { kind: 'withheld' }>,
+  entry: Extract<ServerCase, { kind: 'blocked' }>,
 ): WatchStep {
   const before = state.cases.get(proxy);
   const { node, reason } = entry;
-  const isNews = before?.kind !== 'withheld' || before.reason !== reason || before.node !== node;
-  const notice = notify({ kind: 'server-failover-withheld', address: proxy, node, reason });
-  return withCase(state, proxy, entry, isNews ? [notice] : []);
+  const shouldNotify =
+    before?.kind !== 'blocked' || before.reason !== reason || before.node !== node;
+  const notice = notify({ kind: 'server-failover-blocked', address: proxy, node, reason });
+  return withCase(state, proxy, entry, shouldNotify ? [notice] : []);
 }
 
-function closed(
+function closeCase(
   state: ServerWatchState,
   proxy: NodeAddress,
-  servers: readonly ServerSight[],
+  servers: readonly ServerStatus[],
 ): WatchStep {
   const entry = state.cases.get(proxy);
   if (entry === undefined) return { state, effects: [] };
   const { node } = entry;
-  const isReached = servers.some((server) => server.node === node && server.missedMs === 0);
+  const isReachable = servers.some((server) => server.node === node && server.downForMs === 0);
   const cases = new Map(state.cases);
   cases.delete(proxy);
-  const notice = notify({ kind: 'server-settled', address: proxy, node, isReached });
+  const notice = notify({ kind: 'server-alert-cleared', address: proxy, node, isReachable });
   return { state: { ...state, cases }, effects: [notice] };
 }
 

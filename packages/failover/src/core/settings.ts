@@ -1,53 +1,53 @@
-/** The numbers that the coordinator's decisions depend on. All times are milliseconds. */
+/** Tuning parameters of the coordinator. All times are in milliseconds. */
 export interface CoordinatorSettings {
-  /** Period of the rounds: broker inventory, inspection of each proxy, repeated probes of a dead one. */
+  /** The base interval for polling the broker and inspecting each proxy. */
   readonly tickMs: number;
-  /** Pause between two probes of a proxy that answers. */
+  /** Interval between probes of a healthy proxy. */
   readonly probeIntervalMs: number;
-  /** Pause between two probes of a proxy that missed one. */
+  /** Interval between probes of a proxy that missed one. */
   readonly suspectIntervalMs: number;
-  /** Misses at a smaller distance than this count as one. */
+  /** Failed probes closer together than this count as one miss. */
   readonly missSpacingMs: number;
-  /** Misses without an answer in between that make a proxy reported. */
+  /** Consecutive misses after which a proxy is reported. */
   readonly missesToReport: number;
-  /** Unanswered probes of one proxy at a time. */
+  /** Maximum number of probes in flight per proxy. */
   readonly probesPerProxyMax: number;
-  /** Pause between two reports of one dead proxy; the broker forgets a report after a while. */
+  /** Interval between repeated reports of a dead proxy, since reports expire at the broker. */
   readonly reportIntervalMs: number;
-  /** Share of failing proxies above which the coordinator doubts itself; 1 switches the brake off. */
+  /** Fraction of failing proxies above which the circuit breaker opens; 1 disables it. */
   readonly massFailureRatio: number;
-  /** Fewer failing proxies than this only set the brake when no other one answers. */
+  /** With fewer failing proxies than this, the circuit breaker opens only if no proxy responds. */
   readonly massFailureMin: number;
-  /** How long a proxy may miss a Redis master before it is reported; 0 switches this off. */
+  /** How long a Redis master may be unreachable before its proxy is reported; 0 disables this. */
   readonly redisDownMs: number;
-  /** How much earlier than its master was missed a replica may have been complete for the last time. */
+  /** Maximum time between a replica's last confirmed sync and the failure of its master. */
   readonly copyGapMs: number;
-  /** How long a proxy may serve without hearing anything; 0: as long as it likes. */
+  /** How long a proxy may serve without a lease renewal; 0 disables leases. */
   readonly leaseMs: number;
-  /** How long a failed proxy has to be well before it is used again; 0: until a person registers it. */
+  /** How long a failed proxy must be healthy before it is registered again; 0 requires manual registration. */
   readonly returnAfterMs: number;
-  /** Have roles balanced after failovers. */
+  /** Rebalances masters after failovers. */
   readonly isBalancing: boolean;
-  /** A tick that comes this late means that this process stood still: running probes prove nothing. */
+  /** A gap between ticks longer than this means that the process stalled, so probes in flight are ignored. */
   readonly stallMs: number;
   readonly isFailoverDisabled: boolean;
-  /** Wait at the broker for changes, besides the rounds. */
+  /** Long-polls the broker for changes in addition to periodic polling. */
   readonly isWatching: boolean;
   /** Ask the broker for an epoch recovery when proxies are ahead of it. */
   readonly isEpochRecoveryAutomatic: boolean;
-  /** How long a less urgent push waits for the more urgent ones of the same cluster. */
+  /** How long a push waits for higher-priority pushes in the same cluster. */
   readonly pushOrderWaitMs: number;
-  /** First and longest pause before something refused is tried again. */
+  /** Initial and maximum retry backoff. */
   readonly backoffMinMs: number;
   readonly backoffMaxMs: number;
-  /** Concurrency caps, over all proxies. */
+  /** Concurrency limits across all proxies. */
   readonly probesMax: number;
   readonly inspectionsMax: number;
   readonly pushesMax: number;
   readonly commitsMax: number;
   readonly failoversMax: number;
   readonly reportsMax: number;
-  /** Finished migrations remembered at a time. */
+  /** Maximum number of tracked finished migrations. */
   readonly migrationsMax: number;
 }
 
@@ -83,15 +83,15 @@ export const DEFAULT_SETTINGS: CoordinatorSettings = {
   migrationsMax: 4096,
 };
 
-/** How many proxies fail, of how many that count. */
+/** The number of failing proxies, and the total number considered. */
 export interface FailingCount {
   readonly failing: number;
   readonly targets: number;
 }
 
 /**
- * Whether so many fail at once that the fault is rather here than with them. Where there are only a few proxies, most
- * of them may well be dead, so one that answers is enough to believe that.
+ * Checks whether so many proxies fail at once that this coordinator is more likely partitioned from them. In a
+ * small deployment most proxies can really be down, so one responding proxy is enough to trust the results.
  */
 export function isMassFailure(
   { failing, targets }: FailingCount,

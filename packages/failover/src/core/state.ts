@@ -27,7 +27,7 @@ import type { ServerWatchState } from './server-watch.ts';
 import { newServerWatch } from './server-watch.ts';
 import type { CoordinatorSettings } from './settings.ts';
 
-/** Everything that a coordinator knows. It is lost with the process, and learned again by the next one. */
+/** The state of a coordinator. It is not persisted; a new process rebuilds it from the broker and the proxies. */
 export interface CoordinatorState {
   readonly settings: CoordinatorSettings;
   readonly lastTickAt: number | null;
@@ -44,10 +44,10 @@ export interface CoordinatorState {
   readonly migrations: MigrationSyncState;
   readonly failures: FailureHandlerState;
   readonly epochs: EpochWatchState;
-  /** The next time at which each proxy is asked for its epoch and its finished migrations. */
+  /** The inspection schedule of each proxy. */
   readonly inspections: ReadonlyMap<NodeAddress, Job>;
   readonly nextInspectionId: number;
-  /** How many questions in a row got no answer, so that a failure is only reported once. */
+  /** Consecutive failed inspections per proxy, so that a failure is reported only once. */
   readonly inspectionMisses: ReadonlyMap<NodeAddress, number>;
 }
 
@@ -74,14 +74,14 @@ export function newCoordinatorState(settings: CoordinatorSettings): CoordinatorS
   };
 }
 
-/** A proxy that is down, or was, and the reason why nothing is done about it at present. */
-export interface HeldBackProxy {
+/** A proxy whose failover or rejoin is blocked, with the reason. */
+export interface BlockedProxy {
   readonly address: NodeAddress;
   readonly what: 'failover' | 'return';
   readonly reason: string;
 }
 
-/** A summary for INFO and for tests of embedding programs. */
+/** A summary of the coordinator's state, as shown by INFO. */
 export interface CoordinatorStatus {
   readonly brokerReach: 'unknown' | 'reachable' | 'unreachable';
   readonly brokerEpoch: number | null;
@@ -91,25 +91,25 @@ export interface CoordinatorStatus {
   readonly suspect: number;
   /** Reported to the broker as dead, or marked failed there. */
   readonly reported: number;
-  /** Proxies that answer but cannot reach a Redis master. */
+  /** Proxies that respond but cannot reach a Redis master. */
   readonly missingMasters: number;
   /** Proxies whose metadata is not known to be up to date. */
   readonly behind: number;
   /** Proxies with a higher epoch than the broker's. */
   readonly ahead: number;
-  /** Proxies that are down, or were, and what keeps them from being failed over, or from coming back. */
-  readonly heldBack: readonly HeldBackProxy[];
-  /** Reports and failovers are suspended because most proxies fail at once, or masters of most of them. */
+  /** Proxies whose failover or rejoin is blocked. */
+  readonly blocked: readonly BlockedProxy[];
+  /** Set while reports and failovers are suspended because most proxies, or their masters, fail at once. */
   readonly massFailure: MassFailure | null;
 }
 
-export function statusOf(state: CoordinatorState): CoordinatorStatus {
+export function getStatus(state: CoordinatorState): CoordinatorStatus {
   const counts = { unknown: 0, alive: 0, suspect: 0, reported: 0 };
   for (const target of state.detector.targets.values()) counts[target.health.kind] += 1;
   let behind = 0;
   for (const entry of state.sync.entries.values()) {
-    const wanted = entry.wanted?.epoch ?? null;
-    if (wanted === null || wanted > entry.ackedCluster || wanted > entry.ackedRepl) behind += 1;
+    const desired = entry.desired?.epoch ?? null;
+    if (desired === null || desired > entry.ackedCluster || desired > entry.ackedRepl) behind += 1;
   }
   return {
     brokerReach: state.broker.reach,
@@ -122,29 +122,33 @@ export function statusOf(state: CoordinatorState): CoordinatorStatus {
     missingMasters: state.servers.cases.size,
     behind,
     ahead: state.epochs.ahead.size,
-    heldBack: heldBackOf(state),
-    massFailure: massFailureOf(state),
+    blocked: listBlockedProxies(state),
+    massFailure: getMassFailure(state),
   };
 }
 
-/** Why nothing is reported or failed over at present; null: there is no such reason. */
-export function massFailureOf({ detector, servers }: CoordinatorState): MassFailure | null {
-  if (detector.brake !== null) return { what: 'proxies', ...detector.brake };
-  return servers.brake === null ? null : { what: 'masters', ...servers.brake };
+/** Returns the mass failure that suspends reports and failovers, or `null` if there is none. */
+export function getMassFailure({ detector, servers }: CoordinatorState): MassFailure | null {
+  if (detector.circuitBreaker !== null) return { what: 'proxies', ...detector.circuitBreaker };
+  return servers.circuitBreaker === null ? null : { what: 'masters', ...servers.circuitBreaker };
 }
 
-function heldBackOf({ failures, servers, returns }: CoordinatorState): readonly HeldBackProxy[] {
-  const held = new Map<NodeAddress, HeldBackProxy>();
+function listBlockedProxies({
+  failures,
+  servers,
+  returns,
+}: CoordinatorState): readonly BlockedProxy[] {
+  const blocked = new Map<NodeAddress, BlockedProxy>();
   for (const [address, { neededMs }] of returns.returning) {
-    const reason = `well for less than ${Math.round(neededMs / 1000)} s`;
-    held.set(address, { address, what: 'return', reason });
+    const reason = `healthy for less than ${Math.round(neededMs / 1000)} s`;
+    blocked.set(address, { address, what: 'return', reason });
   }
   for (const [address, entry] of servers.cases) {
-    if (entry.kind !== 'withheld') continue;
-    held.set(address, { address, what: 'failover', reason: entry.reason });
+    if (entry.kind !== 'blocked') continue;
+    blocked.set(address, { address, what: 'failover', reason: entry.reason });
   }
-  for (const [address, { withheld: reason }] of failures.cases) {
-    if (reason !== null) held.set(address, { address, what: 'failover', reason });
+  for (const [address, { blockedReason: reason }] of failures.cases) {
+    if (reason !== null) blocked.set(address, { address, what: 'failover', reason });
   }
-  return [...held.values()];
+  return [...blocked.values()];
 }

@@ -10,7 +10,7 @@ import { address } from '../../test/fixtures.ts';
 import { VirtualClock } from '../../test/virtual-clock.ts';
 import { AdminApi } from './admin-api.ts';
 
-/** A raw connection that gives replies one by one. */
+/** A raw connection that returns replies one at a time. */
 class Client {
   readonly socket: Socket;
   readonly #decoder = new ValueDecoder();
@@ -28,8 +28,8 @@ class Client {
     }
   }
 
-  async ask(...words: readonly (string | Uint8Array)[]): Promise<RespValue> {
-    this.socket.write(encodeCommand(words));
+  async ask(...args: readonly (string | Uint8Array)[]): Promise<RespValue> {
+    this.socket.write(encodeCommand(args));
     return this.reply();
   }
 
@@ -77,7 +77,7 @@ function create(
         missingMasters: 1,
         behind: 0,
         ahead: 0,
-        heldBack: [{ address: address('10.0.0.1:6001'), what: 'failover', reason: 'COPY_OLD' }],
+        blocked: [{ address: address('10.0.0.1:6001'), what: 'failover', reason: 'COPY_OLD' }],
         massFailure: null,
       }),
     },
@@ -150,12 +150,12 @@ describe('commands', () => {
     [['HELLO', '3', 'AUTH', 'a', 'b'], error("ERR Syntax error in HELLO option 'AUTH'")],
   ];
 
-  test.each(CASES)('%j', async (words, expected) => {
-    expect(await client.ask(...words)).toEqual(expected);
+  test.each(CASES)('%j', async (args, expected) => {
+    expect(await client.ask(...args)).toEqual(expected);
   });
 
-  test('pipelined and cut at every byte, replies keep their order', async () => {
-    const bytes = Buffer.concat(CASES.map(([words]) => encodeCommand(words)));
+  test('replies stay in order when a pipeline is split at every byte', async () => {
+    const bytes = Buffer.concat(CASES.map(([args]) => encodeCommand(args)));
     for (const byte of bytes) client.socket.write(Buffer.of(byte));
     for (const [, expected] of CASES) expect(await client.reply()).toEqual(expected);
   });
@@ -166,7 +166,7 @@ describe('commands', () => {
     expect(await client.reply()).toEqual(bulk('me'));
   });
 
-  test('CONFIG SET brokers takes a list, and refuses what is no address', async () => {
+  test('CONFIG SET brokers accepts a list and rejects invalid addresses', async () => {
     expect(await client.ask('CONFIG', 'SET', 'brokers', 'a:1,b:2')).toEqual(simple('OK'));
     expect(brokers).toEqual(['a:1', 'b:2']);
     expect(await client.ask('CONFIG', 'SET', 'brokers', 'a:1, b:2')).toEqual(
@@ -202,7 +202,7 @@ describe('commands', () => {
     expect(await client.ask('HELLO', '2')).toMatchObject({ type: 'array' });
   });
 
-  test('INFO tells the state', async () => {
+  test('INFO reports the state', async () => {
     const info = await client.ask('INFO');
     const text = info.type === 'bulk' ? info.value.toString() : '';
     expect(text).toContain('undermoon_coordinator_version:1.2.3\r\n');
@@ -212,8 +212,8 @@ describe('commands', () => {
     expect(text).toContain('broker_epoch:7\r\n');
     expect(text).toContain('proxies_suspect:1\r\n');
     expect(text).toContain('proxies_missing_masters:1\r\n');
-    expect(text).toContain('mass_failure_brake:0\r\n');
-    expect(text).toContain('held_back0:address=10.0.0.1:6001,what=failover,reason=COPY_OLD\r\n');
+    expect(text).toContain('circuit_breaker_open:0\r\n');
+    expect(text).toContain('blocked0:address=10.0.0.1:6001,what=failover,reason=COPY_OLD\r\n');
   });
 
   test('UMCTL DEBUG FUTURE lists the sessions', async () => {
@@ -234,12 +234,12 @@ describe('commands', () => {
     other.socket.destroy();
   });
 
-  test('QUIT answers, then closes', async () => {
+  test('QUIT replies, then closes', async () => {
     expect(await client.ask('QUIT')).toEqual(simple('OK'));
     await client.closed();
   });
 
-  test.each([2, 3] as const)('a stock client gets along with protocol %i', async (protocol) => {
+  test.each([2, 3] as const)('a standard client works with protocol %i', async (protocol) => {
     const redis = new Redis({ port, host: '127.0.0.1', protocol, lazyConnect: true });
     await redis.connect();
     expect(await redis.ping()).toBe('PONG');
@@ -255,23 +255,26 @@ describe('bad input', () => {
     ['*99999999\r\n', 'ERR Protocol error: invalid multibulk length'],
     ['*1\r\n$999999999\r\n', 'ERR Protocol error: invalid bulk length'],
     ['PING "x\r\n', 'ERR Protocol error: unbalanced quotes in request'],
-  ])('%j is answered, after what was owed, and closes', async (bytes, text) => {
-    client.socket.write(Buffer.concat([encodeCommand(['PING']), Buffer.from(bytes)]));
-    expect(await client.reply()).toEqual(simple('PONG'));
-    expect(await client.reply()).toEqual(error(text));
-    await client.closed();
-    const next = new Client(port);
-    expect(await next.ask('PING')).toEqual(simple('PONG'));
-    next.socket.destroy();
-  });
+  ])(
+    '%j gets an error after the pending replies, and the connection closes',
+    async (bytes, text) => {
+      client.socket.write(Buffer.concat([encodeCommand(['PING']), Buffer.from(bytes)]));
+      expect(await client.reply()).toEqual(simple('PONG'));
+      expect(await client.reply()).toEqual(error(text));
+      await client.closed();
+      const next = new Client(port);
+      expect(await next.ask('PING')).toEqual(simple('PONG'));
+      next.socket.destroy();
+    },
+  );
 
-  test('a request that does not end is cut off', async () => {
+  test('an oversized request closes the connection', async () => {
     client.socket.write(`*1000\r\n${'$60000\r\n'.concat('x'.repeat(60_000), '\r\n').repeat(2)}`);
     expect(await client.reply()).toEqual(error('ERR Protocol error: too big request'));
     await client.closed();
   });
 
-  test('text of the caller cannot forge a reply', async () => {
+  test('client input cannot inject a reply', async () => {
     client.socket.write(encodeCommand(['NO\r\n+OK\r\n']));
     expect(await client.reply()).toMatchObject({ type: 'error' });
     expect(await client.ask('PING')).toEqual(simple('PONG'));
@@ -279,7 +282,7 @@ describe('bad input', () => {
 });
 
 describe('sessions', () => {
-  test('only those that were silent for 300 s are closed', async () => {
+  test('closes only sessions that were idle for 300 s', async () => {
     const silent = new Client(port);
     await silent.ask('PING');
     clock.advance(200_000);
@@ -291,13 +294,13 @@ describe('sessions', () => {
     expect(await client.ask('PING')).toEqual(simple('PONG'));
   });
 
-  test('a client that says nothing right after connecting stays', async () => {
+  test('keeps a new connection that has not sent anything', async () => {
     await once(client.socket, 'connect');
     clock.advance(1000);
     expect(await client.ask('PING')).toEqual(simple('PONG'));
   });
 
-  test('more than allowed are refused, the others go on', async () => {
+  test('rejects connections over the limit without affecting the others', async () => {
     const small = create({ sessionsMax: 1 });
     const smallPort = await small.listen();
     const first = new Client(smallPort);
@@ -309,7 +312,7 @@ describe('sessions', () => {
     await small.close();
   });
 
-  test('a port that is taken is a clear error', async () => {
+  test('reports a port that is in use', async () => {
     const second = create({ address: `127.0.0.1:${port}` });
     await expect(second.listen()).rejects.toMatchObject({
       code: 'LISTEN_FAILED',

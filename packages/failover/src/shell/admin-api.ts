@@ -8,20 +8,20 @@ import { FailoverError } from '../errors.ts';
 import type { AdminContext, AdminSessionInfo } from './admin-commands.ts';
 import { AdminSession } from './admin-session.ts';
 
-/** Settings of the coordinator's own port. */
+/** Options of the coordinator's admin port. */
 export interface AdminApiOptions {
   readonly address: NodeAddress;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly context: Omit<AdminContext, 'sessions'>;
-  /** A connection that sends nothing for so long is closed. */
+  /** Idle timeout for connections. */
   readonly idleMs: number;
   readonly sessionsMax: number;
   readonly requestBytesMax: number;
   readonly outputBytesMax: number;
 }
 
-const REQUEST_WORDS_MAX = 1024;
+const REQUEST_ARGS_MAX = 1024;
 const SWEEPS_PER_IDLE_TIME = 10;
 
 /** The coordinator's RESP server. */
@@ -40,7 +40,7 @@ export class AdminApi {
     this.#scanner = new RequestScanner({
       bulkBytesMax: options.requestBytesMax,
       inlineBytesMax: options.requestBytesMax,
-      arrayLengthMax: REQUEST_WORDS_MAX,
+      arrayLengthMax: REQUEST_ARGS_MAX,
     });
     this.#server = createServer((socket) => this.#onSocket(socket));
     this.#server.maxConnections = options.sessionsMax;
@@ -51,7 +51,7 @@ export class AdminApi {
     return [...this.#sessions.values()].map((session) => session.info);
   }
 
-  /** Starts to accept; resolves with the port in use. Rejects with LISTEN_FAILED. */
+  /** Starts listening and resolves with the bound port. Rejects with LISTEN_FAILED. */
   listen(): Promise<number> {
     const { address, logger } = this.#options;
     return new Promise((resolve, reject) => {
@@ -64,7 +64,7 @@ export class AdminApi {
       });
       this.#server.listen({ host: hostOf(address), port: portOf(address) }, () => {
         this.#server.off('error', onError);
-        // A connection that could not be accepted is that client's loss, nobody else's.
+        // A failed accept affects only that client, so keep the server running.
         this.#server.on('error', (error: Error) => logger.warn({ error }, 'accept failed'));
         this.#sweep();
         const bound = this.#server.address();

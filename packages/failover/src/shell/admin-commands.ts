@@ -1,14 +1,14 @@
-// The coordinator's own commands, in the words of the original where it has them; `CONFIG GET` answers one
-// bulk string, not Redis' array, because the Kubernetes operator reads it so.
+// The coordinator's admin commands, with the reply texts of undermoon 0.6.2. `CONFIG GET` returns one bulk string
+// instead of an array as in Redis, because the Kubernetes operator expects that.
 
 import { isUtf8 } from 'node:buffer';
 import { createHash, timingSafeEqual } from 'node:crypto';
 import { parseNodeAddress } from '@undermoon/cluster-meta';
 import type { RespWriter } from '@undermoon/resp';
 import type { Millis } from '@undermoon/runtime';
-import type { CoordinatorStatus, HeldBackProxy } from '../core/state.ts';
+import type { CoordinatorStatus, BlockedProxy } from '../core/state.ts';
 
-/** What the commands read and change. */
+/** The coordinator state that the commands read and change. */
 export interface AdminContext {
   readonly version: string;
   /** The password of the port, or `null` if it needs no login. */
@@ -28,7 +28,7 @@ export interface AdminSessionInfo {
   readonly startedAt: Millis;
 }
 
-/** Who asks. */
+/** The connection that sent a command. */
 export interface AdminCaller {
   readonly sessionId: number;
   readonly reply: RespWriter;
@@ -37,17 +37,17 @@ export interface AdminCaller {
 
 const OPEN_COMMANDS: ReadonlySet<string> = new Set(['AUTH', 'PING', 'QUIT']);
 const BROKERS_MAX = 64;
-/** Lines of INFO. */
-const HELD_BACK_MAX = 100;
+/** Maximum number of blocked proxies listed in INFO. */
+const BLOCKED_LINES_MAX = 100;
 
-/** Answers one command. Returns false when the connection is to be closed after the reply. */
-export function answerCommand(
-  words: readonly Buffer[],
+/** Handles one command. Returns false if the connection must be closed after the reply. */
+export function handleCommand(
+  argv: readonly Buffer[],
   context: AdminContext,
   caller: AdminCaller,
 ): boolean {
   const { reply } = caller;
-  const [name = '', ...args] = words.map((word) => word.toString());
+  const [name = '', ...args] = argv.map((arg) => arg.toString());
   if (!caller.isAuthenticated && !OPEN_COMMANDS.has(name.toUpperCase())) {
     reply.error('NOAUTH Authentication required.');
     return true;
@@ -55,15 +55,15 @@ export function answerCommand(
   switch (name.toUpperCase()) {
     case 'AUTH':
       if (context.password === null) reply.error(`ERR_COMMAND_NOT_SUPPORTED: ${name}`);
-      else authenticate(words.slice(1), context.password, caller);
+      else authenticate(argv.slice(1), context.password, caller);
       return true;
     case 'PING':
-      if (args.length > 1) reply.error(wrongNumber('ping'));
-      else if (args.length === 1 && words[1] !== undefined) reply.bulk(words[1]);
+      if (args.length > 1) reply.error(formatArityError('ping'));
+      else if (args.length === 1 && argv[1] !== undefined) reply.bulk(argv[1]);
       else reply.simple('PONG');
       return true;
     case 'HELLO':
-      answerHello(args, context, caller);
+      handleHello(args, context, caller);
       return true;
     case 'INFO':
       reply.verbatim('txt', infoText(context));
@@ -74,9 +74,9 @@ export function answerCommand(
     case 'CONFIG':
     case 'UMCTL':
       if (args.length < 2) reply.error('Missing sub argument');
-      else if (!words.every((word) => isUtf8(word))) reply.error('Invalid sub argument');
-      else if (name.toUpperCase() === 'CONFIG') answerConfig(args, context, reply);
-      else answerUmctl(args, context, reply);
+      else if (!argv.every((arg) => isUtf8(arg))) reply.error('Invalid sub argument');
+      else if (name.toUpperCase() === 'CONFIG') handleConfig(args, context, reply);
+      else handleUmctl(args, context, reply);
       return true;
     default:
       reply.error(`ERR_COMMAND_NOT_SUPPORTED: ${name}`);
@@ -89,7 +89,7 @@ function authenticate(args: readonly Buffer[], password: string, caller: AdminCa
   const { reply } = caller;
   const given = args.at(-1);
   const isUserValid = args.length === 1 || String(args[0]) === 'undermoon';
-  if (given === undefined || args.length > 2) reply.error(wrongNumber('auth'));
+  if (given === undefined || args.length > 2) reply.error(formatArityError('auth'));
   else if (timingSafeEqual(sha256(given), sha256(password)) && isUserValid) {
     caller.isAuthenticated = true;
     reply.simple('OK');
@@ -100,7 +100,7 @@ function sha256(secret: Buffer | string): Buffer {
   return createHash('sha256').update(secret).digest();
 }
 
-function answerHello(
+function handleHello(
   args: readonly string[],
   context: AdminContext,
   { reply, sessionId }: AdminCaller,
@@ -125,7 +125,7 @@ function answerHello(
   reply.bulk('modules').array(0);
 }
 
-function answerConfig(args: readonly string[], context: AdminContext, reply: RespWriter): void {
+function handleConfig(args: readonly string[], context: AdminContext, reply: RespWriter): void {
   const [action = '', field = '', value] = args;
   switch (action.toUpperCase()) {
     case 'GET':
@@ -157,7 +157,7 @@ function setBrokers(value: string, context: AdminContext, reply: RespWriter): vo
   try {
     context.setBrokers(brokers);
   } catch (error) {
-    // The broker client is stricter about hosts than an address has to be.
+    // The broker client validates hosts more strictly than `parseNodeAddress`.
     if (!(error instanceof RangeError)) throw error;
     reply.error(`Invalid CONFIG SET value for ${error.message}`);
     return;
@@ -165,7 +165,7 @@ function setBrokers(value: string, context: AdminContext, reply: RespWriter): vo
   reply.simple('OK');
 }
 
-function answerUmctl(args: readonly string[], context: AdminContext, reply: RespWriter): void {
+function handleUmctl(args: readonly string[], context: AdminContext, reply: RespWriter): void {
   const isFuture = args[0]?.toUpperCase() === 'DEBUG' && args[1]?.toUpperCase() === 'FUTURE';
   if (!isFuture) {
     reply.error('Invalid sub command for UMCTL');
@@ -209,9 +209,9 @@ function infoText(context: AdminContext): string {
         proxies_missing_masters: status.missingMasters,
         proxies_behind: status.behind,
         proxies_ahead: status.ahead,
-        mass_failure_brake: status.massFailure === null ? 0 : 1,
-        proxies_held_back: status.heldBack.length,
-        ...Object.fromEntries(status.heldBack.slice(0, HELD_BACK_MAX).map(heldBackLine)),
+        circuit_breaker_open: status.massFailure === null ? 0 : 1,
+        proxies_blocked: status.blocked.length,
+        ...Object.fromEntries(status.blocked.slice(0, BLOCKED_LINES_MAX).map(formatBlockedLine)),
       },
     ],
   ];
@@ -223,14 +223,14 @@ function infoText(context: AdminContext): string {
     .join('\r\n');
 }
 
-function heldBackLine(
-  { address, what, reason }: HeldBackProxy,
+function formatBlockedLine(
+  { address, what, reason }: BlockedProxy,
   index: number,
 ): readonly [string, string] {
-  return [`held_back${index}`, `address=${address},what=${what},reason=${reason}`];
+  return [`blocked${index}`, `address=${address},what=${what},reason=${reason}`];
 }
 
-function wrongNumber(command: string): string {
+function formatArityError(command: string): string {
   return `ERR wrong number of arguments for '${command}' command`;
 }
 

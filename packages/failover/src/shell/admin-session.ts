@@ -10,7 +10,7 @@ import {
 } from '@undermoon/resp';
 import type { Millis } from '@undermoon/runtime';
 import type { AdminCaller, AdminContext, AdminSessionInfo } from './admin-commands.ts';
-import { answerCommand } from './admin-commands.ts';
+import { handleCommand } from './admin-commands.ts';
 
 export interface AdminSessionOptions {
   readonly id: number;
@@ -18,15 +18,15 @@ export interface AdminSessionOptions {
   readonly scanner: RequestScanner;
   readonly context: AdminContext;
   readonly startedAt: Millis;
-  /** Longest request. */
+  /** Maximum size of a request. */
   readonly requestBytesMax: number;
-  /** A connection with so many bytes of unread replies is closed. */
+  /** The connection is closed when its unsent replies exceed this size. */
   readonly outputBytesMax: number;
-  /** By the monotonic clock. */
+  /** Returns the monotonic time in milliseconds. */
   readonly now: () => number;
 }
 
-/** One connection to the coordinator's own port. */
+/** One connection to the admin port. */
 export class AdminSession {
   readonly info: AdminSessionInfo;
   readonly #options: AdminSessionOptions;
@@ -59,41 +59,41 @@ export class AdminSession {
     this.#activeAt = this.#options.now();
     const bytes = this.#partial.length === 0 ? chunk : Buffer.concat([this.#partial, chunk]);
     let pos = 0;
-    let goesOn = true;
-    while (goesOn && pos < bytes.length) {
+    let keepOpen = true;
+    while (keepOpen && pos < bytes.length) {
       const end = scanner.scan(bytes, pos, bytes.length);
       if (end === INCOMPLETE) break;
       if (end === MALFORMED) {
         this.#reply.error(`ERR ${scanner.errorText}`);
-        goesOn = false;
+        keepOpen = false;
         break;
       }
-      goesOn = this.#onFrame(bytes, pos, end);
+      keepOpen = this.#onFrame(bytes, pos, end);
       pos = end;
     }
-    // It is copied, because a view would keep the whole chunk in memory.
+    // Copy the remainder, because a view would retain the entire chunk.
     this.#partial = Buffer.from(bytes.subarray(pos));
-    if (goesOn && this.#partial.length > this.#options.requestBytesMax) {
+    if (keepOpen && this.#partial.length > this.#options.requestBytesMax) {
       this.#reply.error('ERR Protocol error: too big request');
-      goesOn = false;
+      keepOpen = false;
     }
     if (this.#reply.length > 0) socket.write(this.#reply.take());
-    if (!goesOn) this.#finish();
+    if (!keepOpen) this.#finish();
     else if (socket.writableLength > this.#options.outputBytesMax) socket.destroy();
   }
 
   #onFrame(bytes: Buffer, pos: number, end: number): boolean {
-    const words = this.#wordsOf(bytes, pos, end);
-    if (words === null) {
+    const args = this.#readArgs(bytes, pos, end);
+    if (args === null) {
       this.#reply.error(`ERR ${UNBALANCED_QUOTES_TEXT}`);
       return false;
     }
-    const [name] = words;
+    const [name] = args;
     if (name === undefined) return true;
-    return !isHttpCommand(name) && answerCommand(words, this.#options.context, this.#caller);
+    return !isHttpCommand(name) && handleCommand(args, this.#options.context, this.#caller);
   }
 
-  #wordsOf(bytes: Buffer, pos: number, end: number): readonly Buffer[] | null {
+  #readArgs(bytes: Buffer, pos: number, end: number): readonly Buffer[] | null {
     const { scanner } = this.#options;
     if (scanner.isInline) return splitInline(bytes, pos, end);
     return Array.from({ length: scanner.argc }, (_, index) =>
@@ -101,7 +101,7 @@ export class AdminSession {
     );
   }
 
-  /** Sends the replies that are owed, then closes. Further input is ignored. */
+  /** Flushes pending replies, then closes. Further input is ignored. */
   #finish(): void {
     const { socket } = this.#options;
     socket.removeAllListeners('data');

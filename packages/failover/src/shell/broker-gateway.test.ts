@@ -42,7 +42,7 @@ async function setUp(
 const ASK_ALL = { knownEpoch: null, withFailures: true };
 
 describe('inventory', () => {
-  test('the epoch, all pages of the addresses, the failed and the failing proxies', async () => {
+  test('returns the epoch, all address pages, and the failed and reported proxies', async () => {
     const { http, broker } = await setUp();
     for (let index = 0; index < 230; index++) http.model.register(address(`10.1.${index}.1:1`));
     http.model.failed.add(B);
@@ -53,7 +53,7 @@ describe('inventory', () => {
     expect(http.requests[0]).toBe('GET /epoch');
   });
 
-  test('is short while the epoch stays, and without failures when they are of no use', async () => {
+  test('skips the addresses if the epoch is unchanged, and the failures if not requested', async () => {
     const { http, broker } = await setUp();
     const inventory = await broker.inventory({
       knownEpoch: epoch(http.model.epoch),
@@ -68,7 +68,7 @@ describe('inventory', () => {
     ['not-json', 'BAD_RESPONSE'],
     ['hang', 'BROKER_TIMEOUT'],
     ['cut', 'BROKER_UNREACHABLE'],
-  ] as const)('one page that fails (%s) fails the whole', async (fault, code) => {
+  ] as const)('fails entirely if one page fails (%s)', async (fault, code) => {
     const { http, broker } = await setUp(300);
     http.fault = (_, path) => (path === '/proxies/addresses' ? fault : null);
     await expect(broker.inventory(ASK_ALL)).rejects.toMatchObject({ code });
@@ -89,20 +89,20 @@ describe('documents', () => {
   });
 
   test.each(['error', 'not-json', 'garbage'] as const)(
-    'one that cannot be read (%s) is left out and named',
+    'omits and lists a document that cannot be read (%s)',
     async (fault) => {
       const { http, broker } = await setUp();
       http.fault = (_, path) => (path.includes('/meta/') ? fault : null);
       const listing = await broker.documents();
       const isKnownAsAbsent = fault === 'garbage';
-      // The garbage body has no cluster in it, which is what "no such cluster" looks like.
+      // The garbage body has no cluster field, so it looks like a missing cluster.
       expect(listing.unread).toEqual(isKnownAsAbsent ? [] : ['demo']);
       expect(listing.clusters).toEqual([]);
       expect((await broker.freeDocuments([FREE])).unread).toEqual([FREE]);
     },
   );
 
-  test('a broker that stops to answer fails the whole', async () => {
+  test('fails entirely if the broker stops responding', async () => {
     const { http, broker } = await setUp(200);
     http.fault = (_, path) => (path.includes('/meta/') ? 'hang' : null);
     await expect(broker.documents()).rejects.toMatchObject({ code: 'BROKER_TIMEOUT' });
@@ -124,7 +124,7 @@ describe('writes', () => {
     expect(await broker.failures()).toEqual([A]);
   });
 
-  test('a report is taken back, or left to run out where that cannot be asked for', async () => {
+  test('withdraws a report, or lets it expire if the broker does not support that', async () => {
     const { http, broker } = await setUp();
     await broker.report(A, 700);
     await broker.withdrawReport(A);
@@ -137,14 +137,14 @@ describe('writes', () => {
     expect(await broker.failures()).toEqual([]);
   });
 
-  test("a failover gives the replacement, or fails with the broker's code", async () => {
+  test("a failover returns the replacement or fails with the broker's code", async () => {
     const { http, broker } = await setUp();
     expect(await broker.failover(A)).toEqual(http.model.document(FREE));
     await expect(broker.failover(B)).rejects.toMatchObject({ code: 'NO_AVAILABLE_RESOURCE' });
     expect(await broker.failover(A)).toBeNull();
   });
 
-  test('a commit sends the task; one that is committed already is done as well', async () => {
+  test('a commit sends the task and succeeds if it was already committed', async () => {
     const { http, broker } = await setUp();
     await broker.commit(TASK);
     expect(http.commits[0]).toMatchObject({

@@ -17,7 +17,7 @@ export interface DocumentListing {
   readonly unread: readonly ClusterName[];
 }
 
-/** What the broker has and who is failing. Null: not asked for. */
+/** The broker's epoch and proxy lists. A list is `null` if it was not requested. */
 export interface InventoryListing {
   readonly epoch: Epoch;
   readonly addresses: readonly NodeAddress[] | null;
@@ -25,7 +25,7 @@ export interface InventoryListing {
   readonly failures: readonly NodeAddress[] | null;
 }
 
-/** What changed, with the documents of what is there. */
+/** A set of changes, with the current documents of the changed clusters and proxies. */
 export interface ChangeListing {
   readonly cursor: BrokerCursor;
   readonly isResync: boolean;
@@ -36,14 +36,14 @@ export interface ChangeListing {
   readonly removedProxies: readonly NodeAddress[];
 }
 
-/** How long one watch waits at the broker. */
+/** The long-poll duration of one watch request. */
 export const WATCH_WAIT_MS = 10_000;
 
 const DOCUMENTS_AT_ONCE = 10;
 // Above this, reading all documents in one go is not slower.
 const CHANGED_PROXIES_MAX = 256;
 
-/** The coordinator's questions to the broker, each a short series of calls. */
+/** The coordinator's broker operations, each made of a few HTTP requests. */
 export class BrokerGateway {
   readonly #client: BrokerClient;
   readonly #reporterId: () => string;
@@ -79,7 +79,7 @@ export class BrokerGateway {
     return this.#client.failures();
   }
 
-  /** All clusters. One that cannot be read is left out and named; a broker that does not answer fails the whole. */
+  /** Reads all clusters. Unreadable ones are listed in `unread`; an unreachable broker fails the entire call. */
   async documents(): Promise<DocumentListing> {
     const listed = await this.#client.clusterNames();
     const { found, unread } = await readEach(listed, (name) => this.#client.cluster(name));
@@ -106,7 +106,7 @@ export class BrokerGateway {
     return this.#client.cluster(name);
   }
 
-  /** Waits for a change, then reads the documents of what it names. */
+  /** Waits for changes, then reads the changed documents. */
   async watch(since: BrokerCursor | null): Promise<ChangeListing> {
     const { signal } = this.#watching;
     const changes = await this.#client.watch(since, { waitMs: WATCH_WAIT_MS, signal });
@@ -115,12 +115,12 @@ export class BrokerGateway {
     const clusters = read.found.filter((cluster) => cluster !== null);
     const members = new Set(clusters.flatMap((one) => one.nodes.map((node) => node.proxyAddress)));
     const others = changes.proxies.filter((address) => !members.has(address));
-    const isTooMuch = others.length > CHANGED_PROXIES_MAX;
-    const proxies = await this.freeDocuments(isTooMuch ? [] : others);
+    const isOverLimit = others.length > CHANGED_PROXIES_MAX;
+    const proxies = await this.freeDocuments(isOverLimit ? [] : others);
     return {
       cursor: { stream, epoch },
       isResync,
-      isComplete: !isTooMuch && read.unread.length === 0 && proxies.unread.length === 0,
+      isComplete: !isOverLimit && read.unread.length === 0 && proxies.unread.length === 0,
       clusters,
       removedClusters,
       freeProxies: proxies.documents.filter((document) => document.clusterName === null),
@@ -128,7 +128,7 @@ export class BrokerGateway {
     };
   }
 
-  /** Gives the watch up for good. */
+  /** Aborts the watch permanently. */
   stopWatching(): void {
     this.#watching.abort();
   }
@@ -137,13 +137,13 @@ export class BrokerGateway {
     return this.#client.reportFailure(address, this.#reporterId(), { downMs });
   }
 
-  /** A broker that cannot take a report back, such as one of undermoon 0.6, forgets it after a while. */
+  /** Withdraws a report. If the broker does not support this, as in undermoon 0.6, the report expires on its own. */
   async withdrawReport(address: NodeAddress): Promise<void> {
     try {
       await this.#client.withdrawReport(address, this.#reporterId());
     } catch (error) {
-      const isRefused = error instanceof BrokerClientError && isRefusal(error);
-      if (!isRefused) throw error;
+      const isRejected = error instanceof BrokerClientError && isClientError(error);
+      if (!isRejected) throw error;
     }
   }
 
@@ -151,7 +151,7 @@ export class BrokerGateway {
     return this.#client.failover(address);
   }
 
-  /** A failed proxy is known, and refused for it; its marks are gone all the same. */
+  /** Registers a failed proxy again. The broker responds with ALREADY_EXISTED but still clears its failure marks. */
   async register({ address, nodes, replicaAddress }: ProxyMeta): Promise<void> {
     const [first, second] = nodes;
     if (first === undefined || second === undefined) return;
@@ -163,12 +163,12 @@ export class BrokerGateway {
     }
   }
 
-  /** Gives proxies without a master one back. */
+  /** Moves masters back to proxies that have none. */
   balance(name: ClusterName): Promise<void> {
     return this.#client.balanceCluster(name);
   }
 
-  /** A task that the broker does not know any more was committed before. */
+  /** Commits a migration. A task that the broker no longer has was already committed. */
   async commit(task: MigrationTask): Promise<void> {
     try {
       await this.#client.commitMigration(task);
@@ -195,7 +195,7 @@ async function readEach<K, V>(
       try {
         found.push(await read(key));
       } catch (error) {
-        if (!(error instanceof BrokerClientError) || isSilent(error)) throw error;
+        if (!(error instanceof BrokerClientError) || isUnreachable(error)) throw error;
         unread.push(key);
       }
     }
@@ -204,11 +204,11 @@ async function readEach<K, V>(
   return { found, unread };
 }
 
-/** Asking again changes nothing. */
-function isRefusal({ status }: BrokerClientError): boolean {
+/** Checks for a 4xx response, which is not worth retrying. */
+function isClientError({ status }: BrokerClientError): boolean {
   return status !== null && status >= 400 && status < 500;
 }
 
-function isSilent(error: BrokerClientError): boolean {
+function isUnreachable(error: BrokerClientError): boolean {
   return error.code === 'BROKER_UNREACHABLE' || error.code === 'BROKER_TIMEOUT';
 }

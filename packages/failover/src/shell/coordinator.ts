@@ -2,7 +2,7 @@ import type { NodeAddress } from '@undermoon/cluster-meta';
 import { createBrokerClient } from '@undermoon/broker-api/client';
 import type { BrokerClient } from '@undermoon/broker-api/client';
 import { reportedProxies } from '../core/plan.ts';
-import { massFailureOf, statusOf } from '../core/state.ts';
+import { getMassFailure, getStatus } from '../core/state.ts';
 import type { CoordinatorStatus } from '../core/state.ts';
 import { FailoverError } from '../errors.ts';
 import type { CoordinatorOptions, ResolvedOptions } from '../options.ts';
@@ -13,15 +13,18 @@ import { withDeadline } from './deadline.ts';
 import { ProxyGateway } from './proxy-gateway.ts';
 import { Runner } from './runner.ts';
 
-/** A coordinator: it keeps no data of its own, and any number of them may run side by side. */
+/** A coordinator. It has no persistent state, and any number of them can run concurrently. */
 export interface Coordinator {
-  /** Opens its port and begins to work. Rejects with LISTEN_FAILED, or CLOSED after `close`. */
+  /** Opens the admin port and starts monitoring. Rejects with LISTEN_FAILED, or CLOSED after `close`. */
   listen(): Promise<void>;
-  /** Takes up no new work, waits up to `drainTimeoutMs` (default 1000) for what runs, then closes everything. */
+  /**
+   * Stops starting new work, waits up to `drainTimeoutMs` (default 1000) for work in flight, then closes
+   * everything.
+   */
   close(options?: { readonly drainTimeoutMs?: number }): Promise<void>;
-  /** Closes everything now; what runs fails. */
+  /** Closes everything immediately. Work in flight fails. */
   destroy(reason?: Error): void;
-  /** `host:port` of its own port; after `listen` with the port in use. */
+  /** `host:port` of the admin port. After `listen`, it has the bound port. */
   readonly address: string;
   readonly reporterId: string;
   readonly brokers: readonly string[];
@@ -62,7 +65,7 @@ class CoordinatorServer implements Coordinator {
       token: options.brokerToken,
       acceptGzip: enableCompression,
       reporterId: () => this.reporterId,
-      massFailure: () => massFailureOf(this.#runner.state),
+      massFailure: () => getMassFailure(this.#runner.state),
     });
     this.#proxies = new ProxyGateway({
       clock,
@@ -94,12 +97,12 @@ class CoordinatorServer implements Coordinator {
 
   setBrokers(brokers: readonly string[]): void {
     this.#client.setBrokers(brokers);
-    this.#options.logger.info({ brokers }, 'brokers replaced');
+    this.#options.logger.info({ brokers }, 'broker list changed');
     this.#runner.dispatch({ kind: 'brokers-changed' });
   }
 
   status(): CoordinatorStatus {
-    return statusOf(this.#runner.state);
+    return getStatus(this.#runner.state);
   }
 
   async listen(): Promise<void> {
@@ -110,12 +113,12 @@ class CoordinatorServer implements Coordinator {
     const port = await this.#admin.listen();
     const { address, logger } = this.#options;
     this.#address = `${address.slice(0, address.lastIndexOf(':'))}:${port}`;
-    // Closed while the port was being opened: the port goes with it.
+    // `close` was called while the port was being opened, so release it.
     if (this.#ended !== null) {
       await this.#admin.close();
       throw new FailoverError('CLOSED', 'closed while the port was being opened');
     }
-    logger.info({ address: this.#address, brokers: this.brokers }, 'coordinator listens');
+    logger.info({ address: this.#address, brokers: this.brokers }, 'coordinator listening');
     this.#runner.start();
   }
 
@@ -132,22 +135,25 @@ class CoordinatorServer implements Coordinator {
     if (reason !== undefined)
       this.#options.logger.error({ error: reason }, 'coordinator destroyed');
     this.#phase = 'closed';
-    // Nothing that is closed here can fail; the caller has no interest in when it is done.
+    // Closing cannot fail, and the caller does not wait for it.
     void this.#end();
   }
 
   async #drain(drainTimeoutMs: number): Promise<void> {
     const { clock } = this.#options;
-    const expire = (): FailoverError => new FailoverError('CLOSED', 'drain time is over');
+    const expire = (): FailoverError => new FailoverError('CLOSED', 'drain timed out');
     try {
-      await withDeadline(clock, drainTimeoutMs, this.#settle(), expire);
+      await withDeadline(clock, drainTimeoutMs, this.#withdrawReports(), expire);
     } catch (error) {
       if (!(error instanceof FailoverError)) throw error;
     }
   }
 
-  /** Nobody else could take back what was reported here: it would count on while the proxies answer again. */
-  async #settle(): Promise<void> {
+  /**
+   * Withdraws this coordinator's reports on shutdown. No other process can, so they would still count after the
+   * proxies recover.
+   */
+  async #withdrawReports(): Promise<void> {
     await this.#runner.idle();
     const reported = reportedProxies(this.#runner.state);
     const withdraw = (address: NodeAddress): Promise<void> =>

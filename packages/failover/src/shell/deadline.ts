@@ -1,9 +1,6 @@
 import type { Clock } from '@undermoon/runtime';
 
-/**
- * Settles as `work` does, or rejects with `onExpiry()` after `limitMs`. A late failure of `work` is then of
- * no interest to anybody and goes unreported.
- */
+/** Settles like `work`, or rejects with `onExpiry()` after `limitMs`. A later rejection of `work` is ignored. */
 export function withDeadline<T>(
   clock: Clock,
   limitMs: number,

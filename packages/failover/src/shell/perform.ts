@@ -6,13 +6,13 @@ import { FailoverError } from '../errors.ts';
 import type { BrokerGateway } from './broker-gateway.ts';
 import type { ProxyGateway } from './proxy-gateway.ts';
 
-/** The outside world. */
+/** The clients through which effects reach the proxies and the broker. */
 export interface Gateways {
   readonly proxies: ProxyGateway;
   readonly broker: BrokerGateway;
 }
 
-/** Carries out an effect. Rejects when it fails; `failureOf` then says what to tell the reducer. */
+/** Runs an effect and returns its result event. If it rejects, use `createFailureEvent` to build the event. */
 export async function perform(
   effect: AnsweredEffect,
   { proxies, broker }: Gateways,
@@ -83,7 +83,7 @@ export async function perform(
   }
 }
 
-/** The code of an expected failure; null for anything else, which is a defect. */
+/** Returns the code of an expected error, or `null` for any other error, which indicates a bug. */
 export function expectedCode(error: unknown): string | null {
   if (error instanceof FailoverError || error instanceof BrokerClientError) return error.code;
   return null;

@@ -7,10 +7,10 @@ import { parseSetCluster, setClusterOf } from '@undermoon/cluster-meta';
 import { systemClock } from '@undermoon/runtime/node';
 import { RespWriter } from '@undermoon/resp';
 import { afterEach, describe, expect, test } from 'vitest';
-import { address, clusterOf, epoch, freeProxy, stable } from '../../test/fixtures.ts';
-import { answerAsProxy, PeerProxy } from '../../test/peer-proxy.ts';
+import { address, createCluster, epoch, freeProxy, stable } from '../../test/fixtures.ts';
+import { replyAsProxy, PeerProxy } from '../../test/peer-proxy.ts';
 import { VirtualClock } from '../../test/virtual-clock.ts';
-import { documentsOf } from '../core/documents.ts';
+import { buildDocuments } from '../core/documents.ts';
 import { ProxyGateway } from './proxy-gateway.ts';
 
 const BOTH = { repl: true, cluster: true };
@@ -47,7 +47,7 @@ async function unusedAddress(): Promise<ReturnType<typeof address>> {
 const LEASE = { token: 0, leaseMs: 2000, epoch: epoch(7), isAlone: false, downSlots: 0 };
 
 describe('a probe', () => {
-  test('offers a lease; any reply means alive, also an error, and a number is the next token', async () => {
+  test('offers a lease, treats any reply as alive, and returns a numeric reply as the next token', async () => {
     const peer = await peerProxy();
     const proxies = gateway();
     expect(await proxies.probe(peer.address, LEASE)).toBeNull();
@@ -81,11 +81,11 @@ describe('a probe', () => {
     await expect(proxies.probe(peer.address, LEASE)).rejects.toMatchObject({
       code: expect.stringMatching(/^PROXY_/) as string,
     });
-    peer.answer = answerAsProxy;
+    peer.answer = replyAsProxy;
     await proxies.probe(peer.address, LEASE);
   });
 
-  test('a connection closed instead of an answer is a failure', async () => {
+  test('fails if the connection closes before the reply', async () => {
     const peer = await peerProxy();
     peer.answer = () => {
       peer.dropConnections();
@@ -96,7 +96,7 @@ describe('a probe', () => {
     });
   });
 
-  test('a frozen proxy costs each probe its own time limit, and no connection is left waiting', async () => {
+  test('times out each probe of a frozen proxy separately and leaks no connection', async () => {
     const peer = await peerProxy();
     const clock = new VirtualClock();
     const proxies = new ProxyGateway({
@@ -109,13 +109,13 @@ describe('a probe', () => {
     cleanups.push(() => proxies.destroy());
     await proxies.probe(peer.address, LEASE);
     peer.isFrozen = true;
-    const first = rejectionOf(proxies.probe(peer.address, LEASE));
+    const first = catchRejection(proxies.probe(peer.address, LEASE));
     clock.advance(50);
-    const second = rejectionOf(proxies.probe(peer.address, LEASE));
+    const second = catchRejection(proxies.probe(peer.address, LEASE));
     clock.advance(50);
     expect(await first).toMatchObject({ code: 'PROXY_TIMEOUT' });
-    // A new probe does not wait behind the unanswered ones: it gets a connection of its own.
-    const third = rejectionOf(proxies.probe(peer.address, LEASE));
+    // A new probe opens a new connection instead of queuing behind the pending ones.
+    const third = catchRejection(proxies.probe(peer.address, LEASE));
     clock.advance(50);
     expect(await second).toMatchObject({ code: 'PROXY_TIMEOUT' });
     clock.advance(50);
@@ -127,7 +127,7 @@ describe('a probe', () => {
     expect(peer.connections.size).toBe(1);
   });
 
-  test('the answer to an earlier probe comes late, to the later ones in time', async () => {
+  test('accepts timely replies to later probes after an earlier one timed out', async () => {
     const peer = await peerProxy();
     const proxies = gateway(10_000);
     const held: Buffer[] = [];
@@ -143,7 +143,7 @@ describe('a probe', () => {
 });
 
 describe('inspect', () => {
-  test('tells epoch and finished migrations, on the second connection', async () => {
+  test('returns the epoch and finished migrations, using the second connection', async () => {
     const peer = await peerProxy();
     peer.clusterEpoch = 7;
     peer.finished = [
@@ -167,10 +167,10 @@ describe('inspect', () => {
     {
       node: '10.0.1.1:7001',
       master: null,
-      missedMs: 7,
-      copiedMs: null,
-      isSilent: false,
-      hasLostMemory: false,
+      downForMs: 7,
+      lastInSyncAgoMs: null,
+      isUnresponsive: false,
+      hasDataLoss: false,
     },
   ];
 
@@ -183,10 +183,10 @@ describe('inspect', () => {
       { INFOREPL: '*1\r\n*2\r\n+role:master\r\n+node_address:a:1' },
       { epoch: 9, tasks: [], servers: [], code: null },
     ],
-    // A proxy that cannot tell of its servers is a proxy all the same.
+    // An error reply to INFOREPL does not fail the inspection.
     [{ INFOREPL: '-ERR no' }, { epoch: 9, tasks: [], servers: null, code: null }],
     [{ INFOREPL: ':1' }, { epoch: 9, tasks: [], servers: null, code: 'PROXY_BAD_REPLY' }],
-  ])('an error reply or a wrong one leaves the others usable: %j', async (special, expected) => {
+  ])('an error or invalid reply leaves the other replies usable: %j', async (special, expected) => {
     const peer = await peerProxy();
     const repl = new RespWriter(2).array(1).array(LINES.length);
     for (const line of LINES) repl.bulk(line);
@@ -196,7 +196,7 @@ describe('inspect', () => {
     expect(await gateway().inspect(peer.address)).toEqual(expected);
   });
 
-  test('no answer is a timeout', async () => {
+  test('times out without a reply', async () => {
     const peer = await peerProxy();
     peer.isFrozen = true;
     const proxies = gateway(100);
@@ -208,16 +208,16 @@ describe('inspect', () => {
 describe('push', () => {
   const A = address('10.0.1.1:6001');
   const B = address('10.0.1.2:6001');
-  const CLUSTER = clusterOf('demo', 7, [
+  const CLUSTER = createCluster('demo', 7, [
     { proxies: [A, B], position: 'normal', parts: [[stable(0, 8191)], [stable(8192, 16_383)]] },
   ]);
-  const META = documentsOf(CLUSTER, [])[0]!.meta;
+  const META = buildDocuments(CLUSTER, [])[0]!.meta;
 
   test("SETREPL, then SETCLUSTER, both with the document's epoch", async () => {
     const peer = await peerProxy();
     const result = await gateway().push(peer.address, META, BOTH);
     expect(result).toEqual({ repl: { kind: 'ok' }, cluster: { kind: 'ok' }, code: null });
-    expect(peer.commands.map((words) => words.slice(1, 4))).toEqual([
+    expect(peer.commands.map((args) => args.slice(1, 4))).toEqual([
       ['SETREPL', '7', 'NOFLAG'],
       ['SETCLUSTER', 'v2', '7'],
     ]);
@@ -225,17 +225,17 @@ describe('push', () => {
     expect(peer.connectionCount).toBe(1);
   });
 
-  test('a proxy knows of leases before it has roles', async () => {
+  test('announces leases before sending roles', async () => {
     const peer = await peerProxy();
     await gateway(2000, false, 1500).push(peer.address, META, BOTH);
-    expect(peer.commands.map((words) => words.slice(1, 4))).toEqual([
+    expect(peer.commands.map((args) => args.slice(1, 4))).toEqual([
       ['LEASE', '0', '1500'],
       ['SETREPL', '7', 'NOFLAG'],
       ['SETCLUSTER', 'v2', '7'],
     ]);
   });
 
-  test('OLD_EPOCH to SETREPL goes on with SETCLUSTER', async () => {
+  test('continues with SETCLUSTER after OLD_EPOCH to SETREPL', async () => {
     const peer = await peerProxy();
     peer.replEpoch = 8;
     const result = await gateway().push(peer.address, META, BOTH);
@@ -244,7 +244,7 @@ describe('push', () => {
     expect(only).toEqual({ repl: null, cluster: { kind: 'old' }, code: null });
   });
 
-  test('a refused SETREPL stops there; NOT_MY_META drops the connection', async () => {
+  test('stops after a rejected SETREPL, and drops the connection on NOT_MY_META', async () => {
     const peer = await peerProxy();
     const proxies = gateway();
     peer.answer = () => Buffer.from('-TRY_AGAIN\r\n');
@@ -259,9 +259,9 @@ describe('push', () => {
     await peer.until(() => peer.connections.size === 0);
   });
 
-  test('when SETCLUSTER fails, what SETREPL achieved is told', async () => {
+  test('returns the SETREPL result when SETCLUSTER fails', async () => {
     const peer = await peerProxy();
-    peer.answer = (words) => (words[1] === 'SETREPL' ? answerAsProxy(words, peer) : null);
+    peer.answer = (args) => (args[1] === 'SETREPL' ? replyAsProxy(args, peer) : null);
     expect(await gateway(150).push(peer.address, META, BOTH)).toEqual({
       repl: { kind: 'ok' },
       cluster: null,
@@ -269,10 +269,10 @@ describe('push', () => {
     });
   });
 
-  test('a warning is taken', async () => {
+  test('treats a warning as success', async () => {
     const peer = await peerProxy();
-    peer.answer = (words) =>
-      words[1] === 'SETREPL' ? Buffer.from('+OK\r\n') : Buffer.from('+WARNING: config\r\n');
+    peer.answer = (args) =>
+      args[1] === 'SETREPL' ? Buffer.from('+OK\r\n') : Buffer.from('+WARNING: config\r\n');
     const result = await gateway().push(peer.address, META, BOTH);
     expect(result.cluster).toEqual({ kind: 'warning', text: 'WARNING: config' });
   });
@@ -280,12 +280,12 @@ describe('push', () => {
   test('compressed: one blob, which unpacks to the same metadata', async () => {
     const peer = await peerProxy();
     await gateway(2000, true).push(peer.address, META, BOTH);
-    const words = peer.received('UMCTL', 'SETCLUSTER')[0]!;
-    expect(words.slice(1, 5)).toEqual(['SETCLUSTER', 'v2', '7', 'COMPRESS']);
-    expect(words).toHaveLength(6);
-    const inflated: unknown = JSON.parse(gunzipSync(Buffer.from(words[5]!, 'base64')).toString());
+    const args = peer.received('UMCTL', 'SETCLUSTER')[0]!;
+    expect(args.slice(1, 5)).toEqual(['SETCLUSTER', 'v2', '7', 'COMPRESS']);
+    expect(args).toHaveLength(6);
+    const inflated: unknown = JSON.parse(gunzipSync(Buffer.from(args[5]!, 'base64')).toString());
     expect(inflated).toMatchObject({ cluster_name: 'demo' });
-    const parsed = parseSetCluster(words.slice(2));
+    const parsed = parseSetCluster(args.slice(2));
     expect(parsed).toMatchObject({ ok: true, value: { clusterName: 'demo', epoch: 7 } });
     expect(parsed.ok && parsed.value.local).toEqual(setClusterOf(META).local);
   });
@@ -314,7 +314,7 @@ describe('push', () => {
 });
 
 describe('lifetime', () => {
-  test("a vanished proxy's connections are closed, and none is opened for it again", async () => {
+  test('closes the connections of a removed proxy and opens no new ones', async () => {
     const peer = await peerProxy();
     const proxies = gateway();
     await proxies.probe(peer.address, LEASE);
@@ -325,12 +325,12 @@ describe('lifetime', () => {
     expect(proxies.connectionCount).toBe(0);
   });
 
-  test('destroy fails what is under way, and what comes later', async () => {
+  test('destroy fails pending and later commands', async () => {
     const peer = await peerProxy();
     peer.isFrozen = true;
     const proxies = gateway(60_000);
-    const probe = rejectionOf(proxies.probe(peer.address, LEASE));
-    const inspection = rejectionOf(proxies.inspect(peer.address));
+    const probe = catchRejection(proxies.probe(peer.address, LEASE));
+    const inspection = catchRejection(proxies.inspect(peer.address));
     await peer.until(() => peer.commands.length === 4);
     proxies.destroy();
     expect(await probe).toMatchObject({ code: expect.any(String) as string });
@@ -339,7 +339,7 @@ describe('lifetime', () => {
     await peer.until(() => peer.connections.size === 0);
   });
 
-  test('a probe that waits for a hopeless attempt to connect still has its own time', async () => {
+  test('a probe that shares a hanging connection attempt still gets its full timeout', async () => {
     const target = await hangingAddress();
     const clock = new VirtualClock();
     const proxies = new ProxyGateway({
@@ -361,7 +361,7 @@ describe('lifetime', () => {
     clock.advance(30_000);
     await first;
     await turns(10);
-    // The first one gave up the connection; the second one has begun another.
+    // The first probe abandoned the connection, and the second opened a new one.
     expect(proxies.connectionCount).toBe(1);
     clock.advance(29_999);
     await turns(10);
@@ -373,20 +373,20 @@ describe('lifetime', () => {
   });
 });
 
-/** Why it was rejected, or null. Watches it at once: a rejection that waits for its turn is unhandled. */
-function rejectionOf(work: Promise<unknown>): Promise<unknown> {
+/** Resolves with the rejection reason, or `null`. Attaches its handler immediately to avoid an unhandled rejection. */
+function catchRejection(work: Promise<unknown>): Promise<unknown> {
   return work.then(
     () => null,
     (error: unknown) => error,
   );
 }
 
-/** Lets what is ready to run, run. */
+/** Yields to the event loop `count` times. */
 async function turns(count: number): Promise<void> {
   for (let turn = 0; turn < count; turn++) await new Promise((resolve) => setImmediate(resolve));
 }
 
-/** A port whose process is stopped and whose backlog is full: connecting to it is never answered. */
+/** Returns the address of a stopped process with a full backlog, so that connecting hangs. */
 async function hangingAddress(): Promise<ReturnType<typeof address>> {
   const script =
     "const s = require('net').createServer().listen({ port: 0, host: '127.0.0.1', backlog: 1 }, () => console.log(s.address().port))";

@@ -11,28 +11,28 @@ import type { Clock } from '@undermoon/runtime';
 import type { LeaseGrant, PushParts } from '../core/effect.ts';
 import type { PushReply } from '../core/event.ts';
 import {
-  epochReplyOf,
-  finishedTasksOf,
-  pushRefusalOf,
-  pushReplyOf,
-  tokenOf,
+  parseEpochReply,
+  parseFinishedTasks,
+  parsePushError,
+  parsePushReply,
+  parseLeaseToken,
 } from '../core/proxy-replies.ts';
-import type { ServerSight } from '../core/server-sight.ts';
-import { toServerSights } from '../core/server-sight.ts';
+import type { ServerStatus } from '../core/server-status.ts';
+import { toServerStatuses } from '../core/server-status.ts';
 import { FailoverError } from '../errors.ts';
-import { ProxyLane } from './proxy-lane.ts';
+import { ProxyChannel } from './proxy-channel.ts';
 
-/** The answers of a proxy about itself. */
+/** The state that a proxy reports about itself. */
 export interface Inspection {
   readonly epoch: Epoch | null;
   readonly tasks: readonly MigrationTask[];
-  /** Null: it did not tell about its Redis servers. */
-  readonly servers: readonly ServerSight[] | null;
-  /** Why an answer could not be used; null: all could. */
+  /** `null` if the proxy did not report the status of its Redis servers. */
+  readonly servers: readonly ServerStatus[] | null;
+  /** The error code if a reply was unusable. */
   readonly code: string | null;
 }
 
-/** Outcome of a push. With a `code`, the last command failed; `repl` tells how far it came. */
+/** The result of a push. A `code` means that the last command failed; `repl` is set if SETREPL succeeded. */
 export interface PushResult {
   readonly repl: PushReply | null;
   readonly cluster: PushReply | null;
@@ -42,25 +42,28 @@ export interface PushResult {
 /** Settings of the gateway. */
 export interface ProxyGatewayOptions {
   readonly clock: Clock;
-  /** For connecting, and for each command. */
+  /** Timeout for connecting, and for each command. */
   readonly timeoutMs: number;
-  /** For a probe, connecting included. */
+  /** Timeout for a probe, including connecting. */
   readonly probeTimeoutMs: number;
   readonly compress: boolean;
-  /** The password for orders; null: none is needed. */
+  /** The password for admin commands, if the proxies require one. */
   readonly controlPassword?: string | null;
-  /** 0: proxies serve without a lease. */
+  /** Lease duration; 0 disables leases. */
   readonly leaseMs: number;
 }
 
 /**
- * Talks to proxies over at most two connections each, opened when needed: one for probes only, so that
- * they never wait behind a large document, and one for everything else. A connection that failed or
- * timed out gets no new commands; it closes when those under way have ended.
+ * Sends commands to proxies over two lazily opened connections each: one for probes, so that they never queue
+ * behind a large document, and one for everything else. A connection that failed or timed out gets no new commands
+ * and closes once those in flight have ended.
  */
 export class ProxyGateway {
   readonly #options: ProxyGatewayOptions;
-  readonly #lanes = new Map<NodeAddress, { readonly probe: ProxyLane; readonly work: ProxyLane }>();
+  readonly #channels = new Map<
+    NodeAddress,
+    { readonly probe: ProxyChannel; readonly work: ProxyChannel }
+  >();
   #isDestroyed = false;
 
   constructor(options: ProxyGatewayOptions) {
@@ -70,31 +73,36 @@ export class ProxyGateway {
   /** Connections that are open or opening. */
   get connectionCount(): number {
     let count = 0;
-    for (const lanes of this.#lanes.values()) count += lanes.probe.size + lanes.work.size;
+    for (const channels of this.#channels.values())
+      count += channels.probe.size + channels.work.size;
     return count;
   }
 
   /**
-   * Fulfilled by any reply within the time limit, even an error reply, as proxies without leases give it (null). Others
-   * answer with the token for the next lease.
+   * Resolves on any reply within the timeout, with the token for the next lease. Proxies without lease support send
+   * an error reply, which resolves with `null`.
    */
   async probe(address: NodeAddress, lease: LeaseGrant): Promise<number | null> {
     const { clock, probeTimeoutMs } = this.#options;
-    const lane = this.#lanesOf(address).probe;
+    const channel = this.#getChannels(address).probe;
     const expiresAt = clock.monotonicMs() + probeTimeoutMs;
     for (;;) {
       try {
-        const reply = await lane.callWithin(probeWords(lease), expiresAt - clock.monotonicMs());
-        return tokenOf(textOf(reply));
+        const reply = await channel.callWithin(
+          buildProbeArgs(lease),
+          expiresAt - clock.monotonicMs(),
+        );
+        return parseLeaseToken(textOf(reply));
       } catch (error) {
-        // An attempt to connect that an earlier probe began may expire before this probe does.
-        const isEarlier = isFailover(error, 'PROXY_TIMEOUT') && clock.monotonicMs() < expiresAt - 1;
+        // A connection attempt started by an earlier probe can time out before this probe does.
+        const isEarlier =
+          hasErrorCode(error, 'PROXY_TIMEOUT') && clock.monotonicMs() < expiresAt - 1;
         if (!isEarlier || this.#isDestroyed) throw error;
       }
     }
   }
 
-  /** Asks for the epoch of the metadata, for the finished migrations and about the Redis servers. */
+  /** Fetches the proxy's epoch, its finished migrations and the status of its Redis servers. */
   async inspect(address: NodeAddress): Promise<Inspection> {
     const requests = [
       this.#umctl(address, ['GETEPOCH']),
@@ -104,35 +112,35 @@ export class ProxyGateway {
     // Leave nothing in flight when one of them fails.
     await Promise.allSettled(requests);
     const [epochReply, tasksReply, serversReply] = await Promise.all(requests);
-    const epoch = epochReplyOf(textOf(epochReply));
+    const epoch = parseEpochReply(textOf(epochReply));
     const taskTexts = tasksReply.type === 'array' ? tasksReply.items.map(textOf) : null;
-    const tasks = tasksReply.type === 'error' ? null : finishedTasksOf(taskTexts);
-    // A proxy that does not tell about its servers is not watched for them. That is no failure.
+    const tasks = tasksReply.type === 'error' ? null : parseFinishedTasks(taskTexts);
+    // Server status is optional: without it, the proxy's servers are just not monitored.
     const servers = serversReply.type === 'error' ? null : parseInfoRepl(serversReply);
-    const refusedCode = epoch === null || tasks === null ? 'PROXY_REFUSED' : null;
+    const errorCode = epoch === null || tasks === null ? 'PROXY_REFUSED' : null;
     return {
       epoch,
       tasks: tasks?.ok === true ? tasks.value : [],
-      servers: servers?.ok === true ? toServerSights(servers.value) : null,
-      code: tasks?.ok === false || servers?.ok === false ? 'PROXY_BAD_REPLY' : refusedCode,
+      servers: servers?.ok === true ? toServerStatuses(servers.value) : null,
+      code: tasks?.ok === false || servers?.ok === false ? 'PROXY_BAD_REPLY' : errorCode,
     };
   }
 
-  /** Sends metadata: SETREPL, and only if that was taken, SETCLUSTER. Does not reject. */
+  /** Sends SETREPL and, if that succeeds, SETCLUSTER. Failures are returned in the result. */
   async push(address: NodeAddress, meta: ProxyMeta, parts: PushParts): Promise<PushResult> {
-    const lane = this.#lanesOf(address).work;
+    const channel = this.#getChannels(address).work;
     let repl: PushReply | null = null;
     let cluster: PushReply | null = null;
     try {
       if (parts.repl) {
         this.#announceLease(address);
-        const words = encodeSetRepl(setReplOf(meta));
-        repl = await this.#send(lane, address, ['SETREPL', ...words]);
+        const args = encodeSetRepl(setReplOf(meta));
+        repl = await this.#send(channel, address, ['SETREPL', ...args]);
       }
       if (parts.cluster) {
         const { compress } = this.#options;
-        const words = encodeSetCluster(setClusterOf(meta), { compress });
-        cluster = await this.#send(lane, address, ['SETCLUSTER', ...words]);
+        const args = encodeSetCluster(setClusterOf(meta), { compress });
+        cluster = await this.#send(channel, address, ['SETCLUSTER', ...args]);
       }
       return { repl, cluster, code: null };
     } catch (error) {
@@ -141,24 +149,23 @@ export class ProxyGateway {
     }
   }
 
-  /** Closes what is open towards a proxy that is no longer known. */
+  /** Closes the connections to a removed proxy. */
   forget(address: NodeAddress): void {
-    const lanes = this.#lanes.get(address);
-    this.#lanes.delete(address);
-    lanes?.probe.destroy();
-    lanes?.work.destroy();
+    const channels = this.#channels.get(address);
+    this.#channels.delete(address);
+    channels?.probe.destroy();
+    channels?.work.destroy();
   }
 
-  /** Closes everything. Commands under way fail. */
+  /** Closes all connections. Commands in flight fail. */
   destroy(): void {
     this.#isDestroyed = true;
-    for (const address of this.#lanes.keys()) this.forget(address);
+    for (const address of this.#channels.keys()) this.forget(address);
   }
 
   /**
-   * A proxy that was just started may get its roles before the first ping. By then it has to know that a master which
-   * it does not serve would be failed over. The answer does not matter, because a proxy of undermoon 0.6.2 does not
-   * know the command.
+   * A newly started proxy may get its roles before its first probe, and must already know that a master it does not
+   * serve will be failed over. The reply is ignored, because undermoon 0.6.2 does not support the command.
    */
   #announceLease(address: NodeAddress): void {
     const { leaseMs } = this.#options;
@@ -166,40 +173,47 @@ export class ProxyGateway {
     this.#umctl(address, ['LEASE', '0', String(leaseMs)]).catch(() => undefined);
   }
 
-  async #send(lane: ProxyLane, address: NodeAddress, words: readonly string[]): Promise<PushReply> {
-    const reply = await this.#umctl(address, words);
-    if (reply.type !== 'error') return pushReplyOf(textOf(reply));
-    const refusal = pushRefusalOf(reply.value);
-    if (refusal.ok) return refusal.value;
-    if (refusal.code === 'PROXY_NOT_MY_META') lane.renew();
-    throw new FailoverError(refusal.code, `${address}: ${refusal.message}`);
+  async #send(
+    channel: ProxyChannel,
+    address: NodeAddress,
+    args: readonly string[],
+  ): Promise<PushReply> {
+    const reply = await this.#umctl(address, args);
+    if (reply.type !== 'error') return parsePushReply(textOf(reply));
+    const outcome = parsePushError(reply.value);
+    if (outcome.ok) return outcome.value;
+    if (outcome.code === 'PROXY_NOT_MY_META') channel.renew();
+    throw new FailoverError(outcome.code, `${address}: ${outcome.message}`);
   }
 
-  async #umctl(address: NodeAddress, words: readonly string[]): Promise<RespValue> {
-    return this.#lanesOf(address).work.call(['UMCTL', ...words]);
+  async #umctl(address: NodeAddress, args: readonly string[]): Promise<RespValue> {
+    return this.#getChannels(address).work.call(['UMCTL', ...args]);
   }
 
-  #lanesOf(address: NodeAddress): { readonly probe: ProxyLane; readonly work: ProxyLane } {
+  #getChannels(address: NodeAddress): {
+    readonly probe: ProxyChannel;
+    readonly work: ProxyChannel;
+  } {
     if (this.#isDestroyed) throw new FailoverError('CLOSED', 'the coordinator is closed');
-    const known = this.#lanes.get(address);
-    if (known !== undefined) return known;
+    const existing = this.#channels.get(address);
+    if (existing !== undefined) return existing;
     const { clock, timeoutMs, probeTimeoutMs, controlPassword = null } = this.#options;
-    const lanes = {
-      probe: new ProxyLane({ address, clock, controlPassword, timeoutMs: probeTimeoutMs }),
-      work: new ProxyLane({ address, clock, controlPassword, timeoutMs }),
+    const channels = {
+      probe: new ProxyChannel({ address, clock, controlPassword, timeoutMs: probeTimeoutMs }),
+      work: new ProxyChannel({ address, clock, controlPassword, timeoutMs }),
     };
-    this.#lanes.set(address, lanes);
-    return lanes;
+    this.#channels.set(address, channels);
+    return channels;
   }
 }
 
-function probeWords(lease: LeaseGrant): readonly string[] {
+function buildProbeArgs(lease: LeaseGrant): readonly string[] {
   const { token, leaseMs, epoch, isAlone, downSlots } = lease;
   const numbers = [token, leaseMs, epoch].map(String);
   const down = downSlots > 0 ? ['DOWN', String(downSlots)] : [];
   return ['UMCTL', 'LEASE', ...numbers, ...(isAlone ? ['ALONE'] : []), ...down];
 }
 
-function isFailover(error: unknown, code: FailoverError['code']): boolean {
+function hasErrorCode(error: unknown, code: FailoverError['code']): boolean {
   return error instanceof FailoverError && error.code === code;
 }

@@ -25,9 +25,9 @@ export interface RunnerOptions extends Gateways {
   readonly onEvent: (notice: CoordinatorNotice) => void;
 }
 
-/** Ticks come this many times per `tickMs`, which is how exactly things happen when they are due. */
+/** Reducer ticks per `tickMs`. This is the resolution of all scheduling. */
 const TICKS_PER_ROUND = 20;
-/** A read that takes many calls may last this many times as long as one call. */
+/** The timeout of a multi-request read, as a multiple of the timeout of one request. */
 const BROKER_CALLS_PER_READ = 20;
 
 /** Passes events to the reducer one after another, and runs its effects within time limits. */
@@ -50,28 +50,28 @@ export class Runner {
     return this.#state;
   }
 
-  /** Begins to tick. */
+  /** Starts the tick timer. */
   start(): void {
     if (this.#isStarted || this.#isStopped) return;
     this.#isStarted = true;
     this.#tick();
   }
 
-  /** Ends: no more ticks, and no event is taken any more. */
+  /** Stops the tick timer and ignores all further events. */
   stop(): void {
     this.#isStopped = true;
     this.#cancelTick();
     this.#queue.length = 0;
-    // Otherwise the watch would keep everybody waiting who waits for the running effects.
+    // Otherwise the long poll would delay `idle`.
     this.#options.broker.stopWatching();
   }
 
-  /** Settled when all effects under way have ended. */
+  /** Resolves when all effects in flight have ended. */
   async idle(): Promise<void> {
     await Promise.all(this.#running);
   }
 
-  /** Handles an event. If another one is being handled, it has to wait for its turn. */
+  /** Handles an event. Reentrant calls are queued. */
   dispatch(input: CoordinatorInput): void {
     if (this.#isStopped) return;
     this.#queue.push(input);
@@ -105,7 +105,7 @@ export class Runner {
     const { logger, proxies } = this.#options;
     if (effect.kind === 'notice') {
       logNotice(logger, effect.notice);
-      this.#tell(effect.notice);
+      this.#emitNotice(effect.notice);
     } else if (effect.kind === 'forget') {
       proxies.forget(effect.address);
     } else {
@@ -120,8 +120,8 @@ export class Runner {
     const expire = (): FailoverError =>
       new FailoverError('EFFECT_TIMEOUT', `${effect.kind} took longer than ${limitMs} ms`);
     try {
-      const answer = perform(effect, this.#options);
-      this.dispatch(await withDeadline(clock, limitMs, answer, expire));
+      const result = perform(effect, this.#options);
+      this.dispatch(await withDeadline(clock, limitMs, result, expire));
     } catch (error) {
       const code = expectedCode(error);
       if (code === null) logger.error({ effect: effect.kind, error }, 'unexpected failure');
@@ -131,7 +131,7 @@ export class Runner {
     }
   }
 
-  /** The gateways have time limits of their own; these hold whatever they do. */
+  /** Returns a backstop timeout, in case the gateways' own timeouts do not fire. */
   #limitMs(effect: AnsweredEffect): number {
     const { proxyTimeoutMs, brokerTimeoutMs } = this.#options;
     switch (effect.kind) {
@@ -147,12 +147,12 @@ export class Runner {
       case 'read-free-documents':
         return BROKER_CALLS_PER_READ * brokerTimeoutMs;
       default:
-        // Each of them makes one call, or several at once, to one broker after another.
+        // These make one request, or several in parallel, and may try several brokers in turn.
         return 4 * brokerTimeoutMs;
     }
   }
 
-  #tell(notice: CoordinatorNotice): void {
+  #emitNotice(notice: CoordinatorNotice): void {
     try {
       this.#options.onEvent(notice);
     } catch (error) {

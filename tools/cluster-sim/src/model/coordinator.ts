@@ -4,7 +4,7 @@ import { step } from '@undermoon/failover/core/coordinator';
 import type { CoordinatorEffect } from '@undermoon/failover/core/effect';
 import type { CoordinatorInput, PushReply } from '@undermoon/failover/core/event';
 import { failureOf } from '@undermoon/failover/core/failed-effect';
-import { toServerSights } from '@undermoon/failover/core/server-sight';
+import { toServerStatuses } from '@undermoon/failover/core/server-status';
 import type { CoordinatorSettings } from '@undermoon/failover/core/settings';
 import { newCoordinatorState, type CoordinatorState } from '@undermoon/failover/core/state';
 import { EPOCH_ZERO, type NodeAddress } from '@undermoon/cluster-meta';
@@ -121,7 +121,7 @@ export class CoordinatorModel {
             address,
             epoch: proxy.clusterEpoch,
             tasks: [],
-            servers: toServerSights(proxy.statuses()),
+            servers: toServerStatuses(proxy.statuses()),
             code: null,
           }),
           (code) => ({ kind: 'inspection-failed', id, address, code }),

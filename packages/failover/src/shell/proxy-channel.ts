@@ -5,7 +5,7 @@ import type { Clock } from '@undermoon/runtime';
 import { FailoverError } from '../errors.ts';
 import { withDeadline } from './deadline.ts';
 
-export interface ProxyLaneOptions {
+export interface ProxyChannelOptions {
   readonly address: NodeAddress;
   readonly clock: Clock;
   readonly controlPassword: string | null;
@@ -27,14 +27,14 @@ const ERROR_CODES: Partial<Record<ControlFailure, FailoverError['code']>> = {
  * while the old one stays open for the commands still in flight on it. Error replies are returned as values; a
  * missing reply rejects with a `FailoverError`.
  */
-export class ProxyLane {
-  readonly #options: ProxyLaneOptions;
+export class ProxyChannel {
+  readonly #options: ProxyChannelOptions;
   #current: RedisControlClient | null = null;
   /** The number of commands in flight on each connection. */
   readonly #inFlight = new Map<RedisControlClient, number>();
   #isDestroyed = false;
 
-  constructor(options: ProxyLaneOptions) {
+  constructor(options: ProxyChannelOptions) {
     this.#options = options;
   }
 
