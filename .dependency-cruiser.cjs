@@ -3,63 +3,63 @@
 const table = require('./tools/repo-checks/src/import-table.json');
 
 const WORKSPACE = '^(packages|apps|tools)/';
-const testsOf = (member) => [`^${member}/(test|bench)/`, `^${member}/src/.*[.]test[.]ts$`];
-const TEST = testsOf('[^/]+/[^/]+');
-// The only thing that crosses packages by a relative path: the runner of README examples, used by tests.
+const toTestPatterns = (member) => [`^${member}/(test|bench)/`, `^${member}/src/.*[.]test[.]ts$`];
+const TEST = toTestPatterns('[^/]+/[^/]+');
+// The only file that other packages may import by relative path: the README example runner, for their tests.
 const README_EXAMPLE = '^tools/repo-checks/src/readme-example\\.ts$';
 
-/** Where the sources of an entry of the table lie: "slots", "broker-api/client", "tools/testkit", "*". */
-function sourcesOf(entry) {
+/** Returns the path pattern for a table entry such as "slots", "broker-api/client", "tools/testkit", "*". */
+function toSourcePattern(entry) {
   if (entry === '*') return '^packages/';
   const [first, second] = entry.split('/');
   if (first === 'tools') return `^tools/${second}/`;
   return second === undefined ? `^packages/${first}/` : `^packages/${first}/src/${second}/`;
 }
 
-function ruleOf(folder, name, imports) {
+function createRule(folder, name, imports) {
   return {
     name: `${folder}/${name}`,
     comment: `${folder}/${name} may import: ${imports.join(', ') || 'no other package'}`,
     severity: 'error',
     from: { path: `^${folder}/${name}/`, pathNot: TEST },
-    to: { path: WORKSPACE, pathNot: [`^${folder}/${name}/`, ...imports.map(sourcesOf)] },
+    to: { path: WORKSPACE, pathNot: [`^${folder}/${name}/`, ...imports.map(toSourcePattern)] },
   };
 }
 
-/** Tests may use testkit besides, unless testkit itself uses their package. */
-function testRuleOf(folder, name, imports) {
+/** Tests may also import testkit, unless testkit depends on their package. */
+function createTestRule(folder, name, imports) {
   const isUnderTestkit = folder === 'packages' && table.tools.testkit.imports.includes(name);
   const allowed = isUnderTestkit ? imports : [...imports, 'tools/testkit'];
   return {
-    ...ruleOf(folder, name, allowed),
+    ...createRule(folder, name, allowed),
     name: `${folder}/${name} tests`,
     comment: `tests of ${folder}/${name} may import: ${allowed.join(', ') || 'no other package'}`,
-    from: { path: testsOf(`${folder}/${name}`) },
+    from: { path: toTestPatterns(`${folder}/${name}`) },
     to: {
       path: WORKSPACE,
-      pathNot: [`^${folder}/${name}/`, ...allowed.map(sourcesOf), README_EXAMPLE],
+      pathNot: [`^${folder}/${name}/`, ...allowed.map(toSourcePattern), README_EXAMPLE],
     },
   };
 }
 
 const rows = ['packages', 'apps', 'tools'].flatMap((folder) =>
   Object.entries(table[folder]).flatMap(([name, { imports }]) => [
-    ruleOf(folder, name, imports),
-    testRuleOf(folder, name, imports),
+    createRule(folder, name, imports),
+    createTestRule(folder, name, imports),
   ]),
 );
 
-/** A folder within a package: its path in src/, or the name of a file there. "persistence" is without its subfolders. */
+/** Returns the path pattern for a folder (excluding its subfolders) or a file in a package's src/. */
 function folderPath(name, folder) {
   const isFile = folder.endsWith('.ts');
   return `^packages/${name}/src/${folder.replace('.', '[.]')}${isFile ? '$' : '/[^/]+$'}`;
 }
 
-/** The folders of a package stand in the table from the top down. */
+/** The table lists a package's folders from the highest layer to the lowest. */
 const folders = Object.entries(table.packages).flatMap(([name, row]) =>
   (row.folders ?? []).slice(1).map((folder, index) => ({
     name: `folders of ${name}: ${folder}`,
-    comment: `a folder imports only folders that stand below it in the import table`,
+    comment: `a folder may import only folders listed after it in the import table`,
     severity: 'error',
     from: { path: folderPath(name, folder), pathNot: TEST },
     to: { path: row.folders.slice(0, index + 1).map((above) => folderPath(name, above)) },
@@ -83,21 +83,22 @@ module.exports = {
     ...externals,
     {
       name: 'external unlisted',
-      comment: 'a package outside the workspace has to be in the import table first',
+      comment: 'external packages must be listed in the import table',
       severity: 'error',
       from: { path: '^(packages|apps)/[^/]+/src/', pathNot: TEST },
       to: { path: '(^|/)node_modules/', pathNot: known },
     },
     {
       name: 'no-circular',
-      comment: 'import cycles make load order matter, type-only ones included',
+      comment:
+        'import cycles, including type-only ones, are forbidden because they make load order matter',
       severity: 'error',
       from: {},
       to: { circular: true },
     },
     {
       name: 'no-relative-cross-package',
-      comment: 'another package is imported by its name, through its published entry points',
+      comment: 'import other packages by name, through their published entry points',
       severity: 'error',
       from: { path: '^(packages|apps|tools)/([^/]+)/' },
       to: {
@@ -108,7 +109,7 @@ module.exports = {
     },
     {
       name: 'core-only-core',
-      comment: 'decisions are pure: core/ imports core/, and nothing that does I/O',
+      comment: 'core/ must stay pure: it may import only core/ and nothing that does I/O',
       severity: 'error',
       from: { path: '^packages/([^/]+)/src/core/', pathNot: TEST },
       to: {

@@ -1,12 +1,12 @@
-# A Redis cluster of three hosts on one machine. `npm run image` builds the image, then: docker compose up --detach
+# A three-host Redis cluster on one machine. Build the image with `npm run image`, then run: docker compose up --detach
 #
-#   redis-cli -c -p 7001 set a 1                          any cluster client on this machine, at 7001, 7002 or 7003
-#   docker compose exec broker undermoon status           what there is, and what is wrong with it
-#   docker compose kill proxy-a redis-a1 redis-a2         lose a host; `docker compose start` with the same names brings it back
-#   docker compose restart                                all data stays, also after `docker compose down` without --volumes
+#   redis-cli -c -p 7001 set a 1                          connect any cluster client to port 7001, 7002 or 7003
+#   docker compose exec broker undermoon status           show the topology and any problems
+#   docker compose kill proxy-a redis-a1 redis-a2         simulate a host failure; `docker compose start` with the same names brings it back
+#   docker compose restart                                data survives this, and also `docker compose down` without --volumes
 #
-# Each "host" is a proxy with two plain servers beside it. Hosts a and b serve the slots, and have a copy of each other's keys;
-# c takes the place of one that is lost.
+# Each "host" is a proxy with two standalone Redis servers. Hosts a and b serve the slots and replicate each other;
+# host c is a spare that replaces a failed host.
 
 x-undermoon: &undermoon
   image: ${UNDERMOON_IMAGE:-undermoon/undermoon:0.1}
@@ -20,24 +20,24 @@ x-proxy: &proxy
   <<: *undermoon
   environment:
     <<: *environment
-    # Clients on this machine find all proxies at published ports of one host. For clients in containers of this file set
-    # UNDERMOON_CLIENT_HOST to nothing: they are told the names, such as proxy-a:7001.
+    # Clients on this machine reach all proxies through published ports. For clients inside the Compose network, set
+    # UNDERMOON_CLIENT_HOST to an empty value, so that proxies announce service names such as proxy-a:7001.
     UNDERMOON_CLIENT_HOST: ${UNDERMOON_CLIENT_HOST-127.0.0.1}
 
-# Any server that speaks the Redis protocol, without settings for clusters or replication. Only this network reaches it.
+# Any Redis-compatible server, without cluster or replication settings. It is reachable only within the Compose network.
 x-redis: &redis
   image: ${REDIS_IMAGE:-valkey/valkey:8}
   command: valkey-server --appendonly yes --protected-mode no
   restart: unless-stopped
 
 services:
-  # Has the metadata. While it is away the cluster goes on, but nobody can take over.
+  # Stores the cluster metadata. While it is down, the cluster keeps serving but cannot fail over.
   broker:
     <<: *undermoon
     command: undermoon-broker --address 0.0.0.0:7799 --storage-type file --meta-filename /var/lib/undermoon/metadata
     volumes: [broker:/var/lib/undermoon]
 
-  # Notice what fails, and tell the proxies what to do.
+  # Coordinators detect failures and push metadata to the proxies.
   coordinator-1:
     <<: *undermoon
     command: undermoon-coordinator --address 0.0.0.0:6699 --broker-address broker:7799 --reporter-id c1
@@ -45,7 +45,7 @@ services:
     <<: *undermoon
     command: undermoon-coordinator --address 0.0.0.0:6699 --broker-address broker:7799 --reporter-id c2
 
-  # Tells the broker what there is, and makes the cluster if there is none yet. Writes are acknowledged once two hosts have them.
+  # Registers the proxies and creates the cluster if it does not exist. Writes are acknowledged once two hosts have them.
   setup:
     <<: *undermoon
     restart: on-failure

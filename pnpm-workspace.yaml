@@ -3,7 +3,7 @@ packages:
   - apps/*
   - tools/*
 
-# One version of each shared dependency; packages say "catalog:".
+# One version of each shared dependency; packages refer to it as "catalog:".
 catalog:
   '@bokuweb/zstd-wasm': 0.0.27
   '@fastify/swagger': 9.5.2
@@ -17,7 +17,7 @@ catalog:
   fastest-levenshtein: 1.0.16
   fastify: 5.12.8
   ioredis: 6.0.0
-  # Nobody imports it. Later versions, which fastify would bring, need Node.js 22, and npm warns of that.
+  # Never imported. Pinned because fastify would pull in a later version that requires Node.js 22.
   light-my-request: 6.6.0
   ora: 9.4.1
   pino: 10.4.0

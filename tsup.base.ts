@@ -8,13 +8,13 @@ const shared: Options = {
   treeshake: true,
 };
 
-/** A library: ES modules with their types. */
+/** Builds a library as ES modules with type declarations. */
 export const lib = (options: Options = {}): ReturnType<typeof defineConfig> =>
   defineConfig({ ...shared, entry: ['src/index.ts'], format: ['esm'], dts: true, ...options });
 
 /**
- * A command: one file that carries the workspace's own packages, so that its tarball stands alone. Those are
- * taken from their sources, so that a command can be built before the libraries are.
+ * Builds a CLI as one file that bundles the workspace packages, so that its tarball is self-contained. They are
+ * bundled from source, so the libraries need not be built first.
  */
 export const cli = (options: Options = {}): ReturnType<typeof defineConfig> =>
   defineConfig({

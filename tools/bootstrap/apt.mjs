@@ -3,7 +3,7 @@ import { accessSync, constants, mkdirSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 
 const APT_ATTEMPTS_MAX = 3;
-/** What `pnpm chaos` makes hosts with, by the package that brings it. */
+/** Commands that `pnpm chaos` needs to simulate hosts, mapped to their Debian packages. */
 const NETWORK_TOOLS = { ip: 'iproute2', nft: 'nftables' };
 
 /**
@@ -15,7 +15,7 @@ const NETWORK_TOOLS = { ip: 'iproute2', nft: 'nftables' };
  */
 
 /**
- * Installs packages of Debian as root. Returns null, or why that failed.
+ * Installs Debian packages as root. Returns an error message, or `null` on success.
  *
  * @param {Setting} setting @param {readonly string[]} packages @returns {string | null}
  */
@@ -38,12 +38,12 @@ export function installWithApt({ root, env, note }, packages) {
   const logPath = path.join(root, '.tools', 'apt.log');
   mkdirSync(path.dirname(logPath), { recursive: true });
   writeFileSync(logPath, log);
-  return `${log.slice(-2000)}\napt-get could not install ${packages.join(' ')} (whole log: ${logPath})`;
+  return `${log.slice(-2000)}\napt-get could not install ${packages.join(' ')} (full log: ${logPath})`;
 }
 
 /**
- * Installs what network namespaces take, as root on a system with apt. Only tests with hosts of their own need it: where it
- * cannot be had, they are skipped.
+ * Installs the tools for network namespaces when running as root on a system with apt.
+ * Tests that need them are skipped if they are unavailable.
  *
  * @param {Setting} setting
  */
@@ -55,11 +55,11 @@ export function installNetworkTools(setting) {
   const canInstall = isRoot && isInPath('apt-get', env);
   if (canInstall) note(`installing ${packages.join(' and ')} with apt-get`);
   if (canInstall && installWithApt(setting, packages) === null) return;
-  note(`there is no ${packages.join(' and ')}: the tests with hosts of their own are skipped`);
+  note(`${packages.join(' and ')} not found: network namespace tests are skipped`);
 }
 
 /**
- * Whether a program of this name can be started.
+ * Returns `true` if an executable with this name is in PATH.
  *
  * @param {string} name @param {NodeJS.ProcessEnv} env
  */

@@ -16,7 +16,7 @@ const TOOLS = {
 };
 
 /**
- * Puts a program from conda-forge into .tools if there is none yet. Where it cannot be had, its tests are skipped.
+ * Installs a missing program from conda-forge into .tools. Its tests are skipped if that fails.
  *
  * @param {keyof typeof TOOLS} name
  * @param {object} setting
@@ -38,16 +38,16 @@ export function fetchFromConda(name, { root, env, note }) {
   mkdirSync(path.join(root, '.tools'), { recursive: true });
   const partial = mkdtempSync(path.join(root, '.tools', `${name}.partial-`));
   try {
-    const whole = path.join(partial, 'whole');
-    const args = ['create', '--yes', '--quiet', '--prefix', whole, '--override-channels'];
+    const prefix = path.join(partial, 'whole');
+    const args = ['create', '--yes', '--quiet', '--prefix', prefix, '--override-channels'];
     const channel = ['--channel', 'conda-forge', tool.package];
     const { status } = spawnSync('micromamba', [...args, ...channel], { env, encoding: 'utf8' });
     if (status !== 0) {
       note(`micromamba could not fetch ${tool.package}: its tests are skipped`);
       return;
     }
-    // Renamed when whole, so that an interrupted fetch is not taken for a finished one.
-    renameSync(whole, directory);
+    // Rename last, so that an interrupted download is never mistaken for a complete one.
+    renameSync(prefix, directory);
   } finally {
     rmSync(partial, { recursive: true, force: true });
   }

@@ -4,8 +4,8 @@ import path from 'node:path';
 import { isInPath } from './apt.mjs';
 
 /**
- * Puts etcd into .tools/etcd if there is none yet: out of Debian's package, which is unpacked and not installed,
- * so that no service starts. Only the tests of brokers on etcd need it: where it cannot be had, they are skipped.
+ * Unpacks Debian's etcd package into .tools/etcd if etcd is missing. Unlike installing it, this starts no service.
+ * The broker's etcd tests are skipped if it is unavailable.
  *
  * @param {import('./apt.mjs').Setting} setting
  */
@@ -13,7 +13,7 @@ export function fetchEtcd({ root, env, note, isRoot }) {
   const directory = path.join(root, '.tools', 'etcd');
   if (env.UNDERMOON_ETCD || isInPath('etcd', env) || existsSync(directory)) return;
   if (!isRoot || !isInPath('apt-get', env) || !isInPath('dpkg-deb', env)) {
-    note('there is no etcd: the tests of brokers on etcd are skipped (UNDERMOON_ETCD names one)');
+    note('etcd not found: its tests are skipped (set UNDERMOON_ETCD to its path)');
     return;
   }
   note('fetching etcd (apt-get download etcd-server)');
@@ -21,10 +21,10 @@ export function fetchEtcd({ root, env, note, isRoot }) {
   const partial = mkdtempSync(path.join(root, '.tools', 'etcd.partial-'));
   try {
     if (!download(partial, env)) {
-      note('apt-get could not fetch etcd-server: the tests of brokers on etcd are skipped');
+      note('apt-get could not fetch etcd-server: its tests are skipped');
       return;
     }
-    // Renamed when whole, so that an interrupted fetch is not taken for a finished one.
+    // Rename last, so that an interrupted download is never mistaken for a complete one.
     renameSync(path.join(partial, 'unpacked'), directory);
   } finally {
     rmSync(partial, { recursive: true, force: true });

@@ -1,12 +1,12 @@
 import { installWithApt, isExecutable, isInPath } from './apt.mjs';
 
-// Debian's redis-tools has no redis-server, but its RDB checker is the server's own binary, which looks at the
-// name under which it is started. Installing that package starts no system service, unlike redis-server's.
+// Debian's redis-tools has no redis-server, but its RDB checker is the same binary and selects its mode by argv[0].
+// Unlike the redis-server package, it starts no system service.
 const SERVER_NAMES = ['redis-server', 'valkey-server', 'redis-check-rdb', 'valkey-check-rdb'];
 
 /**
- * Makes sure that a Redis server can be found: the one that UNDERMOON_ENGINE names, one in PATH, or (as root on
- * a system with apt) one that is installed now. Throws with the command to run when it can do nothing.
+ * Ensures that a Redis server is available in UNDERMOON_ENGINE or PATH. As root on a system with apt, installs one
+ * if necessary. Otherwise throws with installation instructions.
  *
  * @param {import('./apt.mjs').Setting} setting
  */
@@ -14,7 +14,7 @@ export function ensureRedisServer(setting) {
   const { env, note, isRoot } = setting;
   if (env.UNDERMOON_ENGINE) {
     if (isExecutable(env.UNDERMOON_ENGINE)) return;
-    throw new Error(`UNDERMOON_ENGINE is ${env.UNDERMOON_ENGINE}, which is not a program`);
+    throw new Error(`UNDERMOON_ENGINE is ${env.UNDERMOON_ENGINE}, which is not an executable`);
   }
   if (SERVER_NAMES.some((name) => isInPath(name, env))) return;
   if (!isRoot || !isInPath('apt-get', env)) throw new Error(INSTALL_HINT);
@@ -22,7 +22,9 @@ export function ensureRedisServer(setting) {
   const failure = installWithApt(setting, ['redis-tools']);
   if (failure !== null) throw new Error(`${failure}\n\n${INSTALL_HINT}`);
   if (!SERVER_NAMES.some((name) => isInPath(name, env))) {
-    throw new Error('redis-tools is installed, but brought no redis-check-rdb\n' + INSTALL_HINT);
+    throw new Error(
+      'redis-tools is installed, but redis-check-rdb is not in PATH\n' + INSTALL_HINT,
+    );
   }
 }
 
@@ -33,4 +35,4 @@ undermoon needs a Redis or Valkey server, and none is in PATH. Install one and r
   Fedora           sudo dnf install valkey
   macOS            brew install redis
 
-Or name one that is elsewhere: UNDERMOON_ENGINE=/path/to/redis-server`;
+Or set the path to an existing server: UNDERMOON_ENGINE=/path/to/redis-server`;

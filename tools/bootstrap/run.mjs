@@ -1,9 +1,9 @@
 #!/usr/bin/env node
 // Runs `npm start`, the test tiers and `npm run image` on a machine that has only Node.js and npm. Fetches pnpm (and, for
 // UNDERMOON_NODE=24.21.0, that Node.js) from the npm registry into .tools/, installs from the lockfile, makes
-// sure that there is a Redis server, and then builds and runs. Every later run finds these things in place.
+// sure that there is a Redis server, and then builds and runs. Later runs reuse these downloads.
 //
-// Uses nothing but Node.js itself: it runs before anything is installed.
+// Uses only Node.js built-ins, because it runs before anything is installed.
 import { spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import path from 'node:path';
@@ -50,7 +50,7 @@ function installDependencies(env) {
 }
 
 /**
- * Runs a command that is only of interest when it fails.
+ * Runs a command and shows its output only if it fails.
  * @param {string} command @param {string[]} args @param {NodeJS.ProcessEnv} env @param {string} failure
  */
 function runQuietly(command, args, env, failure) {

@@ -3,14 +3,14 @@ import { existsSync, mkdirSync, renameSync, rmSync } from 'node:fs';
 import path from 'node:path';
 
 /**
- * Puts the commands of one npm package first in env.PATH, after fetching it into .tools/<name>-<version> if it
- * is not there yet. A version that PATH has already is taken as it is.
+ * Prepends an npm package's executables to env.PATH, installing it into .tools/<name>-<version> first if necessary.
+ * Does nothing if that version is already in PATH.
  *
  * @param {object} options
  * @param {string} options.root
  * @param {string} options.name
  * @param {string} options.version
- * @param {NodeJS.ProcessEnv} options.env changed
+ * @param {NodeJS.ProcessEnv} options.env Modified in place.
  * @param {(text: string) => void} options.note
  */
 export function fetchTool({ root, name, version, env, note }) {
@@ -25,7 +25,7 @@ export function fetchTool({ root, name, version, env, note }) {
 
 /** @param {string} directory @param {string} spec @param {NodeJS.ProcessEnv} env */
 function install(directory, spec, env) {
-  // Renamed when whole, so that an interrupted fetch is not taken for a finished one.
+  // Rename last, so that an interrupted download is never mistaken for a complete one.
   const partial = `${directory}.partial-${process.pid}`;
   mkdirSync(partial, { recursive: true });
   const flags = ['--no-save', '--no-package-lock', '--no-audit', '--no-fund', '--loglevel=error'];

@@ -2,19 +2,19 @@ import type { BrokerOptions } from '@undermoon/broker-core';
 import type { SettingValues } from '@undermoon/settings';
 
 import type { BROKER_SETTINGS } from './settings.ts';
-import { storageOptionsOf } from './storage-choice.ts';
+import { toStorageOptions } from './storage-choice.ts';
 
 type BrokerSettings = SettingValues<typeof BROKER_SETTINGS>;
 
-/** The options of the library for the settings of the command. */
-export function brokerOptionsOf(values: BrokerSettings): BrokerOptions {
+/** Converts the command's settings to options for `createBroker`. */
+export function toBrokerOptions(values: BrokerSettings): BrokerOptions {
   return {
     address: values.address,
     token: values.token,
     controlPassword: values.control_password,
     replicaAddresses: values.replica_addresses,
     syncMetaInterval: values.sync_meta_interval,
-    ...storageOptionsOf(values),
+    ...toStorageOptions(values),
     failureTtl: values.failure_ttl,
     failureQuorum: values.failure_quorum,
     redisCopyGap: values.redis_copy_gap,

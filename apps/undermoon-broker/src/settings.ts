@@ -1,22 +1,22 @@
 import type { Program } from '@undermoon/settings';
 
-/** Every setting of the broker. Those of undermoon 0.6 have its keys, units and defaults. */
+/** The broker's settings. Those inherited from undermoon 0.6 keep their names, units and defaults. */
 export const BROKER_SETTINGS = {
   address: {
     type: 'address',
     group: 'Addresses',
     default: '127.0.0.1:7799',
     isListener: true,
-    doc: 'Where the HTTP API listens; port 0 takes any free one.',
+    doc: 'Listen address of the HTTP API. Port 0 selects a free port.',
   },
   token: {
     type: 'string',
     group: 'Addresses',
     default: null,
-    unset: 'everybody who reaches the broker',
+    unset: 'no authentication',
     secret: true,
     isEmptyAllowed: false,
-    doc: 'Who may change anything: those who give this token, as `Authorization: Bearer …`. Coordinators have it as `broker_token`, the commands of `undermoon` as `$UNDERMOON_BROKER_TOKEN`, standby brokers and others on the same storage as their own `token`.',
+    doc: 'Bearer token required for requests that change metadata. Set the same value as `broker_token` on coordinators, as `$UNDERMOON_BROKER_TOKEN` for the `undermoon` CLI, and as `token` on standby brokers and brokers that share the storage.',
   },
   control_password: {
     type: 'string',
@@ -25,13 +25,13 @@ export const BROKER_SETTINGS = {
     unset: 'none',
     secret: true,
     isEmptyAllowed: false,
-    doc: 'The `control_password` of the proxies, which are told when a migration is cancelled.',
+    doc: 'The `control_password` of the proxies. The broker uses it to cancel migrations.',
   },
   replica_addresses: {
     type: 'list',
     group: 'Addresses',
     default: [],
-    doc: 'Standby brokers that get a copy of the metadata.',
+    doc: 'Addresses of standby brokers that the metadata is replicated to.',
   },
   sync_meta_interval: {
     type: 'int',
@@ -39,21 +39,21 @@ export const BROKER_SETTINGS = {
     default: 0,
     min: 0,
     unit: 'seconds',
-    doc: 'Time between copies to the standby brokers; 0 is never.',
+    doc: 'Interval between metadata syncs to the standby brokers. 0 disables them.',
   },
   advertise_address: {
     type: 'address',
     group: 'Addresses',
     default: '',
     isEmptyAllowed: true,
-    doc: 'Where the other brokers on the same etcd reach this one; needed when `address` is that of all interfaces. Empty: `address`.',
+    doc: 'Address at which other brokers on the same etcd reach this one. Defaults to `address`; required if that is a wildcard address.',
   },
   storage_type: {
     type: 'enum',
     group: 'Storage',
     default: 'memory',
     values: ['memory', 'file', 'http', 'etcd', 'kubernetes'],
-    doc: 'Where the metadata is kept. `file`: on this machine, and each change is on disk before it is answered. `http`: in an external store. `etcd`: in etcd, for several brokers at a time. `kubernetes`: in a ConfigMap, for several brokers in pods. With `memory` everything ends with the process.',
+    doc: 'Metadata storage backend. `memory`: lost when the process exits. `file`: a local file, written to disk before each change is acknowledged. `http`: an external HTTP store. `etcd`: etcd, shared by several brokers. `kubernetes`: a ConfigMap, shared by several broker pods.',
   },
   storage_start_timeout: {
     type: 'int',
@@ -61,7 +61,7 @@ export const BROKER_SETTINGS = {
     default: 30_000,
     min: 1,
     unit: 'milliseconds',
-    doc: 'For how long `http` and `etcd` are tried at start before the broker gives up.',
+    doc: 'Maximum time to wait for `http` or `etcd` storage at startup.',
   },
   read_age_max: {
     type: 'int',
@@ -69,14 +69,14 @@ export const BROKER_SETTINGS = {
     default: 0,
     min: 0,
     unit: 'milliseconds',
-    doc: 'Age up to which metadata of `http` and `etcd` is answered from memory; with 0 the storage is asked before every answer, and nothing old is answered.',
+    doc: 'Maximum age of cached metadata that is served with `http` or `etcd` storage. With 0, every request queries the storage, so reads are never stale.',
   },
   meta_filename: {
     type: 'string',
     group: 'File storage',
     default: 'metadata',
     isEmptyAllowed: false,
-    doc: 'The file of the metadata. The log of changes and other files beside it begin with its name. Damaged ones keep the broker from starting.',
+    doc: 'Path of the metadata file. The change log and related files use it as their prefix. The broker does not start if they are corrupt.',
   },
   meta_log_size: {
     type: 'int',
@@ -84,19 +84,19 @@ export const BROKER_SETTINGS = {
     default: 4_194_304,
     min: 1,
     unit: 'bytes',
-    doc: 'Size of the log of changes at which a new file of the metadata is written.',
+    doc: 'Size at which the change log is compacted into a new metadata file.',
   },
   recover_from_meta_file: {
     type: 'bool',
     group: 'File storage',
     default: false,
-    doc: 'With `storage_type = "memory"` the same as `storage_type = "file"`: the file is loaded and kept up to date.',
+    doc: 'Legacy option. With `storage_type = "memory"`, it selects `file` storage: the file is loaded and kept up to date.',
   },
   auto_update_meta_file: {
     type: 'bool',
     group: 'File storage',
     default: false,
-    doc: 'With `storage_type = "memory"` the same as `storage_type = "file"`.',
+    doc: 'Legacy option. With `storage_type = "memory"`, it selects `file` storage.',
   },
   update_meta_file_interval: {
     type: 'int',
@@ -104,13 +104,13 @@ export const BROKER_SETTINGS = {
     default: 0,
     min: 0,
     unit: 'seconds',
-    doc: 'Above 0, with `storage_type = "memory"`, the same as `storage_type = "file"`: changes are written at once, not from time to time.',
+    doc: 'Legacy option. With `storage_type = "memory"`, any value above 0 selects `file` storage. Changes are written immediately, not periodically.',
   },
   http_storage_address: {
     type: 'address',
     group: 'HTTP storage',
     default: 'localhost:9999',
-    doc: 'The external HTTP store.',
+    doc: 'Address of the external HTTP store.',
   },
   http_storage_timeout: {
     type: 'int',
@@ -118,7 +118,7 @@ export const BROKER_SETTINGS = {
     default: 5000,
     min: 1,
     unit: 'milliseconds',
-    doc: 'Time for one answer of the store.',
+    doc: 'Timeout for each request to the store.',
   },
   refresh_interval: {
     type: 'int',
@@ -126,34 +126,34 @@ export const BROKER_SETTINGS = {
     default: 30,
     min: 1,
     unit: 'seconds',
-    doc: 'Time between two reads of the store that no request asks for. They are how watchers learn of changes through other brokers.',
+    doc: 'Interval between background reads of the store, which notify watchers of changes made by other brokers.',
   },
   storage_name: {
     type: 'string',
     group: 'HTTP storage',
     default: 'my_storage_name',
-    doc: 'Name of the metadata in the store, and of the user.',
+    doc: 'Name of the metadata in the store. Also used as the user name.',
   },
   storage_password: {
     type: 'string',
     group: 'HTTP storage',
     default: 'my_storage_password',
     secret: true,
-    doc: 'Password at the store.',
+    doc: 'Password for the store.',
   },
   kubernetes_config_map: {
     type: 'string',
     group: 'Kubernetes storage',
     default: 'undermoon-metadata',
     isEmptyAllowed: false,
-    doc: 'Name of the ConfigMap that holds the metadata. The service account of the pod may `get` and `patch` it, and `create` it if nobody else does.',
+    doc: 'Name of the ConfigMap that stores the metadata. The service account needs `get` and `patch` permission on it, and `create` if it does not exist yet.',
   },
   kubernetes_namespace: {
     type: 'string',
     group: 'Kubernetes storage',
     default: 'default',
     isEmptyAllowed: false,
-    doc: 'Its namespace.',
+    doc: 'Namespace of the ConfigMap.',
   },
   kubernetes_timeout: {
     type: 'int',
@@ -161,57 +161,57 @@ export const BROKER_SETTINGS = {
     default: 3000,
     min: 1,
     unit: 'milliseconds',
-    doc: 'Time for one answer of the API server.',
+    doc: 'Timeout for each request to the Kubernetes API server.',
   },
   etcd_endpoints: {
     type: 'list',
     group: 'etcd storage',
     default: [],
-    doc: 'The members of etcd, 3.4 or later. All are tried in turn.',
+    doc: 'Addresses of the etcd members (version 3.4 or later). They are tried in turn.',
   },
   etcd_tls: {
     type: 'bool',
     group: 'etcd storage',
     default: false,
-    doc: 'Speaks TLS to etcd.',
+    doc: 'Connect to etcd over TLS.',
   },
   etcd_ca_file: {
     type: 'string',
     group: 'etcd storage',
     default: '',
-    doc: 'Certificate in PEM of the authority that signed those of etcd. Empty: the authorities that Node.js trusts.',
+    doc: 'Path of the CA certificate (PEM) used to verify etcd. If empty, the CAs that Node.js trusts are used.',
   },
   etcd_cert_file: {
     type: 'string',
     group: 'etcd storage',
     default: '',
-    doc: "The broker's own certificate in PEM, for an etcd with `--client-cert-auth`. Read at start.",
+    doc: 'Path of the client certificate (PEM), for etcd with `--client-cert-auth`. Read at startup.',
   },
   etcd_key_file: {
     type: 'string',
     group: 'etcd storage',
     default: '',
-    doc: 'The private key in PEM of that certificate.',
+    doc: 'Path of the private key (PEM) for `etcd_cert_file`.',
   },
   etcd_username: {
     type: 'string',
     group: 'etcd storage',
     default: '',
-    doc: 'User of etcd. Empty: etcd is asked without one.',
+    doc: 'User name for etcd. If empty, the broker does not authenticate.',
   },
   etcd_password: {
     type: 'string',
     group: 'etcd storage',
     default: '',
     secret: true,
-    doc: 'Password of that user.',
+    doc: 'Password for `etcd_username`.',
   },
   etcd_prefix: {
     type: 'string',
     group: 'etcd storage',
     default: '/undermoon/',
     isEmptyAllowed: false,
-    doc: 'What all keys begin with. Brokers with the same one are one.',
+    doc: 'Prefix of all etcd keys. Brokers with the same prefix share their metadata.',
   },
   etcd_lease_ttl: {
     type: 'int',
@@ -219,7 +219,7 @@ export const BROKER_SETTINGS = {
     default: 2,
     min: 2,
     unit: 'seconds',
-    doc: 'Time after which another broker takes over from a leader that is gone.',
+    doc: 'TTL of the leader lease. If the leader fails, another broker takes over after this time.',
   },
   etcd_timeout: {
     type: 'int',
@@ -227,7 +227,7 @@ export const BROKER_SETTINGS = {
     default: 1000,
     min: 1,
     unit: 'milliseconds',
-    doc: 'Time for one answer of one member; then the next one is asked.',
+    doc: 'Timeout for each request to an etcd member, after which the next member is tried.',
   },
   etcd_request_size: {
     type: 'int',
@@ -235,7 +235,7 @@ export const BROKER_SETTINGS = {
     default: 1_468_006,
     min: 1,
     unit: 'bytes',
-    doc: 'Largest change. Not above the `--max-request-bytes` of etcd, 1.5 MiB by default.',
+    doc: 'Maximum size of one metadata change. Must not exceed `--max-request-bytes` of etcd (1.5 MiB by default).',
   },
   forward_timeout: {
     type: 'int',
@@ -243,15 +243,15 @@ export const BROKER_SETTINGS = {
     default: 5000,
     min: 1,
     unit: 'milliseconds',
-    doc: 'Time for which a change waits for a broker that leads.',
+    doc: 'Maximum time that a write request waits for a leader to be elected.',
   },
-  forward_answer_timeout: {
+  forward_response_timeout: {
     type: 'int',
     group: 'etcd storage',
     default: 60_000,
     min: 1,
     unit: 'milliseconds',
-    doc: 'Time for which a change then waits for the answer of the broker that leads.',
+    doc: 'Timeout for the response to a write request that was forwarded to the leader.',
   },
   failure_ttl: {
     type: 'int',
@@ -259,16 +259,16 @@ export const BROKER_SETTINGS = {
     default: 60,
     min: 1,
     unit: 'seconds',
-    doc: 'Age at which a report of a failure is forgotten.',
+    doc: 'Time after which a failure report expires.',
   },
   failure_quorum: {
     type: 'int',
     group: 'Failures',
     default: null,
-    unset: 'most of those that are there',
+    unset: 'a majority of the active coordinators',
     min: 0,
     unit: 'reporters',
-    doc: 'Coordinators that have to report a proxy before it counts as failed. Those that were heard of in the last 3 seconds are there.',
+    doc: 'Number of coordinators that must report a proxy before it is considered failed. A coordinator is active if it was seen in the last 3 seconds.',
   },
   redis_copy_gap: {
     type: 'int',
@@ -277,13 +277,13 @@ export const BROKER_SETTINGS = {
     min: 1,
     max: 86_400_000,
     unit: 'milliseconds',
-    doc: 'Slots are failed over only to a Redis server that was complete at most this long before the failure. If that is more than 4 seconds, it waits a minute for the old master.',
+    doc: 'Maximum replication lag for automatic failover. If the lag exceeds 4 seconds, the failover first waits one minute for the old master to return.',
   },
   enable_ordered_proxy: {
     type: 'bool',
     group: 'Clusters',
     default: false,
-    doc: 'Places proxies by their index, as a StatefulSet needs it.',
+    doc: 'Assign proxies to the cluster in index order, as a Kubernetes StatefulSet requires.',
   },
   migration_limit: {
     type: 'int',
@@ -291,7 +291,7 @@ export const BROKER_SETTINGS = {
     default: 1,
     min: 0,
     unit: 'migrations',
-    doc: 'Migrations of one cluster that run at a time; 0 is no limit.',
+    doc: 'Maximum number of concurrent migrations per cluster. 0 means unlimited.',
   },
   host_migration_limit: {
     type: 'int',
@@ -299,14 +299,14 @@ export const BROKER_SETTINGS = {
     default: 0,
     min: 0,
     unit: 'migrations',
-    doc: 'Migrations of all clusters that run at a time with an end on one host; 0 is no limit.',
+    doc: 'Maximum number of concurrent migrations from or to one host, across all clusters. 0 means unlimited.',
   },
   compression_strategy: {
     type: 'enum',
     group: 'Clusters',
     default: 'disabled',
     values: ['disabled', 'set_get_only', 'allow_all'],
-    doc: 'Which values new clusters compress.',
+    doc: 'Value compression mode for new clusters.',
   },
   migration_max_migration_time: {
     type: 'int',
@@ -314,7 +314,7 @@ export const BROKER_SETTINGS = {
     default: 10_800,
     min: 0,
     unit: 'seconds',
-    doc: 'Time limit of a migration in new clusters.',
+    doc: 'Maximum duration of a migration, for new clusters.',
   },
   migration_max_blocking_time: {
     type: 'int',
@@ -322,7 +322,7 @@ export const BROKER_SETTINGS = {
     default: 10_000,
     min: 0,
     unit: 'milliseconds',
-    doc: 'Time for which a migration may hold commands in new clusters.',
+    doc: 'Maximum time that a migration may block commands, for new clusters.',
   },
   migration_scan_interval: {
     type: 'int',
@@ -330,7 +330,7 @@ export const BROKER_SETTINGS = {
     default: 500,
     min: 0,
     unit: 'microseconds',
-    doc: 'Pause between two scans of a migration in new clusters.',
+    doc: 'Delay between scans during a migration, for new clusters.',
   },
   migration_scan_count: {
     type: 'int',
@@ -338,7 +338,7 @@ export const BROKER_SETTINGS = {
     default: 16,
     min: 1,
     unit: 'keys',
-    doc: 'Keys in one scan of a migration in new clusters.',
+    doc: 'Number of keys per scan during a migration, for new clusters.',
   },
   audit_file: {
     type: 'string',
@@ -346,7 +346,7 @@ export const BROKER_SETTINGS = {
     default: null,
     unset: 'in memory only',
     isEmptyAllowed: false,
-    doc: 'File that every mutation is written to as a line of JSON: who asked for what, and what came of it.',
+    doc: 'Path of the audit log. Each mutation is appended as a JSON line with its caller, request and result.',
   },
   audit_file_bytes: {
     type: 'int',
@@ -354,7 +354,7 @@ export const BROKER_SETTINGS = {
     default: 16_777_216,
     min: 1024,
     unit: 'bytes',
-    doc: 'Size at which the audit file is put aside as `.1`, and older ones as `.2` and so on.',
+    doc: 'Size at which the audit log is rotated to `.1`, `.2` and so on.',
   },
   audit_files: {
     type: 'int',
@@ -363,7 +363,7 @@ export const BROKER_SETTINGS = {
     min: 1,
     max: 1000,
     unit: 'files',
-    doc: 'Audit files that are kept, the present one included.',
+    doc: 'Number of audit log files to keep, including the current one.',
   },
   request_timeout: {
     type: 'int',
@@ -371,7 +371,7 @@ export const BROKER_SETTINGS = {
     default: 30_000,
     min: 1,
     unit: 'milliseconds',
-    doc: 'Time for receiving one request, and for a silent connection.',
+    doc: 'Timeout for receiving a request, and for idle connections.',
   },
   shutdown_delay: {
     type: 'int',
@@ -379,7 +379,7 @@ export const BROKER_SETTINGS = {
     default: 0,
     min: 0,
     unit: 'milliseconds',
-    doc: 'After a signal to stop the broker goes on serving for so long while `/readyz` is 503, for load balancers to notice. Part of `shutdown_timeout`.',
+    doc: 'Time to keep serving after a stop signal while `/readyz` returns 503, so that load balancers can react. Counts toward `shutdown_timeout`.',
   },
   connections_max: {
     type: 'int',
@@ -387,7 +387,7 @@ export const BROKER_SETTINGS = {
     default: 10_000,
     min: 1,
     unit: 'connections',
-    doc: 'Connections at a time; further ones are closed as they come.',
+    doc: 'Maximum number of concurrent connections. Additional connections are closed immediately.',
   },
   watchers_max: {
     type: 'int',
@@ -395,21 +395,21 @@ export const BROKER_SETTINGS = {
     default: 1000,
     min: 0,
     unit: 'requests',
-    doc: 'Requests that may watch for changes at a time.',
+    doc: 'Maximum number of concurrent watch requests.',
   },
   debug: {
     type: 'bool',
     group: 'Process',
     default: false,
     withoutEffect: true,
-    doc: 'Had no effect in earlier versions either.',
+    doc: 'Legacy option, which earlier versions also ignored.',
   },
 } as const;
 
-/** The broker's command. */
+/** The definition of the `undermoon-broker` command. */
 export const BROKER_PROGRAM: Program<typeof BROKER_SETTINGS> = {
   name: 'undermoon-broker',
-  summary: 'Keeps the metadata of all clusters and serves the HTTP API.',
+  summary: 'Stores the metadata of all clusters and serves the HTTP API.',
   fileName: 'broker.toml',
   settings: BROKER_SETTINGS,
   obsolete: [],

@@ -11,34 +11,37 @@ type StorageOptions = Pick<
   | 'storageStartTimeoutMs'
   | 'readAgeMsMax'
   | 'forwardTimeoutMs'
-  | 'forwardAnswerTimeoutMs'
+  | 'forwardResponseTimeoutMs'
   | 'advertiseAddress'
 >;
 
-/** The options about storage. Throws `SettingsError` naming the keys of settings that contradict each other. */
-export function storageOptionsOf(values: BrokerSettings): StorageOptions {
+/**
+ * Converts the storage settings to broker options.
+ * @throws SettingsError if settings contradict each other
+ */
+export function toStorageOptions(values: BrokerSettings): StorageOptions {
   return {
-    storage: choiceOf(values),
+    storage: selectStorage(values),
     storageStartTimeoutMs: values.storage_start_timeout,
     readAgeMsMax: values.read_age_max,
     forwardTimeoutMs: values.forward_timeout,
-    forwardAnswerTimeoutMs: values.forward_answer_timeout,
+    forwardResponseTimeoutMs: values.forward_response_timeout,
     ...(values.advertise_address === '' ? {} : { advertiseAddress: values.advertise_address }),
   };
 }
 
-function choiceOf(values: BrokerSettings): NonNullable<BrokerOptions['storage']> {
+function selectStorage(values: BrokerSettings): NonNullable<BrokerOptions['storage']> {
   const { storage_type: type } = values;
   if (type !== 'etcd' && values.etcd_endpoints.length > 0) {
-    throw refusal(
+    throw invalidSetting(
       `etcd_endpoints is set, but storage_type is "${type}"; set storage_type = "etcd"`,
     );
   }
   switch (type) {
     case 'memory':
-      return keepsFile(values) ? fileOf(values) : 'memory';
+      return hasLegacyFileSetting(values) ? toFileStorage(values) : 'memory';
     case 'file':
-      return fileOf(values);
+      return toFileStorage(values);
     case 'http':
       return {
         kind: 'http',
@@ -56,39 +59,41 @@ function choiceOf(values: BrokerSettings): NonNullable<BrokerOptions['storage']>
         timeoutMs: values.kubernetes_timeout,
       };
     case 'etcd':
-      return etcdOf(values);
+      return toEtcdStorage(values);
   }
 }
 
-function fileOf(values: BrokerSettings): NonNullable<BrokerOptions['storage']> {
+function toFileStorage(values: BrokerSettings): NonNullable<BrokerOptions['storage']> {
   return { kind: 'file', path: values.meta_filename, logBytesMax: values.meta_log_size };
 }
 
-function etcdOf(values: BrokerSettings): NonNullable<BrokerOptions['storage']> {
+function toEtcdStorage(values: BrokerSettings): NonNullable<BrokerOptions['storage']> {
   if (values.etcd_endpoints.length === 0) {
-    throw refusal('storage_type is "etcd", but etcd_endpoints is empty; name at least one member');
+    throw invalidSetting(
+      'storage_type is "etcd", but etcd_endpoints is empty; list at least one member',
+    );
   }
   if (values.replica_addresses.length > 0) {
-    throw refusal(
+    throw invalidSetting(
       'replica_addresses is set, but brokers on etcd share their metadata; leave it empty',
     );
   }
-  if (keepsFile(values)) {
-    throw refusal(
+  if (hasLegacyFileSetting(values)) {
+    throw invalidSetting(
       'recover_from_meta_file, auto_update_meta_file or update_meta_file_interval is set, but storage_type is "etcd"',
     );
   }
   if (/^(0\.0\.0\.0|\[::\]):/.test(values.address) && values.advertise_address === '') {
-    throw refusal(
-      `advertise_address is needed, because other brokers cannot connect to ${values.address}`,
+    throw invalidSetting(
+      `advertise_address is required, because other brokers cannot connect to ${values.address}`,
     );
   }
   const { etcd_username: username, etcd_password: password } = values;
   if (username === '' && password !== '') {
-    throw refusal('etcd_password is set, but etcd_username is empty');
+    throw invalidSetting('etcd_password is set, but etcd_username is empty');
   }
   const scheme = values.etcd_tls ? 'https' : 'http';
-  const tls = tlsOf(values);
+  const tls = readTlsFiles(values);
   return {
     kind: 'etcd',
     endpoints: values.etcd_endpoints.map((address) => `${scheme}://${address}`),
@@ -103,31 +108,31 @@ function etcdOf(values: BrokerSettings): NonNullable<BrokerOptions['storage']> {
 
 const TLS_FILES = { ca: 'etcd_ca_file', cert: 'etcd_cert_file', key: 'etcd_key_file' } as const;
 
-function tlsOf(values: BrokerSettings): EtcdTlsChoice | null {
+function readTlsFiles(values: BrokerSettings): EtcdTlsChoice | null {
   const given = Object.entries(TLS_FILES).filter(([, name]) => values[name] !== '');
   const [first] = given;
   if (first === undefined) return null;
   if (!values.etcd_tls) {
-    throw refusal(`${first[1]} is set, but etcd_tls is not; set etcd_tls = true`);
+    throw invalidSetting(`${first[1]} is set, but etcd_tls is not; set etcd_tls = true`);
   }
   if ((values.etcd_cert_file === '') !== (values.etcd_key_file === '')) {
-    throw refusal('etcd_cert_file and etcd_key_file go together');
+    throw invalidSetting('etcd_cert_file and etcd_key_file must be set together');
   }
-  return Object.fromEntries(given.map(([key, name]) => [key, pemOf(name, values[name])]));
+  return Object.fromEntries(given.map(([key, name]) => [key, readPemFile(name, values[name])]));
 }
 
-function pemOf(name: string, path: string): string {
+function readPemFile(name: string, path: string): string {
   try {
     return readFileSync(path, 'utf8');
   } catch (error) {
     const reason = error instanceof Error ? error.message : String(error);
-    throw refusal(`${name} cannot be read: ${reason}`);
+    throw invalidSetting(`${name} cannot be read: ${reason}`);
   }
 }
 
-// Loading without writing, and writing without loading, lost metadata at the next start; whoever asked
-// for one of them wants a file. With storage HTTP, undermoon 0.6 reads the file and drops what it read.
-function keepsFile(values: BrokerSettings): boolean {
+// Any of the legacy file settings selects file storage, because loading without writing (or the reverse) loses
+// metadata on restart. With HTTP storage they are ignored, as in undermoon 0.6.
+function hasLegacyFileSetting(values: BrokerSettings): boolean {
   return (
     values.recover_from_meta_file ||
     values.auto_update_meta_file ||
@@ -135,6 +140,6 @@ function keepsFile(values: BrokerSettings): boolean {
   );
 }
 
-function refusal(text: string): SettingsError {
+function invalidSetting(text: string): SettingsError {
   return new SettingsError({ code: 'INVALID_VALUE', text });
 }

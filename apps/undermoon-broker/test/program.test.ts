@@ -37,7 +37,7 @@ async function proxiesOf(url: string): Promise<unknown> {
 }
 
 describe('undermoon-broker', () => {
-  it('serves from its ready line on, and stops with 0 on SIGTERM', async () => {
+  it('serves requests once ready, and exits with code 0 on SIGTERM', async () => {
     const program = programs.start(['--address', '127.0.0.1:0']);
     const line = await program.firstLine;
     expect(line).toMatch(/^undermoon-broker listening on 127\.0\.0\.1:\d+$/);
@@ -77,7 +77,7 @@ describe('undermoon-broker', () => {
       ['--storage-type=etcd', '--etcd-endpoints=a:1', '--replica-addresses=b:1'],
     ],
     [
-      'advertise_address is needed',
+      'advertise_address is required',
       ['--storage-type=etcd', '--etcd-endpoints=a:1', '--address=0.0.0.0:0'],
     ],
     [
@@ -88,13 +88,13 @@ describe('undermoon-broker', () => {
       'etcd_password is set, but etcd_username is empty',
       ['--storage-type=etcd', '--etcd-endpoints=a:1', '--etcd-password=x'],
     ],
-  ])('refuses settings that contradict each other: %s', async (text, argv) => {
+  ])('rejects contradictory settings: %s', async (text, argv) => {
     const { code, stderr } = await programs.start(argv).ended;
     expect(code).toBe(2);
     expect(stderr).toContain(`undermoon-broker: ${text}`);
   });
 
-  it('names an etcd that does not answer and exits with 1', async () => {
+  it('reports an unreachable etcd and exits with code 1', async () => {
     const { code, stderr } = await programs.start([
       '--address=127.0.0.1:0',
       '--storage-type=etcd',
@@ -105,7 +105,7 @@ describe('undermoon-broker', () => {
     expect(stderr).toContain('no response from any etcd endpoint (http://127.0.0.1:1)');
   });
 
-  it('names a damaged file, leaves it alone and exits with 1', async () => {
+  it('reports a corrupt metadata file, leaves it unchanged and exits with code 1', async () => {
     const meta = path.join(directory, 'metadata');
     await writeFile(meta, '{"version": "mem-broker-0.2", "glob');
     const argv = ['--address=127.0.0.1:0', '--storage-type=file', `--meta-filename=${meta}`];
@@ -115,14 +115,14 @@ describe('undermoon-broker', () => {
     expect(await readFile(meta, 'utf8')).toBe('{"version": "mem-broker-0.2", "glob');
   });
 
-  it('ends with 0 when its stdin ends and it was told to follow its parent', async () => {
+  it('exits with code 0 when stdin closes with --exit-with-parent', async () => {
     const program = programs.start(['--address', '127.0.0.1:0', '--exit-with-parent', '--json']);
     expect(JSON.parse(await program.firstLine)).toMatchObject({ event: 'ready', pid: program.pid });
     program.endInput();
     expect((await program.ended).code).toBe(0);
   });
 
-  it('names a taken address and exits with 1', async () => {
+  it('reports an address in use and exits with code 1', async () => {
     await using taken = await takePort();
     const address = `127.0.0.1:${taken.port}`;
     const { code, stdout, stderr } = await programs.start(['--address', address]).ended;
@@ -132,7 +132,7 @@ describe('undermoon-broker', () => {
     );
   });
 
-  it('refuses a storage that it does not have instead of losing data', async () => {
+  it('rejects an unknown storage type', async () => {
     const { code, stderr } = await programs.start([], { UNDERMOON_STORAGE_TYPE: 'tape' }).ended;
     expect(code).toBe(2);
     expect(stderr).toBe(
@@ -141,7 +141,7 @@ describe('undermoon-broker', () => {
     );
   });
 
-  it('never shows the password of the storage, not even the default', async () => {
+  it('never prints the storage password, including the default', async () => {
     const { stdout } = await programs.start(['--print-config']).ended;
     expect(stdout).toContain('storage_password = "********" # default\n');
     const help = await programs.start(['--help']).ended;

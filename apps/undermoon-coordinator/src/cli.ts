@@ -2,13 +2,13 @@
 import { createCoordinator } from '@undermoon/failover';
 import { runProgram } from '@undermoon/settings/node';
 
-import { coordinatorOptionsOf } from './coordinator-options.ts';
+import { toCoordinatorOptions } from './coordinator-options.ts';
 import { COORDINATOR_PROGRAM } from './settings.ts';
 
 await runProgram({
   program: COORDINATOR_PROGRAM,
   moduleUrl: import.meta.url,
   createServer: ({ values }, logger, version) => ({
-    server: createCoordinator({ ...coordinatorOptionsOf(values), version, logger }),
+    server: createCoordinator({ ...toCoordinatorOptions(values), version, logger }),
   }),
 });

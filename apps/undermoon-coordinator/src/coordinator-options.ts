@@ -3,11 +3,14 @@ import type { SettingValues } from '@undermoon/settings';
 
 import type { COORDINATOR_SETTINGS } from './settings.ts';
 
-/** Options that come from the program itself, or that are left out for their default. */
+/** Options that the program supplies itself or leaves at their defaults. */
 type Unset = 'reporterId' | 'version' | 'logger' | 'clock' | 'random' | 'onEvent';
 
-/** The options of the library for the settings of the command. One without a setting does not compile. */
-export function coordinatorOptionsOf(
+/**
+ * Converts the command's settings to options for `createCoordinator`. The return type makes an unmapped option a
+ * compile error.
+ */
+export function toCoordinatorOptions(
   values: SettingValues<typeof COORDINATOR_SETTINGS>,
 ): CoordinatorOptions & Required<Omit<CoordinatorOptions, Unset>> {
   return {

@@ -1,19 +1,19 @@
 import type { Program } from '@undermoon/settings';
 
-/** Every setting of the coordinator. Those of undermoon 0.6 have its keys, units and defaults. */
+/** The coordinator's settings. Those inherited from undermoon 0.6 keep their names, units and defaults. */
 export const COORDINATOR_SETTINGS = {
   address: {
     type: 'address',
     group: 'Addresses',
     default: '127.0.0.1:6699',
     isListener: true,
-    doc: 'Where the coordinator listens for its own commands; port 0 takes any free one.',
+    doc: 'Listen address for admin commands. Port 0 selects a free port.',
   },
   broker_address: {
     type: 'list',
     group: 'Addresses',
     default: ['127.0.0.1:7799'],
-    doc: 'The brokers, the preferred one first. None means that it waits for `CONFIG SET brokers`.',
+    doc: 'Broker addresses, in order of preference. If empty, the coordinator waits for `CONFIG SET brokers`.',
   },
   reporter_id: {
     type: 'string',
@@ -21,7 +21,7 @@ export const COORDINATOR_SETTINGS = {
     default: null,
     unset: 'the value of `address`',
     isEmptyAllowed: false,
-    doc: 'The name under which it reports failures; each coordinator needs one of its own.',
+    doc: 'Name used in failure reports. Must be unique per coordinator.',
   },
   sessions_max: {
     type: 'int',
@@ -29,7 +29,7 @@ export const COORDINATOR_SETTINGS = {
     default: 1000,
     min: 1,
     unit: 'connections',
-    doc: 'Connections to `address`.',
+    doc: 'Maximum number of concurrent connections to `address`.',
   },
   session_idle_time: {
     type: 'int',
@@ -38,7 +38,7 @@ export const COORDINATOR_SETTINGS = {
     min: 1,
     max: 2_147_483_647,
     unit: 'milliseconds',
-    doc: 'A connection to `address` that sends nothing for so long is closed.',
+    doc: 'Idle timeout for connections to `address`.',
   },
   control_password: {
     type: 'string',
@@ -56,7 +56,7 @@ export const COORDINATOR_SETTINGS = {
     min: 1,
     max: 3600,
     unit: 'seconds',
-    doc: 'Time for connecting to a proxy and for each command.',
+    doc: 'Timeout for connecting to a proxy and for each command.',
   },
   broker_token: {
     type: 'string',
@@ -73,19 +73,19 @@ export const COORDINATOR_SETTINGS = {
     default: 3000,
     min: 1,
     unit: 'milliseconds',
-    doc: 'Time for one answer of a broker.',
+    doc: 'Timeout for each request to a broker.',
   },
   auto_recover_epochs: {
     type: 'bool',
     group: 'Brokers',
     default: false,
-    doc: 'Has a broker learn from its proxies when they have newer metadata than it, as after a restore. One on a file does so by itself when it starts; otherwise this is only logged.',
+    doc: 'Trigger metadata recovery when proxies have newer metadata than the broker, for example after a restore. If disabled, the mismatch is only logged. A broker with file storage recovers at startup regardless.',
   },
   watch_broker: {
     type: 'bool',
     group: 'Brokers',
     default: true,
-    doc: 'Waits at the broker for changes and sends them to the proxies at once. A broker that does not offer this is asked every `tick_interval` only.',
+    doc: 'Watch the broker for changes and push them to the proxies immediately. A broker without watch support is polled every `tick_interval`.',
   },
   pushes_max: {
     type: 'int',
@@ -94,19 +94,19 @@ export const COORDINATOR_SETTINGS = {
     min: 1,
     max: 10_000,
     unit: 'proxies',
-    doc: 'How many proxies get metadata at the same time.',
+    doc: 'Maximum number of concurrent metadata pushes to proxies.',
   },
   enable_compression: {
     type: 'bool',
     group: 'Brokers',
     default: false,
-    doc: 'Compresses the metadata that goes to proxies and comes from the broker.',
+    doc: 'Compress metadata that is fetched from the broker and pushed to proxies.',
   },
   disable_failover: {
     type: 'bool',
     group: 'Failover',
     default: false,
-    doc: 'Detects and reports failures but asks for no failover.',
+    doc: 'Detect and report failures, but never request a failover.',
   },
   tick_interval: {
     type: 'int',
@@ -115,7 +115,7 @@ export const COORDINATOR_SETTINGS = {
     min: 20,
     max: 60_000,
     unit: 'milliseconds',
-    doc: 'Period of the rounds; proxies are probed twice in it.',
+    doc: 'Interval of the control loop. Proxies are probed twice per interval.',
   },
   misses_to_report: {
     type: 'int',
@@ -124,7 +124,7 @@ export const COORDINATOR_SETTINGS = {
     min: 1,
     max: 1000,
     unit: 'probes',
-    doc: 'Unanswered probes in a row after which a proxy is reported.',
+    doc: 'Number of consecutive failed probes after which a proxy is reported as failed.',
   },
   redis_down_time: {
     type: 'int',
@@ -133,7 +133,7 @@ export const COORDINATOR_SETTINGS = {
     min: 0,
     max: 86_400_000,
     unit: 'milliseconds',
-    doc: 'How long a proxy that answers may miss a Redis master beside it before it is reported, so that the replica takes over; 0 is never. Shorter restarts are no failures.',
+    doc: 'Time that a Redis master may be down while its proxy is reachable, before the proxy is reported and the replica promoted. Shorter restarts cause no failover. 0 disables this.',
   },
   redis_copy_gap: {
     type: 'int',
@@ -142,7 +142,7 @@ export const COORDINATOR_SETTINGS = {
     min: 1,
     max: 86_400_000,
     unit: 'milliseconds',
-    doc: 'It is not reported for that when the replica was complete for the last time longer than this before the master was missed.',
+    doc: 'Maximum replication lag for such a failover. A master that is down is not reported if its replica lagged by more than this.',
   },
   lease: {
     type: 'int',
@@ -151,7 +151,7 @@ export const COORDINATOR_SETTINGS = {
     min: 0,
     max: 60_000,
     unit: 'milliseconds',
-    doc: 'How long a proxy serves after it heard last that the broker has nothing newer for it; whoever takes over from one that cannot be asked waits as long. 0 is without end, as with undermoon 0.6.',
+    doc: 'Time that a proxy keeps serving after its metadata was last confirmed as current. A failover from an unreachable proxy waits for this long. 0 disables leases, as in undermoon 0.6.',
   },
   return_after: {
     type: 'int',
@@ -160,13 +160,13 @@ export const COORDINATOR_SETTINGS = {
     min: 0,
     max: 86_400_000,
     unit: 'milliseconds',
-    doc: 'How long a failed proxy has to answer, with its Redis servers, before it is used again; longer if it failed several times lately. 0: not before somebody registers it.',
+    doc: 'Time that a failed proxy and its Redis servers must stay healthy before they are reused. It increases after repeated failures. With 0, the proxy must be registered again manually.',
   },
   balance_roles: {
     type: 'bool',
     group: 'Failover',
     default: true,
-    doc: 'Gives masters back to proxies that lost them in a failover, once their copies are complete.',
+    doc: 'Move masters back to their proxies after a failover, once the replicas are in sync.',
   },
   mass_failure_percent: {
     type: 'int',
@@ -175,7 +175,7 @@ export const COORDINATOR_SETTINGS = {
     min: 1,
     max: 100,
     unit: 'percent',
-    doc: 'Nothing is reported while a larger share of the proxies fails at once, or misses Redis masters, since then the fault is rather here; 100 switches this off.',
+    doc: 'Circuit breaker threshold. No failures are reported while a larger share of the proxies is unreachable or has a master down, because the coordinator itself may be partitioned. 100 disables it.',
   },
   mass_failure_min: {
     type: 'int',
@@ -183,7 +183,7 @@ export const COORDINATOR_SETTINGS = {
     default: 4,
     min: 1,
     unit: 'proxies',
-    doc: 'Fewer failing proxies than this are reported as long as another one answers.',
+    doc: 'Minimum number of failing proxies that trips the circuit breaker. Fewer are reported as long as another proxy is reachable.',
   },
   thread_number: {
     type: 'int',
@@ -193,14 +193,15 @@ export const COORDINATOR_SETTINGS = {
     max: 1024,
     unit: 'threads',
     withoutEffect: true,
-    doc: 'Worker threads; there is one event loop.',
+    doc: 'Number of worker threads in undermoon 0.6. The coordinator now uses a single event loop.',
   },
 } as const;
 
-/** The coordinator's command. */
+/** The definition of the `undermoon-coordinator` command. */
 export const COORDINATOR_PROGRAM: Program<typeof COORDINATOR_SETTINGS> = {
   name: 'undermoon-coordinator',
-  summary: 'Detects failed proxies, asks the broker for failovers and brings metadata to proxies.',
+  summary:
+    'Detects failed proxies, requests failovers from the broker and pushes metadata to the proxies.',
   fileName: 'coordinator.toml',
   settings: COORDINATOR_SETTINGS,
   obsolete: [],

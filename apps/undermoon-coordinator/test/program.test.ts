@@ -20,7 +20,7 @@ async function connectTo(readyLine: string): Promise<Socket> {
   return socket;
 }
 
-/** Sends one command of words without spaces and returns the reply's first bytes. */
+/** Sends a command whose arguments contain no spaces, and returns the first bytes of the reply. */
 async function ask(socket: Socket, command: string): Promise<string> {
   const words = command.split(' ');
   const frames = words.map((word) => `$${word.length}\r\n${word}\r\n`);
@@ -30,7 +30,7 @@ async function ask(socket: Socket, command: string): Promise<string> {
 }
 
 describe('undermoon-coordinator', () => {
-  it('serves its commands from its ready line on, and stops with 0 on SIGTERM', async () => {
+  it('serves commands once ready, and exits with code 0 on SIGTERM', async () => {
     const program = programs.start([...LOCAL, '--reporter-id', 'c1']);
     const line = await program.firstLine;
     expect(line).toMatch(/^undermoon-coordinator listening on 127\.0\.0\.1:\d+$/);
@@ -41,7 +41,7 @@ describe('undermoon-coordinator', () => {
     socket.destroy();
   });
 
-  it('takes several brokers from a variable, none of which has to be there', async () => {
+  it('reads several brokers from a variable and starts without them', async () => {
     const env = { UNDERMOON_BROKER_ADDRESS: '127.0.0.1:23098,127.0.0.1:23099' };
     const program = programs.start(['--address=127.0.0.1:0', '--log-level=error'], env);
     const socket = await connectTo(await program.firstLine);
@@ -53,14 +53,14 @@ describe('undermoon-coordinator', () => {
     socket.destroy();
   });
 
-  it('ends with 0 when its stdin ends and it was told to follow its parent', async () => {
+  it('exits with code 0 when stdin closes with --exit-with-parent', async () => {
     const program = programs.start([...LOCAL, '--exit-with-parent', '--json']);
     expect(JSON.parse(await program.firstLine)).toMatchObject({ event: 'ready', pid: program.pid });
     program.endInput();
     expect((await program.ended).code).toBe(0);
   });
 
-  it('names a taken address and exits with 1', async () => {
+  it('reports an address in use and exits with code 1', async () => {
     await using taken = await takePort();
     const address = `127.0.0.1:${taken.port}`;
     const { code, stdout, stderr } = await programs.start(['--address', address]).ended;
@@ -70,12 +70,12 @@ describe('undermoon-coordinator', () => {
     );
   });
 
-  it('refuses wrong settings with 2, those too that only the library checks', async () => {
+  it('exits with code 2 on invalid settings, including those that the library validates', async () => {
     const wrong = await programs.start(['--proxy-timeout', '0']).ended;
     expect(wrong.code).toBe(2);
     expect(wrong.stderr).toBe(
       'undermoon-coordinator: invalid field proxy_timeout (--proxy-timeout): ' +
-        'expected a whole number of seconds from 1 to 3600, got "0"\n',
+        'expected an integer (seconds) from 1 to 3600, got "0"\n',
     );
     const odd = await programs.start(['--reporter-id', 'a/b']).ended;
     expect(odd.code).toBe(2);

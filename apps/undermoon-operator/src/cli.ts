@@ -4,7 +4,7 @@ import { hostname } from 'node:os';
 import { setFlagsFromString } from 'node:v8';
 
 import {
-  connectionInPod,
+  loadInClusterConnection,
   createKubernetesClient,
   type KubernetesConnection,
 } from '@undermoon/kubernetes-client';
@@ -15,8 +15,8 @@ import { runProgram } from '@undermoon/settings/node';
 
 import { OPERATOR_PROGRAM, type OPERATOR_SETTINGS } from './settings.ts';
 
-// Memory counts for more here than time. The heap keeps little and is full of garbage, so it grows in small steps; and the parser
-// of HTTP, which is WebAssembly, is not optimised, which takes 30 MB for a moment.
+// Favor low memory use over speed. The live heap is small, so grow it in small steps. Skip optimizing the
+// WebAssembly HTTP parser, which would briefly take 30 MB.
 for (const flag of ['semi-space-growth-factor=1', 'heap-growing-percent=20', 'liftoff-only']) {
   setFlagsFromString(`--${flag}`);
 }
@@ -27,7 +27,7 @@ await runProgram({
   createServer: ({ values }, logger, version) => ({
     server: createOperator({
       address: values.address,
-      kubernetes: createKubernetesClient(connectionOf(values)),
+      kubernetes: createKubernetesClient(toKubernetesConnection(values)),
       release: version.replace(/\.\d+$/, ''),
       namespace: values.namespace === '' ? null : values.namespace,
       leaseNamespace: values.lease_namespace,
@@ -38,9 +38,11 @@ await runProgram({
   }),
 });
 
-function connectionOf(values: SettingValues<typeof OPERATOR_SETTINGS>): KubernetesConnection {
+function toKubernetesConnection(
+  values: SettingValues<typeof OPERATOR_SETTINGS>,
+): KubernetesConnection {
   const { kubernetes_server: server, kubernetes_token: token, kubernetes_ca_file: file } = values;
-  if (server === '') return connectionInPod();
+  if (server === '') return loadInClusterConnection();
   return {
     server,
     token: token === null ? null : () => token,

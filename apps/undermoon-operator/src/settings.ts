@@ -1,26 +1,26 @@
 import type { Program } from '@undermoon/settings';
 
-/** Every setting of the operator. */
+/** The operator's settings. */
 export const OPERATOR_SETTINGS = {
   address: {
     type: 'address',
     group: 'Addresses',
     default: '127.0.0.1:8080',
     isListener: true,
-    doc: 'Where `/healthz` is answered; port 0 takes any free one.',
+    doc: 'Listen address of the `/healthz` endpoint. Port 0 selects a free port.',
   },
   namespace: {
     type: 'string',
     group: 'Kubernetes',
     default: '',
-    doc: 'Whose clusters it looks after. Empty: those of all namespaces.',
+    doc: 'Namespace to watch for clusters. If empty, all namespaces are watched.',
   },
   lease_namespace: {
     type: 'string',
     group: 'Kubernetes',
     default: 'default',
     isEmptyAllowed: false,
-    doc: 'Where the Lease `undermoon-operator` is: of several operators, the one that holds it works.',
+    doc: 'Namespace of the `undermoon-operator` Lease, which is used for leader election.',
   },
   identity: {
     type: 'string',
@@ -28,13 +28,13 @@ export const OPERATOR_SETTINGS = {
     default: null,
     unset: 'host name and process id',
     isEmptyAllowed: false,
-    doc: 'Under which name it holds the Lease; each operator needs one of its own.',
+    doc: 'Identity used for leader election. Must be unique per operator instance.',
   },
   kubernetes_server: {
     type: 'string',
     group: 'Kubernetes',
     default: '',
-    doc: 'URL of the API server, such as that of `kubectl proxy`. Empty: the one of the pod that this runs in, with its service account.',
+    doc: 'URL of the Kubernetes API server, for example from `kubectl proxy`. If empty, the in-cluster configuration and service account are used.',
   },
   kubernetes_token: {
     type: 'string',
@@ -43,20 +43,20 @@ export const OPERATOR_SETTINGS = {
     unset: 'none',
     secret: true,
     isEmptyAllowed: false,
-    doc: 'Token for `kubernetes_server`.',
+    doc: 'Bearer token for `kubernetes_server`.',
   },
   kubernetes_ca_file: {
     type: 'string',
     group: 'Kubernetes',
     default: '',
-    doc: 'Certificate in PEM of the authority that signed that of `kubernetes_server`. Empty: the authorities that Node.js trusts.',
+    doc: 'Path of the CA certificate (PEM) used to verify `kubernetes_server`. If empty, the CAs that Node.js trusts are used.',
   },
 } as const;
 
-/** The operator's command. */
+/** The definition of the `undermoon-operator` command. */
 export const OPERATOR_PROGRAM: Program<typeof OPERATOR_SETTINGS> = {
   name: 'undermoon-operator',
-  summary: 'Runs Redis clusters on Kubernetes, from resources of the kind Undermoon.',
+  summary: 'Runs Redis clusters on Kubernetes, as defined by Undermoon custom resources.',
   fileName: 'operator.toml',
   settings: OPERATOR_SETTINGS,
   obsolete: [],

@@ -1,6 +1,6 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 
-import { undermoonDefinition, valuesSchema } from '@undermoon/operator-core';
+import { buildCrd, buildValuesSchema } from '@undermoon/operator-core';
 import { expect, it } from 'vitest';
 
 import manifest from '../package.json' with { type: 'json' };
@@ -11,8 +11,8 @@ const release = version.replace(/\.\d+$/, '');
 const chartFile = (path: string): URL => new URL(`../charts/${path}`, import.meta.url);
 
 it.each([
-  ['undermoon-operator/crds/undermoon.yaml', undermoonDefinition(release)],
-  ['undermoon-cluster/values.schema.json', valuesSchema(release)],
+  ['undermoon-operator/crds/undermoon.yaml', buildCrd(release)],
+  ['undermoon-cluster/values.schema.json', buildValuesSchema(release)],
 ])('%s is up to date (UPDATE_DOCS=1 writes it)', (path, content) => {
   const text = `${JSON.stringify(content, null, 2)}\n`;
   if (process.env['UPDATE_DOCS'] === '1') writeFileSync(chartFile(path), text);

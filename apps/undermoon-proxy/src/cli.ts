@@ -3,29 +3,30 @@ import { setFlagsFromString } from 'node:v8';
 import { createProxyServer } from '@undermoon/proxy-core';
 import { runProgram } from '@undermoon/settings/node';
 
-import { proxyOptionsOf } from './proxy-options.ts';
+import { toProxyOptions } from './proxy-options.ts';
 import { PROXY_PROGRAM } from './settings.ts';
 
-// A proxy leaves next to nothing for the garbage collector to move, so helpers gain nothing. Where all cores are busy, the
-// event loop waits for them: 5 ms and more instead of 2 at most.
+// Few objects survive a scavenge, so GC helper threads gain nothing. When all cores are busy, waiting for them
+// raises pauses from at most 2 ms to 5 ms or more.
 setFlagsFromString('--no-parallel-scavenge');
-// Otherwise code that has not run for a while is compiled anew when it is needed: at a failover or a hand-over, while clients wait.
+// Keep the bytecode of rarely run code. Otherwise V8 recompiles it during a failover or handover, while clients are
+// blocked.
 setFlagsFromString('--no-flush-bytecode');
 
 await runProgram({
   program: PROXY_PROGRAM,
   moduleUrl: import.meta.url,
   createServer: ({ values }, logger) => {
-    let askForStop: ((reason: string) => void) | undefined;
+    let requestStop: ((reason: string) => void) | undefined;
     let fail: ((error: Error) => void) | undefined;
     const stopRequested = new Promise<string>((resolve, reject) => {
-      askForStop = resolve;
+      requestStop = resolve;
       fail = reject;
     });
     const server = createProxyServer({
-      ...proxyOptionsOf(values),
+      ...toProxyOptions(values),
       logger,
-      onShutdown: () => askForStop?.('UMCTL SHUTDOWN'),
+      onShutdown: () => requestStop?.('UMCTL SHUTDOWN'),
       onFailure: (error) => fail?.(error),
     });
     return { server, stopRequested };

@@ -3,11 +3,11 @@ import type { SettingValues } from '@undermoon/settings';
 
 import type { PROXY_SETTINGS } from './settings.ts';
 
-/** The options of the library for the settings of the command. */
-export function proxyOptionsOf(values: SettingValues<typeof PROXY_SETTINGS>): ProxyServerOptions {
-  const known = new Map(Object.entries(values));
+/** Converts the command's settings to options for `createProxyServer`. */
+export function toProxyOptions(values: SettingValues<typeof PROXY_SETTINGS>): ProxyServerOptions {
+  const valuesByName = new Map(Object.entries(values));
   const options = Object.entries(PROXY_OPTIONS).map(
-    ([name, { option }]) => [option, known.get(name)] as const,
+    ([name, { option }]) => [option, valuesByName.get(name)] as const,
   );
   return {
     ...Object.fromEntries(options),
@@ -16,7 +16,7 @@ export function proxyOptionsOf(values: SettingValues<typeof PROXY_SETTINGS>): Pr
       entriesMax: values.slowlog_len,
       sampleRate: values.slowlog_sample_rate,
     },
-    // The process is the proxy's own, so nobody else is held up by its pauses, nor surprised by what is not public API.
+    // The proxy owns this process, so it can safely block the event loop briefly and use private Node.js APIs.
     sockets: 'raw-handle',
     pausesWhenBusy: values.backend_batch_strategy !== 'disabled',
   };

@@ -1,14 +1,17 @@
 import { PROXY_OPTIONS } from '@undermoon/proxy-core';
 import type { Program } from '@undermoon/settings';
 
-/** Settings that are no options of the library under the same name. Those of undermoon 0.6 have its keys, units and defaults. */
+/**
+ * Settings that do not map directly to a library option. Those inherited from undermoon 0.6 keep their names, units
+ * and defaults.
+ */
 const OWN_SETTINGS = {
   backend_batch_strategy: {
     type: 'enum',
     group: 'Redis servers',
     default: 'dynamic',
     values: ['disabled', 'fixed', 'dynamic'],
-    doc: 'How commands are gathered. `dynamic`: while many clients keep the proxy busy with single commands, for up to 0.1 ms, which makes it faster; otherwise until all that came in have been read. `disabled`: always the latter. `fixed` is taken as `dynamic`.',
+    doc: 'Batching of commands sent to Redis. `disabled`: flush as soon as all pending input has been read. `dynamic`: also wait up to 0.1 ms when many clients send unpipelined commands, which increases throughput. `fixed` is an alias of `dynamic`.',
   },
   backend_flush_size: {
     type: 'int',
@@ -17,7 +20,7 @@ const OWN_SETTINGS = {
     min: 1,
     unit: 'bytes',
     withoutEffect: true,
-    doc: 'Size at which gathered commands left.',
+    doc: 'Batch size that triggered a flush in undermoon 0.6.',
   },
   backend_low_flush_interval: {
     type: 'int',
@@ -26,7 +29,7 @@ const OWN_SETTINGS = {
     min: 1,
     unit: 'nanoseconds',
     withoutEffect: true,
-    doc: 'Shorter time after which gathered commands left.',
+    doc: 'Lower flush interval for batches in undermoon 0.6.',
   },
   backend_high_flush_interval: {
     type: 'int',
@@ -35,7 +38,7 @@ const OWN_SETTINGS = {
     min: 1,
     unit: 'nanoseconds',
     withoutEffect: true,
-    doc: 'Longer time after which gathered commands left.',
+    doc: 'Upper flush interval for batches in undermoon 0.6.',
   },
   max_redirections: {
     type: 'int',
@@ -44,7 +47,7 @@ const OWN_SETTINGS = {
     min: 0,
     unit: 'hops',
     withoutEffect: true,
-    doc: 'Redirections followed for one command; every command is now sent to its owner at once.',
+    doc: 'Maximum number of redirections per command in undermoon 0.6. Commands are now sent directly to the slot owner.',
   },
   cluster_nodes_version: {
     type: 'enum',
@@ -52,7 +55,7 @@ const OWN_SETTINGS = {
     default: 'v2',
     values: ['v1', 'v2'],
     withoutEffect: true,
-    doc: 'Form of `CLUSTER NODES`; it is always that of Redis.',
+    doc: 'Output format of `CLUSTER NODES` in undermoon 0.6. The Redis format is now always used.',
   },
   slowlog_len: {
     type: 'int',
@@ -61,14 +64,14 @@ const OWN_SETTINGS = {
     min: 1,
     max: 1_000_000,
     unit: 'entries',
-    doc: 'Slow commands that are kept.',
+    doc: 'Maximum number of slow log entries.',
   },
   slowlog_log_slower_than: {
     type: 'int',
     group: 'Slow log',
     default: 50_000,
     unit: 'microseconds',
-    doc: 'Commands that take so long are kept; negative keeps none, and 0 all: then each is timed.',
+    doc: 'Minimum duration of a command for the slow log. A negative value disables the log; 0 times and logs every command.',
   },
   slowlog_sample_rate: {
     type: 'int',
@@ -76,20 +79,20 @@ const OWN_SETTINGS = {
     default: 1000,
     min: 0,
     unit: 'commands',
-    doc: 'One command in so many is timed; 0 is the same as 1.',
+    doc: 'Slow log sampling rate: one in this many commands is timed. 0 is treated as 1.',
   },
 } as const;
 
-/** Every setting of the proxy. */
+/** The proxy's settings. */
 export const PROXY_SETTINGS: typeof PROXY_OPTIONS & typeof OWN_SETTINGS = {
   ...PROXY_OPTIONS,
   ...OWN_SETTINGS,
 };
 
-/** The proxy's command. */
+/** The definition of the `undermoon-proxy` command. */
 export const PROXY_PROGRAM: Program<typeof PROXY_SETTINGS> = {
   name: 'undermoon-proxy',
-  summary: 'Makes the one or two Redis servers beside it a part of a Redis cluster.',
+  summary: 'Serves one or two local Redis servers as part of a Redis Cluster.',
   fileName: 'proxy.toml',
   settings: PROXY_SETTINGS,
   obsolete: [

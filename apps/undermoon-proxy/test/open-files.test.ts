@@ -7,7 +7,7 @@ import { expect, it } from 'vitest';
 const CLI = fileURLToPath(new URL('../src/cli.ts', import.meta.url));
 const FULL = '-ERR max number of clients reached\r\n';
 
-/** A client that says something, and keeps its side open whatever happens. */
+/** Connects a client that sends a command and never closes its side. */
 async function sayPing(port: number): Promise<{ socket: Socket; answer: string }> {
   const socket = connect({ port, host: '127.0.0.1', allowHalfOpen: true });
   socket.setEncoding('latin1');
@@ -23,7 +23,7 @@ async function ask(socket: Socket, command: string): Promise<string> {
 }
 
 it.runIf(process.platform === 'linux').each([1, 2])(
-  'takes only as many clients as it may open files, and tells the others: %i loops',
+  'rejects clients beyond the open file limit with an error (%i event loops)',
   async (threads) => {
     const argv = ['--address', '127.0.0.1:0', '--thread-number', String(threads)];
     await using program = startProgram(CLI, argv, { openFilesMax: 256 });

@@ -28,7 +28,7 @@ async function ask(readyLine: string, command: string): Promise<string> {
 }
 
 describe('undermoon-proxy', () => {
-  it('serves from its ready line on, and stops with 0 on SIGTERM', async () => {
+  it('serves clients once ready, and exits with code 0 on SIGTERM', async () => {
     const program = programs.start(['--address', '127.0.0.1:0', '--log-level', 'info']);
     const line = await program.firstLine;
     expect(line).toMatch(/^undermoon-proxy listening on 127\.0\.0\.1:\d+$/);
@@ -43,7 +43,7 @@ describe('undermoon-proxy', () => {
     expect(new Set(levels)).toEqual(new Set(['info']));
   });
 
-  it('carries clients on as many loops as asked for', async () => {
+  it('serves clients on the configured number of event loops', async () => {
     const program = programs.start(['--address', '127.0.0.1:0', '--thread-number', '3']);
     const line = await program.firstLine;
     for (let i = 0; i < 4; i++) expect(await ask(line, 'PING')).toBe('+PONG\r\n');
@@ -53,7 +53,7 @@ describe('undermoon-proxy', () => {
     expect(stderr).toContain('"loops":3');
   });
 
-  it('takes a file, variables and flags, and announces the address of the file', async () => {
+  it('combines file, variables and flags, and announces the address from the file', async () => {
     const directory = await mkdtemp(path.join(tmpdir(), 'undermoon-proxy-'));
     try {
       const file = path.join(directory, 'proxy.toml');
@@ -71,7 +71,7 @@ describe('undermoon-proxy', () => {
     }
   });
 
-  it('ends with 0 when a peer sends UMCTL SHUTDOWN', async () => {
+  it('exits with code 0 on UMCTL SHUTDOWN', async () => {
     const program = programs.start(['--address', '127.0.0.1:0']);
     const socket = connect(Number((await program.firstLine).split(':').at(-1)), '127.0.0.1');
     socket.on('error', () => undefined);
@@ -80,14 +80,14 @@ describe('undermoon-proxy', () => {
     socket.destroy();
   });
 
-  it('ends with 0 when its stdin ends and it was told to follow its parent', async () => {
+  it('exits with code 0 when stdin closes with --exit-with-parent', async () => {
     const program = programs.start(['--address', '127.0.0.1:0', '--exit-with-parent']);
     await program.firstLine;
     program.endInput();
     expect((await program.ended).code).toBe(0);
   });
 
-  it('names a taken address and exits with 1', async () => {
+  it('reports an address in use and exits with code 1', async () => {
     await using taken = await takePort();
     const address = `127.0.0.1:${taken.port}`;
     const { code, stdout, stderr } = await programs.start(['--address', address]).ended;
@@ -97,12 +97,12 @@ describe('undermoon-proxy', () => {
     );
   });
 
-  it('refuses wrong settings and unknown flags with 2', async () => {
+  it('exits with code 2 on invalid settings and unknown flags', async () => {
     const wrong = await programs.start([], { UNDERMOON_SLOWLOG_LEN: '0' }).ended;
     expect(wrong).toMatchObject({ code: 2, stdout: '' });
     expect(wrong.stderr).toBe(
       'undermoon-proxy: invalid field slowlog_len (UNDERMOON_SLOWLOG_LEN): ' +
-        'expected a whole number of entries from 1 to 1000000, got "0"\n',
+        'expected an integer (entries) from 1 to 1000000, got "0"\n',
     );
     const unknown = await programs.start(['--adress', 'a:1']).ended;
     expect(unknown.code).toBe(2);

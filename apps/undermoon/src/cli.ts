@@ -25,7 +25,7 @@ const COMMANDS: readonly Command[] = [
   UPGRADE_COMMAND,
 ];
 
-// Whoever reads the output may have gone; that must not end a cluster.
+// A closed stdout or stderr must not crash the process, which would stop a running cluster.
 for (const stream of [process.stdout, process.stderr]) {
   stream.on('error', (error: NodeJS.ErrnoException) => {
     if (error.code !== 'EPIPE' && error.code !== 'EIO') throw error;

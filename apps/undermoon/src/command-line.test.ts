@@ -22,7 +22,7 @@ function parse(line: string): Request {
   return parseCommandLine(line === '' ? [] : line.split(' '), COMMANDS, {});
 }
 
-function refusal(line: string): string {
+function getUsageError(line: string): string {
   try {
     parse(line);
   } catch (error) {
@@ -33,7 +33,7 @@ function refusal(line: string): string {
 }
 
 describe('parseCommandLine', () => {
-  it('finds commands of one word and of two, with flags in both forms', () => {
+  it('parses commands and subcommands, with flags in both forms', () => {
     const up = parse('up --nodes 8 --dir=/tmp/x=y --json');
     expect(up).toMatchObject({ kind: 'run', command: { name: 'up' } });
     if (up.kind !== 'run') throw new Error('not a run');
@@ -44,7 +44,7 @@ describe('parseCommandLine', () => {
     const info = parse('cluster info -y 007');
     if (info.kind !== 'run') throw new Error('not a run');
     expect(info.command.name).toBe('cluster info');
-    expect(info.invocation.words).toEqual(['007']);
+    expect(info.invocation.args).toEqual(['007']);
     expect(info.invocation.has('yes')).toBe(true);
   });
 
@@ -64,33 +64,36 @@ describe('parseCommandLine', () => {
 
   it.each([
     ['pu', 'unknown command pu, did you mean up?'],
-    ['frobnicate', 'unknown command frobnicate; "undermoon --help" lists all'],
+    ['frobnicate', 'unknown command frobnicate; see "undermoon --help"'],
     ['clustr list', 'unknown command clustr, did you mean cluster?'],
-    ['cluster', 'cluster needs one of: list, info'],
+    ['cluster', 'cluster requires a subcommand: list, info'],
     ['cluster lists', 'unknown command cluster lists, did you mean list?'],
-    ['cluster frobnicate', 'unknown command cluster frobnicate; cluster needs one of: list, info'],
-    ['cluster info', 'cluster info needs name: undermoon cluster info <name>'],
+    [
+      'cluster frobnicate',
+      'unknown command cluster frobnicate; cluster requires a subcommand: list, info',
+    ],
+    ['cluster info', 'cluster info requires <name>. Usage: undermoon cluster info <name>'],
     ['cluster info a b', 'unexpected argument "b"'],
     ['up now', 'unexpected argument "now"'],
     ['up --nods 4', 'unknown option --nods, did you mean --nodes?'],
     ['up --no-json', 'unknown option --no-json, did you mean --json?'],
-    ['up -x', 'unknown option -x; "undermoon up --help" lists all'],
-    ['--frob', 'unknown option --frob; "undermoon --help" lists all'],
+    ['up -x', 'unknown option -x; see "undermoon up --help"'],
+    ['--frob', 'unknown option --frob; see "undermoon --help"'],
     ['help pu', 'unknown command pu, did you mean up?'],
-    ['up --nodes', '--nodes needs a value: --nodes <x>'],
-    ['up --nodes --json', '--nodes needs a value: --nodes <x>'],
-    ['up --nodes=', '--nodes needs a value: --nodes <x>'],
-    ['up --json=yes', '--json takes no value'],
-    ['up --nodes 4 --nodes 8', '--nodes is given twice'],
-  ])('refuses "%s"', (line, message) => {
-    expect(refusal(line)).toBe(message);
+    ['up --nodes', '--nodes requires a value: --nodes <x>'],
+    ['up --nodes --json', '--nodes requires a value: --nodes <x>'],
+    ['up --nodes=', '--nodes requires a value: --nodes <x>'],
+    ['up --json=yes', '--json does not take a value'],
+    ['up --nodes 4 --nodes 8', '--nodes was specified more than once'],
+  ])('rejects "%s"', (line, message) => {
+    expect(getUsageError(line)).toBe(message);
   });
 });
 
 describe('readInteger', () => {
   const bounds = { min: 4, max: 400, otherwise: 4 };
 
-  it('takes numbers within bounds, and the default', () => {
+  it('accepts integers in range and falls back to the default', () => {
     for (const [line, value] of [
       ['up --nodes 8', 8],
       ['up', 4],
@@ -102,12 +105,12 @@ describe('readInteger', () => {
   });
 
   it.each(['3', '401', '4.5', '1e2', '0x10', 'four', '-4', '9999999999999'])(
-    'refuses %s',
+    'rejects %s',
     (text) => {
       const request = parse(`up --nodes=${text}`);
       if (request.kind !== 'run') throw new Error('not a run');
       expect(() => readInteger(request.invocation, 'nodes', bounds)).toThrow(
-        `--nodes: expected a whole number from 4 to 400, got "${text}"`,
+        `--nodes: expected an integer from 4 to 400, got "${text}"`,
       );
     },
   );

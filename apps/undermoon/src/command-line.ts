@@ -4,34 +4,34 @@ import { suggestion } from '@undermoon/settings';
 
 import { CommandError } from './errors.ts';
 
-/** A flag of a command. One with a `value` takes the next word or the text after `=`. */
+/** A command-line flag. If `value` is set, it takes the next argument or the text after `=`. */
 export interface Flag {
-  /** Without dashes. */
+  /** The name without leading dashes. */
   readonly name: string;
   readonly short?: string;
-  /** The word for its value in the help text, such as `port`. */
+  /** The placeholder for its value in the help text, such as `port`. */
   readonly value?: string;
   readonly doc: string;
 }
 
-/** What a command was called with. */
+/** The parsed arguments and the environment of one command run. */
 export interface Invocation {
-  /** The words that are no flags, as many as the command has arguments. */
-  readonly words: readonly string[];
+  /** The positional arguments, one for each entry of `Command.args`. */
+  readonly args: readonly string[];
   readonly env: Readonly<Record<string, string | undefined>>;
   has(flag: string): boolean;
   text(flag: string): string | null;
 }
 
-/** One command, with all that its help text needs. */
+/** A CLI command and its help text. */
 export interface Command {
-  /** One word or two, such as `cluster list`. */
+  /** The command and its optional subcommand, such as `cluster list`. */
   readonly name: string;
-  /** Names of its arguments, all required. */
+  /** The names of the positional arguments. All are required. */
   readonly args: readonly string[];
-  /** One line for the lists of commands. */
+  /** A one-line description for the command list. */
   readonly summary: string;
-  /** What its own help says after the summary. */
+  /** Additional text for the command's own help page. */
   readonly details?: string;
   readonly flags: readonly Flag[];
   readonly examples: readonly string[];
@@ -39,24 +39,24 @@ export interface Command {
   run(invocation: Invocation): Promise<number>;
 }
 
-/** What help is about: a command, the commands that begin with a word, or null for all. */
+/** The subject of a help page: a command, a command group, or `null` for the whole program. */
 export type Topic = Command | string | null;
 
-/** What the command line asks for. */
+/** The action that the command line requests. */
 export type Request =
   | { readonly kind: 'help'; readonly topic: Topic }
   | { readonly kind: 'version' }
   | { readonly kind: 'run'; readonly command: Command; readonly invocation: Invocation };
 
-/** The flags that every command has. */
+/** Flags that every command accepts. */
 export const COMMON_FLAGS: readonly Flag[] = [
-  { name: 'help', short: 'h', doc: 'Show this text.' },
+  { name: 'help', short: 'h', doc: 'Show this help.' },
   { name: 'version', short: 'v', doc: 'Show the version.' },
 ];
 
 /**
- * Takes a command line apart.
- * @throws CommandError USAGE, with the nearest known word where there is one
+ * Parses a command line.
+ * @throws CommandError USAGE, with a suggestion if the input looks like a typo
  */
 export function parseCommandLine(
   argv: readonly string[],
@@ -64,7 +64,7 @@ export function parseCommandLine(
   env: Invocation['env'],
 ): Request {
   const { command, group, rest } = findCommand(argv, commands);
-  const { words, values } = parseFlags(rest, command);
+  const { args: words, values } = parseFlags(rest, command);
   if (values.has('help')) return { kind: 'help', topic: command ?? group };
   if (values.has('version')) return { kind: 'version' };
   if (command === null) return { kind: 'help', topic: null };
@@ -74,7 +74,7 @@ export function parseCommandLine(
 
 interface Found {
   readonly command: Command | null;
-  /** The first word of several commands, of which none is chosen. */
+  /** The command group, if no subcommand was given. */
   readonly group: string | null;
   readonly rest: readonly string[];
 }
@@ -82,7 +82,7 @@ interface Found {
 function findCommand(argv: readonly string[], commands: readonly Command[]): Found {
   const [first = '', second = ''] = argv;
   if (first === '' || first.startsWith('-')) return { command: null, group: null, rest: argv };
-  // `help up` is asked for as often as `up --help`.
+  // Treat `help up` as `up --help`.
   if (first === 'help') return findCommand([...argv.slice(1), '--help'], commands);
   const single = commands.find(({ name }) => name === first);
   if (single !== undefined) return { command: single, group: null, rest: argv.slice(1) };
@@ -93,14 +93,14 @@ function findCommand(argv: readonly string[], commands: readonly Command[]): Fou
   if (seconds.length === 0) {
     const firsts = new Set(names.map((name) => name.split(' ')[0] ?? name));
     throw usage(
-      `unknown command ${first}${suggestion(first, firsts, '') || '; "undermoon --help" lists all'}`,
+      `unknown command ${first}${suggestion(first, firsts, '') || '; see "undermoon --help"'}`,
     );
   }
   const pair = commands.find(({ name }) => name === `${first} ${second}`);
   if (pair !== undefined) return { command: pair, group: null, rest: argv.slice(2) };
   const isHelp = second === '--help' || second === '-h';
   if (isHelp) return { command: null, group: first, rest: argv.slice(1) };
-  const choice = `${first} needs one of: ${seconds.join(', ')}`;
+  const choice = `${first} requires a subcommand: ${seconds.join(', ')}`;
   if (second === '' || second.startsWith('-')) throw usage(choice);
   throw usage(
     `unknown command ${first} ${second}${suggestion(second, seconds, '') || `; ${choice}`}`,
@@ -108,8 +108,8 @@ function findCommand(argv: readonly string[], commands: readonly Command[]): Fou
 }
 
 interface Parsed {
-  readonly words: readonly string[];
-  /** Text by flag; empty for switches. */
+  readonly args: readonly string[];
+  /** Flag values by name. Boolean flags have an empty string. */
   readonly values: ReadonlyMap<string, string>;
 }
 
@@ -129,10 +129,10 @@ function parseFlags(argv: readonly string[], command: Command | null): Parsed {
     if (token.kind !== 'option') continue;
     const flag = flags.find(({ name }) => name === token.name);
     if (flag === undefined) throw unknownFlag(token.rawName, flags, command);
-    if (values.has(flag.name)) throw usage(`--${flag.name} is given twice`);
+    if (values.has(flag.name)) throw usage(`--${flag.name} was specified more than once`);
     values.set(flag.name, readFlagValue(flag, token.value, token.inlineValue === true));
   }
-  return { words, values };
+  return { args: words, values };
 }
 
 function parserOption(flag: Flag): { type: 'string' | 'boolean'; short?: string } {
@@ -142,11 +142,11 @@ function parserOption(flag: Flag): { type: 'string' | 'boolean'; short?: string 
 
 function readFlagValue(flag: Flag, value: string | undefined, isInline: boolean): string {
   if (flag.value === undefined) {
-    if (value !== undefined) throw usage(`--${flag.name} takes no value`);
+    if (value !== undefined) throw usage(`--${flag.name} does not take a value`);
     return '';
   }
   const isMissing = value === undefined || value === '' || (!isInline && value.startsWith('--'));
-  if (isMissing) throw usage(`--${flag.name} needs a value: --${flag.name} <${flag.value}>`);
+  if (isMissing) throw usage(`--${flag.name} requires a value: --${flag.name} <${flag.value}>`);
   return value;
 }
 
@@ -157,21 +157,19 @@ function unknownFlag(
 ): CommandError {
   const known = flags.map(({ name }) => `--${name}`);
   const help = ['undermoon', ...(command === null ? [] : [command.name]), '--help'].join(' ');
-  return usage(
-    `unknown option ${rawName}${suggestion(rawName, known, '') || `; "${help}" lists all`}`,
-  );
+  return usage(`unknown option ${rawName}${suggestion(rawName, known, '') || `; see "${help}"`}`);
 }
 
 function checkArguments(words: readonly string[], command: Command): void {
   const missing = command.args[words.length];
   if (missing !== undefined) {
-    throw usage(`${command.name} needs ${missing}: undermoon ${formatUsage(command)}`);
+    throw usage(`${command.name} requires <${missing}>. Usage: undermoon ${formatUsage(command)}`);
   }
   const extra = words[command.args.length];
   if (extra !== undefined) throw usage(`unexpected argument ${JSON.stringify(extra)}`);
 }
 
-/** The command with its arguments, as in its help text. */
+/** Formats a command and its arguments for a usage line. */
 export function formatUsage(command: Command): string {
   return [command.name, ...command.args.map((arg) => `<${arg}>`)].join(' ');
 }
@@ -182,14 +180,14 @@ function createInvocation(
   env: Invocation['env'],
 ): Invocation {
   return {
-    words,
+    args: words,
     env,
     has: (flag) => values.has(flag),
     text: (flag) => values.get(flag) ?? null,
   };
 }
 
-/** The value of a flag as a whole number within bounds, or `otherwise` when it is not given. */
+/** Reads an integer flag and checks its range. Returns `otherwise` if the flag is absent. */
 export function readInteger(
   invocation: Invocation,
   flag: string,
@@ -197,7 +195,7 @@ export function readInteger(
     readonly min: number;
     readonly max: number;
     readonly otherwise: number;
-    /** What else it has to be, such as `a multiple of 4`; the caller checks that. */
+    /** An extra constraint for the error message, such as `a multiple of 4`. The caller enforces it. */
     readonly also?: string;
   },
 ): number {
@@ -207,11 +205,11 @@ export function readInteger(
   if (value >= bounds.min && value <= bounds.max) return value;
   const also = bounds.also === undefined ? '' : `, ${bounds.also}`;
   throw usage(
-    `--${flag}: expected a whole number from ${bounds.min} to ${bounds.max}${also}, got ${JSON.stringify(text)}`,
+    `--${flag}: expected an integer from ${bounds.min} to ${bounds.max}${also}, got ${JSON.stringify(text)}`,
   );
 }
 
-/** The error for a wrong command line. */
+/** Creates a usage error (exit code 2). */
 export function usage(message: string): CommandError {
   return new CommandError('USAGE', message);
 }

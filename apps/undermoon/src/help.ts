@@ -11,7 +11,7 @@ export function printHelp(commands: readonly Command[], topic: Topic, version: s
   cli.globalCommand.helpCallback = (sections) =>
     [
       ...sections.slice(0, 1),
-      ...aboutSections(topic),
+      ...buildAboutSections(topic),
       ...sections.slice(1).filter(({ title }) => title?.startsWith('For more info') !== true),
     ].map((section) => ({ ...section, body: section.body.replaceAll(/ +$/gm, '') }));
   if (topic === null) describeList(cli, commands, null);
@@ -20,12 +20,12 @@ export function printHelp(commands: readonly Command[], topic: Topic, version: s
   cli.outputHelp();
 }
 
-/** The commands whose first word is `group`. */
+/** Returns the commands of a group. */
 function filterCommands(group: string, commands: readonly Command[]): readonly Command[] {
   return commands.filter(({ name }) => name.startsWith(`${group} `));
 }
 
-function aboutSections(topic: Topic): { body: string }[] {
+function buildAboutSections(topic: Topic): { body: string }[] {
   if (topic === null || typeof topic === 'string') return [];
   const { summary, details } = topic;
   return [{ body: details === undefined ? summary : `${summary}\n${details}` }];
@@ -34,29 +34,28 @@ function aboutSections(topic: Topic): { body: string }[] {
 function describeList(cli: Program, commands: readonly Command[], group: string | null): void {
   if (group !== null) cli.usage(`${group} <command> [options]`);
   for (const command of commands) cli.command(formatUsage(command), command.summary);
-  for (const flag of sharedFlags(commands)) cli.option(rawName(flag), flag.doc);
+  for (const flag of findSharedFlags(commands)) cli.option(formatFlag(flag), flag.doc);
   for (const flag of COMMON_FLAGS) {
-    // The version is asked of the program.
-    if (group === null || flag.name !== 'version') cli.option(rawName(flag), flag.doc);
+    // `--version` is only listed on the top-level help page.
+    if (group === null || flag.name !== 'version') cli.option(formatFlag(flag), flag.doc);
   }
   for (const { examples } of commands) cli.example(`  $ ${examples[0] ?? ''}`);
 }
 
-// Those that only some commands have are shown with these.
-function sharedFlags(commands: readonly Command[]): readonly Flag[] {
+// Flags that only some commands accept are listed on those commands' own help pages.
+function findSharedFlags(commands: readonly Command[]): readonly Flag[] {
   const [first, ...others] = commands;
   return (first?.flags ?? []).filter((flag) => others.every(({ flags }) => flags.includes(flag)));
 }
 
 function describeCommand(cli: Program, command: Command): void {
-  // The flags of all commands are listed with each of them.
-  for (const flag of COMMON_FLAGS) cli.option(rawName(flag), flag.doc);
+  for (const flag of COMMON_FLAGS) cli.option(formatFlag(flag), flag.doc);
   const entry = cli.command(formatUsage(command), command.summary);
-  for (const flag of command.flags) entry.option(rawName(flag), flag.doc);
+  for (const flag of command.flags) entry.option(formatFlag(flag), flag.doc);
   for (const example of command.examples) entry.example(`  $ ${example}`);
   cli.matchedCommand = entry;
 }
 
-function rawName({ name, short, value }: Flag): string {
+function formatFlag({ name, short, value }: Flag): string {
   return `${short === undefined ? '' : `-${short}, `}--${name}${value === undefined ? '' : ` <${value}>`}`;
 }

@@ -3,7 +3,7 @@ import { fileURLToPath } from 'node:url';
 import { findEngine, freeClusterPort, installPacked, startProgram } from '@undermoon/testkit';
 import { expect, it } from 'vitest';
 
-import { living, listPids, waitForReady } from './running-up.ts';
+import { filterRunning, listPids, waitForReady } from './running-up.ts';
 
 const folder = (name: string): string => fileURLToPath(new URL(`../../${name}`, import.meta.url));
 const PROGRAMS = ['undermoon-proxy', 'undermoon-broker', 'undermoon-coordinator'].map(folder);
@@ -11,7 +11,7 @@ const PROGRAMS = ['undermoon-proxy', 'undermoon-broker', 'undermoon-coordinator'
 it('starts a cluster from packed tarballs', { timeout: 180_000 }, async () => {
   const packed = await installPacked(folder('undermoon'), PROGRAMS);
   try {
-    // Some dependency may need a newer Node.js than this project does.
+    // Catches dependencies that require a newer Node.js than this project supports.
     expect(packed.warnings).not.toContain('EBADENGINE');
     const env = { UNDERMOON_ENGINE: findEngine().path };
     const run = (...argv: string[]) =>
@@ -23,10 +23,10 @@ it('starts a cluster from packed tarballs', { timeout: 180_000 }, async () => {
     const ports = ['--port', `${port}`, '--broker-port', `${port + 20}`];
     const program = run('up', '--spare', '0', '--json', ...ports);
     const info = await waitForReady(program);
-    expect(living(listPids(info))).toHaveLength(9);
+    expect(filterRunning(listPids(info))).toHaveLength(9);
     program.kill('SIGTERM');
     expect((await program.ended).code).toBe(0);
-    expect(living(listPids(info))).toEqual([]);
+    expect(filterRunning(listPids(info))).toEqual([]);
   } finally {
     await packed[Symbol.asyncDispose]();
   }

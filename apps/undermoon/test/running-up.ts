@@ -15,14 +15,14 @@ const WAIT_MAX_MS = 30_000;
 
 const ENV = { UNDERMOON_ENGINE: findEngine().path };
 
-/** A new folder for runs, and where their processes listen. */
-export class Ground {
+/** A temporary working directory and port range for CLI runs. */
+export class Sandbox {
   readonly directory: string;
   readonly brokerPort: number;
   readonly port: number;
   readonly #programs: RunningProgram[] = [];
 
-  /** `port`: from `freeClusterPort`. */
+  /** `port` must come from `freeClusterPort`. */
   constructor(port: number) {
     this.directory = mkdtempSync(path.join(tmpdir(), 'undermoon-up-'));
     this.port = port;
@@ -33,7 +33,7 @@ export class Ground {
     return `http://127.0.0.1:${this.brokerPort}`;
   }
 
-  /** Starts `undermoon up` here. */
+  /** Starts `undermoon up` in this directory. */
   up(...argv: string[]): RunningProgram {
     const ports = ['--port', `${this.port}`, '--broker-port', `${this.brokerPort}`];
     const program = startProgram(CLI, ['up', ...ports, ...argv], { cwd: this.directory, env: ENV });
@@ -41,24 +41,24 @@ export class Ground {
     return program;
   }
 
-  /** Runs any command to its end. */
+  /** Runs a CLI command and waits for it to exit. */
   run(argv: readonly string[], env: Readonly<Record<string, string>> = {}): Promise<ProgramEnd> {
     return this.start(argv, env).ended;
   }
 
-  /** Starts any command. */
+  /** Starts a CLI command. */
   start(argv: readonly string[], env: Readonly<Record<string, string>> = {}): RunningProgram {
     return startProgram(CLI, argv, { cwd: this.directory, env });
   }
 
-  /** The processes on record, by name. */
+  /** Returns the process IDs in the run file, by process name. */
   recorded(): Map<string, number> {
     const record = readRunFile(path.join(this.directory, '.undermoon'));
     const processes = typeof record === 'string' ? [] : record.processes;
     return new Map(processes.map(({ name, pid }) => [name, pid]));
   }
 
-  /** Ends what still runs, and removes the folder. */
+  /** Kills any remaining processes and removes the directory. */
   async dispose(): Promise<void> {
     for (const program of this.#programs) {
       const pids = [...this.recorded().values()];
@@ -70,7 +70,7 @@ export class Ground {
   }
 }
 
-/** The ready object of a program that was started with `--json`. */
+/** Waits for the ready event of a program that was started with `--json`. */
 export async function waitForReady(program: RunningProgram): Promise<ReadyInfo> {
   const value: unknown = JSON.parse(await program.firstLine);
   if (typeof value === 'object' && value !== null && 'event' in value && value.event === 'ready') {
@@ -79,7 +79,7 @@ export async function waitForReady(program: RunningProgram): Promise<ReadyInfo> 
   throw new Error(`not a ready object: ${JSON.stringify(value)}`);
 }
 
-/** All process ids of a run, without its own. */
+/** Lists the process IDs of a run's child processes. */
 export function listPids(info: ReadyInfo): number[] {
   const proxies = info.proxies.flatMap(({ pid, redis }) => [
     pid,
@@ -88,19 +88,19 @@ export function listPids(info: ReadyInfo): number[] {
   return [info.brokerPid, ...info.coordinators.map(({ pid }) => pid), ...proxies];
 }
 
-/** Those of the processes that run. */
-export function living(pids: readonly number[]): number[] {
+/** Returns the process IDs that are still running. */
+export function filterRunning(pids: readonly number[]): number[] {
   return pids.filter((pid) => getProcessStartTime(pid) !== null);
 }
 
-/** Waits for a condition; fails with its description. */
+/** Polls until a condition holds. The timeout error includes its description. */
 export async function until(
-  what: string,
+  description: string,
   condition: () => boolean | Promise<boolean>,
 ): Promise<void> {
   const deadline = Date.now() + WAIT_MAX_MS;
   while (!(await condition())) {
-    if (Date.now() > deadline) throw new Error(`waited in vain for: ${what}`);
+    if (Date.now() > deadline) throw new Error(`timed out waiting for: ${description}`);
     await delay(POLL_MS);
   }
 }

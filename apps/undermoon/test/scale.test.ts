@@ -20,7 +20,7 @@ const startBroker = (address: string): RunningProgram =>
 let program: RunningProgram;
 let broker = '';
 
-// A broker with the cluster demo on two of six registered proxies, which need not run.
+// Start a broker with six registered proxies, two of them in cluster demo. The proxies do not run.
 beforeAll(async () => {
   program = startBroker('127.0.0.1:0');
   broker = /127\.0\.0\.1:\d+/.exec(await program.firstLine)?.[0] ?? '';
@@ -34,7 +34,7 @@ afterAll(async () => {
   rmSync(directory, { recursive: true });
 });
 
-// On proxies of its own, with four nodes that have no slots.
+// Creates a cluster on new proxies, with four nodes that own no slots.
 async function createClusterOf8(): Promise<void> {
   const client = createBrokerClient({ brokers: [broker] });
   for (let n = 7; n <= 10; n++) await client.addProxy(proxyRequest(n));
@@ -43,7 +43,7 @@ async function createClusterOf8(): Promise<void> {
   await client.close();
 }
 
-// The second move waits for the first, whose proxies do not run.
+// Cancels the pending migration, and commits the running one on behalf of its proxies, which do not run.
 async function cancelAndCommit(cluster: string): Promise<void> {
   const name = parseClusterName(cluster)!;
   const client = createBrokerClient({ brokers: [broker] });
@@ -61,12 +61,12 @@ function proxyRequest(n: number): Parameters<BrokerClient['addProxy']>[0] {
 const run = (...argv: string[]): Promise<ProgramEnd> =>
   startProgram(CLI, [...argv, '--broker', `http://${broker}`], { cwd: directory }).ended;
 
-// Nine programs, one after another, which start in seconds on a busy machine.
+// Runs nine programs in sequence, each of which can take seconds to start on a busy machine.
 it('previews, adds, rebalances, pauses and cancels', { timeout: 240_000 }, async () => {
   const preview = await run('cluster', 'scale', 'demo', '--nodes', '8', '--dry-run');
   expect(preview).toMatchObject({ code: 0, stderr: '' });
   expect(preview.stdout).toContain('would have 8 nodes\njoining: 10.0.0.3:6001 10.0.0.4:6001\n');
-  expect(preview.stdout).toContain('slots to move: 8192\n');
+  expect(preview.stdout).toContain('slots to migrate: 8192\n');
   expect(preview.stdout).toMatch(/10\.0\.0\.1:7001 +10\.0\.0\.3:7001 +4096 +4096-8191\n/);
   const added = await run('cluster', 'add-nodes', 'demo', '--nodes', '4', '--json');
   expect(JSON.parse(added.stdout)).toEqual({
@@ -85,9 +85,9 @@ it('previews, adds, rebalances, pauses and cancels', { timeout: 240_000 }, async
   const again = await run('cluster', 'scale', 'demo', '--nodes', '8');
   expect(again).toMatchObject({
     code: 1,
-    stdout: '2 moves planned: undermoon cluster migrations demo\n',
+    stdout: '2 migrations planned; list them with "undermoon cluster migrations demo"\n',
     stderr:
-      'undermoon: the moves are paused: "undermoon cluster migrations demo --resume" goes on\n',
+      'undermoon: the migrations are paused. To continue, run "undermoon cluster migrations demo --resume"\n',
   });
   const cancelled = await run('cluster', 'migrations', 'demo', '--cancel', '--json');
   expect(JSON.parse(cancelled.stdout)).toEqual({
@@ -101,38 +101,41 @@ it('previews, adds, rebalances, pauses and cancels', { timeout: 240_000 }, async
   });
   const refused = await run('cluster', 'remove-free', 'demo');
   expect(refused).toMatchObject({ code: 1, stdout: '' });
-  expect(refused.stderr).toContain('MIGRATION_RUNNING: slots are being moved; ');
-  // None of them runs.
+  expect(refused.stderr).toContain('MIGRATION_RUNNING: a slot migration is in progress. ');
+  // No Redis server is running.
   expect((await run('check')).stdout).toMatch(/^MUST NOT FAIL .*\n10\.0\.0\.1 +demo +last copy\n/);
 });
 
 it(
-  'says what becomes of a plan, and what a cancelled one leaves',
+  'reports nodes without slots, rate limits and migrations that continue in the background',
   { timeout: 60_000 },
   async () => {
     await createClusterOf8();
     expect(
       (await run('cluster', 'migrations', 'two', '--limit', '20', '--speed', '10')).stdout,
     ).toBe(
-      'no slots of cluster two are being moved; 4 of its nodes have none: ' +
-        '"undermoon cluster rebalance two" gives them some, "remove-free" frees groups of four without any\n' +
-        'each proxy sends 20 MB/s at most: "--limit 0" ends that\n' +
-        'each proxy copies 10 MB/s, whatever clients notice: "--speed 0" ends that\n',
+      'cluster two has no slot migrations; 4 of its nodes own no slots. Run ' +
+        '"undermoon cluster rebalance two" to assign slots to them, or "remove-free" to remove them in groups of four\n' +
+        'transfer rate is limited to 20 MB/s per proxy; use "--limit 0" to remove the limit\n' +
+        'transfer rate is fixed at 10 MB/s per proxy; use "--speed 0" for adaptive pacing\n',
     );
     expect((await run('cluster', 'rebalance', 'two', '--detach')).stdout).toBe(
-      '2 moves planned: undermoon cluster migrations two\n',
+      '2 migrations planned; list them with "undermoon cluster migrations two"\n',
     );
     const argv = ['cluster', 'scale', 'two', '--nodes', '8', '--json', '--broker'];
     await using following = startProgram(CLI, [...argv, `http://${broker}`], { cwd: directory });
     await vi.waitFor(() => expect(following.stdout).toContain('"progress"'), { timeout: 30_000 });
     following.kill('SIGINT');
     const { code, stderr } = await following.ended;
-    expect([code, stderr]).toEqual([1, expect.stringContaining('the moves go on: ')]);
+    expect([code, stderr]).toEqual([
+      1,
+      expect.stringContaining('the migrations continue in the background. '),
+    ]);
   },
 );
 
 it(
-  'follows moves while the broker starts again, and ends with 1 when a part was cancelled',
+  'follows migrations across a broker restart, and exits with code 1 if one is cancelled',
   {
     timeout: 60_000,
   },
@@ -153,30 +156,31 @@ it(
     expect(end).toMatchObject({
       code: 1,
       stderr:
-        'undermoon: the moves of 4096 slots were cancelled: "undermoon cluster rebalance four" goes on\n',
+        'undermoon: the migration of 4096 slots was cancelled. To continue, run "undermoon cluster rebalance four"\n',
     });
     expect(end.stdout).toMatch(/"event":"cancelled".*"slots":"12288-16383"/);
-    expect(end.stdout).toMatch(/"event":"moved".*"slots":"4096-8191"/);
+    expect(end.stdout).toMatch(/"event":"migrated".*"slots":"4096-8191"/);
     await client.close();
   },
 );
 
 it(
-  'says what becomes of the nodes that shrinking leaves without slots',
+  'explains how to remove the nodes that a scale-in leaves without slots',
   { timeout: 60_000 },
   async () => {
     const client = createBrokerClient({ brokers: [broker] });
     for (let n = 11; n <= 14; n++) await client.addProxy(proxyRequest(n));
     await client.createCluster(parseClusterName('three')!, 8);
     await client.close();
-    const last = 'then 4 nodes have no slots: "undermoon cluster remove-free three" frees them\n';
+    const last =
+      '4 nodes will be left without slots. To remove them, run "undermoon cluster remove-free three"\n';
     const scale = ['cluster', 'scale', 'three', '--nodes', '4'];
     const preview = await run(...scale, '--dry-run');
-    expect(preview.stdout).toMatch(/^cluster three would have 4 nodes\nslots to move: 8192\n/);
-    expect(preview.stdout).toMatch(/\nthen 4 nodes have no slots, and are freed\n$/);
+    expect(preview.stdout).toMatch(/^cluster three would have 4 nodes\nslots to migrate: 8192\n/);
+    expect(preview.stdout).toMatch(/\n4 nodes would be left without slots and removed\n$/);
     expect((await run(...scale, '--detach')).stdout.endsWith(last)).toBe(true);
 
-    // A rebalance would undo what was moved.
+    // The hint must repeat the scale command, because a rebalance would undo the scale-in.
     await using following = startProgram(
       CLI,
       [...scale, '--json', '--broker', `http://${broker}`],
@@ -185,12 +189,12 @@ it(
     await vi.waitFor(() => expect(following.stdout).toContain('"progress"'), { timeout: 30_000 });
     await cancelAndCommit('three');
     expect((await following.ended).stderr).toContain(
-      'cancelled: "undermoon cluster scale three --nodes 4" goes on',
+      'cancelled. To continue, run "undermoon cluster scale three --nodes 4"',
     );
   },
 );
 
-it('ends with 0 when somebody else frees the nodes that it waits for', async () => {
+it('exits with code 0 if another client removes the nodes that it is waiting for', async () => {
   const five = parseClusterName('five')!;
   const client = createBrokerClient({ brokers: [broker] });
   for (let n = 19; n <= 22; n++) await client.addProxy(proxyRequest(n));
@@ -198,19 +202,19 @@ it('ends with 0 when somebody else frees the nodes that it waits for', async () 
   await client.addNodes(five, 4);
   const argv = ['cluster', 'scale', 'five', '--nodes', '4', '--broker', `http://${broker}`];
   await using waiting = startProgram(CLI, argv, { cwd: directory });
-  expect(await waiting.firstLine).toContain('one does not say how far it is');
+  expect(await waiting.firstLine).toContain('progress unknown');
   await client.deleteFreeNodes(five);
   await client.close();
   expect(await waiting.ended).toMatchObject({ code: 0, stderr: '' });
 });
 
 it.each([
-  [['cluster', 'scale', 'demo'], 'undermoon: cluster scale needs --nodes <number>'],
+  [['cluster', 'scale', 'demo'], 'undermoon: cluster scale requires --nodes <number>'],
   [
     ['cluster', 'migrations', 'demo', '--pause', '--cancel'],
-    'undermoon: --pause and --cancel exclude each other',
+    'undermoon: --pause and --cancel are mutually exclusive',
   ],
-])('refuses %j with 2', async (argv, text) => {
+])('rejects %j with exit code 2', async (argv, text) => {
   const end = await run(...argv);
   expect(end).toMatchObject({ code: 2, stdout: '' });
   expect(end.stderr.startsWith(text)).toBe(true);

@@ -2,20 +2,20 @@ import { freeClusterPort, RawClient } from '@undermoon/testkit';
 import { Cluster } from 'ioredis';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 
-import { Ground, waitForReady } from './running-up.ts';
+import { Sandbox, waitForReady } from './running-up.ts';
 
 const PORT = await freeClusterPort();
-let ground: Ground;
+let sandbox: Sandbox;
 beforeEach(() => {
-  ground = new Ground(PORT);
+  sandbox = new Sandbox(PORT);
 });
-afterEach(() => ground.dispose());
+afterEach(() => sandbox.dispose());
 
 it(
-  'a tour shows a cluster that grows, loses a host and shrinks, and clients see no error',
+  'scales out, kills a host and scales in without client errors',
   { timeout: 300_000 },
   async () => {
-    const { code, stdout } = await ground.up('--tour', '--json').ended;
+    const { code, stdout } = await sandbox.up('--tour', '--json').ended;
     const events = stdout
       .split('\n')
       .slice(0, -1)
@@ -31,10 +31,10 @@ it(
   },
 );
 
-/** Starts a cluster of 8 nodes with keys. `emptyCount` counts the masters of the beginning that have none. */
+/** Starts an 8-node cluster with keys. `emptyCount` counts the original masters that have no keys. */
 async function startWithKeys() {
-  const { proxies } = await waitForReady(ground.up('--json', '--spare', '0', '--nodes', '8'));
-  const cluster = new Cluster([{ host: '127.0.0.1', port: ground.port }]);
+  const { proxies } = await waitForReady(sandbox.up('--json', '--spare', '0', '--nodes', '8'));
+  const cluster = new Cluster([{ host: '127.0.0.1', port: sandbox.port }]);
   await Promise.all(Array.from({ length: 1000 }, (_, i) => cluster.set(`key:${i}`, i)));
   cluster.disconnect();
   const emptyCount = async (): Promise<number> => {
@@ -47,32 +47,32 @@ async function startWithKeys() {
     );
     return sizes.filter((size) => size === 0).length;
   };
-  const scale = ['cluster', 'scale', 'demo', '--nodes', '4', '--broker', ground.broker];
+  const scale = ['cluster', 'scale', 'demo', '--nodes', '4', '--broker', sandbox.broker];
   return { proxies, scale, emptyCount };
 }
 
-it('a cluster that is made smaller gives its proxies back, with empty servers', async () => {
+it('releases proxies with empty Redis servers after a scale-in', async () => {
   const { scale, emptyCount } = await startWithKeys();
-  const end = await ground.run(scale);
+  const end = await sandbox.run(scale);
   expect(end).toMatchObject({ code: 0, stderr: '' });
   expect(end.stdout).toMatch(
-    / keys left\nthe nodes without slots are free; cluster demo has 4 nodes\n$/,
+    / keys left\nremoved the nodes without slots; cluster demo has 4 nodes\n$/,
   );
   expect(await emptyCount()).toBe(2);
 }, 120_000);
 
-it('so does one whose command was interrupted and is run again', async () => {
+it('finishes an interrupted scale-in when the command is repeated', async () => {
   const { proxies, scale, emptyCount } = await startWithKeys();
-  const first = ground.start(scale);
+  const first = sandbox.start(scale);
   await expect.poll(() => first.stdout, { interval: 10 }).toContain(' keys left\n');
   first.kill('SIGINT');
   expect(await first.ended).toMatchObject({
     code: 1,
     stderr:
-      'undermoon: the nodes without slots are not free yet: "undermoon cluster scale demo --nodes 4" goes on\n',
+      'undermoon: the nodes without slots have not been removed yet. To continue, run "undermoon cluster scale demo --nodes 4"\n',
   });
-  // The same command goes on, and waits for a server that stalls.
-  const second = ground.start([...scale, '--json']);
+  // The repeated command resumes, and waits for a stalled server.
+  const second = sandbox.start([...scale, '--json']);
   await second.firstLine;
   await using leaving = await RawClient.connect(proxies[3]?.redis[0]?.address ?? '');
   await leaving.command('CLIENT', 'PAUSE', '2000', 'ALL');

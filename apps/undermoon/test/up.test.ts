@@ -5,7 +5,7 @@ import { Cluster, Redis } from 'ioredis';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 
 import type { ReadyInfo } from '../src/up/ready-info.ts';
-import { Ground, living, listPids, waitForReady, until } from './running-up.ts';
+import { Sandbox, filterRunning, listPids, waitForReady, until } from './running-up.ts';
 
 const PORT = await freeClusterPort();
 const ANY_NUMBER: unknown = expect.any(Number);
@@ -16,13 +16,13 @@ interface Event {
   readonly time: string;
 }
 
-/** All JSON lines on stdout so far; a line that is none fails. */
+/** Parses the JSON lines on stdout so far. Throws on any other output. */
 function parseEvents(program: { readonly stdout: string }): Event[] {
   const lines = program.stdout.split('\n').slice(0, -1);
   return lines.map((line) => JSON.parse(line) as Event);
 }
 
-/** GET commands that a Redis server has executed. */
+/** Counts the GET commands that a Redis server has executed. */
 async function countGetCalls(address: string): Promise<number> {
   const server = new Redis({ host: '127.0.0.1', port: portOf(address) });
   try {
@@ -45,28 +45,28 @@ function portOf(address: string): number {
   return Number(address.slice(address.lastIndexOf(':') + 1));
 }
 
-/** The address of the port that is so far above the first proxy's. */
+/** Returns the address at an offset from the first proxy's port. */
 function at(offset: number): string {
   return `127.0.0.1:${PORT + offset}`;
 }
 
 describe('a running cluster', () => {
-  const ground = new Ground(PORT);
+  const sandbox = new Sandbox(PORT);
   let program: RunningProgram;
   let info: ReadyInfo;
 
   beforeAll(async () => {
-    program = ground.up('--json');
+    program = sandbox.up('--json');
     info = await waitForReady(program);
   });
-  afterAll(() => ground.dispose());
+  afterAll(() => sandbox.dispose());
 
-  const cli = (...argv: string[]) => ground.run([...argv, '--broker', ground.broker]);
+  const cli = (...argv: string[]) => sandbox.run([...argv, '--broker', sandbox.broker]);
 
   it('describes itself in one JSON object', () => {
     expect(info).toEqual({
       event: 'ready',
-      broker: ground.broker,
+      broker: sandbox.broker,
       brokerPid: ANY_NUMBER,
       cluster: 'demo',
       coordinators: [
@@ -84,14 +84,14 @@ describe('a running cluster', () => {
         })),
       })),
       engine: ENGINE,
-      dir: path.join(ground.directory, '.undermoon'),
+      dir: path.join(sandbox.directory, '.undermoon'),
       pid: program.pid,
       startedInMs: ANY_NUMBER,
     });
-    expect(living(listPids(info))).toHaveLength(15);
+    expect(filterRunning(listPids(info))).toHaveLength(15);
   });
 
-  it('is used by a stock client', async () => {
+  it('serves an unmodified cluster client', async () => {
     const client = new Cluster([{ host: '127.0.0.1', port: PORT + 1 }]);
     try {
       await Promise.all(Array.from({ length: 100 }, (_, i) => client.set(`key:${i}`, `${i}`)));
@@ -125,7 +125,7 @@ describe('a running cluster', () => {
     const json = await cli('status', '--json');
     expect(json).toMatchObject({ code: 0, stderr: '' });
     expect(JSON.parse(json.stdout)).toMatchObject({
-      broker: { url: ground.broker },
+      broker: { url: sandbox.broker },
       clusters: [{ name: 'demo', isHealthy: true, problems: [] }],
       proxies: [
         {
@@ -144,9 +144,9 @@ describe('a running cluster', () => {
         { address: at(3), cluster: null, health: 'ok' },
       ],
     });
-    expect((await cli('check')).stdout).toBe('any one host may fail\n');
-    // Without a flag the broker of the run in this folder is asked.
-    const { stdout } = await ground.run(['status']);
+    expect((await cli('check')).stdout).toBe('the failure of any single host can be tolerated\n');
+    // Without --broker, the CLI finds the broker through the run file in this directory.
+    const { stdout } = await sandbox.run(['status']);
     expect(stdout).toContain('cluster  demo: healthy\n');
     expect(stdout).toMatch(
       new RegExp(
@@ -158,7 +158,7 @@ describe('a running cluster', () => {
     );
   });
 
-  it('gets a second cluster and loses it again', async () => {
+  it('creates and deletes a second cluster', async () => {
     const proxies = [at(2), at(3)];
     const first = await cli('cluster', 'create', 'two', '--nodes', '4', '--json');
     expect(JSON.parse(first.stdout)).toEqual({ created: 'two', nodeNumber: 4, proxies, keys: 0 });
@@ -169,8 +169,8 @@ describe('a running cluster', () => {
       code: 0,
       stdout:
         `cluster two created: 4 nodes at ${proxies.join(' ')}\n` +
-        'coordinators bring it to the proxies within seconds: undermoon status\n' +
-        'keys that its Redis servers held before: 1; FLUSHALL at each of its proxies removes them\n',
+        'the proxies will be configured within seconds; check with "undermoon status"\n' +
+        'existing keys on its Redis servers: 1. To delete them, run FLUSHALL on each of its proxies\n',
     });
     const list = await cli('cluster', 'list', '--json');
     expect(JSON.parse(list.stdout)).toEqual({
@@ -197,9 +197,11 @@ describe('a running cluster', () => {
     });
     const asked = await cli('cluster', 'delete', 'two');
     expect(asked).toMatchObject({ code: 2, stdout: '' });
-    expect(asked.stderr).toBe('undermoon: there is no terminal to ask on; --yes agrees\n');
+    expect(asked.stderr).toBe(
+      'undermoon: cannot prompt for confirmation: stdin is not a terminal. Pass --yes\n',
+    );
     const deleted = await cli('cluster', 'delete', 'two', '--yes');
-    expect(deleted.stdout).toBe(`cluster two deleted; free again: ${proxies.join(' ')}\n`);
+    expect(deleted.stdout).toBe(`cluster two deleted; released proxies: ${proxies.join(' ')}\n`);
     expect((await cli('cluster', 'list')).stdout).toMatch(/^NAME +NODES.*\ndemo +4 +4 +no\n$/);
   });
 
@@ -207,46 +209,46 @@ describe('a running cluster', () => {
     [
       ['cluster', 'create', 'demo', '--nodes', '4'],
       1,
-      'ALREADY_EXISTED: there is a cluster of that name already',
+      'ALREADY_EXISTED: a cluster with this name already exists',
     ],
     [
       ['cluster', 'create', 'big', '--nodes', '40'],
       1,
-      'NO_AVAILABLE_RESOURCE: there are not enough free proxies',
+      'NO_AVAILABLE_RESOURCE: not enough free proxies',
     ],
     [
       ['cluster', 'create', 'odd', '--nodes', '6'],
       1,
-      'INVALID_NODE_NUMBER: the number of nodes has to be a multiple of 4',
+      'INVALID_NODE_NUMBER: the node count must be a positive multiple of 4',
     ],
-    [['cluster', 'create', 'none'], 2, 'cluster create needs --nodes <number>'],
+    [['cluster', 'create', 'none'], 2, 'cluster create requires --nodes <number>'],
     [
       ['cluster', 'create', 'two', '--nodes', '4', '--durability', 'safe'],
       2,
       '--durability: expected async, replicated, replicated_strict, got "safe"',
     ],
-    [['cluster', 'info', 'nope'], 1, 'there is no cluster'],
-    [['cluster', 'delete', 'nope', '--yes'], 1, 'there is no cluster nope'],
+    [['cluster', 'info', 'nope'], 1, 'not found. Run "undermoon cluster list"'],
+    [['cluster', 'delete', 'nope', '--yes'], 1, 'cluster nope not found'],
     [['cluster', 'info', 'a:b'], 2, 'name: expected 1 to 31 characters'],
-  ] as const)('refuses %j', async (argv, code, text) => {
+  ] as const)('rejects %j', async (argv, code, text) => {
     const end = await cli(...argv);
     expect(end).toMatchObject({ code, stdout: '' });
     expect(end.stderr).toContain(text);
   });
 
-  it('refuses a second run in its folder, and one on its ports', async () => {
-    const again = await ground.up().ended;
+  it('rejects a second run in the same directory or on the same ports', async () => {
+    const again = await sandbox.up().ended;
     expect(again).toMatchObject({ code: 1, stdout: '' });
-    expect(again.stderr).toContain(`another "undermoon up" with process id ${program.pid} runs in`);
-    const elsewhere = await ground.up('--dir', 'other').ended;
+    expect(again.stderr).toContain(`another "undermoon up" (pid ${program.pid}) is running in`);
+    const elsewhere = await sandbox.up('--dir', 'other').ended;
     expect(elsewhere).toMatchObject({ code: 1, stdout: '' });
     expect(elsewhere.stderr).toContain(
-      `undermoon: port ${ground.brokerPort} (broker) is already in use; --broker-port moves it\n`,
+      `undermoon: port ${sandbox.brokerPort} (broker) is already in use; change it with --broker-port\n`,
     );
-    expect(living(listPids(info))).toHaveLength(15);
+    expect(filterRunning(listPids(info))).toHaveLength(15);
   });
 
-  it('tells of processes that end, and of the failover', async () => {
+  it('reports process exits and the failover', async () => {
     const [victim] = info.proxies;
     process.kill(info.coordinators[0]!.pid, 'SIGKILL');
     for (const { pid } of [victim!, ...victim!.redis]) process.kill(pid, 'SIGKILL');
@@ -289,16 +291,16 @@ describe('a running cluster', () => {
     });
   });
 
-  it('stops on SIGTERM with 0, even with a halted proxy, and leaves nothing', async () => {
+  it('exits with code 0 on SIGTERM and leaves no processes, even with a paused proxy', async () => {
     process.kill(info.proxies[1]!.pid, 'SIGSTOP');
     program.kill('SIGTERM');
     const end = await program.ended;
     expect(end.code).toBe(0);
     expect(parseEvents(end).at(-1)).toMatchObject({ event: 'stopping', reason: 'SIGTERM' });
-    expect(living(listPids(info))).toEqual([]);
-    expect(ground.recorded()).toEqual(new Map());
-    const status = await ground.run(['status', '--broker', ground.broker]);
+    expect(filterRunning(listPids(info))).toEqual([]);
+    expect(sandbox.recorded()).toEqual(new Map());
+    const status = await sandbox.run(['status', '--broker', sandbox.broker]);
     expect(status).toMatchObject({ code: 1, stdout: '' });
-    expect(status.stderr).toContain(`cannot reach the broker at ${ground.broker} (from --broker)`);
+    expect(status.stderr).toContain(`cannot reach the broker at ${sandbox.broker} (from --broker)`);
   });
 });

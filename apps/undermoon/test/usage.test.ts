@@ -16,14 +16,14 @@ afterAll(() => rmSync(directory, { recursive: true }));
 const run = (argv: readonly string[], env: Readonly<Record<string, string>> = {}) =>
   startProgram(CLI, argv, { cwd: directory, env }).ended;
 
-it('shows its help, that of a group and of a command, and its version', async () => {
+it('prints the version, and help for the program, a group and a command', async () => {
   const help = await run(['--help']);
   expect(help).toMatchObject({ code: 0, stderr: '' });
   for (const name of ['up', 'status', 'cluster list', 'cluster create <name>']) {
     expect(help.stdout).toContain(`\n  ${name} `);
   }
   const up = await run(['up', '-h']);
-  expect(up.stdout).toContain('--broker-port <port>  Port of the broker;');
+  expect(up.stdout).toContain('--broker-port <port>  Port of the broker.');
   expect(up.stdout).toContain('undermoon up --nodes 8 --spare 0\n');
   const group = await run(['cluster', '--help']);
   expect(group).toMatchObject({ code: 0, stderr: '' });
@@ -34,7 +34,9 @@ it('shows its help, that of a group and of a command, and its version', async ()
   expect(group.stdout).not.toMatch(/undermoon (?:up|status)$|--version|--yes/m);
   expect((await run(['help', 'cluster'])).stdout).toBe(group.stdout);
   const scale = await run(['help', 'cluster', 'scale']);
-  expect(scale.stdout).toMatch(/\n\nGive a cluster more .*\nClients go on .*\n.*\n.*\n\nUsage:\n/);
+  expect(scale.stdout).toMatch(
+    /\n\nScale a cluster out .*\nThe cluster stays online\. .*\n.*\n.*\n\nUsage:\n/,
+  );
   expect((await run(['--version'])).stdout).toMatch(/^undermoon\/\d+\.\d+\.\d+\n$/);
 });
 
@@ -43,7 +45,7 @@ it.each([
   [
     ['up', '--nodes', '3'],
     {},
-    'undermoon: --nodes: expected a whole number from 4 to 400, a multiple of 4, got "3"\n',
+    'undermoon: --nodes: expected an integer from 4 to 400, a multiple of 4, got "3"\n',
   ],
   [['up', '--nodes', '6'], {}, 'undermoon: --nodes: expected a multiple of 4 '],
   [
@@ -56,34 +58,34 @@ it.each([
     { UNDERMOON_BROKER: 'nowhere' },
     'undermoon: UNDERMOON_BROKER: expected http://host:port, got "nowhere"\n',
   ],
-] as const)('refuses %j with 2', async (argv, env, text) => {
+] as const)('rejects %j with exit code 2', async (argv, env, text) => {
   const end = await run(argv, env);
   expect(end).toMatchObject({ code: 2, stdout: '' });
   expect(end.stderr.startsWith(text)).toBe(true);
 });
 
-it('names the broker that cannot be reached, and where its name came from', async () => {
+it('reports an unreachable broker and the source of its URL', async () => {
   const url = `http://127.0.0.1:${await freePort()}`;
   const end = await run(['cluster', 'list'], { UNDERMOON_BROKER: url });
   expect(end).toMatchObject({ code: 1, stdout: '' });
   expect(end.stderr).toBe(
-    `undermoon: cannot reach the broker at ${url} (from UNDERMOON_BROKER): does it run there? ` +
-      '--broker names another; "undermoon up" starts a new cluster to try things with\n',
+    `undermoon: cannot reach the broker at ${url} (from UNDERMOON_BROKER). Check that it is running, ` +
+      'pass another URL with --broker, or start a local cluster with "undermoon up"\n',
   );
 });
 
-it('says when something else answers', async () => {
+it('reports a server that is not a broker', async () => {
   const server = createServer((_request, response) => response.end('hello')).listen(0, '127.0.0.1');
   await once(server, 'listening');
   const { port } = server.address() as AddressInfo;
   const end = await run(['status', '--broker', `http://127.0.0.1:${port}`]);
   server.close();
   expect(end.code).toBe(1);
-  expect(end.stderr).toContain(`what listens at http://127.0.0.1:${port} is not a broker`);
+  expect(end.stderr).toContain(`the server at http://127.0.0.1:${port} is not a broker`);
 });
 
-it('names a folder that is not its own', async () => {
+it('rejects a directory with unrelated files', async () => {
   const end = await run(['up', '--dir', path.dirname(CLI)]);
   expect(end).toMatchObject({ code: 1, stdout: '' });
-  expect(end.stderr).toContain('holds other files (such as ');
+  expect(end.stderr).toContain('contains unrelated files (such as ');
 });

@@ -111,7 +111,7 @@ export function parseBrokerUrl(url: string, label = 'broker'): NodeAddress {
 export function toClusterName(name: string, label = 'cluster'): ClusterName {
   const parsed = parseClusterName(name);
   if (parsed !== null) return parsed;
-  throw invalidArgument(label, '1 to 31 characters out of A-Z a-z 0-9 @ - _', name);
+  throw invalidArgument(label, '1 to 31 characters from A-Z a-z 0-9 @ - _', name);
 }
 
 /**

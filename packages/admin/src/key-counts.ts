@@ -2,21 +2,21 @@ import type { NodeMeta } from '@undermoon/cluster-meta';
 
 import { withProbe, type Credentials, type NodeProbe } from './node-probe.ts';
 
-/** The keys that the masters among `nodes` hold together; null when one of them does not say. */
+/** Sums the key counts of the masters among `nodes`. Returns `null` if any of them does not reply. */
 export function countKeys(
   nodes: readonly NodeMeta[],
   credentials: Credentials | null,
 ): Promise<number | null> {
-  return sumOverMasters(nodes, credentials, (probe) => probe.askNumber('DBSIZE'));
+  return sumOverMasters(nodes, credentials, (probe) => probe.queryInteger('DBSIZE'));
 }
 
-/** The same for the keys that they have evicted since they were started. */
+/** Sums `evicted_keys` of the masters among `nodes`. Returns `null` if any of them does not report it. */
 export function countEvictedKeys(
   nodes: readonly NodeMeta[],
   credentials: Credentials | null,
 ): Promise<number | null> {
   return sumOverMasters(nodes, credentials, async (probe) => {
-    const count = (await probe.askFields('INFO', 'stats'))?.get('evicted_keys');
+    const count = (await probe.queryFields('INFO', 'stats'))?.get('evicted_keys');
     return count === undefined ? null : Number(count);
   });
 }
@@ -24,11 +24,11 @@ export function countEvictedKeys(
 async function sumOverMasters(
   nodes: readonly NodeMeta[],
   credentials: Credentials | null,
-  ask: (probe: NodeProbe) => Promise<number | null>,
+  query: (probe: NodeProbe) => Promise<number | null>,
 ): Promise<number | null> {
   const masters = nodes.filter(({ role }) => role === 'master');
   const counts = await Promise.all(
-    masters.map(({ address }) => withProbe(address, credentials, ask)),
+    masters.map(({ address }) => withProbe(address, credentials, query)),
   );
   return counts.reduce((sum, count) => (sum === null || count === null ? null : sum + count), 0);
 }

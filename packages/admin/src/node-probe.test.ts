@@ -13,7 +13,7 @@ afterEach(() => {
   for (const server of servers.splice(0)) server.close();
 });
 
-/** A probe of a server that does `onData` with each socket that has sent something. */
+/** Creates a probe for a fake server that calls `onData` whenever a socket receives data. */
 async function createProbe(
   onData: (socket: Socket, text: string) => void,
   credentials: Credentials | null = null,
@@ -31,7 +31,7 @@ async function createProbe(
   return probe;
 }
 
-it('reads texts, numbers and fields', async () => {
+it('parses text, integer and INFO replies', async () => {
   const replies = [
     '+PONG\r\n',
     ':7\r\n',
@@ -40,38 +40,38 @@ it('reads texts, numbers and fields', async () => {
     ':8\r\n',
   ];
   const probe = await createProbe((socket) => socket.write(replies.shift() ?? ''));
-  expect(await probe.ask('PING')).toBe('PONG');
-  expect(await probe.askNumber('UMCTL', 'GETEPOCH')).toBe(7);
-  expect(await probe.askFields('INFO')).toEqual(
+  expect(await probe.queryText('PING')).toBe('PONG');
+  expect(await probe.queryInteger('UMCTL', 'GETEPOCH')).toBe(7);
+  expect(await probe.queryFields('INFO')).toEqual(
     new Map([
       ['role', 'master'],
       ['lag', 'a:b'],
     ]),
   );
-  expect(await probe.askFields('INFO')).toBeNull();
-  expect(await probe.askFields('INFO')).toEqual(new Map());
+  expect(await probe.queryFields('INFO')).toBeNull();
+  expect(await probe.queryFields('INFO')).toEqual(new Map());
 });
 
-it('has no answer from a connection that ends or says nonsense, and connects again', async () => {
+it('returns null on a closed connection or malformed reply, and reconnects', async () => {
   const acts = [
     (socket: Socket) => socket.destroy(),
     (socket: Socket) => socket.write('?\r\n'),
     (socket: Socket) => socket.write(':1\r\n'),
   ];
   const probe = await createProbe((socket) => acts.shift()?.(socket));
-  expect(await probe.askNumber('A')).toBeNull();
-  expect(await probe.askNumber('B')).toBeNull();
-  expect(await probe.askNumber('C')).toBe(1);
+  expect(await probe.queryInteger('A')).toBeNull();
+  expect(await probe.queryInteger('B')).toBeNull();
+  expect(await probe.queryInteger('C')).toBe(1);
 });
 
-it('logs in first where it can, and tells who asks for a password', async () => {
+it('authenticates first and reports authentication errors', async () => {
   const refusing = await createProbe((socket) =>
     socket.write('-NOAUTH Authentication required.\r\n'),
   );
-  expect(refusing.asksPassword).toBe(false);
-  expect(await refusing.askFields('INFO')).toBeNull();
-  expect(refusing.asksPassword).toBe(true);
-  expect(await refusing.answers()).toBe(true);
+  expect(refusing.requiresAuth).toBe(false);
+  expect(await refusing.queryFields('INFO')).toBeNull();
+  expect(refusing.requiresAuth).toBe(true);
+  expect(await refusing.isReachable()).toBe(true);
 
   const heard: string[] = [];
   const credentials = { username: 'me', password: 'secret' };
@@ -79,21 +79,21 @@ it('logs in first where it can, and tells who asks for a password', async () => 
     heard.push(text);
     socket.write(text.endsWith('PING\r\n') ? '+PONG\r\n' : '-ERR no password is set\r\n');
   }, credentials);
-  expect(await probe.ask('PING')).toBe('PONG');
-  expect(probe.asksPassword).toBe(false);
+  expect(await probe.queryText('PING')).toBe('PONG');
+  expect(probe.requiresAuth).toBe(false);
   expect(heard.join('')).toContain('AUTH\r\n$2\r\nme\r\n$6\r\nsecret\r\n');
 });
 
-it('gives up on a silent server, with all that wait', async () => {
+it('times out all pending commands on an unresponsive server', async () => {
   const probe = await createProbe(() => undefined);
-  const first = probe.ask('PING');
-  const second = probe.ask('PING');
+  const first = probe.queryText('PING');
+  const second = probe.queryText('PING');
   expect(await Promise.all([first, second])).toEqual([null, null]);
 });
 
-it('has no answer where nobody listens', async () => {
+it('returns null if the connection is refused', async () => {
   const probe = await createProbe(() => undefined);
   const [server] = servers.splice(0);
   server?.close();
-  expect(await probe.ask('PING')).toBeNull();
+  expect(await probe.queryText('PING')).toBeNull();
 });

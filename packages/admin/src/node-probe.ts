@@ -1,28 +1,27 @@
 import type { ConnectionOptions } from 'node:tls';
 
 import type { NodeAddress } from '@undermoon/cluster-meta';
-import { textOf, type RespValue } from '@undermoon/resp';
+import { getReplyText, type RespValue } from '@undermoon/resp';
 import { RedisControlClient, type RedisCredentials } from '@undermoon/resp/node';
 
 const PROBE_TIMEOUT_MS = 1000;
-// The first word of the error that a server with a password answers with.
-const PASSWORD_ASKED = /^(?:NOAUTH|WRONGPASS)\b/;
-// All replies asked for are small.
+// Error codes that indicate a missing or wrong password.
+const AUTH_ERROR = /^(?:NOAUTH|WRONGPASS)\b/;
+// Probes only send commands with small replies.
 const REPLY_BYTES_MAX = 1024 * 1024;
 
 /** The user name and password for a proxy or a Redis server. */
 export type Credentials = RedisCredentials;
 
-/** Asks one proxy or Redis server, over one connection that is made again when it broke. */
+/** Queries one proxy or Redis server over a single connection, and reconnects if it breaks. */
 export class NodeProbe {
   readonly #address: NodeAddress;
   readonly #credentials: Credentials | null;
   readonly #tls: ConnectionOptions | null;
   #client: RedisControlClient | null = null;
-  #asksPassword = false;
+  #requiresAuth = false;
   #failure: string | null = null;
 
-  /** `tls`: how to reach a server that speaks TLS. */
   constructor(
     address: NodeAddress,
     credentials: Credentials | null = null,
@@ -33,9 +32,9 @@ export class NodeProbe {
     this.#tls = tls;
   }
 
-  /** Whether the last answer was that a password is needed, or another one than was given. */
-  get asksPassword(): boolean {
-    return this.#asksPassword;
+  /** True if the last reply was an authentication error. */
+  get requiresAuth(): boolean {
+    return this.#requiresAuth;
   }
 
   /** Why the last command got no reply, or `null` if it got one. */
@@ -43,27 +42,27 @@ export class NodeProbe {
     return this.#failure;
   }
 
-  /** Whether somebody answers, if only with an error. */
-  async answers(): Promise<boolean> {
-    return (await this.askReply('PING')) !== null;
+  /** Checks whether the server replies to PING. An error reply counts. */
+  async isReachable(): Promise<boolean> {
+    return (await this.queryRaw('PING')) !== null;
   }
 
-  /** The text of the reply, or null when there is none in time or it is none of text. */
-  async ask(...words: readonly string[]): Promise<string | null> {
-    const reply = await this.askReply(...words);
-    return reply === null ? null : textOf(reply);
+  /** Sends a command and returns its reply as text, or `null` if there is no reply or it is not text. */
+  async queryText(...args: readonly string[]): Promise<string | null> {
+    const reply = await this.queryRaw(...args);
+    return reply === null ? null : getReplyText(reply);
   }
 
-  /** A whole number, or null. */
-  async askNumber(...words: readonly string[]): Promise<number | null> {
-    const reply = await this.askReply(...words);
+  /** Sends a command and returns its integer reply, or `null` for any other outcome. */
+  async queryInteger(...args: readonly string[]): Promise<number | null> {
+    const reply = await this.queryRaw(...args);
     return reply?.type === 'integer' ? Number(reply.value) : null;
   }
 
-  /** The `name:value` lines of an INFO reply, or null. */
-  async askFields(...words: readonly string[]): Promise<ReadonlyMap<string, string> | null> {
-    const text = await this.ask(...words);
-    return text === null ? null : fieldsOf(text);
+  /** Sends a command and parses the `name:value` lines of its reply. Returns `null` if there is no text reply. */
+  async queryFields(...args: readonly string[]): Promise<ReadonlyMap<string, string> | null> {
+    const text = await this.queryText(...args);
+    return text === null ? null : parseFields(text);
   }
 
   close(): void {
@@ -71,8 +70,8 @@ export class NodeProbe {
     this.#client = null;
   }
 
-  /** The reply as it is, errors included; null: there is none in time. */
-  async askReply(...words: readonly string[]): Promise<RespValue | null> {
+  /** Sends a command and returns its raw reply, including error replies, or `null` on a timeout or connection error. */
+  async queryRaw(...args: readonly string[]): Promise<RespValue | null> {
     this.#client ??= new RedisControlClient({
       address: this.#address,
       credentials: this.#credentials,
@@ -83,29 +82,29 @@ export class NodeProbe {
       commandTimeoutMs: PROBE_TIMEOUT_MS,
       replyBytesMax: REPLY_BYTES_MAX,
     });
-    const result = await this.#client.callRaw(words);
+    const result = await this.#client.callRaw(args);
     this.#failure = result.ok ? null : result.message;
     if (!result.ok) return null;
-    this.#asksPassword = result.value.type === 'error' && PASSWORD_ASKED.test(result.value.value);
+    this.#requiresAuth = result.value.type === 'error' && AUTH_ERROR.test(result.value.value);
     return result.value;
   }
 }
 
-/** Asks a proxy or a Redis server over a connection that is closed afterwards. */
+/** Runs a callback with a probe, and closes the probe afterwards. */
 export async function withProbe<T>(
   address: NodeAddress,
   credentials: Credentials | null,
-  ask: (probe: NodeProbe) => Promise<T>,
+  callback: (probe: NodeProbe) => Promise<T>,
 ): Promise<T> {
   const probe = new NodeProbe(address, credentials);
   try {
-    return await ask(probe);
+    return await callback(probe);
   } finally {
     probe.close();
   }
 }
 
-function fieldsOf(text: string): ReadonlyMap<string, string> {
+function parseFields(text: string): ReadonlyMap<string, string> {
   const fields = new Map<string, string>();
   for (const line of text.split('\r\n')) {
     const colon = line.indexOf(':');

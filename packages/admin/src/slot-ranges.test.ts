@@ -22,7 +22,7 @@ function tagged(kind: MigrationTag['kind'], ranges: TaggedSlots['ranges']): Tagg
   return { ranges, tag: kind === 'none' ? { kind } : { kind, meta: META } };
 }
 
-it('joins ranges that touch, in order', () => {
+it('sorts ranges and merges adjacent ones', () => {
   const slots = [
     tagged('migrating', [[10, 19]]),
     tagged('none', [
@@ -34,7 +34,7 @@ it('joins ranges that touch, in order', () => {
   expect(formatSlots([])).toBe('');
 });
 
-it('counts slots that move as those of the server they leave', () => {
+it('attributes migrating slots to their source', () => {
   const leaving = [tagged('none', [[0, 9]]), tagged('migrating', [[10, 19]])];
   const arriving = [tagged('importing', [[10, 19]])];
   expect(countTaggedSlots(getOwnedSlots(leaving))).toBe(20);

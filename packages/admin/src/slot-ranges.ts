@@ -31,14 +31,14 @@ export function getOwnedSlots(slots: readonly TaggedSlots[]): readonly TaggedSlo
 
 /** Lists the migrations among a server's slots. */
 export function getNodeMigrations(slots: readonly TaggedSlots[]): NodeMigration[] {
-  return slots.flatMap((some): NodeMigration[] => {
-    const { tag } = some;
+  return slots.flatMap((tagged): NodeMigration[] => {
+    const { tag } = tagged;
     if (tag.kind === 'none') return [];
     const isLeaving = tag.kind === 'migrating';
     return [
       {
-        slots: formatSlots([some]),
-        slotCount: countTaggedSlots([some]),
+        slots: formatSlots([tagged]),
+        slotCount: countTaggedSlots([tagged]),
         direction: isLeaving ? 'to' : 'from',
         node: isLeaving ? tag.meta.dstNodeAddress : tag.meta.srcNodeAddress,
       },
@@ -47,15 +47,20 @@ export function getNodeMigrations(slots: readonly TaggedSlots[]): NodeMigration[
 }
 
 /** Formats owned and migrating slots, such as `0-8191 (4096-8191 to 127.0.0.1:8005)`. */
-export function formatSlotsWithMigrations(slots: string, moves: readonly NodeMigration[]): string {
-  const parts = moves.map((move) => `(${move.slots} ${move.direction} ${move.node})`);
+export function formatSlotsWithMigrations(
+  slots: string,
+  migrations: readonly NodeMigration[],
+): string {
+  const parts = migrations.map(
+    (migration) => `(${migration.slots} ${migration.direction} ${migration.node})`,
+  );
   return [slots, ...parts].filter((part) => part !== '').join(' ');
 }
 
-/** The ranges in order, those that touch as one. */
+/** Sorts the ranges and merges adjacent ones. */
 function mergeRanges(slots: readonly TaggedSlots[]): (readonly [number, number])[] {
   const result: (readonly [number, number])[] = [];
-  const ranges = slots.flatMap((some) => [...some.ranges]).toSorted(([a], [b]) => a - b);
+  const ranges = slots.flatMap((tagged) => [...tagged.ranges]).toSorted(([a], [b]) => a - b);
   for (const [start, end] of ranges) {
     const last = result.at(-1);
     if (last !== undefined && start === last[1] + 1) result[result.length - 1] = [last[0], end];

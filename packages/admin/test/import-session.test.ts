@@ -1,5 +1,5 @@
 import { parseClusterName, parseNodeAddress, type NodeMeta } from '@undermoon/cluster-meta';
-import { textOf } from '@undermoon/resp';
+import { getReplyText } from '@undermoon/resp';
 import { type FaultRelay, RawClient, startFaultRelay, startRedis } from '@undermoon/testkit';
 import { SLOT_COUNT } from '@undermoon/slots';
 import { Redis } from 'ioredis';
@@ -10,37 +10,37 @@ import { parseImportSource, type ImportSource } from '../src/import/import-sourc
 import type { SourceServer } from '../src/import/source-server.ts';
 import { SourceWrites } from '../src/import/source-writes.ts';
 
-const MOVED = /^slots of cluster demo move or have moved to other servers/;
+const MOVED = /^slots of cluster demo changed owner during the import/;
 
-it('clients are not sent to a cluster whose slots went to other servers meanwhile', async () => {
+it('aborts the cut-over if the target slots changed owner', async () => {
   await using source = await startRedis();
   await using first = await startRedis();
   await using second = await startRedis();
   const client = new Redis({ host: source.host, port: source.port });
   const nodes = [masterAt(first.address)];
   let now = nodes;
-  const copies = await ImportSession.start(
+  const session = await ImportSession.start(
     parseImportSource(`redis://${source.address}`),
     parseTarget(nodes, () => Promise.resolve(now)),
   );
   try {
     await client.set('key', 1);
-    await copies.ready();
+    await session.ready();
     now = [masterAt(second.address)];
-    await expect(copies.follow(new AbortController().signal)).rejects.toThrow(MOVED);
-    await expect(copies.cutOver()).rejects.toThrow(MOVED);
-    // The source goes on.
+    await expect(session.follow(new AbortController().signal)).rejects.toThrow(MOVED);
+    await expect(session.cutOver()).rejects.toThrow(MOVED);
+    // The source still accepts writes.
     expect(await client.incr('key')).toBe(2);
     now = nodes;
-    await copies.cutOver();
+    await session.cutOver();
     await expect(client.incr('key')).rejects.toThrow('NOREPLICAS');
   } finally {
     client.disconnect();
-    await copies.stop();
+    await session.stop();
   }
 });
 
-it('clients are not sent away from a source whose replica has taken over during the last step', async () => {
+it('aborts the cut-over if the source fails over during the last step', async () => {
   await using first = await startRedis();
   await using target = await startRedis();
   await using client = await RawClient.connect(first.address);
@@ -49,77 +49,80 @@ it('clients are not sent away from a source whose replica has taken over during 
   const write = async (): Promise<string> => (await client.command('INCR', 'key')).type;
   const servers = async (): Promise<readonly SourceServer[]> => {
     const setting = await client.command('CONFIG', 'GET', 'min-replicas-to-write');
-    const isRefusing = setting.type === 'array' && setting.items.map(textOf).includes('1000');
+    const isRefusing = setting.type === 'array' && setting.items.map(getReplyText).includes('1000');
     return [isRefusing ? { ...master!, address: parseNodeAddress('10.0.0.2:6379')! } : master!];
   };
-  const copies = await ImportSession.start(
+  const session = await ImportSession.start(
     { name: 'old', servers },
     parseTarget(nodes, () => Promise.resolve(nodes)),
   );
   try {
-    await copies.ready();
-    await expect(copies.cutOver()).rejects.toThrow('old has other masters');
+    await session.ready();
+    await expect(session.cutOver()).rejects.toThrow('old changed its masters');
     expect(await write()).toBe('integer');
   } finally {
-    await copies.stop();
+    await session.stop();
   }
 });
 
-it('a cut-over has the writes that came after its hold had ended by itself', async () => {
+it('includes writes that arrive after CLIENT PAUSE expired', async () => {
   await using source = await startRedis({ args: ['--min-replicas-max-lag', '0'] });
   await using target = await startRedis();
   const [client, copy] = [source, target].map(({ host, port }) => new Redis({ host, port }));
   const nodes = [masterAt(target.address)];
   let whileAsked = (): Promise<unknown> => Promise.resolve();
-  const copies = await ImportSession.start(
+  const session = await ImportSession.start(
     parseImportSource(`redis://${source.address}`),
     parseTarget(nodes, () => whileAsked().then(() => nodes)),
   );
   try {
-    await copies.ready();
+    await session.ready();
     whileAsked = async () => {
       await client!.call('CLIENT', 'UNPAUSE');
       return client!.incr('key').catch(() => 'refused');
     };
-    await copies.cutOver();
+    await session.cutOver();
     expect(await client!.get('key')).not.toBe(null);
     expect(await copy!.get('key')).toBe(await client!.get('key'));
     await expect(client!.incr('key')).rejects.toThrow('NOREPLICAS');
   } finally {
     client!.disconnect();
     copy!.disconnect();
-    await copies.stop();
+    await session.stop();
   }
 });
 
-it('a cut-over that is taken back leaves the settings of the source as they were', async () => {
+it('restores the source settings on rollback', async () => {
   const settings = ['min-replicas-max-lag', '0', 'min-replicas-to-write', '2'];
   await using source = await startRedis();
   await using client = await RawClient.connect(source.address);
   await client.command('CONFIG', 'SET', ...settings);
   const address = parseNodeAddress(source.address)!;
   const writes = new SourceWrites({ address, credentials: null, tls: null, slots: [] });
-  await writes.refuse();
-  await writes.refuse();
+  await writes.reject();
+  await writes.reject();
   expect(await client.command('SET', 'key', '1')).toMatchObject({ type: 'error' });
   await writes.allow();
   await writes.close();
   const info = await Promise.all(
     [0, 2].map((at) => client.command('CONFIG', 'GET', settings[at]!)),
   );
-  expect(info.flatMap((one) => (one.type === 'array' ? one.items.map(textOf) : []))).toEqual(
+  expect(info.flatMap((one) => (one.type === 'array' ? one.items.map(getReplyText) : []))).toEqual(
     settings,
   );
 });
 
-/** Copies from a source behind a relay. `onRefusing` is called once, when a cut-over has made the source refuse writes. */
+/**
+ * Imports from a source behind a relay. `onRefusing` is called once, when a cut-over has made the source reject
+ * writes.
+ */
 async function startCutOver(onRefusing: (relay: FaultRelay) => void) {
   const [source, target] = await Promise.all([startRedis(), startRedis()]);
   const relay = await startFaultRelay({ target: source });
   const client = new Redis({ host: source.host, port: source.port });
   const nodes = [masterAt(target.address)];
   let isCalled = false;
-  const copies = await ImportSession.start(
+  const session = await ImportSession.start(
     parseImportSource(`redis://${relay.address}`),
     parseTarget(nodes, async () => {
       const [, wanted] = await client.config('GET', 'min-replicas-to-write');
@@ -131,35 +134,35 @@ async function startCutOver(onRefusing: (relay: FaultRelay) => void) {
   );
   onTestFinished(async () => {
     client.disconnect();
-    await copies.stop();
+    await session.stop();
     await Promise.all([relay.close(), source.stop(), target.stop()]);
   });
-  await copies.ready();
-  const [interrupt, insist] = [new AbortController(), new AbortController()];
+  await session.ready();
+  const [interrupt, force] = [new AbortController(), new AbortController()];
   const cutOver = (warn: (text: string) => void): Promise<void> =>
-    copies.cutOver({ signal: interrupt.signal, forceSignal: insist.signal, onWarning: warn });
-  return { relay, client, target, cutOver, interrupt, insist };
+    session.cutOver({ signal: interrupt.signal, forceSignal: force.signal, onWarning: warn });
+  return { relay, client, target, cutOver, interrupt, insist: force };
 }
 
-const ADVICE = 'may refuse all writes until it gets "CONFIG SET min-replicas-to-write 0"';
+const ADVICE = 'may reject all writes until you run "CONFIG SET min-replicas-to-write 0"';
 
-it('a cut-over that fails is taken back when its source can be reached again', async () => {
-  const { relay, client, cutOver } = await startCutOver((between) => between.freeze());
+it('rolls back a failed cut-over once the source is reachable again', async () => {
+  const { relay, client, cutOver } = await startCutOver((link) => link.freeze());
   const warn = vi.fn<(text: string) => void>(() => relay.thaw());
   await expect(cutOver(warn)).rejects.toThrow(MOVED);
   expect(warn.mock.calls).toEqual([
     [expect.stringContaining(ADVICE)],
-    ['the source takes writes again'],
+    ['the source accepts writes again'],
   ]);
   expect(await client.incr('key')).toBe(1);
 });
 
-it('a cut-over that cannot be taken back says what the source has to be sent', async () => {
-  const { cutOver, insist } = await startCutOver((between) => between.freeze());
-  await expect(cutOver(() => insist.abort())).rejects.toThrow(ADVICE);
+it('prints manual instructions if the rollback fails', async () => {
+  const { cutOver, insist: force } = await startCutOver((link) => link.freeze());
+  await expect(cutOver(() => force.abort())).rejects.toThrow(ADVICE);
 });
 
-it('a cut-over that is interrupted while it waits for the cluster leaves the source as it was', async () => {
+it('rolls back a cut-over that is aborted while waiting for the target', async () => {
   const { client, target, cutOver, interrupt } = await startCutOver(() => undefined);
   process.kill(target.pid, 'SIGSTOP');
   try {
@@ -167,26 +170,27 @@ it('a cut-over that is interrupted while it waits for the cluster leaves the sou
     const over = cutOver(() => undefined).catch(String);
     await expect.poll(() => client.client('LIST')).toContain('cmd=client|pause');
     interrupt.abort();
-    expect(await over).toContain('interrupted: do not switch the clients');
+    expect(await over).toContain('interrupted: do not switch clients');
     expect(await client.incr('key')).toBe(2);
   } finally {
     process.kill(target.pid, 'SIGCONT');
   }
 });
 
-it('a refusal of writes that was given up does not reach the source after it was taken back', async () => {
+it('prevents a timed-out CONFIG SET from taking effect after the rollback', async () => {
   await using source = await startRedis();
   await using client = await RawClient.connect(source.address);
   await using relay = await startFaultRelay({ target: source });
   const address = parseNodeAddress(relay.address)!;
   const writes = new SourceWrites({ address, credentials: null, tls: null, slots: [] });
-  // Replies are slow, so that there is time to delay the question that follows the second one: the change itself.
+  // Slow replies leave time to delay the third command, which is the CONFIG SET.
   relay.delay(100, ['down']);
-  const refusing = writes.refuse().catch(String);
-  const calls = async (): Promise<unknown> => textOf(await client.command('INFO', 'commandstats'));
+  const refusing = writes.reject().catch(String);
+  const calls = async (): Promise<unknown> =>
+    getReplyText(await client.command('INFO', 'commandstats'));
   await expect.poll(calls, { interval: 5 }).toContain('client|id');
   relay.delay(4000, ['up']);
-  expect(await refusing).toContain('does not answer');
+  expect(await refusing).toContain('did not reply');
   relay.delay(0);
   expect(await writes.allow()).toBeNull();
   await writes.close();
@@ -224,7 +228,7 @@ it.each([
     code: 'IMPORT',
     message,
   });
-  expect(textOf(await client.command('SET', 'key', '1'))).toBe('OK');
+  expect(getReplyText(await client.command('SET', 'key', '1'))).toBe('OK');
 });
 
 it('an import waits for a source that replies BUSY', async () => {
@@ -246,7 +250,7 @@ it('an import waits for a source that replies BUSY', async () => {
   };
   await importAll({ ...busy, servers }, target.address);
   await script;
-  expect(textOf(await reader.command('GET', 'key'))).toBe('value');
+  expect(getReplyText(await reader.command('GET', 'key'))).toBe('value');
 });
 
 async function importAll(source: ImportSource, targetAddress: string): Promise<void> {

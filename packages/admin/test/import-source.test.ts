@@ -10,7 +10,7 @@ const SLOTS = [
   [5001, 16_383],
 ];
 
-it('a node that stalls is not taken for a server of no cluster', async () => {
+it('does not mistake a stalled cluster node for a standalone server', async () => {
   await using cluster = await startRedisCluster();
   const [node] = cluster.nodes;
   await using client = await RawClient.connect(node.address);
@@ -45,8 +45,8 @@ a 10.0.0.1:6379@16379 master - 0 1 2 connected 0-5460 5462
 b 10.0.0.2:6379@16379,host-b slave a 0 1 2 connected
 d 10.0.0.4:6379@16379 master - 0 1 4 connected
 `;
-  const asked = parseNodeAddress('10.0.0.3:6379');
-  expect(asked === null ? [] : parseClusterMasters(nodes, asked)).toEqual([
+  const queried = parseNodeAddress('10.0.0.3:6379');
+  expect(queried === null ? [] : parseClusterMasters(nodes, queried)).toEqual([
     {
       address: '10.0.0.1:6379',
       slots: [
@@ -67,7 +67,7 @@ d 10.0.0.4:6379@16379 master - 0 1 4 connected
 it.each([
   ['--cluster-enabled', 'yes', 'does not serve all slots'],
   ['--replicaof', '127.0.0.1 1', 'is a replica'],
-])('refuses a server with %s %s', async (name, value, reason) => {
+])('rejects a server with %s %s', async (name, value, reason) => {
   await using server = await startRedis({ args: [name, value] });
   const source = parseImportSource(`redis://${server.address}`);
   await expect(source.servers()).rejects.toThrow(reason);
@@ -81,6 +81,6 @@ it.each([
   'http://h',
   'http://h:1/no%20name',
   'http://h:1/%',
-])('refuses %s as a source', (text) => {
+])('rejects %s as a source', (text) => {
   expect(() => parseImportSource(text)).toThrow('expected redis://');
 });

@@ -8,7 +8,7 @@ import {
 
 import type { NodeStatus, ProxyStatus, Snapshot } from '../src/status/snapshot.ts';
 
-/** The cluster of all snapshots here. */
+/** The name of the cluster in all test snapshots. */
 export const DEMO: ClusterName = clusterName('demo');
 
 /** A node address, for tests. */
@@ -31,20 +31,20 @@ interface NodeShape {
   readonly slots?: readonly [number, number];
 }
 
-/** A Redis server that is just as the metadata wants it. */
+/** Creates a Redis server whose observed state matches the metadata. */
 function node({ port, peer, role, slots }: NodeShape): NodeStatus {
   return {
     address: address(`h:${port}`),
     role,
     peer: address(`h:${peer}`),
-    // 11 and 22 hold one half of the slots, 21 and 12 the other, whoever is the master.
+    // Servers 11 and 22 form one shard, and 21 and 12 the other, regardless of their roles.
     shard: [11, 22, 31].includes(port) ? 1 : 2,
     slots: slots === undefined ? '' : slots.join('-'),
     migrations: [],
-    asksPassword: false,
-    failsToSave: false,
+    requiresAuth: false,
+    hasSaveError: false,
     isFull: false,
-    isUnsure: false,
+    isSyncUnconfirmed: false,
     behindMs: 0,
     slotCount: slots === undefined ? 0 : slots[1] - slots[0] + 1,
     replication:
@@ -54,7 +54,7 @@ function node({ port, peer, role, slots }: NodeShape): NodeStatus {
   };
 }
 
-/** A proxy that is just as the metadata wants it. */
+/** Creates a proxy whose observed state matches the metadata. */
 function proxy(
   port: number,
   nodes: readonly NodeStatus[],
@@ -65,7 +65,7 @@ function proxy(
     replicaAddress: null,
     isReplicaAddressUp: null,
     coordinatorSeenMs: 200,
-    asksPassword: false,
+    requiresAuth: false,
     cluster: nodes.length === 0 ? null : DEMO,
     desiredEpoch: 5,
     epoch: 5,
@@ -79,13 +79,13 @@ function proxy(
   };
 }
 
-/** Two proxies with four Redis servers that form a whole cluster, and a spare proxy. */
+/** Creates a healthy cluster of two proxies and four Redis servers, plus a spare proxy. */
 export function healthyCluster(): Snapshot {
   return {
     epoch: 5,
     unreadiness: null,
     clusters: [DEMO],
-    withheld: [],
+    blocked: [],
     massFailures: [],
     differences: [],
     proxies: [
@@ -102,14 +102,14 @@ export function healthyCluster(): Snapshot {
   };
 }
 
-/** The same after proxy 1 was failed over and proxy 3 took its place. */
+/** Creates the same cluster after proxy 1 was failed over and replaced by proxy 3. */
 export function failedOver(): Snapshot {
   const desiredEpoch = 9;
   return {
     epoch: 9,
     unreadiness: null,
     clusters: [DEMO],
-    withheld: [],
+    blocked: [],
     massFailures: [],
     differences: [],
     proxies: [

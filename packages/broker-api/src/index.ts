@@ -80,10 +80,10 @@ export {
   BLOCKED_REASONS,
 } from './payloads/failovers.ts';
 export type {
-  DoubtfulReporter,
+  SuspendedReporter,
   FailoversPayload,
   MassFailure,
-  WithheldFailover,
+  BlockedFailover,
   BlockedReason,
   BlockedReasonCode,
 } from './payloads/failovers.ts';
@@ -110,7 +110,11 @@ export {
   weightSchema,
   zoneSchema,
 } from './payloads/primitives.ts';
-export { clusterMemorySchema, clusterMemoryToJson, hasRoomIn } from './payloads/cluster-memory.ts';
+export {
+  clusterMemorySchema,
+  clusterMemoryToJson,
+  fitsInMemory,
+} from './payloads/cluster-memory.ts';
 export type { ClusterMemory, ClusterMemoryPayload } from './payloads/cluster-memory.ts';
 export { resourceCheckSchema, resourceCheckToJson } from './payloads/resource-check.ts';
 export type { HostRisk, ResourceCheck } from './payloads/resource-check.ts';

@@ -73,7 +73,7 @@ export interface BrokerOptions {
   /** With etcd storage, the maximum time that a mutation waits for a leader to accept it. Defaults to 5000. */
   readonly forwardTimeoutMs?: number;
   /** Maximum time to wait for the leader's response to a forwarded request. Defaults to 60,000. */
-  readonly forwardAnswerTimeoutMs?: number;
+  readonly forwardResponseTimeoutMs?: number;
   /** Addresses of the standby brokers that the state is pushed to. Defaults to none. */
   readonly replicaAddresses?: readonly string[];
   /** Interval between pushes to standby brokers, in seconds. Defaults to 0, which disables them. */
@@ -276,7 +276,7 @@ function toClusterConfig(options: BrokerOptions): ClusterConfig {
 
 type ResolvedStorage = Pick<
   ResolvedBrokerOptions,
-  'storage' | 'advertiseAddress' | 'readAgeMsMax' | 'forwardTimeoutMs' | 'forwardAnswerTimeoutMs'
+  'storage' | 'advertiseAddress' | 'readAgeMsMax' | 'forwardTimeoutMs' | 'forwardResponseTimeoutMs'
 >;
 
 const ALL_INTERFACES = /^(0\.0\.0\.0|\[::\]):/;
@@ -310,9 +310,9 @@ function toStorage(options: BrokerOptions, address: NodeAddress): ResolvedStorag
     advertiseAddress: advertised === undefined ? null : toAddress('advertiseAddress', advertised),
     readAgeMsMax: requireInteger('readAgeMsMax', options.readAgeMsMax ?? 0, 0),
     forwardTimeoutMs: requireInteger('forwardTimeoutMs', options.forwardTimeoutMs ?? 5000, 1),
-    forwardAnswerTimeoutMs: requireInteger(
-      'forwardAnswerTimeoutMs',
-      options.forwardAnswerTimeoutMs ?? 60_000,
+    forwardResponseTimeoutMs: requireInteger(
+      'forwardResponseTimeoutMs',
+      options.forwardResponseTimeoutMs ?? 60_000,
       1,
     ),
   };

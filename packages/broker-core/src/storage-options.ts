@@ -1,5 +1,5 @@
 import { createSecureContext } from 'node:tls';
-import { connectionInPod, type KubernetesConnection } from '@undermoon/kubernetes-client';
+import { loadInClusterConnection, type KubernetesConnection } from '@undermoon/kubernetes-client';
 import type { Clock, Logger } from '@undermoon/runtime';
 import { BrokerError } from './errors.ts';
 import { etcdStorage } from './persistence/etcd/etcd-storage.ts';
@@ -122,7 +122,7 @@ export function createStorage(choice: StorageChoice, context: StorageContext): M
       return documentStorage({
         ...context,
         store: new ConfigMapStore({
-          connection: choice.connection ?? connectionInPod(),
+          connection: choice.connection ?? loadInClusterConnection(),
           name: choice.name,
           namespace: choice.namespace,
           timeoutMs: requireInteger('storage.timeoutMs', choice.timeoutMs ?? 3000, 1),

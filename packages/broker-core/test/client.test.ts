@@ -119,13 +119,13 @@ describe('client requests', () => {
     await reporter.epoch();
     const doubtful = [{ reporter: 'c1', what: 'proxies', failing: 5, targets: 6 }];
     expect(await client.failovers()).toEqual({
-      withheld: [],
+      blocked: [],
       massFailures: doubtful,
       differences: [],
     });
     massFailure = null;
     await reporter.epoch();
-    expect(await client.failovers()).toEqual({ withheld: [], massFailures: [], differences: [] });
+    expect(await client.failovers()).toEqual({ blocked: [], massFailures: [], differences: [] });
   });
 
   test('count as evidence that unreported proxies are up, except during a mass failure', async () => {
@@ -147,7 +147,7 @@ describe('client requests', () => {
     });
     clients.push(reporter);
     await reporter.epoch();
-    await expect(client.failover(proxyAt(1))).rejects.toMatchObject({ code: 'FAILOVER_WITHHELD' });
+    await expect(client.failover(proxyAt(1))).rejects.toMatchObject({ code: 'FAILOVER_BLOCKED' });
     massFailure = { what: 'proxies', failing: 5, targets: 6 };
     await reporter.epoch();
     expect((await client.failover(proxyAt(1)))?.address).toBe(proxyAt(3));

@@ -215,7 +215,7 @@ describe.skipIf(findEtcd() === null)(
       const { port } = silent.address() as AddressInfo;
       try {
         await claimToLead(etcd, 'http://127.0.0.1:1');
-        const limits = { forwardTimeoutMs: 300, forwardAnswerTimeoutMs: 300 };
+        const limits = { forwardTimeoutMs: 300, forwardResponseTimeoutMs: 300 };
         const first = await start(etcd, limits);
         const second = await start(etcd, limits);
         await expect(add(first.client, 1)).rejects.toMatchObject({ code: 'RETRY', status: 409 });

@@ -63,9 +63,9 @@ describe('options', () => {
       migration: { maxMigrationTime: 1, maxBlockingTime: 2, scanInterval: 3, scanCount: 4 },
       splitCommands: false,
       durability: 'async',
-      moveBytesPerSecond: 0,
-      moveFixedBytesPerSecond: 0,
-      isMovePaused: false,
+      migrationBytesPerSecond: 0,
+      migrationFixedBytesPerSecond: 0,
+      isMigrationPaused: false,
     });
   });
 

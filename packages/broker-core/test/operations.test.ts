@@ -213,7 +213,7 @@ describe('the audit log', () => {
     const askFor = async (seconds: number): Promise<void> => {
       for (let n = 0; n < seconds; n++) {
         const asked = client.failover(proxyAt(1));
-        await expect(asked).rejects.toMatchObject({ code: 'FAILOVER_WITHHELD' });
+        await expect(asked).rejects.toMatchObject({ code: 'FAILOVER_BLOCKED' });
         clock.pass(1);
       }
     };
@@ -222,9 +222,9 @@ describe('the audit log', () => {
     await askFor(5);
     const entries = (await audit(running, '?command=failover')).toReversed();
     expect(entries).toMatchObject([
-      { outcome: 'FAILOVER_WITHHELD', detail: 'reason=PARTNER_DOWN' },
-      { outcome: 'FAILOVER_WITHHELD', detail: 'reason=PARTNER_DOWN repeated=59' },
-      { outcome: 'FAILOVER_WITHHELD', detail: 'reason=COPY_UNKNOWN repeated=9' },
+      { outcome: 'FAILOVER_BLOCKED', detail: 'reason=PARTNER_DOWN' },
+      { outcome: 'FAILOVER_BLOCKED', detail: 'reason=PARTNER_DOWN repeated=59' },
+      { outcome: 'FAILOVER_BLOCKED', detail: 'reason=COPY_UNKNOWN repeated=9' },
     ]);
   });
 

@@ -1,7 +1,7 @@
 // Property tests over random mutation sequences. After each mutation, the fixture checks slot ownership, membership
 // and epochs; this file checks the remaining invariants.
 import assert from 'node:assert/strict';
-import { hostOf, type NodeAddress } from '@undermoon/cluster-meta';
+import { getAddressHost, type NodeAddress } from '@undermoon/cluster-meta';
 import fc from 'fast-check';
 import { test } from 'vitest';
 import { allocateChunks } from '../src/core/placement/allocate.ts';
@@ -264,7 +264,8 @@ test('the invariants hold during an expansion', () => {
           index: null,
           zone: null,
           weight: null,
-          replicaAddress: port === null ? null : address(`${hostOf(proxy.proxyAddress)}:${port}`),
+          replicaAddress:
+            port === null ? null : address(`${getAddressHost(proxy.proxyAddress)}:${port}`),
         }) as const,
     ),
     fc.constant({ kind: 'balance-masters', name: clusterName('demo'), scenario: 'all' } as const),

@@ -1,4 +1,4 @@
-import { accept, refuse, type Outcome } from '@undermoon/runtime';
+import { ok, err, type Outcome } from '@undermoon/runtime';
 import {
   DEFAULT_CLUSTER_CONFIG,
   type ClusterConfig,
@@ -58,9 +58,9 @@ export const MIGRATION_FIELDS: readonly ConfigField[] = [
 export const ADDED_FIELDS: readonly ConfigField[] = [
   field('split_commands', 'splitCommands', BOOLEAN),
   field('durability', 'durability', oneOf(['async', 'replicated', 'replicated_strict'])),
-  field('migration_bytes_per_second', 'moveBytesPerSecond', integerFrom(0)),
-  field('migration_fixed_bytes_per_second', 'moveFixedBytesPerSecond', integerFrom(0)),
-  field('migration_paused', 'isMovePaused', BOOLEAN),
+  field('migration_bytes_per_second', 'migrationBytesPerSecond', integerFrom(0)),
+  field('migration_fixed_bytes_per_second', 'migrationFixedBytesPerSecond', integerFrom(0)),
+  field('migration_paused', 'isMigrationPaused', BOOLEAN),
 ];
 
 /** Returns the added fields that have a non-default value. */
@@ -91,12 +91,12 @@ export function applyConfigField(
 ): Outcome<ClusterConfig, 'FIELD_NOT_FOUND' | 'INVALID_VALUE'> {
   const found = findField(name);
   if (found === undefined) {
-    return refuse('FIELD_NOT_FOUND', `${quote(name)}: no such configuration field`);
+    return err('FIELD_NOT_FOUND', `${quote(name)}: no such configuration field`);
   }
   const changed = found.withValue(config, parseValue(value));
   return changed === null
-    ? refuse('INVALID_VALUE', `${found.name} ${quote(value)}: not ${found.expected}`)
-    : accept(changed);
+    ? err('INVALID_VALUE', `${found.name} ${quote(value)}: not ${found.expected}`)
+    : ok(changed);
 }
 
 /** Returns the configuration with one field reset to its default. Unknown names are ignored. */

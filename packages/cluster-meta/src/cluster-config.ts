@@ -21,11 +21,11 @@ export interface ClusterConfig {
   /** Encoded only if it is not `async`, for the same reason. */
   readonly durability: Durability;
   /** Bandwidth limit per proxy for slot migration. 0 (not encoded) means no limit besides adaptive throttling. */
-  readonly moveBytesPerSecond: number;
+  readonly migrationBytesPerSecond: number;
   /** Fixed transfer rate within that limit, regardless of client latency. 0 (not encoded) means adaptive. */
-  readonly moveFixedBytesPerSecond: number;
+  readonly migrationFixedBytesPerSecond: number;
   /** Suspends slot transfers and handovers. Set by the broker while migrations are paused; encoded only if true. */
-  readonly isMovePaused: boolean;
+  readonly isMigrationPaused: boolean;
 }
 
 /** Pacing of the undermoon 0.6.2 migration protocol. */
@@ -51,7 +51,7 @@ export const DEFAULT_CLUSTER_CONFIG: ClusterConfig = {
   },
   splitCommands: false,
   durability: 'async',
-  moveBytesPerSecond: 0,
-  moveFixedBytesPerSecond: 0,
-  isMovePaused: false,
+  migrationBytesPerSecond: 0,
+  migrationFixedBytesPerSecond: 0,
+  isMigrationPaused: false,
 };

@@ -27,7 +27,7 @@ export type { JsonOutcome } from './json/form.ts';
 export { parseTaggedSlotsJson, taggedSlotsToJson } from './json/tagged-slots.ts';
 export { NO_TAG } from './migration.ts';
 export type { MigrationMeta, MigrationTag, MigrationTask, TaggedSlots } from './migration.ts';
-export { hostOf, parseNodeAddress, portOf } from './node-address.ts';
+export { getAddressHost, parseNodeAddress, getAddressPort } from './node-address.ts';
 export type { NodeAddress } from './node-address.ts';
 export type { NodeMeta, ReplPeer, Role } from './node.ts';
 export type { AddressSlots, ReplEntry, SetCluster, SetRepl } from './umctl/commands.ts';
@@ -36,7 +36,7 @@ export type { BackendInfo, BackendStatus, ReplicationHistory } from './umctl/inf
 export { DEFAULT_UMCTL_LIMITS } from './umctl/limits.ts';
 export type { UmctlLimits } from './umctl/limits.ts';
 export { encodeMigrationTask, parseMigrationTask } from './umctl/migration-task.ts';
-export { setClusterOf, setReplOf } from './umctl/build-commands.ts';
+export { buildSetCluster, buildSetRepl } from './umctl/build-commands.ts';
 export type { CommandOptions } from './umctl/build-commands.ts';
 export { encodeSetCluster, parseSetCluster } from './umctl/set-cluster.ts';
 export { encodeSetRepl, parseSetRepl } from './umctl/set-repl.ts';

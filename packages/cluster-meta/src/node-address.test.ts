@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { hostOf, parseNodeAddress, portOf } from './node-address.ts';
+import { getAddressHost, parseNodeAddress, getAddressPort } from './node-address.ts';
 
 describe('parseNodeAddress', () => {
   it.each([
@@ -12,8 +12,8 @@ describe('parseNodeAddress', () => {
   ])('accepts %s', (text, host, port) => {
     const address = parseNodeAddress(text);
     expect(address).toBe(text);
-    expect(hostOf(address!)).toBe(host);
-    expect(portOf(address!)).toBe(port);
+    expect(getAddressHost(address!)).toBe(host);
+    expect(getAddressPort(address!)).toBe(port);
   });
 
   it.each<[unknown]>([

@@ -87,9 +87,9 @@ export const clusterConfig: fc.Arbitrary<ClusterConfig> = fc.record({
   }),
   splitCommands: fc.boolean(),
   durability: fc.constantFrom('async', 'replicated', 'replicated_strict'),
-  moveBytesPerSecond: fc.constantFrom(0, 1_000_000),
-  moveFixedBytesPerSecond: fc.constantFrom(0, 50_000_000),
-  isMovePaused: fc.boolean(),
+  migrationBytesPerSecond: fc.constantFrom(0, 1_000_000),
+  migrationFixedBytesPerSecond: fc.constantFrom(0, 50_000_000),
+  isMigrationPaused: fc.boolean(),
 });
 
 const listedReplicas: fc.Arbitrary<readonly ListedReplica[]> = fc.array(

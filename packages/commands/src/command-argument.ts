@@ -37,7 +37,7 @@ export function integerArgument(bytes: Uint8Array, frame: CommandFrame, index: n
 }
 
 /** Parses all of `bytes` by the rules of `integerArgument`. */
-export function integerOf(bytes: Uint8Array): number {
+export function parseRedisInteger(bytes: Uint8Array): number {
   return parseIntegerRange(bytes, 0, bytes.length);
 }
 
@@ -64,19 +64,19 @@ function isBeyondInt64(digits: Uint8Array, isNegative: boolean): boolean {
 }
 
 /** Returns argument `index` as a lower-case latin1 string. */
-export function wordAt(bytes: Buffer, frame: CommandFrame, index: number): string {
+export function readLowerCaseArg(bytes: Buffer, frame: CommandFrame, index: number): string {
   return bytes.toString('latin1', frame.argStart[index], frame.argEnd[index]).toLowerCase();
 }
 
 /** Returns the arguments as views into `bytes`. They are valid only until the buffer is reused. */
-export function argumentViewsOf(frame: CommandFrame, bytes: Buffer): Buffer[] {
+export function getArgViews(frame: CommandFrame, bytes: Buffer): Buffer[] {
   return Array.from({ length: frame.argc }, (_, index) =>
     bytes.subarray(frame.argStart[index], frame.argEnd[index]),
   );
 }
 
 /** Returns copies of the arguments. */
-export function argumentsOf(frame: CommandFrame, bytes: Buffer): Buffer[] {
+export function copyArgs(frame: CommandFrame, bytes: Buffer): Buffer[] {
   const args: Buffer[] = [];
   for (let i = 0; i < frame.argc; i++) {
     args.push(Buffer.from(bytes.subarray(frame.argStart[i], frame.argEnd[i])));

@@ -27,7 +27,7 @@ const DATABASES = 16;
  * Checks whether the code reports an unsupported option. Redis Cluster reports these errors only after it has
  * checked the slots of the keys.
  */
-export function isOptionFault(code: number): boolean {
+export function isOptionError(code: number): boolean {
   return code <= SORT_BY_PATTERN && code >= NO_SUCH_DATABASE;
 }
 

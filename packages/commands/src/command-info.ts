@@ -20,7 +20,7 @@ import {
   KEY_SPEC_OFFSET,
   KEY_SPECS,
   KEY_STEP,
-  KEY_WORDS,
+  KEY_SPEC_KEYWORDS,
   LAST_KEY,
   SERVER_FLAG_NAMES,
   SUBCOMMAND_COUNT,
@@ -117,7 +117,7 @@ export function writeHelp(writer: RespWriter, id: number): void {
 }
 
 /** Returns the Redis key spec flags, such as `RW` or `access`, for the key at argument `index`. */
-export function keyFlagsOf(id: number, index: number, argc: number): readonly string[] {
+export function getKeyFlags(id: number, index: number, argc: number): readonly string[] {
   const end = KEY_SPEC_OFFSET[id + 1] ?? 0;
   let spec = KEY_SPEC_OFFSET[id] ?? 0;
   while (spec + 1 < end && !coversArgument(spec, index, argc)) spec++;
@@ -147,7 +147,7 @@ function writeKeySpecs(writer: RespWriter, id: number): void {
       writer
         .map(2)
         .bulk('keyword')
-        .bulk(KEY_WORDS[keyword] ?? '');
+        .bulk(KEY_SPEC_KEYWORDS[keyword] ?? '');
       writer.bulk('startfrom').integer(first);
     } else writer.map(0);
     const fields = FIND_FIELDS[find] ?? [];

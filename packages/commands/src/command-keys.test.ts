@@ -1,5 +1,5 @@
 import { Buffer } from 'node:buffer';
-import { keySlotOf } from '@undermoon/slots';
+import { stringKeySlot } from '@undermoon/slots';
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import {
@@ -15,7 +15,7 @@ import {
   NUMKEYS_TOO_SMALL,
   singleKeyIndex,
   SLOT_NONE,
-  slotOfKeys,
+  findCommonSlot,
   SLOTS_DIFFER,
 } from './command-keys.ts';
 import { type CommandFrame, isForwarded, resolveCommand } from './command-lookup.ts';
@@ -223,17 +223,17 @@ describe('singleKeyIndex', () => {
   });
 });
 
-describe('slotOfKeys', () => {
+describe('findCommonSlot', () => {
   function slotOf(line: string): number {
     const { bytes, frame, id } = request(line);
     const keys = new KeyPositions();
     locateKeys(id, bytes, frame, keys);
-    return slotOfKeys(bytes, frame, keys);
+    return findCommonSlot(bytes, frame, keys);
   }
 
   test('returns the slot that all keys share', () => {
-    expect(slotOf('GET a')).toBe(keySlotOf('a'));
-    expect(slotOf('MSET {a}1 x {a}2 y a z')).toBe(keySlotOf('a'));
+    expect(slotOf('GET a')).toBe(stringKeySlot('a'));
+    expect(slotOf('MSET {a}1 x {a}2 y a z')).toBe(stringKeySlot('a'));
     expect(slotOf('EVAL x 0 a')).toBe(SLOT_NONE);
     expect(slotOf('DEL {a}1 {a}2 b')).toBe(SLOTS_DIFFER);
     expect(slotOf('ZUNIONSTORE d 1 a')).toBe(SLOTS_DIFFER);

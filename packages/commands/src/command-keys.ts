@@ -19,7 +19,7 @@ import {
   KEY_SPEC_OFFSET,
   KEY_SPECS,
   KEY_STEP,
-  KEY_WORDS,
+  KEY_SPEC_KEYWORDS,
   LAST_KEY,
   SINGLE_KEY,
 } from './command-table.generated.ts';
@@ -184,7 +184,7 @@ function requiresPositiveNumKeys(id: number): boolean {
 }
 
 /** Returns the slot shared by all keys, SLOT_NONE or SLOTS_DIFFER. */
-export function slotOfKeys(bytes: Uint8Array, frame: CommandFrame, keys: KeyPositions): number {
+export function findCommonSlot(bytes: Uint8Array, frame: CommandFrame, keys: KeyPositions): number {
   const { indexes, count } = keys;
   let slot = SLOT_NONE;
   for (let i = 0; i < count; i++) {
@@ -218,7 +218,7 @@ function findBySpecs(
   for (let at = KEY_SPEC_OFFSET[id]! * SPEC_SIZE; at < end; at += SPEC_SIZE) {
     let first = KEY_SPECS[at + 1]!;
     if (KEY_SPECS[at] === BEGIN_KEYWORD) {
-      first = findKeyword(KEY_WORDS[KEY_SPECS[at + 2]!]!, first, bytes, frame);
+      first = findKeyword(KEY_SPEC_KEYWORDS[KEY_SPECS[at + 2]!]!, first, bytes, frame);
       if (first < 0) continue;
     }
     let code = 0;

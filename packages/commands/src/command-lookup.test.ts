@@ -11,7 +11,7 @@ import {
   isForwarded,
   lookupCommand,
   lookupSubcommand,
-  refusalOf,
+  getUnsupportedError,
   resolveCommand,
   UNKNOWN_COMMAND,
   UNKNOWN_SUBCOMMAND,
@@ -140,7 +140,7 @@ describe('lookupSubcommand and resolveCommand', () => {
 describe('command policies', () => {
   test('every command has a policy, and only rejected commands have a reason', () => {
     for (const id of IDS) {
-      const isRefused = refusalOf(id) !== '';
+      const isRefused = getUnsupportedError(id) !== '';
       expect(
         [isForwarded(id), isDedicated(id), isFannedOut(id), isHandledLocally(id), isRefused].filter(
           Boolean,
@@ -185,9 +185,11 @@ describe('command policies', () => {
   });
 
   test('an unsupported command has a complete error message with a reason', () => {
-    expect(refusalOf(COMMAND_ID.MOVE)).toBe(
+    expect(getUnsupportedError(COMMAND_ID.MOVE)).toBe(
       "ERR 'move' is not available through this proxy: a cluster has one database; on the standalone port use COPY with DB, then DEL",
     );
-    expect(refusalOf(COMMAND_ID.ACL_DELUSER)).toMatch(/^ERR 'acl deluser' is not available/);
+    expect(getUnsupportedError(COMMAND_ID.ACL_DELUSER)).toMatch(
+      /^ERR 'acl deluser' is not available/,
+    );
   });
 });

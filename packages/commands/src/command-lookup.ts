@@ -75,7 +75,7 @@ export function commandName(id: number): string {
 }
 
 /** The container of a subcommand. For any other command this is the command itself. */
-export function containerOf(id: number): number {
+export function getContainerId(id: number): number {
   const parent = COMMAND_PARENT[id]!;
   return parent < 0 ? id : parent;
 }
@@ -132,13 +132,13 @@ export function isHandledLocally(id: number): boolean {
 }
 
 /** Returns the error reply for an unsupported command, without the '-', or '' if the command is supported. */
-export function refusalOf(id: number): string {
+export function getUnsupportedError(id: number): string {
   if (COMMAND_POLICY[id] !== POLICY.REJECT) return '';
-  return refusalText(commandName(id), REJECTION_REASONS[COMMAND_REASON[id]!]!);
+  return formatUnsupportedError(commandName(id), REJECTION_REASONS[COMMAND_REASON[id]!]!);
 }
 
 /** Formats the error reply for an unsupported command or option. `reason` must not end with a period. */
-export function refusalText(what: string, reason: string): string {
+export function formatUnsupportedError(what: string, reason: string): string {
   return `ERR '${what.replace('|', ' ')}' is not available through this proxy: ${reason}`;
 }
 

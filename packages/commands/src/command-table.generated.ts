@@ -504,7 +504,7 @@ export const KEY_FLAG_NAMES: readonly string[] = [
 ];
 
 /** Keywords that key specs search for, such as STREAMS. */
-export const KEY_WORDS: readonly string[] = [
+export const KEY_SPEC_KEYWORDS: readonly string[] = [
   'STORE',
   'STOREDIST',
   'KEYS',
@@ -1264,7 +1264,7 @@ export const KEY_SPEC_FLAGS: Uint16Array = new Uint16Array([
 ]);
 
 /** Seven numbers per key spec:
- * begin (0 index, 1 keyword, 2 unknown), index or where to search from, index into KEY_WORDS,
+ * begin (0 index, 1 keyword, 2 unknown), index or where to search from, index into KEY_SPEC_KEYWORDS,
  * find (0 range, 1 number of keys, 2 unknown), then last, step, limit or number index, first key, step. */
 export const KEY_SPECS: Int8Array = new Int8Array([
   0, 1, 0, 0, 0, 1, 0, 0, 1, 0, 0, 0, 1, 0, 0, 1, 0, 0, 0, 1, 0, 0, 1, 0, 0, 0, 1, 0, 0, 2, 0, 0, 0,

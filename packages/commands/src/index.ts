@@ -1,16 +1,16 @@
 export {
   argumentIs,
-  argumentsOf,
-  argumentViewsOf,
+  copyArgs,
+  getArgViews,
   integerArgument,
-  integerOf,
-  wordAt,
+  parseRedisInteger,
+  readLowerCaseArg,
 } from './command-argument.ts';
-export { BLOCKS, hasPatterns, isOptionFault } from './command-condition.ts';
+export { BLOCKS, hasPatterns, isOptionError } from './command-condition.ts';
 export {
   isInCategory,
   isListed,
-  keyFlagsOf,
+  getKeyFlags,
   listedCommands,
   listedSubcommands,
   mayLackKeys,
@@ -29,12 +29,12 @@ export {
   SCRIPT_WITHOUT_KEYS,
   singleKeyIndex,
   SLOT_NONE,
-  slotOfKeys,
+  findCommonSlot,
   SLOTS_DIFFER,
 } from './command-keys.ts';
 export {
   commandName,
-  containerOf,
+  getContainerId,
   hasFlag,
   isDedicated,
   isFannedOut,
@@ -45,8 +45,8 @@ export {
   isScriptText,
   lookupCommand,
   lookupSubcommand,
-  refusalOf,
-  refusalText,
+  getUnsupportedError,
+  formatUnsupportedError,
   resolveCommand,
   resolveSubcommand,
   UNKNOWN_SUBCOMMAND,
@@ -71,7 +71,7 @@ export {
   KEY_SPEC_OFFSET,
   KEY_SPECS,
   KEY_STEP,
-  KEY_WORDS,
+  KEY_SPEC_KEYWORDS,
   LAST_KEY,
   SUBCOMMAND_COUNT,
 } from './command-table.generated.ts';

@@ -30,7 +30,7 @@ function watchInvariants(world: World, label: string): void {
 
   world.onDeliver = (to, input) => {
     const { repliedAt, pushing, acked } = of(to);
-    if (input.kind === 'probe-answered') {
+    if (input.kind === 'probe-succeeded') {
       // A duplicated reply is ignored the second time.
       const probes = to.state.detector.targets.get(input.address)?.probes ?? [];
       if (probes.some(({ id }) => id === input.id)) repliedAt.set(input.address, world.now);

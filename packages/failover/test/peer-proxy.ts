@@ -1,7 +1,7 @@
 import { createServer } from 'node:net';
 import type { AddressInfo, Server, Socket } from 'node:net';
 import type { NodeAddress } from '@undermoon/cluster-meta';
-import { RespWriter, textOf, ValueDecoder } from '@undermoon/resp';
+import { RespWriter, getReplyText, ValueDecoder } from '@undermoon/resp';
 import { address } from './fixtures.ts';
 
 /** Returns the reply to a command, or `null` to send none. */
@@ -78,7 +78,7 @@ export class PeerProxy {
       decoder.push(chunk);
       for (let value = decoder.next(); value !== undefined; value = decoder.next()) {
         if (value.type !== 'array') throw new Error(`a ${value.type} as a command`);
-        const args = value.items.map((item) => textOf(item) ?? '');
+        const args = value.items.map((item) => getReplyText(item) ?? '');
         this.commands.push(args);
         const reply = this.isFrozen ? null : this.answer(args, this);
         if (reply !== null && socket.writable) socket.write(reply);

@@ -33,7 +33,7 @@ export class Story {
 
   /** Delivers a probe reply, with a token if the proxy supports leases. */
   answer(probe: Probe, token: number | null = null): this {
-    return this.event({ kind: 'probe-answered', id: probe.id, address: probe.address, token });
+    return this.event({ kind: 'probe-succeeded', id: probe.id, address: probe.address, token });
   }
 
   /** The probe fails. */

@@ -9,7 +9,7 @@ import type { CoordinatorSettings } from '../src/core/settings.ts';
 import { DEFAULT_SETTINGS } from '../src/core/settings.ts';
 import { newCoordinatorState } from '../src/core/state.ts';
 import type { CoordinatorState } from '../src/core/state.ts';
-import { failureOf } from '../src/core/failed-effect.ts';
+import { createFailureEvent } from '../src/core/failed-effect.ts';
 import { BrokerModel } from './broker-model.ts';
 import { epoch } from './fixtures.ts';
 import { SeededRandom } from './seeded-random.ts';
@@ -185,7 +185,7 @@ export class World {
     const startedAt = this.now;
     const expire = (): void => {
       const code = isToProxy ? 'PROXY_TIMEOUT' : 'BROKER_TIMEOUT';
-      this.#at(startedAt + limitMs, () => this.#deliver(by, failureOf(effect, code)));
+      this.#at(startedAt + limitMs, () => this.#deliver(by, createFailureEvent(effect, code)));
     };
     if (this.random.chance(this.faults.drop) || (isToProxy && by.isCutOff)) {
       expire();
@@ -223,11 +223,11 @@ export class World {
         return;
       }
       this.#at(until + BROKER_TIMEOUT_MS, () =>
-        this.#deliver(by, failureOf(effect, 'BROKER_TIMEOUT')),
+        this.#deliver(by, createFailureEvent(effect, 'BROKER_TIMEOUT')),
       );
     };
     if (broker.isDown) {
-      response(failureOf(effect, 'BROKER_UNREACHABLE'));
+      response(createFailureEvent(effect, 'BROKER_UNREACHABLE'));
     } else if (since === null || since.epoch < broker.epoch || this.now >= until) {
       const isResync = since === null || since.epoch > broker.epoch;
       const cursor = { epoch: epoch(broker.epoch), stream: 's' };
@@ -257,7 +257,7 @@ export class World {
     if (effect.kind !== 'probe' && effect.kind !== 'inspect' && effect.kind !== 'push') return null;
     const model = this.proxies.get(effect.address);
     if (model === undefined || model.mode === 'dead') {
-      return failureOf(effect, 'PROXY_UNREACHABLE');
+      return createFailureEvent(effect, 'PROXY_UNREACHABLE');
     }
     if (model.mode === 'frozen') return null;
     const { id, address } = effect;
@@ -266,7 +266,7 @@ export class World {
       if (lease.token > 0) {
         model.servesUntil = Math.max(model.servesUntil, lease.token + lease.leaseMs);
       }
-      return { kind: 'probe-answered', id, address, token: this.now };
+      return { kind: 'probe-succeeded', id, address, token: this.now };
     }
     if (effect.kind === 'inspect') {
       return {
@@ -299,7 +299,7 @@ export class World {
 
   #handleAtBroker(by: SimulatedCoordinator, effect: Request): CoordinatorInput | null {
     const { broker } = this;
-    if (broker.isDown) return failureOf(effect, 'BROKER_UNREACHABLE');
+    if (broker.isDown) return createFailureEvent(effect, 'BROKER_UNREACHABLE');
     switch (effect.kind) {
       case 'read-inventory':
         return {
@@ -334,7 +334,7 @@ export class World {
       case 'read-proxy':
         return { kind: 'proxy-document', document: broker.document(effect.address) };
       case 'watch':
-        return failureOf(effect, 'ROUTE_NOT_FOUND');
+        return createFailureEvent(effect, 'ROUTE_NOT_FOUND');
       case 'report-failure':
         broker.report(effect.address, by.name);
         return { kind: 'report-done', address: effect.address };

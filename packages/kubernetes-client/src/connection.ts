@@ -17,7 +17,7 @@ export interface KubernetesConnection {
 }
 
 /** Returns the in-cluster connection of the pod's service account. Throws `KubernetesError` outside a pod. */
-export function connectionInPod(): KubernetesConnection {
+export function loadInClusterConnection(): KubernetesConnection {
   return {
     server: 'https://kubernetes.default.svc',
     token: () => readAccountFile('token').trim(),

@@ -1,4 +1,4 @@
-export { connectionInPod } from './connection.ts';
+export { loadInClusterConnection } from './connection.ts';
 export type { KubernetesConnection } from './connection.ts';
 export { KubernetesError } from './errors.ts';
 export { createKubernetesClient } from './client.ts';

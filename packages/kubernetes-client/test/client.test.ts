@@ -1,7 +1,7 @@
 import { findKubernetes, startControlPlane, startKubernetesStub } from '@undermoon/testkit';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import {
-  connectionInPod,
+  loadInClusterConnection,
   createKubernetesClient,
   KINDS,
   type KubernetesClient,
@@ -22,7 +22,7 @@ const settings = (data: Record<string, string>, resourceVersion?: string): Kuber
 });
 
 test('throws when loading the in-cluster connection outside a pod', () => {
-  expect(connectionInPod).toThrow('not running in a pod with a service account');
+  expect(loadInClusterConnection).toThrow('not running in a pod with a service account');
 });
 
 test('reports an unreachable server', async () => {

@@ -79,10 +79,10 @@ export class Child {
     const { name, address, logFile } = this.spec;
     const how = this.pid === -1 ? 'could not be started' : describeExit(this.#exit);
     const tail = readLogTail(logFile);
-    const text = tail === '' ? 'its log is empty' : `the end of its log:\n${tail}`;
+    const text = tail === '' ? 'its log is empty' : `last log lines:\n${tail}`;
     return new LocalClusterError(
       'CHILD_FAILED',
-      `${name} (${address}) ${how}; ${text}\nthe whole log: ${logFile}`,
+      `${name} (${address}) ${how}; ${text}\nfull log: ${logFile}`,
     );
   }
 }
@@ -118,10 +118,9 @@ function isReadyLine(text: string): boolean {
   }
 }
 
-/** `ended with exit code 1`, `was ended by SIGKILL`. */
 function describeExit(end: ProcessExit | null): string {
-  if (end === null) return 'still runs';
-  return end.signal === null ? `ended with exit code ${end.code}` : `was ended by ${end.signal}`;
+  if (end === null) return 'is still running';
+  return end.signal === null ? `exited with code ${end.code}` : `was killed by ${end.signal}`;
 }
 
 /** Returns the last lines of a log file, indented. */

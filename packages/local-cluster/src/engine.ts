@@ -12,8 +12,8 @@ export interface Engine {
   readonly version: string;
 }
 
-// Debian's redis-tools has no redis-server, but its RDB checker is the server's own binary, which looks at
-// the name under which it is started.
+// Debian's redis-tools has no redis-server, but redis-check-rdb is the same binary and selects its mode from
+// argv[0].
 const CANDIDATES: readonly string[] = [
   'redis-server',
   'valkey-server',
@@ -49,17 +49,17 @@ export async function findEngine(
   throw new LocalClusterError('NO_ENGINE', INSTALL_HINT);
 }
 
-const INSTALL_HINT = `no Redis or Valkey server is in PATH. Install one and run this again:
+const INSTALL_HINT = `no Redis or Valkey server found in PATH. Install one and try again:
 
   Debian, Ubuntu   sudo apt-get install redis-tools     (starts no service)
   Fedora           sudo dnf install valkey
   macOS            brew install redis
 
-Or set options.engine to the path of one that is elsewhere.`;
+Or set options.engine to the path of the server binary.`;
 
 async function probeEngine(file: string): Promise<Engine | null> {
   if (!isExecutable(file)) return null;
-  // Valkey's binary knows its tools by name too, and is a server under any other.
+  // Valkey also selects its mode from argv[0].
   const argv0 = path.basename(file).startsWith('valkey') ? 'valkey-server' : 'redis-server';
   const version = parseVersion(await readVersionOutput(file, argv0));
   return version === null ? null : { file, argv0, version };
@@ -70,7 +70,7 @@ function parseVersion(text: string): string | null {
   return found === undefined ? null : `${found['name']} ${found['version']}`;
 }
 
-// A program of another kind may do anything with this flag; whatever it does, it is no server.
+// The file may be any program, so limit its run time and output, and treat failures as "not a server".
 function readVersionOutput(file: string, argv0: string): Promise<string> {
   return new Promise((resolve) => {
     const child = spawn(file, ['--version'], {

@@ -36,7 +36,7 @@ export class LocalClusterError extends Error {
   }
 }
 
-/** The value of `code` of a system error, or an empty text. */
+/** Returns the `code` of a system error, or an empty string if there is none. */
 export function getErrorCode(error: unknown): string {
   if (typeof error !== 'object' || error === null || !('code' in error)) return '';
   return typeof error.code === 'string' ? error.code : '';

@@ -1,7 +1,7 @@
 import { rmSync } from 'node:fs';
 
 import { withProbe } from '@undermoon/admin';
-import { portOf } from '@undermoon/cluster-meta';
+import { getAddressPort } from '@undermoon/cluster-meta';
 
 import { readLogFile, type Child, type ProcessExit, type ProcessKind } from './child.ts';
 import { LocalClusterError } from './errors.ts';
@@ -16,7 +16,7 @@ import type { BuildSpec } from './process-specs.ts';
 import { waitUntilReady } from './readiness.ts';
 import type { Supervisor } from './supervisor.ts';
 
-/** What the processes of one cluster share. */
+/** State shared by all processes of a cluster. */
 export interface ProcessContext {
   readonly supervisor: Supervisor;
   /** Time limit for one process to accept connections. */
@@ -43,7 +43,7 @@ export class ManagedProcess implements LocalProcess {
     this.kind = kind;
     this.name = name;
     this.address = address;
-    this.port = portOf(address);
+    this.port = getAddressPort(address);
     this.logFile = logFile;
   }
 
@@ -110,8 +110,8 @@ export class ManagedProcess implements LocalProcess {
         check: async () => {
           if (child.exit !== null) throw child.createExitError();
           if (printsReady) return child.isReady ? [] : [`${name} (${address}) is not ready`];
-          const isUp = (await probe.ask('PING')) === 'PONG' || probe.asksPassword;
-          return isUp ? [] : [`${name} (${address}) does not answer PING`];
+          const isUp = (await probe.queryText('PING')) === 'PONG' || probe.requiresAuth;
+          return isUp ? [] : [`${name} (${address}) does not reply to PING`];
         },
       }),
     );

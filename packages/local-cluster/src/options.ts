@@ -109,7 +109,7 @@ export function parseTopology(options: LocalClusterOptions): Topology {
   const { nodes = 4, spareProxies = 0, coordinators = 2, port, brokerPort, timeoutMs } = options;
   const name = parseClusterName(options.name ?? 'demo');
   if (name === null) {
-    throw invalid('name', '1 to 31 characters out of A-Z a-z 0-9 @ - _', options.name);
+    throw invalid('name', '1 to 31 characters from A-Z a-z 0-9 @ - _', options.name);
   }
   if (!(nodes >= 0 && nodes % 4 === 0)) {
     throw invalid('nodes', 'a multiple of 4 (two proxies with two Redis servers each)', nodes);
@@ -131,8 +131,8 @@ export function parseTopology(options: LocalClusterOptions): Topology {
   };
 }
 
-function rejectUnknown(path: string, given: object, known: object): void {
-  const name = Object.keys(given).find((key) => !Object.hasOwn(known, key));
+function rejectUnknown(path: string, given: object, allowed: object): void {
+  const name = Object.keys(given).find((key) => !Object.hasOwn(allowed, key));
   if (name === undefined) return;
   throw new LocalClusterError('INVALID_ARGUMENT', `${path}.${name}: unknown option`);
 }

@@ -81,7 +81,7 @@ describe('planCluster', () => {
     [{ nodes: -4 }, 'options.nodes: expected a multiple of 4'],
     [
       { name: 'a b' },
-      'options.name: expected 1 to 31 characters out of A-Z a-z 0-9 @ - _, got "a b"',
+      'options.name: expected 1 to 31 characters from A-Z a-z 0-9 @ - _, got "a b"',
     ],
     [{ spareProxies: 0.5 }, 'options.spareProxies: expected an integer of at least 0, got 0.5'],
     [{ coordinators: 0 }, 'options.coordinators: expected at least 1'],
@@ -93,7 +93,7 @@ describe('planCluster', () => {
 
   it('rejects overlapping ports and names both options', async () => {
     expect(await getError({ brokerPort: 7002 })).toBe(
-      'port 7002 would be used by both broker (options.brokerPort) and proxy-7002 (options.port); choose others',
+      'port 7002 would be used by both broker (options.brokerPort) and proxy-7002 (options.port). Choose different ports',
     );
     expect(await getError({ nodes: 4000 })).toContain('(options.port)');
   });
@@ -108,7 +108,7 @@ describe('planCluster', () => {
 
   it('rejects ports above 65535', async () => {
     expect(await getError({ port: 64_000 })).toBe(
-      'proxy-64000 as a replica would listen on port 65800: the last port is 65535',
+      'proxy-64000 as a replica would listen on port 65800: the highest valid port is 65535',
     );
     expect((await plan({ port: 63_732 })).fixedPorts.at(-1)?.port).toBe(65_535);
   });

@@ -1,6 +1,6 @@
 import {
   parseNodeAddress,
-  portOf,
+  getAddressPort,
   type ClusterName,
   type NodeAddress,
 } from '@undermoon/cluster-meta';
@@ -67,7 +67,7 @@ export async function planCluster(topology: Topology, reserve: ReservePort): Pro
     toAddress(fixed?.port ?? (await reserve(excluded)));
   const assignNamed = async (kind: string, fixed?: FixedPort): Promise<PlannedProcess> => {
     const address = await assign(fixed);
-    return { name: `${kind}-${portOf(address)}`, address };
+    return { name: `${kind}-${getAddressPort(address)}`, address };
   };
 
   const broker = { name: 'broker', address: await assign(controlPorts[0]) };
@@ -124,7 +124,7 @@ function checkFixedPorts(ports: readonly FixedPort[]): void {
     if (entry.port > PORT_MAX) {
       throw new LocalClusterError(
         'INVALID_ARGUMENT',
-        `${entry.owner} would listen on port ${entry.port}: the last port is ${PORT_MAX}`,
+        `${entry.owner} would listen on port ${entry.port}: the highest valid port is ${PORT_MAX}`,
       );
     }
     const other = owners.get(entry.port);
@@ -132,7 +132,7 @@ function checkFixedPorts(ports: readonly FixedPort[]): void {
       throw new LocalClusterError(
         'INVALID_ARGUMENT',
         `port ${entry.port} would be used by both ${other.owner} (${other.option}) and ` +
-          `${entry.owner} (${entry.option}); choose others`,
+          `${entry.owner} (${entry.option}). Choose different ports`,
       );
     }
     owners.set(entry.port, entry);

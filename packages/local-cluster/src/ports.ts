@@ -50,8 +50,8 @@ async function tryLock(port: number): Promise<Socket | null> {
 }
 
 /**
- * Makes sure that every port is free.
- * @throws LocalClusterError PORT_TAKEN, naming each taken port and the option that moves it
+ * Checks that every port is free.
+ * @throws LocalClusterError PORT_TAKEN, listing each unavailable port and the option that changes it
  */
 export async function checkFreePorts(ports: readonly FixedPort[]): Promise<void> {
   const checks = await Promise.all(
@@ -63,14 +63,14 @@ export async function checkFreePorts(ports: readonly FixedPort[]): Promise<void>
     .slice(0, TAKEN_SHOWN_MAX)
     .map(
       ({ entry, reason }) =>
-        `port ${entry.port} (${entry.owner}) ${reason}; ${entry.option} moves it`,
+        `port ${entry.port} (${entry.owner}) ${reason}; change it with ${entry.option}`,
     );
   if (taken.length > lines.length) lines.push(`and ${taken.length - lines.length} more`);
   throw new LocalClusterError('PORT_TAKEN', lines.join('\n'));
 }
 
-// Some systems let a second server listen on 127.0.0.1 while another has the port on all addresses, so that
-// connecting is tried too.
+// Also tries to connect, because some systems allow binding 127.0.0.1 while another process listens on the wildcard
+// address.
 async function findBindProblem(port: number): Promise<string | null> {
   if (await acceptsConnections(port)) return 'is already in use';
   const server = createServer().listen({ port, host: '127.0.0.1', exclusive: true });
@@ -80,7 +80,7 @@ async function findBindProblem(port: number): Promise<string | null> {
   } catch (error) {
     const code = getErrorCode(error);
     if (code === 'EADDRINUSE') return 'is already in use';
-    if (code === 'EACCES') return 'may not be used by this user';
+    if (code === 'EACCES') return 'cannot be used: permission denied';
     return `cannot be used: ${code}`;
   } finally {
     server.close();
@@ -91,7 +91,7 @@ async function acceptsConnections(port: number): Promise<boolean> {
   const socket = connect(port, '127.0.0.1');
   try {
     await once(socket, 'connect');
-    // A connection from a port to itself is possible on loopback; it says that nobody listens there.
+    // A TCP self-connection is possible on loopback, and means that nothing is listening.
     return socket.localPort !== port;
   } catch (error) {
     if (getErrorCode(error) === '') throw error;

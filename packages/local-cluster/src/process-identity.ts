@@ -8,20 +8,20 @@ import { getErrorCode } from './errors.ts';
  * @returns `null` if the process does not exist or is a zombie.
  */
 export function getProcessStartTime(pid: number): string | null {
-  return process.platform === 'linux' ? startInProc(pid) : startByPs(pid);
+  return process.platform === 'linux' ? readStartTimeFromProc(pid) : readStartTimeFromPs(pid);
 }
 
-function startInProc(pid: number): string | null {
+function readStartTimeFromProc(pid: number): string | null {
   const stat = readProc(`/proc/${pid}/stat`);
   if (stat === null) return null;
-  // The second field is the program's name in parentheses, which may hold blanks and parentheses itself.
+  // The second field is the program name in parentheses, and may itself contain spaces and parentheses.
   const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
   const [state = 'X'] = fields;
   const startTicks = fields[19];
   if (startTicks === undefined || state === 'X') return null;
-  // The first thread of a killed process may be gone while others still hold its ports.
+  // The main thread of a killed process can be a zombie while other threads still hold its ports.
   if (state === 'Z' && countThreads(pid) <= 1) return null;
-  // Ticks count from the boot, and the ids begin anew with each boot.
+  // Start ticks and process IDs are only unique within one boot.
   return `${readProc('/proc/sys/kernel/random/boot_id')?.trim() ?? ''}:${startTicks}`;
 }
 
@@ -44,7 +44,7 @@ function readProc(file: string): string | null {
   }
 }
 
-function startByPs(pid: number): string | null {
+function readStartTimeFromPs(pid: number): string | null {
   const env = { LC_ALL: 'C', TZ: 'UTC' };
   const { stdout } = spawnSync('/bin/ps', ['-o', 'stat=,lstart=', '-p', String(pid)], {
     env,

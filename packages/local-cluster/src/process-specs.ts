@@ -1,6 +1,6 @@
 import path from 'node:path';
 
-import { portOf } from '@undermoon/cluster-meta';
+import { getAddressPort } from '@undermoon/cluster-meta';
 
 import type { ChildSpec, ProcessKind } from './child.ts';
 import type { Engine } from './engine.ts';
@@ -21,7 +21,7 @@ export interface SpecFactory {
   redis(planned: PlannedProcess): BuildSpec;
 }
 
-/** What all processes of a cluster share. */
+/** Inputs shared by all processes of a cluster. */
 export interface SpecContext {
   readonly plan: ClusterPlan;
   readonly directory: RunDirectory;
@@ -83,12 +83,14 @@ export function createSpecFactory(context: SpecContext): SpecFactory {
       program('proxy', planned, {
         announce_address: planned.address,
         replica_address: planned.replicaAddress,
-        ...(planned.standaloneAddress === null ? {} : { plain_address: planned.standaloneAddress }),
+        ...(planned.standaloneAddress === null
+          ? {}
+          : { standalone_address: planned.standaloneAddress }),
         ...(planned.readyAddress === null ? {} : { ready_address: planned.readyAddress }),
       }),
     redis: (planned) => (overrides) => {
       const dir = directory.createDataDirectory(planned.name);
-      const own = { port: portOf(planned.address), dir };
+      const own = { port: getAddressPort(planned.address), dir };
       return {
         ...common('redis', planned),
         file: engine.file,

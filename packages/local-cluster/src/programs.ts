@@ -4,19 +4,19 @@ import path from 'node:path';
 
 import { LocalClusterError, getErrorCode } from './errors.ts';
 
-/** The programs that `up` starts besides Redis servers. */
+/** The undermoon programs that a local cluster runs. */
 export type ProgramName = 'undermoon-broker' | 'undermoon-coordinator' | 'undermoon-proxy';
 
 /**
- * The JavaScript file of another program, which is a dependency of this one.
+ * Resolves the entry script of a program from this package's dependencies.
  * @throws LocalClusterError PROGRAM_MISSING
  */
 export function resolveProgram(name: ProgramName): string {
   const manifest = resolveManifest(name);
   const bin = readBinPath(manifest, name);
-  if (bin === null) throw missing(name, `${manifest} names no program of that name`);
+  if (bin === null) throw missing(name, `${manifest} has no matching "bin" entry`);
   const file = path.resolve(path.dirname(manifest), bin);
-  if (!existsSync(file)) throw missing(name, `there is no ${file}`);
+  if (!existsSync(file)) throw missing(name, `${file} does not exist`);
   return file;
 }
 
@@ -40,6 +40,6 @@ function readBinPath(manifest: string, name: ProgramName): string | null {
 }
 
 function missing(name: ProgramName, reason: string): LocalClusterError {
-  const fix = 'install undermoon again, or in a checkout of its repository run: pnpm run build';
+  const fix = 'reinstall undermoon, or in a source checkout run: pnpm run build';
   return new LocalClusterError('PROGRAM_MISSING', `cannot start ${name}: ${reason}; ${fix}`);
 }

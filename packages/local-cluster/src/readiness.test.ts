@@ -4,7 +4,7 @@ import { waitUntilReady } from './readiness.ts';
 
 const LIVE = new AbortController().signal;
 
-it('waits until nothing is missing', async () => {
+it('waits until no problems remain', async () => {
   const left = [['a', 'b'], ['b'], []];
   await waitUntilReady({
     check: () => Promise.resolve(left.shift() ?? ['too late']),
@@ -14,7 +14,7 @@ it('waits until nothing is missing', async () => {
   expect(left).toEqual([]);
 });
 
-it('names what is missing at the deadline', async () => {
+it('lists the remaining problems at the deadline', async () => {
   const missing = Array.from({ length: 12 }, (_, index) => `proxy ${index} does not answer`);
   const wait = waitUntilReady({
     check: () => Promise.resolve(missing),
@@ -26,7 +26,7 @@ it('names what is missing at the deadline', async () => {
   );
 });
 
-it('ends when the start is given up', async () => {
+it('rejects when it is aborted', async () => {
   const wait = waitUntilReady({
     check: () => Promise.resolve(['something']),
     deadline: { at: Date.now() + 60_000, limitMs: 60_000, signal: AbortSignal.abort() },

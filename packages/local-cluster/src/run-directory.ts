@@ -21,7 +21,7 @@ export interface ClaimOptions {
   readonly onWarning: (text: string) => void;
 }
 
-// Also keeps the folder out of the repository that it may lie in.
+// Marks the directory as ours, and also keeps it out of an enclosing Git repository.
 const MARKER_FILE = '.gitignore';
 const MARKER_TEXT = '# made by "undermoon up", which empties this folder at each start\n*\n';
 
@@ -43,7 +43,7 @@ export class RunDirectory {
     return path.join(this.path, 'logs');
   }
 
-  /** Makes a folder for the data of one process and returns its path. */
+  /** Creates the data directory of one process and returns its path. */
   createDataDirectory(name: string): string {
     const folder = path.join(this.path, name);
     makeFolders(folder);
@@ -51,42 +51,43 @@ export class RunDirectory {
   }
 
   /**
-   * Writes the record; from here on another run is refused.
-   * @throws LocalClusterError DIRECTORY_IN_USE when another run was faster
+   * Creates the run file, which locks the directory against other runs.
+   * @throws LocalClusterError DIRECTORY_IN_USE if another run created it first
    */
   begin(run: { readonly broker: string; readonly cluster: string }): void {
     const self = identify('up', process.pid);
-    if (self === null) throw new Error('this process is not among the processes of the system');
+    if (self === null) throw new Error('cannot determine the start time of this process');
     if (!createRunFile(this.path, { self, ...run, processes: [] })) {
       throw new LocalClusterError(
         'DIRECTORY_IN_USE',
-        `another "undermoon up" starts in ${this.path}`,
+        `another "undermoon up" is starting in ${this.path}`,
       );
     }
     this.#self = { self, ...run };
   }
 
-  /** Puts a process on record. To be called in the same turn in which it was started. */
+  /** Adds a process to the run file. Call it in the tick in which the process was spawned. */
   add(name: string, pid: number): void {
     const entry = identify(name, pid);
-    // It has ended already.
+    // The process has already exited.
     if (entry === null) return;
     this.#processes.set(pid, entry);
     this.#write();
   }
 
-  /** Takes a process that has ended off the record, if the record can be written. */
+  /** Removes an exited process from the run file. Write errors are ignored. */
   remove(pid: number): void {
     if (!this.#processes.delete(pid)) return;
     try {
       this.#write();
     } catch (error) {
-      // Somebody has deleted the folder, or the disk is full. The next run sees that the process has ended.
+      // The directory was deleted or the disk is full. A stale entry is harmless: the next run checks whether the
+      // process is alive.
       if (getErrorCode(error) === '') throw error;
     }
   }
 
-  /** Ends the record: nothing of this run is left. */
+  /** Deletes the run file. Call it after all processes have exited. */
   release(): void {
     if (this.#self === null) return;
     this.#self = null;
@@ -118,7 +119,7 @@ export async function claimRunDirectory({
       `options.directory: ${directory} cannot be used: ${getErrorCode(error)}`,
     );
   }
-  if (names.length > 0) checkOwn(directory, names);
+  if (names.length > 0) checkOwnership(directory, names);
   await cleanUpPreviousRun(directory, onWarning);
   for (const name of names.filter((entry) => OWN_ENTRY.test(entry))) {
     rmSync(path.join(directory, name), { recursive: true, force: true });
@@ -128,8 +129,8 @@ export async function claimRunDirectory({
   return new RunDirectory(directory);
 }
 
-// Emptying a folder that somebody else filled would be a bad surprise.
-function checkOwn(directory: string, names: readonly string[]): void {
+// Never empty a directory that contains files we did not create.
+function checkOwnership(directory: string, names: readonly string[]): void {
   const hasMarker =
     names.includes(MARKER_FILE) &&
     readFileSync(path.join(directory, MARKER_FILE), 'utf8') === MARKER_TEXT;
@@ -137,8 +138,8 @@ function checkOwn(directory: string, names: readonly string[]): void {
   if (hasMarker && foreign === undefined) return;
   throw new LocalClusterError(
     'DIRECTORY_NOT_EMPTY',
-    `options.directory: ${directory} holds other files (such as ${foreign ?? names[0]}); ` +
-      'name an empty or a new folder, since "undermoon up" empties it at each start',
+    `options.directory: ${directory} contains unrelated files (such as ${foreign ?? names[0]}); ` +
+      'use an empty or new directory, because "undermoon up" empties it on every start',
   );
 }
 
@@ -150,27 +151,27 @@ async function cleanUpPreviousRun(
   if (record === 'none') return;
   if (record === 'damaged') {
     onWarning(
-      `${getRunFilePath(directory)} is damaged; processes of an earlier run can not be told from it`,
+      `${getRunFilePath(directory)} is corrupt; cannot clean up processes of an earlier run`,
     );
     return;
   }
   if (isAlive(record.self)) {
     throw new LocalClusterError(
       'DIRECTORY_IN_USE',
-      `another "undermoon up" with process id ${record.self.pid} runs in ${directory}; ` +
-        'stop it, or choose another folder with options.directory and other ports',
+      `another "undermoon up" (pid ${record.self.pid}) is running in ${directory}; ` +
+        'stop it, or use other ports and set options.directory to another directory',
     );
   }
   const left = record.processes.filter(isAlive);
   if (left.length === 0) {
     onWarning(
-      `cleaning up: the run with process id ${record.self.pid} was killed; none of its processes is left`,
+      `cleaning up: the previous run (pid ${record.self.pid}) was killed; none of its processes are still running`,
     );
     return;
   }
   const list = left.map(({ name, pid }) => `${name} (${pid})`).join(', ');
   onWarning(
-    `cleaning up: the run with process id ${record.self.pid} was killed and left ${list}; ending them`,
+    `cleaning up: the previous run (pid ${record.self.pid}) was killed and left ${list} running; killing them`,
   );
   for (const { pid } of left) killIfRunning(pid);
   await waitUntilGone(left);
@@ -200,7 +201,7 @@ async function waitUntilGone(left: readonly RecordedProcess[]): Promise<void> {
       const pids = left.filter(isAlive).map(({ pid }) => pid);
       throw new LocalClusterError(
         'DIRECTORY_IN_USE',
-        `processes of an earlier run do not end: ${pids.join(', ')}`,
+        `processes of an earlier run did not exit: ${pids.join(', ')}`,
       );
     }
     await delay(GONE_POLL_MS);

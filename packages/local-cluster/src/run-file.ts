@@ -22,36 +22,36 @@ export interface RunRecord {
 const RUN_FILE = 'run.json';
 const FORMAT = 'undermoon-run-1';
 
-/** The file of a folder's run. */
+/** Returns the path of the run file in a cluster's directory. */
 export function getRunFilePath(directory: string): string {
   return path.join(directory, RUN_FILE);
 }
 
-/** Makes the file. Returns false, and changes nothing, when there is one already. */
+/** Creates the run file atomically. Returns `false` if it already exists. */
 export function createRunFile(directory: string, record: RunRecord): boolean {
-  const draft = writeDraft(directory, record);
+  const tempFile = writeTempFile(directory, record);
   try {
-    linkSync(draft, getRunFilePath(directory));
+    linkSync(tempFile, getRunFilePath(directory));
     return true;
   } catch (error) {
     if (getErrorCode(error) === 'EEXIST') return false;
     throw error;
   } finally {
-    rmSync(draft);
+    rmSync(tempFile);
   }
 }
 
-/** Replaces the file at once: a reader sees the old or the new one. */
+/** Replaces the run file atomically. */
 export function replaceRunFile(directory: string, record: RunRecord): void {
-  renameSync(writeDraft(directory, record), getRunFilePath(directory));
+  renameSync(writeTempFile(directory, record), getRunFilePath(directory));
 }
 
-function writeDraft(directory: string, record: RunRecord): string {
-  const draft = `${getRunFilePath(directory)}.${process.pid}`;
-  writeFileSync(draft, `${JSON.stringify({ format: FORMAT, ...record }, null, 2)}\n`, {
+function writeTempFile(directory: string, record: RunRecord): string {
+  const tempFile = `${getRunFilePath(directory)}.${process.pid}`;
+  writeFileSync(tempFile, `${JSON.stringify({ format: FORMAT, ...record }, null, 2)}\n`, {
     mode: 0o600,
   });
-  return draft;
+  return tempFile;
 }
 
 /**

@@ -17,11 +17,11 @@ export interface WorkloadReport {
 
 const WORKERS = 16;
 const KEYS_PER_WORKER = 200;
-/** Together with the pause before each, it waits out a failover. */
+/** With `RETRY_MS` between attempts, this is enough to outlast a failover. */
 const ATTEMPTS_MAX = 300;
 const RETRY_MS = 100;
 
-/** A stock cluster client that writes and reads keys of all slots, and expects to find what it wrote. */
+/** Writes keys across all slots with an unmodified cluster client, and verifies them by reading them back. */
 export class TourWorkload {
   readonly #client: Cluster;
   readonly #end = new AbortController();
@@ -47,7 +47,7 @@ export class TourWorkload {
 
   private constructor(client: Cluster) {
     this.#client = client;
-    // Commands that fail say so themselves.
+    // Ignore connection errors. Failed commands are counted in `#send`.
     this.#client.on('error', () => undefined);
     this.#work = Promise.all(Array.from({ length: WORKERS }, (_, worker) => this.#run(worker)));
   }
@@ -69,7 +69,7 @@ export class TourWorkload {
     return this.report;
   }
 
-  /** At once, whatever is under way. */
+  /** Stops immediately, without waiting for in-flight commands. */
   stop(): void {
     this.#end.abort();
     this.#client.disconnect();
@@ -84,7 +84,7 @@ export class TourWorkload {
         expected === undefined ? undefined : await this.#send(() => this.#client.get(key));
       if (found !== undefined && found !== expected) {
         this.#lost += 1;
-        this.#firstError ??= `${key} has ${found}, ${expected} was written`;
+        this.#firstError ??= `${key}: expected ${expected}, got ${found}`;
       }
       const reply = await this.#send(() => this.#client.set(key, `${number}`));
       if (reply === undefined) written.delete(key);
@@ -92,7 +92,7 @@ export class TourWorkload {
     }
   }
 
-  /** Undefined: there was an error. */
+  /** Returns the reply, or `undefined` if the command failed. */
   async #send<T>(send: () => Promise<T>): Promise<T | undefined> {
     const since = performance.now();
     try {

@@ -29,7 +29,7 @@ export class Watchdog {
       env: {},
     });
     this.pid = this.#shell.pid ?? -1;
-    // Without a guard the record of the run is what the next run cleans up by.
+    // If the watchdog fails, the next run still cleans up using the run file.
     this.#shell.on('error', () => undefined);
     this.#shell.stdin?.on('error', () => undefined);
     this.#shell.unref();
@@ -49,7 +49,7 @@ export class Watchdog {
     const ended = new Promise<void>((resolve) => {
       this.#shell.once('close', () => resolve());
     });
-    // Until here it did not keep this process alive; now its end is what is waited for.
+    // Keep the event loop alive until the shell has exited.
     this.#shell.ref();
     this.#shell.stdin?.end('leave\n');
     await ended;

@@ -35,10 +35,10 @@ it('reports the exit code and the end of the log', async () => {
   expect(child.createExitError()).toMatchObject({
     code: 'CHILD_FAILED',
     message: [
-      'broker (127.0.0.1:1) ended with exit code 3; the end of its log:',
+      'broker (127.0.0.1:1) exited with code 3; last log lines:',
       '  first',
       '  last',
-      `the whole log: ${path.join(folder, 'broker.log')}`,
+      `full log: ${path.join(folder, 'broker.log')}`,
     ].join('\n'),
   });
 });
@@ -48,5 +48,5 @@ it('reports the exit even if the log was deleted', async () => {
   rmSync(folder, { recursive: true });
   child.kill('SIGKILL');
   expect(await child.exited).toEqual({ code: null, signal: 'SIGKILL' });
-  expect(child.createExitError().message).toContain('was ended by SIGKILL; its log is empty');
+  expect(child.createExitError().message).toContain('was killed by SIGKILL; its log is empty');
 });

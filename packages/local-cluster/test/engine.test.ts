@@ -15,7 +15,7 @@ beforeAll(async () => {
 });
 afterAll(() => rm(directory, { recursive: true }));
 
-/** A folder with programs in it. */
+/** Creates a directory with fake programs. */
 async function folder(name: string, programs: Readonly<Record<string, string>>): Promise<string> {
   const at = await mkdtemp(path.join(directory, name));
   for (const [program, text] of Object.entries(programs)) {
@@ -28,7 +28,7 @@ async function folder(name: string, programs: Readonly<Record<string, string>>):
 
 const prints = (text: string): string => `#!/bin/sh\necho '${text}'\n`;
 
-it('takes the named server, under the name that makes it one', async () => {
+it('uses the given binary, with an argv[0] that selects server mode', async () => {
   const link = path.join(directory, 'redis-check-rdb');
   await symlink(REAL, link);
   const engine = await findEngine(link, {});
@@ -36,7 +36,7 @@ it('takes the named server, under the name that makes it one', async () => {
   expect(engine.version).toMatch(/^(?:Redis|Valkey) \d+\.\d+\.\d+$/);
 });
 
-it('prefers a server by name over a checker, over all folders of PATH', async () => {
+it('prefers a server binary to an RDB checker anywhere in PATH', async () => {
   const checker = await folder('a', { 'redis-check-rdb': prints('Redis server v=1.0.0 x') });
   const server = await folder('b', { 'valkey-server': prints('Valkey server v=8.0.1 sha=0') });
   const search = { PATH: ['', checker, server].join(path.delimiter) };
@@ -50,7 +50,7 @@ it('prefers a server by name over a checker, over all folders of PATH', async ()
   });
 });
 
-it('passes over what bears the name and is no server', async () => {
+it('skips files that have a server name but are not servers', async () => {
   const wrong = await folder('c', {
     'redis-server': prints('hello'),
     'valkey-server': '#!/bin/sh\nexit 3\n',
@@ -61,7 +61,7 @@ it('passes over what bears the name and is no server', async () => {
   expect(engine.file).toBe(path.join(right, 'valkey-check-rdb'));
 });
 
-it('refuses a named file that is no server, with where the name came from', async () => {
+it('rejects a given file that is not a server, and names the option', async () => {
   for (const file of [path.join(directory, 'missing'), directory, '/bin/sh']) {
     await expect(findEngine(undefined, { UNDERMOON_ENGINE: file })).rejects.toMatchObject({
       code: 'NO_ENGINE',
@@ -70,7 +70,7 @@ it('refuses a named file that is no server, with where the name came from', asyn
   }
 });
 
-it('says how to install one when there is none', async () => {
+it('prints installation instructions if no server is found', async () => {
   const empty = await folder('e', {});
   const failure = findEngine(undefined, { PATH: empty });
   await expect(failure).rejects.toMatchObject({ code: 'NO_ENGINE' });

@@ -35,13 +35,13 @@ function sleeper(): ChildProcess & { readonly pid: number } {
   return Object.assign(child, { pid: child.pid });
 }
 
-/** The folder of a run that was killed and left processes. */
+/** Creates the directory of a killed run that left processes behind. */
 async function abandoned(processes: RunRecord['processes']): Promise<void> {
   await claim();
   createRunFile(directory, { self: GONE, ...RUN, processes });
 }
 
-it('makes the folder, records processes, and leaves no record behind', async () => {
+it('creates the directory, records processes, and removes the run file on release', async () => {
   const folder = await claim();
   folder.begin(RUN);
   const child = sleeper();
@@ -56,7 +56,7 @@ it('makes the folder, records processes, and leaves no record behind', async () 
   expect(readdirSync(directory).toSorted()).toEqual(['.gitignore', 'logs']);
 });
 
-it('goes on when somebody deletes it', async () => {
+it('tolerates deletion of the directory', async () => {
   const folder = await claim();
   folder.begin(RUN);
   const child = sleeper();
@@ -67,15 +67,15 @@ it('goes on when somebody deletes it', async () => {
   expect(readRunFile(directory)).toBe('none');
 });
 
-it('refuses a folder whose run lives, with its process id', async () => {
+it('rejects a directory that is in use, and reports the process ID', async () => {
   const folder = await claim();
   folder.begin(RUN);
   await expect(claim()).rejects.toMatchObject({ code: 'DIRECTORY_IN_USE' });
-  await expect(claim()).rejects.toThrow(`process id ${process.pid} runs in ${directory}`);
-  expect(() => folder.begin(RUN)).toThrow('another "undermoon up" starts in');
+  await expect(claim()).rejects.toThrow(`(pid ${process.pid}) is running in ${directory}`);
+  expect(() => folder.begin(RUN)).toThrow('another "undermoon up" is starting in');
 });
 
-it('ends what a killed run left, and says what', async () => {
+it('kills and reports the leftovers of a killed run', async () => {
   const child = sleeper();
   await abandoned([
     { name: 'redis-8001', pid: child.pid, start: getProcessStartTime(child.pid) ?? '' },
@@ -84,21 +84,21 @@ it('ends what a killed run left, and says what', async () => {
   await claim();
   expect(await ended).toEqual([null, 'SIGKILL']);
   expect(notes).toEqual([
-    `cleaning up: the run with process id ${GONE.pid} was killed and left redis-8001 (${child.pid}); ending them`,
+    `cleaning up: the previous run (pid ${GONE.pid}) was killed and left redis-8001 (${child.pid}) running; killing them`,
   ]);
 });
 
-it('never touches another process that got the same id', async () => {
+it('never kills an unrelated process with a reused ID', async () => {
   const child = sleeper();
   await abandoned([{ name: 'redis-8001', pid: child.pid, start: 'an earlier time' }]);
   await claim();
   expect(notes).toEqual([
-    `cleaning up: the run with process id ${GONE.pid} was killed; none of its processes is left`,
+    `cleaning up: the previous run (pid ${GONE.pid}) was killed; none of its processes are still running`,
   ]);
   expect(getProcessStartTime(child.pid)).not.toBeNull();
 });
 
-it('says when the record is damaged, and goes on', async () => {
+it('warns about a corrupt run file and continues', async () => {
   for (const text of [
     '',
     '{',
@@ -109,11 +109,11 @@ it('says when the record is damaged, and goes on', async () => {
     await claim();
     writeFileSync(getRunFilePath(directory), text);
     await claim();
-    expect(notes.splice(0)).toEqual([expect.stringContaining('run.json is damaged')]);
+    expect(notes.splice(0)).toEqual([expect.stringContaining('run.json is corrupt')]);
   }
 });
 
-it('empties its own folder', async () => {
+it('empties a directory that it created', async () => {
   const folder = await claim();
   writeFileSync(path.join(folder.createDataDirectory('redis-8001'), 'dump.rdb'), 'x');
   writeFileSync(path.join(folder.logs, 'broker.log'), 'x');
@@ -122,18 +122,18 @@ it('empties its own folder', async () => {
   expect(readdirSync(folder.logs)).toEqual([]);
 });
 
-it('refuses a folder with anything else in it, and leaves it as it is', async () => {
+it('rejects a directory with unrelated files and leaves it unchanged', async () => {
   mkdirSync(directory);
   writeFileSync(path.join(directory, 'thesis.txt'), 'x');
   await expect(claim()).rejects.toMatchObject({ code: 'DIRECTORY_NOT_EMPTY' });
-  await expect(claim()).rejects.toThrow('holds other files (such as thesis.txt)');
+  await expect(claim()).rejects.toThrow('contains unrelated files (such as thesis.txt)');
   writeFileSync(path.join(directory, '.gitignore'), 'node_modules\n');
   rmSync(path.join(directory, 'thesis.txt'));
   await expect(claim()).rejects.toMatchObject({ code: 'DIRECTORY_NOT_EMPTY' });
   expect(readdirSync(directory)).toEqual(['.gitignore']);
 });
 
-it('names a folder that cannot be made', async () => {
+it('reports a directory that cannot be created', async () => {
   writeFileSync(directory, 'a file');
   await expect(claim()).rejects.toMatchObject({
     code: 'DIRECTORY_UNUSABLE',

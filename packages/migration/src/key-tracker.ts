@@ -1,5 +1,5 @@
 import type { Buffer } from 'node:buffer';
-import { accept, refuse, type Outcome } from '@undermoon/runtime';
+import { ok, err, type Outcome } from '@undermoon/runtime';
 import { describeError } from './error-replies.ts';
 import { ReplyReader, ReplyError } from './reply-reader.ts';
 import { ServerLink, type LinkOptions } from './server-link.ts';
@@ -46,10 +46,10 @@ export class KeyTracker {
       const reply = await this.#link.tryCall(command, /^(?:ERR|NOPERM|NOPROTO)\b/);
       if (!(reply instanceof ReplyError)) continue;
       const { address } = this.#link;
-      return refuse('REFUSED', describeError(command.join(' '), address, reply.message));
+      return err('REFUSED', describeError(command.join(' '), address, reply.message));
     }
     this.#initialSwapCount = await this.#countSwaps();
-    return accept(null);
+    return ok(null);
   }
 
   /**

@@ -12,7 +12,7 @@ import {
   type ClientStats,
 } from './transfer-pace.ts';
 import { ReplyReader } from './reply-reader.ts';
-import type { CopySpeed } from './transfer-types.ts';
+import type { TransferSpeed } from './transfer-types.ts';
 import type { ServerLink } from './server-link.ts';
 import type { LatencyProbe } from './latency-probe.ts';
 
@@ -61,7 +61,7 @@ export class RateController {
     return this.#pace.bytesPerSecond !== null && this.#fixed <= GENTLE_RATE_MAX;
   }
 
-  set speed({ limit = 0, fixed = 0 }: CopySpeed) {
+  set speed({ limit = 0, fixed = 0 }: TransferSpeed) {
     if (limit === this.#limit && fixed === this.#fixed) return;
     this.#fixed = fixed;
     this.#limit = limit;

@@ -4,7 +4,7 @@ import type tls from 'node:tls';
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { encodeCommand, INCOMPLETE, ReplyStream, scanReply } from '@undermoon/resp';
 import { openConnection, type RedisCredentials } from '@undermoon/resp/node';
-import { accept, refuse, type Clock, type Outcome } from '@undermoon/runtime';
+import { ok, err, type Clock, type Outcome } from '@undermoon/runtime';
 import type { TransferProgress } from './transfer-types.ts';
 import {
   describeError,
@@ -23,7 +23,7 @@ export interface TransferEndpoint {
   readonly tls?: tls.ConnectionOptions | null;
   readonly credentials?: RedisCredentials | null;
   /** The `run_id` that the source must have. `null` rejects every server; `undefined` accepts any. */
-  readonly run?: string | null | undefined;
+  readonly runId?: string | null | undefined;
 }
 
 export interface LinkOptions {
@@ -164,8 +164,8 @@ export class ServerLink {
     const { address } = this.#options.server;
     const lost = this.closed.then(() =>
       this.#isRejected
-        ? refuse('REFUSED', this.#reason)
-        : refuse('UNREACHABLE', `${address}: ${this.#reason}`),
+        ? err('REFUSED', this.#reason)
+        : err('UNREACHABLE', `${address}: ${this.#reason}`),
     );
     return Promise.race([this.#handshake(), lost]);
   }
@@ -173,7 +173,7 @@ export class ServerLink {
   async #handshake(): Promise<Outcome<null, 'UNREACHABLE' | 'REFUSED'>> {
     const { clock, name, server } = this.#options;
     const isConnected = await this.#connected;
-    if (!isConnected) return refuse('UNREACHABLE', `${server.address}: ${this.#reason}`);
+    if (!isConnected) return err('UNREACHABLE', `${server.address}: ${this.#reason}`);
     this.#isOpen = true;
     this.readAt = clock.monotonicMs();
     this.#watchReplyTimeout();
@@ -185,7 +185,7 @@ export class ServerLink {
     const setName = ['CLIENT', 'SETNAME', name];
     if (this.#options.requiresName === true) await this.call(setName);
     else await this.tryCall(setName, UNAVAILABLE_ERROR);
-    return accept(null);
+    return ok(null);
   }
 
   get isUp(): boolean {
@@ -450,7 +450,7 @@ export class ServerLink {
 }
 
 /** Returns the server whose reply is most overdue, or `null` if all are responsive. */
-export function findUnresponsive(links: readonly ServerLink[]): TransferProgress['silent'] {
+export function findUnresponsive(links: readonly ServerLink[]): TransferProgress['unresponsive'] {
   const [longest] = links.toSorted((left, right) => right.unresponsiveMs - left.unresponsiveMs);
   if (longest === undefined || longest.unresponsiveMs < UNRESPONSIVE_MS_MIN) return null;
   return { address: longest.address, ms: longest.unresponsiveMs };

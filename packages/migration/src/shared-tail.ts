@@ -1,6 +1,6 @@
 import type { ReplicatedCommand } from '@undermoon/replication-stream';
 import type { Outcome } from '@undermoon/runtime';
-import type { CopyFault } from './transfer-types.ts';
+import type { TransferErrorCode } from './transfer-types.ts';
 import { SourceTail, type TailOptions } from './source-tail.ts';
 
 /** A transfer that falls this far behind the others gets its own replication connection. */
@@ -27,7 +27,7 @@ interface Reader {
 export class SharedTail {
   readonly #tail: SourceTail;
   readonly #readers = new Set<Reader>();
-  #opened: Promise<Outcome<number, CopyFault>> | null = null;
+  #opened: Promise<Outcome<number, TransferErrorCode>> | null = null;
   readonly #publishers: ((channel: string) => void)[] = [];
   #isOpen = false;
 
@@ -77,7 +77,7 @@ export class SharedTail {
     };
   }
 
-  async #open(isMarked: boolean): Promise<Outcome<number, CopyFault>> {
+  async #open(isMarked: boolean): Promise<Outcome<number, TransferErrorCode>> {
     // Every transfer publishes the marker, because any of them may have ended by now.
     const publishAll = (channel: string): void => {
       for (const publish of this.#publishers) publish(channel);

@@ -1,18 +1,18 @@
-import { accept, refuse, type Clock, type Logger, type Outcome } from '@undermoon/runtime';
+import { ok, err, type Clock, type Logger, type Outcome } from '@undermoon/runtime';
 import { SLOT_COUNT, type SlotRanges } from '@undermoon/slots';
 import { TransferAttempt, type AttemptEnd } from './transfer-attempt.ts';
 import {
   DEFAULT_TRANSFER_LIMITS,
-  type CopyFault,
+  type TransferErrorCode,
   type TransferLimits,
   type TransferProgress,
-  type CopySpeed,
+  type TransferSpeed,
 } from './transfer-types.ts';
 import type { TransferEndpoint } from './server-link.ts';
 import { SharedSource } from './shared-source.ts';
 import { sweepSlots, type SlotSweep } from './sweep-slots.ts';
 
-/** Options of `startSlotCopy`. */
+/** Options of `startSlotTransfer`. */
 export interface SlotTransferOptions {
   readonly source: TransferEndpoint;
   /** Pass the same object to all transfers from one source to share a stream and a scan. Default: not shared. */
@@ -34,44 +34,44 @@ export interface SlotTransferOptions {
   readonly isAllowed?: () => Promise<boolean>;
   /**
    * With client tracking, restart if the source has executed any SWAPDB, because tracking does not report it. Disable
-   * this only if clients cannot run SWAPDB and the source receives `IDLE_WRITE`. Default: `true`.
+   * this only if clients cannot run SWAPDB and the source receives `NOOP_WRITE`. Default: `true`.
    */
   readonly detectSwapDb?: boolean;
   readonly limits?: Partial<TransferLimits>;
 }
 
 /** A transfer of slots between two Redis servers that stays in sync while clients keep writing to the source. */
-export interface SlotCopy {
+export interface SlotTransfer {
   readonly progress: TransferProgress;
   /** Resolves when every key has been copied and the remaining lag fits in a short pause, or with an error result. */
-  readonly ready: Promise<Outcome<void, CopyFault>>;
+  readonly ready: Promise<Outcome<void, TransferErrorCode>>;
   /**
    * Call this after blocking writes to the slots on the source. Resolves when the destination has executed all
    * earlier writes; nothing more is written until `resume`. After `timeoutMs`, it resolves with `TIMED_OUT` and the
    * transfer continues.
    */
-  finish(options: { readonly timeoutMs: number }): Promise<Outcome<void, CopyFault>>;
+  finish(options: { readonly timeoutMs: number }): Promise<Outcome<void, TransferErrorCode>>;
   /** Stops reading values. Client writes are still forwarded so that the transfer does not fall behind. */
   pause(): void;
   /** Continues after `pause`, or after `finish` if the cut-over was abandoned. */
   resume(): void;
-  setSpeed(speed: CopySpeed): void;
+  setSpeed(speed: TransferSpeed): void;
   /** Stops the transfer. Nothing is written to the destination after the promise resolves. */
   stop(): Promise<void>;
 }
 
 /** Starts a transfer. If it fails or is stopped, the keys copied so far remain on the destination. */
-export function startSlotCopy(options: SlotTransferOptions): SlotCopy {
+export function startSlotTransfer(options: SlotTransferOptions): SlotTransfer {
   return new Transfer(options);
 }
 
-class Transfer implements SlotCopy {
-  readonly ready: Promise<Outcome<void, CopyFault>>;
+class Transfer implements SlotTransfer {
+  readonly ready: Promise<Outcome<void, TransferErrorCode>>;
   readonly #options: SlotTransferOptions;
   readonly #limits: TransferLimits;
   readonly #isMoving: (slot: number) => boolean;
   readonly #running: Promise<void>;
-  #settleReady: (outcome: Outcome<void, CopyFault>) => void = () => undefined;
+  #settleReady: (outcome: Outcome<void, TransferErrorCode>) => void = () => undefined;
   #attempt: TransferAttempt | null = null;
   #sweep: SlotSweep | null = null;
   #cancelDelay: () => void = () => undefined;
@@ -79,7 +79,7 @@ class Transfer implements SlotCopy {
   /** Reported while no attempt is running. */
   #lastProgress = NO_PROGRESS;
   #isPaused = false;
-  #speed: CopySpeed = {};
+  #speed: TransferSpeed = {};
   #end: AttemptEnd | null = null;
 
   constructor(options: SlotTransferOptions) {
@@ -98,11 +98,15 @@ class Transfer implements SlotCopy {
     return { ...progress, phase, restarts: this.#restarts };
   }
 
-  async finish({ timeoutMs }: { readonly timeoutMs: number }): Promise<Outcome<void, CopyFault>> {
+  async finish({
+    timeoutMs,
+  }: {
+    readonly timeoutMs: number;
+  }): Promise<Outcome<void, TransferErrorCode>> {
     const { clock, waitForReplica = false } = this.#options;
     const attempt = this.#attempt;
-    if (this.#end !== null) return refuse(this.#end.code, this.#end.message);
-    if (attempt === null) return refuse('TIMED_OUT', 'the transfer is still starting');
+    if (this.#end !== null) return err(this.#end.code, this.#end.message);
+    if (attempt === null) return err('TIMED_OUT', 'the transfer is still starting');
     const startedAt = clock.monotonicMs();
     if (!(await attempt.finish(timeoutMs))) {
       return this.#explainUnfinished(
@@ -110,17 +114,20 @@ class Transfer implements SlotCopy {
         `the transfer did not catch up within ${timeoutMs} ms`,
       );
     }
-    if (!waitForReplica) return accept(undefined);
+    if (!waitForReplica) return ok(undefined);
     const left = timeoutMs - (clock.monotonicMs() - startedAt);
-    if (await attempt.isReplicated(left)) return accept(undefined);
+    if (await attempt.isReplicated(left)) return ok(undefined);
     attempt.resume();
     const reason = `no replica of the destination acknowledged the writes within ${timeoutMs} ms`;
     return this.#explainUnfinished(attempt, reason);
   }
 
-  #explainUnfinished({ end }: TransferAttempt, timeoutReason: string): Outcome<void, CopyFault> {
-    if (end === null) return refuse('TIMED_OUT', timeoutReason);
-    return refuse(end.isFinal ? end.code : 'TIMED_OUT', end.message);
+  #explainUnfinished(
+    { end }: TransferAttempt,
+    timeoutReason: string,
+  ): Outcome<void, TransferErrorCode> {
+    if (end === null) return err('TIMED_OUT', timeoutReason);
+    return err(end.isFinal ? end.code : 'TIMED_OUT', end.message);
   }
 
   pause(): void {
@@ -133,7 +140,7 @@ class Transfer implements SlotCopy {
     this.#attempt?.resume();
   }
 
-  setSpeed(speed: CopySpeed): void {
+  setSpeed(speed: TransferSpeed): void {
     this.#speed = speed;
     this.#attempt?.setSpeed(speed);
   }
@@ -195,11 +202,12 @@ class Transfer implements SlotCopy {
     this.#attempt = attempt;
     if (this.#isPaused) attempt.pause();
     attempt.setSpeed(this.#speed);
-    void attempt.ready.then(() => this.#settleReady(accept(undefined)));
+    void attempt.ready.then(() => this.#settleReady(ok(undefined)));
     void attempt.begin();
     const end = await attempt.ended;
     // Keep the final progress visible after `stop`.
-    if (this.#end !== null) this.#lastProgress = { ...attempt.progress, lagBytes: 0, silent: null };
+    if (this.#end !== null)
+      this.#lastProgress = { ...attempt.progress, lagBytes: 0, unresponsive: null };
     this.#attempt = null;
     await attempt.halt();
     return { ...end, wasReady: attempt.isReady };
@@ -217,7 +225,7 @@ class Transfer implements SlotCopy {
 
   #endWith(end: AttemptEnd): void {
     this.#end ??= end;
-    this.#settleReady(refuse(end.code, end.message));
+    this.#settleReady(err(end.code, end.message));
   }
 }
 
@@ -232,5 +240,5 @@ const NO_PROGRESS: Omit<TransferProgress, 'restarts'> = {
   largeValues: 0,
   largeBytesLeft: 0,
   follows: 'writes',
-  silent: null,
+  unresponsive: null,
 };

@@ -1,11 +1,11 @@
 import type { ReplicatedCommand } from '@undermoon/replication-stream';
-import { accept, refuse, type Clock, type Outcome } from '@undermoon/runtime';
+import { ok, err, type Clock, type Outcome } from '@undermoon/runtime';
 import type { WriteSequencer } from './write-sequencer.ts';
 import { describeError, UNAVAILABLE_ERROR } from './error-replies.ts';
 import { MARK_CHANNEL_PREFIX } from './source-tail.ts';
 import { ReplyError } from './reply-reader.ts';
 import { KeyTracker } from './key-tracker.ts';
-import type { CopyFault, TransferLimits, TransferProgress } from './transfer-types.ts';
+import type { TransferErrorCode, TransferLimits, TransferProgress } from './transfer-types.ts';
 import type { TransferEndpoint, ServerLink } from './server-link.ts';
 import type { SharedScan } from './shared-scan.ts';
 import type { SharedSource } from './shared-source.ts';
@@ -64,7 +64,7 @@ export class SourceFollower {
    * @param runId The `run_id` of the source.
    * @param isCluster True for a cluster node, which has a single database and does not replicate PUBLISH.
    */
-  async open(runId: string, isCluster: boolean): Promise<Outcome<FollowStart, CopyFault>> {
+  async open(runId: string, isCluster: boolean): Promise<Outcome<FollowStart, TransferErrorCode>> {
     const { server, name, clock, limits, link, shared, onLost, onRejected } = this.#options;
     const { tail, scan, started } = shared.join(link, runId, {
       ...this.#options,
@@ -76,10 +76,10 @@ export class SourceFollower {
     await started;
     if (!link.isUp) {
       tail.close();
-      return refuse('STOPPED', 'the transfer was stopped');
+      return err('STOPPED', 'the transfer was stopped');
     }
     const offset = await (isCluster ? tail.open(null) : this.#openAtMark(tail));
-    if (offset.ok) return accept({ offset: offset.value, scan });
+    if (offset.ok) return ok({ offset: offset.value, scan });
     if (offset.code !== 'SOURCE_REFUSED' || !link.isUp) return offset;
     // Tracking starts at a different time for each transfer, so pages requested by others may be stale.
     scan.leave(link);
@@ -99,8 +99,8 @@ export class SourceFollower {
     });
     const opened = await this.#tracker.open();
     return opened.ok
-      ? accept({ offset: null, scan })
-      : refuse(offset.code, `${offset.message}; ${opened.message}`);
+      ? ok({ offset: null, scan })
+      : err(offset.code, `${offset.message}; ${opened.message}`);
   }
 
   /** Starts delivering to the sequencer. Earlier writes can be ignored because its scan has not started. */
@@ -165,7 +165,7 @@ export class SourceFollower {
     const { kind, database, offset } = command;
     // Only database 0 is transferred. Proxies keep their own records in the other databases.
     const isOtherDatabase =
-      database > 0 && !/^(flushall|swapdb|function)$/i.test(command.word(0).toString());
+      database > 0 && !/^(flushall|swapdb|function)$/i.test(command.arg(0).toString());
     if (kind !== 'write') sequencer.advanceTo(offset);
     else if (isOtherDatabase) sequencer.onOtherDatabaseCommand(command);
     else sequencer.onCommand(command);
@@ -185,14 +185,14 @@ export class SourceFollower {
    * Opens the stream at a published marker (see `SourceTail.open`). Since Redis 7, ACL users have no channels by
    * default.
    */
-  async #openAtMark(tail: TailReader): Promise<Outcome<number, CopyFault>> {
+  async #openAtMark(tail: TailReader): Promise<Outcome<number, TransferErrorCode>> {
     const { link } = this.#options;
     const probe = await link.tryCall(
       ['PUBLISH', `${MARK_CHANNEL_PREFIX}probe`, ''],
       UNAVAILABLE_ERROR,
     );
     if (probe instanceof ReplyError) {
-      return refuse('SOURCE_REFUSED', describeError('PUBLISH', link.address, probe.message));
+      return err('SOURCE_REFUSED', describeError('PUBLISH', link.address, probe.message));
     }
     return tail.open((channel) => void link.call(['PUBLISH', channel, 'begin']));
   }

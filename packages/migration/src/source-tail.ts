@@ -1,4 +1,4 @@
-import { hostOf, portOf } from '@undermoon/cluster-meta';
+import { getAddressHost, getAddressPort } from '@undermoon/cluster-meta';
 import {
   openReplicationStream,
   ReplicationError,
@@ -7,8 +7,8 @@ import {
   type ReplicationStream,
   type ReplicationStreamOptions,
 } from '@undermoon/replication-stream';
-import { accept, refuse, type Clock, type Outcome } from '@undermoon/runtime';
-import type { CopyFault } from './transfer-types.ts';
+import { ok, err, type Clock, type Outcome } from '@undermoon/runtime';
+import type { TransferErrorCode } from './transfer-types.ts';
 import type { TransferEndpoint } from './server-link.ts';
 
 /** Prefix of the channels used to mark a position in a server's replication stream. Clients must never see them. */
@@ -69,17 +69,19 @@ export class SourceTail {
    * database 0: after the marker, the stream is in database 0 until the next SELECT. Pass `null` if the source has
    * only one database.
    */
-  async open(publish: ((channel: string) => void) | null): Promise<Outcome<number, CopyFault>> {
+  async open(
+    publish: ((channel: string) => void) | null,
+  ): Promise<Outcome<number, TransferErrorCode>> {
     const helper = new BacklogInitializer(this.#streamOptions());
     try {
       for (let attempt = 1; ; attempt++) {
         const result = await this.#attach('now');
         if (typeof result === 'number') {
-          return accept(publish === null ? result : await this.#awaitMark(publish));
+          return ok(publish === null ? result : await this.#awaitMark(publish));
         }
         if (result.code !== 'NO_BACKLOG' || attempt === BACKLOG_ATTEMPTS_MAX || this.#isClosed) {
           const code = TRANSIENT_CODES.has(result.code) ? 'SOURCE_LOST' : 'SOURCE_REFUSED';
-          return refuse(code, `replication stream error: ${result.message}`);
+          return err(code, `replication stream error: ${result.message}`);
         }
         helper.start();
         await new Promise<void>((resolve) => this.#options.clock.after(BACKLOG_RETRY_MS, resolve));
@@ -164,7 +166,7 @@ export class SourceTail {
 
   /** Skips commands up to the marker. They were all executed before the scan starts. */
   #seek(command: ReplicatedCommand, { channel, resolve }: Mark): void {
-    if (command.kind !== 'write' || command.word(1).toString() !== channel) return;
+    if (command.kind !== 'write' || command.arg(1).toString() !== channel) return;
     this.#mark = null;
     this.pause();
     resolve(command.offset);
@@ -196,7 +198,9 @@ export class SourceTail {
     const { address, socketPath, tls, credentials } = server;
     const { username, password } = credentials ?? {};
     return {
-      ...(socketPath ? { path: socketPath } : { host: hostOf(address), port: portOf(address) }),
+      ...(socketPath
+        ? { path: socketPath }
+        : { host: getAddressHost(address), port: getAddressPort(address) }),
       ...(tls ? { tls } : {}),
       ...(password === undefined ? {} : { password }),
       ...(username ? { username } : {}),

@@ -35,10 +35,10 @@ export type StreamEffect =
  * An encoded write that changes nothing. Proxies send it before WAIT to confirm that the replica has all earlier
  * writes.
  */
-export const IDLE_WRITE: Buffer = encodeCommand(['SWAPDB', '0', '0']);
+export const NOOP_WRITE: Buffer = encodeCommand(['SWAPDB', '0', '0']);
 
 export function isNoopWrite(bytes: Buffer, start: number, end: number): boolean {
-  return bytes.compare(IDLE_WRITE, 0, IDLE_WRITE.length, start, end) === 0;
+  return bytes.compare(NOOP_WRITE, 0, NOOP_WRITE.length, start, end) === 0;
 }
 
 type Name = keyof typeof COMMAND_ID;

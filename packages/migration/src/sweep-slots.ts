@@ -1,5 +1,5 @@
 import { Buffer } from 'node:buffer';
-import { accept, refuse, type Clock, type Outcome } from '@undermoon/runtime';
+import { ok, err, type Clock, type Outcome } from '@undermoon/runtime';
 import { ScannedKeys } from './scanned-keys.ts';
 import type { KeyFrames } from './key-frames.ts';
 import { DEFAULT_TRANSFER_LIMITS } from './transfer-types.ts';
@@ -51,7 +51,7 @@ class Sweep implements SlotSweep {
       this.#settleLost = resolve;
     });
     const onDown = (reason: string, isRejected: boolean): void =>
-      this.#settleLost(refuse(isRejected ? 'REFUSED' : 'LOST', reason));
+      this.#settleLost(err(isRejected ? 'REFUSED' : 'LOST', reason));
     this.#link = new ServerLink({
       ...DEFAULT_TRANSFER_LIMITS,
       server,
@@ -75,7 +75,7 @@ class Sweep implements SlotSweep {
     const { clock, busyShare = 1 } = this.#options;
     const opened = await this.#link.open();
     if (!opened.ok) {
-      return refuse(opened.code === 'REFUSED' ? 'REFUSED' : 'LOST', opened.message);
+      return err(opened.code === 'REFUSED' ? 'REFUSED' : 'LOST', opened.message);
     }
     while (!this.#keys.partitions.isEnded && !this.#isStopped) {
       const startedAt = clock.monotonicMs();
@@ -83,8 +83,8 @@ class Sweep implements SlotSweep {
       const pause = Math.min(PAGE_MS_MAX, clock.monotonicMs() - startedAt) * (1 / busyShare - 1);
       if (pause >= 1) await new Promise<void>((resolve) => clock.after(pause, resolve));
     }
-    if (this.#keys.partitions.isEnded) return accept(this.#keysDeleted);
-    return refuse('STOPPED', 'the sweep was stopped');
+    if (this.#keys.partitions.isEnded) return ok(this.#keysDeleted);
+    return err('STOPPED', 'the sweep was stopped');
   }
 
   async #sweepPage(): Promise<void> {

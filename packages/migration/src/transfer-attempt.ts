@@ -12,7 +12,12 @@ import { readRole, ReplyReader, ReplyError } from './reply-reader.ts';
 import type { ValuePart } from './large-value-copier.ts';
 import { writeBatch } from './write-batch.ts';
 import { RateController } from './rate-controller.ts';
-import type { CopyFault, TransferLimits, TransferProgress, CopySpeed } from './transfer-types.ts';
+import type {
+  TransferErrorCode,
+  TransferLimits,
+  TransferProgress,
+  TransferSpeed,
+} from './transfer-types.ts';
 import { DestinationWriter } from './destination-writer.ts';
 import { describeError, TRANSIENT_ERROR } from './error-replies.ts';
 import { EvictionMonitor } from './eviction-monitor.ts';
@@ -41,7 +46,7 @@ export interface AttemptOptions {
 
 /** The reason an attempt ended. Unless `isFinal` is set, a retry may succeed. */
 export interface AttemptEnd {
-  readonly code: CopyFault;
+  readonly code: TransferErrorCode;
   readonly message: string;
   readonly isFinal: boolean;
 }
@@ -180,7 +185,7 @@ export class TransferAttempt implements SequencerOutput<BatchValues | ValuePart>
       recopies: this.#recopies,
       largeValues: this.#reader?.large.copiedCount ?? 0,
       largeBytesLeft: this.#reader?.large.bytesLeft ?? 0,
-      silent: findUnresponsive([this.#source, this.#destination]),
+      unresponsive: findUnresponsive([this.#source, this.#destination]),
     };
   }
 
@@ -202,7 +207,7 @@ export class TransferAttempt implements SequencerOutput<BatchValues | ValuePart>
     }
     const sourceInfo = await fetchSourceInfo(this.#source);
     const { runId, isCluster } = sourceInfo;
-    const { run: expectedRunId = runId } = this.#options.source;
+    const { runId: expectedRunId = runId } = this.#options.source;
     if (runId !== expectedRunId) return this.#fail('SOURCE_LOST', SOURCE_RESTARTED, false);
     const followed = await this.#follower.open(runId, isCluster);
     if (!followed.ok) {
@@ -250,7 +255,7 @@ export class TransferAttempt implements SequencerOutput<BatchValues | ValuePart>
     this.#step();
   }
 
-  setSpeed(speed: CopySpeed): void {
+  setSpeed(speed: TransferSpeed): void {
     this.#rate.speed = speed;
   }
 
@@ -442,7 +447,7 @@ export class TransferAttempt implements SequencerOutput<BatchValues | ValuePart>
     this.#fail('SOURCE_REFUSED', `source error: ${reason}`, true);
   }
 
-  #fail(code: CopyFault, message: string, isFinal: boolean): void {
+  #fail(code: TransferErrorCode, message: string, isFinal: boolean): void {
     if (this.#isEnded) return;
     this.end = { code, message, isFinal };
     this.#rate.end();

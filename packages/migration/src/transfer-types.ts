@@ -14,7 +14,7 @@ import type { NodeAddress } from '@undermoon/cluster-meta';
  * | `TIMED_OUT`           | `finish` timed out; the transfer continues                                    |
  * | `STOPPED`             | `stop` was called                                                             |
  */
-export type CopyFault =
+export type TransferErrorCode =
   | 'SOURCE_LOST'
   | 'SOURCE_REFUSED'
   | 'DESTINATION_LOST'
@@ -48,11 +48,11 @@ export interface TransferProgress {
    */
   readonly follows: 'writes' | 'keys';
   /** The server whose reply is overdue and for how long, or `null` if both are responsive. */
-  readonly silent: { readonly address: NodeAddress; readonly ms: number } | null;
+  readonly unresponsive: { readonly address: NodeAddress; readonly ms: number } | null;
 }
 
 /** Speed settings of a transfer, in bytes per second. */
-export interface CopySpeed {
+export interface TransferSpeed {
   /** Maximum rate. Default: 0 (unlimited). */
   readonly limit?: number;
   /** Fixed rate, regardless of the impact on clients. Default: 0 (adapt to the load on both servers). */

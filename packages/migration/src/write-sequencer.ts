@@ -6,7 +6,7 @@ import {
   locateKeys,
   resolveCommand,
 } from '@undermoon/commands';
-import { keySlot, slotOfName } from '@undermoon/slots';
+import { keySlot, latin1KeySlot } from '@undermoon/slots';
 import { RecopyQueue } from './recopy-queue.ts';
 import {
   findKeyWrittenToDatabase0,
@@ -475,7 +475,7 @@ export class WriteSequencer<Values> {
   }
 
   #isMoving(key: string): boolean {
-    return this.#options.isMoving(slotOfName(key));
+    return this.#options.isMoving(latin1KeySlot(key));
   }
 
   #mark(key: string): void {

@@ -1,4 +1,4 @@
-import { textOf, type RespValue } from '@undermoon/resp';
+import { getReplyText, type RespValue } from '@undermoon/resp';
 import {
   chooseSeed,
   findValkey,
@@ -234,5 +234,5 @@ function getItems(value: RespValue | undefined): readonly RespValue[] {
 
 function getText(value: RespValue | undefined): string {
   if (value === undefined) return '';
-  return value.type === 'integer' ? `${value.value}` : (textOf(value) ?? '');
+  return value.type === 'integer' ? `${value.value}` : (getReplyText(value) ?? '');
 }

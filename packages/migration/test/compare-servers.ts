@@ -1,4 +1,4 @@
-import { encodeCommand, textOf, type RespValue } from '@undermoon/resp';
+import { encodeCommand, getReplyText, type RespValue } from '@undermoon/resp';
 import type { RawClient } from '@undermoon/testkit';
 
 const PAGE = 500;
@@ -14,9 +14,9 @@ export async function scanKeys(
     const page = await client.command('SCAN', cursor, 'COUNT', '1000');
     if (page.type !== 'array') throw new Error(`SCAN returned ${page.type}`);
     const [next, list] = page.items;
-    cursor = next === undefined ? '0' : (textOf(next) ?? '0');
+    cursor = next === undefined ? '0' : (getReplyText(next) ?? '0');
     for (const key of list?.type === 'array' ? list.items : []) {
-      const text = textOf(key) ?? '';
+      const text = getReplyText(key) ?? '';
       if (isIncluded(text)) keys.add(text);
     }
   } while (cursor !== '0');

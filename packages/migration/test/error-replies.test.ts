@@ -1,7 +1,7 @@
-import { encodeCommand, textOf } from '@undermoon/resp';
+import { encodeCommand, getReplyText } from '@undermoon/resp';
 import { findRedis8, RawClient, type RedisServer } from '@undermoon/testkit';
 import { describe, expect, it, vi } from 'vitest';
-import type { SlotCopy } from '../src/slot-transfer.ts';
+import type { SlotTransfer } from '../src/slot-transfer.ts';
 import { TransferFixture, fill } from './transfer-fixture.ts';
 
 /** A key in one of the transferred slots. */
@@ -144,7 +144,7 @@ describe('function libraries', () => {
         destination.command('FCALL', name, '0'),
       ),
     );
-    expect(results.map(textOf)).toEqual(['2', '1', null, '3']);
+    expect(results.map(getReplyText)).toEqual(['2', '1', null, '3']);
   });
 
   it('fail the transfer if another library has a function of the same name', async () => {
@@ -190,14 +190,14 @@ describe.skipIf(redis8 === null)('a command that is not in the command table', (
   });
 });
 
-async function startReadyTransfer(fixture: TransferFixture): Promise<SlotCopy> {
+async function startReadyTransfer(fixture: TransferFixture): Promise<SlotTransfer> {
   const transfer = fixture.startTransfer();
   expect(await transfer.ready).toEqual(DONE);
   return transfer;
 }
 
 async function deny(client: RawClient, rule: string): Promise<void> {
-  expect(textOf(await client.command('ACL', 'SETUSER', 'default', rule))).toBe('OK');
+  expect(getReplyText(await client.command('ACL', 'SETUSER', 'default', rule))).toBe('OK');
 }
 
 async function loadLibrary(
@@ -207,7 +207,7 @@ async function loadLibrary(
   functionName = name,
 ): Promise<void> {
   const code = `#!lua name=${name}\nredis.register_function('${functionName}', function() return ${result} end)`;
-  expect(textOf(await client.command('FUNCTION', 'LOAD', code))).toBe(name);
+  expect(getReplyText(await client.command('FUNCTION', 'LOAD', code))).toBe(name);
 }
 
 /** Writes a library, a small hash that expires, and a stream with pending entries that is copied in parts. */
@@ -236,7 +236,7 @@ async function startSlowScript(
   return async () => {
     await ended;
     await runner.close();
-    const stats = textOf(await client.command('INFO', 'errorstats')) ?? '';
+    const stats = getReplyText(await client.command('INFO', 'errorstats')) ?? '';
     expect(Number(/errorstat_BUSY:count=(\d+)/.exec(stats)?.[1])).toBeGreaterThan(1);
   };
 }

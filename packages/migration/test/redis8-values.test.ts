@@ -1,5 +1,5 @@
 import { randomBytes } from 'node:crypto';
-import { textOf } from '@undermoon/resp';
+import { getReplyText } from '@undermoon/resp';
 import { findRedis8, type RawClient } from '@undermoon/testkit';
 import { describe, expect, it } from 'vitest';
 import { TransferFixture, fill } from './transfer-fixture.ts';
@@ -11,7 +11,7 @@ const limits = { valueBytesMax: 2000 };
 const redis8 = findRedis8();
 
 const addOnce = async (client: RawClient): Promise<string | null> =>
-  textOf(await client.command('XADD', KEY, 'IDMP', '1', 'order', '*', 'amount', '10'));
+  getReplyText(await client.command('XADD', KEY, 'IDMP', '1', 'order', '*', 'amount', '10'));
 
 describe.skipIf(redis8 === null)('a large value of Redis 8', () => {
   const fixture = new TransferFixture({ engine: redis8 ?? undefined });

@@ -1,4 +1,4 @@
-import { textOf } from '@undermoon/resp';
+import { getReplyText } from '@undermoon/resp';
 import {
   chooseSeed,
   RawClient,
@@ -8,7 +8,7 @@ import {
 } from '@undermoon/testkit';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { SharedSource } from '../src/shared-source.ts';
-import type { SlotCopy } from '../src/slot-transfer.ts';
+import type { SlotTransfer } from '../src/slot-transfer.ts';
 import { findDifferences, scanKeys } from './compare-servers.ts';
 import { getAddress, TransferFixture, fill, isMoving } from './transfer-fixture.ts';
 import { RandomWriter, randomWrite } from './random-writes.ts';
@@ -26,7 +26,7 @@ beforeEach(async () => {
 });
 afterEach(() => third.stop());
 
-function startBoth(): readonly [SlotCopy, SlotCopy] {
+function startBoth(): readonly [SlotTransfer, SlotTransfer] {
   const common = { shared: new SharedSource(() => 2), limits: { restartsMax: 0 } };
   const destination = { address: getAddress(third) };
   return [
@@ -35,13 +35,13 @@ function startBoth(): readonly [SlotCopy, SlotCopy] {
   ];
 }
 
-async function expectFirstExact(transfer: SlotCopy): Promise<void> {
+async function expectFirstExact(transfer: SlotTransfer): Promise<void> {
   expect(await transfer.ready).toMatchObject(DONE);
   expect(await transfer.finish(FINISH_OPTIONS)).toMatchObject(DONE);
   expect(await fixture.findMismatches()).toEqual([]);
 }
 
-async function expectSecondExact(transfer: SlotCopy): Promise<void> {
+async function expectSecondExact(transfer: SlotTransfer): Promise<void> {
   expect(await transfer.ready).toMatchObject(DONE);
   expect(await transfer.finish(FINISH_OPTIONS)).toMatchObject(DONE);
   await using client = await RawClient.connect(third.address);
@@ -51,7 +51,7 @@ async function expectSecondExact(transfer: SlotCopy): Promise<void> {
 }
 
 async function readCounter(name: string): Promise<number> {
-  const info = textOf(await fixture.source.command('INFO', 'all')) ?? '';
+  const info = getReplyText(await fixture.source.command('INFO', 'all')) ?? '';
   return Number(new RegExp(`^${name}(\\d+)`, 'm').exec(info)?.[1]);
 }
 

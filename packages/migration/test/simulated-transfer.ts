@@ -1,5 +1,5 @@
 import { RequestScanner } from '@undermoon/resp';
-import { keySlotOf } from '@undermoon/slots';
+import { stringKeySlot } from '@undermoon/slots';
 import type { SeededRandom } from '@undermoon/testkit';
 import { WriteSequencer, type Batch } from '../src/write-sequencer.ts';
 import { FakeServer, type Value } from './fake-server.ts';
@@ -13,11 +13,11 @@ interface PendingRead {
 }
 
 const BUCKETS = 8;
-const MOVING_SLOT = keySlotOf('{in}');
+const MOVING_SLOT = stringKeySlot('{in}');
 
 const getBucket = (key: string): number =>
   Array.from(key).reduce((sum, letter) => sum * 31 + letter.charCodeAt(0), 7) % BUCKETS;
-const isMoving = (key: string): boolean => keySlotOf(key) === MOVING_SLOT;
+const isMoving = (key: string): boolean => stringKeySlot(key) === MOVING_SLOT;
 
 /**
  * Simulates a transfer between two fake servers. The stream, the source's replies and the destination's writes are

@@ -14,7 +14,7 @@ import {
 } from '@undermoon/testkit';
 import { describe, expect, it, vi } from 'vitest';
 import type { TransferLimits } from '../src/transfer-types.ts';
-import { startSlotCopy, type SlotCopy } from '../src/slot-transfer.ts';
+import { startSlotTransfer, type SlotTransfer } from '../src/slot-transfer.ts';
 import { getAddress, TransferFixture, fill, isMoving } from './transfer-fixture.ts';
 import { RandomWriter, randomLargeWrite, randomWrite } from './random-writes.ts';
 
@@ -30,7 +30,7 @@ async function transferUnderWrites(
   next: (random: SeededRandom) => string[],
   limits: Partial<TransferLimits> = {},
   onFilled?: () => Promise<unknown>,
-): Promise<SlotCopy> {
+): Promise<SlotTransfer> {
   const random = seededRandom(seed);
   await fill(fixture.source, prepared, () => next(random));
   await onFilled?.();
@@ -153,8 +153,8 @@ it.skipIf(findOpenssl() === null)('transfers over TLS and Unix sockets', async (
   await using writer = await RawClient.connect(destination.address);
   await fill(reader, 5000, (index) => ['SET', `key:${index}`, `${index}`]);
   const [{ ca }, { unixSocketPath: socketPath }] = [authority, destination];
-  const copyFrom = (address: string, tls: { readonly ca?: string }): SlotCopy =>
-    startSlotCopy({
+  const copyFrom = (address: string, tls: { readonly ca?: string }): SlotTransfer =>
+    startSlotTransfer({
       source: { address: getAddress({ address }), tls },
       destination: { address: getAddress(destination), socketPath },
       slots: [[0, SLOT_COUNT - 1]],

@@ -1,6 +1,6 @@
 import { randomBytes } from 'node:crypto';
 import { rmSync } from 'node:fs';
-import { textOf } from '@undermoon/resp';
+import { getReplyText } from '@undermoon/resp';
 import {
   findValkey,
   type Interceptor,
@@ -10,7 +10,7 @@ import {
   startRedis,
 } from '@undermoon/testkit';
 import { describe, expect, it, vi } from 'vitest';
-import type { SlotCopy, SlotTransferOptions } from '../src/slot-transfer.ts';
+import type { SlotTransfer, SlotTransferOptions } from '../src/slot-transfer.ts';
 import { getAddress, TransferFixture, fill, isMoving } from './transfer-fixture.ts';
 
 const KEYS = 20_000;
@@ -27,13 +27,13 @@ const [moving = '', staying = ''] = [true, false].map((expected) =>
   ),
 );
 
-async function finish(transfer: SlotCopy): Promise<void> {
+async function finish(transfer: SlotTransfer): Promise<void> {
   expect(await transfer.ready).toEqual(DONE);
   expect(await transfer.finish({ timeoutMs: 10_000 })).toEqual(DONE);
 }
 
 const valueAt = async (key: string): Promise<string | null> =>
-  textOf(await fixture.destination.command('GET', key));
+  getReplyText(await fixture.destination.command('GET', key));
 
 describe('the destination', () => {
   it('loses its existing keys in the transferred slots and keeps all others', async () => {
@@ -87,15 +87,17 @@ describe('the destination', () => {
     const clock = jumpingClock();
     const transfer = fixture.startTransfer({ clock });
     while (transfer.progress.keysCopied === 0) await fixture.source.command('PING');
-    expect(transfer.progress.silent).toBe(null);
+    expect(transfer.progress.unresponsive).toBe(null);
     await fixture.destinationServer.kill('SIGSTOP');
     await fixture.source.command('SET', moving, 'later');
     clock.jumpMs = 10_000;
     const { address } = fixture.destinationServer;
-    await vi.waitUntil(() => transfer.progress.silent?.address === address, { timeout: 10_000 });
+    await vi.waitUntil(() => transfer.progress.unresponsive?.address === address, {
+      timeout: 10_000,
+    });
     await fixture.destinationServer.kill('SIGCONT');
     await finish(transfer);
-    expect(transfer.progress.silent).toBe(null);
+    expect(transfer.progress.unresponsive).toBe(null);
   });
 
   it('receives function libraries, including those loaded during the transfer', async () => {
@@ -109,7 +111,7 @@ describe('the destination', () => {
     const replies = await Promise.all(
       ['first', 'second'].map((name) => fixture.destination.command('FCALL', name, '0')),
     );
-    expect(replies.map(textOf)).toEqual(['first', 'second']);
+    expect(replies.map(getReplyText)).toEqual(['first', 'second']);
   });
 });
 
@@ -125,7 +127,7 @@ it('ignores other databases although a partial resync does not start with SELECT
 });
 
 async function changesAtDestination(): Promise<string> {
-  const info = textOf(await fixture.destination.command('INFO', 'persistence')) ?? '';
+  const info = getReplyText(await fixture.destination.command('INFO', 'persistence')) ?? '';
   return /rdb_changes_since_last_save:(\d+)/.exec(info)?.[1] ?? '';
 }
 
@@ -179,7 +181,7 @@ describe("a transfer fails with the server's error", () => {
     const { destination } = fixture;
     await fillSource();
     const folder = await destination.command('CONFIG', 'GET', 'dir');
-    rmSync(textOf((folder.type === 'array' && folder.items[1]) || folder) ?? '', {
+    rmSync(getReplyText((folder.type === 'array' && folder.items[1]) || folder) ?? '', {
       recursive: true,
     });
     await destination.command('CONFIG', 'SET', 'save', '3600 1');
@@ -231,7 +233,7 @@ describe("a transfer fails with the server's error", () => {
     expect(ready).toMatchObject({ ok: false, code });
     expect(JSON.stringify(ready)).toContain('offset');
     // Values that cannot be written must not accumulate in memory.
-    const stats = textOf(await fixture.source.command('INFO', 'stats')) ?? '';
+    const stats = getReplyText(await fixture.source.command('INFO', 'stats')) ?? '';
     expect(Number(/total_net_output_bytes:(\d+)/.exec(stats)?.[1])).toBeLessThan(10_000_000);
   });
 
@@ -357,7 +359,8 @@ it.each([
   const transfer = fixture.startTransfer();
   transfer.setSpeed({ limit: 2_000_000 });
   // Simulate an eviction.
-  while (textOf(await destination.command('DEL', moving)) === '0') destination.forgetReceived();
+  while (getReplyText(await destination.command('DEL', moving)) === '0')
+    destination.forgetReceived();
   transfer.setSpeed({});
   await finish(transfer);
   expect(await fixture.findMismatches()).toEqual([]);

@@ -2,20 +2,24 @@ import { parseNodeAddress, type NodeAddress } from '@undermoon/cluster-meta';
 import { encodeCommand } from '@undermoon/resp';
 import { silentLogger } from '@undermoon/runtime';
 import { systemClock } from '@undermoon/runtime/node';
-import { keySlotOf } from '@undermoon/slots';
+import { stringKeySlot } from '@undermoon/slots';
 import { RawClient, type RedisServer, startRedis, startRedisCluster } from '@undermoon/testkit';
 import { afterEach, beforeEach } from 'vitest';
-import { startSlotCopy, type SlotCopy, type SlotTransferOptions } from '../src/slot-transfer.ts';
+import {
+  startSlotTransfer,
+  type SlotTransfer,
+  type SlotTransferOptions,
+} from '../src/slot-transfer.ts';
 import { findDifferences, scanKeys } from './compare-servers.ts';
 
 const LAST_SLOT = 8191;
-export const isMoving = (key: string): boolean => keySlotOf(key) <= LAST_SLOT;
+export const isMoving = (key: string): boolean => stringKeySlot(key) <= LAST_SLOT;
 
 /** Starts two servers for each test and transfers half of the slots from the first to the second. */
 export class TransferFixture {
   #servers: RedisServer[] = [];
   #clients: RawClient[] = [];
-  #transfers: SlotCopy[] = [];
+  #transfers: SlotTransfer[] = [];
 
   /**
    * `isFromCluster` makes the source a Redis Cluster node that owns all slots. `sourceArgs` are extra server
@@ -71,8 +75,8 @@ export class TransferFixture {
     };
   }
 
-  startTransfer(options: Partial<SlotTransferOptions> = {}): SlotCopy {
-    const transfer = startSlotCopy({
+  startTransfer(options: Partial<SlotTransferOptions> = {}): SlotTransfer {
+    const transfer = startSlotTransfer({
       ...this.addresses,
       slots: [[0, LAST_SLOT]],
       taskId: 'test',

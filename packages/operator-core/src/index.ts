@@ -1,6 +1,6 @@
 export { createOperator } from './controller/operator.ts';
 export type { Operator, OperatorOptions } from './controller/operator.ts';
-export { undermoonDefinition, valuesSchema } from './core/crd.ts';
+export { buildCrd, buildValuesSchema } from './core/crd.ts';
 export { planSteps, computeStorageReplicas } from './core/plan/steps.ts';
 export type { ReconcileStep } from './core/plan/steps.ts';
 export type {

@@ -4,7 +4,7 @@ import { silentLogger } from '@undermoon/runtime';
 import { systemClock } from '@undermoon/runtime/node';
 import { findKubernetes, startControlPlane, type ControlPlane } from '@undermoon/testkit';
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
-import { createOperator, type Operator, UNDERMOON, undermoonDefinition } from '../src/index.ts';
+import { createOperator, type Operator, UNDERMOON, buildCrd } from '../src/index.ts';
 
 const NAMESPACE = 'default';
 const FIELDS = { fieldManager: 'test' };
@@ -34,7 +34,7 @@ describe.skipIf(findKubernetes() === null)(
       const { server, token, ca } = plane;
       const connection = { server, token: () => token, ca };
       kubernetes = createKubernetesClient(connection);
-      await kubernetes.apply(KINDS.customResourceDefinition, undermoonDefinition('0.1'), FIELDS);
+      await kubernetes.apply(KINDS.customResourceDefinition, buildCrd('0.1'), FIELDS);
       await vi.waitFor(() => kubernetes.list(UNDERMOON), { timeout: 30_000 });
       operator = createOperator({
         address: '127.0.0.1:0',

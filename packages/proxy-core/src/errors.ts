@@ -1,15 +1,15 @@
-/** Why a call of the proxy failed. */
+/** The `code` of a `ProxyError`. */
 export type ProxyErrorCode =
-  /** An option has a wrong value. The message names the option. */
+  /** An option has an invalid value. The message names the option. */
   | 'INVALID_OPTION'
   /** The proxy cannot listen on the address. */
   | 'CANNOT_LISTEN'
-  /** `setMetadata` was refused. The message is the error that a coordinator would get. */
-  | 'METADATA_REFUSED'
-  /** The proxy was closed or destroyed before. */
+  /** `setMetadata` rejected the metadata. The message is the error reply that a coordinator would receive. */
+  | 'METADATA_REJECTED'
+  /** The proxy has already been closed or destroyed. */
   | 'CLOSED';
 
-/** A failure of the proxy as a whole. Failures of single commands are RESP error replies instead. */
+/** An error from the proxy's API. Failures of individual commands are RESP error replies instead. */
 export class ProxyError extends Error {
   readonly code: ProxyErrorCode;
 

@@ -3,8 +3,8 @@ import {
   encodeSetCluster,
   encodeSetRepl,
   type ProxyMeta,
-  setClusterOf,
-  setReplOf,
+  buildSetCluster,
+  buildSetRepl,
 } from '@undermoon/cluster-meta';
 import { RespWriter } from '@undermoon/resp';
 import type { PortKind } from './routing/connection-label.ts';
@@ -12,11 +12,11 @@ import { ProxyError } from './errors.ts';
 import {
   type ProxyOptions,
   type ProxyServerOptions,
-  limitsOf,
+  listLimits,
   resolveOptions,
 } from './options/options.ts';
 import manifest from '../package.json' with { type: 'json' };
-import { configSourceOf } from './control/config-command.ts';
+import { buildConfigSource } from './control/config-command.ts';
 import type { ReplicationSettings } from './control/control-state.ts';
 import { LocalAdmin } from './control/local-admin.ts';
 import { getControlLogins } from './auth/proxy-logins.ts';
@@ -27,22 +27,22 @@ import { FunctionCopy } from './commands/scripts/function-copy.ts';
 import { ControlSignal } from './event-loop/control-signal.ts';
 import { LoopCounters } from './stats/loop-counters.ts';
 import { LoopGroup } from './threads/loop-group.ts';
-import { LoopQuestions } from './threads/ask-every-loop.ts';
+import { LoopBroadcaster } from './threads/loop-broadcaster.ts';
 import type { LoopThread } from './threads/loop-thread.ts';
-import { withRoomForClients } from './control/open-files.ts';
+import { applyOpenFileLimit } from './control/open-files.ts';
 import { ServingPermit } from './event-loop/serving-permit.ts';
 import { Ports } from './sockets/ports.ts';
 import { ReadyPort } from './sockets/ready-port.ts';
-import { credentialsOf, ServingLoop } from './serving/serving-loop.ts';
-import { endThreads, type ExtraLoops, startThreads } from './threads/start-threads.ts';
+import { getBackendCredentials, ServingLoop } from './serving/serving-loop.ts';
+import { terminateThreads, type WorkerLoops, startThreads } from './threads/start-threads.ts';
 import type { AcceptedConnection, TransportFactory } from './sockets/transport.ts';
 import { warmUp, warmUpMetadata, warmUpSwap } from './serving/warm-up.ts';
-import { answerAsk } from './threads/remote-admin.ts';
+import { handleAdminRequest } from './threads/remote-admin.ts';
 import { NO_DEDICATED, NO_PUBSUB, type ProxyStats } from './stats/proxy-stats.ts';
 
 const DEFAULT_DRAIN_MS = 5000;
 
-/** What exists between `listen` and the end. */
+/** The components that `listen` creates. */
 interface Running {
   readonly control: ProxyControl;
   readonly loops: LoopGroup;
@@ -52,40 +52,42 @@ interface Running {
 
 /** A running server proxy. */
 export interface ProxyServer {
-  /** Starts listening. Fails with ProxyError CANNOT_LISTEN or CLOSED. */
+  /** Starts listening. Rejects with ProxyError CANNOT_LISTEN or CLOSED. */
   listen(): Promise<void>;
-  /** The address listened on; with port 0, the one that was taken. */
+  /** The address of the cluster port. If port 0 was requested, it contains the assigned port. */
   readonly address: string;
-  /** The same for clients that see one Redis server; null when there is no such port. */
-  readonly plainAddress: string | null;
-  /** The same for clients that come to read from copies; null when there is no such port. */
+  /** The address of the standalone port, or `null` if it is disabled. */
+  readonly standaloneAddress: string | null;
+  /** The address of the replica port, or `null` if it is disabled. */
   readonly replicaAddress: string | null;
-  /** Clients connected now. */
+  /** The number of connected clients. */
   readonly clientCount: number;
-  /** Epoch of the routing metadata; 0 before any. */
+  /** The epoch of the routing metadata, or 0 if none has been received. */
   readonly epoch: number;
   /**
-   * Installs metadata as a coordinator does over UMCTL: roles of the Redis servers, then routing. For
-   * programs that manage clusters themselves. All of it is done before the call returns, so metadata of
-   * thousands of slot ranges stops the data path for some milliseconds, which UMCTL does not. Throws ProxyError METADATA_REFUSED (old epoch, foreign
-   * host) or CLOSED, and then nothing has changed, except that roles may be newer than the routing.
+   * Installs metadata as a coordinator does over UMCTL: first the replication roles, then the routing. Intended for
+   * programs that manage clusters themselves. The call is synchronous, so unlike UMCTL it blocks the data path for
+   * a few milliseconds if there are thousands of slot ranges.
+   * @throws ProxyError METADATA_REJECTED (stale epoch, or servers on another host) or CLOSED. The routing is then
+   * unchanged, but the roles may already have been updated.
    */
   setMetadata(meta: ProxyMeta, options?: { force?: boolean }): void;
   /**
-   * Stops accepting, answers what was received, then closes every connection; what still runs after
-   * `drainTimeoutMs` (default 5000) is cut off. Safe to call twice.
+   * Shuts down gracefully: stops accepting connections, replies to the commands already received, then closes all
+   * connections. Connections still busy after `drainTimeoutMs` (default 5000) are destroyed. Idempotent.
    */
   close(options?: { drainTimeoutMs?: number }): Promise<void>;
-  /** Closes everything at once. Safe to call twice. */
+  /** Closes all connections immediately. Idempotent. */
   destroy(reason?: Error): void;
 }
 
 /**
- * A Redis Cluster protocol proxy for the Redis servers beside it. It serves nothing until a coordinator
- * (or the embedding program) sends `UMCTL SETCLUSTER`. Throws ProxyError INVALID_OPTION.
+ * Creates a Redis Cluster protocol proxy for the local Redis servers. It serves no slots until a coordinator (or
+ * the embedding program) sends `UMCTL SETCLUSTER`.
+ * @throws ProxyError INVALID_OPTION.
  */
 export function createProxyServer(options: ProxyServerOptions = {}): ProxyServer {
-  return new Proxy(withRoomForClients(resolveOptions(options)));
+  return new Proxy(applyOpenFileLimit(resolveOptions(options)));
 }
 
 class Proxy implements ProxyServer {
@@ -105,7 +107,7 @@ class Proxy implements ProxyServer {
   #isStarted = false;
   #isClosed = false;
   #closing: Promise<void> | null = null;
-  /** Set by `destroy`. Resolves when its threads have ended. */
+  /** Set by `destroy`. Resolves when the worker threads have exited. */
   #ended: Promise<void> | null = null;
 
   constructor(options: ProxyOptions) {
@@ -121,8 +123,8 @@ class Proxy implements ProxyServer {
     return this.#ports.addresses.address;
   }
 
-  get plainAddress(): string | null {
-    return this.#ports.addresses.plainAddress;
+  get standaloneAddress(): string | null {
+    return this.#ports.addresses.standaloneAddress;
   }
 
   get replicaAddress(): string | null {
@@ -141,39 +143,41 @@ class Proxy implements ProxyServer {
     if (this.#isClosed || this.#closing !== null) {
       throw new ProxyError('CLOSED', 'the proxy was closed');
     }
-    if (this.#isStarted) throw new ProxyError('CANNOT_LISTEN', 'listen was called before');
+    if (this.#isStarted) throw new ProxyError('CANNOT_LISTEN', 'listen() has already been called');
     this.#isStarted = true;
     const { logger, sockets } = this.#options;
     const dataLoop = new DataLoop(this.#options);
     warmUp(dataLoop);
-    let extra: ExtraLoops | null = null;
+    let extra: WorkerLoops | null = null;
     try {
       dataLoop.transports = await chooseTransports(sockets, dataLoop.arena);
       extra = await this.#startThreads(dataLoop.transports);
       await this.#ports.listen(dataLoop.transports);
     } catch (error) {
       this.#isStarted = false;
-      await endThreads(extra?.threads ?? []);
+      await terminateThreads(extra?.threads ?? []);
       throw error;
     }
     if (this.#isClosed || this.#closing !== null) {
       this.#ports.close();
-      await endThreads(extra.threads);
-      throw new ProxyError('CLOSED', 'the proxy was closed while it started');
+      await terminateThreads(extra.threads);
+      throw new ProxyError('CLOSED', 'the proxy was closed during startup');
     }
     this.#run(dataLoop, extra);
     const { kind } = dataLoop.transports;
-    const wanted = Object.entries(this.#ports.addresses).filter(([, address]) => address !== null);
-    const facts = { ...Object.fromEntries(wanted), sockets: kind };
-    logger.info({ ...facts, loops: 1 + extra.threads.length }, 'proxy listening');
+    const enabledPorts = Object.entries(this.#ports.addresses).filter(
+      ([, address]) => address !== null,
+    );
+    const logFields = { ...Object.fromEntries(enabledPorts), sockets: kind };
+    logger.info({ ...logFields, loops: 1 + extra.threads.length }, 'proxy listening');
   }
 
   setMetadata(meta: ProxyMeta, options: { force?: boolean } = {}): void {
     const control = this.#running?.control;
     if (this.#isClosed || control === undefined) {
-      throw new ProxyError('CLOSED', 'the proxy does not listen');
+      throw new ProxyError('CLOSED', 'the proxy is not listening');
     }
-    install(control, meta, options);
+    installMetadata(control, meta, options);
   }
 
   async close(options: { drainTimeoutMs?: number } = {}): Promise<void> {
@@ -194,54 +198,56 @@ class Proxy implements ProxyServer {
     this.#running?.control.destroy();
   }
 
-  #startThreads(transports: TransportFactory): Promise<ExtraLoops> {
+  #startThreads(transports: TransportFactory): Promise<WorkerLoops> {
     return startThreads(this.#options, transports, {
-      onAsk: (thread, ask) => {
+      onAdminRequest: (thread, request) => {
         const control = this.#running?.control;
-        if (control !== undefined) answerAsk(control, this.#options.limits, thread, ask);
+        if (control !== undefined)
+          handleAdminRequest(control, this.#options.limits, thread, request);
       },
-      onQuestion: (thread, ask, question) => this.#running?.loops.onQuestion(thread, ask, question),
-      onAnswered: (number, answer) => this.#running?.loops.onAnswered(number, answer),
-      onHeld: (thread, generation) => this.#running?.loops.onHeld(thread, generation),
-      onDeath: (thread, error) => this.#onDeath(thread, error),
+      onBroadcast: (thread, requestId, request) =>
+        this.#running?.loops.onBroadcast(thread, requestId, request),
+      onResponse: (number, response) => this.#running?.loops.onResponse(number, response),
+      onBlocked: (thread, generation) => this.#running?.loops.onBlocked(thread, generation),
+      onDeath: (thread, error) => this.#onThreadDeath(thread, error),
     });
   }
 
-  /** Nothing in it waits, so that the proxy is complete at once. */
-  #run(dataLoop: DataLoop, extra: ExtraLoops): void {
+  /** Synchronous, so that clients never see a partly initialized proxy. */
+  #run(dataLoop: DataLoop, extra: WorkerLoops): void {
     const { threads, counters } = extra;
     const { logger, clock, loopHoldTimeoutMs } = this.#options;
     const { addresses } = this.#ports;
     dataLoop.permit = new ServingPermit(clock, extra.permitUntil);
     const control = this.#createControl(extra.permitUntil);
-    const questions = new LoopQuestions(threads);
-    const own = new ServingLoop({
+    const broadcaster = new LoopBroadcaster(threads);
+    const mainLoop = new ServingLoop({
       options: this.#options,
       addresses,
       loop: dataLoop,
       admin: new LocalAdmin(control),
-      loops: threads.length === 0 ? null : questions,
+      loops: threads.length === 0 ? null : broadcaster,
       counters: counters.of(0),
       logger,
       signal: new ControlSignal(),
       loopCount: 1 + threads.length,
       loopIndex: 0,
     });
-    warmUpSwap(own);
+    warmUpSwap(mainLoop);
     const loops = new LoopGroup({
       ...extra,
-      own,
+      own: mainLoop,
       requests: dataLoop.requests,
-      questions,
+      broadcaster,
       timeoutMs: loopHoldTimeoutMs,
       kind: this.#options.balanceClients,
       clock,
       logger,
     });
     this.#counters = counters;
-    for (const thread of threads) thread.order({ kind: 'listening', ...addresses });
-    const functions = new FunctionCopy(this.#options, (address) => own.control(address));
-    const readyPort = this.#readyPortOf(control);
+    for (const thread of threads) thread.send({ kind: 'listening', ...addresses });
+    const functions = new FunctionCopy(this.#options, (address) => mainLoop.control(address));
+    const readyPort = this.#createReadyPort(control);
     this.#running = { control, loops, functions, readyPort };
     control.onTableChange((table) => loops.useTable(table));
     control.onTableChange((table) => functions.onTable(table));
@@ -250,16 +256,19 @@ class Proxy implements ProxyServer {
     readyPort?.start();
   }
 
-  #readyPortOf(control: ProxyControl): ReadyPort | null {
+  #createReadyPort(control: ProxyControl): ReadyPort | null {
     const { readyAddress: address } = this.#options;
-    const isReady = (): boolean => control.isWhole;
+    const isReady = (): boolean => control.isHealthy;
     return address === null ? null : new ReadyPort({ ...this.#options, address, isReady });
   }
 
-  /** A thread has died with its clients, so the whole proxy ends: half a proxy would look like a complete one. */
-  #onDeath({ index }: LoopThread, error: Error): void {
+  /** Destroys the proxy when a worker thread dies, because a partly working proxy would still look healthy. */
+  #onThreadDeath({ index }: LoopThread, error: Error): void {
     const { logger, onFailure } = this.#options;
-    logger.error({ loop: index, error: error.message }, 'an event loop died, the proxy ends');
+    logger.error(
+      { loop: index, error: error.message },
+      'worker thread died; shutting down the proxy',
+    );
     this.destroy(error);
     onFailure?.(error);
   }
@@ -274,12 +283,12 @@ class Proxy implements ProxyServer {
       announceAddress,
       announceReplicaAddress,
       clientHost: options.clientHost,
-      config: configSourceOf(
+      config: buildConfigSource(
         { ...options, address: listening.address },
         { address: announceAddress, replicaAddress: announceReplicaAddress },
         (settings) => {
           this.#options = { ...this.#options, clientsMax: settings.clientsMax };
-          this.#running?.loops.ask({ kind: 'settings', settings });
+          this.#running?.loops.query({ kind: 'settings', settings });
         },
       ),
       logger: options.logger,
@@ -288,9 +297,9 @@ class Proxy implements ProxyServer {
       permitUntil,
       onShutdown: () => this.#onShutdown(),
       stats: () => this.#stats(),
-      askLoops: (question, take) => this.#running?.loops.ask(question, take),
+      queryLoops: (request, callback) => this.#running?.loops.query(request, callback),
       resetStats: () => this.#resetStats(),
-      replication: replicationOf(options),
+      replication: buildReplicationSettings(options),
     });
   }
 
@@ -305,7 +314,7 @@ class Proxy implements ProxyServer {
       connectionsRejected: this.#connectionsRejected,
       count: (counter) => this.#counters.sum(counter),
       pubsub: this.#running?.loops.pubsubStats() ?? NO_PUBSUB,
-      limits: limitsOf(this.#options),
+      limits: listLimits(this.#options),
       backends: this.#running?.loops.backendStats() ?? [],
       loopClients: this.#running?.loops.clientCounts() ?? [],
     };
@@ -320,7 +329,7 @@ class Proxy implements ProxyServer {
   #onShutdown(): void {
     const { onShutdown, logger } = this.#options;
     logger.info({}, 'shutdown requested over UMCTL');
-    // The reply to the request has to leave first.
+    // Let the reply to UMCTL SHUTDOWN be written first.
     setImmediate(() => {
       if (onShutdown !== null) onShutdown();
       else void this.close();
@@ -329,11 +338,11 @@ class Proxy implements ProxyServer {
 
   #accept(connection: AcceptedConnection, port: PortKind): void {
     this.#connectionsReceived++;
-    const isRefused = this.#closing !== null || this.clientCount >= this.#options.clientsMax;
-    if (isRefused) this.#connectionsRejected++;
-    if (isRefused) this.#running?.loops.refuseClient(connection);
+    const isRejected = this.#closing !== null || this.clientCount >= this.#options.clientsMax;
+    if (isRejected) this.#connectionsRejected++;
+    if (isRejected) this.#running?.loops.rejectClient(connection);
     else {
-      const offset = port === 'plain' ? this.#standaloneIdOffset : 0;
+      const offset = port === 'standalone' ? this.#standaloneIdOffset : 0;
       this.#running?.loops.accept(connection, port, offset + this.#nextSessionId++);
     }
   }
@@ -357,37 +366,45 @@ class Proxy implements ProxyServer {
   }
 }
 
-/** How the control side connects to the Redis servers, and to other proxies. */
-function replicationOf(options: ProxyOptions): Partial<ReplicationSettings> {
+/** Builds the settings for the control plane's connections to Redis servers and other proxies. */
+function buildReplicationSettings(options: ProxyOptions): Partial<ReplicationSettings> {
   return {
     checkIntervalMs: options.replicationCheckIntervalMs,
     connectTimeoutMs: options.backendConnectTimeoutMs,
-    credentials: credentialsOf(options),
+    credentials: getBackendCredentials(options),
     controlCredentials: () => getControlLogins(options),
     waitMs: options.backendWaitMs,
     ackTimeoutMs: options.replicaAckTimeoutMs,
   };
 }
 
-/** Runs the commands that a coordinator would send. */
-function install(control: ProxyControl, meta: ProxyMeta, options: { force?: boolean }): void {
+/** Runs the UMCTL commands that a coordinator would send for this metadata. */
+function installMetadata(
+  control: ProxyControl,
+  meta: ProxyMeta,
+  options: { force?: boolean },
+): void {
   const commands = [
-    ['UMCTL', 'SETREPL', ...encodeSetRepl(setReplOf(meta, options))],
-    ['UMCTL', 'SETCLUSTER', ...encodeSetCluster(setClusterOf(meta, options), { compress: false })],
+    ['UMCTL', 'SETREPL', ...encodeSetRepl(buildSetRepl(meta, options))],
+    [
+      'UMCTL',
+      'SETCLUSTER',
+      ...encodeSetCluster(buildSetCluster(meta, options), { compress: false }),
+    ],
   ];
-  for (const words of commands) {
+  for (const args of commands) {
     const writer = new RespWriter();
     control.execute(
-      words.map((word) => Buffer.from(word)),
+      args.map((arg) => Buffer.from(arg)),
       {
         protocol: 2,
-        isPlain: false,
+        isStandalone: false,
         isReplicaPort: false,
         fromServers: [],
       },
       writer,
     );
     const reply = writer.take().toString().trim();
-    if (reply.startsWith('-')) throw new ProxyError('METADATA_REFUSED', reply.slice(1));
+    if (reply.startsWith('-')) throw new ProxyError('METADATA_REJECTED', reply.slice(1));
   }
 }

@@ -7,7 +7,7 @@ import { setCluster, startFixture } from './fixture.ts';
 const SLEEP_SCRIPT =
   "local t=redis.call('TIME'); local e=t[1]*1000+t[2]/1000+tonumber(ARGV[1]); repeat t=redis.call('TIME') until t[1]*1000+t[2]/1000>e return 'woke'";
 
-test('commands on a killed server fail honestly, then everything works again after its restart', async () => {
+test('fails in-flight commands when a server is killed and recovers after its restart', async () => {
   const fixture = await startFixture(['0-16383'], { backendRetryDelayMs: 10 });
   const [redis] = fixture.redis;
   const client = await fixture.connect();
@@ -15,7 +15,7 @@ test('commands on a killed server fail honestly, then everything works again aft
   await redis?.kill('SIGSTOP');
   const pending = client.replies(3);
   await client.send(Buffer.concat(['b', 'c', 'd'].map((key) => encodeCommand(['SET', key, '1']))));
-  // The commands are on the server's socket before it dies.
+  // Make sure that the commands reach the server's socket before it is killed.
   const other = await fixture.connect();
   await other.command('PING');
   await redis?.kill('SIGKILL');
@@ -35,7 +35,7 @@ test('commands on a killed server fail honestly, then everything works again aft
   await fixture.stop();
 });
 
-test('a frozen server is given up after the timeout, and says so', async () => {
+test('fails commands with a timeout error when a server is frozen', async () => {
   const fixture = await startFixture(['0-16383'], { backendTimeoutMs: 300 });
   const client = await fixture.connect();
   await client.command('SET', 'a', '1');
@@ -48,7 +48,7 @@ test('a frozen server is given up after the timeout, and says so', async () => {
   await fixture.stop();
 });
 
-test('an unreachable server is reported as not served, not as executed', async () => {
+test('reports that a command for an unreachable server was not executed', async () => {
   const proxy = createProxyServer({ address: '127.0.0.1:0', backendConnectTimeoutMs: 500 });
   await proxy.listen();
   const gone = await startRedis();
@@ -64,7 +64,7 @@ test('an unreachable server is reported as not served, not as executed', async (
   proxy.destroy();
 });
 
-test('a reply cut in the middle closes its client instead of inventing the rest', async () => {
+test('closes the client when its reply is truncated', async () => {
   const peer = await startScriptedPeer({
     connections: [
       [
@@ -86,7 +86,7 @@ test('a reply cut in the middle closes its client instead of inventing the rest'
   await sent;
   await client.closed;
   expect(client.receivedBytes.toString()).toBe('$3\r\nabc\r\n$10\r\nabc');
-  // Whoever waited behind it gets an error: its own reply had not begun.
+  // The next client in the queue gets an error, because none of its reply has been sent yet.
   expect(await lost).toMatchObject({ type: 'error' });
   expect(await waiting.command('PING')).toMatchObject({ value: 'PONG' });
   await waiting.close();
@@ -94,9 +94,9 @@ test('a reply cut in the middle closes its client instead of inventing the rest'
   await peer.close();
 });
 
-test('a server that breaks the protocol loses its connection, nobody gets a wrong reply', async () => {
-  const answers = ['!!garbage\r\n', ':1\r\n:2\r\n', '>2\r\n+a\r\n+b\r\n', '*-5\r\n'];
-  for (const reply of answers) {
+test('disconnects a server that violates the protocol without delivering a wrong reply', async () => {
+  const replies = ['!!garbage\r\n', ':1\r\n:2\r\n', '>2\r\n+a\r\n+b\r\n', '*-5\r\n'];
+  for (const reply of replies) {
     const peer = await startScriptedPeer({ connections: [[{ expect: ['INCR', 'a'], reply }]] });
     const proxy = createProxyServer({ address: '127.0.0.1:0', backendConnNum: 1 });
     await proxy.listen();
@@ -112,7 +112,7 @@ test('a server that breaks the protocol loses its connection, nobody gets a wron
   }
 });
 
-test('a client that does not read is paused, then closed; its neighbours do not notice', async () => {
+test('pauses and then closes a client that does not read, without affecting other clients', async () => {
   const fixture = await startFixture(['0-16383'], {
     outputPauseBytes: 256 * 1024,
     outputBytesMax: 4 * 1024 * 1024,
@@ -133,7 +133,7 @@ test('a client that does not read is paused, then closed; its neighbours do not 
   await fixture.stop();
 });
 
-test('clients of a full backend are paused, not buffered without end, and all are served', async () => {
+test('pauses the clients of a saturated backend and eventually serves all of them', async () => {
   const fixture = await startFixture(['0-16383'], { backendPendingMax: 100, backendConnNum: 1 });
   const clients = await Promise.all(Array.from({ length: 10 }, () => fixture.connect()));
   const loads = clients.map(async (client, c) => {
@@ -151,7 +151,7 @@ test('clients of a full backend are paused, not buffered without end, and all ar
   await fixture.stop();
 });
 
-test('a slow script delays only the commands behind it on the same server', async () => {
+test('delays only the commands for the same server while a slow script runs', async () => {
   const fixture = await startFixture(['0-8191', '8192-16383']);
   const client = await fixture.connect();
   const slow = client.command('EVAL', SLEEP_SCRIPT, '1', 'b', '300');
@@ -162,7 +162,7 @@ test('a slow script delays only the commands behind it on the same server', asyn
   await fixture.stop();
 });
 
-test('a server that wants a password gets it, in both protocol versions', async () => {
+test('authenticates to a password-protected server in RESP2 and RESP3', async () => {
   const redis = await startRedis({ requirepass: 'hidden' });
   const proxy = createProxyServer({ address: '127.0.0.1:0', backendPassword: 'hidden' });
   await proxy.listen();

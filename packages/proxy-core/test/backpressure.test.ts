@@ -1,7 +1,7 @@
 import { connect } from 'node:net';
 import { encodeCommand } from '@undermoon/resp';
 import { systemClock } from '@undermoon/runtime/node';
-import { keySlotOf } from '@undermoon/slots';
+import { stringKeySlot } from '@undermoon/slots';
 import { jumpingClock } from '@undermoon/testkit';
 import { expect, test } from 'vitest';
 import { createProxyServer } from './program-proxy.ts';
@@ -11,8 +11,8 @@ const HALVES = ['0-8191', '8192-16383'] as const;
 const onFirst = keyWhere((slot) => slot <= 8191);
 const onSecond = keyWhere((slot) => slot > 8191);
 
-function keyWhere(isWanted: (slot: number) => boolean): string {
-  for (let i = 0; ; i++) if (isWanted(keySlotOf(`key:${i}`))) return `key:${i}`;
+function keyWhere(isMatch: (slot: number) => boolean): string {
+  for (let i = 0; ; i++) if (isMatch(stringKeySlot(`key:${i}`))) return `key:${i}`;
 }
 
 function repeated(count: number, ...commands: readonly string[][]): Buffer {
@@ -20,8 +20,8 @@ function repeated(count: number, ...commands: readonly string[][]): Buffer {
   return Buffer.concat(Array.from({ length: count }, () => once));
 }
 
-/** Replies owed by each server, in the order of the fixture. */
-async function pendingOf(fixture: Fixture): Promise<number[]> {
+/** Returns the number of pending replies per server, in fixture order. */
+async function fetchPendingCounts(fixture: Fixture): Promise<number[]> {
   const client = await fixture.connect();
   const info = await client.command('INFO');
   await client.close();
@@ -32,7 +32,7 @@ async function pendingOf(fixture: Fixture): Promise<number[]> {
   });
 }
 
-test('a client that waits for two full servers is not read when one of them has room', async () => {
+test('keeps a client paused until both of its saturated servers have drained', async () => {
   const fixture = await startFixture(HALVES, { backendPendingMax: 10, backendConnNum: 1 });
   const client = await fixture.connect();
   await client.command('SET', onFirst, '1');
@@ -40,10 +40,10 @@ test('a client that waits for two full servers is not read when one of them has 
   await fixture.redis[1]?.kill('SIGSTOP');
   const replies = client.replies(20_000);
   const sent = client.send(repeated(10_000, ['INCR', onFirst], ['INCR', onSecond]));
-  await expect.poll(async () => (await pendingOf(fixture))[1]).toBeGreaterThan(10);
-  await expect.poll(async () => (await pendingOf(fixture))[0]).toBe(0);
-  // One read of 64 KiB holds some 900 commands for each.
-  expect((await pendingOf(fixture))[1]).toBeLessThan(2500);
+  await expect.poll(async () => (await fetchPendingCounts(fixture))[1]).toBeGreaterThan(10);
+  await expect.poll(async () => (await fetchPendingCounts(fixture))[0]).toBe(0);
+  // One 64 KiB read contains about 900 commands for each server.
+  expect((await fetchPendingCounts(fixture))[1]).toBeLessThan(2500);
   await fixture.redis[1]?.kill('SIGCONT');
   const last = (await replies).slice(-2);
   expect(last).toMatchObject([{ value: 10_001 }, { value: 10_001 }]);
@@ -52,7 +52,7 @@ test('a client that waits for two full servers is not read when one of them has 
   await fixture.stop();
 });
 
-test('many clients of a full server are all woken', async () => {
+test('resumes every client of a saturated server', async () => {
   const fixture = await startFixture(['0-16383'], { backendPendingMax: 50, backendConnNum: 1 });
   const clients = await Promise.all(Array.from({ length: 100 }, () => fixture.connect()));
   await fixture.redis[0]?.kill('SIGSTOP');
@@ -61,14 +61,14 @@ test('many clients of a full server are all woken', async () => {
     await client.send(repeated(1000, ['INCR', `n${i}`]));
     return (await replies).at(-1);
   });
-  await expect.poll(async () => (await pendingOf(fixture))[0]).toBeGreaterThan(50);
+  await expect.poll(async () => (await fetchPendingCounts(fixture))[0]).toBeGreaterThan(50);
   await fixture.redis[0]?.kill('SIGCONT');
   for (const last of await Promise.all(loads)) expect(last).toMatchObject({ value: 1000 });
   await Promise.all(clients.map((client) => client.close()));
   await fixture.stop();
 });
 
-test('replies that wait for an earlier one of another server count as output', async () => {
+test("counts replies queued behind another server's reply against the output limit", async () => {
   const fixture = await startFixture(HALVES, {
     backendTimeoutMs: 60_000,
     outputPauseBytes: 65_536,
@@ -87,7 +87,7 @@ test('replies that wait for an earlier one of another server count as output', a
   await fixture.stop();
 });
 
-test('a client with many small replies held back is paused, and gets them all', async () => {
+test('pauses a client with many small buffered replies and later delivers all of them', async () => {
   const fixture = await startFixture(HALVES, { outputPauseBytes: 65_536 });
   const client = await fixture.connect();
   await client.command('SET', onFirst, '1');
@@ -116,12 +116,12 @@ test('a client with many small replies held back is paused, and gets them all', 
 });
 
 test.each(['raw-handle', 'shared-buffer', 'data-events'] as const)(
-  'a client that reads only when it has written everything gets all replies, or an error: %s',
+  'gives all replies or an error to a client that reads only after writing everything: %s',
   async (sockets) => {
     const fixture = await startFixture(['0-16383'], {
       sockets,
       outputPauseBytes: 65_536,
-      // The server has no room either, which it has again before the client reads.
+      // Also saturate the backend. It drains before the client starts reading.
       backendPendingMax: 50,
       outputBytesMax: 16 * 1024 * 1024,
       outputSharedBytesMax: 0,
@@ -147,17 +147,17 @@ test.each(['raw-handle', 'shared-buffer', 'data-events'] as const)(
   },
 );
 
-test('time in which the process did not run is not held against the servers', async () => {
+test('does not count a process stall against the backend timeout', async () => {
   const clock = jumpingClock();
   const fixture = await startFixture(['0-16383'], { clock, backendTimeoutMs: 2000 });
   const client = await fixture.connect();
   await client.command('SET', 'a', '1');
   await fixture.redis[0]?.kill('SIGSTOP');
   await client.send(encodeCommand(['GET', 'a']));
-  await expect.poll(async () => (await pendingOf(fixture))[0]).toBe(1);
+  await expect.poll(async () => (await fetchPendingCounts(fixture))[0]).toBe(1);
   clock.jumpMs = 60_000;
-  // Its timers have run when the proxy sees the new time.
-  await expect.poll(async () => (await pendingOf(fixture))[0]).toBe(1);
+  // Once the proxy reports the new time, its timers have run.
+  await expect.poll(async () => (await fetchPendingCounts(fixture))[0]).toBe(1);
   const other = await fixture.connect();
   const start = systemClock.monotonicMs();
   while (systemClock.monotonicMs() - start < 300) await other.command('PING');
@@ -167,8 +167,8 @@ test('time in which the process did not run is not held against the servers', as
   await fixture.stop();
 });
 
-test('an output pause that a socket could not end is refused', () => {
+test('rejects an outputPauseBytes below 64 KiB', () => {
   expect(() => createProxyServer({ outputPauseBytes: 1000 })).toThrow(
-    'outputPauseBytes: expected a whole number of at least 65536',
+    'outputPauseBytes: expected an integer of at least 65536',
   );
 });

@@ -1,30 +1,30 @@
-// Blocking commands through a proxy, beside a Redis server in cluster mode that gets the same commands.
+// Compares blocking commands through a proxy with a Redis server in cluster mode.
 import { encodeCommand } from '@undermoon/resp';
 import { RawClient, type RedisServer, startRedis } from '@undermoon/testkit';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { ALL_SLOTS, type Fixture, setCluster, startFixture } from './fixture.ts';
-import { startTwins, transcript, type Twins } from './reference.ts';
+import { startReferencePair, recordTranscript, type ReferencePair } from './reference.ts';
 
 function pipeline(...lines: readonly string[]): Buffer {
   return Buffer.concat(lines.map((line) => encodeCommand(line.split(' '))));
 }
 
-/** A figure of INFO. */
-async function infoOf(address: string, field: string): Promise<number> {
+/** Returns a numeric INFO field. */
+async function fetchInfo(address: string, field: string): Promise<number> {
   await using client = await RawClient.connect(address);
   const info = await client.command('INFO');
   const text = 'value' in info ? String(info.value) : '';
   return Number(new RegExp(`${field}:(\\d+)`).exec(text)?.[1]);
 }
 
-function whenBlocked(address: string, count: number): Promise<void> {
-  return expect.poll(() => infoOf(address, 'blocked_clients')).toBe(count);
+function waitUntilBlocked(address: string, count: number): Promise<void> {
+  return expect.poll(() => fetchInfo(address, 'blocked_clients')).toBe(count);
 }
 
-describe('as Redis answers', () => {
-  let twins: Twins;
+describe('Redis compatibility', () => {
+  let twins: ReferencePair;
   beforeAll(async () => {
-    twins = await startTwins();
+    twins = await startReferencePair();
   });
   afterAll(() => twins.stop());
 
@@ -81,20 +81,23 @@ describe('as Redis answers', () => {
     ],
   ];
 
-  /** The version and the client's number are not the same. */
-  function comparable(answers: readonly string[]): string[] {
-    return answers.map((answer) =>
-      answer.replace(/7\.\d\.\d+|id\r\n:\d+/g, '_').replace(/\$\d\r\n_/, '_'),
+  /** Masks the server version and the client ID, which differ. */
+  function comparable(replies: readonly string[]): string[] {
+    return replies.map((reply) =>
+      reply.replace(/7\.\d\.\d+|id\r\n:\d+/g, '_').replace(/\$\d\r\n_/, '_'),
     );
   }
 
   test.each(scripts.flatMap((script) => [2, 3].map((protocol) => [protocol, script] as const)))(
-    'RESP%i %j',
+    'replies like Redis in RESP%i to %j',
     async (protocol, script) => {
       const [proxied, direct] = await twins.connect();
       await proxied.command('HELLO', String(protocol));
       await direct.command('HELLO', String(protocol));
-      const [ours, theirs] = [await transcript(proxied, script), await transcript(direct, script)];
+      const [ours, theirs] = [
+        await recordTranscript(proxied, script),
+        await recordTranscript(direct, script),
+      ];
       expect(comparable(ours)).toEqual(comparable(theirs));
       await Promise.all([proxied.close(), direct.close()]);
     },
@@ -114,7 +117,7 @@ describe('as Redis answers', () => {
     ],
     [['RPUSH q0 1', 'BLPOP q0 0', 'BLPOP q 0', 'PING'], ['RPUSH q v']],
     [['MULTI', 'BLPOP q 0', 'EXEC', 'BLPOP q 0', 'MULTI', 'BLPOP q 0', 'EXEC'], ['RPUSH q v w']],
-  ])('%j waits until %j', async (waiting, others) => {
+  ])('blocks %j until %j', async (waiting, others) => {
     const results = await Promise.all(
       [twins.fixture.proxy.address, twins.reference.address].map(async (address) => {
         await using client = await RawClient.connect(address);
@@ -123,8 +126,8 @@ describe('as Redis answers', () => {
           await other.command('XGROUP', 'CREATE', 'q', 'g', '$', 'MKSTREAM');
         }
         await client.send(pipeline(...waiting));
-        await whenBlocked(address, 1);
-        const pushed = await transcript(other, others);
+        await waitUntilBlocked(address, 1);
+        const pushed = await recordTranscript(other, others);
         await client.replies(waiting.length);
         return [...pushed, client.receivedBytes.toString()];
       }),
@@ -132,7 +135,7 @@ describe('as Redis answers', () => {
     expect(results[0]).toEqual(results[1]);
   });
 
-  test('a key that another client changes lets EXEC fail, in a pipeline too', async () => {
+  test('aborts EXEC when another client changes a watched key, also in a pipeline', async () => {
     for (const address of [twins.fixture.proxy.address, twins.reference.address]) {
       await using client = await RawClient.connect(address);
       await using other = await RawClient.connect(address);
@@ -147,7 +150,7 @@ describe('as Redis answers', () => {
     }
   });
 
-  test('counters kept by WATCH, GET and EXEC lose nothing', async () => {
+  test('loses no increments made with WATCH, GET and EXEC', async () => {
     const clients = await Promise.all(Array.from({ length: 5 }, () => twins.fixture.connect()));
     const rounds = 20;
     await Promise.all(
@@ -164,11 +167,11 @@ describe('as Redis answers', () => {
       }),
     );
     await using client = await twins.fixture.connect();
-    expect(await transcript(client, ['GET count'])).toEqual(['GET count -> $3\r\n100\r\n']);
+    expect(await recordTranscript(client, ['GET count'])).toEqual(['GET count -> $3\r\n100\r\n']);
   });
 });
 
-describe('ends', () => {
+describe('connection cleanup', () => {
   let fixture: Fixture;
   let redis: RedisServer;
   beforeAll(async () => {
@@ -178,37 +181,37 @@ describe('ends', () => {
   afterAll(() => fixture.stop());
 
   test.each(['close', 'reset', 'end'] as const)(
-    'after the client left by %s nothing is popped for it',
+    'pops nothing for a client that disconnected by %s',
     async (way) => {
       const client = await fixture.connect();
       await client.send(pipeline('BLPOP left 0', 'PING'));
-      await whenBlocked(redis.address, 1);
+      await waitUntilBlocked(redis.address, 1);
       await client[way]();
-      await whenBlocked(redis.address, 0);
+      await waitUntilBlocked(redis.address, 0);
       await using other = await fixture.connect();
-      expect(await transcript(other, ['RPUSH left v', 'LPOP left'])).toEqual([
+      expect(await recordTranscript(other, ['RPUSH left v', 'LPOP left'])).toEqual([
         'RPUSH left v -> :1\r\n',
         'LPOP left -> $1\r\nv\r\n',
       ]);
       await client.closed;
-      expect(await infoOf(fixture.proxy.address, 'blocked_clients')).toBe(0);
+      expect(await fetchInfo(fixture.proxy.address, 'blocked_clients')).toBe(0);
     },
   );
 
-  test('a connection that served is used again', async () => {
+  test('reuses a dedicated connection', async () => {
     await using client = await fixture.connect();
     for (let i = 0; i < 20; i++) {
       await client.send(pipeline('RPUSH again v', 'BLPOP again 0', 'WATCH again', 'UNWATCH'));
       await client.replies(4);
     }
-    expect(await infoOf(fixture.proxy.address, 'dedicated_connections')).toBe(1);
+    expect(await fetchInfo(fixture.proxy.address, 'dedicated_connections')).toBe(1);
   });
 
-  test('closing the proxy does not wait for blocked clients', async () => {
+  test('closes the proxy without waiting for blocked clients', async () => {
     const other = await startFixture([ALL_SLOTS]);
     const client = await other.connect();
     await client.send(pipeline('BLPOP q 0'));
-    await whenBlocked(other.redis[0]!.address, 1);
+    await waitUntilBlocked(other.redis[0]!.address, 1);
     await other.proxy.close({ drainTimeoutMs: 60_000 });
     await client.closed;
     expect(other.proxy.clientCount).toBe(0);
@@ -216,12 +219,12 @@ describe('ends', () => {
   });
 });
 
-test('a server that dies while a client waits is told to it, and another command works later', async () => {
+test('fails a blocked command when its server dies and serves later commands', async () => {
   const fixture = await startFixture([ALL_SLOTS]);
   const redis = fixture.redis[0]!;
   await using client = await fixture.connect();
   await client.send(pipeline('BLPOP q 0'));
-  await whenBlocked(redis.address, 1);
+  await waitUntilBlocked(redis.address, 1);
   await redis.kill();
   const lost = `connection to ${redis.address} was lost, the command may have been executed`;
   expect(await client.reply()).toEqual({ type: 'error', value: `ERR ${lost}` });
@@ -231,15 +234,15 @@ test('a server that dies while a client waits is told to it, and another command
   await fixture.stop();
 });
 
-test('a watch whose connection broke lets EXEC fail', async () => {
+test('aborts EXEC when the connection that ran WATCH was lost', async () => {
   const fixture = await startFixture([ALL_SLOTS]);
   const redis = fixture.redis[0]!;
   await using client = await fixture.connect();
   await using server = await RawClient.connect(redis.address);
-  await transcript(client, ['WATCH a', 'MULTI', 'SET a 1']);
+  await recordTranscript(client, ['WATCH a', 'MULTI', 'SET a 1']);
   await server.command('CLIENT', 'KILL', 'TYPE', 'normal', 'SKIPME', 'yes');
-  await expect.poll(() => infoOf(fixture.proxy.address, 'dedicated_connections')).toBe(0);
-  expect(await transcript(client, ['EXEC', 'GET a', 'MULTI', 'SET a 1', 'EXEC'])).toEqual([
+  await expect.poll(() => fetchInfo(fixture.proxy.address, 'dedicated_connections')).toBe(0);
+  expect(await recordTranscript(client, ['EXEC', 'GET a', 'MULTI', 'SET a 1', 'EXEC'])).toEqual([
     'EXEC -> *-1\r\n',
     'GET a -> $-1\r\n',
     'MULTI -> +OK\r\n',
@@ -249,7 +252,7 @@ test('a watch whose connection broke lets EXEC fail', async () => {
   await fixture.stop();
 });
 
-test('slots that move end the wait, and let EXEC of a watch fail', async () => {
+test('unblocks clients and aborts watched transactions when their slots migrate', async () => {
   const fixture = await startFixture([ALL_SLOTS]);
   const redis = fixture.redis[0]!;
   await using blocked = await fixture.connect();
@@ -257,17 +260,17 @@ test('slots that move end the wait, and let EXEC of a watch fail', async () => {
   await using watching = await fixture.connect();
   await blocked.send(pipeline('BLPOP a 0', 'PING'));
   await staying.send(pipeline('BLPOP b 0'));
-  await transcript(watching, ['WATCH a', 'MULTI', 'SET b 1']);
-  await whenBlocked(redis.address, 2);
+  await recordTranscript(watching, ['WATCH a', 'MULTI', 'SET b 1']);
+  await waitUntilBlocked(redis.address, 2);
   const peers = [['10.9.8.7:6001', '8192-16383']] as const;
   await setCluster(fixture.proxy, [[redis.address, '0-8191']], { epoch: 2, peers });
   await blocked.replies(2);
   expect(blocked.receivedBytes.toString()).toBe('-MOVED 15495 10.9.8.7:6001\r\n+PONG\r\n');
-  await whenBlocked(redis.address, 1);
+  await waitUntilBlocked(redis.address, 1);
   await using server = await RawClient.connect(redis.address);
   expect(await server.command('RPUSH', 'a', 'v')).toMatchObject({ value: 1 });
   expect(await server.command('LLEN', 'a')).toMatchObject({ value: 1 });
-  expect(await transcript(watching, ['EXEC', 'GET b'])).toEqual([
+  expect(await recordTranscript(watching, ['EXEC', 'GET b'])).toEqual([
     'EXEC -> *-1\r\n',
     'GET b -> $-1\r\n',
   ]);
@@ -276,14 +279,14 @@ test('slots that move end the wait, and let EXEC of a watch fail', async () => {
   await fixture.stop();
 });
 
-test('slots that move away from a frozen server end the wait too; who may have popped is not told to do it again', async () => {
+test('redirects a blocked read but fails a blocked pop when slots leave a frozen server', async () => {
   const fixture = await startFixture([ALL_SLOTS], { backendTimeoutMs: 300 });
   const redis = fixture.redis[0]!;
   await using blocked = await fixture.connect();
   await using reading = await fixture.connect();
   await blocked.send(pipeline('BLPOP a 0'));
   await reading.send(pipeline('XREAD BLOCK 0 STREAMS a $'));
-  await whenBlocked(redis.address, 2);
+  await waitUntilBlocked(redis.address, 2);
   await redis.kill('SIGSTOP');
   const peers = [['10.9.8.7:6001', ALL_SLOTS]] as const;
   await setCluster(fixture.proxy, [], { epoch: 2, peers, roles: false });
@@ -294,20 +297,20 @@ test('slots that move away from a frozen server end the wait too; who may have p
   await fixture.stop();
 });
 
-test('dedicated connections are bounded; idle ones make room', async () => {
+test('limits dedicated connections and evicts idle ones', async () => {
   const fixture = await startFixture(['0-8191', '8192-16383'], { dedicatedConnectionsMax: 2 });
   const { address } = fixture.proxy;
   const [first, second, third] = await Promise.all([1, 2, 3].map(() => fixture.connect()));
   await first!.send(pipeline('BLPOP a 0'));
-  await transcript(second!, ['BLPOP b 0.01']);
-  expect(await infoOf(address, 'dedicated_connections')).toBe(2);
-  expect(await infoOf(address, 'dedicated_connections_idle')).toBe(1);
-  // The idle one is to the other server.
+  await recordTranscript(second!, ['BLPOP b 0.01']);
+  expect(await fetchInfo(address, 'dedicated_connections')).toBe(2);
+  expect(await fetchInfo(address, 'dedicated_connections_idle')).toBe(1);
+  // The idle connection belongs to the other server.
   await second!.send(pipeline('BLPOP a 0'));
-  await whenBlocked(address, 2);
+  await waitUntilBlocked(address, 2);
   const error = '-ERR max number of dedicated server connections reached\r\n';
   expect(
-    await transcript(third!, ['BLPOP a 0', 'WATCH a', 'MULTI', 'RPUSH a 1 2', 'EXEC']),
+    await recordTranscript(third!, ['BLPOP a 0', 'WATCH a', 'MULTI', 'RPUSH a 1 2', 'EXEC']),
   ).toEqual([
     `BLPOP a 0 -> ${error}`,
     `WATCH a -> ${error}`,
@@ -315,39 +318,39 @@ test('dedicated connections are bounded; idle ones make room', async () => {
     'RPUSH a 1 2 -> +QUEUED\r\n',
     'EXEC -> *1\r\n:2\r\n',
   ]);
-  expect(await infoOf(address, 'dedicated_connections_refused')).toBe(2);
+  expect(await fetchInfo(address, 'dedicated_connections_refused')).toBe(2);
   await Promise.all([first!.reply(), second!.reply()]);
   await Promise.all([first!, second!, third!].map((client) => client.close()));
   await fixture.stop();
 });
 
-test('unused dedicated connections are closed', async () => {
+test('closes idle dedicated connections', async () => {
   const fixture = await startFixture([ALL_SLOTS], { dedicatedIdleMs: 100 });
   await using client = await fixture.connect();
   await client.command('PING');
   const { address } = fixture.redis[0]!;
-  const before = await infoOf(address, 'total_connections_received');
-  await transcript(client, ['BLPOP a 0.01']);
-  // One for the command, one for this question. By now it may be closed again.
-  expect(await infoOf(address, 'total_connections_received')).toBeGreaterThan(before + 1);
-  await expect.poll(() => infoOf(fixture.proxy.address, 'dedicated_connections')).toBe(0);
+  const before = await fetchInfo(address, 'total_connections_received');
+  await recordTranscript(client, ['BLPOP a 0.01']);
+  // One connection for the command and one for this INFO. The first may already be closed.
+  expect(await fetchInfo(address, 'total_connections_received')).toBeGreaterThan(before + 1);
+  await expect.poll(() => fetchInfo(fixture.proxy.address, 'dedicated_connections')).toBe(0);
   await fixture.stop();
 });
 
-test('input behind a blocking command is kept up to the limit of a command', async () => {
+test('buffers input behind a blocking command up to the command size limit', async () => {
   const fixture = await startFixture([ALL_SLOTS], { queryBufferBytesMax: 200_000 });
   const client = await fixture.connect();
   await client.send(pipeline('BLPOP a 0'));
-  await whenBlocked(fixture.proxy.address, 1);
+  await waitUntilBlocked(fixture.proxy.address, 1);
   await client.send(pipeline(`SET b ${'v'.repeat(150_000)}`)).catch(() => undefined);
   await client.send(pipeline(`SET b ${'v'.repeat(150_000)}`)).catch(() => undefined);
   await client.closed;
-  await whenBlocked(fixture.redis[0]!.address, 0);
+  await waitUntilBlocked(fixture.redis[0]!.address, 0);
   expect(fixture.proxy.clientCount).toBe(0);
   await fixture.stop();
 });
 
-test('WAIT waits for a replica to have the writes before it', async () => {
+test('blocks WAIT until a replica has the preceding writes', async () => {
   const fixture = await startFixture([ALL_SLOTS]);
   const replica = await startRedis({ replicaOf: { port: fixture.redis[0]!.port } });
   await using server = await RawClient.connect(replica.address);
@@ -367,7 +370,7 @@ test('WAIT waits for a replica to have the writes before it', async () => {
   await Promise.all([fixture.stop(), replica.stop()]);
 });
 
-test('WAIT counts the replicas of the server that has the fewest', async () => {
+test('replies to WAIT with the lowest replica count of all servers', async () => {
   const fixture = await startFixture(['0-8191', '8192-16383']);
   const [first, second] = fixture.redis;
   const replicas = await Promise.all(
@@ -375,41 +378,41 @@ test('WAIT counts the replicas of the server that has the fewest', async () => {
   );
   await using client = await fixture.connect();
   await expect
-    .poll(async () => transcript(client, ['WAIT 1 100']))
+    .poll(async () => recordTranscript(client, ['WAIT 1 100']))
     .toEqual(['WAIT 1 100 -> :1\r\n']);
   await replicas[1]!.kill('SIGSTOP');
-  expect(await transcript(client, ['WAIT 1 50', 'GET a'])).toEqual([
+  expect(await recordTranscript(client, ['WAIT 1 50', 'GET a'])).toEqual([
     'WAIT 1 50 -> :0\r\n',
     'GET a -> $-1\r\n',
   ]);
   await using other = await fixture.connect();
   const id = await client.command('CLIENT', 'ID');
   await client.send(pipeline('WAIT 1 0', 'PING'));
-  await whenBlocked(second!.address, 1);
+  await waitUntilBlocked(second!.address, 1);
   const number = id.type === 'integer' ? String(id.value) : '';
-  expect(await transcript(other, [`CLIENT UNBLOCK ${number} TIMEOUT`])).toEqual([
+  expect(await recordTranscript(other, [`CLIENT UNBLOCK ${number} TIMEOUT`])).toEqual([
     `CLIENT UNBLOCK ${number} TIMEOUT -> :1\r\n`,
   ]);
   expect(await client.replies(2)).toMatchObject([{ value: 0 }, { value: 'PONG' }]);
   await client.send(pipeline('WAIT 1 0'));
-  await whenBlocked(second!.address, 1);
+  await waitUntilBlocked(second!.address, 1);
   await client.close();
-  await whenBlocked(second!.address, 0);
-  await whenBlocked(fixture.proxy.address, 0);
+  await waitUntilBlocked(second!.address, 0);
+  await waitUntilBlocked(fixture.proxy.address, 0);
   await replicas[1]!.kill('SIGCONT');
   await Promise.all([fixture.stop(), ...replicas.map((replica) => replica.stop())]);
 });
 
-test('a blocking command behind one whose server was lost is not lost with it', async () => {
+test('still runs a blocking command queued behind a command whose server was lost', async () => {
   const fixture = await startFixture([ALL_SLOTS]);
   const redis = fixture.redis[0]!;
   await using client = await fixture.connect();
   await using server = await RawClient.connect(redis.address);
   await client.send(pipeline('BLPOP q 0', 'BLPOP q 0'));
-  await whenBlocked(redis.address, 1);
+  await waitUntilBlocked(redis.address, 1);
   await server.command('CLIENT', 'KILL', 'TYPE', 'normal', 'SKIPME', 'yes');
   expect((await client.reply()).type).toBe('error');
-  await whenBlocked(redis.address, 1);
+  await waitUntilBlocked(redis.address, 1);
   await server.command('RPUSH', 'q', 'v');
   expect(await client.reply()).toMatchObject({ type: 'array' });
   await fixture.stop();

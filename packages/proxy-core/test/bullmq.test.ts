@@ -1,38 +1,38 @@
 import { Queue, QueueEvents, Worker } from 'bullmq';
 import { Cluster, Redis } from 'ioredis';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from 'vitest';
-import { type PlainPair, startPlainPair } from './plain-fixture.ts';
+import { type StandalonePair, startStandalonePair } from './standalone-fixture.ts';
 
-let pair: PlainPair;
+let pair: StandalonePair;
 
 beforeAll(async () => {
-  pair = await startPlainPair();
+  pair = await startStandalonePair();
 });
 
 afterAll(() => pair.stop());
 
 type Client = Redis | Cluster;
 
-function addressOf(text: string | null | undefined): { host: string; port: number } {
+function getAddress(text: string | null | undefined): { host: string; port: number } {
   const [host = '', port = ''] = (text ?? '').split(':');
   return { host, port: Number(port) };
 }
 
-// Workers wait in blocking commands for as long as it takes.
+// Workers block indefinitely, so requests must not have a retry limit.
 const OPTIONS = { maxRetriesPerRequest: null };
 
 const CLIENTS: readonly (readonly [name: string, connect: () => Client])[] = [
   [
-    'a Redis of ioredis on the plain port',
-    () => new Redis({ ...addressOf(pair.proxies[0]?.plainAddress), ...OPTIONS }),
+    'ioredis on the standalone port',
+    () => new Redis({ ...getAddress(pair.proxies[0]?.standaloneAddress), ...OPTIONS }),
   ],
   [
-    'a Cluster of ioredis on the cluster port',
-    () => new Cluster([addressOf(pair.proxies[0]?.address)], { redisOptions: OPTIONS }),
+    'ioredis Cluster on the cluster port',
+    () => new Cluster([getAddress(pair.proxies[0]?.address)], { redisOptions: OPTIONS }),
   ],
 ];
 
-// Both tags, since they belong to different proxies.
+// The two hash tags map to different proxies.
 const CASES = CLIENTS.flatMap(([name, connect]) =>
   ['{jobs}', '{b}'].map((prefix) => [name, prefix, connect] as const),
 );
@@ -74,7 +74,7 @@ describe.each(CASES)('BullMQ over %s, with the prefix %s', (_, prefix, connect) 
     for (const client of clients.splice(0)) client.disconnect();
   });
 
-  test('jobs are added alone and in bulk, processed, and their results heard of', async () => {
+  test('processes single and bulk jobs and reports their results', async () => {
     startWorker((name) => `done ${name}`);
     const single = await queue.add('single', { a: 1 });
     const jobs = await queue.addBulk(
@@ -96,7 +96,7 @@ describe.each(CASES)('BullMQ over %s, with the prefix %s', (_, prefix, connect) 
     });
   });
 
-  test('a job that fails is tried again, after a delay, and one that always fails is kept', async () => {
+  test('retries a failed job after a delay and keeps one that always fails', async () => {
     startWorker((name, attempt) => {
       if (name === 'hopeless' || attempt < 2) throw new Error(`no luck with ${name}`);
       return attempt;
@@ -111,7 +111,7 @@ describe.each(CASES)('BullMQ over %s, with the prefix %s', (_, prefix, connect) 
     expect((await queue.getFailed()).map(({ name }) => name)).toEqual(['hopeless']);
   });
 
-  test('delayed and repeated jobs come in time', async () => {
+  test('runs delayed and repeated jobs on time', async () => {
     const seen: string[] = [];
     const worker = startWorker((name) => void seen.push(name));
     const delayed = await queue.add('delayed', {}, { delay: 60 });
@@ -128,7 +128,7 @@ describe.each(CASES)('BullMQ over %s, with the prefix %s', (_, prefix, connect) 
     expect(seen[0]).toBe('delayed');
   });
 
-  test('a queue is paused, drained and resumed', async () => {
+  test('pauses, drains and resumes a queue', async () => {
     await queue.pause();
     await queue.addBulk(Array.from({ length: 5 }, (__, i) => ({ name: `${i}`, data: {} })));
     startWorker((name) => name);

@@ -1,12 +1,12 @@
-// CLIENT and its subcommands, beside a Redis server in cluster mode that gets the same commands.
-import { encodeCommand, textOf as valueText } from '@undermoon/resp';
+// Compares the CLIENT subcommands with a Redis server in cluster mode.
+import { encodeCommand, getReplyText as valueText } from '@undermoon/resp';
 import { RawClient } from '@undermoon/testkit';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { startTwins, transcript, type Twins } from './reference.ts';
+import { startReferencePair, recordTranscript, type ReferencePair } from './reference.ts';
 
-let twins: Twins;
+let twins: ReferencePair;
 beforeAll(async () => {
-  twins = await startTwins();
+  twins = await startReferencePair();
 });
 afterAll(() => twins.stop());
 
@@ -19,21 +19,21 @@ async function textOf(client: RawClient, line: string): Promise<string> {
   return valueText(reply) ?? (reply.type === 'error' ? reply.value : reply.type);
 }
 
-async function idOf(client: RawClient): Promise<string> {
+async function fetchClientId(client: RawClient): Promise<string> {
   return textOf(client, 'CLIENT ID');
 }
 
-/** What comes of it at the proxy, and at the server. */
+/** Runs `run` against the proxy and the reference server and returns both results. */
 async function onBoth<T>(run: (address: string) => Promise<T>): Promise<readonly [T, T]> {
   return [await run(twins.fixture.proxy.address), await run(twins.reference.address)];
 }
 
-async function whenBlocked(address: string, count: number): Promise<void> {
+async function waitUntilBlocked(address: string, count: number): Promise<void> {
   await using client = await RawClient.connect(address);
   await expect.poll(() => textOf(client, 'INFO clients')).toContain(`blocked_clients:${count}\r\n`);
 }
 
-describe('as Redis answers', () => {
+describe('Redis compatibility', () => {
   const scripts: readonly (readonly string[])[] = [
     [
       'CLIENT',
@@ -81,12 +81,12 @@ describe('as Redis answers', () => {
   ];
 
   test.each(scripts.flatMap((script) => [2, 3].map((protocol) => [protocol, script] as const)))(
-    'RESP%i %j',
+    'replies like Redis in RESP%i to %j',
     async (protocol, script) => {
       const [ours, theirs] = await onBoth(async (address) => {
         await using client = await RawClient.connect(address);
         await client.command('HELLO', String(protocol));
-        return await transcript(client, script);
+        return await recordTranscript(client, script);
       });
       expect(ours).toEqual(theirs);
     },
@@ -105,7 +105,7 @@ describe('as Redis answers', () => {
     [['CLIENT REPLY SKIP', 'CLUSTER NODES', 'CLIENT REPLY SKIP', 'MULTI', 'SET a 1', 'EXEC']],
     [['CLIENT REPLY OFF', 'MULTI', 'SET a 7', 'EXEC', 'CLIENT REPLY ON', 'GET a']],
     [['CLIENT REPLY OFF', 'WATCH a', 'RPUSH l 1', 'BLPOP l 0', 'CLIENT REPLY ON', 'EXISTS l']],
-  ])('%j in one piece', async (lines) => {
+  ])('replies like Redis to the pipeline %j', async (lines) => {
     const [ours, theirs] = await onBoth(async (address) => {
       await using client = await RawClient.connect(address);
       await client.send(pipeline(...lines, 'ECHO end'));
@@ -115,133 +115,147 @@ describe('as Redis answers', () => {
     expect(ours).toEqual(theirs);
   });
 
-  test.each(['TIMEOUT', 'ERROR', ''])('UNBLOCK %s', async (reason) => {
-    for (const command of [
-      'BLPOP u 0',
-      'BLMOVE u u LEFT LEFT 0',
-      'XREAD BLOCK 0 STREAMS u 0',
-      'WAIT 9 0',
-    ]) {
-      const [ours, theirs] = await onBoth(async (address) => {
-        await using client = await RawClient.connect(address);
-        await using other = await RawClient.connect(address);
-        const id = await idOf(client);
-        await client.send(pipeline(command, 'PING'));
-        await whenBlocked(address, 1);
-        const line = `CLIENT UNBLOCK ${id} ${reason}`.trim();
-        const answer = await textOf(other, line);
-        await client.replies(2);
-        const again = await textOf(other, line);
-        return [answer, again, client.receivedBytes.toString().slice(id.length + 3)];
-      });
-      expect(ours).toEqual(theirs);
-    }
-  });
+  test.each(['TIMEOUT', 'ERROR', ''])(
+    'unblocks a client with CLIENT UNBLOCK %s',
+    async (reason) => {
+      for (const command of [
+        'BLPOP u 0',
+        'BLMOVE u u LEFT LEFT 0',
+        'XREAD BLOCK 0 STREAMS u 0',
+        'WAIT 9 0',
+      ]) {
+        const [ours, theirs] = await onBoth(async (address) => {
+          await using client = await RawClient.connect(address);
+          await using other = await RawClient.connect(address);
+          const id = await fetchClientId(client);
+          await client.send(pipeline(command, 'PING'));
+          await waitUntilBlocked(address, 1);
+          const line = `CLIENT UNBLOCK ${id} ${reason}`.trim();
+          const reply = await textOf(other, line);
+          await client.replies(2);
+          const again = await textOf(other, line);
+          return [reply, again, client.receivedBytes.toString().slice(id.length + 3)];
+        });
+        expect(ours).toEqual(theirs);
+      }
+    },
+  );
 
-  test('KILL by address, by id and by everything; itself last', async () => {
+  test('kills clients by address, by ID and by filter, and the caller last', async () => {
     const [ours, theirs] = await onBoth(async (address) => {
       const clients = await Promise.all([1, 2, 3, 4].map(() => RawClient.connect(address)));
-      const [asker, first, second, third] = clients;
+      const [caller, first, second, third] = clients;
       const line = await textOf(first!, 'CLIENT INFO');
       const [, peer = ''] = / addr=(\S+)/.exec(line) ?? [];
-      const answers = [await textOf(asker!, `CLIENT KILL ${peer}`)];
+      const replies = [await textOf(caller!, `CLIENT KILL ${peer}`)];
       await first!.closed;
-      answers.push(await textOf(asker!, `CLIENT KILL ID ${await idOf(second!)} TYPE normal`));
+      replies.push(
+        await textOf(caller!, `CLIENT KILL ID ${await fetchClientId(second!)} TYPE normal`),
+      );
       await second!.closed;
-      answers.push(await textOf(asker!, `CLIENT KILL ID ${await idOf(asker!)}`));
+      replies.push(await textOf(caller!, `CLIENT KILL ID ${await fetchClientId(caller!)}`));
       const [, last = ''] = / addr=(\S+)/.exec(await textOf(third!, 'CLIENT INFO')) ?? [];
-      answers.push(await textOf(asker!, `CLIENT KILL ADDR ${last} USER default SKIPME yes`));
+      replies.push(await textOf(caller!, `CLIENT KILL ADDR ${last} USER default SKIPME yes`));
       await third!.closed;
-      answers.push(await textOf(asker!, 'CLIENT KILL TYPE normal SKIPME no'));
-      await asker!.closed;
-      return answers;
+      replies.push(await textOf(caller!, 'CLIENT KILL TYPE normal SKIPME no'));
+      await caller!.closed;
+      return replies;
     });
     expect(ours).toEqual(theirs);
   });
 
-  test('KILL of a blocked client takes its command off the server', async () => {
+  test('cancels the command on the server when a blocked client is killed', async () => {
     const { address } = twins.fixture.proxy;
-    await using asker = await RawClient.connect(address);
+    await using caller = await RawClient.connect(address);
     const client = await RawClient.connect(address);
-    const id = await idOf(client);
+    const id = await fetchClientId(client);
     await client.send(pipeline('BLPOP killed 0'));
-    await whenBlocked(twins.fixture.redis[0]!.address, 1);
-    expect(await textOf(asker, `CLIENT KILL ID ${id}`)).toBe('1');
+    await waitUntilBlocked(twins.fixture.redis[0]!.address, 1);
+    expect(await textOf(caller, `CLIENT KILL ID ${id}`)).toBe('1');
     await client.closed;
-    await whenBlocked(twins.fixture.redis[0]!.address, 0);
-    expect(await transcript(asker, ['RPUSH killed v', 'LPOP killed'])).toEqual([
+    await waitUntilBlocked(twins.fixture.redis[0]!.address, 0);
+    expect(await recordTranscript(caller, ['RPUSH killed v', 'LPOP killed'])).toEqual([
       'RPUSH killed v -> :1\r\n',
       'LPOP killed -> $1\r\nv\r\n',
     ]);
   });
 
-  test('PAUSE WRITE holds writes only, until UNPAUSE', async () => {
+  test('blocks only writes between PAUSE WRITE and UNPAUSE', async () => {
     const [ours, theirs] = await onBoth(async (address) => {
       await using client = await RawClient.connect(address);
       await using other = await RawClient.connect(address);
-      const before = await transcript(other, ['CLIENT PAUSE 100000 WRITE', 'GET p', 'nosuch']);
+      const before = await recordTranscript(other, [
+        'CLIENT PAUSE 100000 WRITE',
+        'GET p',
+        'nosuch',
+      ]);
       await client.send(pipeline('GET p', 'MULTI', 'GET p', 'EXEC', 'SET p 1', 'GET p', 'DEL p'));
       await client.replies(4);
-      await whenBlocked(address, 1);
+      await waitUntilBlocked(address, 1);
       const seen = client.receivedBytes.toString();
-      const after = await transcript(other, ['EXISTS p', 'CLIENT UNPAUSE']);
+      const after = await recordTranscript(other, ['EXISTS p', 'CLIENT UNPAUSE']);
       await client.replies(3);
       return [before, seen, after, client.receivedBytes.toString()];
     });
     expect(ours).toEqual(theirs);
   });
 
-  test('a reply to be skipped is skipped after the pause too', async () => {
+  test('still skips a reply when its command was paused', async () => {
     const [ours, theirs] = await onBoth(async (address) => {
       await using client = await RawClient.connect(address);
       await using other = await RawClient.connect(address);
-      const before = await transcript(other, ['CLIENT PAUSE 100000 WRITE']);
+      const before = await recordTranscript(other, ['CLIENT PAUSE 100000 WRITE']);
       await client.send(pipeline('CLIENT REPLY SKIP', 'SET p 1', 'PING one', 'DEL p'));
-      await whenBlocked(address, 1);
-      const after = await transcript(other, ['CLIENT UNPAUSE']);
+      await waitUntilBlocked(address, 1);
+      const after = await recordTranscript(other, ['CLIENT UNPAUSE']);
       await client.replies(2);
       return [before, after, client.receivedBytes.toString()];
     });
     expect(ours).toEqual(theirs);
   });
 
-  test('PAUSE ALL ends by itself', async () => {
+  test('ends PAUSE ALL after its timeout', async () => {
     const [ours, theirs] = await onBoth(async (address) => {
       await using client = await RawClient.connect(address);
       await using other = await RawClient.connect(address);
       return [
-        await transcript(client, ['CLIENT PAUSE 300', 'CLIENT PAUSE 1 WRITE', 'SET p 1', 'GET p']),
-        await transcript(other, ['GET p', 'DEL p']),
+        await recordTranscript(client, [
+          'CLIENT PAUSE 300',
+          'CLIENT PAUSE 1 WRITE',
+          'SET p 1',
+          'GET p',
+        ]),
+        await recordTranscript(other, ['GET p', 'DEL p']),
       ];
     });
     expect(ours).toEqual(theirs);
   });
 });
 
-test('a quiet client may QUIT', async () => {
+test('accepts QUIT from a client whose replies are off', async () => {
   await using client = await twins.fixture.connect();
   await client.send(pipeline('CLIENT REPLY OFF', 'SET a 1', 'QUIT'));
   await client.closed;
   expect(client.receivedBytes).toHaveLength(0);
 });
 
-test('a paused proxy still answers PING, and lets a client go that leaves', async () => {
+test('replies to PING and releases disconnected clients while paused', async () => {
   const { address } = twins.fixture.proxy;
   await using client = await RawClient.connect(address);
   const other = await RawClient.connect(address);
   await client.command('CLIENT', 'PAUSE', '100000', 'WRITE');
   await other.send(pipeline('SET left 1', 'SET left 2'));
-  await whenBlocked(address, 1);
+  await waitUntilBlocked(address, 1);
   await other.close();
-  await whenBlocked(address, 0);
-  expect(await transcript(client, ['PING', 'CLIENT UNPAUSE', 'EXISTS left'])).toEqual([
+  await waitUntilBlocked(address, 0);
+  expect(await recordTranscript(client, ['PING', 'CLIENT UNPAUSE', 'EXISTS left'])).toEqual([
     'PING -> +PONG\r\n',
     'CLIENT UNPAUSE -> +OK\r\n',
     'EXISTS left -> :0\r\n',
   ]);
 });
 
-test('LIST and INFO name the last command as Redis does', async () => {
+test('reports the last command in LIST and INFO like Redis', async () => {
   const pipelines = [
     ['PING'],
     ['GET a'],
@@ -258,50 +272,54 @@ test('LIST and INFO name the last command as Redis does', async () => {
   ];
   const [ours, theirs] = await onBoth(async (address) => {
     await using client = await RawClient.connect(address);
-    await using asker = await RawClient.connect(address);
-    const id = await idOf(client);
+    await using caller = await RawClient.connect(address);
+    const id = await fetchClientId(client);
     const names: string[] = [];
     for (const lines of pipelines) {
       await client.send(pipeline(...lines));
       await client.replies(lines.length);
-      names.push(await textOf(asker, `CLIENT LIST ID ${id}`), await textOf(client, 'CLIENT INFO'));
+      names.push(await textOf(caller, `CLIENT LIST ID ${id}`), await textOf(client, 'CLIENT INFO'));
     }
     return names.map((line) => / cmd=\S+/.exec(line)?.[0]);
   });
   expect(ours).toEqual(theirs);
 });
 
-test('LIST has Redis 7.2 fields in their order, and tells states apart', async () => {
+test('reports the Redis 7.2 fields in order in LIST and distinguishes client states', async () => {
   const { address } = twins.fixture.proxy;
-  await using asker = await RawClient.connect(address);
+  await using caller = await RawClient.connect(address);
   await using blocked = await RawClient.connect(address);
   await using queueing = await RawClient.connect(address);
-  await transcript(asker, ['CLIENT SETNAME asker', 'CLIENT NO-EVICT ON', 'CLIENT NO-TOUCH ON']);
-  const blockedId = await idOf(blocked);
+  await recordTranscript(caller, [
+    'CLIENT SETNAME asker',
+    'CLIENT NO-EVICT ON',
+    'CLIENT NO-TOUCH ON',
+  ]);
+  const blockedId = await fetchClientId(blocked);
   await blocked.send(pipeline('BLPOP listed 0'));
-  await whenBlocked(address, 1);
-  await transcript(queueing, ['HELLO 3', 'WATCH w', 'READONLY', 'MULTI', 'SET a 1', 'PING']);
-  const lines = (await textOf(asker, 'CLIENT LIST')).trimEnd().split('\n');
+  await waitUntilBlocked(address, 1);
+  await recordTranscript(queueing, ['HELLO 3', 'WATCH w', 'READONLY', 'MULTI', 'SET a 1', 'PING']);
+  const lines = (await textOf(caller, 'CLIENT LIST')).trimEnd().split('\n');
   expect(lines).toHaveLength(3);
   const names = lines.map((line) => [...line.matchAll(/(\S+?)=/g)].map(([, name]) => name));
   const fields =
     'id addr laddr fd name age idle flags db sub psub ssub multi qbuf qbuf-free argv-mem multi-mem rbs rbp obl ' +
     'oll omem tot-mem events cmd user redir resp lib-name lib-ver';
   for (const line of names) expect(line.join(' ')).toBe(fields);
-  // As in Redis, the command that asks is still in the buffer of its client.
+  // As in Redis, the calling client's query buffer still contains the command.
   expect(lines.map((line) => / qbuf=(\d+)/.exec(line)?.[1])).toEqual(['26', '0', '0']);
-  const shown = lines.map((line) =>
+  const formatReply = lines.map((line) =>
     / flags=(\S+).* multi=(\S+).* cmd=(\S+).* resp=(\d)/.exec(line)?.slice(1),
   );
-  expect(shown).toEqual([
+  expect(formatReply).toEqual([
     ['eT', '-1', 'client|list', '2'],
     ['b', '-1', 'blpop', '2'],
     ['xr', '2', 'ping', '3'],
   ]);
   expect(
-    (await textOf(asker, `CLIENT LIST ID ${blockedId} ${blockedId} 0`)).split('\n'),
+    (await textOf(caller, `CLIENT LIST ID ${blockedId} ${blockedId} 0`)).split('\n'),
   ).toHaveLength(3);
-  expect(await textOf(asker, 'CLIENT INFO')).toContain(' name=asker ');
-  await asker.command('CLIENT', 'UNBLOCK', blockedId);
+  expect(await textOf(caller, 'CLIENT INFO')).toContain(' name=asker ');
+  await caller.command('CLIENT', 'UNBLOCK', blockedId);
   await blocked.reply();
 });

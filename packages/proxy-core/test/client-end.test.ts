@@ -6,8 +6,8 @@ import { ProxyError } from '../src/index.ts';
 import { createProxyServer } from './program-proxy.ts';
 import { type Fixture, startFixture } from './fixture.ts';
 
-/** A client that never closes its side by itself. */
-async function clinging(fixture: Fixture): Promise<Socket> {
+/** Connects a client that never closes its side of the connection. */
+async function connectHalfOpen(fixture: Fixture): Promise<Socket> {
   const port = Number(fixture.proxy.address.split(':').at(-1));
   const socket = connect({ port, host: '127.0.0.1', allowHalfOpen: true });
   await once(socket, 'connect');
@@ -17,10 +17,10 @@ async function clinging(fixture: Fixture): Promise<Socket> {
 }
 
 test.each(['QUIT\r\n', '*1\r\n$abc\r\n', 'SET a 1\r\nHELLO 3\r\nGET a\r\nQUIT\r\nPING\r\n'])(
-  'after %j the connection ends even if the client keeps its side open',
+  'closes the connection after %j even if the client keeps its side open',
   async (bytes) => {
     const fixture = await startFixture(['0-16383']);
-    const socket = await clinging(fixture);
+    const socket = await connectHalfOpen(fixture);
     socket.write(bytes);
     await once(socket, 'end');
     await expect.poll(() => fixture.proxy.clientCount, { timeout: 4000 }).toBe(0);
@@ -29,9 +29,9 @@ test.each(['QUIT\r\n', '*1\r\n$abc\r\n', 'SET a 1\r\nHELLO 3\r\nGET a\r\nQUIT\r\
   },
 );
 
-test('close does not wait its whole time for clients that keep their side open', async () => {
+test('does not wait for the close timeout when clients keep their side open', async () => {
   const fixture = await startFixture(['0-16383']);
-  const sockets = await Promise.all([clinging(fixture), clinging(fixture)]);
+  const sockets = await Promise.all([connectHalfOpen(fixture), connectHalfOpen(fixture)]);
   await expect.poll(() => fixture.proxy.clientCount).toBe(2);
   let hasTimedOut = false;
   const timer = setTimeout(() => (hasTimedOut = true), 10_000);
@@ -42,7 +42,7 @@ test('close does not wait its whole time for clients that keep their side open',
   await fixture.stop();
 });
 
-test('a client that goes on sending after QUIT still gets its last reply', async () => {
+test('delivers the last reply to a client that keeps sending after QUIT', async () => {
   const fixture = await startFixture(['0-16383']);
   for (let round = 0; round < 20; round++) {
     const client = await fixture.connect();
@@ -55,16 +55,19 @@ test('a client that goes on sending after QUIT still gets its last reply', async
   await fixture.stop();
 });
 
-test.each(['destroy', 'close'] as const)('%s while listening starts ends listen', async (how) => {
-  const proxy = createProxyServer({ address: '127.0.0.1:0' });
-  const listening = proxy.listen();
-  listening.catch(() => undefined);
-  await proxy[how]();
-  await expect(listening).rejects.toThrow(ProxyError);
-  await expect(listening).rejects.toMatchObject({ code: 'CLOSED' });
-});
+test.each(['destroy', 'close'] as const)(
+  'rejects listen() when %s is called during startup',
+  async (how) => {
+    const proxy = createProxyServer({ address: '127.0.0.1:0' });
+    const listening = proxy.listen();
+    listening.catch(() => undefined);
+    await proxy[how]();
+    await expect(listening).rejects.toThrow(ProxyError);
+    await expect(listening).rejects.toMatchObject({ code: 'CLOSED' });
+  },
+);
 
-test('listening twice is refused and does not disturb the first', async () => {
+test('rejects a second listen() without affecting the first', async () => {
   const fixture = await startFixture(['0-16383']);
   await expect(fixture.proxy.listen()).rejects.toThrow(ProxyError);
   const client = await fixture.connect();

@@ -1,4 +1,4 @@
-// Scripts that another proxy of the cluster knows.
+// Fetching scripts that were loaded through another proxy of the cluster.
 import { createHash } from 'node:crypto';
 import { createServer, type Server } from 'node:net';
 import { once } from 'node:events';
@@ -10,7 +10,7 @@ import { afterEach, beforeEach, expect, test } from 'vitest';
 import type { ProxyServer, ProxyServerOptions } from '../src/index.ts';
 import { createProxyServer } from './program-proxy.ts';
 import { ALL_SLOTS, setCluster, startFixture } from './fixture.ts';
-import { transcript } from './reference.ts';
+import { recordTranscript } from './reference.ts';
 
 const PASSWORD = 'secret of the clients';
 const RANGES = ['0-8191', '8192-16383'] as const;
@@ -40,9 +40,9 @@ afterEach(async () => {
 async function startProxy(options: ProxyServerOptions = {}): Promise<ProxyServer> {
   const proxy = createProxyServer({
     address: '127.0.0.1:0',
-    plainAddress: '127.0.0.1:0',
+    standaloneAddress: '127.0.0.1:0',
     password: PASSWORD,
-    // None of these proxies is silent.
+    // All of these proxies are responsive, so the lookup never needs to time out.
     scriptLookupMs: 30_000,
     ...options,
   });
@@ -56,112 +56,114 @@ async function connect(address: string): Promise<RawClient> {
   return client;
 }
 
-function digestOf(script: string): string {
+function sha1Hex(script: string): string {
   return createHash('sha1').update(script).digest('hex');
 }
 
-async function answersOf(client: RawClient, lines: readonly string[]): Promise<string[]> {
-  const answers = await transcript(client, lines);
-  return answers.map((answer, i) => answer.slice((lines[i]?.length ?? 0) + 4));
+async function fetchReplies(client: RawClient, lines: readonly string[]): Promise<string[]> {
+  const replies = await recordTranscript(client, lines);
+  return replies.map((reply, i) => reply.slice((lines[i]?.length ?? 0) + 4));
 }
 
 const NOSCRIPT = '-NOSCRIPT No matching script. Please use EVAL.\r\n';
 
-test.each(['SCRIPT LOAD', 'EVAL'])('%s at one proxy, EVALSHA at the other', async (command) => {
-  const [first, second] = clients;
-  // Ends in white space and is no text: it has to come over as it is.
-  const script = Buffer.from('return redis.call("INCRBY", KEYS[1], 2) -- \xff\r\n ', 'latin1');
-  const digest = createHash('sha1').update(script).digest('hex');
-  if (command === 'EVAL') await first!.command('EVAL', script, '1', KEYS[0]);
-  else await first!.command('SCRIPT', 'LOAD', script);
-  const calls = [
-    'SET a 1',
-    `EVALSHA ${digest} 1 a`,
-    'INCR a',
-    `evalsha ${digest.toUpperCase()} 1 a`,
-  ];
-  await second!.send(Buffer.concat(calls.map((line) => encodeCommand(line.split(' ')))));
-  expect(await second!.replies(4)).toMatchObject(['OK', 3, 4, 6].map((value) => ({ value })));
-  await servers[1]!.restart();
-  await expect.poll(() => answersOf(second!, [`EVALSHA ${digest} 1 n{a}`])).toEqual([':2\r\n']);
-});
+test.each(['SCRIPT LOAD', 'EVAL'])(
+  'runs EVALSHA on one proxy after %s on the other',
+  async (command) => {
+    const [first, second] = clients;
+    // The script has trailing whitespace and invalid UTF-8, so it must be transferred byte for byte.
+    const script = Buffer.from('return redis.call("INCRBY", KEYS[1], 2) -- \xff\r\n ', 'latin1');
+    const digest = createHash('sha1').update(script).digest('hex');
+    if (command === 'EVAL') await first!.command('EVAL', script, '1', KEYS[0]);
+    else await first!.command('SCRIPT', 'LOAD', script);
+    const calls = [
+      'SET a 1',
+      `EVALSHA ${digest} 1 a`,
+      'INCR a',
+      `evalsha ${digest.toUpperCase()} 1 a`,
+    ];
+    await second!.send(Buffer.concat(calls.map((line) => encodeCommand(line.split(' ')))));
+    expect(await second!.replies(4)).toMatchObject(['OK', 3, 4, 6].map((value) => ({ value })));
+    await servers[1]!.restart();
+    await expect
+      .poll(() => fetchReplies(second!, [`EVALSHA ${digest} 1 n{a}`]))
+      .toEqual([':2\r\n']);
+  },
+);
 
-test('inside MULTI, in SCRIPT EXISTS, and over the plain port', async () => {
+test('fetches scripts inside MULTI, for SCRIPT EXISTS and on the standalone port', async () => {
   const [first, second] = clients;
   const scripts = [1, 2, 3].map((n) => `return ${n}`);
-  const digests = scripts.map(digestOf);
+  const digests = scripts.map(sha1Hex);
   for (const script of scripts) await first!.command('SCRIPT', 'LOAD', script);
   const [one, two, three] = digests;
-  expect(await answersOf(second!, ['MULTI', `EVALSHA ${one} 1 a`, 'PING', 'EXEC'])).toEqual([
+  expect(await fetchReplies(second!, ['MULTI', `EVALSHA ${one} 1 a`, 'PING', 'EXEC'])).toEqual([
     '+OK\r\n',
     '+QUEUED\r\n',
     '+QUEUED\r\n',
     '*2\r\n:1\r\n+PONG\r\n',
   ]);
-  const unknown = digestOf('return 4');
-  expect(await answersOf(second!, [`SCRIPT EXISTS ${two} ${unknown} x`])).toEqual([
+  const unknown = sha1Hex('return 4');
+  expect(await fetchReplies(second!, [`SCRIPT EXISTS ${two} ${unknown} x`])).toEqual([
     '*3\r\n:1\r\n:0\r\n:0\r\n',
   ]);
-  expect(await answersOf(second!, ['MULTI', `SCRIPT EXISTS ${two} ${unknown}`, 'EXEC'])).toEqual([
-    '+OK\r\n',
-    '+QUEUED\r\n',
-    '*1\r\n*2\r\n:1\r\n:0\r\n',
-  ]);
-  const plain = await connect(proxies[1]!.plainAddress ?? '');
+  expect(await fetchReplies(second!, ['MULTI', `SCRIPT EXISTS ${two} ${unknown}`, 'EXEC'])).toEqual(
+    ['+OK\r\n', '+QUEUED\r\n', '*1\r\n*2\r\n:1\r\n:0\r\n'],
+  );
+  const standalone = await connect(proxies[1]!.standaloneAddress ?? '');
   const calls = KEYS.map((key) => `EVALSHA ${three} 1 ${key}`);
-  expect(await answersOf(plain, calls)).toEqual([':3\r\n', ':3\r\n']);
-  await plain.close();
+  expect(await fetchReplies(standalone, calls)).toEqual([':3\r\n', ':3\r\n']);
+  await standalone.close();
 });
 
-test('SCRIPT FLUSH is for the whole cluster', async () => {
+test('applies SCRIPT FLUSH to the whole cluster', async () => {
   const [first, second] = clients;
-  const digest = digestOf('return 1');
+  const digest = sha1Hex('return 1');
   await first!.command('SCRIPT', 'LOAD', 'return 1');
   const call = `EVALSHA ${digest} 1 a`;
-  expect(await answersOf(second!, [call, 'SCRIPT FLUSH', call])).toEqual([
+  expect(await fetchReplies(second!, [call, 'SCRIPT FLUSH', call])).toEqual([
     ':1\r\n',
     '+OK\r\n',
     NOSCRIPT,
   ]);
-  expect(await answersOf(first!, [`EVALSHA ${digest} 1 b`])).toEqual([NOSCRIPT]);
+  expect(await fetchReplies(first!, [`EVALSHA ${digest} 1 b`])).toEqual([NOSCRIPT]);
   await first!.command('SCRIPT', 'LOAD', 'return 1');
   await first!.command('MULTI');
   await first!.command('SCRIPT', 'FLUSH');
   await first!.command('EXEC');
   await expect
-    .poll(() => answersOf(second!, [`SCRIPT EXISTS ${digest}`]))
+    .poll(() => fetchReplies(second!, [`SCRIPT EXISTS ${digest}`]))
     .toEqual(['*1\r\n:0\r\n']);
 });
 
-test('other proxies give scripts to those that know the password only', async () => {
+test('serves scripts only to authenticated proxies', async () => {
   await clients[0]!.command('SCRIPT', 'LOAD', 'return 1');
-  const digest = digestOf('return 1');
-  expect(await answersOf(clients[0]!, [`UMCTL SCRIPT GET ${digest}`, 'UMCTL SCRIPT X'])).toEqual([
-    '$8\r\nreturn 1\r\n',
-    '-ERR expected UMCTL SCRIPT GET <digest> or UMCTL SCRIPT FLUSH\r\n',
-  ]);
-  await using stranger = await RawClient.connect(proxies[0]!.address);
-  expect(await answersOf(stranger, [`UMCTL SCRIPT GET ${digest}`])).toEqual([
+  const digest = sha1Hex('return 1');
+  expect(await fetchReplies(clients[0]!, [`UMCTL SCRIPT GET ${digest}`, 'UMCTL SCRIPT X'])).toEqual(
+    ['$8\r\nreturn 1\r\n', '-ERR expected UMCTL SCRIPT GET <digest> or UMCTL SCRIPT FLUSH\r\n'],
+  );
+  await using anonymous = await RawClient.connect(proxies[0]!.address);
+  expect(await fetchReplies(anonymous, [`UMCTL SCRIPT GET ${digest}`])).toEqual([
     '-NOAUTH Authentication required.\r\n',
   ]);
 });
 
-test('a text that is no script is not there, wherever it was run', async () => {
+test('does not remember a script that failed to compile, on any proxy', async () => {
   const [first, second] = clients;
-  const digest = digestOf('return (');
+  const digest = sha1Hex('return (');
   expect((await first!.command('EVAL', 'return (', '1', 'b')).type).toBe('error');
   const calls = [`SCRIPT EXISTS ${digest}`, `EVALSHA ${digest} 1 b`];
-  expect(await answersOf(first!, calls)).toEqual(['*1\r\n:0\r\n', NOSCRIPT]);
-  expect(await answersOf(second!, [`EVALSHA ${digest} 1 a`])).toEqual([NOSCRIPT]);
+  expect(await fetchReplies(first!, calls)).toEqual(['*1\r\n:0\r\n', NOSCRIPT]);
+  expect(await fetchReplies(second!, [`EVALSHA ${digest} 1 a`])).toEqual([NOSCRIPT]);
 });
 
-/** A proxy that takes questions, counts them and says nothing, or what is not the script. */
-async function startSilentPeer(answer: string): Promise<{ server: Server; asked: string[] }> {
+/** Starts a fake proxy that records requests and replies with nothing or with the wrong script. */
+async function startFaultyPeer(reply: string): Promise<{ server: Server; asked: string[] }> {
   const asked: string[] = [];
   const server = createServer((socket) => {
     socket.on('data', (bytes) => {
       asked.push(...(String(bytes).match(/[0-9a-f]{40}/g) ?? []));
-      socket.write(answer);
+      socket.write(reply);
     });
     socket.on('error', () => undefined);
   });
@@ -171,23 +173,23 @@ async function startSilentPeer(answer: string): Promise<{ server: Server; asked:
 }
 
 test.each(['', '$8\r\nreturn 2\r\n', '$-1\r\n', '-ERR Invalid sub command\r\n'])(
-  'a peer that answers %j holds nothing up, and is asked once for all who wait',
-  async (answer) => {
-    const { server, asked } = await startSilentPeer(answer);
+  'queries a peer that replies %j once for all waiting clients and does not hang',
+  async (reply) => {
+    const { server, asked } = await startFaultyPeer(reply);
     const bound = server.address();
     const port = typeof bound === 'object' ? bound?.port : 0;
     const peers = [[`127.0.0.1:${port}`, '8192-16383']] as const;
     const fixture = await startFixture([RANGES[0]], { scriptLookupMs: 50 }, peers);
     const waiting = await Promise.all(Array.from({ length: 5 }, () => fixture.connect()));
-    const digest = digestOf('return 1');
+    const digest = sha1Hex('return 1');
     const call = [`EVALSHA ${digest} 1 b`, 'PING'];
-    for (const answers of await Promise.all(waiting.map((one) => answersOf(one, call)))) {
-      expect(answers).toEqual([NOSCRIPT, '+PONG\r\n']);
+    for (const replies of await Promise.all(waiting.map((one) => fetchReplies(one, call)))) {
+      expect(replies).toEqual([NOSCRIPT, '+PONG\r\n']);
     }
     expect(asked).toEqual([digest]);
-    // Loaded here, it is known at once.
+    // A script that is loaded locally is available immediately.
     await waiting[0]!.command('SCRIPT', 'LOAD', 'return 1');
-    expect(await answersOf(waiting[1]!, call)).toEqual([':1\r\n', '+PONG\r\n']);
+    expect(await fetchReplies(waiting[1]!, call)).toEqual([':1\r\n', '+PONG\r\n']);
     expect(asked).toEqual([digest]);
     await Promise.all(waiting.map((one) => one.close()));
     await fixture.stop();
@@ -195,8 +197,8 @@ test.each(['', '$8\r\nreturn 2\r\n', '$-1\r\n', '-ERR Invalid sub command\r\n'])
   },
 );
 
-test('scripts that are asked for at once are bounded, and so is what is remembered', async () => {
-  const { server, asked } = await startSilentPeer('');
+test('limits concurrent script lookups and cached results', async () => {
+  const { server, asked } = await startFaultyPeer('');
   const bound = server.address();
   const port = typeof bound === 'object' ? bound?.port : 0;
   const limits = { scriptLookupsMax: 1, scriptDigestsMax: 2, scriptLookupMs: 54_321 };
@@ -209,12 +211,12 @@ test('scripts that are asked for at once are bounded, and so is what is remember
   const options = { ...limits, clock: { ...systemClock, after } };
   const fixture = await startFixture([ALL_SLOTS], options, [[`127.0.0.1:${port}`, '0-16383']]);
   const waiting = await Promise.all(Array.from({ length: 4 }, () => fixture.connect()));
-  const digests = waiting.map((_, i) => digestOf(`return ${i}`));
+  const digests = waiting.map((_, i) => sha1Hex(`return ${i}`));
   const [first = '', ...others] = digests;
-  const slow = answersOf(waiting[0]!, [`EVALSHA ${first} 1 b`]);
+  const slow = fetchReplies(waiting[0]!, [`EVALSHA ${first} 1 b`]);
   await expect.poll(() => asked).toEqual([first]);
   for (const [i, digest] of others.entries()) {
-    expect(await answersOf(waiting[i + 1]!, [`EVALSHA ${digest} 1 b`])).toEqual([NOSCRIPT]);
+    expect(await fetchReplies(waiting[i + 1]!, [`EVALSHA ${digest} 1 b`])).toEqual([NOSCRIPT]);
   }
   giveUp();
   expect(await slow).toEqual([NOSCRIPT]);
@@ -224,16 +226,16 @@ test('scripts that are asked for at once are bounded, and so is what is remember
   server.close();
 });
 
-test('a script that was run by one loop is known to the others', async () => {
+test('shares a script that one event loop ran with the other loops', async () => {
   const fixture = await startFixture([ALL_SLOTS], { threads: 2 });
   const all = await Promise.all(Array.from({ length: 4 }, () => fixture.connect()));
   await all[0]!.command('EVAL', 'return 1', '1', 'a');
-  // The server has lost it, so somebody has to give it.
+  // The restart empties the server's script cache, so the proxy has to load the script again.
   await fixture.redis[0]!.restart();
-  const call = `EVALSHA ${digestOf('return 1')} 1 a`;
+  const call = `EVALSHA ${sha1Hex('return 1')} 1 a`;
   for (const client of all) {
-    await expect.poll(() => answersOf(client, ['GET a'])).toEqual(['$-1\r\n']);
-    expect(await answersOf(client, [call, `UMCTL SCRIPT GET ${digestOf('return 1')}`])).toEqual([
+    await expect.poll(() => fetchReplies(client, ['GET a'])).toEqual(['$-1\r\n']);
+    expect(await fetchReplies(client, [call, `UMCTL SCRIPT GET ${sha1Hex('return 1')}`])).toEqual([
       ':1\r\n',
       '$8\r\nreturn 1\r\n',
     ]);

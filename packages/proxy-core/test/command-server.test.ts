@@ -1,4 +1,4 @@
-// The command table, the key finder and the COMMAND replies against a real server.
+// Checks the command table, key extraction and COMMAND replies against a real server.
 import { Buffer } from 'node:buffer';
 import { readFileSync } from 'node:fs';
 import {
@@ -19,14 +19,20 @@ import {
   KEY_FINDER,
   KEY_SPEC_OFFSET,
   KEY_SPECS,
-  KEY_WORDS,
+  KEY_SPEC_KEYWORDS,
   keyErrorText,
   KeyPositions,
   locateKeys,
-  refusalOf,
+  getUnsupportedError,
   resolveCommand,
 } from '@undermoon/commands';
-import { encodeCommand, type RespValue, RespWriter, textOf, ValueDecoder } from '@undermoon/resp';
+import {
+  encodeCommand,
+  type RespValue,
+  RespWriter,
+  getReplyText,
+  ValueDecoder,
+} from '@undermoon/resp';
 import { RawClient, type RedisServer, startRedis, startScriptedPeer } from '@undermoon/testkit';
 import { Redis } from 'ioredis';
 import { createClient } from 'redis';
@@ -36,14 +42,14 @@ import { writeCommandReply } from '../src/protocol/command-reply.ts';
 const SEED = 20_240_611;
 const LISTS_PER_COMMAND = 80;
 
-/** What 7.2 changed; a 7.0 server differs there. */
+/** Changes in Redis 7.2, where a 7.0 server is expected to differ. */
 const CHANGES = JSON.parse(
   readFileSync(new URL('../../../tools/codegen/data/changes-7.2.json', import.meta.url), 'utf8'),
 ) as { add: Record<string, unknown>; change: Record<string, Record<string, unknown>> };
 const NEW_IN_72: readonly string[] = Object.keys(CHANGES.add);
 
 const IDS = [...COMMAND_NAMES.keys()];
-// Commands of later servers are described here, too.
+// The table also describes commands of newer servers.
 const OWN = IDS.filter(
   (id) =>
     COMMAND_GROUPS[COMMAND_GROUP[id]!] === 'undermoon' ||
@@ -57,7 +63,7 @@ let serverNames: ReadonlySet<string>;
 beforeAll(async () => {
   server = await startRedis();
   client = await RawClient.connect(server.address);
-  serverNames = new Set(textsOf(await client.command('COMMAND', 'LIST')));
+  serverNames = new Set(toStrings(await client.command('COMMAND', 'LIST')));
 });
 
 afterAll(async () => {
@@ -69,40 +75,40 @@ function isKnownToServer(id: number): boolean {
   return serverNames.has(COMMAND_NAMES[id]!);
 }
 
-function itemsOf(value: RespValue): readonly RespValue[] {
+function getItems(value: RespValue): readonly RespValue[] {
   return 'items' in value ? value.items : [];
 }
 
-function textsOf(value: RespValue): string[] {
-  return itemsOf(value).map((item) => textOf(item) ?? '');
+function toStrings(value: RespValue): string[] {
+  return getItems(value).map((item) => getReplyText(item) ?? '');
 }
 
-/** Many commands in one write. */
-async function ask(commands: readonly (readonly string[])[]): Promise<RespValue[]> {
-  await client.send(Buffer.concat(commands.map((words) => encodeCommand(words))));
+/** Sends the commands in one write and returns their replies. */
+async function sendPipeline(commands: readonly (readonly string[])[]): Promise<RespValue[]> {
+  await client.send(Buffer.concat(commands.map((args) => encodeCommand(args))));
   return client.replies(commands.length);
 }
 
-function frameOf(words: readonly string[]): { bytes: Buffer; frame: CommandFrame } {
-  const bytes = Buffer.from(words.join('\r'));
+function encodeFrame(args: readonly string[]): { bytes: Buffer; frame: CommandFrame } {
+  const bytes = Buffer.from(args.join('\r'));
   let offset = 0;
-  const argStart = Int32Array.from(words, (word) => {
+  const argStart = Int32Array.from(args, (arg) => {
     const start = offset;
-    offset += word.length + 1;
+    offset += arg.length + 1;
     return start;
   });
-  const argEnd = argStart.map((start, i) => start + words[i]!.length);
-  return { bytes, frame: { argc: words.length, argStart, argEnd } };
+  const argEnd = argStart.map((start, i) => start + args[i]!.length);
+  return { bytes, frame: { argc: args.length, argStart, argEnd } };
 }
 
-/** The keys, or the error, in the words of COMMAND GETKEYS. */
-function ourKeys(words: readonly string[]): readonly string[] | string {
-  const { bytes, frame } = frameOf(words);
+/** Returns the keys that the proxy extracts, or the error that COMMAND GETKEYS would give. */
+function extractKeys(args: readonly string[]): readonly string[] | string {
+  const { bytes, frame } = encodeFrame(args);
   const id = resolveCommand(bytes, frame);
   const keys = new KeyPositions();
   const count = locateKeys(id, bytes, frame, keys);
   if (count === BAD_ARITY) return 'ERR Invalid number of arguments specified for command';
-  if (count > 0) return [...keys.indexes.subarray(0, count)].map((index) => words[index]!);
+  if (count > 0) return [...keys.indexes.subarray(0, count)].map((index) => args[index]!);
   if (hasFlag(id, COMMAND_FLAG.NO_MANDATORY_KEYS)) return [];
   return 'ERR Invalid arguments specified for command';
 }
@@ -117,11 +123,11 @@ function mulberry(seed: number): () => number {
   };
 }
 
-const OPTION_WORDS =
+const OPTION_ARGS =
   'STORE storedist STREAMS streams KEYS GET BY LIMIT COUNT BLOCK GROUP NOACK AUTH AUTH2 COPY REPLACE DB WEIGHTS';
-const WORDS: readonly string[] = [
-  ...OPTION_WORDS.split(' '),
-  // No '01' or '+1': COMMAND GETKEYS reads them as counts, the commands themselves do not.
+const SAMPLE_ARGS: readonly string[] = [
+  ...OPTION_ARGS.split(' '),
+  // Omits '01' and '+1', which COMMAND GETKEYS accepts as counts but the commands do not.
   ...'a b c d {t}1 {t}2 0 1 2 3 4 -1 9223372036854775807 9223372036854775808'.split(' '),
   '',
   'a key with blanks\r\n',
@@ -134,40 +140,41 @@ class ArgumentLists {
     this.#random = mulberry(seed);
   }
 
-  /** A word list for the command; two of three have what its key specs ask for in the right places. */
+  /** Generates arguments for the command. Two out of three lists satisfy its key specs. */
   next(id: number): string[] {
     const name = COMMAND_NAMES[id]!.split('|');
-    const wanted = Math.abs(COMMAND_ARITY[id]!) + this.#below(COMMAND_ARITY[id]! < 0 ? 8 : 1);
-    const words = [...name];
-    while (words.length < wanted) words.push(this.#pick(WORDS));
-    if (this.#below(3) > 0) this.#fitToSpecs(id, words);
-    if (this.#below(8) === 0) words.splice(this.#below(words.length - 1) + 2, 1);
-    return words;
+    const expected = Math.abs(COMMAND_ARITY[id]!) + this.#below(COMMAND_ARITY[id]! < 0 ? 8 : 1);
+    const args = [...name];
+    while (args.length < expected) args.push(this.#pick(SAMPLE_ARGS));
+    if (this.#below(3) > 0) this.#fitToSpecs(id, args);
+    if (this.#below(8) === 0) args.splice(this.#below(args.length - 1) + 2, 1);
+    return args;
   }
 
-  #fitToSpecs(id: number, words: string[]): void {
+  #fitToSpecs(id: number, args: string[]): void {
     for (let spec = KEY_SPEC_OFFSET[id]!; spec < KEY_SPEC_OFFSET[id + 1]!; spec++) {
-      const [begin, first = 0, word = 0, find, offset = 0] = KEY_SPECS.subarray(
+      const [begin, first = 0, arg = 0, find, offset = 0] = KEY_SPECS.subarray(
         spec * 7,
         spec * 7 + 7,
       );
       if (begin === 1 && this.#below(2) > 0) {
-        const from = first > 0 ? first : words.length + first;
-        const at = from + this.#below(Math.max(1, words.length - from));
-        words[at] = KEY_WORDS[word]!;
-        // So many streams, then as many ids.
-        if (KEY_WORDS[word] === 'STREAMS' && this.#below(4) > 0) {
+        const from = first > 0 ? first : args.length + first;
+        const at = from + this.#below(Math.max(1, args.length - from));
+        args[at] = KEY_SPEC_KEYWORDS[arg]!;
+        // N streams followed by N IDs.
+        if (KEY_SPEC_KEYWORDS[arg] === 'STREAMS' && this.#below(4) > 0) {
           const count = 1 + this.#below(3);
-          words.length = at + 1;
-          for (let i = 0; i < 2 * count; i++) words.push(i < count ? this.#pick(WORDS) : '0-0');
+          args.length = at + 1;
+          for (let i = 0; i < 2 * count; i++)
+            args.push(i < count ? this.#pick(SAMPLE_ARGS) : '0-0');
         }
       } else if (begin === 0 && find === 1) {
         const at = first + offset;
-        words[at] = String(this.#below(Math.max(1, words.length - at)));
+        args[at] = String(this.#below(Math.max(1, args.length - at)));
       }
     }
-    if (id === COMMAND_ID.SORT && this.#below(2) > 0) words.push('STORE', 'dest');
-    if (id === COMMAND_ID.MIGRATE && this.#below(2) > 0) words[3] = '';
+    if (id === COMMAND_ID.SORT && this.#below(2) > 0) args.push('STORE', 'dest');
+    if (id === COMMAND_ID.MIGRATE && this.#below(2) > 0) args[3] = '';
   }
 
   #pick(list: readonly string[]): string {
@@ -184,9 +191,9 @@ function withKeys(): number[] {
   return IDS.filter((id) => !finders.includes(COMMAND_KEY_FINDER[id]!));
 }
 
-describe('keys', () => {
-  test(`are those of COMMAND GETKEYS for ${LISTS_PER_COMMAND} word lists a command (seed ${SEED})`, async () => {
-    // Their arguments are channels of a shard: they have a slot, but COMMAND GETKEYS names no keys.
+describe('key extraction', () => {
+  test(`matches COMMAND GETKEYS for ${LISTS_PER_COMMAND} argument lists per command (seed ${SEED})`, async () => {
+    // These take shard channels, which have a slot but are not keys for COMMAND GETKEYS.
     const channels = ['spublish', 'ssubscribe', 'sunsubscribe'];
     const ids = withKeys().filter((id) => !channels.includes(COMMAND_NAMES[id]!));
     expect(ids.filter((id) => !isKnownToServer(id))).toEqual([]);
@@ -194,16 +201,16 @@ describe('keys', () => {
     let found = 0;
     for (const id of ids) {
       const all = Array.from({ length: LISTS_PER_COMMAND }, () => lists.next(id));
-      const asked = all.filter((words) => words.length > 1);
-      const replies = await ask(asked.map((words) => ['COMMAND', 'GETKEYS', ...words]));
+      const asked = all.filter((args) => args.length > 1);
+      const replies = await sendPipeline(asked.map((args) => ['COMMAND', 'GETKEYS', ...args]));
       const theirs = replies.map((reply) =>
-        reply.type === 'error' ? reply.value : textsOf(reply),
+        reply.type === 'error' ? reply.value : toStrings(reply),
       );
       const differing = asked
-        .map((words, i) => ({ words, ours: ourKeys(words), theirs: theirs[i] }))
-        // 7.0 asks COMMAND GETKEYS itself for one argument more.
+        .map((args, i) => ({ args, ours: extractKeys(args), theirs: theirs[i] }))
+        // In 7.0, COMMAND GETKEYS itself requires one more argument.
         .filter(({ theirs: text }) => !String(text).includes("'command|getkeys'"))
-        .filter(({ words, ours, theirs: text }) => !isSameUpToArity(id, words, ours, text));
+        .filter(({ args, ours, theirs: text }) => !isSameUpToArity(id, args, ours, text));
       expect(differing).toEqual([]);
       const keyed = theirs.filter((keys) => Array.isArray(keys) && keys.length > 0).length;
       expect(keyed).toBeGreaterThan(2);
@@ -214,24 +221,24 @@ describe('keys', () => {
 
   function isSameUpToArity(
     id: number,
-    words: readonly string[],
+    args: readonly string[],
     ours: unknown,
     theirs: unknown,
   ): boolean {
     if (JSON.stringify(ours) === JSON.stringify(theirs)) return true;
     // PFMERGE without a source is valid, but COMMAND GETKEYS misses its only key.
-    if (id === COMMAND_ID.PFMERGE && words.length === 2) return true;
-    // STREAMS in the place of GROUP is an error of XREADGROUP, whatever COMMAND GETKEYS makes of it.
-    if (id === COMMAND_ID.XREADGROUP && words[1]?.toUpperCase() === 'STREAMS') return true;
-    // ZRANK and ZREVRANK take WITHSCORE from 7.2 on.
+    if (id === COMMAND_ID.PFMERGE && args.length === 2) return true;
+    // XREADGROUP rejects STREAMS in place of GROUP, regardless of what COMMAND GETKEYS returns.
+    if (id === COMMAND_ID.XREADGROUP && args[1]?.toUpperCase() === 'STREAMS') return true;
+    // ZRANK and ZREVRANK accept WITHSCORE since 7.2.
     return (
       CHANGES.change[COMMAND_NAMES[id]!]?.['arity'] !== undefined &&
-      isArityOk(id, words.length) &&
+      isArityOk(id, args.length) &&
       String(theirs).includes('Invalid number of arguments')
     );
   }
 
-  test('faulty counts of keys get the server’s own error', async () => {
+  test("gives the server's error for an invalid key count", async () => {
     const counted = 'EVAL EVAL_RO ZUNION ZINTER ZDIFF ZINTERCARD SINTERCARD LMPOP ZMPOP'.split(' ');
     const stores = ['ZUNIONSTORE', 'ZINTERSTORE', 'ZDIFFSTORE'];
     const lines = [
@@ -248,112 +255,115 @@ describe('keys', () => {
       ),
       ...stores.map((name) => [name, 'dest', count]),
     ]);
-    const commands = lines.map((line) => [...line, 'a', 'LEFT']).filter(isFaulty);
+    const commands = lines.map((line) => [...line, 'a', 'LEFT']).filter(isInvalid);
     expect(commands.length).toBeGreaterThan(70);
-    const replies = await ask(commands);
-    expect(commands.map(ourError)).toEqual(replies.map((reply) => textOfError(reply)));
+    const replies = await sendPipeline(commands);
+    expect(commands.map(ourError)).toEqual(replies.map((reply) => getErrorText(reply)));
   });
 
-  test('streams without the keyword get the server’s own error', async () => {
+  test("gives the server's error when the STREAMS keyword is missing", async () => {
     const commands = [
       ['XREAD', 'COUNT', '1', 'a'],
       ['XREAD', 'a', 'b', 'c'],
       ['XREAD', 'COUNT', '1', 'STREAMS'],
       ['XREADGROUP', 'GROUP', 'g', 'c', 'COUNT', '1', 'STREAMS'],
     ];
-    const replies = await ask(commands);
-    expect(commands.map(ourError)).toEqual(replies.map((reply) => textOfError(reply)));
+    const replies = await sendPipeline(commands);
+    expect(commands.map(ourError)).toEqual(replies.map((reply) => getErrorText(reply)));
   });
 
-  function codeOf(words: readonly string[]): { id: number; code: number } {
-    const { bytes, frame } = frameOf(words);
+  function findKeyCode(args: readonly string[]): { id: number; code: number } {
+    const { bytes, frame } = encodeFrame(args);
     const id = resolveCommand(bytes, frame);
     return { id, code: findKeys(id, bytes, frame, new KeyPositions()) };
   }
 
-  function ourError(words: readonly string[]): string {
-    const { id, code } = codeOf(words);
+  function ourError(args: readonly string[]): string {
+    const { id, code } = findKeyCode(args);
     return keyErrorText(id, code);
   }
 
-  /** A script without keys has a code of its own, but is fine. */
-  function isFaulty(words: readonly string[]): boolean {
-    return !(words[0]!.startsWith('EVAL') && words[2] === '0') && codeOf(words).code < 0;
+  /** A script without keys has its own negative code, but is valid. */
+  function isInvalid(args: readonly string[]): boolean {
+    return !(args[0]!.startsWith('EVAL') && args[2] === '0') && findKeyCode(args).code < 0;
   }
 });
 
-function textOfError(reply: RespValue): string {
+function getErrorText(reply: RespValue): string {
   return reply.type === 'error' ? reply.value : `no error but ${reply.type}`;
 }
 
-describe('facts', () => {
-  test('only what is new or our own is unknown to the server', () => {
+describe('command table', () => {
+  test('contains only new or undermoon-specific commands that the server lacks', () => {
     const unknown = IDS.filter((id) => !isKnownToServer(id) && !OWN.includes(id));
     const names = unknown.map((id) => COMMAND_NAMES[id]!);
     // A 7.2 server knows them all.
     expect(names.filter((name) => !NEW_IN_72.includes(name))).toEqual([]);
   });
 
-  test('arity errors agree for every command', async () => {
-    const cases: { id: number; words: string[] }[] = [];
+  test('agrees with the server on the arity error of every command', async () => {
+    const cases: { id: number; args: string[] }[] = [];
     for (const id of IDS) {
       const arity = COMMAND_ARITY[id]!;
       const name = COMMAND_NAMES[id]!.split('|');
       const hasOtherArity = CHANGES.change[COMMAND_NAMES[id]!]?.['arity'] !== undefined;
-      // EXEC answers with EXECABORT, in the one place where this is no reply to a single command.
+      // EXEC is skipped because it reports a wrong arity as EXECABORT.
       if (!isKnownToServer(id) || hasOtherArity || id === COMMAND_ID.EXEC) continue;
       const wrong = arity < 0 ? [-arity - 1] : [arity - 1, arity + 1];
       for (const argc of wrong) {
         if (argc < name.length || (argc === 0 && arity < 0)) continue;
-        const words = [...name];
-        while (words.length < argc) words.push('1');
-        cases.push({ id, words });
+        const args = [...name];
+        while (args.length < argc) args.push('1');
+        cases.push({ id, args });
       }
     }
     expect(cases.length).toBeGreaterThan(400);
-    const replies = await ask(cases.map(({ words }) => words));
-    for (const [i, { id, words }] of cases.entries()) {
-      expect(isArityOk(id, words.length)).toBe(false);
-      expect(keyErrorText(id, BAD_ARITY)).toBe(textOfError(replies[i]!));
+    const replies = await sendPipeline(cases.map(({ args }) => args));
+    for (const [i, { id, args }] of cases.entries()) {
+      expect(isArityOk(id, args.length)).toBe(false);
+      expect(keyErrorText(id, BAD_ARITY)).toBe(getErrorText(replies[i]!));
     }
   });
 });
 
 describe('COMMAND', () => {
-  /** Our reply as the client reads it. */
-  function ours(protocol: 2 | 3, words: readonly string[]): Buffer {
+  /** Returns the proxy's encoded reply. */
+  function ours(protocol: 2 | 3, args: readonly string[]): Buffer {
     const writer = new RespWriter(protocol);
     writeCommandReply(
       writer,
-      words.map((word) => Buffer.from(word)),
+      args.map((arg) => Buffer.from(arg)),
     );
     return writer.take();
   }
 
-  async function theirs(protocol: 2 | 3, words: readonly string[]): Promise<Buffer> {
+  async function theirs(protocol: 2 | 3, args: readonly string[]): Promise<Buffer> {
     await using peer = await RawClient.connect(server.address);
     await peer.command('HELLO', String(protocol));
     const before = peer.receivedBytes.length;
-    await peer.command(...words);
+    await peer.command(...args);
     return peer.receivedBytes.subarray(before);
   }
 
-  // Without notes in their key specs and without changes after 7.0.
+  // Commands that have no key spec notes and have not changed since 7.0.
   const SAMPLE =
     'append bitop copy del expire geoadd georadius get getdel hset lcs lmpop lmove lpush ' +
     'mget mset object|freq object|encoding pfadd ping rename sinterstore sintercard smismember spop sunion ' +
     'xgroup|create xinfo|stream xread xreadgroup zadd zunion zunionstore zrangestore memory|usage echo';
 
-  test.each([2, 3] as const)('INFO replies have the server’s bytes in RESP%d', async (protocol) => {
-    for (const name of SAMPLE.split(' ')) {
-      if (name === 'sinterstore' && !serverNames.has('waitaof')) continue;
-      const words = ['COMMAND', 'INFO', name];
-      expect(ours(protocol, words).toString()).toBe((await theirs(protocol, words)).toString());
-    }
-  });
+  test.each([2, 3] as const)(
+    "matches the server's COMMAND INFO byte for byte in RESP%d",
+    async (protocol) => {
+      for (const name of SAMPLE.split(' ')) {
+        if (name === 'sinterstore' && !serverNames.has('waitaof')) continue;
+        const args = ['COMMAND', 'INFO', name];
+        expect(ours(protocol, args).toString()).toBe((await theirs(protocol, args)).toString());
+      }
+    },
+  );
 
   test.each([2, 3] as const)(
-    'errors and small replies have the server’s bytes in RESP%d',
+    "matches the server's errors and short replies byte for byte in RESP%d",
     async (p) => {
       const lines = [
         'COMMAND INFO nope',
@@ -392,38 +402,41 @@ describe('COMMAND', () => {
         'COMMAND GETKEYSANDFLAGS object freq a',
       ];
       for (const line of lines) {
-        const words = line.split(' ');
-        expect(`${line}: ${ours(p, words).toString()}`).toBe(
-          `${line}: ${(await theirs(p, words)).toString()}`,
+        const args = line.split(' ');
+        expect(`${line}: ${ours(p, args).toString()}`).toBe(
+          `${line}: ${(await theirs(p, args)).toString()}`,
         );
       }
     },
   );
 
-  test('lists what is not refused', () => {
+  test('lists only supported commands', () => {
     const decoder = new ValueDecoder();
     decoder.push(ours(2, ['COMMAND', 'LIST']));
-    const names = textsOf(decoder.next() ?? { type: 'null' });
-    const listed = IDS.filter((id) => refusalOf(id) === '').map(commandName);
+    const names = toStrings(decoder.next() ?? { type: 'null' });
+    const listed = IDS.filter((id) => getUnsupportedError(id) === '').map(commandName);
     expect(names).toEqual(listed);
     expect(names).toContain('object|encoding');
     expect(names).toContain('subscribe');
     expect(names).not.toContain('shutdown');
     expect(names).not.toContain('acl|deluser');
     decoder.push(ours(3, ['COMMAND']));
-    const entries = itemsOf(decoder.next() ?? { type: 'null' });
-    expect(entries.map((entry) => textOf(itemsOf(entry)[0]!))).toEqual(
+    const entries = getItems(decoder.next() ?? { type: 'null' });
+    expect(entries.map((entry) => getReplyText(getItems(entry)[0]!))).toEqual(
       listed.filter((name) => !name.includes('|')),
     );
     expect(ours(2, ['COMMAND', 'COUNT']).toString()).toBe(`:${entries.length}\r\n`);
   });
 
-  test('DOCS has the server’s fields, in own words', async () => {
-    const words = ['COMMAND', 'DOCS', 'substr', 'xgroup'];
-    const [mine, real] = [ours(3, words), await theirs(3, words)].map((bytes) => {
+  test('returns the same DOCS fields as the server, with its own descriptions', async () => {
+    const args = ['COMMAND', 'DOCS', 'substr', 'xgroup'];
+    const [mine, real] = [ours(3, args), await theirs(3, args)].map((bytes) => {
       const decoder = new ValueDecoder();
       decoder.push(bytes);
-      return plain(decoder.next() ?? { type: 'null' }) as Record<string, Record<string, unknown>>;
+      return toPlainValue(decoder.next() ?? { type: 'null' }) as Record<
+        string,
+        Record<string, unknown>
+      >;
     });
     const { substr, xgroup } = mine!;
     expect(Object.keys(mine!)).toEqual(['substr', 'xgroup']);
@@ -440,7 +453,7 @@ describe('COMMAND', () => {
     );
   });
 
-  test('HELP names every subcommand', () => {
+  test('lists every subcommand in HELP', () => {
     const text = ours(2, ['COMMAND', 'HELP']).toString();
     for (const name of ['COUNT', 'DOCS', 'GETKEYS', 'GETKEYSANDFLAGS', 'INFO', 'LIST', 'HELP']) {
       expect(text).toContain(`+${name}\r\n`);
@@ -448,10 +461,10 @@ describe('COMMAND', () => {
   });
 });
 
-describe('stock clients', () => {
+describe('client libraries', () => {
   const connections = Array.from({ length: 4 }, () => []);
 
-  function answer(request: readonly Buffer[], protocol: 2 | 3): Buffer {
+  function reply(request: readonly Buffer[], protocol: 2 | 3): Buffer {
     const name = request[0]!.toString().toLowerCase();
     const writer = new RespWriter(protocol);
     if (name === 'command') writeCommandReply(writer, request);
@@ -462,7 +475,7 @@ describe('stock clients', () => {
   }
 
   test.each([2, 3] as const)('ioredis reads COMMAND in RESP%d', async (protocol) => {
-    await using peer = await startScriptedPeer({ connections, always: (r) => answer(r, protocol) });
+    await using peer = await startScriptedPeer({ connections, always: (r) => reply(r, protocol) });
     const redis = new Redis({ port: peer.port, enableReadyCheck: false });
     const entries = (await redis.call('COMMAND')) as [
       string,
@@ -482,7 +495,7 @@ describe('stock clients', () => {
   });
 
   test.each([2, 3] as const)('node-redis reads COMMAND in RESP%d', async (protocol) => {
-    await using peer = await startScriptedPeer({ connections, always: (r) => answer(r, protocol) });
+    await using peer = await startScriptedPeer({ connections, always: (r) => reply(r, protocol) });
     const redis = createClient({ socket: { port: peer.port }, RESP: protocol });
     await redis.connect();
     const entries = await redis.command();
@@ -504,9 +517,11 @@ describe('stock clients', () => {
   });
 });
 
-/** Maps as objects, sequences as arrays, the rest as text. */
-function plain(value: RespValue): unknown {
-  if ('items' in value) return value.items.map(plain);
-  if (value.type !== 'map') return textOf(value);
-  return Object.fromEntries(value.entries.map(([key, entry]) => [textOf(key), plain(entry)]));
+/** Converts maps to objects, sequences to arrays and everything else to strings. */
+function toPlainValue(value: RespValue): unknown {
+  if ('items' in value) return value.items.map(toPlainValue);
+  if (value.type !== 'map') return getReplyText(value);
+  return Object.fromEntries(
+    value.entries.map(([key, entry]) => [getReplyText(key), toPlainValue(entry)]),
+  );
 }

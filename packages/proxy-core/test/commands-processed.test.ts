@@ -1,16 +1,16 @@
-// total_commands_processed: each command of a client counts once, whichever way it takes.
+// total_commands_processed must count each client command once, on every code path.
 import type { RawClient } from '@undermoon/testkit';
 import { expect, test } from 'vitest';
 import { ALL_SLOTS, type Fixture, setCluster, startFixture } from './fixture.ts';
 
-/** Counts what the commands of `act` added; the INFO that reads the number is not among them. */
-async function countOf(client: RawClient, act: () => Promise<unknown>): Promise<number> {
-  const before = await processed(client);
+/** Returns how much `act` increased the counter, excluding the INFO that reads it. */
+async function countCommands(client: RawClient, act: () => Promise<unknown>): Promise<number> {
+  const before = await readProcessedCount(client);
   await act();
-  return (await processed(client)) - before - 1;
+  return (await readProcessedCount(client)) - before - 1;
 }
 
-async function processed(client: RawClient): Promise<number> {
+async function readProcessedCount(client: RawClient): Promise<number> {
   const reply = await client.command('INFO', 'stats');
   const text = 'value' in reply ? String(reply.value) : '';
   return Number(/total_commands_processed:(\d+)/.exec(text)?.[1]);
@@ -39,13 +39,13 @@ async function withFixture(use: (fixture: Fixture) => Promise<void>): Promise<vo
   }
 }
 
-test('in sessions of every kind', async () => {
+test('counts commands in every kind of session', async () => {
   await withFixture(async (fixture) => {
     for (const [name, first, last] of SESSIONS) {
       await using client = await fixture.connect();
       await using reader = await fixture.connect();
       await client.command('HELLO', '3');
-      const count = await countOf(reader, async () => {
+      const count = await countCommands(reader, async () => {
         await client.command(...first.split(' '));
         await run(client, FORWARDED);
         await client.command(...last.split(' '));
@@ -55,7 +55,7 @@ test('in sessions of every kind', async () => {
   });
 });
 
-test('inline, unknown, wrong, blocking and paused commands', async () => {
+test('counts inline, unknown, invalid, blocking and paused commands', async () => {
   await withFixture(async (fixture) => {
     await using client = await fixture.connect();
     await using reader = await fixture.connect();
@@ -64,39 +64,39 @@ test('inline, unknown, wrong, blocking and paused commands', async () => {
       await client.send(`${lines.join('\r\n')}\r\n\r\n`);
       await client.replies(lines.length);
     };
-    expect(await countOf(reader, inline)).toBe(lines.length);
-    expect(await countOf(reader, () => run(client, lines))).toBe(lines.length);
+    expect(await countCommands(reader, inline)).toBe(lines.length);
+    expect(await countCommands(reader, () => run(client, lines))).toBe(lines.length);
     const blocking = ['RPUSH l 1 2', 'BLPOP l 1', 'LPOP l'];
-    expect(await countOf(reader, () => run(client, blocking))).toBe(3);
+    expect(await countCommands(reader, () => run(client, blocking))).toBe(3);
     const paused = async (): Promise<void> => {
       await client.command('CLIENT', 'PAUSE', '100000', 'WRITE');
       const write = client.command('SET', 'k', 'v');
       await reader.command('CLIENT', 'UNPAUSE');
       await write;
     };
-    expect(await countOf(reader, paused)).toBe(3);
+    expect(await countCommands(reader, paused)).toBe(3);
   });
 });
 
-test('in a cluster that compresses values', async () => {
+test('counts commands in a cluster with compression', async () => {
   await withFixture(async (fixture) => {
     const local = fixture.redis.map(({ address }) => [address, ALL_SLOTS] as const);
     const config = [['compression_strategy', 'set_get_only']] as const;
     await setCluster(fixture.proxy, local, { epoch: 2, config });
     await using client = await fixture.connect();
     await using reader = await fixture.connect();
-    // The first one waits for the codec.
+    // The first command waits for the codec to load.
     const lines = ['SET {a}1 v', 'GET {a}1', 'SET {a}2 w', 'MGET {a}1 {a}2', 'DEL {a}1'];
-    expect(await countOf(reader, () => run(client, lines))).toBe(lines.length);
+    expect(await countCommands(reader, () => run(client, lines))).toBe(lines.length);
   });
 });
 
-test('total_error_replies has the errors of the servers and those of the proxy', async () => {
+test('counts server errors and proxy errors in total_error_replies', async () => {
   await withFixture(async (fixture) => {
     await using client = await fixture.connect();
     await run(client, ['SET {a}1 v', 'INCR {a}1', 'LPUSH {a}1 v', 'ECHO']);
-    for (const words of [['INFO'], ['INFO', 'stats']]) {
-      const reply = await client.command(...words);
+    for (const args of [['INFO'], ['INFO', 'stats']]) {
+      const reply = await client.command(...args);
       expect('value' in reply && String(reply.value)).toContain('total_error_replies:3\r\n');
     }
   });

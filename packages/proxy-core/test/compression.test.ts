@@ -8,7 +8,7 @@ import { createProxyServer } from './program-proxy.ts';
 import { ALL_SLOTS, type Fixture, setCluster, startFixture } from './fixture.ts';
 
 const MAGIC = '28b52ffd';
-/** What undermoon 0.6.2 stores for "value". */
+/** The frame that undermoon 0.6.2 stores for "value". */
 const ORIGINAL_FRAME = Buffer.from('28b52ffd004829000076616c7565', 'hex');
 const VALUE_BYTES_MAX = 1_000_000;
 
@@ -24,7 +24,7 @@ beforeAll(async () => {
   });
   client = await fixture.connect();
   direct = await RawClient.connect(fixture.redis[0]!.address);
-  await compress('set_get_only');
+  await setStrategy('set_get_only');
 });
 
 afterEach(async () => {
@@ -35,7 +35,7 @@ afterAll(async () => {
   await fixture.stop();
 });
 
-async function compress(strategy: string, target: Fixture = fixture): Promise<void> {
+async function setStrategy(strategy: string, target: Fixture = fixture): Promise<void> {
   const config = [['compression_strategy', strategy]] as const;
   const local = target.redis.map(({ address }) => [address, ALL_SLOTS] as const);
   await setCluster(target.proxy, local, { epoch: ++epoch, config });
@@ -48,12 +48,12 @@ function flat(reply: RespValue): unknown {
   return Buffer.isBuffer(value) ? value.toString('latin1') : value;
 }
 
-async function stored(key: string): Promise<Buffer> {
+async function readStored(key: string): Promise<Buffer> {
   const reply = await direct.command('GET', key);
   return 'value' in reply && Buffer.isBuffer(reply.value) ? reply.value : Buffer.alloc(0);
 }
 
-function unpacked(frame: Buffer): string {
+function decodeFrame(frame: Buffer): string {
   return Buffer.from(decompress(frame)).toString('latin1');
 }
 
@@ -90,21 +90,21 @@ const SCRIPT: readonly (readonly string[])[] = [
   ['SET', '{a}6'],
 ];
 
-test('string commands answer as without compression, while servers hold frames', async () => {
+test('stores compressed frames without changing the replies to string commands', async () => {
   const reference = await startRedis();
   for (const protocol of ['2', '3']) {
     const plain = await RawClient.connect(reference.address);
     const ours = await fixture.connect();
     for (const one of [plain, ours]) await one.command('HELLO', protocol);
     for (const command of SCRIPT) {
-      const words = command.map((word) => Buffer.from(word, 'latin1'));
-      expect([command, flat(await ours.command(...words))]).toEqual([
+      const args = command.map((arg) => Buffer.from(arg, 'latin1'));
+      expect([command, flat(await ours.command(...args))]).toEqual([
         command,
-        flat(await plain.command(...words)),
+        flat(await plain.command(...args)),
       ]);
     }
     for (const key of ['{a}2', '{a}3', '{a}4', '{a}5', '{a}6', '{a}7', '{a}10', '{a}11']) {
-      expect((await stored(key)).toString('hex', 0, 4)).toBe(MAGIC);
+      expect((await readStored(key)).toString('hex', 0, 4)).toBe(MAGIC);
     }
     await direct.command('FLUSHALL');
     await plain.command('FLUSHALL');
@@ -112,37 +112,37 @@ test('string commands answer as without compression, while servers hold frames',
   await reference.stop();
 });
 
-test('frames are those of undermoon 0.6.2, both ways', async () => {
+test('reads and writes the same frames as undermoon 0.6.2', async () => {
   await direct.command('SET', 'theirs', ORIGINAL_FRAME);
   expect(flat(await client.command('GET', 'theirs'))).toBe('value');
   await client.command('SET', 'ours', 'abc'.repeat(1000));
-  const frame = await stored('ours');
+  const frame = await readStored('ours');
   expect(frame.length).toBeLessThan(200);
-  expect(unpacked(frame)).toBe('abc'.repeat(1000));
+  expect(decodeFrame(frame)).toBe('abc'.repeat(1000));
 });
 
-test('a value from before compression is read as it is, a broken frame is an error', async () => {
+test('returns uncompressed values unchanged and fails on a corrupt frame', async () => {
   await direct.command('SET', '{k}plain', 'plain text');
   await direct.command('SET', '{k}empty', '');
   await direct.command('SET', '{k}broken', ORIGINAL_FRAME.subarray(0, 12));
   expect(flat(await client.command('MGET', '{k}plain', '{k}empty'))).toEqual(['plain text', '']);
-  const error = 'ERR the value cannot be decompressed: it is no complete Zstandard frame';
+  const error = 'ERR the value cannot be decompressed: it is not a complete Zstandard frame';
   expect(flat(await client.command('GET', '{k}broken'))).toBe(error);
   expect(flat(await client.command('MGET', '{k}plain', '{k}broken'))).toBe(error);
   expect(flat(await client.command('GET', '{k}plain'))).toBe('plain text');
 });
 
-test('a value that is longer than a reply may be is an error', async () => {
-  // A frame of blocks that each repeat one byte, without and with the length of what is in it.
-  await direct.command('SET', 'unstated', frameOfZeros(VALUE_BYTES_MAX + 1, false));
-  await direct.command('SET', 'stated', frameOfZeros(VALUE_BYTES_MAX + 1, true));
+test('fails on a value that decompresses beyond the reply size limit', async () => {
+  // Frames of RLE blocks, without and with a declared content size.
+  await direct.command('SET', 'unstated', buildZeroFrame(VALUE_BYTES_MAX + 1, false));
+  await direct.command('SET', 'stated', buildZeroFrame(VALUE_BYTES_MAX + 1, true));
   await direct.command('SET', 'huge', Buffer.from('28b52ffde0ffffffffffffff7f', 'hex'));
   const error = `ERR the value cannot be decompressed: it is longer than ${VALUE_BYTES_MAX} bytes`;
   for (const key of ['unstated', 'stated', 'huge']) {
     expect(flat(await client.command('GET', key))).toContain(error);
   }
   for (const isStated of [true, false]) {
-    await direct.command('SET', 'large', frameOfZeros(VALUE_BYTES_MAX, isStated));
+    await direct.command('SET', 'large', buildZeroFrame(VALUE_BYTES_MAX, isStated));
     expect(flat(await client.command('GET', 'large'))).toHaveLength(VALUE_BYTES_MAX);
   }
   await direct.command('SET', 'raw', Buffer.alloc(VALUE_BYTES_MAX));
@@ -150,8 +150,8 @@ test('a value that is longer than a reply may be is an error', async () => {
   expect(flat(await client.command('GET', 'raw'))).toContain(limit);
 });
 
-/** RFC 8878: blocks of at most 128 KiB, each of one byte that is repeated. */
-function frameOfZeros(length: number, isStated: boolean): Buffer {
+/** Builds a zstd frame of RLE blocks of at most 128 KiB each (RFC 8878). */
+function buildZeroFrame(length: number, isStated: boolean): Buffer {
   const size = Buffer.alloc(4);
   size.writeUInt32LE(length);
   const head = isStated ? [0xa0, ...size] : [0x00, 0x58];
@@ -165,7 +165,7 @@ function frameOfZeros(length: number, isStated: boolean): Buffer {
   return Buffer.from([...Buffer.from(MAGIC, 'hex'), ...head, ...blocks]);
 }
 
-test('commands on parts of values are refused with set_get_only, and pass with allow_all', async () => {
+test('rejects partial-value commands with set_get_only and accepts them with allow_all', async () => {
   const partial = [
     ['APPEND', 'n', 'x'],
     ['BITCOUNT', 'n'],
@@ -187,21 +187,21 @@ test('commands on parts of values are refused with set_get_only, and pass with a
     ['SUBSTR', 'n', '0', '1'],
   ];
   const error = 'ERR unsupported string command when compression is enabled';
-  for (const words of partial) {
-    expect([words[0], flat(await client.command(...words))]).toEqual([words[0], error]);
+  for (const args of partial) {
+    expect([args[0], flat(await client.command(...args))]).toEqual([args[0], error]);
   }
   await client.command('MULTI');
   expect(flat(await client.command('INCR', 'n'))).toBe(error);
   expect(flat(await client.command('EXEC'))).toMatch(/^EXECABORT/);
-  await compress('allow_all');
+  await setStrategy('allow_all');
   expect(flat(await client.command('INCR', 'n'))).toBe(1);
   expect(flat(await client.command('GET', 'n'))).toBe('1');
   await client.command('SET', 'n', '5');
   expect(flat(await client.command('INCR', 'n'))).toMatch(/not an integer/);
-  await compress('set_get_only');
+  await setStrategy('set_get_only');
 });
 
-test('replies of pipelined commands keep their order', async () => {
+test('keeps pipelined replies in order', async () => {
   const count = 500;
   const replies = client.replies(count * 4);
   const commands = Array.from({ length: count }, (_, i) => [
@@ -220,11 +220,11 @@ test('replies of pipelined commands keep their order', async () => {
   expect((await replies).map(flat)).toEqual(expected.flat());
 });
 
-test('a transaction stores and reads values, with watched keys too', async () => {
+test('compresses values in transactions, also with watched keys', async () => {
   for (const isWatching of [false, true]) {
     if (isWatching) await client.command('WATCH', '{t}1');
     await client.command('MULTI');
-    for (const words of [
+    for (const args of [
       ['SET', '{t}1', 'one'],
       ['ECHO', 'here'],
       ['GET', '{t}1'],
@@ -232,38 +232,38 @@ test('a transaction stores and reads values, with watched keys too', async () =>
       ['MGET', '{t}1', '{t}none'],
       ['SET', '{t}1', 'two', 'GET'],
     ]) {
-      expect(flat(await client.command(...words))).toBe('QUEUED');
+      expect(flat(await client.command(...args))).toBe('QUEUED');
     }
-    const answers = ['OK', 'here', 'one', 1, ['one', null], 'one'];
-    expect(flat(await client.command('EXEC'))).toEqual(answers);
-    expect(unpacked(await stored('{t}1'))).toBe('two');
+    const replies = ['OK', 'here', 'one', 1, ['one', null], 'one'];
+    expect(flat(await client.command('EXEC'))).toEqual(replies);
+    expect(decodeFrame(await readStored('{t}1'))).toBe('two');
   }
   await client.command('WATCH', '{t}1');
   expect(flat(await client.command('GET', '{t}1'))).toBe('two');
   await client.command('UNWATCH');
 });
 
-test('a transaction is discarded when compression is switched on or off meanwhile', async () => {
+test('discards an open transaction when compression is switched on or off', async () => {
   await client.command('MULTI');
   await client.command('SET', 'k', 'v');
-  await compress('disabled');
+  await setStrategy('disabled');
   expect(flat(await client.command('EXEC'))).toMatch(/^EXECABORT .*compression/);
   await client.command('MULTI');
   await client.command('GET', 'k');
-  await compress('set_get_only');
+  await setStrategy('set_get_only');
   await client.command('GET', 'k');
   expect(flat(await client.command('EXEC'))).toMatch(/^EXECABORT .*compression/);
   await client.command('MULTI');
   await client.command('RPUSH', 'list', 'v');
-  await compress('allow_all');
+  await setStrategy('allow_all');
   expect(flat(await client.command('EXEC'))).toEqual([1]);
-  await compress('set_get_only');
+  await setStrategy('set_get_only');
 });
 
-test('clients that send while the codec is loaded wait for it', async () => {
+test('queues commands while the codec is loading', async () => {
   const fresh = await startFixture([ALL_SLOTS], { threads: 2 });
   const clients = await Promise.all(Array.from({ length: 4 }, () => fresh.connect()));
-  await compress('set_get_only', fresh);
+  await setStrategy('set_get_only', fresh);
   const replies = await Promise.all(clients.map((one, i) => one.command('SET', `k${i}`, 'value')));
   expect(replies.map(flat)).toEqual(['OK', 'OK', 'OK', 'OK']);
   const server = await RawClient.connect(fresh.redis[0]!.address);
@@ -276,10 +276,10 @@ test('clients that send while the codec is loaded wait for it', async () => {
   await fresh.stop();
 });
 
-test('values that a plain client writes through another proxy are compressed once', async () => {
+test('compresses once when a standalone client writes through another proxy', async () => {
   const servers = await Promise.all([startRedis(), startRedis()]);
   const proxies = servers.map(() =>
-    createProxyServer({ address: '127.0.0.1:0', plainAddress: '127.0.0.1:0' }),
+    createProxyServer({ address: '127.0.0.1:0', standaloneAddress: '127.0.0.1:0' }),
   );
   for (const proxy of proxies) await proxy.listen();
   const halves = ['0-8191', '8192-16383'] as const;
@@ -289,7 +289,7 @@ test('values that a plain client writes through another proxy are compressed onc
       config: [['compression_strategy', 'set_get_only']],
     });
   }
-  const plain = await RawClient.connect(proxies[0]!.plainAddress ?? '');
+  const plain = await RawClient.connect(proxies[0]!.standaloneAddress ?? '');
   const keys = Array.from({ length: 20 }, (_, i) => `key ${i}`);
   await plain.command('MSET', ...keys.flatMap((key) => [key, `value of ${key}`]));
   await plain.command('SET', keys[3]!, 'set alone');
@@ -301,7 +301,7 @@ test('values that a plain client writes through another proxy are compressed onc
   for (const server of servers) {
     const raw = new Redis(`redis://${server.address}`);
     for (const key of await raw.keys('*')) {
-      expect(unpacked((await raw.getBuffer(key)) ?? Buffer.alloc(0))).toBe(
+      expect(decodeFrame((await raw.getBuffer(key)) ?? Buffer.alloc(0))).toBe(
         values[keys.indexOf(key)],
       );
     }
@@ -311,7 +311,7 @@ test('values that a plain client writes through another proxy are compressed onc
   await Promise.all(servers.map((server) => server.stop()));
 });
 
-test('ioredis Cluster and node-redis read what the other wrote, bytes included', async () => {
+test('round-trips text and binary values between ioredis Cluster and node-redis', async () => {
   const [host = '', port = ''] = fixture.proxy.address.split(':');
   const ioredis = new Cluster([{ host, port: Number(port) }]);
   const nodeRedis = createCluster({ rootNodes: [{ url: `redis://${fixture.proxy.address}` }] });

@@ -1,4 +1,4 @@
-import { keySlotOf } from '@undermoon/slots';
+import { stringKeySlot } from '@undermoon/slots';
 import { encodeCommand } from '@undermoon/resp';
 import type { RawClient } from '@undermoon/testkit';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
@@ -16,7 +16,7 @@ function keyIn(from: number, to: number): (name: string) => string {
   return (name) => {
     for (let i = 0; ; i++) {
       const key = `${name}:${i}`;
-      const slot = keySlotOf(key);
+      const slot = stringKeySlot(key);
       if (slot >= from && slot <= to) return key;
     }
   };
@@ -37,20 +37,20 @@ describe.each([
   ['data-events', 1],
   ['raw-handle', 2],
   ['raw-handle', 3],
-] as const)('sockets used by %s, %i loops', (sockets, threads) => {
+] as const)('with %s sockets and %i event loops', (sockets, threads) => {
   let fixture: Fixture;
   beforeAll(async () => {
     fixture = await startFixture(LOCAL, { sockets, threads }, [[PEER, '10923-16383']]);
-    // So that the clients of the tests do not all belong to the control loop.
+    // Occupy the control loop, so that test clients are also assigned to other loops.
     if (threads > 1) await fixture.connect();
   });
   afterAll(() => fixture.stop());
 
-  test('where keys are is looked at before options, as in Redis Cluster', async () => {
+  test('checks key slots before options, like Redis Cluster', async () => {
     const a = onFirst('places');
     const c = atPeer('places');
     const client = await fixture.connect();
-    const moved = `-MOVED ${keySlotOf(c)} ${PEER}\r\n`;
+    const moved = `-MOVED ${stringKeySlot(c)} ${PEER}\r\n`;
     const expected =
       "-CROSSSLOT Keys in request don't hash to the same slot\r\n" +
       `${moved}${moved}-ERR DB index is out of range\r\n` +
@@ -67,12 +67,12 @@ describe.each([
     expect(await bytesUntil(client, expected)).toBe(expected);
   });
 
-  test('replies to a mixed pipeline come in request order, whoever made them', async () => {
+  test('keeps replies from servers and from the proxy in request order', async () => {
     const a = onFirst('order');
     const b = onSecond('order');
     const c = atPeer('order');
     const client = await fixture.connect();
-    const moved = `-MOVED ${keySlotOf(c)} ${PEER}\r\n`;
+    const moved = `-MOVED ${stringKeySlot(c)} ${PEER}\r\n`;
     const expected =
       `+OK\r\n+OK\r\n+PONG\r\n$1\r\n1\r\n$1\r\n2\r\n${moved}:2\r\n$2\r\nhi\r\n` +
       "-CROSSSLOT Keys in request don't hash to the same slot\r\n:3\r\n:0\r\n" +
@@ -100,7 +100,7 @@ describe.each([
     await client.close();
   });
 
-  test('commands that begin like others before them are read as those', async () => {
+  test('parses commands that share a prefix with earlier commands', async () => {
     const a = onFirst('alike');
     const b = onSecond('alike');
     const client = await fixture.connect();
@@ -130,7 +130,7 @@ describe.each([
     await client.close();
   });
 
-  test('a pipeline cut at every byte gives the same bytes', async () => {
+  test('gives the same replies when a pipeline is split at every byte', async () => {
     const a = onFirst('cut');
     const b = onSecond('cut');
     const bytes = pipeline(
@@ -155,7 +155,7 @@ describe.each([
     }
   });
 
-  test('large values pass both ways, alone and behind each other', async () => {
+  test('passes large values in both directions, singly and pipelined', async () => {
     const client = await fixture.connect();
     const a = onFirst('large');
     const b = onSecond('large');
@@ -174,16 +174,16 @@ describe.each([
     await client.close();
   });
 
-  test('a command with many arguments in many chunks is linear work and arrives whole', async () => {
+  test('forwards a command with many arguments over many reads in linear time', async () => {
     const client = await fixture.connect();
     const key = onFirst('many');
-    const words = Array.from({ length: 100_000 }, (_, i) => `member-${i}`);
-    expect(await client.command('SADD', key, ...words)).toMatchObject({ value: 100_000 });
+    const args = Array.from({ length: 100_000 }, (_, i) => `member-${i}`);
+    expect(await client.command('SADD', key, ...args)).toMatchObject({ value: 100_000 });
     expect(await client.command('SCARD', key)).toMatchObject({ value: 100_000 });
     await client.close();
   });
 
-  test('inline commands, blank lines and empty arrays are taken as Redis takes them', async () => {
+  test('handles inline commands, blank lines and empty arrays like Redis', async () => {
     const client = await fixture.connect();
     const a = onFirst('inline');
     await client.send(`\r\n*0\r\nSET ${a} "a b\\x41"\r\nget ${a}\n*-1\r\nPING\r\n`);
@@ -199,7 +199,7 @@ describe.each([
     ['*1\r\n$99999999999999\r\n', '-ERR Protocol error: invalid bulk length\r\n'],
     ['GET "unbalanced\r\n', '-ERR Protocol error: unbalanced quotes in request\r\n'],
   ])(
-    'malformed %j is reported after the replies owed, then the connection closes',
+    'reports malformed %j after the pending replies and closes the connection',
     async (bad, error) => {
       const client = await fixture.connect();
       const a = onFirst('malformed');
@@ -209,7 +209,7 @@ describe.each([
     },
   );
 
-  test('an announced length costs nothing until its bytes arrive', async () => {
+  test('allocates nothing for an announced length until the bytes arrive', async () => {
     const clients = await Promise.all(Array.from({ length: 50 }, () => fixture.connect()));
     const before = process.memoryUsage().arrayBuffers;
     const a = onFirst('announced');
@@ -222,7 +222,7 @@ describe.each([
     await Promise.all([...clients, probe].map((client) => client.close()));
   });
 
-  test('a client that shuts down its sending side gets what it is owed', async () => {
+  test('delivers pending replies to a half-closed client', async () => {
     const client = await fixture.connect();
     const a = onFirst('half');
     await client.send(pipeline(['SET', a, '1'], ['INCR', a], ['PING']));
@@ -231,7 +231,7 @@ describe.each([
     expect(client.receivedBytes.toString()).toBe('+OK\r\n:2\r\n+PONG\r\n');
   });
 
-  test('HELLO in a pipeline switches the protocol for what follows it, in order', async () => {
+  test('switches the protocol for the commands after a pipelined HELLO', async () => {
     const client = await fixture.connect();
     const a = onFirst('hello');
     await client.send(
@@ -256,10 +256,10 @@ describe.each([
     await client.close();
   });
 
-  test('session commands answer as Redis does', async () => {
+  test('replies to session commands like Redis', async () => {
     const client = await fixture.connect();
-    const text = async (...words: string[]): Promise<unknown> => {
-      const reply = await client.command(...words);
+    const text = async (...args: string[]): Promise<unknown> => {
+      const reply = await client.command(...args);
       return 'value' in reply ? String(reply.value) : reply.type;
     };
     expect(await text('SELECT', '0')).toBe('OK');
@@ -287,7 +287,7 @@ describe.each([
     await client.closed;
   });
 
-  test('slots that nobody serves are down, keys elsewhere are redirected', async () => {
+  test('replies CLUSTERDOWN for unassigned slots and MOVED for remote ones', async () => {
     const partial = await startFixture(['0-100'], { sockets });
     const client = await partial.connect();
     expect(await client.command('GET', 'foo')).toMatchObject({
@@ -299,7 +299,7 @@ describe.each([
   });
 });
 
-test('a password guards everything, including admin commands', async () => {
+test('requires the password for all commands, including admin commands', async () => {
   const fixture = await startFixture(['0-16383'], { password: 'secret' });
   const client = await fixture.connect();
   const first = await client.command('GET', 'a');
@@ -328,7 +328,7 @@ test('a password guards everything, including admin commands', async () => {
   await fixture.stop();
 });
 
-test('clients past the limit get Redis error and a closed connection', async () => {
+test('rejects clients beyond the limit with the Redis error and closes them', async () => {
   const fixture = await startFixture(['0-16383'], { clientsMax: 2 });
   const clients = [await fixture.connect(), await fixture.connect()];
   for (const client of clients) await client.command('PING');

@@ -1,12 +1,12 @@
-// Several databases at the plain port, which are key spaces in the only one of the servers. What clients get in them
-// is what a Redis server answers in the same database.
+// Multiple databases on the standalone port, implemented as namespaces in database 0 of the servers. Replies must
+// match those of a Redis server with the same database selected.
 import { RawClient, type RedisServer, startRedis } from '@undermoon/testkit';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import { createProxyServer } from './program-proxy.ts';
-import { Asker, Shards, TWO_EACH } from './shards.ts';
+import { TextClient, Shards, TWO_EACH } from './shards.ts';
 
 const SPREAD = 1;
-const TOGETHER = 2;
+const SINGLE_SLOT = 2;
 const OPTIONS = { databases: 4, databasesInOneSlot: '2, 3' };
 
 type Line = string | readonly string[];
@@ -22,8 +22,8 @@ const FUNCTION = `#!lua name=library
 redis.register_function('keys_of', function(keys, args) return {keys, #keys, {{keys[1]}}, args} end)
 redis.register_function('beside', function(keys, args) return redis.call('SET', args[1] .. ':x', #keys) end)`;
 
-/** Commands of one pipeline whose replies are those of Redis, wherever the keys are. */
-const ALIKE: readonly (readonly Line[])[] = [
+/** Pipelines whose replies must match Redis regardless of where the keys are stored. */
+const PIPELINES: readonly (readonly Line[])[] = [
   ['SET a 1', 'GET a', 'INCR a', 'EXISTS a b', 'DEL a', 'TYPE a'],
   ['MSET a 1 b 2 c 3', 'MGET c b a', 'KEYS *', 'DBSIZE', 'DEL a b c', 'DBSIZE'],
   ['MSET a 1 b 2', 'KEYS a', 'KEYS [b]', 'KEYS x'],
@@ -117,14 +117,14 @@ const ALIKE: readonly (readonly Line[])[] = [
 
 describe.each([
   { threads: 1, place: 'spread over the servers', database: SPREAD, proxy: 0, protocol: 2 },
-  { threads: 2, place: 'in one slot', database: TOGETHER, proxy: 1, protocol: 3 },
-])('$threads event loops, a database $place', ({ threads, database, proxy, protocol }) => {
+  { threads: 2, place: 'in one slot', database: SINGLE_SLOT, proxy: 1, protocol: 3 },
+])('$threads event loops, database $place', ({ threads, database, proxy, protocol }) => {
   let shards: Shards;
   let redis: RedisServer;
   beforeAll(async () => {
     redis = await startRedis();
     shards = await Shards.start(4, { ...OPTIONS, threads, balanceClients: 'at-once' });
-    await shards.tell(TWO_EACH);
+    await shards.sendMetadata(TWO_EACH);
   });
   afterEach(async () => {
     await shards.closeClients();
@@ -135,43 +135,43 @@ describe.each([
     await redis.stop();
   });
 
-  async function connect(): Promise<Asker> {
-    const asker = await shards.connect(proxy);
-    await asker.ask(`HELLO ${protocol}`, `SELECT ${database}`);
-    return asker;
+  async function connect(): Promise<TextClient> {
+    const caller = await shards.connect(proxy);
+    await caller.query(`HELLO ${protocol}`, `SELECT ${database}`);
+    return caller;
   }
 
-  test.each(ALIKE.map((lines) => [lines.flat().join(' '), lines] as const))(
-    '%s',
+  test.each(PIPELINES.map((lines) => [lines.flat().join(' '), lines] as const))(
+    'replies like Redis to %s',
     async (_, lines) => {
-      // Each alone and all in one pipeline.
+      // Send the commands one by one, then as a single pipeline.
       for (const parts of [lines.map((line) => [line]), [lines]]) {
         const ours = await connect();
         await using client = await RawClient.connect(redis.address);
-        const theirs = new Asker(client);
-        await theirs.ask(`HELLO ${protocol}`, `SELECT ${database}`);
-        for (const asker of [ours, theirs]) await asker.ask('FLUSHALL');
+        const theirs = new TextClient(client);
+        await theirs.query(`HELLO ${protocol}`, `SELECT ${database}`);
+        for (const caller of [ours, theirs]) await caller.query('FLUSHALL');
         for (const part of parts) {
-          expect(await inOrder(ours, part)).toEqual(await inOrder(theirs, part));
+          expect(await sendAndSort(ours, part)).toEqual(await sendAndSort(theirs, part));
         }
       }
     },
   );
 
-  test('SCAN goes through the keys of its database only', async () => {
+  test('scans only the keys of the selected database', async () => {
     const client = await connect();
     const names = Array.from({ length: 300 }, (_, i) => `key:${i}`);
-    await client.ask(...names.map((name) => `SET ${name} 1`));
-    await client.ask('SELECT 0', 'MSET a 0 key:0 0', 'SELECT 3', 'SET b 0');
-    expect(await scanned(client, '')).toEqual(['b']);
-    await client.ask('SELECT 0');
-    expect(await scanned(client, '')).toEqual(['a', 'key:0']);
-    await client.ask(`SELECT ${database}`);
-    expect(await scanned(client, ' COUNT 7')).toEqual(names.toSorted());
-    expect(await scanned(client, ' MATCH x* MATCH *7 COUNT 50')).toEqual(
+    await client.query(...names.map((name) => `SET ${name} 1`));
+    await client.query('SELECT 0', 'MSET a 0 key:0 0', 'SELECT 3', 'SET b 0');
+    expect(await scanAll(client, '')).toEqual(['b']);
+    await client.query('SELECT 0');
+    expect(await scanAll(client, '')).toEqual(['a', 'key:0']);
+    await client.query(`SELECT ${database}`);
+    expect(await scanAll(client, ' COUNT 7')).toEqual(names.toSorted());
+    expect(await scanAll(client, ' MATCH x* MATCH *7 COUNT 50')).toEqual(
       names.filter((name) => name.endsWith('7')).toSorted(),
     );
-    expect(await client.ask('DBSIZE', 'FLUSHDB', 'DBSIZE', 'SELECT 0', 'DBSIZE')).toEqual([
+    expect(await client.query('DBSIZE', 'FLUSHDB', 'DBSIZE', 'SELECT 0', 'DBSIZE')).toEqual([
       '300',
       'OK',
       '0',
@@ -180,28 +180,28 @@ describe.each([
     ]);
   });
 
-  test('RANDOMKEY finds every key', async () => {
+  test('can return every key from RANDOMKEY', async () => {
     const client = await connect();
-    await client.ask('MSET a 1 b 1 c 1 d 1');
-    const found = await client.ask(...Array.from({ length: 40 }, () => 'RANDOMKEY'));
+    await client.query('MSET a 1 b 1 c 1 d 1');
+    const found = await client.query(...Array.from({ length: 40 }, () => 'RANDOMKEY'));
     expect(new Set(found).size).toBe(4);
   });
 
-  test('FLUSHDB leaves what commands of other databases keep for a moment', async () => {
+  test('keeps the temporary keys of other databases on FLUSHDB', async () => {
     const client = await connect();
-    await client.ask(
+    await client.query(
       'SELECT 0',
       ['AUTH', 'undermoon', ''],
       'MSET a 1 undermoon:moving:1:{b} 1',
       'FLUSHDB',
     );
-    expect(await client.ask('KEYS *')).toEqual(['[undermoon:moving:1:{b}]']);
+    expect(await client.query('KEYS *')).toEqual(['[undermoon:moving:1:{b}]']);
   });
 
-  test('COPY reaches other databases, and keys of one are not seen in another', async () => {
+  test('isolates databases and copies keys between them with COPY', async () => {
     const client = await connect();
     expect(
-      await client.ask(
+      await client.query(
         'SET a 1',
         'COPY a b DB 0',
         'COPY a b DB 3',
@@ -223,42 +223,44 @@ describe.each([
     );
   });
 
-  test('WATCH and BLPOP wait for keys of their database', async () => {
+  test('applies WATCH and BLPOP to the selected database', async () => {
     const [client, first, other] = [await connect(), await connect(), await shards.connect()];
-    await client.ask('WATCH a');
-    await other.ask('SET a 1');
-    expect(await client.ask('MULTI', 'GET a', 'EXEC', 'WATCH a')).toContain('[(nil)]');
-    await first.ask('SET a 2');
-    expect(await client.ask('MULTI', 'GET a', 'EXEC')).toEqual(['OK', 'QUEUED', '(nil)']);
-    const popped = client.ask('BLPOP l 0', 'PING');
+    await client.query('WATCH a');
+    await other.query('SET a 1');
+    expect(await client.query('MULTI', 'GET a', 'EXEC', 'WATCH a')).toContain('[(nil)]');
+    await first.query('SET a 2');
+    expect(await client.query('MULTI', 'GET a', 'EXEC')).toEqual(['OK', 'QUEUED', '(nil)']);
+    const popped = client.query('BLPOP l 0', 'PING');
     await expect
-      .poll(() => other.ask('INFO clients'))
+      .poll(() => other.query('INFO clients'))
       .toEqual([expect.stringMatching('blocked_clients:1')]);
-    await other.ask('RPUSH l wrong');
-    await first.ask('RPUSH l right');
+    await other.query('RPUSH l wrong');
+    await first.query('RPUSH l right');
     expect(await popped).toEqual(['[l right]', 'PONG']);
   });
 
-  test('replies that nobody wants are left out, and large ones are whole', async () => {
+  test('suppresses skipped replies and delivers large replies intact', async () => {
     const client = await connect();
     const name = 'k'.repeat(100_000);
-    await client.ask(`SET ${name} 1`);
+    await client.query(`SET ${name} 1`);
     await client.client.send('CLIENT REPLY SKIP\r\nKEYS *\r\n');
-    expect(await client.ask('KEYS *', 'PING', 'KEYS x')).toEqual([`[${name}]`, 'PONG', '[]']);
+    expect(await client.query('KEYS *', 'PING', 'KEYS x')).toEqual([`[${name}]`, 'PONG', '[]']);
     await client.client.send('CLIENT REPLY OFF\r\nKEYS *\r\n');
-    expect(await client.ask('CLIENT REPLY ON', 'KEYS *')).toEqual(['OK', `[${name}]`]);
+    expect(await client.query('CLIENT REPLY ON', 'KEYS *')).toEqual(['OK', `[${name}]`]);
   });
 
-  test('what shows the database, and what is not possible in it', async () => {
+  test('reports the selected database and rejects commands it cannot support', async () => {
     const client = await connect();
     const monitor = await shards.connect(proxy);
-    await monitor.ask('MONITOR');
-    await client.ask('GET shown');
+    await monitor.query('MONITOR');
+    await client.query('GET shown');
     await expect
       .poll(() => monitor.client.receivedBytes.toString())
       .toMatch(new RegExp(`\\[${database} [\\d.:]+\\] "GET" "shown"`));
-    expect(await client.ask('CLIENT INFO')).toEqual([expect.stringContaining(` db=${database} `)]);
-    const refused = await client.ask(
+    expect(await client.query('CLIENT INFO')).toEqual([
+      expect.stringContaining(` db=${database} `),
+    ]);
+    const refused = await client.query(
       'MOVE a 1',
       'SWAPDB 0 1',
       'CLIENT TRACKING ON',
@@ -275,24 +277,24 @@ describe.each([
       'SELECT 1',
     );
     const errors = refused.filter((reply) => reply !== 'OK');
-    // The server adds the digest of the changed script.
+    // The server appends the SHA-1 of the rewritten script.
     expect(errors.map((error) => error.replace(/ script: .*/, ''))).toMatchInlineSnapshot(`
       [
         "ERR 'move' is not available through this proxy: a cluster has one database; on the standalone port use COPY with DB, then DEL",
         "ERR 'swapdb' is not available through this proxy: a cluster has one database; on the standalone port use COPY with DB, then DEL",
         "ERR CLIENT TRACKING is available in database 0 only",
-        "ERR 'a subscription to key events' is not available through this proxy: key events name the keys as the servers do; subscribe to those of database 0",
+        "ERR 'a subscription to key events' is not available through this proxy: keyspace notifications are published only for database 0, with prefixed key names; subscribe there",
         "ERR 'KEYS' in a script is available in database 0 only",
-        "ERR 'SELECT in MULTI' is not available through this proxy: commands after it would run in the present database; send it before MULTI or after EXEC",
-        "ERR 'dbsize in MULTI with several databases' is not available through this proxy: it reads through the keys of all servers",
+        "ERR 'SELECT in MULTI' is not available through this proxy: the following commands would still run in the current database; send it before MULTI or after EXEC",
+        "ERR 'dbsize in MULTI with several databases' is not available through this proxy: it has to scan the keys of all servers",
         "ERR CLIENT TRACKING is available in database 0 only",
       ]
     `);
   });
 
-  test('the cluster port has one database', async () => {
+  test('has a single database on the cluster port', async () => {
     const client = await shards.connectToCluster(proxy);
-    expect(await client.ask('CONFIG GET databases', 'SELECT 0', 'SELECT 1')).toEqual([
+    expect(await client.query('CONFIG GET databases', 'SELECT 0', 'SELECT 1')).toEqual([
       '[databases 4]',
       'OK',
       'ERR SELECT is not allowed in cluster mode',
@@ -300,7 +302,7 @@ describe.each([
   });
 });
 
-test('only databases that exist can be in one slot', () => {
+test('rejects databasesInOneSlot entries that do not exist', () => {
   for (const databasesInOneSlot of ['0', '4', '1,', 'x']) {
     expect(() => createProxyServer({ databases: 4, databasesInOneSlot })).toThrow(
       'databasesInOneSlot: expected numbers from 1 to 3',
@@ -308,12 +310,12 @@ test('only databases that exist can be in one slot', () => {
   }
 });
 
-/** All keys that SCAN finds. */
-async function scanned(asker: Asker, options: string): Promise<string[]> {
+/** Returns all keys of a full SCAN. */
+async function scanAll(caller: TextClient, options: string): Promise<string[]> {
   const found = new Set<string>();
   let cursor = '0';
   do {
-    const [page = ''] = await asker.ask(`SCAN ${cursor}${options}`);
+    const [page = ''] = await caller.query(`SCAN ${cursor}${options}`);
     const [, next = '0', keys = ''] = /^\[(\d+) \[(.*)\]\]$/.exec(page) ?? [];
     for (const key of keys.split(' ')) if (key !== '') found.add(key);
     cursor = next;
@@ -321,9 +323,9 @@ async function scanned(asker: Asker, options: string): Promise<string[]> {
   return [...found].toSorted();
 }
 
-/** Asks, and sorts the keys in lists of them. */
-async function inOrder(asker: Asker, lines: readonly Line[]): Promise<string[]> {
-  const replies = await asker.ask(...lines);
+/** Sends the commands and sorts the keys in array replies. */
+async function sendAndSort(caller: TextClient, lines: readonly Line[]): Promise<string[]> {
+  const replies = await caller.query(...lines);
   return replies.map((reply, i) =>
     String(lines[i]).startsWith('KEYS')
       ? reply.slice(1, -1).split(' ').toSorted().join(' ')

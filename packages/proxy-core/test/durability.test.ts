@@ -3,12 +3,12 @@ import { type LogFields, silentLogger } from '@undermoon/runtime';
 import { RawClient, type RedisServer } from '@undermoon/testkit';
 import { expect, onTestFinished, test } from 'vitest';
 import type { ProxyServer, ProxyServerOptions } from '../src/index.ts';
-import { metaOf, type Pair } from './replicated.ts';
-import { ask, put, shown, useReplicated } from './use-replicated.ts';
+import { buildMetadata, type Pair } from './replicated.ts';
+import { query, put, formatReply, useReplicated } from './use-replicated.ts';
 
 const { servers, startProxy, keep } = useReplicated();
 
-interface Scene {
+interface Setup {
   readonly proxy: ProxyServer;
   readonly replicaProxy: ProxyServer;
   readonly master: RedisServer;
@@ -17,21 +17,21 @@ interface Scene {
   readonly setDurability: (durability: Durability) => void;
 }
 
-/** A master with a complete copy, in a cluster that wants writes to be in both. */
-async function startScene(
+/** Starts a master with a synchronized replica, in a cluster that requires replica acknowledgements. */
+async function startSetup(
   durability: Durability,
   options: ProxyServerOptions = {},
-): Promise<Scene> {
+): Promise<Setup> {
   const [master, replica] = servers;
   if (master === undefined || replica === undefined) throw new TypeError('there are four servers');
   const [proxy, replicaProxy] = [await startProxy(options), await startProxy()];
   const pair: Pair = { master, replica, proxy, replicaProxy, slots: [[0, 16_383]] };
   let epoch = 0;
-  const setDurability = (wanted: Durability): void => {
+  const setDurability = (mode: Durability): void => {
     epoch++;
     for (const each of [proxy, replicaProxy]) {
-      const clusterConfig = { ...DEFAULT_CLUSTER_CONFIG, durability: wanted };
-      each.setMetadata({ ...metaOf(each, [pair], epoch), clusterConfig });
+      const clusterConfig = { ...DEFAULT_CLUSTER_CONFIG, durability: mode };
+      each.setMetadata({ ...buildMetadata(each, [pair], epoch), clusterConfig });
     }
   };
   setDurability(durability);
@@ -40,7 +40,10 @@ async function startScene(
   return { proxy, replicaProxy, master, replica, client, setDurability };
 }
 
-/** Stops a server without closing its connections, until the end of the test or the call of what is returned. */
+/**
+ * Suspends a server without closing its connections. It resumes when the returned function is called or the test
+ * ends.
+ */
 function freeze(server: RedisServer): () => void {
   process.kill(server.pid, 'SIGSTOP');
   const thaw = (): void => void process.kill(server.pid, 'SIGCONT');
@@ -48,92 +51,94 @@ function freeze(server: RedisServer): () => void {
   return thaw;
 }
 
-test('a write is acknowledged when the replica has it', async () => {
+test('acknowledges a write only after the replica has it', async () => {
   const options = { replicaAckTimeoutMs: 60_000 };
-  const { client, replica, master } = await startScene('replicated', options);
-  expect(await ask(client, 'SET a 1')).toBe('OK');
+  const { client, replica, master } = await startSetup('replicated', options);
+  expect(await query(client, 'SET a 1')).toBe('OK');
   const thaw = freeze(replica);
   const seen: string[] = [];
-  const write = client.command('INCR', 'a').then((reply) => seen.push(shown(reply)));
+  const write = client.command('INCR', 'a').then((reply) => seen.push(formatReply(reply)));
   const direct = keep(await RawClient.connect(master.address));
-  // The master has executed it, and was asked for its replica.
-  await expect.poll(() => ask(direct, 'INFO clients')).toContain('blocked_clients:1\r\n');
+  // The master has executed the write and is blocked in WAIT.
+  await expect.poll(() => query(direct, 'INFO clients')).toContain('blocked_clients:1\r\n');
   expect(seen).toEqual([]);
   thaw();
   await write;
   expect(seen).toEqual(['2']);
 });
 
-test('without a replica writes are acknowledged after a while, and wait again when it is back', async () => {
+test('acknowledges writes after a timeout without a replica, and waits again once it is back', async () => {
   const lines: string[] = [];
   const logger = {
     ...silentLogger,
     info: (_: LogFields, message: string) => void lines.push(message),
   };
   const options = { replicaAckTimeoutMs: 200, logger };
-  const { client, replica } = await startScene('replicated', options);
+  const { client, replica } = await startSetup('replicated', options);
   const thaw = freeze(replica);
-  expect(await ask(client, 'SET a 1')).toBe('OK');
-  // The next ones do not wait each by itself.
-  expect(await ask(client, 'SET a 2')).toBe('OK');
-  expect(await ask(client, 'INFO undermoon')).toContain('replica_acks_missed:1\r\n');
+  expect(await query(client, 'SET a 1')).toBe('OK');
+  // Later writes do not wait for the timeout again.
+  expect(await query(client, 'SET a 2')).toBe('OK');
+  expect(await query(client, 'INFO undermoon')).toContain('replica_acks_missed:1\r\n');
   thaw();
-  await expect.poll(() => lines).toContain('writes wait for the replica again');
+  await expect
+    .poll(() => lines)
+    .toContain('replica recovered; writes wait for its acknowledgement again');
 });
 
-test('without a replica commands that overlap do not wait one after the other', async () => {
-  const { client, proxy, replica } = await startScene('replicated', { replicaAckTimeoutMs: 200 });
+test('does not add up the timeouts of overlapping writes without a replica', async () => {
+  const { client, proxy, replica } = await startSetup('replicated', { replicaAckTimeoutMs: 200 });
   const other = keep(await RawClient.connect(proxy.address));
   await replica.kill();
   const writes = 20;
   for (let sent = 0; sent < writes; sent++) {
     await client.send('INCR a\r\n');
-    // The master is asked about one write before the next one is sent.
-    await ask(other, 'GET other');
-    if (sent > 0) expect(shown(await client.reply())).toBe(`${sent}`);
+    // Make sure that WAIT is sent for one write before the next write is sent.
+    await query(other, 'GET other');
+    if (sent > 0) expect(formatReply(await client.reply())).toBe(`${sent}`);
   }
-  expect(shown(await client.reply())).toBe(`${writes}`);
-  const missed = /replica_acks_missed:(\d+)/.exec(await ask(other, 'INFO undermoon'))?.[1];
+  expect(formatReply(await client.reply())).toBe(`${writes}`);
+  const missed = /replica_acks_missed:(\d+)/.exec(await query(other, 'INFO undermoon'))?.[1];
   expect(Number(missed)).toBeLessThan(writes / 2);
 });
 
-test('a replica that is stopped in order holds nobody up', async () => {
+test('does not wait for a replica that shut down cleanly', async () => {
   const options = { replicaAckTimeoutMs: 60_000 };
-  const { client, replica, replicaProxy } = await startScene('replicated', options);
+  const { client, replica, replicaProxy } = await startSetup('replicated', options);
   await replicaProxy.close();
   await replica.kill('SIGTERM');
-  expect(await ask(client, 'SET a 1')).toBe('OK');
-  expect(await ask(client, 'INFO undermoon')).toContain('replica_acks_missed:1\r\n');
+  expect(await query(client, 'SET a 1')).toBe('OK');
+  expect(await query(client, 'INFO undermoon')).toContain('replica_acks_missed:1\r\n');
 });
 
-test('a replica is waited for while it is connected, even if its proxy has stopped', async () => {
+test('waits for a connected replica even if its proxy has stopped', async () => {
   const options = { replicaAckTimeoutMs: 60_000 };
-  const { client, master, replica, replicaProxy } = await startScene('replicated', options);
+  const { client, master, replica, replicaProxy } = await startSetup('replicated', options);
   await replicaProxy.close();
   const thaw = freeze(replica);
   const write = client.command('INCR', 'a');
   const direct = keep(await RawClient.connect(master.address));
   await direct.command('CONFIG', 'RESETSTAT');
-  // The master was asked for its replica more than once.
-  await expect.poll(() => ask(direct, 'INFO commandstats')).toMatch(/cmdstat_wait:calls=[2-9]/);
+  // WAIT was sent more than once.
+  await expect.poll(() => query(direct, 'INFO commandstats')).toMatch(/cmdstat_wait:calls=[2-9]/);
   thaw();
-  expect(shown(await write)).toBe('1');
-  expect(await ask(client, 'INFO undermoon')).toContain('replica_acks_missed:0\r\n');
+  expect(formatReply(await write)).toBe('1');
+  expect(await query(client, 'INFO undermoon')).toContain('replica_acks_missed:0\r\n');
 });
 
-test('strict: without a replica nobody is told that a write is safe', async () => {
+test('acknowledges no write without a replica in strict mode', async () => {
   const options = { replicaAckTimeoutMs: 200 };
-  const { client, replica } = await startScene('replicated_strict', options);
+  const { client, replica } = await startSetup('replicated_strict', options);
   const thaw = freeze(replica);
-  expect(await ask(client, 'SET a 1')).toMatch(/may have been executed/);
-  // Reads go on.
-  expect(await ask(client, 'GET a')).toBe('1');
+  expect(await query(client, 'SET a 1')).toMatch(/may have been executed/);
+  // Reads are still served.
+  expect(await query(client, 'GET a')).toBe('1');
   thaw();
-  await expect.poll(() => ask(client, 'SET a 2')).toBe('OK');
+  await expect.poll(() => query(client, 'SET a 2')).toBe('OK');
 });
 
-test('pipelines, transactions, blocking commands and large replies keep their order', async () => {
-  const { client } = await startScene('replicated');
+test('preserves the order of pipelines, transactions, blocking commands and large replies', async () => {
+  const { client } = await startSetup('replicated');
   const large = 'x'.repeat(3_000_000);
   const commands = [
     ['SET', '{t}large', large],
@@ -147,8 +152,8 @@ test('pipelines, transactions, blocking commands and large replies keep their or
     ['EVAL', 'return redis.call("INCR", KEYS[1])', '1', '{t}n'],
     ['GET', '{t}none'],
   ];
-  const replies = await Promise.all(commands.map((words) => client.command(...words)));
-  expect(replies.map(shown)).toEqual([
+  const replies = await Promise.all(commands.map((args) => client.command(...args)));
+  expect(replies.map(formatReply)).toEqual([
     'OK',
     large,
     'OK',
@@ -162,14 +167,14 @@ test('pipelines, transactions, blocking commands and large replies keep their or
   ]);
 });
 
-test('it can be switched on and off while clients write', async () => {
-  const { client, setDurability } = await startScene('async');
+test('can be switched on and off while clients are writing', async () => {
+  const { client, setDurability } = await startSetup('async');
   const modes: readonly Durability[] = ['replicated', 'async', 'replicated_strict', 'async'];
   let count = 0;
   for (const mode of modes) {
     const writes = Array.from({ length: 200 }, () => client.command('INCR', 'n'));
     setDurability(mode);
     writes.push(...Array.from({ length: 200 }, () => client.command('INCR', 'n')));
-    for (const reply of await Promise.all(writes)) expect(shown(reply)).toBe(String(++count));
+    for (const reply of await Promise.all(writes)) expect(formatReply(reply)).toBe(String(++count));
   }
 });

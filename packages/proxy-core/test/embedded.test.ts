@@ -1,4 +1,4 @@
-// What a proxy does to a process that it shares with others.
+// Side effects of a proxy that is embedded in another application's process.
 import process from 'node:process';
 import { RawClient } from '@undermoon/testkit';
 import { afterEach, expect, test, vi } from 'vitest';
@@ -7,8 +7,8 @@ import { createProxyServer, type ProxyServerOptions } from '../src/index.ts';
 const loadBinding = vi.spyOn(process as unknown as { binding(name: string): unknown }, 'binding');
 afterEach(() => loadBinding.mockClear());
 
-/** What became of the option that lets the loop sleep, under its name in CONFIG. */
-async function batchStrategyOf(options: ProxyServerOptions): Promise<unknown> {
+/** Returns the CONFIG value that shows whether the event loop may sleep to batch requests. */
+async function fetchBatchStrategy(options: ProxyServerOptions): Promise<unknown> {
   const proxy = createProxyServer({ address: '127.0.0.1:0', ...options });
   await proxy.listen();
   try {
@@ -26,13 +26,13 @@ const isValue = (value: string): unknown =>
     items: [expect.anything(), { type: 'bulk', value: Buffer.from(value) }],
   });
 
-test('nothing of the runtime is used that is not public API, and the loop never sleeps', async () => {
-  expect(await batchStrategyOf({})).toEqual(isValue('disabled'));
+test('uses only public Node.js APIs and never sleeps by default', async () => {
+  expect(await fetchBatchStrategy({})).toEqual(isValue('disabled'));
   expect(loadBinding).not.toHaveBeenCalled();
 });
 
-test('both can be asked for', async () => {
-  const asked = await batchStrategyOf({ sockets: 'raw-handle', pausesWhenBusy: true });
+test('uses raw handles and sleeps when the options enable them', async () => {
+  const asked = await fetchBatchStrategy({ sockets: 'raw-handle', pausesWhenBusy: true });
   expect(asked).toEqual(isValue('dynamic'));
   expect(loadBinding).toHaveBeenCalled();
 });

@@ -5,10 +5,10 @@ import { connectAsAdmin, createProxyServer } from './program-proxy.ts';
 
 export const ALL_SLOTS = '0-16383';
 
-/** Event loops wait for each other as long as it takes: a loop of a busy machine may be later than the default allows. */
-export const PATIENT = { loopHoldTimeoutMs: 60_000 } as const;
+/** Effectively disables the timeout for pausing event loops, since a loaded machine can exceed the default. */
+export const RELAXED_TIMEOUTS = { loopHoldTimeoutMs: 60_000 } as const;
 
-/** A proxy with real Redis servers behind it; everything ends with `stop`. */
+/** A proxy with real Redis servers. `stop` shuts all of them down. */
 export interface Fixture {
   readonly redis: readonly RedisServer[];
   readonly proxy: ProxyServer;
@@ -17,8 +17,8 @@ export interface Fixture {
 }
 
 /**
- * Starts `ranges.length` Redis servers and one proxy that serves `ranges[i]` from server i; what `peers`
- * names is served elsewhere.
+ * Starts one Redis server per range and a proxy that serves `ranges[i]` from server i. The ranges in `peers` are
+ * assigned to other proxies.
  */
 export async function startFixture(
   ranges: readonly string[],
@@ -26,9 +26,9 @@ export async function startFixture(
   peers: readonly (readonly [address: string, range: string])[] = [],
 ): Promise<Fixture> {
   const redis = await Promise.all(ranges.map(() => startRedis()));
-  // Tests of several loops want clients on all of them.
+  // Balance immediately, so that multi-threaded tests have clients on every event loop.
   const proxy = createProxyServer({
-    ...PATIENT,
+    ...RELAXED_TIMEOUTS,
     address: '127.0.0.1:0',
     balanceClients: 'at-once',
     ...options,
@@ -50,7 +50,7 @@ export async function startFixture(
   };
 }
 
-/** Sends UMCTL SETREPL (if `roles` is not false) and SETCLUSTER as a coordinator does. */
+/** Sends UMCTL SETREPL (unless `roles` is false) and SETCLUSTER, like a coordinator. */
 export async function setCluster(
   proxy: ProxyServer,
   local: readonly (readonly [address: string, range: string])[],
@@ -64,19 +64,19 @@ export async function setCluster(
   const epoch = String(options.epoch ?? 1);
   const peers = options.peers ?? [];
   const client = await connectAsAdmin(proxy);
-  const answers: RespValue[] = [];
+  const replies: RespValue[] = [];
   if (options.roles !== false) {
     const roles = local.flatMap(([address]) => ['master', 'test', address, '0']);
-    answers.push(await client.command('UMCTL', 'SETREPL', epoch, 'NOFLAG', ...roles));
+    replies.push(await client.command('UMCTL', 'SETREPL', epoch, 'NOFLAG', ...roles));
   }
-  const words = local.flatMap(([address, range]) => [address, '1', range]);
+  const args = local.flatMap(([address, range]) => [address, '1', range]);
   const others = peers.flatMap(([address, range]) => [address, '1', range]);
   const part = others.length > 0 ? ['PEER', ...others] : [];
   const fields = options.config === undefined ? [] : ['CONFIG', ...options.config.flat()];
   const setCommand = ['UMCTL', 'SETCLUSTER', 'v2', epoch, 'NOFLAG', 'test'];
-  answers.push(await client.command(...setCommand, ...words, ...part, ...fields));
+  replies.push(await client.command(...setCommand, ...args, ...part, ...fields));
   await client.close();
-  for (const answer of answers) {
-    if (answer.type !== 'simple') throw new Error(`metadata refused: ${JSON.stringify(answer)}`);
+  for (const reply of replies) {
+    if (reply.type !== 'simple') throw new Error(`metadata refused: ${JSON.stringify(reply)}`);
   }
 }

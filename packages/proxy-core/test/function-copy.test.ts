@@ -1,4 +1,4 @@
-// Functions reach servers that join a cluster without any.
+// Function libraries are copied to servers that join a cluster without any.
 import { RawClient, type RedisServer, startRedis } from '@undermoon/testkit';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import type { ProxyServer } from '../src/index.ts';
@@ -32,7 +32,7 @@ afterEach(async () => {
   await Promise.all(servers.map((server) => server.stop()));
 });
 
-async function librariesOf(server: RedisServer | undefined): Promise<string> {
+async function listLibraries(server: RedisServer | undefined): Promise<string> {
   await using client = await RawClient.connect(server?.address ?? '');
   const reply = await client.command('FUNCTION', 'LIST');
   return [...client.receivedBytes.toString().matchAll(/library_name\r\n\$\d+\r\n(\w+)/g)]
@@ -46,7 +46,7 @@ async function load(server: RedisServer | undefined, library: string): Promise<v
   expect((await client.command('FUNCTION', 'LOAD', library)).type).toBe('bulk');
 }
 
-test('a shard that joins gets them from another proxy, also when its server comes up late', async () => {
+test('copies functions from another proxy to a new shard, even if its server starts late', async () => {
   const [first, second] = proxies;
   const [one, two] = servers;
   await load(one, LIBRARY);
@@ -57,11 +57,11 @@ test('a shard that joins gets them from another proxy, also when its server come
     roles: false,
   });
   servers[1] = await startRedis({ port: two!.port });
-  await expect.poll(() => librariesOf(servers[1])).toBe('lib');
-  expect(await librariesOf(one)).toBe('lib');
+  await expect.poll(() => listLibraries(servers[1])).toBe('lib');
+  expect(await listLibraries(one)).toBe('lib');
 });
 
-test('a second server of a proxy gets them from the first, one that has functions keeps its own', async () => {
+test('copies functions between local servers, but not to one that has its own', async () => {
   const [first] = proxies;
   const [one, two, three] = servers;
   await load(one, LIBRARY);
@@ -75,8 +75,8 @@ test('a second server of a proxy gets them from the first, one that has function
     ],
     { epoch: 2 },
   );
-  await expect.poll(() => librariesOf(two)).toBe('lib');
-  // What is deleted later stays deleted, whatever the metadata.
+  await expect.poll(() => listLibraries(two)).toBe('lib');
+  // A library that is deleted later is not restored by new metadata.
   await using direct = await RawClient.connect(two!.address);
   await direct.command('FUNCTION', 'FLUSH');
   await setCluster(
@@ -88,7 +88,7 @@ test('a second server of a proxy gets them from the first, one that has function
     ],
     { epoch: 3 },
   );
-  expect(await librariesOf(one)).toBe('lib');
-  expect(await librariesOf(two)).toBe('');
-  expect(await librariesOf(three)).toBe('other');
+  expect(await listLibraries(one)).toBe('lib');
+  expect(await listLibraries(two)).toBe('');
+  expect(await listLibraries(three)).toBe('other');
 });

@@ -4,7 +4,7 @@ import { expect, test } from 'vitest';
 import { createProxyServer } from './program-proxy.ts';
 import { setCluster, startFixture } from './fixture.ts';
 
-test('several proxies run in one process without knowing of each other', async () => {
+test('runs several independent proxies in one process', async () => {
   const fixtures = await Promise.all([startFixture(['0-16383']), startFixture(['0-16383'])]);
   const clients = await Promise.all(fixtures.map((fixture) => fixture.connect()));
   await Promise.all(clients.map((client, i) => client.command('SET', 'who', `proxy ${i}`)));
@@ -17,7 +17,7 @@ test('several proxies run in one process without knowing of each other', async (
   await Promise.all(fixtures.map((fixture) => fixture.stop()));
 });
 
-test('close answers what was received, then closes; both ways to stop work twice', async () => {
+test('replies to received commands before closing; close and destroy are idempotent', async () => {
   const fixture = await startFixture(['0-16383']);
   const client = await fixture.connect();
   await client.command('PING');
@@ -36,7 +36,7 @@ test('close answers what was received, then closes; both ways to stop work twice
   await fixture.stop();
 });
 
-test('nothing of a closed proxy keeps the process busy', async () => {
+test('leaves no active handles after closing', async () => {
   const count = (): number =>
     process.getActiveResourcesInfo().filter((name) => name === 'Timeout' || name.startsWith('TCP'))
       .length;
@@ -55,13 +55,13 @@ test('nothing of a closed proxy keeps the process busy', async () => {
   await redis.stop();
 });
 
-test('whoever connects while a proxy starts is served, on each port', async () => {
-  const [port = 0, plainPort = 0] = await freePorts(2);
+test('serves clients that connect during startup, on every port', async () => {
+  const [port = 0, standalonePort = 0] = await freePorts(2);
   const proxy = createProxyServer({
     address: `127.0.0.1:${port}`,
-    plainAddress: `127.0.0.1:${plainPort}`,
+    standaloneAddress: `127.0.0.1:${standalonePort}`,
   });
-  const early = [connectAsap(port), connectAsap(plainPort)];
+  const early = [connectAsap(port), connectAsap(standalonePort)];
   await proxy.listen();
   const clients = await Promise.all(early);
   for (const client of clients)
@@ -70,7 +70,7 @@ test('whoever connects while a proxy starts is served, on each port', async () =
   await proxy.close();
 });
 
-/** A client of the first moment in which something listens. */
+/** Connects as soon as the port is listening. */
 async function connectAsap(port: number): Promise<RawClient> {
   for (;;) {
     const client = await RawClient.connect({ port }).catch(() => null);
@@ -78,7 +78,7 @@ async function connectAsap(port: number): Promise<RawClient> {
   }
 }
 
-test('a taken port and a wrong option are named', async () => {
+test('names the port in use or the invalid option in the error', async () => {
   const first = createProxyServer({ address: '127.0.0.1:0' });
   await first.listen();
   const second = createProxyServer({ address: first.address });
@@ -91,7 +91,7 @@ test('a taken port and a wrong option are named', async () => {
   await expect(first.listen()).rejects.toThrow('closed');
 });
 
-test('metadata that drops a server lets its last replies out and opens the new one', async () => {
+test('delivers the pending replies of a removed server and connects to its replacement', async () => {
   const fixture = await startFixture(['0-16383']);
   const next = await startRedis();
   const client = await fixture.connect();
@@ -111,7 +111,7 @@ test('metadata that drops a server lets its last replies out and opens the new o
   await next.stop();
 });
 
-test('UMCTL SHUTDOWN is answered and ends the proxy', async () => {
+test('replies to UMCTL SHUTDOWN and stops the proxy', async () => {
   const fixture = await startFixture(['0-16383']);
   const client = await fixture.connect();
   expect(await client.command('UMCTL', 'SHUTDOWN')).toMatchObject({ value: 'OK' });
@@ -119,7 +119,7 @@ test('UMCTL SHUTDOWN is answered and ends the proxy', async () => {
   await fixture.stop();
 });
 
-test('an idle session is closed after its timeout, a used one is not', async () => {
+test('closes an idle session after the timeout, but not an active one', async () => {
   const fixture = await startFixture(['0-16383'], { sessionTimeoutMs: 300 });
   const idle = await fixture.connect();
   const used = await fixture.connect();

@@ -1,11 +1,11 @@
-// What clients may take of a proxy, reached one by one.
+// Per-client resource limits.
 import { encodeCommand } from '@undermoon/resp';
 import { jumpingClock, RawClient } from '@undermoon/testkit';
 import { expect, test } from 'vitest';
 import { createProxyServer } from './program-proxy.ts';
 import { ALL_SLOTS, startFixture } from './fixture.ts';
 
-async function infoOf(address: string, section: string): Promise<Map<string, string>> {
+async function fetchInfo(address: string, section: string): Promise<Map<string, string>> {
   await using client = await RawClient.connect(address);
   const info = await client.command('INFO', section);
   const text = 'value' in info ? String(info.value) : '';
@@ -13,7 +13,7 @@ async function infoOf(address: string, section: string): Promise<Map<string, str
   return new Map(pairs.map(([name = '', value = '']) => [name, value]));
 }
 
-test('time in which the process did not run makes no client idle', async () => {
+test('does not count a process stall as client idle time', async () => {
   const clock = jumpingClock();
   const fixture = await startFixture([ALL_SLOTS], {
     clock,
@@ -23,17 +23,17 @@ test('time in which the process did not run makes no client idle', async () => {
   const client = await fixture.connect();
   await client.command('BLPOP', 'a', '0.01');
   const dedicated = async (): Promise<string | undefined> =>
-    (await infoOf(fixture.proxy.address, 'undermoon')).get('dedicated_connections');
+    (await fetchInfo(fixture.proxy.address, 'undermoon')).get('dedicated_connections');
   expect(await dedicated()).toBe('1');
   clock.jumpMs = 61_000;
-  // The proxy has seen the new time when it closes what nobody needs any more.
+  // Closing the idle dedicated connection shows that the proxy has seen the new time.
   await expect.poll(dedicated).toBe('0');
   expect(await client.command('PING')).toMatchObject({ value: 'PONG' });
   await client.close();
   await fixture.stop();
 });
 
-test('a client that stays above the soft output limit is closed, one that drains in time is not', async () => {
+test('closes a client that stays above the soft output limit, but not one that drains in time', async () => {
   const clock = jumpingClock();
   const fixture = await startFixture([ALL_SLOTS], {
     clock,
@@ -55,14 +55,14 @@ test('a client that stays above the soft output limit is closed, one that drains
   await expect.poll(waiting).toBeGreaterThan(1_000_000);
   clock.jumpMs = 61_000;
   await expect.poll(() => fixture.proxy.clientCount).toBe(1);
-  const stats = await infoOf(address, 'stats');
+  const stats = await fetchInfo(address, 'stats');
   expect(stats.get('client_output_buffer_limit_disconnections')).toBe('1');
   expect(await quick.command('PING')).toMatchObject({ value: 'PONG' });
   await Promise.all([slow.close(), quick.close()]);
   await fixture.stop();
 });
 
-test('a command that is too large closes its client and is counted', async () => {
+test('closes a client that sends an oversized command and counts it', async () => {
   const fixture = await startFixture([ALL_SLOTS], { queryBufferBytesMax: 100_000 });
   const client = await fixture.connect();
   await client.send('*3\r\n$3\r\nSET\r\n$1\r\na\r\n$200000\r\n');
@@ -72,19 +72,19 @@ test('a command that is too large closes its client and is counted', async () =>
     value: 'ERR Protocol error: command exceeds the query buffer limit',
   });
   await client.closed;
-  const stats = await infoOf(fixture.proxy.address, 'stats');
+  const stats = await fetchInfo(fixture.proxy.address, 'stats');
   expect(stats.get('client_query_buffer_limit_disconnections')).toBe('1');
   await fixture.stop();
 });
 
-test('INFO and CONFIG show the limits', async () => {
+test('reports the limits in INFO and CONFIG', async () => {
   const fixture = await startFixture([ALL_SLOTS], {
     dedicatedConnectionsMax: 7,
     outputBytesMax: 9_000_000,
     outputSoftBytes: 2_000_000,
     outputSoftMs: 1500,
   });
-  const limits = await infoOf(fixture.proxy.address, 'limits');
+  const limits = await fetchInfo(fixture.proxy.address, 'limits');
   expect([...limits.keys()].filter((name) => /^[a-z_]+$/.test(name))).toEqual([
     'clients_max',
     'output_bytes_max',
@@ -103,7 +103,7 @@ test('INFO and CONFIG show the limits', async () => {
     'script_cache_bytes_max',
     'script_digests_max',
     'script_lookups_max',
-    'learned_commands_max',
+    'discovered_commands_max',
     'slot_scan_timeout_ms',
     'slot_scan_bytes_max',
     'slot_scans_max',
@@ -116,17 +116,17 @@ test('INFO and CONFIG show the limits', async () => {
   expect(limits.get('dedicated_connections_max')).toBe('7');
   await using client = await fixture.connect();
   const reply = await client.command('CONFIG', 'GET', 'client-output-buffer-limit');
-  const words =
+  const args =
     reply.type === 'array' ? reply.items.map((item) => 'value' in item && String(item.value)) : [];
-  expect(words[1]).toBe('normal 9000000 2000000 2 slave 0 0 0 pubsub 9000000 2000000 2');
+  expect(args[1]).toBe('normal 9000000 2000000 2 slave 0 0 0 pubsub 9000000 2000000 2');
   expect(await client.command('CONFIG', 'GET', 'dedicated_connections_max')).toMatchObject({
     items: [{}, { value: Buffer.from('7') }],
   });
   await fixture.stop();
 });
 
-test('a soft output limit below the pause is refused', () => {
+test('rejects a soft output limit below the pause threshold', () => {
   expect(() => createProxyServer({ outputSoftBytes: 1000 })).toThrow(
-    'outputSoftBytes: expected a whole number of at least 1048576',
+    'outputSoftBytes: expected an integer of at least 1048576',
   );
 });

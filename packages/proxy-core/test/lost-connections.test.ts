@@ -1,4 +1,4 @@
-// What becomes of commands when a connection to a Redis server breaks or cannot be made.
+// Handling of commands when a backend connection is lost or cannot be established.
 import { encodeCommand } from '@undermoon/resp';
 import {
   RawClient,
@@ -16,7 +16,7 @@ import { ALL_SLOTS, setCluster, startFixture } from './fixture.ts';
 
 const LOST = /^ERR connection to .* was lost, the command may have been executed$/;
 
-async function infoOf(client: RawClient): Promise<(name: string) => number> {
+async function fetchInfo(client: RawClient): Promise<(name: string) => number> {
   const info = await client.command('INFO', 'undermoon');
   const text = 'value' in info ? String(info.value) : '';
   return (name) => Number(new RegExp(`backend_commands_${name}:(\\d+)`).exec(text)?.[1]);
@@ -26,11 +26,11 @@ function pipeline(...lines: string[]): Buffer {
   return Buffer.concat(lines.map((line) => encodeCommand(line.split(' '))));
 }
 
-function valuesOf(replies: readonly object[]): string[] {
+function getValues(replies: readonly object[]): string[] {
   return replies.map((reply) => ('value' in reply ? String(reply.value) : JSON.stringify(reply)));
 }
 
-/** Sends `lines` through a proxy to a server that plays a script for each connection. */
+/** Sends `lines` through a proxy to a fake server that follows one script per connection. */
 async function play(
   connections: readonly (readonly ScriptStep[])[],
   lines: readonly string[],
@@ -45,10 +45,10 @@ async function play(
   const replies = await client.replies(lines.length);
   await peer.done;
   proxy.destroy();
-  return valuesOf(replies);
+  return getValues(replies);
 }
 
-test('commands wait for a server that starts again, and are executed in order', async () => {
+test('queues commands while a server restarts and executes them in order', async () => {
   const fixture = await startFixture([ALL_SLOTS], { backendWaitMs: 60_000 });
   await using client = await fixture.connect();
   await client.command('SET', 'a', '1');
@@ -56,19 +56,19 @@ test('commands wait for a server that starts again, and are executed in order', 
   await client.send(pipeline('INCR n', 'PING', 'INCR n', 'MULTI', 'INCR n', 'GET n', 'EXEC'));
   await fixture.redis[0]?.restart();
   const replies = await client.replies(7);
-  expect(valuesOf(replies.slice(0, 3))).toEqual(['1', 'PONG', '2']);
+  expect(getValues(replies.slice(0, 3))).toEqual(['1', 'PONG', '2']);
   expect(replies[6]).toMatchObject({ items: [{ value: 3 }, { value: Buffer.from('3') }] });
-  const count = await infoOf(client);
+  const count = await fetchInfo(client);
   expect([count('retried') > 0, count('lost'), count('unreachable')]).toEqual([true, 0, 0]);
   await fixture.stop();
 });
 
-test('the time to wait ends once for all, then commands fail at once until the server is back', async () => {
+test('fails all queued commands at one deadline, then fails fast until the server is back', async () => {
   let isRunning = false;
   let nowMs = 1000;
   const clock: Clock = {
     ...systemClock,
-    // Each tick is the longest that counts.
+    // Advance by the longest tick that is not treated as a process stall.
     monotonicMs: () => (isRunning ? (nowMs += 200) : nowMs),
   };
   const fixture = await startFixture(['0-8191', '8192-16383'], {
@@ -84,22 +84,22 @@ test('the time to wait ends once for all, then commands fail at once until the s
   expect(client.receivedBytes.length).toBe(0);
   isRunning = true;
   const gone = `CLUSTERDOWN Hash slot not served: cannot reach ${fixture.redis[0]?.address}`;
-  expect(valuesOf(await client.replies(4))).toEqual([gone, 'OK', gone, '1']);
-  // While no time passes, a command that waits does so for ever.
+  expect(getValues(await client.replies(4))).toEqual([gone, 'OK', gone, '1']);
+  // With the clock stopped, a queued command would wait forever.
   isRunning = false;
   for (let i = 0; i < 5; i++) {
     expect(await client.command('GET', 'b')).toMatchObject({ value: gone });
   }
-  // What the proxy asks for itself is not counted: here, both servers whether they know a command.
+  // Internal requests are not counted. Here the proxy queries both servers about an unknown command.
   expect(await client.command('NO.SUCH.COMMAND')).toMatchObject({ type: 'error' });
-  expect((await infoOf(client))('unreachable')).toBe(7);
+  expect((await fetchInfo(client))('unreachable')).toBe(7);
   isRunning = true;
   await fixture.redis[0]?.restart();
   await expect.poll(async () => (await client.command('GET', 'b')).type).toBe('null');
   await fixture.stop();
 });
 
-test('with no time to wait, commands fail at once', async () => {
+test('fails commands immediately when the wait time is zero', async () => {
   const fixture = await startFixture([ALL_SLOTS], { backendWaitMs: 0 });
   await using client = await fixture.connect();
   await fixture.redis[0]?.kill('SIGKILL');
@@ -107,7 +107,7 @@ test('with no time to wait, commands fail at once', async () => {
   await fixture.stop();
 });
 
-test('what waits is bounded: beyond that clients are not read', async () => {
+test('pauses clients when the queue for a disconnected server is full', async () => {
   const fixture = await startFixture([ALL_SLOTS], {
     backendWaitMs: 60_000,
     backendQueuedBytesMax: 50_000,
@@ -121,20 +121,20 @@ test('what waits is bounded: beyond that clients are not read', async () => {
   );
   await using other = await fixture.connect();
   const pending = async (): Promise<number> => {
-    const [info = ''] = valuesOf([await other.command('INFO', 'undermoon')]);
+    const [info = ''] = getValues([await other.command('INFO', 'undermoon')]);
     return Number(/pending=(\d+)/.exec(info)?.[1]);
   };
   await expect.poll(pending).toBeGreaterThan(0);
-  // The chunk in hand is taken whole, then no more.
+  // The current read is processed completely, then reading stops.
   for (let i = 0; i < 20; i++) expect(await pending()).toBeLessThan(200);
   await fixture.redis[0]?.restart();
   const replies = await client.replies(20_000);
-  expect(new Set(valuesOf(replies))).toEqual(new Set(['OK']));
+  expect(new Set(getValues(replies))).toEqual(new Set(['OK']));
   await sent;
   await fixture.stop();
 });
 
-test('a read whose reply was lost is sent again, a write is not', async () => {
+test('retries a read whose reply was lost, but not a write', async () => {
   const replies = await play(
     [
       [{ expect: ['SET', 'a', '1'] }, { expect: ['GET', 'a'], connection: 'reset' }],
@@ -146,7 +146,7 @@ test('a read whose reply was lost is sent again, a write is not', async () => {
   expect(replies[1]).toBe('1');
 });
 
-test('a read before a lost write is not sent again', async () => {
+test('does not retry a read that precedes a lost write', async () => {
   const replies = await play(
     [[{ expect: ['GET', 'a'] }, { expect: ['SET', 'a', '1'], connection: 'end' }]],
     ['GET a', 'SET a 1'],
@@ -154,7 +154,7 @@ test('a read before a lost write is not sent again', async () => {
   expect(replies.every((reply) => LOST.test(reply))).toBe(true);
 });
 
-test('a read is sent again and again, but not for longer than commands wait', async () => {
+test('retries a read repeatedly until the wait time expires', async () => {
   const drop: readonly ScriptStep[] = [{ expect: ['GET', 'a'], connection: 'end' }];
   expect(
     await play([drop, drop, [{ expect: ['GET', 'a'], reply: ':7\r\n' }]], ['GET a'], {
@@ -168,20 +168,20 @@ test('a read is sent again and again, but not for longer than commands wait', as
   await proxy.listen();
   await setCluster(proxy, [[peer.address, ALL_SLOTS]], { roles: false });
   await using client = await RawClient.connect(proxy.address);
-  expect(valuesOf([await client.command('GET', 'a')])[0]).toMatch(LOST);
-  // Not in a tight loop either.
+  expect(getValues([await client.command('GET', 'a')])[0]).toMatch(LOST);
+  // The retries are spaced out.
   expect(peer.requests.length).toBeLessThan(10);
   proxy.destroy();
 });
 
-test('with nothing kept no read is sent again', async () => {
+test('does not retry reads when the retry buffer is disabled', async () => {
   const replies = await play([[{ expect: ['GET', 'a'], connection: 'end' }]], ['GET a'], {
     backendResendBytesMax: 0,
   });
   expect(replies[0]).toMatch(LOST);
 });
 
-test('a transaction that was sent is not repeated, one that only reads neither', async () => {
+test('does not retry a transaction that was sent, even a read-only one', async () => {
   const script: readonly ScriptStep[] = [
     { expect: ['MULTI'] },
     { expect: ['GET', 'a'] },
@@ -192,7 +192,7 @@ test('a transaction that was sent is not repeated, one that only reads neither',
   expect(replies[2]).toMatch(LOST);
 });
 
-test('a server that answers late is not asked again, and its reply goes to nobody', async () => {
+test('does not retry after a timeout and discards the late reply', async () => {
   const redis = await startRedis();
   const relay = await startFaultRelay({ target: { port: redis.port } });
   const proxy = createProxyServer({
@@ -206,19 +206,19 @@ test('a server that answers late is not asked again, and its reply goes to nobod
   await client.command('SET', 'a', '1');
   relay.freeze(['down']);
   await client.send(pipeline('GET a', 'INCR n'));
-  for (const reply of valuesOf(await client.replies(2)))
+  for (const reply of getValues(await client.replies(2)))
     expect(reply).toMatch(/^ERR no reply from/);
   relay.thaw();
-  expect(valuesOf([await client.command('GET', 'n')])).toEqual(['1']);
+  expect(getValues([await client.command('GET', 'n')])).toEqual(['1']);
   proxy.destroy();
   await relay.close();
   await redis.stop();
 });
 
-test('commands that wait go where a new table says: MOVED, or the other server', async () => {
+test('reroutes queued commands by a new routing table, to another server or with MOVED', async () => {
   const fixture = await startFixture(['0-8191', '8192-16383'], {
     backendWaitMs: 60_000,
-    plainAddress: '127.0.0.1:0',
+    standaloneAddress: '127.0.0.1:0',
   });
   const [down, up] = fixture.redis;
   await using client = await fixture.connect();
@@ -230,7 +230,7 @@ test('commands that wait go where a new table says: MOVED, or the other server',
   const moved = [[up?.address ?? '', '3200-16383']] as const;
   await setCluster(fixture.proxy, moved, { epoch: 2, peers: [['127.0.0.9:6000', '0-3199']] });
   const replies = await client.replies(7);
-  expect(valuesOf(replies.slice(0, 5))).toEqual([
+  expect(getValues(replies.slice(0, 5))).toEqual([
     'OK',
     'OK',
     'MOVED 3168 127.0.0.9:6000',
@@ -238,42 +238,42 @@ test('commands that wait go where a new table says: MOVED, or the other server',
     'QUEUED',
   ]);
   expect(replies[5]).toMatchObject({ items: [{ value: 'OK' }] });
-  expect(valuesOf([replies[6] ?? {}, await client.command('GET', 'b')])).toEqual(['1', '2']);
+  expect(getValues([replies[6] ?? {}, await client.command('GET', 'b')])).toEqual(['1', '2']);
   await fixture.stop();
 });
 
-test('reads that were sent to a server that lost its slots are answered by the next owner', async () => {
+test('retries in-flight reads on the new owner when a server loses its slots', async () => {
   const peer = await startScriptedPeer({
     connections: [[{ expect: ['GET', 'b'] }, { expect: ['GET', 'f'], connection: 'hang' }]],
   });
-  const heir = await startRedis();
+  const successor = await startRedis();
   const proxy = createProxyServer({ address: '127.0.0.1:0', backendConnNum: 1 });
   await proxy.listen();
   await setCluster(proxy, [[peer.address, ALL_SLOTS]], { roles: false });
   await using client = await RawClient.connect(proxy.address);
-  await using direct = await RawClient.connect(heir.address);
+  await using direct = await RawClient.connect(successor.address);
   await direct.command('SET', 'b', 'new');
   await client.send(pipeline('GET b', 'GET f', 'PING'));
   await peer.done;
   const peers = [['127.0.0.9:6000', '0-3199']] as const;
-  await setCluster(proxy, [[heir.address, '3200-16383']], { roles: false, epoch: 2, peers });
+  await setCluster(proxy, [[successor.address, '3200-16383']], { roles: false, epoch: 2, peers });
   await client.send(pipeline('GET b'));
   await peer.close();
-  expect(valuesOf(await client.replies(4))).toEqual([
+  expect(getValues(await client.replies(4))).toEqual([
     'new',
     'MOVED 3168 127.0.0.9:6000',
     'PONG',
     'new',
   ]);
   proxy.destroy();
-  await heir.stop();
+  await successor.stop();
 });
 
-test('plain clients get the reply of another proxy that took over', async () => {
-  const heir = await startRedis();
+test('gives standalone clients the reply of the proxy that took over', async () => {
+  const successor = await startRedis();
   const proxy = createProxyServer({
     address: '127.0.0.1:0',
-    plainAddress: '127.0.0.1:0',
+    standaloneAddress: '127.0.0.1:0',
     backendWaitMs: 60_000,
   });
   await proxy.listen();
@@ -283,11 +283,11 @@ test('plain clients get the reply of another proxy that took over', async () => 
   const serves = (peer: string, epoch: number): Promise<void> =>
     setCluster(proxy, [[local.address, '8192-16383']], { peers: [[peer, '0-8191']], epoch });
   await serves(gone.address, 1);
-  await using client = await RawClient.connect(proxy.plainAddress ?? '');
+  await using client = await RawClient.connect(proxy.standaloneAddress ?? '');
   await client.send(pipeline('SET b 1', 'SET a 2', 'MGET b', 'MGET a b', 'DEL b'));
   await using other = await RawClient.connect(proxy.address);
   await other.command('PING');
-  await serves(heir.address, 2);
+  await serves(successor.address, 2);
   const replies = await client.replies(5);
   expect(replies).toMatchObject([
     { value: 'OK' },
@@ -297,10 +297,10 @@ test('plain clients get the reply of another proxy that took over', async () => 
     { value: 1 },
   ]);
   proxy.destroy();
-  await Promise.all([heir.stop(), local.stop()]);
+  await Promise.all([successor.stop(), local.stop()]);
 });
 
-test('a command that would block waits for its server as the others do', async () => {
+test('queues a blocking command for a disconnected server like any other', async () => {
   const fixture = await startFixture([ALL_SLOTS], { backendWaitMs: 60_000 });
   await using client = await fixture.connect();
   await fixture.redis[0]?.kill('SIGKILL');
@@ -313,7 +313,7 @@ test('a command that would block waits for its server as the others do', async (
   await fixture.stop();
 });
 
-test('a script that the server lost is loaded again before the EVALSHA that waited', async () => {
+test('reloads a script that the server lost before sending a queued EVALSHA', async () => {
   const fixture = await startFixture([ALL_SLOTS], { backendWaitMs: 60_000 });
   await using client = await fixture.connect();
   const loaded = await client.command('SCRIPT', 'LOAD', 'return ARGV[1]');

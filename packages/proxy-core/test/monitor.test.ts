@@ -1,23 +1,22 @@
-// MONITOR: what other clients do.
-import { textOf } from '@undermoon/resp';
+import { getReplyText } from '@undermoon/resp';
 import { RawClient } from '@undermoon/testkit';
 import { Redis } from 'ioredis';
 import { expect, test } from 'vitest';
 import { ALL_SLOTS, startFixture } from './fixture.ts';
 
-/** The commands among what a monitor got, without time and address. */
-function commandsOf(client: RawClient): string[] {
+/** Returns the commands that a monitor received, without timestamps and addresses. */
+function listCommands(client: RawClient): string[] {
   const lines = client.receivedBytes.toString('latin1').split('\r\n');
   return lines.flatMap((line) => /^\+\d+\.\d{6} \[0 [^\]]+\] (.*)$/.exec(line)?.[1] ?? []);
 }
 
-test.each([1, 2])('the commands of all clients, in %i loops', async (threads) => {
+test.each([1, 2])('shows the commands of all clients on %i event loops', async (threads) => {
   const fixture = await startFixture([ALL_SLOTS], { threads, password: 'secret' });
   const clients = await Promise.all([1, 2, 3, 4].map(() => fixture.connect()));
   for (const client of clients) await client.command('AUTH', 'secret');
   const [monitor, ...others] = clients;
   expect(await monitor!.command('MONITOR')).toMatchObject({ value: 'OK' });
-  // Every loop knows by now.
+  // After this round trip, every event loop knows about the monitor.
   await Promise.all(others.map((client) => client.command('ECHO', 'at once')));
   const list = await others[0]!.command('CLIENT', 'LIST');
   const flags = 'value' in list ? String(list.value).match(/(?<=flags=)\w+/g) : null;
@@ -34,14 +33,14 @@ test.each([1, 2])('the commands of all clients, in %i loops', async (threads) =>
     ]);
     expected.push(`"SET" "k${i}" "v"`, `"INCR" "n${i}"`, '"AUTH" "(redacted)"', `"GET" "k${i}"`);
   }
-  const got = (): string[] => commandsOf(monitor!).filter((line) => !line.includes('CLIENT'));
+  const got = (): string[] => listCommands(monitor!).filter((line) => !line.includes('CLIENT'));
   await expect.poll(() => got().length).toBe(expected.length);
   expect(got().toSorted()).toEqual(expected.toSorted());
-  // Its own commands too, and their replies are whole among the lines.
+  // The monitor sees its own commands too, and their replies stay intact between the lines.
   await monitor!.command('ECHO', 'mine');
-  await expect.poll(() => commandsOf(monitor!).at(-1)).toBe('"ECHO" "mine"');
+  await expect.poll(() => listCommands(monitor!).at(-1)).toBe('"ECHO" "mine"');
   await monitor!.command('RESET');
-  // Every loop knows when this is answered, and what was on its way to the monitor is there.
+  // CLIENT LIST visits every event loop, so all pending monitor lines have been delivered when it returns.
   await others[0]!.command('CLIENT', 'LIST');
   await monitor!.command('PING');
   const before = got().length;
@@ -53,7 +52,7 @@ test.each([1, 2])('the commands of all clients, in %i loops', async (threads) =>
   await fixture.stop();
 });
 
-test('what scripts call, also at a server that was started again', async () => {
+test('shows commands called by scripts, also after a server restart', async () => {
   const fixture = await startFixture([ALL_SLOTS]);
   await using monitor = await fixture.connect();
   await using client = await fixture.connect();
@@ -61,12 +60,12 @@ test('what scripts call, also at a server that was started again', async () => {
   const script = "return redis.call('set', KEYS[1], ARGV[1])";
   const called = (): string[] => {
     const text = monitor.receivedBytes.toString('latin1');
-    return [...text.matchAll(/^\+\d+\.\d{6} \[0 lua\] (.*)\r$/gm)].map(([, words = '']) => words);
+    return [...text.matchAll(/^\+\d+\.\d{6} \[0 lua\] (.*)\r$/gm)].map(([, args = '']) => args);
   };
   await client.command('SET', 'a', '[0 lua] ');
   await client.command('EVAL', script, '1', 'a', 'first');
   await expect.poll(called).toEqual(['"set" "a" "first"']);
-  expect(commandsOf(monitor)[1]).toMatch(/^"EVAL"/);
+  expect(listCommands(monitor)[1]).toMatch(/^"EVAL"/);
   await fixture.redis[0]?.restart();
   await expect
     .poll(async () => {
@@ -76,12 +75,13 @@ test('what scripts call, also at a server that was started again', async () => {
     .toContain('"set" "a" "second"');
   await monitor.command('RESET');
   await using server = await RawClient.connect(fixture.redis[0]?.address ?? '');
-  const list = async (): Promise<string> => textOf(await server.command('CLIENT', 'LIST')) ?? '';
+  const list = async (): Promise<string> =>
+    getReplyText(await server.command('CLIENT', 'LIST')) ?? '';
   await expect.poll(list).not.toContain('cmd=monitor');
   await fixture.stop();
 });
 
-test('a monitor that does not read is closed, and what it was shown is forgotten', async () => {
+test('closes a monitor that does not read and frees its output', async () => {
   const fixture = await startFixture([ALL_SLOTS], { outputBytesMax: 500_000 });
   const [monitor, client] = [await fixture.connect(), await fixture.connect()];
   await monitor.command('MONITOR');
@@ -96,7 +96,7 @@ test('a monitor that does not read is closed, and what it was shown is forgotten
   await fixture.stop();
 });
 
-test('not within a transaction; ioredis monitors', async () => {
+test('rejects MONITOR in a transaction and works with ioredis', async () => {
   const fixture = await startFixture([ALL_SLOTS]);
   await using client = await fixture.connect();
   await client.command('MULTI');
@@ -107,13 +107,13 @@ test('not within a transaction; ioredis monitors', async () => {
   const port = Number(fixture.proxy.address.split(':')[1]);
   const io = new Redis({ port });
   const monitor = await io.monitor();
-  const shown = new Promise((resolve) => {
+  const formatReply = new Promise((resolve) => {
     monitor.on('monitor', (_time: string, args: string[]) => {
       if (args[0] === 'SET') resolve(args);
     });
   });
   await client.command('SET', 'a', 'b"c');
-  expect(await shown).toEqual(['SET', 'a', 'b"c']);
+  expect(await formatReply).toEqual(['SET', 'a', 'b"c']);
   monitor.disconnect();
   await io.quit();
   await fixture.stop();

@@ -1,29 +1,29 @@
-import { keySlotOf } from '@undermoon/slots';
+import { stringKeySlot } from '@undermoon/slots';
 import type { RedisServer } from '@undermoon/testkit';
 import type { ProxyServer, ProxyServerOptions } from '../src/index.ts';
 import { createProxyServer } from './program-proxy.ts';
-import { ALL_SLOTS, PATIENT, setCluster } from './fixture.ts';
-import { HALVES } from './plain-fixture.ts';
+import { ALL_SLOTS, RELAXED_TIMEOUTS, setCluster } from './fixture.ts';
+import { HALVES } from './standalone-fixture.ts';
 
 const keys = Array.from({ length: 60 }, (_, i) => `key:${i}`);
-/** Keys of the half of the slots that moves. */
-export const high: readonly string[] = keys.filter((key) => keySlotOf(key) > 8191);
-/** Keys of the other half. */
-export const low: readonly string[] = keys.filter((key) => keySlotOf(key) <= 8191);
+/** Keys in the upper half of the slots, which changes owner. */
+export const high: readonly string[] = keys.filter((key) => stringKeySlot(key) > 8191);
+/** Keys in the lower half of the slots. */
+export const low: readonly string[] = keys.filter((key) => stringKeySlot(key) <= 8191);
 
-/** Three proxies with a plain port and one server each, which do not all know who has which half of the slots. */
+/** Three proxies, each with a standalone port and one server, whose metadata can disagree. */
 export interface MovingSlots {
   readonly proxies: readonly ProxyServer[];
-  /** Tells a proxy who has the halves: the indexes of proxies. */
-  tell(proxy: number, lowOwner: number, highOwner: number): Promise<void>;
-  /** The second proxy has given the upper half to the third; the first one does not know. */
-  makeFirstOld(): Promise<void>;
-  /** The third proxy has not heard yet that it has the upper half. */
-  makeThirdOld(): Promise<void>;
+  /** Sends one proxy the owners of both halves, given as proxy indexes. */
+  sendMetadata(proxy: number, lowOwner: number, highOwner: number): Promise<void>;
+  /** Assigns the upper half to the third proxy, while the first still routes it to the second. */
+  makeFirstStale(): Promise<void>;
+  /** Assigns the upper half to the third proxy without notifying that proxy. */
+  makeThirdStale(): Promise<void>;
   stop(): void;
 }
 
-/** `config`: that of the cluster. */
+/** Starts one proxy per server. `config` is the cluster configuration. */
 export async function startMovingSlots(
   servers: readonly RedisServer[],
   options: ProxyServerOptions = {},
@@ -31,15 +31,15 @@ export async function startMovingSlots(
 ): Promise<MovingSlots> {
   const proxies = servers.map(() =>
     createProxyServer({
-      ...PATIENT,
+      ...RELAXED_TIMEOUTS,
       address: '127.0.0.1:0',
-      plainAddress: '127.0.0.1:0',
+      standaloneAddress: '127.0.0.1:0',
       ...options,
     }),
   );
   await Promise.all(proxies.map((proxy) => proxy.listen()));
   let epoch = 1;
-  const tell: MovingSlots['tell'] = async (proxy, lowOwner, highOwner) => {
+  const sendMetadata: MovingSlots['sendMetadata'] = async (proxy, lowOwner, highOwner) => {
     const owners: [number, string][] =
       lowOwner === highOwner
         ? [[lowOwner, ALL_SLOTS]]
@@ -61,16 +61,16 @@ export async function startMovingSlots(
   };
   return {
     proxies,
-    tell,
-    async makeFirstOld() {
-      await tell(0, 2, 1);
-      await tell(1, 2, 2);
-      await tell(2, 2, 2);
+    sendMetadata,
+    async makeFirstStale() {
+      await sendMetadata(0, 2, 1);
+      await sendMetadata(1, 2, 2);
+      await sendMetadata(2, 2, 2);
     },
-    async makeThirdOld() {
-      await tell(0, 1, 2);
-      await tell(1, 1, 2);
-      await tell(2, 1, 1);
+    async makeThirdStale() {
+      await sendMetadata(0, 1, 2);
+      await sendMetadata(1, 1, 2);
+      await sendMetadata(2, 1, 1);
     },
     stop() {
       for (const proxy of proxies) proxy.destroy();

@@ -1,25 +1,27 @@
-// Clients get a new password while the old one goes on working, as with Redis.
+// Password rotation: as in Redis, the old password stays valid while a new one is added.
 import { RawClient, startRedis } from '@undermoon/testkit';
 import { afterAll, expect, test } from 'vitest';
 import { startFixture, ALL_SLOTS } from './fixture.ts';
-import { startPlainPair, wordOf } from './plain-fixture.ts';
+import { startStandalonePair, replyToString } from './standalone-fixture.ts';
 
 const fixture = await startFixture([ALL_SLOTS]);
 const redis = await startRedis();
 afterAll(() => Promise.all([fixture.stop(), redis.stop()]));
 
-/** What a new client of this address is told when it logs in with each of these. */
+/** Returns the AUTH reply that a new client gets for each password. */
 async function logins(address: string, ...passwords: readonly string[]): Promise<string[]> {
   const replies: string[] = [];
   for (const password of passwords) {
     await using client = await RawClient.connect(address);
-    const login = wordOf(await client.command('AUTH', password));
-    replies.push(`${login.split(' ')[0]} ${wordOf(await client.command('DBSIZE')).split(' ')[0]}`);
+    const login = replyToString(await client.command('AUTH', password));
+    replies.push(
+      `${login.split(' ')[0]} ${replyToString(await client.command('DBSIZE')).split(' ')[0]}`,
+    );
   }
   return replies;
 }
 
-async function transcriptOf(address: string): Promise<unknown[]> {
+async function runScenario(address: string): Promise<unknown[]> {
   await using client = await RawClient.connect(address);
   const lines: unknown[] = [];
   for (const rules of [
@@ -32,53 +34,55 @@ async function transcriptOf(address: string): Promise<unknown[]> {
     ['resetpass'],
     ['nopass'],
   ]) {
-    const reply = wordOf(await client.command('ACL', 'SETUSER', 'default', ...rules));
-    const list = wordOf(await client.command('ACL', 'LIST'));
+    const reply = replyToString(await client.command('ACL', 'SETUSER', 'default', ...rules));
+    const list = replyToString(await client.command('ACL', 'LIST'));
     lines.push(rules, reply.split(':')[0], list, await logins(address, 'first', 'second', 'third'));
   }
   return lines;
 }
 
-test('ACL SETUSER changes the passwords of the default user as Redis does', async () => {
+test("changes the default user's passwords with ACL SETUSER like Redis", async () => {
   const passwordsOf = (lines: unknown[]): unknown[] =>
     lines.map((line) => (typeof line === 'string' ? line.replace(/ ~\*.*/, '') : line));
-  const mine = await transcriptOf(fixture.proxy.address);
-  // What an error says about the password is left out here.
+  const mine = await runScenario(fixture.proxy.address);
+  // Ignore the part of an error that describes the password.
   const own = (text: unknown): unknown =>
     typeof text === 'string' ? text.replace(/(?<=modifier ').*/, '') : text;
   expect(passwordsOf(mine).map(own)).toEqual(
-    passwordsOf(await transcriptOf(redis.address)).map(own),
+    passwordsOf(await runScenario(redis.address)).map(own),
   );
 });
 
-test('only the passwords of the only user can be changed', async () => {
+test('allows only password changes, and only for the default user', async () => {
   await using client = await RawClient.connect(fixture.proxy.address);
-  const setUser = async (...words: string[]) =>
-    wordOf(await client.command('ACL', 'SETUSER', ...words));
-  expect(await setUser('other', 'on')).toMatch(/no other can be made/);
+  const setUser = async (...args: string[]) =>
+    replyToString(await client.command('ACL', 'SETUSER', ...args));
+  expect(await setUser('other', 'on')).toMatch(/cannot create users/);
   expect(await setUser('default', '-get')).toMatch(/only its passwords can be changed/);
-  expect(await setUser('default', `#${'0'.repeat(64)}`)).toMatch(/Give the password itself/);
+  expect(await setUser('default', `#${'0'.repeat(64)}`)).toMatch(
+    /Password hashes are not supported/,
+  );
   const many = Array.from({ length: 17 }, (_, i) => `>${i}`);
-  expect(await setUser('default', ...many)).toMatch(/There may be 16 passwords/);
+  expect(await setUser('default', ...many)).toMatch(/At most 16 passwords are allowed/);
   expect(await setUser('default', 'on', '~*', '+@all')).toBe('OK');
   expect(await logins(fixture.proxy.address, 'any')).toEqual(['ERR 0']);
 });
 
-test('proxies reach each other while each has got another one of the passwords', async () => {
-  const pair = await startPlainPair({ password: 'first' });
-  const ask = async (index: number, password: string, ...words: string[]): Promise<string> => {
+test('keeps proxies connected while they are at different stages of a rotation', async () => {
+  const pair = await startStandalonePair({ password: 'first' });
+  const query = async (index: number, password: string, ...args: string[]): Promise<string> => {
     await using client = await pair.connect(index);
     await client.command('AUTH', password);
-    return wordOf(await client.command(...words));
+    return replyToString(await client.command(...args));
   };
   const keys = ['a', 'b', 'c', 'd', 'e', 'f'].flatMap((key) => [key, 'v']);
   for (const index of [0, 1]) {
-    expect(await ask(index, 'first', 'ACL', 'SETUSER', 'default', '>second')).toBe('OK');
+    expect(await query(index, 'first', 'ACL', 'SETUSER', 'default', '>second')).toBe('OK');
   }
-  expect(await ask(1, 'first', 'ACL', 'SETUSER', 'default', '<first')).toBe('OK');
-  // This one still has both, and the connections that it opens now begin with the older one.
-  expect(await ask(0, 'first', 'MSET', ...keys)).toBe('OK');
-  expect(await ask(1, 'second', 'MSET', ...keys)).toBe('OK');
-  expect(await ask(1, 'first', 'DBSIZE')).toMatch(/^NOAUTH/);
+  expect(await query(1, 'first', 'ACL', 'SETUSER', 'default', '<first')).toBe('OK');
+  // This proxy still has both passwords and tries the older one first on new connections.
+  expect(await query(0, 'first', 'MSET', ...keys)).toBe('OK');
+  expect(await query(1, 'second', 'MSET', ...keys)).toBe('OK');
+  expect(await query(1, 'first', 'DBSIZE')).toMatch(/^NOAUTH/);
   await pair.stop();
 });

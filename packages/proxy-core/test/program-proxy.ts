@@ -7,7 +7,10 @@ import {
 
 const ADMIN_PASSWORDS = new WeakMap<ProxyServer, string | null | undefined>();
 
-/** A proxy with the means that `undermoon-proxy` uses, which owns its process: what most people run, and most tests are about. */
+/**
+ * Creates a proxy with the socket and batching options of the `undermoon-proxy` command, which most tests should
+ * cover.
+ */
 export function createProxyServer(options: ProxyServerOptions): ProxyServer {
   const proxy = createEmbedded({ sockets: 'raw-handle', pausesWhenBusy: true, ...options });
   ADMIN_PASSWORDS.set(proxy, options.controlPassword ?? options.password);

@@ -3,7 +3,7 @@ import { startRedis } from '@undermoon/testkit';
 import { expect, test } from 'vitest';
 import { runReadmeExample } from '../../../tools/repo-checks/src/readme-example.ts';
 
-test('the example in the README runs', async () => {
+test('runs the example in the README', async () => {
   const redis = await startRedis();
   process.env['REDIS_ADDRESS'] = redis.address;
   await expect(runReadmeExample(path.join(import.meta.dirname, '..'))).resolves.toBeUndefined();

@@ -1,82 +1,90 @@
-// UMCTL REDIRECT, by which proxies with active redirection ask each other to be redirected.
+// UMCTL REDIRECT lets a proxy ask a peer with active redirection to reply MOVED instead of forwarding.
 import { encodeCommand } from '@undermoon/resp';
-import { keySlotOf } from '@undermoon/slots';
+import { stringKeySlot } from '@undermoon/slots';
 import { RawClient, startScriptedPeer } from '@undermoon/testkit';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { createProxyServer } from './program-proxy.ts';
 import { setCluster } from './fixture.ts';
-import { HALVES, type PlainPair, startPlainPair, wordOf, wordsOf } from './plain-fixture.ts';
+import {
+  HALVES,
+  type StandalonePair,
+  startStandalonePair,
+  replyToString,
+  replyToStrings,
+} from './standalone-fixture.ts';
 
 const names = Array.from({ length: 50 }, (_, i) => `key:${i}`);
-const low = names.find((name) => keySlotOf(name) <= 8191) ?? '';
-const high = names.find((name) => keySlotOf(name) > 8191) ?? '';
+const low = names.find((name) => stringKeySlot(name) <= 8191) ?? '';
+const high = names.find((name) => stringKeySlot(name) > 8191) ?? '';
 const REQUEST = ['UMCTL', 'REDIRECT'];
 
-let pair: PlainPair;
+let pair: StandalonePair;
 let moved = '';
 
 beforeAll(async () => {
-  pair = await startPlainPair({
+  pair = await startStandalonePair({
     activeRedirection: true,
     threads: 2,
     balanceClients: 'when-needed',
   });
-  moved = `MOVED ${keySlotOf(high)} ${pair.proxies[1]?.address}`;
+  moved = `MOVED ${stringKeySlot(high)} ${pair.proxies[1]?.address}`;
 });
 
 afterAll(() => pair.stop());
 
-async function asked(client: RawClient, ...words: string[]): Promise<string> {
-  return wordOf(await client.command(...words));
+async function sendCommand(client: RawClient, ...args: string[]): Promise<string> {
+  return replyToString(await client.command(...args));
 }
 
-test('a proxy that asks for it is redirected where clients are not', async () => {
+test('redirects a connection that sent UMCTL REDIRECT, but not other clients', async () => {
   await using client = await RawClient.connect(pair.proxies[0]?.address ?? '');
-  expect(await asked(client, 'SET', high, 'a')).toBe('OK');
-  expect(await asked(client, ...REQUEST)).toBe('OK');
-  expect(await asked(client, 'SET', low, 'b')).toBe('OK');
-  for (const words of [
+  expect(await sendCommand(client, 'SET', high, 'a')).toBe('OK');
+  expect(await sendCommand(client, ...REQUEST)).toBe('OK');
+  expect(await sendCommand(client, 'SET', low, 'b')).toBe('OK');
+  for (const args of [
     ['GET', high],
     ['MGET', high, high],
     ['BLPOP', high, '0'],
     ['WATCH', high],
   ]) {
-    expect(await asked(client, ...words)).toBe(moved);
+    expect(await sendCommand(client, ...args)).toBe(moved);
   }
   await client.command('MULTI');
-  expect(await asked(client, 'GET', high)).toBe(moved);
-  expect(await asked(client, 'EXEC')).toMatch(/^EXECABORT/);
+  expect(await sendCommand(client, 'GET', high)).toBe(moved);
+  expect(await sendCommand(client, 'EXEC')).toMatch(/^EXECABORT/);
   await using other = await RawClient.connect(pair.proxies[0]?.address ?? '');
-  expect(wordsOf(await other.command('MGET', low, high))).toEqual(['b', 'a']);
+  expect(replyToStrings(await other.command('MGET', low, high))).toEqual(['b', 'a']);
 });
 
-test('it stays so on another event loop, and after READONLY and READWRITE', async () => {
+test('keeps the mode on another event loop and after READONLY and READWRITE', async () => {
   await using client = await RawClient.connect(pair.proxies[0]?.address ?? '');
   await client.command(...REQUEST);
   const replies = client.replies(200);
   await client.send(Buffer.concat(Array.from({ length: 200 }, () => encodeCommand(['GET', low]))));
   await replies;
-  expect(await asked(client, 'INFO')).toMatch(/loop1:clients=[1-9]/);
-  expect(await asked(client, 'GET', high)).toBe(moved);
-  expect(await asked(client, 'READONLY')).toBe('OK');
-  expect(await asked(client, 'READWRITE')).toBe('OK');
-  expect(await asked(client, 'GET', high)).toBe(moved);
+  expect(await sendCommand(client, 'INFO')).toMatch(/loop1:clients=[1-9]/);
+  expect(await sendCommand(client, 'GET', high)).toBe(moved);
+  expect(await sendCommand(client, 'READONLY')).toBe('OK');
+  expect(await sendCommand(client, 'READWRITE')).toBe('OK');
+  expect(await sendCommand(client, 'GET', high)).toBe(moved);
 });
 
-test('UMFORWARD counts its hops there, too', async () => {
+test('still applies the UMFORWARD hop limit', async () => {
   await using client = await RawClient.connect(pair.proxies[0]?.address ?? '');
   await client.command(...REQUEST);
-  expect(await asked(client, 'UMFORWARD', '1', 'SET', high, 'c')).toBe('OK');
-  expect(await asked(client, 'UMFORWARD', '0', 'GET', high)).toBe('ERR_TOO_MANY_REDIRECTIONS');
+  expect(await sendCommand(client, 'UMFORWARD', '1', 'SET', high, 'c')).toBe('OK');
+  expect(await sendCommand(client, 'UMFORWARD', '0', 'GET', high)).toBe(
+    'ERR_TOO_MANY_REDIRECTIONS',
+  );
 });
 
-test('on the plain port it changes nothing', async () => {
+test('has no effect on the standalone port', async () => {
   await using client = await pair.connect();
-  expect(await asked(client, ...REQUEST)).toBe('OK');
-  expect(await asked(client, 'SET', high, 'd')).toBe('OK');
+  expect(await sendCommand(client, ...REQUEST)).toBe('OK');
+  expect(await sendCommand(client, 'SET', high, 'd')).toBe('OK');
 });
 
-test('proxies that do not know it are used as they are', async () => {
+test('keeps using proxies that do not support it', async () => {
   const peer = await startScriptedPeer({
     connections: [
       [
@@ -89,7 +97,7 @@ test('proxies that do not know it are used as they are', async () => {
   await proxy.listen();
   await setCluster(proxy, [], { peers: [[peer.address, HALVES[1]]] });
   await using client = await RawClient.connect(proxy.address);
-  expect(await asked(client, 'GET', high)).toBe('x');
+  expect(await sendCommand(client, 'GET', high)).toBe('x');
   proxy.destroy();
   await peer.close();
 });

@@ -2,16 +2,16 @@ import { RawClient, type RedisServer, startRedisCluster } from '@undermoon/testk
 import type { ProxyServerOptions } from '../src/index.ts';
 import { ALL_SLOTS, type Fixture, startFixture } from './fixture.ts';
 
-/** A proxy that owns all slots, and a Redis server in cluster mode that does: they must answer alike. */
-export interface Twins {
+/** A proxy and a Redis server in cluster mode that each own all slots and must reply identically. */
+export interface ReferencePair {
   readonly fixture: Fixture;
   readonly reference: RedisServer;
-  /** A new client of the proxy and one of the server. */
+  /** Connects one client to the proxy and one to the reference server. */
   connect(): Promise<readonly [proxied: RawClient, direct: RawClient]>;
   stop(): Promise<void>;
 }
 
-export async function startTwins(options: ProxyServerOptions = {}): Promise<Twins> {
+export async function startReferencePair(options: ProxyServerOptions = {}): Promise<ReferencePair> {
   const [fixture, cluster] = await Promise.all([
     startFixture([ALL_SLOTS], options),
     startRedisCluster({ args: ['--cluster-announce-ip', '127.0.0.1'] }),
@@ -28,13 +28,16 @@ export async function startTwins(options: ProxyServerOptions = {}): Promise<Twin
   };
 }
 
-/** Runs each line as a command and returns all bytes that came back, one text per line. */
-export async function transcript(client: RawClient, lines: readonly string[]): Promise<string[]> {
-  const answers: string[] = [];
+/** Runs each line as a command and returns the raw bytes received for each. */
+export async function recordTranscript(
+  client: RawClient,
+  lines: readonly string[],
+): Promise<string[]> {
+  const replies: string[] = [];
   for (const line of lines) {
     const before = client.receivedBytes.length;
     await client.command(...line.split(' '));
-    answers.push(`${line} -> ${client.receivedBytes.subarray(before).toString('latin1')}`);
+    replies.push(`${line} -> ${client.receivedBytes.subarray(before).toString('latin1')}`);
   }
-  return answers;
+  return replies;
 }

@@ -1,24 +1,24 @@
-// Two proxies with a master and a copy each, as all chunks are without a failover: at their second addresses
-// clients find the copies.
+// Two proxies with one master and one replica each, as in a chunk before any failover. Clients reach the replicas
+// through the replica port.
 import { createHash } from 'node:crypto';
 import { parseNodeAddress } from '@undermoon/cluster-meta';
-import { keySlotOf } from '@undermoon/slots';
+import { stringKeySlot } from '@undermoon/slots';
 import { RawClient, type RedisServer } from '@undermoon/testkit';
 import { Cluster } from 'ioredis';
 import { createCluster } from 'redis';
 import { describe, expect, test } from 'vitest';
 import type { ProxyServer, ProxyServerOptions } from '../src/index.ts';
 import { createProxyServer } from './program-proxy.ts';
-import { metaOf, type Pair, readerOf, tell } from './replicated.ts';
-import { ask, put, shown, useReplicated } from './use-replicated.ts';
+import { buildMetadata, type Pair, connectReadOnly, applyMetadata } from './replicated.ts';
+import { query, put, formatReply, useReplicated } from './use-replicated.ts';
 
-// In the lower and in the upper half of the slots.
+// Keys in the lower and upper half of the slots.
 const LOW = 'b';
 const HIGH = 'a';
 
 const { servers, startProxy, keep } = useReplicated({ replicaAddress: '127.0.0.1:0' });
 
-/** Each proxy has one master, and the copy of the other's. */
+/** Starts two proxies, each with one master and the replica of the other's master. */
 async function startPairs(options: ProxyServerOptions = {}): Promise<[Pair, Pair]> {
   const [m1, m2, r1, r2] = servers as [RedisServer, RedisServer, RedisServer, RedisServer];
   const a = await startProxy(options);
@@ -27,7 +27,7 @@ async function startPairs(options: ProxyServerOptions = {}): Promise<[Pair, Pair
     { master: m1, replica: r1, proxy: a, replicaProxy: b, slots: [[0, 8191]] },
     { master: m2, replica: r2, proxy: b, replicaProxy: a, slots: [[8192, 16_383]] },
   ];
-  tell(pairs, 1);
+  applyMetadata(pairs, 1);
   return pairs;
 }
 
@@ -35,8 +35,8 @@ async function connect(address: string): Promise<RawClient> {
   return keep(await RawClient.connect(address));
 }
 
-async function reader(proxy: ProxyServer, key: string): Promise<RawClient> {
-  return keep(await readerOf(proxy, key, replicaAt(proxy)));
+async function connectReader(proxy: ProxyServer, key: string): Promise<RawClient> {
+  return keep(await connectReadOnly(proxy, key, replicaAt(proxy)));
 }
 
 function replicaAt({ replicaAddress }: ProxyServer): string {
@@ -46,20 +46,20 @@ function replicaAt({ replicaAddress }: ProxyServer): string {
 
 async function getCalls({ address }: RedisServer): Promise<number> {
   await using direct = await RawClient.connect(address);
-  return Number(/cmdstat_get:calls=(\d+)/.exec(await ask(direct, 'INFO commandstats'))?.[1] ?? 0);
+  return Number(/cmdstat_get:calls=(\d+)/.exec(await query(direct, 'INFO commandstats'))?.[1] ?? 0);
 }
 
 const sha1 = (text: string): string => createHash('sha1').update(text).digest('hex');
 const portAt = (address: string): number => Number(address.slice(address.lastIndexOf(':') + 1));
 
-/** Lines of CLUSTER NODES, without what is the same in all. */
+/** Returns the lines of CLUSTER NODES without the constant fields. */
 async function nodesAt(address: string): Promise<string[]> {
-  const text = await ask(await connect(address), 'CLUSTER NODES');
+  const text = await query(await connect(address), 'CLUSTER NODES');
   return text.trimEnd().split('\n');
 }
 
-describe('the address as a replica', () => {
-  test('is a node of its own, the same for all that are asked, and itself for who asks there', async () => {
+describe('the replica address', () => {
+  test('is listed as a separate node by every proxy, and as myself on its own port', async () => {
     const [{ proxy: a, replicaProxy: b }] = await startPairs();
     const line = (address: string, flags: string, master: string, slots: string): string =>
       `${sha1(address)} ${address}@${portAt(address) + 10_000} ${flags} ${master} 0 0 1 connected${slots}`;
@@ -76,63 +76,63 @@ describe('the address as a replica', () => {
     for (const address of [a.address, replicaAt(a), b.address, replicaAt(b)]) {
       expect((await nodesAt(address)).toSorted()).toEqual(linesFor(address));
       const client = await connect(address);
-      expect(await ask(client, 'CLUSTER MYID')).toBe(sha1(address));
+      expect(await query(client, 'CLUSTER MYID')).toBe(sha1(address));
       const master = address === replicaAt(a) ? b.address : a.address;
       const shard = [a.address, b.address].includes(address) ? address : master;
-      expect(await ask(client, 'CLUSTER MYSHARDID')).toBe(sha1(`shard ${shard}`));
-      const replicas = await ask(client, `CLUSTER REPLICAS ${sha1(a.address)}`);
+      expect(await query(client, 'CLUSTER MYSHARDID')).toBe(sha1(`shard ${shard}`));
+      const replicas = await query(client, `CLUSTER REPLICAS ${sha1(a.address)}`);
       expect(replicas).toBe(`[${linesFor(address).find((text) => text.includes(replicaAt(b)))}]`);
-      expect(await ask(client, 'CLUSTER INFO')).toContain('cluster_known_nodes:4');
+      expect(await query(client, 'CLUSTER INFO')).toContain('cluster_known_nodes:4');
     }
   });
 
-  test('is in CLUSTER SLOTS and SHARDS behind its master', async () => {
+  test('follows its master in CLUSTER SLOTS and CLUSTER SHARDS', async () => {
     const [{ proxy: a, replicaProxy: b }] = await startPairs();
     const client = await connect(a.address);
     const node = (address: string): string => `[127.0.0.1 ${portAt(address)} ${sha1(address)} []]`;
-    expect(await ask(client, 'CLUSTER SLOTS')).toBe(
+    expect(await query(client, 'CLUSTER SLOTS')).toBe(
       `[[0 8191 ${node(a.address)} ${node(replicaAt(b))}] [8192 16383 ${node(b.address)} ${node(replicaAt(a))}]]`,
     );
-    const shards = await ask(client, 'CLUSTER SHARDS');
+    const shards = await query(client, 'CLUSTER SHARDS');
     expect(shards.match(/role (?:master|replica)/g)).toEqual(
       ['master', 'replica', 'master', 'replica'].map((role) => `role ${role}`),
     );
   });
 
-  test('serves copies to READONLY clients, and redirects what is not here', async () => {
+  test('serves READONLY clients from the replica and redirects other keys', async () => {
     const [low, high] = await startPairs();
-    const client = await reader(low.replicaProxy, LOW);
+    const client = await connectReader(low.replicaProxy, LOW);
     await put(low, LOW, 'low');
-    const moved = `MOVED ${keySlotOf(LOW)} ${low.proxy.address}`;
-    expect(await ask(client, `GET ${LOW}`)).toBe('low');
-    expect(await ask(client, `SET ${LOW} x`)).toBe(moved);
-    expect(await ask(client, `SET ${HIGH} x`)).toBe(
-      `MOVED ${keySlotOf(HIGH)} ${high.proxy.address}`,
+    const moved = `MOVED ${stringKeySlot(LOW)} ${low.proxy.address}`;
+    expect(await query(client, `GET ${LOW}`)).toBe('low');
+    expect(await query(client, `SET ${LOW} x`)).toBe(moved);
+    expect(await query(client, `SET ${HIGH} x`)).toBe(
+      `MOVED ${stringKeySlot(HIGH)} ${high.proxy.address}`,
     );
-    expect(await ask(await connect(replicaAt(high.replicaProxy)), `GET ${HIGH}`)).toBe(
-      `MOVED ${keySlotOf(HIGH)} ${high.proxy.address}`,
+    expect(await query(await connect(replicaAt(high.replicaProxy)), `GET ${HIGH}`)).toBe(
+      `MOVED ${stringKeySlot(HIGH)} ${high.proxy.address}`,
     );
-    expect(await ask(client, 'CLIENT INFO')).toContain(`laddr=${replicaAt(low.replicaProxy)} `);
-    expect(await ask(client, 'ROLE')).toContain(`slave 127.0.0.1 ${portAt(low.proxy.address)} `);
-    expect(await ask(client, 'INFO replication')).toContain('role:slave');
+    expect(await query(client, 'CLIENT INFO')).toContain(`laddr=${replicaAt(low.replicaProxy)} `);
+    expect(await query(client, 'ROLE')).toContain(`slave 127.0.0.1 ${portAt(low.proxy.address)} `);
+    expect(await query(client, 'INFO replication')).toContain('role:slave');
     const master = await connect(low.proxy.address);
-    expect(await ask(master, 'ROLE')).toContain('master');
+    expect(await query(master, 'ROLE')).toContain('master');
     const replica = `ip=127.0.0.1,port=${portAt(low.replicaProxy.address)},state=online`;
     await expect
-      .poll(() => ask(master, 'INFO replication'))
+      .poll(() => query(master, 'INFO replication'))
       .toMatch(new RegExp(`connected_slaves:1\r\nslave0:${replica},offset=\\d+,lag=0\r\n`));
   });
 
-  test('has the keys of the copy, and no other', async () => {
+  test('exposes only the keys of the replica', async () => {
     const [low, high] = await startPairs();
-    const client = await reader(low.replicaProxy, LOW);
+    const client = await connectReader(low.replicaProxy, LOW);
     await put(low, LOW, 'low');
     await put(low, `x{${LOW}}`, 'low');
     await put(high, HIGH, 'high');
     const direct = await connect(low.replica.address);
     const master = await connect(high.proxy.address);
     for (const mode of ['READONLY', 'READWRITE']) {
-      expect(await ask(client, mode)).toBe('OK');
+      expect(await query(client, mode)).toBe('OK');
       for (const line of [
         'DBSIZE',
         'SCAN 0 COUNT 100',
@@ -141,42 +141,44 @@ describe('the address as a replica', () => {
         'FLUSHALL',
         'WAIT 0 0',
       ]) {
-        const answer = await ask(client, line);
-        if (line !== 'RANDOMKEY') expect([line, answer]).toEqual([line, await ask(direct, line)]);
-        else expect([LOW, `x{${LOW}}`]).toContain(answer);
+        const reply = await query(client, line);
+        if (line !== 'RANDOMKEY') expect([line, reply]).toEqual([line, await query(direct, line)]);
+        else expect([LOW, `x{${LOW}}`]).toContain(reply);
       }
-      expect(await ask(client, 'FLUSHDB')).toBe(
+      expect(await query(client, 'FLUSHDB')).toBe(
         "READONLY You can't write against a read only replica.",
       );
-      expect(shown(await client.command('SCRIPT', 'LOAD', 'return 1'))).toBe(sha1('return 1'));
-      expect(await ask(client, `EVALSHA ${sha1('return 1')} 0`)).toBe('1');
-      expect(await ask(client, 'INFO keyspace')).toContain('keys=2,');
-      expect((await ask(client, 'CLIENT LIST')).match(/ laddr=\S+/g)).toEqual([
+      expect(formatReply(await client.command('SCRIPT', 'LOAD', 'return 1'))).toBe(
+        sha1('return 1'),
+      );
+      expect(await query(client, `EVALSHA ${sha1('return 1')} 0`)).toBe('1');
+      expect(await query(client, 'INFO keyspace')).toContain('keys=2,');
+      expect((await query(client, 'CLIENT LIST')).match(/ laddr=\S+/g)).toEqual([
         ` laddr=${replicaAt(low.replicaProxy)}`,
       ]);
     }
-    expect(await ask(master, 'DBSIZE')).toBe('1');
-    expect(await ask(client, 'FUNCTION LIST')).toBe('[]');
+    expect(await query(master, 'DBSIZE')).toBe('1');
+    expect(await query(client, 'FUNCTION LIST')).toBe('[]');
   });
 
-  test('subscribes to shard channels of its master, and counts its own subscribers only', async () => {
+  test("subscribes to its master's shard channels and counts only its own subscribers", async () => {
     const [low] = await startPairs();
-    const client = await reader(low.replicaProxy, LOW);
+    const client = await connectReader(low.replicaProxy, LOW);
     const other = await connect(low.replicaProxy.address);
     const master = await connect(low.proxy.address);
-    expect(await ask(client, `SSUBSCRIBE ${LOW}`)).toBe(`[ssubscribe ${LOW} 1]`);
-    expect(await ask(other, 'SUBSCRIBE news')).toBe('[subscribe news 1]');
+    expect(await query(client, `SSUBSCRIBE ${LOW}`)).toBe(`[ssubscribe ${LOW} 1]`);
+    expect(await query(other, 'SUBSCRIBE news')).toBe('[subscribe news 1]');
     const second = await connect(replicaAt(low.replicaProxy));
-    expect(await ask(second, 'PUBSUB SHARDCHANNELS')).toBe(`[${LOW}]`);
-    expect(await ask(second, 'PUBSUB CHANNELS')).toBe('[]');
-    expect(await ask(second, 'PUBSUB NUMSUB news')).toBe('[news 0]');
+    expect(await query(second, 'PUBSUB SHARDCHANNELS')).toBe(`[${LOW}]`);
+    expect(await query(second, 'PUBSUB CHANNELS')).toBe('[]');
+    expect(await query(second, 'PUBSUB NUMSUB news')).toBe('[news 0]');
     await master.command('SPUBLISH', LOW, 'hello');
-    expect((await client.replies(1)).map(shown)).toEqual([`[smessage ${LOW} hello]`]);
+    expect((await client.replies(1)).map(formatReply)).toEqual([`[smessage ${LOW} hello]`]);
   });
 
-  test('is that of the proxy itself while it is not listed', async () => {
+  test('identifies as the proxy itself while it is not listed', async () => {
     const [low, high] = await startPairs();
-    // All masters are beside the second proxy.
+    // Both masters are on the second proxy.
     const flipped = {
       ...low,
       master: low.replica,
@@ -184,11 +186,11 @@ describe('the address as a replica', () => {
       proxy: low.replicaProxy,
       replicaProxy: low.proxy,
     };
-    tell([flipped, high], 2);
+    applyMetadata([flipped, high], 2);
     const { proxy: a, replicaProxy: b } = low;
     for (const proxy of [a, b]) {
       const client = await connect(replicaAt(proxy));
-      expect(await ask(client, 'CLUSTER MYID')).toBe(sha1(proxy.address));
+      expect(await query(client, 'CLUSTER MYID')).toBe(sha1(proxy.address));
       const lines = await nodesAt(replicaAt(proxy));
       expect(lines.map((text) => / (\S+)@/.exec(text)?.[1] ?? '').toSorted()).toEqual(
         [a.address, b.address].toSorted(),
@@ -197,7 +199,7 @@ describe('the address as a replica', () => {
     }
   });
 
-  test('announced as another one, it is listed as that', async () => {
+  test('is listed under its announced address', async () => {
     const announceReplicaAddress = parseNodeAddress('127.0.0.1:1')!;
     const proxy = await startProxy({ announceReplicaAddress });
     const other = await startProxy();
@@ -206,42 +208,42 @@ describe('the address as a replica', () => {
       { master: m1, replica: r1, proxy, replicaProxy: other, slots: [[0, 8191]] },
       { master: m2, replica: r2, proxy: other, replicaProxy: proxy, slots: [[8192, 16_383]] },
     ];
-    const meta = metaOf(proxy, pairs, 1);
+    const meta = buildMetadata(proxy, pairs, 1);
     const replicas = (meta.replicas ?? []).map((listed) =>
       listed.address === replicaAt(proxy) ? { ...listed, address: announceReplicaAddress } : listed,
     );
     proxy.setMetadata({ ...meta, replicas });
     const client = await connect(replicaAt(proxy));
-    expect(await ask(client, 'CLUSTER MYID')).toBe(sha1(announceReplicaAddress));
-    expect(await ask(client, 'CONFIG GET announce_replica_address')).toBe(
+    expect(await query(client, 'CLUSTER MYID')).toBe(sha1(announceReplicaAddress));
+    expect(await query(client, 'CONFIG GET announce_replica_address')).toBe(
       `[announce_replica_address ${announceReplicaAddress}]`,
     );
   });
 
-  test('needs a port to be announced', () => {
+  test('cannot be announced without a replica port', () => {
     expect(() => createProxyServer({ announceReplicaAddress: '127.0.0.1:1' })).toThrow(
-      'announceReplicaAddress: there is no replicaAddress to announce',
+      'announceReplicaAddress: requires replicaAddress',
     );
   });
 
-  test('is served by several loops', async () => {
+  test('is served by several event loops', async () => {
     const [low] = await startPairs({ threads: 2, balanceClients: 'at-once' });
     await put(low, LOW, 'low');
     for (let i = 0; i < 4; i++) {
-      const client = await reader(low.replicaProxy, LOW);
-      expect(await ask(client, `GET ${LOW}`)).toBe('low');
-      expect(await ask(client, `DEL ${LOW}`)).toMatch(/^MOVED/);
-      expect(await ask(client, 'CLUSTER MYID')).toBe(sha1(replicaAt(low.replicaProxy)));
-      expect(await ask(client, 'CLIENT INFO')).toContain(`laddr=${replicaAt(low.replicaProxy)} `);
+      const client = await connectReader(low.replicaProxy, LOW);
+      expect(await query(client, `GET ${LOW}`)).toBe('low');
+      expect(await query(client, `DEL ${LOW}`)).toMatch(/^MOVED/);
+      expect(await query(client, 'CLUSTER MYID')).toBe(sha1(replicaAt(low.replicaProxy)));
+      expect(await query(client, 'CLIENT INFO')).toContain(`laddr=${replicaAt(low.replicaProxy)} `);
     }
   });
 });
 
 describe('clients that read from replicas', () => {
-  test('ioredis reads copies of both proxies, and goes on through a failover', async () => {
+  test('lets ioredis read from both replicas and continue through a failover', async () => {
     const [low, high] = await startPairs();
-    await reader(low.replicaProxy, LOW);
-    await reader(high.replicaProxy, HIGH);
+    await connectReader(low.replicaProxy, LOW);
+    await connectReader(high.replicaProxy, HIGH);
     await put(low, LOW, 'low');
     await put(high, HIGH, 'high');
     const cluster = new Cluster([{ host: '127.0.0.1', port: portAt(low.proxy.address) }], {
@@ -254,13 +256,13 @@ describe('clients that read from replicas', () => {
       expect([await cluster.get(LOW), await cluster.get(HIGH)]).toEqual(['low', 'high']);
     }
     const after = await Promise.all(servers.map(getCalls));
-    // The masters, then the copies.
+    // The masters, then the replicas.
     expect(after.map((count, i) => count - before[i]!)).toEqual([0, 0, 20, 20]);
     low.proxy.destroy();
     await Promise.all([low.master.kill('SIGKILL'), high.replica.kill('SIGKILL')]);
     const moved = { ...low, master: low.replica, proxy: low.replicaProxy };
     const alone = [moved, high].map((pair) => ({ ...pair, replicaProxy: low.proxy }));
-    low.replicaProxy.setMetadata({ ...metaOf(low.replicaProxy, alone, 2), replicas: [] });
+    low.replicaProxy.setMetadata({ ...buildMetadata(low.replicaProxy, alone, 2), replicas: [] });
     await expect.poll(() => cluster.set(LOW, 'new')).toBe('OK');
     for (let i = 0; i < 20; i++) {
       expect([await cluster.get(LOW), await cluster.get(HIGH)]).toEqual(['new', 'high']);
@@ -268,10 +270,10 @@ describe('clients that read from replicas', () => {
     cluster.disconnect();
   });
 
-  test.each([2, 3] as const)('node-redis reads copies of both proxies, RESP%i', async (RESP) => {
+  test.each([2, 3] as const)('lets node-redis read from both replicas in RESP%i', async (RESP) => {
     const [low, high] = await startPairs();
-    await reader(low.replicaProxy, LOW);
-    await reader(high.replicaProxy, HIGH);
+    await connectReader(low.replicaProxy, LOW);
+    await connectReader(high.replicaProxy, HIGH);
     await put(low, LOW, 'low');
     await put(high, HIGH, 'high');
     const cluster = createCluster({
@@ -289,7 +291,7 @@ describe('clients that read from replicas', () => {
     const after = await Promise.all(servers.map(getCalls));
     const [m1 = 0, m2 = 0, r1 = 0, r2 = 0] = after.map((count, i) => count - before[i]!);
     expect([m1 + r1, m2 + r2]).toEqual([20, 20]);
-    // It takes the nodes of a slot by turns, the master among them.
+    // node-redis rotates over all nodes of a slot, including the master.
     expect(Math.min(r1, r2)).toBeGreaterThan(5);
     expect(await cluster.set(LOW, 'new')).toBe('OK');
     await cluster.close();

@@ -1,5 +1,5 @@
-// Reads from copies: a proxy that holds replicas of both servers of another proxy, as after a failover.
-import { keySlotOf } from '@undermoon/slots';
+// Replica reads on a proxy that has the replicas of both of another proxy's masters, as after a failover.
+import { stringKeySlot } from '@undermoon/slots';
 import {
   RawClient,
   type RedisCluster,
@@ -10,16 +10,16 @@ import { Cluster } from 'ioredis';
 import { createCluster } from 'redis';
 import { beforeAll, afterAll, describe, expect, test } from 'vitest';
 import type { ProxyServer, ProxyServerOptions } from '../src/index.ts';
-import { metaOf, type Pair, readerOf, tell } from './replicated.ts';
-import { ask, put, shown, useReplicated } from './use-replicated.ts';
+import { buildMetadata, type Pair, connectReadOnly, applyMetadata } from './replicated.ts';
+import { query, put, formatReply, useReplicated } from './use-replicated.ts';
 
-// In the lower and in the upper half of the slots.
+// Keys in the lower and upper half of the slots.
 const LOW = 'b';
 const HIGH = 'a';
 
 const { servers, startProxy, keep } = useReplicated();
 
-/** The first proxy has both masters, the second one both copies. */
+/** Starts one proxy with both masters and another with both replicas. */
 async function startPairs(options: ProxyServerOptions = {}): Promise<[Pair, Pair]> {
   const [m1, m2, r1, r2] = servers as [RedisServer, RedisServer, RedisServer, RedisServer];
   const proxy = await startProxy();
@@ -28,7 +28,7 @@ async function startPairs(options: ProxyServerOptions = {}): Promise<[Pair, Pair
     { master: m1, replica: r1, proxy, replicaProxy, slots: [[0, 8191]] },
     { master: m2, replica: r2, proxy, replicaProxy, slots: [[8192, 16_383]] },
   ];
-  tell(pairs, 1);
+  applyMetadata(pairs, 1);
   return pairs;
 }
 
@@ -36,37 +36,37 @@ async function connect(target: { readonly address: string }): Promise<RawClient>
   return keep(await RawClient.connect(target.address));
 }
 
-async function reader(proxy: ProxyServer, key = LOW): Promise<RawClient> {
-  return keep(await readerOf(proxy, key));
+async function connectReader(proxy: ProxyServer, key = LOW): Promise<RawClient> {
+  return keep(await connectReadOnly(proxy, key));
 }
 
-describe('the proxy of the copies', () => {
-  test('READONLY reads here, by server; writes and other sessions go to the masters', async () => {
+describe('a proxy with only replicas', () => {
+  test('serves READONLY reads locally and redirects writes and other sessions to the masters', async () => {
     const [low, high] = await startPairs();
-    const client = await reader(low.replicaProxy);
-    await reader(low.replicaProxy, HIGH);
+    const client = await connectReader(low.replicaProxy);
+    await connectReader(low.replicaProxy, HIGH);
     await put(low, LOW, 'low');
     await put(high, HIGH, 'high');
-    const moved = `MOVED ${keySlotOf(LOW)} ${low.proxy.address}`;
-    expect(await ask(client, `GET ${LOW}`)).toBe('low');
-    expect(await ask(client, `GET ${HIGH}`)).toBe('high');
-    expect(await ask(client, `SET ${LOW} x`)).toBe(moved);
-    expect(await ask(client, `GETEX ${LOW}`)).toBe(moved);
-    expect(await ask(client, `MGET ${LOW} ${HIGH}`)).toMatch(/^CROSSSLOT/);
-    expect(await ask(client, 'DBSIZE')).toBe('2');
-    expect(await ask(client, 'READWRITE')).toBe('OK');
-    expect(await ask(client, `GET ${LOW}`)).toBe(moved);
-    expect(await ask(await connect(low.replicaProxy), `GET ${LOW}`)).toBe(moved);
+    const moved = `MOVED ${stringKeySlot(LOW)} ${low.proxy.address}`;
+    expect(await query(client, `GET ${LOW}`)).toBe('low');
+    expect(await query(client, `GET ${HIGH}`)).toBe('high');
+    expect(await query(client, `SET ${LOW} x`)).toBe(moved);
+    expect(await query(client, `GETEX ${LOW}`)).toBe(moved);
+    expect(await query(client, `MGET ${LOW} ${HIGH}`)).toMatch(/^CROSSSLOT/);
+    expect(await query(client, 'DBSIZE')).toBe('2');
+    expect(await query(client, 'READWRITE')).toBe('OK');
+    expect(await query(client, `GET ${LOW}`)).toBe(moved);
+    expect(await query(await connect(low.replicaProxy), `GET ${LOW}`)).toBe(moved);
     await client.command('READONLY');
-    expect(await ask(client, `GET ${LOW}`)).toBe('low');
-    expect(await ask(client, 'RESET')).toBe('RESET');
-    expect(await ask(client, `GET ${LOW}`)).toBe(moved);
+    expect(await query(client, `GET ${LOW}`)).toBe('low');
+    expect(await query(client, 'RESET')).toBe('RESET');
+    expect(await query(client, `GET ${LOW}`)).toBe(moved);
   });
 
-  test('pipelined reads and writes are answered in order', async () => {
+  test('replies to pipelined reads and writes in order', async () => {
     const [low, high] = await startPairs();
-    const client = await reader(low.replicaProxy);
-    await reader(low.replicaProxy, HIGH);
+    const client = await connectReader(low.replicaProxy);
+    await connectReader(low.replicaProxy, HIGH);
     await put(low, LOW, 'low');
     await put(high, HIGH, 'high');
     const count = 200;
@@ -74,52 +74,52 @@ describe('the proxy of the copies', () => {
       i % 7 === 3 ? `INCR ${LOW}` : i % 11 === 5 ? 'PING' : `GET ${i % 2 === 0 ? LOW : HIGH}`,
     );
     await client.send(lines.map((line) => `${line}\r\n`).join(''));
-    const replies = (await client.replies(count)).map(shown);
+    const replies = (await client.replies(count)).map(formatReply);
     expect(replies).toEqual(
       lines.map((line) => {
         if (line === 'PING') return 'PONG';
-        if (line.startsWith('INCR')) return `MOVED ${keySlotOf(LOW)} ${low.proxy.address}`;
+        if (line.startsWith('INCR')) return `MOVED ${stringKeySlot(LOW)} ${low.proxy.address}`;
         return line.endsWith(LOW) ? 'low' : 'high';
       }),
     );
   });
 
-  test('a copy without its master answers as its configuration says', async () => {
+  test('honours replica-serve-stale-data when the master is down', async () => {
     const [low] = await startPairs();
-    const client = await reader(low.replicaProxy);
+    const client = await connectReader(low.replicaProxy);
     await put(low, LOW, 'low');
     const direct = await connect(low.replica);
     await direct.command('CONFIG', 'SET', 'replica-serve-stale-data', 'no');
     await low.master.kill('SIGKILL');
-    await expect.poll(() => ask(client, `GET ${LOW}`)).toMatch(/^MASTERDOWN/);
+    await expect.poll(() => query(client, `GET ${LOW}`)).toMatch(/^MASTERDOWN/);
     await direct.command('CONFIG', 'SET', 'replica-serve-stale-data', 'yes');
-    expect(await ask(client, `GET ${LOW}`)).toBe('low');
+    expect(await query(client, `GET ${LOW}`)).toBe('low');
     await low.master.restart();
   });
 
-  test('an empty server on its way to become a copy is not read', async () => {
+  test('does not read from an empty replica that has not synchronized yet', async () => {
     const [low] = await startPairs();
-    const client = await reader(low.replicaProxy);
+    const client = await connectReader(low.replicaProxy);
     await put(low, LOW, 'low');
-    // Its data is only in memory, and nobody can be followed.
+    // The replica has no persistence, and its master is down, so it restarts empty.
     await low.master.kill('SIGKILL');
     await low.replica.restart();
-    const moved = `MOVED ${keySlotOf(LOW)} ${low.proxy.address}`;
-    await expect.poll(() => ask(client, `GET ${LOW}`)).toBe(moved);
+    const moved = `MOVED ${stringKeySlot(LOW)} ${low.proxy.address}`;
+    await expect.poll(() => query(client, `GET ${LOW}`)).toBe(moved);
     await low.master.restart();
     await put(low, LOW, 'again');
-    await expect.poll(() => ask(client, `GET ${LOW}`)).toBe('again');
+    await expect.poll(() => query(client, `GET ${LOW}`)).toBe('again');
   });
 
-  test('a blocked read goes on while the copy becomes the master', async () => {
+  test('keeps a read blocked while the replica is promoted', async () => {
     const [low, high] = await startPairs();
-    const client = await reader(low.replicaProxy);
-    const waiting = ask(
+    const client = await connectReader(low.replicaProxy);
+    const waiting = query(
       client,
       `XREAD BLOCK 0 STREAMS ${LOW}-s $`.replace(`${LOW}-s`, `{${LOW}}s`),
     );
     await expect
-      .poll(async () => ask(await connect(low.replicaProxy), 'INFO clients'))
+      .poll(async () => query(await connect(low.replicaProxy), 'INFO clients'))
       .toContain('blocked_clients:1');
     const swapped: Pair = {
       ...low,
@@ -128,24 +128,24 @@ describe('the proxy of the copies', () => {
       proxy: low.replicaProxy,
       replicaProxy: low.proxy,
     };
-    tell([swapped, high], 2);
+    applyMetadata([swapped, high], 2);
     const writer = await connect(low.replicaProxy);
-    await expect.poll(() => ask(writer, `XADD {${LOW}}s 1-1 f v`)).toBe('1-1');
+    await expect.poll(() => query(writer, `XADD {${LOW}}s 1-1 f v`)).toBe('1-1');
     expect(await waiting).toBe(`[[{${LOW}}s [[1-1 [f v]]]]]`);
   });
 
-  test('failover while reading: never a wrong answer, and the session writes afterwards', async () => {
+  test('returns no wrong reply during a failover and accepts writes afterwards', async () => {
     const [low, high] = await startPairs();
-    const client = await reader(low.replicaProxy);
-    await reader(low.replicaProxy, HIGH);
+    const client = await connectReader(low.replicaProxy);
+    await connectReader(low.replicaProxy, HIGH);
     await put(low, LOW, 'low');
     await put(high, HIGH, 'high');
     const over = new AbortController();
     const seen = new Set<string>();
     const reading = (async () => {
       while (!over.signal.aborted) {
-        seen.add(`low ${await ask(client, `GET ${LOW}`)}`);
-        seen.add(`high ${await ask(client, `GET ${HIGH}`)}`);
+        seen.add(`low ${await query(client, `GET ${LOW}`)}`);
+        seen.add(`high ${await query(client, `GET ${HIGH}`)}`);
       }
     })();
     low.proxy.destroy();
@@ -157,8 +157,8 @@ describe('the proxy of the copies', () => {
       proxy: pair.replicaProxy,
       replicaProxy: pair.proxy,
     }));
-    low.replicaProxy.setMetadata(metaOf(low.replicaProxy, pairs, 2));
-    await expect.poll(() => ask(client, `APPEND ${LOW} 1`)).toBe('4');
+    low.replicaProxy.setMetadata(buildMetadata(low.replicaProxy, pairs, 2));
+    await expect.poll(() => query(client, `APPEND ${LOW} 1`)).toBe('4');
     over.abort();
     await reading;
     expect([...seen].filter((one) => one !== 'low low1').toSorted()).toEqual([
@@ -168,20 +168,20 @@ describe('the proxy of the copies', () => {
     await Promise.all([low.master.restart(), high.master.restart()]);
   });
 
-  test('several loops', async () => {
+  test('serves replica reads on several event loops', async () => {
     const [low] = await startPairs({ threads: 2, balanceClients: 'at-once' });
     await put(low, LOW, 'low');
     for (let i = 0; i < 4; i++) {
-      const client = await reader(low.replicaProxy);
-      expect(await ask(client, `GET ${LOW}`)).toBe('low');
-      expect(await ask(client, `DEL ${LOW}`)).toMatch(/^MOVED/);
+      const client = await connectReader(low.replicaProxy);
+      expect(await query(client, `GET ${LOW}`)).toBe('low');
+      expect(await query(client, `DEL ${LOW}`)).toMatch(/^MOVED/);
     }
   });
 
-  test('ioredis with scaleReads reads copies', async () => {
+  test('serves ioredis with scaleReads from the replicas', async () => {
     const [low, high] = await startPairs();
-    await reader(low.replicaProxy);
-    await reader(low.replicaProxy, HIGH);
+    await connectReader(low.replicaProxy);
+    await connectReader(low.replicaProxy, HIGH);
     await put(low, LOW, 'low');
     await put(high, HIGH, 'high');
     const [host = '', port = ''] = low.proxy.address.split(':');
@@ -199,36 +199,39 @@ describe('the proxy of the copies', () => {
     }
   });
 
-  test.each([2, 3] as const)('node-redis with useReplicas reads copies, RESP%i', async (RESP) => {
-    const [low, high] = await startPairs();
-    await reader(low.replicaProxy);
-    await reader(low.replicaProxy, HIGH);
-    await put(low, LOW, 'low');
-    const [host = '', port = ''] = low.proxy.address.split(':');
-    const cluster = createCluster({
-      rootNodes: [{ socket: { host, port: Number(port) } }],
-      useReplicas: true,
-      RESP,
-    });
-    await cluster.connect();
-    const before = await getCalls(low.replica);
-    for (let i = 0; i < 20; i++) expect(await cluster.get(LOW)).toBe('low');
-    expect((await getCalls(low.replica)) - before).toBeGreaterThan(0);
-    expect(await cluster.set(HIGH, 'new')).toBe('OK');
-    cluster.destroy();
-    expect(high.slots.length).toBe(1);
-  });
+  test.each([2, 3] as const)(
+    'serves node-redis with useReplicas from the replicas in RESP%i',
+    async (RESP) => {
+      const [low, high] = await startPairs();
+      await connectReader(low.replicaProxy);
+      await connectReader(low.replicaProxy, HIGH);
+      await put(low, LOW, 'low');
+      const [host = '', port = ''] = low.proxy.address.split(':');
+      const cluster = createCluster({
+        rootNodes: [{ socket: { host, port: Number(port) } }],
+        useReplicas: true,
+        RESP,
+      });
+      await cluster.connect();
+      const before = await getCalls(low.replica);
+      for (let i = 0; i < 20; i++) expect(await cluster.get(LOW)).toBe('low');
+      expect((await getCalls(low.replica)) - before).toBeGreaterThan(0);
+      expect(await cluster.set(HIGH, 'new')).toBe('OK');
+      cluster.destroy();
+      expect(high.slots.length).toBe(1);
+    },
+  );
 });
 
 async function getCalls(server: RedisServer): Promise<number> {
-  const info = await ask(await connect(server), 'INFO commandstats');
+  const info = await query(await connect(server), 'INFO commandstats');
   return Number(/cmdstat_get:calls=(\d+)/.exec(info)?.[1] ?? 0);
 }
 
-test('CONFIG SET notify-keyspace-events reaches copies', async () => {
+test('applies CONFIG SET notify-keyspace-events to replicas', async () => {
   const [{ replicaProxy }] = await startPairs();
-  await reader(replicaProxy, LOW);
-  const client = await reader(replicaProxy, HIGH);
+  await connectReader(replicaProxy, LOW);
+  const client = await connectReader(replicaProxy, HIGH);
   const name = 'notify-keyspace-events';
   expect(await client.command('CONFIG', 'SET', name, 'KEA')).toMatchObject({ value: 'OK' });
   const flags: string[] = [];
@@ -241,7 +244,7 @@ test('CONFIG SET notify-keyspace-events reaches copies', async () => {
   expect(isOn).toEqual([false, false, true, true]);
 });
 
-test('a proxy with a master and a copy: commands without keys are for the master', async () => {
+test('sends keyless commands to the master on a proxy that also has a replica', async () => {
   const [m1, m2, r1, r2] = servers as [RedisServer, RedisServer, RedisServer, RedisServer];
   const first = await startProxy();
   const second = await startProxy();
@@ -259,23 +262,25 @@ test('a proxy with a master and a copy: commands without keys are for the master
     replicaProxy: first,
     slots: [[8192, 16_383]],
   };
-  tell([low, high], 1);
-  const client = await reader(first, HIGH);
+  applyMetadata([low, high], 1);
+  const client = await connectReader(first, HIGH);
   await put(low, LOW, 'low');
   await put(high, HIGH, 'high');
-  expect(await ask(client, `GET ${HIGH}`)).toBe('high');
-  expect(await ask(client, `GET ${LOW}`)).toBe('low');
-  expect(await ask(client, `SET ${LOW} new`)).toBe('OK');
-  expect(await ask(client, `SET ${HIGH} new`)).toBe(`MOVED ${keySlotOf(HIGH)} ${second.address}`);
-  expect(await ask(client, 'DBSIZE')).toBe('1');
-  expect(await ask(client, 'SCAN 0')).toBe(`[0 [${LOW}]]`);
-  expect(await ask(client, 'WAIT 1 10000')).toBe('1');
-  // Newer metadata with the same slots, of which the other proxy hears nothing: it still counts.
-  tell([low, { ...high, proxy: second, replicaProxy: first }], 2);
-  expect(await ask(client, `GET ${HIGH}`)).toBe('high');
+  expect(await query(client, `GET ${HIGH}`)).toBe('high');
+  expect(await query(client, `GET ${LOW}`)).toBe('low');
+  expect(await query(client, `SET ${LOW} new`)).toBe('OK');
+  expect(await query(client, `SET ${HIGH} new`)).toBe(
+    `MOVED ${stringKeySlot(HIGH)} ${second.address}`,
+  );
+  expect(await query(client, 'DBSIZE')).toBe('1');
+  expect(await query(client, 'SCAN 0')).toBe(`[0 [${LOW}]]`);
+  expect(await query(client, 'WAIT 1 10000')).toBe('1');
+  // The replica stays readable under newer metadata with the same slots.
+  applyMetadata([low, { ...high, proxy: second, replicaProxy: first }], 2);
+  expect(await query(client, `GET ${HIGH}`)).toBe('high');
 });
 
-describe('beside a replica of a Redis Cluster', () => {
+describe('compared with a Redis Cluster replica', () => {
   let real: RedisCluster;
   beforeAll(async () => {
     real = await startRedisCluster({ hasReplicas: true });
@@ -284,7 +289,7 @@ describe('beside a replica of a Redis Cluster', () => {
 
   const NO_WRITES = '#!lua flags=no-writes\nreturn redis.call("GET", KEYS[1])';
   const WRITES = '#!lua\nreturn redis.call("SET", KEYS[1], "x")';
-  const UNSAID = 'return redis.call("GET", KEYS[1])';
+  const UNFLAGGED_SCRIPT = 'return redis.call("GET", KEYS[1])';
   const SHA = 'ffffffffffffffffffffffffffffffffffffffff';
   const script: readonly (readonly string[])[] = [
     ['GET', 'k'],
@@ -299,10 +304,10 @@ describe('beside a replica of a Redis Cluster', () => {
     ['SORT_RO', '{k}list'],
     ['PFCOUNT', '{k}hll'],
     ['OBJECT', 'ENCODING', 'k'],
-    ['EVAL', UNSAID, '1', 'k'],
+    ['EVAL', UNFLAGGED_SCRIPT, '1', 'k'],
     ['EVAL', WRITES, '1', 'k'],
     ['EVAL', NO_WRITES, '1', 'k'],
-    ['EVAL_RO', UNSAID, '1', 'k'],
+    ['EVAL_RO', UNFLAGGED_SCRIPT, '1', 'k'],
     ['EVALSHA', SHA, '1', 'k'],
     ['EVALSHA_RO', SHA, '1', 'k'],
     ['BLPOP', '{k}none', '0.01'],
@@ -339,29 +344,29 @@ describe('beside a replica of a Redis Cluster', () => {
     ['GET', 'k'],
   ];
 
-  test('every reply is the same', async () => {
+  test('gives identical replies', async () => {
     const [low] = await startPairs();
     const all: Pair = { ...low, slots: [[0, 16_383]] };
-    tell([all], 2);
-    const ours = await reader(all.replicaProxy, 'k');
-    await ask(ours, 'READWRITE');
+    applyMetadata([all], 2);
+    const ours = await connectReader(all.replicaProxy, 'k');
+    await query(ours, 'READWRITE');
     const theirs = await connect(real.nodes[1]!);
     for (const { address } of [all.master, real.nodes[0]]) {
       const writer = await connect({ address });
-      await ask(writer, 'SET k value');
-      await ask(writer, 'RPUSH {k}list 2 1');
-      await ask(writer, 'PFADD {k}hll a b');
-      await ask(writer, 'HSET {k}hash f v');
-      await ask(writer, 'XADD {k}stream 1-1 f v');
-      expect(await ask(writer, 'WAIT 1 10000')).toBe('1');
+      await query(writer, 'SET k value');
+      await query(writer, 'RPUSH {k}list 2 1');
+      await query(writer, 'PFADD {k}hll a b');
+      await query(writer, 'HSET {k}hash f v');
+      await query(writer, 'XADD {k}stream 1-1 f v');
+      expect(await query(writer, 'WAIT 1 10000')).toBe('1');
     }
     const sides: [string[], string[]] = [[], []];
-    for (const words of script) {
+    for (const args of script) {
       for (const [i, client] of [ours, theirs].entries()) {
-        const reply = await client.command(...words);
+        const reply = await client.command(...args);
         const master = i === 0 ? all.proxy : real.nodes[0];
         const text = JSON.stringify(reply).replaceAll(master.address, 'MASTER');
-        sides[i]?.push(`${words.join(' ')} -> ${words[0] === 'HELLO' ? 'hello' : text}`);
+        sides[i]?.push(`${args.join(' ')} -> ${args[0] === 'HELLO' ? 'hello' : text}`);
       }
     }
     expect(sides[0]).toEqual(sides[1]);

@@ -12,7 +12,7 @@ import { RawClient, type RedisServer } from '@undermoon/testkit';
 import { expect } from 'vitest';
 import type { ProxyServer } from '../src/index.ts';
 
-/** A master beside one proxy, and its replica beside another. */
+/** A master and its replica, each with its own proxy. */
 export interface Pair {
   readonly master: RedisServer;
   readonly replica: RedisServer;
@@ -21,28 +21,35 @@ export interface Pair {
   readonly slots: SlotRanges;
 }
 
-function must<T>(value: T | null): T {
-  if (value === null) throw new TypeError('a constant of the test is not what it should be');
+function assertNotNull<T>(value: T | null): T {
+  if (value === null) throw new TypeError('invalid test constant');
   return value;
 }
 
-const addressOf = ({ address }: { readonly address: string }): NodeAddress =>
-  must(parseNodeAddress(address));
+const getAddress = ({ address }: { readonly address: string }): NodeAddress =>
+  assertNotNull(parseNodeAddress(address));
 
-/** What a proxy of these pairs is told. */
-export function metaOf(proxy: ProxyServer, pairs: readonly Pair[], epoch: number): ProxyMeta {
+/** Builds the metadata of `proxy` for these pairs. */
+export function buildMetadata(
+  proxy: ProxyServer,
+  pairs: readonly Pair[],
+  epoch: number,
+): ProxyMeta {
   const tagged = (slots: SlotRanges) => [{ ranges: slots, tag: { kind: 'none' } as const }];
   const nodes = pairs.flatMap((pair): NodeMeta[] => [
     ...(pair.proxy !== proxy
       ? []
       : [
           {
-            address: addressOf(pair.master),
-            proxyAddress: addressOf(proxy),
+            address: getAddress(pair.master),
+            proxyAddress: getAddress(proxy),
             slots: tagged(pair.slots),
             role: 'master' as const,
             peers: [
-              { nodeAddress: addressOf(pair.replica), proxyAddress: addressOf(pair.replicaProxy) },
+              {
+                nodeAddress: getAddress(pair.replica),
+                proxyAddress: getAddress(pair.replicaProxy),
+              },
             ],
           },
         ]),
@@ -50,48 +57,48 @@ export function metaOf(proxy: ProxyServer, pairs: readonly Pair[], epoch: number
       ? []
       : [
           {
-            address: addressOf(pair.replica),
-            proxyAddress: addressOf(proxy),
+            address: getAddress(pair.replica),
+            proxyAddress: getAddress(proxy),
             slots: [],
             role: 'replica' as const,
-            peers: [{ nodeAddress: addressOf(pair.master), proxyAddress: addressOf(pair.proxy) }],
+            peers: [{ nodeAddress: getAddress(pair.master), proxyAddress: getAddress(pair.proxy) }],
           },
         ]),
   ]);
   const peers = pairs
     .filter((pair) => pair.proxy !== proxy)
-    .map((pair) => ({ proxyAddress: addressOf(pair.proxy), slots: tagged(pair.slots) }));
+    .map((pair) => ({ proxyAddress: getAddress(pair.proxy), slots: tagged(pair.slots) }));
   return {
-    address: addressOf(proxy),
+    address: getAddress(proxy),
     replicaAddress:
-      proxy.replicaAddress === null ? null : must(parseNodeAddress(proxy.replicaAddress)),
+      proxy.replicaAddress === null ? null : assertNotNull(parseNodeAddress(proxy.replicaAddress)),
     clusterName: parseClusterName('test'),
-    epoch: must(parseEpoch(epoch)),
+    epoch: assertNotNull(parseEpoch(epoch)),
     nodes,
     peers,
-    replicas: proxy.replicaAddress === null ? null : listedOf(pairs),
+    replicas: proxy.replicaAddress === null ? null : listReplicas(pairs),
     clusterConfig: null,
   };
 }
 
-/** What a broker would say of these pairs: a proxy with a master is found as a replica at its second address. */
-function listedOf(pairs: readonly Pair[]): readonly ListedReplica[] {
+/** Lists the replicas as the broker would. A proxy that also has a master is listed under its replica address. */
+function listReplicas(pairs: readonly Pair[]): readonly ListedReplica[] {
   return pairs.flatMap(({ proxy, replicaProxy }) => {
     const hasMaster = pairs.some((pair) => pair.proxy === replicaProxy);
     const address = hasMaster ? replicaProxy.replicaAddress : replicaProxy.address;
     if (address === null) return [];
-    return [{ master: addressOf(proxy), address: must(parseNodeAddress(address)) }];
+    return [{ master: getAddress(proxy), address: assertNotNull(parseNodeAddress(address)) }];
   });
 }
 
-/** Tells all proxies of the pairs. */
-export function tell(pairs: readonly Pair[], epoch: number): void {
+/** Sends the metadata to all proxies of the pairs. */
+export function applyMetadata(pairs: readonly Pair[], epoch: number): void {
   const proxies = new Set(pairs.flatMap(({ proxy, replicaProxy }) => [proxy, replicaProxy]));
-  for (const proxy of proxies) proxy.setMetadata(metaOf(proxy, pairs, epoch));
+  for (const proxy of proxies) proxy.setMetadata(buildMetadata(proxy, pairs, epoch));
 }
 
-/** A client in READONLY mode that is served from a copy of `key`. */
-export async function readerOf(
+/** Connects a READONLY client and waits until it can read `key` from a replica. */
+export async function connectReadOnly(
   proxy: ProxyServer,
   key: string,
   address: string = proxy.address,

@@ -1,5 +1,5 @@
 import { encodeCommand, type RespValue } from '@undermoon/resp';
-import { keySlotOf } from '@undermoon/slots';
+import { stringKeySlot } from '@undermoon/slots';
 import { RawClient } from '@undermoon/testkit';
 import { expect, test } from 'vitest';
 import { startFixture } from './fixture.ts';
@@ -8,8 +8,8 @@ const SEED = Number(process.env['PROXY_SEED'] ?? Math.floor(Math.random() * 2 **
 const CLIENTS = 12;
 const BATCHES = 40;
 
-/** A small generator with a seed (mulberry32), so that a failure can be repeated. */
-function seeded(seed: number): (below: number) => number {
+/** A seeded generator (mulberry32), so that failures can be reproduced. */
+function createRandom(seed: number): (below: number) => number {
   let state = seed;
   return (below) => {
     state = (state + 0x6d2b79f5) | 0;
@@ -24,7 +24,7 @@ interface Request {
   readonly isExpected: (reply: RespValue) => boolean;
 }
 
-/** A request with exactly one right answer, which no other request of the run shares. */
+/** Generates a request whose correct reply is unique within the run. */
 function randomRequest(pick: (below: number) => number, token: string): Request {
   const is = (value: string) => (reply: RespValue) =>
     (reply.type === 'bulk' || reply.type === 'simple') && reply.value.toString() === value;
@@ -38,7 +38,7 @@ function randomRequest(pick: (below: number) => number, token: string): Request 
       return { bytes: Buffer.from(`ECHO ${token}\r\n`), isExpected: is(token) };
     case 2: {
       const isExpected = (reply: RespValue): boolean =>
-        reply.type === 'integer' && reply.value === keySlotOf(token);
+        reply.type === 'integer' && reply.value === stringKeySlot(token);
       return { bytes: encodeCommand(['CLUSTER', 'KEYSLOT', token]), isExpected };
     }
     case 3:
@@ -50,7 +50,7 @@ function randomRequest(pick: (below: number) => number, token: string): Request 
   }
 }
 
-function isHonestFailure(reply: RespValue): boolean {
+function isExpectedFailure(reply: RespValue): boolean {
   return (
     reply.type === 'error' &&
     /^(CLUSTERDOWN |ERR connection to .* was lost|ERR no reply from )/.test(reply.value)
@@ -58,10 +58,10 @@ function isHonestFailure(reply: RespValue): boolean {
 }
 
 test(
-  `no reply is ever delivered to the wrong request, whatever breaks (PROXY_SEED=${SEED})`,
+  `never delivers a reply to the wrong request under random faults (PROXY_SEED=${SEED})`,
   { timeout: 60_000 },
   async () => {
-    const pick = seeded(SEED);
+    const pick = createRandom(SEED);
     const fixture = await startFixture(['0-8191', '8192-16383'], { backendRetryDelayMs: 1 });
     const killers = await Promise.all(
       fixture.redis.map((server) => RawClient.connect(server.address)),
@@ -88,7 +88,7 @@ test(
         await client.send(bytes.subarray(cut));
         if (pick(4) === 0) kill(pick(2));
         if (pick(12) === 0) {
-          // A client that leaves with replies under way must not disturb anybody.
+          // A client that disconnects with replies in flight must not affect the others.
           client.reset();
           client = await fixture.connect();
           continue;
@@ -97,7 +97,7 @@ test(
         for (const [i, result] of results.entries()) {
           if (result.status === 'rejected') counts.closed++;
           else if (requests[i]?.isExpected(result.value)) counts.right++;
-          else if (isHonestFailure(result.value)) counts.failed++;
+          else if (isExpectedFailure(result.value)) counts.failed++;
           else {
             const got = JSON.stringify(result.value).slice(0, 200);
             throw new Error(`client ${c}, batch ${batch}, request ${i}: wrong reply ${got}`);

@@ -1,11 +1,11 @@
-// Scripts and functions through a proxy, beside a Redis server in cluster mode that gets the same commands.
+// Compares scripts and functions through a proxy with a Redis server in cluster mode.
 import { encodeCommand } from '@undermoon/resp';
 import { RawClient } from '@undermoon/testkit';
 import { Cluster } from 'ioredis';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { createProxyServer } from './program-proxy.ts';
 import { ALL_SLOTS, setCluster, startFixture } from './fixture.ts';
-import { startTwins, transcript, type Twins } from './reference.ts';
+import { startReferencePair, recordTranscript, type ReferencePair } from './reference.ts';
 
 // SHA-1 of "return 1".
 const ONE = 'e0e1f9fabfc9d4800c877a703b823ac0578ff8db';
@@ -14,10 +14,10 @@ const SEVEN = '50c0bf1cbe43e6340eac04cc7de7430ad4234b17';
 const LIBRARY =
   "#!lua name=lib\nredis.register_function('first', function(keys) return keys[1] or 'none' end)";
 
-describe('as Redis answers', () => {
-  let twins: Twins;
+describe('Redis compatibility', () => {
+  let twins: ReferencePair;
   beforeAll(async () => {
-    twins = await startTwins();
+    twins = await startReferencePair();
   });
   afterAll(() => twins.stop());
 
@@ -76,20 +76,20 @@ describe('as Redis answers', () => {
     ['MULTI', `EVALSHA ${ONE} 1 a`, 'PING', 'EXEC'],
   ];
 
-  /** Scripts have blanks in them. */
+  /** Runs the lines without splitting script bodies at their spaces. */
   async function run(client: RawClient, lines: readonly string[]): Promise<string[]> {
-    const answers: string[] = [];
+    const replies: string[] = [];
     for (const line of lines) {
       const before = client.receivedBytes.length;
       if (line.startsWith('SCRIPT_LOAD')) await client.command('SCRIPT', 'LOAD', line.slice(12));
       else if (line === 'FUNCTION_LOAD') await client.command('FUNCTION', 'LOAD', LIBRARY);
       else await client.command(...line.split(' '));
-      answers.push(`${line} -> ${client.receivedBytes.subarray(before).toString('latin1')}`);
+      replies.push(`${line} -> ${client.receivedBytes.subarray(before).toString('latin1')}`);
     }
-    return answers;
+    return replies;
   }
 
-  test.each([2, 3])('RESP%i', async (protocol) => {
+  test.each([2, 3])('replies like Redis in RESP%i', async (protocol) => {
     for (const script of scripts) {
       const [proxied, direct] = await twins.connect();
       await proxied.command('HELLO', String(protocol));
@@ -100,18 +100,18 @@ describe('as Redis answers', () => {
   });
 });
 
-test('a script is loaded into every server, and again into one that lost it', async () => {
+test('loads a script on every server and reloads it on one that lost it', async () => {
   const fixture = await startFixture(['0-8191', '8192-16383']);
   const [first, second] = fixture.redis;
   await using client = await fixture.connect();
-  // b is on the first server, a on the second.
+  // "b" is on the first server, "a" on the second.
   expect(await client.command('SCRIPT', 'LOAD', 'return 1')).toMatchObject({ type: 'bulk' });
   const calls = [`EVALSHA ${ONE} 1 a`, `EVALSHA ${ONE} 1 b`];
-  const answers = calls.map((call) => `${call} -> :1\r\n`);
-  expect(await transcript(client, calls)).toEqual(answers);
+  const replies = calls.map((call) => `${call} -> :1\r\n`);
+  expect(await recordTranscript(client, calls)).toEqual(replies);
   await second!.restart();
   await first!.restart();
-  expect(await transcript(client, [`SCRIPT EXISTS ${ONE}`])).toEqual([
+  expect(await recordTranscript(client, [`SCRIPT EXISTS ${ONE}`])).toEqual([
     `SCRIPT EXISTS ${ONE} -> *1\r\n:1\r\n`,
   ]);
   await client.send(
@@ -131,14 +131,14 @@ test('a script is loaded into every server, and again into one that lost it', as
   await second!.restart();
   await client.command('GET', 'b');
   await expect
-    .poll(async () => transcript(client, ['MULTI', calls[0]!, 'EXEC']))
+    .poll(async () => recordTranscript(client, ['MULTI', calls[0]!, 'EXEC']))
     .toEqual(['MULTI -> +OK\r\n', `${calls[0]} -> +QUEUED\r\n`, 'EXEC -> *1\r\n:1\r\n']);
   await client.command('SCRIPT', 'FLUSH');
   expect((await client.command('EVALSHA', ONE, '1', 'a')).type).toBe('error');
   await fixture.stop();
 });
 
-test('kept scripts are bounded; one that was not kept is reported missing', async () => {
+test('limits the script cache and reports an uncached script as missing', async () => {
   const fixture = await startFixture([ALL_SLOTS], { scriptCacheBytesMax: 7 });
   await using client = await fixture.connect();
   await client.command('SCRIPT', 'LOAD', 'return 1');
@@ -149,7 +149,7 @@ test('kept scripts are bounded; one that was not kept is reported missing', asyn
   await fixture.stop();
 });
 
-test('SCRIPT KILL ends a script although its connection is busy with it', async () => {
+test('kills a script with SCRIPT KILL although it occupies the backend connection', async () => {
   const fixture = await startFixture([ALL_SLOTS], { backendTimeoutMs: 60_000 });
   await using busy = await fixture.connect();
   await using other = await fixture.connect();
@@ -157,12 +157,12 @@ test('SCRIPT KILL ends a script although its connection is busy with it', async 
   await server.command('CONFIG', 'SET', 'busy-reply-threshold', '50');
   await busy.send(encodeCommand(['EVAL', 'while true do end', '0']));
   await expect.poll(async () => JSON.stringify(await server.command('GET', 'a'))).toContain('BUSY');
-  expect(await transcript(other, ['SCRIPT KILL'])).toEqual(['SCRIPT KILL -> +OK\r\n']);
+  expect(await recordTranscript(other, ['SCRIPT KILL'])).toEqual(['SCRIPT KILL -> +OK\r\n']);
   expect((await busy.reply()).type).toBe('error');
   await fixture.stop();
 });
 
-test('ioredis runs its scripts, in a pipeline after a server was started anew too', async () => {
+test('runs ioredis scripts, also in a pipeline after a server restart', async () => {
   const fixture = await startFixture([ALL_SLOTS]);
   const [host = '', port = ''] = fixture.proxy.address.split(':');
   const cluster = new Cluster([{ host, port: Number(port) }]);
@@ -178,18 +178,18 @@ test('ioredis runs its scripts, in a pipeline after a server was started anew to
   await fixture.stop();
 });
 
-test('servers that cannot be reached are an error, and the commands behind it run once, in order', async () => {
-  const proxy = createProxyServer({ address: '127.0.0.1:0', plainAddress: '127.0.0.1:0' });
+test('fails when a server is unreachable and runs later commands once, in order', async () => {
+  const proxy = createProxyServer({ address: '127.0.0.1:0', standaloneAddress: '127.0.0.1:0' });
   await proxy.listen();
   await setCluster(proxy, [['127.0.0.1:1', ALL_SLOTS]], { roles: false });
   const lines = ['SCRIPT LOAD x', 'SCRIPT FLUSH', 'SCRIPT KILL', 'FUNCTION FLUSH', 'FUNCTION LIST'];
-  for (const address of [proxy.address, proxy.plainAddress ?? '']) {
+  for (const address of [proxy.address, proxy.standaloneAddress ?? '']) {
     await using client = await RawClient.connect(address);
-    // The first attempt finds out, the later ones know.
+    // The first attempt detects the failure and later ones fail fast.
     for (let attempt = 0; attempt < 3; attempt++) {
       const commands = lines.flatMap((line) => [line, `ECHO ${attempt}:${line[9]}`]);
       const bytes = Buffer.concat(commands.map((line) => encodeCommand(line.split(' '))));
-      // Input that begins with a part of a command is kept and dispatched from there.
+      // Split a command across reads, so that it is dispatched from the buffered input.
       await client.send(Buffer.concat([encodeCommand(['PING']), bytes.subarray(0, 10)]));
       expect(await client.reply()).toMatchObject({ value: 'PONG' });
       await client.send(bytes.subarray(10));

@@ -1,4 +1,4 @@
-// Transactions and blocking commands as stock clients send them.
+// Transactions and blocking commands with unmodified client libraries.
 import { RawClient } from '@undermoon/testkit';
 import { Cluster } from 'ioredis';
 import { createCluster } from 'redis';
@@ -11,12 +11,12 @@ beforeAll(async () => {
 });
 afterAll(() => fixture.stop());
 
-function at(): { host: string; port: number } {
+function getEndpoint(): { host: string; port: number } {
   const [host = '', port = ''] = fixture.proxy.address.split(':');
   return { host, port: Number(port) };
 }
 
-async function whenBlocked(): Promise<void> {
+async function waitUntilBlocked(): Promise<void> {
   await expect
     .poll(async () => {
       await using client = await RawClient.connect(fixture.proxy.address);
@@ -27,8 +27,8 @@ async function whenBlocked(): Promise<void> {
 }
 
 describe('ioredis', () => {
-  test('multi, with and without a pipeline; scripts; blocking pops', async () => {
-    const cluster = new Cluster([at()]);
+  test('runs MULTI with and without a pipeline, scripts and blocking pops', async () => {
+    const cluster = new Cluster([getEndpoint()]);
     expect(await cluster.multi().set('{i}a', '1').incr('{i}a').get('{i}a').exec()).toEqual([
       [null, 'OK'],
       [null, 2],
@@ -41,9 +41,9 @@ describe('ioredis', () => {
     });
     const double: unknown = Reflect.get(cluster, 'double');
     expect(await (double as (key: string) => Promise<number>).call(cluster, '{i}a')).toBe(4);
-    const other = new Cluster([at()]);
+    const other = new Cluster([getEndpoint()]);
     const popped = cluster.blpop('{i}list', 0);
-    await whenBlocked();
+    await waitUntilBlocked();
     await other.rpush('{i}list', 'x');
     expect(await popped).toEqual(['{i}list', 'x']);
     expect(await cluster.blpop('{i}list', 0.01)).toBeNull();
@@ -52,8 +52,8 @@ describe('ioredis', () => {
 });
 
 describe.each([2, 3] as const)('node-redis in RESP%i', (RESP) => {
-  test('multi and blocking pops', async () => {
-    const { host, port } = at();
+  test('runs MULTI and blocking pops', async () => {
+    const { host, port } = getEndpoint();
     const cluster = createCluster({ rootNodes: [{ socket: { host, port } }], RESP });
     await cluster.connect();
     const key = `{n}${RESP}`;
@@ -61,7 +61,7 @@ describe.each([2, 3] as const)('node-redis in RESP%i', (RESP) => {
     const other = createCluster({ rootNodes: [{ socket: { host, port } }], RESP });
     await other.connect();
     const popped = cluster.blPop(`${key}list`, 0);
-    await whenBlocked();
+    await waitUntilBlocked();
     await other.rPush(`${key}list`, 'x');
     expect(await popped).toMatchObject({ key: `${key}list`, element: 'x' });
     expect(await cluster.blPop(`${key}list`, 0.01)).toBeNull();

@@ -1,22 +1,22 @@
-// Random sessions with transactions, watches, waits and quiet stretches, in pieces cut anywhere: a proxy must
-// send the bytes that a Redis server in cluster mode sends.
+// Random sessions with transactions, WATCH, blocking commands and suppressed replies, split at random offsets. The
+// proxy must send the same bytes as a Redis server in cluster mode.
 import process from 'node:process';
 import { encodeCommand } from '@undermoon/resp';
 import { RawClient } from '@undermoon/testkit';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { startTwins, type Twins } from './reference.ts';
+import { startReferencePair, type ReferencePair } from './reference.ts';
 
 const ROUNDS = Number(process.env['PROXY_ROUNDS'] ?? 25);
 const seed = Number(process.env['PROXY_SEED'] ?? Math.floor(Math.random() * 2 ** 31));
 
-let twins: Twins;
+let twins: ReferencePair;
 beforeAll(async () => {
-  twins = await startTwins();
+  twins = await startReferencePair();
 });
 afterAll(() => twins.stop());
 
-/** Mulberry32: the same numbers for the same seed. */
-function randomFrom(start: number): () => number {
+/** A seeded generator (mulberry32). */
+function createRandom(start: number): () => number {
   let state = start;
   return () => {
     state = (state + 0x6d2b79f5) | 0;
@@ -62,10 +62,10 @@ const COMMON = [
   'SELECT 0',
   'RESET',
 ];
-/** Not within a transaction: there some of them make Redis send half an array. */
+/** Used only outside transactions, where some of them make Redis send an incomplete array. */
 const OUTSIDE = ['HELLO 2', 'HELLO 3', 'CLIENT REPLY OFF', 'CLIENT REPLY ON', 'CLIENT REPLY SKIP'];
 
-function sessionOf(random: () => number, round: number): string[] {
+function generateSession(random: () => number, round: number): string[] {
   const pick = (list: readonly string[]): string => list[Math.floor(random() * list.length)] ?? '';
   const lines: string[] = [];
   let isInTransaction = false;
@@ -81,7 +81,7 @@ function sessionOf(random: () => number, round: number): string[] {
   return [...lines, 'DISCARD', 'CLIENT REPLY ON', 'CLIENT REPLY ON', 'ECHO the-end'];
 }
 
-async function bytesOf(
+async function runSession(
   address: string,
   lines: readonly string[],
   cuts: readonly number[],
@@ -95,23 +95,23 @@ async function bytesOf(
   }
   while (!client.receivedBytes.includes('the-end\r\n')) await client.reply();
   const text = client.receivedBytes.toString('latin1');
-  // The version and the client's number.
+  // Mask the server version and the client ID.
   return text.replaceAll(/\$\d\r\n7\.\d\.\d+/g, '_').replaceAll(/id\r\n:\d+/g, 'id');
 }
 
 test(
-  `sessions of ${ROUNDS} random clients (PROXY_SEED=${seed})`,
+  `matches Redis in ${ROUNDS} random sessions (PROXY_SEED=${seed})`,
   { timeout: 120_000 },
   async () => {
-    const random = randomFrom(seed);
+    const random = createRandom(seed);
     for (let round = 0; round < ROUNDS; round++) {
-      const lines = sessionOf(random, round);
+      const lines = generateSession(random, round);
       const cuts = Array.from({ length: Math.floor(random() * 4) }, random).toSorted(
         (a, b) => a - b,
       );
       const [ours, theirs] = await Promise.all([
-        bytesOf(twins.fixture.proxy.address, lines, cuts),
-        bytesOf(twins.reference.address, lines, cuts),
+        runSession(twins.fixture.proxy.address, lines, cuts),
+        runSession(twins.reference.address, lines, cuts),
       ]);
       expect({ round, lines, bytes: ours }).toEqual({ round, lines, bytes: theirs });
     }

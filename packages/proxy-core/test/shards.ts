@@ -1,29 +1,29 @@
-import { keySlotOf } from '@undermoon/slots';
+import { stringKeySlot } from '@undermoon/slots';
 import { RawClient, type RedisServer, startRedis } from '@undermoon/testkit';
 import type { ProxyServer, ProxyServerOptions } from '../src/index.ts';
 import { createProxyServer } from './program-proxy.ts';
-import { PATIENT, setCluster } from './fixture.ts';
-import { wordOf, wordsOf } from './plain-fixture.ts';
+import { RELAXED_TIMEOUTS, setCluster } from './fixture.ts';
+import { replyToString, replyToStrings } from './standalone-fixture.ts';
 
-/** A range of slots, whose it is: the index of a proxy, and the index of the server behind it. */
-export type Owned = readonly [range: string, proxy: number, server: number];
+/** A slot range with the indexes of the proxy and the server that own it. */
+export type SlotAssignment = readonly [range: string, proxy: number, server: number];
 
 /** Two proxies with two servers each. */
-export const TWO_EACH: readonly Owned[] = [
+export const TWO_EACH: readonly SlotAssignment[] = [
   ['0-4000', 0, 0],
   ['4001-8191', 0, 1],
   ['8192-12000', 1, 2],
   ['12001-16383', 1, 3],
 ];
 
-/** Two proxies with plain ports, and servers that either of them may have. */
+/** Two proxies with standalone ports, and servers that can be assigned to either. */
 export class Shards {
   readonly redis: readonly RedisServer[];
   readonly proxies: readonly ProxyServer[];
   #epoch = 0;
   #clients: RawClient[] = [];
 
-  /** `options` of both proxies, with those of `second` for the second one. */
+  /** `options` applies to both proxies, and `second` overrides it for the second one. */
   static async start(
     serverCount: number,
     options: ProxyServerOptions = {},
@@ -33,12 +33,12 @@ export class Shards {
     const redis = await Promise.all(
       Array.from({ length: serverCount }, () => startRedis({ args })),
     );
-    const proxies = [options, { ...options, ...second }].map((given) =>
+    const proxies = [options, { ...options, ...second }].map((proxyOptions) =>
       createProxyServer({
-        ...PATIENT,
+        ...RELAXED_TIMEOUTS,
         address: '127.0.0.1:0',
-        plainAddress: '127.0.0.1:0',
-        ...given,
+        standaloneAddress: '127.0.0.1:0',
+        ...proxyOptions,
       }),
     );
     await Promise.all(proxies.map((proxy) => proxy.listen()));
@@ -50,9 +50,9 @@ export class Shards {
     this.proxies = proxies;
   }
 
-  /** Tells the proxies, or those that are named, who has which slots. */
-  async tell(
-    owners: readonly Owned[],
+  /** Sends the slot assignments to the proxies in `to` (default: both). */
+  async sendMetadata(
+    owners: readonly SlotAssignment[],
     { to = [0, 1], config }: { to?: readonly number[]; config?: readonly [string, string][] } = {},
   ): Promise<void> {
     const epoch = ++this.#epoch;
@@ -71,13 +71,13 @@ export class Shards {
     }
   }
 
-  /** A client of the plain port of a proxy. */
-  async connect(index = 0): Promise<Asker> {
-    return this.#add(await RawClient.connect(this.proxies[index]?.plainAddress ?? ''));
+  /** Connects to a proxy's standalone port. */
+  async connect(index = 0): Promise<TextClient> {
+    return this.#add(await RawClient.connect(this.proxies[index]?.standaloneAddress ?? ''));
   }
 
-  /** A client of the cluster port. */
-  async connectToCluster(index = 0): Promise<Asker> {
+  /** Connects to a proxy's cluster port. */
+  async connectToCluster(index = 0): Promise<TextClient> {
     return this.#add(await RawClient.connect(this.proxies[index]?.address ?? ''));
   }
 
@@ -98,21 +98,21 @@ export class Shards {
     await Promise.all(this.redis.map((server) => server.stop()));
   }
 
-  #add(client: RawClient): Asker {
+  #add(client: RawClient): TextClient {
     this.#clients.push(client);
-    return new Asker(client);
+    return new TextClient(client);
   }
 }
 
-/** Asks in one pipeline and has the replies as text; the elements of a list in brackets. */
-export class Asker {
+/** Sends commands as one pipeline and returns the replies as strings, with arrays in brackets. */
+export class TextClient {
   readonly client: RawClient;
 
   constructor(client: RawClient) {
     this.client = client;
   }
 
-  async ask(...commands: readonly (string | readonly (string | Buffer)[])[]): Promise<string[]> {
+  async query(...commands: readonly (string | readonly (string | Buffer)[])[]): Promise<string[]> {
     const replies = await Promise.all(
       commands.map((line) =>
         this.client.command(...(typeof line === 'string' ? line.split(' ') : line)),
@@ -120,22 +120,24 @@ export class Asker {
     );
     return replies.map((reply) => {
       if (reply.type === 'null') return '(nil)';
-      return reply.type === 'array' ? `[${reply.items.map(elementOf).join(' ')}]` : wordOf(reply);
+      return reply.type === 'array'
+        ? `[${reply.items.map(formatElement).join(' ')}]`
+        : replyToString(reply);
     });
   }
 }
 
-function elementOf(reply: Parameters<typeof wordOf>[0]): string {
+function formatElement(reply: Parameters<typeof replyToString>[0]): string {
   if (reply?.type === 'null') return '(nil)';
-  return reply?.type === 'array' ? `[${wordsOf(reply).join(' ')}]` : wordOf(reply);
+  return reply?.type === 'array' ? `[${replyToStrings(reply).join(' ')}]` : replyToString(reply);
 }
 
-/** Keys in different slots of one range. */
+/** Returns `count` keys in distinct slots of the range. */
 export function keysIn(range: string, count: number): string[] {
   const [first = 0, last = 0] = range.split('-').map(Number);
   const keys = new Map<number, string>();
   for (let i = 0; keys.size < count; i++) {
-    const slot = keySlotOf(`key:${i}`);
+    const slot = stringKeySlot(`key:${i}`);
     if (slot >= first && slot <= last && !keys.has(slot)) keys.set(slot, `key:${i}`);
   }
   return [...keys.values()];

@@ -1,5 +1,5 @@
-// The keys of slots, beside a node of a Redis Cluster with the same keys.
-import { keySlotOf } from '@undermoon/slots';
+// Compares the commands that list and count a slot's keys with a Redis Cluster node that has the same keys.
+import { stringKeySlot } from '@undermoon/slots';
 import type { RespValue } from '@undermoon/resp';
 import {
   RawClient,
@@ -11,9 +11,9 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { createProxyServer } from './program-proxy.ts';
 import { type Fixture, setCluster, startFixture } from './fixture.ts';
 
-const SLOT = keySlotOf('{tag}');
+const SLOT = stringKeySlot('{tag}');
 const EMPTY_SLOT = 8000;
-/** Served elsewhere. */
+/** A slot that another proxy serves. */
 const FOREIGN_SLOT = 16_383;
 
 let real: RedisServer;
@@ -39,14 +39,14 @@ afterAll(async () => {
   await real.stop();
 });
 
-function shown(reply: RespValue): string {
-  if (reply.type === 'array') return `[${reply.items.map(shown).join(' ')}]`;
-  if (reply.type === 'map') return `{${reply.entries.flat().map(shown).join(' ')}}`;
+function formatReply(reply: RespValue): string {
+  if (reply.type === 'array') return `[${reply.items.map(formatReply).join(' ')}]`;
+  if (reply.type === 'map') return `{${reply.entries.flat().map(formatReply).join(' ')}}`;
   return 'value' in reply ? `${reply.type} ${String(reply.value)}` : reply.type;
 }
 
 function sortedItems(reply: RespValue): string[] {
-  return reply.type === 'array' ? reply.items.map(shown).toSorted() : [shown(reply)];
+  return reply.type === 'array' ? reply.items.map(formatReply).toSorted() : [formatReply(reply)];
 }
 
 test.each([
@@ -73,13 +73,13 @@ test.each([
   'GETKEYSINSLOT',
   'COUNT-FAILURE-REPORTS nosuch',
   'COUNT-FAILURE-REPORTS',
-])('CLUSTER %s', async (line) => {
-  const words = ['CLUSTER', ...line.split(' ')];
-  const reply = await ours.command(...words);
-  expect(sortedItems(reply)).toEqual(sortedItems(await theirs.command(...words)));
+])('replies like Redis to CLUSTER %s', async (line) => {
+  const args = ['CLUSTER', ...line.split(' ')];
+  const reply = await ours.command(...args);
+  expect(sortedItems(reply)).toEqual(sortedItems(await theirs.command(...args)));
 });
 
-test('GETKEYSINSLOT returns no more keys than asked for', async () => {
+test('returns at most the requested number of keys from GETKEYSINSLOT', async () => {
   const reply = await ours.command('CLUSTER', 'GETKEYSINSLOT', `${SLOT}`, '7');
   const all = sortedItems(await theirs.command('CLUSTER', 'GETKEYSINSLOT', `${SLOT}`, '100'));
   const keys = sortedItems(reply);
@@ -87,57 +87,59 @@ test('GETKEYSINSLOT returns no more keys than asked for', async () => {
   expect(keys.every((key) => all.includes(key))).toBe(true);
 });
 
-test('nodes have no failure reports', async () => {
+test('reports no failure reports for any node', async () => {
   for (const client of [ours, theirs]) {
-    const id = shown(await client.command('CLUSTER', 'MYID')).slice('bulk '.length);
-    expect(shown(await client.command('CLUSTER', 'COUNT-FAILURE-REPORTS', id))).toBe('integer 0');
+    const id = formatReply(await client.command('CLUSTER', 'MYID')).slice('bulk '.length);
+    expect(formatReply(await client.command('CLUSTER', 'COUNT-FAILURE-REPORTS', id))).toBe(
+      'integer 0',
+    );
   }
 });
 
-test('commands behind it wait, those of other clients do not; in a transaction it runs at EXEC', async () => {
-  const words = ['CLUSTER', 'COUNTKEYSINSLOT', `${SLOT}`] as const;
-  await ours.send(
-    `${words.join(' ')}\r\nPING\r\nMULTI\r\n${words.join(' ')}\r\nDBSIZE\r\nEXEC\r\n`,
-  );
+test("delays only the same client's later commands, and runs at EXEC in a transaction", async () => {
+  const args = ['CLUSTER', 'COUNTKEYSINSLOT', `${SLOT}`] as const;
+  await ours.send(`${args.join(' ')}\r\nPING\r\nMULTI\r\n${args.join(' ')}\r\nDBSIZE\r\nEXEC\r\n`);
   const other = await fixture.connect();
-  expect(shown(await other.command('PING'))).toBe('simple PONG');
-  expect((await ours.replies(2)).map(shown)).toEqual(['integer 40', 'simple PONG']);
-  expect((await ours.replies(4)).map(shown).at(-1)).toMatch(/^\[integer 40 integer \d+\]$/);
-  await ours.send(`MULTI\r\n${words.join(' ')}\r\nPING\r\nEXEC\r\n`);
-  expect((await ours.replies(4)).map(shown).at(-1)).toBe('[integer 40 simple PONG]');
+  expect(formatReply(await other.command('PING'))).toBe('simple PONG');
+  expect((await ours.replies(2)).map(formatReply)).toEqual(['integer 40', 'simple PONG']);
+  expect((await ours.replies(4)).map(formatReply).at(-1)).toMatch(/^\[integer 40 integer \d+\]$/);
+  await ours.send(`MULTI\r\n${args.join(' ')}\r\nPING\r\nEXEC\r\n`);
+  expect((await ours.replies(4)).map(formatReply).at(-1)).toBe('[integer 40 simple PONG]');
   await other.close();
 });
 
-test('limits: time, memory, searches at once', async () => {
+test('limits the duration, memory and concurrency of slot scans', async () => {
   const cases = [
-    [{ slotScanTimeoutMs: 0 }, /^error ERR the keys .* within 0 ms \(slot_scan_timeout_ms\)/],
-    [{ slotScanBytesMax: 100 }, /^error ERR the keys of this slot take more than 100 bytes/],
-    [{ slotScansMax: 0 }, /^error ERR too many scans .* at most 0 \(slot_scans_max\)/],
+    [{ slotScanTimeoutMs: 0 }, /^error ERR slot scan .* within 0 ms \(slot_scan_timeout_ms\)/],
+    [{ slotScanBytesMax: 100 }, /^error ERR the keys in this slot exceed 100 bytes/],
+    [{ slotScansMax: 0 }, /^error ERR too many slot scans .* at most 0 \(slot_scans_max\)/],
     [{ dedicatedConnectionsMax: 1 }, /^integer/],
   ] as const;
   for (const [options, text] of cases) {
     const limited = await startFixture(['0-16383'], options);
     await using client = await limited.connect();
     for (let i = 0; i < 2000; i++) await client.command('SET', `{tag}${i}`, 'x');
-    expect(shown(await client.command('CLUSTER', 'COUNTKEYSINSLOT', `${SLOT}`))).toMatch(text);
+    expect(formatReply(await client.command('CLUSTER', 'COUNTKEYSINSLOT', `${SLOT}`))).toMatch(
+      text,
+    );
     await limited.stop();
   }
 });
 
 test.each([
   ['-NOPERM no\r\n', 'error NOPERM no'],
-  ['+OK\r\n', 'error ERR the server answered SCAN with something else'],
-  ['*2\r\n$1\r\n0\r\n*1\r\n$-1\r\n', 'error ERR the server answered SCAN with something else'],
-])('a server that answers SCAN with %j', async (answer, text) => {
+  ['+OK\r\n', 'error ERR unexpected reply to SCAN from the server'],
+  ['*2\r\n$1\r\n0\r\n*1\r\n$-1\r\n', 'error ERR unexpected reply to SCAN from the server'],
+])('fails when a server replies to SCAN with %j', async (reply, text) => {
   const isScan = (request: readonly Buffer[]): boolean => String(request[0]) === 'SCAN';
   await using peer = await startScriptedPeer({
     connections: [[], []],
-    always: (request) => (isScan(request) ? answer : ':1\r\n'),
+    always: (request) => (isScan(request) ? reply : ':1\r\n'),
   });
   const proxy = createProxyServer({ address: '127.0.0.1:0' });
   await proxy.listen();
   await setCluster(proxy, [[peer.address, '0-16383']], { roles: false });
   await using client = await RawClient.connect(proxy.address);
-  expect(shown(await client.command('CLUSTER', 'COUNTKEYSINSLOT', '1'))).toBe(text);
+  expect(formatReply(await client.command('CLUSTER', 'COUNTKEYSINSLOT', '1'))).toBe(text);
   proxy.destroy();
 });

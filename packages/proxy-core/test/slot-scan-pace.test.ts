@@ -1,12 +1,13 @@
-// A scan of many keys for CLUSTER COUNTKEYSINSLOT and its like leaves room for other clients: counted in work, not in time.
+// The scan behind CLUSTER COUNTKEYSINSLOT and GETKEYSINSLOT must not starve other clients. Measured in commands,
+// not time.
 import { encodeCommand } from '@undermoon/resp';
 import { RawClient } from '@undermoon/testkit';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { ALL_SLOTS, type Fixture, startFixture } from './fixture.ts';
-import { wordOf } from './plain-fixture.ts';
+import { replyToString } from './standalone-fixture.ts';
 
 const KEYS = 30_000;
-/** What the server looks at for one page. */
+/** Number of keys that the server examines per SCAN page. */
 const PAGE_KEYS = 500;
 const PAGES = KEYS / PAGE_KEYS;
 
@@ -23,8 +24,8 @@ beforeAll(async () => {
 
 afterAll(() => fixture.stop());
 
-/** The commands that the server carries out, in order, until `work` is done. */
-async function watched(work: () => Promise<unknown>): Promise<string[]> {
+/** Returns the commands that the server executes while `work` runs, in order. */
+async function recordCommands(work: () => Promise<unknown>): Promise<string[]> {
   await using monitor = await RawClient.connect(fixture.redis[0]?.address ?? '');
   await monitor.command('MONITOR');
   await work();
@@ -32,18 +33,18 @@ async function watched(work: () => Promise<unknown>): Promise<string[]> {
   await last.command('ECHO', 'the end');
   const names: string[] = [];
   for (;;) {
-    const [, name = ''] = /\] "(\w+)"/.exec(wordOf(await monitor.reply())) ?? [];
+    const [, name = ''] = /\] "(\w+)"/.exec(replyToString(await monitor.reply())) ?? [];
     if (name === 'ECHO') return names;
     names.push(name.toUpperCase());
   }
 }
 
-/** One command after the other, until the answer has come. */
-async function busyUntil(answer: Promise<unknown>, client: RawClient, words: string[]) {
+/** Sends a command repeatedly until the given promise settles. */
+async function repeatUntil(reply: Promise<unknown>, client: RawClient, args: string[]) {
   const scan = { isOver: false };
-  const noteEnd = answer.finally(() => (scan.isOver = true));
+  const noteEnd = reply.finally(() => (scan.isOver = true));
   let count = 0;
-  for (; !scan.isOver; count++) await client.command(...words);
+  for (; !scan.isOver; count++) await client.command(...args);
   await noteEnd;
   return count;
 }
@@ -51,23 +52,23 @@ async function busyUntil(answer: Promise<unknown>, client: RawClient, words: str
 test.each([
   ['COUNTKEYSINSLOT', '1'],
   ['GETKEYSINSLOT', '1', '100000'],
-])('commands of neighbours are carried out between the pages of CLUSTER %s', async (...words) => {
+])('serves other clients between the SCAN pages of CLUSTER %s', async (...args) => {
   await using scanner = await fixture.connect();
   await using writer = await fixture.connect();
   await using reader = await fixture.connect();
   await reader.command('READONLY');
   let counts: number[] = [];
-  const names = await watched(async () => {
-    const answer = scanner.command('CLUSTER', ...words);
+  const names = await recordCommands(async () => {
+    const reply = scanner.command('CLUSTER', ...args);
     counts = await Promise.all([
-      busyUntil(answer, writer, ['SET', 'neighbour', 'x']),
-      busyUntil(answer, reader, ['GET', 'neighbour']),
+      repeatUntil(reply, writer, ['SET', 'neighbour', 'x']),
+      repeatUntil(reply, reader, ['GET', 'neighbour']),
     ]);
-    expect((await answer).type).not.toBe('error');
+    expect((await reply).type).not.toBe('error');
   });
   const pages = names.filter((name) => name === 'SCAN').length;
   expect(pages).toBeGreaterThanOrEqual(PAGES);
-  // If the server had no rest, or one page had all keys, the neighbours would wait for the whole scan.
+  // Without pauses between pages, or with a single page, other clients would wait for the entire scan.
   const between = names.join(' ').split('SCAN').slice(1, -1);
   for (const [i, name] of ['SET', 'GET'].entries()) {
     expect(counts[i]).toBeGreaterThan(pages / 2);

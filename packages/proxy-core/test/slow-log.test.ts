@@ -1,48 +1,49 @@
-// Slow commands of a proxy, and CONFIG that says which these are.
+// The proxy's slow log and its CONFIG parameters.
 import { encodeCommand } from '@undermoon/resp';
 import type { RespValue } from '@undermoon/resp';
 import { RawClient } from '@undermoon/testkit';
 import { Redis } from 'ioredis';
 import { expect, test } from 'vitest';
 import { ALL_SLOTS, setCluster, startFixture } from './fixture.ts';
-import { startTwins, transcript } from './reference.ts';
+import { startReferencePair, recordTranscript } from './reference.ts';
 
 const ALL = { slowerThanUs: 0, sampleRate: 1 };
 
-function textsOf(reply: RespValue): string[] {
+function toStrings(reply: RespValue): string[] {
   if (reply.type !== 'array') throw new Error(JSON.stringify(reply));
   return reply.items.map((item) => {
-    if (item.type === 'array') return `[${textsOf(item).join(' ')}]`;
+    if (item.type === 'array') return `[${toStrings(item).join(' ')}]`;
     return 'value' in item ? String(item.value) : item.type;
   });
 }
 
-/** The commands that are kept, the newest first. */
-async function commandsOf(client: RawClient): Promise<string[]> {
+/** Returns the commands in the slow log, newest first. */
+async function listCommands(client: RawClient): Promise<string[]> {
   const reply = await client.command('SLOWLOG', 'GET', '-1');
   if (reply.type !== 'array') throw new Error(JSON.stringify(reply));
-  return reply.items.map((entry) => textsOf(entry)[3] ?? '');
+  return reply.items.map((entry) => toStrings(entry)[3] ?? '');
 }
 
-test('a command that takes long is kept as Redis keeps it', async () => {
+test('logs a slow command in the Redis format', async () => {
   const fixture = await startFixture([ALL_SLOTS], { slowLog: { ...ALL, slowerThanUs: -1 } });
   await using client = await fixture.connect();
   await using server = await RawClient.connect(fixture.redis[0]!.address);
   await client.command('CLIENT', 'SETNAME', 'me');
   await client.command('SET', 'a', '1');
   const before = Math.floor(Date.now() / 1000);
-  // On a busy machine the commands before could take long, and a part of the pause be over before it is noticed.
+  // Leave a margin: on a loaded machine, earlier commands can be slow and part of the pause can pass before the
+  // command arrives.
   await client.command('CONFIG', 'SET', 'slowlog-log-slower-than', '500000');
   await server.command('CLIENT', 'PAUSE', '1000', 'ALL');
   await client.command('GET', 'a');
   const reply = await client.command('SLOWLOG', 'GET');
   if (reply.type !== 'array') throw new Error(JSON.stringify(reply));
-  const [id, at, micros, args, peer, name] = textsOf(reply.items[0]!);
+  const [id, at, micros, args, peer, name] = toStrings(reply.items[0]!);
   expect([id, args, name]).toEqual(['0', '[GET a]', 'me']);
   expect(peer).toMatch(/^127\.0\.0\.1:\d+$/);
   expect(Number(at)).toBeGreaterThanOrEqual(before);
   expect(Number(micros)).toBeGreaterThanOrEqual(500_000);
-  expect(await transcript(client, ['SLOWLOG LEN', 'SLOWLOG RESET', 'SLOWLOG LEN'])).toEqual([
+  expect(await recordTranscript(client, ['SLOWLOG LEN', 'SLOWLOG RESET', 'SLOWLOG LEN'])).toEqual([
     'SLOWLOG LEN -> :1\r\n',
     'SLOWLOG RESET -> +OK\r\n',
     'SLOWLOG LEN -> :0\r\n',
@@ -50,15 +51,15 @@ test('a command that takes long is kept as Redis keeps it', async () => {
   await fixture.stop();
 });
 
-test('one command in so many is timed, wherever it is in a pipeline, and every reply is in its place', async () => {
+test('samples every nth command at any pipeline position and keeps replies in order', async () => {
   const slowLog = { slowerThanUs: 1, sampleRate: 7 };
   const fixture = await startFixture([ALL_SLOTS], { slowLog });
   await using client = await fixture.connect();
   const commands = Array.from({ length: 50 }, (_, i) => ['SET', `k${i}`, `${i}`, 'GET']);
-  await client.send(Buffer.concat(commands.map((words) => encodeCommand(words))));
+  await client.send(Buffer.concat(commands.map((args) => encodeCommand(args))));
   expect((await client.replies(50)).every(({ type }) => type === 'null')).toBe(true);
-  const kept = (await commandsOf(client)).toReversed();
-  // The first command, and then every seventh; UMCTL was counted before.
+  const kept = (await listCommands(client)).toReversed();
+  // The first command and then every seventh. An earlier UMCTL also counted.
   const numbers = kept.map((line) => Number(/k(\d+)/.exec(line)?.[1]));
   expect(numbers.length).toBeGreaterThanOrEqual(7);
   expect(numbers.slice(1).every((number, i) => number - (numbers[i] ?? 0) === 7)).toBe(true);
@@ -67,7 +68,7 @@ test('one command in so many is timed, wherever it is in a pipeline, and every r
   await fixture.stop();
 });
 
-test.each([1, 2])('CONFIG SET is in effect at once, in %i loops', async (threads) => {
+test.each([1, 2])('applies CONFIG SET immediately on %i event loops', async (threads) => {
   const fixture = await startFixture([ALL_SLOTS], {
     threads,
     slowLog: { ...ALL, slowerThanUs: -1 },
@@ -75,9 +76,9 @@ test.each([1, 2])('CONFIG SET is in effect at once, in %i loops', async (threads
   const clients = await Promise.all([1, 2, 3, 4].map(() => fixture.connect()));
   const [client] = clients;
   for (const each of clients) await each.command('GET', 'a');
-  expect(await commandsOf(client!)).toEqual([]);
+  expect(await listCommands(client!)).toEqual([]);
   expect(
-    await transcript(client!, [
+    await recordTranscript(client!, [
       'CONFIG SET slowlog-log-slower-than 0 slowlog-max-len 3',
       'CONFIG GET slowlog*',
       'CONFIG SET slowlog_sample_rate x',
@@ -91,21 +92,21 @@ test.each([1, 2])('CONFIG SET is in effect at once, in %i loops', async (threads
       ['slowlog_sample_rate', '1'],
     ]
       .flat()
-      .map((word) => `$${word.length}\r\n${word}\r\n`)
+      .map((arg) => `$${arg.length}\r\n${arg}\r\n`)
       .join('')}`,
     "CONFIG SET slowlog_sample_rate x -> -ERR CONFIG SET failed (possibly related to argument 'slowlog_sample_rate') - argument couldn't be parsed into an integer\r\n",
   ]);
   for (const each of clients) await each.command('GET', 'b');
-  const kept = (await commandsOf(client!)).filter((line) => line === '[GET b]');
+  const kept = (await listCommands(client!)).filter((line) => line === '[GET b]');
   expect(kept).toHaveLength(3);
   const reply = await client!.command('SLOWLOG', 'GET', '-1');
-  const ids = reply.type === 'array' ? reply.items.map((entry) => textsOf(entry)[0]) : [];
+  const ids = reply.type === 'array' ? reply.items.map((entry) => toStrings(entry)[0]) : [];
   expect(new Set(ids).size).toBe(ids.length);
   await Promise.all(clients.map((each) => each.close()));
   await fixture.stop();
 });
 
-test('commands for all servers, lost ones, and the form of undermoon 0.6', async () => {
+test('logs fan-out and failed commands, and supports the undermoon 0.6 format', async () => {
   const fixture = await startFixture(['0-8191', '8192-16383'], {
     slowLog: ALL,
     backendTimeoutMs: 300,
@@ -116,9 +117,9 @@ test('commands for all servers, lost ones, and the form of undermoon 0.6', async
   await server.command('CLIENT', 'PAUSE', '60000', 'WRITE');
   expect((await client.command('SET', 'b', '1')).type).toBe('error');
   await server.command('CLIENT', 'UNPAUSE');
-  expect((await commandsOf(client)).slice(0, 2)).toEqual(['[SET b 1]', '[KEYS *]']);
+  expect((await listCommands(client)).slice(0, 2)).toEqual(['[SET b 1]', '[KEYS *]']);
   const reply = await client.command('UMCTL', 'SLOWLOG', 'GET', '1');
-  const lines = reply.type === 'array' ? textsOf(reply.items[0]!) : [];
+  const lines = reply.type === 'array' ? toStrings(reply.items[0]!) : [];
   expect(lines.map((line) => line.slice(0, line.indexOf(':')))).toEqual([
     'session_id',
     'created',
@@ -133,18 +134,18 @@ test('commands for all servers, lost ones, and the form of undermoon 0.6', async
   ]);
   expect(lines[9]).toBe('command: KEYS *');
   expect(
-    await transcript(client, ['UMCTL SLOWLOG X', 'UMCTL SLOWLOG', 'UMCTL SLOWLOG RESET']),
+    await recordTranscript(client, ['UMCTL SLOWLOG X', 'UMCTL SLOWLOG', 'UMCTL SLOWLOG RESET']),
   ).toEqual([
     'UMCTL SLOWLOG X -> -invalid slowlog sub-command\r\n',
     'UMCTL SLOWLOG -> -Missing sub command\r\n',
     'UMCTL SLOWLOG RESET -> +OK\r\n',
   ]);
-  expect(await commandsOf(client)).toEqual([]);
+  expect(await listCommands(client)).toEqual([]);
   await fixture.stop();
 });
 
-test('faults and sizes as Redis answers them; ioredis reads the log', async () => {
-  const twins = await startTwins();
+test('matches the errors and lengths of Redis and can be read by ioredis', async () => {
+  const twins = await startReferencePair();
   const [proxied, direct] = await twins.connect();
   const lines = [
     'SLOWLOG GET x',
@@ -155,7 +156,7 @@ test('faults and sizes as Redis answers them; ioredis reads the log', async () =
     'SLOWLOG LEN 1',
   ];
   await direct.command('SLOWLOG', 'RESET');
-  expect(await transcript(proxied, lines)).toEqual(await transcript(direct, lines));
+  expect(await recordTranscript(proxied, lines)).toEqual(await recordTranscript(direct, lines));
   const port = Number(twins.fixture.proxy.address.split(':')[1]);
   const io = new Redis({ port });
   await io.config('SET', 'slowlog-log-slower-than', '0');
@@ -167,8 +168,8 @@ test('faults and sizes as Redis answers them; ioredis reads the log', async () =
   await twins.stop();
 });
 
-test('with a threshold of 0 it has every command, as in Redis', async () => {
-  const twins = await startTwins();
+test('logs every command with a threshold of 0, like Redis', async () => {
+  const twins = await startReferencePair();
   const lines = [
     'PING|SET a 1|GET a|GET a|MGET a a|EVAL return{KEYS[1]} 1 a|DBSIZE|CLIENT SETNAME x',
     'CONFIG GET port|SUBSCRIBE ch|UNSUBSCRIBE ch|PUBLISH ch x|MULTI|SET a 2|EXEC|WATCH a|GET a',
@@ -177,8 +178,8 @@ test('with a threshold of 0 it has every command, as in Redis', async () => {
   const [ours = [], theirs = []] = await Promise.all(
     (await twins.connect()).map(async (client) => {
       await client.command('CONFIG', 'SET', 'slowlog-log-slower-than', '0');
-      await transcript(client, ['SLOWLOG RESET', ...lines]);
-      const commands = await commandsOf(client);
+      await recordTranscript(client, ['SLOWLOG RESET', ...lines]);
+      const commands = await listCommands(client);
       await client.close();
       return commands;
     }),
@@ -190,9 +191,9 @@ test('with a threshold of 0 it has every command, as in Redis', async () => {
     return index < 0;
   });
   expect(missing).toEqual([]);
-  // What the proxy asked the server for the log itself is not in it.
+  // The proxy's own SLOWLOG requests to the server are not logged.
   expect(ours.filter((line) => /^.slowlog/i.test(line))).toEqual(['[SLOWLOG RESET]']);
-  // As in Redis, the commands of a transaction are in it, not the transaction.
+  // As in Redis, the commands of a transaction are logged, but EXEC is not.
   expect(ours).toContain('[SET a 2]');
   expect(ours).not.toContain('[EXEC]');
   expect(theirs.length).toBeGreaterThan(20);
@@ -200,15 +201,22 @@ test('with a threshold of 0 it has every command, as in Redis', async () => {
   await twins.stop();
 });
 
-test('compressed values and what the proxy answers are timed, passwords are not kept', async () => {
+test('times compressed and locally handled commands and redacts passwords', async () => {
   const fixture = await startFixture([ALL_SLOTS], { slowLog: ALL });
   const [redis] = fixture.redis;
   await using client = await fixture.connect();
   await client.command('HELLO', '2', 'AUTH', 'default', 'secret');
   await client.command('AUTH', 'default', 'secret');
-  await transcript(client, ['SLOWLOG RESET', 'MULTI', 'SET a 1', 'PING', 'EXEC', 'CLUSTER NODES']);
-  // As in Redis, the command that empties the log is in it.
-  expect(await commandsOf(client)).toEqual(['[CLUSTER NODES]', '[MULTI]', '[SLOWLOG RESET]']);
+  await recordTranscript(client, [
+    'SLOWLOG RESET',
+    'MULTI',
+    'SET a 1',
+    'PING',
+    'EXEC',
+    'CLUSTER NODES',
+  ]);
+  // As in Redis, SLOWLOG RESET itself is logged.
+  expect(await listCommands(client)).toEqual(['[CLUSTER NODES]', '[MULTI]', '[SLOWLOG RESET]']);
   await setCluster(fixture.proxy, [[redis!.address, ALL_SLOTS]], {
     epoch: 2,
     config: [['compression_strategy', 'allow_all']],
@@ -217,38 +225,38 @@ test('compressed values and what the proxy answers are timed, passwords are not 
   await client.command('SET', 'a', 'v'.repeat(300));
   expect(await client.command('GET', 'a')).toMatchObject({ value: Buffer.from('v'.repeat(300)) });
   await client.command('BLPOP', 'b', '0.01');
-  expect((await commandsOf(client))[0]).toBe('[GET a]');
+  expect((await listCommands(client))[0]).toBe('[GET a]');
   await fixture.stop();
 });
 
-test('a transaction is timed until its reply', async () => {
+test('times a transaction until its reply arrives', async () => {
   const fixture = await startFixture([ALL_SLOTS], { latencyMonitorThresholdMs: 40 });
   await using client = await fixture.connect();
   await using server = await RawClient.connect(fixture.redis[0]!.address);
-  await transcript(client, ['SET a 1', 'MULTI', 'INCR a']);
+  await recordTranscript(client, ['SET a 1', 'MULTI', 'INCR a']);
   await server.command('CLIENT', 'PAUSE', '600', 'ALL');
-  expect(await transcript(client, ['EXEC'])).toEqual(['EXEC -> *1\r\n:2\r\n']);
-  expect(await slowestOf(client)).toBeGreaterThanOrEqual(40);
+  expect(await recordTranscript(client, ['EXEC'])).toEqual(['EXEC -> *1\r\n:2\r\n']);
+  expect(await fetchSlowestMs(client)).toBeGreaterThanOrEqual(40);
   await fixture.stop();
 });
 
-test('a transaction whose reply does not come is timed until it is given up', async () => {
+test('times a transaction without a reply until it times out', async () => {
   const fixture = await startFixture([ALL_SLOTS], {
     latencyMonitorThresholdMs: 40,
     backendTimeoutMs: 300,
   });
   await using client = await fixture.connect();
   await using server = await RawClient.connect(fixture.redis[0]!.address);
-  await transcript(client, ['MULTI', 'INCR a']);
+  await recordTranscript(client, ['MULTI', 'INCR a']);
   await server.command('CLIENT', 'PAUSE', '60000', 'WRITE');
   expect((await client.command('EXEC')).type).toBe('error');
   await server.command('CLIENT', 'UNPAUSE');
-  expect(await slowestOf(client)).toBeGreaterThanOrEqual(40);
+  expect(await fetchSlowestMs(client)).toBeGreaterThanOrEqual(40);
   await fixture.stop();
 });
 
-/** How long the slowest command took that was sampled, in milliseconds. The slow log does not have EXEC. */
-async function slowestOf(client: RawClient): Promise<number> {
-  const [latest] = textsOf(await client.command('LATENCY', 'LATEST'));
+/** Returns the duration of the slowest sampled command in milliseconds. Needed because the slow log omits EXEC. */
+async function fetchSlowestMs(client: RawClient): Promise<number> {
+  const [latest] = toStrings(await client.command('LATENCY', 'LATEST'));
   return Number(/^\[command \d+ \d+ (\d+)\]$/.exec(latest ?? '')?.[1]);
 }

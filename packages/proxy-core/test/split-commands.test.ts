@@ -1,25 +1,25 @@
-// Commands over several slots on the cluster port, where the cluster's configuration allows it.
-import { keySlotOf } from '@undermoon/slots';
+// Multi-slot commands on the cluster port, enabled by the cluster's split_commands setting.
+import { stringKeySlot } from '@undermoon/slots';
 import { freePorts, RawClient, type RedisServer, startRedis } from '@undermoon/testkit';
 import { Cluster } from 'ioredis';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import type { ProxyServer, ProxyServerOptions } from '../src/index.ts';
 import { createProxyServer } from './program-proxy.ts';
 import { setCluster } from './fixture.ts';
-import { wordOf, wordsOf } from './plain-fixture.ts';
+import { replyToString, replyToStrings } from './standalone-fixture.ts';
 
 const PASSWORD = 'secret of the clients';
 const RANGES = ['0-4000', '4001-8191', '8192-16383'] as const;
 const ON = [['split_commands', 'true']] as const;
 
-// The first proxy has two of the servers, the second one has the third.
+// The first proxy has two servers and the second has the third.
 let servers: RedisServer[] = [];
 let proxies: ProxyServer[] = [];
 let epoch = 1;
 const clients: RawClient[] = [];
 
 const keys = Array.from({ length: 60 }, (_, i) => `key:${i}`);
-const foreign = keys.filter((key) => keySlotOf(key) > 8191);
+const foreign = keys.filter((key) => stringKeySlot(key) > 8191);
 const pairs = keys.flatMap((key) => [key, `value of ${key}`]);
 const values = keys.map((key) => `value of ${key}`);
 
@@ -51,7 +51,7 @@ type Config = readonly (readonly [field: string, value: string])[];
 
 async function open(config: Config, options: ProxyServerOptions = {}): Promise<void> {
   epoch = 1;
-  // One is started again where it was.
+  // Use fixed ports, because one test restarts a proxy at the same address.
   proxies = (await freePorts(2)).map((port) =>
     createProxyServer({
       address: `127.0.0.1:${port}`,
@@ -79,24 +79,24 @@ async function connect(index = 0): Promise<RawClient> {
 }
 
 describe.each([1, 2])('%i event loops', (threads) => {
-  test('the setting is switched on and off for clients that are connected', async () => {
+  test('applies changes of the setting to connected clients', async () => {
     await open([], { threads });
     const several = await Promise.all([connect(), connect(), connect(1)]);
     for (const isOn of [false, true, false, true]) {
       await configure(isOn ? ON : []);
       for (const client of several) {
-        const stored = wordOf(await client.command('MSET', ...pairs));
+        const stored = replyToString(await client.command('MSET', ...pairs));
         if (!isOn) {
           expect(stored).toMatch(/^CROSSSLOT/);
           continue;
         }
         expect(stored).toBe('OK');
-        expect(wordsOf(await client.command('MGET', ...keys))).toEqual(values);
+        expect(replyToStrings(await client.command('MGET', ...keys))).toEqual(values);
       }
     }
   });
 
-  test('all six commands are split and merged, and what is around them keeps its place', async () => {
+  test('splits and merges all six commands and keeps pipelined replies in order', async () => {
     await open(ON, { threads });
     const client = await connect();
     const replies = await Promise.all([
@@ -109,12 +109,12 @@ describe.each([1, 2])('%i event loops', (threads) => {
       client.command('UNLINK', ...keys),
       client.command('MSET', 'key:1', 'a', 'key:2'),
     ]);
-    expect(replies.slice(0, 7).map(wordOf)).toEqual('OK PONG 60 60 30 x 30'.split(' '));
-    expect(wordOf(replies[7])).toBe("ERR wrong number of arguments for 'mset' command");
+    expect(replies.slice(0, 7).map(replyToString)).toEqual('OK PONG 60 60 30 x 30'.split(' '));
+    expect(replyToString(replies[7])).toBe("ERR wrong number of arguments for 'mset' command");
   });
 });
 
-test('cluster clients use it, and nothing else changes for them', async () => {
+test('works with cluster clients without changing other behaviour', async () => {
   await open(ON, { password: PASSWORD });
   const [host = '', port = ''] = (proxies[0]?.address ?? '').split(':');
   const cluster = new Cluster([{ host, port: Number(port) }], {
@@ -129,72 +129,74 @@ test('cluster clients use it, and nothing else changes for them', async () => {
   const client = await connect();
   await client.command('AUTH', PASSWORD);
   const [one = '', two = ''] = foreign;
-  const [own = '', other = ''] = keys.filter((key) => keySlotOf(key) < 8192);
-  expect(wordOf(await client.command('GET', one))).toMatch(/^MOVED/);
-  expect(wordOf(await client.command('MGET', `{${one}}1`, `{${one}}2`))).toMatch(/^MOVED/);
-  expect(wordOf(await client.command('MSETNX', own, '1', two, '2'))).toMatch(/^CROSSSLOT/);
-  expect(wordOf(await client.command('RENAME', own, two))).toMatch(/^CROSSSLOT/);
-  expect(wordOf(await client.command('DBSIZE'))).toBe('0');
+  const [own = '', other = ''] = keys.filter((key) => stringKeySlot(key) < 8192);
+  expect(replyToString(await client.command('GET', one))).toMatch(/^MOVED/);
+  expect(replyToString(await client.command('MGET', `{${one}}1`, `{${one}}2`))).toMatch(/^MOVED/);
+  expect(replyToString(await client.command('MSETNX', own, '1', two, '2'))).toMatch(/^CROSSSLOT/);
+  expect(replyToString(await client.command('RENAME', own, two))).toMatch(/^CROSSSLOT/);
+  expect(replyToString(await client.command('DBSIZE'))).toBe('0');
   await client.command('MULTI');
-  expect(wordOf(await client.command('MGET', own, other))).toMatch(/^CROSSSLOT/);
-  expect(wordOf(await client.command('EXEC'))).toMatch(/^EXECABORT/);
+  expect(replyToString(await client.command('MGET', own, other))).toMatch(/^CROSSSLOT/);
+  expect(replyToString(await client.command('EXEC'))).toMatch(/^EXECABORT/);
 });
 
-test('a transaction, a subscriber and a pause are respected', async () => {
+test('respects transactions, subscriber mode and CLIENT PAUSE', async () => {
   await open(ON);
   const client = await connect();
   const other = await connect();
   await other.command('CLIENT', 'PAUSE', '60000', 'WRITE');
   const stored = client.command('MSET', ...pairs);
-  expect(wordOf(await other.command('EXISTS', ...keys))).toBe('0');
+  expect(replyToString(await other.command('EXISTS', ...keys))).toBe('0');
   await other.command('CLIENT', 'UNPAUSE');
-  expect(wordOf(await stored)).toBe('OK');
-  expect(wordsOf(await other.command('MGET', ...keys))).toEqual(values);
+  expect(replyToString(await stored)).toBe('OK');
+  expect(replyToStrings(await other.command('MGET', ...keys))).toEqual(values);
   await other.command('SUBSCRIBE', 'news');
-  expect(wordOf(await other.command('MGET', ...keys))).toMatch(/^CROSSSLOT/);
+  expect(replyToString(await other.command('MGET', ...keys))).toMatch(/^CROSSSLOT/);
 });
 
-test('READONLY clients read the parts from masters', async () => {
+test('reads the parts from masters for READONLY clients', async () => {
   await open(ON);
   const client = await connect(1);
-  expect(wordOf(await client.command('READONLY'))).toBe('OK');
-  expect(wordOf(await client.command('MSET', ...pairs))).toBe('OK');
-  expect(wordsOf(await client.command('MGET', ...keys))).toEqual(values);
+  expect(replyToString(await client.command('READONLY'))).toBe('OK');
+  expect(replyToString(await client.command('MSET', ...pairs))).toBe('OK');
+  expect(replyToStrings(await client.command('MGET', ...keys))).toEqual(values);
 });
 
-test('values are compressed once, by the proxy that stores them', async () => {
+test('compresses values once, on the proxy that stores them', async () => {
   await open([...ON, ['compression_strategy', 'set_get_only']]);
   const long = keys.flatMap((key) => [key, key.repeat(50)]);
   const [first, second] = [await connect(), await connect(1)];
-  expect(wordOf(await first.command('MSET', ...long))).toBe('OK');
+  expect(replyToString(await first.command('MSET', ...long))).toBe('OK');
   for (const client of [first, second]) {
-    expect(wordsOf(await client.command('MGET', ...keys))).toEqual(keys.map((k) => k.repeat(50)));
+    expect(replyToStrings(await client.command('MGET', ...keys))).toEqual(
+      keys.map((k) => k.repeat(50)),
+    );
   }
   for (const key of foreign) {
-    expect(wordOf(await second.command('GET', key))).toBe(key.repeat(50));
+    expect(replyToString(await second.command('GET', key))).toBe(key.repeat(50));
   }
   for (const { address } of servers) {
     await using direct = await RawClient.connect(address);
-    for (const key of wordsOf(await direct.command('KEYS', '*'))) {
-      expect(Number(wordOf(await direct.command('STRLEN', key)))).toBeLessThan(100);
+    for (const key of replyToStrings(await direct.command('KEYS', '*'))) {
+      expect(Number(replyToString(await direct.command('STRLEN', key)))).toBeLessThan(100);
     }
   }
 });
 
-test('a proxy that has moved on redirects a part, and the client does not see it', async () => {
+test('follows the redirection of a part without exposing it to the client', async () => {
   await open(ON);
   const [first, second] = proxies as [ProxyServer, ProxyServer];
   const client = await connect();
   await client.command('MSET', ...pairs);
-  // The second proxy says that the first one has everything, before the first one knows.
+  // The second proxy learns before the first that the first owns all slots.
   await setCluster(second, [], { peers: [[first.address, '0-16383']], epoch: ++epoch, config: ON });
   const read = client.command('MGET', ...keys);
   const [a, b, c] = servers.map(({ address }, i): [string, string] => [address, RANGES[i] ?? '']);
   await setCluster(first, [a!, b!, c!], { epoch: ++epoch, config: ON });
-  expect(wordsOf(await read)).toEqual(values);
+  expect(replyToStrings(await read)).toEqual(values);
 });
 
-test('a part waits for another proxy that is just not there', async () => {
+test('retries a part while another proxy is briefly unavailable', async () => {
   await open(ON, { backendWaitMs: 60_000, backendRetryDelayMs: 20 });
   const client = await connect();
   const [first, second] = proxies as [ProxyServer, ProxyServer];
@@ -209,18 +211,18 @@ test('a part waits for another proxy that is just not there', async () => {
     epoch,
     config: ON,
   });
-  // Metadata again: what waits is routed anew.
+  // New metadata reroutes the queued commands.
   await setCluster(
     first,
     [0, 1].map((i) => [servers[i]?.address ?? '', RANGES[i] ?? '']),
     { peers: [[again.address, RANGES[2]]], epoch: ++epoch, config: ON },
   );
   const [read, pong] = await Promise.all(replies);
-  expect(wordsOf(read)).toEqual(values);
-  expect(wordOf(pong)).toBe('PONG');
+  expect(replyToStrings(read)).toEqual(values);
+  expect(replyToString(pong)).toBe('PONG');
 });
 
-test('keys of other proxies are tracked when parts of commands read them', async () => {
+test('tracks remote keys that are read by parts of a split command', async () => {
   await open(ON);
   const client = await connect();
   const [key = ''] = foreign;
@@ -228,43 +230,45 @@ test('keys of other proxies are tracked when parts of commands read them', async
   await client.command('CLIENT', 'TRACKING', 'ON');
   await client.command('MSET', ...pairs);
   await client.command('MGET', ...keys);
-  // New metadata in which every slot stays where it is.
+  // New metadata with unchanged slot owners.
   await configure(ON);
   const pushed = client.reply();
   const other = await connect(1);
   await other.command('SET', key, 'new');
   const push = await pushed;
-  expect(push.type === 'push' ? wordsOf(push.items[1]) : push).toEqual([key]);
+  expect(push.type === 'push' ? replyToStrings(push.items[1]) : push).toEqual([key]);
 });
 
-test('a part that fails is an error for the whole command', async () => {
+test('fails the entire command when one part fails', async () => {
   await open(ON, { backendWaitMs: 0 });
   const client = await connect();
   await client.command('MSET', ...pairs);
   await servers[2]?.stop();
-  expect(wordOf(await client.command('MGET', ...keys))).toMatch(/^(CLUSTERDOWN|ERR|LOADING)/);
-  expect(wordOf(await client.command('PING'))).toBe('PONG');
+  expect(replyToString(await client.command('MGET', ...keys))).toMatch(
+    /^(CLUSTERDOWN|ERR|LOADING)/,
+  );
+  expect(replyToString(await client.command('PING'))).toBe('PONG');
   proxies[1]?.destroy();
   for (let i = 0; i < 3; i++) {
-    expect(wordOf(await client.command('MGET', ...keys))).toMatch(/^(CLUSTERDOWN|ERR)/);
-    expect(wordOf(await client.command('GET', foreign[0] ?? ''))).toMatch(/^MOVED/);
+    expect(replyToString(await client.command('MGET', ...keys))).toMatch(/^(CLUSTERDOWN|ERR)/);
+    expect(replyToString(await client.command('GET', foreign[0] ?? ''))).toMatch(/^MOVED/);
   }
-  expect(wordsOf(await client.command('MGET', ...keys.filter((k) => keySlotOf(k) < 8192)))).toEqual(
-    keys.filter((key) => keySlotOf(key) < 8192).map((key) => `value of ${key}`),
-  );
+  expect(
+    replyToStrings(await client.command('MGET', ...keys.filter((k) => stringKeySlot(k) < 8192))),
+  ).toEqual(keys.filter((key) => stringKeySlot(key) < 8192).map((key) => `value of ${key}`));
 });
 
-test('replies that are too large together may use the memory that clients share', async () => {
+test('uses the shared output memory for an oversized merged reply', async () => {
   await open(ON, { outputBytesMax: 200_000, outputSharedBytesMax: 500_000 });
   const client = await connect();
   const large = keys.map(() => 'v'.repeat(5000));
   await client.command('MSET', ...keys.flatMap((key, i) => [key, large[i] ?? '']));
-  expect(wordsOf(await client.command('MGET', ...keys))).toEqual(large);
+  expect(replyToStrings(await client.command('MGET', ...keys))).toEqual(large);
 });
 
-test('without such memory they are an error', async () => {
+test('fails an oversized merged reply without shared output memory', async () => {
   await open(ON, { outputBytesMax: 200_000, outputSharedBytesMax: 0 });
   const client = await connect();
   await client.command('MSET', ...keys.flatMap((key) => [key, 'v'.repeat(5000)]));
-  expect(wordOf(await client.command('MGET', ...keys))).toMatch(/larger than 200000 bytes/);
+  expect(replyToString(await client.command('MGET', ...keys))).toMatch(/larger than 200000 bytes/);
 });

@@ -1,4 +1,4 @@
-// Commands that wait on a server that says nothing any more.
+// Blocking commands on a server that has stopped responding.
 import { encodeCommand, type RespValue } from '@undermoon/resp';
 import { RawClient, startScriptedPeer } from '@undermoon/testkit';
 import { Redis } from 'ioredis';
@@ -8,20 +8,20 @@ import { ALL_SLOTS, setCluster, startFixture } from './fixture.ts';
 
 const TIMEOUT_MS = 300;
 
-function silence(address: string): RespValue {
+function buildTimeoutError(address: string): RespValue {
   const text = `no reply from ${address} for too long, the command may have been executed`;
   return { type: 'error', value: `ERR ${text}` };
 }
 
-async function sectionOf(client: RawClient, section: string): Promise<string> {
+async function fetchSection(client: RawClient, section: string): Promise<string> {
   const reply = await client.command('INFO', section);
   return 'value' in reply ? String(reply.value) : '';
 }
 
-async function whenBlocked(address: string, count: number): Promise<void> {
+async function waitUntilBlocked(address: string, count: number): Promise<void> {
   await using client = await RawClient.connect(address);
   const isThere = async (): Promise<boolean> =>
-    (await sectionOf(client, 'clients')).includes(`blocked_clients:${count}\r\n`);
+    (await fetchSection(client, 'clients')).includes(`blocked_clients:${count}\r\n`);
   await expect.poll(isThere).toBe(true);
 }
 
@@ -33,56 +33,56 @@ test.each([
     ['CLIENT', 'TRACKING', 'ON'],
     ['BLPOP', 'a', '0'],
   ],
-])('a frozen server ends %j %j with an error', async (...commands) => {
+])('fails %j %j when the server is frozen', async (...commands) => {
   const fixture = await startFixture([ALL_SLOTS], { backendTimeoutMs: TIMEOUT_MS });
   const redis = fixture.redis[0]!;
   await using client = await fixture.connect();
   await client.command('HELLO', '3');
   const last = commands.at(-1) ?? [];
-  for (const words of commands.slice(0, -1)) await client.command(...words);
+  for (const args of commands.slice(0, -1)) await client.command(...args);
   await client.send(encodeCommand(last));
-  await whenBlocked(redis.address, 1);
+  await waitUntilBlocked(redis.address, 1);
   await redis.kill('SIGSTOP');
   const startMs = performance.now();
-  expect(await client.reply()).toEqual(silence(redis.address));
-  // The time until it is asked, the time that it has to answer, and a share for a busy machine.
+  expect(await client.reply()).toEqual(buildTimeoutError(redis.address));
+  // Allows for the delay before the health check, its timeout, and a margin for a loaded machine.
   expect(performance.now() - startMs).toBeLessThan(10 * TIMEOUT_MS);
   await redis.kill('SIGCONT');
-  await whenBlocked(redis.address, 0);
+  await waitUntilBlocked(redis.address, 0);
   await fixture.stop();
 });
 
-test('a frozen server ends WAIT too', async () => {
+test('fails WAIT when the server is frozen', async () => {
   const fixture = await startFixture([ALL_SLOTS], { backendTimeoutMs: TIMEOUT_MS });
   const redis = fixture.redis[0]!;
   await using client = await fixture.connect();
   await client.send(encodeCommand(['WAIT', '1', '0']));
-  await whenBlocked(redis.address, 1);
+  await waitUntilBlocked(redis.address, 1);
   await redis.kill('SIGSTOP');
   expect(await client.reply()).toMatchObject({ type: 'error' });
   await redis.kill('SIGCONT');
   await fixture.stop();
 });
 
-test('a server that answers may let a command wait for long; ioredis gets its element', async () => {
+test('lets an ioredis command block for a long time on a responsive server', async () => {
   const fixture = await startFixture([ALL_SLOTS], { backendTimeoutMs: 1000 });
   const redis = fixture.redis[0]!;
   const io = new Redis({ port: Number(fixture.proxy.address.split(':')[1]) });
   const popped = io.blpop('a', 0);
-  await whenBlocked(redis.address, 1);
+  await waitUntilBlocked(redis.address, 1);
   await using server = await RawClient.connect(redis.address);
-  // It is asked whether it is there again and again.
-  const isAsked = async (): Promise<number> =>
-    Number(/cmdstat_ping:calls=(\d+)/.exec(await sectionOf(server, 'commandstats'))?.[1] ?? 0);
-  const before = await isAsked();
-  await expect.poll(isAsked).toBeGreaterThanOrEqual(before + 2);
+  // The proxy checks the server's health repeatedly.
+  const countProbes = async (): Promise<number> =>
+    Number(/cmdstat_ping:calls=(\d+)/.exec(await fetchSection(server, 'commandstats'))?.[1] ?? 0);
+  const before = await countProbes();
+  await expect.poll(countProbes).toBeGreaterThanOrEqual(before + 2);
   await server.command('RPUSH', 'a', 'v');
   expect(await popped).toEqual(['a', 'v']);
   await io.quit();
   await fixture.stop();
 });
 
-test('a connection on which a server forgot its own timeout ends by that of the proxy', async () => {
+test("applies the proxy's timeout when a server ignores the timeout of a blocking command", async () => {
   await using peer = await startScriptedPeer({
     connections: [[], [], []],
     always: (request) => {
@@ -97,28 +97,28 @@ test('a connection on which a server forgot its own timeout ends by that of the 
   await setCluster(proxy, [[peer.address, ALL_SLOTS]], { roles: false });
   await using client = await RawClient.connect(proxy.address);
   const startMs = performance.now();
-  expect(await client.command('BLPOP', 'a', '0.5')).toEqual(silence(peer.address));
+  expect(await client.command('BLPOP', 'a', '0.5')).toEqual(buildTimeoutError(peer.address));
   expect(performance.now() - startMs).toBeGreaterThanOrEqual(500 + TIMEOUT_MS - 200);
   proxy.destroy();
 });
 
-test('INFO without sections is answered in time by a proxy whose server is frozen, and once', async () => {
+test('replies to INFO once and in time when the server is frozen', async () => {
   const fixture = await startFixture([ALL_SLOTS]);
   const redis = fixture.redis[0]!;
   await using client = await fixture.connect();
-  const sizeOf = async (): Promise<number> => {
+  const fetchSize = async (): Promise<number> => {
     const reply = await client.command('INFO');
     return Number(/used_memory:(\d+)/.exec('value' in reply ? String(reply.value) : '')?.[1]);
   };
-  const sizeOfServer = await sizeOf();
+  const sizeOfServer = await fetchSize();
   await redis.kill('SIGSTOP');
   const startMs = performance.now();
-  // What is left are the figures of the proxy's own process, which is much larger than an empty server.
-  expect(await sizeOf()).toBeGreaterThan(5 * sizeOfServer);
+  // INFO falls back to the proxy's own process, which is much larger than an empty server.
+  expect(await fetchSize()).toBeGreaterThan(5 * sizeOfServer);
   expect(performance.now() - startMs).toBeLessThan(3000);
-  // The server's answer comes now, and nobody waits for it any more.
+  // The server's late reply arrives now and must be discarded.
   await redis.kill('SIGCONT');
   expect(await client.command('ECHO', 'a')).toMatchObject({ value: Buffer.from('a') });
-  await expect.poll(sizeOf).toBeLessThan(5 * sizeOfServer);
+  await expect.poll(fetchSize).toBeLessThan(5 * sizeOfServer);
   await fixture.stop();
 });

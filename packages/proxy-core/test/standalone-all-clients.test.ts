@@ -1,7 +1,7 @@
 // Commands about other clients on the standalone ports of several proxies, compared with one Redis server.
 import { RawClient, type RedisServer, startRedis } from '@undermoon/testkit';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
-import { ask, next, type Proxies, startProxies } from './pubsub/two-proxies.ts';
+import { query, next, type Proxies, startProxies } from './pubsub/pubsub-fixture.ts';
 
 const SOON = { timeout: 10_000, interval: 10 };
 
@@ -32,22 +32,22 @@ async function runPubsubScenario(connect: Connect): Promise<string[]> {
     [1, 'far'],
   ] as const) {
     const subscriber = await connect(index);
-    await ask(subscriber, `SUBSCRIBE ${channel}`);
-    await ask(subscriber, `PSUBSCRIBE ${channel[0]}*`);
-    await ask(subscriber, 'SSUBSCRIBE a');
-    if (index === 1) await ask(subscriber, 'SSUBSCRIBE b');
+    await query(subscriber, `SUBSCRIBE ${channel}`);
+    await query(subscriber, `PSUBSCRIBE ${channel[0]}*`);
+    await query(subscriber, 'SSUBSCRIBE a');
+    if (index === 1) await query(subscriber, 'SSUBSCRIBE b');
   }
   const replies: string[] = [];
   for (const index of [0, 1]) {
     const client = await connect(index);
     for (const line of ['CHANNELS', 'CHANNELS f*', 'SHARDCHANNELS']) {
-      replies.push((await ask(client, `PUBSUB ${line}`)).split(' ').toSorted().join(' '));
+      replies.push((await query(client, `PUBSUB ${line}`)).split(' ').toSorted().join(' '));
     }
     const counts = ['PUBSUB NUMSUB both far none', 'PUBSUB NUMPAT', 'PUBSUB SHARDNUMSUB a b'];
     const messages = ['both', 'far', 'both', 'foo', 'none'].map((name) => `PUBLISH ${name} x`);
     const all = [...counts, ...messages, 'SPUBLISH a x', 'GET a', 'SPUBLISH b x'];
     const pipeline = [...all, 'MULTI', ...all, 'EXEC', 'MULTI', ...messages, 'EXEC'];
-    replies.push(...(await Promise.all(pipeline.map((line) => ask(client, line)))));
+    replies.push(...(await Promise.all(pipeline.map((line) => query(client, line)))));
   }
   return replies;
 }
@@ -60,34 +60,34 @@ async function runClientScenario(connect: Connect): Promise<string[]> {
     await connect(1),
   ];
   await Promise.all(
-    [admin, near, far, farther].map((client, i) => ask(client, `CLIENT SETNAME c${i}`)),
+    [admin, near, far, farther].map((client, i) => query(client, `CLIENT SETNAME c${i}`)),
   );
   const listNames = async (filter = ''): Promise<string> =>
-    String((await ask(admin, `CLIENT LIST${filter}`)).match(/name=c\d/g)?.toSorted());
-  const [nearId, farId] = [await ask(near, 'CLIENT ID'), await ask(far, 'CLIENT ID')];
+    String((await query(admin, `CLIENT LIST${filter}`)).match(/name=c\d/g)?.toSorted());
+  const [nearId, farId] = [await query(near, 'CLIENT ID'), await query(far, 'CLIENT ID')];
   const replies = [await listNames(), await listNames(` ID ${farId} ${nearId}`)];
 
-  const popped = ask(far, 'BLPOP empty 0');
-  await expect.poll(() => ask(admin, `CLIENT UNBLOCK ${farId} ERROR`), SOON).toBe('1');
+  const popped = query(far, 'BLPOP empty 0');
+  await expect.poll(() => query(admin, `CLIENT UNBLOCK ${farId} ERROR`), SOON).toBe('1');
   replies.push(await popped);
 
-  replies.push(await ask(admin, 'CLIENT PAUSE 60000 WRITE'));
-  const written = ask(far, 'DEL a');
-  await expect.poll(() => ask(admin, `CLIENT LIST ID ${farId}`), SOON).toContain('flags=b');
-  replies.push(await ask(admin, 'CLIENT UNPAUSE'), await written);
+  replies.push(await query(admin, 'CLIENT PAUSE 60000 WRITE'));
+  const written = query(far, 'DEL a');
+  await expect.poll(() => query(admin, `CLIENT LIST ID ${farId}`), SOON).toContain('flags=b');
+  replies.push(await query(admin, 'CLIENT UNPAUSE'), await written);
 
-  const address = /addr=(\S+)/.exec(await ask(farther, 'CLIENT INFO'))?.[1];
+  const address = /addr=(\S+)/.exec(await query(farther, 'CLIENT INFO'))?.[1];
   for (const filter of [`ID ${farId}`, `ID ${farId}`, address, address]) {
-    replies.push(await ask(admin, `CLIENT KILL ${filter}`), await listNames());
+    replies.push(await query(admin, `CLIENT KILL ${filter}`), await listNames());
   }
-  await ask(await connect(1), 'PING');
-  replies.push(await ask(admin, 'CLIENT KILL TYPE normal'), await listNames());
+  await query(await connect(1), 'PING');
+  replies.push(await query(admin, 'CLIENT KILL TYPE normal'), await listNames());
   return replies;
 }
 
 describe.each([1, 2])('with %i event loops per proxy', (threads) => {
   let group: Proxies;
-  const connect: Connect = (index) => track(group.connectPlain(index));
+  const connect: Connect = (index) => track(group.connectStandalone(index));
   const connectToRedis: Connect = () => track(RawClient.connect(redis.address));
 
   beforeAll(async () => {
@@ -104,20 +104,20 @@ describe.each([1, 2])('with %i event loops per proxy', (threads) => {
   });
 
   test('the cluster port counts only its own proxy, as a Redis Cluster node does', async () => {
-    await ask(await connect(1), 'SUBSCRIBE news');
+    await query(await connect(1), 'SUBSCRIBE news');
     const client = await track(group.connect(0));
-    expect(await ask(client, 'PUBSUB NUMSUB news')).toBe('news 0');
-    expect(await ask(client, 'PUBLISH news x')).toBe('0');
+    expect(await query(client, 'PUBSUB NUMSUB news')).toBe('news 0');
+    expect(await query(client, 'PUBLISH news x')).toBe('0');
   });
 });
 
 test('an unreachable proxy causes an error instead of a partial result', async () => {
   const group = await startProxies(3, { password: 'secret' });
   try {
-    const client = await track(group.connectPlain(0));
-    const subscriber = await track(group.connectPlain(1));
-    await ask(subscriber, 'SUBSCRIBE news');
-    expect(await ask(client, 'PUBSUB NUMSUB news')).toBe('news 1');
+    const client = await track(group.connectStandalone(0));
+    const subscriber = await track(group.connectStandalone(1));
+    await query(subscriber, 'SUBSCRIBE news');
+    expect(await query(client, 'PUBSUB NUMSUB news')).toBe('news 1');
     const { address } = group.proxies[2]!;
     group.proxies[2]!.destroy();
     for (const line of [
@@ -126,11 +126,11 @@ test('an unreachable proxy causes an error instead of a partial result', async (
       'CLIENT LIST',
       'CLIENT KILL ID 1',
     ]) {
-      expect(await ask(client, line)).toMatch(new RegExp(`^CLUSTERDOWN .* proxy ${address} `));
+      expect(await query(client, line)).toMatch(new RegExp(`^CLUSTERDOWN .* proxy ${address} `));
     }
-    expect(await ask(client, 'PUBLISH news x')).toMatch(/^ERR the message was published, but /);
+    expect(await query(client, 'PUBLISH news x')).toMatch(/^ERR the message was published, but /);
     expect(await next(subscriber, 1)).toEqual(['message news x']);
-    expect(await ask(client, 'PUBLISH unheard x')).toBe('0');
+    expect(await query(client, 'PUBLISH unheard x')).toBe('0');
   } finally {
     await group.stop();
   }

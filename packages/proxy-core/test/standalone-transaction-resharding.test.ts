@@ -1,8 +1,8 @@
 // Cross-shard transactions on the standalone port of a proxy whose routing table lags behind that of another proxy.
 import { RawClient } from '@undermoon/testkit';
 import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from 'vitest';
-import { PATIENT, setCluster } from './fixture.ts';
-import { wordOf } from './plain-fixture.ts';
+import { RELAXED_TIMEOUTS, setCluster } from './fixture.ts';
+import { replyToString } from './standalone-fixture.ts';
 import { createProxyServer } from './program-proxy.ts';
 import { keysIn, Shards } from './shards.ts';
 
@@ -11,7 +11,7 @@ const RANGES = ['0-8191', '8192-12000', '12001-16383'] as const;
 const [local = '', stays = '', moves = ''] = RANGES.flatMap((range) => keysIn(range, 1));
 
 let shards: Shards;
-const added = createProxyServer({ ...PATIENT, address: '127.0.0.1:0' });
+const added = createProxyServer({ ...RELAXED_TIMEOUTS, address: '127.0.0.1:0' });
 let epoch = 0;
 
 beforeAll(async () => {
@@ -59,7 +59,7 @@ async function assignLastRange(owner: number, recipients: readonly number[]): Pr
 
 async function exec(...commands: readonly string[]): Promise<string | undefined> {
   const client = await shards.connect();
-  return (await client.ask('MULTI', ...commands, 'EXEC')).at(-1);
+  return (await client.query('MULTI', ...commands, 'EXEC')).at(-1);
 }
 
 async function configure(server: number, name: string, value: string): Promise<void> {
@@ -68,7 +68,8 @@ async function configure(server: number, name: string, value: string): Promise<v
 }
 
 async function waitForPausedClient(server: RawClient): Promise<void> {
-  const readInfo = async (): Promise<string> => wordOf(await server.command('INFO', 'clients'));
+  const readInfo = async (): Promise<string> =>
+    replyToString(await server.command('INFO', 'clients'));
   await expect.poll(readInfo, SOON).toContain('blocked_clients:1');
 }
 
@@ -97,7 +98,7 @@ test('runs a command for all servers once on each when keys have migrated', asyn
   const reply = exec(`SET ${stays} 1`, 'DBSIZE', `SET ${moves} 1`, `SET ${local} 1`);
   // The first proxy's own part has run, so the others were sent by the old routing table.
   const other = await shards.connect();
-  await expect.poll(() => other.ask(`GET ${local}`), SOON).toEqual(['1']);
+  await expect.poll(() => other.query(`GET ${local}`), SOON).toEqual(['1']);
   await assignLastRange(2, [0]);
   expect(await reply).toBe('[OK 1 OK OK]');
 });
@@ -105,9 +106,9 @@ test('runs a command for all servers once on each when keys have migrated', asyn
 test('routes the other parts by the current table after the watched part has run', async () => {
   await using direct = await RawClient.connect(shards.redis[0]!.address);
   const client = await shards.connect();
-  await client.ask(`WATCH ${local}`, 'MULTI', `INCR ${local}`, `INCR ${stays}`, `INCR ${moves}`);
+  await client.query(`WATCH ${local}`, 'MULTI', `INCR ${local}`, `INCR ${stays}`, `INCR ${moves}`);
   await direct.command('CLIENT', 'PAUSE', '60000', 'WRITE');
-  const reply = client.ask('EXEC');
+  const reply = client.query('EXEC');
   await waitForPausedClient(direct);
   await assignLastRange(0, [0, 1, 2]);
   await direct.command('CLIENT', 'UNPAUSE');
@@ -117,9 +118,9 @@ test('routes the other parts by the current table after the watched part has run
 
 test('does not say EXECABORT for a rejected part when another part ran', async () => {
   const client = await shards.connect();
-  await client.ask('MULTI', `INCR ${local}`, `INCR ${stays}`);
+  await client.query('MULTI', `INCR ${local}`, `INCR ${stays}`);
   await configure(0, 'maxmemory', '1');
-  const [reply] = await client.ask('EXEC');
+  const [reply] = await client.query('EXEC');
   await configure(0, 'maxmemory', '0');
   expect(reply).toMatch(/^\[ERR Transaction partially executed, .*: OOM .* 1\]$/);
 });
@@ -128,10 +129,10 @@ test('does not say EXECABORT when one part was rejected and another may have run
   await using direct = await RawClient.connect(shards.redis[0]!.address);
   await using remote = await RawClient.connect(shards.redis[1]!.address);
   const client = await shards.connect();
-  await client.ask('MULTI', `INCR ${local}`, `INCR ${stays}`);
+  await client.query('MULTI', `INCR ${local}`, `INCR ${stays}`);
   await direct.command('CLIENT', 'PAUSE', '60000', 'WRITE');
   await remote.command('CLIENT', 'PAUSE', '60000', 'WRITE');
-  const reply = client.ask('EXEC');
+  const reply = client.query('EXEC');
   await Promise.all([direct, remote].map(waitForPausedClient));
   await direct.command('CLIENT', 'KILL', 'TYPE', 'normal');
   await direct.command('CLIENT', 'UNPAUSE');

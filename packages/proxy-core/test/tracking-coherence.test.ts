@@ -1,7 +1,7 @@
-// Clients that cache what they read, as client libraries do, while keys change, servers die and slots move: when
-// all is quiet, nobody has a value that is not there any more. PROXY_SEED repeats a run, PROXY_ROUNDS makes it long.
+// Clients cache what they read while keys change, servers die and slots migrate. Once everything has settled, no
+// cache may contain a stale value. PROXY_SEED reproduces a run and PROXY_ROUNDS extends it.
 import process from 'node:process';
-import { encodeCommand, type RespValue, textOf } from '@undermoon/resp';
+import { encodeCommand, type RespValue, getReplyText } from '@undermoon/resp';
 import { chooseSeed, RawClient, seededRandom } from '@undermoon/testkit';
 import { expect, test } from 'vitest';
 import { type Fixture, setCluster, startFixture } from './fixture.ts';
@@ -12,7 +12,7 @@ const KEYS = Array.from({ length: 24 }, (_, i) => `key${i}`);
 const HALVES = ['0-8191', '8192-16383'] as const;
 const STEPS = 150;
 
-/** A client with a cache: a reply fills it where it stands in the stream, and so does an invalidation empty it. */
+/** A client whose cache is filled by replies and cleared by invalidations, in stream order. */
 class CachingClient {
   readonly cache = new Map<string, string>();
   invalidations = 0;
@@ -36,7 +36,7 @@ class CachingClient {
     return this.#waiting.length === 0;
   }
 
-  /** Reads keys with one command, or each with a GET of its own in a transaction; 'pass': does not keep them. */
+  /** Reads keys with one command, or with one GET each in a transaction. The 'pass' form does not cache them. */
   read(keys: readonly string[], form: 'get' | 'mget' | 'exec' | 'opt-in' | 'pass'): void {
     const commands: string[][] = [];
     if (form === 'opt-in') commands.push(['CLIENT', 'CACHING', 'YES']);
@@ -50,7 +50,7 @@ class CachingClient {
       if (reply.type !== 'array') this.#keep(keys[0] ?? '', reply);
       else keys.forEach((key, i) => this.#keep(key, reply.items[i]));
     });
-    void this.#client.send(Buffer.concat(commands.map((words) => encodeCommand(words))));
+    void this.#client.send(Buffer.concat(commands.map((args) => encodeCommand(args))));
   }
 
   close(): Promise<void> {
@@ -59,7 +59,7 @@ class CachingClient {
 
   #keep(key: string, value: RespValue | undefined): void {
     const isValue = value?.type === 'bulk' || value?.type === 'null';
-    if (value !== undefined && isValue) this.cache.set(key, textOf(value) ?? 'null');
+    if (value !== undefined && isValue) this.cache.set(key, getReplyText(value) ?? 'null');
   }
 
   async #read(): Promise<void> {
@@ -78,7 +78,7 @@ class CachingClient {
     const keys = value.items[1];
     if (keys?.type === 'array') {
       this.invalidations++;
-      for (const key of keys.items) this.cache.delete(textOf(key) ?? '');
+      for (const key of keys.items) this.cache.delete(getReplyText(key) ?? '');
     } else {
       this.flushes++;
       this.cache.clear();
@@ -86,30 +86,30 @@ class CachingClient {
   }
 }
 
-async function valuesOf(fixture: Fixture): Promise<Map<string, string>> {
-  await using client = await RawClient.connect(fixture.proxy.plainAddress ?? '');
+async function getValues(fixture: Fixture): Promise<Map<string, string>> {
+  await using client = await RawClient.connect(fixture.proxy.standaloneAddress ?? '');
   const values = new Map<string, string>();
-  for (const key of KEYS) values.set(key, textOf(await client.command('GET', key)) ?? 'null');
+  for (const key of KEYS) values.set(key, getReplyText(await client.command('GET', key)) ?? 'null');
   return values;
 }
 
-test(`no client keeps a value that is not there any more (PROXY_SEED=${seed})`, async () => {
+test(`leaves no stale value in any client cache (PROXY_SEED=${seed})`, async () => {
   const random = seededRandom(seed);
-  // However long a server takes to start again, reads wait for it: an error would pass for a value.
+  // Reads must outlast any server restart, or an error would be cached as a value.
   const fixture = await startFixture([...HALVES], {
-    plainAddress: '127.0.0.1:0',
+    standaloneAddress: '127.0.0.1:0',
     backendWaitMs: 60_000,
   });
-  const plain = fixture.proxy.plainAddress ?? '';
+  const standalone = fixture.proxy.standaloneAddress ?? '';
   const { address } = fixture.proxy;
   const clients = await Promise.all([
     CachingClient.connect(address, ''),
-    CachingClient.connect(plain, ''),
-    CachingClient.connect(plain, 'OPTIN'),
-    CachingClient.connect(plain, 'BCAST PREFIX key'),
+    CachingClient.connect(standalone, ''),
+    CachingClient.connect(standalone, 'OPTIN'),
+    CachingClient.connect(standalone, 'BCAST PREFIX key'),
     CachingClient.connect(address, 'NOLOOP'),
   ]);
-  const writer = await RawClient.connect(plain);
+  const writer = await RawClient.connect(standalone);
   const addresses = fixture.redis.map((server) => server.address);
   let epoch = 1;
   let isSwapped = false;
@@ -136,7 +136,7 @@ test(`no client keeps a value that is not there any more (PROXY_SEED=${seed})`, 
     }
     await writer.command('PING');
     await expect.poll(() => clients.every((client) => client.isIdle)).toBe(true);
-    const values = await valuesOf(fixture);
+    const values = await getValues(fixture);
     for (const { cache } of clients) {
       const stale = (): string[] =>
         [...cache].filter(([key, value]) => values.get(key) !== value).map(String);

@@ -1,12 +1,12 @@
-// Key tracking when something fails, moves or is full.
-import { encodeCommand, type RespValue, textOf as valueText } from '@undermoon/resp';
+// Client tracking under failures, slot migration and resource limits.
+import { encodeCommand, type RespValue, getReplyText as valueText } from '@undermoon/resp';
 import { RawClient, startRedis } from '@undermoon/testkit';
 import { createClient } from 'redis';
 import { afterEach, expect, test } from 'vitest';
 import type { ProxyServerOptions } from '../src/index.ts';
 import { createProxyServer } from './program-proxy.ts';
 import { ALL_SLOTS, type Fixture, setCluster, startFixture } from './fixture.ts';
-import { readerOf, tell } from './replicated.ts';
+import { connectReadOnly, applyMetadata } from './replicated.ts';
 
 const ALL_KEYS = '>2\r\n$10\r\ninvalidate\r\n_\r\n';
 
@@ -33,8 +33,8 @@ async function connect(address: string, protocol: 2 | 3 = 3): Promise<RawClient>
   return client;
 }
 
-/** The next reply that is no push. */
-async function ask(client: RawClient, line: string): Promise<RespValue> {
+/** Sends a command and returns its reply, skipping pushes. */
+async function query(client: RawClient, line: string): Promise<RespValue> {
   await client.send(encodeCommand(line.split(' ')));
   for (;;) {
     const value = await client.reply();
@@ -43,7 +43,7 @@ async function ask(client: RawClient, line: string): Promise<RespValue> {
 }
 
 async function textOf(client: RawClient, line: string): Promise<string> {
-  const reply = await ask(client, line);
+  const reply = await query(client, line);
   return valueText(reply) ?? (reply.type === 'error' ? reply.value : reply.type);
 }
 
@@ -52,12 +52,12 @@ function keyPush(...keys: readonly string[]): string {
   return `>2\r\n$10\r\ninvalidate\r\n*${keys.length}\r\n${list}`;
 }
 
-/** What a client received behind `offset`. */
+/** Returns the data that a client received after `offset`. */
 function received(client: RawClient, offset = 0): string {
   return client.receivedBytes.subarray(offset).toString('latin1');
 }
 
-function countOf(text: string, part: string): number {
+function countOccurrences(text: string, part: string): number {
   return text.split(part).length - 1;
 }
 
@@ -66,7 +66,7 @@ async function trackedBy(fixture: Fixture): Promise<string> {
   return await textOf(client, 'INFO clients');
 }
 
-test('a server that dies and returns: all keys are forgotten, and tracking goes on', async () => {
+test('invalidates all keys when a server restarts and resumes tracking', async () => {
   const fixture = await start();
   const { address } = fixture.proxy;
   const reader = await connect(address);
@@ -81,16 +81,16 @@ test('a server that dies and returns: all keys are forgotten, and tracking goes 
   await expect.poll(() => received(broad)).toContain(ALL_KEYS);
   expect(await textOf(reader, 'GET k')).toMatch(/^CLUSTERDOWN/);
   await fixture.redis[0]?.restart();
-  // It hears of keys that it never reads: it has to know from when on.
-  await expect.poll(() => countOf(received(broad), ALL_KEYS)).toBe(2);
+  // A broadcast client never reads its keys, so it needs a second invalidation when tracking resumes.
+  await expect.poll(() => countOccurrences(received(broad), ALL_KEYS)).toBe(2);
   await expect.poll(() => textOf(reader, 'GET k')).toBe('null');
   await expect.poll(() => textOf(writer, 'SET k 2')).toBe('OK');
   await expect.poll(() => received(reader)).toContain(keyPush('k'));
   await expect.poll(() => received(broad)).toContain(keyPush('k'));
-  expect(countOf(received(reader), ALL_KEYS)).toBe(1);
+  expect(countOccurrences(received(reader), ALL_KEYS)).toBe(1);
 });
 
-test('slots that go elsewhere: all keys are forgotten', async () => {
+test('invalidates all keys when slots migrate', async () => {
   const fixture = await start({}, ['0-8191', '8192-16383']);
   const { address } = fixture.proxy;
   const client = await connect(address);
@@ -104,22 +104,22 @@ test('slots that go elsewhere: all keys are forgotten', async () => {
     const peers = [['127.0.0.1:9', peer]] as const;
     await setCluster(fixture.proxy, local, { epoch, peers: peer === '' ? [] : peers });
   };
-  // Nothing is lost.
+  // An unchanged layout invalidates nothing.
   await ranges(2, '0-8191', '8192-16383', '');
   await textOf(client, 'EXISTS sync');
   expect(received(client)).not.toContain('invalidate');
-  // To the other server, to another proxy, and to this one.
+  // Move slots to the other server, to another proxy, and back to this one.
   await ranges(3, '0-8000', '8001-16383', '');
-  await expect.poll(() => countOf(received(client), ALL_KEYS)).toBe(1);
+  await expect.poll(() => countOccurrences(received(client), ALL_KEYS)).toBe(1);
   await textOf(client, 'GET k');
   await ranges(4, '0-8000', '8001-16000', '16001-16383');
-  await expect.poll(() => countOf(received(client), ALL_KEYS)).toBe(2);
+  await expect.poll(() => countOccurrences(received(client), ALL_KEYS)).toBe(2);
   await ranges(5, '0-8000', '8001-16383', '');
   await textOf(client, 'EXISTS sync');
-  expect(countOf(received(client), ALL_KEYS)).toBe(2);
+  expect(countOccurrences(received(client), ALL_KEYS)).toBe(2);
 });
 
-test('a server that goes and another that comes', async () => {
+test('invalidates all keys and keeps tracking when a server is replaced', async () => {
   const fixture = await start({}, ['0-8191', '8192-16383']);
   const { address } = fixture.proxy;
   const client = await connect(address);
@@ -135,20 +135,20 @@ test('a server that goes and another that comes', async () => {
   await expect.poll(() => trackedBy(fixture)).toContain('tracking_clients:0\r\n');
 });
 
-test('the pool of connections bounds the clients that track', async () => {
+test('limits tracking clients by the size of the connection pool', async () => {
   const fixture = await start({ dedicatedConnectionsMax: 3 }, ['0-8191', '8192-16383']);
   const { address } = fixture.proxy;
   const [one, two] = [await connect(address), await connect(address)];
   expect(await textOf(one, 'CLIENT TRACKING ON')).toBe('OK');
   expect(await textOf(two, 'CLIENT TRACKING ON')).toBe(
-    'ERR max number of dedicated server connections reached: tracking needs 2 of its own, and dedicated_connections_max is 3',
+    'ERR max number of dedicated server connections reached: tracking needs 2 for this client, and dedicated_connections_max is 3',
   );
   expect(await textOf(two, 'CLIENT TRACKINGINFO')).toBe('map');
   expect(await textOf(two, 'CLIENT GETREDIR')).toBe('-1');
   expect(await textOf(two, 'GET k')).toBe('null');
   expect(await textOf(two, 'INFO clients')).toContain('tracking_clients:1\r\n');
   const id = await textOf(two, 'CLIENT ID');
-  // One that tracks already and cannot have what it asks for now may not go on with what it has.
+  // A tracking client whose new options cannot be satisfied is closed, since its cache would go stale.
   expect(await textOf(one, `CLIENT TRACKING ON REDIRECT ${id}`)).toMatch(/tracking needs 4/);
   await one.closed;
   await expect.poll(() => textOf(two, 'CLIENT TRACKING ON')).toBe('OK');
@@ -156,7 +156,7 @@ test('the pool of connections bounds the clients that track', async () => {
   expect(await textOf(two, 'INFO clients')).toContain('tracking_clients:0\r\n');
 });
 
-test('a client that does not read what it is told is closed', async () => {
+test('closes a client that does not read its invalidations', async () => {
   const fixture = await start({
     outputPauseBytes: 65_536,
     outputBytesMax: 262_144,
@@ -180,7 +180,7 @@ test('a client that does not read what it is told is closed', async () => {
   await expect.poll(() => trackedBy(fixture)).toContain('tracking_clients:0\r\n');
 });
 
-test('a client that leaves leaves nothing behind', async () => {
+test('releases tracking state when a client disconnects', async () => {
   const fixture = await start();
   const { address } = fixture.proxy;
   const observer = await connect(address);
@@ -202,7 +202,7 @@ test('a client that leaves leaves nothing behind', async () => {
   expect(received(target)).not.toContain('invalidate');
 });
 
-test('a redirection to a client that is gone', async () => {
+test('handles a redirection to a client that has disconnected', async () => {
   const fixture = await start();
   const { address } = fixture.proxy;
   const client = await connect(address);
@@ -226,17 +226,17 @@ test('a redirection to a client that is gone', async () => {
   await expect.poll(() => received(client)).toContain(keyPush('k'));
 });
 
-test('tracking is not changed between WATCH and EXEC, nor in a transaction', async () => {
+test('rejects tracking changes between WATCH and EXEC and inside a transaction', async () => {
   const fixture = await start();
   const client = await connect(fixture.proxy.address);
-  const refusal =
+  const rejection =
     'ERR CLIENT TRACKING is not available between WATCH and EXEC, send it before WATCH';
   await textOf(client, 'WATCH k');
-  expect(await textOf(client, 'CLIENT TRACKING ON')).toBe(refusal);
+  expect(await textOf(client, 'CLIENT TRACKING ON')).toBe(rejection);
   await textOf(client, 'UNWATCH');
   expect(await textOf(client, 'CLIENT TRACKING ON')).toBe('OK');
   await textOf(client, 'WATCH k');
-  expect(await textOf(client, 'CLIENT TRACKING OFF')).toBe(refusal);
+  expect(await textOf(client, 'CLIENT TRACKING OFF')).toBe(rejection);
   await textOf(client, 'MULTI');
   expect(await textOf(client, 'CLIENT TRACKING OFF')).toMatch(
     /^ERR 'CLIENT TRACKING in MULTI' is not available .*; send it before MULTI$/,
@@ -245,7 +245,7 @@ test('tracking is not changed between WATCH and EXEC, nor in a transaction', asy
   expect(await textOf(client, 'CLIENT TRACKING OFF')).toBe('OK');
 });
 
-test.each([1, 3])('redirections with %i loops', async (threads) => {
+test.each([1, 3])('redirects invalidations with %i event loops', async (threads) => {
   const fixture = await start({ threads });
   const { address } = fixture.proxy;
   const all: RawClient[] = [];
@@ -264,13 +264,13 @@ test.each([1, 3])('redirections with %i loops', async (threads) => {
   }
 });
 
-test('a command for several servers is answered before what they tell about it', async () => {
-  const fixture = await start({ plainAddress: '127.0.0.1:0' }, ['0-8191', '8192-16383']);
-  const plain = fixture.proxy.plainAddress ?? '';
-  const client = await connect(plain);
-  const writer = await connect(plain);
+test('replies to a multi-server command before sending its invalidations', async () => {
+  const fixture = await start({ standaloneAddress: '127.0.0.1:0' }, ['0-8191', '8192-16383']);
+  const standalone = fixture.proxy.standaloneAddress ?? '';
+  const client = await connect(standalone);
+  const writer = await connect(standalone);
   expect(await textOf(client, 'CLIENT TRACKING ON OPTIN')).toBe('OK');
-  // "a" and "b" are at different servers.
+  // "a" and "b" are on different servers.
   await textOf(writer, 'MSET a 1 b 2');
   for (let i = 0; i < 100; i++) {
     const offset = received(client).length;
@@ -281,7 +281,7 @@ test('a command for several servers is answered before what they tell about it',
       ]),
     );
     await textOf(writer, `MSET a ${i} b ${i}`);
-    await expect.poll(() => countOf(received(client, offset), 'invalidate')).toBe(2);
+    await expect.poll(() => countOccurrences(received(client, offset), 'invalidate')).toBe(2);
     const text = received(client, offset);
     const invalidated = text.indexOf('invalidate');
     expect(text.slice(0, invalidated)).toMatch(/^\+OK\r\n\*2\r\n(?:\$\d+\r\n\d+\r\n){2}>2/);
@@ -289,39 +289,39 @@ test('a command for several servers is answered before what they tell about it',
 });
 
 test.each(['FLUSHALL', 'MULTI|FLUSHDB|EXEC'])(
-  'once is a client told that all servers were emptied, by others or by itself: %s',
+  'sends one invalidation when the client or another one flushes all servers: %s',
   async (emptying) => {
-    const fixture = await start({ plainAddress: '127.0.0.1:0' }, ['0-8191', '8192-16383']);
-    const plain = fixture.proxy.plainAddress ?? '';
-    const client = await connect(plain);
-    const writer = await connect(plain);
+    const fixture = await start({ standaloneAddress: '127.0.0.1:0' }, ['0-8191', '8192-16383']);
+    const standalone = fixture.proxy.standaloneAddress ?? '';
+    const client = await connect(standalone);
+    const writer = await connect(standalone);
     expect(await textOf(client, 'CLIENT TRACKING ON')).toBe('OK');
     for (const by of [writer, client]) {
-      // They are at different servers.
+      // These keys are on different servers.
       for (const key of ['a', 'b']) await textOf(client, `GET ${key}`);
       const offset = received(client).length;
-      for (const line of emptying.split('|')) await ask(by, line);
-      // After these answers the proxy has got what the servers told about it.
+      for (const line of emptying.split('|')) await query(by, line);
+      // After these round trips, the proxy has received every server's invalidation.
       for (const { address } of fixture.redis) {
         await using server = await RawClient.connect(address);
         await server.command('PING');
       }
-      await ask(client, 'PING');
+      await query(client, 'PING');
       for (const key of ['a', 'b']) await textOf(client, `GET ${key}`);
-      expect(countOf(received(client, offset), ALL_KEYS)).toBe(1);
+      expect(countOccurrences(received(client, offset), ALL_KEYS)).toBe(1);
     }
   },
 );
 
-test('reads from copies are tracked by the copies', async () => {
+test('tracks replica reads on the replicas', async () => {
   const [master, replica] = await Promise.all([startRedis(), startRedis()]);
   const options = { address: '127.0.0.1:0', replicationCheckIntervalMs: 50 };
   const [proxy, replicaProxy] = [createProxyServer(options), createProxyServer(options)];
   await Promise.all([proxy.listen(), replicaProxy.listen()]);
-  tell([{ master, replica, proxy, replicaProxy, slots: [[0, 16_383]] }], 1);
-  await (await readerOf(replicaProxy, 'k')).close();
+  applyMetadata([{ master, replica, proxy, replicaProxy, slots: [[0, 16_383]] }], 1);
+  await (await connectReadOnly(replicaProxy, 'k')).close();
   const writer = await connect(proxy.address);
-  // Tracking begins behind READONLY, and ahead of it.
+  // Enable tracking both after and before READONLY.
   for (const lines of [
     ['READONLY', 'CLIENT TRACKING ON'],
     ['CLIENT TRACKING ON', 'READONLY'],
@@ -337,13 +337,13 @@ test('reads from copies are tracked by the copies', async () => {
   await Promise.all([master.stop(), replica.stop()]);
 });
 
-test('node-redis caches what it reads, and hears of changes', async () => {
-  const fixture = await start({ plainAddress: '127.0.0.1:0' });
-  const url = `redis://${fixture.proxy.plainAddress}`;
+test('supports client-side caching in node-redis', async () => {
+  const fixture = await start({ standaloneAddress: '127.0.0.1:0' });
+  const url = `redis://${fixture.proxy.standaloneAddress}`;
   const client = createClient({ url, RESP: 3, clientSideCache: { ttl: 0, maxEntries: 0 } });
   client.on('error', () => undefined);
   await client.connect();
-  const writer = await connect(fixture.proxy.plainAddress ?? '');
+  const writer = await connect(fixture.proxy.standaloneAddress ?? '');
   const processed = async (): Promise<number> => {
     await using direct = await RawClient.connect(fixture.redis[0]?.address ?? '');
     return Number(/cmdstat_get:calls=(\d+)/.exec(await textOf(direct, 'INFO commandstats'))?.[1]);

@@ -1,23 +1,23 @@
-// CLIENT TRACKING and what belongs to it, beside a Redis server in cluster mode that gets the same commands.
+// Compares CLIENT TRACKING and related commands with a Redis server in cluster mode.
 import { encodeCommand, type RespValue } from '@undermoon/resp';
 import { RawClient } from '@undermoon/testkit';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from 'vitest';
-import { startTwins, type Twins } from './reference.ts';
+import { startReferencePair, type ReferencePair } from './reference.ts';
 
-let twins: Twins;
+let twins: ReferencePair;
 beforeAll(async () => {
-  twins = await startTwins();
+  twins = await startReferencePair();
 });
 afterAll(() => twins.stop());
 
-/** Whether a frame is no reply to a command. */
-function isUnasked(value: RespValue): boolean {
+/** Returns true if the frame is not a reply to a command. */
+function isUnsolicited(value: RespValue): boolean {
   const [first] = value.type === 'array' || value.type === 'push' ? value.items : [];
   const kind = first?.type === 'bulk' ? first.value.toString() : '';
   return ['message', 'invalidate', 'tracking-redir-broken'].includes(kind);
 }
 
-/** Two clients of one address, a and b, and a third one, c. */
+/** Three clients of one address, named a, b and c. */
 class Trio {
   readonly #clients = new Map<string, RawClient>();
   readonly #ids = new Map<string, string>();
@@ -39,7 +39,7 @@ class Trio {
     return client;
   }
 
-  /** "a: GET k" lets a client send a command and waits for its reply; $b stands for the number of client b. */
+  /** Runs a line such as "a: GET k" on the named client and waits for the reply. $b expands to the ID of client b. */
   async run(line: string): Promise<void> {
     const [, name = '', command = ''] = /^(\w): (.*)$/.exec(line) ?? [];
     const client = this.client(name);
@@ -47,15 +47,15 @@ class Trio {
       await client.close();
       return;
     }
-    const words = command.split(' ').map((word) => {
-      return word.startsWith('$') ? (this.#ids.get(word.slice(1)) ?? word) : word;
+    const args = command.split(' ').map((arg) => {
+      return arg.startsWith('$') ? (this.#ids.get(arg.slice(1)) ?? arg) : arg;
     });
-    await client.send(encodeCommand(words));
+    await client.send(encodeCommand(args));
     if (command.startsWith('CLIENT REPLY OFF')) return;
-    while (isUnasked(await client.reply()));
+    while (isUnsolicited(await client.reply()));
   }
 
-  /** All bytes that each client received, with names in place of numbers. */
+  /** Returns the bytes that each client received, with client IDs replaced by names. */
   transcript(): string[] {
     return [...this.#clients].map(([name, client]) => {
       let text = client.receivedBytes
@@ -92,7 +92,7 @@ async function start(address: string): Promise<Trio> {
   return trio;
 }
 
-/** Both get the same commands, one after another. */
+/** Runs the same lines against the proxy and the reference server. */
 async function runBoth(lines: readonly string[]): Promise<readonly [proxied: Trio, direct: Trio]> {
   const direct = await start(twins.reference.address);
   for (const line of lines) await direct.run(line);
@@ -103,7 +103,7 @@ async function runBoth(lines: readonly string[]): Promise<readonly [proxied: Tri
 
 const A3 = 'a: HELLO 3';
 
-describe('as Redis answers', () => {
+describe('Redis compatibility', () => {
   test.each([
     [['CLIENT TRACKING', 'CLIENT TRACKING x', 'CLIENT TRACKING ON FOO', 'CLIENT TRACKING OFF']],
     [
@@ -134,8 +134,8 @@ describe('as Redis answers', () => {
     [['MULTI', 'CLIENT CACHING YES', 'CLIENT GETREDIR', 'CLIENT TRACKINGINFO', 'EXEC']],
     [['CLIENT TRACKING ON OPTIN', 'RESET', 'CLIENT TRACKINGINFO', 'CLIENT CACHING YES']],
     [['CLIENT TRACKING ON BCAST', 'CLIENT TRACKING OFF', 'CLIENT TRACKING ON', 'GET a']],
-  ])('%j', async (lines) => {
-    // The state is told after each step, and the redirections exist.
+  ])('replies like Redis to %j', async (lines) => {
+    // Query the tracking state after each step, and make sure that the redirection targets exist.
     const steps = lines.flatMap((line) => [
       `a: ${line}`,
       'a: CLIENT TRACKINGINFO',
@@ -153,10 +153,10 @@ describe('as Redis answers', () => {
       'a: CLIENT TRACKING ON | a: GET k | b: SET k 1 | a: EXISTS sync | b: SET k 2 | a: EXISTS sync',
     ],
     [
-      'one that was read again',
+      'a key that was read again',
       'a: CLIENT TRACKING ON | a: GET k | b: SET k 1 | a: GET k | b: DEL k | a: EXISTS sync',
     ],
-    ['one that was not read', 'a: CLIENT TRACKING ON | a: SET k 1 | b: SET k 2 | a: EXISTS sync'],
+    ['a key that was not read', 'a: CLIENT TRACKING ON | a: SET k 1 | b: SET k 2 | a: EXISTS sync'],
     ['own changes', 'a: CLIENT TRACKING ON | a: GET k | a: SET k 1 | a: EXISTS sync'],
     [
       'own changes with NOLOOP',
@@ -207,11 +207,11 @@ describe('as Redis answers', () => {
       'a: CLIENT TRACKING ON OPTIN | a: CLIENT CACHING YES | a: CLIENT TRACKINGINFO | a: CLIENT ID | a: GET k | b: SET k 1 | a: EXISTS sync',
     ],
     [
-      'OPTIN used up by PING',
+      'OPTIN consumed by PING',
       'a: CLIENT TRACKING ON OPTIN | a: CLIENT CACHING YES | a: PING | a: CLIENT TRACKINGINFO | a: GET k | b: SET k 1 | a: EXISTS sync',
     ],
     [
-      'OPTIN used up by an error',
+      'OPTIN consumed by an error',
       'a: CLIENT TRACKING ON OPTIN | a: CLIENT CACHING YES | a: NOSUCH | a: GET k | b: SET k 1 | a: EXISTS sync',
     ],
     [
@@ -288,11 +288,11 @@ describe('as Redis answers', () => {
       'a: CLIENT TRACKING ON | a: GET k | a: GET j | a: HELLO 2 | b: SET k 1 | a: EXISTS sync | a: HELLO 3 | a: EXISTS sync | b: SET j 1 | a: EXISTS sync',
     ],
     [
-      'a redirection to protocol 3',
+      'a redirection to a RESP3 client',
       'b: HELLO 3 | a: CLIENT TRACKING ON REDIRECT $b | a: CLIENT TRACKINGINFO | a: GET k | c: SET k 1 | a: EXISTS sync | a: GET k | a: SET k 2 | a: EXISTS sync',
     ],
     [
-      'a redirection from 2 to 3',
+      'a redirection from RESP2 to RESP3',
       'a: HELLO 2 | b: HELLO 3 | a: CLIENT TRACKING ON REDIRECT $b | a: GET k | c: SET k 1 | a: EXISTS sync | a: HGETALL none | c: FLUSHALL | a: EXISTS sync',
     ],
     [
@@ -304,11 +304,11 @@ describe('as Redis answers', () => {
       'a: HELLO 2 | b: SUBSCRIBE __redis__:invalidate | a: CLIENT TRACKING ON REDIRECT $b | a: GET k | c: SET k 1 | a: EXISTS sync | a: MGET {t}a {t}b | c: DEL {t}a | c: MSET {t}a 1 {t}b 2 | c: FLUSHALL | a: EXISTS sync',
     ],
     [
-      'a redirection from 3 to a subscriber to something else',
+      'a redirection from RESP3 to a subscriber of another channel',
       'b: PSUBSCRIBE other* | a: CLIENT TRACKING ON BCAST REDIRECT $b | c: SET k 1 | a: EXISTS sync | c: FLUSHALL | b: PUNSUBSCRIBE | c: SET k 2 | a: EXISTS sync',
     ],
     [
-      'a redirection to a subscriber of protocol 3',
+      'a redirection to a RESP3 subscriber',
       'b: HELLO 3 | b: SUBSCRIBE __redis__:invalidate | a: HELLO 2 | a: CLIENT TRACKING ON REDIRECT $b | a: GET k | c: SET k 1 | a: EXISTS sync',
     ],
     [
@@ -316,7 +316,7 @@ describe('as Redis answers', () => {
       'a: CLIENT TRACKING ON REDIRECT $a | a: GET k | c: SET k 1 | a: CLIENT GETREDIR',
     ],
     [
-      'a redirection to who cannot be told',
+      'a redirection to a client that cannot receive pushes',
       'a: CLIENT TRACKING ON REDIRECT $b | a: GET k | c: SET k 1 | a: EXISTS sync | b: PING | a: CLIENT TRACKINGINFO',
     ],
     [
@@ -331,7 +331,7 @@ describe('as Redis answers', () => {
       'a redirection that begins',
       'b: HELLO 3 | a: CLIENT TRACKING ON | a: GET k | a: CLIENT TRACKING ON REDIRECT $b | c: SET k 1 | a: EXISTS sync',
     ],
-  ])('%s', async (_, script) => {
+  ])('behaves like Redis: %s', async (_, script) => {
     const lines = script.split(' | ');
     const [proxied, direct] = await runBoth(lines[0] === 'a: HELLO 2' ? lines : [A3, ...lines]);
     await expect.poll(() => proxied.transcript()).toEqual(direct.transcript());

@@ -1,19 +1,19 @@
-// Transactions through a proxy, beside a Redis server in cluster mode that gets the same commands.
+// Compares transactions through a proxy with a Redis server in cluster mode.
 import { encodeCommand } from '@undermoon/resp';
 import { RawClient, startScriptedPeer } from '@undermoon/testkit';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { createProxyServer } from './program-proxy.ts';
 import { ALL_SLOTS, setCluster, startFixture } from './fixture.ts';
-import { startTwins, transcript, type Twins } from './reference.ts';
+import { startReferencePair, recordTranscript, type ReferencePair } from './reference.ts';
 
 function pipeline(lines: readonly string[]): Buffer {
   return Buffer.concat(lines.map((line) => encodeCommand(line.split(' '))));
 }
 
-describe('as Redis answers', () => {
-  let twins: Twins;
+describe('Redis compatibility', () => {
+  let twins: ReferencePair;
   beforeAll(async () => {
-    twins = await startTwins({ sockets: 'data-events' });
+    twins = await startReferencePair({ sockets: 'data-events' });
   });
   afterAll(() => twins.stop());
 
@@ -43,18 +43,21 @@ describe('as Redis answers', () => {
   ];
 
   test.each(scripts.flatMap((script) => [2, 3].map((protocol) => [protocol, script] as const)))(
-    'RESP%i %j',
+    'replies like Redis in RESP%i to %j',
     async (protocol, script) => {
       const [proxied, direct] = await twins.connect();
       await proxied.command('HELLO', String(protocol));
       await direct.command('HELLO', String(protocol));
-      const [ours, theirs] = [await transcript(proxied, script), await transcript(direct, script)];
+      const [ours, theirs] = [
+        await recordTranscript(proxied, script),
+        await recordTranscript(direct, script),
+      ];
       expect(ours).toEqual(theirs);
       await Promise.all([proxied.close(), direct.close()]);
     },
   );
 
-  test('a pipeline with transactions gives the same bytes, cut anywhere', async () => {
+  test('gives the same bytes for a pipeline of transactions that is split at any offset', async () => {
     const lines = ['SET p 1', 'MULTI', 'INCR p', 'PING', 'INCR p', 'EXEC', 'INCR p', 'MULTI'];
     lines.push('GET p', 'EXEC', 'GET p', 'MULTI', 'nosuch', 'EXEC', 'PING', 'DEL p');
     const bytes = pipeline(lines);
@@ -74,7 +77,7 @@ describe('as Redis answers', () => {
     await direct.close();
   });
 
-  test('transactions of many clients do not mix', async () => {
+  test('does not interleave the transactions of concurrent clients', async () => {
     const clients = await Promise.all(Array.from({ length: 20 }, () => twins.fixture.connect()));
     const rounds = 50;
     const loads = clients.map(async (client) => {
@@ -93,18 +96,18 @@ describe('as Redis answers', () => {
     await Promise.all(clients.map((client) => client.close()));
   });
 
-  test('a write that a server has no memory for is refused when it is queued, and then by EXEC', async () => {
+  test('rejects a write to an out-of-memory server when it is queued, and aborts EXEC', async () => {
     const [ours, theirs] = await Promise.all(
       [twins.fixture.proxy.address, twins.reference.address].map(async (address) => {
         await using client = await RawClient.connect(address);
         await using other = await RawClient.connect(address);
-        const answers = await transcript(client, ['MULTI', 'SET oom 1']);
+        const answers = await recordTranscript(client, ['MULTI', 'SET oom 1']);
         await other.command('CONFIG', 'SET', 'maxmemory', '1');
         const full = ['EXEC', 'MULTI', 'INCR oom', 'EXEC', 'MULTI', 'SET oom 1'];
-        answers.push(...(await transcript(client, full)));
+        answers.push(...(await recordTranscript(client, full)));
         await other.command('CONFIG', 'SET', 'maxmemory', '0');
         const after = ['APPEND oom 2', 'EXEC', 'MULTI', 'EXISTS oom', 'APPEND oom 2', 'EXEC'];
-        return [...answers, ...(await transcript(client, after))];
+        return [...answers, ...(await recordTranscript(client, after))];
       }),
     );
     expect(ours).toEqual(theirs);
@@ -112,15 +115,15 @@ describe('as Redis answers', () => {
   });
 });
 
-test('slots that move are noticed when a command is queued, and by EXEC', async () => {
+test('detects migrated slots when a command is queued and at EXEC', async () => {
   const fixture = await startFixture([ALL_SLOTS]);
   const address = fixture.redis[0]!.address;
   const client = await fixture.connect();
-  await transcript(client, ['SET a 1', 'MULTI', 'SET a 2']);
+  await recordTranscript(client, ['SET a 1', 'MULTI', 'SET a 2']);
   const peers = [['10.9.8.7:6001', '8192-16383']] as const;
   await setCluster(fixture.proxy, [[address, '0-8191']], { epoch: 2, peers });
   const moved = '-MOVED 15495 10.9.8.7:6001\r\n';
-  expect(await transcript(client, ['EXEC', 'EXEC', 'MULTI', 'SET a 3', 'EXEC'])).toEqual([
+  expect(await recordTranscript(client, ['EXEC', 'EXEC', 'MULTI', 'SET a 3', 'EXEC'])).toEqual([
     `EXEC -> ${moved}`,
     'EXEC -> -ERR EXEC without MULTI\r\n',
     'MULTI -> +OK\r\n',
@@ -128,12 +131,12 @@ test('slots that move are noticed when a command is queued, and by EXEC', async 
     'EXEC -> -EXECABORT Transaction discarded because of previous errors.\r\n',
   ]);
   await setCluster(fixture.proxy, [[address, ALL_SLOTS]], { epoch: 3 });
-  expect(await transcript(client, ['GET a'])).toEqual(['GET a -> $1\r\n1\r\n']);
+  expect(await recordTranscript(client, ['GET a'])).toEqual(['GET a -> $1\r\n1\r\n']);
   await client.close();
   await fixture.stop();
 });
 
-test('a transaction may not grow without bound', async () => {
+test('limits the size of a transaction', async () => {
   const fixture = await startFixture([ALL_SLOTS], {
     transactionCommandsMax: 3,
     transactionBytesMax: 200,
@@ -144,21 +147,23 @@ test('a transaction may not grow without bound', async () => {
   for (const last of ['PING', 'GET a', `SET a ${'v'.repeat(200)}`]) {
     const lines = last.length > 100 ? ['MULTI', last, 'EXEC'] : ['MULTI', 'GET a', 'GET a', 'PING'];
     if (last.length <= 100) lines.push(last, 'EXEC');
-    const answers = await transcript(client, lines);
-    expect(answers.slice(-2)).toEqual([`${last} -> ${error}`, `EXEC -> ${aborted}`]);
+    const replies = await recordTranscript(client, lines);
+    expect(replies.slice(-2)).toEqual([`${last} -> ${error}`, `EXEC -> ${aborted}`]);
   }
-  expect(await transcript(client, ['MULTI', 'GET a', 'GET a', 'GET a', 'EXEC'])).toHaveLength(5);
+  expect(await recordTranscript(client, ['MULTI', 'GET a', 'GET a', 'GET a', 'EXEC'])).toHaveLength(
+    5,
+  );
   await client.close();
   await fixture.stop();
 });
 
-test('commands for a server that hangs are queued, and left to EXEC', async () => {
+test('queues commands for a hung server and leaves the failure to EXEC', async () => {
   const fixture = await startFixture([ALL_SLOTS]);
   await using client = await fixture.connect();
   await fixture.redis[0]?.kill('SIGSTOP');
-  const queued = await transcript(client, ['MULTI', 'SET a 1', 'INCR a']);
+  const queued = await recordTranscript(client, ['MULTI', 'SET a 1', 'INCR a']);
   await fixture.redis[0]?.kill('SIGCONT');
-  expect([...queued, ...(await transcript(client, ['EXEC']))]).toEqual([
+  expect([...queued, ...(await recordTranscript(client, ['EXEC']))]).toEqual([
     'MULTI -> +OK\r\n',
     'SET a 1 -> +QUEUED\r\n',
     'INCR a -> +QUEUED\r\n',
@@ -167,7 +172,7 @@ test('commands for a server that hangs are queued, and left to EXEC', async () =
   await fixture.stop();
 });
 
-test('EXEC whose server is lost says that it may have been executed, and is not sent again', async () => {
+test('reports an unknown outcome and does not retry when the server is lost during EXEC', async () => {
   const [multi, set, exec] = [['MULTI'], ['SET', 'a', '1'], ['EXEC']] as const;
   const always = (request: readonly Buffer[]): string | null =>
     ['ROLE', 'INFO', 'PING', 'REPLICAOF'].includes(String(request[0]).toUpperCase())
@@ -176,7 +181,7 @@ test('EXEC whose server is lost says that it may have been executed, and is not 
   const peer = await startScriptedPeer({
     always,
     connections: [
-      // Whether it takes writes.
+      // The proxy checks whether the server accepts writes.
       [{ expect: ['SETRANGE', 'a', '0', ''], reply: ':0\r\n' }],
       [
         { expect: multi, reply: '+OK\r\n' },
@@ -189,14 +194,14 @@ test('EXEC whose server is lost says that it may have been executed, and is not 
   const proxy = createProxyServer({
     address: '127.0.0.1:0',
     backendConnNum: 1,
-    // A server that is slow to answer would be connected to once more than the script has it.
+    // A timeout would open one more connection than the script expects.
     backendTimeoutMs: 30_000,
     backendWaitMs: 30_000,
   });
   await proxy.listen();
   await setCluster(proxy, [[peer.address, ALL_SLOTS]], { roles: false });
   const client = await RawClient.connect(proxy.address);
-  expect(await transcript(client, ['MULTI', 'SET a 1', 'EXEC', 'GET a'])).toEqual([
+  expect(await recordTranscript(client, ['MULTI', 'SET a 1', 'EXEC', 'GET a'])).toEqual([
     'MULTI -> +OK\r\n',
     'SET a 1 -> +QUEUED\r\n',
     `EXEC -> -ERR connection to ${peer.address} was lost, the command may have been executed\r\n`,

@@ -1,5 +1,5 @@
-// CLIENT UNBLOCK for commands whose connection to the server is still being made.
-import { encodeCommand, textOf } from '@undermoon/resp';
+// CLIENT UNBLOCK for commands whose backend connection is still being established.
+import { encodeCommand, getReplyText } from '@undermoon/resp';
 import {
   type FaultRelay,
   RawClient,
@@ -29,19 +29,19 @@ afterEach(async () => {
   await redis.stop();
 });
 
-async function ask(client: RawClient, ...words: readonly string[]): Promise<string> {
-  const reply = await client.command(...words);
-  return textOf(reply) ?? ('value' in reply ? String(reply.value) : reply.type);
+async function query(client: RawClient, ...args: readonly string[]): Promise<string> {
+  const reply = await client.command(...args);
+  return getReplyText(reply) ?? ('value' in reply ? String(reply.value) : reply.type);
 }
 
-/** A client whose command is on its way to a server that says nothing yet, and two that have asked to end it. */
-async function frozenWait(command: readonly string[]): Promise<readonly RawClient[]> {
+/** Returns a client whose command waits for a frozen server, and two clients that have sent CLIENT UNBLOCK for it. */
+async function blockOnFrozenServer(command: readonly string[]): Promise<readonly RawClient[]> {
   const clients = await Promise.all([1, 2, 3].map(() => RawClient.connect(proxy.address)));
   const [waiting, first, second] = clients;
-  const id = await ask(waiting!, 'CLIENT', 'ID');
+  const id = await query(waiting!, 'CLIENT', 'ID');
   relay.freeze(['down']);
   await waiting!.send(encodeCommand(command));
-  await expect.poll(() => ask(first!, 'CLIENT', 'LIST', 'ID', id)).toContain(' flags=b ');
+  await expect.poll(() => query(first!, 'CLIENT', 'LIST', 'ID', id)).toContain(' flags=b ');
   await Promise.all(
     [first, second].map((client) =>
       client!.send(encodeCommand(['CLIENT', 'UNBLOCK', id, 'ERROR'])),
@@ -54,25 +54,25 @@ test.each([
   [['BLPOP', 'a', '0']],
   [['XREAD', 'BLOCK', '0', 'STREAMS', 'a', '$']],
   [['WAIT', '1', '0']],
-])('%j ends as soon as the server can be asked', async (command) => {
-  const [waiting, ...askers] = await frozenWait(command);
-  const answers = askers.map((asker) => asker.reply());
-  // One request is enough; the other asker hears so at once.
-  expect(await Promise.race(answers)).toMatchObject({ value: 0 });
+])('unblocks %j as soon as the server responds', async (command) => {
+  const [waiting, ...callers] = await blockOnFrozenServer(command);
+  const replies = callers.map((caller) => caller.reply());
+  // One request is enough, so the second caller gets 0 immediately.
+  expect(await Promise.race(replies)).toMatchObject({ value: 0 });
   relay.thaw();
-  const all = await Promise.all(answers);
+  const all = await Promise.all(replies);
   expect(all.filter((reply) => 'value' in reply && reply.value === 1)).toHaveLength(1);
   const ended = await waiting!.reply();
   expect(ended.type === 'error' && ended.value).toMatch(/^UNBLOCKED client unblocked/);
-  expect(await ask(waiting!, 'PING')).toBe('PONG');
-  await Promise.all([waiting, ...askers].map((client) => client!.close()));
+  expect(await query(waiting!, 'PING')).toBe('PONG');
+  await Promise.all([waiting, ...callers].map((client) => client!.close()));
 });
 
-test('a command whose connection never comes about is not ended by the request', async () => {
-  const [waiting, ...askers] = await frozenWait(['BLPOP', 'a', '0']);
-  const answers = askers.map((asker) => asker.reply());
-  expect(await Promise.race(answers)).toMatchObject({ value: 0 });
+test('does not unblock a command whose connection is never established', async () => {
+  const [waiting, ...callers] = await blockOnFrozenServer(['BLPOP', 'a', '0']);
+  const replies = callers.map((caller) => caller.reply());
+  expect(await Promise.race(replies)).toMatchObject({ value: 0 });
   await waiting!.close();
-  expect(await Promise.all(answers)).toMatchObject([{ value: 0 }, { value: 0 }]);
-  await Promise.all(askers.map((client) => client.close()));
+  expect(await Promise.all(replies)).toMatchObject([{ value: 0 }, { value: 0 }]);
+  await Promise.all(callers.map((client) => client.close()));
 });

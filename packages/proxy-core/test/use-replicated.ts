@@ -3,19 +3,19 @@ import { RawClient, type RedisServer, startRedis } from '@undermoon/testkit';
 import { afterAll, afterEach, beforeAll, beforeEach, expect } from 'vitest';
 import type { ProxyServer, ProxyServerOptions } from '../src/index.ts';
 import { createProxyServer } from './program-proxy.ts';
-import { PATIENT } from './fixture.ts';
+import { RELAXED_TIMEOUTS } from './fixture.ts';
 import type { Pair } from './replicated.ts';
 
-/** Two masters, two servers for their copies, and what a test starts beside them. */
+/** Four servers (two masters and two replicas) and helpers that clean up after each test. */
 export interface Replicated {
   readonly servers: readonly RedisServer[];
-  /** A proxy until the end of the test. */
+  /** Starts a proxy that is destroyed after the test. */
   readonly startProxy: (options?: ProxyServerOptions) => Promise<ProxyServer>;
   /** Closes a client at the end of the test. */
   readonly keep: (client: RawClient) => RawClient;
 }
 
-/** Four Redis servers for all tests of a file; each test finds them running, empty, and as masters. */
+/** Starts four Redis servers for a test file. Before each test they are running, empty and masters. */
 export function useReplicated(defaults: ProxyServerOptions = {}): Replicated {
   const servers: RedisServer[] = [];
   const proxies: ProxyServer[] = [];
@@ -40,7 +40,7 @@ export function useReplicated(defaults: ProxyServerOptions = {}): Replicated {
   });
   const startProxy = async (options: ProxyServerOptions = {}): Promise<ProxyServer> => {
     const proxy = createProxyServer({
-      ...PATIENT,
+      ...RELAXED_TIMEOUTS,
       address: '127.0.0.1:0',
       replicationCheckIntervalMs: 50,
       ...defaults,
@@ -57,19 +57,19 @@ export function useReplicated(defaults: ProxyServerOptions = {}): Replicated {
   return { servers, startProxy, keep };
 }
 
-/** The reply to a command, as text. */
-export async function ask(client: RawClient, line: string): Promise<string> {
-  return shown(await client.command(...line.split(' ')));
+/** Sends a command and returns its reply as a string. */
+export async function query(client: RawClient, line: string): Promise<string> {
+  return formatReply(await client.command(...line.split(' ')));
 }
 
-export function shown(reply: RespValue): string {
-  if (reply.type === 'array') return `[${reply.items.map(shown).join(' ')}]`;
+export function formatReply(reply: RespValue): string {
+  if (reply.type === 'array') return `[${reply.items.map(formatReply).join(' ')}]`;
   return 'value' in reply ? String(reply.value) : reply.type;
 }
 
-/** Sets a key on the master and waits until the copy has it. */
+/** Sets a key on the master and waits until the replica has it. */
 export async function put({ master }: Pair, key: string, value: string): Promise<void> {
   await using direct = await RawClient.connect(master.address);
   await direct.command('SET', key, value);
-  expect(await ask(direct, 'WAIT 1 10000')).toBe('1');
+  expect(await query(direct, 'WAIT 1 10000')).toBe('1');
 }

@@ -1,7 +1,7 @@
 import { RawClient, type RedisServer, startRedis } from '@undermoon/testkit';
 import { afterAll, afterEach, beforeAll } from 'vitest';
 
-/** Redis servers for all tests of a file; each test finds them empty. They are there from the first test on. */
+/** Starts Redis servers for a test file and flushes them after each test. The array is filled in `beforeAll`. */
 export function useServers(count: number): readonly RedisServer[] {
   const servers: RedisServer[] = [];
   beforeAll(async () => {

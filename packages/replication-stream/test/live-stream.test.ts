@@ -1,5 +1,5 @@
 import { chooseSeed, RawClient, seededRandom, startRedis } from '@undermoon/testkit';
-import { textOf } from '@undermoon/resp';
+import { getReplyText } from '@undermoon/resp';
 import { expect, it } from 'vitest';
 import {
   openReplicationStream,
@@ -24,7 +24,7 @@ function follow(options: ReplicationStreamOptions): {
     ...options,
     onCommand(command) {
       options.onCommand?.(command);
-      seen.push(command.words().join(' '));
+      seen.push(command.args().join(' '));
       check();
     },
   });
@@ -39,7 +39,7 @@ function follow(options: ReplicationStreamOptions): {
 }
 
 async function masterOffset(client: RawClient): Promise<number> {
-  const info = textOf(await send(client, 'INFO', 'replication')) ?? '';
+  const info = getReplyText(await send(client, 'INFO', 'replication')) ?? '';
   return Number(/master_repl_offset:(\d+)/.exec(info)?.[1]);
 }
 
@@ -66,7 +66,7 @@ it("resumes after every disconnect and delivers each write once at the server's 
         onCommand(command) {
           const { offset, database } = command;
           position = { id: position?.id ?? '', offset, database };
-          if (command.kind === 'write') written.push(command.word(2).toString());
+          if (command.kind === 'write') written.push(command.arg(2).toString());
           count += 1;
           if (count === stopAfter || written.length === WRITES) stream.destroy();
         },
@@ -191,7 +191,7 @@ it('delivers nothing while paused, in both the snapshot and the stream', async (
   stream.pause();
   const value = 'x'.repeat(1_000_000);
   for (let i = 0; i < 30; i++) await send(client, 'SET', 'large', value);
-  const clients = textOf(await send(client, 'CLIENT', 'LIST', 'TYPE', 'replica')) ?? '';
+  const clients = getReplyText(await send(client, 'CLIENT', 'LIST', 'TYPE', 'replica')) ?? '';
   expect(Number(/ omem=(\d+)/.exec(clients)?.[1])).toBeGreaterThan(10_000_000);
   stream.resume();
   await until((all) => all.filter((text) => text.startsWith('SET large')).length === 30);

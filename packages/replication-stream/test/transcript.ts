@@ -24,7 +24,7 @@ export function recordTranscript(
     onSnapshotEnd: () => events.push('end of the snapshot'),
     onCommand: (command) => {
       const { kind, offset, database } = command;
-      events.push(`${offset} ${database} ${kind} ${command.words().join(' ')}`);
+      events.push(`${offset} ${database} ${kind} ${command.args().join(' ')}`);
     },
     ...options,
   });

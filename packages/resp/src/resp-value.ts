@@ -89,7 +89,7 @@ export type RespValue =
   | VerbatimValue;
 
 /** Returns a simple, bulk, verbatim or integer value as a UTF-8 string, or `null` for any other type. */
-export function textOf(value: RespValue): string | null {
+export function getReplyText(value: RespValue): string | null {
   switch (value.type) {
     case 'simple':
       return value.value;

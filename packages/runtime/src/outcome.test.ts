@@ -1,9 +1,9 @@
 import { expect, expectTypeOf, it } from 'vitest';
-import { accept, refuse, type Outcome } from './outcome.ts';
+import { ok, err, type Outcome } from './outcome.ts';
 
 function half(value: number): Outcome<number, 'ODD' | 'NEGATIVE'> {
-  if (value < 0) return refuse('NEGATIVE', `${value} is below 0`);
-  return value % 2 === 0 ? accept(value / 2) : refuse('ODD', `${value} is odd`);
+  if (value < 0) return err('NEGATIVE', `${value} is below 0`);
+  return value % 2 === 0 ? ok(value / 2) : err('ODD', `${value} is odd`);
 }
 
 it('carries a value', () => {

@@ -7,12 +7,12 @@ export type Outcome<T, C extends string> =
   | { readonly ok: false; readonly code: C; readonly message: string };
 
 /** Creates a successful `Outcome`. */
-export function accept<T>(value: T): { readonly ok: true; readonly value: T } {
+export function ok<T>(value: T): { readonly ok: true; readonly value: T } {
   return { ok: true, value };
 }
 
 /** Creates a failed `Outcome`. `message` should name the invalid field. */
-export function refuse<C extends string>(
+export function err<C extends string>(
   code: C,
   message: string,
 ): { readonly ok: false; readonly code: C; readonly message: string } {

@@ -11,8 +11,8 @@ import type {
 } from './definition.ts';
 
 /**
- * Brings a raw value, which is text from flags and variables and anything from TOML, to the type of
- * the setting. Returns undefined when it does not fit; null is not a result.
+ * Converts a raw value (a string from a flag or variable, or any TOML value) to the setting's type.
+ * @returns The value, or `undefined` if it is invalid. Never `null`.
  */
 export function coerce(definition: SettingDefinition, raw: unknown): SettingValue | undefined {
   switch (definition.type) {
@@ -33,30 +33,30 @@ export function coerce(definition: SettingDefinition, raw: unknown): SettingValu
   }
 }
 
-/** How the type of a setting is put in words. */
-export interface TypeWords {
-  /** Follows "expected". */
+/** Descriptions of a setting's type for errors, documentation and help. */
+export interface TypeDescription {
+  /** Used in error messages, after "expected". */
   readonly expected: string;
-  /** In the documentation. */
+  /** Used in the documentation tables. */
   readonly documented: string;
-  /** The value behind a flag in a help text; null: a switch has none. */
+  /** The value placeholder in the help text, or `null` for a boolean flag. */
   readonly value: string | null;
 }
 
-export function typeWords(definition: SettingDefinition): TypeWords {
+export function describeType(definition: SettingDefinition): TypeDescription {
   switch (definition.type) {
     case 'string': {
-      const expected = definition.isEmptyAllowed === false ? 'a text that is not empty' : 'a text';
-      return { expected, documented: 'text', value: 'text' };
+      const expected = definition.isEmptyAllowed === false ? 'a non-empty string' : 'a string';
+      return { expected, documented: 'string', value: 'text' };
     }
     case 'int': {
-      const range = rangeOf(definition);
-      return { expected: `a whole number${range}`, documented: `number${range}`, value: 'number' };
+      const range = formatRange(definition);
+      return { expected: `an integer${range}`, documented: `integer${range}`, value: 'number' };
     }
     case 'bool':
       return { expected: 'true or false', documented: '`true` or `false`', value: null };
     case 'address': {
-      const orEmpty = definition.isEmptyAllowed === true ? ' or an empty text' : '';
+      const orEmpty = definition.isEmptyAllowed === true ? ' or an empty string' : '';
       const expected = `an address host:port${orEmpty}`;
       return { expected, documented: 'host:port', value: 'host:port' };
     }
@@ -77,51 +77,51 @@ export function typeWords(definition: SettingDefinition): TypeWords {
   }
 }
 
-/** The limits of a number as words that follow "a whole number", with its unit. */
-function rangeOf({ min, max, unit }: IntSetting): string {
-  const ofUnit = unit === undefined ? '' : ` of ${unit}`;
-  if (min !== undefined && max !== undefined) return `${ofUnit} from ${min} to ${max}`;
-  if (min !== undefined) return `${ofUnit}, at least ${min}`;
-  return max === undefined ? ofUnit : `${ofUnit}, at most ${max}`;
+/** Formats the unit and range of an integer setting, such as ` (seconds) from 1 to 60`. */
+function formatRange({ min, max, unit }: IntSetting): string {
+  const unitText = unit === undefined ? '' : ` (${unit})`;
+  if (min !== undefined && max !== undefined) return `${unitText} from ${min} to ${max}`;
+  if (min !== undefined) return `${unitText}, at least ${min}`;
+  return max === undefined ? unitText : `${unitText}, at most ${max}`;
 }
 
-const TRUE_WORDS: ReadonlySet<string> = new Set(['1', 'true', 'on', 'yes']);
-const FALSE_WORDS: ReadonlySet<string> = new Set(['0', 'false', 'off', 'no']);
+const TRUE_VALUES: ReadonlySet<string> = new Set(['1', 'true', 'on', 'yes']);
+const FALSE_VALUES: ReadonlySet<string> = new Set(['0', 'false', 'off', 'no']);
 
-/** Reads the words for true and false, in any case; undefined for any other text. */
-export function parseBoolWord(text: string): boolean | undefined {
+/** Parses a boolean such as `yes` or `off`, ignoring case. Returns `undefined` for any other text. */
+export function parseBoolean(text: string): boolean | undefined {
   const word = text.trim().toLowerCase();
-  if (TRUE_WORDS.has(word)) return true;
-  return FALSE_WORDS.has(word) ? false : undefined;
+  if (TRUE_VALUES.has(word)) return true;
+  return FALSE_VALUES.has(word) ? false : undefined;
 }
 
 function coerceString(definition: StringSetting, raw: unknown): string | undefined {
-  const isPlain = typeof raw === 'number' || typeof raw === 'boolean';
-  const text = isPlain ? String(raw) : raw;
+  const isScalar = typeof raw === 'number' || typeof raw === 'boolean';
+  const text = isScalar ? String(raw) : raw;
   if (typeof text !== 'string') return undefined;
   return text === '' && definition.isEmptyAllowed === false ? undefined : text;
 }
 
 function coerceInt({ min, max }: IntSetting, raw: unknown): number | undefined {
-  const value = wholeNumberOf(raw);
+  const value = parseInteger(raw);
   if (value === undefined || !Number.isSafeInteger(value)) return undefined;
   if (min !== undefined && value < min) return undefined;
   return max !== undefined && value > max ? undefined : value;
 }
 
-function wholeNumberOf(raw: unknown): number | undefined {
+function parseInteger(raw: unknown): number | undefined {
   if (typeof raw === 'number') return Math.round(raw);
   if (typeof raw === 'boolean') return raw ? 1 : 0;
   if (typeof raw !== 'string') return undefined;
   if (/^\s*[+-]?\d{1,16}\s*$/.test(raw)) return Number(raw);
-  const word = parseBoolWord(raw);
+  const word = parseBoolean(raw);
   return word === undefined ? undefined : Number(word);
 }
 
 function coerceBool(raw: unknown): boolean | undefined {
   if (typeof raw === 'boolean') return raw;
-  if (typeof raw === 'number') return parseBoolWord(String(raw));
-  return typeof raw === 'string' ? parseBoolWord(raw) : undefined;
+  if (typeof raw === 'number') return parseBoolean(String(raw));
+  return typeof raw === 'string' ? parseBoolean(raw) : undefined;
 }
 
 const ADDRESS = /^(\[[0-9A-Fa-f:.%]+\]|[^\s:[\],]+):(\d{1,5})$/;
@@ -149,7 +149,7 @@ function coerceList(_definition: ListSetting, raw: unknown): readonly string[] |
   return addresses;
 }
 
-// One comma at the end is tolerated, as in the lists that existing deployments pass.
+// Allow a trailing comma, which existing deployments pass.
 function splitCommas(text: string): readonly string[] {
   const parts = text.split(',');
   return parts.at(-1)?.trim() === '' ? parts.slice(0, -1) : parts;

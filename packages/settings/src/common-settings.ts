@@ -6,7 +6,7 @@ interface LogLevelSetting extends EnumSetting {
   readonly values: typeof LOG_LEVELS;
 }
 
-/** The settings that every program has besides its own. */
+/** Settings that all programs share. */
 export const COMMON_SETTINGS: {
   readonly log_level: LogLevelSetting;
   readonly shutdown_timeout: IntSetting & { readonly default: number };
@@ -16,8 +16,8 @@ export const COMMON_SETTINGS: {
     group: 'Process',
     default: 'info',
     values: LOG_LEVELS,
-    doc: 'Lines of this level and above go to stderr as JSON. `RUST_LOG` is read too, with the most verbose level in it.',
-    alias: { variable: 'RUST_LOG', parse: rustLogLevel },
+    doc: 'Minimum level of the JSON log lines written to stderr. `RUST_LOG` is also accepted; its most verbose level applies.',
+    alias: { variable: 'RUST_LOG', parse: parseRustLogLevel },
   },
   shutdown_timeout: {
     type: 'int',
@@ -26,12 +26,12 @@ export const COMMON_SETTINGS: {
     min: 0,
     max: 3_600_000,
     unit: 'milliseconds',
-    doc: 'How long a stopping program waits for work that still runs.',
+    doc: 'Maximum time to wait for in-flight work during shutdown.',
   },
 };
 
-/** All settings of a program by key: its own, then the common ones. */
-export function settingsOf(program: Program): ReadonlyMap<string, SettingDefinition> {
+/** Returns all settings of a program by key: its own, followed by the common ones. */
+export function getAllSettings(program: Program): ReadonlyMap<string, SettingDefinition> {
   return new Map<string, SettingDefinition>([
     ...Object.entries(program.settings),
     ...Object.entries(COMMON_SETTINGS),
@@ -48,10 +48,10 @@ const RUST_LEVELS: ReadonlyMap<string, (typeof LOG_LEVELS)[number]> = new Map([
 ]);
 
 /**
- * The most verbose level in a `RUST_LOG` filter such as `undermoon=info,server_proxy=debug`. Targets
- * are not told apart. Null when no level is in it.
+ * Returns the most verbose level in a `RUST_LOG` filter such as `undermoon=info,server_proxy=debug`, or `null` if
+ * it has none. Targets are ignored.
  */
-function rustLogLevel(filter: string): string | null {
+function parseRustLogLevel(filter: string): string | null {
   let most = -1;
   for (const directive of filter.split(',')) {
     const word = directive.slice(directive.lastIndexOf('=') + 1);

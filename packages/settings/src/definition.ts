@@ -1,24 +1,24 @@
 interface SettingCommon {
-  /** The heading of `--help` and of the documentation under which the setting is listed. */
+  /** The heading under which the setting appears in `--help` and the documentation. */
   readonly group: string;
-  /** One or two sentences for people, without the default and the limits, which are added. */
+  /** A short description. Omit the default and the range, which are appended automatically. */
   readonly doc: string;
-  /** The value is masked wherever settings or problems are shown. */
+  /** Masks the value in all output, including error messages. */
   readonly secret?: boolean;
-  /** Accepted so that existing files keep working; another value than the default is warned about. */
+  /** The setting is accepted for compatibility but ignored. A non-default value causes a warning. */
   readonly withoutEffect?: boolean;
-  /** What it means when the setting has no value; for settings whose default is null. */
+  /** Describes the behavior when no value is set. Only for settings whose default is `null`. */
   readonly unset?: string;
 }
 
-/** Free text; nothing is trimmed. */
+/** A string setting. Whitespace is not trimmed. */
 export interface StringSetting extends SettingCommon {
   readonly type: 'string';
   readonly default: string | null;
   readonly isEmptyAllowed?: boolean;
 }
 
-/** A whole number within limits. */
+/** An integer setting with an optional range. */
 export interface IntSetting extends SettingCommon {
   readonly type: 'int';
   readonly default: number | null;
@@ -27,33 +27,33 @@ export interface IntSetting extends SettingCommon {
   readonly unit?: string;
 }
 
-/** A switch. */
+/** A boolean setting. */
 export interface BoolSetting extends SettingCommon {
   readonly type: 'bool';
   readonly default: boolean;
 }
 
-/** `host:port`; IPv6 hosts are in brackets. The empty string means "none" where it is allowed. */
+/** A `host:port` setting. IPv6 hosts go in brackets. If allowed, an empty string means no address. */
 export interface AddressSetting extends SettingCommon {
   readonly type: 'address';
   readonly default: string | null;
   readonly isEmptyAllowed?: boolean;
-  /** An address to listen on, where port 0 stands for any free port. */
+  /** Marks a listen address, for which port 0 selects a free port. */
   readonly isListener?: boolean;
 }
 
-/** Addresses: a TOML array of strings, or one string with commas. May be empty. */
+/** A list of addresses, given as a TOML array or a comma-separated string. It may be empty. */
 export interface ListSetting extends SettingCommon {
   readonly type: 'list';
   readonly default: readonly string[];
 }
 
-/** One of a few words, in any case. */
+/** A setting with a fixed set of values, matched case-insensitively. */
 export interface EnumSetting extends SettingCommon {
   readonly type: 'enum';
   readonly default: string;
   readonly values: readonly string[];
-  /** A further variable that is read when `UNDERMOON_<KEY>` is not set; null leaves it aside. */
+  /** A fallback environment variable, used if `UNDERMOON_<KEY>` is unset. It is ignored if `parse` returns `null`. */
   readonly alias?: {
     readonly variable: string;
     readonly parse: (text: string) => string | null;
@@ -72,16 +72,16 @@ export type SettingDefinition =
 /** The settings of a program by key; keys are in lower case with underscores. */
 export type SettingDefinitions = Readonly<Record<string, SettingDefinition>>;
 
-/** The one table that a program's settings, flags, help text and documentation come from. */
+/** The definition from which a program's settings, flags, help text and documentation are derived. */
 export interface Program<D extends SettingDefinitions = SettingDefinitions> {
   /** The name of the command. */
   readonly name: string;
-  /** What the command does, in one sentence. */
+  /** A one-sentence description of the command. */
   readonly summary: string;
-  /** A usual name of its file, for texts. */
+  /** The conventional name of its configuration file, for use in messages. */
   readonly fileName: string;
   readonly settings: D;
-  /** Keys that earlier versions had; they are accepted silently and ignored. */
+  /** Keys from earlier versions that are silently ignored. */
   readonly obsolete: readonly string[];
 }
 
@@ -101,7 +101,7 @@ export type ValueOf<D extends SettingDefinition> = D extends { readonly type: 'i
         ? V
         : string | NullOf<D>;
 
-/** Where a value comes from. `name` is the flag, the variable or the path of the file. */
+/** The origin of a value. `name` is the flag, the environment variable or the file path. */
 export type SettingSource =
   | { readonly kind: 'flag' | 'environment' | 'file'; readonly name: string }
   | { readonly kind: 'default' };

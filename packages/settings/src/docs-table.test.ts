@@ -9,10 +9,10 @@ describe('settingsTable', () => {
 
   it('has a row for each setting, under the heading of its group', () => {
     expect(rows).toContain(
-      '| `slow_log_len` | number of entries from 1 to 1000000 | `1024` | How many slow commands are kept. |',
+      '| `slow_log_len` | integer (entries) from 1 to 1000000 | `1024` | How many slow commands are kept. |',
     );
     expect(rows).toContain(
-      '| `strategy` | `disabled`, `fixed` | `disabled` | How writes are batched. Accepted without effect. |',
+      '| `strategy` | `disabled`, `fixed` | `disabled` | How writes are batched. Accepted but ignored. |',
     );
     expect(rows).toContain(
       '| `announce_address` | host:port | the value of `address` | Its name for others. |',
@@ -22,7 +22,7 @@ describe('settingsTable', () => {
   });
 
   it('advises against secrets on command lines', () => {
-    expect(rows.join()).toContain('Rather use `UNDERMOON_PASSWORD` than a flag.');
+    expect(rows.join()).toContain('Prefer `UNDERMOON_PASSWORD` to the flag.');
   });
 
   it('pads its columns', () => {
@@ -36,7 +36,7 @@ describe('settingsTable', () => {
 describe('replaceSettingsTable', () => {
   const marks = '<!-- settings:sample -->\nold\n<!-- end of settings:sample -->';
 
-  it('replaces what stands between the marks and nothing else', () => {
+  it('replaces only the text between the markers', () => {
     const text = replaceSettingsTable(`before\n${marks}\nafter`, SAMPLE);
     expect(text).toBe(
       `before\n<!-- settings:sample -->\n\n${settingsTable(SAMPLE)}\n\n<!-- end of settings:sample -->\nafter`,
@@ -44,7 +44,7 @@ describe('replaceSettingsTable', () => {
     expect(replaceSettingsTable(text ?? '', SAMPLE)).toBe(text);
   });
 
-  it('says when the marks are missing', () => {
+  it('returns null if the markers are missing', () => {
     expect(replaceSettingsTable('nothing', SAMPLE)).toBeNull();
   });
 });

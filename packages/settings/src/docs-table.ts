@@ -1,26 +1,26 @@
-import { typeWords } from './coerce.ts';
-import { settingsOf } from './common-settings.ts';
+import { describeType } from './coerce.ts';
+import { getAllSettings } from './common-settings.ts';
 import type { Program, SettingDefinition } from './definition.ts';
-import { variableOf } from './environment.ts';
-import { defaultText } from './help.ts';
+import { toVariableName } from './environment.ts';
+import { formatDefault } from './help.ts';
 
-/** The documentation of a program's settings in Markdown: one table for each group. */
+/** Renders a program's settings as Markdown, with one table per group. */
 export function settingsTable(program: Program): string {
   const groups = new Map<string, string[][]>();
-  for (const [key, definition] of settingsOf(program)) {
+  for (const [key, definition] of getAllSettings(program)) {
     const rows = groups.get(definition.group) ?? [];
-    rows.push(rowOf(key, definition));
+    rows.push(formatRow(key, definition));
     groups.set(definition.group, rows);
   }
   const parts = [...groups].map(([group, rows]) => {
-    return `### ${program.name}: ${group}\n\n${markdownTable([HEADER, ...rows])}`;
+    return `### ${program.name}: ${group}\n\n${formatMarkdownTable([HEADER, ...rows])}`;
   });
   return parts.join('\n\n');
 }
 
 /**
- * The text with what stands between `<!-- settings:NAME -->` and `<!-- end of settings:NAME -->`
- * replaced by the program's tables. Null when the two marks are not in it.
+ * Replaces the text between `<!-- settings:NAME -->` and `<!-- end of settings:NAME -->` with the program's tables.
+ * @returns The updated Markdown, or `null` if a marker is missing.
  */
 export function replaceSettingsTable(markdown: string, program: Program): string | null {
   const begin = `<!-- settings:${program.name} -->`;
@@ -32,24 +32,24 @@ export function replaceSettingsTable(markdown: string, program: Program): string
   return `${head}\n\n${settingsTable(program)}\n\n${markdown.slice(to)}`;
 }
 
-const HEADER = ['Key', 'Type', 'Default', 'Meaning'];
+const HEADER = ['Key', 'Type', 'Default', 'Description'];
 
-function rowOf(key: string, definition: SettingDefinition): string[] {
-  const isWord = definition.default !== null && definition.secret !== true;
-  const usual = defaultText(definition);
-  const effect = definition.withoutEffect === true ? ' Accepted without effect.' : '';
+function formatRow(key: string, definition: SettingDefinition): string[] {
+  const isLiteral = definition.default !== null && definition.secret !== true;
+  const defaultValue = formatDefault(definition);
+  const effect = definition.withoutEffect === true ? ' Accepted but ignored.' : '';
   const secret =
-    definition.secret === true ? ` Rather use \`${variableOf(key)}\` than a flag.` : '';
+    definition.secret === true ? ` Prefer \`${toVariableName(key)}\` to the flag.` : '';
   return [
     `\`${key}\``,
-    typeWords(definition).documented,
-    isWord && usual !== 'none' ? `\`${usual}\`` : usual,
+    describeType(definition).documented,
+    isLiteral && defaultValue !== 'none' ? `\`${defaultValue}\`` : defaultValue,
     `${definition.doc}${effect}${secret}`,
   ].map((cell) => cell.replaceAll('|', '\\|'));
 }
 
-// Columns are padded as the repository's formatter pads them, so that it leaves the tables alone.
-function markdownTable(rows: readonly (readonly string[])[]): string {
+// Pad the columns the way the formatter does, so that it does not change the generated tables.
+function formatMarkdownTable(rows: readonly (readonly string[])[]): string {
   const widths = HEADER.map((_, column) =>
     Math.max(...rows.map((row) => row[column]?.length ?? 0)),
   );

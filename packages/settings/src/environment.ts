@@ -3,7 +3,7 @@ import type { SettingDefinition } from './definition.ts';
 /** Variables by name, as in `process.env`. */
 export type Environment = Readonly<Record<string, string | undefined>>;
 
-/** What the environment says: text by key, with the names as written, and the unknown variables. */
+/** The settings found in the environment, by key, and the names of unknown `UNDERMOON_*` variables. */
 export interface EnvironmentValues {
   readonly values: ReadonlyMap<string, { readonly name: string; readonly text: string }>;
   readonly unknown: readonly string[];
@@ -11,17 +11,16 @@ export interface EnvironmentValues {
 
 const PREFIX = 'UNDERMOON_';
 
-/** `backend_conn_num` is `UNDERMOON_BACKEND_CONN_NUM`. */
-export function variableOf(key: string): string {
+/** Converts a key such as `backend_conn_num` to `UNDERMOON_BACKEND_CONN_NUM`. */
+export function toVariableName(key: string): string {
   return PREFIX + key.toUpperCase();
 }
 
-// A Kubernetes service named undermoon-… puts such variables into every pod of its namespace.
+// Kubernetes injects these variables into every pod in the namespace of a service named undermoon-*.
 const SERVICE_LINK =
   /_(SERVICE_HOST|SERVICE_PORT(_\w+)?|PORT(_\d+_(TCP|UDP|SCTP)(_(PROTO|PORT|ADDR))?)?)$/;
 
-// Of the repository's start script, which passes its environment on, and of the command `undermoon`, whose
-// variables people set for a whole shell.
+// Variables of the start script and the `undermoon` CLI, which servers often inherit from the shell.
 const IGNORED: ReadonlySet<string> = new Set([
   'UNDERMOON_NODE',
   'UNDERMOON_BROKER',
@@ -29,8 +28,8 @@ const IGNORED: ReadonlySet<string> = new Set([
 ]);
 
 /**
- * Picks the variables of a program. Prefix and key are compared in any case; the usual spelling wins
- * where there are several. Obsolete keys and the variables of Kubernetes services are left aside.
+ * Reads a program's settings from the environment. Names are case-insensitive, and the uppercase spelling takes
+ * precedence. Obsolete keys and Kubernetes service variables are ignored.
  */
 export function readEnvironment(
   env: Environment,
@@ -45,7 +44,7 @@ export function readEnvironment(
     if (text === undefined || !upper.startsWith(PREFIX)) continue;
     const key = upper.slice(PREFIX.length).toLowerCase();
     if (settings.has(key)) {
-      if (!values.has(key) || name === variableOf(key)) values.set(key, { name, text });
+      if (!values.has(key) || name === toVariableName(key)) values.set(key, { name, text });
     } else if (!obsolete.includes(key) && !IGNORED.has(upper) && !SERVICE_LINK.test(upper)) {
       unknown.push(name);
     }

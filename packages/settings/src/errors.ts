@@ -1,4 +1,4 @@
-/** What can be wrong with a command line or with settings. */
+/** The stable `code` of a `SettingsError`. */
 export type SettingsErrorCode =
   | 'UNKNOWN_FLAG'
   | 'MISSING_FLAG_VALUE'
@@ -9,13 +9,13 @@ export type SettingsErrorCode =
   | 'INVALID_TOML'
   | 'INVALID_VALUE';
 
-/** One thing that is wrong, as a sentence that names the key and its source. Secrets are masked. */
+/** One validation problem. `text` names the key and its source, with secrets masked. */
 export interface SettingsProblem {
   readonly code: SettingsErrorCode;
   readonly text: string;
 }
 
-/** Refused settings. `problems` has at least one entry; the message has one line for each. */
+/** An invalid command line or configuration. The message has one line per entry of `problems`, which is never empty. */
 export class SettingsError extends Error {
   override readonly name = 'SettingsError';
   /** The code of the first problem. */

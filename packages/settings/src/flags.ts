@@ -1,53 +1,53 @@
-import { parseBoolWord } from './coerce.ts';
+import { parseBoolean } from './coerce.ts';
 import type { SettingDefinition } from './definition.ts';
 import { SettingsError } from './errors.ts';
-import { nearest } from './nearest.ts';
+import { findNearest } from './nearest.ts';
 
-/** What the command line asks for. */
+/** The action that the command line requests. */
 export type ProgramAction = 'run' | 'help' | 'version' | 'print-config';
 
-/** Switches that every program has and that are no settings: they say how this one run behaves. */
+/** Common flags that control a single run and cannot be set in the configuration file. */
 export interface RunSwitches {
   /** Prints the ready line as JSON. */
   readonly json: boolean;
-  /** Stops when stdin ends, which it does when the parent process is gone. */
+  /** Stops the program when stdin closes, which happens when the parent process exits. */
   readonly exitWithParent: boolean;
 }
 
-/** A command line, taken apart. Values of settings are still text. */
+/** A parsed command line. Setting values are still unvalidated strings. */
 export interface CommandLine {
   readonly action: ProgramAction;
   readonly switches: RunSwitches;
   readonly file: string | null;
-  /** Text by key. */
+  /** Raw values by setting key. */
   readonly values: ReadonlyMap<string, string>;
 }
 
-/** A flag that is no setting, with its help text. */
+/** A flag that is not a setting, and its help text. */
 export interface SwitchDefinition {
   readonly flag: string;
   readonly short?: string;
   readonly doc: string;
 }
 
-/** The flags that every program has besides its settings. */
+/** Flags that every program accepts in addition to its settings. */
 export const SWITCHES: readonly SwitchDefinition[] = [
-  { flag: '--help', short: '-h', doc: 'Show this text.' },
+  { flag: '--help', short: '-h', doc: 'Show this help.' },
   { flag: '--version', short: '-v', doc: 'Show the version.' },
-  { flag: '--print-config', doc: 'Print the settings in effect as TOML, with their sources.' },
+  { flag: '--print-config', doc: 'Print the effective settings and their sources as TOML.' },
   { flag: '--json', doc: 'Print the ready line as one JSON object.' },
-  { flag: '--exit-with-parent', doc: 'Stop when stdin ends, as it does when the parent is gone.' },
+  { flag: '--exit-with-parent', doc: 'Exit when stdin closes, as it does when the parent dies.' },
 ];
 
-/** `backend_conn_num` is `--backend-conn-num`. */
-export function flagOf(key: string): string {
+/** Converts a key such as `backend_conn_num` to `--backend-conn-num`. */
+export function toFlagName(key: string): string {
   return `--${key.replaceAll('_', '-')}`;
 }
 
 /**
- * Takes a command line apart. A value follows its flag as the next word or after `=`; a switch of
- * type bool may stand alone, and `--no-<key>` turns it off.
- * @throws SettingsError for flags that are unknown, repeated or without a value, and for a second file
+ * Parses a command line. A value is the next argument or follows `=`. Boolean flags need no value, and `--no-<key>`
+ * disables them.
+ * @throws SettingsError if a flag is unknown, repeated or lacks its value, or if more than one file is given
  */
 export function parseCommandLine(
   argv: readonly string[],
@@ -55,39 +55,39 @@ export function parseCommandLine(
 ): CommandLine {
   const reader = new CommandLineReader(settings);
   const end = argv.indexOf('--');
-  const words = end === -1 ? argv : argv.slice(0, end);
-  for (let index = 0; index < words.length; index++) {
-    index += reader.read(words[index] ?? '', words[index + 1]);
+  const args = end === -1 ? argv : argv.slice(0, end);
+  for (let index = 0; index < args.length; index++) {
+    index += reader.read(args[index] ?? '', args[index + 1]);
   }
-  if (end !== -1) for (const word of argv.slice(end + 1)) reader.readFile(word);
+  if (end !== -1) for (const arg of argv.slice(end + 1)) reader.readFile(arg);
   return reader.finish();
 }
 
 class CommandLineReader {
   readonly #settings: ReadonlyMap<string, SettingDefinition>;
-  readonly #keyOfFlag: ReadonlyMap<string, string>;
+  readonly #keysByFlag: ReadonlyMap<string, string>;
   readonly #values = new Map<string, string>();
   readonly #switches = new Set<string>();
   #file: string | null = null;
 
   constructor(settings: ReadonlyMap<string, SettingDefinition>) {
     this.#settings = settings;
-    this.#keyOfFlag = new Map([...settings.keys()].map((key) => [flagOf(key), key]));
+    this.#keysByFlag = new Map([...settings.keys()].map((key) => [toFlagName(key), key]));
   }
 
-  /** Reads one word; returns how many of the following words belong to it. */
-  read(word: string, next: string | undefined): number {
-    if (!word.startsWith('-') || word === '-') {
-      this.readFile(word);
+  /** Parses one argument and returns how many following arguments it consumed. */
+  read(arg: string, next: string | undefined): number {
+    if (!arg.startsWith('-') || arg === '-') {
+      this.readFile(arg);
       return 0;
     }
-    const equals = word.indexOf('=');
-    const flag = (equals === -1 ? word : word.slice(0, equals)).replaceAll('_', '-');
-    const inline = equals === -1 ? undefined : word.slice(equals + 1);
+    const equals = arg.indexOf('=');
+    const flag = (equals === -1 ? arg : arg.slice(0, equals)).replaceAll('_', '-');
+    const inline = equals === -1 ? undefined : arg.slice(equals + 1);
     if (inline === undefined && this.#readSwitch(flag)) return 0;
-    const key = this.#keyOfFlag.get(flag);
+    const key = this.#keysByFlag.get(flag);
     if (key !== undefined) return this.#readValue(key, inline, next);
-    const negated = this.#keyOfFlag.get(flag.replace(/^--no-/, '--'));
+    const negated = this.#keysByFlag.get(flag.replace(/^--no-/, '--'));
     if (inline === undefined && negated !== undefined && this.#isBool(negated)) {
       this.#put(negated, 'false');
       return 0;
@@ -95,12 +95,12 @@ class CommandLineReader {
     throw this.#unknown(flag);
   }
 
-  readFile(word: string): void {
-    if (this.#file !== null || word === '') {
-      const text = `unexpected argument ${JSON.stringify(word)}: the only argument is the file`;
+  readFile(arg: string): void {
+    if (this.#file !== null || arg === '') {
+      const text = `unexpected argument ${JSON.stringify(arg)}: expected at most one configuration file`;
       throw new SettingsError({ code: 'UNEXPECTED_ARGUMENT', text });
     }
-    this.#file = word;
+    this.#file = arg;
   }
 
   finish(): CommandLine {
@@ -132,13 +132,13 @@ class CommandLineReader {
       return 0;
     }
     if (this.#isBool(key)) {
-      const isWord = next !== undefined && parseBoolWord(next) !== undefined;
-      this.#put(key, isWord ? next : 'true');
-      return isWord ? 1 : 0;
+      const hasValue = next !== undefined && parseBoolean(next) !== undefined;
+      this.#put(key, hasValue ? next : 'true');
+      return hasValue ? 1 : 0;
     }
-    // A value may begin with one dash, as a negative number does; `=` allows any value.
+    // Allow a single leading dash for negative numbers. Use `=` for values that start with two.
     if (next === undefined || next.startsWith('--')) {
-      const text = `${flagOf(key)} needs a value`;
+      const text = `${toFlagName(key)} requires a value`;
       throw new SettingsError({ code: 'MISSING_FLAG_VALUE', text });
     }
     this.#put(key, next);
@@ -147,7 +147,7 @@ class CommandLineReader {
 
   #put(key: string, value: string): void {
     if (this.#values.has(key)) {
-      const text = `${flagOf(key)} is given twice`;
+      const text = `${toFlagName(key)} was specified more than once`;
       throw new SettingsError({ code: 'REPEATED_FLAG', text });
     }
     this.#values.set(key, value);
@@ -158,9 +158,9 @@ class CommandLineReader {
   }
 
   #unknown(flag: string): SettingsError {
-    const known = [...SWITCHES.map((entry) => entry.flag), ...this.#keyOfFlag.keys()];
-    const near = nearest(flag, known);
-    const hint = near === null ? '; --help lists the known ones' : `, did you mean ${near}?`;
+    const validFlags = [...SWITCHES.map((entry) => entry.flag), ...this.#keysByFlag.keys()];
+    const near = findNearest(flag, validFlags);
+    const hint = near === null ? '; see --help' : `, did you mean ${near}?`;
     return new SettingsError({ code: 'UNKNOWN_FLAG', text: `unknown flag ${flag}${hint}` });
   }
 }

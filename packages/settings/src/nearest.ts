@@ -1,7 +1,7 @@
 import { distance } from 'fastest-levenshtein';
 
-/** The candidate that `word` is most likely a slip of, or null when none is near. */
-export function nearest(word: string, candidates: Iterable<string>): string | null {
+/** Returns the candidate with the smallest edit distance to `word`, or `null` if none is close. */
+export function findNearest(word: string, candidates: Iterable<string>): string | null {
   let best: string | null = null;
   let bestDistance = Math.max(2, Math.floor(word.length / 3)) + 1;
   for (const candidate of candidates) {
@@ -14,8 +14,8 @@ export function nearest(word: string, candidates: Iterable<string>): string | nu
   return best;
 }
 
-/** `, did you mean <quote>x<quote>?` or nothing. */
+/** Formats a `, did you mean x?` hint, or returns an empty string if no candidate is close. */
 export function suggestion(word: string, candidates: Iterable<string>, quote: string): string {
-  const near = nearest(word, candidates);
+  const near = findNearest(word, candidates);
   return near === null ? '' : `, did you mean ${quote}${near}${quote}?`;
 }

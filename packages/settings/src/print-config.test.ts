@@ -15,7 +15,7 @@ describe('printConfig', () => {
       env: { UNDERMOON_REDIRECT: 'yes', UNDERMOON_PASSWORD: 'hush' },
       files: { 'a.toml': 'peers = "a:1,b:2"' },
     });
-    expect(text).toBe(`# Settings of sample in effect
+    expect(text).toBe(`# Effective settings of sample
 
 # Network
 address = "127.0.0.1:5299" # default
@@ -36,7 +36,7 @@ shutdown_timeout = 5000 # default
 `);
   });
 
-  it('leaves a secret with its default aside, so that the file means the same', () => {
+  it('comments out a secret that has its default value', () => {
     const program: Program = {
       ...SAMPLE,
       settings: { key: { ...SAMPLE.settings.password, default: 'usual' } },
@@ -45,7 +45,7 @@ shutdown_timeout = 5000 # default
     expect(text).toContain('\n# key = "********" # default\n');
   });
 
-  it('can be read again, whatever the values and the path are', () => {
+  it('produces TOML that can be read back, for any value and path', () => {
     const address = fc
       .tuple(fc.domain(), fc.integer({ min: 1, max: 65_535 }))
       .map((pair) => pair.join(':'));

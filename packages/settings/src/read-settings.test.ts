@@ -21,7 +21,7 @@ describe('precedence', () => {
   const env = { UNDERMOON_SLOW_LOG_LEN: '2', UNDERMOON_SLOWER_THAN: '2' };
   const settings = read({ files, env, argv: ['a.toml', '--slow-log-len', '1'] });
 
-  it('takes flags, then variables, then the file, then defaults', () => {
+  it('prefers flags, then variables, then the file, then defaults', () => {
     expect(settings.values).toMatchObject({
       slow_log_len: 1,
       slower_than: 2,
@@ -30,7 +30,7 @@ describe('precedence', () => {
     });
   });
 
-  it('tells where each value came from', () => {
+  it('reports the source of each value', () => {
     expect(settings.sources.get('slow_log_len')).toEqual({ kind: 'flag', name: '--slow-log-len' });
     expect(settings.sources.get('slower_than')).toEqual({
       kind: 'environment',
@@ -49,7 +49,7 @@ describe('precedence', () => {
 });
 
 describe('defaults', () => {
-  it('holds for everything that is not given', () => {
+  it('apply to every omitted setting', () => {
     expect(read({}).values).toEqual({
       address: '127.0.0.1:5299',
       announce_address: null,
@@ -66,7 +66,7 @@ describe('defaults', () => {
   });
 });
 
-describe('values that fit', () => {
+describe('valid values', () => {
   it.each([
     ['a TOML integer', 'slow_log_len = 7', 'slow_log_len', 7],
     ['a TOML float, rounded', 'slow_log_len = 7.5', 'slow_log_len', 8],
@@ -87,24 +87,24 @@ describe('values that fit', () => {
     ['an address that may be empty', 'fallback = ""', 'fallback', ''],
     ['a word of a list, in any case', 'strategy = "FIXED"', 'strategy', 'fixed'],
     ['a byte order mark', '\uFEFFslow_log_len = 7', 'slow_log_len', 7],
-  ])('takes %s', (_, toml, key, wanted) => {
+  ])('accepts %s', (_, toml, key, expected) => {
     const { values } = read({ argv: ['a.toml'], files: { 'a.toml': toml } });
-    expect(values).toHaveProperty(key, wanted);
+    expect(values).toHaveProperty(key, expected);
   });
 });
 
-describe('values that do not fit', () => {
+describe('invalid values', () => {
   it.each([
-    ['slow_log_len = "x"', 'a whole number of entries from 1 to 1000000, got "x"'],
-    ['slow_log_len = 0', 'a whole number of entries from 1 to 1000000, got 0'],
-    ['slow_log_len = 1_000_001', 'a whole number of entries from 1 to 1000000, got 1000001'],
-    ['slow_log_len = "1.5"', 'a whole number of entries from 1 to 1000000, got "1.5"'],
-    ['slow_log_len = ""', 'a whole number of entries from 1 to 1000000, got ""'],
-    ['slow_log_len = inf', 'a whole number of entries from 1 to 1000000, got Infinity'],
-    ['slow_log_len = [1]', 'a whole number of entries from 1 to 1000000, got the array [1]'],
-    ['slow_log_len = {}', 'a whole number of entries from 1 to 1000000, got a table'],
-    ['slow_log_len = 2020-01-01', 'a whole number of entries from 1 to 1000000, got a date'],
-    ['slower_than = "9007199254740993"', 'a whole number, got "9007199254740993"'],
+    ['slow_log_len = "x"', 'an integer (entries) from 1 to 1000000, got "x"'],
+    ['slow_log_len = 0', 'an integer (entries) from 1 to 1000000, got 0'],
+    ['slow_log_len = 1_000_001', 'an integer (entries) from 1 to 1000000, got 1000001'],
+    ['slow_log_len = "1.5"', 'an integer (entries) from 1 to 1000000, got "1.5"'],
+    ['slow_log_len = ""', 'an integer (entries) from 1 to 1000000, got ""'],
+    ['slow_log_len = inf', 'an integer (entries) from 1 to 1000000, got Infinity'],
+    ['slow_log_len = [1]', 'an integer (entries) from 1 to 1000000, got the array [1]'],
+    ['slow_log_len = {}', 'an integer (entries) from 1 to 1000000, got a table'],
+    ['slow_log_len = 2020-01-01', 'an integer (entries) from 1 to 1000000, got a date'],
+    ['slower_than = "9007199254740993"', 'an integer, got "9007199254740993"'],
     ['redirect = "2"', 'true or false, got "2"'],
     ['redirect = 2', 'true or false, got 2'],
     ['address = "nohost"', 'an address host:port, got "nohost"'],
@@ -113,18 +113,18 @@ describe('values that do not fit', () => {
     ['address = 80', 'an address host:port, got 80'],
     ['announce_address = ""', 'an address host:port, got ""'],
     ['announce_address = "a:0"', 'an address host:port, got "a:0"'],
-    ['fallback = "x"', 'an address host:port or an empty text, got "x"'],
+    ['fallback = "x"', 'an address host:port or an empty string, got "x"'],
     [
       'peers = "a:1,,b:2"',
       'addresses host:port, as an array or separated by commas, got "a:1,,b:2"',
     ],
     ['peers = [1]', 'addresses host:port, as an array or separated by commas, got the array [1]'],
     ['strategy = "other"', 'one of disabled, fixed, got "other"'],
-    ['password = ["secret"]', 'a text, got a value that is not shown'],
-  ])('refuses %s', (toml, wanted) => {
+    ['password = ["secret"]', 'a string, got a value that is not shown'],
+  ])('rejects %s', (toml, expected) => {
     const error = refusal({ argv: ['a.toml'], files: { 'a.toml': toml } });
     const key = toml.slice(0, toml.indexOf(' '));
-    expect(error.message).toBe(`invalid field ${key} (a.toml): expected ${wanted}`);
+    expect(error.message).toBe(`invalid field ${key} (a.toml): expected ${expected}`);
     expect(error.code).toBe('INVALID_VALUE');
   });
 
@@ -148,7 +148,7 @@ describe('values that do not fit', () => {
 });
 
 describe('the file', () => {
-  it('may be named without its ending', () => {
+  it('may be given without its extension', () => {
     const { values, sources } = read({
       argv: ['conf/a'],
       files: { 'conf/a.toml': 'redirect = 1' },
@@ -157,25 +157,25 @@ describe('the file', () => {
     expect(sources.get('redirect')).toEqual({ kind: 'file', name: 'conf/a.toml' });
   });
 
-  it('is named when it is missing', () => {
+  it('is reported if it is missing', () => {
     const error = refusal({ argv: ['a.toml'] });
     expect(error.code).toBe('FILE_NOT_FOUND');
-    expect(error.message).toBe('there is no file a.toml');
+    expect(error.message).toBe('file not found: a.toml');
   });
 
   it.each([
-    ['EISDIR', 'cannot read a.toml: it is a folder'],
+    ['EISDIR', 'cannot read a.toml: it is a directory'],
     ['EACCES', 'cannot read a.toml: permission denied'],
     ['ERR_ENCODING_INVALID_ENCODED_DATA', 'cannot read a.toml: it is not UTF-8 text'],
     ['EIO', 'cannot read a.toml: as told'],
-  ])('is named with the reason when reading fails with %s', (code, wanted) => {
+  ])('is reported with the reason if reading fails with %s', (code, expected) => {
     const readFile = (): string => {
       throw Object.assign(new Error('as told'), { code });
     };
-    expect(() => readSettings(SAMPLE, { argv: ['a.toml'], env: {}, readFile })).toThrow(wanted);
+    expect(() => readSettings(SAMPLE, { argv: ['a.toml'], env: {}, readFile })).toThrow(expected);
   });
 
-  it('is refused with line and column when it is torn, without showing its text', () => {
+  it('reports a syntax error by line and column, without quoting the content', () => {
     const toml = 'redirect = true\npassword = "hush-hush';
     const error = refusal({ argv: ['a.toml'], files: { 'a.toml': toml } });
     expect(error.code).toBe('INVALID_TOML');
@@ -188,7 +188,7 @@ describe('the file', () => {
 const warningsOf = (given: Given) => read(given).warnings.map(({ text }) => text);
 
 describe('warnings', () => {
-  it('tells of unknown keys with the nearest known one', () => {
+  it('reports unknown keys with a suggestion', () => {
     const files = { 'proxy.toml': 'adress = "a:1"\nzzzzzzzz = 1\n[table]\na = 1' };
     expect(warningsOf({ argv: ['proxy.toml'], files })).toEqual([
       'unknown key "adress" in proxy.toml, did you mean "address"?',
@@ -197,7 +197,7 @@ describe('warnings', () => {
     ]);
   });
 
-  it('tells of unknown variables with the nearest known one', () => {
+  it('reports unknown variables with a suggestion', () => {
     const env = { UNDERMOON_ADRESS: 'a:1', Undermoon_Zzzzzzzz: '1', OTHER: '1' };
     expect(warningsOf({ env })).toEqual([
       'unknown variable UNDERMOON_ADRESS, did you mean UNDERMOON_ADDRESS?',
@@ -205,7 +205,7 @@ describe('warnings', () => {
     ]);
   });
 
-  it('is silent about obsolete keys and the variables of Kubernetes services and of other commands', () => {
+  it('ignores obsolete keys and the variables of Kubernetes services and other commands', () => {
     const env = {
       UNDERMOON_AUTO_SELECT_CLUSTER: 'true',
       UNDERMOON_BROKER_SERVICE_HOST: '10.0.0.1',
@@ -220,7 +220,7 @@ describe('warnings', () => {
     expect(warningsOf({ env, files, argv: ['a.toml'] })).toEqual([]);
   });
 
-  it('tells of a setting without effect only when it is changed', () => {
+  it('reports an ignored setting only if it differs from the default', () => {
     expect(warningsOf({ argv: ['--strategy', 'fixed'] })).toEqual([
       'strategy has no effect in this version',
     ]);
@@ -229,7 +229,7 @@ describe('warnings', () => {
 });
 
 describe('variables', () => {
-  it('compares prefix and key in any case, and prefers the usual spelling', () => {
+  it('matches names case-insensitively and prefers uppercase', () => {
     expect(read({ env: { undermoon_Slower_than: '1' } }).values.slower_than).toBe(1);
     const env = {
       UNDERMOON_SLOWER_Than: '1',
@@ -257,19 +257,19 @@ describe('RUST_LOG', () => {
     expect(levelOf('off')).toBe('error');
   });
 
-  it('is left aside when it says nothing', () => {
+  it('is ignored if it contains no level', () => {
     expect(levelOf('undermoon=[{}]')).toBe('info');
     expect(levelOf('')).toBe('info');
   });
 
-  it('gives way to UNDERMOON_LOG_LEVEL', () => {
+  it('is overridden by UNDERMOON_LOG_LEVEL', () => {
     const env = { RUST_LOG: 'debug', UNDERMOON_LOG_LEVEL: 'error' };
     expect(read({ env }).values.log_level).toBe('error');
   });
 });
 
 describe('help and version', () => {
-  it('need neither a file nor right values', () => {
+  it('work without a readable file or valid values', () => {
     const given = { argv: ['missing.toml', '--help'], env: { UNDERMOON_REDIRECT: '?' } };
     expect(read(given).action).toBe('help');
     expect(read({ ...given, argv: ['--redirect=?', '-v'] }).action).toBe('version');

@@ -1,5 +1,5 @@
-import { coerce, typeWords } from './coerce.ts';
-import { settingsOf } from './common-settings.ts';
+import { coerce, describeType } from './coerce.ts';
+import { getAllSettings } from './common-settings.ts';
 import type {
   Program,
   SettingDefinition,
@@ -7,29 +7,29 @@ import type {
   SettingSource,
   SettingValue,
 } from './definition.ts';
-import { type Environment, readEnvironment, variableOf } from './environment.ts';
+import { type Environment, readEnvironment, toVariableName } from './environment.ts';
 import { SettingsError, type SettingsProblem } from './errors.ts';
-import { flagOf, parseCommandLine, type ProgramAction, type RunSwitches } from './flags.ts';
+import { toFlagName, parseCommandLine, type ProgramAction, type RunSwitches } from './flags.ts';
 import { suggestion } from './nearest.ts';
 import type { SettingValues } from './setting-values.ts';
-import { showRaw } from './show-value.ts';
+import { formatRawValue } from './show-value.ts';
 import { type ReadFile, readTomlFile, type TomlFile } from './toml-file.ts';
 
-/** Everything that settings are read from. Nothing else is looked at. */
+/** The inputs of `readSettings`, which accesses no global state. */
 export interface SettingsInput {
-  /** The words after the program's name. */
+  /** The arguments after the program name. */
   readonly argv: readonly string[];
   readonly env: Environment;
   readonly readFile: ReadFile;
 }
 
-/** Something that is probably a mistake but does not keep the program from running. */
+/** A probable mistake in the configuration that does not prevent startup. */
 export interface SettingsWarning {
   readonly code: 'UNKNOWN_KEY' | 'UNKNOWN_VARIABLE' | 'NO_EFFECT';
   readonly text: string;
 }
 
-/** A program's settings, checked, with where each came from. */
+/** A program's validated settings and their sources. */
 export interface Settings<D extends SettingDefinitions> {
   readonly action: ProgramAction;
   readonly switches: RunSwitches;
@@ -45,16 +45,16 @@ interface Candidate {
 }
 
 /**
- * Reads a program's settings: flags win over variables, variables over the file, the file over the
- * defaults. Every given value is checked, also one that another source overrides.
- * With the action `help` or `version` only the command line is read, and the values are the defaults.
- * @throws SettingsError with all wrong values at once
+ * Reads a program's settings. The precedence is flags, environment variables, the file, then defaults. Overridden
+ * values are validated too. For the actions `help` and `version`, only the command line is parsed and all values
+ * are defaults.
+ * @throws SettingsError listing every invalid value
  */
 export function readSettings<D extends SettingDefinitions>(
   program: Program<D>,
   input: SettingsInput,
 ): Settings<D> {
-  const definitions = settingsOf(program);
+  const definitions = getAllSettings(program);
   const line = parseCommandLine(input.argv, definitions);
   const needsValues = line.action === 'run' || line.action === 'print-config';
   const env = needsValues ? input.env : {};
@@ -68,14 +68,14 @@ export function readSettings<D extends SettingDefinitions>(
     const candidates: Candidate[] = [];
     const flag = needsValues ? line.values.get(key) : undefined;
     if (flag !== undefined) {
-      candidates.push({ source: { kind: 'flag', name: flagOf(key) }, raw: flag });
+      candidates.push({ source: { kind: 'flag', name: toFlagName(key) }, raw: flag });
     }
     const variable = variables.values.get(key);
     if (variable !== undefined) {
       const source: SettingSource = { kind: 'environment', name: variable.name };
       candidates.push({ source, raw: variable.text });
     }
-    candidates.push(...aliasOf(definition, env), ...fromFile(key, file));
+    candidates.push(...readAlias(definition, env), ...fromFile(key, file));
     const chosen = choose(key, definition, candidates, problems);
     values.set(key, chosen.value);
     sources.set(key, chosen.source);
@@ -85,19 +85,19 @@ export function readSettings<D extends SettingDefinitions>(
   return {
     action: line.action,
     switches: line.switches,
-    // Each value was brought to the type of its definition above.
+    // Each value was coerced to the type of its definition above.
     // oxlint-disable-next-line typescript/no-unsafe-type-assertion
     values: Object.fromEntries(values) as SettingValues<D>,
     sources,
     warnings: [
-      ...unknownKeys(file, definitions, program),
-      ...unknownVariables(variables.unknown, definitions),
+      ...findUnknownKeys(file, definitions, program),
+      ...findUnknownVariables(variables.unknown, definitions),
       ...withoutEffect(definitions, values),
     ],
   };
 }
 
-function aliasOf(definition: SettingDefinition, env: Environment): readonly Candidate[] {
+function readAlias(definition: SettingDefinition, env: Environment): readonly Candidate[] {
   if (definition.type !== 'enum' || definition.alias === undefined) return [];
   const name = definition.alias.variable;
   const text = env[name];
@@ -121,8 +121,8 @@ function choose(
     const value = coerce(definition, raw);
     if (value === undefined) {
       const where = source.kind === 'default' ? '' : ` (${source.name})`;
-      const { expected } = typeWords(definition);
-      const text = `invalid field ${key}${where}: expected ${expected}, got ${showRaw(definition, raw)}`;
+      const { expected } = describeType(definition);
+      const text = `invalid field ${key}${where}: expected ${expected}, got ${formatRawValue(definition, raw)}`;
       problems.push({ code: 'INVALID_VALUE', text });
     } else {
       chosen ??= { value, source };
@@ -131,7 +131,7 @@ function choose(
   return chosen ?? { value: definition.default, source: { kind: 'default' } };
 }
 
-function unknownKeys(
+function findUnknownKeys(
   file: TomlFile | null,
   definitions: ReadonlyMap<string, SettingDefinition>,
   program: Program,
@@ -145,23 +145,23 @@ function unknownKeys(
     }));
 }
 
-function unknownVariables(
+function findUnknownVariables(
   names: readonly string[],
   definitions: ReadonlyMap<string, SettingDefinition>,
 ): readonly SettingsWarning[] {
-  const known = [...definitions.keys()].map(variableOf);
+  const validNames = [...definitions.keys()].map(toVariableName);
   return names.map((name) => ({
     code: 'UNKNOWN_VARIABLE',
-    text: `unknown variable ${name}${nearVariable(name, known)}`,
+    text: `unknown variable ${name}${suggestVariable(name, validNames)}`,
   }));
 }
 
-// The shared prefix would make every two names look near, so only what follows it is compared.
-function nearVariable(name: string, known: readonly string[]): string {
-  const prefixLength = variableOf('').length;
-  const rests = known.map((variable) => variable.slice(prefixLength));
+// Compare without the shared prefix, which would make all names look similar.
+function suggestVariable(name: string, validNames: readonly string[]): string {
+  const prefixLength = toVariableName('').length;
+  const rests = validNames.map((variable) => variable.slice(prefixLength));
   const hint = suggestion(name.slice(prefixLength), rests, '');
-  return hint.replace('did you mean ', `did you mean ${variableOf('')}`);
+  return hint.replace('did you mean ', `did you mean ${toVariableName('')}`);
 }
 
 function withoutEffect(
@@ -169,8 +169,8 @@ function withoutEffect(
   values: ReadonlyMap<string, SettingValue>,
 ): readonly SettingsWarning[] {
   return [...definitions]
-    .filter(([key, { withoutEffect: has, default: usual }]) => {
-      return has === true && JSON.stringify(values.get(key)) !== JSON.stringify(usual);
+    .filter(([key, { withoutEffect: has, default: defaultValue }]) => {
+      return has === true && JSON.stringify(values.get(key)) !== JSON.stringify(defaultValue);
     })
     .map(([key]) => ({ code: 'NO_EFFECT', text: `${key} has no effect in this version` }));
 }

@@ -2,21 +2,21 @@ import { parse, TomlError } from 'smol-toml';
 
 import { SettingsError } from './errors.ts';
 
-/** Reads a whole file as text. Throws an error with a Node.js code such as `ENOENT` when it cannot. */
+/** Reads a file as text. Throws an error with a Node.js code such as `ENOENT` on failure. */
 export type ReadFile = (path: string) => string;
 
-/** The top level of a TOML file, with the path under which it was found. */
+/** The top-level values of a TOML file, and its resolved path. */
 export interface TomlFile {
   readonly path: string;
   readonly values: ReadonlyMap<string, unknown>;
 }
 
 /**
- * Reads a TOML file; the ending `.toml` may be left off.
- * @throws SettingsError when the file is missing, unreadable or not TOML
+ * Reads a TOML file. The `.toml` extension may be omitted.
+ * @throws SettingsError if the file is missing, unreadable or invalid
  */
 export function readTomlFile(path: string, readFile: ReadFile): TomlFile {
-  const found = readEither(path, readFile);
+  const found = readWithOptionalExtension(path, readFile);
   const text = found.text.startsWith('\uFEFF') ? found.text.slice(1) : found.text;
   try {
     return { path: found.path, values: new Map(Object.entries(parse(text))) };
@@ -26,33 +26,36 @@ export function readTomlFile(path: string, readFile: ReadFile): TomlFile {
   }
 }
 
-function readEither(path: string, readFile: ReadFile): { path: string; text: string } {
+function readWithOptionalExtension(
+  path: string,
+  readFile: ReadFile,
+): { path: string; text: string } {
   for (const candidate of path.endsWith('.toml') ? [path] : [path, `${path}.toml`]) {
     try {
       return { path: candidate, text: readFile(candidate) };
     } catch (error) {
-      const code = codeOf(error);
+      const code = getErrorCode(error);
       if (code === 'ENOENT') continue;
-      const text = `cannot read ${candidate}: ${reasonOf(code, error)}`;
+      const text = `cannot read ${candidate}: ${describeReadError(code, error)}`;
       throw new SettingsError({ code: 'FILE_UNREADABLE', text });
     }
   }
-  throw new SettingsError({ code: 'FILE_NOT_FOUND', text: `there is no file ${path}` });
+  throw new SettingsError({ code: 'FILE_NOT_FOUND', text: `file not found: ${path}` });
 }
 
-function codeOf(error: unknown): string | undefined {
+function getErrorCode(error: unknown): string | undefined {
   if (!(error instanceof Error) || !('code' in error)) return undefined;
   return typeof error.code === 'string' ? error.code : undefined;
 }
 
-function reasonOf(code: string | undefined, error: unknown): string {
-  if (code === 'EISDIR') return 'it is a folder';
+function describeReadError(code: string | undefined, error: unknown): string {
+  if (code === 'EISDIR') return 'it is a directory';
   if (code === 'EACCES') return 'permission denied';
   if (code === 'ERR_ENCODING_INVALID_ENCODED_DATA') return 'it is not UTF-8 text';
   return error instanceof Error ? error.message : String(error);
 }
 
-// The parser's own message goes on with the lines around the fault, which may hold a password.
+// Keep only the first line of the parser's message. The rest quotes the file, which may contain a password.
 function invalidToml(path: string, error: TomlError): SettingsError {
   const [firstLine = ''] = error.message.split('\n');
   const reason = firstLine.replace(/^Invalid TOML document: /, '');

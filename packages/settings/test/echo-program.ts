@@ -1,4 +1,4 @@
-// A whole program around a small server, for the tests of a process from start to exit.
+// A complete program around a small server, for testing the process lifecycle.
 import { createServer, type Server, type Socket } from 'node:net';
 
 import type { Program } from '../src/index.ts';

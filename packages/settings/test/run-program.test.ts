@@ -23,8 +23,8 @@ async function connectTo(readyLine: string): Promise<Socket> {
   return socket;
 }
 
-describe('a program that runs', () => {
-  it('says where it listens, warns, and stops with 0 on SIGTERM', async () => {
+describe('a running program', () => {
+  it('prints its address and warnings, and exits with code 0 on SIGTERM', async () => {
     const program = start();
     expect(await program.firstLine).toMatch(/^echo listening on 127\.0\.0\.1:\d+$/);
     program.kill('SIGTERM');
@@ -40,7 +40,7 @@ describe('a program that runs', () => {
     expect(others.join()).not.toContain('"level":"warn"');
   });
 
-  it('says so as JSON, and stops with 0 on SIGINT', async () => {
+  it('prints the ready line as JSON, and exits with code 0 on SIGINT', async () => {
     const program = start('--json');
     const line = await program.firstLine;
     const address = /127\.0\.0\.1:\d+/.exec(line)?.[0];
@@ -49,23 +49,23 @@ describe('a program that runs', () => {
     expect((await program.ended).code).toBe(0);
   });
 
-  it('stops with 0 when the server asks for it', async () => {
+  it('exits with code 0 when the server requests a shutdown', async () => {
     const program = start();
     const socket = await connectTo(await program.firstLine);
     socket.end('shutdown');
     expect((await program.ended).code).toBe(0);
   });
 
-  it('exits with 1 when the server cannot go on', async () => {
+  it('exits with code 1 on a fatal server error', async () => {
     const program = start();
     const socket = await connectTo(await program.firstLine);
     socket.end('fail');
     const { code, stderr } = await program.ended;
     expect(code).toBe(1);
-    expect(stderr).toMatch(/"level":"error".*"message":"out of order".*"msg":"the server failed"/);
+    expect(stderr).toMatch(/"level":"error".*"message":"out of order".*"msg":"server failed"/);
   });
 
-  it('waits for running work only up to the deadline', async () => {
+  it('waits for in-flight work only until the deadline', async () => {
     const program = start('--shutdown-timeout', '50');
     const socket = await connectTo(await program.firstLine);
     program.kill('SIGTERM');
@@ -82,7 +82,7 @@ describe('a program that runs', () => {
     program.kill('SIGTERM');
     const { code, stderr } = await program.ended;
     expect(code).toBe(1);
-    expect(stderr).toContain('"reason":"SIGTERM","msg":"stopped without waiting for running work"');
+    expect(stderr).toContain('"reason":"SIGTERM","msg":"forced shutdown; in-flight work aborted"');
   });
 
   it('is destroyed when closing gets stuck, and exits with 1', async () => {
@@ -91,24 +91,24 @@ describe('a program that runs', () => {
     program.kill('SIGTERM');
     const { code, stderr } = await program.ended;
     expect(code).toBe(1);
-    expect(stderr).toContain('the shutdown deadline passed');
+    expect(stderr).toContain('shutdown timed out');
   });
 
-  it('stops with 0 while it is still starting', async () => {
+  it('exits with code 0 when stopped during startup', async () => {
     const program = start('--slow');
     expect(await program.firstLine).toBe('starting');
     program.kill('SIGTERM');
     expect(await program.ended).toMatchObject({ code: 0, stdout: 'starting\n' });
   });
 
-  it('stops with 0 when stdin ends, if asked to follow its parent', async () => {
+  it('exits with code 0 when stdin closes with --exit-with-parent', async () => {
     const program = start('--exit-with-parent');
     await program.firstLine;
     program.endInput();
     expect((await program.ended).code).toBe(0);
   });
 
-  it('does not care about stdin otherwise', async () => {
+  it('ignores stdin without --exit-with-parent', async () => {
     const program = start();
     program.endInput();
     const socket = await connectTo(await program.firstLine);
@@ -121,8 +121,8 @@ describe('a program that runs', () => {
   });
 });
 
-describe('a program that does not run', () => {
-  it('names a taken address and exits with 1', async () => {
+describe('a program that does not start', () => {
+  it('reports an address in use and exits with code 1', async () => {
     await using taken = await takePort();
     const { port } = taken;
     const { code, stdout, stderr } = await start('--address', `127.0.0.1:${port}`).ended;
@@ -130,15 +130,15 @@ describe('a program that does not run', () => {
     expect(stderr).toContain(`echo: cannot listen on 127.0.0.1:${port}: address already in use\n`);
   });
 
-  it('names an address of another machine and exits with 1', async () => {
+  it('reports a non-local address and exits with code 1', async () => {
     const { code, stderr } = await start('--address', '192.0.2.1:23000').ended;
     expect(code).toBe(1);
     expect(stderr).toContain(
-      'echo: cannot listen on 192.0.2.1:23000: this machine does not have that address\n',
+      'echo: cannot listen on 192.0.2.1:23000: address not available on this machine\n',
     );
   });
 
-  it('names wrong settings and exits with 2', async () => {
+  it('reports invalid settings and exits with code 2', async () => {
     const { code, stderr } = await start('--address=x', '--stuck=maybe').ended;
     expect(code).toBe(2);
     expect(stderr).toBe(
@@ -147,18 +147,21 @@ describe('a program that does not run', () => {
     );
   });
 
-  it('names a folder given as its file and exits with 2', async () => {
+  it('reports a directory given as the file and exits with code 2', async () => {
     const { code, stderr } = await start('/').ended;
-    expect({ code, stderr }).toEqual({ code: 2, stderr: 'echo: cannot read /: it is a folder\n' });
+    expect({ code, stderr }).toEqual({
+      code: 2,
+      stderr: 'echo: cannot read /: it is a directory\n',
+    });
   });
 
-  it('reports options that the library refuses, and exits with 2', async () => {
+  it('reports options that the library rejects and exits with code 2', async () => {
     const { code, stderr } = await start('--refuse=option').ended;
     expect(code).toBe(2);
     expect(stderr).toContain('echo: bad option\n');
   });
 
-  it('does not hide a bug as a refusal', async () => {
+  it('does not report a bug as invalid settings', async () => {
     const { code, stderr } = await start('--refuse=bug').ended;
     expect(code).toBe(1);
     expect(stderr).toContain('TypeError: a bug');

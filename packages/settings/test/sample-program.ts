@@ -64,11 +64,11 @@ export const SAMPLE: Program<typeof SAMPLE_SETTINGS> = {
 export interface Given {
   readonly argv?: readonly string[];
   readonly env?: Readonly<Record<string, string>>;
-  /** Files by path. */
+  /** File contents by path. */
   readonly files?: Readonly<Record<string, string>>;
 }
 
-/** The input for `readSettings` out of what a test gives. */
+/** Builds the input for `readSettings` from a test's arguments. */
 export function inputOf({ argv = [], env = {}, files = {} }: Given): {
   argv: readonly string[];
   env: Readonly<Record<string, string>>;

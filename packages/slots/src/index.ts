@@ -1,6 +1,6 @@
 export { crc16 } from './crc16.ts';
-export { keySlot, keySlotOf } from './key-slot.ts';
-export { slotOfName } from './name-slot.ts';
+export { keySlot, stringKeySlot } from './key-slot.ts';
+export { latin1KeySlot } from './name-slot.ts';
 export { parseSlotId, SLOT_COUNT } from './slot-id.ts';
 export type { SlotId } from './slot-id.ts';
 export {

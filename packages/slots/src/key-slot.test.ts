@@ -1,11 +1,11 @@
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { crc16 } from './crc16.ts';
-import { keySlot, keySlotOf } from './key-slot.ts';
+import { keySlot, stringKeySlot } from './key-slot.ts';
 
 const encode = (text: string): Uint8Array => new TextEncoder().encode(text);
 
-describe('keySlotOf', () => {
+describe('stringKeySlot', () => {
   it.each([
     ['a', 15_495],
     ['b', 3300],
@@ -24,7 +24,7 @@ describe('keySlotOf', () => {
     ['{}xxxxx', 4938],
     ['{', 4092],
   ])('%j is in slot %d', (key, slot) => {
-    expect(keySlotOf(key)).toBe(slot);
+    expect(stringKeySlot(key)).toBe(slot);
   });
 
   it('hashes the entire key if the closing brace comes first', () => {
@@ -33,16 +33,16 @@ describe('keySlotOf', () => {
   });
 
   it('hashes UTF-8 bytes, not code units', () => {
-    expect(keySlotOf('schlüssel')).toBe(keySlot(encode('schlüssel'), 0, 10));
+    expect(stringKeySlot('schlüssel')).toBe(keySlot(encode('schlüssel'), 0, 10));
   });
 });
 
 describe('keySlot', () => {
   it('ignores bytes outside the range', () => {
     const frame = encode('{x}foo{y}');
-    expect(keySlot(frame, 3, 6)).toBe(keySlotOf('foo'));
+    expect(keySlot(frame, 3, 6)).toBe(stringKeySlot('foo'));
     const open = encode('{bar}');
-    expect(keySlot(open, 0, 4)).toBe(keySlotOf('{bar'));
+    expect(keySlot(open, 0, 4)).toBe(stringKeySlot('{bar'));
   });
 
   it("maps all keys with the same hash tag to the tag's slot", () => {
@@ -50,7 +50,7 @@ describe('keySlot', () => {
     const before = fc.string().filter((text) => !text.includes('{'));
     fc.assert(
       fc.property(before, tag, fc.string(), (prefix, name, suffix) => {
-        expect(keySlotOf(`${prefix}{${name}}${suffix}`)).toBe(keySlotOf(name));
+        expect(stringKeySlot(`${prefix}{${name}}${suffix}`)).toBe(stringKeySlot(name));
       }),
     );
   });
@@ -60,7 +60,7 @@ describe('keySlot', () => {
       fc.property(fc.stringMatching(/^[ab{}]{0,12}$/), (text) => {
         const tag = /^[^{]*\{([^}]+)\}/.exec(text)?.[1] ?? text;
         const bytes = encode(tag);
-        expect(keySlotOf(text)).toBe(crc16(bytes, 0, bytes.length) % 16_384);
+        expect(stringKeySlot(text)).toBe(crc16(bytes, 0, bytes.length) % 16_384);
       }),
     );
   });

@@ -14,7 +14,7 @@ export function keySlot(bytes: Uint8Array, start: number, end: number): SlotId {
 }
 
 /** Computes the hash slot of a string key, encoded as UTF-8. It allocates, so use `keySlot` on hot paths. */
-export function keySlotOf(key: string): SlotId {
+export function stringKeySlot(key: string): SlotId {
   const bytes = new TextEncoder().encode(key);
   return keySlot(bytes, 0, bytes.length);
 }

@@ -3,6 +3,6 @@ import { keySlot } from './key-slot.ts';
 import type { SlotId } from './slot-id.ts';
 
 /** Computes the hash slot of a key or channel whose bytes are stored as a latin1 string. */
-export function slotOfName(name: string): SlotId {
+export function latin1KeySlot(name: string): SlotId {
   return keySlot(Buffer.from(name, 'latin1'), 0, name.length);
 }

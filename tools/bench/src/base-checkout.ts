@@ -5,13 +5,13 @@ import path from 'node:path';
 import { onProcessExit } from '@undermoon/testkit';
 import { REPOSITORY } from './programs.ts';
 
-/** A commit checked out beside this one, with its dependencies. */
+/** A temporary checkout of another commit, with dependencies installed. */
 export interface BaseCheckout {
   readonly folder: string;
   remove(): void;
 }
 
-/** Checks out a commit in a temporary folder. Throws when git does not know it. */
+/** Checks out a commit in a temporary directory. Throws if `ref` does not exist. */
 export function checkOut(ref: string): BaseCheckout {
   const folder = path.join(mkdtempSync(path.join(tmpdir(), 'undermoon-bench-base-')), 'base');
   const git = (...args: readonly string[]): void => {
@@ -22,7 +22,7 @@ export function checkOut(ref: string): BaseCheckout {
     rmSync(path.dirname(folder), { recursive: true, force: true });
   });
   git('worktree', 'add', '--detach', '--quiet', folder, ref);
-  const forget = onProcessExit(remove);
+  const unregister = onProcessExit(remove);
   execFileSync('pnpm', ['install', '--frozen-lockfile', '--prefer-offline'], {
     cwd: folder,
     stdio: ['ignore', 'ignore', 'inherit'],
@@ -30,7 +30,7 @@ export function checkOut(ref: string): BaseCheckout {
   return {
     folder,
     remove: () => {
-      forget();
+      unregister();
       remove();
     },
   };

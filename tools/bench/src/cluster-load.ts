@@ -5,34 +5,34 @@ import { LatencyHistogram } from './latency-histogram.ts';
 const READ_BYTES = 64 * 1024;
 const COMMANDS = 16_384;
 const MINUS = 0x2d;
-const TEXTS_MAX = 5;
+const ERROR_SAMPLES_MAX = 5;
 const ASKING = encodeCommand(['ASKING']);
 const OK_BYTES = '+OK\r\n'.length;
 
-/** What clients saw in a span of time. */
-export interface LoadFigures {
+/** Client-side statistics for one interval. */
+export interface LoadStats {
   readonly rps: number;
   readonly p99Ms: number;
   readonly longestMs: number;
-  /** All but the one `MOVED` with which a request finds the new owner of its slot. */
+  /** Redirections other than the single `MOVED` that points a request to a slot's new owner. */
   readonly extraRedirections: number;
   readonly errors: number;
-  /** Some of the errors, for people. */
+  /** The first few error messages. */
   readonly errorTexts: readonly string[];
 }
 
-/** A request that is sent again and again, with the slot of its key. */
+/** A pre-encoded request and the slot of its key. */
 interface Request {
   readonly slot: number;
   readonly bytes: Buffer;
 }
 
 /**
- * Clients of a cluster that send one command after another, as fast as they are answered: four GET and a SET. They share what they
- * know about slots, as those of one program do, and learn it from redirections.
+ * Closed-loop cluster clients that send GET and SET at a ratio of 4:1. They share one slot map, as the connections
+ * of one application would, and update it from redirections.
  */
 export class ClusterLoad {
-  /** Resolves when a slot has another owner than at the beginning. */
+  /** Resolves on the first `MOVED`. */
   readonly firstRedirection: Promise<void>;
   #onRedirection: () => void = () => undefined;
   readonly #owners: string[];
@@ -43,17 +43,17 @@ export class ClusterLoad {
   #errors: string[] = [];
   #errorCount = 0;
   #extraRedirections = 0;
-  /** How long a client rests between two requests; 0: it never does. */
+  /** Minimum time between two requests of a client, or 0 for no rate limit. */
   #intervalMs = 0;
   readonly #resting = new Set<LoadClient>();
   readonly #timer = setInterval(() => this.#wake(), 1);
 
   constructor(options: {
     readonly clients: number;
-    /** A key of some slot. */
+    /** Returns a random key and its slot. */
     readonly randomKey: () => { readonly slot: number; readonly key: string };
     readonly valueBytes: number;
-    /** For each slot, the proxy that has it. */
+    /** Proxy address for each slot. */
     readonly owners: readonly string[];
   }) {
     const value = 'v'.repeat(options.valueBytes);
@@ -70,8 +70,8 @@ export class ClusterLoad {
     for (const client of this.#clients) client.next();
   }
 
-  /** What has happened since the last call. */
-  take(): LoadFigures {
+  /** Returns the statistics since the previous call and resets them. */
+  take(): LoadStats {
     const seconds = (performance.now() - this.#since) / 1000;
     const figures = {
       rps: this.#latencies.count / seconds,
@@ -89,7 +89,7 @@ export class ClusterLoad {
     return figures;
   }
 
-  /** From now on all clients together send so many requests per second, as far as they are answered. */
+  /** Limits the combined request rate of all clients. */
   limitTo(requestsPerSecond: number): void {
     this.#intervalMs = (1000 * this.#clients.length) / requestsPerSecond;
   }
@@ -99,7 +99,7 @@ export class ClusterLoad {
     for (const client of this.#clients) client.stop();
   }
 
-  /** Whether this client may send its next request now; otherwise it is called when it may. */
+  /** Returns `true` if the client may send now. Otherwise schedules it to try again. */
   isDue(client: LoadClient, lastMs: number): boolean {
     if (performance.now() - lastMs >= this.#intervalMs) return true;
     this.#resting.add(client);
@@ -137,18 +137,18 @@ export class ClusterLoad {
 
   onError(text: string): void {
     this.#errorCount += 1;
-    if (this.#errors.length < TEXTS_MAX) this.#errors.push(text);
+    if (this.#errors.length < ERROR_SAMPLES_MAX) this.#errors.push(text);
   }
 }
 
-/** One client, with a connection to each proxy that it needs. */
+/** A client with one lazily opened connection per proxy. */
 class LoadClient {
   readonly #load: ClusterLoad;
   readonly #sockets = new Map<string, Socket>();
   #request: Request;
   #sentAt = 0;
   #isRedirected = false;
-  /** What is still to come of the reply to ASKING. */
+  /** Remaining bytes of the ASKING reply to skip. */
   #skippedBytes = 0;
   #isOver = false;
 
@@ -192,8 +192,8 @@ class LoadClient {
         this.#skippedBytes -= from;
         if (from === count) return true;
         const isError = !replies.isActive && buffer[from] === MINUS;
-        // There is one request under way, so all bytes belong to its reply.
-        if (replies.feed(buffer, from, count) < 0) this.#fail(owner, 'not of the Redis protocol');
+        // Only one request is in flight, so all bytes belong to its reply.
+        if (replies.feed(buffer, from, count) < 0) this.#fail(owner, 'invalid RESP reply');
         else if (!replies.isActive)
           this.#take(isError ? buffer.toString('latin1', from, count) : null);
         return true;

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { parseCommandLine } from './command-line.ts';
 
-it('tells the runs apart', () => {
+it('parses each subcommand', () => {
   expect(parseCommandLine(['proxy', '--json', '--quick'])).toEqual({
     kind: 'proxy',
     isJson: true,
@@ -38,12 +38,12 @@ it('tells the runs apart', () => {
   expect(parseCommandLine(['--help'])).toEqual({ kind: 'help' });
 });
 
-it('refuses what makes no sense', () => {
+it('rejects invalid arguments', () => {
   expect(() => parseCommandLine([])).toThrow(
     'proxy, compare, guard, allocation, failover, durability, migration or scaling',
   );
   expect(() => parseCommandLine(['compare'])).toThrow('--base');
-  expect(() => parseCommandLine(['proxy', 'twice'])).toThrow('not understood: twice');
+  expect(() => parseCommandLine(['proxy', 'twice'])).toThrow('unexpected arguments: twice');
   expect(() => parseCommandLine(['proxy', '--fast'])).toThrow('--fast');
   for (const rounds of ['0', '1.5', 'many']) {
     expect(() => parseCommandLine(['proxy', '--rounds', rounds])).toThrow('--rounds');

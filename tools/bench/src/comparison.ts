@@ -2,33 +2,31 @@ import { isDisturbed } from './disturbance.ts';
 import type { Metric, Row, Sample } from './samples.ts';
 import { median, medianInterval, type MedianInterval } from './statistics.ts';
 
-/** How much worse head is than base in one figure: 0.1 is 10 % more CPU, or 10 % fewer requests. */
+/** Regression of head against base in one metric: 0.1 means 10% more CPU or 10% fewer requests. */
 export interface Comparison {
   readonly workload: string;
   readonly metric: Metric;
-  /** The middle of the rounds. */
+  /** Median over all rounds. */
   readonly loss: number;
-  /** What the loss surely is, given how the rounds vary; null when there are too few of them. */
-  readonly sureLoss: number | null;
+  /** Lower confidence bound of the loss, or `null` if there are too few rounds. */
+  readonly lossLowerBound: number | null;
   readonly rounds: number;
   readonly outcome: 'no loss' | 'loss' | 'unknown';
 }
 
-/** Losses below are not worth a failed build, even when they are sure. */
+/** Smaller losses do not fail the build, even if they are statistically significant. */
 const TOLERANCE: Readonly<Partial<Record<Metric, number>>> = { proxyCpuUs: 0.03, rps: 0.03 };
 
 /** "No loss" must rule out a loss of this size. Otherwise enough noise would hide any regression. */
 const UNDETECTED_LOSS_MAX = 0.1;
 
-/** For each figure of a comparison that is looked at by a person. */
+/** Default false positive rate per metric, for interactive comparisons. */
 const ERROR_PROBABILITY = 0.02;
 
 /**
- * Compares base and head round by round. A round's two samples were taken one after the other with new
- * processes, so what differs between rounds, that luck of the processes included, is the measured noise.
- *
- * `errorProbability`: how probable a "loss" may be where there is none, for each figure. The tolerance makes it
- * much less in practice: noise has to exceed it in the same direction in nearly all rounds.
+ * Compares base and head round by round. The two samples of a round are taken back to back with fresh processes, so
+ * the variation between rounds captures all noise, including that between processes.
+ * @param errorProbability Maximum false positive rate per metric. The tolerance makes the actual rate much lower.
  */
 export function compareRows(
   rows: readonly Row[],
@@ -44,7 +42,7 @@ export function compareRows(
     });
 }
 
-/** 0: nothing is lost. 1: something is. 3: nothing is known to be, but not all could be told. */
+/** Returns 1 if there is a regression, otherwise 3 if any result is inconclusive, otherwise 0. */
 export function compareExitCode(comparisons: readonly Comparison[]): 0 | 1 | 3 {
   if (comparisons.some(({ outcome }) => outcome === 'loss')) return 1;
   return comparisons.some(({ outcome }) => outcome === 'unknown') ? 3 : 0;
@@ -57,8 +55,8 @@ function compareRow(
   errorProbability: number,
 ): Comparison {
   const losses = cleanSamples(head).flatMap((sample) => {
-    const partner = base === undefined ? [] : cleanSamples(base);
-    const other = partner.find(({ round }) => round === sample.round)?.figures[metric];
+    const baseSamples = base === undefined ? [] : cleanSamples(base);
+    const other = baseSamples.find(({ round }) => round === sample.round)?.figures[metric];
     const own = sample.figures[metric];
     if (own === undefined || other === undefined) return [];
     return metric === 'rps' ? other / own - 1 : own / other - 1;
@@ -68,7 +66,7 @@ function compareRow(
     workload: head.workload,
     metric,
     loss: median(losses),
-    sureLoss: interval?.low ?? null,
+    lossLowerBound: interval?.low ?? null,
     rounds: losses.length,
     outcome: judgeLoss(interval, TOLERANCE[metric] ?? 0),
   };

@@ -1,30 +1,33 @@
-/** Cores that others may use during a sample. Above it, the sample says little about what was measured. */
+/** A sample is unreliable if other processes used more than this many cores. */
 export const OTHER_CORES_MAX = 0.15;
 
-/** The share of requests that a load generator with a fixed rate may send late. */
+/** Maximum fraction of requests that a fixed-rate load generator may send late. */
 const LATE_SHARE_MAX = 0.005;
 
-/** CPU time that passed during a sample, in µs. */
+/** CPU time used during a sample, in µs. */
 export interface CpuUse {
   readonly wallUs: number;
-  /** Of the whole machine. */
+  /** Busy time of all cores. */
   readonly busyUs: number;
   readonly stealUs: number;
-  /** Of the processes that belong to the measurement. */
+  /** CPU time of the benchmark's own processes. */
   readonly oursUs: number;
-  /** Of the requests at a fixed rate; 0 for other loads. */
+  /** Fraction of requests sent late. Always 0 unless the load has a fixed rate. */
   readonly lateShare: number;
 }
 
-/** What others took of the machine during a sample, in cores, and what the load generator suffered. */
+/**
+ * Interference during a sample: cores lost to other processes and the hypervisor, and the fraction of late
+ * requests.
+ */
 export interface Disturbance {
   readonly otherCores: number;
   readonly stealCores: number;
   readonly lateShare: number;
 }
 
-/** What was not ours. The machine's count is in ticks, so that of a quiet machine is a little off zero. */
-export function disturbanceOf(use: CpuUse): Disturbance {
+/** Computes the interference. System CPU time is counted in ticks, so even an idle machine is not exactly zero. */
+export function computeDisturbance(use: CpuUse): Disturbance {
   const { wallUs, busyUs, stealUs, oursUs, lateShare } = use;
   return {
     otherCores: Math.max(0, busyUs - oursUs) / wallUs,
@@ -33,13 +36,13 @@ export function disturbanceOf(use: CpuUse): Disturbance {
   };
 }
 
-/** Whether other processes and the hypervisor took too much, or kept the load generator from its rate. */
+/** Returns `true` if too much CPU was lost or the load generator fell behind. */
 export function isDisturbed(disturbance: Disturbance): boolean {
   const { otherCores, stealCores } = disturbance;
   return otherCores + stealCores > OTHER_CORES_MAX || isLate(disturbance);
 }
 
-/** Whether the load generator did not keep its rate: others were in its way, or the core is too slow for it. */
+/** Returns `true` if the load generator could not sustain its rate. */
 export function isLate({ lateShare }: Disturbance): boolean {
   return lateShare > LATE_SHARE_MAX;
 }

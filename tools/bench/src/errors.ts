@@ -1,6 +1,6 @@
-/** Why the bench could not measure. */
+/** The reason a measurement failed. */
 export type BenchErrorCode =
-  /** A load came to no end, or got errors. Whether the server or the machine is at fault is not known. */
+  /** A load did not finish or received errors. The cause may be the server or the machine. */
   'LOAD_FAILED';
 
 export class BenchError extends Error {

@@ -1,16 +1,16 @@
 import { accessSync, constants } from 'node:fs';
 import path from 'node:path';
 
-/** redis-benchmark, or Valkey's program of the same arguments. Throws when there is none. */
+/** Returns the path of redis-benchmark or valkey-benchmark. Throws if neither is installed. */
 export function findBenchmark(): string {
   const found = findInPath('redis-benchmark') ?? findInPath('valkey-benchmark');
   if (found !== null) return found;
   throw new Error('redis-benchmark is not in PATH: `sudo apt-get install redis-tools`');
 }
 
-/** The path of a program in PATH, or null. */
+/** Returns the path of a program in PATH, or `null` if it is not found. */
 export function findInPath(name: string): string | null {
-  // Debian keeps nutcracker where PATH of a user does not look.
+  // Debian installs nutcracker in /usr/sbin, which is not in a regular user's PATH.
   const folders = [...(process.env['PATH'] ?? '').split(path.delimiter), '/usr/sbin'];
   for (const folder of folders.filter((one) => one !== '')) {
     const file = path.join(folder, name);

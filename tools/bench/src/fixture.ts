@@ -4,19 +4,19 @@ import { startNutcracker, startUndermoon, type ProxyInstance } from './proxy-tar
 import { startRedisInstance, type RedisInstance } from './redis-target.ts';
 import type { TargetName, Workload } from './workloads.ts';
 
-/** Files of the proxies. */
+/** Paths of the proxy executables. */
 export interface Programs {
   readonly undermoon: string;
-  /** Another build of undermoon-proxy; null when there is none to compare with. */
+  /** The undermoon-proxy build to compare with, or `null` if there is none. */
   readonly base: string | null;
-  /** Null when no workload needs it. */
+  /** `null` if no workload uses nutcracker. */
   readonly nutcracker: string | null;
 }
 
-/** Where the requests of a target go, and the processes that serve them. */
+/** The port of a target and the processes behind it. */
 export interface Endpoint {
   readonly port: number;
-  /** Null: the requests go to Redis itself. */
+  /** `null` if requests go directly to Redis. */
   readonly proxy: MeasuredProcess | null;
   readonly redis: readonly MeasuredProcess[];
 }
@@ -30,13 +30,13 @@ export interface FixturePlan {
 
 type ProxyName = Exclude<TargetName, 'direct' | 'redis-cluster'>;
 
-/** How undermoon is started. */
-interface Form {
+/** Startup options for undermoon-proxy. */
+interface Variant {
   readonly threads: number;
-  readonly isPlain: boolean;
+  readonly isStandalone: boolean;
 }
 
-/** All servers of one round. Nothing of an earlier round is left in them. */
+/** The servers of one round. Every round starts new processes. */
 export class Fixture {
   readonly #plan: FixturePlan;
   readonly #redis: RedisInstance[] = [];
@@ -47,7 +47,7 @@ export class Fixture {
     this.#plan = plan;
   }
 
-  /** Starts what the workloads need. */
+  /** Starts the servers that the workloads need. */
   static async start(plan: FixturePlan): Promise<Fixture> {
     const fixture = new Fixture(plan);
     try {
@@ -59,7 +59,7 @@ export class Fixture {
     return fixture;
   }
 
-  /** All processes that belong to the measurement. */
+  /** All processes of the benchmark, for CPU accounting. */
   get processes(): readonly MeasuredProcess[] {
     const cluster = this.#clusterRedis === null ? [] : [this.#clusterRedis];
     return [...this.#redis, ...cluster, ...this.#proxies.values()].map((one) => one.process);
@@ -78,10 +78,10 @@ export class Fixture {
     return { port: proxy.port, proxy: proxy.process, redis };
   }
 
-  /** Starts one more instance of a proxy before the first Redis; it is the caller's to stop. */
+  /** Starts an additional proxy in front of the first `shards` Redis servers. The caller must stop it. */
   startProxy(target: ProxyName, shards: 1 | 2): Promise<ProxyInstance> {
     const { programs, cores } = this.#plan;
-    const { form, program } = programOf(target, programs);
+    const { form, program } = resolveTarget(target, programs);
     if (program === null) throw new Error(`the program of ${target} is not known`);
     const redisPorts = this.#redis.slice(0, shards).map(({ port }) => port);
     const plan = { program, redisPorts, cores: cores.proxy };
@@ -122,21 +122,21 @@ export class Fixture {
   }
 }
 
-/** What is run for a target. */
-function programOf(
+/** Returns the executable and startup options of a target. */
+function resolveTarget(
   target: ProxyName,
   { undermoon, base, nutcracker }: Programs,
-): { readonly form: Form; readonly program: string | null } {
-  const form = { threads: 1, isPlain: false };
+): { readonly form: Variant; readonly program: string | null } {
+  const form = { threads: 1, isStandalone: false };
   switch (target) {
     case 'undermoon':
       return { form, program: undermoon };
     case 'undermoon-2-threads':
       return { form: { ...form, threads: 2 }, program: undermoon };
-    case 'undermoon-plain':
-      return { form: { ...form, isPlain: true }, program: undermoon };
-    case 'undermoon-plain-2-threads':
-      return { form: { threads: 2, isPlain: true }, program: undermoon };
+    case 'undermoon-standalone':
+      return { form: { ...form, isStandalone: true }, program: undermoon };
+    case 'undermoon-standalone-2-threads':
+      return { form: { threads: 2, isStandalone: true }, program: undermoon };
     case 'base':
       return { form, program: base };
     case 'nutcracker':

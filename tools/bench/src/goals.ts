@@ -1,19 +1,19 @@
 import type { Metric } from './samples.ts';
 import type { Placement, TargetName } from './workloads.ts';
 
-/** A number that the proxy has to reach. */
+/** A performance goal for the proxy. */
 export interface Goal {
   readonly workload: string;
-  /** Whose figure it is. Default: undermoon's. */
+  /** The target that is judged. Default: undermoon. */
   readonly of?: TargetName;
   /** Default: pinned. */
   readonly placement?: Placement;
   readonly metric: Metric;
-  /** What the figure is divided by; null: it is compared as it is. */
+  /** The target to divide by, or `null` if the limit is absolute. */
   readonly against: TargetName | null;
   readonly bound: 'at most' | 'at least';
   readonly limit: number;
-  /** For a machine on which Redis without a proxy does not reach the limit: judged instead. */
+  /** Fallback goal for machines on which even direct Redis misses the limit. */
   readonly elsewhere?: { readonly against: TargetName; readonly limit: number };
 }
 
@@ -38,14 +38,14 @@ const LARGE_VALUES: readonly Goal[] = [
   rps('set-1k-c50-p16'),
 ];
 
-/** A second event loop costs at most a tenth where it cannot help, and helps where requests are pipelined. */
+/** A second event loop must cost at most 10% without pipelining, and nothing with it. */
 const TWO_THREADS: readonly Goal[] = [
   twoThreads('threads-get-64-c50-p1', 0.9),
   twoThreads('threads-get-64-c50-p16', 1),
   twoThreads('threads-get-64-c50-p32', 1),
 ];
 
-/** All of them, in the order of the report. */
+/** All goals, in report order. */
 export const GOALS: readonly Goal[] = [
   ...UNPIPELINED,
   ...PIPELINE_16,

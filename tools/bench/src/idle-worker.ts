@@ -1,14 +1,15 @@
-// Holds connections open: takes a port and a count, makes one GET on each, prints "open", ends with its stdin.
+// Usage: idle-worker PORT COUNT. Opens the connections, sends one GET on each, prints "open" and exits when stdin
+// closes.
 import { once } from 'node:events';
 import { writeSync } from 'node:fs';
 import { connect } from 'node:net';
 
-const AT_ONCE = 100;
+const CONCURRENCY = 100;
 const REQUEST = '*2\r\n$3\r\nGET\r\n$16\r\nv64:000000000000\r\n';
 
 const [port = 0, count = 0] = process.argv.slice(2).map(Number);
 let opened = 0;
-await Promise.all(Array.from({ length: AT_ONCE }, openNext));
+await Promise.all(Array.from({ length: CONCURRENCY }, openNext));
 writeSync(1, 'open\n');
 process.stdin.resume();
 await once(process.stdin, 'end');
@@ -22,7 +23,7 @@ async function openNext(): Promise<void> {
     socket.write(REQUEST);
     const received: unknown[] = await once(socket, 'data');
     const reply = String(received[0]);
-    if (!reply.startsWith('$')) fail(`GET was answered by ${reply}`);
+    if (!reply.startsWith('$')) fail(`unexpected reply to GET: ${reply}`);
     socket.resume();
   }
 }

@@ -2,7 +2,7 @@ const SUB_BITS = 7;
 const SUB_COUNT = 2 ** SUB_BITS;
 const GROUPS = 26;
 
-/** What a histogram carries from one process to another: [bucket, count] of all that are not empty. */
+/** A serialized histogram: [bucket, count] for each non-empty bucket. */
 export interface HistogramRecord {
   readonly buckets: readonly (readonly [number, number])[];
   readonly maxUs: number;
@@ -30,20 +30,20 @@ export class LatencyHistogram {
   }
 
   record(latencyUs: number): void {
-    const index = bucketOf(latencyUs);
+    const index = getBucket(latencyUs);
     this.#counts[index] = (this.#counts[index] ?? 0) + 1;
     this.#count += 1;
     if (latencyUs > this.#maxUs) this.#maxUs = latencyUs;
   }
 
-  /** The latency that this share of all did not exceed, as the upper end of its bucket. NaN when empty. */
+  /** Returns the upper bound of the bucket that contains the quantile, or NaN if the histogram is empty. */
   quantileUs(share: number): number {
     if (this.#count === 0) return Number.NaN;
     const rank = Math.max(1, Math.ceil(share * this.#count));
     let seen = 0;
     for (const [index, count] of this.#counts.entries()) {
       seen += count;
-      if (seen >= rank) return Math.min(upperEndOf(index), this.#maxUs);
+      if (seen >= rank) return Math.min(getUpperBound(index), this.#maxUs);
     }
     return this.#maxUs;
   }
@@ -62,7 +62,7 @@ export class LatencyHistogram {
   }
 }
 
-function bucketOf(latencyUs: number): number {
+function getBucket(latencyUs: number): number {
   const value = Math.max(0, Math.floor(latencyUs));
   if (value < SUB_COUNT) return value;
   const group = Math.min(GROUPS - 1, Math.floor(Math.log2(value)) - SUB_BITS + 1);
@@ -70,7 +70,7 @@ function bucketOf(latencyUs: number): number {
   return group * SUB_COUNT + Math.min(SUB_COUNT - 1, position);
 }
 
-function upperEndOf(index: number): number {
+function getUpperBound(index: number): number {
   if (index < SUB_COUNT) return index + 1;
   const group = Math.floor(index / SUB_COUNT);
   return (SUB_COUNT + (index % SUB_COUNT) + 1) * 2 ** (group - 1);

@@ -14,30 +14,32 @@ import {
   type LoadPart,
 } from './redis-benchmark.ts';
 
-/** Where the load goes and the cores it is made on. */
-export interface LoadAim {
+/** The port to send load to, and the cores that the load generator runs on. */
+export interface LoadDestination {
   readonly port: number;
   readonly cores: string;
 }
 
-/** Runs redis-benchmark, once for each part at the same time; every part makes its share of the requests. */
+/** Runs one redis-benchmark per part concurrently, dividing the requests evenly. */
 export async function flood(
   parts: readonly LoadPart[],
   requests: number,
-  aim: LoadAim,
+  destination: LoadDestination,
 ): Promise<BenchmarkResult> {
   const share = Math.ceil(requests / parts.length);
-  return combineResults(await Promise.all(parts.map((part) => runBenchmark(part, share, aim))));
+  return combineResults(
+    await Promise.all(parts.map((part) => runBenchmark(part, share, destination))),
+  );
 }
 
-/** What a run at a fixed rate found. */
+/** The result of a fixed-rate run. */
 export interface RateResult {
   readonly latencies: LatencyHistogram;
-  /** The share of the requests that the generator sent late. */
+  /** Fraction of requests that the generator sent late. */
   readonly lateShare: number;
 }
 
-/** Offers a fixed rate. `onMeasuring` is called with the process that does so once the warm-up is over. */
+/** Generates load at a fixed rate. Calls `onMeasuring` with the generator's PID after the warm-up. */
 export async function offerRate(
   job: RateJob,
   cores: string,
@@ -64,9 +66,16 @@ export async function offerRate(
   return { latencies: histogram, lateShare: lateCount / histogram.count };
 }
 
-/** Opens connections that make one request each. They stay until `stop`. */
-export async function holdIdle(count: number, aim: LoadAim): Promise<MeasuredProcess> {
-  const worker = startWorker('idle-worker.ts', [`${aim.port}`, `${count}`], aim.cores);
+/** Opens connections that each send one request and then stay idle until `stop` is called. */
+export async function openIdleConnections(
+  count: number,
+  destination: LoadDestination,
+): Promise<MeasuredProcess> {
+  const worker = startWorker(
+    'idle-worker.ts',
+    [`${destination.port}`, `${count}`],
+    destination.cores,
+  );
   const opened = once(worker.child.stdout ?? process.stdin, 'data');
   const ended = once(worker.child, 'exit').then(() => {
     throw new BenchError('LOAD_FAILED', `could not hold ${count} connections: ${worker.output}`);
@@ -79,18 +88,18 @@ export async function holdIdle(count: number, aim: LoadAim): Promise<MeasuredPro
 async function runBenchmark(
   part: LoadPart,
   requests: number,
-  { port, cores }: LoadAim,
+  { port, cores }: LoadDestination,
 ): Promise<BenchmarkResult> {
   const args = benchmarkArguments(part, port, requests);
   const { child } = startProcess({ command: findBenchmark(), args, cores });
   let csv = '';
-  let complaints = '';
+  let stderr = '';
   child.stdout?.on('data', (text: string) => (csv += text));
-  child.stderr?.on('data', (text: string) => (complaints += text));
+  child.stderr?.on('data', (text: string) => (stderr += text));
   await once(child, 'close');
   const result = child.exitCode === 0 ? parseBenchmarkCsv(csv) : null;
   if (result === null) {
-    throw new BenchError('LOAD_FAILED', `redis-benchmark: ${complaints}${csv}`);
+    throw new BenchError('LOAD_FAILED', `redis-benchmark: ${stderr}${csv}`);
   }
   return result;
 }

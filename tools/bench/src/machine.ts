@@ -3,7 +3,7 @@ import { cpus, release, totalmem } from 'node:os';
 import { parseCpuList } from './proc-text.ts';
 import type { Placement } from './workloads.ts';
 
-/** What the figures of a run depend on besides the code. */
+/** The hardware and operating system of a run. */
 export interface Machine {
   readonly cpu: string;
   readonly cores: number;
@@ -12,7 +12,7 @@ export interface Machine {
   readonly kernel: string;
 }
 
-/** Lists of cores, as `taskset -c` takes them. */
+/** Core lists in `taskset -c` syntax. */
 export interface Cores {
   readonly proxy: string;
   readonly rest: string;
@@ -28,8 +28,11 @@ export function describeMachine(): Machine {
   };
 }
 
-/** Where things run. On a machine with more cores, Redis and the load still share one, as the goals say. */
-export function coresOf(placement: Placement): Cores {
+/**
+ * Assigns cores. When pinned, Redis and the load generator share one core even on larger machines, as the goals
+ * assume.
+ */
+export function assignCores(placement: Placement): Cores {
   const allowed = allowedCores();
   if (placement === 'free') return { proxy: allowed.join(','), rest: allowed.join(',') };
   const [proxy, rest] = allowed;

@@ -5,7 +5,7 @@ import { REPOSITORY } from './programs.ts';
 import { renderMarkdown } from './render.ts';
 import type { Section } from './report.ts';
 
-/** Puts a table into a page of docs/, between the comments that begin and end with its name. */
+/** Replaces the table between the `name` marker comments in a page under docs/. */
 export function writeMarkedTable(
   page: string,
   name: string,
@@ -15,7 +15,7 @@ export function writeMarkedTable(
   const text = readFileSync(file, 'utf8');
   const begin = `<!-- ${name} -->`;
   const [from, to] = [text.indexOf(begin), text.indexOf(`<!-- end of ${name} -->`)];
-  if (from < 0 || to < from) throw new Error(`${file} has no place for the table "${name}"`);
+  if (from < 0 || to < from) throw new Error(`${file} has no markers for the table "${name}"`);
   const { cpu, cores, kernel } = machine;
   const about = `Measured on ${date.slice(0, 10)}: ${cpu}, ${cores} cores, Linux ${kernel}.`;
   const table = `${begin}\n\n${renderMarkdown([section])}\n${about}\n\n`;

@@ -1,29 +1,29 @@
 import type { Disturbance } from './disturbance.ts';
-import { disturbanceOf } from './disturbance.ts';
+import { computeDisturbance } from './disturbance.ts';
 import type { Endpoint, Fixture } from './fixture.ts';
 import { type LatencyHistogram } from './latency-histogram.ts';
-import { flood, holdIdle, offerRate } from './load.ts';
+import { flood, openIdleConnections, offerRate } from './load.ts';
 import { ownCpuUs, processCpuUs, residentBytes, systemCpu } from './os-counters.ts';
 import type { LoadPart } from './redis-benchmark.ts';
-import type { Figures } from './samples.ts';
+import type { MetricValues } from './samples.ts';
 import type { Load, TargetName, Workload } from './workloads.ts';
 
-/** How long things take. */
+/** Sample durations. */
 export interface Pace {
-  /** Of one sample at full speed. */
+  /** Duration of a full-speed sample. */
   readonly sampleMs: number;
-  /** Instead of `sampleMs`: so many requests, without finding out how many fit. */
+  /** A fixed request count to use instead of calibrating one from `sampleMs`. */
   readonly requests: number | null;
-  /** Of one slice of a sample at a fixed rate. */
+  /** Warm-up time for each slice of a fixed-rate sample. */
   readonly rateWarmUpMs: number;
   readonly rateMs: number;
 }
 
 /** One measurement of a target: a sample, or a slice of one. */
 export interface Measured {
-  readonly figures: Figures;
+  readonly figures: MetricValues;
   readonly disturbance: Disturbance;
-  /** Of all requests, where they are known one by one. */
+  /** Per-request latencies, or `null` if the load generator does not report them. */
   readonly latencies: LatencyHistogram | null;
 }
 
@@ -58,7 +58,7 @@ const WARM_UP: readonly (readonly [requests: number, part: LoadPart])[] = [
   [60_000, warmUpPart(16, ['GET', 'v64:__rand_int__'])],
 ];
 
-/** Makes a new process as fast as it gets. */
+/** Warms up a new process until its hot paths are JIT-compiled. */
 export async function warmUp(
   endpoint: Endpoint,
   { loadCores, pace }: MeasureContext,
@@ -68,13 +68,13 @@ export async function warmUp(
   }
 }
 
-function warmUpPart(pipeline: number, words: readonly string[]): LoadPart {
-  return { connections: 50, pipeline, words, isKeptAlive: true };
+function warmUpPart(pipeline: number, args: readonly string[]): LoadPart {
+  return { connections: 50, pipeline, command: args, isKeptAlive: true };
 }
 
 /**
- * Each connection that was closed blocks its port for a second. The kernel takes one half of its 28,000 ports before
- * the other, and once they are gone it looks through all of them for each connection, at the cost of the load's core.
+ * A closed connection blocks its ephemeral port for a second. Linux prefers half of its 28,000 ports; once those
+ * are used up it scans them all on every connect, which slows the load generator.
  */
 const RECONNECTS_MAX = 10_000;
 
@@ -83,22 +83,23 @@ async function measureFlood(
   endpoint: Endpoint,
   { fixture, loadCores, pace }: MeasureContext,
 ): Promise<Measured> {
-  const aim = { port: endpoint.port, cores: loadCores };
-  const requests = pace.requests ?? (await requestsFor(parts, aim, pace.sampleMs));
+  const destination = { port: endpoint.port, cores: loadCores };
+  const requests =
+    pace.requests ?? (await calibrateRequestCount(parts, destination, pace.sampleMs));
   const meter = new Meter(endpoint, fixture);
-  const { rps, p50Ms, p99Ms, maxMs } = await flood(parts, requests, aim);
+  const { rps, p50Ms, p99Ms, maxMs } = await flood(parts, requests, destination);
   return meter.stop(requests, { rps, p50Ms, p99Ms, maxMs });
 }
 
-/** How many requests take the time of a sample. Finding out warms up what the sample measures. */
-export async function requestsFor(
+/** Estimates the number of requests that take `sampleMs`. The trial run doubles as a warm-up. */
+export async function calibrateRequestCount(
   parts: readonly LoadPart[],
-  aim: { readonly port: number; readonly cores: string },
+  destination: { readonly port: number; readonly cores: string },
   sampleMs: number,
 ): Promise<number> {
   const [{ pipeline, isKeptAlive } = { pipeline: 1, isKeptAlive: true }] = parts;
   const trial = isKeptAlive ? 5000 + 3000 * (pipeline - 1) : 2000;
-  const { rps } = await flood(parts, trial, aim);
+  const { rps } = await flood(parts, trial, destination);
   const requests = Math.round((rps * sampleMs) / 1000);
   return isKeptAlive ? requests : Math.min(requests, RECONNECTS_MAX);
 }
@@ -119,14 +120,14 @@ async function measureRate(
   const result = await offerRate(job, loadCores, (generatorPid) => {
     meter = new Meter(endpoint, fixture, generatorPid);
   });
-  if (meter === null) throw new Error('the load generator did not measure');
+  if (meter === null) throw new Error('the load generator never finished its warm-up');
   const { latencies, lateShare } = result;
-  const measured = (meter as Meter).stop(latencies.count, latencyFigures(latencies), lateShare);
+  const measured = (meter as Meter).stop(latencies.count, summarizeLatencies(latencies), lateShare);
   return { ...measured, latencies };
 }
 
-/** What is told of the latencies of requests. */
-export function latencyFigures(latencies: LatencyHistogram): Figures {
+/** Extracts the reported percentiles from a histogram. */
+export function summarizeLatencies(latencies: LatencyHistogram): MetricValues {
   if (latencies.count === 0) return {};
   return {
     p50Ms: latencies.quantileUs(0.5) / 1000,
@@ -141,21 +142,22 @@ async function measureCold(
   target: TargetName,
   { fixture, loadCores, pace }: MeasureContext,
 ): Promise<Measured> {
-  if (target === 'direct' || target === 'redis-cluster') throw new Error(`${target} is no proxy`);
+  if (target === 'direct' || target === 'redis-cluster')
+    throw new Error(`${target} is not a proxy`);
   const requests = pace.requests ?? usual;
   const proxy = await fixture.startProxy(target, 1);
   try {
     const endpoint = { ...fixture.endpoint('direct', 1), proxy: proxy.process };
     const meter = new Meter(endpoint, fixture);
-    const aim = { port: proxy.port, cores: loadCores };
-    const { rps, p50Ms, p99Ms, maxMs } = await flood([part], requests, aim);
+    const destination = { port: proxy.port, cores: loadCores };
+    const { rps, p50Ms, p99Ms, maxMs } = await flood([part], requests, destination);
     return meter.stop(requests, { rps, p50Ms, p99Ms, maxMs, startMs: proxy.startMs });
   } finally {
     await proxy.stop();
   }
 }
 
-/** Memory, which no other process changes: nothing disturbs it. */
+/** Measures memory per idle connection. Other processes cannot affect it, so the sample is never disturbed. */
 async function measureIdle(
   connections: number,
   target: TargetName,
@@ -171,7 +173,10 @@ async function measureIdle(
     const endpoint = { port: fresh?.port ?? port, proxy: server, redis };
     await warmUp(endpoint, context);
     const before = residentBytes(server.pid);
-    const holder = await holdIdle(connections, { port: endpoint.port, cores: loadCores });
+    const holder = await openIdleConnections(connections, {
+      port: endpoint.port,
+      cores: loadCores,
+    });
     const after = residentBytes(server.pid);
     await holder.stop();
     const connectionBytes = (after - before) / connections;
@@ -186,20 +191,20 @@ async function measureIdle(
   }
 }
 
-/** CPU time from its construction to `stop`. */
+/** Measures CPU time from construction until `stop`. */
 class Meter {
   readonly #endpoint: Endpoint;
   readonly #fixture: Fixture;
   readonly #before: ReturnType<typeof readCounters>;
 
-  /** A load generator that runs already is named, as its time until now must not count. */
+  /** Pass the PID of an already running load generator to exclude the CPU time it has used so far. */
   constructor(endpoint: Endpoint, fixture: Fixture, generatorPid?: number) {
     this.#endpoint = endpoint;
     this.#fixture = fixture;
     this.#before = readCounters(endpoint, fixture, generatorPid);
   }
 
-  stop(requests: number, found: Figures, lateShare = 0): Measured {
+  stop(requests: number, found: MetricValues, lateShare = 0): Measured {
     const before = this.#before;
     const after = readCounters(this.#endpoint, this.#fixture);
     const { proxy, redis } = this.#endpoint;
@@ -214,7 +219,7 @@ class Meter {
             proxyRssBytes: residentBytes(proxy.pid),
           }),
     };
-    const disturbance = disturbanceOf({
+    const disturbance = computeDisturbance({
       wallUs: after.wallUs - before.wallUs,
       busyUs: after.busyUs - before.busyUs,
       stealUs: after.stealUs - before.stealUs,

@@ -3,33 +3,33 @@ import { once } from 'node:events';
 import { onProcessExit } from '@undermoon/testkit';
 
 const OUTPUT_CHARS_MAX = 16 * 1024;
-/** Enough for 10,000 clients and what a server opens besides. */
+/** Enough for 10,000 clients plus the server's other descriptors. */
 const OPEN_FILES = 24_000;
 
-/** A program and where it runs. */
+/** Options for starting a process. */
 export interface ProcessPlan {
   readonly command: string;
   readonly args: readonly string[];
-  /** As `taskset -c` takes them. */
+  /** Core list in `taskset -c` syntax. */
   readonly cores: string;
   readonly cwd?: string;
-  /** For a Node.js program: `child.send` and its 'message' event work. */
+  /** Opens an IPC channel to a Node.js process. */
   readonly hasChannel?: boolean;
 }
 
-/** A running program whose process id is that of the program itself, not of what started it. */
+/** A running process. `pid` belongs to the program itself, not to a wrapper. */
 export interface MeasuredProcess {
   readonly pid: number;
   readonly child: ChildProcess;
-  /** What it printed last on stdout and stderr. */
+  /** The most recent output on stdout and stderr. */
   readonly output: string;
   stop(): Promise<void>;
 }
 
-/** Starts a program on its cores, with room for many connections. */
+/** Starts a program on the given cores with a raised open file limit. */
 export function startProcess(plan: ProcessPlan): MeasuredProcess {
   const { command, args, cores, cwd, hasChannel = false } = plan;
-  // Both the shell and taskset replace themselves, so the process id stays.
+  // The shell and taskset both exec, so the PID is preserved.
   const limit = `ulimit -n ${OPEN_FILES} 2>/dev/null || ulimit -n "$(ulimit -Hn)"`;
   const child = spawn(
     'sh',
@@ -40,7 +40,7 @@ export function startProcess(plan: ProcessPlan): MeasuredProcess {
       ...(cwd === undefined ? {} : { cwd }),
     },
   );
-  const forget = onProcessExit(() => child.kill('SIGKILL'));
+  const unregister = onProcessExit(() => child.kill('SIGKILL'));
   let output = '';
   const keep = (text: string): void => {
     output = (output + text).slice(-OUTPUT_CHARS_MAX);
@@ -48,7 +48,7 @@ export function startProcess(plan: ProcessPlan): MeasuredProcess {
   child.stdout?.setEncoding('utf8').on('data', keep);
   child.stderr?.setEncoding('utf8').on('data', keep);
   child.stdin?.on('error', () => undefined);
-  const ended = once(child, 'close').then(forget);
+  const ended = once(child, 'close').then(unregister);
   return {
     pid: child.pid ?? -1,
     child,
@@ -62,7 +62,7 @@ export function startProcess(plan: ProcessPlan): MeasuredProcess {
   };
 }
 
-/** The programs run with their defaults, whatever is set around the bench. */
+/** Removes UNDERMOON_* and NODE_* variables, so that programs run with their defaults. */
 function withoutSettings(env: NodeJS.ProcessEnv): NodeJS.ProcessEnv {
   const kept = Object.entries(env).filter(
     ([name]) => !name.startsWith('UNDERMOON_') && !name.startsWith('NODE_'),

@@ -1,10 +1,10 @@
-/** One pool of nutcracker: where it listens and the Redis servers it spreads keys over. */
+/** A nutcracker pool: its listen port and the Redis servers it shards keys across. */
 export interface Pool {
   readonly port: number;
   readonly redisPorts: readonly number[];
 }
 
-/** The configuration file of nutcracker. What is not named has its default, one connection per server included. */
+/** Renders nutcracker.yml. Omitted settings keep their defaults, including one connection per server. */
 export function nutcrackerConfig({ port, redisPorts }: Pool): string {
   return [
     'bench:',

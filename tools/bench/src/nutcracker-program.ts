@@ -8,8 +8,8 @@ const HINT =
   'or put the program into PATH';
 
 /**
- * The program nutcracker: the one in PATH, or that of the Debian package, which is unpacked below `toolsFolder`.
- * Unpacking, unlike installing, starts no service and changes nothing else.
+ * Returns the path of nutcracker. If it is not in PATH, unpacks the Debian package into `toolsFolder`, which,
+ * unlike installing it, starts no service.
  */
 export function ensureNutcracker(toolsFolder: string, note: (text: string) => void): string {
   const installed = findInPath('nutcracker');
@@ -22,7 +22,7 @@ export function ensureNutcracker(toolsFolder: string, note: (text: string) => vo
     unpack(folder);
   }
   try {
-    // Fails when a library of its is missing.
+    // Fails if a shared library is missing.
     execFileSync(program, ['--version'], { stdio: 'pipe' });
   } catch (cause) {
     throw new Error(`${program} does not run; ${HINT}`, { cause });

@@ -17,7 +17,7 @@ export function processCpuUs(pid: number): number {
   return threadsCpuUs(pid) ?? parseProcessCpu(readFileSync(`/proc/${pid}/stat`, 'utf8')).ownUs;
 }
 
-/** CPU time of this process and of its children that have ended, in µs. */
+/** CPU time of this process and its exited children, in µs. */
 export function ownCpuUs(): number {
   const { ownUs, endedChildrenUs } = parseProcessCpu(readFileSync('/proc/self/stat', 'utf8'));
   return ownUs + endedChildrenUs;
@@ -25,14 +25,17 @@ export function ownCpuUs(): number {
 
 /** Resident memory of a process, in bytes. */
 export function residentBytes(pid: number): number {
-  // The count in `status` lags behind by some pages of each core.
+  // The counter in `status` lags by a few pages per core.
   const exact = parseKilobytes(readFileSync(`/proc/${pid}/smaps_rollup`, 'utf8'), 'Rss');
   const bytes = exact ?? parseKilobytes(readFileSync(`/proc/${pid}/status`, 'utf8'), 'VmRSS');
-  if (bytes === null) throw new Error(`no resident memory of process ${pid}`);
+  if (bytes === null) throw new Error(`cannot read the resident memory of process ${pid}`);
   return bytes;
 }
 
-/** Null where the kernel keeps no such file. Threads must not end meanwhile: their time would go with them. */
+/**
+ * Sums the CPU time of all live threads, or returns `null` if the kernel has no schedstat. Exited threads are not
+ * counted.
+ */
 function threadsCpuUs(pid: number): number | null {
   let sumUs = 0;
   try {

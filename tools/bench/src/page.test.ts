@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest';
 import { benchmarksPage } from './page.ts';
-import { named, workloads } from './workloads.ts';
+import { selectByName, workloads } from './workloads.ts';
 
-it('tells when, where and how, then the tables and what the workloads are', () => {
+it('renders the environment, method, tables and workload list', () => {
   const report = {
     date: '2030-02-03T04:05:06.000Z',
     machine: { cpu: 'CPU', cores: 2, memoryBytes: 2 ** 34, system: 'Debian', kernel: '6.1' },
@@ -20,7 +20,7 @@ it('tells when, where and how, then the tables and what the workloads are', () =
     verdicts: [],
   };
   const section = { title: 'Table', head: ['a', 'b'], rows: [['1', '2']] };
-  const page = benchmarksPage(report, named(workloads(), ['idle']), [section]);
+  const page = benchmarksPage(report, selectByName(workloads(), ['idle']), [section]);
   expect(page).toContain('wrote this page on 2030-02-03.');
   expect(page).toContain('- Machine: CPU, 2 cores, 16 GiB; Debian, Linux 6.1\n');
   expect(page).toContain('nutcracker 0.5.0, redis-benchmark 7.0.15');

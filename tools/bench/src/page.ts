@@ -4,7 +4,7 @@ import type { Section } from './report.ts';
 import type { ProxyReport } from './proxy-report.ts';
 import type { Workload } from './workloads.ts';
 
-/** The text of docs/internals/benchmarks.md. */
+/** Renders docs/internals/benchmarks.md. */
 export function benchmarksPage(
   report: ProxyReport,
   workloads: readonly Workload[],
@@ -19,7 +19,7 @@ ${METHOD}
 ${renderMarkdown(sections)}
 ## Workloads
 
-| name | what it is |
+| name | description |
 | --- | --- |
 ${workloads.map(({ name, title }) => `| ${name} | ${title} |`).join('\n')}
 `;

@@ -1,9 +1,9 @@
-/** Ticks of /proc/stat are hundredths of a second on every Linux that Node.js runs on. */
+/** A /proc/stat tick is 10 ms on every Linux system that Node.js supports. */
 const TICK_US = 10_000;
 
 /** Time of all cores since boot, in µs. */
 export interface SystemCpu {
-  /** Running anything: user, nice, system, irq, softirq. */
+  /** Sum of user, nice, system, irq and softirq time. */
   readonly busyUs: number;
   /** Taken by the hypervisor. */
   readonly stealUs: number;
@@ -18,26 +18,26 @@ export function parseSystemCpu(statText: string): SystemCpu {
   return { busyUs: (user + nice + system + irq + softIrq) * TICK_US, stealUs: steal * TICK_US };
 }
 
-/** CPU time from /proc/<pid>/stat, in µs: of the process, and of its children that have ended. */
+/** Parses the CPU time of a process and of its exited children from /proc/<pid>/stat, in µs. */
 export function parseProcessCpu(statText: string): { ownUs: number; endedChildrenUs: number } {
-  // The name in brackets may hold spaces and brackets; the numbered fields begin after the last one.
+  // The process name may contain spaces and parentheses, so the fields start after the last ')'.
   const fields = statText.slice(statText.lastIndexOf(')') + 2).split(' ');
   const at = (field: number): number => Number(fields[field - 3]) * TICK_US;
   return { ownUs: at(14) + at(15), endedChildrenUs: at(16) + at(17) };
 }
 
-/** CPU time of one thread from /proc/<pid>/task/<tid>/schedstat, in µs: exact, where `stat` counts ticks. */
+/** Parses a thread's CPU time from /proc/<pid>/task/<tid>/schedstat, in µs. More precise than the ticks in `stat`. */
 export function parseSchedstat(text: string): number {
   return Number(text.split(' ')[0]) / 1000;
 }
 
-/** A field in kB of /proc/<pid>/status or smaps_rollup, in bytes; null when it is not there. */
+/** Returns a kB field of /proc/<pid>/status or smaps_rollup in bytes, or `null` if it is missing. */
 export function parseKilobytes(text: string, field: string): number | null {
   const digits = new RegExp(`^${field}:\\s*(\\d+) kB`, 'm').exec(text)?.[1];
   return digits === undefined ? null : Number(digits) * 1024;
 }
 
-/** Reads a list as the kernel writes it: "0-2,5". */
+/** Parses a kernel CPU list such as "0-2,5". */
 export function parseCpuList(text: string): readonly number[] {
   return text.split(',').flatMap((part) => {
     const [first = Number.NaN, last = first] = part.split('-').map(Number);

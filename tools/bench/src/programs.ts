@@ -3,7 +3,7 @@ import { existsSync } from 'node:fs';
 import path from 'node:path';
 import { fileURLToPath } from 'node:url';
 
-/** The folder of the repository. */
+/** The repository root. */
 export const REPOSITORY: string = fileURLToPath(new URL('../../..', import.meta.url));
 
 /** Builds undermoon-proxy in a checkout and returns the file to run. */
@@ -11,22 +11,22 @@ export function buildProxy(checkout: string): string {
   return buildApp(checkout, 'undermoon-proxy');
 }
 
-/** Builds a command in a checkout and returns the file to run. */
+/** Builds an app in a checkout and returns the file to run. */
 export function buildApp(checkout: string, name: string): string {
   const app = path.join(checkout, 'apps', name);
-  // One file with the sources of all packages in it, so that nothing else has to be built.
+  // The app bundles the sources of all packages, so nothing else needs building.
   execFileSync('pnpm', ['run', 'build'], { cwd: app, stdio: ['ignore', 'ignore', 'inherit'] });
   return appFile(checkout, name);
 }
 
-/** The built file of undermoon-proxy in a checkout. */
+/** Returns the path of the undermoon-proxy build in a checkout. */
 export function proxyFile(checkout: string): string {
   return appFile(checkout, 'undermoon-proxy');
 }
 
-/** The built file of a command in a checkout. */
+/** Returns the path of an app's build. Throws if it has not been built. */
 function appFile(checkout: string, name: string): string {
   const file = path.join(checkout, 'apps', name, 'dist', 'cli.js');
-  if (!existsSync(file)) throw new Error(`${file} is not there: run \`pnpm build\` first`);
+  if (!existsSync(file)) throw new Error(`${file} does not exist: run \`pnpm build\` first`);
   return file;
 }

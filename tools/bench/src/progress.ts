@@ -1,12 +1,12 @@
 import type { BenchError } from './errors.ts';
 import type { Progress } from './rounds.ts';
 
-/** Tells on stderr that a sample could not be taken. */
+/** Reports a failed sample on stderr. */
 export function printFailure(name: string, error: BenchError): void {
   process.stderr.write(`\n${name} failed: ${error.message.trim()}\n`);
 }
 
-/** Tells on stderr how far a run is: in place on a terminal, else a line per tenth. */
+/** Creates a progress reporter that updates one line on a terminal, and otherwise prints a line every 10%. */
 export function progressPrinter(stream: NodeJS.WriteStream): (progress: Progress) => void {
   const startedAt = performance.now();
   let lastTenth = -1;

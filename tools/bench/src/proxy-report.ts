@@ -4,7 +4,7 @@ import type { RowSummary } from './samples.ts';
 import type { Verdict } from './verdicts.ts';
 import type { Versions } from './versions.ts';
 
-/** Everything about one run of `bench proxy`, as --json prints it. */
+/** The report that `bench proxy --json` prints. */
 export interface ProxyReport {
   readonly date: string;
   readonly machine: Machine;

@@ -16,16 +16,16 @@ import { SLOT_COUNT } from '@undermoon/slots';
 import { freePort } from '@undermoon/testkit';
 import { startProcess, type MeasuredProcess } from './measured-process.ts';
 import { nutcrackerConfig } from './nutcracker-config.ts';
-import { untilAnswered } from './redis-command.ts';
+import { waitForReply } from './redis-command.ts';
 
 /** A proxy counts as started when it returns a value for this key. */
 export const PROBE_KEY = 'v64:000000000000';
 
-/** A proxy before one or two Redis servers. */
+/** A running proxy in front of one or two Redis servers. */
 export interface ProxyInstance {
   readonly port: number;
   readonly process: MeasuredProcess;
-  /** From the start of the process until it served a request. */
+  /** Time from spawning the process until it served its first request. */
   readonly startMs: number;
   stop(): Promise<void>;
 }
@@ -33,13 +33,13 @@ export interface ProxyInstance {
 export interface ProxyPlan {
   readonly cores: string;
   readonly redisPorts: readonly number[];
-  /** The built file of undermoon-proxy, or the program nutcracker. */
+  /** Path of the undermoon-proxy build or the nutcracker executable. */
   readonly program: string;
-  /** Event loops of undermoon-proxy; default: 1. */
+  /** Number of undermoon-proxy event loops. Default: 1. */
   readonly threads?: number;
-  /** The port is that for clients without cluster support; default: false. */
-  readonly isPlain?: boolean;
-  /** Of Node.js, for undermoon-proxy; default: none. */
+  /** Use the standalone port instead of the cluster port. Default: false. */
+  readonly isStandalone?: boolean;
+  /** Node.js flags for undermoon-proxy. Default: none. */
   readonly nodeFlags?: readonly string[];
   /** See `ProcessPlan`; default: false. */
   readonly hasChannel?: boolean;
@@ -48,14 +48,14 @@ export interface ProxyPlan {
 /** Starts undermoon-proxy, with its defaults, and makes it the only member of a cluster. */
 export async function startUndermoon(plan: ProxyPlan): Promise<ProxyInstance> {
   const clusterPort = await freePort();
-  const { isPlain = false } = plan;
-  const port = isPlain ? await freePort() : clusterPort;
+  const { isStandalone = false } = plan;
+  const port = isStandalone ? await freePort() : clusterPort;
   const address = `127.0.0.1:${clusterPort}`;
   return startProxy(port, async (folder) => {
     const { program, cores, threads = 1, nodeFlags = [], hasChannel = false } = plan;
     const args = [...nodeFlags, program, '--address', address, '--clients-max', '20000'];
-    // Other builds may not know these settings.
-    if (isPlain) args.push('--plain-address', `127.0.0.1:${port}`);
+    // Pass these flags only when needed, because older builds may not support them.
+    if (isStandalone) args.push('--standalone-address', `127.0.0.1:${port}`);
     if (threads > 1) args.push('--thread-number', `${threads}`);
     const server = startProcess({
       command: process.execPath,
@@ -64,8 +64,8 @@ export async function startUndermoon(plan: ProxyPlan): Promise<ProxyInstance> {
       cwd: folder,
       hasChannel,
     });
-    const words = encodeSetCluster(wholeCluster(plan.redisPorts), { compress: false });
-    await untilAnswered(clusterPort, server, ['UMCTL', 'SETCLUSTER', ...words]);
+    const metadataArgs = encodeSetCluster(buildMetadata(plan.redisPorts), { compress: false });
+    await waitForReply(clusterPort, server, ['UMCTL', 'SETCLUSTER', ...metadataArgs]);
     return server;
   });
 }
@@ -78,7 +78,7 @@ export async function startNutcracker(plan: ProxyPlan): Promise<ProxyInstance> {
     writeFileSync(file, nutcrackerConfig({ port, redisPorts: plan.redisPorts }));
     const statsPort = await freePort();
     const args = ['--conf-file', file, '--stats-addr', '127.0.0.1', '--stats-port', `${statsPort}`];
-    // Debian's has a log file of the system as its default.
+    // The Debian build logs to a system file by default.
     args.push('--output', path.join(folder, 'log'));
     return startProcess({ command: plan.program, args, cores: plan.cores, cwd: folder });
   });
@@ -96,7 +96,7 @@ async function startProxy(
     rmSync(folder, { recursive: true, force: true });
   };
   try {
-    await untilAnswered(port, server, ['GET', PROBE_KEY], (text) => text !== '');
+    await waitForReply(port, server, ['GET', PROBE_KEY], (text) => text !== '');
   } catch (error) {
     await stop();
     throw error;
@@ -104,13 +104,13 @@ async function startProxy(
   return { port, process: server, startMs: performance.now() - startedAt, stop };
 }
 
-/** Metadata in which the Redis servers beside the proxy share all slots. */
-function wholeCluster(redisPorts: readonly number[]): SetCluster {
+/** Builds metadata that divides all slots evenly among the local servers. */
+function buildMetadata(redisPorts: readonly number[]): SetCluster {
   const share = SLOT_COUNT / redisPorts.length;
   return {
     epoch: nextEpoch(EPOCH_ZERO),
     force: false,
-    clusterName: mustBe(parseClusterName('bench')),
+    clusterName: requireValue(parseClusterName('bench')),
     local: redisPorts.map((redisPort, index) => ({
       address: localAddress(redisPort),
       slots: [{ ranges: [[index * share, (index + 1) * share - 1]], tag: NO_TAG }],
@@ -123,10 +123,10 @@ function wholeCluster(redisPorts: readonly number[]): SetCluster {
 }
 
 function localAddress(port: number): NodeAddress {
-  return mustBe(parseNodeAddress(`127.0.0.1:${port}`));
+  return requireValue(parseNodeAddress(`127.0.0.1:${port}`));
 }
 
-function mustBe<T>(value: T | null): T {
-  if (value === null) throw new TypeError('a constant of the bench is not what it should be');
+function requireValue<T>(value: T | null): T {
+  if (value === null) throw new TypeError('invalid benchmark constant');
   return value;
 }

@@ -6,15 +6,15 @@ import { dueAtUs, dueCount, GROUP_US, LATE_US, type RateJob } from './rate-job.t
 import { KEY_COUNT } from './redis-benchmark.ts';
 
 const READ_BYTES = 64 * 1024;
-/** Requests under way on one connection; a server that is further behind does not carry the rate. */
+/** Maximum in-flight requests per connection. A server further behind cannot sustain the rate. */
 const PENDING_MAX = 16_384;
 const COMMAND_COUNT = 8192;
 const REPLIES_TIMEOUT_MS = 10_000;
 const MINUS = 0x2d;
-/** How long a wait for replies may last; the kernel makes it about 50 µs longer. */
-const LOOK_AGAIN_US = 50;
+/** Maximum sleep between polls for replies. The kernel adds about 50 µs. */
+const POLL_INTERVAL_US = 50;
 
-/** One connection. The due times of requests under way are a ring; both ends only count up. */
+/** `dueUs` is a ring buffer of the scheduled times of in-flight requests. `head` and `tail` only increase. */
 interface Connection {
   readonly socket: Socket;
   readonly replies: ReplyStream;
@@ -23,7 +23,7 @@ interface Connection {
   tail: number;
 }
 
-/** Sends requests at a fixed rate, and notes for each the time from when it was due to its reply. */
+/** Sends requests at a fixed rate and records each latency from the request's scheduled time. */
 export class RateGenerator {
   readonly histogram: LatencyHistogram = new LatencyHistogram();
   readonly #job: RateJob;
@@ -34,7 +34,7 @@ export class RateGenerator {
   readonly #onCounting: () => void;
   #startUs = 0;
   #sent = 0;
-  #answered = 0;
+  #replyCount = 0;
   #errors = 0;
   #lateCount = 0;
   #isCounting = false;
@@ -49,17 +49,17 @@ export class RateGenerator {
     this.#end = dueCount((job.warmUpMs + job.measureMs) * 1000 - 1, job.requestsPerSecond);
   }
 
-  /** Error replies. */
+  /** Number of error replies. */
   get errors(): number {
     return this.#errors;
   }
 
-  /** Counted requests that left more than LATE_US after they were due. */
+  /** Number of measured requests sent more than LATE_US after their scheduled time. */
   get lateCount(): number {
     return this.#lateCount;
   }
 
-  /** Runs the job until the last reply. Rejects when the server is cut off or falls too far behind. */
+  /** Runs until the last reply. Rejects if a connection closes or the server falls too far behind. */
   async run(): Promise<void> {
     const buffer = Buffer.alloc(READ_BYTES);
     for (let index = 0; index < this.#job.connections; index += 1) {
@@ -71,10 +71,10 @@ export class RateGenerator {
     this.#startUs = nowUs();
     const { warmUpMs, measureMs } = this.#job;
     const late = setTimeout(
-      () => this.#finish(new Error(`${this.#end - this.#answered} replies are missing`)),
+      () => this.#finish(new Error(`${this.#end - this.#replyCount} replies are missing`)),
       warmUpMs + measureMs + REPLIES_TIMEOUT_MS,
     );
-    this.#turn();
+    this.#tick();
     try {
       await finished;
     } finally {
@@ -105,17 +105,17 @@ export class RateGenerator {
   }
 
   /**
-   * Sends what is due, then sleeps, then lets the event loop read. Timers of Node.js count in whole
-   * milliseconds, and waking up by a message from another thread costs as much as thirty requests.
+   * Sends the requests that are due, sleeps, then yields to the event loop. Node.js timers have only millisecond
+   * resolution, and a wake-up message from another thread costs as much as 30 requests.
    */
-  #turn(): void {
+  #tick(): void {
     if (this.#isOver) return;
     const elapsedUs = nowUs() - this.#startUs;
     this.#sendDue(elapsedUs);
     const nextUs = (Math.floor(elapsedUs / GROUP_US) + 1) * GROUP_US;
     const leftUs = nextUs - (nowUs() - this.#startUs);
-    if (leftUs > 0) Atomics.wait(NEVER, 0, 0, Math.min(leftUs, LOOK_AGAIN_US) / 1000);
-    setImmediate(() => this.#turn());
+    if (leftUs > 0) Atomics.wait(NEVER, 0, 0, Math.min(leftUs, POLL_INTERVAL_US) / 1000);
+    setImmediate(() => this.#tick());
   }
 
   #sendDue(elapsedUs: number): void {
@@ -130,7 +130,7 @@ export class RateGenerator {
       const command = this.#commands[this.#sent % COMMAND_COUNT];
       if (connection === undefined || command === undefined) return;
       if (connection.tail - connection.head === PENDING_MAX) {
-        this.#finish(new Error(`the server does not carry ${requestsPerSecond} requests/s`));
+        this.#finish(new Error(`the server cannot sustain ${requestsPerSecond} requests/s`));
         return;
       }
       const dueUs = dueAtUs(this.#sent, requestsPerSecond);
@@ -148,7 +148,7 @@ export class RateGenerator {
       if (!connection.replies.isActive && buffer[position] === MINUS) this.#errors += 1;
       position = connection.replies.feed(buffer, position, count);
       if (position < 0) {
-        this.#finish(new Error('a reply is not of the Redis protocol'));
+        this.#finish(new Error('invalid RESP reply'));
         return false;
       }
       if (!connection.replies.isActive) this.#onReply(connection, elapsedUs);
@@ -160,12 +160,12 @@ export class RateGenerator {
     const dueUs = connection.dueUs[connection.head % PENDING_MAX] ?? 0;
     connection.head += 1;
     if (dueUs >= this.#countedFromUs) this.histogram.record(elapsedUs - dueUs);
-    this.#answered += 1;
-    if (this.#answered === this.#end) this.#finish();
+    this.#replyCount += 1;
+    if (this.#replyCount === this.#end) this.#finish();
   }
 }
 
-/** Every tenth is a SET, the others are GET, with random keys. */
+/** Generates one SET per nine GETs, with random keys. */
 function randomCommands(): readonly Buffer[] {
   const value = 'v'.repeat(64);
   return Array.from({ length: COMMAND_COUNT }, (_, index) => {
@@ -175,7 +175,7 @@ function randomCommands(): readonly Buffer[] {
   });
 }
 
-/** Nobody writes here, so that waiting for it is sleeping. */
+/** Never notified, so `Atomics.wait` on it is a sleep. */
 const NEVER = new Int32Array(new SharedArrayBuffer(4));
 
 function nowUs(): number {

@@ -1,6 +1,6 @@
 import type { HistogramRecord } from './latency-histogram.ts';
 
-/** What one process of the load generator does. */
+/** Parameters of a load generator process. */
 export interface RateJob {
   readonly port: number;
   readonly connections: number;
@@ -9,38 +9,38 @@ export interface RateJob {
   readonly measureMs: number;
 }
 
-/** What it writes to stdout, a line each. */
+/** A message from the load generator, written to stdout as one line of JSON. */
 export type RateMessage =
-  /** The warm-up is over: what is due from now on counts. */
+  /** The warm-up is over and measuring starts. */
   | { readonly kind: 'measuring' }
   | {
       readonly kind: 'done';
       readonly errors: number;
-      /** Counted requests that left more than LATE_US after they were due. */
+      /** Number of measured requests sent more than LATE_US after their scheduled time. */
       readonly lateCount: number;
       readonly histogram: HistogramRecord;
     };
 
 /**
- * Requests leave in small groups, as many as fall into this time. The clock of a group is its due time, not
- * when it really left, so that a generator or a server that falls behind makes latencies longer, not fewer.
+ * Requests are sent in batches at this interval. Latency is measured from the scheduled time, not the actual send
+ * time, to avoid coordinated omission.
  */
 export const GROUP_US = 250;
 
-/** All numbers are whole up to the one division, so that rounding cannot put a request into another group. */
+/** An integer, so that rounding errors cannot shift a request into another batch. */
 const GROUPS_PER_SECOND = 1e6 / GROUP_US;
 
-/** A generator that is this late was kept from running; in a sound run hardly any request is. */
+/** A delay this long means the generator was starved of CPU. It is rare in a valid run. */
 export const LATE_US = 2000;
 
-/** How many requests are due by a time, in µs since the beginning: whole groups only. */
+/** Returns the number of requests due after `elapsedUs`, in complete batches. */
 export function dueCount(elapsedUs: number, requestsPerSecond: number): number {
   if (elapsedUs < 0) return 0;
   const groups = Math.floor(elapsedUs / GROUP_US) + 1;
   return Math.floor((groups * requestsPerSecond) / GROUPS_PER_SECOND);
 }
 
-/** When the request of this number is due, in µs since the beginning. */
+/** Returns the scheduled time of request `index`, in µs since the start. */
 export function dueAtUs(index: number, requestsPerSecond: number): number {
   const group = Math.ceil(((index + 1) * GROUPS_PER_SECOND) / requestsPerSecond) - 1;
   return group * GROUP_US;

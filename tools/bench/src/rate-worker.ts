@@ -1,4 +1,4 @@
-// One process of the load generator: takes a RateJob as its argument, prints RateMessages.
+// Load generator process. Takes a RateJob as its argument and prints RateMessages.
 import { writeSync } from 'node:fs';
 import type { RateJob, RateMessage } from './rate-job.ts';
 import { RateGenerator } from './rate-generator.ts';

@@ -1,14 +1,14 @@
-/** One run of redis-benchmark. */
+/** Parameters of one redis-benchmark run. */
 export interface LoadPart {
   readonly connections: number;
   readonly pipeline: number;
-  /** The command; `__rand_int__` becomes one of KEY_COUNT numbers of twelve digits. */
-  readonly words: readonly string[];
-  /** False: a connection for each request. */
+  /** The command. `__rand_int__` expands to a random 12-digit number below KEY_COUNT. */
+  readonly command: readonly string[];
+  /** If `false`, every request opens a new connection. */
   readonly isKeptAlive: boolean;
 }
 
-/** What one run of redis-benchmark says. */
+/** The result of one redis-benchmark run. */
 export interface BenchmarkResult {
   readonly rps: number;
   readonly p50Ms: number;
@@ -18,21 +18,21 @@ export interface BenchmarkResult {
 
 export const KEY_COUNT = 100_000;
 
-/** The arguments of redis-benchmark. */
+/** Builds the redis-benchmark command line. */
 export function benchmarkArguments(part: LoadPart, port: number, requests: number): string[] {
-  const { connections, pipeline, words, isKeptAlive } = part;
+  const { connections, pipeline, command, isKeptAlive } = part;
   const settings = { h: '127.0.0.1', p: port, c: connections, n: requests, P: pipeline };
   const flags = Object.entries(settings).flatMap(([flag, value]) => [`-${flag}`, `${value}`]);
   if (!isKeptAlive) flags.push('-k', '0');
-  return [...flags, '-r', `${KEY_COUNT}`, '--csv', ...words];
+  return [...flags, '-r', `${KEY_COUNT}`, '--csv', ...command];
 }
 
-/** Reads the output of `redis-benchmark --csv`; columns are found by name. Null when it is something else. */
+/** Parses the output of `redis-benchmark --csv` by column name. Returns `null` for any other output. */
 export function parseBenchmarkCsv(text: string): BenchmarkResult | null {
   const lines = text.trim().split('\n');
-  const head = fieldsOf(lines[0] ?? '');
-  // The command is the first field and may hold commas; the figures are counted from the end.
-  const figures = fieldsOf(lines.at(-1) ?? '').slice(-(head.length - 1));
+  const head = splitFields(lines[0] ?? '');
+  // The first field is the command and may contain commas, so count columns from the end.
+  const figures = splitFields(lines.at(-1) ?? '').slice(-(head.length - 1));
   const figure = (column: string): number => Number(figures[head.indexOf(column) - 1]);
   const result: BenchmarkResult = {
     rps: figure('rps'),
@@ -43,7 +43,7 @@ export function parseBenchmarkCsv(text: string): BenchmarkResult | null {
   return lines.length > 1 && Object.values(result).every(Number.isFinite) ? result : null;
 }
 
-/** Runs of the same number of requests that went on at the same time, as one that lasted as long as the slowest. */
+/** Combines concurrent runs of equal size into one result that lasts as long as the slowest. */
 export function combineResults(results: readonly BenchmarkResult[]): BenchmarkResult {
   return {
     rps: results.length * Math.min(...results.map(({ rps }) => rps)),
@@ -53,6 +53,6 @@ export function combineResults(results: readonly BenchmarkResult[]): BenchmarkRe
   };
 }
 
-function fieldsOf(line: string): string[] {
+function splitFields(line: string): string[] {
   return line.split(',').map((field) => field.replaceAll('"', ''));
 }

@@ -1,32 +1,35 @@
 import { setTimeout as wait } from 'node:timers/promises';
-import { textOf, type RespValue } from '@undermoon/resp';
+import { getReplyText, type RespValue } from '@undermoon/resp';
 import { RawClient } from '@undermoon/testkit';
 import type { MeasuredProcess } from './measured-process.ts';
 
 const READY_TIMEOUT_MS = 15_000;
-/** So much for one command, which a server that has just started may leave without an answer. */
-const ANSWER_TIMEOUT_MS = 10_000;
+/** Timeout per command. A server that has just started may never reply. */
+const REPLY_TIMEOUT_MS = 10_000;
 
-/** Sends one command on a connection of its own. Rejects on an error reply, and when none comes. */
-export async function askRedis(port: number, ...words: readonly string[]): Promise<RespValue> {
+/** Sends one command on a new connection. Rejects on an error reply or a timeout. */
+export async function sendRedisCommand(
+  port: number,
+  ...args: readonly string[]
+): Promise<RespValue> {
   await using client = await RawClient.connect({ port });
-  const timer = setTimeout(() => void client.close(), ANSWER_TIMEOUT_MS);
-  const reply = await client.command(...words).finally(() => clearTimeout(timer));
-  if (reply.type === 'error') throw new Error(`${words[0] ?? ''}: ${reply.value}`);
+  const timer = setTimeout(() => void client.close(), REPLY_TIMEOUT_MS);
+  const reply = await client.command(...args).finally(() => clearTimeout(timer));
+  if (reply.type === 'error') throw new Error(`${args[0] ?? ''}: ${reply.value}`);
   return reply;
 }
 
-/** Polls until a server answers a command, and (when given) with a text that `isReady` takes. */
-export async function untilAnswered(
+/** Polls until the server replies to a command and `isReady` accepts the reply. */
+export async function waitForReply(
   port: number,
   server: MeasuredProcess,
-  words: readonly string[],
+  args: readonly string[],
   isReady: (text: string) => boolean = () => true,
 ): Promise<void> {
   const deadline = performance.now() + READY_TIMEOUT_MS;
   for (;;) {
     try {
-      if (isReady(textOf(await askRedis(port, ...words)) ?? '')) return;
+      if (isReady(getReplyText(await sendRedisCommand(port, ...args)) ?? '')) return;
     } catch (error) {
       if (performance.now() > deadline) throw notReady(port, server, error);
     }
@@ -37,5 +40,7 @@ export async function untilAnswered(
 }
 
 function notReady(port: number, server: MeasuredProcess, cause?: unknown): Error {
-  return new Error(`nothing serves port ${port}; the last output:\n${server.output}`, { cause });
+  return new Error(`the server on port ${port} is not ready; last output:\n${server.output}`, {
+    cause,
+  });
 }

@@ -4,10 +4,10 @@ import path from 'node:path';
 import { findEngine, freePort } from '@undermoon/testkit';
 import { startProcess, type MeasuredProcess } from './measured-process.ts';
 import { KEY_COUNT } from './redis-benchmark.ts';
-import { askRedis, untilAnswered } from './redis-command.ts';
+import { sendRedisCommand, waitForReply } from './redis-command.ts';
 import { PRELOADED } from './workloads.ts';
 
-/** A Redis server that holds all keys of the workloads. */
+/** A Redis server preloaded with the keys of all workloads. */
 export interface RedisInstance {
   readonly port: number;
   readonly process: MeasuredProcess;
@@ -16,9 +16,9 @@ export interface RedisInstance {
 
 export interface RedisPlan {
   readonly cores: string;
-  /** Runs as a cluster of one node with all slots. */
+  /** Run as a single-node cluster that owns all slots. */
   readonly isCluster: boolean;
-  /** Numbers of each kind of key that are there; default: all. */
+  /** Number of keys to preload per prefix. Default: KEY_COUNT. */
   readonly keyCount?: number;
 }
 
@@ -36,8 +36,8 @@ export async function startRedisInstance(plan: RedisPlan): Promise<RedisInstance
     rmSync(folder, { recursive: true, force: true });
   };
   try {
-    await untilAnswered(port, server, ['PING']);
-    if (plan.isCluster) await takeAllSlots(port, server);
+    await waitForReply(port, server, ['PING']);
+    if (plan.isCluster) await assignAllSlots(port, server);
     await preload(port, plan.keyCount ?? KEY_COUNT);
   } catch (error) {
     await stop();
@@ -46,7 +46,7 @@ export async function startRedisInstance(plan: RedisPlan): Promise<RedisInstance
   return { port, process: server, stop };
 }
 
-/** The path of the Redis server, and the name under which it must be started to be one. */
+/** Symlinks the engine as redis-server, because the binary selects its mode by the name it is started under. */
 function engineLink(folder: string): string {
   const engine = findEngine();
   const link = path.join(folder, 'redis-server');
@@ -66,15 +66,15 @@ async function serverArguments(
     ...limits,
     '--save',
     '',
-    // The usual port of the cluster bus would lie among those for outgoing connections.
+    // The default cluster bus port would fall in the ephemeral port range.
     ...(isCluster ? ['--cluster-enabled', 'yes', '--cluster-port', `${await freePort()}`] : []),
   ];
 }
 
-/** A new cluster node takes two seconds before it serves. */
-async function takeAllSlots(port: number, server: MeasuredProcess): Promise<void> {
-  await askRedis(port, 'CLUSTER', 'ADDSLOTSRANGE', '0', '16383');
-  await untilAnswered(port, server, ['CLUSTER', 'INFO'], (text) => {
+/** Assigns all slots and waits for the node to start serving, which takes two seconds. */
+async function assignAllSlots(port: number, server: MeasuredProcess): Promise<void> {
+  await sendRedisCommand(port, 'CLUSTER', 'ADDSLOTSRANGE', '0', '16383');
+  await waitForReply(port, server, ['CLUSTER', 'INFO'], (text) => {
     return text.includes('cluster_state:ok');
   });
 }
@@ -85,6 +85,6 @@ const PRELOAD_SCRIPT =
 async function preload(port: number, keyCount: number): Promise<void> {
   for (const { keyPrefix, valueBytes } of PRELOADED) {
     const value = 'v'.repeat(valueBytes);
-    await askRedis(port, 'EVAL', PRELOAD_SCRIPT, '0', `${keyCount}`, keyPrefix, value);
+    await sendRedisCommand(port, 'EVAL', PRELOAD_SCRIPT, '0', `${keyCount}`, keyPrefix, value);
   }
 }

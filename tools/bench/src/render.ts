@@ -1,12 +1,12 @@
 import Table from 'cli-table3';
 import type { Section } from './report.ts';
 
-/** Tables for a terminal. */
+/** Renders tables for a terminal. */
 export function renderText(sections: readonly Section[]): string {
   return sections.map(({ title, head, rows }) => `${title}\n${textTable(head, rows)}\n`).join('\n');
 }
 
-/** The same for a page. */
+/** Renders tables as Markdown. */
 export function renderMarkdown(sections: readonly Section[]): string {
   const line = (cells: readonly string[]): string => `| ${cells.join(' | ')} |`;
   return sections
@@ -22,7 +22,7 @@ function textTable(head: readonly string[], rows: readonly (readonly string[])[]
     head: [...head],
     style: { head: [], border: [], compact: true },
   });
-  // The name of a workload stands once, above its targets.
+  // Show each workload name only in its first row.
   let previous = '';
   for (const [first = '', ...others] of rows) {
     table.push([first === previous ? '' : first, ...others]);

@@ -1,5 +1,5 @@
 import type { Verdict } from './verdicts.ts';
-import { ratioFinding, type Finding } from './finding.ts';
+import { estimateRatio, type Estimate } from './estimate.ts';
 import type { Metric, RowSummary } from './samples.ts';
 import type { Placement, TargetName, Workload } from './workloads.ts';
 
@@ -10,8 +10,8 @@ export interface Section {
   readonly rows: readonly (readonly string[])[];
 }
 
-/** All tables of a run of `bench proxy`. */
-export function sectionsOf(
+/** Builds the tables of `bench proxy`. */
+export function buildSections(
   workloads: readonly Workload[],
   rows: readonly RowSummary[],
   {
@@ -22,11 +22,11 @@ export function sectionsOf(
   const isFlood = new Set(
     workloads.filter(({ load }) => load.kind === 'flood').map(({ name }) => name),
   );
-  const ofPlacement = (placement: Placement): readonly RowSummary[] =>
+  const filterByPlacement = (placement: Placement): readonly RowSummary[] =>
     rows.filter((row) => row.placement === placement && isFlood.has(row.workload));
   const sections = [
-    rowSection('Full speed, pinned', ofPlacement('pinned')),
-    rowSection('Full speed, free', ofPlacement('free')),
+    rowSection('Full speed, pinned', filterByPlacement('pinned')),
+    rowSection('Full speed, free', filterByPlacement('free')),
     rowSection(
       'Fixed rate, start, idle connections',
       rows.filter(({ workload }) => !isFlood.has(workload)),
@@ -37,8 +37,8 @@ export function sectionsOf(
   return sections.filter((section) => section.rows.length > 0);
 }
 
-/** Ours divided by another target's. */
-export interface Ratio extends Finding {
+/** An undermoon metric divided by that of another target. */
+export interface Ratio extends Estimate {
   readonly workload: string;
   readonly placement: Placement;
   readonly metric: Metric;
@@ -52,7 +52,7 @@ const COMPARED: readonly (readonly [Metric, TargetName])[] = [
   ['p99Ms', 'nutcracker'],
 ];
 
-export function ratiosOf(rows: readonly RowSummary[], rounds: number): readonly Ratio[] {
+export function computeRatios(rows: readonly RowSummary[], rounds: number): readonly Ratio[] {
   return rows
     .filter(({ target }) => target === 'undermoon')
     .flatMap((own) =>
@@ -62,7 +62,7 @@ export function ratiosOf(rows: readonly RowSummary[], rounds: number): readonly 
           return row.workload === workload && row.placement === placement && row.target === against;
         });
         if (own.figures[metric] === undefined || other?.figures[metric] === undefined) return [];
-        const finding = ratioFinding(metric, own, other, rounds);
+        const finding = estimateRatio(metric, own, other, rounds);
         return [{ workload, placement, metric, against, ...finding }];
       }),
     );
@@ -77,23 +77,23 @@ interface Column {
 const mebibytes = (bytes: number): string => (bytes / 2 ** 20).toFixed(1);
 const milliseconds = (value: number): string => value.toFixed(2);
 const microseconds = (value: number): string => value.toFixed(value < 2 ? 3 : 2);
-const whole = (value: number): string => Math.round(value).toLocaleString('en');
+const formatInteger = (value: number): string => Math.round(value).toLocaleString('en');
 
 const COLUMNS: readonly Column[] = [
-  { head: 'requests/s', metric: 'rps', format: whole },
+  { head: 'requests/s', metric: 'rps', format: formatInteger },
   { head: 'proxy µs', metric: 'proxyCpuUs', format: microseconds },
   { head: 'Redis µs', metric: 'redisCpuUs', format: microseconds },
   { head: 'p50 ms', metric: 'p50Ms', format: milliseconds },
   { head: 'p99 ms', metric: 'p99Ms', format: milliseconds },
   { head: 'p99.9 ms', metric: 'p999Ms', format: milliseconds },
   { head: 'max ms', metric: 'maxMs', format: milliseconds },
-  { head: 'start ms', metric: 'startMs', format: whole },
-  { head: 'B/connection', metric: 'connectionBytes', format: whole },
+  { head: 'start ms', metric: 'startMs', format: formatInteger },
+  { head: 'B/connection', metric: 'connectionBytes', format: formatInteger },
   { head: 'proxy MiB', metric: 'proxyRssBytes', format: mebibytes },
   { head: 'Redis MiB', metric: 'redisRssBytes', format: mebibytes },
 ];
 
-/** Figures whose spread is shown beside them. */
+/** Metrics that are shown with their spread. */
 const WITH_SPREAD: ReadonlySet<Metric> = new Set([
   'rps',
   'proxyCpuUs',
@@ -126,7 +126,7 @@ function rowSection(title: string, rows: readonly RowSummary[]): Section {
 
 function samplesCell(row: RowSummary): string {
   const { cleanCount, disturbedCount, failedCount, otherCoresMax } = row;
-  // In brackets: the cores that others took.
+  // The number in parentheses is the peak CPU use of other processes, in cores.
   const failed = failedCount === 0 ? '' : `, ${failedCount} failed`;
   if (disturbedCount === 0) return `${cleanCount}${failed}`;
   const quiet = `${cleanCount} of ${cleanCount + disturbedCount} quiet`;
@@ -147,10 +147,10 @@ const METRIC_NAMES: Readonly<Record<Metric, string>> = {
   connectionBytes: 'bytes per idle connection',
 };
 
-const RATIO_HEAD = ['workload', 'placement', 'figure', 'undermoon /', 'ratio', 'between', 'doubt'];
+const RATIO_HEAD = ['workload', 'placement', 'figure', 'undermoon /', 'ratio', 'between', 'caveat'];
 
 function ratioCells(ratio: Ratio): string[] {
-  const { workload, placement, metric, against, value, interval, doubt } = ratio;
+  const { workload, placement, metric, against, value, interval, caveat } = ratio;
   return [
     workload,
     placement,
@@ -158,7 +158,7 @@ function ratioCells(ratio: Ratio): string[] {
     against,
     Number.isNaN(value) ? '' : value.toFixed(2),
     interval === null ? '' : `${interval.low.toFixed(2)}–${interval.high.toFixed(2)}`,
-    doubt ?? '',
+    caveat ?? '',
   ];
 }
 
@@ -168,27 +168,29 @@ function verdictCells(verdict: Verdict): string[] {
   const { goal } = verdict;
   const isRatio = goal.against !== null;
   const sign = goal.bound === 'at most' ? '≤' : '≥';
-  const told = (value: number): string => (isRatio ? value.toFixed(2) : whole(value));
+  const format = (value: number): string => (isRatio ? value.toFixed(2) : formatInteger(value));
   return [
     goal.workload,
     METRIC_NAMES[goal.metric],
-    isRatio ? `${sign} ${goal.limit.toFixed(2)} × ${goal.against}` : `${sign} ${whole(goal.limit)}`,
-    ...outcomeCells(verdict, told),
+    isRatio
+      ? `${sign} ${goal.limit.toFixed(2)} × ${goal.against}`
+      : `${sign} ${formatInteger(goal.limit)}`,
+    ...outcomeCells(verdict, format),
   ];
 }
 
-function outcomeCells(verdict: Verdict, told: (value: number) => string): [string, string] {
+function outcomeCells(verdict: Verdict, format: (value: number) => string): [string, string] {
   switch (verdict.outcome) {
     case 'met':
     case 'missed':
-      return [told(verdict.value), verdict.outcome];
-    case 'refused':
-      return ['', `no verdict: ${verdict.reason}`];
+      return [format(verdict.value), verdict.outcome];
+    case 'inconclusive':
+      return ['', `inconclusive: ${verdict.reason}`];
     case 'out of reach': {
-      const best = told(verdict.ceiling);
+      const best = format(verdict.ceiling);
       return [
         '',
-        `refused: out of reach here, also for Redis without a proxy; the best round of all has ${best}`,
+        `out of reach on this machine, even for direct Redis; the best round reached ${best}`,
       ];
     }
   }

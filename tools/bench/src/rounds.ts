@@ -1,7 +1,7 @@
 import { isDisturbed } from './disturbance.ts';
 import { BenchError } from './errors.ts';
 import { Fixture, type Programs } from './fixture.ts';
-import { coresOf } from './machine.ts';
+import { assignCores } from './machine.ts';
 import { measure, warmUp, type Measured, type MeasureContext, type Pace } from './measure.ts';
 import type { Row, Sample } from './samples.ts';
 import { joinSlices } from './slices.ts';
@@ -10,22 +10,22 @@ import type { Placement, TargetName, Workload } from './workloads.ts';
 export interface RoundsPlan {
   readonly workloads: readonly Workload[];
   readonly rounds: number;
-  /** At most so many more, for rows that lack undisturbed samples, and for those that say too little. */
-  readonly makeUpRounds: number;
-  /** Whether the samples of a workload and placement so far say too little; default: never. */
-  readonly saysTooLittle?: (rows: readonly Row[]) => boolean;
-  /** No round begins later than this after the first; default: no limit. */
+  /** Maximum number of extra rounds for rows that are inconclusive or lack undisturbed samples. */
+  readonly extraRounds: number;
+  /** Returns `true` if the rows of a workload and placement need more samples. Default: never. */
+  readonly isInconclusive?: (rows: readonly Row[]) => boolean;
+  /** No new round starts after this much time. Default: no limit. */
   readonly limitMs?: number;
   readonly pace: Pace;
   readonly programs: Programs;
   readonly keyCount: number;
   /** Called before each sample. */
   readonly onProgress: (progress: Progress) => void;
-  /** Called when a sample could not be taken. The run goes on, and the row lacks that sample. */
+  /** Called when a sample fails. The run continues without it. */
   readonly onFailure: (name: string, error: BenchError) => void;
 }
 
-/** What is about to be measured. */
+/** Identifies the sample that is about to be taken. */
 export interface Progress {
   readonly round: number;
   readonly done: number;
@@ -34,12 +34,12 @@ export interface Progress {
 }
 
 /**
- * A sample at a fixed rate is measured in so many slices, those of all targets in turn: the stalls of the machine that make up
- * the slowest requests come in clusters, which then fall on all targets.
+ * A fixed-rate sample is split into this many slices, interleaved across targets. Machine stalls dominate tail
+ * latency and come in bursts, so interleaving spreads them evenly.
  */
 const RATE_SLICES = 4;
 
-/** What was measured of the rows so far, by their names. */
+/** The samples collected so far, keyed by row name. */
 interface Collected {
   readonly samples: Map<string, Sample[]>;
   readonly failedCounts: Map<string, number>;
@@ -47,22 +47,22 @@ interface Collected {
 }
 
 /**
- * Measures every row once per round: all targets of a workload one after the other, beginning with another one
- * each time, so that whatever changes over minutes falls on all of them alike. Each round has new processes.
- * More rounds make up for samples that were disturbed or failed, again with all targets of the workload.
+ * Measures every row once per round, with new processes each round. The targets of a workload run back to back in
+ * rotating order, so slow drift affects them equally. Extra rounds replace disturbed or failed samples and repeat
+ * all targets of the workload.
  */
 export async function measureRounds(plan: RoundsPlan): Promise<readonly Row[]> {
   const collected: Collected = { samples: new Map(), failedCounts: new Map(), done: 0 };
   const endsAt = performance.now() + (plan.limitMs ?? Infinity);
-  for (let round = 0; round < plan.rounds + plan.makeUpRounds; round += 1) {
+  for (let round = 0; round < plan.rounds + plan.extraRounds; round += 1) {
     if (round > 0 && performance.now() > endsAt) break;
     for (const placement of ['pinned', 'free'] as const) {
       const workloads = plan.workloads.filter(
         (workload) =>
           workload.placements.includes(placement) &&
           (round < plan.rounds ||
-            isLacking(workload, placement, { plan, collected }) ||
-            plan.saysTooLittle?.(rowsSoFar([workload], collected, placement)) === true),
+            needsMoreRounds(workload, placement, { plan, collected }) ||
+            plan.isInconclusive?.(rowsSoFar([workload], collected, placement)) === true),
       );
       if (workloads.length > 0)
         await measureRound({ plan, collected, round, placement, workloads });
@@ -76,7 +76,7 @@ function rowsSoFar(
   { samples, failedCounts }: Collected,
   only: Placement | null = null,
 ): readonly Row[] {
-  const rows = rowsOf(workloads).filter(({ placement }) => only === null || placement === only);
+  const rows = listRows(workloads).filter(({ placement }) => only === null || placement === only);
   return rows.map((row) => {
     const name = rowName(row);
     return { ...row, samples: samples.get(name) ?? [], failedCount: failedCounts.get(name) ?? 0 };
@@ -91,19 +91,19 @@ interface RoundPart {
   readonly workloads: readonly Workload[];
 }
 
-/** One round of one placement. */
+/** Measures one round for one placement. */
 async function measureRound(part: RoundPart): Promise<void> {
   const { plan, collected, round, placement, workloads } = part;
   const { samples, failedCounts } = collected;
   const plannedTurns = plan.workloads.reduce((sum, workload) => {
-    return sum + turns([workload], round).length * workload.placements.length;
+    return sum + scheduleRound([workload], round).length * workload.placements.length;
   }, 0);
   const slices = new Map<string, Measured[]>();
   await withFixture(plan, placement, workloads, async (context) => {
-    const roundTurns = turns(workloads, round);
+    const roundTurns = scheduleRound(workloads, round);
     for (const [index, [workload, target]] of roundTurns.entries()) {
       const name = rowName({ workload: workload.name, placement, target });
-      // How many samples make-up rounds will have shows only as they come.
+      // The number of samples in extra rounds is not known in advance.
       const left = Math.max(plannedTurns * plan.rounds - collected.done, roundTurns.length - index);
       plan.onProgress({ round, done: collected.done, total: collected.done + left, name });
       try {
@@ -117,13 +117,13 @@ async function measureRound(part: RoundPart): Promise<void> {
       collected.done += 1;
     }
   });
-  for (const [name, ofSample] of slices) {
-    samples.set(name, [...(samples.get(name) ?? []), { ...joinSlices(ofSample), round }]);
+  for (const [name, sampleSlices] of slices) {
+    samples.set(name, [...(samples.get(name) ?? []), { ...joinSlices(sampleSlices), round }]);
   }
 }
 
-/** Whether there are fewer rounds than planned in which no target of the workload was disturbed. */
-function isLacking(
+/** Returns `true` if the workload has too few rounds in which all targets were undisturbed. */
+function needsMoreRounds(
   { name, targets }: Workload,
   placement: Placement,
   { plan, collected }: Pick<RoundPart, 'plan' | 'collected'>,
@@ -146,7 +146,7 @@ async function withFixture(
   work: (context: MeasureContext) => Promise<void>,
 ): Promise<void> {
   const { programs, keyCount, pace } = plan;
-  const cores = coresOf(placement);
+  const cores = assignCores(placement);
   const fixture = await Fixture.start({ programs, cores, workloads, keyCount });
   try {
     const context = { fixture, loadCores: cores.rest, pace };
@@ -159,8 +159,8 @@ async function withFixture(
   }
 }
 
-/** Every pair of a workload and a target, as often as it has slices, the targets in an order that goes round. */
-function turns(workloads: readonly Workload[], round: number): [Workload, TargetName][] {
+/** Lists the (workload, target) pairs of a round, once per slice, with the targets in rotating order. */
+function scheduleRound(workloads: readonly Workload[], round: number): [Workload, TargetName][] {
   return workloads.flatMap((workload, index) => {
     const { targets, load } = workload;
     const sliceCount = load.kind === 'rate' ? RATE_SLICES : 1;
@@ -187,7 +187,7 @@ function sharedEndpoints(workloads: readonly Workload[]): [TargetName, 1 | 2][] 
 
 type RowKey = Omit<Row, 'samples' | 'failedCount'>;
 
-function rowsOf(workloads: readonly Workload[]): readonly RowKey[] {
+function listRows(workloads: readonly Workload[]): readonly RowKey[] {
   return workloads.flatMap(({ name, placements, targets }) =>
     placements.flatMap((placement) =>
       targets.map((target) => ({ workload: name, placement, target })),

@@ -10,14 +10,14 @@ import { renderText } from './render.ts';
 import type { Section } from './report.ts';
 import { measureRounds } from './rounds.ts';
 import { summarize } from './samples.ts';
-import { named, workloads, type Workload } from './workloads.ts';
+import { selectByName, workloads, type Workload } from './workloads.ts';
 
-// Enough for the second lowest (quick) or fourth lowest of all rounds to be a sure bound.
+// Enough rounds for the sign test to use the fourth lowest value as its bound (second lowest with --quick).
 const ROUNDS = 15;
 const QUICK_ROUNDS = 9;
 const PACE: Pace = { sampleMs: 1000, requests: null, rateWarmUpMs: 500, rateMs: 1000 };
 const QUICK_PACE: Pace = { ...PACE, sampleMs: 500 };
-const USUAL = [
+const DEFAULT_WORKLOADS = [
   'get-64-c50-p1',
   'set-64-c50-p1',
   'get-64-c50-p16',
@@ -30,7 +30,7 @@ export async function runCompare(
   command: Extract<BenchCommand, { readonly kind: 'compare' }>,
 ): Promise<number> {
   const { base, isQuick, isJson, isBuilt, only } = command;
-  const selected = comparedWorkloads(only.length > 0 ? only : USUAL);
+  const selected = comparedWorkloads(only.length > 0 ? only : DEFAULT_WORKLOADS);
   const rounds = isQuick ? QUICK_ROUNDS : ROUNDS;
   process.stderr.write(`building undermoon-proxy of ${base}\n`);
   const checkout = checkOut(base);
@@ -38,7 +38,7 @@ export async function runCompare(
     const rows = await measureRounds({
       workloads: selected,
       rounds,
-      makeUpRounds: rounds,
+      extraRounds: rounds,
       pace: isQuick ? QUICK_PACE : PACE,
       programs: {
         undermoon: isBuilt ? buildProxy(REPOSITORY) : proxyFile(REPOSITORY),
@@ -62,27 +62,27 @@ export async function runCompare(
   }
 }
 
-/** Workloads at full speed, for base and head. */
+/** Returns the named full-speed workloads with base and head as their targets. */
 export function comparedWorkloads(names: readonly string[]): readonly Workload[] {
   const floods = workloads().filter(({ load }) => load.kind === 'flood');
-  return named(floods, names).map((workload) => ({
+  return selectByName(floods, names).map((workload) => ({
     ...workload,
     targets: ['base', 'undermoon'],
     placements: ['pinned'],
   }));
 }
 
-/** A comparison as a table. */
+/** Formats comparisons as a table. */
 export function comparisonSection(base: string, comparisons: readonly Comparison[]): Section {
   const percent = (share: number): string => `${(share * 100).toFixed(1)} %`;
   return {
-    title: `Loss of this checkout against ${base} (negative: a gain)`,
+    title: `Regression against ${base} (negative values are improvements)`,
     head: ['workload', 'figure', 'loss', 'at least', 'rounds', 'outcome'],
-    rows: comparisons.map(({ workload, metric, loss, sureLoss, rounds, outcome }) => [
+    rows: comparisons.map(({ workload, metric, loss, lossLowerBound, rounds, outcome }) => [
       workload,
       metric === 'rps' ? 'requests/s' : 'CPU per request',
       Number.isNaN(loss) ? '' : percent(loss),
-      sureLoss === null ? '' : percent(sureLoss),
+      lossLowerBound === null ? '' : percent(lossLowerBound),
       `${rounds}`,
       outcome,
     ]),

@@ -5,7 +5,7 @@ import type { BenchCommand } from './command-line.ts';
 import { GOALS } from './goals.ts';
 import { describeMachine } from './machine.ts';
 import type { Pace } from './measure.ts';
-import { migrationPartOf, withMigrationPart } from './migration/page-part.ts';
+import { extractMigrationPart, withMigrationPart } from './migration/page-part.ts';
 import { ensureNutcracker } from './nutcracker-program.ts';
 import { benchmarksPage } from './page.ts';
 import { printFailure, progressPrinter } from './progress.ts';
@@ -13,17 +13,17 @@ import type { ProxyReport } from './proxy-report.ts';
 import { buildProxy, proxyFile, REPOSITORY } from './programs.ts';
 import { KEY_COUNT } from './redis-benchmark.ts';
 import { renderText } from './render.ts';
-import { ratiosOf, sectionsOf } from './report.ts';
+import { computeRatios, buildSections } from './report.ts';
 import { measureRounds } from './rounds.ts';
 import { summarize } from './samples.ts';
-import { exitCodeOf, judge, type Verdict } from './verdicts.ts';
+import { getExitCode, judge, type Verdict } from './verdicts.ts';
 import { readVersions } from './versions.ts';
-import { named, workloads, type Workload } from './workloads.ts';
+import { selectByName, workloads, type Workload } from './workloads.ts';
 
 const PACE: Pace = { sampleMs: 1000, requests: null, rateWarmUpMs: 500, rateMs: 1000 };
 const QUICK_PACE: Pace = { sampleMs: 600, requests: null, rateWarmUpMs: 500, rateMs: 500 };
 
-const MAKE_UP_FACTOR = 2;
+const EXTRA_ROUNDS_FACTOR = 2;
 
 /** Runs `bench proxy` and returns its exit code. */
 export async function runProxy(
@@ -41,10 +41,12 @@ export async function runProxy(
   const measured = await measureRounds({
     workloads: selected,
     rounds,
-    makeUpRounds: rounds * MAKE_UP_FACTOR,
-    saysTooLittle: (rows) => {
+    extraRounds: rounds * EXTRA_ROUNDS_FACTOR,
+    isInconclusive: (rows) => {
       const found = judge(GOALS, rows.map(summarize), rounds);
-      return found.some((one) => one.outcome === 'refused' || ('isClose' in one && one.isClose));
+      return found.some(
+        (one) => one.outcome === 'inconclusive' || ('isClose' in one && one.isClose),
+      );
     },
     pace: isQuick ? QUICK_PACE : PACE,
     programs: { undermoon, nutcracker, base: null },
@@ -54,8 +56,8 @@ export async function runProxy(
   });
   const rows = measured.map(summarize);
   const verdicts = judge(GOALS, rows, rounds);
-  const ratios = ratiosOf(rows, rounds);
-  const sections = sectionsOf(selected, rows, { ratios, verdicts });
+  const ratios = computeRatios(rows, rounds);
+  const sections = buildSections(selected, rows, { ratios, verdicts });
   const report: ProxyReport = {
     date: new Date().toISOString(),
     machine: describeMachine(),
@@ -70,10 +72,10 @@ export async function runProxy(
     command.isJson ? `${JSON.stringify(report, null, 2)}\n` : renderText(sections),
   );
   if (command.isWritten) writePage(benchmarksPage(report, selected, sections));
-  return tellOutcome(verdicts);
+  return reportOutcome(verdicts);
 }
 
-/** The workloads of a command. Throws when `--only` names none. */
+/** Selects the workloads to run. Throws if `--only` matches none. */
 export function select({
   isQuick,
   only,
@@ -82,9 +84,10 @@ export function select({
   readonly only: readonly string[];
 }): readonly Workload[] {
   const all = workloads();
-  const chosen = only.length > 0 ? named(all, only) : all.filter((one) => one.isQuick || !isQuick);
+  const chosen =
+    only.length > 0 ? selectByName(all, only) : all.filter((one) => one.isQuick || !isQuick);
   if (!isQuick) return chosen;
-  // What decides on the goals: pinned where that is possible, and the targets that goals speak of.
+  // Keep only what the goals need: the pinned placement if there is one, and no Redis Cluster.
   return chosen.map((workload) => ({
     ...workload,
     placements: workload.placements.includes('pinned') ? ['pinned'] : workload.placements,
@@ -94,22 +97,22 @@ export function select({
 
 function writePage(text: string): void {
   const file = path.join(REPOSITORY, 'docs', 'internals/benchmarks.md');
-  writeFileSync(file, withMigrationPart(text, migrationPartOf(readFileSync(file, 'utf8'))));
+  writeFileSync(file, withMigrationPart(text, extractMigrationPart(readFileSync(file, 'utf8'))));
   execFileSync('pnpm', ['exec', 'oxfmt', file], { cwd: REPOSITORY, stdio: 'ignore' });
 }
 
-function tellOutcome(verdicts: readonly Verdict[]): number {
+function reportOutcome(verdicts: readonly Verdict[]): number {
   const count = (outcome: Verdict['outcome']): number => {
     return verdicts.filter((verdict) => verdict.outcome === outcome).length;
   };
-  const refused = count('refused');
+  const inconclusive = count('inconclusive');
   const outOfReach = count('out of reach');
   process.stderr.write(
     `${count('met')} goals met, ${count('missed')} missed` +
       (outOfReach === 0 ? '' : `, ${outOfReach} out of reach on this machine`) +
-      (refused === 0
+      (inconclusive === 0
         ? '\n'
-        : `, no verdict on ${refused}: the machine was disturbed or a load failed\n`),
+        : `, ${inconclusive} inconclusive: the machine was disturbed or a load failed\n`),
   );
-  return exitCodeOf(verdicts);
+  return getExitCode(verdicts);
 }

@@ -2,7 +2,7 @@ import { isDisturbed, isLate, type Disturbance } from './disturbance.ts';
 import { median, spread } from './statistics.ts';
 import type { Placement, TargetName } from './workloads.ts';
 
-/** What can be told of a row. Times of requests are CPU time of the process, latencies are of the client. */
+/** The metrics of a row. CPU times are per request; latencies are measured at the client. */
 export const METRICS = [
   'rps',
   'proxyCpuUs',
@@ -17,12 +17,12 @@ export const METRICS = [
   'connectionBytes',
 ] as const;
 export type Metric = (typeof METRICS)[number];
-export type Figures = Readonly<Partial<Record<Metric, number>>>;
+export type MetricValues = Readonly<Partial<Record<Metric, number>>>;
 
 /** One measurement. */
 export interface Sample {
   readonly round: number;
-  readonly figures: Figures;
+  readonly figures: MetricValues;
   readonly disturbance: Disturbance;
 }
 
@@ -32,12 +32,12 @@ export interface Row {
   readonly placement: Placement;
   readonly target: TargetName;
   readonly samples: readonly Sample[];
-  /** Samples that could not be taken. */
+  /** Number of samples that failed. */
   readonly failedCount: number;
 }
 
-/** A figure over the rounds. */
-export interface Figure {
+/** A metric summarized over all rounds. */
+export interface MetricSummary {
   readonly median: number;
   /** (max - min) / median. */
   readonly spread: number;
@@ -46,26 +46,25 @@ export interface Figure {
   readonly rounds: readonly number[];
 }
 
-/** A row in one line. Figures are over the samples that were not disturbed, or over all when there are none. */
+/** Summary of a row. Uses the undisturbed samples, or all samples if every one was disturbed. */
 export interface RowSummary {
   readonly workload: string;
   readonly placement: Placement;
   readonly target: TargetName;
-  readonly figures: Readonly<Partial<Record<Metric, Figure>>>;
+  readonly figures: Readonly<Partial<Record<Metric, MetricSummary>>>;
   readonly cleanCount: number;
   readonly disturbedCount: number;
   readonly failedCount: number;
-  /** Samples of a fixed rate that the load generator could not keep. */
+  /** Number of samples in which the load generator could not sustain its rate. */
   readonly lateCount: number;
-  /** The most that others took of the machine during a sample, in cores. */
+  /** Peak CPU use of other processes and the hypervisor in any sample, in cores. */
   readonly otherCoresMax: number;
 }
 
-/** Sums up what was measured of a row. */
 export function summarize({ samples, ...key }: Row): RowSummary {
   const clean = samples.filter(({ disturbance }) => !isDisturbed(disturbance));
   const counted = clean.length > 0 ? clean : samples;
-  const figures: Partial<Record<Metric, Figure>> = {};
+  const figures: Partial<Record<Metric, MetricSummary>> = {};
   for (const metric of METRICS) {
     const having = counted.filter((sample) => sample.figures[metric] !== undefined);
     if (having.length === 0) continue;

@@ -1,11 +1,8 @@
 import { LatencyHistogram } from './latency-histogram.ts';
-import { latencyFigures, type Measured } from './measure.ts';
+import { summarizeLatencies, type Measured } from './measure.ts';
 import { METRICS } from './samples.ts';
 
-/**
- * One sample of the slices that it was measured in, all of which took the same time: latencies are those of all
- * requests, other figures the means.
- */
+/** Combines slices of equal duration into one sample. Latencies are merged and other metrics are averaged. */
 export function joinSlices(slices: readonly Measured[]): Measured {
   const [first] = slices;
   if (first === undefined) throw new Error('a sample without slices');
@@ -18,14 +15,14 @@ export function joinSlices(slices: readonly Measured[]): Measured {
     const values = slices.flatMap(({ figures }) => figures[metric] ?? []);
     return values.length === 0 ? [] : [[metric, mean(values)] as const];
   });
-  const meanOf = (key: keyof Measured['disturbance']): number =>
+  const averageDisturbance = (key: keyof Measured['disturbance']): number =>
     mean(slices.map(({ disturbance }) => disturbance[key]));
   return {
-    figures: { ...Object.fromEntries(means), ...latencyFigures(latencies) },
+    figures: { ...Object.fromEntries(means), ...summarizeLatencies(latencies) },
     disturbance: {
-      otherCores: meanOf('otherCores'),
-      stealCores: meanOf('stealCores'),
-      lateShare: meanOf('lateShare'),
+      otherCores: averageDisturbance('otherCores'),
+      stealCores: averageDisturbance('stealCores'),
+      lateShare: averageDisturbance('lateShare'),
     },
     latencies,
   };

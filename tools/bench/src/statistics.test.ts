@@ -1,13 +1,13 @@
 import { expect, it } from 'vitest';
 import { lowerBoundOfMedian, median, medianInterval, spread } from './statistics.ts';
 
-it('takes the middle, or the mean of the two middle ones', () => {
+it('computes the median of odd and even counts', () => {
   expect(median([5, 1, 9])).toBe(5);
   expect(median([4, 1, 2, 100])).toBe(3);
   expect(median([])).toBeNaN();
 });
 
-it('relates the range to the median', () => {
+it('computes the range relative to the median', () => {
   expect(spread([10, 8, 12])).toBeCloseTo(0.4);
   expect(spread([7])).toBe(0);
 });

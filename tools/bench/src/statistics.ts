@@ -1,4 +1,4 @@
-/** The middle value; the mean of the two middle ones of an even number. NaN of none. */
+/** Returns the median, or NaN if there are no values. */
 export function median(values: readonly number[]): number {
   const sorted = values.toSorted((a, b) => a - b);
   const middle = sorted.length / 2;
@@ -7,16 +7,15 @@ export function median(values: readonly number[]): number {
   return ((sorted[middle - 1] ?? Number.NaN) + upper) / 2;
 }
 
-/** How far values lie apart: (max - min) / median. 0 of one value, NaN of none. */
+/** Returns the relative range, (max - min) / median. It is 0 for one value and NaN for none. */
 export function spread(values: readonly number[]): number {
   const range = Math.max(...values) - Math.min(...values);
   return range === 0 ? 0 : range / Math.abs(median(values));
 }
 
 /**
- * A bound below the median of whatever the values were drawn from, which it exceeds with at most this
- * probability. It is one of the values: how far up it may be taken follows from the sign test alone, so nothing
- * is assumed about the distribution. Null when there are too few values for any bound.
+ * Returns a lower confidence bound for the population median, or `null` if there are too few values. Uses the sign
+ * test, so it assumes nothing about the distribution.
  */
 export function lowerBoundOfMedian(
   values: readonly number[],
@@ -35,15 +34,15 @@ export function lowerBoundOfMedian(
   return index === -1 ? null : (sorted[index] ?? null);
 }
 
-/** Two of some values between which the median of whatever they were drawn from lies. */
+/** A confidence interval for the population median. */
 export interface MedianInterval {
   readonly low: number;
   readonly high: number;
 }
 
 /**
- * The interval of `lowerBoundOfMedian` and its counterpart from above, each exceeded with at most the given probability;
- * null when there are too few values.
+ * Returns a confidence interval for the median with `errorProbability` on each side, or `null` if there are too few
+ * values.
  */
 export function medianInterval(
   values: readonly number[],

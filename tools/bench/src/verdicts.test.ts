@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import type { Goal } from './goals.ts';
-import { summarize, type Figures, type RowSummary } from './samples.ts';
-import { exitCodeOf, judge } from './verdicts.ts';
+import { summarize, type MetricValues, type RowSummary } from './samples.ts';
+import { getExitCode, judge } from './verdicts.ts';
 import type { TargetName } from './workloads.ts';
 
 const QUIET = { otherCores: 0.01, stealCores: 0, lateShare: 0 };
@@ -24,7 +24,7 @@ const CHURN: Goal = {
 
 function row(
   target: TargetName,
-  figures: readonly Figures[],
+  figures: readonly MetricValues[],
   disturbedRounds = 0,
   failedCount = 0,
 ): RowSummary {
@@ -41,14 +41,14 @@ function row(
   });
 }
 
-const costs = (...values: readonly number[]): Figures[] => {
+const costs = (...values: readonly number[]): MetricValues[] => {
   return values.map((proxyCpuUs) => ({ proxyCpuUs }));
 };
 
 describe('judge', () => {
-  it('judges a ratio where nothing reaches the limit, not even Redis itself', () => {
+  it('falls back to a ratio if not even direct Redis reaches the limit', () => {
     const goal: Goal = { ...CHURN, elsewhere: { against: 'nutcracker', limit: 0.72 } };
-    const rates = (...values: readonly number[]): Figures[] => values.map((rps) => ({ rps }));
+    const rates = (...values: readonly number[]): MetricValues[] => values.map((rps) => ({ rps }));
     const proxies = [row('undermoon', rates(12_000)), row('nutcracker', rates(16_000))];
     const slow = [...proxies, row('direct', rates(17_000))];
     expect(judge([goal], slow, 1)).toEqual([
@@ -60,8 +60,8 @@ describe('judge', () => {
         isClose: true,
       },
     ]);
-    expect(exitCodeOf(judge([goal], slow, 1))).toBe(0);
-    // One round in which any of them reached it is enough for the goal to count.
+    expect(getExitCode(judge([goal], slow, 1))).toBe(0);
+    // The absolute goal applies if any target reached it in any round.
     const fast = [row('undermoon', rates(12_000, 12_000)), row('direct', rates(17_000, 20_000))];
     expect(judge([goal], fast, 2)).toMatchObject([{ goal, outcome: 'missed', value: 12_000 }]);
     const fastOnce = [row('undermoon', rates(20_000, 19_000)), row('direct', rates(9000, 9000))];
@@ -71,14 +71,14 @@ describe('judge', () => {
     expect(judge([goal], proxies, 1)).toMatchObject([{ goal, outcome: 'missed' }]);
   });
 
-  it('divides within rounds, so that a machine that changes its speed does not matter', () => {
+  it('computes ratios within rounds, so machine drift cancels out', () => {
     const rows = [row('undermoon', costs(7.7, 20, 7.6)), row('nutcracker', costs(7.5, 20, 7.5))];
     expect(judge([COST], rows, 3)).toEqual([
       { goal: COST, outcome: 'met', value: 7.6 / 7.5, isClose: true },
     ]);
   });
 
-  it('tells a miss', () => {
+  it('reports a missed goal', () => {
     const rows = [row('undermoon', costs(8, 8, 8)), row('nutcracker', costs(7.5, 7.5, 7.5))];
     expect(judge([COST], rows, 3)).toMatchObject([{ outcome: 'missed' }]);
     const slow = row('undermoon', [{ rps: 19_999 }]);
@@ -87,54 +87,56 @@ describe('judge', () => {
     expect(judge([CHURN], [fast], 1)).toMatchObject([{ outcome: 'met' }]);
   });
 
-  it('gives no verdict when rows were not quiet in the same rounds', () => {
+  it('is inconclusive if the rows were not undisturbed in the same rounds', () => {
     const rows = [
       row('undermoon', costs(7.5, 7.5, 7.5)),
       row('nutcracker', costs(7.5, 7.5, 7.5, 7.5, 7.5), 2),
     ];
     expect(judge([COST], rows, 3)).toMatchObject([
-      { outcome: 'refused', reason: 'both were undisturbed in 1 rounds only' },
+      { outcome: 'inconclusive', reason: 'both were undisturbed in 1 rounds only' },
     ]);
   });
 
-  it('gives no verdict when either row had too few quiet samples', () => {
+  it('is inconclusive if either row has too few undisturbed samples', () => {
     const rows = [
       row('undermoon', costs(7.5, 7.5, 7.5)),
       row('nutcracker', costs(7.5, 7.5, 7.5, 7.5), 2),
     ];
     expect(judge([COST], rows, 3)).toMatchObject([
-      { outcome: 'refused', reason: 'nutcracker disturbed in 2 of 4 samples' },
+      { outcome: 'inconclusive', reason: 'nutcracker disturbed in 2 of 4 samples' },
     ]);
     expect(judge([COST], rows, 1)).toMatchObject([{ outcome: 'met' }]);
   });
 
-  it('gives no verdict when too many loads failed', () => {
+  it('is inconclusive if too many loads failed', () => {
     const own = row('undermoon', [{ rps: 30_000 }], 0, 1);
     expect(judge([CHURN], [own], 1)).toMatchObject([{ outcome: 'met' }]);
     expect(judge([CHURN], [own], 2)).toMatchObject([
-      { outcome: 'refused', reason: 'undermoon disturbed in 0, failed in 1 of 2 samples' },
+      { outcome: 'inconclusive', reason: 'undermoon disturbed in 0, failed in 1 of 2 samples' },
     ]);
-    expect(judge([CHURN], [row('undermoon', [], 0, 2)], 1)).toMatchObject([{ outcome: 'refused' }]);
+    expect(judge([CHURN], [row('undermoon', [], 0, 2)], 1)).toMatchObject([
+      { outcome: 'inconclusive' },
+    ]);
   });
 
-  it('gives no verdict when rounds differ too much', () => {
+  it('is inconclusive if rounds vary too much', () => {
     const rows = [row('undermoon', costs(6, 7.5, 9)), row('nutcracker', costs(7.5, 7.5, 7.5))];
     expect(judge([COST], rows, 3)).toMatchObject([
-      { outcome: 'refused', reason: 'its rounds lie 40 % apart, over 15 %' },
+      { outcome: 'inconclusive', reason: 'spread of 40 % exceeds 15 %' },
     ]);
   });
 
-  it('gives a verdict on rounds that differ much when all of them are on one side of the limit', () => {
+  it('judges widely varying rounds if all are on the same side of the limit', () => {
     const others = row('nutcracker', costs(10, 10, 10, 10, 10));
     const cheap = row('undermoon', costs(4, 6, 8, 9, 10));
     expect(judge([COST], [cheap, others], 5)).toMatchObject([{ outcome: 'met', value: 0.8 }]);
     const dear = row('undermoon', costs(11, 12, 13, 14, 20));
     expect(judge([COST], [dear, others], 5)).toMatchObject([{ outcome: 'missed', value: 1.3 }]);
     const both = row('undermoon', costs(4, 6, 8, 9, 11));
-    expect(judge([COST], [both, others], 5)).toMatchObject([{ outcome: 'refused' }]);
+    expect(judge([COST], [both, others], 5)).toMatchObject([{ outcome: 'inconclusive' }]);
   });
 
-  it('lets one round of many be far off', () => {
+  it('tolerates one outlier among many rounds', () => {
     const most = Array.from({ length: 11 }, (_, round) => (round === 3 ? 30 : 10));
     const rows = [
       row('undermoon', costs(...most)),
@@ -143,7 +145,7 @@ describe('judge', () => {
     expect(judge([COST], rows, 11)).toMatchObject([{ outcome: 'met', value: 1 }]);
   });
 
-  it('leaves out goals that were not measured, and rows that were not pinned', () => {
+  it('skips unmeasured goals and unpinned rows', () => {
     const own = row('undermoon', costs(7.5));
     expect(judge([COST], [own], 1)).toEqual([]);
     const free = { ...row('nutcracker', costs(7.5)), placement: 'free' as const };
@@ -152,7 +154,7 @@ describe('judge', () => {
 });
 
 describe('summarize', () => {
-  it('counts quiet samples only, as long as there are any', () => {
+  it('uses only undisturbed samples if there are any', () => {
     expect(row('undermoon', costs(20, 7, 8, 9), 1)).toMatchObject({
       figures: { proxyCpuUs: { median: 8, values: [7, 8, 9] } },
       cleanCount: 3,
@@ -166,12 +168,12 @@ describe('summarize', () => {
 describe('exitCodeOf', () => {
   const met = { goal: COST, outcome: 'met', value: 1, isClose: false } as const;
   const missed = { goal: COST, outcome: 'missed', value: 2, isClose: false } as const;
-  const refused = { goal: COST, outcome: 'refused', reason: '' } as const;
+  const inconclusive = { goal: COST, outcome: 'inconclusive', reason: '' } as const;
 
-  it('puts a miss before a doubt before success', () => {
-    expect(exitCodeOf([])).toBe(0);
-    expect(exitCodeOf([met])).toBe(0);
-    expect(exitCodeOf([met, refused])).toBe(3);
-    expect(exitCodeOf([refused, missed, met])).toBe(1);
+  it('ranks missed above inconclusive above met', () => {
+    expect(getExitCode([])).toBe(0);
+    expect(getExitCode([met])).toBe(0);
+    expect(getExitCode([met, inconclusive])).toBe(3);
+    expect(getExitCode([inconclusive, missed, met])).toBe(1);
   });
 });

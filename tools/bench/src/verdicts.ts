@@ -1,12 +1,11 @@
-import { findingOf, ratioFinding } from './finding.ts';
+import { estimateMetric, estimateRatio } from './estimate.ts';
 import type { Goal } from './goals.ts';
 import type { RowSummary } from './samples.ts';
 import type { TargetName } from './workloads.ts';
 
 /**
- * What became of a goal. `refused`: it was measured, but on a machine that was not quiet enough to tell.
- * `out of reach`: nothing that was measured gets there on this machine, nor does Redis without a proxy; the best round of all is
- * `ceiling`.
+ * The result for one goal. `inconclusive` means the measurement was too noisy. `out of reach` means that no target,
+ * not even direct Redis, reaches the limit on this machine; `ceiling` is the best value measured.
  */
 export type Verdict = {
   readonly goal: Goal;
@@ -14,14 +13,14 @@ export type Verdict = {
   | {
       readonly outcome: 'met' | 'missed';
       readonly value: number;
-      /** The limit lies where the value may surely be, so that further rounds could turn the verdict. */
+      /** The limit is inside the confidence interval, so more rounds could change the result. */
       readonly isClose: boolean;
     }
-  | { readonly outcome: 'refused'; readonly reason: string }
+  | { readonly outcome: 'inconclusive'; readonly reason: string }
   | { readonly outcome: 'out of reach'; readonly ceiling: number }
 );
 
-/** The verdicts on those goals whose rows were measured. */
+/** Judges every goal whose rows were measured. */
 export function judge(
   goals: readonly Goal[],
   rows: readonly RowSummary[],
@@ -29,7 +28,7 @@ export function judge(
 ): readonly Verdict[] {
   return goals.flatMap((goal): Verdict[] => {
     const { elsewhere } = goal;
-    const ceiling = elsewhere === undefined ? null : ceilingOf(goal, rows);
+    const ceiling = elsewhere === undefined ? null : findCeiling(goal, rows);
     if (elsewhere === undefined || ceiling === null || ceiling >= goal.limit) {
       return judgeOne(goal, rows, rounds);
     }
@@ -46,29 +45,31 @@ function judgeOne(goal: Goal, rows: readonly RowSummary[], rounds: number): Verd
   const own = findRow(goal, goal.of ?? 'undermoon', rows);
   const other = against === null ? null : findRow(goal, against, rows);
   if (own === undefined || other === undefined) return [];
-  const { value, interval, doubt } =
-    other === null ? findingOf(metric, own, rounds) : ratioFinding(metric, own, other, rounds);
-  // Rounds that lie far apart still tell on which side of the limit they are when all that counts is there.
-  const isSure = interval !== null && (limit < interval.low || limit > interval.high);
-  if (doubt !== null && !isSure) return [{ goal, outcome: 'refused', reason: doubt }];
+  const { value, interval, caveat } =
+    other === null
+      ? estimateMetric(metric, own, rounds)
+      : estimateRatio(metric, own, other, rounds);
+  // A wide interval is still conclusive if the limit lies outside it.
+  const isSignificant = interval !== null && (limit < interval.low || limit > interval.high);
+  if (caveat !== null && !isSignificant) return [{ goal, outcome: 'inconclusive', reason: caveat }];
   const isMet = bound === 'at most' ? value <= limit : value >= limit;
-  return [{ goal, outcome: isMet ? 'met' : 'missed', value, isClose: !isSure }];
+  return [{ goal, outcome: isMet ? 'met' : 'missed', value, isClose: !isSignificant }];
 }
 
-/** The most that anything reached in any round; null when Redis without a proxy was not measured. */
-function ceilingOf(
+/** Returns the best value of any target in any round, or `null` if direct Redis was not measured. */
+function findCeiling(
   { workload, placement = 'pinned', metric }: Goal,
   rows: readonly RowSummary[],
 ): number | null {
-  const ofGoal = rows.filter((row) => row.workload === workload && row.placement === placement);
-  if (!ofGoal.some(({ target }) => target === 'direct')) return null;
-  return Math.max(...ofGoal.flatMap(({ figures }) => figures[metric]?.values ?? []));
+  const goalRows = rows.filter((row) => row.workload === workload && row.placement === placement);
+  if (!goalRows.some(({ target }) => target === 'direct')) return null;
+  return Math.max(...goalRows.flatMap(({ figures }) => figures[metric]?.values ?? []));
 }
 
-/** 0: all goals that were measured, and could be reached here, are met. 1: some are missed. 3: none is missed, but some could not be told. */
-export function exitCodeOf(verdicts: readonly Verdict[]): 0 | 1 | 3 {
+/** Returns 1 if a goal is missed, otherwise 3 if any is inconclusive, otherwise 0. */
+export function getExitCode(verdicts: readonly Verdict[]): 0 | 1 | 3 {
   if (verdicts.some(({ outcome }) => outcome === 'missed')) return 1;
-  return verdicts.some(({ outcome }) => outcome === 'refused') ? 3 : 0;
+  return verdicts.some(({ outcome }) => outcome === 'inconclusive') ? 3 : 0;
 }
 
 function findRow(

@@ -3,14 +3,14 @@ import { findEngine } from '@undermoon/testkit';
 import { findBenchmark } from './find-program.ts';
 import { REPOSITORY } from './programs.ts';
 
-/** Versions of what was measured. */
+/** Versions of the measured software. */
 export interface Versions {
   readonly node: string;
   readonly redis: string;
   readonly redisBenchmark: string;
-  /** Null when it was not part of the run. */
+  /** `null` if nutcracker was not measured. */
   readonly nutcracker: string | null;
-  /** The commit of undermoon, with a plus when files differ from it. */
+  /** The commit hash, followed by "+" if there are uncommitted changes. */
   readonly undermoon: string;
 }
 
@@ -18,14 +18,14 @@ export function readVersions(nutcracker: string | null): Versions {
   const { path, argv0 } = findEngine();
   return {
     node: process.version.slice(1),
-    redis: versionOf(path, ['--version'], argv0),
-    redisBenchmark: versionOf(findBenchmark(), ['--version']),
-    nutcracker: nutcracker === null ? null : versionOf(nutcracker, ['--version']),
+    redis: readVersion(path, ['--version'], argv0),
+    redisBenchmark: readVersion(findBenchmark(), ['--version']),
+    nutcracker: nutcracker === null ? null : readVersion(nutcracker, ['--version']),
     undermoon: commit(),
   };
 }
 
-function versionOf(program: string, args: readonly string[], argv0: string = program): string {
+function readVersion(program: string, args: readonly string[], argv0: string = program): string {
   const { stdout, stderr } = spawnSync(program, args, { argv0, encoding: 'utf8' });
   return /\d+\.\d+\.\d+/.exec(`${stdout}${stderr}`)?.[0] ?? 'unknown';
 }

@@ -1,39 +1,41 @@
 import type { LoadPart } from './redis-benchmark.ts';
 
 /**
- * What is measured: Redis itself, the proxies before it, and Redis Cluster. `base` is another build of undermoon,
- * `undermoon-2-threads` the same build with two event loops, `undermoon-plain` its port for clients that know no
- * clusters, `undermoon-plain-2-threads` that port with two.
+ * The system under test. `direct` is Redis without a proxy, and `base` is another build of undermoon. The
+ * `undermoon-*` variants use two event loops, the standalone port, or both.
  */
 export type TargetName =
   | 'direct'
   | 'undermoon'
   | 'undermoon-2-threads'
-  | 'undermoon-plain'
-  | 'undermoon-plain-2-threads'
+  | 'undermoon-standalone'
+  | 'undermoon-standalone-2-threads'
   | 'base'
   | 'nutcracker'
   | 'redis-cluster';
 
-/** Pinned: the proxy on one core, Redis and the load on another. Free: as the kernel likes. */
+/**
+ * `pinned` puts the proxy on one core, and Redis and the load generator on another. `free` leaves scheduling to the
+ * kernel.
+ */
 export type Placement = 'pinned' | 'free';
 
 export type Load =
-  /** redis-benchmark, as fast as it goes; several parts run at the same time. */
+  /** redis-benchmark at full speed. Multiple parts run concurrently. */
   | { readonly kind: 'flood'; readonly parts: readonly LoadPart[] }
-  /** A fixed number of requests per second, whatever the replies do. */
+  /** An open-loop load at a fixed request rate. */
   | { readonly kind: 'rate'; readonly requestsPerSecond: number; readonly connections: number }
   /** The first requests of a process that has just started. */
   | { readonly kind: 'cold'; readonly part: LoadPart; readonly requests: number }
-  /** Connections that made one request each and then do nothing. */
+  /** Connections that stay idle after one request. */
   | { readonly kind: 'idle'; readonly connections: number };
 
-/** One row of the result, for each of its targets and placements. */
+/** A workload produces one result row per target and placement. */
 export interface Workload {
   readonly name: string;
   readonly title: string;
   readonly load: Load;
-  /** Redis servers behind the target. */
+  /** Number of Redis servers behind the target. */
   readonly shards: 1 | 2;
   readonly targets: readonly TargetName[];
   readonly placements: readonly Placement[];
@@ -53,7 +55,7 @@ const SHAPES = [
   { connections: 50, pipeline: 32 },
 ] as const;
 
-/** Keys that must exist before a run, each prefix with all numbers. */
+/** Key prefixes to preload before a run, with their value sizes. */
 export const PRELOADED: readonly { readonly keyPrefix: string; readonly valueBytes: number }[] = [
   ...SIZES,
   { keyPrefix: '{m}:', valueBytes: 64 },
@@ -70,7 +72,7 @@ export function workloads(): readonly Workload[] {
     ...SHAPES.flatMap((shape) => SIZES.flatMap((size) => getAndSet(shape, size))),
     ...multiKey(),
     ...twoShards(),
-    ...plainPort(),
+    ...standalonePort(),
     ...twoThreads(),
     {
       name: 'rate-40k',
@@ -111,14 +113,19 @@ export function workloads(): readonly Workload[] {
   ];
 }
 
-/** Those of a name, or else those whose names begin so. Throws when there are none. */
-export function named(all: readonly Workload[], names: readonly string[]): readonly Workload[] {
+/** Selects workloads by exact name, or else by prefix. Throws if a name matches nothing. */
+export function selectByName(
+  all: readonly Workload[],
+  names: readonly string[],
+): readonly Workload[] {
   const chosen = new Set(
     names.flatMap((name) => {
       const exact = all.filter((workload) => workload.name === name);
       const found = exact.length > 0 ? exact : all.filter((one) => one.name.startsWith(name));
       if (found.length > 0) return found;
-      throw new Error(`no workload ${name}; there are: ${all.map((one) => one.name).join(', ')}`);
+      throw new Error(
+        `unknown workload ${name}; available: ${all.map((one) => one.name).join(', ')}`,
+      );
     }),
   );
   return all.filter((workload) => chosen.has(workload));
@@ -132,7 +139,7 @@ function getAndSet(shape: (typeof SHAPES)[number], size: (typeof SIZES)[number])
     title: `${command.toUpperCase()} ${size.title}, ${connections} connections, pipeline ${pipeline}`,
     load: {
       kind: 'flood',
-      parts: [{ ...shape, words: wordsOf(command, size), isKeptAlive: true }],
+      parts: [{ ...shape, command: buildCommand(command, size), isKeptAlive: true }],
     },
     shards: 1,
     targets: ALL,
@@ -141,19 +148,19 @@ function getAndSet(shape: (typeof SHAPES)[number], size: (typeof SIZES)[number])
   }));
 }
 
-/** Keys have one hash tag, so that clusters take the command. */
+/** All keys share a hash tag, so that clusters accept the command. */
 function multiKey(): Workload[] {
   const keys = Array.from({ length: 10 }, () => `{m}:${RANDOM}`);
-  const pairs = keys.flatMap((key) => [key, valueOf(64)]);
+  const pairs = keys.flatMap((key) => [key, createValue(64)]);
   return [
-    { name: 'mget-10', title: 'MGET of 10', words: ['MGET', ...keys] },
-    { name: 'mset-10', title: 'MSET of 10', words: ['MSET', ...pairs] },
-  ].map(({ name, title, words }) => ({
+    { name: 'mget-10', title: 'MGET of 10', command: ['MGET', ...keys] },
+    { name: 'mset-10', title: 'MSET of 10', command: ['MSET', ...pairs] },
+  ].map(({ name, title, command }) => ({
     name: `${name}-c50-p1`,
     title: `${title} keys of one slot, 64 B, 50 connections, pipeline 1`,
     load: {
       kind: 'flood',
-      parts: [{ connections: 50, pipeline: 1, words, isKeptAlive: true }],
+      parts: [{ connections: 50, pipeline: 1, command, isKeptAlive: true }],
     },
     shards: 1,
     targets: ALL,
@@ -171,7 +178,7 @@ function twoShards(): Workload[] {
       parts: (['get', 'set'] as const).map((command) => ({
         connections: 25,
         pipeline,
-        words: wordsOf(command, SIZES[0]),
+        command: buildCommand(command, SIZES[0]),
         isKeptAlive: true,
       })),
     },
@@ -182,56 +189,60 @@ function twoShards(): Workload[] {
   }));
 }
 
-/** What the port for clients without cluster support costs, and MGET of keys in any slots, which only it takes. */
-function plainPort(): Workload[] {
+/** Measures the overhead of the standalone port, and cross-slot MGET, which the cluster port rejects. */
+function standalonePort(): Workload[] {
   const shared = { shards: 1, placements: ['pinned'], isQuick: true } as const;
   const mget = ['MGET', ...Array.from({ length: 10 }, () => `${SIZES[0].keyPrefix}${RANDOM}`)];
   return [
     ...[1, 16].map((pipeline): Workload => ({
       ...shared,
-      name: `plain-get-64-c50-p${pipeline}`,
-      title: `GET 64 B, 50 connections, pipeline ${pipeline}, plain port against cluster port`,
+      name: `standalone-get-64-c50-p${pipeline}`,
+      title: `GET 64 B, 50 connections, pipeline ${pipeline}, standalone port against cluster port`,
       load: {
         kind: 'flood',
-        parts: [{ connections: 50, pipeline, words: wordsOf('get', SIZES[0]), isKeptAlive: true }],
+        parts: [
+          { connections: 50, pipeline, command: buildCommand('get', SIZES[0]), isKeptAlive: true },
+        ],
       },
-      targets: ['undermoon', 'undermoon-plain', 'nutcracker'],
+      targets: ['undermoon', 'undermoon-standalone', 'nutcracker'],
     })),
     {
       ...shared,
-      name: 'plain-mget-10-c50-p1',
+      name: 'standalone-mget-10-c50-p1',
       title: 'MGET of 10 keys of any slots, 64 B, 50 connections, pipeline 1',
       load: {
         kind: 'flood',
-        parts: [{ connections: 50, pipeline: 1, words: mget, isKeptAlive: true }],
+        parts: [{ connections: 50, pipeline: 1, command: mget, isKeptAlive: true }],
       },
-      targets: ['direct', 'undermoon-plain', 'nutcracker'],
+      targets: ['direct', 'undermoon-standalone', 'nutcracker'],
     },
   ];
 }
 
-/** Not pinned: a second event loop on the core of the first would be no gain. */
+/** Runs unpinned, because a second event loop gains nothing on the same core. */
 function twoThreads(): Workload[] {
-  const loadOf = (pipeline: number): Load => ({
+  const createLoad = (pipeline: number): Load => ({
     kind: 'flood',
-    parts: [{ connections: 50, pipeline, words: wordsOf('get', SIZES[0]), isKeptAlive: true }],
+    parts: [
+      { connections: 50, pipeline, command: buildCommand('get', SIZES[0]), isKeptAlive: true },
+    ],
   });
   return [
     ...[1, 16, 32].map((pipeline): Workload => ({
       name: `threads-get-64-c50-p${pipeline}`,
       title: `GET 64 B, 50 connections, pipeline ${pipeline}, two event loops against one`,
-      load: loadOf(pipeline),
+      load: createLoad(pipeline),
       shards: 1,
       targets: ['undermoon', 'undermoon-2-threads'],
       placements: ['free'],
       isQuick: true,
     })),
     {
-      name: 'threads-plain-get-64-c50-p16',
-      title: 'GET 64 B, 50 connections, pipeline 16, plain port, two event loops against one',
-      load: loadOf(16),
+      name: 'threads-standalone-get-64-c50-p16',
+      title: 'GET 64 B, 50 connections, pipeline 16, standalone port, two event loops against one',
+      load: createLoad(16),
       shards: 1,
-      targets: ['undermoon-plain', 'undermoon-plain-2-threads'],
+      targets: ['undermoon-standalone', 'undermoon-standalone-2-threads'],
       placements: ['free'],
       isQuick: false,
     },
@@ -239,15 +250,15 @@ function twoThreads(): Workload[] {
 }
 
 function get50(keyPrefix: string): LoadPart {
-  const words = ['GET', `${keyPrefix}${RANDOM}`];
-  return { connections: 50, pipeline: 1, words, isKeptAlive: true };
+  const command = ['GET', `${keyPrefix}${RANDOM}`];
+  return { connections: 50, pipeline: 1, command, isKeptAlive: true };
 }
 
-function wordsOf(command: 'get' | 'set', size: (typeof SIZES)[number]): readonly string[] {
+function buildCommand(command: 'get' | 'set', size: (typeof SIZES)[number]): readonly string[] {
   const key = `${size.keyPrefix}${RANDOM}`;
-  return command === 'get' ? ['GET', key] : ['SET', key, valueOf(size.valueBytes)];
+  return command === 'get' ? ['GET', key] : ['SET', key, createValue(size.valueBytes)];
 }
 
-function valueOf(bytes: number): string {
+function createValue(bytes: number): string {
   return 'v'.repeat(bytes);
 }

@@ -16,7 +16,7 @@ import { measureAllocation } from '../src/allocation/measure-allocation.ts';
 import { proxyFile, REPOSITORY } from '../src/programs.ts';
 
 const KEY_COUNT = 1000;
-/** A twentieth of ten million requests pipelined, and of a million that are not. */
+/** Sends 500,000 pipelined or 50,000 unpipelined requests per load. */
 const SHARE = 0.05;
 
 async function measure(program: string, names: readonly string[]): Promise<AllocationVerdict[]> {
@@ -26,19 +26,19 @@ async function measure(program: string, names: readonly string[]): Promise<Alloc
 }
 
 /**
- * Where the proxy's loop over what a client sent begins. A function that it calls is no place for a fault, because
- * commands may pass it by: the name of one that begins like one before it is not looked up.
+ * Matches the start of the proxy's per-command loop. Injecting into a function it calls would not work, because
+ * fast paths skip some of them, such as the command name lookup.
  */
 const EACH_COMMAND = /^( *while \(pos < length && isAccepting\) \{)$/gm;
 
-/** The proxy with a statement at the beginning of what it does for every command. */
+/** Builds a copy of the proxy that runs an extra statement for every command. */
 async function withStatement(
   statement: string,
   work: (program: string) => Promise<void>,
 ): Promise<void> {
   const app = path.join(REPOSITORY, 'apps', 'undermoon-proxy');
   const folder = mkdtempSync(path.join(tmpdir(), 'undermoon-bench-allocation-'));
-  // The program looks for its manifest and its dependencies beside the folder that it is in.
+  // The proxy expects its manifest and dependencies in the parent of its own directory.
   for (const name of ['package.json', 'node_modules']) {
     symlinkSync(path.join(app, name), path.join(folder, name));
   }
@@ -56,7 +56,7 @@ async function withStatement(
   }
 }
 
-/** Returns at how many places. */
+/** Inserts the statement and returns the number of insertions. */
 function insertInto(file: string, statement: string): number {
   const source = readFileSync(file, 'utf8');
   const count = source.match(EACH_COMMAND)?.length ?? 0;
@@ -65,37 +65,33 @@ function insertInto(file: string, statement: string): number {
 }
 
 // Pins processes to cores.
-describe.runIf(process.platform === 'linux')(
-  'what the proxy allocates',
-  { timeout: 120_000 },
-  () => {
-    it('is within its bounds under every load', async () => {
-      const verdicts = await measure(
-        proxyFile(REPOSITORY),
-        ALLOCATION_LOADS.map(({ name }) => name),
-      );
-      expect(verdicts).toHaveLength(ALLOCATION_LOADS.length);
-      for (const { row, faults } of verdicts) {
-        expect(row.allocatedBytes, row.load.name).toBeGreaterThan(0);
-        expect(row.turns, row.load.name).toBeGreaterThan(0);
-        expect(faults, row.load.name).toEqual([]);
-      }
-    });
+describe.runIf(process.platform === 'linux')('proxy allocations', { timeout: 120_000 }, () => {
+  it('stay within the limits under every load', async () => {
+    const verdicts = await measure(
+      proxyFile(REPOSITORY),
+      ALLOCATION_LOADS.map(({ name }) => name),
+    );
+    expect(verdicts).toHaveLength(ALLOCATION_LOADS.length);
+    for (const { row, violations } of verdicts) {
+      expect(row.allocatedBytes, row.load.name).toBeGreaterThan(0);
+      expect(row.turns, row.load.name).toBeGreaterThan(0);
+      expect(violations, row.load.name).toEqual([]);
+    }
+  });
 
-    it('is too much when every command makes one small object', async () => {
-      await withStatement('globalThis.wasted = { pos, length };', async (program) => {
-        const [verdict] = await measure(program, ['get-64-p16']);
-        expect(verdict?.faults).toEqual([expect.stringMatching(/^allocates/)]);
-      });
+  it('exceed the limit if every command allocates one small object', async () => {
+    await withStatement('globalThis.wasted = { pos, length };', async (program) => {
+      const [verdict] = await measure(program, ['get-64-p16']);
+      expect(verdict?.violations).toEqual([expect.stringMatching(/^allocates/)]);
     });
+  });
 
-    it('is too much when one command in ten leaves one small object behind', async () => {
-      const leak = 'if ((globalThis.calls = (globalThis.calls ?? 0) + 1) % 10 === 0) ';
-      const statement = `${leak} (globalThis.kept ??= []).push({ pos, length });`;
-      await withStatement(statement, async (program) => {
-        const [verdict] = await measure(program, ['get-64-p32']);
-        expect(verdict?.faults).toContainEqual(expect.stringMatching(/^keeps/));
-      });
+  it('exceed the limit if one command in ten leaks one small object', async () => {
+    const leak = 'if ((globalThis.calls = (globalThis.calls ?? 0) + 1) % 10 === 0) ';
+    const statement = `${leak} (globalThis.kept ??= []).push({ pos, length });`;
+    await withStatement(statement, async (program) => {
+      const [verdict] = await measure(program, ['get-64-p32']);
+      expect(verdict?.violations).toContainEqual(expect.stringMatching(/^retains/));
     });
-  },
-);
+  });
+});

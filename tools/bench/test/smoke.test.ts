@@ -4,7 +4,12 @@ import { measureRounds } from '../src/rounds.ts';
 import { summarize } from '../src/samples.ts';
 import type { Workload } from '../src/workloads.ts';
 
-const PART = { connections: 5, pipeline: 4, words: ['GET', 'v64:__rand_int__'], isKeptAlive: true };
+const PART = {
+  connections: 5,
+  pipeline: 4,
+  command: ['GET', 'v64:__rand_int__'],
+  isKeptAlive: true,
+};
 const COMMON = { title: '', isQuick: true, placements: ['free'], shards: 1 } as const;
 
 const WORKLOADS: readonly Workload[] = [
@@ -17,7 +22,7 @@ const WORKLOADS: readonly Workload[] = [
   {
     ...COMMON,
     name: 'mixed',
-    load: { kind: 'flood', parts: [PART, { ...PART, words: ['SET', 'v64:__rand_int__', 'v'] }] },
+    load: { kind: 'flood', parts: [PART, { ...PART, command: ['SET', 'v64:__rand_int__', 'v'] }] },
     targets: ['undermoon'],
     shards: 2,
   },
@@ -36,17 +41,17 @@ const WORKLOADS: readonly Workload[] = [
   { ...COMMON, name: 'idle', load: { kind: 'idle', connections: 200 }, targets: ['undermoon'] },
 ];
 
-// Counters of processes and the placing of them are those of Linux.
+// Process counters and CPU pinning are Linux-specific.
 describe.runIf(process.platform === 'linux')(
-  'a tiny run on real servers',
+  'a minimal run on real servers',
   { timeout: 120_000 },
   () => {
-    it('has all figures of every row', async () => {
+    it('reports all metrics for every row', async () => {
       const seen: string[] = [];
       const rows = await measureRounds({
         workloads: WORKLOADS,
         rounds: 1,
-        makeUpRounds: 0,
+        extraRounds: 0,
         pace: { sampleMs: 1000, requests: 2000, rateWarmUpMs: 200, rateMs: 500 },
         programs: { undermoon: proxyFile(REPOSITORY), base: null, nutcracker: null },
         keyCount: 1000,
@@ -57,7 +62,7 @@ describe.runIf(process.platform === 'linux')(
         'free flood direct',
         'free flood undermoon',
         'free mixed undermoon',
-        // In slices.
+        // A fixed-rate sample has four slices.
         ...Array.from({ length: 4 }, () => 'free rate undermoon'),
         'free cold undermoon',
         'free idle undermoon',

@@ -34,7 +34,7 @@ beforeEach(() => {
 });
 afterEach(() => rmSync(root, { recursive: true }));
 
-/** Puts a shell script into the only folder of the made-up PATH. */
+/** Adds a shell script to the fake PATH. */
 function addCommand(name: string, script: string): void {
   writeFileSync(path.join(bin, name), `#!/bin/sh\n${script}\n`);
   chmodSync(path.join(bin, name), 0o755);
@@ -50,7 +50,7 @@ describe('fetchTool', () => {
   const fetch = (env: NodeJS.ProcessEnv): void =>
     fetchTool({ root, name: 'pnpm', version: '12.21.0', env, note });
 
-  it('takes the version that PATH has', () => {
+  it('uses the version that is already in PATH', () => {
     addCommand('pnpm', 'echo 12.21.0');
     const env = environment();
     fetch(env);
@@ -58,7 +58,7 @@ describe('fetchTool', () => {
     expect(notes).toEqual([]);
   });
 
-  it('fetches another version once, and puts it first in PATH', () => {
+  it('fetches a different version once and prepends it to PATH', () => {
     addCommand('pnpm', 'echo 11.0.0');
     addCommand('npm', npm);
     const log = path.join(root, 'npm.log');
@@ -73,7 +73,7 @@ describe('fetchTool', () => {
     expect(notes).toEqual(['fetching pnpm 12.21.0']);
   });
 
-  it('says what npm said when it fails, and leaves nothing half done', () => {
+  it("reports npm's output on failure and leaves no partial install", () => {
     addCommand('npm', 'echo no network >&2; exit 1');
     expect(() => fetch(environment())).toThrow(/no network[^]*npm could not fetch pnpm@12\.21\.0/);
     expect(readdirSync(path.join(root, '.tools'))).toEqual([]);
@@ -85,7 +85,7 @@ describe('fetchEtcd', () => {
     fetchEtcd({ root, env, note, isRoot });
   const tool = (): string => path.join(root, '.tools/etcd/usr/bin/etcd');
 
-  it('unpacks the package of Debian once, and installs nothing', () => {
+  it('unpacks the Debian package once without installing it', () => {
     addCommand('apt-get', '/bin/echo "$*" >> "$LOG"; /bin/echo deb > etcd-server.deb');
     addCommand('dpkg-deb', '/bin/mkdir -p "$3/usr/bin"; /bin/echo etcd > "$3/usr/bin/etcd"');
     const log = path.join(root, 'apt.log');
@@ -96,7 +96,7 @@ describe('fetchEtcd', () => {
     expect(readdirSync(path.join(root, '.tools'))).toEqual(['etcd']);
   });
 
-  it('says that tests are skipped where it cannot be had, and leaves nothing', () => {
+  it('reports skipped tests and leaves no files if etcd is unavailable', () => {
     fetch(environment(), false);
     fetch(environment());
     addCommand('apt-get', 'exit 1');
@@ -106,7 +106,7 @@ describe('fetchEtcd', () => {
     expect(readdirSync(path.join(root, '.tools'))).toEqual([]);
   });
 
-  it('takes the one that is there', () => {
+  it('uses an existing etcd', () => {
     fetch(environment({ UNDERMOON_ETCD: '/opt/etcd' }));
     addCommand('etcd', '');
     fetch(environment());
@@ -118,7 +118,7 @@ describe('fetchFromConda', () => {
   const fetch = (env: NodeJS.ProcessEnv): void => fetchFromConda('valkey', { root, env, note });
 
   it('gets the server from conda-forge once', () => {
-    // The prefix comes behind the fourth word.
+    // The prefix is the fifth argument.
     addCommand(
       'micromamba',
       `/bin/echo "$*" >> "$LOG"
@@ -132,7 +132,7 @@ describe('fetchFromConda', () => {
     expect(readdirSync(path.join(root, '.tools'))).toEqual(['valkey']);
   });
 
-  it('says that tests are skipped where it cannot be had, and leaves nothing', () => {
+  it('reports skipped tests and leaves no files if the download fails', () => {
     fetch(environment());
     addCommand('micromamba', 'exit 1');
     fetch(environment());
@@ -140,7 +140,7 @@ describe('fetchFromConda', () => {
     expect(readdirSync(path.join(root, '.tools'))).toEqual([]);
   });
 
-  it('takes the one that is there', () => {
+  it('uses an existing installation', () => {
     fetch(environment({ UNDERMOON_VALKEY: '/opt/valkey-server' }));
     addCommand('valkey-server', '');
     fetch(environment());
@@ -153,7 +153,7 @@ describe('ensureRedisServer', () => {
     ensureRedisServer({ root, env, note, isRoot });
 
   it.each(['redis-server', 'valkey-server', 'redis-check-rdb', 'valkey-check-rdb'])(
-    'is content with %s',
+    'accepts %s',
     (name) => {
       addCommand(name, 'exit 0');
       ensure(environment());
@@ -161,7 +161,7 @@ describe('ensureRedisServer', () => {
     },
   );
 
-  it('is content with the program that UNDERMOON_ENGINE names, and refuses one that is not there', () => {
+  it('accepts UNDERMOON_ENGINE only if the program exists', () => {
     addCommand('my-redis', 'exit 0');
     ensure(environment({ UNDERMOON_ENGINE: path.join(bin, 'my-redis') }));
     expect(() => ensure(environment({ UNDERMOON_ENGINE: '/no/such/redis' }))).toThrow(
@@ -169,7 +169,7 @@ describe('ensureRedisServer', () => {
     );
   });
 
-  it('names the command to run where it cannot install', () => {
+  it('gives installation instructions if it cannot install', () => {
     addCommand('apt-get', 'exit 1');
     expect(() => ensure(environment())).toThrow(
       /apt-get install redis-tools[^]*dnf install valkey[^]*brew install redis/,
@@ -196,7 +196,7 @@ describe('ensureRedisServer', () => {
       expect(notes).toHaveLength(2);
     });
 
-    it('gives up with the log and the command to run', () => {
+    it('fails with the log and installation instructions', () => {
       addCommand('apt-get', 'echo unable to fetch; exit 100');
       expect(() => ensure(environment(), true)).toThrow(
         /unable to fetch[^]*could not install[^]*brew install redis/,
@@ -212,7 +212,7 @@ describe.runIf(process.platform === 'linux')('installNetworkTools', () => {
   const install = (env: NodeJS.ProcessEnv, isRoot = true): void =>
     installNetworkTools({ root, env, note, isRoot });
 
-  it('installs what is missing, and only that', () => {
+  it('installs only the missing packages', () => {
     addCommand('ip', '');
     addCommand('apt-get', '/bin/echo "$*" >> "$LOG"');
     const log = path.join(root, 'apt.log');
@@ -224,7 +224,7 @@ describe.runIf(process.platform === 'linux')('installNetworkTools', () => {
     expect(notes).toHaveLength(1);
   });
 
-  it('says that tests are skipped where they cannot be had', () => {
+  it('reports skipped tests if the tools are unavailable', () => {
     install(environment(), false);
     addCommand('apt-get', 'exit 1');
     install(environment());
@@ -256,7 +256,7 @@ describe('runInPlace', () => {
     return { wrapper, output: () => output };
   }
 
-  it('passes a doubled Ctrl-C on once, waits for the end and takes over the exit code', async () => {
+  it('forwards a duplicated Ctrl-C once, waits for the child and uses its exit code', async () => {
     const { wrapper, output } = await startWrapper(`
       process.on('SIGINT', () => {
         console.log('interrupted');
@@ -269,14 +269,14 @@ describe('runInPlace', () => {
     expect(output()).toBe('started\ninterrupted\ncleaned up\n');
   });
 
-  it('ends by the signal that ended the child', async () => {
+  it('exits with the signal that killed the child', async () => {
     const { wrapper } = await startWrapper('');
     const closed = once(wrapper, 'close');
     wrapper.kill('SIGTERM');
     expect(await closed).toEqual([null, 'SIGTERM']);
   });
 
-  it('takes over the exit code of a child that ends by itself', async () => {
+  it('uses the exit code of a child that exits normally', async () => {
     const { wrapper } = await startWrapper('setImmediate(() => process.exit(3));');
     expect(await once(wrapper, 'close')).toEqual([3, null]);
   });

@@ -2,17 +2,17 @@ import { Worker } from 'node:worker_threads';
 import type { Rule } from './checks/rule.ts';
 import type { SeedJob, SeedResult } from './seed-worker.ts';
 
-/** Which seeds to run. */
+/** The seeds to run and their options. */
 export interface SeedRange {
   readonly first: number;
   readonly count: number;
-  /** Simulated hours of each. */
+  /** Simulated hours per seed. */
   readonly hours: number;
   readonly rules: readonly Rule[];
   readonly threads: number;
 }
 
-/** Runs seeds on several threads, and tells each result as it comes. Rejects when a thread fails. */
+/** Runs seeds on worker threads and reports each result as it arrives. Rejects if a worker fails. */
 export async function runSeeds(
   { first, count, hours, rules, threads }: SeedRange,
   onResult: (result: SeedResult) => void,
@@ -21,7 +21,7 @@ export async function runSeeds(
   const runThread = (): Promise<void> =>
     new Promise((resolve, reject) => {
       const worker = new Worker(new URL('./seed-worker.js', import.meta.url));
-      const goOn = (): void => {
+      const startNext = (): void => {
         if (next >= first + count) {
           resolve(worker.terminate().then(() => undefined));
           return;
@@ -32,9 +32,9 @@ export async function runSeeds(
       worker.on('error', reject);
       worker.on('message', (result: SeedResult) => {
         onResult(result);
-        goOn();
+        startNext();
       });
-      goOn();
+      startNext();
     });
   await Promise.all(Array.from({ length: Math.min(threads, count) }, runThread));
 }

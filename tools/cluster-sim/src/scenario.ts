@@ -1,30 +1,33 @@
 import type { Persistence } from './model/redis-server.ts';
 
-/** A host by what it is when the fault comes: a half of a chunk, or a proxy that is in no cluster. */
+/** Selects a host by its role when the fault starts: half of a chunk, or a spare proxy. */
 export type HostRole =
   | { readonly chunk: number; readonly half: 0 | 1 }
   | { readonly spare: number };
 
-/** Something that goes wrong, `at` milliseconds after the trouble began, and ends by itself after `forMs`. */
+/** A fault that starts `at` milliseconds into its incident and lasts `forMs`. */
 export type Fault = { readonly at: number; readonly forMs: number } &
-  /** Killed, and started again. */
+  /** The process is killed and later restarted. */
   (
     | { readonly kind: 'proxy-down'; readonly host: HostRole }
     | { readonly kind: 'redis-down'; readonly host: HostRole; readonly server: 0 | 1 }
-    /** The power is cut. Without its disk the host comes back empty. */
+    /** A power loss. Unless `keepsDisk` is set, the host restarts empty. */
     | { readonly kind: 'host-down'; readonly host: HostRole; readonly keepsDisk: boolean }
     | { readonly kind: 'proxy-frozen'; readonly host: HostRole }
     | { readonly kind: 'redis-frozen'; readonly host: HostRole; readonly server: 0 | 1 }
-    /** Everything stands still, its monotonic clock included. */
+    /** All processes and the monotonic clock are paused. */
     | { readonly kind: 'host-suspended'; readonly host: HostRole }
     | {
         readonly kind: 'cut';
         readonly host: HostRole;
-        /** `switch`: from all but the clients on the same side; `control`: from broker and coordinators. */
+        /**
+         * `control` is the broker and coordinators, `members` is the other proxy hosts, and `all` adds the clients
+         * to both.
+         */
         readonly from: 'all' | 'control' | 'members';
         readonly way: 'both' | 'in' | 'out';
       }
-    /** Both hosts of a chunk lose everybody, each other included. */
+    /** Both hosts of a chunk are isolated, including from each other. */
     | { readonly kind: 'switch-down'; readonly chunk: number }
     | { readonly kind: 'power-cut'; readonly chunk: number }
     | {
@@ -40,31 +43,31 @@ export type Fault = { readonly at: number; readonly forMs: number } &
         readonly way: 'both' | 'in' | 'out';
       }
     | { readonly kind: 'broker-down' }
-    /** All that decides about failovers is gone. */
+    /** The broker and all coordinators are down. */
     | { readonly kind: 'control-down' }
-    /** The broker's state is replaced by the copy that was made when the trouble before the last one was over. */
+    /** The broker is restored from a backup taken just before the previous incident. */
     | { readonly kind: 'broker-restored' }
     | { readonly kind: 'broker-clock'; readonly byMs: number }
-    /** Somebody asks for the roles to be evened out. */
+    /** An operator rebalances the masters. */
     | { readonly kind: 'balance' }
   );
 
-/** Faults that overlap, and the quiet time before them. */
-export interface Trouble {
+/** A set of overlapping faults and the idle time before them. */
+export interface Incident {
   readonly quietMs: number;
   readonly faults: readonly Fault[];
 }
 
-/** Everything that a run depends on. */
+/** The complete input of a run. */
 export interface Scenario {
   readonly seed: number;
   readonly chunks: number;
   readonly spares: number;
   readonly coordinators: number;
-  /** Null: a majority of the coordinators. */
+  /** `null` means a majority of the coordinators. */
   readonly failureQuorum: number | null;
   readonly persistence: Persistence;
-  /** How long a replica takes for a full copy. */
-  readonly copyMs: number;
-  readonly troubles: readonly Trouble[];
+  /** Duration of a full resync. */
+  readonly fullSyncMs: number;
+  readonly incidents: readonly Incident[];
 }

@@ -1,18 +1,18 @@
-// A thread that runs one seed after another, as it is told.
+// A worker thread that runs the seeds sent to it.
 
 import { parentPort } from 'node:worker_threads';
 import { planScenario } from './faults/plan.ts';
 import { run, type RunResult } from './run.ts';
 import type { Rule } from './checks/rule.ts';
 
-/** What a thread is to run. */
+/** A request to run one seed. */
 export interface SeedJob {
   readonly seed: number;
   readonly hours: number;
   readonly rules: readonly Rule[];
 }
 
-/** What came of it. */
+/** The result of a SeedJob. */
 export interface SeedResult extends RunResult {
   readonly seed: number;
 }

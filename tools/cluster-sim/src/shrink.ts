@@ -1,37 +1,37 @@
 import type { Rule } from './checks/rule.ts';
 import { run } from './run.ts';
-import type { Scenario, Trouble } from './scenario.ts';
+import type { Scenario, Incident } from './scenario.ts';
 
-/** Leaves out of a scenario what is not needed to break the same rule. */
+/** Removes incidents and faults that are not needed to violate the same rule. */
 export function shrink(scenario: Scenario, rule: Rule): Scenario {
   const rules = new Set([rule]);
-  const troublesUntilBroken = (troubles: readonly Trouble[]): readonly Trouble[] | null => {
-    const { violation, troubleIndex } = run({ ...scenario, troubles }, { rules });
-    return violation === null ? null : troubles.slice(0, troubleIndex + 1);
+  const runUntilViolation = (incidents: readonly Incident[]): readonly Incident[] | null => {
+    const { violation, incidentIndex } = run({ ...scenario, incidents }, { rules });
+    return violation === null ? null : incidents.slice(0, incidentIndex + 1);
   };
-  let best = troublesUntilBroken(scenario.troubles);
-  if (best === null) throw new Error('the scenario breaks no rule');
+  let best = runUntilViolation(scenario.incidents);
+  if (best === null) throw new Error('the scenario violates no rule');
   for (let isSmaller = true; isSmaller;) {
     isSmaller = false;
     for (const candidate of smallerThan(best)) {
-      const left = troublesUntilBroken(candidate);
+      const left = runUntilViolation(candidate);
       if (left === null) continue;
       best = left;
       isSmaller = true;
       break;
     }
   }
-  return { ...scenario, troubles: best };
+  return { ...scenario, incidents: best };
 }
 
-/** Without one trouble, then without one fault. */
-function* smallerThan(troubles: readonly Trouble[]): Iterable<readonly Trouble[]> {
-  if (troubles.length > 1) yield troubles.slice(-1);
-  for (const index of troubles.keys()) yield troubles.toSpliced(index, 1);
-  for (const [index, trouble] of troubles.entries()) {
-    for (const at of trouble.faults.keys()) {
-      if (trouble.faults.length === 1) break;
-      yield troubles.with(index, { ...trouble, faults: trouble.faults.toSpliced(at, 1) });
+/** Yields candidates with fewer incidents, then candidates with one fault removed. */
+function* smallerThan(incidents: readonly Incident[]): Iterable<readonly Incident[]> {
+  if (incidents.length > 1) yield incidents.slice(-1);
+  for (const index of incidents.keys()) yield incidents.toSpliced(index, 1);
+  for (const [index, incident] of incidents.entries()) {
+    for (const at of incident.faults.keys()) {
+      if (incident.faults.length === 1) break;
+      yield incidents.with(index, { ...incident, faults: incident.faults.toSpliced(at, 1) });
     }
   }
 }

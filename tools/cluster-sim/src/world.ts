@@ -1,4 +1,4 @@
-// All the parts of one simulated cluster, and the ties between them.
+// Creates and connects the components of a simulated cluster.
 
 import type { StoreCommand } from '@undermoon/broker-core/core/state/command';
 import { transitionViolations } from '@undermoon/broker-core/core/state/invariants';
@@ -15,7 +15,7 @@ import { EventQueue, Machine, Network, SeededRandom } from './engine/index.ts';
 import { Ledger } from './checks/ledger.ts';
 import { OwnerWatch } from './checks/owner-watch.ts';
 import type { Rule, Violation } from './checks/rule.ts';
-import type { Story } from './story.ts';
+import type { Tracer } from './tracer.ts';
 import { BrokerModel } from './model/broker.ts';
 import { ClientModel } from './model/client.ts';
 import { CoordinatorModel } from './model/coordinator.ts';
@@ -31,7 +31,7 @@ export interface Host {
 }
 
 export const KEY_COUNT = 8;
-export const CLUSTER: ClusterName = nameOf('demo');
+export const CLUSTER: ClusterName = parseName('demo');
 const SLOT_COUNT = 16_384;
 const CLIENT_COUNT = 2;
 const PROXIES_PER_CHUNK = 2;
@@ -43,7 +43,7 @@ export class World {
   readonly queue: EventQueue = new EventQueue();
   readonly random: SeededRandom;
   readonly network: Network;
-  readonly story: Story;
+  readonly tracer: Tracer;
   readonly ledger: Ledger = new Ledger(KEY_COUNT);
   readonly owners: OwnerWatch;
   readonly hosts: readonly Host[];
@@ -55,11 +55,11 @@ export class World {
   readonly #servers = new Map<NodeAddress, RedisServer>();
   violation: Violation | null = null;
 
-  constructor(scenario: Scenario, rules: ReadonlySet<Rule>, story: Story) {
+  constructor(scenario: Scenario, rules: ReadonlySet<Rule>, tracer: Tracer) {
     this.scenario = scenario;
     this.#rules = rules;
-    this.story = story;
-    story.clock = () => this.queue.now;
+    this.tracer = tracer;
+    tracer.clock = () => this.queue.now;
     this.random = new SeededRandom(scenario.seed);
     this.network = new Network(this.queue, this.random.fork());
     this.owners = new OwnerWatch({
@@ -71,7 +71,7 @@ export class World {
           this.broker.state.globalEpoch,
           ...this.hosts.map(({ proxy }) => (proxy.process.isRunning ? proxy.newestEpoch : 0)),
         ),
-      tell: this.tell,
+      trace: this.trace,
       fail: (rule, message) => this.fail(rule, message),
     });
     const proxyCount = scenario.chunks * PROXIES_PER_CHUNK + scenario.spares;
@@ -80,7 +80,7 @@ export class World {
       network: this.network,
       failureQuorum: scenario.failureQuorum,
       proxyAt: this.proxyAt,
-      tell: this.tell,
+      trace: this.trace,
       onApply: (before, after, command) => this.#checkStep(before, after, command),
     });
     this.coordinators = Array.from({ length: scenario.coordinators }, (_, index) => {
@@ -91,7 +91,7 @@ export class World {
         settings: DEFAULT_SETTINGS,
         broker: this.broker,
         proxyAt: this.proxyAt,
-        tell: this.tell,
+        trace: this.trace,
       });
     });
     const proxies = this.hosts.map(({ proxy }) => proxy);
@@ -104,7 +104,7 @@ export class World {
 
   readonly proxyAt = (address: NodeAddress): ProxyModel | undefined => this.#proxies.get(address);
   readonly serverAt = (address: NodeAddress): RedisServer | undefined => this.#servers.get(address);
-  readonly tell = (text: () => string): void => this.story.tell(text);
+  readonly trace = (text: () => string): void => this.tracer.trace(text);
 
   /** Starts everything and creates the cluster. */
   start(): void {
@@ -116,7 +116,7 @@ export class World {
     for (const coordinator of this.coordinators) coordinator.start();
   }
 
-  /** Tells the broker of a proxy, or that it is well again. */
+  /** Registers a proxy with the broker, or clears its failure mark. */
   register({ machine, proxy, servers }: Host): void {
     const [first, second] = servers;
     if (first === undefined || second === undefined) throw new Error('two servers expected');
@@ -132,7 +132,7 @@ export class World {
     });
   }
 
-  /** Whether a key is in one of these slots. */
+  /** Returns `true` if the key is in one of these slots. */
   isAt(key: number, slots: readonly TaggedSlots[]): boolean {
     return hasSlot(slots, slotOf(key));
   }
@@ -146,9 +146,9 @@ export class World {
     return this.#rules.has(rule);
   }
 
-  /** Notes that a rule was broken, if it is one of those that are checked. The first one ends the run. */
+  /** Records a violation if the rule is being checked. The first violation ends the run. */
   fail(rule: Rule, message: string): void {
-    this.tell(() => `BROKEN: ${rule}: ${message}`);
+    this.trace(() => `VIOLATION: ${rule}: ${message}`);
     if (!this.checks(rule)) return;
     this.violation ??= { rule, message, at: this.queue.now };
   }
@@ -160,23 +160,23 @@ export class World {
   #createHost(number: number): Host {
     const ip = `10.0.0.${number}`;
     const machine = new Machine(ip, this.queue);
-    const { persistence, copyMs } = this.scenario;
+    const { persistence, fullSyncMs } = this.scenario;
     const redis = {
       ...this.#shared(),
       persistence,
-      copyMs,
+      fullSyncMs,
       serverAt: this.serverAt,
-      tell: this.tell,
+      trace: this.trace,
       onReplace: (values: readonly number[]) => this.owners.noteReplaced(values),
     };
     const servers = [6001, 6002].map(
-      (port) => new RedisServer(addressOf(`${ip}:${port}`), machine, redis),
+      (port) => new RedisServer(parseAddress(`${ip}:${port}`), machine, redis),
     );
-    const proxy = new ProxyModel(addressOf(`${ip}:5299`), machine, servers, {
+    const proxy = new ProxyModel(parseAddress(`${ip}:5299`), machine, servers, {
       network: this.network,
       proxyAt: this.proxyAt,
       slots: Array.from({ length: KEY_COUNT }, (_, key) => slotOf(key)),
-      tell: this.tell,
+      trace: this.trace,
       onWrite: (write) => this.owners.check(write),
     });
     this.#proxies.set(proxy.address, proxy);
@@ -185,8 +185,8 @@ export class World {
   }
 
   #checkStep(before: StoreState, after: StoreState, { kind }: StoreCommand): void {
-    const [wrong] = transitionViolations(before, after, 1);
-    if (wrong !== undefined) this.fail('epochs', `${kind}: ${wrong}`);
+    const [violation] = transitionViolations(before, after, 1);
+    if (violation !== undefined) this.fail('epochs', `${kind}: ${violation}`);
   }
 }
 
@@ -195,14 +195,14 @@ function slotOf(key: number): number {
   return (key * SLOT_COUNT) / KEY_COUNT + 1;
 }
 
-function addressOf(text: string): NodeAddress {
+function parseAddress(text: string): NodeAddress {
   const address = parseNodeAddress(text);
-  if (address === null) throw new Error(`${text} is no address`);
+  if (address === null) throw new Error(`${text} is not a valid address`);
   return address;
 }
 
-function nameOf(text: string): ClusterName {
+function parseName(text: string): ClusterName {
   const name = parseClusterName(text);
-  if (name === null) throw new Error(`${text} is no name`);
+  if (name === null) throw new Error(`${text} is not a valid cluster name`);
   return name;
 }

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { KEPT_RULES, type Rule } from '../src/checks/rule.ts';
+import { DEFAULT_RULES, type Rule } from '../src/checks/rule.ts';
 import { planScenario } from '../src/faults/plan.ts';
 import { run } from '../src/run.ts';
 import type { Scenario } from '../src/scenario.ts';
@@ -13,13 +13,13 @@ const QUIET: Scenario = {
   coordinators: 2,
   failureQuorum: 1,
   persistence: 'aof',
-  copyMs: 500,
-  troubles: [{ quietMs: 60_000, faults: [] }],
+  fullSyncMs: 500,
+  incidents: [{ quietMs: 60_000, faults: [] }],
 };
 
 describe('a simulated cluster', () => {
-  it('keeps the rules for fifty hours of trouble', () => {
-    const rules = new Set(KEPT_RULES);
+  it('violates no rule in fifty hours of incidents', () => {
+    const rules = new Set(DEFAULT_RULES);
     const broken = Array.from({ length: SEED_COUNT }, (_, seed) => ({
       seed,
       violation: run(planScenario(seed, HOURS_PER_SEED), { rules }).violation,
@@ -27,18 +27,18 @@ describe('a simulated cluster', () => {
     expect(broken).toEqual([]);
   });
 
-  it('does the same again for the same seed', () => {
-    const tell = (): readonly string[] => {
+  it('is deterministic for a seed', () => {
+    const trace = (): readonly string[] => {
       const lines: string[] = [];
       run(planScenario(3, 3), { rules: new Set(), onLine: (line) => lines.push(line) });
       return lines;
     };
-    const lines = tell();
+    const lines = trace();
     expect(lines.length).toBeGreaterThan(50);
-    expect(tell()).toEqual(lines);
+    expect(trace()).toEqual(lines);
   });
 
-  it('takes and keeps writes while nothing fails', () => {
+  it('accepts and keeps writes when nothing fails', () => {
     const result = run(QUIET, { rules: new Set<Rule>(['convergence']) });
     expect(result).toMatchObject({ violation: null, lost: 0 });
     expect(result.writes).toBeGreaterThan(40);

@@ -49,7 +49,7 @@ export function renderTable(rows) {
     strings('SERVER_FLAG_NAMES', SERVER_FLAGS),
     strings('ACL_CATEGORY_NAMES', ACL_CATEGORIES),
     strings('KEY_FLAG_NAMES', KEY_FLAGS),
-    strings('KEY_WORDS', lookups.keywords),
+    strings('KEY_SPEC_KEYWORDS', lookups.keywords),
     strings('REJECTION_REASONS', lookups.reasonTexts),
     strings('COMMAND_GROUPS', lookups.groups),
     strings('COMMAND_TIPS', lookups.tips),
@@ -97,7 +97,7 @@ const DOC_COMMENTS = {
   FAMILY: 'Values of `COMMAND_FAMILY`. Commands of one family share a handler in the proxy.',
   KEY_FINDER: 'Values of `COMMAND_KEY_FINDER`.',
   ACL_CATEGORY_NAMES: 'ACL category names, in bit order.',
-  KEY_WORDS: 'Keywords that key specs search for, such as STREAMS.',
+  KEY_SPEC_KEYWORDS: 'Keywords that key specs search for, such as STREAMS.',
   COMMAND_GROUPS: 'Group names, as in COMMAND DOCS.',
   COMMAND_PARENT: "Id of each subcommand's container; -1 for top-level commands.",
   SUBCOMMAND_COUNT: 'Number of subcommands of each command.',
@@ -111,7 +111,7 @@ const DOC_COMMENTS = {
   COMMAND_KEY_FINDER: '`KEY_FINDER` strategy that locates the keys of each command.',
   KEY_SPEC_OFFSET: "Index of each command's first key spec; one extra entry marks the end.",
   KEY_SPECS: `Seven numbers per key spec:
- * begin (0 index, 1 keyword, 2 unknown), index or where to search from, index into KEY_WORDS,
+ * begin (0 index, 1 keyword, 2 unknown), index or where to search from, index into KEY_SPEC_KEYWORDS,
  * find (0 range, 1 number of keys, 2 unknown), then last, step, limit or number index, first key, step.`,
 };
 

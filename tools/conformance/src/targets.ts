@@ -1,10 +1,10 @@
 import { createProxyServer, type ProxyServerOptions } from '@undermoon/proxy-core';
 import { RawClient, startRedis, startRedisCluster } from '@undermoon/testkit';
-import { textOf } from '@undermoon/resp';
+import { getReplyText } from '@undermoon/resp';
 
-/** What clients can be sent to: Redis itself, or a port of a proxy with its servers. */
+/** A system under test: Redis itself, or a proxy port with its backends. */
 export interface Target {
-  /** Where clients connect. */
+  /** The address that clients connect to. */
   readonly address: string;
   /** The servers that hold the data. */
   readonly redisAddresses: readonly string[];
@@ -20,25 +20,25 @@ const PROXY_OPTIONS = {
   enableDebugCommand: true,
 } as const;
 
-/** A Redis server without cluster mode. */
+/** Starts a standalone Redis server. */
 export async function startPlainRedis(args: readonly string[] = []): Promise<Target> {
   const redis = await startRedis({ args: [...DEBUG_ARGS, ...args] });
   return { address: redis.address, redisAddresses: [redis.address], stop: () => redis.stop() };
 }
 
-/** A Redis server in cluster mode that owns all slots. */
+/** Starts a single-node Redis Cluster. */
 export async function startClusterRedis(): Promise<Target> {
   const args = [...DEBUG_ARGS, '--cluster-announce-ip', '127.0.0.1'];
   const [redis] = (await startRedisCluster({ args })).nodes;
   return { address: redis.address, redisAddresses: [redis.address], stop: () => redis.stop() };
 }
 
-/** The cluster port of a proxy that owns all slots, with one server. */
+/** Starts a proxy with one backend that owns all slots, and returns its cluster port. */
 export async function startClusterPort(): Promise<Target> {
   const redis = await startRedis({ args: DEBUG_ARGS });
   const proxy = createProxyServer(PROXY_OPTIONS);
   await proxy.listen();
-  await introduce(proxy.address, [redis.address, '1', `0-${LAST_SLOT}`]);
+  await sendMetadata(proxy.address, [redis.address, '1', `0-${LAST_SLOT}`]);
   return {
     address: proxy.address,
     redisAddresses: [redis.address],
@@ -49,21 +49,21 @@ export async function startClusterPort(): Promise<Target> {
   };
 }
 
-/** The plain port of one of two proxies with a server each. */
-export async function startPlainPort(options: ProxyServerOptions = {}): Promise<Target> {
+/** Starts two proxies with one backend each, and returns the standalone port of the first. */
+export async function startStandalonePort(options: ProxyServerOptions = {}): Promise<Target> {
   const servers = await Promise.all(HALVES.map(() => startRedis({ args: DEBUG_ARGS })));
   const proxies = HALVES.map(() =>
-    createProxyServer({ ...PROXY_OPTIONS, plainAddress: '127.0.0.1:0', ...options }),
+    createProxyServer({ ...PROXY_OPTIONS, standaloneAddress: '127.0.0.1:0', ...options }),
   );
   await Promise.all(proxies.map((proxy) => proxy.listen()));
   for (const [i, proxy] of proxies.entries()) {
     const own = servers[i]?.address ?? '';
     const peer = proxies[1 - i]?.address ?? '';
     const peerSlots = ['PEER', peer, '1', HALVES[1 - i] ?? ''];
-    await introduce(proxy.address, [own, '1', HALVES[i] ?? '', ...peerSlots]);
+    await sendMetadata(proxy.address, [own, '1', HALVES[i] ?? '', ...peerSlots]);
   }
   return {
-    address: proxies[0]?.plainAddress ?? '',
+    address: proxies[0]?.standaloneAddress ?? '',
     redisAddresses: servers.map(({ address }) => address),
     async stop() {
       for (const proxy of proxies) proxy.destroy();
@@ -72,15 +72,15 @@ export async function startPlainPort(options: ProxyServerOptions = {}): Promise<
   };
 }
 
-/** Tells a proxy which slots its server has; `slots` begins with the address of that server. */
-async function introduce(proxyAddress: string, slots: readonly string[]): Promise<void> {
+/** Sends metadata to a proxy. `slots` starts with the address of its backend. */
+async function sendMetadata(proxyAddress: string, slots: readonly string[]): Promise<void> {
   await using client = await RawClient.connect(proxyAddress);
   const [redis = ''] = slots;
   await expectOk(client, 'UMCTL', 'SETREPL', '1', 'NOFLAG', 'master', 'test', redis, '0');
   await expectOk(client, 'UMCTL', 'SETCLUSTER', 'v2', '1', 'NOFLAG', 'test', ...slots);
 }
 
-async function expectOk(client: RawClient, ...words: readonly string[]): Promise<void> {
-  const reply = await client.command(...words);
-  if (textOf(reply) !== 'OK') throw new Error(`${words.join(' ')}: ${JSON.stringify(reply)}`);
+async function expectOk(client: RawClient, ...args: readonly string[]): Promise<void> {
+  const reply = await client.command(...args);
+  if (getReplyText(reply) !== 'OK') throw new Error(`${args.join(' ')}: ${JSON.stringify(reply)}`);
 }

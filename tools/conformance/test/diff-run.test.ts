@@ -1,11 +1,11 @@
 import { encodeCommand } from '@undermoon/resp';
 import { chooseSeed } from '@undermoon/testkit';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { type DiffResult, runDiff, textOfDifference } from '../src/diff/diff-run.ts';
-import { knownDifferenceOf, knownDifferencesAt } from '../src/diff/known-differences.ts';
+import { type DiffResult, runDiff, formatDifference } from '../src/diff/diff-run.ts';
+import { findKnownDifference, getKnownDifferences } from '../src/diff/known-differences.ts';
 import type { Port } from '../src/diff/port.ts';
 import { ReplyConnection } from '../src/diff/reply-connection.ts';
-import { plainUnit, requestOf } from '../src/diff/program.ts';
+import { createSingleUnit, createRequest } from '../src/diff/program.ts';
 import { Runner } from '../src/diff/runner.ts';
 import { type Servers, startServers } from '../src/diff/servers.ts';
 
@@ -26,28 +26,31 @@ async function run(seed: number, port: Port): Promise<DiffResult> {
 
 describe.each([
   ['the proxy answers as Redis Cluster with one shard', 'cluster'] as const,
-  ['the plain port before two shards answers as Redis without cluster mode', 'plain'] as const,
+  [
+    'the standalone port before two shards answers as Redis without cluster mode',
+    'standalone',
+  ] as const,
 ])('%s', (_title, port) => {
-  // A difference takes longer: the run is repeated until the shortest program for it is found.
+  // A failing run takes longer, because it shrinks the program.
   test.each([['a fixed seed', 1] as const, ['a random seed', RANDOM_SEED] as const])(
     '%s: %i',
     { timeout: 240_000 },
     async (_, seed) => {
       const { differences, coverage } = await run(seed, port);
-      expect(differences.map(textOfDifference).join('\n')).toBe('');
+      expect(differences.map(formatDifference).join('\n')).toBe('');
       expect(coverage.covered / coverage.supported).toBeGreaterThan(COVERED_MIN);
     },
   );
 });
 
-describe.each(['cluster', 'plain'] as const)('at the %s port', (port) => {
+describe.each(['cluster', 'standalone'] as const)('on the %s port', (port) => {
   let servers: Servers;
   beforeAll(async () => {
     servers = await startServers(port);
   });
   afterAll(() => servers.stop());
 
-  test('keys whose time has passed count on both sides until a command meets them', async () => {
+  test('expired keys count on both sides until a command accesses them', async () => {
     const runner = new Runner(servers.ours, servers.theirs, []);
     await runner.reset();
     const lines = [
@@ -63,20 +66,20 @@ describe.each(['cluster', 'plain'] as const)('at the %s port', (port) => {
       ['DBSIZE', 'dbsize'],
     ] as const;
     const units = lines.map(([line, name]) => {
-      const words = line.split(' ').map((word) => Buffer.from(word));
-      return plainUnit(0, requestOf(words, false), 'exact', [name]);
+      const args = line.split(' ').map((arg) => Buffer.from(arg));
+      return createSingleUnit(0, createRequest(args, false), 'exact', [name]);
     });
-    // The server looks for such keys ten times a second if it may.
+    // With active expiry enabled, the server would remove such keys ten times a second.
     for (let i = 0; i < 200; i++) expect(await runner.runBatch({ units, cutSeed: i })).toBe(null);
   });
 
-  const list = knownDifferencesAt(port);
-  test.each(list)('known difference, $name: is still there', async (known) => {
+  const list = getKnownDifferences(port);
+  test.each(list)('still reproduces the known difference: $name', async (known) => {
     const [ours, theirs] = await Promise.all(
-      [servers.ours, servers.theirs].map((side) => lastReply(side.address, known.witness)),
+      [servers.ours, servers.theirs].map((side) => lastReply(side.address, known.example)),
     );
-    const text = `[0] ${known.witness.at(-1)?.join(' ')}`;
-    expect(knownDifferenceOf(list, text, ours ?? Buffer.of(), theirs ?? Buffer.of())).toBe(known);
+    const text = `[0] ${known.example.at(-1)?.join(' ')}`;
+    expect(findKnownDifference(list, text, ours ?? Buffer.of(), theirs ?? Buffer.of())).toBe(known);
     expect(ours?.toString()).not.toBe(theirs?.toString());
   });
 });
@@ -86,7 +89,7 @@ async function lastReply(
   commands: readonly (readonly string[])[],
 ): Promise<Buffer | undefined> {
   const connection = await ReplyConnection.open(address);
-  await connection.send(Buffer.concat(commands.map((words) => encodeCommand(words))));
+  await connection.send(Buffer.concat(commands.map((args) => encodeCommand(args))));
   const replies = await connection.take(commands.length, 5000);
   connection.close();
   return replies.at(-1);

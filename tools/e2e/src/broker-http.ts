@@ -1,18 +1,17 @@
-/** What a broker answered. */
-export interface BrokerAnswer {
+export interface BrokerResponse {
   readonly status: number;
   readonly text: string;
   /** The decoded body, or undefined when it is not JSON. */
   readonly json: unknown;
 }
 
-/** One request to a broker, without the product's own client in between. `body` goes out as it is when it is a string. */
-export async function askBroker(
+/** Sends one request to a broker, bypassing the product's own client. A string `body` is sent unchanged. */
+export async function requestBroker(
   brokerUrl: string,
   method: string,
   path: string,
   body?: unknown,
-): Promise<BrokerAnswer> {
+): Promise<BrokerResponse> {
   const response = await fetch(`${brokerUrl}/api/v3${path}`, {
     method,
     signal: AbortSignal.timeout(5000),
@@ -27,21 +26,21 @@ export async function askBroker(
   return { status: response.status, text, json: decode(text) };
 }
 
-/** The ends of a move of slots, as the node that gives them shows it. */
-export interface MoveDocument {
+/** Source and destination of a slot migration, as listed on the source node. */
+export interface MigrationDocument {
   readonly src_proxy_address: string;
   readonly src_node_address: string;
   readonly dst_proxy_address: string;
   readonly dst_node_address: string;
 }
 
-/** A node as the broker's documents show it. */
+/** A node in the broker's JSON format. */
 export interface NodeDocument {
   readonly address: string;
   readonly proxy_address: string;
   readonly slots: readonly {
     readonly range_list: readonly (readonly [number, number])[];
-    readonly tag: 'None' | { readonly Migrating?: MoveDocument };
+    readonly tag: 'None' | { readonly Migrating?: MigrationDocument };
   }[];
   readonly repl: {
     readonly role: 'master' | 'replica';
@@ -49,43 +48,43 @@ export interface NodeDocument {
   };
 }
 
-/** A cluster as the broker shows it. */
+/** A cluster in the broker's JSON format. */
 export interface ClusterDocument {
   readonly name: string;
   readonly epoch: number;
   readonly nodes: readonly NodeDocument[];
 }
 
-/** The broker's document of a cluster. Fails when there is none. */
+/** Fetches a cluster from the broker. Throws if it does not exist. */
 export async function clusterDocument(brokerUrl: string, name: string): Promise<ClusterDocument> {
-  const answer = await askBroker(brokerUrl, 'GET', `/clusters/meta/${name}`);
-  const { cluster } = (answer.json ?? {}) as { readonly cluster?: ClusterDocument | null };
-  if (answer.status !== 200 || !cluster)
-    throw new Error(`no cluster ${name}: ${answer.status} ${answer.text}`);
+  const response = await requestBroker(brokerUrl, 'GET', `/clusters/meta/${name}`);
+  const { cluster } = (response.json ?? {}) as { readonly cluster?: ClusterDocument | null };
+  if (response.status !== 200 || !cluster)
+    throw new Error(`cannot fetch cluster ${name}: ${response.status} ${response.text}`);
   return cluster;
 }
 
-/** The broker's global epoch. */
+/** Fetches the broker's global epoch. */
 export async function brokerEpoch(brokerUrl: string): Promise<number> {
-  const { status, text } = await askBroker(brokerUrl, 'GET', '/epoch');
-  if (status !== 200) throw new Error(`no epoch: ${status} ${text}`);
+  const { status, text } = await requestBroker(brokerUrl, 'GET', '/epoch');
+  if (status !== 200) throw new Error(`cannot fetch the epoch: ${status} ${text}`);
   return Number(text);
 }
 
-/** Everything the broker knows, apart from reports that come and go. */
+/** Fetches the broker's complete metadata. */
 export async function brokerMetadata(brokerUrl: string): Promise<unknown> {
-  return (await askBroker(brokerUrl, 'GET', '/metadata')).json;
+  return (await requestBroker(brokerUrl, 'GET', '/metadata')).json;
 }
 
-/** The proxies that the broker has marked as failed. */
+/** Fetches the addresses of the proxies that are marked as failed. */
 export async function failedProxies(brokerUrl: string): Promise<readonly string[]> {
-  const { json } = await askBroker(brokerUrl, 'GET', '/proxies/failed/addresses');
+  const { json } = await requestBroker(brokerUrl, 'GET', '/proxies/failed/addresses');
   return (json as { readonly addresses: readonly string[] }).addresses;
 }
 
 /** Registers a proxy. Returns 200, or 409 if it was already registered. */
 export async function registerProxy(brokerUrl: string, body: object): Promise<number> {
-  const { status, text } = await askBroker(brokerUrl, 'POST', '/proxies/meta', body);
+  const { status, text } = await requestBroker(brokerUrl, 'POST', '/proxies/meta', body);
   if (status === 200 || status === 409) return status;
   throw new Error(`cannot register ${JSON.stringify(body)}: ${status} ${text}`);
 }

@@ -3,30 +3,30 @@ import {
   comparable,
   emptyValue,
   readOperation,
-  valueOf,
+  parseCellValue,
   type CellKind,
   type CellValue,
   type Operation,
 } from './operation.ts';
 import type { SeededRandom } from '@undermoon/testkit';
-import { plainReply } from './stock-client.ts';
+import { normalizeReply } from './stock-client.ts';
 
-/** Possible values kept of one cell. More come only out of dozens of lost replies in a row. */
+/** Maximum number of candidate values per cell. Only dozens of consecutive lost replies exceed it. */
 const VALUES_MAX = 256;
 
-/** How often a client may send one command again (both clients: 16), so how often it may take effect. */
-const SENDINGS_MAX = 17;
+/** Maximum number of executions of one command: the first attempt plus 16 retries, in both clients. */
+const EXECUTIONS_MAX = 17;
 
-/** An operation under way. */
+/** An operation in flight. */
 export interface Attempt {
   readonly operation: Operation;
   readonly issuedAt: number;
 }
 
-/** The times of a fault, by `performance.now()`. */
+/** Timestamps of a fault, from `performance.now()`. */
 export interface FaultTimes {
   readonly faultAt: number;
-  /** From when on writes succeeded again. */
+  /** Time at which writes succeeded again. */
   readonly recoveredAt: number;
   /** Writes acknowledged this long before the fault have reached the replica. */
   readonly replicationLagMs: number;
@@ -39,21 +39,21 @@ interface Acknowledged {
 }
 
 /**
- * Some keys of one slot that one worker writes, and what they may hold by the replies so far. While no fault is
- * declared, each reply must be the one that follows from an earlier one. From the fault on, acknowledged writes
- * may be lost and commands may take effect more than once, until `adopt` takes what is read as the new truth.
+ * Models a few keys in one slot that have a single writer, and tracks the values they may have. Without a fault,
+ * every reply must be consistent with the earlier ones. After `beginFault`, acknowledged writes may be lost and
+ * commands may run more than once, until `adopt` sets a new baseline.
  */
 export class Cell {
   readonly id: string;
   readonly kind: CellKind;
   readonly key: string;
-  /** Acknowledged writes that `adopt` found lost, where the kind allows to tell. */
+  /** Number of acknowledged writes that `adopt` found to be lost. Only counted for strings and counters. */
   lostCount = 0;
   #values: readonly CellValue[];
   #tokenCount = 0;
   #isFaulty = false;
   #acknowledged: Acknowledged[] = [];
-  /** Of writes during a fault that had no reply, where a value tells which write it is of. */
+  /** String values written during a fault that got no reply. */
   #unanswered = new Set<CellValue>();
   #countMax = 0;
 
@@ -70,7 +70,7 @@ export class Cell {
     const operation = chooseOperation(this.kind, { key: this.key, random, token });
     if (this.kind === 'counter' && operation.isWrite) {
       const { value } = operation.apply(0);
-      this.#countMax += SENDINGS_MAX * Number(value);
+      this.#countMax += EXECUTIONS_MAX * Number(value);
     }
     return operation;
   }
@@ -79,7 +79,7 @@ export class Cell {
     return readOperation(this.kind, this.key);
   }
 
-  /** Takes a reply. Returns what is wrong with it, or null. */
+  /** Checks a reply. Returns a description of the violation, or `null` if there is none. */
   onReply({ operation, issuedAt }: Attempt, reply: unknown, at: number): string | null {
     if (operation.isWrite) this.#remember(operation, reply, { issuedAt, ackedAt: at });
     if (this.#isFaulty) return this.#foreignToken(reply);
@@ -93,12 +93,12 @@ export class Cell {
       return null;
     }
     const expected = effects.map((effect) => comparable(effect.reply, operation.shape));
-    return `${operation.words.join(' ')}: got ${seen}, expected ${expected.join(' or ')}`;
+    return `${operation.args.join(' ')}: got ${seen}, expected ${expected.join(' or ')}`;
   }
 
   /**
-   * Takes note that there was no reply: the command may have had an effect, and during a fault may still have
-   * one. ioredis sends a command whose time is over once more when it leaves its node.
+   * Records a command that got no reply. It may have been executed, and during a fault it may still execute later:
+   * ioredis resends a timed-out command when it switches nodes.
    */
   onNoReply({ operation }: Attempt): void {
     if (this.#isFaulty && this.kind === 'text' && operation.isWrite) {
@@ -112,9 +112,12 @@ export class Cell {
     this.#isFaulty = true;
   }
 
-  /** Takes what a read returned after a fault as the value. Returns what no fault can explain, or null. */
+  /**
+   * Uses a value read after a fault as the new baseline. Returns a violation that the fault cannot explain, or
+   * `null`.
+   */
   adopt(reply: unknown, times: FaultTimes): string | null {
-    const value = valueOf(this.kind, reply);
+    const value = parseCellValue(this.kind, reply);
     const wrong = this.#foreignToken(reply) ?? this.#outOfBounds(value, times);
     this.#values = [value];
     this.#acknowledged = [];
@@ -124,21 +127,21 @@ export class Cell {
     return wrong;
   }
 
-  /** What acknowledged writes left, for kinds where a later value tells that an earlier one was there. */
+  /** Records acknowledged writes for the cell kinds whose values are ordered. */
   #remember(operation: Operation, reply: unknown, times: Omit<Acknowledged, 'value'>): void {
     if (this.kind === 'text') {
       const { value } = operation.apply(null);
       if (value !== null) this.#acknowledged.push({ value, ...times });
     } else if (this.kind === 'counter') {
-      this.#acknowledged.push({ value: Number(plainReply(reply)), ...times });
+      this.#acknowledged.push({ value: Number(normalizeReply(reply)), ...times });
     }
     if (!this.#isFaulty) this.#acknowledged = this.#acknowledged.slice(-200);
   }
 
   #outOfBounds(value: CellValue, times: FaultTimes): string | null {
-    // It was written late, over whatever was acknowledged meanwhile.
+    // A late write may overwrite values that were acknowledged in the meantime.
     if (this.#unanswered.has(value)) return null;
-    const rank = (item: CellValue): number => this.#rankOf(item);
+    const rank = (item: CellValue): number => this.#getRank(item);
     const found = rank(value);
     const newest = Math.max(0, ...this.#acknowledged.map((write) => rank(write.value)));
     if (found < newest) {
@@ -159,8 +162,8 @@ export class Cell {
     return null;
   }
 
-  /** The place of a value in the order of writes; 0 where the kind has none. */
-  #rankOf(value: CellValue): number {
+  /** Returns the position of a value in write order, or 0 for unordered kinds. */
+  #getRank(value: CellValue): number {
     if (this.kind === 'counter') return Number(value ?? 0);
     if (this.kind === 'text' && typeof value === 'string') {
       return Number(value.slice(value.indexOf('.') + 1));
@@ -168,9 +171,9 @@ export class Cell {
     return 0;
   }
 
-  /** A reply that holds what was written to another cell went to the wrong command. */
+  /** Detects a reply that was delivered to the wrong command: it contains another cell's token. */
   #foreignToken(reply: unknown): string | null {
-    const text = JSON.stringify(plainReply(reply));
+    const text = JSON.stringify(normalizeReply(reply));
     for (const [token, id] of text.matchAll(/\b(c\d+)\.\d+/g)) {
       if (id !== this.id) return `${this.key}: got ${token}, which was written to another key`;
     }

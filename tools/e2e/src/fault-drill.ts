@@ -7,19 +7,18 @@ import type { StockClient } from './stock-client.ts';
 import { Workload } from './workload.ts';
 import { startWriteProbe } from './writers.ts';
 
-/** The product's promise: writes succeed again this long after the death of a proxy. */
+/** Writes must succeed again within this time after a proxy fails. */
 export const RECOVERY_MS_MAX = 10_000;
 
-/** How long writes have to keep succeeding before a fault counts as over. */
+/** Time that writes must keep succeeding before the cluster counts as recovered. */
 const STEADY_MS = 3000;
 
-/** How long to wait for the promise before giving up, so that a broken one is measured. */
-const GIVE_UP_MS = 30_000;
+/** Longer than `RECOVERY_MS_MAX`, so that a slow recovery is measured instead of timing out. */
+const TIMEOUT_MS = 30_000;
 
-/** Time in which a write reaches the replica on a busy machine. Replication is asynchronous: later ones may be lost. */
+/** Replication lag on a busy machine. Writes acknowledged within this time before a fault may be lost. */
 const REPLICATION_LAG_MS = 1000;
 
-/** What a drill works with. */
 export interface FaultDrillOptions {
   readonly cluster: LocalCluster;
   readonly client: StockClient;
@@ -27,28 +26,28 @@ export interface FaultDrillOptions {
   readonly label: string;
 }
 
-/** What one fault did. */
+/** The impact of one fault. */
 export interface FaultReport {
-  /** From the fault until every key was written again and no more write failed or was held up. */
+  /** Time from the fault until every key was written again and no write failed or was slow. */
   readonly outageMs: number;
-  /** From the fault until every replica was in sync again, where there was a spare proxy. */
+  /** Time from the fault until every replica was in sync again, if there was a spare proxy. */
   readonly healedMs: number;
-  /** Acknowledged writes that are gone, among those that can be told. */
+  /** Number of lost acknowledged writes, for the key types where a loss can be detected. */
   readonly lostWrites: number;
   readonly document: ClusterDocument;
 }
 
-/** One fault and what has to come of it. */
+/** A fault and its expected effect. */
 export interface Fault {
-  /** Returns the time of the fault. */
-  strike(): Promise<number>;
-  /** The proxy that has to leave the cluster because of it. Without a spare proxy it only ceases to serve. */
+  /** Injects the fault and returns its time. */
+  inject(): Promise<number>;
+  /** The proxy that must leave the cluster as a result. Without a spare proxy, it only stops serving slots. */
   readonly leaving: string;
   /** Default true. */
   readonly hasSpare?: boolean;
 }
 
-/** Work and a write probe from one client, on which faults are tried one after the other. */
+/** Runs a workload and a write probe on one client while faults are injected one at a time. */
 export class FaultDrill {
   readonly workload: Workload;
   readonly #cluster: LocalCluster;
@@ -61,7 +60,7 @@ export class FaultDrill {
     this.workload.start();
   }
 
-  /** Lets the work go on for a while, in which nothing may fail. */
+  /** Runs the workload for `durationMs`, and throws if any command fails. */
   async calm(durationMs: number): Promise<void> {
     const from = performance.now();
     const errorsBefore = this.workload.stats.errors;
@@ -73,18 +72,18 @@ export class FaultDrill {
     const errorCount = this.workload.stats.errors - errorsBefore;
     if (failures.length > 0 || errorCount > 0) {
       throw new Error(
-        `failures while nothing fails: ${failures[0]?.message ?? this.workload.summary()}`,
+        `commands failed without a fault: ${failures[0]?.message ?? this.workload.summary()}`,
       );
     }
     this.check();
   }
 
-  /** Strikes, waits until writes succeed and the cluster is whole again, and takes stock of the data. */
+  /** Injects a fault, waits until writes succeed and the cluster is healthy again, and checks the data. */
   async survive(fault: Fault): Promise<FaultReport> {
     this.workload.beginFault();
-    const faultAt = await fault.strike();
+    const faultAt = await fault.inject();
     const [recoveredAt, { document, healedMs }] = await Promise.all([
-      this.#probe.waitUntilStable(faultAt, STEADY_MS, GIVE_UP_MS),
+      this.#probe.waitUntilStable(faultAt, STEADY_MS, TIMEOUT_MS),
       this.#untilReplaced(fault).then((replaced) => ({
         document: replaced,
         healedMs: performance.now() - faultAt,
@@ -105,13 +104,13 @@ export class FaultDrill {
     return { outageMs, healedMs, lostWrites, document };
   }
 
-  /** Fails with what was wrong so far. */
+  /** Throws if any violation has been recorded. */
   check(): void {
     if (this.workload.violations.length === 0) return;
     throw new Error(`wrong data:\n${this.workload.violations.join('\n')}`);
   }
 
-  /** Stops the work, reads everything once more, and fails with what was wrong. */
+  /** Stops the workload, verifies all keys, and throws on any violation. */
   async finish(): Promise<void> {
     await this.workload.pause();
     await this.workload.verify();
@@ -119,7 +118,7 @@ export class FaultDrill {
     this.check();
   }
 
-  /** Stops without a look at the data. */
+  /** Stops the workload without verifying the data. */
   async abandon(): Promise<void> {
     await Promise.all([this.workload.pause(), this.#probe.stop()]);
   }
@@ -133,14 +132,14 @@ export class FaultDrill {
         const now = await clusterDocument(brokerUrl, name);
         return addresses(now).includes(leaving) ? null : now;
       },
-      { timeoutMs: GIVE_UP_MS },
+      { timeoutMs: TIMEOUT_MS },
     );
-    return hasSpare ? untilHealthy(this.#cluster, GIVE_UP_MS) : document;
+    return hasSpare ? untilHealthy(this.#cluster, TIMEOUT_MS) : document;
   }
 }
 
-/** A report for people. */
+/** Formats a report as one line of text. */
 export function describeReport({ outageMs, healedMs, lostWrites }: FaultReport): string {
   const seconds = (ms: number): string => `${(ms / 1000).toFixed(1)} s`;
-  return `writes back after ${seconds(outageMs)}, replicas in sync after ${seconds(healedMs)}, ${lostWrites} acknowledged writes lost`;
+  return `writes recovered after ${seconds(outageMs)}, replicas in sync after ${seconds(healedMs)}, ${lostWrites} acknowledged writes lost`;
 }

@@ -8,14 +8,14 @@ import {
   findEtcd,
   numberArgument,
   parseToolArguments,
-  refuseArguments,
+  exitWithUsage,
 } from '@undermoon/testkit';
 
 const USAGE =
   'usage: fault-test broker [--seed N] [--kills N] [--mutations N] [--etcd-rounds N] [--json]\n' +
   '       fault-test proxy [--seed N] [--minutes N] [--json]';
 
-/** What a variant runs for before the next one has its turn. */
+/** Time that one variant runs before the next one starts. */
 const ROUND_SECONDS_MIN = 5;
 const ROUND_SECONDS_MAX = 60;
 
@@ -34,39 +34,39 @@ const { values, positionals } = parseToolArguments(USAGE, (args) =>
   }),
 );
 
-const whole = (name: string, text: string): number =>
-  numberArgument(USAGE, name, text, { isWhole: true, min: 0 });
-const seed = whole('seed', values.seed);
-const kills = whole('kills', values.kills);
-const mutations = whole('mutations', values.mutations);
-const rounds = whole('etcd-rounds', values['etcd-rounds']);
-const minutes = numberArgument(USAGE, 'minutes', values.minutes, { isWhole: false, min: 0 });
+const parseInteger = (name: string, text: string): number =>
+  numberArgument(USAGE, name, text, { isInteger: true, min: 0 });
+const seed = parseInteger('seed', values.seed);
+const kills = parseInteger('kills', values.kills);
+const mutations = parseInteger('mutations', values.mutations);
+const rounds = parseInteger('etcd-rounds', values['etcd-rounds']);
+const minutes = numberArgument(USAGE, 'minutes', values.minutes, { isInteger: false, min: 0 });
 const [part = ''] = positionals;
 if (!['broker', 'proxy'].includes(part) || positionals.length > 1) {
-  refuseArguments(USAGE, 'what to test: broker or proxy');
+  exitWithUsage(USAGE, 'expected "broker" or "proxy"');
 }
 
 const note = (line: string): void => {
   if (!values.json) console.info(line);
 };
 await (part === 'broker' ? testBroker() : testProxy());
-// fetch keeps its connections.
+// Exit explicitly, because fetch keeps connections open.
 process.exit(0);
 
 async function testBroker(): Promise<void> {
-  note(`broker faults; to repeat them: --seed ${seed}`);
+  note(`broker faults; reproduce with --seed ${seed}`);
   const file = kills === 0 ? null : await runFileFaults({ seed, kills, mutations, note });
-  const disk = canMount() ? await runDiskFaults(seed) : 'skipped: only root can mount a small disk';
+  const disk = canMount() ? await runDiskFaults(seed) : 'skipped: mounting a tmpfs requires root';
   const hasEtcd = findEtcd() !== null;
   const etcd = hasEtcd
     ? await runEtcdFaults({ seed, rounds, note })
-    : 'skipped: there is no etcd in PATH or UNDERMOON_ETCD';
+    : 'skipped: etcd not found in PATH or UNDERMOON_ETCD';
   console.info(JSON.stringify({ seed, file, disk, etcd }, null, values.json ? 0 : 2));
 }
 
-/** Each variant in turn, with seeds of its own, until the time is over. */
+/** Runs the variants in turn, with a new seed for each round, until the time is up. */
 async function testProxy(): Promise<void> {
-  note(`proxy faults; to repeat them: --seed ${seed}`);
+  note(`proxy faults; reproduce with --seed ${seed}`);
   const secondsEach = (minutes * 60) / PROXY_VARIANTS.length;
   const roundCount = Math.ceil(secondsEach / ROUND_SECONDS_MAX);
   const seconds = Math.max(ROUND_SECONDS_MIN, secondsEach / roundCount);

@@ -2,11 +2,11 @@ import { once } from 'node:events';
 import { Cluster } from 'ioredis';
 import type { StockClient, StockClientOptions } from './stock-client.ts';
 
-// Its documentation says that it looks for new nodes every 5 s, but version 6.0.0 does so only if told to. Without, it
-// neither leaves a node that froze nor ever hears of one that joined while nothing was redirected.
+// ioredis documents a slot refresh every 5 s, but 6.0.0 refreshes only if this is set. Without it, the client never
+// leaves a frozen node and only discovers new nodes through redirects.
 const SLOTS_REFRESH_MS = 2000;
 
-/** An ioredis Cluster with its defaults. */
+/** Connects an ioredis Cluster client with default options, apart from the slot refresh. */
 export async function openIoredis(options: StockClientOptions): Promise<StockClient> {
   const { nodes, protocol, commandTimeoutMs, slotsTimeoutMs } = options;
   const cluster = new Cluster(
@@ -29,7 +29,7 @@ export async function openIoredis(options: StockClientOptions): Promise<StockCli
     name: `ioredis RESP${protocol}`,
     connectionErrors,
     send: (_key, [name = '', ...rest]) => cluster.call(name, ...rest),
-    sendTogether: async (_key, commands) => {
+    sendPipeline: async (_key, commands) => {
       const pipeline = cluster.pipeline();
       for (const [name = '', ...rest] of commands) pipeline.call(name, ...rest);
       const results = (await pipeline.exec()) ?? [];

@@ -1,7 +1,7 @@
 import { createCluster } from 'redis';
 import type { StockClient, StockClientOptions } from './stock-client.ts';
 
-/** A node-redis cluster client with its defaults. */
+/** Connects a node-redis cluster client with default options. */
 export async function openNodeRedis(options: StockClientOptions): Promise<StockClient> {
   const { nodes, protocol, commandTimeoutMs } = options;
   const cluster = createCluster({
@@ -17,10 +17,10 @@ export async function openNodeRedis(options: StockClientOptions): Promise<StockC
   return {
     name: `node-redis RESP${protocol}`,
     connectionErrors,
-    send: (key, words) => cluster.sendCommand(key, false, [...words]),
-    sendTogether: async (key, commands) => {
+    send: (key, args) => cluster.sendCommand(key, false, [...args]),
+    sendPipeline: async (key, commands) => {
       const multi = cluster.multi();
-      for (const words of commands) multi.addCommand(key, false, [...words]);
+      for (const args of commands) multi.addCommand(key, false, [...args]);
       return await multi.execAsPipeline();
     },
     close: async () => {

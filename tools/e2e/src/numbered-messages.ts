@@ -2,37 +2,37 @@ import { setTimeout as wait } from 'node:timers/promises';
 import { RawClient, until } from '@undermoon/testkit';
 
 const PAUSE_MS = 5;
-/** How long to look for the node that takes messages, and for a message to arrive. */
-const PATIENCE_MS = 30_000;
+/** Timeout for publishing and for receiving a message. */
+const TIMEOUT_MS = 30_000;
 
-/** Where messages are published, asked again after each failure. */
+/** Resolves the address to publish to. Called again after each failure. */
 export type PublishedAt = () => Promise<string>;
 
-/** Publishes 1, 2, 3, … one after the other. None is ever published twice. */
+/** Publishes 1, 2, 3, … in sequence. A number is never published twice. */
 export class NumberedPublisher {
-  /** The numbers that a server has taken, in order. */
+  /** The numbers that a server acknowledged, in order. */
   readonly acknowledged: number[] = [];
-  readonly #words: readonly string[];
+  readonly #args: readonly string[];
   readonly #publishedAt: PublishedAt;
   readonly #work: Promise<void>;
   #client: RawClient | null = null;
   #number = 0;
   #isStopped = false;
 
-  /** `words`: the command before the message. */
-  constructor(words: readonly string[], publishedAt: PublishedAt) {
-    this.#words = words;
+  /** `args` is the command without the message, such as `['PUBLISH', 'news']`. */
+  constructor(args: readonly string[], publishedAt: PublishedAt) {
+    this.#args = args;
     this.#publishedAt = publishedAt;
     this.#work = this.#run();
   }
 
-  /** Waits until so many more have been acknowledged; returns the last one. */
+  /** Waits until `count` more messages are acknowledged, and returns the last number. */
   async more(count: number): Promise<number> {
-    const wanted = this.acknowledged.length + count;
+    const target = this.acknowledged.length + count;
     return until(
-      `${this.#words.join(' ')} is acknowledged ${count} times`,
-      () => this.acknowledged.length >= wanted && (this.acknowledged.at(-1) ?? null),
-      { timeoutMs: PATIENCE_MS },
+      `${this.#args.join(' ')} is acknowledged ${count} times`,
+      () => this.acknowledged.length >= target && (this.acknowledged.at(-1) ?? null),
+      { timeoutMs: TIMEOUT_MS },
     );
   }
 
@@ -53,10 +53,10 @@ export class NumberedPublisher {
   async #publish(message: string): Promise<boolean> {
     try {
       this.#client ??= await RawClient.connect(await this.#publishedAt());
-      const reply = await this.#client.command(...this.#words, message);
+      const reply = await this.#client.command(...this.#args, message);
       if (reply.type === 'integer') return true;
     } catch {
-      // Whether it was published is not known.
+      // The message may or may not have been published.
     }
     await this.#client?.close();
     this.#client = null;
@@ -64,7 +64,7 @@ export class NumberedPublisher {
   }
 }
 
-/** The numbers that one subscriber was given, in the order in which they came. */
+/** The numbers that one subscriber received, in order of arrival. */
 export class NumberedInbox {
   readonly name: string;
   readonly numbers: number[] = [];
@@ -77,18 +77,18 @@ export class NumberedInbox {
     this.numbers.push(Number(message));
   };
 
-  /** Waits for this number, or for one after it. */
-  async heard(number: number): Promise<void> {
+  /** Waits until this number or a later one is received. */
+  async waitFor(number: number): Promise<void> {
     await until(
-      `${this.name} hears message ${number} (the last was ${this.numbers.at(-1)})`,
+      `${this.name} receives message ${number} (the last was ${this.numbers.at(-1)})`,
       () => (this.numbers.at(-1) ?? 0) >= number,
-      { timeoutMs: PATIENCE_MS },
+      { timeoutMs: TIMEOUT_MS },
     );
   }
 
   /**
-   * What is wrong: numbers that came twice or out of order, and stretches of acknowledged ones between the first
-   * and the last that came which are missing.
+   * Counts duplicated or reordered numbers, and lists the ranges of acknowledged numbers that are missing between
+   * the first and the last one received.
    */
   faults(acknowledged: readonly number[]): { readonly disorders: number; readonly gaps: string[] } {
     const { numbers } = this;

@@ -1,7 +1,7 @@
 import type { SeededRandom } from '@undermoon/testkit';
-import { plainReply } from './stock-client.ts';
+import { normalizeReply } from './stock-client.ts';
 
-/** The value of one cell of the workload: what its keys hold. Plain JSON, so that values can be compared. */
+/** The contents of a cell's keys, as plain JSON so that values can be compared. */
 export type CellValue =
   | string
   | number
@@ -9,22 +9,21 @@ export type CellValue =
   | readonly (string | null)[]
   | { readonly [member: string]: string | number };
 
-/** What an operation does to a value, and the reply that it then has. */
+/** The new value and the expected reply after an operation. */
 export interface Effect {
   readonly value: CellValue;
   readonly reply: unknown;
 }
 
-/** One command of the workload together with its meaning. */
+/** A workload command and a model of its effect. */
 export interface Operation {
-  readonly words: readonly string[];
+  readonly args: readonly string[];
   readonly isWrite: boolean;
-  /** How to compare replies: `set` in any order, `pairs` as member and value in any order. */
+  /** Comparison mode for replies: `set` ignores order, and `pairs` ignores the order of member-value pairs. */
   readonly shape: 'exact' | 'set' | 'pairs';
   apply(value: CellValue): Effect;
 }
 
-/** The kinds of cells. */
 export const CELL_KINDS = [
   'text',
   'log',
@@ -37,39 +36,39 @@ export const CELL_KINDS = [
 ] as const;
 export type CellKind = (typeof CELL_KINDS)[number];
 
-/** What choosing an operation may use. */
+/** Inputs for generating an operation. */
 export interface Choice {
   readonly key: string;
   readonly random: SeededRandom;
-  /** A value that was never used before. */
+  /** A unique value to write. */
   readonly token: string;
 }
 
-/** The keys of a group cell: one hash tag, several keys. */
+/** Returns the keys of a group cell, which share one hash tag. */
 function groupKeys(key: string): readonly string[] {
   return [`${key}:a`, `${key}:b`, `${key}:c`];
 }
 
-/** A reply in the form that `Effect.reply` has: every leaf a string or null. */
+/** Serializes a reply to a canonical form for comparison. */
 export function comparable(reply: unknown, shape: Operation['shape']): string {
-  const plain = plainReply(reply);
+  const plain = normalizeReply(reply);
   if (!Array.isArray(plain) || shape === 'exact') return JSON.stringify(plain);
-  const items: unknown[] = shape === 'pairs' ? pairsOf(plain) : plain;
+  const items: unknown[] = shape === 'pairs' ? toPairs(plain) : plain;
   return JSON.stringify(items.map((item) => JSON.stringify(item)).toSorted());
 }
 
-/** Members and values: RESP2 has them in turns, RESP3 in pairs or as a map. */
-function pairsOf(items: readonly unknown[]): unknown[] {
+/** Groups members with their values. RESP2 returns a flat array; RESP3 returns pairs or a map. */
+function toPairs(items: readonly unknown[]): unknown[] {
   if (items.every(Array.isArray)) return [...items];
   return items.flatMap((item, index) => (index % 2 === 0 ? [[item, items[index + 1]]] : []));
 }
 
 function operation(
-  words: readonly string[],
+  args: readonly string[],
   apply: Operation['apply'],
   rest: { readonly isWrite?: boolean; readonly shape?: Operation['shape'] } = {},
 ): Operation {
-  return { words, apply, isWrite: rest.isWrite ?? true, shape: rest.shape ?? 'exact' };
+  return { args, apply, isWrite: rest.isWrite ?? true, shape: rest.shape ?? 'exact' };
 }
 
 const READ = { isWrite: false } as const;
@@ -79,7 +78,7 @@ export function chooseOperation(kind: CellKind, choice: Choice): Operation {
   return choice.random.pick(OPERATIONS[kind])(choice);
 }
 
-/** The command that reads the whole cell. */
+/** Returns the operation that reads a cell's complete value. */
 export function readOperation(kind: CellKind, key: string): Operation {
   switch (kind) {
     case 'text':
@@ -87,39 +86,39 @@ export function readOperation(kind: CellKind, key: string): Operation {
     case 'counter':
       return operation(['GET', key], (value) => ({ value, reply: textOrNull(value) }), READ);
     case 'hash':
-      return operation(['HGETALL', key], (value) => ({ value, reply: entriesOf(value) }), {
+      return operation(['HGETALL', key], (value) => ({ value, reply: toEntries(value) }), {
         ...READ,
         shape: 'pairs',
       });
     case 'list':
       return operation(
         ['LRANGE', key, '0', '-1'],
-        (value) => ({ value, reply: itemsOf(value) }),
+        (value) => ({ value, reply: asItems(value) }),
         READ,
       );
     case 'set':
-      return operation(['SMEMBERS', key], (value) => ({ value, reply: itemsOf(value) }), {
+      return operation(['SMEMBERS', key], (value) => ({ value, reply: asItems(value) }), {
         ...READ,
         shape: 'set',
       });
     case 'scores':
       return operation(
         ['ZRANGE', key, '0', '-1', 'WITHSCORES'],
-        (value) => ({ value, reply: entriesOf(value) }),
+        (value) => ({ value, reply: toEntries(value) }),
         { ...READ, shape: 'pairs' },
       );
     case 'group':
       return operation(
         ['MGET', ...groupKeys(key)],
-        (value) => ({ value, reply: itemsOf(value) }),
+        (value) => ({ value, reply: asItems(value) }),
         READ,
       );
   }
 }
 
-/** The value of a cell, from the reply to its `readOperation`. */
-export function valueOf(kind: CellKind, reply: unknown): CellValue {
-  const plain = plainReply(reply);
+/** Converts the reply of `readOperation` to a cell value. */
+export function parseCellValue(kind: CellKind, reply: unknown): CellValue {
+  const plain = normalizeReply(reply);
   switch (kind) {
     case 'text':
     case 'log':
@@ -132,10 +131,10 @@ export function valueOf(kind: CellKind, reply: unknown): CellValue {
     case 'set':
       return (plain as string[]).toSorted(byText);
     case 'hash':
-      return Object.fromEntries(pairsOf(plain as unknown[]) as [string, string][]);
+      return Object.fromEntries(toPairs(plain as unknown[]) as [string, string][]);
     case 'scores':
       return Object.fromEntries(
-        (pairsOf(plain as unknown[]) as [string, string][]).map(([member, score]) => [
+        (toPairs(plain as unknown[]) as [string, string][]).map(([member, score]) => [
           member,
           Number(score),
         ]),
@@ -143,7 +142,7 @@ export function valueOf(kind: CellKind, reply: unknown): CellValue {
   }
 }
 
-/** The value of keys that were never written. */
+/** Returns the value of a cell that was never written. */
 export function emptyValue(kind: CellKind): CellValue {
   switch (kind) {
     case 'text':
@@ -180,12 +179,12 @@ const OPERATIONS: Readonly<Record<CellKind, readonly Choose[]>> = {
         reply: value === null ? '0' : '1',
       })),
     ({ key }) =>
-      operation(['STRLEN', key], (value) => ({ value, reply: `${textOf(value).length}` }), READ),
+      operation(['STRLEN', key], (value) => ({ value, reply: `${asString(value).length}` }), READ),
   ],
   log: [
     ({ key, token }) =>
       operation(['APPEND', key, `${token};`], (value) => {
-        const text = `${textOf(value)}${token};`;
+        const text = `${asString(value)}${token};`;
         return { value: text, reply: `${text.length}` };
       }),
     ({ key, token }) =>
@@ -213,7 +212,7 @@ const OPERATIONS: Readonly<Record<CellKind, readonly Choose[]>> = {
     ({ key, token, random }) => {
       const field = `f${random.int(5)}`;
       return operation(['HSET', key, field, token], (value) => {
-        const hash = membersOf(value);
+        const hash = asMembers(value);
         return { value: { ...hash, [field]: token }, reply: field in hash ? '0' : '1' };
       });
     },
@@ -225,7 +224,7 @@ const OPERATIONS: Readonly<Record<CellKind, readonly Choose[]>> = {
     ({ key }) =>
       operation(
         ['HLEN', key],
-        (value) => ({ value, reply: `${Object.keys(membersOf(value)).length}` }),
+        (value) => ({ value, reply: `${Object.keys(asMembers(value)).length}` }),
         READ,
       ),
   ],
@@ -234,12 +233,12 @@ const OPERATIONS: Readonly<Record<CellKind, readonly Choose[]>> = {
     ({ key, token }) => pushing(['RPUSH', key, token], (list) => [...list, token]),
     ({ key }) =>
       operation(['LPOP', key], (value) => {
-        const [first = null, ...rest] = itemsOf(value);
+        const [first = null, ...rest] = asItems(value);
         return { value: rest, reply: first };
       }),
     ({ key }) =>
       operation(['LTRIM', key, '0', `${LIST_LENGTH - 1}`], (value) => ({
-        value: itemsOf(value).slice(0, LIST_LENGTH),
+        value: asItems(value).slice(0, LIST_LENGTH),
         reply: 'OK',
       })),
     ({ key }) => readOperation('list', key),
@@ -248,7 +247,7 @@ const OPERATIONS: Readonly<Record<CellKind, readonly Choose[]>> = {
     ({ key, random }) => {
       const member = `m${random.int(20)}`;
       return operation(['SADD', key, member], (value) => {
-        const items = itemsOf(value);
+        const items = asItems(value);
         return items.includes(member)
           ? { value, reply: '0' }
           : { value: [...items, member].toSorted(byText), reply: '1' };
@@ -257,7 +256,7 @@ const OPERATIONS: Readonly<Record<CellKind, readonly Choose[]>> = {
     ({ key, random }) => {
       const member = `m${random.int(20)}`;
       return operation(['SREM', key, member], (value) => {
-        const items = itemsOf(value);
+        const items = asItems(value);
         const rest = items.filter((item) => item !== member);
         return { value: rest, reply: `${items.length - rest.length}` };
       });
@@ -269,7 +268,7 @@ const OPERATIONS: Readonly<Record<CellKind, readonly Choose[]>> = {
       const member = `m${random.int(10)}`;
       const score = random.int(1000);
       return operation(['ZADD', key, `${score}`, member], (value) => {
-        const scores = membersOf(value);
+        const scores = asMembers(value);
         return { value: { ...scores, [member]: score }, reply: member in scores ? '0' : '1' };
       });
     },
@@ -278,7 +277,7 @@ const OPERATIONS: Readonly<Record<CellKind, readonly Choose[]>> = {
       return operation(
         ['ZSCORE', key, member],
         (value) => {
-          const score = membersOf(value)[member];
+          const score = asMembers(value)[member];
           return { value, reply: score === undefined ? null : `${score}` };
         },
         READ,
@@ -299,62 +298,62 @@ const OPERATIONS: Readonly<Record<CellKind, readonly Choose[]>> = {
     ({ key, token }) => {
       const [first = '', second = ''] = groupKeys(key);
       return operation(['EVAL', SWAP_SCRIPT, '2', first, second, token], (value) => {
-        const [a = null, , c = null] = itemsOf(value);
+        const [a = null, , c = null] = asItems(value);
         return { value: [a, token, c], reply: a };
       });
     },
     ({ key }) =>
       operation(['DEL', ...groupKeys(key)], (value) => ({
         value: [null, null, null],
-        reply: `${itemsOf(value).filter((item) => item !== null).length}`,
+        reply: `${asItems(value).filter((item) => item !== null).length}`,
       })),
   ],
 };
 
-function adding(words: readonly string[], by: number): Operation {
-  return operation(words, (value) => {
+function adding(args: readonly string[], by: number): Operation {
+  return operation(args, (value) => {
     const sum = (typeof value === 'number' ? value : 0) + by;
     return { value: sum, reply: `${sum}` };
   });
 }
 
 function pushing(
-  words: readonly string[],
+  args: readonly string[],
   push: (list: readonly (string | null)[]) => readonly (string | null)[],
 ): Operation {
-  return operation(words, (value) => {
-    const list = push(itemsOf(value));
+  return operation(args, (value) => {
+    const list = push(asItems(value));
     return { value: list, reply: `${list.length}` };
   });
 }
 
 function removeMember(value: CellValue, member: string): Effect {
-  const { [member]: removed, ...rest } = membersOf(value);
+  const { [member]: removed, ...rest } = asMembers(value);
   return { value: rest, reply: removed === undefined ? '0' : '1' };
 }
 
-function textOf(value: CellValue): string {
+function asString(value: CellValue): string {
   return typeof value === 'string' ? value : '';
 }
 
 function textOrNull(value: CellValue): string | null {
-  return typeof value === 'number' ? `${value}` : value === null ? null : textOf(value);
+  return typeof value === 'number' ? `${value}` : value === null ? null : asString(value);
 }
 
 function byText(left: string | null, right: string | null): number {
   return (left ?? '') < (right ?? '') ? -1 : 1;
 }
 
-function itemsOf(value: CellValue): readonly (string | null)[] {
+function asItems(value: CellValue): readonly (string | null)[] {
   return Array.isArray(value) ? (value as readonly (string | null)[]) : [];
 }
 
-function membersOf(value: CellValue): { readonly [member: string]: string | number } {
+function asMembers(value: CellValue): { readonly [member: string]: string | number } {
   return typeof value === 'object' && value !== null && !Array.isArray(value)
     ? (value as { readonly [member: string]: string | number })
     : {};
 }
 
-function entriesOf(value: CellValue): readonly (readonly [string, string])[] {
-  return Object.entries(membersOf(value)).map(([member, item]) => [member, String(item)]);
+function toEntries(value: CellValue): readonly (readonly [string, string])[] {
+  return Object.entries(asMembers(value)).map(([member, item]) => [member, String(item)]);
 }

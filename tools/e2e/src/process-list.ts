@@ -2,20 +2,19 @@ import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { getProcessStartTime } from '@undermoon/local-cluster';
 import { runTool } from './run-tool.ts';
 
-/** One process of this machine. */
 export interface ListedProcess {
   readonly pid: number;
   readonly parentPid: number;
   readonly command: string;
 }
 
-/** All processes that run, without those that ended and wait for their parent. */
+/** Lists all running processes, excluding zombies. */
 export async function listProcesses(): Promise<readonly ListedProcess[]> {
-  // A small Linux system may have no `ps`.
+  // Minimal Linux systems may not have `ps`.
   return existsSync('/proc/self/stat') ? listFromProc() : await listFromPs();
 }
 
-/** A process and all that it started, directly or not. */
+/** Lists a process and all its descendants. */
 export async function processTree(pid: number): Promise<readonly ListedProcess[]> {
   const all = await listProcesses();
   const tree = all.filter((process_) => process_.pid === pid);
@@ -31,10 +30,10 @@ function listFromProc(): readonly ListedProcess[] {
     .flatMap((name) => readProc(Number(name)));
 }
 
-/** One process, or none if it ended meanwhile. */
+/** Reads one process from /proc. Returns an empty array if it has exited. */
 function readProc(pid: number): readonly ListedProcess[] {
   try {
-    // The name in parentheses may hold anything; the state and the parent follow the last one.
+    // The name in parentheses may contain any character. The state and parent PID follow the last `)`.
     const stat = readFileSync(`/proc/${pid}/stat`, 'utf8');
     const [state, parentPid] = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
     if (state === 'Z' || state === 'X') return [];

@@ -12,13 +12,13 @@ export type ProgramName =
 
 const require = createRequire(import.meta.url);
 
-/** The built JavaScript file of a command, found as npm would: through the `bin` of its manifest. */
+/** Resolves a command's built entry point through the `bin` field of its package.json. */
 export function programFile(name: ProgramName): string {
   const manifestFile = require.resolve(`${name}/package.json`);
   const manifest = JSON.parse(readFileSync(manifestFile, 'utf8')) as {
     readonly bin: Readonly<Record<string, string>>;
   };
   const file = path.resolve(path.dirname(manifestFile), manifest.bin[name] ?? 'no-bin');
-  if (!existsSync(file)) throw new Error(`${file} is not there: run \`pnpm build\` first`);
+  if (!existsSync(file)) throw new Error(`${file} not found: run \`pnpm build\` first`);
   return file;
 }

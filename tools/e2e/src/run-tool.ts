@@ -1,13 +1,16 @@
 import { execFile } from 'node:child_process';
 
-/** What a command line tool printed, and how it ended. */
+/** Exit code and output of a command-line tool. */
 export interface ToolRun {
   readonly code: number;
   readonly stdout: string;
   readonly stderr: string;
 }
 
-/** Runs a program to its end. A code other than 0 is no failure; a program that cannot be started, or that takes too long, is. */
+/**
+ * Runs a program to completion. A non-zero exit code is returned; rejects if the program cannot start, times out or
+ * is killed.
+ */
 export function runTool(
   file: string,
   argv: readonly string[],
@@ -23,7 +26,7 @@ export function runTool(
     const child = execFile(file, argv, settings, (error, stdout, stderr) => {
       const code = child.exitCode;
       if (code === null) {
-        const text = `${file} ${argv.join(' ')} did not end in time or at all`;
+        const text = `${file} ${argv.join(' ')} timed out, was killed or could not start`;
         reject(new Error(`${text}\n${stdout}\n${stderr}`, { cause: error ?? undefined }));
         return;
       }

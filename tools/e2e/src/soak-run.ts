@@ -1,10 +1,10 @@
 import type { LocalCluster, LocalProxy } from '@undermoon/local-cluster';
 import { seededRandom, type SeededRandom, until } from '@undermoon/testkit';
 import { clusterDocument, failedProxies } from './broker-http.ts';
-import { memberAddresses, untilCopiesAreSure, untilHealthy } from './cluster-state.ts';
+import { memberAddresses, untilReplicasConfirmed, untilHealthy } from './cluster-state.ts';
 import { describeReport, FaultDrill, RECOVERY_MS_MAX } from './fault-drill.ts';
 import { openIoredis } from './ioredis-client.ts';
-import { proxyEpoch } from './node-facts.ts';
+import { proxyEpoch } from './query-node.ts';
 import { openNodeRedis } from './node-redis-client.ts';
 import {
   getProxy,
@@ -16,22 +16,21 @@ import {
   startTestCluster,
 } from './test-cluster.ts';
 
-// A frozen node neither answers nor closes its connections, so applications set a time limit.
+// A frozen node neither replies nor closes its connections, so applications need a command timeout.
 const COMMAND_TIMEOUT_MS = 1000;
 const REPAIR_MS = 20_000;
 const CALM_MS = 1500;
 
-/** How long and with what a soak runs. */
 export interface SoakOptions {
   readonly seed: number;
   readonly client: 'ioredis' | 'node-redis';
-  /** Asked before each round, with the number of rounds done. */
+  /** Called before each round with the number of completed rounds. Returns false to stop. */
   readonly hasMore: (rounds: number) => boolean;
-  /** Told what happens, in lines for people. */
+  /** Prints a progress message. */
   readonly note: (line: string) => void;
 }
 
-/** What a soak went through without a failure. */
+/** Statistics of a successful soak test. */
 export interface SoakResult {
   readonly rounds: number;
   readonly longestOutageMs: number;
@@ -47,7 +46,7 @@ const FAULTS = [
   'broker killed',
 ] as const;
 
-/** Repeats faults on one cluster under work, repairing it after each. Fails at the first broken promise. */
+/** Repeatedly injects faults into one cluster under load and repairs it after each. Throws on the first violation. */
 export async function runSoak(options: SoakOptions): Promise<SoakResult> {
   const { seed, note } = options;
   const cluster = await startTestCluster();
@@ -65,7 +64,7 @@ export async function runSoak(options: SoakOptions): Promise<SoakResult> {
 async function soak(cluster: LocalCluster, options: SoakOptions): Promise<SoakResult> {
   const { seed, client: kind, hasMore, note } = options;
   const nodes = cluster.proxies.map(({ address }) => address);
-  // node-redis looks for another node only when a connection closes: no frozen proxies for it.
+  // node-redis only switches nodes when a connection closes, so it cannot handle a frozen proxy.
   const client = await (kind === 'ioredis'
     ? openIoredis({ nodes, protocol: 3, commandTimeoutMs: COMMAND_TIMEOUT_MS })
     : openNodeRedis({ nodes, protocol: 3 }));
@@ -79,7 +78,7 @@ async function soak(cluster: LocalCluster, options: SoakOptions): Promise<SoakRe
       result.rounds += 1;
       const fault = random.pick(faults);
       note(`round ${result.rounds}: ${fault}`);
-      const report = await strike({ cluster, drill, random }, fault);
+      const report = await injectFault({ cluster, drill, random }, fault);
       if (report !== null) {
         note(`  ${describeReport(report)}`);
         result.longestOutageMs = Math.max(result.longestOutageMs, report.outageMs);
@@ -96,7 +95,7 @@ async function soak(cluster: LocalCluster, options: SoakOptions): Promise<SoakRe
   }
 }
 
-interface Ground {
+interface SoakContext {
   readonly cluster: LocalCluster;
   readonly drill: FaultDrill;
   readonly random: SeededRandom;
@@ -104,16 +103,19 @@ interface Ground {
 
 type Report = Awaited<ReturnType<FaultDrill['survive']>>;
 
-/** Does one fault and repairs what it broke. Null for faults that no command may notice. */
-async function strike(ground: Ground, fault: (typeof FAULTS)[number]): Promise<Report | null> {
-  const { cluster, drill, random } = ground;
+/** Injects one fault and repairs the damage. Returns `null` for faults that must not affect any command. */
+async function injectFault(
+  context: SoakContext,
+  fault: (typeof FAULTS)[number],
+): Promise<Report | null> {
+  const { cluster, drill, random } = context;
   switch (fault) {
     case 'proxy and servers killed':
-      return loseMember(ground, killHost);
+      return loseMember(context, killHost);
     case 'proxy killed':
-      return loseMember(ground, (proxy) => killAll([proxy]));
+      return loseMember(context, (proxy) => killAll([proxy]));
     case 'proxy frozen':
-      return loseMember(ground, (proxy) => pauseAll([proxy]));
+      return loseMember(context, (proxy) => pauseAll([proxy]));
     case 'coordinator killed':
     case 'broker killed': {
       const victim = fault === 'broker killed' ? cluster.broker : random.pick(cluster.coordinators);
@@ -125,16 +127,16 @@ async function strike(ground: Ground, fault: (typeof FAULTS)[number]): Promise<R
   }
 }
 
-/** Any member: one that serves slots, or one that only holds copies. */
+/** Fails a random member, whether it serves slots or only has replicas. */
 async function loseMember(
-  { cluster, drill, random }: Ground,
+  { cluster, drill, random }: SoakContext,
   hit: (proxy: LocalProxy) => Promise<number>,
 ): Promise<Report> {
   const document = await clusterDocument(cluster.brokerUrl, cluster.name);
   const address = random.pick(memberAddresses(document));
   const proxy = getProxy(cluster, address);
-  await untilCopiesAreSure(cluster, REPAIR_MS);
-  const report = await drill.survive({ strike: () => hit(proxy), leaving: address });
+  await untilReplicasConfirmed(cluster, REPAIR_MS);
+  const report = await drill.survive({ inject: () => hit(proxy), leaving: address });
   if (report.outageMs > RECOVERY_MS_MAX) {
     throw new Error(`writes failed for ${Math.round(report.outageMs)} ms`);
   }
@@ -142,7 +144,7 @@ async function loseMember(
   return report;
 }
 
-/** Brings a lost proxy back as a spare one. */
+/** Restores a failed proxy as a spare. */
 async function repair(cluster: LocalCluster, proxy: LocalProxy): Promise<void> {
   const { address } = proxy;
   await reviveAll([...proxy.redis, proxy]);
@@ -152,6 +154,7 @@ async function repair(cluster: LocalCluster, proxy: LocalProxy): Promise<void> {
   });
   await registerAgain(cluster, proxy);
   const failed = await failedProxies(cluster.brokerUrl);
-  if (failed.includes(address)) throw new Error(`${address} is registered but counts as failed`);
+  if (failed.includes(address))
+    throw new Error(`${address} is registered but still marked as failed`);
   await untilHealthy(cluster, REPAIR_MS);
 }

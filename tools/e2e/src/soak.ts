@@ -1,10 +1,5 @@
 import { parseArgs } from 'node:util';
-import {
-  chooseSeed,
-  numberArgument,
-  parseToolArguments,
-  refuseArguments,
-} from '@undermoon/testkit';
+import { chooseSeed, numberArgument, parseToolArguments, exitWithUsage } from '@undermoon/testkit';
 import { runSoak, type SoakOptions } from './soak-run.ts';
 
 const USAGE = 'usage: soak [--minutes N] [--seed S] [--client ioredis|node-redis]';
@@ -20,13 +15,13 @@ const { values } = parseToolArguments(USAGE, (args) =>
   }),
 );
 
-const minutes = numberArgument(USAGE, 'minutes', values.minutes, { isWhole: false, min: 0 });
-const seed = numberArgument(USAGE, 'seed', values.seed, { isWhole: true, min: 0 });
-const client = clientOf(values.client);
+const minutes = numberArgument(USAGE, 'minutes', values.minutes, { isInteger: false, min: 0 });
+const seed = numberArgument(USAGE, 'seed', values.seed, { isInteger: true, min: 0 });
+const client = parseClient(values.client);
 
 const startedAt = performance.now();
 const note = (line: string): void => console.info(line);
-note(`${minutes} minutes with ${client}; to repeat the faults: --seed ${seed}`);
+note(`${minutes} minutes with ${client}; reproduce with --seed ${seed}`);
 const result = await runSoak({
   seed,
   client,
@@ -35,9 +30,9 @@ const result = await runSoak({
 });
 note(JSON.stringify(result));
 
-function clientOf(text: string): SoakOptions['client'] {
+function parseClient(text: string): SoakOptions['client'] {
   if (text === 'ioredis' || text === 'node-redis') return text;
-  return refuseArguments(
+  return exitWithUsage(
     USAGE,
     `--client: expected ioredis or node-redis, got ${JSON.stringify(text)}`,
   );

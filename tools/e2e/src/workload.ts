@@ -6,25 +6,23 @@ import type { StockClient } from './stock-client.ts';
 
 const VIOLATIONS_MAX = 20;
 
-/** How a workload runs. */
 export interface WorkloadOptions {
   readonly client: StockClient;
   readonly seed: number;
-  /** Begins all keys; workloads on one cluster need different ones. */
+  /** Prefix of all keys. Workloads on the same cluster need different ones. */
   readonly label: string;
-  /** Cells of keys, spread evenly over the slots. Default 320. */
+  /** Number of cells, spread evenly over the slots. Default 320. */
   readonly cellCount?: number;
-  /** Concurrent writers, each with cells of its own. Default 4. */
+  /** Number of concurrent writers, each with its own cells. Default 4. */
   readonly workerCount?: number;
-  /** Commands and pipelines that a worker sends at once. Default 16. */
+  /** Number of commands and pipelines that a worker sends at once. Default 16. */
   readonly batchSize?: number;
-  /** Pause of a worker between batches, which bounds the load on the machine. Default 5. */
+  /** Pause between batches, which limits the load on the machine. Default 5. */
   readonly paceMs?: number;
-  /** Time in which a command must have an answer or an error. Default 12,000. */
+  /** Time within which a command must succeed or fail. Default 12,000. */
   readonly settleMs?: number;
 }
 
-/** What a workload did so far. */
 export interface WorkloadStats {
   replies: number;
   errors: number;
@@ -33,8 +31,8 @@ export interface WorkloadStats {
 }
 
 /**
- * Mixed work with pipelines from one stock client that checks each reply against what earlier replies leave
- * possible. `violations` must stay empty always, `stats.errors` 0 while nothing fails.
+ * Sends a mix of commands and pipelines through one client and checks each reply against a model. `violations` must
+ * always stay empty, and `stats.errors` must stay 0 unless a fault is injected.
  */
 export class Workload {
   readonly violations: string[] = [];
@@ -54,7 +52,7 @@ export class Workload {
       settleMs: 12_000,
       ...options,
     };
-    this.cells = cellsOf(this.#options);
+    this.cells = createCells(this.#options);
   }
 
   /** Starts the workers. */
@@ -68,31 +66,35 @@ export class Workload {
     });
   }
 
-  /** Starts the workers, and stops them after a while. */
+  /** Runs the workers for `durationMs`. */
   async runFor(durationMs: number): Promise<void> {
     this.start();
     await wait(durationMs);
     await this.pause();
   }
 
-  /** Stops the workers; resolves when no command is under way. */
+  /** Stops the workers and waits for commands in flight. */
   async pause(): Promise<void> {
     this.#isRunning = false;
     await Promise.all(this.#workers);
   }
 
-  /** From now on, errors and lost writes are to be expected. Wrong data is not. */
+  /** Tolerates errors and lost writes from now on, but not wrong data. */
   beginFault(): void {
     for (const cell of this.cells) cell.beginFault();
   }
 
-  /** Reads every cell after a fault and takes it as the truth, unless the fault cannot explain it. Paused only. Returns how many acknowledged writes were lost. */
+  /**
+   * Reads every cell after a fault and uses the values as the new baseline. Values that the fault cannot explain
+   * are violations. The workload must be paused.
+   * @returns The total number of lost acknowledged writes.
+   */
   async adopt(times: FaultTimes): Promise<number> {
     await this.#readAll(this.#options.client, (cell, reply) => cell.adopt(reply, times));
     return this.cells.reduce((sum, { lostCount }) => sum + lostCount, 0);
   }
 
-  /** Reads every cell, with this or another client, and compares. Paused only. */
+  /** Reads every cell and compares it with the model. The workload must be paused. */
   async verify(client: StockClient = this.#options.client): Promise<void> {
     await this.#readAll(client, (cell, reply) => {
       const now = performance.now();
@@ -100,7 +102,7 @@ export class Workload {
     });
   }
 
-  /** One line for people. */
+  /** Formats the statistics as one line of text. */
   summary(): string {
     const { replies, errors, slowestMs, errorTexts } = this.stats;
     const texts = [...errorTexts].map(([text, count]) => `${count} x ${text}`).join('; ');
@@ -113,7 +115,7 @@ export class Workload {
     check: (cell: Cell, reply: unknown) => string | null,
   ): Promise<void> {
     const reads = this.cells.map(async (cell) => {
-      const wrong = check(cell, await client.send(cell.key, cell.read().words));
+      const wrong = check(cell, await client.send(cell.key, cell.read().args));
       if (wrong !== null) this.#violate(wrong);
     });
     await within('all cells are read', Promise.all(reads), this.#options.settleMs);
@@ -123,11 +125,11 @@ export class Workload {
     const { workerCount, batchSize, paceMs } = this.#options;
     const own = this.cells.filter((_, number) => number % workerCount === index);
     while (this.#isRunning) {
-      // Each cell once in a batch: commands of one key are never under way at the same time, except in a pipeline.
+      // Use each cell at most once per batch, so that commands on one key only overlap within a pipeline.
       const chosen = new Set(Array.from({ length: batchSize }, () => random.pick(own)));
       await Promise.all(
         [...chosen].map((cell) =>
-          random.chance(0.2) ? this.#sendTogether(cell, random) : this.#send(cell, random),
+          random.chance(0.2) ? this.#sendPipeline(cell, random) : this.#send(cell, random),
         ),
       );
       await wait(paceMs);
@@ -136,19 +138,19 @@ export class Workload {
 
   async #send(cell: Cell, random: SeededRandom): Promise<void> {
     const operation = cell.choose(random);
-    const send = (): Promise<unknown> => this.#options.client.send(cell.key, operation.words);
+    const send = (): Promise<unknown> => this.#options.client.send(cell.key, operation.args);
     await this.#settle(cell, [operation], async () => [await send()]);
   }
 
-  async #sendTogether(cell: Cell, random: SeededRandom): Promise<void> {
+  async #sendPipeline(cell: Cell, random: SeededRandom): Promise<void> {
     const operations = Array.from({ length: 2 + random.int(4) }, () => cell.choose(random));
-    const commands = operations.map(({ words }) => words);
+    const commands = operations.map(({ args }) => args);
     await this.#settle(cell, operations, () =>
-      this.#options.client.sendTogether(cell.key, commands),
+      this.#options.client.sendPipeline(cell.key, commands),
     );
   }
 
-  /** Sends, and tells the cell of the outcome of each command in order. */
+  /** Sends the commands and reports each outcome to the cell, in order. */
   async #settle(
     cell: Cell,
     operations: readonly Attempt['operation'][],
@@ -157,7 +159,7 @@ export class Workload {
     const issuedAt = performance.now();
     const attempts = operations.map((operation) => ({ operation, issuedAt }));
     try {
-      const text = operations.map(({ words }) => words.join(' ')).join(', ');
+      const text = operations.map(({ args }) => args.join(' ')).join(', ');
       const replies = await within(text, send(), this.#options.settleMs);
       const at = performance.now();
       for (const [index, attempt] of attempts.entries()) {
@@ -174,7 +176,7 @@ export class Workload {
 
   #countError(error: unknown): void {
     const text = error instanceof Error ? error.message : String(error);
-    if (text.startsWith('no outcome within')) this.#violate(`hangs: ${text}`);
+    if (text.startsWith('did not settle within')) this.#violate(`hangs: ${text}`);
     // Addresses and slots differ from one error to the next.
     const kind = text.replaceAll(/\d+/g, 'N').slice(0, 100);
     this.stats.errors += 1;
@@ -186,7 +188,7 @@ export class Workload {
   }
 }
 
-function cellsOf({ cellCount, label }: Required<WorkloadOptions>): readonly Cell[] {
+function createCells({ cellCount, label }: Required<WorkloadOptions>): readonly Cell[] {
   const tags = slotTags();
   return Array.from({ length: cellCount }, (_, index) => {
     const slot = Math.floor(((index + 0.5) * SLOT_COUNT) / cellCount);

@@ -5,11 +5,11 @@ import { runEtcdFaults } from '../src/broker-faults/etcd-faults.ts';
 import { runFileFaults } from '../src/broker-faults/file-faults.ts';
 import { printedSeed } from './use-cluster.ts';
 
-// The short form of `pnpm fault-test broker`.
+// A short version of `pnpm fault-test broker`.
 const note = (line: string): void => console.info(line);
 
 it(
-  'a broker on a file loses no change to kills and notices damage',
+  'a broker with file storage loses no change when killed and detects corruption',
   { timeout: 120_000 },
   async () => {
     const seed = printedSeed('broker-file-faults');
@@ -20,7 +20,7 @@ it(
 );
 
 it.skipIf(!canMount())(
-  'a full or read-only disk refuses changes and loses none (skipped unless root)',
+  'a broker on a full or read-only disk rejects changes and loses none (requires root)',
   { timeout: 60_000 },
   async () => {
     const counts = await runDiskFaults(printedSeed('broker-disk-faults'));
@@ -29,7 +29,7 @@ it.skipIf(!canMount())(
 );
 
 it.skipIf(findEtcd() === null)(
-  'brokers on etcd lose no change to the loss of a leader (skipped without an etcd)',
+  'brokers on etcd lose no change when the leader fails (requires etcd)',
   { timeout: 120_000 },
   async () => {
     const seed = printedSeed('broker-etcd-faults');

@@ -1,12 +1,12 @@
 import { RawClient, until } from '@undermoon/testkit';
 import { expect, it } from 'vitest';
-import { askBroker, brokerEpoch } from '../src/broker-http.ts';
+import { requestBroker, brokerEpoch } from '../src/broker-http.ts';
 import { startTestCluster } from '../src/test-cluster.ts';
 import { useCluster } from './use-cluster.ts';
 
 const COORDINATORS = 2;
-// A coordinator that has not heard of a change within a tick reads everything. On a busy machine a short one is over before
-// the answer has come.
+// A coordinator does a full read if its watch has not responded within one tick. On a busy machine, a short tick
+// would expire before the response arrives.
 const TICK_MS = 3000;
 const running = useCluster(() =>
   startTestCluster({ settings: { coordinator: { tick_interval: TICK_MS } } }),
@@ -23,7 +23,7 @@ async function metrics(): Promise<ReadonlyMap<string, number>> {
   );
 }
 
-/** Requests that were answered, by route. */
+/** Returns the number of requests that the broker has handled for a route. */
 async function requests(route: string): Promise<number> {
   const prefix = 'undermoon_broker_http_request_duration_seconds_count';
   const found = [...(await metrics())].filter(
@@ -40,7 +40,7 @@ async function watched(): Promise<void> {
   );
 }
 
-/** Inventories come about once a tick from each coordinator. */
+/** Waits for `count` inventory requests. Each coordinator sends about one per tick. */
 async function inventories(count: number): Promise<void> {
   const before = await requests('/epoch');
   await until('inventories', async () => (await requests('/epoch')) >= before + count, {
@@ -48,13 +48,13 @@ async function inventories(count: number): Promise<void> {
   });
 }
 
-/** Changes a cluster, and waits until its proxies know. */
+/** Changes a cluster setting and waits until its proxies have it. */
 async function change(scanCount: number): Promise<void> {
   const { brokerUrl, proxies } = running();
   const body = { migration_scan_count: `${scanCount}` };
-  expect((await askBroker(brokerUrl, 'PATCH', '/clusters/config/demo', body)).status).toBe(200);
+  expect((await requestBroker(brokerUrl, 'PATCH', '/clusters/config/demo', body)).status).toBe(200);
   const epoch = await brokerEpoch(brokerUrl);
-  const members = (await askBroker(brokerUrl, 'GET', '/metadata')).json as {
+  const members = (await requestBroker(brokerUrl, 'GET', '/metadata')).json as {
     all_proxies: Record<string, { cluster: string | null }>;
   };
   for (const { address } of proxies) {
@@ -72,13 +72,13 @@ async function change(scanCount: number): Promise<void> {
 }
 
 it(
-  'coordinators that watch read what changed and nothing else, also after the broker was killed',
+  'watching coordinators fetch only what changed, even after a broker restart',
   { timeout: 240_000 },
   async () => {
     const cluster = running();
     for (const [round, scanCount] of [17, 18].entries()) {
       await watched();
-      // What was read at the beginning is over.
+      // Wait for the initial reads to finish.
       await inventories(2 * COORDINATORS);
       const clusters = await requests('/clusters/meta/:name');
       const lists = await requests('/proxies/addresses');

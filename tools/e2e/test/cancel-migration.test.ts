@@ -1,12 +1,12 @@
 import { RawClient, until } from '@undermoon/testkit';
 import { expect, it } from 'vitest';
-import { askBroker, clusterDocument } from '../src/broker-http.ts';
+import { requestBroker, clusterDocument } from '../src/broker-http.ts';
 import { startTestCluster } from '../src/test-cluster.ts';
 import { useCluster } from './use-cluster.ts';
 
 const running = useCluster(startTestCluster);
 
-/** How many slots each proxy serves by the broker's document, the moving ones counted at their source. */
+/** Counts the slots of each proxy according to the broker. Migrating slots count towards their source. */
 async function slots(): Promise<Record<string, number>> {
   const { nodes } = await clusterDocument(running().brokerUrl, 'demo');
   const counts: Record<string, number> = {};
@@ -21,12 +21,12 @@ async function slots(): Promise<Record<string, number>> {
 }
 
 it(
-  'a move of slots that runs is cancelled with the word of its source, and the cluster is as before',
+  'cancels a running migration once its source confirms, and restores the slot layout',
   { timeout: 90_000 },
   async () => {
     const { brokerUrl } = running();
     const before = await slots();
-    // The move cannot end before it is cancelled: the servers that wait for slots take no writes.
+    // Block writes on the destination servers, so that the migration cannot finish before it is cancelled.
     for (const { redis } of running().proxies.slice(2)) {
       for (const { address } of redis) {
         await using server = await RawClient.connect(address);
@@ -34,15 +34,17 @@ it(
       }
     }
     const ask = async (method: string, path: string) =>
-      (await askBroker(brokerUrl, method, `/clusters/${path}/demo`)).status;
-    const added = await askBroker(brokerUrl, 'PATCH', '/clusters/nodes/demo', { node_number: 4 });
+      (await requestBroker(brokerUrl, method, `/clusters/${path}/demo`)).status;
+    const added = await requestBroker(brokerUrl, 'PATCH', '/clusters/nodes/demo', {
+      node_number: 4,
+    });
     expect(added.status).toBe(200);
     expect(await ask('POST', 'migrations/expand')).toBe(200);
-    // One of the two runs; its source promises as soon as it has the metadata that tells it.
+    // One of the two migrations is running. Its source confirms the cancellation once it has the metadata.
     await until(
       'nothing moves',
       async () => {
-        const { json } = await askBroker(brokerUrl, 'GET', '/clusters/migrations/demo');
+        const { json } = await requestBroker(brokerUrl, 'GET', '/clusters/migrations/demo');
         if ((json as { migrations: unknown[] }).migrations.length === 0) return true;
         await ask('POST', 'migrations/cancel');
         return false;

@@ -33,8 +33,8 @@ interface StatusObject {
 }
 
 function undermoon(...argv: readonly string[]): Promise<ToolRun> {
-  const words = [programFile('undermoon'), ...argv, '--broker', up.ready.broker];
-  return runTool(process.execPath, words, { timeoutMs: 20_000, cwd: up.cwd });
+  const args = [programFile('undermoon'), ...argv, '--broker', up.ready.broker];
+  return runTool(process.execPath, args, { timeoutMs: 20_000, cwd: up.cwd });
 }
 
 async function json(...argv: readonly string[]): Promise<unknown> {
@@ -46,7 +46,7 @@ async function json(...argv: readonly string[]): Promise<unknown> {
 const status = async (): Promise<StatusObject> => (await json('status')) as StatusObject;
 
 describe('undermoon commands against a running cluster', { timeout: 90_000 }, () => {
-  it('status tells what the broker and the proxies tell', async () => {
+  it('status reports the state of the broker and the proxies', async () => {
     const { epoch, clusters, proxies } = await status();
     expect(epoch).toBe(await brokerEpoch(up.ready.broker));
     expect(clusters).toEqual([{ name: 'demo', isHealthy: true, migrations: [], problems: [] }]);
@@ -63,7 +63,7 @@ describe('undermoon commands against a running cluster', { timeout: 90_000 }, ()
     expect(slotCounts.reduce((sum, count) => sum + count, 0)).toBe(16_384);
   });
 
-  it('a second cluster is made of the spare proxies, serves, and is deleted again', async () => {
+  it('creates, uses and deletes a second cluster on the spare proxies', async () => {
     const created = await json('cluster', 'create', 'second', '--nodes', '4');
     const spares = up.ready.proxies.slice(2).map(({ address }) => address);
     expect(created).toEqual({ created: 'second', nodeNumber: 4, proxies: spares, keys: 0 });
@@ -113,7 +113,7 @@ describe('undermoon commands against a running cluster', { timeout: 90_000 }, ()
     );
   });
 
-  it('up and status follow the loss of a proxy', async () => {
+  it('up and status report the loss of a proxy', async () => {
     const { broker, cluster } = up.ready;
     const [leaving] = servingAddresses(await clusterDocument(broker, cluster));
     const proxy = up.ready.proxies.find(({ address }) => address === leaving);
@@ -133,7 +133,7 @@ describe('undermoon commands against a running cluster', { timeout: 90_000 }, ()
     const lost = proxies.find(({ address }) => address === leaving);
     expect(lost).toMatchObject({ cluster: null, epoch: null });
     expect(lost?.health).not.toBe('ok');
-    // It reports the loss and leaves the rest to the product: nothing is started again.
+    // `up` only reports the loss. It does not restart the proxy.
     expect(isAlive(proxy.pid)).toBe(false);
   });
 });

@@ -6,7 +6,7 @@ import { parse } from 'yaml';
 import { programFile } from '../src/programs.ts';
 import { runTool } from '../src/run-tool.ts';
 
-/** What is used of a Compose file. */
+/** The fields of a Compose file that these tests read. */
 interface ComposeFile {
   readonly services: Readonly<Record<string, Service>>;
   readonly volumes: Readonly<Record<string, null>>;
@@ -20,26 +20,26 @@ interface Service {
 }
 
 const FILE = fileURLToPath(new URL('../../../compose.yaml', import.meta.url));
-// Variables have their defaults.
+// Substitute the default value of each variable.
 const TEXT = readFileSync(FILE, 'utf8').replaceAll(/\$\{\w+:?-([^}]*)\}/g, '$1');
 const { services, volumes } = parse(TEXT, { merge: true }) as ComposeFile;
 
-// The others of a kind differ in names only.
+// The other services of each kind differ only in their names.
 it.each([
   ['broker', 'undermoon-broker'],
   ['coordinator-1', 'undermoon-coordinator'],
   ['proxy-a', 'undermoon-proxy'],
-] as const)('%s: the program takes its settings', async (name, program) => {
+] as const)('%s: the program accepts its settings', async (name, program) => {
   const { command, environment } = services[name] ?? {};
-  const [word, ...flags] = String(command).split(' ');
-  expect(word).toBe(program);
+  const [arg, ...flags] = String(command).split(' ');
+  expect(arg).toBe(program);
   const argv = [programFile(program), ...flags, '--print-config'];
   const env = { PATH: process.env['PATH'], ...environment };
   const { code, stderr } = await runTool(process.execPath, argv, { timeoutMs: 60_000, env });
   expect({ code, stderr }).toEqual({ code: 0, stderr: '' });
 });
 
-it('clients find each proxy at the port that it announces, and the broker knows it with its servers', () => {
+it('each proxy publishes the port it announces and is registered with its servers', () => {
   const proxies = Object.entries(services).filter(([name]) => name.startsWith('proxy-'));
   expect(proxies).toHaveLength(3);
   for (const [name, { command, ports }] of proxies) {
@@ -54,7 +54,7 @@ it('clients find each proxy at the port that it announces, and the broker knows 
   }
 });
 
-it('every volume is declared, and has one user', () => {
+it('every volume is declared and used by exactly one service', () => {
   const used = Object.values(services).flatMap((service) => service.volumes ?? []);
   const names = used.map((volume) => volume.replace(/:.*/, ''));
   expect(names.toSorted()).toEqual(Object.keys(volumes).toSorted());
@@ -62,7 +62,7 @@ it('every volume is declared, and has one user', () => {
 
 const hasCompose = spawnSync('docker', ['compose', 'version']).status === 0;
 
-it.skipIf(!hasCompose)('Docker Compose understands it', async () => {
+it.skipIf(!hasCompose)('is valid for Docker Compose', async () => {
   const argv = ['compose', '--file', FILE, 'config', '--quiet'];
   expect(await runTool('docker', argv, { timeoutMs: 60_000 })).toEqual({
     code: 0,

@@ -15,7 +15,7 @@ async function servingProxy(): Promise<LocalProxy> {
 }
 
 it(
-  'goes on without a coordinator, without the broker, and fails over again afterwards',
+  'keeps serving without a coordinator or the broker, and fails over afterwards',
   {
     timeout: 150_000,
   },
@@ -29,7 +29,7 @@ it(
     const losing = async (what: string): Promise<void> => {
       const proxy = await servingProxy();
       const report = await drill.survive({
-        strike: () => killHost(proxy),
+        inject: () => killHost(proxy),
         leaving: proxy.address,
       });
       console.info(`${what}: ${describeReport(report)}`);
@@ -44,7 +44,7 @@ it(
       const epoch = await brokerEpoch(brokerUrl);
       const metadata = await brokerMetadata(brokerUrl);
       await cluster.broker.kill();
-      // No command notices.
+      // No command may fail.
       await drill.calm(4000);
       await cluster.broker.start();
       expect(await brokerEpoch(brokerUrl)).toBe(epoch);

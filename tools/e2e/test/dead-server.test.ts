@@ -1,12 +1,12 @@
-// A Redis server that dies while its proxy lives: started again at once it is no failure; otherwise the other proxy's replica
-// takes over with everything that it had, and the server becomes a replica when it is there again.
+// A Redis server fails while its proxy keeps running. A quick restart causes no failover. Otherwise its replica is
+// promoted with all its data, and the server becomes a replica when it returns.
 import type { LocalProcess } from '@undermoon/local-cluster';
 import { slotTags, until } from '@undermoon/testkit';
 import { expect, it } from 'vitest';
-import { askBroker, clusterDocument } from '../src/broker-http.ts';
+import { requestBroker, clusterDocument } from '../src/broker-http.ts';
 import { fetchSyncAges, servingAddresses, untilHealthy } from '../src/cluster-state.ts';
 import { openIoredis } from '../src/ioredis-client.ts';
-import { ask, askFields, askText } from '../src/node-facts.ts';
+import { queryNode, queryFields, queryText } from '../src/query-node.ts';
 import {
   killAll,
   pauseAll,
@@ -18,7 +18,7 @@ import { startWriteProbe } from '../src/writers.ts';
 import { startNodes, useCluster } from './use-cluster.ts';
 
 const HEALTHY_MS = 30_000;
-/** Less than the default, which is tested on a virtual clock. */
+/** Shorter than the default, which is tested with a virtual clock. */
 const DOWN_MS = 3000;
 const KEYS = 200;
 
@@ -34,7 +34,7 @@ interface Victim {
   readonly other: string;
   readonly master: string;
   readonly replica: string;
-  /** Of the master's first slot. */
+  /** Hash tag of the master's first slot. */
   readonly tag: string;
 }
 
@@ -56,21 +56,21 @@ function getServer(address: string): LocalProcess {
   return running().processes.find((process) => process.address === address)!;
 }
 
-/** Waits until proxies know of every server that there is a complete copy: a failover is for nobody's guess. */
-async function untilCopied(): Promise<void> {
+/** Waits until the proxies confirm that every replica is in sync, which failover requires. */
+async function untilReplicasSynced(): Promise<void> {
   const proxies = running().proxies.map(({ address }) => address);
   const isCopied = async (): Promise<boolean> => {
     const ages = await fetchSyncAges(proxies);
     return ages.length === 2 * proxies.length && !ages.includes(null);
   };
-  await until('all servers are copied', isCopied, { timeoutMs: HEALTHY_MS });
+  await until('all replicas are in sync', isCopied, { timeoutMs: HEALTHY_MS });
 }
 
 async function failedProxies(): Promise<string> {
-  return (await askBroker(running().brokerUrl, 'GET', '/proxies/failed/addresses')).text;
+  return (await requestBroker(running().brokerUrl, 'GET', '/proxies/failed/addresses')).text;
 }
 
-it('a server that is started again at once is not failed over', { timeout: 60_000 }, async () => {
+it('does not fail over a server that restarts immediately', { timeout: 60_000 }, async () => {
   const cluster = running();
   const victim = await chooseVictim();
   const killedAt = await killAll([getServer(victim.master)]);
@@ -90,7 +90,7 @@ it('a server that is started again at once is not failed over', { timeout: 60_00
 });
 
 it(
-  'a server that stays away is replaced by its replica, and comes back as a replica itself',
+  'promotes the replica of a server that stays down, and makes the server a replica when it returns',
   { timeout: 120_000 },
   async () => {
     const cluster = running();
@@ -98,14 +98,14 @@ it(
     const victim = await chooseVictim();
     const key = (n: number): string => `{${victim.tag}}acknowledged:${n}`;
     for (let n = 0; n < KEYS; n++) {
-      expect(await askText(victim.proxy, 'SET', key(n), `${n}`)).toBe('OK');
+      expect(await queryText(victim.proxy, 'SET', key(n), `${n}`)).toBe('OK');
     }
-    expect(await askText(victim.master, 'WAIT', '1', '10000')).toBe('1');
+    expect(await queryText(victim.master, 'WAIT', '1', '10000')).toBe('1');
     const client = await openIoredis({ nodes: startNodes(cluster), protocol: 3 });
     const probe = startWriteProbe(client, 'dead-server');
     try {
       await probe.waitUntilStable(0, 500, HEALTHY_MS);
-      await untilCopied();
+      await untilReplicasSynced();
       const killedAt = await killAll([getServer(victim.master)]);
       const outageMs = (await probe.waitUntilStable(killedAt, 500, HEALTHY_MS)) - killedAt;
       console.info(`${victim.master} killed: writes of all slots again after ${outageMs} ms`);
@@ -119,31 +119,34 @@ it(
       victim.other,
     ]);
     expect(await failedProxies()).toBe(`{"addresses":["${victim.proxy}"]}`);
-    for (let n = 0; n < KEYS; n++) expect(await askText(victim.other, 'GET', key(n))).toBe(`${n}`);
-    expect(await ask(victim.proxy, 'GET', key(0))).toMatchObject({
+    for (let n = 0; n < KEYS; n++)
+      expect(await queryText(victim.other, 'GET', key(n))).toBe(`${n}`);
+    expect(await queryNode(victim.proxy, 'GET', key(0))).toMatchObject({
       type: 'error',
       value: expect.stringMatching(new RegExp(`^MOVED \\d+ ${victim.other}$`)) as string,
     });
     await reviveAll([getServer(victim.master)]);
     await untilHealthy(cluster, HEALTHY_MS);
-    const info = await askFields(victim.master, 'INFO', 'replication');
+    const info = await queryFields(victim.master, 'INFO', 'replication');
     expect([info.get('role'), `${info.get('master_host')}:${info.get('master_port')}`]).toEqual([
       'slave',
       victim.replica,
     ]);
-    expect(await askText(victim.master, 'DBSIZE')).toBe(await askText(victim.replica, 'DBSIZE'));
-    // Nothing stands in the way of the next failover: the reports have been taken back.
+    expect(await queryText(victim.master, 'DBSIZE')).toBe(
+      await queryText(victim.replica, 'DBSIZE'),
+    );
+    // The failure reports are withdrawn, so they cannot block the next failover.
     await until(
       'no proxy is reported',
       async () =>
-        (await askBroker(cluster.brokerUrl, 'GET', '/failures')).text === '{"addresses":[]}',
+        (await requestBroker(cluster.brokerUrl, 'GET', '/failures')).text === '{"addresses":[]}',
       { timeoutMs: HEALTHY_MS },
     );
   },
 );
 
 it(
-  'a server that hangs is replaced too, with the other master of its proxy, and follows when it goes on',
+  'fails over both masters of a proxy when one hangs, and makes it a replica when it resumes',
   { timeout: 120_000 },
   async () => {
     const cluster = running();
@@ -164,13 +167,13 @@ it(
       return `{${tag}}before`;
     });
     expect(keys).toHaveLength(2);
-    for (const key of keys) expect(await askText(serving, 'SET', key, 'v')).toBe('OK');
+    for (const key of keys) expect(await queryText(serving, 'SET', key, 'v')).toBe('OK');
     for (const { address } of masters) {
-      expect(await askText(address, 'WAIT', '1', '10000')).toBe('1');
+      expect(await queryText(address, 'WAIT', '1', '10000')).toBe('1');
     }
     try {
       await probe.waitUntilStable(0, 500, HEALTHY_MS);
-      await untilCopied();
+      await untilReplicasSynced();
       const stoppedAt = await pauseAll([master]);
       const outageMs = (await probe.waitUntilStable(stoppedAt, 500, HEALTHY_MS)) - stoppedAt;
       console.info(`${victim.master} stopped: writes of all slots again after ${outageMs} ms`);
@@ -182,6 +185,6 @@ it(
     }
     const after = await untilHealthy(cluster, HEALTHY_MS);
     expect(servingAddresses(after)).toEqual([victim.other]);
-    for (const key of keys) expect(await askText(victim.other, 'GET', key)).toBe('v');
+    for (const key of keys) expect(await queryText(victim.other, 'GET', key)).toBe('v');
   },
 );

@@ -7,16 +7,20 @@ import { startNodes, useCluster } from './use-cluster.ts';
 
 const running = useCluster(startTestCluster);
 
-it('ioredis goes on while proxies die with their Redis servers', { timeout: 150_000 }, async () => {
-  const client = await openIoredis({ nodes: startNodes(running()), protocol: 3 });
-  try {
-    const reports = await loseThreeOfFour(running(), client);
-    expect(reports.map(({ outageMs }) => outageMs > RECOVERY_MS_MAX)).toEqual([
-      false,
-      false,
-      false,
-    ]);
-  } finally {
-    await client.close();
-  }
-});
+it(
+  'ioredis recovers when proxies fail together with their Redis servers',
+  { timeout: 150_000 },
+  async () => {
+    const client = await openIoredis({ nodes: startNodes(running()), protocol: 3 });
+    try {
+      const reports = await loseThreeOfFour(running(), client);
+      expect(reports.map(({ outageMs }) => outageMs > RECOVERY_MS_MAX)).toEqual([
+        false,
+        false,
+        false,
+      ]);
+    } finally {
+      await client.close();
+    }
+  },
+);

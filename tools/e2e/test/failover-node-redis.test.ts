@@ -8,10 +8,10 @@ import { useCluster } from './use-cluster.ts';
 const running = useCluster(startTestCluster);
 
 it(
-  'node-redis goes on while proxies die with their Redis servers',
+  'node-redis recovers when proxies fail together with their Redis servers',
   { timeout: 150_000 },
   async () => {
-    // When it has lost all nodes it knows, it asks the ones it started from: it needs all of them.
+    // After losing all known nodes, node-redis falls back to its root nodes, so list every proxy.
     const nodes = running().proxies.map(({ address }) => address);
     const client = await openNodeRedis({ nodes, protocol: 3 });
     try {

@@ -8,9 +8,9 @@ import { getProxy, killHost } from '../src/test-cluster.ts';
 import { printedSeed } from './use-cluster.ts';
 
 /**
- * Kills, under work of the client: a proxy with its Redis servers; the spare one that took its place, once that is
- * in sync; and then the one that has served all the time. Of four proxies one is left in the end. Returns what each
- * loss did.
+ * Kills three of four hosts under load: a serving one, then its replacement once that is in sync, then the other
+ * original member.
+ * @returns A report for each failure.
  */
 export async function loseThreeOfFour(
   cluster: LocalCluster,
@@ -35,7 +35,7 @@ export async function loseThreeOfFour(
     expect(memberAddresses(afterSecond)).toHaveLength(2);
     await drill.calm(2000);
 
-    // Nobody is left to take its place: the replicas go on alone.
+    // There is no spare left, so the promoted replicas run without replicas of their own.
     const third = await member(cluster, { isServing: true });
     const last = memberAddresses(afterSecond).find((address) => address !== third.address);
     const afterThird = await loseProxy(drill, third, { hasSpare: false });
@@ -53,8 +53,8 @@ export async function loseThreeOfFour(
     proxy: LocalProxy,
     { hasSpare = true } = {},
   ): Promise<ClusterDocument> {
-    const strike = (): Promise<number> => killHost(proxy);
-    const report = await at.survive({ strike, leaving: proxy.address, hasSpare });
+    const inject = (): Promise<number> => killHost(proxy);
+    const report = await at.survive({ inject, leaving: proxy.address, hasSpare });
     console.info(`${client.name}: ${proxy.address} killed: ${describeReport(report)}`);
     expect(servingAddresses(report.document)).not.toContain(proxy.address);
     reports.push(report);

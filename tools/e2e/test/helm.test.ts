@@ -3,7 +3,7 @@ import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 
 import { createKubernetesClient, KINDS, type KubernetesObject } from '@undermoon/kubernetes-client';
-import { UNDERMOON, undermoonDefinition } from '@undermoon/operator-core';
+import { UNDERMOON, buildCrd } from '@undermoon/operator-core';
 import {
   findHelm,
   findKubernetes,
@@ -17,12 +17,12 @@ const CHARTS = ['undermoon-operator', 'undermoon-cluster'];
 const chart = (name: string): string =>
   fileURLToPath(new URL(`../../../apps/undermoon-operator/charts/${name}`, import.meta.url));
 
-/** Resolves with what it prints, and fails with its error. The way to etcd is in this process, so it may not wait. */
-async function helm(...words: readonly string[]): Promise<string> {
-  return (await promisify(execFile)(findHelm() ?? 'helm', words)).stdout;
+/** Runs helm and returns its output. Must not block, because the relay to etcd runs in this process. */
+async function helm(...args: readonly string[]): Promise<string> {
+  return (await promisify(execFile)(findHelm() ?? 'helm', args)).stdout;
 }
 
-/** Something for every field that a cluster has. */
+/** A value for every field of the cluster spec. */
 const EVERYTHING = {
   clusterName: 'demo',
   chunkNumber: 2,
@@ -50,16 +50,16 @@ const EVERYTHING = {
 };
 
 it.skipIf(findHelm() === null)(
-  'helm finds nothing wrong with the charts (skipped without helm; UNDERMOON_HELM names it)',
+  'the charts pass helm lint (requires helm in PATH or UNDERMOON_HELM)',
   async () => {
     expect(await helm('lint', '--strict', ...CHARTS.map(chart))).toContain('0 chart(s) failed');
   },
 );
 
 it.skipIf(findHelm() === null)(
-  'what the chart makes of its values is a resource that the API server takes as it is',
+  'the cluster chart renders a resource that the API server accepts unchanged',
   async () => {
-    const known = undermoonDefinition('0.1');
+    const known = buildCrd('0.1');
     await using stub = await startKubernetesStub();
     const kubernetes = createKubernetesClient({ server: stub.server, token: null, ca: null });
     try {
@@ -73,17 +73,17 @@ it.skipIf(findHelm() === null)(
         const objects = parseAllDocuments(text).map((one) => one.toJS() as KubernetesObject);
         const resource = objects.find(({ kind }) => kind === UNDERMOON.kind);
         const made = await kubernetes.create(UNDERMOON, resource!);
-        // A field that the schema does not know would be gone.
+        // The API server would prune any field that is missing from the schema.
         expect(made['spec']).toMatchObject(cluster);
       }
-      expect(Object.keys(EVERYTHING).toSorted()).toEqual(fieldsOf(known));
+      expect(Object.keys(EVERYTHING).toSorted()).toEqual(listSpecFields(known));
     } finally {
       await kubernetes.close();
     }
   },
 );
 
-it.skipIf(findHelm() === null)('values that no cluster can have are refused', async () => {
+it.skipIf(findHelm() === null)('rejects invalid chart values', async () => {
   for (const [value, says] of [
     ['chunkNumber=0', 'chunkNumber'],
     ['chunkNumbers=2', 'chunkNumbers'],
@@ -95,14 +95,14 @@ it.skipIf(findHelm() === null)('values that no cluster can have are refused', as
 });
 
 it.skipIf(findHelm() === null || findKubernetes() === null)(
-  'a real API server takes all objects of both charts (skipped without helm or KUBEBUILDER_ASSETS)',
+  'a real API server accepts all objects of both charts (requires helm and KUBEBUILDER_ASSETS)',
   { timeout: 120_000 },
   async () => {
     await using plane = await startControlPlane();
     const options = ['--kubeconfig', plane.kubeconfig, '--dry-run=server'];
     const { server, token, ca } = plane;
     const kubernetes = createKubernetesClient({ server, token: () => token, ca });
-    await kubernetes.create(KINDS.customResourceDefinition, undermoonDefinition('0.1'));
+    await kubernetes.create(KINDS.customResourceDefinition, buildCrd('0.1'));
     await expect.poll(() => kubernetes.list(UNDERMOON).then(() => 'known', String)).toBe('known');
     await kubernetes.close();
     for (const name of CHARTS) {
@@ -111,7 +111,7 @@ it.skipIf(findHelm() === null || findKubernetes() === null)(
   },
 );
 
-function fieldsOf(definition: KubernetesObject): readonly string[] {
+function listSpecFields(definition: KubernetesObject): readonly string[] {
   const { versions } = definition['spec'] as {
     versions: { schema: { openAPIV3Schema: { properties: { spec: { properties: object } } } } }[];
   };

@@ -1,12 +1,12 @@
-// `pnpm kubernetes-test` has many more scenarios, and runs them on a real Kubernetes, too.
+// `pnpm kubernetes-test` runs many more scenarios, also against a real Kubernetes cluster.
 import { expect, test } from 'vitest';
 import { OBJECTS } from '../src/kubernetes/scenarios/objects.ts';
 import { stubTarget } from '../src/kubernetes/stub/stub-world.ts';
 import { runScenarios } from '../src/kubernetes/suite.ts';
 
-const SHORT = ['what cannot work', 'the metadata are there again'];
+const SHORT = ['invalid specs are rejected', 'metadata is restored'];
 
-test('the operator makes a cluster at a stub of Kubernetes, and mends it', async () => {
+test('the operator creates and repairs a cluster on a Kubernetes stub', async () => {
   const target = await stubTarget();
   const scenarios = OBJECTS.filter(({ name }) => SHORT.some((start) => name.startsWith(start)));
   expect(scenarios).toHaveLength(SHORT.length);

@@ -1,29 +1,32 @@
 import { RawClient, until } from '@undermoon/testkit';
 import { expect, it } from 'vitest';
 import { clusterDocument } from '../src/broker-http.ts';
-import { untilCopiesAreFresh, untilHealthy } from '../src/cluster-state.ts';
+import { untilReplicasFresh, untilHealthy } from '../src/cluster-state.ts';
 import { openIoredis } from '../src/ioredis-client.ts';
 import {
-  askAbout,
+  requestCluster,
   beginScaling,
   revive,
-  untilNothingMoves,
+  untilMigrationsFinish,
   VICTIMS,
-} from '../src/moves/scaling-faults.ts';
+} from '../src/migration/scaling-faults.ts';
 import { killAll, startTestCluster } from '../src/test-cluster.ts';
 import { Workload } from '../src/workload.ts';
 import { printedSeed, startNodes, useCluster } from './use-cluster.ts';
 
 const running = useCluster(() => startTestCluster({ spareProxies: 4 }));
 
-/** Enough that a move takes a while, in steps that hold nobody up. */
+/** Enough data to make a migration take a while, written in steps short enough not to block the server. */
 const FILL = `for i = 1, 1000 do redis.call('SET', 'fill:' .. ARGV[1] .. i, string.rep('x', 1000)) end`;
 const FILL_STEPS = 60;
 const REPLICATION_LAG_MS = 1000;
 
-/** Fills the masters, and waits until their replicas have it all: what they had yet to copy would be lost by the fault that follows. */
+/**
+ * Fills the masters and waits for the replicas to catch up. Otherwise the next fault would lose the unreplicated
+ * data.
+ */
 async function fill(): Promise<void> {
-  // Roles may still go back to where they were before the last fault. Then the next master is filled.
+  // Roles may still be rebalancing after the previous fault. In that case, retry on the new master.
   await until('the masters are filled', fillMasters, { timeoutMs: 60_000 });
 }
 
@@ -41,7 +44,7 @@ async function fillMasters(): Promise<true> {
 }
 
 it.each(VICTIMS)(
-  'a move of slots ends although %s is killed, and nothing is lost beyond what replication allows',
+  'a migration finishes when %s is killed, losing at most unreplicated writes',
   { timeout: 240_000 },
   async (name, pidsOf) => {
     const cluster = running();
@@ -53,14 +56,14 @@ it.each(VICTIMS)(
     });
     workload.start();
     await fill();
-    await untilCopiesAreFresh(cluster, 60_000);
+    await untilReplicasFresh(cluster, 60_000);
     const ends = await beginScaling(cluster, 8);
     workload.beginFault();
     const faultAt = performance.now();
     await killAll(pidsOf(ends, cluster));
-    // As whoever supervises the programs does. Until then nobody may take over whose copy is not known to be complete.
+    // Restart the processes, as a supervisor would. Until then, only a replica known to be in sync may be promoted.
     await revive(cluster);
-    await untilNothingMoves(cluster);
+    await untilMigrationsFinish(cluster);
     await untilHealthy(cluster, 60_000);
     await workload.pause();
     const times = {
@@ -73,10 +76,10 @@ it.each(VICTIMS)(
     expect(workload.violations).toEqual([]);
     if (name === 'a coordinator') expect(workload.stats.errors).toBe(0);
     await client.close();
-    // Everything as before, for the next one.
-    await askAbout(cluster, 'POST', 'migrations/auto/demo/4');
-    await untilNothingMoves(cluster);
-    await askAbout(cluster, 'DELETE', 'free_nodes/demo');
+    // Restore the original layout for the next test.
+    await requestCluster(cluster, 'POST', 'migrations/auto/demo/4');
+    await untilMigrationsFinish(cluster);
+    await requestCluster(cluster, 'DELETE', 'free_nodes/demo');
     await untilHealthy(cluster, 60_000);
   },
 );

@@ -1,6 +1,6 @@
 import { until } from '@undermoon/testkit';
 import { expect, it } from 'vitest';
-import { askBroker } from '../src/broker-http.ts';
+import { requestBroker } from '../src/broker-http.ts';
 import { servingAddresses, untilHealthy } from '../src/cluster-state.ts';
 import { openIoredis } from '../src/ioredis-client.ts';
 import { openNodeRedis } from '../src/node-redis-client.ts';
@@ -12,22 +12,26 @@ import { printedSeed, startNodes, useCluster } from './use-cluster.ts';
 const running = useCluster(startTestCluster);
 
 async function ask(method: string, path: string): Promise<unknown> {
-  const { status, text, json } = await askBroker(running().brokerUrl, method, `/clusters/${path}`);
+  const { status, text, json } = await requestBroker(
+    running().brokerUrl,
+    method,
+    `/clusters/${path}`,
+  );
   if (status !== 200) throw new Error(`${method} ${path}: ${status} ${text}`);
   return json;
 }
 
-/** node-redis shows redirections of a pipeline to its caller, whoever redirects: so it sends one command after another. */
+/** Sends commands one at a time, because node-redis does not follow redirects within a pipeline. */
 function withoutPipelines(client: StockClient): StockClient {
-  const sendTogether: StockClient['sendTogether'] = async (key, commands) => {
+  const sendPipeline: StockClient['sendPipeline'] = async (key, commands) => {
     const replies: unknown[] = [];
     for (const command of commands) replies.push(await client.send(key, command));
     return replies;
   };
-  return { ...client, sendTogether };
+  return { ...client, sendPipeline };
 }
 
-/** Gives the cluster so many nodes, and waits until they have their slots. */
+/** Scales the cluster to `nodeCount` nodes and waits for the migration to finish. */
 async function scaleTo(nodeCount: number): Promise<void> {
   await ask('POST', `migrations/auto/demo/${nodeCount}`);
   await until(
@@ -40,38 +44,34 @@ async function scaleTo(nodeCount: number): Promise<void> {
   );
 }
 
-it(
-  'a cluster grows and shrinks while stock clients work, and they see no error',
-  { timeout: 240_000 },
-  async () => {
-    const nodes = startNodes(running()).slice(0, 2);
-    const clients = await Promise.all([
-      openIoredis({ nodes, protocol: 2 }),
-      openNodeRedis({ nodes, protocol: 3 }).then(withoutPipelines),
-    ]);
-    const seed = printedSeed('live scaling');
-    const workloads = clients.map(
-      (client, index) => new Workload({ client, seed, label: `scaling-${index}` }),
-    );
-    for (const workload of workloads) workload.start();
-    for (let round = 0; round < 2; round++) {
-      await scaleTo(8);
-      const grown = await untilHealthy(running(), 60_000);
-      expect(servingAddresses(grown)).toHaveLength(4);
-      await scaleTo(4);
-      await ask('DELETE', 'free_nodes/demo');
-      expect(servingAddresses(await untilHealthy(running(), 60_000))).toHaveLength(2);
-    }
-    for (const workload of workloads) {
-      await workload.pause();
-      await workload.verify();
-      console.info(workload.summary());
-      expect(workload.violations).toEqual([]);
-      // When a node has no slots any more, node-redis drops it with whatever it has just asked it.
-      const own = workload.stats.errorTexts.get('Disconnects client') ?? 0;
-      expect(workload.stats.errors - own).toBe(0);
-      expect(workload.stats.replies).toBeGreaterThan(1000);
-    }
-    await Promise.all(clients.map((client) => client.close()));
-  },
-);
+it('scales out and in under load without client errors', { timeout: 240_000 }, async () => {
+  const nodes = startNodes(running()).slice(0, 2);
+  const clients = await Promise.all([
+    openIoredis({ nodes, protocol: 2 }),
+    openNodeRedis({ nodes, protocol: 3 }).then(withoutPipelines),
+  ]);
+  const seed = printedSeed('live scaling');
+  const workloads = clients.map(
+    (client, index) => new Workload({ client, seed, label: `scaling-${index}` }),
+  );
+  for (const workload of workloads) workload.start();
+  for (let round = 0; round < 2; round++) {
+    await scaleTo(8);
+    const grown = await untilHealthy(running(), 60_000);
+    expect(servingAddresses(grown)).toHaveLength(4);
+    await scaleTo(4);
+    await ask('DELETE', 'free_nodes/demo');
+    expect(servingAddresses(await untilHealthy(running(), 60_000))).toHaveLength(2);
+  }
+  for (const workload of workloads) {
+    await workload.pause();
+    await workload.verify();
+    console.info(workload.summary());
+    expect(workload.violations).toEqual([]);
+    // node-redis disconnects from a node that has lost its slots, which fails the commands in flight.
+    const own = workload.stats.errorTexts.get('Disconnects client') ?? 0;
+    expect(workload.stats.errors - own).toBe(0);
+    expect(workload.stats.replies).toBeGreaterThan(1000);
+  }
+  await Promise.all(clients.map((client) => client.close()));
+});

@@ -1,17 +1,17 @@
 import { createRequire } from 'node:module';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { expect, it } from 'vitest';
-import { labObstacle } from '../src/chaos/enter-lab.ts';
+import { findLabBlocker } from '../src/chaos/enter-lab.ts';
 import { runTool } from '../src/run-tool.ts';
 
 const CLI = fileURLToPath(new URL('../src/machines/cli.ts', import.meta.url));
 const TSX = pathToFileURL(createRequire(import.meta.url).resolve('tsx')).href;
 
-const obstacle = labObstacle();
-if (obstacle !== null) console.info(`machines: skipped: ${obstacle}`);
+const skipReason = findLabBlocker();
+if (skipReason !== null) console.info(`machines: skipped: ${skipReason}`);
 
-it.skipIf(obstacle !== null)(
-  'whoever follows docs/guides/machines.md has a cluster that can lose a machine and no write',
+it.skipIf(skipReason !== null)(
+  'a cluster set up from docs/guides/machines.md survives losing a machine without data loss',
   { timeout: 300_000 },
   async () => {
     const flags = ['--conditions=@undermoon/source', '--import', TSX];

@@ -1,4 +1,4 @@
-// What people do to a running cluster: they upgrade it, and they restore the broker.
+// Maintenance of a running cluster: rolling restarts and restoring the broker.
 import { once } from 'node:events';
 import { readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
@@ -6,11 +6,11 @@ import type { AddressInfo } from 'node:net';
 import path from 'node:path';
 import { slotTags, until } from '@undermoon/testkit';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { askBroker, clusterDocument } from '../src/broker-http.ts';
+import { requestBroker, clusterDocument } from '../src/broker-http.ts';
 import {
   memberAddresses,
   servingAddresses,
-  untilCopiesAreSure,
+  untilReplicasConfirmed,
   untilHealthy,
 } from '../src/cluster-state.ts';
 import { openIoredis } from '../src/ioredis-client.ts';
@@ -32,7 +32,7 @@ const KEYS = 200;
 const running = useCluster(() =>
   startTestCluster({
     spareProxies: 1,
-    // With so few, two that are down would be taken for a fault of the coordinator's own.
+    // In such a small cluster, two failed proxies would otherwise trip the mass-failure circuit breaker.
     settings: { coordinator: { mass_failure_percent: 100 } },
   }),
 );
@@ -44,27 +44,27 @@ beforeAll(async () => {
 afterAll(() => client.close());
 
 function undermoon(...argv: readonly string[]): Promise<ToolRun> {
-  const words = [programFile('undermoon'), ...argv, '--broker', running().brokerUrl];
-  return runTool(process.execPath, words, { timeoutMs: 180_000, cwd: running().directory });
+  const args = [programFile('undermoon'), ...argv, '--broker', running().brokerUrl];
+  return runTool(process.execPath, args, { timeoutMs: 180_000, cwd: running().directory });
 }
 
-const keysOf = (label: string): readonly string[] =>
+const listKeys = (label: string): readonly string[] =>
   slotTags()
     .filter((_, slot) => slot % Math.floor(16_384 / KEYS) === 0)
     .map((tag) => `${label}:{${tag}}`);
 
 async function write(label: string): Promise<void> {
-  for (const key of keysOf(label)) await client.send(key, ['SET', key, label]);
+  for (const key of listKeys(label)) await client.send(key, ['SET', key, label]);
 }
 
 async function missing(label: string): Promise<readonly string[]> {
   const found = await Promise.all(
-    keysOf(label).map(async (key) => ({ key, value: await client.send(key, ['GET', key]) })),
+    listKeys(label).map(async (key) => ({ key, value: await client.send(key, ['GET', key]) })),
   );
   return found.filter(({ value }) => String(value) !== label).map(({ key }) => key);
 }
 
-/** Ends the broker and changes its files before it is started again. */
+/** Kills the broker, modifies its files and restarts it. */
 async function restartBroker(change: (file: string) => void): Promise<void> {
   const dir = path.join(running().directory, 'broker');
   await running().broker.kill();
@@ -75,12 +75,12 @@ async function restartBroker(change: (file: string) => void): Promise<void> {
   await running().broker.start();
 }
 
-it('every proxy and its servers are restarted under load, and no key is lost', async () => {
+it('a rolling restart of all proxies and servers under load loses no key', async () => {
   const cluster = running();
   await write('before');
   const probe = startWriteProbe(client, 'upgrade', 20);
   const from = performance.now();
-  // Stands for whatever restarts the services of a host.
+  // Simulates the tool that restarts a host's services.
   const host = createServer((request, response) => {
     const proxy = getProxy(cluster, request.url?.slice(1) ?? '');
     const restart = async (): Promise<void> => {
@@ -99,22 +99,22 @@ it('every proxy and its servers are restarted under load, and no key is lost', a
   const members = memberAddresses(await clusterDocument(cluster.brokerUrl, 'demo'));
   const end = await undermoon('upgrade', 'demo', '--run', `${process.execPath} -e "${script}"`);
   expect(end).toMatchObject({ code: 0, stderr: '' });
-  expect(end.stdout).toContain('cluster demo: 2 proxies were restarted\n');
+  expect(end.stdout).toContain('cluster demo: 2 proxies restarted\n');
   host.close();
   await probe.stop();
   console.info(`longest write: ${Math.round(probe.getMaxLatencyMs(from))} ms`);
   expect(probe.getErrors(from)).toEqual([]);
   expect(await missing('before')).toEqual([]);
-  // The spare was not needed, and both have masters again.
+  // The spare was not used, and both proxies have masters again.
   const document = await clusterDocument(cluster.brokerUrl, 'demo');
   expect(memberAddresses(document)).toEqual(members);
   expect(servingAddresses(document)).toHaveLength(2);
 }, 240_000);
 
-it('a broker that gets an old copy back, or nothing, learns from its proxies', async () => {
+it('a broker with stale or missing metadata recovers it from the proxies', async () => {
   const cluster = running();
   const { brokerUrl } = cluster;
-  const backup = (await askBroker(brokerUrl, 'GET', '/metadata')).text;
+  const backup = (await requestBroker(brokerUrl, 'GET', '/metadata')).text;
   const [owner = ''] = servingAddresses(await clusterDocument(brokerUrl, 'demo'));
   await killHost(getProxy(cluster, owner));
   await until(
@@ -142,23 +142,23 @@ it('a broker that gets an old copy back, or nothing, learns from its proxies', a
   expect((await undermoon('status')).code).toBe(0);
 }, 240_000);
 
-it('status says who waits for whom, and ends with 3, until the last owner is back', async () => {
+it('status reports a blocked failover and exits with code 3 until the last owner returns', async () => {
   const cluster = running();
   const { brokerUrl } = cluster;
-  await untilCopiesAreSure(cluster, HEALTHY_MS);
+  await untilReplicasConfirmed(cluster, HEALTHY_MS);
   const [first = '', last = ''] = memberAddresses(await clusterDocument(brokerUrl, 'demo'));
   await killHost(getProxy(cluster, first));
   const isAlone = async (): Promise<boolean> =>
     servingAddresses(await clusterDocument(brokerUrl, 'demo')).join() === last;
   await until('its partner has all slots', isAlone, { timeoutMs: HEALTHY_MS });
   await getProxy(cluster, last).kill();
-  const isWithheld = async (): Promise<boolean> =>
-    (await askBroker(brokerUrl, 'GET', '/failovers')).text.includes(last);
-  await until('nobody takes over', isWithheld, { timeoutMs: HEALTHY_MS });
+  const isBlocked = async (): Promise<boolean> =>
+    (await requestBroker(brokerUrl, 'GET', '/failovers')).text.includes(last);
+  await until('the failover is blocked', isBlocked, { timeoutMs: HEALTHY_MS });
   const end = await undermoon('status', '--json');
   expect(end.code).toBe(3);
   expect(JSON.parse(end.stdout)).toMatchObject({
-    withheldFailovers: [
+    blockedFailovers: [
       {
         address: last,
         survivor: first,
@@ -170,7 +170,7 @@ it('status says who waits for whom, and ends with 3, until the last owner is bac
   await getProxy(cluster, last).start();
   const areAllThere = async (): Promise<boolean> => (await missing('since')).length === 0;
   await until('all keys are served again', areAllThere, { timeoutMs: HEALTHY_MS });
-  const isOver = async (): Promise<boolean> => !(await isWithheld());
-  await until('nothing waits any more', isOver, { timeoutMs: HEALTHY_MS });
+  const isOver = async (): Promise<boolean> => !(await isBlocked());
+  await until('no failover is blocked', isOver, { timeoutMs: HEALTHY_MS });
   expect((await undermoon('status')).code).toBe(0);
 }, 240_000);

@@ -1,8 +1,8 @@
-import { type RespValue, textOf } from '@undermoon/resp';
+import { type RespValue, getReplyText } from '@undermoon/resp';
 import { RawClient, type RedisServer, startRedis, within } from '@undermoon/testkit';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { askBroker, brokerEpoch, brokerMetadata } from '../src/broker-http.ts';
-import { ask, askText, proxyEpoch } from '../src/node-facts.ts';
+import { requestBroker, brokerEpoch, brokerMetadata } from '../src/broker-http.ts';
+import { queryNode, queryText, proxyEpoch } from '../src/query-node.ts';
 import { isAlive } from '../src/process-list.ts';
 import { startTestCluster } from '../src/test-cluster.ts';
 import { useCluster } from './use-cluster.ts';
@@ -21,29 +21,29 @@ function proxy(): string {
   return running().proxies[0]?.address ?? '';
 }
 
-/** All that comes back until the other side closes. */
+/** Sends `bytes` and returns everything received until the server closes the connection. */
 async function untilClosed(address: string, bytes: string | Uint8Array): Promise<string> {
   await using client = await RawClient.connect(address);
-  // The other side may reset the connection before it has taken all of a long input.
+  // The server may reset the connection before it has read all of a long input.
   client.send(bytes).catch(() => undefined);
   await within(`${address} closes the connection`, client.closed, 5000);
   return client.receivedBytes.toString('latin1');
 }
 
-/** What must be the same before and after. */
-async function metadataOf(address: string): Promise<unknown> {
+/** Fetches the proxy state that malformed input must not change. */
+async function fetchMetadata(address: string): Promise<unknown> {
   return {
     epoch: await proxyEpoch(address),
-    nodes: await askText(address, 'CLUSTER', 'NODES'),
-    info: timeless(await ask(address, 'UMCTL', 'INFO')),
-    roles: (await ask(address, 'UMCTL', 'INFOREPL')).type,
+    nodes: await queryText(address, 'CLUSTER', 'NODES'),
+    info: stripTimes(await queryNode(address, 'UMCTL', 'INFO')),
+    roles: (await queryNode(address, 'UMCTL', 'INFOREPL')).type,
   };
 }
 
-/** Without the times since something was seen, which go on. */
-function timeless(value: RespValue): unknown {
-  if ('items' in value) return value.items.map(timeless);
-  return String(textOf(value)).replaceAll(/(down_for|_ago)_ms:-?\d+|history:\S+/g, '$1');
+/** Removes the elapsed-time fields, which change on every call. */
+function stripTimes(value: RespValue): unknown {
+  if ('items' in value) return value.items.map(stripTimes);
+  return String(getReplyText(value)).replaceAll(/(down_for|_ago)_ms:-?\d+|history:\S+/g, '$1');
 }
 
 function expectAllAlive(): void {
@@ -53,7 +53,7 @@ function expectAllAlive(): void {
 const PING = '*1\r\n$4\r\nPING\r\n';
 
 describe('malformed RESP', () => {
-  // The same bytes go to a real Redis: the replies before the fault, the error and the end must be its.
+  // Send the same bytes to a real Redis server. The replies, the error and the disconnect must match.
   it.each([
     ['a bulk length that is no number', '*1\r\n$abc\r\n'],
     ['a bulk length below zero', '*2\r\n$3\r\nGET\r\n$-1\r\n'],
@@ -65,32 +65,32 @@ describe('malformed RESP', () => {
     ['an integer in place of a bulk string', '*1\r\n:1\r\n'],
     ['an inline command with open quotes', 'SET a "b\r\n'],
     ['an inline command without an end', 'x'.repeat(70_000)],
-  ])('%s: as Redis answers it', async (_, bytes) => {
-    const before = await metadataOf(proxy());
+  ])('%s: replies like Redis', async (_, bytes) => {
+    const before = await fetchMetadata(proxy());
     const expected = await untilClosed(redis.address, `${PING}${bytes}`);
     expect(expected).toMatch(/^\+PONG\r\n-ERR Protocol error: /);
     expect(await untilClosed(proxy(), `${PING}${bytes}`)).toBe(expected);
-    expect(await metadataOf(proxy())).toEqual(before);
+    expect(await fetchMetadata(proxy())).toEqual(before);
     expectAllAlive();
   });
 
-  it('a length without an end is refused as soon as it does not fit a number', async () => {
-    const answer = await untilClosed(proxy(), `${PING}*1\r\n$${'1'.repeat(1000)}`);
-    expect(answer).toBe('+PONG\r\n-ERR Protocol error: invalid bulk length\r\n');
+  it('rejects an unterminated length as soon as it overflows', async () => {
+    const response = await untilClosed(proxy(), `${PING}*1\r\n$${'1'.repeat(1000)}`);
+    expect(response).toBe('+PONG\r\n-ERR Protocol error: invalid bulk length\r\n');
   });
 
-  it('a hostile array length costs no memory', async () => {
+  it('does not allocate memory for a huge array length', async () => {
     const before = await residentBytes();
-    const answers = await Promise.all(
+    const responses = await Promise.all(
       Array.from({ length: 20 }, () => untilClosed(proxy(), '*1000000000\r\n$3\r\nGET\r\n')),
     );
-    expect(new Set(answers)).toEqual(
+    expect(new Set(responses)).toEqual(
       new Set(['-ERR Protocol error: invalid multibulk length\r\n']),
     );
     expect((await residentBytes()) - before).toBeLessThan(64 * 1024 * 1024);
   });
 
-  it('a claimed value that never comes costs no memory', async () => {
+  it('does not allocate memory for a bulk string that never arrives', async () => {
     const before = await residentBytes();
     const clients = await Promise.all(
       Array.from({ length: 20 }, async () => {
@@ -99,13 +99,13 @@ describe('malformed RESP', () => {
         return client;
       }),
     );
-    expect(await askText(proxy(), 'PING')).toBe('PONG');
+    expect(await queryText(proxy(), 'PING')).toBe('PONG');
     expect((await residentBytes()) - before).toBeLessThan(64 * 1024 * 1024);
     await Promise.all(clients.map((client) => client.close()));
   });
 
-  it('random bytes do no harm', async () => {
-    const before = await metadataOf(proxy());
+  it('survives random bytes', async () => {
+    const before = await fetchMetadata(proxy());
     for (let round = 0; round < 20; round += 1) {
       const bytes = Buffer.from(
         Array.from(
@@ -118,13 +118,13 @@ describe('malformed RESP', () => {
       client.end();
       await within('the proxy closes the connection', client.closed, 5000);
     }
-    expect(await metadataOf(proxy())).toEqual(before);
+    expect(await fetchMetadata(proxy())).toEqual(before);
     expectAllAlive();
   });
 });
 
 async function residentBytes(): Promise<number> {
-  const text = await askText(proxy(), 'INFO', 'undermoon');
+  const text = await queryText(proxy(), 'INFO', 'undermoon');
   return Number(/proxy_memory_rss:(\d+)/.exec(text)?.[1] ?? Number.NaN);
 }
 
@@ -153,8 +153,8 @@ describe('malformed UMCTL', () => {
     ['payload', ['v2', '99', 'FORCE,COMPRESS'], 'payload'],
     ['payload', ['v2', '99', 'FORCE,COMPRESS', 'not base64!'], 'payload'],
     ['payload', ['v2', '99', 'FORCE,COMPRESS', 'bm90IGd6aXA='], 'payload'],
-  ])('SETCLUSTER with a wrong %s is refused by name', async (_, words, name) => {
-    expect(await refusalOf('UMCTL', 'SETCLUSTER', ...words)).toContain(name);
+  ])('rejects SETCLUSTER with an invalid %s and names the field', async (_, args, name) => {
+    expect(await sendRejected('UMCTL', 'SETCLUSTER', ...args)).toContain(name);
   });
 
   it.each([
@@ -167,23 +167,25 @@ describe('malformed UMCTL', () => {
     ['peer count', ['99', 'FORCE', 'master', 'demo', node, 'x'], 'count'],
     ['peer count', ['99', 'FORCE', 'master', 'demo', node, '1', node], 'count'],
     ['peer', ['99', 'FORCE', 'replica', 'demo', node, '1', 'x', node], 'peer'],
-  ])('SETREPL with a wrong %s is refused by name', async (_, words, name) => {
-    expect(await refusalOf('UMCTL', 'SETREPL', ...words)).toContain(name);
+  ])('rejects SETREPL with an invalid %s and names the field', async (_, args, name) => {
+    expect(await sendRejected('UMCTL', 'SETREPL', ...args)).toContain(name);
   });
 
-  it('metadata for another host, or of an old epoch, is refused', async () => {
+  it('rejects metadata for another host or with an old epoch', async () => {
     const setCluster = ['UMCTL', 'SETCLUSTER', 'v2'];
     const other = ['10.9.9.9:6379', '1', '0-16383'];
-    expect(await refusalOf(...setCluster, '99', 'FORCE', 'demo', ...other)).toBe('ERR_NOT_MY_META');
-    expect(await refusalOf(...setCluster, '1', 'NOFLAG', 'demo')).toBe('OLD_EPOCH');
-    expect(await refusalOf('UMCTL', 'SETREPL', '1', 'NOFLAG')).toBe('OLD_EPOCH');
+    expect(await sendRejected(...setCluster, '99', 'FORCE', 'demo', ...other)).toBe(
+      'ERR_NOT_MY_META',
+    );
+    expect(await sendRejected(...setCluster, '1', 'NOFLAG', 'demo')).toBe('OLD_EPOCH');
+    expect(await sendRejected('UMCTL', 'SETREPL', '1', 'NOFLAG')).toBe('OLD_EPOCH');
   });
 
-  /** The error reply to a command that must change nothing. */
-  async function refusalOf(...words: readonly string[]): Promise<string> {
-    const before = await metadataOf(proxy());
-    const reply = await ask(proxy(), ...words);
-    expect(await metadataOf(proxy())).toEqual(before);
+  /** Sends a command, checks that it changes nothing, and returns its error reply. */
+  async function sendRejected(...args: readonly string[]): Promise<string> {
+    const before = await fetchMetadata(proxy());
+    const reply = await queryNode(proxy(), ...args);
+    expect(await fetchMetadata(proxy())).toEqual(before);
     expectAllAlive();
     return reply.type === 'error' ? reply.value : `no error but ${reply.type}`;
   }
@@ -222,9 +224,9 @@ describe('malformed HTTP', () => {
     ['PUT', '/clusters/migrations', { cluster_name: 'demo' }, 'slot_range'],
     ['PUT', '/metadata', { version: 'mem-broker-0.2' }, 'global_epoch'],
   ] as const)('%s %s with %j names %s', async (method, path, body, field) => {
-    const answer = await expectUnchanged(method, path, body);
-    expect(answer.status).toBe(400);
-    expect(answer.text).toContain(field);
+    const response = await expectUnchanged(method, path, body);
+    expect(response.status).toBe(400);
+    expect(response.text).toContain(field);
   });
 
   it.each([
@@ -248,21 +250,21 @@ describe('malformed HTTP', () => {
     ['GET', '/no/such/path', undefined, 405],
     ['DELETE', '/epoch', undefined, 405],
   ] as const)('rejects invalid request %#: %s %s', async (method, path, body, status) => {
-    const answer = await expectUnchanged(method, path, body);
-    expect(answer.status).toBe(status);
-    expect(answer.json).toMatchObject({ error: expect.stringMatching(/^[A-Z_]+$/) as string });
+    const response = await expectUnchanged(method, path, body);
+    expect(response.status).toBe(status);
+    expect(response.json).toMatchObject({ error: expect.stringMatching(/^[A-Z_]+$/) as string });
   });
 
   async function expectUnchanged(
     ...request: readonly [method: string, path: string, body: unknown]
-  ): Promise<Awaited<ReturnType<typeof askBroker>>> {
+  ): Promise<Awaited<ReturnType<typeof requestBroker>>> {
     const { brokerUrl } = running();
     const epoch = await brokerEpoch(brokerUrl);
     const metadata = await brokerMetadata(brokerUrl);
-    const answer = await askBroker(brokerUrl, ...request);
+    const response = await requestBroker(brokerUrl, ...request);
     expect(await brokerMetadata(brokerUrl)).toEqual(metadata);
     expect(await brokerEpoch(brokerUrl)).toBe(epoch);
     expectAllAlive();
-    return answer;
+    return response;
   }
 });

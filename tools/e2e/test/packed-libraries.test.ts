@@ -12,7 +12,7 @@ const run = promisify(execFile);
 const ROOT = fileURLToPath(new URL('../../..', import.meta.url));
 const PACKAGES = path.join(ROOT, 'packages');
 
-// What a program that embeds the libraries would have; checked strictly, to see the types as they are published.
+// A strict configuration, as an application might use, to check the published type declarations.
 const TSCONFIG = {
   compilerOptions: {
     strict: true,
@@ -60,7 +60,7 @@ it('examples of all READMEs compile and run with the packed libraries', async ()
     await run(process.execPath, [path.join('out', `${example}.js`)], {
       cwd: directory,
       env,
-      // A feed goes on until it is interrupted.
+      // These examples run until they are interrupted.
       ...(example.startsWith('replication-stream') && { timeout: 5000, killSignal: 'SIGINT' }),
     });
   }

@@ -2,9 +2,9 @@ import { expect, it } from 'vitest';
 import { PROXY_VARIANTS, runProxyFaults } from '../src/proxy-faults/proxy-faults.ts';
 import { printedSeed } from './use-cluster.ts';
 
-// The short form of `pnpm fault-test proxy`.
+// A short version of `pnpm fault-test proxy`.
 it.each(PROXY_VARIANTS)(
-  'whatever breaks, every reply belongs to its command and no write is lost or done twice ($name)',
+  'under random faults, replies match their commands and no write is lost or duplicated ($name)',
   { timeout: 60_000 },
   async (variant) => {
     const seed = printedSeed(`proxy-faults ${variant.name}`);

@@ -5,26 +5,26 @@ import { clusterDocument, failedProxies } from '../src/broker-http.ts';
 import {
   memberAddresses,
   servingAddresses,
-  untilCopiesAreSure,
+  untilReplicasConfirmed,
   untilHealthy,
 } from '../src/cluster-state.ts';
 import { describeReport, FaultDrill, RECOVERY_MS_MAX } from '../src/fault-drill.ts';
 import { openIoredis } from '../src/ioredis-client.ts';
-import { ask, askFields, proxyEpoch } from '../src/node-facts.ts';
+import { queryNode, queryFields, proxyEpoch } from '../src/query-node.ts';
 import { openNodeRedis } from '../src/node-redis-client.ts';
 import { getProxy, killAll, pauseAll, startTestCluster } from '../src/test-cluster.ts';
 import { printedSeed, useCluster } from './use-cluster.ts';
 
-// A frozen node answers nothing and closes nothing, so applications set a time limit.
+// A frozen node neither replies nor closes its connections, so applications need a command timeout.
 const COMMAND_TIMEOUT_MS = 1000;
-// A proxy that comes back is told within so long that it has been replaced.
+// A returning proxy must learn within this time that it has been replaced.
 const DISMISS_MS_MAX = 5000;
-// And is free to be used once it has been well for a while.
+// It must become a spare again after being healthy for a while.
 const FREE_MS_MAX = 30_000;
 
 const running = useCluster(startTestCluster);
 
-/** The first proxy that serves slots, and its slots' first key. */
+/** Returns the first proxy that serves slots, and a key in its first slot. */
 async function servingProxy(cluster: LocalCluster): Promise<{ proxy: LocalProxy; key: string }> {
   const document = await clusterDocument(cluster.brokerUrl, 'demo');
   const [address = ''] = servingAddresses(document);
@@ -34,7 +34,7 @@ async function servingProxy(cluster: LocalCluster): Promise<{ proxy: LocalProxy;
   return { proxy: getProxy(cluster, address), key };
 }
 
-/** New clients find the cluster, whichever of these addresses they ask first. */
+/** Checks that a new client can use the cluster with any of these addresses as its seed. */
 async function expectUsableFrom(nodes: readonly string[]): Promise<void> {
   for (let round = 0; round < 6; round += 1) {
     for (const open of [openIoredis, openNodeRedis]) {
@@ -50,10 +50,10 @@ async function expectUsableFrom(nodes: readonly string[]): Promise<void> {
   }
 }
 
-describe('a proxy fails alone, its Redis servers live on', { timeout: 120_000 }, () => {
-  it('is replaced when it is killed, and is free when it returns', async () => {
+describe('a proxy fails while its Redis servers keep running', { timeout: 120_000 }, () => {
+  it('is replaced when killed, and becomes a spare when it returns', async () => {
     const cluster = running();
-    await untilCopiesAreSure(cluster, 30_000);
+    await untilReplicasConfirmed(cluster, 30_000);
     const client = await openIoredis({
       nodes: cluster.proxies.map(({ address }) => address),
       protocol: 3,
@@ -63,7 +63,7 @@ describe('a proxy fails alone, its Redis servers live on', { timeout: 120_000 },
     try {
       const { proxy, key } = await servingProxy(cluster);
       const report = await drill.survive({
-        strike: () => killAll([proxy]),
+        inject: () => killAll([proxy]),
         leaving: proxy.address,
       });
       console.info(`killed proxy: ${describeReport(report)}`);
@@ -71,19 +71,21 @@ describe('a proxy fails alone, its Redis servers live on', { timeout: 120_000 },
       expect(proxy.redis.every(({ isRunning }) => isRunning)).toBe(true);
 
       await proxy.start();
-      // Until it is told anything it serves nothing, although its Redis servers still hold the old data.
-      expect(await ask(proxy.address, 'GET', key)).toMatchObject({ type: 'error' });
+      // Without metadata it serves nothing, although its Redis servers still have the old data.
+      expect(await queryNode(proxy.address, 'GET', key)).toMatchObject({ type: 'error' });
       await until(
         'the returned proxy has metadata',
         async () => (await proxyEpoch(proxy.address)) >= report.document.epoch,
         { timeoutMs: DISMISS_MS_MAX },
       );
-      expect(await ask(proxy.address, 'GET', key)).toMatchObject({ type: 'error' });
-      expect((await askFields(proxy.address, 'CLUSTER', 'INFO')).get('cluster_state')).toBe('fail');
+      expect(await queryNode(proxy.address, 'GET', key)).toMatchObject({ type: 'error' });
+      expect((await queryFields(proxy.address, 'CLUSTER', 'INFO')).get('cluster_state')).toBe(
+        'fail',
+      );
       await expectUsableFrom([proxy.address, ...servingAddresses(report.document)]);
       const isFree = async (): Promise<boolean> =>
         (await failedProxies(cluster.brokerUrl)).length === 0;
-      await until('the returned proxy is free by itself', isFree, { timeoutMs: FREE_MS_MAX });
+      await until('the returning proxy becomes a spare', isFree, { timeoutMs: FREE_MS_MAX });
       await drill.calm(2000);
       await drill.finish();
       console.info(drill.workload.summary());
@@ -93,10 +95,11 @@ describe('a proxy fails alone, its Redis servers live on', { timeout: 120_000 },
     }
   });
 
-  it('is replaced when it freezes, and serves nothing once it knows when it goes on', async () => {
+  it('is replaced when it freezes, and stops serving after it resumes and gets new metadata', async () => {
     const cluster = running();
-    await untilCopiesAreSure(cluster, 30_000);
-    // ioredis asks for the slots from time to time; node-redis only when a connection closes, which here none does.
+    await untilReplicasConfirmed(cluster, 30_000);
+    // ioredis refreshes its slot map periodically. node-redis only does so when a connection closes, which does not
+    // happen here.
     const client = await openIoredis({
       nodes: cluster.proxies.map(({ address }) => address),
       protocol: 3,
@@ -106,13 +109,13 @@ describe('a proxy fails alone, its Redis servers live on', { timeout: 120_000 },
     const drill = new FaultDrill({ cluster, client, seed, label: 'frozen' });
     const { proxy, key } = await servingProxy(cluster);
     try {
-      // A connection from before: it is not told that its node was replaced.
+      // This connection predates the failover and is not notified of it.
       await using bystander = await RawClient.connect(proxy.address);
       expect(await bystander.command('SET', `bystander:${key}`, 'before')).toMatchObject({
         value: 'OK',
       });
       const report = await drill.survive({
-        strike: () => pauseAll([proxy]),
+        inject: () => pauseAll([proxy]),
         leaving: proxy.address,
       });
       console.info(`frozen proxy: ${describeReport(report)}`);

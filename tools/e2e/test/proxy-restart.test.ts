@@ -7,14 +7,14 @@ import { useCluster } from './use-cluster.ts';
 
 const REPLY_MS = 20_000;
 
-// What cannot be sent waits until the proxy is there again.
+// Commands that cannot be forwarded wait until the proxy is back.
 const settings = { proxy: { backend_wait_timeout: 10_000 } };
 const running = useCluster(() =>
   startTestCluster({ spareProxies: 0, standalonePorts: true, settings }),
 );
 
 it(
-  'plain clients of another proxy notice no restart of a proxy, not even while it has no metadata yet',
+  'a proxy restart is invisible to standalone-port clients of another proxy, even before it has metadata',
   { timeout: 120_000 },
   async () => {
     const cluster = running();
@@ -32,7 +32,7 @@ it(
     };
     expect(await ask('INCR')).toBe('1');
     await proxy.kill();
-    // A write could be sent before the other proxy sees that the connection ended: it may then have been executed.
+    // Use a read: a write sent before the other proxy notices the disconnect would have an unknown outcome.
     const [after] = await Promise.all([ask('GET'), proxy.start()]);
     expect(after).toBe('1');
     for (let i = 2; i < 50; i++) expect(await ask('INCR')).toBe(`${i}`);

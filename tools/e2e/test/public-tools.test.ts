@@ -13,7 +13,7 @@ function redisCli(...argv: readonly string[]): Promise<ToolRun> {
   return runTool('redis-cli', argv, { timeoutMs: 20_000 });
 }
 
-describe('tools of Redis', { timeout: 90_000 }, () => {
+describe('Redis command-line tools', { timeout: 90_000 }, () => {
   it('redis-cli -c follows redirections from any proxy', async () => {
     for (const [index, key] of ['a', 'b', 'c', 'd'].entries()) {
       const set = await redisCli('-c', '-p', port(index % 2), 'set', key, `value ${index}`);
@@ -26,10 +26,10 @@ describe('tools of Redis', { timeout: 90_000 }, () => {
   });
 
   it('redis-cli without -c shows the redirection', async () => {
-    const answers = await Promise.all(
+    const responses = await Promise.all(
       [0, 1].map((index) => redisCli('-p', port(index), 'get', 'a')),
     );
-    const texts = answers.map(({ stdout }) => stdout.trim()).toSorted();
+    const texts = responses.map(({ stdout }) => stdout.trim()).toSorted();
     expect(texts[0]).toMatch(/^MOVED 15495 127\.0\.0\.1:\d+$/);
     expect(texts[1]).toBe('value 0');
   });
@@ -44,7 +44,7 @@ describe('tools of Redis', { timeout: 90_000 }, () => {
     expect({ code, stderr }).toEqual({ code: 0, stderr: '' });
   });
 
-  it('redis-benchmark --cluster runs to its end without a warning', async () => {
+  it('redis-benchmark --cluster completes without warnings', async () => {
     const flags = ['-t', 'get,set', '-n', '200000', '-c', '50', '-P', '16', '-q'];
     const { code, stdout, stderr } = await runTool(
       'redis-benchmark',

@@ -1,4 +1,5 @@
-// Subscriptions while proxies fail (decision 18): what a client that stays misses, and what one that subscribes anew does.
+// Pub/Sub during proxy failures (decision 18): message loss for clients that stay connected and for clients that
+// resubscribe.
 import { once } from 'node:events';
 import { keySlot, RawClient, slotTags, until, within } from '@undermoon/testkit';
 import { Cluster, Redis } from 'ioredis';
@@ -26,8 +27,8 @@ function document(): Promise<ClusterDocument> {
   return clusterDocument(running().brokerUrl, 'demo');
 }
 
-/** The proxy that serves a slot. */
-async function ownerOf(slot: number): Promise<string> {
+/** Returns the proxy that serves a slot. */
+async function findOwner(slot: number): Promise<string> {
   const { nodes } = await document();
   const owner = nodes.find(({ slots }) =>
     slots.some(({ range_list: ranges }) => ranges.some(([a, b]) => a <= slot && slot <= b)),
@@ -36,7 +37,7 @@ async function ownerOf(slot: number): Promise<string> {
   return owner.proxy_address;
 }
 
-/** A channel in the first slot of a proxy. */
+/** Returns a channel name that hashes to a proxy's first slot. */
 async function channelAt(address: string): Promise<string> {
   const node = (await document()).nodes.find(
     ({ proxy_address: at, slots }) => at === address && slots.length > 0,
@@ -45,12 +46,12 @@ async function channelAt(address: string): Promise<string> {
 }
 
 function publishShard(channel: string): NumberedPublisher {
-  const publisher = new NumberedPublisher(['SPUBLISH', channel], () => ownerOf(keySlot(channel)));
+  const publisher = new NumberedPublisher(['SPUBLISH', channel], () => findOwner(keySlot(channel)));
   open.push(() => publisher.stop());
   return publisher;
 }
 
-/** Who hears a shard channel, by the two stock clients. */
+/** Subscribes to each shard channel with both ioredis and node-redis. */
 async function shardInboxes(channels: readonly string[]): Promise<NumberedInbox[][]> {
   const nodes = startNodes(running());
   const ioredis = new Cluster(
@@ -81,7 +82,7 @@ async function shardInboxes(channels: readonly string[]): Promise<NumberedInbox[
   );
 }
 
-/** A client of one proxy, which is subscribed there. */
+/** Subscribes directly at one proxy. */
 async function inboxAt(address: string): Promise<NumberedInbox> {
   const inbox = new NumberedInbox(`a client of ${address}`);
   const client = new Redis(getProxy(running(), address).port, '127.0.0.1');
@@ -91,7 +92,7 @@ async function inboxAt(address: string): Promise<NumberedInbox> {
   return inbox;
 }
 
-/** A cluster client that is subscribed at some proxy. */
+/** Subscribes with a cluster client, which chooses the proxy. */
 async function inboxOfCluster(): Promise<NumberedInbox> {
   const inbox = new NumberedInbox('ioredis Cluster');
   const nodes = startNodes(running());
@@ -112,7 +113,7 @@ async function subscriberCount(address: string): Promise<number> {
   return count?.type === 'integer' ? Number(count.value) : 0;
 }
 
-/** The proxy that somebody is subscribed at. */
+/** Finds the proxy that has a subscriber. */
 async function subscribedAt(addresses: readonly string[]): Promise<string> {
   for (const address of addresses) if ((await subscriberCount(address)) > 0) return address;
   throw new Error('nobody is subscribed');
@@ -127,7 +128,7 @@ async function untilReplaced(address: string): Promise<void> {
 }
 
 it(
-  'a proxy dies with its servers: others miss nothing, its own subscribers hear all once they are back',
+  'when a host fails, other subscribers miss nothing and its own miss nothing after reconnecting',
   { timeout: 150_000 },
   async () => {
     const serving = servingAddresses(await document());
@@ -149,7 +150,10 @@ it(
     await untilReplaced(victim);
     await untilHealthy(running(), HEAL_MS);
     const back = await Promise.all([news.more(100), atVictim.more(100)]);
-    await Promise.all([cluster.heard(back[0]), ...ofVictim.map((inbox) => inbox.heard(back[1]))]);
+    await Promise.all([
+      cluster.waitFor(back[0]),
+      ...ofVictim.map((inbox) => inbox.waitFor(back[1])),
+    ]);
     console.info(`all hear again after ${Math.round(performance.now() - killedAt)} ms`);
     await Promise.all([news, atVictim, ...atOthers].map((publisher) => publisher.more(100)));
 
@@ -163,7 +167,7 @@ it(
       ),
     ];
     for (const { inbox, publisher, gaps } of all) {
-      await inbox.heard(publisher.acknowledged.at(-1) ?? 0);
+      await inbox.waitFor(publisher.acknowledged.at(-1) ?? 0);
       const faults = inbox.faults(publisher.acknowledged);
       console.info(`${inbox.name}: ${inbox.numbers.length} messages, missed ${faults.gaps.join()}`);
       expect([inbox.name, faults.disorders]).toEqual([inbox.name, 0]);
@@ -173,7 +177,7 @@ it(
 );
 
 it(
-  'a proxy that froze is told that its slots have left, and tells its subscribers',
+  'a proxy that resumes after a freeze notifies its subscribers that their slots have moved',
   { timeout: 150_000 },
   async () => {
     await untilHealthy(running(), HEAL_MS);
@@ -192,18 +196,16 @@ it(
     } finally {
       victim.resume();
     }
-    const told = await within('the slot has left', subscriber.reply(), HEAL_MS);
-    const words = told.type === 'array' ? told.items : [];
-    expect(words.map((word) => ('value' in word ? String(word.value) : word.type))).toEqual([
+    const notification = await within('the slot has left', subscriber.reply(), HEAL_MS);
+    const args = notification.type === 'array' ? notification.items : [];
+    expect(args.map((arg) => ('value' in arg ? String(arg.value) : arg.type))).toEqual([
       'sunsubscribe',
       channel,
       '0',
     ]);
-    const answer = await subscriber.command('SSUBSCRIBE', channel);
-    expect(answer).toMatchObject({ type: 'error' });
-    const owner = await ownerOf(keySlot(channel));
-    expect('value' in answer ? String(answer.value) : '').toBe(
-      `MOVED ${keySlot(channel)} ${owner}`,
-    );
+    const reply = await subscriber.command('SSUBSCRIBE', channel);
+    expect(reply).toMatchObject({ type: 'error' });
+    const owner = await findOwner(keySlot(channel));
+    expect('value' in reply ? String(reply.value) : '').toBe(`MOVED ${keySlot(channel)} ${owner}`);
   },
 );

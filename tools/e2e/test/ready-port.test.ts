@@ -7,7 +7,7 @@ import { useCluster } from './use-cluster.ts';
 const STEP_MS = 30_000;
 const running = useCluster(() => startTestCluster({ spareProxies: 0, readyPorts: true }));
 
-/** As Kubernetes and load balancers look at a port. */
+/** Probes a port like a Kubernetes or load balancer TCP check. */
 function isOpen(address: string | null): Promise<boolean> {
   return new Promise((resolve) => {
     const socket = connect(Number(address?.split(':')[1]), '127.0.0.1');
@@ -17,7 +17,7 @@ function isOpen(address: string | null): Promise<boolean> {
   });
 }
 
-it('the ready port is open while the proxy serves and its copies are in step', async () => {
+it('the ready port is open while the proxy serves and its replicas are in sync', async () => {
   const cluster = running();
   const [first, second] = cluster.proxies;
   const areOpen = async (): Promise<string> =>
@@ -25,7 +25,7 @@ it('the ready port is open while the proxy serves and its copies are in step', a
   const see = (expected: string): Promise<unknown> =>
     until(expected, async () => (await areOpen()) === expected, { timeoutMs: STEP_MS });
   await see('[true,true]');
-  // The replica beside the first proxy.
+  // The first proxy's local replica.
   first!.redis[1].pause();
   await see('[false,true]');
   first!.redis[1].resume();

@@ -2,9 +2,9 @@ import { until } from '@undermoon/testkit';
 import { Cluster } from 'ioredis';
 import { createCluster } from 'redis';
 import { afterAll, describe, expect, it } from 'vitest';
-import { askBroker, clusterDocument, type ClusterDocument } from '../src/broker-http.ts';
+import { requestBroker, clusterDocument, type ClusterDocument } from '../src/broker-http.ts';
 import { untilHealthy } from '../src/cluster-state.ts';
-import { ask, askFields } from '../src/node-facts.ts';
+import { queryNode, queryFields } from '../src/query-node.ts';
 import { killHost, startTestCluster } from '../src/test-cluster.ts';
 import { useCluster } from './use-cluster.ts';
 
@@ -26,7 +26,7 @@ afterAll(() => {
   for (const reader of readers) reader.close();
 });
 
-/** Whether the client may read from masters too. */
+/** This client alternates between masters and replicas. */
 const TAKES_TURNS = 'node-redis useReplicas';
 
 async function openReaders(): Promise<void> {
@@ -49,14 +49,14 @@ async function openReaders(): Promise<void> {
   );
 }
 
-const keyOf = (index: number): string => `read:${index}`;
-const valueOf = (index: number): string => `value ${index}`;
+const getKey = (index: number): string => `read:${index}`;
+const getValue = (index: number): string => `value ${index}`;
 
 /** Writes every key and waits until all replicas have it. */
 async function writeKeys(): Promise<void> {
   const writer = new Cluster(running().proxies.map(({ port }) => ({ host: '127.0.0.1', port })));
   try {
-    for (let i = 0; i < KEY_COUNT; i++) await writer.set(keyOf(i), valueOf(i));
+    for (let i = 0; i < KEY_COUNT; i++) await writer.set(getKey(i), getValue(i));
   } finally {
     writer.disconnect();
   }
@@ -65,7 +65,9 @@ async function writeKeys(): Promise<void> {
     'replicas have what their masters have',
     async () => {
       const sizes = await Promise.all(
-        nodes.map(async ({ address }) => (await ask(address, 'DBSIZE')) as { value: unknown }),
+        nodes.map(
+          async ({ address }) => (await queryNode(address, 'DBSIZE')) as { value: unknown },
+        ),
       );
       const total = sizes.reduce((sum, { value }) => sum + Number(value), 0);
       return total === 2 * KEY_COUNT;
@@ -74,17 +76,17 @@ async function writeKeys(): Promise<void> {
   );
 }
 
-/** Reads a key: 'right', 'error', or the wrong value. */
+/** Reads a key and returns 'right', 'error' or the wrong value. */
 async function read(reader: Reader, index: number): Promise<string> {
   try {
-    const value = await reader.get(keyOf(index));
-    return value === valueOf(index) ? 'right' : `${keyOf(index)}: ${value}`;
+    const value = await reader.get(getKey(index));
+    return value === getValue(index) ? 'right' : `${getKey(index)}: ${value}`;
   } catch {
     return 'error';
   }
 }
 
-/** Reads every key in a loop of its own; counts by outcome. */
+/** Reads keys continuously until `over` is aborted, and counts the outcomes. */
 async function readUntil(reader: Reader, over: AbortSignal): Promise<Record<string, number>> {
   const counts: Record<string, number> = {};
   const loop = async (index: number): Promise<void> => {
@@ -97,17 +99,17 @@ async function readUntil(reader: Reader, over: AbortSignal): Promise<Record<stri
   return counts;
 }
 
-/** GET commands that masters, and that replicas have executed. */
+/** Counts the GET commands executed by masters and by replicas. */
 async function getCalls(document: ClusterDocument): Promise<{ master: number; replica: number }> {
   const calls = { master: 0, replica: 0 };
   for (const { address, repl } of document.nodes) {
-    const stats = (await askFields(address, 'INFO', 'commandstats')).get('cmdstat_get') ?? '';
+    const stats = (await queryFields(address, 'INFO', 'commandstats')).get('cmdstat_get') ?? '';
     calls[repl.role] += Number(/^calls=(\d+)/.exec(stats)?.[1] ?? 0);
   }
   return calls;
 }
 
-/** Waits until every read of a round comes from a replica, or some of them where clients take turns. */
+/** Waits until all reads of a round go to replicas, or some of them for a client that alternates. */
 async function untilFromReplicas(reader: Reader): Promise<number> {
   const document = await clusterDocument(running().brokerUrl, 'demo');
   return await until(
@@ -128,13 +130,13 @@ async function untilFromReplicas(reader: Reader): Promise<number> {
 }
 
 describe('clients that read from replicas', { timeout: 120_000 }, () => {
-  it('find them while each proxy has a master', async () => {
+  it('find the replicas when each proxy has a master', async () => {
     await writeKeys();
     await openReaders();
     for (const reader of readers) expect(await untilFromReplicas(reader)).toBeGreaterThan(0);
   });
 
-  it('never read a wrong value over a failover, and find the new replicas', async () => {
+  it('read no wrong value during a failover, and find the new replicas', async () => {
     const over = new AbortController();
     const results = readers.map((reader) => readUntil(reader, over.signal));
     const [victim] = running().proxies;
@@ -155,15 +157,15 @@ describe('clients that read from replicas', { timeout: 120_000 }, () => {
     ).entries()) {
       console.info(`${readers[index]?.name}: ${right} right replies, ${error} errors`);
       expect(wrong).toEqual({});
-      // node-redis waits for 5 s at each node that is gone.
+      // node-redis waits 5 s for each unreachable node.
       expect(right).toBeGreaterThan(readers[index]?.name === TAKES_TURNS ? 0 : 1000);
     }
     for (const reader of readers) expect(await untilFromReplicas(reader)).toBeGreaterThan(0);
   });
 
-  it('find them again when each proxy has a master again', async () => {
+  it('find the replicas again after the masters are rebalanced', async () => {
     const path = '/clusters/balance/demo';
-    expect((await askBroker(running().brokerUrl, 'PUT', path)).status).toBe(200);
+    expect((await requestBroker(running().brokerUrl, 'PUT', path)).status).toBe(200);
     await untilHealthy(running(), HEALTHY_MS);
     for (const reader of readers) expect(await untilFromReplicas(reader)).toBeGreaterThan(0);
   });

@@ -1,10 +1,9 @@
-// What becomes of keys when Redis servers without persistence are started again, and the way of docs/operations/upgrades.md
-// to do that without losing any.
+// Restarts of Redis servers without persistence, including the lossless procedure in docs/operations/upgrades.md.
 import { slotTags, until } from '@undermoon/testkit';
 import { expect, it } from 'vitest';
-import { askBroker, clusterDocument } from '../src/broker-http.ts';
-import { servingAddresses, untilCopiesAreSure, untilHealthy } from '../src/cluster-state.ts';
-import { askText } from '../src/node-facts.ts';
+import { requestBroker, clusterDocument } from '../src/broker-http.ts';
+import { servingAddresses, untilReplicasConfirmed, untilHealthy } from '../src/cluster-state.ts';
+import { queryText } from '../src/query-node.ts';
 import { getProxy, registerAgain, restartServers, startTestCluster } from '../src/test-cluster.ts';
 import { useCluster } from './use-cluster.ts';
 
@@ -12,23 +11,23 @@ const HEALTHY_MS = 30_000;
 const running = useCluster(() => startTestCluster({ spareProxies: 0 }));
 
 async function post(path: string, method = 'POST'): Promise<string> {
-  const { status, json } = await askBroker(running().brokerUrl, method, path);
+  const { status, json } = await requestBroker(running().brokerUrl, method, path);
   const { error = '' } = (json ?? {}) as { readonly error?: string };
   return `${status} ${error}`.trim();
 }
 
 async function failedProxies(): Promise<string> {
-  return (await askBroker(running().brokerUrl, 'GET', '/proxies/failed/addresses')).text;
+  return (await requestBroker(running().brokerUrl, 'GET', '/proxies/failed/addresses')).text;
 }
 
-/** A key that the proxy serves. */
+/** Returns a key that the proxy serves. */
 async function keyAt(proxy: string): Promise<string> {
   const { nodes } = await clusterDocument(running().brokerUrl, 'demo');
   const node = nodes.find((one) => one.proxy_address === proxy && one.slots.length > 0);
   return `{${slotTags()[node?.slots[0]?.range_list[0]?.[0] ?? 0]}}key`;
 }
 
-/** What docs/operations/upgrades.md tells to do: drains the proxy, starts its servers again without data, and uses it again. */
+/** Follows docs/operations/upgrades.md: drains the proxy, restarts its servers empty and returns it to service. */
 async function restartDrained(address: string): Promise<void> {
   const cluster = running();
   await until('its replicas have all of its keys', () => areReplicasComplete(address), {
@@ -50,21 +49,21 @@ async function restartDrained(address: string): Promise<void> {
 }
 
 it(
-  'servers of a drained proxy can be started again empty, and no key is lost',
+  'restarting the servers of a drained proxy empty loses no key',
   { timeout: 120_000 },
   async () => {
     const serving = servingAddresses(await clusterDocument(running().brokerUrl, 'demo'));
     expect(serving).toHaveLength(2);
     const keys = new Map<string, string>();
     for (const address of serving) keys.set(address, await keyAt(address));
-    for (const [address, key] of keys) expect(await askText(address, 'SET', key, 'v')).toBe('OK');
+    for (const [address, key] of keys) expect(await queryText(address, 'SET', key, 'v')).toBe('OK');
     for (const address of serving) await restartDrained(address);
-    for (const [address, key] of keys) expect(await askText(address, 'GET', key)).toBe('v');
+    for (const [address, key] of keys) expect(await queryText(address, 'GET', key)).toBe('v');
   },
 );
 
 it(
-  'a failed proxy that is registered as soon as it answers again is not failed once more',
+  'a failed proxy that is registered as soon as it responds is not failed over again',
   { timeout: 120_000 },
   async () => {
     const cluster = running();
@@ -72,13 +71,13 @@ it(
       await clusterDocument(cluster.brokerUrl, 'demo'),
     );
     const proxy = getProxy(cluster, address);
-    await untilCopiesAreSure(cluster, HEALTHY_MS);
+    await untilReplicasConfirmed(cluster, HEALTHY_MS);
     await proxy.kill();
     await until('it is failed over', async () => (await failedProxies()).includes(address), {
       timeoutMs: HEALTHY_MS,
     });
     const failedAt = performance.now();
-    // Coordinators repeat a report after five seconds: they would now, if they still held it for dead.
+    // Coordinators repeat a report after five seconds, so a stale one would have been sent by now.
     await until('a report is due again', () => performance.now() > failedAt + 6000, {
       timeoutMs: 10_000,
     });
@@ -102,32 +101,32 @@ it(
 );
 
 it(
-  'a master that is started again without persistence gives way to its replica, which has its keys',
+  'a master without persistence that restarts is failed over to its replica, which has its keys',
   { timeout: 120_000 },
   async () => {
     const cluster = running();
     const [address = ''] = servingAddresses(await clusterDocument(cluster.brokerUrl, 'demo'));
     const key = await keyAt(address);
-    expect(await askText(address, 'SET', key, 'copied')).toBe('OK');
-    // Its servers have a file from a full copy then, with less than there will be.
+    expect(await queryText(address, 'SET', key, 'copied')).toBe('OK');
+    // This leaves its servers with an RDB file from a full sync, which lacks the keys written later.
     await restartDrained(address);
-    expect(await askText(address, 'SET', key, 'later')).toBe('OK');
-    expect(await askText(address, 'SET', `${key}2`, 'later')).toBe('OK');
+    expect(await queryText(address, 'SET', key, 'later')).toBe('OK');
+    expect(await queryText(address, 'SET', `${key}2`, 'later')).toBe('OK');
     await until('its replicas have all of its keys', () => areReplicasComplete(address), {
       timeoutMs: HEALTHY_MS,
     });
-    await untilCopiesAreSure(cluster, HEALTHY_MS);
+    await untilReplicasConfirmed(cluster, HEALTHY_MS);
     await restartServers(getProxy(cluster, address));
     const other = cluster.proxies.find((proxy) => proxy.address !== address)!.address;
-    await until('the other proxy serves its keys', () => askText(other, 'GET', key), {
+    await until('the other proxy serves its keys', () => queryText(other, 'GET', key), {
       timeoutMs: HEALTHY_MS,
     });
-    expect(await askText(other, 'GET', key)).toBe('later');
-    expect(await askText(other, 'GET', `${key}2`)).toBe('later');
+    expect(await queryText(other, 'GET', key)).toBe('later');
+    expect(await queryText(other, 'GET', `${key}2`)).toBe('later');
   },
 );
 
-/** Replication is asynchronous: what a master has not passed on when it gives its role up is lost. */
+/** Replication is asynchronous, so writes that a master has not replicated when it is demoted are lost. */
 async function areReplicasComplete(proxy: string): Promise<boolean> {
   const { nodes } = await clusterDocument(running().brokerUrl, 'demo');
   const masters = nodes.filter((node) => node.proxy_address === proxy && node.slots.length > 0);
@@ -139,5 +138,5 @@ async function areReplicasComplete(proxy: string): Promise<boolean> {
 }
 
 async function keyCount(server: string): Promise<number> {
-  return Number(await askText(server, 'DBSIZE'));
+  return Number(await queryText(server, 'DBSIZE'));
 }

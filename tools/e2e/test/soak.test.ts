@@ -4,7 +4,7 @@ import { printedSeed } from './use-cluster.ts';
 
 const ROUNDS = 3;
 
-it('a short soak breaks no promise', { timeout: 180_000 }, async () => {
+it('a short soak test finds no violation', { timeout: 180_000 }, async () => {
   const result = await runSoak({
     seed: printedSeed('soak'),
     client: 'ioredis',

@@ -9,7 +9,7 @@ import {
   until,
   within,
 } from '@undermoon/testkit';
-import { untilCopiesAreSure } from '../src/cluster-state.ts';
+import { untilReplicasConfirmed } from '../src/cluster-state.ts';
 import { lastLines } from '../src/last-lines.ts';
 import { programFile } from '../src/programs.ts';
 
@@ -30,7 +30,7 @@ interface ReadyObject {
   readonly startedInMs: number;
 }
 
-/** A line that it prints afterwards. */
+/** An event line that `undermoon up --json` prints after the ready object. */
 interface UpEvent {
   readonly event: string;
   readonly [member: string]: unknown;
@@ -38,7 +38,7 @@ interface UpEvent {
 
 /** Runs `undermoon up`, for tests of that command. Other tests use `startTestCluster`. */
 export class UpCommand {
-  /** The folder that the command was started in. */
+  /** The command's working directory. */
   readonly cwd: string = mkdtempSync(path.join(tmpdir(), 'undermoon-e2e-up-'));
   readonly #flags: readonly string[];
   #program: RunningProgram | null = null;
@@ -60,7 +60,7 @@ export class UpCommand {
     return lines.map((line) => JSON.parse(line) as UpEvent);
   }
 
-  /** Starts the command, in the folder of this object, without waiting for anything. */
+  /** Starts the command in `cwd` without waiting for it to be ready. */
   launch(...moreFlags: readonly string[]): RunningProgram {
     const argv = ['up', '--json', ...this.#flags, ...moreFlags];
     const env = { UNDERMOON_ENGINE: findEngine().path };
@@ -72,14 +72,14 @@ export class UpCommand {
     const program = this.launch();
     const line = await within('undermoon up is ready', program.firstLine, START_TIMEOUT_MS);
     this.#ready = JSON.parse(line) as ReadyObject;
-    await untilCopiesAreSure(
+    await untilReplicasConfirmed(
       { brokerUrl: this.#ready.broker, name: this.#ready.cluster },
       START_TIMEOUT_MS,
     );
     return this.#ready;
   }
 
-  /** Waits for an event that was printed, or will be. */
+  /** Waits for an event, which may already have been printed. */
   event(name: string, timeoutMs: number): Promise<UpEvent> {
     return until(
       `undermoon up reports ${name}`,
@@ -88,11 +88,11 @@ export class UpCommand {
     );
   }
 
-  /** Sends a signal and waits for the end of the command. */
+  /** Sends a signal and waits for the command to exit. */
   async end(signal: NodeJS.Signals): Promise<ProgramEnd> {
     if (this.#program === null) throw new Error('undermoon up was not started');
     this.#program.kill(signal);
-    return within(`undermoon up ends by ${signal}`, this.#program.ended, STOP_TIMEOUT_MS);
+    return within(`undermoon up exits on ${signal}`, this.#program.ended, STOP_TIMEOUT_MS);
   }
 
   formatLogTails(): string {
@@ -109,7 +109,7 @@ export class UpCommand {
       try {
         await this.end('SIGTERM');
       } finally {
-        // Its processes die with it, however it dies.
+        // Its child processes exit with it, even after SIGKILL.
         await this.#program[Symbol.asyncDispose]();
       }
     }

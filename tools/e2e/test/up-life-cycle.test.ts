@@ -20,7 +20,7 @@ beforeEach(({ onTestFailed }) => {
 });
 afterEach(() => cluster.stop());
 
-/** Processes that belong to this test's folder or ports, by their command lines: whoever started them. */
+/** Lists the processes whose command line contains this test's directory or ports, regardless of their parent. */
 async function ownProcesses(): Promise<readonly ListedProcess[]> {
   const marks = [cluster.cwd, ...Array.from({ length: 30 }, (_, i) => `127.0.0.1:${PORT + i}`)];
   marks.push(...Array.from({ length: 30 }, (_, i) => `127.0.0.1:${PORT + 1000 + i}`));
@@ -50,7 +50,7 @@ async function hold(port: number): Promise<Server> {
 }
 
 describe('undermoon up', { timeout: 90_000 }, () => {
-  it.each(['SIGINT', 'SIGTERM', 'SIGHUP'] as const)('leaves nothing after %s', async (signal) => {
+  it.each(['SIGINT', 'SIGTERM', 'SIGHUP'] as const)('stops all processes on %s', async (signal) => {
     const pids = await startedTree();
     const { code, stderr } = await cluster.end(signal);
     expect(code).toBe(0);
@@ -59,7 +59,7 @@ describe('undermoon up', { timeout: 90_000 }, () => {
     await expectNothingLeft(pids);
   });
 
-  it('ends with everything when it is killed, and the next one says what it cleans', async () => {
+  it('stops all processes when killed, and the next run reports the leftover state it removes', async () => {
     const pids = await startedTree();
     const killedPid = cluster.ready.pid;
     await cluster.end('SIGKILL');
@@ -72,14 +72,14 @@ describe('undermoon up', { timeout: 90_000 }, () => {
     expect(await ownProcesses()).toEqual([]);
   });
 
-  it('names a taken port and its option, and leaves nothing', async () => {
+  it('reports a port in use with its option, and leaves no process running', async () => {
     for (const [port, option] of [
       [PORT + 1, '--port'],
       [PORT + 1003, '--port'],
       [PORT + 21, '--broker-port'],
     ] as const) {
       const server = await hold(port);
-      const { code, stdout, stderr } = await within('the refusal', cluster.launch().ended, 20_000);
+      const { code, stdout, stderr } = await within('up exits', cluster.launch().ended, 20_000);
       server.close();
       expect({ code, stdout }).toEqual({ code: 1, stdout: '' });
       expect(stderr).toContain(`port ${port}`);
@@ -88,9 +88,9 @@ describe('undermoon up', { timeout: 90_000 }, () => {
     }
   });
 
-  it('leaves nothing when it is interrupted while it starts', async () => {
+  it('leaves no process running when interrupted during startup', async () => {
     const program = cluster.launch();
-    await until('processes of it run', async () => (await ownProcesses()).length > 3, {
+    await until('its child processes start', async () => (await ownProcesses()).length > 3, {
       timeoutMs: 20_000,
       intervalMs: 10,
     });
@@ -100,7 +100,7 @@ describe('undermoon up', { timeout: 90_000 }, () => {
     await expectNothingLeft(pids);
   });
 
-  it('leaves nothing when a server can not be started', async () => {
+  it('leaves no process running when a server cannot start', async () => {
     const { code, stdout, stderr } = await within(
       'the failure',
       cluster.launch('--engine', '/bin/false').ended,

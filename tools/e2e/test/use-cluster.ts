@@ -4,7 +4,7 @@ import { afterAll, beforeAll, beforeEach } from 'vitest';
 
 const START_TIMEOUT_MS = 90_000;
 
-/** A cluster for all tests of a file. A failed test shows what the programs logged last. */
+/** Starts one cluster for all tests in a file, and prints its log tails when a test fails. */
 export function useCluster<T extends Pick<LocalCluster, 'formatLogTails' | 'stop'>>(
   start: () => Promise<T>,
 ): () => T {
@@ -23,14 +23,14 @@ export function useCluster<T extends Pick<LocalCluster, 'formatLogTails' | 'stop
   return running;
 }
 
-/** The seed of a test, printed so that the run can be repeated. */
+/** Chooses a seed and prints it, so that the run can be reproduced. */
 export function printedSeed(what: string): number {
   const seed = chooseSeed(process.env['E2E_SEED']);
-  console.info(`${what}: seed ${seed} (to repeat it: E2E_SEED=${seed})`);
+  console.info(`${what}: seed ${seed} (reproduce with E2E_SEED=${seed})`);
   return seed;
 }
 
-/** The nodes that a client starts from: all proxies, since it comes back to these when it has lost all it knew. */
+/** Returns all proxies as seed nodes, because a client falls back to its seeds after losing all known nodes. */
 export function startNodes(cluster: LocalCluster): readonly string[] {
   return cluster.proxies.map(({ address }) => address);
 }

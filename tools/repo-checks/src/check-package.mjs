@@ -1,4 +1,4 @@
-// Checks the package in the current folder as it would be published: see check-package.ts.
+// Checks the package in the current directory as it would be published. See check-package.ts.
 import { register } from 'tsx/esm/api';
 
 register();

@@ -75,7 +75,7 @@ function readManifest(directory: string): PackedManifest {
 
 class StepFailed extends Error {}
 
-/** Runs quietly, and shows what the command printed only when it fails. */
+/** Runs a command and shows its output only if it fails. */
 function run(cwd: string, command: string, args: readonly string[]): void {
   const result = spawnSync(command, args, { cwd, encoding: 'utf8' });
   if (result.error) throw result.error;

@@ -1,4 +1,4 @@
-// Runs the repository's own checks on the checkout that this file is in; prints what they find.
+// Runs the repository checks on this checkout and prints any problems.
 import { fileURLToPath } from 'node:url';
 import { register } from 'tsx/esm/api';
 

@@ -1,25 +1,25 @@
 import ts from 'typescript';
 import { problem, type Problem } from './problem.ts';
-import { lineOf, parseTypeScript, walk } from './syntax-tree.ts';
+import { getLine, parseTypeScript, walk } from './syntax-tree.ts';
 
-/** Starts the comment, right before a function or method, that says why it does not run per command. */
+/** Marks a function or method that does not run per command. The reason follows the marker. */
 const COLD_MARK = 'Cold path: ';
 
 /**
- * Finds what allocates or waits per command in a file of the data plane. What runs once, while
- * the module is loaded, may do as it likes; so may a function whose comment gives a reason after "Cold path: ".
+ * Finds per-command allocations and awaits in a data path file. Module initialization, constructors and functions
+ * with a "Cold path: " comment are exempt.
  */
 export function checkHotFile(path: string, source: string): Problem[] {
   const problems: Problem[] = [];
   walk(parseTypeScript(path, source), (node) => {
-    const fault = faultOf(node);
-    if (fault === null || !isOnHotPath(node)) return;
-    problems.push(problem(path, `${fault} in a hot file`, lineOf(node)));
+    const violation = describeViolation(node);
+    if (violation === null || !isOnHotPath(node)) return;
+    problems.push(problem(path, `${violation} in a hot file`, getLine(node)));
   });
   return problems;
 }
 
-function faultOf(node: ts.Node): string | null {
+function describeViolation(node: ts.Node): string | null {
   if (ts.isAwaitExpression(node)) return 'await';
   if (ts.isForOfStatement(node) && node.awaitModifier) return 'for await';
   if (ts.isSpreadElement(node) || ts.isSpreadAssignment(node)) return 'spread';
@@ -35,7 +35,7 @@ function isFunction(node: ts.Node): boolean {
   );
 }
 
-/** Whether some function runs this node, other than one marked as cold or a constructor (once per connection). */
+/** Returns `true` if the node is inside a function that is neither a constructor nor marked as cold. */
 function isOnHotPath(node: ts.Node): boolean {
   let isInsideFunction = false;
   for (let outer = node.parent; !ts.isSourceFile(outer); outer = outer.parent) {
@@ -52,10 +52,10 @@ function isMarkedCold(node: ts.Node): boolean {
   return comments.some(({ pos, end }) => text.slice(pos, end).includes(COLD_MARK));
 }
 
-/** Finds entries of the list of hot files that name no file: a renamed file would lose its check. */
+/** Finds listed hot files that do not exist, so that a renamed file cannot silently escape the check. */
 export function checkHotFileList(hotFiles: readonly string[], files: readonly string[]): Problem[] {
-  const known = new Set(files);
+  const existing = new Set(files);
   return hotFiles
-    .filter((file) => !known.has(file))
+    .filter((file) => !existing.has(file))
     .map((file) => problem('tools/repo-checks/src/hot-files.json', `${file} does not exist`));
 }

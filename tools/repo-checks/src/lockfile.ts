@@ -1,6 +1,6 @@
 import { problem, type Problem } from './problem.ts';
 
-/** Finds host names in the lockfile: it must install from whatever registry the reader uses. */
+/** Finds URLs in the lockfile, which must work with any registry. */
 export function checkLockfile(path: string, source: string): Problem[] {
   return source
     .split('\n')

@@ -1,6 +1,6 @@
 import { problem, type Problem } from './problem.ts';
 
-/** The fields of a package.json of the workspace that the checks read. */
+/** The package.json fields that the checks read. */
 export interface Manifest {
   readonly name?: string;
   readonly version?: string;
@@ -17,7 +17,7 @@ export interface Manifest {
   readonly peerDependencies?: Readonly<Record<string, string>>;
 }
 
-/** A workspace member: the folder it is in ("packages", "apps", "tools"), its own folder, and its manifest. */
+/** A workspace member. `folder` is "packages", "apps" or "tools", and `name` is its directory there. */
 export interface Member {
   readonly folder: string;
   readonly name: string;
@@ -50,25 +50,25 @@ export function checkManifests(members: readonly Member[]): Problem[] {
 
 function checkPublished(member: Member): Problem[] {
   const { folder, name, manifest, hasReadme } = member;
-  const wrong: string[] = [];
+  const messages: string[] = [];
   const expectedName = folder === 'packages' ? `@undermoon/${name}` : name;
-  if (manifest.name !== expectedName) wrong.push(`name must be ${expectedName}`);
-  if (!manifest.description) wrong.push('description is missing');
-  if (manifest.license !== 'Apache-2.0') wrong.push('license must be Apache-2.0');
-  if (manifest.private) wrong.push('private keeps it from being published');
-  if (manifest.type !== 'module') wrong.push('type must be module');
-  if (manifest.engines?.node !== '>=20.19') wrong.push('engines.node must be >=20.19');
-  if (!manifest.files?.includes('dist')) wrong.push('files must include dist');
+  if (manifest.name !== expectedName) messages.push(`name must be ${expectedName}`);
+  if (!manifest.description) messages.push('description is missing');
+  if (manifest.license !== 'Apache-2.0') messages.push('license must be Apache-2.0');
+  if (manifest.private) messages.push('private keeps it from being published');
+  if (manifest.type !== 'module') messages.push('type must be module');
+  if (manifest.engines?.node !== '>=20.19') messages.push('engines.node must be >=20.19');
+  if (!manifest.files?.includes('dist')) messages.push('files must include dist');
   if (manifest.repository?.directory !== `${folder}/${name}`) {
-    wrong.push(`repository.directory must be ${folder}/${name}`);
+    messages.push(`repository.directory must be ${folder}/${name}`);
   }
   if (manifest.publishConfig?.access !== 'public')
-    wrong.push('publishConfig.access must be public');
-  if (!hasReadme) wrong.push('README.md is missing beside it');
-  return wrong.map((message) => problem(manifestPath(member), message));
+    messages.push('publishConfig.access must be public');
+  if (!hasReadme) messages.push('README.md is missing');
+  return messages.map((message) => problem(manifestPath(member), message));
 }
 
-/** A version is written in one place: the catalog of pnpm-workspace.yaml. */
+/** Dependency versions belong in the catalog in pnpm-workspace.yaml. */
 function checkDependencyRanges(member: Member): Problem[] {
   const { dependencies, devDependencies, peerDependencies } = member.manifest;
   return Object.entries({ ...dependencies, ...devDependencies, ...peerDependencies })

@@ -3,7 +3,7 @@ import { problem, type Problem } from './problem.ts';
 
 const LINK = /\]\(([^)\s]+)\)/g;
 
-/** Finds relative links of a Markdown file whose target is no file or folder of the repository. */
+/** Finds broken relative links in a Markdown file. */
 export function checkMarkdownLinks(
   path: string,
   source: string,
@@ -18,8 +18,8 @@ export function checkMarkdownLinks(
       const target = link.replace(/#.*$/, '');
       if (target === '' || /^[a-z]+:/.test(target)) continue;
       const resolved = posix.join(posix.dirname(path), target).replace(/\/$/, '');
-      const isThere = files.some((file) => file === resolved || file.startsWith(`${resolved}/`));
-      if (!isThere)
+      const exists = files.some((file) => file === resolved || file.startsWith(`${resolved}/`));
+      if (!exists)
         problems.push(problem(path, `links to ${link}, which does not exist`, index + 1));
     }
   }

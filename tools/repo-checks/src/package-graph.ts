@@ -3,12 +3,12 @@ import { problem, type Problem } from './problem.ts';
 
 /** A row of import-table.json. Entries: "slots", "broker-api/client", "tools/testkit", "*" for every package. */
 export interface ImportRow {
-  /** Packages only: an import goes to a lower level. */
+  /** Packages only. A package may import only packages on lower levels. */
   readonly level?: number;
   readonly imports: readonly string[];
-  /** Programs that it starts as child processes: dependencies that it never imports. */
+  /** Apps that it depends on but only runs as child processes. */
   readonly starts?: readonly string[];
-  /** Packages only: the folders of its `src/` and the files beside them, from the top down. An import goes down. */
+  /** Packages only. The folders and top-level files of `src/`, highest layer first. Each may import only later ones. */
   readonly folders?: readonly string[];
 }
 
@@ -18,16 +18,16 @@ export interface ImportTable {
   readonly tools: Readonly<Record<string, ImportRow>>;
 }
 
-/** Checks that the table itself only points to lower levels. */
+/** Checks that the table allows only imports of lower levels. */
 export function checkImportTable(path: string, { packages }: ImportTable): Problem[] {
   return Object.entries(packages).flatMap(([name, row]) =>
     row.imports
-      .filter((other) => (packages[baseOf(other)]?.level ?? Infinity) >= (row.level ?? 0))
+      .filter((other) => (packages[stripSubpath(other)]?.level ?? Infinity) >= (row.level ?? 0))
       .map((other) => problem(path, `${name} imports ${other}, which is not on a lower level`)),
   );
 }
 
-/** Checks that every folder with sources has its place in the order of its package, and that there is none besides. */
+/** Checks that each package's `folders` list matches the folders that contain sources. */
 export function checkFolders(
   path: string,
   { packages }: ImportTable,
@@ -46,17 +46,17 @@ export function checkFolders(
     return [
       ...[...found]
         .filter((folder) => !folders.includes(folder))
-        .map((folder) => problem(path, `the folders of ${name} have no place for ${folder}`)),
+        .map((folder) => problem(path, `the folder list of ${name} is missing ${folder}`)),
       ...folders
         .filter((folder) => !found.has(folder))
         .map((folder) =>
-          problem(path, `the folders of ${name} name ${folder}, which has no sources`),
+          problem(path, `the folder list of ${name} includes ${folder}, which has no sources`),
         ),
     ];
   });
 }
 
-/** Checks the dependencies between workspace members, as their manifests state them, against the table. */
+/** Checks the workspace dependencies in the manifests against the table. */
 export function checkPackageGraph(members: readonly Member[], table: ImportTable): Problem[] {
   const byPackageName = new Map(members.map((member) => [member.manifest.name, member]));
   return members.flatMap((member) => {
@@ -67,11 +67,13 @@ export function checkPackageGraph(members: readonly Member[], table: ImportTable
       ];
     }
     const { dependencies = {}, devDependencies = {} } = member.manifest;
-    const targetsOf = (names: Readonly<Record<string, string>>): Member[] =>
+    const resolveMembers = (names: Readonly<Record<string, string>>): Member[] =>
       Object.keys(names).flatMap((name) => byPackageName.get(name) ?? []);
     return [
-      ...targetsOf(dependencies).flatMap((target) => checkEdge(member, target, allowedBy(row))),
-      ...targetsOf(devDependencies).flatMap((target) =>
+      ...resolveMembers(dependencies).flatMap((target) =>
+        checkEdge(member, target, allowedBy(row)),
+      ),
+      ...resolveMembers(devDependencies).flatMap((target) =>
         checkEdge(member, target, [...allowedBy(row), ...toolsForTests(member, table)]),
       ),
     ];
@@ -84,22 +86,22 @@ function checkEdge(from: Member, to: Member, allowed: readonly string[]): Proble
   if (allowed.includes(entry)) return [];
   const reason =
     to.folder === 'tools' && from.folder !== 'tools'
-      ? 'a published package has no tool among its dependencies, and no tool that uses it in its tests'
+      ? 'a published package must not depend on a tool, and its tests must not use a tool that depends on it'
       : 'the import table does not allow it';
   return [problem(manifestPath(from), `depends on ${to.manifest.name ?? entry}: ${reason}`)];
 }
 
 function allowedBy({ imports, starts = [] }: ImportRow): string[] {
-  return [...imports.map(baseOf), ...starts.map((name) => `apps/${name}`)];
+  return [...imports.map(stripSubpath), ...starts.map((name) => `apps/${name}`)];
 }
 
-/** Tests may use testkit, unless testkit uses the package: the graph then had a cycle. */
+/** Tests may use testkit, unless testkit depends on their package, which would create a cycle. */
 function toolsForTests({ folder, name }: Member, { tools }: ImportTable): string[] {
   if (folder === 'packages' && tools['testkit']?.imports.includes(name)) return [];
   return ['tools/testkit'];
 }
 
-/** "broker-api/client" is a part of "broker-api"; "tools/testkit" stays as it is. */
-function baseOf(entry: string): string {
+/** Strips the subpath from an entry: "broker-api/client" becomes "broker-api". Tool entries are unchanged. */
+function stripSubpath(entry: string): string {
   return entry.startsWith('tools/') ? entry : (entry.split('/')[0] ?? entry);
 }

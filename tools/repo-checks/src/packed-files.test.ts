@@ -10,7 +10,7 @@ const manifest = {
   },
   dependencies: { undici: '7.30.2' },
 };
-const whole = [
+const completeFiles = [
   'package.json',
   'README.md',
   'LICENSE',
@@ -21,7 +21,7 @@ const whole = [
 
 describe('checkPackedFiles', () => {
   it('accepts dist, sources, manifest, readme and licence', () => {
-    expect(checkPackedFiles(manifest, whole)).toEqual([]);
+    expect(checkPackedFiles(manifest, completeFiles)).toEqual([]);
   });
 
   it.each([
@@ -30,30 +30,32 @@ describe('checkPackedFiles', () => {
     'bench/route.ts',
     'tsup.config.ts',
     'dist/fixtures/a.json',
-  ])('refuses %s', (file) => {
-    expect(checkPackedFiles(manifest, [...whole, file]).map(({ path }) => path)).toEqual([file]);
+  ])('rejects %s', (file) => {
+    expect(checkPackedFiles(manifest, [...completeFiles, file]).map(({ path }) => path)).toEqual([
+      file,
+    ]);
   });
 
-  it.each(['package.json', 'README.md', 'LICENSE'])('misses %s', (file) => {
+  it.each(['package.json', 'README.md', 'LICENSE'])('reports a missing %s', (file) => {
     const problems = checkPackedFiles(
       manifest,
-      whole.filter((other) => other !== file),
+      completeFiles.filter((other) => other !== file),
     ).map(renderProblem);
     expect(problems).toContain(`${file}: is missing from the tarball`);
   });
 
-  it('takes a pattern for whatever it fits', () => {
+  it('accepts an export pattern that matches a file', () => {
     const withPattern = (target: string): unknown[] =>
-      checkPackedFiles({ ...manifest, exports: { './*': target } }, whole);
+      checkPackedFiles({ ...manifest, exports: { './*': target } }, completeFiles);
     expect(withPattern('./src/*.ts')).toEqual([]);
     expect(withPattern('./src/core/*.ts')).toHaveLength(1);
   });
 
-  it('finds an export and a command without a file', () => {
+  it('finds an export and a bin entry that point to missing files', () => {
     const broken = { ...manifest, bin: { a: './dist/cli.js' } };
     const problems = checkPackedFiles(
       broken,
-      whole.filter((file) => file !== 'dist/index.d.ts'),
+      completeFiles.filter((file) => file !== 'dist/index.d.ts'),
     );
     expect(problems.map(renderProblem)).toEqual([
       'package.json: exports["."]["types"] points to ./dist/index.d.ts, which is not in the tarball',
@@ -83,7 +85,7 @@ describe('checkBuiltFile', () => {
 });
 
 describe('checkDependenciesUsed', () => {
-  it('accepts a dependency of a script, of a type declaration, or by a path inside it', () => {
+  it('accepts a dependency used by a script, by a type declaration or through a subpath', () => {
     for (const text of [
       `import { a } from "undici";`,
       `import { A } from 'undici';`,
@@ -93,7 +95,7 @@ describe('checkDependenciesUsed', () => {
     }
   });
 
-  it('finds a dependency that nothing names', () => {
+  it('finds an unused dependency', () => {
     expect(checkDependenciesUsed(manifest, [`import "undici-types";`]).map(renderProblem)).toEqual([
       'package.json: undici is a dependency that no built file uses',
     ]);

@@ -16,7 +16,7 @@ const ALWAYS_PACKED = new Set(['package.json', 'README.md', 'LICENSE']);
 const TEST_FILE =
   /(\.test|\.spec|\.bench)\.[cm]?[jt]sx?$|(^|\/)(test|tests|bench|__tests__|fixtures)\//;
 
-/** Checks the list of packed files against what a package may publish, and its manifest's paths against the list. */
+/** Checks that the tarball contains only publishable files, and every path that its manifest refers to. */
 export function checkPackedFiles(manifest: PackedManifest, files: readonly string[]): Problem[] {
   const packed = new Set(files);
   const problems: Problem[] = [];
@@ -43,7 +43,7 @@ export function checkPackedFiles(manifest: PackedManifest, files: readonly strin
   return problems;
 }
 
-/** A `*` in the target of an export stands for any path. */
+/** A `*` in an export target matches any path. */
 function isAmong(files: readonly string[], target: string): boolean {
   const [start = '', end] = target.split('*');
   if (end === undefined) return files.includes(target);
@@ -75,15 +75,15 @@ const STATIC_IMPORT =
   /^\s*(?:import|export)\b[^'"`;]*?\bfrom\s*["']([^"']+)["']|^\s*import\s*["']([^"']+)["']/gm;
 
 /**
- * Checks that a built file can run with nothing installed but the package's dependencies: a bundler leaves an
- * import of an undeclared package in place, and wraps a CommonJS package into a `require` that throws.
+ * Checks that a built file needs only the declared dependencies. The bundler leaves imports of undeclared packages
+ * in place, and wraps CommonJS packages in a `require` that throws.
  */
 export function checkBuiltFile(manifest: PackedManifest, file: string, source: string): Problem[] {
   const declared = { ...manifest.dependencies, ...manifest.peerDependencies, [manifest.name]: '' };
   const problems: Problem[] = [];
   for (const match of source.matchAll(STATIC_IMPORT)) {
     const specifier = match[1] ?? match[2] ?? '';
-    const name = packageNameOf(specifier);
+    const name = parsePackageName(specifier);
     if (name !== null && !Object.hasOwn(declared, name)) {
       problems.push(
         problem(file, `imports ${name}, which package.json does not list in dependencies`),
@@ -101,19 +101,20 @@ export function checkBuiltFile(manifest: PackedManifest, file: string, source: s
   return problems;
 }
 
-/** No file uses these. They keep other dependencies from bringing a later version, which needs a newer Node.js. */
-const HELD_BACK: ReadonlySet<string> = new Set(['light-my-request']);
+/** Never imported. These pin transitive dependencies whose later versions need a newer Node.js. */
+const PINNED_TRANSITIVE: ReadonlySet<string> = new Set(['light-my-request']);
 
 /**
- * Finds dependencies that no built file names: a command bundles its libraries, so that only its build shows what
- * it needs. `built` holds the texts of the built files, type declarations included.
+ * Finds dependencies that no built file imports. Apps bundle their libraries, so only the build output shows what
+ * they need.
+ * @param built The contents of the built files, including type declarations.
  */
 export function checkDependenciesUsed(
   manifest: PackedManifest,
   built: readonly string[],
 ): Problem[] {
   return Object.keys(manifest.dependencies ?? {})
-    .filter((name) => !HELD_BACK.has(name) && !built.some((text) => mentions(text, name)))
+    .filter((name) => !PINNED_TRANSITIVE.has(name) && !built.some((text) => mentions(text, name)))
     .map((name) => problem('package.json', `${name} is a dependency that no built file uses`));
 }
 
@@ -123,7 +124,7 @@ function mentions(text: string, name: string): boolean {
   );
 }
 
-function packageNameOf(specifier: string): string | null {
+function parsePackageName(specifier: string): string | null {
   if (/^(\.|\/|node:|#)/.test(specifier) || builtinModules.includes(specifier)) return null;
   const parts = specifier.split('/');
   return specifier.startsWith('@') ? parts.slice(0, 2).join('/') : (parts[0] ?? null);

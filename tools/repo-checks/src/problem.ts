@@ -1,4 +1,4 @@
-/** One finding of a check. `path` is relative to the repository (or to the tarball), `line` counts from 1. */
+/** A problem found by a check. `path` is relative to the repository or tarball, and `line` is 1-based. */
 export interface Problem {
   readonly path: string;
   readonly line: number | null;

@@ -28,7 +28,7 @@ export async function runReadmeExample(packageDir: string, index = 0): Promise<v
   }
 }
 
-/** The text between the first "```ts" line and the fence that closes it; null when there is none. */
+/** Returns the contents of the first TypeScript code block, or `null` if there is none. */
 export function firstTypeScriptBlock(markdown: string): string | null {
   return typeScriptBlock(markdown, 0);
 }

@@ -11,9 +11,9 @@ const SKIPPED = new Set([
   '.undermoon',
 ]);
 
-/** The files under version control, near enough: everything but what is installed or built. */
+/** The repository's files, excluding installed and built ones. */
 export interface Repository {
-  /** Paths relative to the root, with "/" between their parts, sorted. */
+  /** Sorted POSIX paths relative to the root. */
   readonly files: readonly string[];
   readonly read: (file: string) => string;
 }
@@ -32,7 +32,7 @@ export function openRepository(root: string): Repository {
   return { files: files.toSorted(), read: (file) => readFileSync(path.join(root, file), 'utf8') };
 }
 
-/** TypeScript sources of packages, apps and tools: no tests, nothing generated. */
+/** Returns `true` for TypeScript sources of packages, apps and tools, excluding tests and generated files. */
 export function isSource(file: string): boolean {
   return (
     /^(packages|apps|tools)\/[^/]+\/src\/.*\.ts$/.test(file) &&

@@ -16,13 +16,13 @@ describe('checkHotFile', () => {
     ['spread', 'function f(xs) { return { ...xs }; }'],
     ['a function created inside a function', 'function f(xs) { xs.forEach((x) => g(x)); }'],
     ['a function created inside a function', 'class A { f() { return function () {}; } }'],
-  ])('finds %s', (fault, source) => {
+  ])('finds %s', (violation, source) => {
     expect(checkHotFile('hot.ts', source).map(renderProblem)).toEqual([
-      `hot.ts:1: ${fault} in a hot file`,
+      `hot.ts:1: ${violation} in a hot file`,
     ]);
   });
 
-  it('leaves top-level functions, methods, constructors and module initialisation alone', () => {
+  it('allows top-level functions, methods, constructors and module initialization', () => {
     const source = `
       const table = [...names].map((name) => name.length);
       class A { constructor() { this.onData = (bytes) => this.take(bytes); } take(bytes) { return bytes; } }
@@ -30,7 +30,7 @@ describe('checkHotFile', () => {
     expect(checkHotFile('hot.ts', source)).toEqual([]);
   });
 
-  it('leaves a function alone whose comment says why it is cold', () => {
+  it('allows a function marked as a cold path', () => {
     const source = (comment: string): string => `class A {
       ${comment}
       #grow() { return this.items.map((item) => item); }
@@ -43,7 +43,7 @@ describe('checkHotFile', () => {
 });
 
 describe('checkHotFileList', () => {
-  it('finds a file that is not there', () => {
+  it('finds a missing file', () => {
     expect(checkHotFileList(['a.ts', 'b.ts'], ['a.ts']).map(({ message }) => message)).toEqual([
       'b.ts does not exist',
     ]);
@@ -63,13 +63,13 @@ describe('checkLockfile', () => {
 describe('checkMarkdownLinks', () => {
   const files = ['docs/a.md', 'docs/decisions/1.md', 'README.md'];
 
-  it('accepts files, folders, anchors and addresses', () => {
+  it('accepts files, folders, anchors and URLs', () => {
     const source =
       '[a](a.md#part) [b](decisions/) [c](../README.md) [d](#here) [e](https://example.org/x)';
     expect(checkMarkdownLinks('docs/b.md', source, files)).toEqual([]);
   });
 
-  it('finds a link to nothing, outside of code', () => {
+  it('finds a broken link outside code blocks', () => {
     const source = 'text\n```\n[no](link.md)\n```\n[gone](../docs/gone.md)\n';
     expect(checkMarkdownLinks('docs/b.md', source, files).map(renderProblem)).toEqual([
       'docs/b.md:5: links to ../docs/gone.md, which does not exist',
@@ -86,7 +86,7 @@ describe('checkTestSleeps', () => {
     expect(checkTestSleeps('a.test.ts', source).map(({ line }) => line)).toEqual([1]);
   });
 
-  it('leaves a time limit alone', () => {
+  it('allows a timeout', () => {
     const source = 'new Promise((resolve, reject) => { setTimeout(reject, 10); on(resolve); });';
     expect(checkTestSleeps('a.test.ts', source)).toEqual([]);
   });
@@ -98,7 +98,7 @@ describe('checkTestRejections', () => {
     return checkTestRejections('a.test.ts', source).map(({ line }) => line);
   };
 
-  it('finds a promise that waits for its turn', () => {
+  it('finds a rejection that is handled only after another await', () => {
     expect(
       linesOf(
         'const a = work();',
@@ -119,7 +119,7 @@ describe('checkTestRejections', () => {
     'const a = work(); await close(); expect(await a).toBe(1);',
     'const a = work(); later(async () => { await close(); }); await expect(a).rejects.toThrow();',
     'const [a] = await Promise.allSettled([work(), close()]); expect(a).toMatchObject({});',
-  ])('leaves alone %s', (body) => {
+  ])('allows %s', (body) => {
     expect(linesOf(body)).toEqual([]);
   });
 });

@@ -1,12 +1,12 @@
 import ts from 'typescript';
 
-/** Parses without resolving anything. Parents are set. */
+/** Parses a file with parent pointers and without module resolution. */
 export function parseTypeScript(path: string, source: string): ts.SourceFile {
   return ts.createSourceFile(path, source, ts.ScriptTarget.Latest, true, ts.ScriptKind.TS);
 }
 
-/** Line of a node's first token, counted from 1. */
-export function lineOf(node: ts.Node): number {
+/** Returns the 1-based line of a node's first token. */
+export function getLine(node: ts.Node): number {
   const file = node.getSourceFile();
   return file.getLineAndCharacterOfPosition(node.getStart(file)).line + 1;
 }

@@ -25,7 +25,7 @@ export default class TallyReporter {
     const tallyFile = process.env['UNDERMOON_TEST_TALLY'];
     if (tallyFile) appendFileSync(tallyFile, `${passed} ${failed} ${skipped}\n`);
     const skips = skipped > 0 ? `, ${skipped} skipped` : '';
-    // The default reporter still has its own summary to print, so this waits for the very end.
+    // Print on exit, so that this line follows the default reporter's summary.
     process.on('exit', () => console.log(`${passed} passed, ${failed} failed${skips}`));
   }
 }

@@ -1,6 +1,6 @@
 import ts from 'typescript';
 import { problem, type Problem } from './problem.ts';
-import { lineOf, parseTypeScript, walk } from './syntax-tree.ts';
+import { getLine, parseTypeScript, walk } from './syntax-tree.ts';
 
 const MESSAGE = 'sleeps: await the event that the test is about';
 
@@ -8,7 +8,7 @@ const MESSAGE = 'sleeps: await the event that the test is about';
 export function checkTestSleeps(path: string, source: string): Problem[] {
   const problems: Problem[] = [];
   walk(parseTypeScript(path, source), (node) => {
-    if (isTimersImport(node) || isSleep(node)) problems.push(problem(path, MESSAGE, lineOf(node)));
+    if (isTimersImport(node) || isSleep(node)) problems.push(problem(path, MESSAGE, getLine(node)));
   });
   return problems;
 }
@@ -20,7 +20,7 @@ function isTimersImport(node: ts.Node): boolean {
   );
 }
 
-/** `new Promise((resolve) => setTimeout(resolve, …))`, in any spelling that hands the first parameter to a timer. */
+/** Matches `new Promise((resolve) => setTimeout(resolve, …))`, whatever the parameter is named. */
 function isSleep(node: ts.Node): boolean {
   if (!ts.isNewExpression(node) || node.expression.getText() !== 'Promise') return false;
   const executor = node.arguments?.[0];

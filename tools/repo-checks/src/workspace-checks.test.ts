@@ -29,7 +29,7 @@ function member(folder: string, name: string, manifest: Manifest = {}): Member {
 }
 
 describe('checkManifests', () => {
-  it('accepts whole manifests', () => {
+  it('accepts complete manifests', () => {
     const tool = member('tools', 'bench', { private: true, version: '0.0.0' });
     expect(checkManifests([member('packages', 'resp'), member('apps', 'undermoon'), tool])).toEqual(
       [],
@@ -90,7 +90,7 @@ const all = [
   member('tools', 'bench'),
 ];
 
-/** The graph where one member has these dependencies, and nobody else has any. */
+/** Checks a graph in which only this member has dependencies. */
 function graphWith(folder: string, name: string, manifest: Manifest): string[] {
   const members = all.map((each) =>
     each.folder === folder && each.name === name ? member(folder, name, manifest) : each,
@@ -146,9 +146,9 @@ describe('checkPackageGraph', () => {
       { devDependencies: { '@undermoon/testkit': 'workspace:*' } },
     ],
     ['another tool', 'tools', 'bench', { dependencies: { '@undermoon/testkit': 'workspace:*' } }],
-  ])('refuses %s', (_what, folder, name, manifest) => {
+  ])('rejects %s', (_what, folder, name, manifest) => {
     if (folder === 'tools') {
-      // testkit is open to every member's tests, so only a run-time dependency is refused.
+      // Any member's tests may use testkit, so only a runtime dependency on it is rejected.
       expect(graphWith(folder, name, { devDependencies: manifest.dependencies ?? {} })).toEqual([]);
     }
     expect(graphWith(folder, name, manifest)).toHaveLength(1);
@@ -163,7 +163,7 @@ describe('checkPackageGraph', () => {
 });
 
 describe('checkImportTable', () => {
-  it('refuses a row that imports its own level or one above', () => {
+  it('rejects an import of the same or a higher level', () => {
     const packages = { ...table.packages, slots: { level: 0, imports: ['resp'] } };
     expect(checkImportTable('t.json', { ...table, packages }).map(renderProblem)).toEqual([
       't.json: slots imports resp, which is not on a lower level',
@@ -173,7 +173,7 @@ describe('checkImportTable', () => {
 });
 
 describe('checkFolders', () => {
-  it('finds a folder without a place, and a place without a folder', () => {
+  it('finds an unlisted folder and a listed folder that does not exist', () => {
     const slots = { level: 0, imports: [], folders: ['index.ts', 'core/math', 'core'] };
     const packages = { ...table.packages, slots };
     const check = (...files: string[]): string[] =>
@@ -185,10 +185,10 @@ describe('checkFolders', () => {
     const whole = ['slots/src/index.ts', 'slots/src/core/a.ts', 'slots/src/core/math/b.ts'];
     expect(check(...whole, 'resp/src/new/a.ts')).toEqual([]);
     expect(check(...whole, 'slots/src/new/a.ts')).toEqual([
-      't.json: the folders of slots have no place for new',
+      't.json: the folder list of slots is missing new',
     ]);
     expect(check(...whole.slice(0, 2))).toEqual([
-      't.json: the folders of slots name core/math, which has no sources',
+      't.json: the folder list of slots includes core/math, which has no sources',
     ]);
   });
 });

@@ -1,5 +1,5 @@
-// Texts that say the same thing in two places, held together.
-import { readFileSync } from 'node:fs';
+// Keeps duplicated documentation in sync.
+import { readdirSync, readFileSync } from 'node:fs';
 import path from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { firstTypeScriptBlock } from '../src/readme-example.ts';
@@ -8,9 +8,43 @@ const root = path.join(import.meta.dirname, '../../..');
 const read = (file: string): string => readFileSync(path.join(root, file), 'utf8');
 
 describe('README.md', () => {
-  it('shows the example that the tests of proxy-core run', () => {
+  it('shows the example that the tests of local-cluster run', () => {
     expect(firstTypeScriptBlock(read('README.md'))).toBe(
-      firstTypeScriptBlock(read('packages/proxy-core/README.md')),
+      firstTypeScriptBlock(read('packages/local-cluster/README.md')),
     );
+  });
+});
+
+/** Concatenates `packages/<name>/src` and `apps/<name>/src`, without tests and comment lines. */
+function readProductSource(): string {
+  return ['packages', 'apps']
+    .flatMap((group) =>
+      readdirSync(path.join(root, group), { withFileTypes: true })
+        .filter((entry) => entry.isDirectory())
+        .map(({ name }) => path.join(group, name, 'src')),
+    )
+    .flatMap((directory) =>
+      readdirSync(path.join(root, directory), { recursive: true, encoding: 'utf8' })
+        .filter((file) => file.endsWith('.ts') && !file.endsWith('.test.ts'))
+        .map((file) => read(path.join(directory, file))),
+    )
+    .join('\n')
+    .replaceAll(/^ *(?:\/\/|\/?\*).*$/gm, '');
+}
+
+describe('docs/operations/troubleshooting.md', () => {
+  const headings = read('docs/operations/troubleshooting.md').match(/^### .*$/gm) ?? [];
+
+  it('has one message in backticks as the heading of each entry', () => {
+    expect(headings).not.toEqual([]);
+    expect(headings.filter((heading) => !/^### `[^`]+`$/.test(heading))).toEqual([]);
+  });
+
+  it('quotes only messages that occur in the product source', () => {
+    const source = readProductSource();
+    const fragments = headings
+      .flatMap((heading) => heading.slice('### `'.length, -1).split('…'))
+      .map((fragment) => fragment.trim());
+    expect(fragments.filter((fragment) => !source.includes(fragment))).toEqual([]);
   });
 });

@@ -1,5 +1,5 @@
-// Every rule of .dependency-cruiser.cjs, by a made-up workspace in which every member imports every other: what
-// dependency-cruiser finds there has to be exactly what import-table.json does not allow.
+// Tests every rule in .dependency-cruiser.cjs on a generated workspace in which each member imports all others. The
+// violations must be exactly the imports that import-table.json forbids.
 import { execFileSync, spawnSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
@@ -39,7 +39,7 @@ const folders = ['packages', 'apps', 'tools'] as const;
 const members = folders.flatMap((folder) =>
   Object.keys(table[folder]).map((name) => `${folder}/${name}`),
 );
-const specifierOf = (member: string): string => `@undermoon/${member.split('/')[1]}`;
+const toSpecifier = (member: string): string => `@undermoon/${member.split('/')[1]}`;
 const layered = Object.entries(table.packages).flatMap(([name, row]) =>
   row.folders === undefined ? [] : [{ name, places: row.folders }],
 );
@@ -47,12 +47,12 @@ const externals = Object.keys(table.external);
 const imports = (specifiers: readonly string[]): string =>
   specifiers.map((specifier) => `import '${specifier}';\n`).join('');
 
-/** A file in a place of a package: the place itself, or one in that folder. */
+/** Returns a file path for a layer, which is either a file or a folder. */
 function fileIn(name: string, place: string): string {
   return `packages/${name}/src/${place.endsWith('.ts') ? place : `${place}/all-folders.ts`}`;
 }
 
-/** In every place but the first a file that needs a type of every other place. */
+/** Writes a file that imports a type from all other layers into each layer but the first. */
 function writeLayers({ name, places }: (typeof layered)[number]): void {
   for (const place of places.slice(1)) {
     const file = fileIn(name, place);
@@ -69,7 +69,7 @@ beforeAll(() => {
   root = mkdtempSync(path.join(import.meta.dirname, '.import-rules-'));
   write('tsconfig.base.json', readFileSync(path.join(repository, 'tsconfig.base.json'), 'utf8'));
   for (const member of members) {
-    addPackage(specifierOf(member), member, {
+    addPackage(toSpecifier(member), member, {
       '.': { '@undermoon/source': './src/index.ts', default: './dist/index.js' },
       './client': {
         '@undermoon/source': './src/client/index.ts',
@@ -88,12 +88,12 @@ beforeAll(() => {
   }
   for (const member of members) {
     const others = members.filter((other) => other !== member);
-    write(`${member}/src/all.ts`, imports([...others.map(specifierOf), ...externals, 'left-pad']));
+    write(`${member}/src/all.ts`, imports([...others.map(toSpecifier), ...externals, 'left-pad']));
     write(
       `${member}/src/client-only.ts`,
-      imports(others.map((other) => `${specifierOf(other)}/client`)),
+      imports(others.map((other) => `${toSpecifier(other)}/client`)),
     );
-    write(`${member}/src/all.test.ts`, imports(others.map(specifierOf)));
+    write(`${member}/src/all.test.ts`, imports(others.map(toSpecifier)));
   }
   layered.forEach(writeLayers);
   write('packages/local-cluster/src/smoke-test.ts', imports(['ioredis']));
@@ -123,8 +123,8 @@ beforeAll(() => {
 
 afterAll(() => rmSync(root, { recursive: true }));
 
-/** Folder and name of every member that one file was caught importing under one rule. */
-function caught(rule: string, from: string): string[] {
+/** Returns the members whose import by `from` violates `rule`. */
+function findViolations(rule: string, from: string): string[] {
   return violations
     .filter((violation) => violation.rule.name === rule && violation.from === from)
     .map(({ to }) => to.split('/').slice(0, 2).join('/'))
@@ -150,11 +150,11 @@ function allowedFor(member: string, isClientOnly: boolean): Set<string> {
 describe.each(members)('%s', (member) => {
   const others = members.filter((other) => other !== member);
 
-  it('is caught importing what its row does not name, and nothing else', () => {
+  it('may import exactly what its row lists', () => {
     const expected = (isClientOnly: boolean): string[] =>
       others.filter((other) => !allowedFor(member, isClientOnly).has(other)).toSorted();
-    expect(caught(member, `${member}/src/all.ts`)).toEqual(expected(false));
-    expect(caught(member, `${member}/src/client-only.ts`)).toEqual(expected(true));
+    expect(findViolations(member, `${member}/src/all.ts`)).toEqual(expected(false));
+    expect(findViolations(member, `${member}/src/client-only.ts`)).toEqual(expected(true));
   });
 
   it('may use testkit in its tests, unless testkit uses it', () => {
@@ -163,28 +163,25 @@ describe.each(members)('%s', (member) => {
       (name) => `packages/${name}` === member,
     );
     if (!isUnderTestkit) allowed.add('tools/testkit');
-    expect(caught(`${member} tests`, `${member}/src/all.test.ts`)).toEqual(
+    expect(findViolations(`${member} tests`, `${member}/src/all.test.ts`)).toEqual(
       others.filter((other) => !allowed.has(other)).toSorted(),
     );
   });
 });
 
 describe.each(layered)('folders of $name', ({ name, places }) => {
-  it.each(places.slice(1))(
-    '%s is caught importing what stands above it, and nothing else',
-    (place) => {
-      const found = violations
-        .filter(({ rule }) => rule.name.startsWith(`folders of ${name}: `))
-        .filter(({ from }) => from === fileIn(name, place))
-        .map(({ to }) => to);
-      const above = places.slice(0, places.indexOf(place)).map((other) => fileIn(name, other));
-      expect(found.toSorted()).toEqual(above.toSorted());
-    },
-  );
+  it.each(places.slice(1))('%s may import only lower layers', (place) => {
+    const found = violations
+      .filter(({ rule }) => rule.name.startsWith(`folders of ${name}: `))
+      .filter(({ from }) => from === fileIn(name, place))
+      .map(({ to }) => to);
+    const above = places.slice(0, places.indexOf(place)).map((other) => fileIn(name, other));
+    expect(found.toSorted()).toEqual(above.toSorted());
+  });
 });
 
 describe.each(externals)('external package %s', (name) => {
-  it('is caught wherever the table does not let it in', () => {
+  it('may be imported only where the table allows', () => {
     const expected = members
       .map((member) => `${member}/src/all.ts`)
       .filter((file) => !table.external[name]?.some((importer) => new RegExp(importer).test(file)));
@@ -195,7 +192,7 @@ describe.each(externals)('external package %s', (name) => {
   });
 });
 
-describe('rules for all', () => {
+describe('global rules', () => {
   it.each([
     ['external unlisted', 'packages/resp/src/all.ts', 'node_modules/left-pad/index.js'],
     ['no-circular', 'packages/slots/src/shell/b.ts', 'packages/slots/src/shell/c.ts'],
@@ -209,7 +206,7 @@ describe('rules for all', () => {
     );
   });
 
-  it('has no rule that was not seen to fail here', () => {
+  it('exercises every rule', () => {
     const printed = execFileSync(
       process.execPath,
       [

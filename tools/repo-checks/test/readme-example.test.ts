@@ -29,27 +29,27 @@ describe('runReadmeExample', () => {
     expect(await readdir(path.join(packageDir, 'test'))).toEqual([]);
   });
 
-  it('fails as the example fails, and removes its file', async () => {
+  it('rejects if the example throws, and removes its file', async () => {
     await expect(
       runExample(`import assert from 'node:assert/strict';\nassert.equal(1 as number, 2);`),
     ).rejects.toThrow(/Expected values to be strictly equal/);
     expect(await readdir(path.join(packageDir, 'test'))).toEqual([]);
   });
 
-  it('runs the text of now, not one it has seen before', async () => {
+  it('runs the current text instead of a cached module', async () => {
     await runExample(`globalThis.readmeExampleRan = 'first';`);
     await runExample(`globalThis.readmeExampleRan = 'second';`);
     expect((globalThis as { readmeExampleRan?: string }).readmeExampleRan).toBe('second');
   });
 
-  it('refuses a README without an example', async () => {
+  it('rejects a README without an example', async () => {
     await writeFile(path.join(packageDir, 'README.md'), '# A\n');
     await expect(runReadmeExample(packageDir)).rejects.toThrow(/README\.md has no ```ts block/);
   });
 });
 
 describe('firstTypeScriptBlock', () => {
-  it('takes the first of several, whatever the line ends', () => {
+  it('returns the first block, with either line ending', () => {
     expect(firstTypeScriptBlock('```ts\r\na;\r\nb;\r\n```\r\n```ts\nc;\n```\n')).toBe('a;\nb;\n');
   });
 

@@ -7,12 +7,12 @@ import { findProgram } from './find-program.ts';
 
 const run = promisify(execFile);
 
-/** The openssl program in PATH, or null. */
+/** Returns the path of `openssl`, or `null` if it is not in PATH. */
 export function findOpenssl(): string | null {
   return findProgram('openssl');
 }
 
-/** A certificate and its key, as files and in PEM. */
+/** A certificate and its private key, as file paths and as PEM text. */
 export interface IssuedCertificate {
   readonly certFile: string;
   readonly keyFile: string;
@@ -20,21 +20,21 @@ export interface IssuedCertificate {
   readonly key: string;
 }
 
-/** An authority of its own, for tests. */
+/** A temporary certificate authority. */
 export interface TestAuthority {
   readonly caFile: string;
   readonly ca: string;
-  /** A certificate for 127.0.0.1 that servers and clients can use. */
+  /** Issues a server and client certificate for 127.0.0.1. */
   issue(name: string): Promise<IssuedCertificate>;
-  /** The arguments with which a Redis server also speaks TLS at this port, and wants no certificate of its clients. */
+  /** Returns the Redis server arguments that enable TLS on `port`, without client authentication. */
   redisArguments(port: number): Promise<readonly string[]>;
   [Symbol.asyncDispose](): Promise<void>;
 }
 
-/** Makes an authority. Throws where there is no openssl. */
+/** Creates a certificate authority. Throws if `openssl` is not in PATH. */
 export async function createAuthority(): Promise<TestAuthority> {
   const openssl = findOpenssl();
-  if (openssl === null) throw new Error('there is no openssl in PATH');
+  if (openssl === null) throw new Error('openssl not found in PATH');
   const directory = await mkdtemp(path.join(tmpdir(), 'undermoon-ca-'));
   const at = (name: string): string => path.join(directory, name);
   const newKey = ['-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:prime256v1', '-nodes'];

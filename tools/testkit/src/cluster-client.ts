@@ -1,5 +1,5 @@
 import { setTimeout as wait } from 'node:timers/promises';
-import { encodeCommand, type RespValue, textOf } from '@undermoon/resp';
+import { encodeCommand, type RespValue, getReplyText } from '@undermoon/resp';
 import { RawClient } from './raw-client.ts';
 import { within } from './until.ts';
 
@@ -76,8 +76,8 @@ export class ClusterClient {
   /** Like `command`, with the interface of stock clients: replies are text, and error replies throw. */
   async send(_key: string, args: readonly string[]): Promise<unknown> {
     const reply = await this.command(...args);
-    if (reply.type === 'array') return reply.items.map(textOf);
-    if (reply.type !== 'error') return textOf(reply);
+    if (reply.type === 'array') return reply.items.map(getReplyText);
+    if (reply.type !== 'error') return getReplyText(reply);
     this.#useNextSeed();
     throw new CommandError('ERROR_REPLY', reply.value, !NOT_EXECUTED.test(reply.value));
   }

@@ -17,8 +17,8 @@ const READY_POLL_MS = 100;
 const LOG_CHARS = 2000;
 
 /**
- * The folder with Kubernetes' programs: the one that KUBEBUILDER_ASSETS names, as others do it, or that of
- * `kube-apiserver` in PATH. Null without them, and without an etcd.
+ * Finds the directory of the Kubernetes binaries, from KUBEBUILDER_ASSETS or from `kube-apiserver` in PATH.
+ * @returns The directory, or `null` if Kubernetes or etcd is not installed.
  */
 export function findKubernetes(): string | null {
   if (findEtcd() === null) return null;
@@ -28,35 +28,34 @@ export function findKubernetes(): string | null {
   return program === null ? null : path.dirname(program);
 }
 
-/** What else to start. */
 export interface ControlPlaneOptions {
-  /** Whether pods get nodes. Default false: there are none. */
+  /** Also starts kube-scheduler, which is only useful with nodes. Default false. */
   readonly hasScheduler?: boolean;
 }
 
-/** A real control plane of Kubernetes without nodes: what is wanted is there, and no pod ever runs. */
+/** A real Kubernetes control plane without nodes. Objects are stored and reconciled, but no pod runs. */
 export interface ControlPlane {
   /** `https://127.0.0.1:port`. */
   readonly server: string;
-  /** Of somebody who may do everything. */
+  /** Bearer token of a cluster administrator. */
   readonly token: string;
-  /** Certificate of the server's authority, in PEM. */
+  /** CA certificate of the API server, in PEM format. */
   readonly ca: string;
-  /** The same as a file for `kubectl` and `helm`. */
+  /** Path of a kubeconfig file for `kubectl` and `helm`. */
   readonly kubeconfig: string;
   [Symbol.asyncDispose](): Promise<void>;
 }
 
 /**
- * Starts an API server on an etcd of its own, and a controller manager. Resolves when pods can be made. Throws when
- * there are no such programs.
+ * Starts etcd, an API server and a controller manager, and waits until pods can be created. Throws if the binaries
+ * are not installed.
  */
 export async function startControlPlane({
   hasScheduler = false,
 }: ControlPlaneOptions = {}): Promise<ControlPlane> {
   const programs = findKubernetes();
   if (programs === null) {
-    throw new Error('there is no Kubernetes: set KUBEBUILDER_ASSETS to a folder with its programs');
+    throw new Error('Kubernetes not found: set KUBEBUILDER_ASSETS to its bin directory');
   }
   const folder = await mkdtemp(path.join(tmpdir(), 'undermoon-kubernetes-'));
   const etcd = await startEtcd();
@@ -74,7 +73,7 @@ export async function startControlPlane({
   try {
     const access = await startServer(start, folder, etcd.endpoints.join(','));
     const [port = 0] = await freePorts(1);
-    if (hasScheduler) start('kube-scheduler', flagsOf(access.kubeconfig, folder, port));
+    if (hasScheduler) start('kube-scheduler', buildComponentFlags(access.kubeconfig, folder, port));
     return { ...access, [Symbol.asyncDispose]: dispose };
   } catch (error) {
     await dispose();
@@ -101,7 +100,7 @@ async function startServer(
     'etcd-servers': etcd,
     'bind-address': '127.0.0.1',
     'secure-port': String(port),
-    // It is where pods would reach it, and must not be a loopback address.
+    // Pods use this address. The API server rejects a loopback address here.
     'advertise-address': '10.245.0.1',
     'cert-dir': folder,
     'token-auth-file': tokenFile,
@@ -114,22 +113,22 @@ async function startServer(
   });
   await apiserver.untilOk(`${server}/readyz`, token);
 
-  // What signed its certificate comes second in the file.
+  // The CA certificate is the second one in the file.
   const certificates = await readFile(path.join(folder, 'apiserver.crt'), 'utf8');
   const ca = certificates.slice(certificates.indexOf('-----BEGIN', 1));
   const kubeconfig = path.join(folder, 'kubeconfig');
-  await writeFile(kubeconfig, kubeconfigOf(server, ca, token));
+  await writeFile(kubeconfig, buildKubeconfig(server, ca, token));
   const manager = start('kube-controller-manager', {
-    ...flagsOf(kubeconfig, folder, managerPort),
+    ...buildComponentFlags(kubeconfig, folder, managerPort),
     'service-account-private-key-file': keyFile,
   });
-  // Pods are refused until it has made their namespace's account.
+  // Pods are rejected until the controller manager has created the default service account.
   await manager.untilOk(`${server}/api/v1/namespaces/default/serviceaccounts/default`, token);
   return { server, token, ca, kubeconfig };
 }
 
-/** Of a program that works for the API server. */
-const flagsOf = (
+/** Builds the flags shared by the scheduler and the controller manager. */
+const buildComponentFlags = (
   kubeconfig: string,
   folder: string,
   port: number,
@@ -141,8 +140,8 @@ const flagsOf = (
   'cert-dir': folder,
 });
 
-function kubeconfigOf(server: string, ca: string, token: string): string {
-  // YAML takes JSON.
+function buildKubeconfig(server: string, ca: string, token: string): string {
+  // JSON is valid YAML.
   return JSON.stringify({
     apiVersion: 'v1',
     kind: 'Config',
@@ -172,13 +171,13 @@ class ControlProcess {
     this.#forget = onProcessExit(() => this.#child.kill('SIGKILL'));
   }
 
-  /** Waits until the API server answers a path with 200. */
+  /** Polls `url` until it responds with 200. Throws if this process exits first. */
   async untilOk(url: string, token: string): Promise<void> {
-    const giveUpAt = performance.now() + READY_MS_MAX;
-    while ((await statusOf(url, token)) !== 200) {
-      if (this.#child.exitCode !== null || performance.now() > giveUpAt) {
+    const deadline = performance.now() + READY_MS_MAX;
+    while ((await fetchStatusCode(url, token)) !== 200) {
+      if (this.#child.exitCode !== null || performance.now() > deadline) {
         const log = await readFile(this.#logFile, 'utf8');
-        throw new Error(`${url} does not answer with 200: ${log.slice(-LOG_CHARS)}`);
+        throw new Error(`${url} did not respond with 200: ${log.slice(-LOG_CHARS)}`);
       }
       await delay(READY_POLL_MS);
     }
@@ -192,16 +191,16 @@ class ControlProcess {
   }
 }
 
-/** 0: nobody answers. */
-function statusOf(url: string, token: string): Promise<number> {
+/** Returns the HTTP status, or 0 if the request fails. */
+function fetchStatusCode(url: string, token: string): Promise<number> {
   return new Promise((resolve) => {
-    // Its certificate is made when it starts, so there is nothing to check it against yet.
+    // The server generates its certificate at startup, so there is no CA to verify it against yet.
     const options = { rejectUnauthorized: false, headers: { authorization: `Bearer ${token}` } };
-    const asked = request(url, options, (response) => {
+    const req = request(url, options, (response) => {
       response.resume();
       resolve(response.statusCode ?? 0);
     });
-    asked.on('error', () => resolve(0));
-    asked.end();
+    req.on('error', () => resolve(0));
+    req.end();
   });
 }

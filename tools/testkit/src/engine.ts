@@ -1,16 +1,16 @@
 import path from 'node:path';
 import { isExecutable } from './find-program.ts';
 
-// Debian's redis-tools ships the server under the name of its RDB checker: one binary that looks at argv[0].
+// Debian's redis-tools ships the server as redis-check-rdb. It is the same binary, and argv[0] selects the mode.
 const ENGINE_NAMES = ['redis-server', 'valkey-server', 'redis-check-rdb', 'valkey-check-rdb'];
 
-/** A program that is a Redis server when it is started under the name `argv0`. */
+/** A binary that runs as a Redis server when it is started with `argv0`. */
 export interface Engine {
   readonly path: string;
   readonly argv0: string;
 }
 
-/** The server to test with: $UNDERMOON_ENGINE, or the first of the known ones in $PATH. */
+/** Finds the server to test with: $UNDERMOON_ENGINE, or the first known binary in $PATH. Throws if there is none. */
 export function findEngine(env: NodeJS.ProcessEnv = process.env): Engine {
   if (env['UNDERMOON_ENGINE']) return engineAt(env['UNDERMOON_ENGINE']);
   const directories = (env['PATH'] ?? '')
@@ -27,7 +27,7 @@ export function findEngine(env: NodeJS.ProcessEnv = process.env): Engine {
   );
 }
 
-/** The engine at a known path, started under the name that makes it a server. */
+/** Describes the binary at `enginePath`, with the `argv0` that runs it as a server. */
 export function engineAt(enginePath: string): Engine {
   const isChecker = /-check-(rdb|aof)$/.test(path.basename(enginePath));
   return { path: enginePath, argv0: isChecker ? 'redis-server' : enginePath };

@@ -10,12 +10,12 @@ import { type FaultRelay, startFaultRelay } from './fault-relay.ts';
 import { findProgram, isExecutable } from './find-program.ts';
 import { freePorts } from './free-port.ts';
 
-// Where tools/bootstrap unpacks it.
+// Installed by tools/bootstrap.
 const FETCHED = fileURLToPath(new URL('../../../.tools/etcd/usr/bin/etcd', import.meta.url));
 const READY_MS_MAX = 20_000;
 const READY_POLL_MS = 25;
 
-/** The etcd program: the one that UNDERMOON_ETCD names, one in PATH, or the one in .tools; else null. */
+/** Finds etcd through UNDERMOON_ETCD, PATH or .tools, in that order. Returns `null` if it is not installed. */
 export function findEtcd(): string | null {
   const named = process.env['UNDERMOON_ETCD'];
   if (named !== undefined && named !== '') return named;
@@ -25,12 +25,12 @@ export function findEtcd(): string | null {
 /** An etcd cluster of real processes on loopback, each member behind a fault relay. */
 export interface EtcdCluster {
   readonly members: readonly EtcdMember[];
-  /** The members' URLs by way of their relays. */
+  /** Client URLs of the members, through their relays. */
   readonly endpoints: readonly string[];
   [Symbol.asyncDispose](): Promise<void>;
 }
 
-/** Files of certificates that members present, and whether they ask clients for one. */
+/** TLS files of the members, and whether client certificates are required. */
 export interface EtcdTlsFiles {
   readonly caFile: string;
   readonly certFile: string;
@@ -38,10 +38,10 @@ export interface EtcdTlsFiles {
   readonly asksClients: boolean;
 }
 
-/** Starts `size` members and waits until they serve. Throws when there is no etcd. */
+/** Starts `size` members and waits until they are healthy. Throws if etcd is not installed. */
 export async function startEtcd(size = 1, tls: EtcdTlsFiles | null = null): Promise<EtcdCluster> {
   const program = findEtcd();
-  if (program === null) throw new Error('there is no etcd: set UNDERMOON_ETCD to one');
+  if (program === null) throw new Error('etcd not found: set UNDERMOON_ETCD to its path');
   const ports = await freePorts(3 * size);
   const names = Array.from({ length: size }, (_, index) => `m${index}`);
   const peerUrl = (index: number): string => `http://127.0.0.1:${ports[3 * index + 1] ?? 0}`;
@@ -91,19 +91,19 @@ export class EtcdMember {
     this.relay = relay;
   }
 
-  /** Its URL by way of its relay. */
+  /** Client URL, through the relay. */
   get endpoint(): string {
     return `${this.#options.tls === null ? 'http' : 'https'}://${this.relay.address}`;
   }
 
-  /** Where the other members reach it. */
+  /** URL that the other members connect to. */
   get peerUrl(): string {
     return this.#options.peerUrl;
   }
 
   /**
-   * Starts the process (again), with the data that it had. Resolves when it serves. One that is `added` joins members
-   * that run already, which have been told of it.
+   * Starts or restarts the process with its existing data, and waits until it is healthy. With `added`, it joins a
+   * running cluster to which it has already been added as a member.
    */
   async start({ added = false }: { readonly added?: boolean } = {}): Promise<void> {
     const { program, name, port, healthPort, peerUrl, cluster, directory, tls } = this.#options;
@@ -119,23 +119,23 @@ export class EtcdMember {
       'initial-cluster': cluster,
       'initial-cluster-state': added ? 'existing' : 'new',
       'listen-metrics-urls': healthUrl,
-      ...tlsFlagsOf(tls),
+      ...buildTlsFlags(tls),
       'log-level': 'error',
     };
     const argv = Object.entries(flags).map(([flag, value]) => `--${flag}=${value}`);
     const child = spawn(program, argv, { stdio: 'ignore' });
     this.#child = child;
     this.#forget = onProcessExit(() => child.kill('SIGKILL'));
-    const giveUpAt = performance.now() + READY_MS_MAX;
+    const deadline = performance.now() + READY_MS_MAX;
     while (!(await isHealthy(healthUrl))) {
-      if (child.exitCode !== null || performance.now() > giveUpAt) {
-        throw new Error(`etcd ${name} does not serve (exit code ${child.exitCode})`);
+      if (child.exitCode !== null || performance.now() > deadline) {
+        throw new Error(`etcd ${name} did not become healthy (exit code ${child.exitCode})`);
       }
       await delay(READY_POLL_MS);
     }
   }
 
-  /** Ends the process at once; its data stays. */
+  /** Kills the process and keeps its data directory. */
   async kill(): Promise<void> {
     const child = this.#child;
     this.#child = null;
@@ -151,7 +151,7 @@ export class EtcdMember {
     this.#child?.kill(signal);
   }
 
-  /** Removes all data of a member that does not run. */
+  /** Deletes the data directory. The member must be stopped. */
   async wipe(): Promise<void> {
     await rm(path.join(this.#options.directory, 'data'), { recursive: true, force: true });
   }
@@ -163,7 +163,7 @@ export class EtcdMember {
   }
 }
 
-function tlsFlagsOf(tls: EtcdTlsFiles | null): Record<string, string> {
+function buildTlsFlags(tls: EtcdTlsFiles | null): Record<string, string> {
   if (tls === null) return {};
   const { caFile, certFile, keyFile, asksClients } = tls;
   return {

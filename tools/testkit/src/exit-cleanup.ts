@@ -1,10 +1,10 @@
-/** Undoes one thing. Must be synchronous: it runs while the process is exiting. */
+/** Must be synchronous, because it runs while the process is exiting. */
 export type Cleanup = () => void;
 
 const cleanups = new Set<Cleanup>();
 let isInstalled = false;
 
-/** Runs `cleanup` when this process exits or is told to by a signal. Returns a function that takes that back. */
+/** Runs `cleanup` on exit, SIGTERM, SIGINT or SIGHUP. Returns a function that unregisters it. */
 export function onProcessExit(cleanup: Cleanup): () => void {
   if (!isInstalled) install();
   cleanups.add(cleanup);
@@ -14,7 +14,7 @@ export function onProcessExit(cleanup: Cleanup): () => void {
 function install(): void {
   isInstalled = true;
   process.on('exit', runCleanups);
-  // A test runner stops its workers with SIGTERM, after which no 'exit' event comes by itself.
+  // Test runners stop their workers with SIGTERM, which does not emit 'exit'.
   for (const signal of ['SIGTERM', 'SIGINT', 'SIGHUP'] as const) {
     process.once(signal, () => {
       runCleanups();

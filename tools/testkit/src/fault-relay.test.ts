@@ -1,4 +1,4 @@
-import { textOf } from '@undermoon/resp';
+import { getReplyText } from '@undermoon/resp';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { startFaultRelay } from './fault-relay.ts';
 import { RawClient } from './raw-client.ts';
@@ -12,62 +12,62 @@ beforeAll(async () => {
 afterAll(() => redis.stop());
 
 describe('FaultRelay', () => {
-  it('passes bytes on in both directions', async () => {
+  it('forwards bytes in both directions', async () => {
     await using relay = await startFaultRelay({ target: redis });
     await using client = await RawClient.connect(relay.address);
     const value = 'x'.repeat(3_000_000);
-    expect(textOf(await client.command('SET', 'big', value))).toBe('OK');
-    expect(textOf(await client.command('GET', 'big'))).toBe(value);
+    expect(getReplyText(await client.command('SET', 'big', value))).toBe('OK');
+    expect(getReplyText(await client.command('GET', 'big'))).toBe(value);
     expect(relay.passedBytes.up).toBeGreaterThan(value.length);
     expect(relay.passedBytes.down).toBeGreaterThan(value.length);
     expect(relay.connectionCount).toBe(1);
   });
 
-  it('passes the end of a connection on', async () => {
+  it('forwards the end of a connection', async () => {
     await using relay = await startFaultRelay({ target: redis });
     await using client = await RawClient.connect(relay.address);
-    expect(textOf(await client.command('QUIT'))).toBe('OK');
+    expect(getReplyText(await client.command('QUIT'))).toBe('OK');
     await client.closed;
     await expect.poll(() => relay.connectionCount).toBe(0);
   });
 
-  it('cuts what is there and accepts what comes', async () => {
+  it('cuts existing connections and accepts new ones', async () => {
     await using relay = await startFaultRelay({ target: redis });
     await using client = await RawClient.connect(relay.address);
     await client.command('PING');
     relay.cut();
     await expect(client.command('PING')).rejects.toThrow();
     await using next = await RawClient.connect(relay.address);
-    expect(textOf(await next.command('PING'))).toBe('PONG');
+    expect(getReplyText(await next.command('PING'))).toBe('PONG');
     expect(relay.acceptedCount).toBe(2);
   });
 
-  it('refuses new connections while told to', async () => {
+  it('refuses new connections on request', async () => {
     await using relay = await startFaultRelay({ target: redis });
     relay.refuse(true);
-    // The reset may come before or after the client sees itself connected.
+    // The reset may arrive before or after the client's 'connect' event.
     await expect(
       RawClient.connect(relay.address).then((client) => client.command('PING')),
     ).rejects.toThrow();
     relay.refuse(false);
     await using client = await RawClient.connect(relay.address);
-    expect(textOf(await client.command('PING'))).toBe('PONG');
+    expect(getReplyText(await client.command('PING'))).toBe('PONG');
   });
 
-  it('freezes and thaws without losing or turning a byte', async () => {
+  it('freezes and thaws without losing or reordering bytes', async () => {
     await using relay = await startFaultRelay({ target: redis });
     await using client = await RawClient.connect(relay.address);
     await client.command('SET', 'frozen', '0');
     relay.freeze(['up']);
     const late = [client.command('APPEND', 'frozen', '1'), client.command('APPEND', 'frozen', '2')];
     await using direct = await RawClient.connect(redis);
-    expect(textOf(await direct.command('GET', 'frozen'))).toBe('0');
+    expect(getReplyText(await direct.command('GET', 'frozen'))).toBe('0');
     relay.thaw();
     await Promise.all(late);
-    expect(textOf(await direct.command('GET', 'frozen'))).toBe('012');
+    expect(getReplyText(await direct.command('GET', 'frozen'))).toBe('012');
   });
 
-  it('delays, and keeps the order', async () => {
+  it('delays bytes without reordering them', async () => {
     await using relay = await startFaultRelay({ target: redis });
     await using client = await RawClient.connect(relay.address);
     await client.command('PING');
@@ -80,12 +80,12 @@ describe('FaultRelay', () => {
       .toBeGreaterThan(receivedBefore);
     relay.delay(0);
     const fast = client.command('ECHO', 'fast');
-    expect(textOf(await delayed)).toBe('slow');
-    expect(textOf(await fast)).toBe('fast');
+    expect(getReplyText(await delayed)).toBe('slow');
+    expect(getReplyText(await fast)).toBe('fast');
     expect(performance.now() - startedAt).toBeGreaterThanOrEqual(39);
   });
 
-  it('truncates a reply after so many bytes', async () => {
+  it('truncates a reply after the given number of bytes', async () => {
     await using relay = await startFaultRelay({ target: redis });
     await using client = await RawClient.connect(relay.address);
     relay.truncateAfter(6, 'down');
@@ -93,7 +93,7 @@ describe('FaultRelay', () => {
     expect(client.receivedBytes.toString()).toBe('$5\r\nhe');
   });
 
-  it('resets a client whose target is not there', async () => {
+  it('resets the client if the target is unreachable', async () => {
     const gone = await startRedis();
     await gone.stop();
     await using relay = await startFaultRelay({ target: { port: gone.port } });

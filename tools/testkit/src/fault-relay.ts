@@ -1,11 +1,11 @@
 import { once } from 'node:events';
 import { connect, createServer, type Server, type Socket } from 'node:net';
-import { portOf } from './free-port.ts';
+import { getPort } from './free-port.ts';
 
-/** 'up': from the client to the target; 'down': back. */
+/** `up` is from the client to the target; `down` is the reverse. */
 export type Direction = 'up' | 'down';
 
-/** What the relay delivers in place of a chunk. Chunks stay in order, whatever their delays. */
+/** Replaces a chunk in the relay. Chunks are delivered in order, regardless of their delays. */
 export interface ChunkFault {
   readonly bytes: Buffer;
   readonly delayMs?: number;
@@ -23,26 +23,29 @@ export interface FaultRelayOptions {
   readonly intercept?: () => Interceptor;
 }
 
-/** Starts a TCP relay on 127.0.0.1 that passes bytes on until it is told to misbehave. */
+/** Starts a TCP relay on 127.0.0.1. It forwards bytes unchanged until a fault is injected. */
 export async function startFaultRelay(options: FaultRelayOptions): Promise<FaultRelay> {
   const relay = new FaultRelay(options);
   await relay.listen();
   return relay;
 }
 
-/** A TCP relay whose connections can be delayed, frozen, truncated and cut. Settings hold for later connections too. */
+/**
+ * A TCP relay whose connections can be delayed, frozen, truncated and cut. Settings also apply to future
+ * connections.
+ */
 export class FaultRelay {
   readonly host = '127.0.0.1';
   port = 0;
   /** Connections accepted so far. */
   acceptedCount = 0;
-  /** Bytes taken in so far, passed on or held back. */
+  /** Bytes received so far, including those still buffered. */
   readonly receivedBytes: Record<Direction, number> = { up: 0, down: 0 };
-  /** Bytes passed on so far. */
+  /** Bytes forwarded so far. */
   readonly passedBytes: Record<Direction, number> = { up: 0, down: 0 };
   readonly delayMs: Record<Direction, number> = { up: 0, down: 0 };
   readonly isFrozen: Record<Direction, boolean> = { up: false, down: false };
-  /** Bytes still to pass before everything is cut; Infinity: no limit. */
+  /** Bytes left to forward before all connections are cut, or `Infinity` for no limit. */
   readonly budgetBytes: Record<Direction, number> = { up: Infinity, down: Infinity };
   readonly #options: FaultRelayOptions;
   readonly #server: Server;
@@ -65,37 +68,37 @@ export class FaultRelay {
   async listen(): Promise<void> {
     this.#server.listen(this.#options.port ?? 0, '127.0.0.1');
     await once(this.#server, 'listening');
-    this.port = portOf(this.#server);
+    this.port = getPort(this.#server);
   }
 
-  /** Resets every connection there is, on both sides. New ones are accepted. */
+  /** Resets both sides of every open connection. New connections are still accepted. */
   cut(): void {
     for (const pipe of this.#pipes) pipe.cut();
   }
 
-  /** Resets new connections at once, while `isRefusing`. Those there are go on. */
+  /** Resets new connections while `isRefusing` is true. Open connections are unaffected. */
   refuse(isRefusing: boolean): void {
     this.#isRefusing = isRefusing;
   }
 
-  /** Holds bytes back, keeping connections open and accepting new ones: a peer that is gone without a sign. */
+  /** Buffers bytes instead of forwarding them, but keeps accepting connections. Simulates an unresponsive peer. */
   freeze(directions: readonly Direction[] = ['up', 'down']): void {
     for (const direction of directions) this.isFrozen[direction] = true;
   }
 
-  /** Passes on what was held back, in order, and goes on as before. */
+  /** Delivers the buffered bytes in order and resumes forwarding. */
   thaw(): void {
     this.isFrozen.up = false;
     this.isFrozen.down = false;
     for (const pipe of this.#pipes) pipe.flush();
   }
 
-  /** Delivers bytes that arrive from now on `delayMs` later. Order is kept. */
+  /** Delays bytes received from now on by `delayMs`, preserving their order. */
   delay(delayMs: number, directions: readonly Direction[] = ['up', 'down']): void {
     for (const direction of directions) this.delayMs[direction] = delayMs;
   }
 
-  /** Passes `bytes` more bytes in one direction (over all connections), then cuts every connection. */
+  /** Forwards `bytes` more bytes in one direction, summed over all connections, then cuts every connection. */
   truncateAfter(bytes: number, direction: Direction): void {
     this.budgetBytes[direction] = bytes;
   }
@@ -113,7 +116,7 @@ export class FaultRelay {
     return this.close();
   }
 
-  /** How many of `bytes` may pass; cuts everything when that is not all of them. */
+  /** Deducts `bytes` from the budget and returns how many of them may be forwarded. */
   spend(direction: Direction, bytes: number): number {
     const allowed = Math.min(bytes, this.budgetBytes[direction]);
     this.budgetBytes[direction] -= allowed;
@@ -128,7 +131,7 @@ export class FaultRelay {
       return;
     }
     const { host = '127.0.0.1', port } = this.#options.target;
-    // Half-open: the end of one direction is passed on in its order, after the bytes before it.
+    // Allow half-open connections, so that a FIN is forwarded after the bytes that precede it.
     const target = connect({ host, port, allowHalfOpen: true });
     client.allowHalfOpen = true;
     const intercept = this.#options.intercept?.() ?? ((bytes: Buffer): ChunkFault => ({ bytes }));
@@ -146,18 +149,18 @@ export class FaultRelay {
   }
 }
 
-interface Held {
-  readonly chunk: ChunkFault | null; // null: the end of the stream
+interface QueuedChunk {
+  readonly chunk: ChunkFault | null; // `null` marks the end of the stream.
   readonly dueAt: number;
 }
 
-/** One direction of one connection: a queue of chunks, each with the time from which it may go. */
+/** One direction of one connection: a queue of chunks, each with its earliest delivery time. */
 class Pipe {
   readonly #relay: FaultRelay;
   readonly #direction: Direction;
   readonly #from: Socket;
   readonly #to: Socket;
-  readonly #held: Held[] = [];
+  readonly #queue: QueuedChunk[] = [];
   #timer: NodeJS.Timeout | null = null;
 
   constructor(
@@ -174,9 +177,9 @@ class Pipe {
     from.setNoDelay(true);
     from.on('data', (bytes: Buffer) => {
       relay.receivedBytes[direction] += bytes.length;
-      this.#hold(intercept(bytes, direction));
+      this.#enqueue(intercept(bytes, direction));
     });
-    from.on('end', () => this.#hold(null));
+    from.on('end', () => this.#enqueue(null));
     from.on('error', () => this.cut());
     from.on('close', (hadError) => {
       if (hadError) this.cut();
@@ -186,23 +189,23 @@ class Pipe {
 
   cut(): void {
     if (this.#timer) clearTimeout(this.#timer);
-    this.#held.length = 0;
+    this.#queue.length = 0;
     for (const socket of [this.#from, this.#to]) {
       if (!socket.destroyed) socket.resetAndDestroy();
     }
   }
 
-  /** Passes on all that is due. */
+  /** Forwards all chunks that are due. */
   flush(): void {
     if (this.#relay.isFrozen[this.#direction]) return;
-    for (let head = this.#held[0]; head !== undefined; head = this.#held[0]) {
+    for (let head = this.#queue[0]; head !== undefined; head = this.#queue[0]) {
       const waitMs = head.dueAt - performance.now();
       if (waitMs > 0) {
         this.#timer ??= setTimeout(() => this.#onTimer(), Math.ceil(waitMs));
         return;
       }
       if (this.#to.writableNeedDrain) return;
-      this.#held.shift();
+      this.#queue.shift();
       this.#pass(head.chunk);
     }
     this.#from.resume();
@@ -213,11 +216,11 @@ class Pipe {
     this.flush();
   }
 
-  #hold(chunk: ChunkFault | null): void {
+  #enqueue(chunk: ChunkFault | null): void {
     const delayMs = this.#relay.delayMs[this.#direction] + (chunk?.delayMs ?? 0);
-    this.#held.push({ chunk, dueAt: performance.now() + delayMs });
-    // What is held is bounded: the sender then meets a full window, as with a real peer that does not read.
-    if (this.#held.length > 1024) this.#from.pause();
+    this.#queue.push({ chunk, dueAt: performance.now() + delayMs });
+    // Bound the queue. The sender then sees backpressure, as with a real peer that stops reading.
+    if (this.#queue.length > 1024) this.#from.pause();
     this.flush();
   }
 

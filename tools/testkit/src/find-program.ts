@@ -2,17 +2,20 @@ import { accessSync, constants } from 'node:fs';
 import path from 'node:path';
 import { fileURLToPath } from 'node:url';
 
-// Where tools/bootstrap puts what some tests need.
+// tools/bootstrap installs optional test dependencies here.
 const FETCHED = fileURLToPath(new URL('../../../.tools/', import.meta.url));
 
-/** Where a program is in PATH; null when it is nowhere there. */
+/** Returns the path of a program, or `null` if it is not in PATH. */
 export function findProgram(name: string): string | null {
   const directories = (process.env['PATH'] ?? '').split(path.delimiter).filter(Boolean);
   const candidates = directories.map((directory) => path.join(directory, name));
   return candidates.find(isExecutable) ?? null;
 }
 
-/** A program that a variable names, one in PATH, or the one that `npm test` fetched into a folder of .tools; else null. */
+/**
+ * Finds a program through an environment variable, PATH or .tools, in that order. Returns `null` if it is not
+ * installed.
+ */
 function findFetched(variable: string, program: string, folder: string): string | null {
   const named = process.env[variable] ?? '';
   if (named !== '') return named;
@@ -20,7 +23,7 @@ function findFetched(variable: string, program: string, folder: string): string 
   return findProgram(program) ?? (isExecutable(fetched) ? fetched : null);
 }
 
-/** A Valkey server of version 9 or later. */
+/** Finds a Valkey server, version 9 or later. Returns `null` if it is not installed. */
 export const findValkey = (): string | null =>
   findFetched('UNDERMOON_VALKEY', 'valkey-server', 'valkey');
 
@@ -28,7 +31,7 @@ export const findValkey = (): string | null =>
 export const findActionlint = (): string | null =>
   findFetched('UNDERMOON_ACTIONLINT', 'actionlint', 'actionlint');
 
-/** A Redis server of version 8.8 or later. PATH is not searched, because its `redis-server` may be of any version. */
+/** Finds a Redis server, version 8.8 or later. PATH is not searched, because its `redis-server` may be any version. */
 export function findRedis8(): string | null {
   const named = process.env['UNDERMOON_REDIS8'] ?? '';
   if (named !== '') return named;
@@ -36,10 +39,9 @@ export function findRedis8(): string | null {
   return isExecutable(fetched) ? fetched : null;
 }
 
-/** Helm, of version 4. */
+/** Finds Helm 4. Returns `null` if it is not installed. */
 export const findHelm = (): string | null => findFetched('UNDERMOON_HELM', 'helm', 'helm');
 
-/** Whether a file can be run. */
 export function isExecutable(file: string): boolean {
   try {
     accessSync(file, constants.X_OK);

@@ -6,8 +6,8 @@ export { findKubernetes, startControlPlane } from './control-plane.ts';
 export type { ControlPlane } from './control-plane.ts';
 export { findEtcd, startEtcd } from './etcd-server.ts';
 export type { EtcdCluster, EtcdMember, EtcdTlsFiles } from './etcd-server.ts';
-export { StubRefusal } from './kubernetes-stub/object-store.ts';
-export type { ObjectStore, Place, StubEvent } from './kubernetes-stub/object-store.ts';
+export { StubApiError } from './kubernetes-stub/object-store.ts';
+export type { ObjectStore, ObjectRef, StubEvent } from './kubernetes-stub/object-store.ts';
 export { startKubernetesStub } from './kubernetes-stub/stub-server.ts';
 export type { KubernetesStub } from './kubernetes-stub/stub-server.ts';
 export { onProcessExit } from './exit-cleanup.ts';
@@ -27,19 +27,19 @@ export type { SeededRandom } from './seeded-random.ts';
 export {
   numberArgument,
   parseToolArguments,
-  refuseArguments,
+  exitWithUsage,
   SKIPPED_EXIT_CODE,
 } from './tool-arguments.ts';
 export type { NumberBounds } from './tool-arguments.ts';
 export { startScriptedPeer } from './scripted-peer.ts';
 export type { Request, ScriptedPeer, ScriptedPeerOptions, ScriptStep } from './scripted-peer.ts';
 export { installPacked, installTarballs, tryPackedServer } from './packed-command.ts';
-export type { InstalledFolder, PackedCommand, PackedSights } from './packed-command.ts';
+export type { InstalledFolder, PackedCommand, PackedServerResults } from './packed-command.ts';
 export { ProgramGroup } from './program-group.ts';
 export { startProgram } from './program.ts';
 export type { ProgramEnd, ProgramOptions, RunningProgram } from './program.ts';
-export { startOldProxy } from './old-proxy/old-proxy.ts';
-export type { OldProxy, OldProxyOptions } from './old-proxy/old-proxy.ts';
+export { startLegacyProxy } from './legacy-proxy/legacy-proxy.ts';
+export type { LegacyProxy, LegacyProxyOptions } from './legacy-proxy/legacy-proxy.ts';
 export { jumpingClock } from './jumping-clock.ts';
 export { CheckedWriter } from './checked-writer/checked-writer.ts';
 export type { WriterClient } from './checked-writer/checked-writer.ts';

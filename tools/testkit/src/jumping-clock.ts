@@ -1,7 +1,7 @@
 import type { Clock } from '@undermoon/runtime';
 import { systemClock } from '@undermoon/runtime/node';
 
-/** The system's clock, whose monotonic time is `jumpMs` ahead: as if the process had not run for so long. */
+/** Returns a system clock whose monotonic time is `jumpMs` ahead, to simulate a paused process. */
 export function jumpingClock(): Clock & { jumpMs: number } {
   const clock = {
     ...systemClock,

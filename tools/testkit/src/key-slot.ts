@@ -1,7 +1,7 @@
 /** The number of hash slots of a Redis Cluster. */
 export const SLOT_COUNT = 16_384;
 
-/** The slot of a key, computed apart from the product's own code: CRC16/XMODEM of the hash tag, modulo 16384. */
+/** Computes the slot of a key independently of the product code: CRC16/XMODEM of the hash tag, modulo 16384. */
 export function keySlot(key: string, encoding: BufferEncoding = 'utf8'): number {
   const open = key.indexOf('{');
   const close = open === -1 ? -1 : key.indexOf('}', open + 1);
@@ -19,7 +19,7 @@ export function keySlot(key: string, encoding: BufferEncoding = 'utf8'): number 
 
 let cachedTags: readonly string[] | undefined;
 
-/** One hash tag for each slot, by slot. */
+/** Returns one hash tag for each slot, indexed by slot. */
 export function slotTags(): readonly string[] {
   if (cachedTags !== undefined) return cachedTags;
   const tags: string[] = [];

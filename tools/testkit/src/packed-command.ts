@@ -7,23 +7,23 @@ import { type ProgramEnd, type RunningProgram, startProgram } from './program.ts
 
 const run = promisify(execFile);
 
-/** A folder with installed packages. It may be written to, and is removed when it is disposed of. */
+/** A temporary, writable directory with installed packages. It is removed on disposal. */
 export interface InstalledFolder {
   readonly directory: string;
-  /** What npm warned of. */
+  /** Warnings printed by `npm install`. */
   readonly warnings: string;
   [Symbol.asyncDispose](): Promise<void>;
 }
 
 /** A command that was installed from its own tarball into an otherwise empty folder. */
 export interface PackedCommand extends InstalledFolder {
-  /** The JavaScript file behind the command. */
+  /** The command's JavaScript entry point. */
   readonly file: string;
 }
 
 /**
- * Packs a command as it would be published and installs the tarball, together with those of the packages of this
- * repository that it depends on. The `dist` of each must have been built.
+ * Packs a command and its workspace dependencies as for publishing, and installs the tarballs. All of them must
+ * already be built.
  */
 export async function installPacked(
   packageDir: string,
@@ -39,8 +39,8 @@ export async function installPacked(
 }
 
 /**
- * Packs packages as they would be published and installs the tarballs into an otherwise empty folder. The `dist` of
- * each must have been built. `otherDirs` are folders of packages from elsewhere that are installed as they are.
+ * Packs built packages as for publishing and installs the tarballs into an empty directory. `otherDirs` are
+ * third-party package directories, installed without packing.
  */
 export async function installTarballs(
   packageDirs: readonly string[],
@@ -64,23 +64,26 @@ export async function installTarballs(
   }
 }
 
-/** What a command that serves shows of itself once it is installed from its tarball. */
-export interface PackedSights {
+/** Output of a server command that was installed from its tarball. */
+export interface PackedServerResults {
   readonly help: ProgramEnd;
   readonly version: ProgramEnd;
-  /** Of `--print-config`. */
+  /** Result of `--print-config`. */
   readonly config: ProgramEnd;
-  /** Its ready line. */
+  /** The first line on stdout, printed when the server is ready. */
   readonly readyLine: string;
-  /** Of a run that was asked to stop when it was ready. */
+  /** Result of sending SIGTERM once the server was ready. */
   readonly stopped: ProgramEnd;
 }
 
-/** Installs a command as `installPacked` does, runs it with each of its flags for people, and as a server. */
-export async function tryPackedServer(packageDir: string): Promise<PackedSights> {
+/**
+ * Installs a command like `installPacked`, then runs it with `--help`, `--version` and `--print-config`, and as a
+ * server.
+ */
+export async function tryPackedServer(packageDir: string): Promise<PackedServerResults> {
   await using packed = await installPacked(packageDir);
   const { directory: cwd, file } = packed;
-  const start = (words: readonly string[]): RunningProgram => startProgram(file, words, { cwd });
+  const start = (args: readonly string[]): RunningProgram => startProgram(file, args, { cwd });
   const help = await start(['--help']).ended;
   const version = await start(['--version']).ended;
   const config = await start(['--print-config']).ended;
@@ -98,7 +101,7 @@ async function commandFile(packageDir: string, directory: string): Promise<strin
   try {
     return path.resolve(path.dirname(command), await readlink(command));
   } catch (error) {
-    throw new Error(`the tarball of ${packageDir} holds no command: is it built?`, {
+    throw new Error(`the tarball of ${packageDir} contains no command; build the package first`, {
       cause: error,
     });
   }

@@ -6,7 +6,7 @@ export interface PingOptions {
   readonly signal: AbortSignal;
 }
 
-/** Resolves once the server at 127.0.0.1 answers PING with PONG; rejects on any other answer. */
+/** Resolves when the server on 127.0.0.1 replies to PING with PONG. Rejects on any other reply. */
 export function pingRedis({ port, password, signal }: PingOptions): Promise<void> {
   return new Promise((resolve, reject) => {
     const socket = connect({ port, host: '127.0.0.1', signal });
@@ -15,13 +15,13 @@ export function pingRedis({ port, password, signal }: PingOptions): Promise<void
         ? ''
         : `*2\r\n$4\r\nAUTH\r\n$${Buffer.byteLength(password)}\r\n${password}\r\n`;
     const expected = `${auth === '' ? '' : '+OK\r\n'}+PONG\r\n`;
-    let answer = '';
+    let received = '';
     socket.setEncoding('utf8');
     socket.on('data', (text: string) => {
-      answer += text;
-      if (answer === expected) resolve();
-      else if (!expected.startsWith(answer))
-        reject(new Error(`PING was answered by ${JSON.stringify(answer)}`));
+      received += text;
+      if (received === expected) resolve();
+      else if (!expected.startsWith(received))
+        reject(new Error(`unexpected reply to PING: ${JSON.stringify(received)}`));
       else return;
       socket.destroy();
     });

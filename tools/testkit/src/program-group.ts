@@ -1,6 +1,6 @@
 import { type ProgramOptions, type RunningProgram, startProgram } from './program.ts';
 
-/** Runs of one program, which end together. */
+/** Instances of one program that are stopped together. */
 export class ProgramGroup {
   readonly #file: string;
   readonly #running: RunningProgram[] = [];
@@ -15,7 +15,7 @@ export class ProgramGroup {
     return program;
   }
 
-  /** Ends those that still run at once. More can be started afterwards. */
+  /** Kills all running instances. The group can be reused afterwards. */
   async end(): Promise<void> {
     for (const program of this.#running.splice(0)) await program[Symbol.asyncDispose]();
   }

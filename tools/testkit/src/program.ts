@@ -2,12 +2,12 @@ import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { onProcessExit } from './exit-cleanup.ts';
 
-// By its full name: the program may run in a folder from which it is not found.
+// Use an absolute URL, because the program may run in a directory from which the loader cannot be resolved.
 const LOADER = new URL('source-loader.mjs', import.meta.url).href;
 const SOURCE_FLAGS = ['--conditions=@undermoon/source', '--import', LOADER];
 const OUTPUT_CHARS_MAX = 1024 * 1024;
 
-/** How a program ended, with all that it printed. */
+/** Exit status and output of a program. */
 export interface ProgramEnd {
   readonly code: number | null;
   readonly signal: NodeJS.Signals | null;
@@ -17,37 +17,37 @@ export interface ProgramEnd {
 
 export interface ProgramOptions {
   readonly cwd?: string;
-  /** The whole environment besides PATH and HOME. Default: nothing else. */
+  /** Environment variables. Only PATH and HOME are inherited. */
   readonly env?: Readonly<Record<string, string>>;
-  /** How many files it may have open. Default: as many as this process. */
+  /** Limit on open files (`ulimit -n`). Inherited by default. */
   readonly openFilesMax?: number;
 }
 
-/** A program as a child process. */
+/** A program running as a child process. */
 export interface RunningProgram {
   readonly pid: number;
-  /** The first line on stdout; rejects with the text on stderr when the program ends without one. */
+  /** The first line on stdout. Rejects with the stderr output if the program exits without printing one. */
   readonly firstLine: Promise<string>;
   readonly ended: Promise<ProgramEnd>;
-  /** What it printed on stdout so far. */
+  /** Output on stdout so far. */
   readonly stdout: string;
-  /** What it printed on stderr so far. */
+  /** Output on stderr so far. */
   readonly stderr: string;
   kill(signal?: NodeJS.Signals): void;
-  /** Ends its stdin. */
+  /** Closes stdin. */
   endInput(): void;
-  /** Ends it at once if it still runs, and waits for its end. */
+  /** Kills the program if it is still running, and waits for it to exit. */
   [Symbol.asyncDispose](): Promise<void>;
 }
 
-/** What the build makes of the program in a TypeScript file. Starting it takes a fifth of the time. */
-function builtFileOf(file: string): string {
+/** Maps a TypeScript entry point to its build output, which starts about five times faster. */
+function toBuiltFile(file: string): string {
   return file.replace(/\/src\/cli\.ts$/, '/dist/cli.js');
 }
 
 /**
- * Starts a JavaScript file under Node.js, or a TypeScript file from sources without a build. With UNDERMOON_TEST_BUILT
- * in the environment, the programs of this repository are those of the last build.
+ * Runs a JavaScript or TypeScript file with Node.js. If UNDERMOON_TEST_BUILT is set, this repository's programs run
+ * from their last build instead of from source.
  */
 export function startProgram(
   file: string,
@@ -55,13 +55,13 @@ export function startProgram(
   options: ProgramOptions = {},
 ): RunningProgram {
   const { PATH, HOME, UNDERMOON_TEST_BUILT } = process.env;
-  const main = UNDERMOON_TEST_BUILT === undefined ? file : builtFileOf(file);
+  const main = UNDERMOON_TEST_BUILT === undefined ? file : toBuiltFile(file);
   const flags = main.endsWith('.ts') ? SOURCE_FLAGS : [];
-  const words = [process.execPath, ...flags, main, ...argv];
+  const commandLine = [process.execPath, ...flags, main, ...argv];
   const [command = '', ...args] =
     options.openFilesMax === undefined
-      ? words
-      : ['/bin/sh', '-c', `ulimit -n ${options.openFilesMax} && exec "$0" "$@"`, ...words];
+      ? commandLine
+      : ['/bin/sh', '-c', `ulimit -n ${options.openFilesMax} && exec "$0" "$@"`, ...commandLine];
   const child = spawn(command, args, {
     env: { PATH, HOME, ...options.env },
     ...(options.cwd === undefined ? {} : { cwd: options.cwd }),
@@ -86,9 +86,11 @@ class ProgramProcess implements RunningProgram {
         const end = this.#stdout.indexOf('\n');
         if (end !== -1) resolve(this.#stdout.slice(0, end));
       });
-      child.on('close', () => reject(new Error(`ended without a line on stdout: ${this.#stderr}`)));
+      child.on('close', () =>
+        reject(new Error(`exited without printing a line to stdout: ${this.#stderr}`)),
+      );
     });
-    // Who only waits for the end does not look at the first line.
+    // Avoid an unhandled rejection for callers that only await `ended`.
     this.firstLine.catch(() => undefined);
     child.stderr.on('data', (bytes: Buffer) => {
       this.#stderr = (this.#stderr + bytes.toString()).slice(0, OUTPUT_CHARS_MAX);

@@ -13,9 +13,9 @@ interface Waiter {
   reject(reason: Error): void;
 }
 
-/** A TCP client that sends exactly the bytes it is given and hands out whole RESP values in order. */
+/** A TCP client that sends exactly the given bytes and returns complete RESP values in order. */
 export class RawClient {
-  /** Resolves when the server (or this side) has closed the connection, in whatever way. */
+  /** Resolves when the connection is closed, by either side and for any reason. */
   readonly closed: Promise<void>;
   readonly #socket: Socket;
   readonly #decoder: ValueDecoder = new ValueDecoder();
@@ -24,7 +24,10 @@ export class RawClient {
   #received: Buffer[] = [];
   #end: Error | null = null;
 
-  /** Connects; rejects when the server cannot be reached. Without `timeoutMs`, that takes two minutes if its host is cut off. */
+  /**
+   * Connects, or rejects if the server is unreachable. Without `timeoutMs`, that takes two minutes for a
+   * partitioned host.
+   */
   static async connect(target: RawTarget, timeoutMs = 0): Promise<RawClient> {
     const socket = connect({ ...socketTarget(target), timeout: timeoutMs });
     socket.setNoDelay(true);
@@ -46,39 +49,39 @@ export class RawClient {
     socket.on('close', () => this.#onEnd(new Error('the server closed the connection')));
   }
 
-  /** All bytes received so far, but for forgotten ones. */
+  /** All bytes received since the last `forgetReceived`. */
   get receivedBytes(): Buffer {
     this.#received = [Buffer.concat(this.#received)];
     return this.#received[0] ?? Buffer.alloc(0);
   }
 
-  /** Lets go of the bytes received so far, where many will come. */
+  /** Discards the recorded bytes, to limit memory use on busy connections. */
   forgetReceived(): void {
     this.#received = [];
   }
 
-  /** Sends bytes as they are; resolves when the kernel has taken them. */
+  /** Sends raw bytes. Resolves once they have been written to the socket. */
   send(bytes: string | Uint8Array): Promise<void> {
     return new Promise((resolve, reject) => {
       this.#socket.write(bytes, (error) => (error ? reject(error) : resolve()));
     });
   }
 
-  /** Sends every byte in a write of its own. */
+  /** Sends each byte in a separate write. */
   async sendByteByByte(bytes: string | Uint8Array): Promise<void> {
     for (const byte of Buffer.from(bytes)) await this.send(Uint8Array.of(byte));
   }
 
   /** Sends one command and awaits the next reply. */
-  async command(...words: readonly (string | Uint8Array)[]): Promise<RespValue> {
+  async command(...args: readonly (string | Uint8Array)[]): Promise<RespValue> {
     const reply = this.reply();
     // Without this, a failed send would leave the rejected reply unhandled.
     reply.catch(() => undefined);
-    await this.send(encodeCommand(words));
+    await this.send(encodeCommand(args));
     return reply;
   }
 
-  /** The next reply; rejects when the connection ends before one is whole. */
+  /** Returns the next reply. Rejects if the connection closes before it is complete. */
   reply(): Promise<RespValue> {
     const value = this.#values.shift();
     if (value !== undefined) return Promise.resolve(value);
@@ -86,12 +89,12 @@ export class RawClient {
     return new Promise((resolve, reject) => this.#waiters.push({ resolve, reject }));
   }
 
-  /** The next `count` replies. */
+  /** Returns the next `count` replies. */
   replies(count: number): Promise<RespValue[]> {
     return Promise.all(Array.from({ length: count }, () => this.reply()));
   }
 
-  /** Stops reading, so that the server's writes pile up; `resume` goes on. */
+  /** Stops reading until `resume`, so that the server sees backpressure. */
   pause(): void {
     this.#socket.pause();
   }
@@ -100,12 +103,12 @@ export class RawClient {
     this.#socket.resume();
   }
 
-  /** Closes this side in order, after what was sent. */
+  /** Half-closes the connection after pending writes are flushed. */
   end(): void {
     this.#socket.end();
   }
 
-  /** Closes at once and awaits it. Safe to call twice. */
+  /** Destroys the connection and waits until it is closed. Idempotent. */
   async close(): Promise<void> {
     this.#socket.destroy();
     await this.closed;

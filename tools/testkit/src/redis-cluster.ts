@@ -1,4 +1,4 @@
-import { textOf } from '@undermoon/resp';
+import { getReplyText } from '@undermoon/resp';
 import { freePort } from './free-port.ts';
 import { RawClient } from './raw-client.ts';
 import { type RedisServer, type RedisServerOptions, startRedis } from './redis-server.ts';
@@ -84,5 +84,5 @@ async function send(node: RedisServer, ...args: readonly (string | number)[]): P
   await using client = await RawClient.connect(node.address);
   const reply = await client.command(...args.map(String));
   if (reply.type === 'error') throw new Error(`${args.join(' ')} failed: ${reply.value}`);
-  return textOf(reply) ?? '';
+  return getReplyText(reply) ?? '';
 }

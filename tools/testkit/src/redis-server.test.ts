@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { afterEach, describe, expect, it } from 'vitest';
 import { engineAt, findEngine } from './engine.ts';
-import { freeClusterPort, freePort, freePorts, portOf } from './free-port.ts';
+import { freeClusterPort, freePort, freePorts, getPort } from './free-port.ts';
 import { startRedis, type RedisServer, type RedisServerOptions } from './redis-server.ts';
 
 const started: RedisServer[] = [];
@@ -21,7 +21,7 @@ afterEach(async () => {
   await Promise.all(started.splice(0).map((server) => server.stop()));
 });
 
-/** Sends inline commands and returns what came back until `lastLine` was in it. */
+/** Sends inline commands and returns the output up to and including `lastLine`. */
 async function ask(
   target: { port: number } | { path: string },
   text: string,
@@ -39,7 +39,7 @@ async function ask(
 }
 
 describe('startRedis', () => {
-  it('gives a server that keeps its port and answers, and stops without a trace', async () => {
+  it('starts a server that responds on its port, and cleans up on stop', async () => {
     const server = await redis();
     expect(server.address).toBe(`127.0.0.1:${server.port}`);
     expect(await ask(server, 'SET a 1\r\nGET a\r\n', '$1\r\n1')).toBe('+OK\r\n$1\r\n1\r\n');
@@ -51,7 +51,7 @@ describe('startRedis', () => {
     expect(existsSync(dataDir)).toBe(false);
   });
 
-  it('listens on a unix socket when asked to', async () => {
+  it('listens on a Unix socket on request', async () => {
     const server = await redis({ unixSocket: true });
     expect(await ask({ path: String(server.unixSocketPath) }, 'PING\r\n', 'PONG')).toBe(
       '+PONG\r\n',
@@ -90,41 +90,44 @@ describe('startRedis', () => {
     expect(await answer).toBe('+PONG\r\n');
   });
 
-  it('says why a server did not start', async () => {
+  it('reports why a server failed to start', async () => {
     await expect(redis({ args: ['--no-such-setting', '1'] })).rejects.toThrow(
       /did not start[^]*no-such-setting/,
     );
     await expect(redis({ engine: '/no/such/engine' })).rejects.toThrow(/ENOENT/);
   });
 
-  it('says that a named port is taken', async () => {
+  it('reports that the requested port is in use', async () => {
     const holder = createServer();
     holder.listen(0, '127.0.0.1');
     await once(holder, 'listening');
-    await expect(redis({ port: portOf(holder) })).rejects.toThrow(/did not start[^]*in use/);
+    await expect(redis({ port: getPort(holder) })).rejects.toThrow(/did not start[^]*in use/);
     holder.close();
   });
 
-  it.each(['SIGTERM', 'process.exit'])('ends with the process that started it: %s', async (how) => {
-    const source = `import { startRedis } from ${JSON.stringify(path.join(import.meta.dirname, 'redis-server.ts'))};
+  it.each(['SIGTERM', 'process.exit'])(
+    'stops the server when its parent exits: %s',
+    async (how) => {
+      const source = `import { startRedis } from ${JSON.stringify(path.join(import.meta.dirname, 'redis-server.ts'))};
       const server = await startRedis();
       console.log(JSON.stringify({ port: server.port, dataDir: server.dataDir }));
       ${how === 'SIGTERM' ? 'setInterval(() => undefined, 1000);' : 'process.exit(3);'}`;
-    const script = path.join(mkdtempSync(path.join(tmpdir(), 'undermoon-testkit-')), 'owner.mts');
-    writeFileSync(script, source);
-    const owner = spawn(process.execPath, ['--import', 'tsx', script], {
-      cwd: import.meta.dirname,
-      stdio: ['ignore', 'pipe', 'inherit'],
-    });
-    const exited = once(owner, 'exit');
-    const [line] = (await once(owner.stdout.setEncoding('utf8'), 'data')) as [string];
-    const { port, dataDir } = JSON.parse(line) as { port: number; dataDir: string };
-    if (how === 'SIGTERM') owner.kill('SIGTERM');
-    expect(await exited).toEqual(how === 'SIGTERM' ? [null, 'SIGTERM'] : [3, null]);
-    await expect.poll(() => isListening(port)).toBe(false);
-    expect(existsSync(dataDir)).toBe(false);
-    rmSync(path.dirname(script), { recursive: true });
-  });
+      const script = path.join(mkdtempSync(path.join(tmpdir(), 'undermoon-testkit-')), 'owner.mts');
+      writeFileSync(script, source);
+      const owner = spawn(process.execPath, ['--import', 'tsx', script], {
+        cwd: import.meta.dirname,
+        stdio: ['ignore', 'pipe', 'inherit'],
+      });
+      const exited = once(owner, 'exit');
+      const [line] = (await once(owner.stdout.setEncoding('utf8'), 'data')) as [string];
+      const { port, dataDir } = JSON.parse(line) as { port: number; dataDir: string };
+      if (how === 'SIGTERM') owner.kill('SIGTERM');
+      expect(await exited).toEqual(how === 'SIGTERM' ? [null, 'SIGTERM'] : [3, null]);
+      await expect.poll(() => isListening(port)).toBe(false);
+      expect(existsSync(dataDir)).toBe(false);
+      rmSync(path.dirname(script), { recursive: true });
+    },
+  );
 });
 
 async function isListening(port: number): Promise<boolean> {
@@ -147,7 +150,7 @@ describe('findEngine', () => {
     });
   });
 
-  it('takes a server before a checker, wherever they are in PATH', () => {
+  it('prefers a server to an RDB checker, regardless of PATH order', () => {
     const directory = mkdtempSync(path.join(tmpdir(), 'undermoon-engine-'));
     const [first, second] = [
       path.join(directory, 'redis-check-rdb'),
@@ -160,17 +163,17 @@ describe('findEngine', () => {
     rmSync(directory, { recursive: true });
   });
 
-  it('says what to do when there is none', () => {
+  it('explains how to provide a server if none is found', () => {
     expect(() => findEngine({ PATH: '' })).toThrow(/UNDERMOON_ENGINE.*redis-server/);
   });
 
-  it('starts a checker under the name that makes it a server', () => {
+  it('starts an RDB checker with argv0 redis-server', () => {
     expect(engineAt('/usr/bin/valkey-check-rdb').argv0).toBe('redis-server');
   });
 });
 
 describe('freePorts', () => {
-  it('gives different ports that can be listened on', async () => {
+  it('returns distinct, usable ports', async () => {
     const ports = await freePorts(20);
     expect(new Set(ports).size).toBe(20);
     const server = createServer().listen(ports[0], '127.0.0.1');
@@ -179,7 +182,7 @@ describe('freePorts', () => {
     expect(await freePort()).toBeGreaterThan(0);
   });
 
-  it('gives none twice, and none that a kernel gives to whoever asks for any', async () => {
+  it('never returns a duplicate or an ephemeral port', async () => {
     const ports = await Promise.all(Array.from({ length: 20 }, () => freePorts(20)));
     expect(new Set(ports.flat()).size).toBe(400);
     for (const port of ports.flat()) expect(port).toBeLessThan(32_768 - 10_000);
@@ -187,7 +190,7 @@ describe('freePorts', () => {
 });
 
 describe('freeClusterPort', () => {
-  it('gives clusters no port in common, nor one that `freePort` gives or a server in cluster mode takes', async () => {
+  it('returns ranges that overlap neither each other, `freePort` nor cluster bus ports', async () => {
     const firsts = await Promise.all(Array.from({ length: 4 }, freeClusterPort));
     const ports = firsts
       .flatMap((first) => [first, first + 1000, first + 1800])

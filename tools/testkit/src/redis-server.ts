@@ -13,9 +13,9 @@ const READY_LINE = 'Ready to accept connections';
 const LOG_CHARS_MAX = 64 * 1024;
 
 export interface RedisServerOptions {
-  /** Default: a free one. */
+  /** Defaults to a free port. */
   readonly port?: number;
-  /** Path of the server program; default: see findEngine. */
+  /** Path of the server binary. Defaults to the result of `findEngine`. */
   readonly engine?: string;
   /** Listen on a unix socket too. */
   readonly unixSocket?: boolean;
@@ -23,35 +23,35 @@ export interface RedisServerOptions {
   /** The master to replicate; its password is `masterauth`. */
   readonly replicaOf?: { readonly host?: string; readonly port: number };
   readonly masterauth?: string;
-  /** More configuration, as on redis-server's command line: ['--appendonly', 'yes']. */
+  /** Additional command-line arguments, such as `['--appendonly', 'yes']`. */
   readonly args?: readonly string[];
   readonly readyTimeoutMs?: number;
 }
 
-/** A Redis server process of its own, with its data in a temporary folder. */
+/** A Redis server process with its data in a temporary directory. */
 export interface RedisServer {
   readonly host: '127.0.0.1';
   readonly port: number;
   /** "127.0.0.1:port". */
   readonly address: string;
-  /** Path of the unix socket; null when none was asked for. */
+  /** Path of the Unix socket, or `null` if none was requested. */
   readonly unixSocketPath: string | null;
   readonly dataDir: string;
-  /** Of the process now running, or of the last one. */
+  /** PID of the current or most recent process. */
   readonly pid: number;
   readonly isRunning: boolean;
-  /** What the server wrote last to its log. */
+  /** The tail of the server log. */
   readonly log: string;
-  /** Sends a signal; with SIGKILL, SIGTERM or SIGINT it also waits for the end of the process. */
+  /** Sends a signal. For SIGKILL, SIGTERM and SIGINT, also waits for the process to exit. */
   kill(signal?: NodeJS.Signals): Promise<void>;
-  /** Starts the ended (or kills the running) process again on the same port and folder; awaits readiness. */
+  /** Kills the process if necessary, restarts it with the same port and directory, and waits until it is ready. */
   restart(): Promise<void>;
-  /** Ends the process and removes its folder. Safe to call twice. */
+  /** Kills the process and removes its directory. Idempotent. */
   stop(): Promise<void>;
   [Symbol.asyncDispose](): Promise<void>;
 }
 
-/** Starts a real Redis server and waits until it answers PING. */
+/** Starts a real Redis server and waits until it replies to PING. */
 export async function startRedis(options: RedisServerOptions = {}): Promise<RedisServer> {
   const engine = options.engine === undefined ? findEngine() : engineAt(options.engine);
   for (let attempt = 1; ; attempt += 1) {
@@ -162,7 +162,7 @@ class RedisProcess implements RedisServer {
     return [...settings, ...args];
   }
 
-  /** Waits for the line the server logs when it listens, then for its answer to PING. */
+  /** Waits for the "ready" log line, then for a reply to PING. */
   async #ready(child: ChildProcess, timeoutMs: number): Promise<void> {
     const stop = new AbortController();
     const timer = setTimeout(() => stop.abort(), timeoutMs);
@@ -185,13 +185,13 @@ class RedisProcess implements RedisServer {
 
   #readyLine(child: ChildProcess, signal: AbortSignal): Promise<void> {
     return new Promise((resolve, reject) => {
-      const look = (): void => {
+      const checkLog = (): void => {
         if (!this.log.includes(READY_LINE)) return;
-        child.stdout?.off('data', look);
+        child.stdout?.off('data', checkLog);
         resolve();
       };
-      child.stdout?.on('data', look);
-      // 'close' comes after the last of the log, 'exit' may come before it.
+      child.stdout?.on('data', checkLog);
+      // Unlike 'exit', 'close' is emitted only after all output has been read.
       child.once('close', () => reject(new Error('the process ended')));
       signal.addEventListener('abort', () => reject(new Error('timed out')), { once: true });
     });

@@ -1,10 +1,10 @@
-import { encodeCommand, textOf } from '@undermoon/resp';
+import { encodeCommand, getReplyText } from '@undermoon/resp';
 import { describe, expect, it } from 'vitest';
 import { RawClient } from './raw-client.ts';
 import { startScriptedPeer } from './scripted-peer.ts';
 
 describe('startScriptedPeer', () => {
-  it('answers the expected requests and notes them', async () => {
+  it('replies to the expected requests and records them', async () => {
     await using peer = await startScriptedPeer({
       connections: [
         [
@@ -14,7 +14,7 @@ describe('startScriptedPeer', () => {
       ],
     });
     await using client = await RawClient.connect(peer.address);
-    expect(textOf(await client.command('get', 'a'))).toBe('1');
+    expect(getReplyText(await client.command('get', 'a'))).toBe('1');
     expect(await client.command('INCR', 'a')).toEqual({ type: 'integer', value: 2 });
     await peer.done;
     expect(peer.requests).toEqual([
@@ -23,7 +23,7 @@ describe('startScriptedPeer', () => {
     ]);
   });
 
-  it('fails on another request, naming both', async () => {
+  it('fails on an unexpected request and reports both requests', async () => {
     await using peer = await startScriptedPeer({
       connections: [[{ expect: ['GET', 'a'], reply: '+OK\r\n' }]],
     });
@@ -34,12 +34,12 @@ describe('startScriptedPeer', () => {
     );
   });
 
-  it('fails on a request after the last step, on an early end and on a connection too many', async () => {
+  it('fails on an extra request, an early disconnect or an extra connection', async () => {
     await using talkative = await startScriptedPeer({
       connections: [[{ reply: '+hello\r\n' }], [{ expect: ['PING'] }]],
     });
     await using client = await RawClient.connect(talkative.address);
-    expect(textOf(await client.reply())).toBe('hello');
+    expect(getReplyText(await client.reply())).toBe('hello');
     await expect(client.command('PING')).rejects.toThrow();
     await expect(talkative.done).rejects.toThrow(/connection 1: \["PING"\] after the last step/);
 
@@ -54,14 +54,14 @@ describe('startScriptedPeer', () => {
     await expect(lonely.done).rejects.toThrow(/connection 1 was not expected/);
   });
 
-  it('answers what is no part of the script by itself', async () => {
+  it('replies to unscripted requests with `always`', async () => {
     await using peer = await startScriptedPeer({
       connections: [[{ expect: ['GET', 'a'], reply: '_\r\n' }]],
       always: ([name]) => (name?.toString() === 'HELLO' ? '+HI\r\n' : null),
     });
     await using client = await RawClient.connect(peer.address);
     await client.send(Buffer.concat([encodeCommand(['HELLO', '3']), encodeCommand(['GET', 'a'])]));
-    expect((await client.replies(2)).map(textOf)).toEqual(['HI', null]);
+    expect((await client.replies(2)).map(getReplyText)).toEqual(['HI', null]);
     await peer.done;
   });
 
@@ -74,7 +74,7 @@ describe('startScriptedPeer', () => {
     await peer.done;
   });
 
-  it('hangs without closing, and still lets itself be closed', async () => {
+  it('can be closed while a connection hangs', async () => {
     const peer = await startScriptedPeer({
       connections: [[{ expect: ['PING'], connection: 'hang' }]],
     });
@@ -86,16 +86,16 @@ describe('startScriptedPeer', () => {
     expect(await reply).toBeInstanceOf(Error);
   });
 
-  it('sends a reply in pieces', async () => {
+  it('sends a reply in several writes', async () => {
     await using peer = await startScriptedPeer({
       connections: [[{ expect: ['GET', 'a'], reply: ['$', '5\r', '\nhe', 'llo\r\n'] }]],
     });
     await using client = await RawClient.connect(peer.address);
-    expect(textOf(await client.command('GET', 'a'))).toBe('hello');
+    expect(getReplyText(await client.command('GET', 'a'))).toBe('hello');
     expect(client.receivedBytes.toString()).toBe('$5\r\nhello\r\n');
   });
 
-  it('refuses what is no command', async () => {
+  it('rejects input that is not a command', async () => {
     await using peer = await startScriptedPeer({ connections: [[{ expect: ['PING'] }]] });
     await using client = await RawClient.connect(peer.address);
     await client.send('+PING\r\n');

@@ -1,43 +1,43 @@
 import { once } from 'node:events';
 import { createServer, type Server, type Socket } from 'node:net';
 import { ValueDecoder, type RespValue } from '@undermoon/resp';
-import { portOf } from './free-port.ts';
+import { getPort } from './free-port.ts';
 
-/** Words of one request, as bytes. */
+/** The arguments of one request. */
 export type Request = readonly Buffer[];
 
 /** One exchange on a connection of a scripted peer. */
 export interface ScriptStep {
   /**
-   * The request that this step awaits: its words (the first without regard to case), or a predicate.
-   * Without it the step acts at once.
+   * The request to wait for, as arguments or as a predicate. The command name is case-insensitive. If omitted, the
+   * step runs immediately.
    */
   readonly expect?: readonly string[] | ((request: Request) => boolean);
-  /** Bytes to answer with. A list goes out in one write per element, each in a segment of its own. */
+  /** The reply. Each element of an array is sent in a separate write. */
   readonly reply?: string | Uint8Array | readonly (string | Uint8Array)[];
   /**
-   * What becomes of the connection: it goes on ('keep', the default), is closed in order ('end'), is reset
-   * ('reset'), or stays open while nothing more is read or answered ('hang').
+   * Action after the reply: continue ('keep', the default), send FIN ('end'), send RST ('reset'), or stop reading
+   * and leave the connection open ('hang').
    */
   readonly connection?: 'keep' | 'end' | 'reset' | 'hang';
 }
 
 export interface ScriptedPeerOptions {
-  /** One script per connection, in the order in which they are accepted. A further connection is a failure. */
+  /** One script per connection, in accept order. Any additional connection is a failure. */
   readonly connections: readonly (readonly ScriptStep[])[];
-  /** Answers requests that are no part of any script (handshakes, PING); null leaves one to the script. */
+  /** Replies to unscripted requests such as handshakes and PING. Returns `null` to pass a request to the script. */
   readonly always?: (request: Request) => string | Uint8Array | null;
   readonly port?: number;
 }
 
-/** A loopback server that plays a script of requests and canned answers. */
+/** A loopback server that follows a script of expected requests and canned replies. */
 export interface ScriptedPeer {
   readonly host: '127.0.0.1';
   readonly port: number;
   readonly address: string;
   /** Every request received so far, in order of arrival, as text. */
   readonly requests: readonly (readonly string[])[];
-  /** Resolves when all scripts are played to their end; rejects on the first request that is not as expected. */
+  /** Resolves when all scripts have finished. Rejects on the first unexpected request. */
   readonly done: Promise<void>;
   close(): Promise<void>;
   [Symbol.asyncDispose](): Promise<void>;
@@ -69,7 +69,7 @@ class Peer implements ScriptedPeer {
       this.#resolveDone = resolve;
       this.#rejectDone = reject;
     });
-    // A test that never looks at `done` must not fail by an unhandled rejection.
+    // Avoid an unhandled rejection in tests that never await `done`.
     this.done.catch(() => undefined);
     this.#server = createServer((socket) => this.#accept(socket));
   }
@@ -81,7 +81,7 @@ class Peer implements ScriptedPeer {
   async listen(): Promise<void> {
     this.#server.listen(this.#options.port ?? 0, '127.0.0.1');
     await once(this.#server, 'listening');
-    this.port = portOf(this.#server);
+    this.port = getPort(this.#server);
   }
 
   async close(): Promise<void> {
@@ -101,7 +101,7 @@ class Peer implements ScriptedPeer {
     this.#accepted += 1;
     this.#sockets.add(socket);
     socket.on('close', () => this.#sockets.delete(socket));
-    // A peer that goes away is the business of the test's other side.
+    // Socket errors are expected when the client under test disconnects.
     socket.on('error', () => socket.destroy());
     socket.setNoDelay(true);
     const script = this.#options.connections[index];
@@ -145,17 +145,17 @@ class Peer implements ScriptedPeer {
       );
   }
 
-  /** The requests of one connection, without those that `always` answers. */
+  /** Yields the requests of one connection, except those handled by `always`. */
   async *#receive(socket: Socket): AsyncGenerator<Request, undefined> {
     const decoder = new ValueDecoder();
     for await (const bytes of socket as AsyncIterable<Buffer>) {
       decoder.push(bytes);
       for (let value = decoder.next(); value !== undefined; value = decoder.next()) {
-        const request = requestOf(value);
-        this.requests.push(request.map((word) => word.toString('latin1')));
-        const answer = this.#options.always?.(request) ?? null;
-        if (answer === null) yield request;
-        else await send(socket, answer);
+        const request = toRequest(value);
+        this.requests.push(request.map((arg) => arg.toString('latin1')));
+        const reply = this.#options.always?.(request) ?? null;
+        if (reply === null) yield request;
+        else await send(socket, reply);
       }
     }
     return undefined;
@@ -172,11 +172,11 @@ class Peer implements ScriptedPeer {
   }
 }
 
-function requestOf(value: RespValue): Request {
+function toRequest(value: RespValue): Request {
   if (value.type !== 'array') throw new Error(`a request must be an array, got ${value.type}`);
   return value.items.map((item) => {
     if (item.type !== 'bulk')
-      throw new Error(`a word of a request must be a bulk string, got ${item.type}`);
+      throw new Error(`a request argument must be a bulk string, got ${item.type}`);
     return item.value;
   });
 }
@@ -186,9 +186,9 @@ function matches({ expect }: ScriptStep, request: Request): boolean {
   if (typeof expect === 'function') return expect(request);
   return (
     expect.length === request.length &&
-    expect.every((word, index) => {
+    expect.every((arg, index) => {
       const actual = request[index]?.toString('utf8') ?? '';
-      return index === 0 ? actual.toUpperCase() === word.toUpperCase() : actual === word;
+      return index === 0 ? actual.toUpperCase() === arg.toUpperCase() : actual === arg;
     })
   );
 }
@@ -198,14 +198,14 @@ function describeExpected({ expect }: ScriptStep): string {
 }
 
 function describeRequest(request: Request): string {
-  return JSON.stringify(request.map((word) => word.toString('utf8')));
+  return JSON.stringify(request.map((arg) => arg.toString('utf8')));
 }
 
 async function send(socket: Socket, reply: NonNullable<ScriptStep['reply']>): Promise<void> {
   const parts = typeof reply === 'string' || reply instanceof Uint8Array ? [reply] : reply;
   for (const part of parts) {
     if (socket.destroyed) return;
-    // The callback comes when the kernel has taken the bytes, so that the next part is a write of its own.
+    // Wait for the write callback, so that the next part is not coalesced with this one.
     await new Promise<void>((resolve) => socket.write(part, () => resolve()));
   }
 }

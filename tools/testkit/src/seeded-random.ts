@@ -1,15 +1,15 @@
 /** A reproducible source of randomness. */
 export interface SeededRandom {
   readonly seed: number;
-  /** A whole number from 0 to `below` - 1. */
+  /** Returns an integer from 0 to `below` - 1. */
   int(below: number): number;
   pick<T>(list: readonly T[]): T;
   chance(probability: number): boolean;
-  /** A source of its own, determined by the seed and the label. */
+  /** Derives an independent generator from the seed and `label`. */
   fork(label: string): SeededRandom;
 }
 
-/** mulberry32: small, and good enough to choose commands. */
+/** Creates a mulberry32 generator, which is small and good enough for choosing test inputs. */
 export function seededRandom(seed: number): SeededRandom {
   let state = seed >>> 0;
   const next = (): number => {
@@ -32,7 +32,7 @@ export function seededRandom(seed: number): SeededRandom {
   };
 }
 
-/** The seed that `text` (an environment variable, say) names, to repeat a run; a new one otherwise. */
+/** Parses `text` (usually an environment variable) as a seed, or returns a random seed if it is not an integer. */
 export function chooseSeed(text: string | undefined): number {
   const given = Number(text ?? Number.NaN);
   return Number.isSafeInteger(given) ? given >>> 0 : Math.floor(Math.random() * 2 ** 32);

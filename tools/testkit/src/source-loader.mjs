@@ -1,5 +1,5 @@
-// Lets the thread that loads this file, and threads that it starts, run TypeScript. With `--import tsx` it
-// would be the main thread alone.
+// Enables TypeScript in the current thread and in the worker threads it starts. `--import tsx` only affects the
+// main thread.
 import { register } from 'tsx/esm/api';
 
 register();

@@ -17,12 +17,12 @@ writeFileSync(
 import { numberArgument, parseToolArguments } from ${JSON.stringify(source)};
 const options = { seed: { type: 'string', default: '1' } } as const;
 const { values } = parseToolArguments('usage: tool', (args) => parseArgs({ args, options }));
-console.info(numberArgument('usage: tool', 'seed', values.seed, { isWhole: true, min: 0 }));
+console.info(numberArgument('usage: tool', 'seed', values.seed, { isInteger: true, min: 0 }));
 `,
 );
 afterAll(() => rmSync(directory, { recursive: true }));
 
-const REFUSED = '--seed: expected a whole number, at least 0, got';
+const REFUSED = '--seed: expected an integer of at least 0, got';
 
 it.each([
   [['--', '--seed', '7'], { code: 0, stdout: '7\n', stderr: '' }],

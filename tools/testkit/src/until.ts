@@ -1,6 +1,6 @@
 import { setTimeout as wait } from 'node:timers/promises';
 
-/** How long to poll, and how often. */
+/** Timeout and interval for polling. */
 export interface UntilOptions {
   readonly timeoutMs: number;
   /** Default 50. */
@@ -8,8 +8,8 @@ export interface UntilOptions {
 }
 
 /**
- * Polls until `probe` gives something other than null, undefined or false, and returns it. A probe that throws
- * counts as not yet; its last error is the cause of the failure at the deadline.
+ * Polls until `probe` returns a value other than `null`, `undefined` or `false`, and returns that value. A probe
+ * that throws is retried; its last error becomes the `cause` of the timeout error.
  */
 export async function until<T>(
   what: string,
@@ -28,7 +28,7 @@ export async function until<T>(
     }
     if (performance.now() >= deadline) {
       const reason = cause instanceof Error ? `: ${cause.message}` : '';
-      throw new Error(`not within ${timeoutMs} ms: ${what}${reason}`, { cause });
+      throw new Error(`condition not met within ${timeoutMs} ms: ${what}${reason}`, { cause });
     }
     await wait(intervalMs);
   }
@@ -38,7 +38,7 @@ export async function until<T>(
 export function within<T>(what: string, work: Promise<T>, timeoutMs?: number): Promise<T> {
   if (timeoutMs === undefined) return work;
   return new Promise((resolve, reject) => {
-    const fail = (): void => reject(new Error(`no outcome within ${timeoutMs} ms: ${what}`));
+    const fail = (): void => reject(new Error(`did not settle within ${timeoutMs} ms: ${what}`));
     const timer = setTimeout(fail, timeoutMs);
     void work.then(resolve, reject).finally(() => clearTimeout(timer));
   });

@@ -6,7 +6,7 @@ import { readInteger, usage, type Invocation } from '../command-line.ts';
 import { explainBrokerErrors } from './broker-errors.ts';
 import { resolveBrokerTarget, withBroker } from './broker-target.ts';
 
-/** Nodes that can be asked for. */
+/** Upper limit for `--nodes`. */
 const NODES_MAX = 100_000;
 
 /** The context of a command that talks to a broker. */
@@ -44,14 +44,14 @@ function readCredentials(env: Invocation['env']): ClusterCredentials {
 }
 
 /** Returns the cluster name in the first argument. */
-export function readClusterName({ words }: Invocation): ClusterName {
-  return toClusterName(words[0] ?? '', 'name');
+export function readClusterName({ args }: Invocation): ClusterName {
+  return toClusterName(args[0] ?? '', 'name');
 }
 
-/** The number of Redis servers in `--nodes`, without which `command` cannot run. */
+/** Reads the required `--nodes` flag. `command` is used in the error message. */
 export function readNodeCount(invocation: Invocation, command: string): number {
   if (!invocation.has('nodes')) {
-    throw usage(`${command} needs --nodes <number>, a multiple of 4`);
+    throw usage(`${command} requires --nodes <number>, a multiple of 4`);
   }
   return readInteger(invocation, 'nodes', {
     min: 4,

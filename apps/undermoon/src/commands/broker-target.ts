@@ -10,30 +10,33 @@ import type { Flag, Invocation } from '../command-line.ts';
 const BROKER_FLAG: Flag = {
   name: 'broker',
   value: 'url',
-  doc: 'The broker (default: $UNDERMOON_BROKER, else that of "undermoon up" in ./.undermoon, else http://127.0.0.1:7799)',
+  doc: 'Broker URL (default: $UNDERMOON_BROKER, then the broker of "undermoon up" in ./.undermoon, then http://127.0.0.1:7799)',
 };
 
-/** The flags of every command that asks a broker. */
+/** Flags of every command that connects to a broker. */
 export const BROKER_FLAGS: readonly Flag[] = [
   BROKER_FLAG,
-  { name: 'json', doc: 'Print JSON, one object for each line' },
+  { name: 'json', doc: 'Print JSON, one object per line' },
 ];
 
-/** A broker to ask, and how it was chosen. */
+/** The broker to connect to, and the source of its URL. */
 export interface BrokerTarget {
   readonly address: NodeAddress;
   readonly url: string;
   readonly chosenBy: string;
-  /** What it wants to hear before it changes anything. */
+  /** The bearer token for requests that modify metadata. */
   readonly token: string | null;
 }
 
 const DEFAULT_URL = 'http://127.0.0.1:7799';
 const RUN_FOLDER = './.undermoon';
 
-/** The broker that a command is meant for. Throws a `CommandError` USAGE for what is not its URL. */
+/**
+ * Determines which broker a command connects to.
+ * @throws CommandError USAGE if the URL is malformed
+ */
 export function resolveBrokerTarget(invocation: Invocation): BrokerTarget {
-  // No flag: others on this machine could read it.
+  // The token has no flag, because other users can read a process's command line.
   return { ...chooseTarget(invocation), token: invocation.env['UNDERMOON_BROKER_TOKEN'] ?? null };
 }
 
@@ -47,14 +50,14 @@ function chooseTarget(invocation: Invocation): Omit<BrokerTarget, 'token'> {
   return parseTarget(DEFAULT_URL, 'the default');
 }
 
-/** Asks a broker and closes the connections afterwards. */
+/** Runs a callback with a broker client, and closes the client afterwards. */
 export async function withBroker<T>(
   target: BrokerTarget,
-  ask: (broker: BrokerClient) => Promise<T>,
+  callback: (broker: BrokerClient) => Promise<T>,
 ): Promise<T> {
   const broker = createBrokerClient({ brokers: [target.address], token: target.token });
   try {
-    return await ask(broker);
+    return await callback(broker);
   } finally {
     await broker.close();
   }

@@ -23,7 +23,7 @@ import { runWithBroker, readClusterName, readNodeCount, type Call } from './brok
 import { confirm } from './confirm.ts';
 import { NO_CLUSTERS, printJson, printText } from '../output/print.ts';
 
-const KEYS_COME_BACK = 'and a cluster that is created on these proxies has them again';
+const KEYS_NOTE = 'and reappear in any new cluster created on the same proxies';
 
 /** `undermoon cluster …`. */
 export const CLUSTER_COMMANDS: readonly Command[] = [
@@ -46,13 +46,17 @@ export const CLUSTER_COMMANDS: readonly Command[] = [
   {
     name: 'cluster create',
     args: ['name'],
-    summary: 'Create a cluster out of free proxies.',
+    summary: 'Create a cluster from free proxies.',
     flags: [
-      { name: 'nodes', value: 'number', doc: 'Redis servers, a multiple of 4 (required)' },
+      {
+        name: 'nodes',
+        value: 'number',
+        doc: 'Number of Redis servers, a multiple of 4 (required)',
+      },
       {
         name: 'durability',
-        value: 'word',
-        doc: 'replicated: writes are acknowledged once the replica has them (default: async)',
+        value: 'mode',
+        doc: 'async (default), replicated or replicated_strict. The replicated modes acknowledge a write once the replica has it',
       },
       ...BROKER_FLAGS,
     ],
@@ -62,9 +66,9 @@ export const CLUSTER_COMMANDS: readonly Command[] = [
   {
     name: 'cluster delete',
     args: ['name'],
-    summary: 'Delete a cluster; its proxies become free.',
-    details: `Its keys stay in their Redis servers, ${KEYS_COME_BACK}.`,
-    flags: [{ name: 'yes', short: 'y', doc: 'Do not ask (for scripts)' }, ...BROKER_FLAGS],
+    summary: 'Delete a cluster and release its proxies.',
+    details: `The keys remain on the Redis servers ${KEYS_NOTE}.`,
+    flags: [{ name: 'yes', short: 'y', doc: 'Skip the confirmation prompt' }, ...BROKER_FLAGS],
     examples: ['undermoon cluster delete mine', 'undermoon cluster delete mine --yes'],
     run: (invocation) => runWithBroker(invocation, deleteCluster),
   },
@@ -91,7 +95,7 @@ async function showCluster({ broker, invocation }: Call): Promise<void> {
   const [info, meta] = await Promise.all([broker.clusterInfo(name), fetchCluster(broker, name)]);
   const { epoch, nodes, config } = meta;
   if (invocation.has('json')) {
-    // The fields do not name it when it is the default.
+    // `clusterConfigFields` omits the durability if it has the default value.
     const { durability } = config;
     const settings = { durability, ...Object.fromEntries(clusterConfigFields(config)) };
     printJson({ ...info, epoch, config: settings, nodes: nodes.map(toNodeJson) });
@@ -101,7 +105,7 @@ async function showCluster({ broker, invocation }: Call): Promise<void> {
     const { address, proxyAddress, role, slots, migrations } = toNodeJson(node);
     return [proxyAddress, address, role, formatSlotsWithMigrations(slots, migrations)];
   });
-  const migrating = info.isMigrating ? ', slots are being moved' : '';
+  const migrating = info.isMigrating ? ', slot migration in progress' : '';
   printText(
     `${name}: ${info.nodeNumber} nodes, epoch ${epoch}, durability ${config.durability}${migrating}\n\n` +
       formatTable(['PROXY', 'REDIS', 'ROLE', 'SLOTS'], rows),
@@ -117,11 +121,11 @@ async function create({ admin, invocation }: Call): Promise<void> {
   else {
     const lines = [
       `cluster ${name} created: ${nodeNumber} nodes at ${proxies.join(' ')}`,
-      'coordinators bring it to the proxies within seconds: undermoon status',
+      'the proxies will be configured within seconds; check with "undermoon status"',
     ];
     if (keys !== null && keys > 0) {
       lines.push(
-        `keys that its Redis servers held before: ${keys}; FLUSHALL at each of its proxies removes them`,
+        `existing keys on its Redis servers: ${keys}. To delete them, run FLUSHALL on each of its proxies`,
       );
     }
     printText(lines.join('\n'));
@@ -138,12 +142,13 @@ async function deleteCluster({ broker, invocation }: Call): Promise<void> {
   const name = readClusterName(invocation);
   const proxies = getProxies(await fetchCluster(broker, name));
   if (!invocation.has('yes')) {
-    const question = `Delete cluster ${name}? Its keys stay in its Redis servers; clients lose them, and its ${proxies.length} proxies become free.`;
-    if (!(await confirm(question))) throw new CommandError('FAILED', 'nothing was deleted');
+    const prompt = `Delete cluster ${name}? Its ${proxies.length} proxies will be released. The keys remain on the Redis servers, but clients lose access to them.`;
+    if (!(await confirm(prompt)))
+      throw new CommandError('FAILED', 'cancelled; nothing was deleted');
   }
   await broker.deleteCluster(name);
   if (invocation.has('json')) printJson({ deleted: name, proxies });
-  else printText(`cluster ${name} deleted; free again: ${proxies.join(' ')}`);
+  else printText(`cluster ${name} deleted; released proxies: ${proxies.join(' ')}`);
 }
 
 async function fetchCluster(broker: BrokerClient, name: ClusterName): Promise<ClusterMeta> {
@@ -151,7 +156,7 @@ async function fetchCluster(broker: BrokerClient, name: ClusterName): Promise<Cl
   if (meta !== null) return meta;
   throw new CommandError(
     'FAILED',
-    `there is no cluster ${name}; "undermoon cluster list" shows all`,
+    `cluster ${name} not found. Run "undermoon cluster list" to see all clusters`,
   );
 }
 

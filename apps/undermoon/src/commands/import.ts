@@ -21,23 +21,23 @@ export const IMPORT_COMMAND: Command = {
   name: 'import',
   args: ['name', 'source'],
   summary:
-    'Copy a running Redis or Valkey server, or a whole cluster, into a cluster, and follow its writes.',
+    'Import data from a running Redis or Valkey server or cluster, and replicate its writes.',
   details:
-    'The cluster has to be empty, and nobody else may write to it meanwhile. The source goes on serving; it shows more replicas.\n' +
-    'Any node of a Redis Cluster stands for all of its masters.\n' +
-    "A cluster of undermoon is named by its broker, with the broker's token and the password of the Redis servers if there are any. Do not scale it meanwhile.\n" +
-    'With rediss:// the certificate of the source has to be trusted: NODE_EXTRA_CA_CERTS names a file with the authority if it is your own.\n' +
-    'It follows every write until Ctrl-C. With --cut-over it ends once the cluster has everything: then the source refuses writes, and\n' +
-    'clients can use the cluster instead.',
+    'The target cluster must be empty and receive no other writes. The source stays online and reports additional replicas.\n' +
+    'To import a Redis Cluster, pass any of its nodes.\n' +
+    'To import an undermoon cluster, pass http://[token:password@]broker:port/cluster. Do not scale it during the import.\n' +
+    'With rediss://, the source certificate must be trusted. For a private CA, set NODE_EXTRA_CA_CERTS.\n' +
+    'Writes are replicated until you press Ctrl-C. With --cut-over, the command exits once the cluster has all data.\n' +
+    'The source then rejects writes, and you can switch clients to the cluster.',
   flags: [
     {
       name: 'cut-over',
-      doc: 'When all is copied, end writes at the source, await the last, and end',
+      doc: 'Once in sync, block writes on the source, wait for the last ones, and exit',
     },
     {
       name: 'speed',
       value: 'MB/s',
-      doc: "How fast to copy, even if the source's clients wait longer; default: as fast as they allow",
+      doc: 'Fixed transfer rate, even if it increases latency on the source (default: adaptive)',
     },
     ...BROKER_FLAGS,
   ],
@@ -55,17 +55,16 @@ async function runImport({ admin, invocation }: Call): Promise<void> {
   const cutOver = invocation.has('cut-over');
   const screen = process.stdout.isTTY && !isJson ? new LiveScreen(process.stdout) : null;
   const print = (event: Milestone, { evictedKeys, transfers }: ImportReport): void => {
-    if (isJson) printJson({ event, cluster, evicted: evictedKeys, copies: transfers });
+    if (isJson) printJson({ event, cluster, evicted: evictedKeys, transfers });
     else printText(MESSAGES[event](cluster, describeEvictions(evictedKeys)));
   };
   const onProgress = (event: ImportEvent): void => {
     if (event.type === 'warning') process.stderr.write(`undermoon: ${event.message}\n`);
-    else if (event.type !== 'progress')
-      print(event.type === 'in-sync' ? 'in-step' : 'stopping', event);
-    else if (isJson) printJson({ event: 'progress', copies: event.transfers });
+    else if (event.type !== 'progress') print(event.type, event);
+    else if (isJson) printJson({ event: 'progress', transfers: event.transfers });
     else screen?.draw(formatTable(HEAD, event.transfers.map(formatRow)).split('\n'));
   };
-  const source = invocation.words[1] ?? '';
+  const source = invocation.args[1] ?? '';
   const bytesPerSecond = readBytesPerSecond(invocation, 'speed');
   const report = await withStopSignals((signals) =>
     importData({ ...admin, ...signals, cluster, source, cutOver, bytesPerSecond, onProgress }),
@@ -73,21 +72,21 @@ async function runImport({ admin, invocation }: Call): Promise<void> {
   print(cutOver ? 'cut-over' : 'stopped', report);
 }
 
-type Milestone = 'in-step' | 'stopping' | 'stopped' | 'cut-over';
+type Milestone = 'in-sync' | 'stopping' | 'stopped' | 'cut-over';
 
 const MESSAGES: Record<Milestone, (cluster: string, evictions: string) => string> = {
-  'in-step': (cluster, evictions) =>
-    `cluster ${cluster} has every key${evictions}, and follows the writes of the source`,
-  stopping: () => 'awaiting the last writes; Ctrl-C again ends this at once',
+  'in-sync': (cluster, evictions) =>
+    `cluster ${cluster} is in sync${evictions}; replicating writes from the source`,
+  stopping: () => 'waiting for the last writes; press Ctrl-C again to exit immediately',
   stopped: (cluster, evictions) =>
-    `cluster ${cluster} has every write up to now${evictions}, and follows no more`,
+    `cluster ${cluster} has all writes so far${evictions}; replication stopped`,
   'cut-over': (cluster, evictions) =>
-    `cluster ${cluster} has every write${evictions}: switch the clients now. The source refuses writes until "CONFIG SET min-replicas-to-write 0"`,
+    `cluster ${cluster} has all writes${evictions}. Switch your clients now. The source rejects writes until you run "CONFIG SET min-replicas-to-write 0"`,
 };
 
 function describeEvictions(count: number | null): string {
-  if (count === null) return ', but did not report whether it has evicted any';
-  return count > 0 ? `, but has evicted ${count} keys for lack of memory` : '';
+  if (count === null) return ', but did not report whether it evicted keys';
+  return count > 0 ? `, but evicted ${count} keys because it ran out of memory` : '';
 }
 
 function formatRow({ from, to, state, done, keys, bytes, lagBytes }: ImportProgress): string[] {

@@ -17,27 +17,27 @@ import { readProxyAddress } from './proxy.ts';
 
 const FORCE = {
   name: 'force',
-  doc: 'Do it although a copy is not known to be complete: what it lacks is lost',
+  doc: 'Proceed even if a replica may be out of sync (can lose data)',
 } as const;
 
-const YES = { name: 'yes', short: 'y', doc: 'Do not ask what --force asks' } as const;
+const YES = { name: 'yes', short: 'y', doc: 'Skip the confirmation prompt of --force' } as const;
 
 const WAIT = {
   name: 'wait',
   value: 'seconds',
-  doc: 'Try for so long while a copy is not complete, or no broker answers (default: 0)',
+  doc: 'How long to retry while a replica is out of sync or the broker is unreachable (default: 0)',
 } as const;
 
 const WAIT_SECONDS_MAX = 86_400;
 
-/** Commands that move roles between the hosts of a cluster, or have the broker learn of them. */
+/** Commands that change master and replica roles, or recover the broker's metadata. */
 export const MAINTENANCE_COMMANDS: readonly Command[] = [
   {
     name: 'cluster balance',
     args: ['name'],
-    summary: 'Put one master on each host again, after a failover.',
+    summary: 'Restore one master per host after a failover.',
     details:
-      'Clients wait for some milliseconds and see no error. Coordinators do this by themselves after a while.',
+      'Clients are paused for a few milliseconds and see no errors. Coordinators also do this automatically after a delay.',
     flags: [FORCE, YES, ...BROKER_FLAGS],
     examples: ['undermoon cluster balance demo'],
     run: (invocation) => runWithBroker(invocation, balance),
@@ -45,10 +45,10 @@ export const MAINTENANCE_COMMANDS: readonly Command[] = [
   {
     name: 'proxy drain',
     args: ['address'],
-    summary: 'Take the masters away from a proxy, so that its host can be restarted.',
+    summary: 'Move all masters off a proxy so that its host can be restarted.',
     details:
-      'Its copies take over when they have everything: clients wait for some milliseconds and see no error.\n' +
-      'The proxy stays in its cluster with replicas only, until "undermoon proxy undrain".',
+      'Replicas are promoted once they are in sync. Clients are paused for a few milliseconds and see no errors.\n' +
+      'The proxy stays in the cluster with only replicas until you run "undermoon proxy undrain".',
     flags: [WAIT, ...BROKER_FLAGS],
     examples: [
       'undermoon proxy drain 10.0.1.1:6001',
@@ -59,7 +59,7 @@ export const MAINTENANCE_COMMANDS: readonly Command[] = [
   {
     name: 'proxy undrain',
     args: ['address'],
-    summary: 'Use a drained proxy again.',
+    summary: 'Allow a drained proxy to have masters again.',
     flags: BROKER_FLAGS,
     examples: ['undermoon proxy undrain 10.0.1.1:6001'],
     run: (invocation) => runWithBroker(invocation, undrain),
@@ -67,11 +67,11 @@ export const MAINTENANCE_COMMANDS: readonly Command[] = [
   {
     name: 'proxy failover',
     args: ['address'],
-    summary: 'Take a proxy that is lost out of service: its partner takes over.',
+    summary: 'Fail over a proxy: take it out of service and promote the replicas on its partner.',
     details:
-      'Coordinators do this by themselves when a proxy does not answer and its partner has a complete copy.\n' +
-      'Without one they wait, since the proxy or its Redis servers may come back with all keys;\n' +
-      '"undermoon status" says why. --force gives up what only they have.',
+      'Coordinators do this automatically if a proxy is unreachable and the replicas are in sync.\n' +
+      'Otherwise failover is blocked, because the proxy or its Redis servers may return with all data.\n' +
+      '"undermoon status" shows the reason. --force fails over anyway and discards unreplicated writes.',
     flags: [FORCE, YES, ...BROKER_FLAGS],
     examples: [
       'undermoon proxy failover 10.0.1.1:6001',
@@ -82,11 +82,11 @@ export const MAINTENANCE_COMMANDS: readonly Command[] = [
   {
     name: 'recover',
     args: [],
-    summary: 'Have a broker with an old copy of its metadata learn from its proxies.',
+    summary: 'Rebuild broker metadata from the proxies after restoring a backup.',
     details:
-      'After a restore, or when its file was lost, a broker takes over the members, roles and slots that the proxies have;\n' +
-      'on a file it does so by itself when it starts. What does not fit is shown, and nothing is changed.\n' +
-      'With --force the rest is taken over, and what does not fit becomes what the broker has.',
+      'If its metadata is lost or outdated, the broker adopts the members, roles and slots that the proxies report.\n' +
+      'With file storage, this happens automatically at startup. If there are conflicts, they are listed and nothing is changed.\n' +
+      'With --force, conflicts are resolved in favor of the broker and everything else is adopted.',
     flags: [FORCE, YES, ...BROKER_FLAGS],
     examples: ['undermoon recover'],
     run: (invocation) => runWithBroker(invocation, recover),
@@ -99,7 +99,7 @@ async function balance({ admin, invocation }: Call): Promise<void> {
     balanceMasters({ ...admin, cluster: name, force }),
   );
   if (invocation.has('json')) printJson({ balanced: name });
-  else printText(`cluster ${name} has its masters spread over its hosts`);
+  else printText(`masters of cluster ${name} are balanced across its hosts`);
 }
 
 async function drain({ admin, invocation }: Call): Promise<void> {
@@ -112,9 +112,7 @@ async function drain({ admin, invocation }: Call): Promise<void> {
   await drainProxy({ ...admin, address, waitMs: seconds * 1000 });
   if (invocation.has('json')) printJson({ drained: address });
   else {
-    printText(
-      `proxy ${address} has no masters any more; "undermoon proxy undrain ${address}" uses it again`,
-    );
+    printText(`proxy ${address} drained. To undo this, run "undermoon proxy undrain ${address}"`);
   }
 }
 
@@ -122,26 +120,27 @@ async function undrain({ admin, invocation }: Call): Promise<void> {
   const address = readProxyAddress(invocation);
   await undrainProxy({ ...admin, address });
   if (invocation.has('json')) printJson({ undrained: address });
-  else printText(`proxy ${address} may have masters again; coordinators give it some soon`);
+  else printText(`proxy ${address} undrained; coordinators will move masters back to it shortly`);
 }
 
 async function failover({ admin, invocation }: Call): Promise<void> {
   const address = readProxyAddress(invocation);
-  const by = await runWithForceOption(invocation, (force) =>
+  const replacement = await runWithForceOption(invocation, (force) =>
     failOverProxy({ ...admin, address, force }),
   );
-  if (invocation.has('json')) printJson({ failedOver: address, replacement: by });
-  else if (by === null) printText(`proxy ${address} is out of service; no proxy replaces it yet`);
-  else printText(`proxy ${address} is out of service; ${by} replaces it`);
+  if (invocation.has('json')) printJson({ failedOver: address, replacement });
+  else if (replacement === null)
+    printText(`proxy ${address} is out of service; no replacement is available yet`);
+  else printText(`proxy ${address} is out of service; replaced by ${replacement}`);
 }
 
 async function recover({ admin, invocation }: Call): Promise<void> {
-  const { epoch, unreachable: silent } = await runWithForceOption(invocation, (force) =>
+  const { epoch, unreachable } = await runWithForceOption(invocation, (force) =>
     recoverMetadata({ ...admin, force }),
   );
-  if (invocation.has('json')) return printJson({ epoch, silent });
-  printText(`the broker has all that its proxies have, and goes on from epoch ${epoch}`);
-  if (silent.length > 0) printText(`these did not answer: ${silent.join(' ')}`);
+  if (invocation.has('json')) return printJson({ epoch, unreachable });
+  printText(`metadata recovered from the proxies; the broker is now at epoch ${epoch}`);
+  if (unreachable.length > 0) printText(`unreachable proxies: ${unreachable.join(' ')}`);
 }
 
 /** Tries without force first. With `--force`, it then shows what would be lost and asks for confirmation. */
@@ -154,9 +153,9 @@ async function runWithForceOption<T>(
   } catch (error) {
     const risksDataLoss = error instanceof AdminError && error.code === 'DATA_LOSS_RISK';
     if (!risksDataLoss || !invocation.has('force')) throw error;
-    const question = `${error.message}\nBy force, what a copy lacks is lost. Go on?`;
-    if (!invocation.has('yes') && !(await confirm(question))) {
-      throw new CommandError('FAILED', 'nothing was changed', { cause: error });
+    const prompt = `${error.message}\nForcing this discards any writes that were not replicated. Continue?`;
+    if (!invocation.has('yes') && !(await confirm(prompt))) {
+      throw new CommandError('FAILED', 'cancelled; nothing was changed', { cause: error });
     }
   }
   return operation(true);

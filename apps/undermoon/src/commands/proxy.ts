@@ -7,7 +7,7 @@ import {
   type RegisterProxyOptions,
 } from '@undermoon/admin';
 import type { StoredProxy } from '@undermoon/broker-api/client';
-import { hostOf, type NodeAddress } from '@undermoon/cluster-meta';
+import { getAddressHost, type NodeAddress } from '@undermoon/cluster-meta';
 
 import { readInteger, usage, type Command, type Invocation } from '../command-line.ts';
 import { NO_PROXIES, printJson, printText } from '../output/print.ts';
@@ -24,7 +24,7 @@ export const PROXY_COMMANDS: readonly Command[] = [
   {
     name: 'proxy list',
     args: [],
-    summary: 'List the proxies that the broker knows.',
+    summary: 'List the registered proxies.',
     flags: BROKER_FLAGS,
     examples: ['undermoon proxy list', 'undermoon proxy list --json'],
     run: (invocation) => runWithBroker(invocation, list),
@@ -32,27 +32,27 @@ export const PROXY_COMMANDS: readonly Command[] = [
   {
     name: 'proxy add',
     args: ['address'],
-    summary: 'Register a proxy with its two Redis servers, or bring a failed one back.',
+    summary: 'Register a proxy and its two Redis servers, or re-enable a failed proxy.',
     details:
-      'Of a proxy that is known already, what is not given stays as it is; its Redis servers and its host cannot be changed.',
+      'For a registered proxy, omitted options keep their values. Its Redis servers and host cannot be changed.',
     flags: [
       {
         name: 'redis',
         value: 'addresses',
-        doc: 'Its two Redis servers, host:port,host:port (required for a new proxy)',
+        doc: 'Addresses of its two Redis servers, as host:port,host:port (required for a new proxy)',
       },
-      { name: 'host', value: 'name', doc: 'Fault domain (default: the host of the address)' },
-      { name: 'zone', value: 'name', doc: 'Rack, availability zone or the like' },
-      { name: 'weight', value: 'number', doc: 'Share of the slots, 1 to 1000 (default: 100)' },
+      { name: 'host', value: 'name', doc: 'Failure domain (default: the host of the address)' },
+      { name: 'zone', value: 'name', doc: 'Rack or availability zone' },
+      { name: 'weight', value: 'number', doc: 'Relative share of slots, 1 to 1000 (default: 100)' },
       {
         name: 'replica-address',
         value: 'address',
-        doc: 'Where clients reach it as a replica: its replica_address',
+        doc: 'Address that clients use for replica reads (the replica_address of the proxy)',
       },
       {
         name: 'index',
         value: 'number',
-        doc: 'Its place, for a broker that places proxies by their index',
+        doc: 'Position of the proxy, for a broker with enable_ordered_proxy',
       },
       ...BROKER_FLAGS,
     ],
@@ -65,8 +65,8 @@ export const PROXY_COMMANDS: readonly Command[] = [
   {
     name: 'proxy remove',
     args: ['address'],
-    summary: 'Make the broker forget a proxy that is in no cluster.',
-    details: 'The proxy and its Redis servers go on running, with all that they hold.',
+    summary: 'Unregister a proxy that is not in a cluster.',
+    details: 'The proxy and its Redis servers keep running, and their data is not deleted.',
     flags: BROKER_FLAGS,
     examples: ['undermoon proxy remove 10.0.1.1:6001'],
     run: (invocation) => runWithBroker(invocation, remove),
@@ -94,26 +94,31 @@ async function list({ admin, invocation }: Call): Promise<void> {
 async function add({ admin, invocation }: Call): Promise<void> {
   const options = { ...admin, ...readRegistration(invocation) };
   const result = await registerProxy(options).catch((error: unknown) => {
-    // The message starts with the name of the option, and `redis` is the one that is not checked here.
+    // The message starts with the option name. Only `redis` is not validated earlier, and its flag has the same
+    // name.
     if (error instanceof AdminError && error.code === 'INVALID_ARGUMENT')
       throw usage(`--${error.message}`);
     throw error;
   });
-  const { proxy, wasKnown, wasFailed, isReachable: answers } = result;
+  const { proxy, wasKnown, wasFailed, isReachable } = result;
   const { proxyAddress: address, nodeAddresses: redis, host } = proxy;
   if (invocation.has('json')) {
-    printJson({ added: address, redis, host, wasKnown, wasFailed, answers });
+    printJson({ added: address, redis, host, wasKnown, wasFailed, isReachable });
     return;
   }
-  if (wasFailed) printText(`proxy ${address} is no longer failed, and ${describeUse(proxy)}`);
-  else if (wasKnown) printText(`proxy ${address} was known already`);
+  if (wasFailed)
+    printText(`proxy ${address} is no longer marked as failed and is ${describeUse(proxy)}`);
+  else if (wasKnown) printText(`proxy ${address} is already registered`);
   else printText(`proxy ${address} added: Redis servers ${redis.join(' ')}, host ${host}`);
-  if (!answers) printText('it does not answer; unless it does soon, coordinators report it');
+  if (!isReachable)
+    printText(
+      'the proxy is unreachable; coordinators will report it as failed unless it starts soon',
+    );
 }
 
-// One that no spare could replace is still in its cluster.
+// A failed proxy stays in its cluster if no spare was available to replace it.
 function describeUse({ cluster }: StoredProxy): string {
-  return cluster === null ? 'free to be used' : `still in cluster ${cluster}`;
+  return cluster === null ? 'available as a spare' : `still in cluster ${cluster}`;
 }
 
 function readRegistration(invocation: Invocation): Omit<RegisterProxyOptions, 'broker'> {
@@ -139,34 +144,33 @@ async function remove({ admin, invocation }: Call): Promise<void> {
   const proxy = await removeProxy({ ...admin, address });
   if (invocation.has('json')) printJson({ removed: address });
   else {
-    const again = proxy === null ? '' : `; to have it again: ${formatAddCommand(proxy)}`;
+    const again = proxy === null ? '' : `. To add it again, run: ${formatAddCommand(proxy)}`;
     printText(`proxy ${address} removed${again}`);
   }
 }
 
-/** The command that registers it as it is. */
+/** Formats the command that would register the proxy again with the same options. */
 function formatAddCommand(proxy: StoredProxy): string {
   const { proxyAddress, nodeAddresses, host, zone, weight, index, replicaAddress } = proxy;
   const flags: [string, string | null][] = [
     ['redis', nodeAddresses.join(',')],
-    ['host', host === hostOf(proxyAddress) ? null : host],
+    ['host', host === getAddressHost(proxyAddress) ? null : host],
     ['zone', zone],
     ['weight', weight === WEIGHT_DEFAULT ? null : String(weight)],
     ['index', index === 0 ? null : String(index)],
     ['replica-address', replicaAddress],
   ];
-  const words = flags.flatMap(([flag, value]) =>
+  const flagArgs = flags.flatMap(([flag, value]) =>
     value === null ? [] : [`--${flag}`, quoteForShell(value)],
   );
-  return ['undermoon proxy add', proxyAddress, ...words].join(' ');
+  return ['undermoon proxy add', proxyAddress, ...flagArgs].join(' ');
 }
 
-/** As a word for a shell. */
 function quoteForShell(text: string): string {
   return /^[\w.:,@/-]+$/.test(text) ? text : `'${text.replaceAll("'", `'\\''`)}'`;
 }
 
-/** The proxy that the first word names. */
-export function readProxyAddress({ words }: Invocation): NodeAddress {
+/** Returns the proxy address in the first argument. */
+export function readProxyAddress({ args: words }: Invocation): NodeAddress {
   return toAddress(words[0] ?? '');
 }

@@ -26,9 +26,12 @@ import { withStopSignals } from '../stop-signals.ts';
 import { readClusterName, readNodeCount, runWithBroker, type Call } from './broker-call.ts';
 import { BROKER_FLAGS } from './broker-target.ts';
 
-const DRY_RUN = { name: 'dry-run', doc: 'Show what would be done, and do nothing' } as const;
-const DETACH = { name: 'detach', doc: 'Return when the moves are planned; they go on' } as const;
-const BYTES_OF_MEGABYTE = 1_000_000;
+const DRY_RUN = { name: 'dry-run', doc: 'Show the plan without changing anything' } as const;
+const DETACH = {
+  name: 'detach',
+  doc: 'Return once the migrations are planned; they continue in the background',
+} as const;
+const BYTES_PER_MEGABYTE = 1_000_000;
 const SPEED_FIELDS = {
   limit: 'migration_bytes_per_second',
   speed: 'migration_fixed_bytes_per_second',
@@ -36,21 +39,21 @@ const SPEED_FIELDS = {
 const MEGABYTES_MAX = 1_000_000;
 const NODES = { name: 'nodes', value: 'number' } as const;
 
-/** Commands that change how many nodes a cluster has, and which slots they own. */
+/** Commands that scale a cluster and manage its slot migrations. */
 export const SCALE_COMMANDS: readonly Command[] = [
   {
     name: 'cluster scale',
     args: ['name'],
-    summary: 'Give a cluster more or fewer nodes, and move its slots there.',
+    summary: 'Scale a cluster out or in and migrate its slots.',
     details:
-      'Clients go on meanwhile. It shows how far the moves are, and ends with them; they go on without it, too.\n' +
-      'Nodes that have given all their slots away are freed in the end, once they are empty.\n' +
-      '"undermoon cluster migrations <name>" pauses or cancels them.',
+      'The cluster stays online. The command shows progress until the migrations finish; they continue if you interrupt it.\n' +
+      'When scaling in, nodes without slots are removed once they are empty.\n' +
+      'Use "undermoon cluster migrations <name>" to pause or cancel the migrations.',
     flags: [
-      { ...NODES, doc: 'Redis servers to have, a multiple of 4 (required)' },
+      { ...NODES, doc: 'Target number of Redis servers, a multiple of 4 (required)' },
       DRY_RUN,
       DETACH,
-      { name: 'force', doc: 'Also move keys to nodes that have no room for all of them' },
+      { name: 'force', doc: 'Scale in even if the data does not fit into the remaining masters' },
       ...BROKER_FLAGS,
     ],
     examples: [
@@ -64,7 +67,7 @@ export const SCALE_COMMANDS: readonly Command[] = [
     args: ['name'],
     summary: 'Add nodes without slots to a cluster.',
     flags: [
-      { ...NODES, doc: 'Redis servers to add, a multiple of 4 (required)' },
+      { ...NODES, doc: 'Number of Redis servers to add, a multiple of 4 (required)' },
       DRY_RUN,
       ...BROKER_FLAGS,
     ],
@@ -74,7 +77,7 @@ export const SCALE_COMMANDS: readonly Command[] = [
   {
     name: 'cluster remove-free',
     args: ['name'],
-    summary: 'Take the nodes without slots out of a cluster; their proxies become free.',
+    summary: 'Remove nodes without slots from a cluster and release their proxies.',
     flags: [DRY_RUN, ...BROKER_FLAGS],
     examples: ['undermoon cluster remove-free demo'],
     run: (invocation) => runWithBroker(invocation, removeFree),
@@ -82,7 +85,7 @@ export const SCALE_COMMANDS: readonly Command[] = [
   {
     name: 'cluster rebalance',
     args: ['name'],
-    summary: 'Move slots until all nodes have their share.',
+    summary: 'Rebalance slots across the masters according to their weights.',
     flags: [DRY_RUN, DETACH, ...BROKER_FLAGS],
     examples: ['undermoon cluster rebalance demo --dry-run'],
     run: (invocation) => runWithBroker(invocation, rebalance),
@@ -90,20 +93,20 @@ export const SCALE_COMMANDS: readonly Command[] = [
   {
     name: 'cluster migrations',
     args: ['name'],
-    summary: 'List the moves of slots that are planned or run; pause, resume or cancel them.',
+    summary: 'List, pause, resume or cancel slot migrations.',
     flags: [
-      { name: 'pause', doc: 'Let the moves that run rest where they are, and begin no others' },
-      { name: 'resume', doc: 'Go on with them' },
-      { name: 'cancel', doc: 'Drop the moves whose slots were not handed over yet' },
+      { name: 'pause', doc: 'Pause running migrations and do not start new ones' },
+      { name: 'resume', doc: 'Resume paused migrations' },
+      { name: 'cancel', doc: 'Cancel migrations whose slots have not been handed over yet' },
       {
         name: 'limit',
         value: 'MB/s',
-        doc: 'What each proxy sends at most, also for moves that run; 0: no limit',
+        doc: 'Maximum transfer rate per proxy, including running migrations (0: unlimited)',
       },
       {
         name: 'speed',
         value: 'MB/s',
-        doc: 'How fast each proxy copies, even if clients wait longer; 0: as fast as they allow',
+        doc: 'Fixed transfer rate per proxy, even if it increases client latency (0: adaptive)',
       },
       ...BROKER_FLAGS,
     ],
@@ -113,14 +116,13 @@ export const SCALE_COMMANDS: readonly Command[] = [
       'undermoon cluster migrations demo --limit 20',
       'undermoon cluster migrations demo --speed 100',
     ],
-    run: (invocation) => runWithBroker(invocation, migrations),
+    run: (invocation) => runWithBroker(invocation, manageMigrations),
   },
   {
     name: 'check',
     args: [],
-    summary: 'Say which hosts must not fail now, and for which clusters.',
-    details:
-      'It asks the broker where replacements would come from, and every Redis server whether it is in step.',
+    summary: 'List the hosts whose failure a cluster could not tolerate right now.',
+    details: 'Checks that a spare proxy could replace each host and that every replica is in sync.',
     flags: BROKER_FLAGS,
     examples: ['undermoon check'],
     run: (invocation) => runWithBroker(invocation, check),
@@ -153,7 +155,7 @@ async function scale(call: Call): Promise<void> {
     );
     if (detach && surplusNodes > 0) {
       printText(
-        `then ${surplusNodes} nodes have no slots: "undermoon cluster remove-free ${name}" frees them`,
+        `${surplusNodes} nodes will be left without slots. To remove them, run "undermoon cluster remove-free ${name}"`,
       );
     }
   };
@@ -193,15 +195,15 @@ async function runScaling(
       throw new CommandError('FAILED', message, { cause: error });
     };
     const suggest = (reason: string, command = ''): never =>
-      fail(`${reason}: "undermoon cluster ${command}" goes on`);
+      fail(`${reason}. To continue, run "undermoon cluster ${command}"`);
     if (error.code === 'MIGRATION_PAUSED') suggest(error.message, `migrations ${cluster} --resume`);
     if (error.code === 'MIGRATION_CANCELLED') suggest(error.message, hints.afterCancel);
     if (error.code === 'INTERRUPTED' && printer.phase === 'cleanup') {
-      suggest('the nodes without slots are not free yet', hints.afterCleanup);
+      suggest('the nodes without slots have not been removed yet', hints.afterCleanup);
     }
     if (error.code === 'INTERRUPTED' && printer.phase === 'migration') {
       fail(
-        `the moves go on: "undermoon cluster migrations ${cluster}" shows them, and its --cancel ends them`,
+        `the migrations continue in the background. Run "undermoon cluster migrations ${cluster}" to list them, or add --cancel to cancel them`,
       );
     }
     throw error;
@@ -210,7 +212,7 @@ async function runScaling(
 
 function suggestForce(error: unknown): never {
   if (!(error instanceof AdminError) || error.code !== 'INSUFFICIENT_MEMORY') throw error;
-  throw new CommandError('FAILED', `${error.message}, or add --force`, { cause: error });
+  throw new CommandError('FAILED', `${error.message}, or pass --force`, { cause: error });
 }
 
 async function addNodes(call: Call): Promise<void> {
@@ -253,23 +255,23 @@ async function rebalance(call: Call): Promise<void> {
   if (!detach) printDone(invocation, name);
 }
 
-/** The last line for a script. */
+/** Prints the final event in JSON mode. */
 function printDone(invocation: Invocation, name: ClusterName): void {
   if (invocation.has('json')) printJson({ event: 'done', cluster: name });
 }
 
 function formatPlanned(name: ClusterName, count: number): string {
-  return `${count} moves planned: undermoon cluster migrations ${name}`;
+  return `${count} migrations planned; list them with "undermoon cluster migrations ${name}"`;
 }
 
-async function migrations({ broker, invocation }: Call): Promise<void> {
+async function manageMigrations({ broker, invocation }: Call): Promise<void> {
   const name = readClusterName(invocation);
   const chosen = (['pause', 'resume', 'cancel'] as const).filter((flag) => invocation.has(flag));
   const [action, ...others] = chosen;
-  if (others.length > 0) throw usage(`--${chosen.join(' and --')} exclude each other`);
+  if (others.length > 0) throw usage(`--${chosen.join(' and --')} are mutually exclusive`);
   if (action === 'pause') await broker.pauseMigrations(name);
   if (action === 'resume') await broker.resumeMigrations(name);
-  if (action === 'cancel') await broker.cancelMigrations(name).catch(explainUncancelled);
+  if (action === 'cancel') await broker.cancelMigrations(name).catch(explainCancelFailure);
   const changes = Object.entries(SPEED_FIELDS)
     .filter(([flag]) => invocation.has(flag))
     .map(([flag, field]) => [field, `${readBytesPerSecond(invocation, flag)}`] as const);
@@ -278,8 +280,8 @@ async function migrations({ broker, invocation }: Call): Promise<void> {
     broker.migrations(name),
     broker.cluster(name),
   ]);
-  const limit = (cluster?.config.moveBytesPerSecond ?? 0) / BYTES_OF_MEGABYTE;
-  const speed = (cluster?.config.moveFixedBytesPerSecond ?? 0) / BYTES_OF_MEGABYTE;
+  const limit = (cluster?.config.migrationBytesPerSecond ?? 0) / BYTES_PER_MEGABYTE;
+  const speed = (cluster?.config.migrationFixedBytesPerSecond ?? 0) / BYTES_PER_MEGABYTE;
   if (invocation.has('json')) {
     const list = planned.map(({ task, isRunning }) => ({ ...toTaskJson(task), isRunning }));
     printJson({ cluster: name, isPaused, limit, speed, migrations: list });
@@ -287,54 +289,60 @@ async function migrations({ broker, invocation }: Call): Promise<void> {
   }
   if (planned.length === 0) printText(await describeIdleCluster(broker, name));
   else {
-    const waiting = isPaused ? 'paused' : 'waits';
+    const waiting = isPaused ? 'paused' : 'pending';
     const rows = planned.map(({ task, isRunning }) => [
       ...formatTaskRow(task),
-      isRunning && !isPaused ? 'runs' : waiting,
+      isRunning && !isPaused ? 'running' : waiting,
     ]);
     printText(formatTable([...TASK_HEAD, 'STATE'], rows));
   }
-  // It stays for all later moves, whose slowness would be a riddle.
-  if (limit > 0) printText(`each proxy sends ${limit} MB/s at most: "--limit 0" ends that`);
+  // These settings also apply to future migrations, so remind the user that they are active.
+  if (limit > 0)
+    printText(
+      `transfer rate is limited to ${limit} MB/s per proxy; use "--limit 0" to remove the limit`,
+    );
   if (speed > 0)
-    printText(`each proxy copies ${speed} MB/s, whatever clients notice: "--speed 0" ends that`);
+    printText(
+      `transfer rate is fixed at ${speed} MB/s per proxy; use "--speed 0" for adaptive pacing`,
+    );
 }
 
-function explainUncancelled(error: unknown): never {
+function explainCancelFailure(error: unknown): never {
   if (!(error instanceof BrokerClientError) || error.code !== 'MIGRATION_RUNNING') throw error;
   const reason =
-    'their slots were handed over, or their source does not answer, or runs undermoon 0.6';
+    'their slots were already handed over, or their source is unreachable or runs undermoon 0.6';
   throw new CommandError(
     'FAILED',
-    `the broker refused: MIGRATION_RUNNING: the moves that are left have to finish: ${reason}`,
+    `the broker rejected the request: MIGRATION_RUNNING: the remaining migrations cannot be cancelled: ${reason}`,
     { cause: error },
   );
 }
 
-/** The value of a flag in MB/s; 0: it was not given. */
+/** Converts a flag in MB/s to bytes per second. Returns 0 if the flag is absent. */
 export function readBytesPerSecond(invocation: Invocation, flag: string): number {
   const range = { min: 0, max: MEGABYTES_MAX, otherwise: 0 };
-  return readInteger(invocation, flag, range) * BYTES_OF_MEGABYTE;
+  return readInteger(invocation, flag, range) * BYTES_PER_MEGABYTE;
 }
 
-// What a cancelled plan leaves behind.
+// Also mentions nodes without slots, which a cancelled migration can leave behind.
 async function describeIdleCluster(broker: BrokerClient, name: ClusterName): Promise<string> {
   const { nodeNumber, nodeNumberWithSlots } = await broker.clusterInfo(name);
   const free = nodeNumber - nodeNumberWithSlots;
-  const text = `no slots of cluster ${name} are being moved`;
+  const text = `cluster ${name} has no slot migrations`;
   if (free === 0) return text;
-  // Nodes are freed by fours, so these may have to stay.
-  return `${text}; ${free} of its nodes have none: "undermoon cluster rebalance ${name}" gives them some, "remove-free" frees groups of four without any`;
+  // Nodes are removed in groups of four, so it may not be possible to remove these.
+  return `${text}; ${free} of its nodes own no slots. Run "undermoon cluster rebalance ${name}" to assign slots to them, or "remove-free" to remove them in groups of four`;
 }
 
 async function check({ admin, invocation }: Call): Promise<void> {
   const { hostsCannotFail, clusters } = await checkHosts(admin);
   if (invocation.has('json')) printJson({ hostsCannotFail, clusters });
-  else if (hostsCannotFail.length === 0) printText('any one host may fail');
+  else if (hostsCannotFail.length === 0)
+    printText('the failure of any single host can be tolerated');
   else {
-    const meanings = { NO_REPLACEMENT: 'no free proxy to replace it', LAST_COPY: 'last copy' };
+    const reasonLabels = { NO_REPLACEMENT: 'no free proxy to replace it', LAST_COPY: 'last copy' };
     const rows = clusters.flatMap(({ name, hosts }) =>
-      hosts.map(({ host, reason }) => [host, name, meanings[reason]]),
+      hosts.map(({ host, reason }) => [host, name, reasonLabels[reason]]),
     );
     const bare = clusters.length === 0 ? hostsCannotFail.map((host) => [host, '', '']) : rows;
     printText(formatTable(['MUST NOT FAIL', 'CLUSTER', 'REASON'], bare));
@@ -349,14 +357,14 @@ async function preview(
   const plan = await broker.previewChange(change);
   if (invocation.has('json')) {
     const { addedProxies, removedProxies, nodeNumber, slotCount } = plan;
-    const moves = plan.tasks.map(toTaskJson);
+    const migrations = plan.tasks.map(toTaskJson);
     printJson({
       plan: plan.clusterName,
       nodeNumber,
       addedProxies,
       removedProxies,
       slotCount,
-      moves,
+      migrations,
     });
     return;
   }
@@ -365,12 +373,12 @@ async function preview(
   if (plan.removedProxies.length > 0) lines.push(`leaving: ${plan.removedProxies.join(' ')}`);
   if (plan.tasks.length > 0) {
     lines.push(
-      `slots to move: ${plan.slotCount}`,
+      `slots to migrate: ${plan.slotCount}`,
       formatTable(TASK_HEAD, plan.tasks.map(formatTaskRow)),
     );
   }
   const surplus = plan.nodeNumber - (desiredNodes ?? plan.nodeNumber);
-  if (surplus > 0) lines.push(`then ${surplus} nodes have no slots, and are freed`);
+  if (surplus > 0) lines.push(`${surplus} nodes would be left without slots and removed`);
   printText(lines.join('\n'));
 }
 

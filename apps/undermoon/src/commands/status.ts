@@ -16,19 +16,19 @@ import { formatStatusTable } from '../output/status-table.ts';
 import { runWithBroker } from './broker-call.ts';
 import { BROKER_FLAGS } from './broker-target.ts';
 
-/** The exit code while something waits for a person, because going on by itself could lose data. */
+/** The exit code when an administrator must act, for example because a failover could lose data. */
 const EXIT_NEEDS_ATTENTION = 3;
 
 /** `undermoon status`. */
 export const STATUS_COMMAND: Command = {
   name: 'status',
   args: [],
-  summary: 'Show the broker, the clusters and their problems, and every proxy.',
+  summary: 'Show the health of the broker, the clusters and the proxies.',
   details:
-    'It asks the broker, every proxy and every Redis server, and lists shards, roles, slots and health.\n' +
-    'It ends with 3 while something waits for you: a failover that could lose data, no coordinator that runs,\n' +
-    'coordinators that act on nothing since most proxies fail at once, or a broker that has old metadata\n' +
-    'or cannot save it.',
+    'Queries the broker, every proxy and every Redis server, and lists shards, roles, slots and health.\n' +
+    'Exits with code 3 if manual action is required: a failover is blocked because it could lose data,\n' +
+    'no coordinator is running, failover is suspended because most proxies failed at once,\n' +
+    'or the broker has outdated metadata or cannot persist it.',
   flags: BROKER_FLAGS,
   examples: ['undermoon status', 'undermoon status --broker http://10.0.0.5:7799 --json'],
   run: (invocation) =>
@@ -41,13 +41,13 @@ export const STATUS_COMMAND: Command = {
 };
 
 function toStatusJson(url: string, status: Status): unknown {
-  const { epoch, massFailures, withheld, proxies } = status.snapshot;
+  const { epoch, massFailures, blocked, proxies } = status.snapshot;
   return {
     broker: { url, version: status.brokerVersion, problem: status.brokerProblem },
     coordinators: { problem: status.coordinatorProblem, massFailures },
     epoch,
     clusters: status.clusters,
-    withheldFailovers: withheld.map((each) => ({ ...each, override: formatForceCommand(each) })),
+    blockedFailovers: blocked.map((each) => ({ ...each, override: formatForceCommand(each) })),
     proxies: proxies.map((proxy) => ({ ...proxy, health: getProxyHealth(proxy) })),
   };
 }
@@ -59,13 +59,15 @@ function formatStatus(url: string, status: Status, invocation: Invocation): stri
   if (coordinatorProblem !== null) lines.push(`failover ${coordinatorProblem}`);
   for (const problem of status.massFailureProblems) lines.push(`failover ${problem}`);
   lines.push(...status.clusters.flatMap(formatCluster));
-  // There may be clusters and proxies that the broker does not know yet.
+  // A broker that lost metadata may not know all clusters and proxies, so do not claim that there are none.
   const isComplete = snapshot.differences.length === 0;
   if (isComplete && snapshot.clusters.length === 0) lines.push(NO_CLUSTERS);
   for (const proxy of snapshot.proxies) {
     const { address, isFailed, isDrained } = proxy;
     if (isDrained) {
-      lines.push(`drained  ${address}: no masters until "undermoon proxy undrain ${address}"`);
+      lines.push(
+        `drained  ${address}: has no masters until you run "undermoon proxy undrain ${address}"`,
+      );
     }
     if (isFailed) lines.push(`failed   ${address}: ${describeFailedProxy(proxy)}`);
   }
@@ -83,16 +85,17 @@ function formatCluster({ name, problems, migrations }: ClusterStatus): string[] 
       ? [`${name}: ${problems.length} problems`, ...problems.map((text) => `${indent}- ${text}`)]
       : [`${name}: ${only ?? 'healthy'}`];
   if (migrations.length > 0) {
-    const slotCount = migrations.reduce((sum, move) => sum + move.slotCount, 0);
+    const slotCount = migrations.reduce((sum, migration) => sum + migration.slotCount, 0);
     lines.push(
-      `${indent}${slotCount} slots are being moved, ${Math.floor(getCompletedFraction(migrations) * 100)} % done: "undermoon cluster migrations ${name}" lists all moves`,
+      `${indent}${slotCount} slots are migrating, ${Math.floor(getCompletedFraction(migrations) * 100)} % done; see "undermoon cluster migrations ${name}"`,
     );
     const reports = migrations.flatMap(({ progress }) => (progress === null ? [] : [progress]));
     if (reports.some(({ state }) => state === 'paused'))
-      lines.push(`${indent}the moves are paused: its --resume goes on`);
-    for (const move of reports) if (move.old !== '') lines.push(indent + describeLegacyPeer(move));
-    for (const move of reports)
-      if (move.problem !== '') lines.push(indent + describeMigrationProblem(move));
+      lines.push(`${indent}migrations are paused; resume them with --resume`);
+    for (const migration of reports)
+      if (migration.old !== '') lines.push(indent + describeLegacyPeer(migration));
+    for (const migration of reports)
+      if (migration.problem !== '') lines.push(indent + describeMigrationProblem(migration));
   }
   return [`cluster  ${lines[0]}`, ...lines.slice(1)];
 }

@@ -5,7 +5,7 @@ import { hasColor } from '../output/print.ts';
 import type { UpRequest } from '../up/run-up.ts';
 
 const DEFAULTS = { nodes: 4, spare: 1, port: 7001, brokerPort: 7799, dir: './.undermoon' } as const;
-/** One pair to grow by, and one that replaces a lost host. */
+/** The tour needs one pair of proxies to scale out and one to replace the killed host. */
 const TOUR_SPARE = 2;
 const NODES_MAX = 400;
 const SPARE_MAX = 50;
@@ -15,42 +15,42 @@ const PORT_MAX = 65_535;
 export const UP_COMMAND: Command = {
   name: 'up',
   args: [],
-  summary: 'Start a local cluster of real Redis servers and keep it until Ctrl-C.',
+  summary: 'Run a local cluster with real Redis servers until you press Ctrl-C.',
   flags: [
     {
       name: 'nodes',
       value: 'number',
-      doc: `Redis servers in the cluster, a multiple of 4 (default: ${DEFAULTS.nodes})`,
+      doc: `Number of Redis servers, a multiple of 4 (default: ${DEFAULTS.nodes})`,
     },
     {
       name: 'spare',
       value: 'pairs',
-      doc: `Pairs of proxies that stand by, each with two Redis servers (default: ${DEFAULTS.spare})`,
+      doc: `Number of spare proxy pairs; each proxy has two Redis servers (default: ${DEFAULTS.spare})`,
     },
-    { name: 'cluster', value: 'name', doc: 'Name of the cluster (default: demo)' },
+    { name: 'cluster', value: 'name', doc: 'Cluster name (default: demo)' },
     {
       name: 'port',
       value: 'port',
-      doc: `Port of the first proxy; the others follow, Redis servers 1000 above, replicas 1800 (default: ${DEFAULTS.port})`,
+      doc: `Port of the first proxy. Other proxies use the next ports; Redis servers start at +1000, replica ports at +1800 (default: ${DEFAULTS.port})`,
     },
     {
       name: 'broker-port',
       value: 'port',
-      doc: `Port of the broker; the coordinators have the next two that are not taken (default: ${DEFAULTS.brokerPort})`,
+      doc: `Port of the broker. The coordinators use the next two unassigned ports (default: ${DEFAULTS.brokerPort})`,
     },
     {
       name: 'dir',
-      value: 'folder',
-      doc: `Folder for data and logs; emptied at each start (default: ${DEFAULTS.dir})`,
+      value: 'path',
+      doc: `Directory for data and logs; emptied on every start (default: ${DEFAULTS.dir})`,
     },
     {
       name: 'engine',
       value: 'path',
-      doc: 'Redis or Valkey server to use (default: $UNDERMOON_ENGINE, else the one in PATH)',
+      doc: 'Redis or Valkey server binary (default: $UNDERMOON_ENGINE, then PATH)',
     },
     {
       name: 'tour',
-      doc: `Let the cluster grow, lose a host and shrink while clients work, say what they saw, and end: 0 means no error and no lost write (default for --spare: ${TOUR_SPARE})`,
+      doc: `Run a demo under client load: scale out, kill a host, scale in. Exits with code 0 if clients saw no errors or lost writes (--spare defaults to ${TOUR_SPARE})`,
     },
     { name: 'json', doc: 'Print one JSON object when ready, then one JSON event per line' },
     { name: 'quiet', doc: 'Print only errors and the ready line' },
@@ -62,7 +62,7 @@ export const UP_COMMAND: Command = {
     'undermoon up --json --port 21001 --broker-port 21999 --dir /tmp/demo',
   ],
   run: async (invocation) => {
-    // What other commands need not wait for: a cluster client, and what draws the progress.
+    // Loaded lazily, so that other commands do not pay for the spinner and the cluster client.
     const { createReporter } = await import('../up/reporter.ts');
     const { runUp } = await import('../up/run-up.ts');
     const { stdout, stderr } = process;
@@ -106,7 +106,7 @@ function readUpRequest(invocation: Invocation): UpRequest {
   return { options, isTour };
 }
 
-// Whoever came by `npm start` or `npx` has no such program in PATH.
+// With `npx` or `npm start`, `undermoon` is not in PATH, so suggested commands need another prefix.
 function getOwnCommand(npmCommand: string | undefined, file: string): string {
   if (npmCommand === 'exec') return 'npx undermoon';
   return path.basename(file) === 'undermoon' ? 'undermoon' : `node ${path.relative('.', file)}`;

@@ -10,7 +10,7 @@ import {
   type UpgradeEvent,
   type UpgradeOptions,
 } from '@undermoon/admin';
-import { hostOf, portOf, type NodeAddress } from '@undermoon/cluster-meta';
+import { getAddressHost, getAddressPort, type NodeAddress } from '@undermoon/cluster-meta';
 
 import { readInteger, usage, type Command, type Invocation } from '../command-line.ts';
 import { CommandError } from '../errors.ts';
@@ -26,22 +26,22 @@ const TIMEOUT_SECONDS_MAX = 86_400;
 export const UPGRADE_COMMAND: Command = {
   name: 'upgrade',
   args: ['cluster'],
-  summary: 'Restart every proxy of a cluster and its Redis servers, one host after the other.',
+  summary: 'Perform a rolling restart of the proxies and Redis servers of a cluster.',
   details:
-    'Each proxy in turn gives its masters away, is restarted by you or by --run, and is waited for until its copies\n' +
-    'are complete. Clients wait for some milliseconds and see no error. It stops at the first thing that goes wrong;\n' +
-    'called again, it leaves out what --done names.',
+    'One at a time, each proxy is drained, restarted (by you or by --run), and undrained once its replicas are\n' +
+    'in sync. Clients are paused for a few milliseconds and see no errors. The upgrade stops at the first failure.\n' +
+    'To resume it, list the finished proxies in --done.',
   flags: [
     {
       name: 'run',
       value: 'command',
-      doc: 'Shell command that restarts one; {address}, {host} and {port} stand for its parts (default: asks you to do it)',
+      doc: 'Shell command that restarts a proxy; {address}, {host} and {port} are substituted (default: prompt for a manual restart)',
     },
-    { name: 'done', value: 'addresses', doc: 'Proxies to leave out, with commas' },
+    { name: 'done', value: 'addresses', doc: 'Comma-separated proxies to skip' },
     {
       name: 'timeout',
       value: 'seconds',
-      doc: `How long to wait for each step (default: ${TIMEOUT_SECONDS})`,
+      doc: `Timeout for each step (default: ${TIMEOUT_SECONDS})`,
     },
     ...BROKER_FLAGS,
   ],
@@ -53,9 +53,9 @@ export const UPGRADE_COMMAND: Command = {
 };
 
 const STEP_MESSAGES: Partial<Record<UpgradeEvent['step'], string>> = {
-  drain: 'gives its masters away',
-  restart: 'can be restarted',
-  sync: 'is back, its copies are being completed',
+  drain: 'is being drained',
+  restart: 'is ready to be restarted',
+  sync: 'restarted; waiting for replicas to sync',
 };
 
 async function upgrade({ admin, invocation }: Call): Promise<void> {
@@ -72,7 +72,7 @@ async function upgrade({ admin, invocation }: Call): Promise<void> {
     if (message !== undefined)
       print(step, address, `${position} of ${total}: ${address} ${message}`);
     if (step === 'drained') {
-      hint = `\n${address} stays drained: "undermoon proxy undrain ${address}" when it is well`;
+      hint = `\n${address} is still drained. Once it is healthy, run "undermoon proxy undrain ${address}"`;
     } else if (step === 'undrain') hint = '';
   };
   // Exits at once, because neither the prompt nor the shell command can be cancelled.
@@ -91,7 +91,7 @@ async function upgrade({ admin, invocation }: Call): Promise<void> {
       timeoutMs,
       onProgress,
     });
-    print('done', null, `cluster ${cluster}: ${length} proxies were restarted`);
+    print('done', null, `cluster ${cluster}: ${length} proxies restarted`);
   } catch (error) {
     if (!(error instanceof AdminError || error instanceof CommandError)) throw error;
     throw new CommandError('FAILED', `${error.message}${hint}`, { cause: error });
@@ -105,11 +105,13 @@ function createRestarter(invocation: Invocation): UpgradeOptions['restart'] {
   const template = invocation.text('run');
   if (template !== null) return (address) => runShell(expandTemplate(template, toAddress(address)));
   if (!process.stdin.isTTY) {
-    throw usage('there is no terminal to ask on; --run gives the command that restarts a proxy');
+    throw usage(
+      'cannot prompt for restarts: stdin is not a terminal. Pass the restart command with --run',
+    );
   }
   return async (address) => {
     const terminal = createInterface({ input: process.stdin, output: process.stderr });
-    // By itself it would only stop listening.
+    // readline intercepts Ctrl-C and would only pause its input, so raise the signal again.
     terminal.once('SIGINT', () => process.kill(process.pid, 'SIGINT'));
     try {
       await terminal.question(`Restart ${address} and its Redis servers, then press Enter. `);
@@ -122,18 +124,20 @@ function createRestarter(invocation: Invocation): UpgradeOptions['restart'] {
 function expandTemplate(template: string, address: NodeAddress): string {
   return template
     .replaceAll('{address}', address)
-    .replaceAll('{host}', hostOf(address))
-    .replaceAll('{port}', String(portOf(address)));
+    .replaceAll('{host}', getAddressHost(address))
+    .replaceAll('{port}', String(getAddressPort(address)));
 }
 
 async function runShell(command: string): Promise<void> {
-  // Its output goes to stderr, so that stdout has the steps only.
+  // Redirect its output to stderr, so that stdout contains only the upgrade steps.
   const child = spawn(command, { shell: true, stdio: ['ignore', 2, 2] });
-  // Fails when there is no shell.
+  // Rejects if the shell cannot be spawned.
   await once(child, 'exit');
   const { exitCode, signalCode } = child;
   if (exitCode === 0) return;
   const end =
-    exitCode === null ? `was ended by ${signalCode ?? 'a signal'}` : `ended with ${exitCode}`;
+    exitCode === null
+      ? `was killed by ${signalCode ?? 'a signal'}`
+      : `exited with code ${exitCode}`;
   throw new CommandError('FAILED', `${command}\n${end}`);
 }

@@ -8,7 +8,7 @@ const ESCAPE = '\u001B[';
 const CLEAR_DOWN = `${ESCAPE}0J`;
 const PARTS = new RegExp(`(${ESCAPE.replace('[', '\\[')}(?:\\d+A|0J)|[\r\n])`);
 
-/** A terminal that shows what was written to it, as far as these tests need it. */
+/** A minimal terminal emulator. */
 class Terminal extends PassThrough {
   readonly columns = 20;
   readonly rows = 5;
@@ -33,7 +33,7 @@ function createScreen(terminal: Terminal): LiveScreen {
   return new LiveScreen(terminal as unknown as NodeJS.WriteStream);
 }
 
-it('draws over what it drew, and keeps what is printed above', () => {
+it('redraws its region and keeps the lines printed above it', () => {
   const terminal = new Terminal();
   const screen = createScreen(terminal);
   screen.draw(['one', 'two', 'three']);
@@ -45,7 +45,7 @@ it('draws over what it drew, and keeps what is printed above', () => {
   expect(terminal.lines).toEqual(['news', 'eins', '']);
 });
 
-it('cuts what would not fit', () => {
+it('clips output to the terminal size', () => {
   const terminal = new Terminal();
   const screen = createScreen(terminal);
   screen.draw(['x'.repeat(50), '\u001B[32mgreen\u001B[0m', 'c', 'd', 'e', 'f']);

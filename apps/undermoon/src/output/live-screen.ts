@@ -3,7 +3,7 @@ import { stripVTControlCharacters } from 'node:util';
 const CLEAR_DOWN = '\u001B[0J';
 const LINE_UP = (count: number): string => (count > 0 ? `\u001B[${count}A\r` : '\r');
 
-/** A region at the end of a terminal's output that is drawn again in place. */
+/** A region at the bottom of the terminal that is redrawn in place. */
 export class LiveScreen {
   readonly #stream: NodeJS.WriteStream;
   #drawn: readonly string[] = [];
@@ -12,11 +12,11 @@ export class LiveScreen {
     this.#stream = stream;
   }
 
-  /** Draws the lines in place of those drawn last. */
+  /** Replaces the previously drawn lines. */
   draw(lines: readonly string[]): void {
-    // A line that wraps, or a region higher than the terminal, could not be drawn over.
+    // Clip to the terminal size: wrapped lines and lines that scrolled away cannot be overwritten.
     const { columns, rows } = this.#stream;
-    const shown = lines.slice(0, Math.max(1, rows - 1)).map((line) => cut(line, columns));
+    const shown = lines.slice(0, Math.max(1, rows - 1)).map((line) => truncate(line, columns));
     if (shown.length === this.#drawn.length && shown.every((line, i) => line === this.#drawn[i]))
       return;
     this.#stream.write(
@@ -34,7 +34,7 @@ export class LiveScreen {
   }
 }
 
-function cut(line: string, columns: number): string {
+function truncate(line: string, columns: number): string {
   const plain = stripVTControlCharacters(line);
   return plain.length < columns ? line : plain.slice(0, columns - 1);
 }

@@ -1,7 +1,7 @@
-/** What is said where clusters would be listed. */
+/** Printed instead of an empty cluster list. */
 export const NO_CLUSTERS = 'no clusters yet: undermoon cluster create NAME --nodes 4';
 
-/** What is said where proxies would be listed. */
+/** Printed instead of an empty proxy list. */
 export const NO_PROXIES =
   'no proxies yet: undermoon proxy add HOST:PORT --redis HOST:PORT,HOST:PORT';
 
@@ -15,7 +15,7 @@ export function printText(text: string): void {
   process.stdout.write(`${text}\n`);
 }
 
-/** Whether stdout shows colors and the person wants them. */
+/** Checks whether stdout is a color terminal and `NO_COLOR` is unset. */
 export function hasColor(env: Readonly<Record<string, string | undefined>>): boolean {
   return process.stdout.isTTY && env['NO_COLOR'] === undefined && env['TERM'] !== 'dumb';
 }

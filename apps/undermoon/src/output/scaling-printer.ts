@@ -40,23 +40,23 @@ export class ScalingPrinter {
         const { from, to, slots, slotCount } = event.migration;
         const isCancelled = event.type === 'cancelled';
         return this.#printEither(
-          { event: isCancelled ? 'cancelled' : 'moved', from, to, slots },
+          { event: isCancelled ? 'cancelled' : 'migrated', from, to, slots },
           isCancelled
-            ? `cancelled: ${slotCount} slots stay at ${from}: ${slots}`
-            : `moved ${slotCount} slots from ${from} to ${to}: ${slots}`,
+            ? `cancelled: ${slotCount} slots remain on ${from}: ${slots}`
+            : `migrated ${slotCount} slots from ${from} to ${to}: ${slots}`,
         );
       }
       case 'broker-unreachable': {
         const consequence =
-          this.phase === 'migration' ? 'the moves go on without it' : 'it is awaited';
-        return this.#printLine(`the broker does not answer; ${consequence}`);
+          this.phase === 'migration' ? 'migrations continue without it' : 'retrying';
+        return this.#printLine(`the broker is unreachable; ${consequence}`);
       }
       case 'emptying': {
         const { keys } = event;
-        const left = keys === null ? 'one does not say how far it is' : `${keys} keys left`;
+        const left = keys === null ? 'progress unknown' : `${keys} keys left`;
         return this.#printEither(
           { event: 'emptying', keys },
-          `the nodes without slots delete what they have given away: ${left}`,
+          `waiting for nodes without slots to delete their migrated keys: ${left}`,
         );
       }
       case 'nodes-removed':
@@ -67,7 +67,8 @@ export class ScalingPrinter {
 
   #printProgress(migrations: readonly MigrationStatus[]): void {
     if (this.#isJson) {
-      if (migrations.length > 0) printJson({ event: 'progress', moves: migrations.map(toJson) });
+      if (migrations.length > 0)
+        printJson({ event: 'progress', migrations: migrations.map(toJson) });
       return;
     }
     const now = performance.now();
@@ -89,11 +90,13 @@ export class ScalingPrinter {
   #printRemoval(nodes: number, keysLeft: number | null): void {
     this.#printEither(
       { removedFrom: this.#cluster, keysLeft },
-      `the nodes without slots are free; cluster ${this.#cluster} has ${nodes} nodes`,
+      `removed the nodes without slots; cluster ${this.#cluster} has ${nodes} nodes`,
     );
     if (keysLeft === 0) return;
-    const state = keysLeft === null ? 'do not say whether they are empty' : `keep ${keysLeft} keys`;
-    this.#printLine(`their servers ${state}: they are emptied when they join a cluster again`);
+    const state = keysLeft === null ? 'may still contain keys' : `still contain ${keysLeft} keys`;
+    this.#printLine(
+      `their Redis servers ${state}; they will be flushed when they next join a cluster`,
+    );
   }
 
   #printEither(json: unknown, text: string): void {
@@ -127,5 +130,5 @@ function formatRow(migration: MigrationStatus, last: MigrationStatus, seconds: n
 
 function toJson(migration: MigrationStatus): unknown {
   const { from, to, slots, state, done, keys, bytes, lagBytes, old, problem } = migration;
-  return { from, to, slots, state, done, keys, bytes, lagBytes, old, problem };
+  return { from, to, slots, state, done, keys, bytes, lagBytes, legacyPeer: old, problem };
 }

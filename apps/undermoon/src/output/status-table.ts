@@ -8,7 +8,7 @@ import {
 } from '@undermoon/admin';
 import Table from 'cli-table3';
 
-/** How a table is drawn. */
+/** Table rendering options. */
 export interface TableStyle {
   readonly hasColor: boolean;
 }
@@ -16,19 +16,19 @@ export interface TableStyle {
 const RESET = '\u001B[0m';
 const COLORS = { good: '\u001B[32m', bad: '\u001B[31m', faint: '\u001B[2m' } as const;
 
-/** The proxies with what they are and how they are, a line for each of their Redis servers. */
+/** Formats the roles and health of the proxies, with one row per Redis server. */
 export function formatStatusTable(
   { proxies }: Pick<Snapshot, 'proxies'>,
   style: TableStyle,
 ): string {
-  // A column less where no proxy has such an address.
+  // Omit the column if no proxy has a replica address.
   const hasReplicas = proxies.some(({ replicaAddress }) => replicaAddress !== null);
   const heads = ['PROXY', ...(hasReplicas ? ['REPLICAS AT'] : []), 'CLUSTER', 'EPOCH', 'HEALTH'];
-  const rows = proxies.flatMap((proxy) => proxyRows(proxy, hasReplicas, style));
+  const rows = proxies.flatMap((proxy) => formatProxyRows(proxy, hasReplicas, style));
   return formatTable([...heads, 'REDIS', 'SHARD', 'ROLE', 'SLOTS'], rows);
 }
 
-/** Rows in columns without lines, as command line tools print them. */
+/** Formats a borderless table. */
 export function formatTable(head: readonly string[], rows: readonly (readonly string[])[]): string {
   const table = new Table({
     head: [...head],
@@ -61,7 +61,7 @@ const NO_LINES = {
   middle: '',
 } as const;
 
-function proxyRows(proxy: ProxyStatus, hasReplicas: boolean, style: TableStyle): string[][] {
+function formatProxyRows(proxy: ProxyStatus, hasReplicas: boolean, style: TableStyle): string[][] {
   const health = getProxyHealth(proxy);
   const color = health === 'ok' || health === 'drained' ? COLORS.good : COLORS.bad;
   const head = [
@@ -74,15 +74,15 @@ function proxyRows(proxy: ProxyStatus, hasReplicas: boolean, style: TableStyle):
   return proxy.nodes.map((node, index) => [
     ...(index === 0 ? head : head.map(() => '')),
     node.address,
-    ...nodeCells(proxy, node, style),
+    ...formatNodeCells(proxy, node, style),
   ]);
 }
 
-function nodeCells(proxy: ProxyStatus, node: NodeStatus, style: TableStyle): string[] {
+function formatNodeCells(proxy: ProxyStatus, node: NodeStatus, style: TableStyle): string[] {
   if (proxy.cluster === null) {
     return ['', proxy.isFailed ? '' : paint('free', COLORS.faint, style), ''];
   }
-  const role = isUnresponsive(node) ? paint('no answer', COLORS.bad, style) : node.role;
+  const role = isUnresponsive(node) ? paint('unreachable', COLORS.bad, style) : node.role;
   return [String(node.shard ?? ''), role, formatSlotsWithMigrations(node.slots, node.migrations)];
 }
 

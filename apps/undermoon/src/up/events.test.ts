@@ -2,34 +2,32 @@ import { describe, expect, it } from 'vitest';
 
 import { formatEvent, isErrorEvent } from './events.ts';
 
-describe('events as text', () => {
+describe('formatEvent', () => {
   const exit = { address: 'h:1', pid: 7, code: null, signal: 'SIGKILL' };
 
-  it('names the process, how it ended, and what that means', () => {
+  it('describes a process exit and its consequence', () => {
     expect(formatEvent({ event: 'proxy-exited', ...exit })).toBe(
-      'proxy h:1 (pid 7) was ended by SIGKILL',
+      'proxy h:1 (pid 7) was killed by SIGKILL',
     );
     expect(formatEvent({ event: 'coordinator-exited', ...exit, left: 1 })).toContain(
-      'the other one goes on',
+      'the other coordinator is still running',
     );
     expect(formatEvent({ event: 'coordinator-exited', ...exit, left: 0 })).toContain(
-      'there is no failover',
+      'automatic failover is unavailable',
     );
     expect(formatEvent({ event: 'broker-exited', ...exit, code: 1, signal: null })).toContain(
-      'ended with exit code 1: clients go on',
+      'exited with code 1: clients are still served',
     );
   });
 
-  it('says what was done to the cluster', () => {
+  it('describes cluster changes', () => {
     expect(formatEvent({ event: 'cluster-deleted', cluster: 'demo' })).toBe(
-      'demo was deleted; its processes go on',
+      'demo was deleted; its processes keep running',
     );
-    expect(formatEvent({ event: 'cluster-created', cluster: 'demo' })).toBe(
-      'demo was created again',
-    );
+    expect(formatEvent({ event: 'cluster-created', cluster: 'demo' })).toBe('demo was recreated');
   });
 
-  it('tells trouble from news', () => {
+  it('distinguishes error events from informational ones', () => {
     expect(isErrorEvent({ event: 'redis-exited', ...exit, proxy: 'h:2' })).toBe(true);
     expect(isErrorEvent({ event: 'cluster-unhealthy', cluster: 'demo', problems: [] })).toBe(true);
     expect(isErrorEvent({ event: 'broker-reachable' })).toBe(false);

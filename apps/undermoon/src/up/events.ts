@@ -2,7 +2,7 @@ import type { TourStep, WorkloadReport } from '@undermoon/local-cluster';
 import type { ClusterEvent } from '@undermoon/admin';
 import { unreachable, type Variants } from '@undermoon/runtime';
 
-/** How a process ended. */
+/** Fields shared by all process exit events. */
 interface ExitFields {
   readonly address: string;
   readonly pid: number;
@@ -10,27 +10,27 @@ interface ExitFields {
   readonly signal: string | null;
 }
 
-/** What happens to a running cluster. The names of events and members are part of the `--json` output. */
+/** An event of a running cluster. Event and field names are part of the `--json` output. */
 export type UpEvent = Variants<UpEvents, 'event'> | ClusterEvent;
 
 interface UpEvents {
   'proxy-exited': ExitFields;
   'redis-exited': ExitFields & { proxy: string };
   'broker-exited': ExitFields;
-  /** `left` counts the coordinators that still run. */
+  /** `left` is the number of coordinators that are still running. */
   'coordinator-exited': ExitFields & { left: number };
   'tour-step': { cluster: string; step: TourStep };
   'tour-ended': WorkloadReport;
   stopping: { reason: string };
 }
 
-/** Whether an event tells of something that went wrong. */
+/** Checks whether an event reports a failure. */
 export function isErrorEvent(event: UpEvent): boolean {
   if (event.event === 'tour-ended') return event.firstError !== null;
   return /-(?:exited|unreachable|unhealthy)$/.test(event.event);
 }
 
-/** An event in a sentence. */
+/** Formats an event as one line of text. */
 export function formatEvent(event: UpEvent): string {
   switch (event.event) {
     case 'proxy-exited':
@@ -38,27 +38,27 @@ export function formatEvent(event: UpEvent): string {
     case 'redis-exited':
       return `Redis server ${event.address} of proxy ${event.proxy} ${describeExit(event)}`;
     case 'broker-exited':
-      return `the broker ${event.address} ${describeExit(event)}: clients go on, but there is no failover and no change`;
+      return `the broker ${event.address} ${describeExit(event)}: clients are still served, but failover and scaling are unavailable`;
     case 'coordinator-exited':
       return `coordinator ${event.address} ${describeExit(event)}${describeRemainingCoordinators(event.left)}`;
     case 'broker-unreachable':
-      return `the broker does not answer: ${event.reason}`;
+      return `the broker is unreachable: ${event.reason}`;
     case 'broker-reachable':
-      return 'the broker answers again';
+      return 'the broker is reachable again';
     case 'cluster-deleted':
-      return `${event.cluster} was deleted; its processes go on`;
+      return `${event.cluster} was deleted; its processes keep running`;
     case 'cluster-created':
-      return `${event.cluster} was created again`;
+      return `${event.cluster} was recreated`;
     case 'epoch-changed':
       return `metadata of ${event.cluster}: epoch ${event.previous} -> ${event.epoch}`;
     case 'failover':
-      return `failover in ${event.cluster}: slots of proxy ${event.failed} went to ${event.promoted.join(', ')}`;
+      return `failover in ${event.cluster}: slots of proxy ${event.failed} are now served by ${event.promoted.join(', ')}`;
     case 'proxy-replaced':
-      return `proxy ${event.added} takes the place of ${event.removed} in ${event.cluster}`;
+      return `proxy ${event.added} replaced ${event.removed} in ${event.cluster}`;
     case 'cluster-unhealthy':
-      return `${event.cluster} is not whole: ${event.problems.join('; ')}`;
+      return `${event.cluster} is unhealthy: ${event.problems.join('; ')}`;
     case 'cluster-healthy':
-      return `${event.cluster} is whole again after ${(event.afterMs / 1000).toFixed(1)} s`;
+      return `${event.cluster} is healthy again after ${(event.afterMs / 1000).toFixed(1)} s`;
     case 'tour-step':
       return `tour: ${TOUR_TEXTS[event.step]} while clients write and read`;
     case 'tour-ended':
@@ -71,22 +71,24 @@ export function formatEvent(event: UpEvent): string {
 }
 
 const TOUR_TEXTS: Readonly<Record<TourStep, string>> = {
-  grow: 'the cluster gets twice as many nodes',
-  'lose-host': 'a host is lost, with a proxy and two Redis servers,',
-  shrink: 'the cluster gives the new nodes back',
+  grow: 'scaling out to twice as many nodes',
+  'lose-host': 'killing a host (one proxy and two Redis servers)',
+  shrink: 'scaling back in',
 };
 
 function describeTour({ commands, errors, lost, slowestMs, firstError }: WorkloadReport): string {
   const first = firstError === null ? '' : ` (${firstError})`;
-  return `tour: clients sent ${commands} commands and saw ${errors} errors and ${lost} lost writes${first}; the slowest took ${slowestMs} ms`;
+  return `tour: clients sent ${commands} commands and saw ${errors} errors and ${lost} lost writes${first}; the slowest command took ${slowestMs} ms`;
 }
 
 function describeExit({ pid, code, signal }: ExitFields): string {
   return signal === null
-    ? `(pid ${pid}) ended with exit code ${code}`
-    : `(pid ${pid}) was ended by ${signal}`;
+    ? `(pid ${pid}) exited with code ${code}`
+    : `(pid ${pid}) was killed by ${signal}`;
 }
 
 function describeRemainingCoordinators(left: number): string {
-  return left > 0 ? '; the other one goes on' : ': none is left, so there is no failover';
+  return left > 0
+    ? '; the other coordinator is still running'
+    : ': no coordinator is left, so automatic failover is unavailable';
 }

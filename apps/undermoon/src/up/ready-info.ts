@@ -6,7 +6,7 @@ export interface ReadyProcess {
   readonly pid: number;
 }
 
-/** The object that `--json` prints first. Its members are part of the command's contract. */
+/** The first object that `--json` prints. Its fields are a public interface. */
 export interface ReadyInfo {
   readonly event: 'ready';
   /** The broker's URL. */
@@ -15,7 +15,7 @@ export interface ReadyInfo {
   readonly cluster: string;
   readonly coordinators: readonly ReadyProcess[];
   readonly proxies: readonly (ReadyProcess & {
-    /** Where clients find it as a replica. */
+    /** The address that clients use for replica reads. */
     readonly replicaAddress: string;
     readonly host: string;
     readonly redis: readonly ReadyProcess[];
@@ -51,7 +51,7 @@ function describeProcess({ address, pid }: LocalProcess): ReadyProcess {
   return { address, pid };
 }
 
-/** What a person is told when the cluster is ready. `self` is how this program is called. */
+/** Formats the message shown when the cluster is ready. `self` is the command that runs this CLI. */
 export function formatReadyMessage(
   info: ReadyInfo,
   members: readonly string[],
@@ -66,22 +66,22 @@ export function formatReadyMessage(
     .map(({ address }) => address)
     .filter((address) => !members.includes(address));
   const lines = [
-    `Cluster ${info.cluster} is ready, ${(info.startedInMs / 1000).toFixed(1)} s after the start.`,
+    `Cluster ${info.cluster} is ready (started in ${(info.startedInMs / 1000).toFixed(1)} s).`,
     '',
     `  proxies       ${members.join(' ')}`,
     ...(spares.length === 0 ? [] : [`  spare         ${spares.join(' ')}`]),
     `  broker        ${info.broker}`,
     `  coordinators  ${info.coordinators.map(({ address }) => address).join(' ')}`,
     `  servers       ${info.engine}`,
-    `  folder        ${info.dir} (logs in logs/, emptied at the next start)`,
+    `  directory     ${info.dir} (logs in logs/, emptied on the next start)`,
     '',
     'Try:',
     `  redis-cli -c -p ${port} set greeting hello`,
     `  redis-benchmark --cluster -p ${port} -t get,set -n 200000 -c 50 -P 16 -q`,
     `  ${self} status --broker ${info.broker}`,
-    `  kill -9 ${kill}     # a proxy and its Redis servers: watch the failover`,
+    `  kill -9 ${kill}     # kill a proxy and its Redis servers, and watch the failover`,
     '',
-    'Ctrl-C stops everything.',
+    'Press Ctrl-C to stop.',
   ];
   return lines.join('\n');
 }

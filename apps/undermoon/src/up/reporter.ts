@@ -6,31 +6,31 @@ import { isErrorEvent, formatEvent, type UpEvent } from './events.ts';
 import { LiveScreen } from '../output/live-screen.ts';
 import { formatReadyMessage, type ReadyInfo } from './ready-info.ts';
 
-/** Tells people or programs how it goes. */
+/** Prints the progress and events of `undermoon up`. */
 export interface Reporter {
-  /** A step of the start. */
+  /** Reports a startup step. */
   readonly progress: (text: string) => void;
-  /** Something worth knowing that is no step. */
+  /** Prints a warning or notice. */
   readonly note: (text: string) => void;
   readonly ready: (info: ReadyInfo, members: readonly string[]) => void;
   readonly event: (event: UpEvent) => void;
   readonly snapshot: (snapshot: Snapshot | null) => void;
-  /** Ends what is drawn in place. */
+  /** Stops the spinner. */
   readonly close: () => void;
 }
 
-/** How much and in which form. */
+/** Output format and verbosity. */
 export interface ReporterOptions {
   readonly json: boolean;
   readonly quiet: boolean;
   readonly stdout: NodeJS.WriteStream;
   readonly stderr: NodeJS.WriteStream;
   readonly hasColor: boolean;
-  /** How this program is called, for what people may try next. */
+  /** The command that runs this CLI, for use in suggested commands. */
   readonly self: string;
 }
 
-/** JSON lines, plain lines, or a status that is drawn in place when stdout is a terminal. */
+/** Creates a reporter that prints JSON lines, plain text, or a live status if stdout is a terminal. */
 export function createReporter(options: ReporterOptions): Reporter {
   if (options.json) return createJsonReporter(options);
   return options.stdout.isTTY && !options.quiet
@@ -84,7 +84,7 @@ function createTerminalReporter({ stdout, hasColor, self }: ReporterOptions): Re
   };
   return {
     progress: (text) => {
-      // Without discarding, the spinner would swallow Ctrl-C for itself.
+      // By default, ora takes over stdin and would intercept Ctrl-C.
       spinner ??= ora({ stream: stdout, discardStdin: false });
       spinner.start(text);
     },
@@ -103,7 +103,7 @@ function createTerminalReporter({ stdout, hasColor, self }: ReporterOptions): Re
 }
 
 function formatStatusLines(snapshot: Snapshot | null, style: TableStyle): string[] {
-  if (snapshot === null) return ['', 'the broker does not answer'];
+  if (snapshot === null) return ['', 'the broker is unreachable'];
   return ['', ...formatStatusTable(snapshot, style).split('\n'), '', `epoch ${snapshot.epoch}`];
 }
 

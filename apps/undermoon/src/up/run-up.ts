@@ -51,7 +51,7 @@ export function runUp({ options, isTour }: UpRequest, reporter: Reporter): Promi
       const members = (await cluster.getMembers()).map(({ address }) => address);
       reporter.ready(createReadyInfo(cluster, Date.now() - startedAt), members);
       const report = await watch(cluster, isTour, reporter, signal);
-      const reason = report === null ? String(signal.reason) : 'the tour is over';
+      const reason = report === null ? String(signal.reason) : 'tour finished';
       reporter.event({ event: 'stopping', reason });
       return report === null || report.firstError === null ? 0 : 1;
     } catch (error) {

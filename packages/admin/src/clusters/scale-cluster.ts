@@ -1,4 +1,4 @@
-import { BrokerClientError, hasRoomIn, type BrokerClient } from '@undermoon/broker-api/client';
+import { BrokerClientError, fitsInMemory, type BrokerClient } from '@undermoon/broker-api/client';
 import type { ClusterName } from '@undermoon/cluster-meta';
 
 import { throwIfAborted } from '../abort.ts';
@@ -143,10 +143,10 @@ async function checkMemory(broker: BrokerClient, name: ClusterName, nodes: numbe
   });
   if (memory === null || memory.maxBytes === null) return;
   const capacity = (memory.maxBytes * nodes) / nodeNumberWithSlots;
-  if (hasRoomIn(memory, capacity)) return;
+  if (fitsInMemory(memory, capacity)) return;
   const [used, left] = [memory.usedBytes, capacity].map((bytes) => Math.ceil(bytes / 1024 / 1024));
   throw new AdminError(
     'INSUFFICIENT_MEMORY',
-    `the keys of cluster ${name} take ${used} MB, and the masters that stay may use ${left} MB, of which a tenth has to stay free: raise "maxmemory" of their Redis servers first`,
+    `cannot scale in cluster ${name}: not enough memory. The data uses ${used} MB; the remaining masters have ${left} MB, of which 10% must stay free. Increase maxmemory`,
   );
 }

@@ -98,7 +98,7 @@ async function upgradeProxy(
   await unlessAborted(signal, `aborted while restarting ${address}`, () => restart(address));
   await poll(upgrade, address, async () => {
     const now = await fetchRunIds(upgrade, address);
-    if (now.length < before.length) return 'not all of its servers answer';
+    if (now.length < before.length) return 'some of its servers are unreachable';
     const isUnchanged = now.every((id) => before.includes(id));
     return isUnchanged ? 'neither the proxy nor its Redis servers were restarted' : null;
   });
@@ -142,7 +142,7 @@ async function poll(
     if (problem === null) return;
     if (performance.now() >= deadline) {
       const prefix = address === null ? '' : `${address}: `;
-      throw new AdminError('TIMEOUT', `${prefix}after ${timeoutMs / 1000} s still: ${problem}`);
+      throw new AdminError('TIMEOUT', `${prefix}timed out after ${timeoutMs / 1000} s: ${problem}`);
     }
     await sleep(POLL_INTERVAL_MS, signal);
   }
@@ -160,7 +160,7 @@ async function fetchRunIds(
   ];
   const infos = await Promise.all(
     servers.map(({ address, login }) =>
-      withProbe(address, login, (probe) => probe.askFields('INFO', 'server')),
+      withProbe(address, login, (probe) => probe.queryFields('INFO', 'server')),
     ),
   );
   return infos.flatMap((fields) => fields?.get('run_id') ?? []);

@@ -118,19 +118,19 @@ async function resolveTarget(context: Context, name: ClusterName): Promise<Impor
   const credentials = context.credentials.servers;
   const masters = async (): Promise<readonly NodeMeta[]> => {
     const cluster = await context.broker.cluster(name);
-    if (cluster === null) throw new AdminError('IMPORT', `there is no cluster ${name}`);
+    if (cluster === null) throw new AdminError('IMPORT', `cluster ${name} not found`);
     return cluster.nodes.filter(({ role, slots }) => role === 'master' && slots.length > 0);
   };
   const nodes = await masters();
   if (hasMigrations(nodes))
-    throw new AdminError('IMPORT', `slots of cluster ${name} are being moved`);
+    throw new AdminError('IMPORT', `cannot import into cluster ${name} during a slot migration`);
   const keys = await countKeys(nodes, credentials);
   if (keys === 0) return { name, nodes, credentials, masters };
   const reason =
     keys === null
-      ? 'a Redis server does not answer'
-      : `it has ${keys} keys, which FLUSHALL at each of its proxies deletes`;
-  throw new AdminError('IMPORT', `cluster ${name} has to be empty: ${reason}`);
+      ? 'cannot verify this because a Redis server is unreachable'
+      : `it has ${keys} keys. To delete them, run FLUSHALL on each of its proxies`;
+  throw new AdminError('IMPORT', `cluster ${name} must be empty: ${reason}`);
 }
 
 /** The signal aborts only the initial discovery of the source. Later checks must still run after it. */

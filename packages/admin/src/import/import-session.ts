@@ -3,7 +3,7 @@ import { setTimeout as wait } from 'node:timers/promises';
 
 import { BrokerClientError } from '@undermoon/broker-api/client';
 import type { ClusterName, NodeAddress, NodeMeta } from '@undermoon/cluster-meta';
-import { SharedSource, startSlotCopy, type SlotCopy } from '@undermoon/migration';
+import { SharedSource, startSlotTransfer, type SlotTransfer } from '@undermoon/migration';
 import { silentLogger } from '@undermoon/runtime';
 import { systemClock } from '@undermoon/runtime/node';
 import { intersectRanges } from '@undermoon/slots';
@@ -16,15 +16,15 @@ import { getSlotRanges, type ImportSource } from './import-source.ts';
 import { retryWhileStalled, type SourceServer } from './source-server.ts';
 import { SourceWrites } from './source-writes.ts';
 
-/** The cluster that the keys go to. */
+/** The cluster to import into. */
 export interface ImportTarget {
   readonly name: ClusterName;
-  /** Its masters at the beginning. */
+  /** Its masters when the import started. */
   readonly nodes: readonly NodeMeta[];
   readonly credentials: Credentials | null;
   /**
-   * Its masters as they are now.
-   * @throws BrokerClientError when the broker does not tell them
+   * Fetches its current masters.
+   * @throws BrokerClientError if the broker cannot be queried
    */
   masters(): Promise<readonly NodeMeta[]>;
 }
@@ -53,14 +53,14 @@ export interface CutOverOptions {
 interface Transfer {
   readonly from: NodeAddress;
   readonly to: NodeAddress;
-  readonly copy: SlotCopy;
+  readonly copy: SlotTransfer;
 }
 
 const POLL_INTERVAL_MS = 500;
 const FINISH_MS_MAX = 8000;
 const CUT_OVERS_MAX = 5;
 const UNDO_MS_MAX = 30_000;
-const INTERRUPTED = 'interrupted: do not switch the clients, the source takes writes as before';
+const INTERRUPTED = 'interrupted: do not switch clients; the source still accepts writes';
 const NEVER = new AbortController().signal;
 const DEFAULT_CUT_OVER_OPTIONS: CutOverOptions = {
   signal: NEVER,
@@ -68,14 +68,14 @@ const DEFAULT_CUT_OVER_OPTIONS: CutOverOptions = {
   onWarning: () => undefined,
 };
 
-/** Copies the keys of the source to the masters that have their slots, and follows every write. */
+/** Transfers the source's keys to the masters that own their slots, and replicates later writes. */
 export class ImportSession {
   readonly #source: ImportSource;
   readonly #target: ImportTarget;
   readonly #servers: readonly SourceServer[];
-  readonly #parts: readonly Transfer[];
-  /** Those that have not copied everything once yet. */
-  readonly #copying = new Set<SlotCopy>();
+  readonly #transfers: readonly Transfer[];
+  /** Transfers that have not finished their initial sync. */
+  readonly #copying = new Set<SlotTransfer>();
   #bytesPerSecond = 0;
 
   private constructor(
@@ -87,13 +87,13 @@ export class ImportSession {
     this.#target = target;
     this.#servers = servers;
     const taskId = `import-${randomBytes(4).toString('hex')}`;
-    this.#parts = servers.flatMap((server) => {
+    this.#transfers = servers.flatMap((server) => {
       const shares = target.nodes
         .map((node) => ({ node, slots: intersectRanges(server.slots, getSlotRanges(node)) }))
         .filter(({ slots }) => slots.length > 0);
       const shared = new SharedSource(() => shares.length);
       return shares.map(({ node, slots }) => {
-        const copy = startSlotCopy({
+        const copy = startSlotTransfer({
           source: server,
           shared,
           destination: { address: node.address, credentials: target.credentials },
@@ -102,7 +102,7 @@ export class ImportSession {
           clock: systemClock,
           logger: silentLogger,
           isDestinationSwept: true,
-          // It would begin with the deletion of what was copied, and the source may be gone for good.
+          // Never restart: a restart first deletes the imported keys, and the source may be gone for good.
           limits: { restartsMax: 0 },
         });
         this.#copying.add(copy);
@@ -112,14 +112,14 @@ export class ImportSession {
   }
 
   /**
-   * Begins to copy.
-   * @throws AdminError IMPORT or BROKER when the source cannot be copied
+   * Starts the transfers.
+   * @throws AdminError IMPORT or BROKER if the source cannot be imported
    */
   static async start(source: ImportSource, target: ImportTarget): Promise<ImportSession> {
     return new ImportSession(source, await retryWhileStalled(() => source.servers()), target);
   }
 
-  /** For all copies together; 0: as fast as the clients of the source allow. */
+  /** Sets the combined rate of all transfers. 0 adapts the rate to the source's client load. */
   setSpeed(bytesPerSecond: number): void {
     this.#bytesPerSecond = bytesPerSecond;
     const fixed = bytesPerSecond / this.#copying.size;
@@ -127,7 +127,7 @@ export class ImportSession {
   }
 
   get progress(): readonly ImportProgress[] {
-    return this.#parts.map(({ from, to, copy }) => {
+    return this.#transfers.map(({ from, to, copy }) => {
       const { phase, keysCopied, bytesSent, lagBytes } = copy.progress;
       const done = this.#copying.has(copy) ? estimateCopiedFraction(copy.progress) : 1;
       return { from, to, state: phase, done, keys: keysCopied, bytes: bytesSent, lagBytes };
@@ -135,139 +135,152 @@ export class ImportSession {
   }
 
   /**
-   * Resolves when every key has been copied, and writes arrive as they happen.
-   * @throws AdminError IMPORT with what is in the way
+   * Resolves when the initial sync is complete and writes are being replicated.
+   * @throws AdminError IMPORT if a transfer fails
    */
   async ready(): Promise<void> {
     await Promise.all(
-      this.#parts.map(async (part) => {
-        const outcome = await part.copy.ready;
-        if (!outcome.ok) throw await this.#failed(part, outcome.message);
-        this.#copying.delete(part.copy);
+      this.#transfers.map(async (transfer) => {
+        const outcome = await transfer.copy.ready;
+        if (!outcome.ok) throw await this.#createTransferError(transfer, outcome.message);
+        this.#copying.delete(transfer.copy);
         this.setSpeed(this.#bytesPerSecond);
       }),
     );
-    await this.#checkEnds().catch(ignoreTransientError);
+    await this.#checkTopology().catch(ignoreTransientError);
   }
 
   /**
-   * Follows the writes until the signal.
-   * @throws AdminError IMPORT when one of the copies has ended, or would lack keys
+   * Replicates writes until the signal is aborted.
+   * @throws AdminError IMPORT if a transfer fails or the topology of either side changes
    */
   async follow(signal: AbortSignal): Promise<void> {
     while (!signal.aborted) {
-      for (const part of this.#parts) {
-        if (part.copy.progress.phase !== 'ended') continue;
-        // One that has ended says why.
-        const outcome = await part.copy.finish({ timeoutMs: 1 });
-        if (!outcome.ok) throw await this.#failed(part, outcome.message);
+      for (const transfer of this.#transfers) {
+        if (transfer.copy.progress.phase !== 'ended') continue;
+        // `finish` returns the reason why the transfer ended.
+        const outcome = await transfer.copy.finish({ timeoutMs: 1 });
+        if (!outcome.ok) throw await this.#createTransferError(transfer, outcome.message);
       }
-      await this.#checkEnds().catch(ignoreTransientError);
+      await this.#checkTopology().catch(ignoreTransientError);
       await wait(POLL_INTERVAL_MS, undefined, { signal }).catch(() => undefined);
     }
   }
 
   /**
-   * Resolves when everything is here that clients of the source had written before.
-   * @throws AdminError SOURCE_SLOW when that takes too long, IMPORT when writes may have gone elsewhere
+   * Waits until all writes that the source accepted before this call have arrived.
+   * @throws AdminError SOURCE_SLOW on timeout, or IMPORT if another server may have accepted writes
    */
   async catchUp(timeoutMs: number): Promise<void> {
     await this.#finish(timeoutMs);
     // A check that fails does not prove that no other server took writes, so its error is not ignored here.
-    await retryWhileStalled(() => this.#checkEnds());
+    await retryWhileStalled(() => this.#checkTopology());
   }
 
   async #finish(timeoutMs: number): Promise<void> {
     await Promise.all(
-      this.#parts.map(async (part) => {
-        const outcome = await part.copy.finish({ timeoutMs });
+      this.#transfers.map(async (transfer) => {
+        const outcome = await transfer.copy.finish({ timeoutMs });
         if (outcome.ok) return;
         const code = outcome.code === 'TIMED_OUT' ? 'SOURCE_SLOW' : 'IMPORT';
-        throw await this.#failed(part, outcome.message, code);
+        throw await this.#createTransferError(transfer, outcome.message, code);
       }),
     );
   }
 
   /**
-   * Ends the writes at the source, and awaits the last of them here. From then on the source refuses writes, so that none can be lost.
-   * What takes too long is tried again.
-   * @throws AdminError when it cannot be done, or was interrupted; then the source takes writes as before, or the error says how it will
+   * Blocks writes on the source and waits for the last ones to arrive. Afterwards the source rejects writes, so
+   * none can be lost. Attempts that time out are retried.
+   * @throws AdminError if it fails or is aborted. The source then accepts writes again, or the message explains how
+   * to re-enable them.
    */
   async cutOver(options: CutOverOptions = DEFAULT_CUT_OVER_OPTIONS): Promise<void> {
     for (let tries = 1; tries < CUT_OVERS_MAX; tries++) {
-      const isOver = await this.#endWrites(options).then(() => true, ignoreTransientError);
+      const isOver = await this.#tryCutOver(options).then(() => true, ignoreTransientError);
       if (isOver === true) return;
       await wait(POLL_INTERVAL_MS);
     }
-    await retryWhileStalled(() => this.#endWrites(options));
+    await retryWhileStalled(() => this.#tryCutOver(options));
   }
 
-  async #endWrites(options: CutOverOptions): Promise<void> {
+  async #tryCutOver(options: CutOverOptions): Promise<void> {
     const writes = this.#servers.map((server) => new SourceWrites(server));
     const catchUp = (): Promise<void> =>
       unlessAborted(options.signal, INTERRUPTED, async () => {
         await this.#finish(FINISH_MS_MAX);
-        // A replica that has taken over meanwhile takes writes, and no copy follows it.
-        await this.#checkEnds();
+        // After a source failover, the promoted replica accepts writes that no transfer replicates.
+        await this.#checkTopology();
       });
     try {
-      for (const some of writes) await some.hold();
+      for (const source of writes) await source.pause();
       await catchUp();
-      for (const some of writes) await some.refuse();
-      // A hold ends by itself, and all of that may have taken so long.
-      for (const { copy } of this.#parts) copy.resume();
+      for (const source of writes) await source.reject();
+      // CLIENT PAUSE may have expired before writes were disabled, so catch up once more.
+      for (const { copy } of this.#transfers) copy.resume();
       await catchUp();
     } catch (error) {
-      for (const { copy } of this.#parts) copy.resume();
+      for (const { copy } of this.#transfers) copy.resume();
       await rollBack(writes, options, error);
       throw options.signal.aborted ? new AdminError('INTERRUPTED', INTERRUPTED) : error;
     } finally {
-      for (const some of writes) await some.close();
+      for (const source of writes) await source.close();
     }
   }
 
   async stop(): Promise<void> {
-    await Promise.all(this.#parts.map(({ copy }) => copy.stop()));
+    await Promise.all(this.#transfers.map(({ copy }) => copy.stop()));
   }
 
-  async #checkEnds(): Promise<void> {
+  async #checkTopology(): Promise<void> {
     await this.#checkSource();
     await this.#checkTarget();
   }
 
-  /** Whoever gives slots away deletes their keys, here as well; and a new master is followed by nobody. */
+  /**
+   * Detects resharding or failover at the source. Deletions of migrated keys would be replicated, and a new
+   * master's writes would be missed.
+   */
   async #checkSource(): Promise<void> {
     const now = await this.#source.servers();
     if (JSON.stringify(now) === JSON.stringify(this.#servers)) return;
     const { name } = this.#source;
     throw new AdminError(
       'IMPORT',
-      `${name} has other masters or other slots than at the beginning: empty the new cluster and begin again`,
+      `${name} changed its masters or slots during the import. Flush the target cluster and restart the import`,
     );
   }
 
-  /** The copies go to the servers themselves, which take writes also for slots that they have given away. */
+  /**
+   * Detects slot changes in the target. Transfers write directly to Redis servers, which do not check slot
+   * ownership.
+   */
   async #checkTarget(): Promise<void> {
     const { name, nodes } = this.#target;
     if (serializeOwners(await this.#target.masters()) === serializeOwners(nodes)) return;
     throw new AdminError(
       'IMPORT',
-      `slots of cluster ${name} move or have moved to other servers, by scaling or by a failover, where later writes of the source would be missing: empty the cluster when "undermoon status" shows it healthy and without moves, and begin again`,
+      `slots of cluster ${name} changed owner during the import (scaling or failover), so later writes would be lost. Wait until "undermoon status" shows it healthy with no migrations, flush it, and restart the import`,
     );
   }
 
-  /** Slots that went elsewhere end a copy, too, and then are the reason that helps. */
-  async #failed(
+  /**
+   * Creates the error for a failed transfer. Throws instead if the target's slots moved, since that is the likely
+   * root cause.
+   */
+  async #createTransferError(
     { from, to }: Transfer,
     reason: string,
     code: AdminErrorCode = 'IMPORT',
   ): Promise<AdminError> {
     await this.#checkTarget().catch(ignoreTransientError);
-    return new AdminError(code, `the copy from ${from} to ${to} failed: ${reason}`);
+    return new AdminError(code, `the transfer from ${from} to ${to} failed: ${reason}`);
   }
 }
 
-/** Takes a cut-over back that has failed with `cause`. Throws a `AdminError` IMPORT when a source may go on refusing writes. */
+/**
+ * Rolls back a cut-over that failed with `cause`.
+ * @throws AdminError IMPORT if a source may still reject writes
+ */
 async function rollBack(
   writes: readonly SourceWrites[],
   options: CutOverOptions,
@@ -275,25 +288,27 @@ async function rollBack(
 ): Promise<void> {
   const deadline = performance.now() + UNDO_MS_MAX;
   for (let isFirst = true; ; isFirst = false) {
-    const left = (await Promise.all(writes.map((some) => some.allow()))).filter(Boolean).join('; ');
-    if (left === '' && !isFirst) options.onWarning('the source takes writes again');
+    const left = (await Promise.all(writes.map((source) => source.allow())))
+      .filter(Boolean)
+      .join('; ');
+    if (left === '' && !isFirst) options.onWarning('the source accepts writes again');
     if (left === '') return;
     if (options.forceSignal.aborted || performance.now() > deadline) {
-      throw new AdminError('IMPORT', `the cut-over failed, and was not taken back: ${left}`, {
+      throw new AdminError('IMPORT', `the cut-over failed and could not be rolled back: ${left}`, {
         cause,
       });
     }
-    if (isFirst) options.onWarning(`${left}; that is tried for ${UNDO_MS_MAX / 1000} s`);
+    if (isFirst) options.onWarning(`${left}; retrying for ${UNDO_MS_MAX / 1000} s`);
     await wait(POLL_INTERVAL_MS);
   }
 }
 
-/** Who has which slots, with the moves that are planned. */
+/** Serializes slot ownership, including migrations, for comparison. */
 function serializeOwners(masters: readonly NodeMeta[]): string {
   return JSON.stringify(masters.map(({ address, slots }) => [address, slots]));
 }
 
-/** Takes an error for nothing that passes: whether a server is gone for good is for the copies to find out. */
+/** Ignores transient broker and source errors. The transfers detect permanent failures themselves. */
 function ignoreTransientError(error: unknown): void {
   if (error instanceof BrokerClientError) return;
   const code = error instanceof AdminError ? error.code : null;

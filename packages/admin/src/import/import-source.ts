@@ -15,15 +15,20 @@ import { AdminError } from '../errors.ts';
 import { hasMigrations } from '../migrations/slot-ownership.ts';
 import type { Credentials } from '../node-probe.ts';
 import { findClusterMasters } from './redis-cluster.ts';
-import { check, findSourceProblem, findRoleProblem, type SourceServer } from './source-server.ts';
+import {
+  checkSourceServer,
+  findSourceProblem,
+  findRoleProblem,
+  type SourceServer,
+} from './source-server.ts';
 
-/** What keys are copied from: one server, or all masters of a cluster, be it of undermoon or of Redis. */
+/** The origin of an import: a single server, or all masters of a Redis Cluster or an undermoon cluster. */
 export interface ImportSource {
-  /** As people call it. */
+  /** A name for use in messages. */
   readonly name: string;
   /**
-   * The servers as they are now.
-   * @throws AdminError IMPORT when one cannot be copied, BROKER when the cluster's broker does not tell them
+   * Discovers the current source servers.
+   * @throws AdminError IMPORT if a server cannot be imported, or BROKER if the source's broker cannot be queried
    */
   servers(): Promise<readonly SourceServer[]>;
 }
@@ -33,7 +38,10 @@ const ALL_SLOTS: SlotRanges = [[0, SLOT_COUNT - 1]];
 const FORMS =
   'redis://[user:password@]host:port, rediss:// for TLS, or http://[token:password@]broker:port/cluster';
 
-/** Reads what a source is called by. Throws a `AdminError` INVALID_ARGUMENT for anything but `FORMS`. */
+/**
+ * Parses a source URL.
+ * @throws AdminError INVALID_ARGUMENT if it matches none of `FORMS`
+ */
 export function parseImportSource(text: string): ImportSource {
   const url = URL.canParse(text) ? new URL(text) : null;
   const source =
@@ -57,13 +65,16 @@ function createServerSource(url: URL): ImportSource | null {
   const server = { address, credentials: readCredentials(url), tls, slots: ALL_SLOTS };
   const servers = async (): Promise<readonly SourceServer[]> => {
     const found = (await findClusterMasters(server)) ?? [server];
-    await Promise.all(found.map((one) => check(one, findSourceProblem)));
+    await Promise.all(found.map((one) => checkSourceServer(one, findSourceProblem)));
     return found;
   };
   return { name: address, servers };
 }
 
-/** A cluster of undermoon, 0.6 included, by its broker. The login is the broker's token and the password of the Redis servers. */
+/**
+ * Creates the source for an undermoon cluster (including 0.6). The URL's user name is the broker token, and its
+ * password is the Redis password.
+ */
 function createClusterSource(url: URL): ImportSource | null {
   const broker = parseNodeAddress(`${url.hostname}:${url.port || 80}`);
   const cluster = parseClusterName(url.pathname.slice(1));
@@ -73,7 +84,7 @@ function createClusterSource(url: URL): ImportSource | null {
   const servers = async (): Promise<readonly SourceServer[]> => {
     const found = getMasters(cluster, await fetchCluster(cluster, broker, token || null));
     const masters = found.map((master) => ({ ...master, credentials, tls: null }));
-    await Promise.all(masters.map((master) => check(master, findRoleProblem)));
+    await Promise.all(masters.map((master) => checkSourceServer(master, findRoleProblem)));
     return masters;
   };
   return { name: `cluster ${cluster} of ${broker}`, servers };
@@ -89,7 +100,7 @@ async function fetchCluster(
     return await broker.cluster(name);
   } catch (error) {
     if (!(error instanceof BrokerClientError)) throw error;
-    const message = `the broker of the source, ${address}: ${error.message}`;
+    const message = `cannot query the source broker ${address}: ${error.message}`;
     throw new AdminError('BROKER', message, { cause: error });
   } finally {
     await broker.close();
@@ -102,22 +113,22 @@ function getMasters(
 ): readonly Pick<SourceServer, 'address' | 'slots'>[] {
   const nodes = cluster?.nodes.filter(({ role, slots }) => role === 'master' && slots.length > 0);
   if (nodes === undefined || nodes.length === 0) {
-    throw new AdminError('IMPORT', `the broker of the source has no cluster ${name}`);
+    throw new AdminError('IMPORT', `cluster ${name} not found on the source broker`);
   }
   if (hasMigrations(nodes)) {
-    throw new AdminError('IMPORT', `slots of the source, cluster ${name}, are being moved`);
+    throw new AdminError('IMPORT', `cannot import from cluster ${name} during a slot migration`);
   }
   return nodes.map((node) => ({ address: node.address, slots: getSlotRanges(node) }));
 }
 
-/** All slots of a node, in their order. */
+/** Returns the slots of a node as sorted ranges. */
 export function getSlotRanges({ address, slots }: NodeMeta): SlotRanges {
   const ranges = normalizeRanges(slots.flatMap((some) => some.ranges));
   if (ranges === null) throw new Error(`${address} has a slot twice`);
   return ranges;
 }
 
-/** The name that certificates are for, of all masters of a cluster. Empty: they are for the addresses. */
+/** Returns the TLS server name to verify for all masters, or an empty string to verify their IP addresses. */
 function getServerName({ hostname }: URL): string {
   return isIP(hostname.replace(/^\[|\]$/g, '')) === 0 ? hostname : '';
 }

@@ -3,17 +3,17 @@ import type { ConnectionOptions } from 'node:tls';
 
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { describeError, TRANSIENT_ERROR } from '@undermoon/migration';
-import { textOf, type RespValue } from '@undermoon/resp';
+import { getReplyText, type RespValue } from '@undermoon/resp';
 import type { SlotRanges } from '@undermoon/slots';
 
 import { AdminError } from '../errors.ts';
 import { NodeProbe, type Credentials } from '../node-probe.ts';
 
-/** A server that has all keys of some slots. */
+/** A source master and the slots that it owns. */
 export interface SourceServer {
   readonly address: NodeAddress;
   readonly credentials: Credentials | null;
-  /** Null: it does not speak TLS. */
+  /** TLS options, or `null` for an unencrypted connection. */
   readonly tls: ConnectionOptions | null;
   readonly slots: SlotRanges;
 }
@@ -47,18 +47,21 @@ export const createProbe = ({ address, credentials, tls }: SourceServer): NodePr
 export async function querySource(
   address: NodeAddress,
   probe: NodeProbe,
-  ...words: readonly string[]
+  ...args: readonly string[]
 ): Promise<SourceReply> {
-  const reply = await probe.askReply(...words);
+  const reply = await probe.queryRaw(...args);
   if (reply === null) {
-    const message = `the source ${address} does not answer`;
+    const message = `the source ${address} did not reply`;
     if (probe.failure === null) throw new SourceStalledError(message, TIMEOUT_RETRY_MS);
     throw new AdminError('SOURCE_SLOW', `${message}: ${probe.failure}`);
   }
   if (reply.type !== 'error') return reply;
-  if (probe.asksPassword)
-    throw new AdminError('IMPORT', `the source ${address} wants another password`);
-  const message = describeError(words.join(' '), address, reply.value);
+  if (probe.requiresAuth)
+    throw new AdminError(
+      'IMPORT',
+      `the source ${address} rejected the login: missing or wrong password`,
+    );
+  const message = describeError(args.join(' '), address, reply.value);
   if (TRANSIENT_ERROR.test(reply.value)) throw new SourceStalledError(message, BUSY_RETRY_MS);
   throw new AdminError('IMPORT', message);
 }
@@ -78,27 +81,27 @@ export async function retryWhileStalled<T>(operation: () => Promise<T>): Promise
 }
 
 /**
- * Makes sure that a server can be copied.
- * @throws AdminError IMPORT when it cannot, SOURCE_SLOW when it does not answer
+ * Checks that a server can be imported.
+ * @throws AdminError IMPORT if it cannot, or SOURCE_SLOW if it does not reply
  */
-export async function check(
+export async function checkSourceServer(
   server: SourceServer,
-  problemIn: (info: string) => string | null,
+  findProblem: (info: string) => string | null,
 ): Promise<void> {
   const probe = createProbe(server);
   const info = await querySource(server.address, probe, 'INFO').finally(() => probe.close());
-  const problem = problemIn(textOf(info) ?? '');
+  const problem = findProblem(getReplyText(info) ?? '');
   if (problem !== null) throw new AdminError('IMPORT', `the source ${server.address} ${problem}`);
 }
 
-/** Why a server cannot be copied, whatever it is a part of. */
+/** Returns a problem if the INFO reply is from a replica, otherwise `null`. */
 export const findRoleProblem = (info: string): string | null =>
-  /^role:slave/m.test(info) ? 'is a replica: name its master' : null;
+  /^role:slave/m.test(info) ? 'is a replica. Import from its master instead' : null;
 
-/** Why a server cannot be copied as a whole. */
+/** Returns the reason why a server cannot be imported, based on its INFO reply, or `null`. */
 export function findSourceProblem(info: string): string | null {
   const role = findRoleProblem(info);
   if (role !== null) return role;
   const database = /^(db[1-9]\d*):/m.exec(info)?.[1];
-  return database === undefined ? null : `has keys in ${database}, and a cluster has only db0`;
+  return database === undefined ? null : `has keys in ${database}, but only db0 can be imported`;
 }

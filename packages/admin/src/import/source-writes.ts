@@ -1,26 +1,33 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
-import { textOf } from '@undermoon/resp';
+import { getReplyText } from '@undermoon/resp';
 
 import { AdminError } from '../errors.ts';
 import type { NodeProbe } from '../node-probe.ts';
 import { querySource, createProbe, type SourceReply, type SourceServer } from './source-server.ts';
 
-/** How long writes may wait for the last of them to be copied. */
+/** Maximum time that client writes are paused while the last writes are transferred. */
 const PAUSE_MS = 10_000;
-/** The server refuses writes when it wants more replicas than anybody has, unless the lag that it allows them is 0. */
-const REFUSING: readonly { name: string; value: string; isNeededAt: (now: string) => boolean }[] = [
+/**
+ * Redis rejects writes if it has fewer than `min-replicas-to-write` replicas. `min-replicas-max-lag 0` disables
+ * that check.
+ */
+const REJECT_WRITES_SETTINGS: readonly {
+  name: string;
+  value: string;
+  isNeededAt: (now: string) => boolean;
+}[] = [
   { name: 'min-replicas-to-write', value: '1000', isNeededAt: () => true },
   { name: 'min-replicas-max-lag', value: '10', isNeededAt: (now) => now === '0' },
 ];
 
-/** The writes of clients at one server that keys are copied from: held at first, then refused for good. */
+/** Blocks client writes on one source server during a cut-over: first pauses them, then rejects them. */
 export class SourceWrites {
   readonly #name: NodeAddress;
   readonly #probe: NodeProbe;
-  /** What the settings were that have been changed, or may have been. */
-  readonly #before = new Map<string, string>();
-  /** The server's number for the connection over which a change was sent that got no answer. */
-  #unanswered: string | null = null;
+  /** Original values of the settings that were, or may have been, changed. */
+  readonly #originalValues = new Map<string, string>();
+  /** The client ID of the connection on which a CONFIG SET got no reply. */
+  #pendingClientId: string | null = null;
 
   constructor(server: SourceServer) {
     this.#name = server.address;
@@ -28,71 +35,80 @@ export class SourceWrites {
   }
 
   /**
-   * Lets them wait for a moment. Redis before 6.2 cannot, and refuses them at once.
-   * @throws AdminError as `refuse`
+   * Pauses writes. Redis before 6.2 cannot pause only writes, so they are rejected immediately instead.
+   * @throws AdminError See `reject`.
    */
-  async hold(): Promise<void> {
+  async pause(): Promise<void> {
     try {
-      await this.#ask('CLIENT', 'PAUSE', `${PAUSE_MS}`, 'WRITE');
+      await this.#query('CLIENT', 'PAUSE', `${PAUSE_MS}`, 'WRITE');
     } catch (error) {
       if (!isRejection(error)) throw error;
-      await this.refuse();
+      await this.reject();
     }
   }
 
-  /** @throws AdminError IMPORT when the server does not allow it, SOURCE_SLOW when it does not answer */
-  async refuse(): Promise<void> {
-    for (const { name, value, isNeededAt } of REFUSING) {
-      const reply = await this.#ask('CONFIG', 'GET', name);
+  /**
+   * Makes the server reject writes.
+   * @throws AdminError IMPORT if it denies the change, or SOURCE_SLOW if it does not reply
+   */
+  async reject(): Promise<void> {
+    for (const { name, value, isNeededAt } of REJECT_WRITES_SETTINGS) {
+      const reply = await this.#query('CONFIG', 'GET', name);
       const setting = reply.type === 'array' ? reply.items[1] : undefined;
       if (setting === undefined) {
         throw new AdminError(
           'IMPORT',
-          `the source ${this.#name} has no setting ${name}, which a cut-over needs`,
+          `the source ${this.#name} does not support ${name}, which a cut-over requires`,
         );
       }
-      const now = textOf(setting) ?? '';
-      if (!isNeededAt(now) || this.#before.has(name)) continue;
-      this.#before.set(name, now);
+      const now = getReplyText(setting) ?? '';
+      if (!isNeededAt(now) || this.#originalValues.has(name)) continue;
+      this.#originalValues.set(name, now);
       try {
         await this.#set(name, value);
       } catch (error) {
-        if (isRejection(error)) this.#before.delete(name);
+        if (isRejection(error)) this.#originalValues.delete(name);
         throw error;
       }
     }
   }
 
-  /** Tries once to have it take writes as before. Returns what a person has to do about it; null: nothing. */
+  /**
+   * Tries once to restore the original settings.
+   * @returns Instructions for restoring them manually, or `null` on success.
+   */
   async allow(): Promise<string | null> {
-    for (const [name, value] of this.#before) {
+    for (const [name, value] of this.#originalValues) {
       const isRestored = await this.#set(name, value).then(
         () => true,
         () => false,
       );
-      if (isRestored) this.#before.delete(name);
+      if (isRestored) this.#originalValues.delete(name);
     }
-    if (this.#before.size === 0) return null;
-    const commands = [...this.#before].map(([name, value]) => `"CONFIG SET ${name} ${value}"`);
-    return `the source ${this.#name} may refuse all writes until it gets ${commands.join(' and ')}`;
+    if (this.#originalValues.size === 0) return null;
+    const commands = [...this.#originalValues].map(
+      ([name, value]) => `"CONFIG SET ${name} ${value}"`,
+    );
+    return `the source ${this.#name} may reject all writes until you run ${commands.join(' and ')}`;
   }
 
-  /** Ends the wait: what was held is executed or refused now. */
+  /** Unpauses clients, whose pending writes are then executed or rejected, and disconnects. */
   async close(): Promise<void> {
-    await this.#probe.ask('CLIENT', 'UNPAUSE');
+    await this.#probe.queryText('CLIENT', 'UNPAUSE');
     this.#probe.close();
   }
 
   async #set(name: string, value: string): Promise<void> {
-    // An earlier change may still be on its way, and would undo this one.
-    if (this.#unanswered !== null) await this.#ask('CLIENT', 'KILL', 'ID', this.#unanswered);
-    this.#unanswered = textOf(await this.#ask('CLIENT', 'ID'));
-    await this.#ask('CONFIG', 'SET', name, value);
-    this.#unanswered = null;
+    // An earlier CONFIG SET may still be in flight and would overwrite this one.
+    if (this.#pendingClientId !== null)
+      await this.#query('CLIENT', 'KILL', 'ID', this.#pendingClientId);
+    this.#pendingClientId = getReplyText(await this.#query('CLIENT', 'ID'));
+    await this.#query('CONFIG', 'SET', name, value);
+    this.#pendingClientId = null;
   }
 
-  #ask(...words: readonly string[]): Promise<SourceReply> {
-    return querySource(this.#name, this.#probe, ...words);
+  #query(...args: readonly string[]): Promise<SourceReply> {
+    return querySource(this.#name, this.#probe, ...args);
   }
 }
 

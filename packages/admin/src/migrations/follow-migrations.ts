@@ -80,7 +80,7 @@ export async function followMigrations(context: ScalingContext): Promise<void> {
       }
       emit({ type: 'progress', migrations });
       if (migrations.length === 0) break;
-      if (isPaused) throw new AdminError('MIGRATION_PAUSED', 'the moves are paused');
+      if (isPaused) throw new AdminError('MIGRATION_PAUSED', 'the migrations are paused');
       previous = migrations;
       await sleep(POLL_INTERVAL_MS, signal);
       throwIfAborted(signal);
@@ -91,7 +91,7 @@ export async function followMigrations(context: ScalingContext): Promise<void> {
   if (cancelledSlots === 0) return;
   throw new AdminError(
     'MIGRATION_CANCELLED',
-    `the moves of ${cancelledSlots} slots were cancelled`,
+    `the migration of ${cancelledSlots} slots was cancelled`,
   );
 }
 
@@ -108,7 +108,7 @@ async function getMigrationStatus(
   return {
     from,
     to,
-    state: isRunning ? 'begins' : 'waits',
+    state: isRunning ? 'starting' : 'pending',
     ...(findMigrationProgress(reports.flat(), from, to) ?? NO_PROGRESS),
     slots: formatSlots([slots]),
     slotCount: countTaggedSlots([slots]),

@@ -6,6 +6,6 @@ it.each([
   ['phase=copying listed=100 total=100 bytes=10 large=30', 0.25],
   ['phase=copying listed=100 total=100 bytes=40 large=0', 0.99],
   ['phase=given listed=0 total=0', 1],
-])('a move with %s is done to %d', (line, done) => {
+])('estimates the progress of %s as %d', (line, done) => {
   expect(parseMigrationProgress(line).done).toBe(done);
 });

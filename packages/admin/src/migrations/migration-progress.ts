@@ -2,11 +2,11 @@ import type { NodeProbe } from '../node-probe.ts';
 
 /** The progress of a slot migration, as a proxy reports it. */
 export interface MigrationProgress {
-  /** Redis servers. */
+  /** The address of the source Redis server. `to` is the destination. */
   readonly from: string;
   readonly to: string;
   readonly state: string;
-  /** An estimate, from 0 to 1; 1 only after the hand-over. */
+  /** Estimated progress from 0 to 1. It reaches 1 only after the handover. */
   readonly done: number;
   readonly keys: number;
   readonly bytes: number;
@@ -21,14 +21,14 @@ export interface MigrationProgress {
 export async function fetchMigrationProgress(
   probe: NodeProbe,
 ): Promise<readonly MigrationProgress[]> {
-  const text = await probe.ask('UMCTL', 'MOVES');
+  const text = await probe.queryText('UMCTL', 'MIGRATIONS');
   return (text ?? '')
     .split('\n')
     .filter((line) => line.includes('phase='))
     .map(parseMigrationProgress);
 }
 
-/** Reads a line of `name=value`. Only the last value, `problem`, may have spaces. */
+/** Parses a line of `name=value` pairs. Only the last value, `problem`, may contain spaces. */
 export function parseMigrationProgress(line: string): MigrationProgress {
   const [head = '', problem = ''] = line.split(' problem=');
   const fields = new Map(head.split(' ').map(parsePair));
@@ -68,23 +68,23 @@ export function findMigrationProgress(
   from: string,
   to: string,
 ): MigrationProgress | null {
-  const own = reports.filter((move) => move.from === from && move.to === to);
+  const own = reports.filter((report) => report.from === from && report.to === to);
   return own.find(({ old }) => old === 'source') ?? own[0] ?? null;
 }
 
 /** Explains that one side of a migration runs undermoon 0.6. */
 export function describeLegacyPeer({ to, old }: MigrationProgress): string {
   return old === 'source'
-    ? `slots for ${to} come from undermoon 0.6, by its protocol: the ownership first, then the keys; such a move cannot be paused, limited or cancelled`
-    : `slots for ${to} go to undermoon 0.6: their source does the work of both ends`;
+    ? `slots for ${to} come from undermoon 0.6, which transfers ownership before the keys; this migration cannot be paused, throttled or cancelled`
+    : `slots for ${to} go to undermoon 0.6; the source proxy drives both sides of the migration`;
 }
 
 /** Describes the latest problem of a migration. */
 export function describeMigrationProblem({ to, problem }: MigrationProgress): string {
-  return `slots for ${to} were held up: ${problem}`;
+  return `migration to ${to} was delayed: ${problem}`;
 }
 
-function parsePair(word: string): [string, string] {
-  const [name = '', value = ''] = word.split('=', 2);
+function parsePair(pair: string): [string, string] {
+  const [name = '', value = ''] = pair.split('=', 2);
   return [name, value];
 }

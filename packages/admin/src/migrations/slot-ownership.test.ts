@@ -37,7 +37,7 @@ const rest = (start: number, end: number): TaggedSlots => ({
   tag: { kind: 'none' },
 });
 
-test('a cluster that grows will have more nodes with slots, one that shrinks fewer', () => {
+test('counts the nodes that own slots after scaling out or in', () => {
   const part = moving(1, 2, [100, 16_383]);
   const nodes = [master(1, [rest(0, 99), part]), master(2, [])];
   expect(countNodesAfterMigrations(nodes, [{ clusterName, slots: part }])).toBe(4);
@@ -47,7 +47,7 @@ test('a cluster that grows will have more nodes with slots, one that shrinks few
   ).toBe(2);
 });
 
-test('a slot is still at a server when its former replica has it', () => {
+test('treats a slot as unmoved if the promoted replica owns it', () => {
   const nodes = [master(1, [rest(0, 99)]), master(2, [rest(100, 16_383)])];
   expect([1, 1001, 2].map((port) => isSlotOwnedBy(nodes, 50, at(port)))).toEqual([
     true,

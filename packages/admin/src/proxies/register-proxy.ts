@@ -1,5 +1,5 @@
 import { BrokerClientError, type StoredProxy } from '@undermoon/broker-api/client';
-import { hostOf, parseNodeAddress, type NodeAddress } from '@undermoon/cluster-meta';
+import { getAddressHost, parseNodeAddress, type NodeAddress } from '@undermoon/cluster-meta';
 
 import { invalidArgument, runOperation, toAddress, type ProxyOptions } from '../context.ts';
 import { AdminError } from '../errors.ts';
@@ -48,7 +48,7 @@ export function registerProxy(options: RegisterProxyOptions): Promise<Registered
     if (existing !== undefined) checkUnchanged(existing, options);
     const nodes = pair ?? existing?.nodeAddresses;
     if (nodes === undefined) {
-      const message = `redis: required, since the broker does not know proxy ${address} yet`;
+      const message = `redis: required, because proxy ${address} is not registered yet`;
       throw new AdminError('INVALID_ARGUMENT', message);
     }
     for (const proxy of proxies.values()) checkDisjoint(proxy, address, nodes);
@@ -56,7 +56,7 @@ export function registerProxy(options: RegisterProxyOptions): Promise<Registered
       .addProxy({
         proxyAddress: address,
         nodes,
-        host: options.host ?? existing?.host ?? hostOf(address),
+        host: options.host ?? existing?.host ?? getAddressHost(address),
         index: options.index ?? existing?.index,
         zone: options.zone ?? existing?.zone ?? undefined,
         weight: options.weight ?? existing?.weight,
@@ -64,12 +64,13 @@ export function registerProxy(options: RegisterProxyOptions): Promise<Registered
       })
       .catch(ignoreAlreadyExists);
     const proxy = (await broker.store()).proxies.get(address);
-    if (proxy === undefined) throw new AdminError('REFUSED', `proxy ${address} was removed again`);
+    if (proxy === undefined)
+      throw new AdminError('REFUSED', `proxy ${address} was removed concurrently`);
     return {
       proxy,
       wasKnown: existing !== undefined,
       wasFailed: failedProxies.has(address),
-      isReachable: await withProbe(address, null, (probe) => probe.answers()),
+      isReachable: await withProbe(address, null, (probe) => probe.isReachable()),
     };
   });
 }
@@ -86,8 +87,8 @@ export function removeProxy(options: ProxyOptions): Promise<StoredProxy | null> 
     if (proxy !== null && proxy.cluster !== null) {
       throw new AdminError(
         'REFUSED',
-        `proxy ${address} is in use by cluster ${proxy.cluster}; "undermoon cluster scale", "remove-free" and "delete" free proxies, ` +
-          `and "undermoon proxy failover ${address}" has a free proxy take its place`,
+        `proxy ${address} is in use by cluster ${proxy.cluster}. Release it with "undermoon cluster scale", "remove-free" or "delete", ` +
+          `or replace it with a spare using "undermoon proxy failover ${address}"`,
       );
     }
     await broker.removeProxy(address);
@@ -101,19 +102,19 @@ function parseRedisPair(addresses: readonly string[]): readonly [NodeAddress, No
   throw invalidArgument('redis', 'two different addresses host:port,host:port', addresses.join());
 }
 
-function checkUnchanged(known: StoredProxy, { redis, host, index }: RegisterProxyOptions): void {
+function checkUnchanged(existing: StoredProxy, { redis, host, index }: RegisterProxyOptions): void {
   const differing = [
-    redis !== undefined && redis.join() !== known.nodeAddresses.join()
-      ? `with the Redis servers ${known.nodeAddresses.join(' ')}`
+    redis !== undefined && redis.join() !== existing.nodeAddresses.join()
+      ? `with the Redis servers ${existing.nodeAddresses.join(' ')}`
       : null,
-    host !== undefined && host !== known.host ? `on host ${known.host}` : null,
-    index !== undefined && index !== known.index ? `at index ${known.index}` : null,
+    host !== undefined && host !== existing.host ? `on host ${existing.host}` : null,
+    index !== undefined && index !== existing.index ? `at index ${existing.index}` : null,
   ].filter((text) => text !== null);
   if (differing.length === 0) return;
-  const { proxyAddress } = known;
+  const { proxyAddress } = existing;
   throw new AdminError(
     'REFUSED',
-    `proxy ${proxyAddress} is known already, ${differing.join(' and ')}; "undermoon proxy remove ${proxyAddress}" forgets it`,
+    `proxy ${proxyAddress} is already registered ${differing.join(' and ')}. To change this, first run "undermoon proxy remove ${proxyAddress}"`,
   );
 }
 
@@ -127,7 +128,7 @@ function checkDisjoint(
   if (shared === undefined) return;
   throw new AdminError(
     'REFUSED',
-    `Redis server ${shared} belongs to proxy ${proxyAddress} already`,
+    `Redis server ${shared} already belongs to proxy ${proxyAddress}`,
   );
 }
 

@@ -33,7 +33,7 @@ export interface RecoveryResult {
 
 const RETRY_INTERVAL_MS = 500;
 const DATA_LOSS_CODES: ReadonlySet<string> = new Set([
-  'FAILOVER_WITHHELD',
+  'FAILOVER_BLOCKED',
   'PROXY_NOT_SYNC',
   'ROLES_DIFFER',
 ]);
@@ -124,6 +124,6 @@ function rethrowRejection(error: unknown): never {
   const risksDataLoss = DATA_LOSS_CODES.has(code);
   if (!risksDataLoss && code !== 'NO_AVAILABLE_RESOURCE') throw error;
   const details = differences.length === 0 ? explanation : ['', ...differences].join('\n- ');
-  const message = `the broker refused: ${code}: ${details}`;
+  const message = `the broker rejected the request: ${code}: ${details}`;
   throw new AdminError(risksDataLoss ? 'DATA_LOSS_RISK' : 'REFUSED', message, { cause: error });
 }

@@ -26,8 +26,8 @@ function checkConclusive({ differences, proxies }: Snapshot): void {
     throw new AdminError('REFUSED', describeMetadataConflicts(differences));
   const locked = proxies
     .flatMap(({ cluster, nodes }) => (cluster === null ? [] : nodes))
-    .find(({ asksPassword }) => asksPassword);
+    .find(({ requiresAuth }) => requiresAuth);
   if (locked === undefined) return;
-  const message = `Redis server ${locked.address} asks for a password: UNDERMOON_BACKEND_PASSWORD`;
+  const message = `Redis server ${locked.address} requires a password. Set UNDERMOON_BACKEND_PASSWORD`;
   throw new AdminError('REFUSED', message);
 }

@@ -4,11 +4,11 @@ import { DEMO, failedOver, healthyCluster } from '../../test/snapshots.ts';
 import { diffMetadata, HealthTracker } from './cluster-events.ts';
 
 describe('diffMetadata', () => {
-  it('tells nothing when nothing changed', () => {
+  it('reports nothing if nothing changed', () => {
     expect(diffMetadata(healthyCluster(), healthyCluster(), DEMO)).toEqual([]);
   });
 
-  it('tells a failover with its replacement', () => {
+  it('reports a failover and the replacement', () => {
     expect(diffMetadata(healthyCluster(), failedOver(), DEMO)).toEqual([
       { event: 'epoch-changed', cluster: 'demo', epoch: 9, previous: 5 },
       { event: 'failover', cluster: 'demo', failed: 'h:1', promoted: ['h:22'] },
@@ -16,7 +16,7 @@ describe('diffMetadata', () => {
     ]);
   });
 
-  it('tells a failover without a spare proxy, and the replacement when it comes', () => {
+  it('reports a failover without a spare, and the replacement later', () => {
     const [first, second, spare] = healthyCluster().proxies;
     const roles = failedOver().proxies[1]!.nodes;
     const failed = {
@@ -45,7 +45,7 @@ describe('a cluster that is deleted', () => {
     proxies: whole.proxies.map((proxy) => ({ ...proxy, cluster: null })),
   };
 
-  it('is told as deleted and created, not as failovers', () => {
+  it('is reported as deleted and created, not as failovers', () => {
     expect(diffMetadata(whole, deleted, DEMO)).toEqual([
       { event: 'cluster-deleted', cluster: 'demo' },
     ]);
@@ -62,7 +62,7 @@ describe('a cluster that is deleted', () => {
   });
 });
 
-it('tells no failover when slots were moved to another master', () => {
+it('does not report a slot migration as a failover', () => {
   const whole = healthyCluster();
   const [first, second, spare] = whole.proxies;
   const emptied = {
@@ -73,7 +73,7 @@ it('tells no failover when slots were moved to another master', () => {
 });
 
 describe('HealthTracker', () => {
-  it('tells each change once, with the time in between', () => {
+  it('reports each change once, with the unhealthy duration', () => {
     const whole = healthyCluster();
     const broken = { ...whole, proxies: whole.proxies.map((proxy) => ({ ...proxy, epoch: null })) };
     const health = new HealthTracker(DEMO);

@@ -39,9 +39,9 @@ export function diffMetadata(
   const mastersAfter = getMasters(after, cluster);
   for (const [failed] of mastersBefore) {
     if (mastersAfter.has(failed)) continue;
-    const known = new Set([...mastersBefore.values()].flat());
-    const promoted = [...mastersAfter.values()].flat().filter((node) => !known.has(node));
-    // Slots that were moved are at servers that had some before.
+    const previousMasters = new Set([...mastersBefore.values()].flat());
+    const promoted = [...mastersAfter.values()].flat().filter((node) => !previousMasters.has(node));
+    // In a slot migration, unlike a failover, the new owners already had slots.
     if (promoted.length > 0) events.push({ event: 'failover', cluster, failed, promoted });
   }
   const members = getMembers(before, cluster);
@@ -95,7 +95,7 @@ function getMembers(snapshot: Snapshot, cluster: ClusterName): NodeAddress[] {
     .map(({ address }) => address);
 }
 
-/** The Redis servers with slots, by proxy; proxies without are left out. */
+/** Groups the Redis servers that own slots by proxy. Proxies without such servers are omitted. */
 function getMasters(snapshot: Snapshot, cluster: ClusterName): Map<NodeAddress, NodeAddress[]> {
   const masters = new Map<NodeAddress, NodeAddress[]>();
   for (const proxy of snapshot.proxies) {

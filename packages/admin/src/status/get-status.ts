@@ -56,7 +56,7 @@ export function getStatus(options: AdminOptions): Promise<Status> {
     const coordinatorProblem = findCoordinatorProblem(snapshot);
     const massFailureProblems = describeMassFailures(snapshot);
     const needsAttention =
-      snapshot.withheld.length > 0 ||
+      snapshot.blocked.length > 0 ||
       massFailureProblems.length > 0 ||
       coordinatorProblem !== null ||
       brokerProblem !== null;

@@ -8,7 +8,7 @@ import type { NodeStatus, ProxyStatus } from './snapshot.ts';
 const HOSTS = new Map([1, 2, 3].map((n) => [address(`h:${n}`), `host-${n}`]));
 const NO_RISKS: ResourceCheck = { hostsCannotFail: [], clusters: [] };
 
-/** The check of the whole cluster with its second proxy, and all of its Redis servers, changed. */
+/** Checks a healthy cluster after changing its second proxy and that proxy's Redis servers. */
 function checkWith(
   change: Partial<ProxyStatus>,
   node: Partial<NodeStatus> = {},
@@ -29,24 +29,28 @@ const FIRST_IS_LAST = {
 };
 
 describe('addLastCopyRisks', () => {
-  it('adds nothing to a whole cluster', () => {
+  it('adds nothing for a healthy cluster', () => {
     expect(checkWith({})).toEqual(NO_RISKS);
     expect(checkWith({ isDrained: true })).toEqual(NO_RISKS);
   });
 
   it.each([
-    ['Redis servers do not answer', {}, { replication: null }],
-    ['Redis servers of a drained proxy do not answer', { isDrained: true }, { replication: null }],
-    ['proxy does not answer', { epoch: null }, {}],
-  ])('names the other host when the %s', (_, proxy, node) => {
+    ['Redis servers are unreachable', {}, { replication: null }],
+    [
+      'Redis servers of a drained proxy are unreachable',
+      { isDrained: true },
+      { replication: null },
+    ],
+    ['proxy is unreachable', { epoch: null }, {}],
+  ])('reports the other host when the %s', (_, proxy, node) => {
     expect(checkWith(proxy, node)).toEqual(FIRST_IS_LAST);
   });
 
-  it('names the host of a master whose replica is behind', () => {
+  it('reports the host of a master whose replica lags', () => {
     expect(checkWith({}, { behindMs: 30_000 })).toEqual(FIRST_IS_LAST);
   });
 
-  it('keeps what the broker knows, unless a copy is the last', () => {
+  it('keeps the risks that the broker reports, but prefers LAST_COPY', () => {
     const reason = 'NO_REPLACEMENT';
     const known: ResourceCheck = {
       hostsCannotFail: ['host-1', 'host-2'],

@@ -4,8 +4,9 @@ import type { NodeAddress } from '@undermoon/cluster-meta';
 import { findReplicationProblem, type ProxyStatus, type Snapshot } from './snapshot.ts';
 
 /**
- * The broker's check with what it cannot know: hosts whose Redis servers have the last copy of some keys, because the other
- * server of the pair does not answer or is not in step. `hosts` has the host of each proxy.
+ * Extends the broker's resource check with hosts that hold the last copy of some keys, because the other server of
+ * the shard is unreachable or out of sync.
+ * @param hosts Maps each proxy to its host.
  */
 export function addLastCopyRisks(
   { hostsCannotFail, clusters }: ResourceCheck,
@@ -14,8 +15,8 @@ export function addLastCopyRisks(
 ): ResourceCheck {
   const complete = new Set(snapshot.proxies.flatMap(getInSyncServers));
   const risks = snapshot.clusters.map((name) => {
-    const known = clusters.find((cluster) => cluster.name === name)?.hosts ?? [];
-    const reasons = new Map(known.map(({ host, reason }) => [host, reason]));
+    const reported = clusters.find((cluster) => cluster.name === name)?.hosts ?? [];
+    const reasons = new Map(reported.map(({ host, reason }) => [host, reason]));
     for (const { address, cluster, nodes } of snapshot.proxies) {
       const host = hosts.get(address);
       const isLast = nodes.some(({ peer }) => peer !== null && !complete.has(peer));
@@ -36,7 +37,7 @@ export function addLastCopyRisks(
   };
 }
 
-/** Those that could serve their keys alone. */
+/** Returns the proxy's Redis servers that have all data of their shard. */
 function getInSyncServers({ epoch, isFailed, nodes }: ProxyStatus): NodeAddress[] {
   if (epoch === null || isFailed) return [];
   return nodes

@@ -46,7 +46,7 @@ export class Inspector {
         broker.failedProxies(),
         broker.failures(),
         orElse([], broker.drainedProxies()),
-        orElse({ withheld: [], massFailures: [], differences: [] }, broker.failovers()),
+        orElse({ blocked: [], massFailures: [], differences: [] }, broker.failovers()),
         orElse(null, broker.unreadiness()),
       ]);
     const marks = {
@@ -60,7 +60,7 @@ export class Inspector {
     const known = metas.filter((meta) => meta !== null);
     const shards = numberAllShards(known);
     const proxies = await Promise.all(known.map((meta) => this.#inspectProxy(meta, marks, shards)));
-    // Asked last, so that no proxy is ahead of the broker only because it was asked later.
+    // Fetched last, so that a concurrent change cannot make a proxy appear to be ahead of the broker.
     const epoch = await broker.epoch();
     return { epoch, unreadiness, clusters: clusters.toSorted(byText), proxies, ...failovers };
   }
@@ -75,10 +75,10 @@ export class Inspector {
     const probe = this.#getProbe(meta.address, this.#credentials.proxies);
     const isMoving = hasMigrations(meta.nodes);
     const [epoch, info, own, isReplicaAddressUp, nodes, progress] = await Promise.all([
-      probe.askNumber('UMCTL', 'GETEPOCH'),
-      probe.askFields('CLUSTER', 'INFO'),
-      probe.askFields('INFO', 'undermoon'),
-      replicaAddress === null ? null : this.#getProbe(replicaAddress, null).answers(),
+      probe.queryInteger('UMCTL', 'GETEPOCH'),
+      probe.queryFields('CLUSTER', 'INFO'),
+      probe.queryFields('INFO', 'undermoon'),
+      replicaAddress === null ? null : this.#getProbe(replicaAddress, null).isReachable(),
       Promise.all(meta.nodes.map((node) => this.#inspectNode(node, shards))),
       isMoving ? fetchMigrationProgress(probe) : [],
     ]);
@@ -92,7 +92,7 @@ export class Inspector {
       epoch,
       coveredSlots: info === null ? null : Number(info.get('cluster_slots_assigned') ?? 0),
       coordinatorSeenMs: seenMs < 0 ? null : seenMs,
-      asksPassword: probe.asksPassword,
+      requiresAuth: probe.requiresAuth,
       isFailed: marks.failed.has(meta.address),
       isReported: marks.reported.has(meta.address),
       isDrained: marks.drained.has(meta.address),
@@ -104,9 +104,9 @@ export class Inspector {
   async #inspectNode(node: NodeMeta, shards: Shards): Promise<NodeStatus> {
     const probe = this.#getProbe(node.address, this.#credentials.servers);
     const [replication, saving, memory, copy] = await Promise.all([
-      probe.askFields('INFO', 'replication'),
-      probe.askFields('INFO', 'persistence'),
-      probe.askFields('INFO', 'memory'),
+      probe.queryFields('INFO', 'replication'),
+      probe.queryFields('INFO', 'persistence'),
+      probe.queryFields('INFO', 'memory'),
       this.#inspectReplica(node),
     ]);
     const owned = getOwnedSlots(node.slots);
@@ -118,8 +118,8 @@ export class Inspector {
       slots: formatSlots(owned),
       slotCount: countTaggedSlots(owned),
       migrations: getNodeMigrations(node.slots),
-      asksPassword: probe.asksPassword,
-      failsToSave: hasSaveError(saving),
+      requiresAuth: probe.requiresAuth,
+      hasSaveError: hasSaveError(saving),
       isFull: isMemoryFull(memory),
       replication: parseReplication(replication),
       ...copy,
@@ -144,12 +144,12 @@ export class Inspector {
   /** Returns `null` if the proxy does not respond or does not know the server. */
   async #fetchBackend(server: NodeAddress, proxy: NodeAddress): Promise<BackendInfo | null> {
     const probe = this.#getProbe(proxy, this.#credentials.proxies);
-    return findBackendInfo(await probe.askReply('UMCTL', 'INFOREPL'), server);
+    return findBackendInfo(await probe.queryRaw('UMCTL', 'INFOREPL'), server);
   }
 
   #getProbe(address: NodeAddress, credentials: Credentials | null = null): NodeProbe {
-    const known = this.#probes.get(address);
-    if (known !== undefined) return known;
+    const cached = this.#probes.get(address);
+    if (cached !== undefined) return cached;
     const probe = new NodeProbe(address, credentials);
     this.#probes.set(address, probe);
     return probe;
@@ -186,15 +186,15 @@ interface Marks {
   readonly drained: ReadonlySet<NodeAddress>;
 }
 
-/** A listing that brokers of earlier versions do not have. */
-async function orElse<T>(none: T, listing: Promise<T>): Promise<T> {
+/** Returns the fallback if the request fails because an older broker does not have the route. */
+async function orElse<T>(fallback: T, request: Promise<T>): Promise<T> {
   try {
-    return await listing;
+    return await request;
   } catch (error) {
     const isUnknown =
       error instanceof BrokerClientError &&
       (error.code === 'ROUTE_NOT_FOUND' || error.code === 'METHOD_NOT_ALLOWED');
-    if (isUnknown) return none;
+    if (isUnknown) return fallback;
     throw error;
   }
 }

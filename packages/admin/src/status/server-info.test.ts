@@ -25,12 +25,16 @@ describe('getReplicaSync', () => {
     ['with an unresponsive proxy', null, 0],
   ])('%s', (_, master, behindMs) => {
     const replica = backend('replica', { lastInSyncAgoMs: 200 });
-    expect(getReplicaSync(replica, master)).toEqual({ isUnsure: false, behindMs });
+    expect(getReplicaSync(replica, master)).toEqual({ isSyncUnconfirmed: false, behindMs });
   });
 
-  it("is unsure while the replica's proxy is", () => {
-    expect(getReplicaSync(backend('replica', { lastInSyncAgoMs: null }), null).isUnsure).toBe(true);
-    expect(getReplicaSync(backend('master', { lastInSyncAgoMs: null }), null).isUnsure).toBe(false);
+  it('is unconfirmed until the proxy of the replica has seen it in sync', () => {
+    expect(
+      getReplicaSync(backend('replica', { lastInSyncAgoMs: null }), null).isSyncUnconfirmed,
+    ).toBe(true);
+    expect(
+      getReplicaSync(backend('master', { lastInSyncAgoMs: null }), null).isSyncUnconfirmed,
+    ).toBe(false);
   });
 });
 
@@ -53,7 +57,7 @@ describe('isMemoryFull', () => {
     expect(isMemoryFull(memory(fields))).toBe(isFull);
   });
 
-  it('is not known of a silent server', () => {
+  it('is false for an unreachable server', () => {
     expect(isMemoryFull(null)).toBe(false);
   });
 });

@@ -1,4 +1,4 @@
-// What a Redis server says of itself in INFO, and what proxies say of its copy in INFOREPL.
+// Parsers for Redis INFO replies and for the replica status in `UMCTL INFOREPL`.
 
 import type { BackendInfo } from '@undermoon/cluster-meta';
 
@@ -6,7 +6,7 @@ import type { NodeStatus, Replication } from './snapshot.ts';
 
 type Fields = ReadonlyMap<string, string>;
 
-/** From the section `replication`; null when the server does not answer. */
+/** Parses `INFO replication`. Returns `null` if the server did not reply. */
 export function parseReplication(info: Fields | null): Replication | null {
   const role = info?.get('role');
   if (info === null || role === undefined) return null;
@@ -18,27 +18,27 @@ export function parseReplication(info: Fields | null): Replication | null {
   };
 }
 
-/** From the section `persistence`: whether the last attempt to write to the disk failed. */
+/** Checks `INFO persistence` for a failed AOF write or RDB save. */
 export function hasSaveError(info: Fields | null): boolean {
   return ['aof_last_write_status', 'rdb_last_bgsave_status'].some(
     (name) => info?.get(name) === 'err',
   );
 }
 
-// A server that refuses a large value may be this little below its limit.
+// A server can reject large values while it is still slightly below `maxmemory`.
 const FULL_SHARE = 0.99;
 
-/** From the section `memory`: whether no room is left for writes, and none is made by evicting keys. */
+/** Checks `INFO memory` for a server that has reached `maxmemory` and does not evict keys. */
 export function isMemoryFull(info: Fields | null): boolean {
-  const numberOf = (name: string): number => Number(info?.get(name) ?? 0);
-  const limit = numberOf('maxmemory');
-  // Redis leaves out the buffers of replicas and of its log.
-  const used = numberOf('used_memory') - numberOf('mem_not_counted_for_evict');
+  const readNumber = (name: string): number => Number(info?.get(name) ?? 0);
+  const limit = readNumber('maxmemory');
+  // Redis does not count replica and AOF buffers against `maxmemory`.
+  const used = readNumber('used_memory') - readNumber('mem_not_counted_for_evict');
   return limit > 0 && info?.get('maxmemory_policy') === 'noeviction' && used >= limit * FULL_SHARE;
 }
 
-/** How complete a replica is. */
-export type ReplicaSyncStatus = Pick<NodeStatus, 'isUnsure' | 'behindMs'>;
+/** The sync state and lag of a replica. */
+export type ReplicaSyncStatus = Pick<NodeStatus, 'isSyncUnconfirmed' | 'behindMs'>;
 
 /**
  * Combines what the proxies of a replica and of its master report. Only the master's proxy always sees what the
@@ -50,7 +50,7 @@ export function getReplicaSync(
 ): ReplicaSyncStatus {
   const status = master?.role === 'master' ? master.status : null;
   return {
-    isUnsure: replica?.role === 'replica' && replica.status?.lastInSyncAgoMs === null,
+    isSyncUnconfirmed: replica?.role === 'replica' && replica.status?.lastInSyncAgoMs === null,
     // A master that is down accepts no writes, so the replica falls no further behind.
     behindMs: Math.max(0, (status?.lastInSyncAgoMs ?? 0) - (status?.downForMs ?? 0)),
   };

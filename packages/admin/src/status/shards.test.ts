@@ -11,7 +11,7 @@ function node(port: number, role: Role, peer: number, first?: number): NodeMeta 
   return { address: address(`h:${port}`), proxyAddress: address('h:1'), slots, role, peers };
 }
 
-it('numbers masters by their slots, those without last, and replicas as their masters', () => {
+it('numbers shards in slot order, with empty shards last', () => {
   const numbers = numberShards([
     node(1, 'master', 11),
     node(2, 'master', 12, 100),

@@ -3,8 +3,8 @@ import type { NodeAddress, NodeMeta } from '@undermoon/cluster-meta';
 import { getOwnedSlots } from '../slot-ranges.ts';
 
 /**
- * Numbers the shards of one cluster (a master and its replica) from 1 in the order of their slots; those without slots
- * come last. The result has every Redis server whose master is among `nodes`.
+ * Numbers the shards (a master and its replica) of a cluster from 1, in slot order. Shards without slots come last.
+ * The result includes every Redis server whose master is among `nodes`.
  */
 export function numberShards(nodes: readonly NodeMeta[]): ReadonlyMap<NodeAddress, number> {
   const masters = nodes.filter(({ role }) => role === 'master');
@@ -19,6 +19,6 @@ export function numberShards(nodes: readonly NodeMeta[]): ReadonlyMap<NodeAddres
 
 function firstSlot({ slots }: NodeMeta): number {
   const starts = getOwnedSlots(slots).flatMap(({ ranges }) => ranges.map(([start]) => start));
-  // Not Infinity, whose difference from itself is no number.
+  // Not Infinity, because the comparator would compute Infinity - Infinity, which is NaN.
   return Math.min(Number.MAX_SAFE_INTEGER, ...starts);
 }

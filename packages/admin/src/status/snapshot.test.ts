@@ -17,7 +17,7 @@ import {
 } from './snapshot.ts';
 import { address, DEMO, failedOver, healthyCluster } from '../../test/snapshots.ts';
 
-/** The whole cluster with one proxy, or one Redis server, changed. */
+/** Creates a healthy cluster with one proxy or one Redis server changed. */
 function withProxy(
   index: number,
   change: Partial<ProxyStatus>,
@@ -34,7 +34,7 @@ function withProxy(
 }
 
 describe('findClusterProblems', () => {
-  it('has none for whole clusters, whatever free and failed proxies are like', () => {
+  it('reports nothing for a healthy cluster, ignoring spare and failed proxies', () => {
     expect(findClusterProblems(healthyCluster(), DEMO)).toEqual([]);
     expect(findClusterProblems(failedOver(), DEMO)).toEqual([]);
     expect(findClusterProblems(withProxy(2, { epoch: null, coveredSlots: null }), DEMO)).toEqual(
@@ -42,27 +42,27 @@ describe('findClusterProblems', () => {
     );
   });
 
-  it('names a cluster that is not there', () => {
+  it('reports a missing cluster', () => {
     expect(findClusterProblems({ ...healthyCluster(), proxies: [] }, DEMO)).toEqual([
-      'there is no cluster demo',
+      'cluster demo not found',
     ]);
   });
 
   it.each([
-    [{ epoch: null }, 'proxy h:1 does not answer', 'no answer'],
+    [{ epoch: null }, 'proxy h:1 is unreachable', 'unreachable'],
     [{ isFailed: true }, 'proxy h:1 is marked as failed', 'failed'],
-    [{ epoch: 4 }, 'proxy h:1 has metadata of epoch 4, not yet 5', 'behind'],
+    [{ epoch: 4 }, 'proxy h:1 is at epoch 4, expected 5', 'behind'],
     [{ coveredSlots: 8192 }, 'proxy h:1 knows the owners of 8192 of 16384 slots', 'not serving'],
     [{ coveredSlots: null }, 'proxy h:1 knows the owners of 0 of 16384 slots', 'not serving'],
     [
-      { coveredSlots: null, asksPassword: true },
-      'proxy h:1 asks for a password: UNDERMOON_PASSWORD',
-      'asks for password',
+      { coveredSlots: null, requiresAuth: true },
+      'proxy h:1 requires a password. Set UNDERMOON_PASSWORD',
+      'auth required',
     ],
     [
       { replicaAddress: address('h:91'), isReplicaAddressUp: false },
-      'proxy h:1 does not answer at its replica_address h:91',
-      'no replica address',
+      'proxy h:1 is unreachable at its replica_address h:91',
+      'replica port down',
     ],
   ] as const)('proxy %j', (change, problem, health) => {
     const snapshot = withProxy(0, change);
@@ -71,7 +71,7 @@ describe('findClusterProblems', () => {
   });
 
   it.each([
-    [0, null, 'Redis server h:11 does not answer'],
+    [0, null, 'Redis server h:11 is unreachable'],
     [
       0,
       { role: 'replica', masterAddress: 'h:22', isLinkUp: true },
@@ -85,7 +85,7 @@ describe('findClusterProblems', () => {
     [
       1,
       { role: 'replica', masterAddress: 'h:99', isLinkUp: true },
-      'Redis server h:12 follows h:99, not h:21',
+      'Redis server h:12 replicates from h:99, expected h:21',
     ],
     [
       1,
@@ -98,64 +98,64 @@ describe('findClusterProblems', () => {
     expect(getProxyHealth(snapshot.proxies[0]!)).toBe('replica out of sync');
   });
 
-  it('tells of a replica that could not take over yet', () => {
-    const snapshot = withProxy(0, {}, 1, { isUnsure: true });
+  it('reports a replica that cannot be promoted yet', () => {
+    const snapshot = withProxy(0, {}, 1, { isSyncUnconfirmed: true });
     expect(findClusterProblems(snapshot, DEMO)).toEqual([
-      'Redis server h:12 was not seen complete yet, so it could not take over',
+      'Redis server h:12 is not confirmed in sync yet and cannot be promoted',
     ]);
   });
 
-  it('tells of a replica that is connected and receives nothing', () => {
+  it('reports a connected replica that lags', () => {
     expect(findClusterProblems(withProxy(0, {}, 1, { behindMs: 10_000 }), DEMO)).toEqual([]);
     const snapshot = withProxy(0, {}, 1, { behindMs: 22_100 });
     expect(findClusterProblems(snapshot, DEMO)).toEqual([
-      'Redis server h:12 lacks what h:21 wrote in the last 22 s, so it could not take over: ' +
-        'look at the network between them, and at its load',
+      'Redis server h:12 lags behind h:21 by 22 s and cannot be promoted. ' +
+        'Check its load and the network between them',
     ]);
     expect(getProxyHealth(snapshot.proxies[0]!)).toBe('replica out of sync');
   });
 
   it.each([
-    [0, '; "undermoon proxy drain h:1" has the replicas take over until then'],
+    [0, '; meanwhile, "undermoon proxy drain h:1" promotes its replicas'],
     [1, ''],
   ])('Redis server %i that cannot write to its disk', (index, advice) => {
-    const snapshot = withProxy(0, {}, index, { failsToSave: true });
+    const snapshot = withProxy(0, {}, index, { hasSaveError: true });
     expect(findClusterProblems(snapshot, DEMO)).toEqual([
-      `Redis server h:1${index + 1} fails to write its data to the disk, and may refuse writes: make room there${advice}`,
+      `Redis server h:1${index + 1} cannot write to disk and may reject writes. Free up disk space${advice}`,
     ]);
-    expect(getProxyHealth(snapshot.proxies[0]!)).toBe('fails to save');
+    expect(getProxyHealth(snapshot.proxies[0]!)).toBe('disk write error');
   });
 
-  it('tells of a master that is full, which does not keep the cluster from being whole', () => {
+  it('reports a full master, but not as an availability problem', () => {
     const snapshot = withProxy(0, {}, 0, { isFull: true });
     expect(findClusterProblems(snapshot, DEMO)).toEqual([
-      'Redis server h:11 has used up its maxmemory, and refuses writes: raise it there, remove keys, ' +
-        'or give the cluster more nodes ("undermoon cluster scale demo")',
+      'Redis server h:11 has reached maxmemory and rejects writes. Increase maxmemory, delete keys, ' +
+        'or scale out ("undermoon cluster scale demo")',
     ]);
     expect(findAvailabilityProblems(snapshot, DEMO)).toEqual([]);
     expect(getProxyHealth(snapshot.proxies[0]!)).toBe('memory full');
     expect(findClusterProblems(withProxy(0, {}, 1, { isFull: true }), DEMO)).toEqual([]);
   });
 
-  it('tells of a broker with older metadata than proxies have', () => {
+  it('reports a broker whose metadata is older than that of the proxies', () => {
     expect(findBrokerProblem(healthyCluster())).toBeNull();
     expect(
       findBrokerProblem({ ...healthyCluster(), differences: ['h:1 is in cluster demo'] }),
-    ).toMatch(/changes nothing, .*: h:1 is in cluster demo\. Create no cluster/);
+    ).toMatch(/failover are disabled: h:1 is in cluster demo\. Do not create a cluster/);
     expect(findBrokerProblem({ ...healthyCluster(), epoch: 4 })).toBe(
-      "proxy h:1 and 2 more had newer metadata (epoch 5) and refuses the broker's; " +
-        '"undermoon recover" has the broker learn from its proxies',
+      "proxy h:1 and 2 more reported newer metadata (epoch 5) and rejected the broker's. " +
+        'Run "undermoon recover" to rebuild the broker metadata from the proxies',
     );
   });
 
-  it('tells why the broker keeps no changes', () => {
+  it('reports why the broker cannot persist changes', () => {
     const unreadiness = 'the broker cannot save its metadata: make room on its disk';
     expect(findBrokerProblem({ ...healthyCluster(), unreadiness })).toBe(
-      `${unreadiness}; until then nothing is changed, and nobody takes over from a proxy that fails`,
+      `${unreadiness}; changes and failover are disabled until this is fixed`,
     );
   });
 
-  it('tells when no coordinator is there to act', () => {
+  it('reports that no coordinator is running', () => {
     const silentFor = (...times: readonly (number | null)[]): Snapshot => {
       const { proxies, ...rest } = healthyCluster();
       const seen = proxies.map((proxy, index) => ({
@@ -165,15 +165,15 @@ describe('findClusterProblems', () => {
       return { ...rest, proxies: seen };
     };
     expect(findCoordinatorProblem(healthyCluster())).toBeNull();
-    // Coordinators of 0.6.2 leave no trace.
+    // Proxies cannot detect coordinators of version 0.6.2.
     expect(findCoordinatorProblem(silentFor())).toBeNull();
     expect(findCoordinatorProblem(silentFor(60_000, 300))).toBeNull();
     expect(findCoordinatorProblem(silentFor(60_000, 61_000))).toMatch(
-      /^no coordinator has spoken to any proxy for 60 s: nobody acts/,
+      /^no coordinator has contacted any proxy for 60 s: automatic failover is unavailable/,
     );
   });
 
-  it('names coordinators that act on nothing since most proxies fail at once', () => {
+  it('reports coordinators that suspended failover after a mass failure', () => {
     expect(describeMassFailures(healthyCluster())).toEqual([]);
     const massFailures = [
       { reporter: 'h:9', what: 'proxies', failing: 5, targets: 6 },
@@ -181,15 +181,15 @@ describe('findClusterProblems', () => {
     ] as const;
     const [proxies, masters] = describeMassFailures({ ...healthyCluster(), massFailures });
     expect(proxies).toMatch(
-      /^coordinator h:9 fails nothing over: 5 of 6 proxies do not answer it, .* start them again/,
+      /^coordinator h:9 has suspended failover: 5 of 6 proxies are unreachable, .* Restart the proxies/,
     );
     expect(masters).toMatch(
-      /^coordinator h:8 fails nothing over: 4 of 4 proxies with masters miss/,
+      /^coordinator h:8 has suspended failover: 4 of 4 proxies with masters report a master down/,
     );
   });
 
-  it('tells why nobody takes over, since when, and how to have it done all the same', () => {
-    const withheld = {
+  it('reports a blocked failover with its reason, time and override command', () => {
+    const blocked = {
       address: address('h:1'),
       cluster: DEMO,
       survivor: address('h:2'),
@@ -198,45 +198,45 @@ describe('findClusterProblems', () => {
       since: 1_700_000_000,
     } as const;
     expect(
-      findClusterProblems({ ...withProxy(0, { epoch: null }), withheld: [withheld] }, DEMO),
+      findClusterProblems({ ...withProxy(0, { epoch: null }), blocked: [blocked] }, DEMO),
     ).toEqual([
-      'start h:1 again if it still has its data: h:2 does not take over from it since 2023-11-14T22:13:20Z ' +
+      'failover from h:1 to h:2 blocked since 2023-11-14T22:13:20Z ' +
         '(COPY_OLD): the replica h:22 lacks 20 s; ' +
-        'by force, what only h:11 has would be lost: "undermoon proxy failover h:1 --force"',
-      'proxy h:1 does not answer',
+        'by force, what only h:11 has would be lost. Restart h:1 if it still has its data, or run "undermoon proxy failover h:1 --force"',
+      'proxy h:1 is unreachable',
     ]);
   });
 
-  it('has none for a drained proxy, unless something else is wrong', () => {
+  it('reports nothing for a drained proxy that is otherwise healthy', () => {
     const drained = withProxy(0, { isDrained: true });
     expect(findClusterProblems(drained, DEMO)).toEqual([]);
     expect(getProxyHealth(drained.proxies[0]!)).toBe('drained');
-    expect(getProxyHealth({ ...drained.proxies[0]!, epoch: null })).toBe('no answer');
+    expect(getProxyHealth({ ...drained.proxies[0]!, epoch: null })).toBe('unreachable');
   });
 
-  it('tells what a failed proxy needs to be used again', () => {
+  it('explains what a failed proxy needs before it is reused', () => {
     const failed = (
       nodeIndex: number,
       node: Partial<NodeStatus>,
       epoch: number | null = 5,
     ): string =>
       describeFailedProxy(withProxy(0, { isFailed: true, epoch }, nodeIndex, node).proxies[0]!);
-    expect(failed(0, {}, null)).toBe('it does not answer');
+    expect(failed(0, {}, null)).toBe('unreachable');
     expect(failed(1, { replication: null })).toBe(
-      'it answers again, and is used once its Redis servers do, too: start h:12',
+      'reachable again, but its Redis servers are down. Start h:12',
     );
     const wellText =
-      /^it answers again, .* well for a while; at once after "undermoon proxy add h:1"$/;
-    expect(failed(1, { replication: null, asksPassword: true })).toMatch(wellText);
+      /^reachable again; .* healthy for a while\. To reuse it now, run "undermoon proxy add h:1"$/;
+    expect(failed(1, { replication: null, requiresAuth: true })).toMatch(wellText);
     expect(failed(0, {})).toMatch(wellText);
   });
 
-  it('names Redis servers that ask for a password', () => {
-    const snapshot = withProxy(0, {}, 1, { replication: null, asksPassword: true });
+  it('reports Redis servers that require a password', () => {
+    const snapshot = withProxy(0, {}, 1, { replication: null, requiresAuth: true });
     expect(findClusterProblems(snapshot, DEMO)).toEqual([
-      'Redis server h:12 asks for a password: UNDERMOON_BACKEND_PASSWORD',
+      'Redis server h:12 requires a password. Set UNDERMOON_BACKEND_PASSWORD',
     ]);
-    expect(getProxyHealth(snapshot.proxies[0]!)).toBe('asks for password');
+    expect(getProxyHealth(snapshot.proxies[0]!)).toBe('auth required');
   });
 
   it('counts slots without an owner', () => {

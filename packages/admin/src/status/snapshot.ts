@@ -1,4 +1,4 @@
-import type { DoubtfulReporter, WithheldFailover } from '@undermoon/broker-api/client';
+import type { SuspendedReporter, BlockedFailover } from '@undermoon/broker-api/client';
 import type { ClusterName, NodeAddress, Role } from '@undermoon/cluster-meta';
 
 import { type MigrationProgress, findMigrationProgress } from '../migrations/migration-progress.ts';
@@ -26,13 +26,13 @@ export interface NodeStatus {
   /** Running slot migrations from or to this server. */
   readonly migrations: readonly NodeMigration[];
   /** It requires a password that is missing or wrong. */
-  readonly asksPassword: boolean;
+  readonly requiresAuth: boolean;
   /** Its last write to disk failed, so it may reject client writes. */
-  readonly failsToSave: boolean;
+  readonly hasSaveError: boolean;
   /** It has reached `maxmemory` with the `noeviction` policy. */
   readonly isFull: boolean;
   /** It is a replica that has not yet been confirmed in sync, so it cannot be promoted. */
-  readonly isUnsure: boolean;
+  readonly isSyncUnconfirmed: boolean;
   /** Replication lag; 0 for a master, and if it is not reported. */
   readonly behindMs: number;
   /** `null` if the server did not reply. */
@@ -56,7 +56,7 @@ export interface ProxyStatus {
   /** Time since a coordinator last contacted it; `null` if unknown. */
   readonly coordinatorSeenMs: number | null;
   /** It requires a password that is missing or wrong. */
-  readonly asksPassword: boolean;
+  readonly requiresAuth: boolean;
   /** It was failed over and is not used until it is registered again. */
   readonly isFailed: boolean;
   /** Coordinators report it as unreachable. */
@@ -76,9 +76,9 @@ export interface Snapshot {
   readonly clusters: readonly ClusterName[];
   readonly proxies: readonly ProxyStatus[];
   /** Failovers that are blocked because they could lose data. */
-  readonly withheld: readonly WithheldFailover[];
+  readonly blocked: readonly BlockedFailover[];
   /** Coordinators that have suspended failover because most proxies fail at once. */
-  readonly massFailures: readonly DoubtfulReporter[];
+  readonly massFailures: readonly SuspendedReporter[];
   /** Conflicts with newer metadata on the proxies. While there are any, the broker makes no changes. */
   readonly differences: readonly string[];
 }
@@ -86,15 +86,15 @@ export interface Snapshot {
 /** A short summary of the health of a proxy. */
 export type ProxyHealth =
   | 'ok'
-  | 'no answer'
+  | 'unreachable'
   | 'failed'
   | 'drained'
   | 'behind'
-  | 'asks for password'
+  | 'auth required'
   | 'not serving'
-  | 'no Redis'
-  | 'no replica address'
-  | 'fails to save'
+  | 'Redis down'
+  | 'replica port down'
+  | 'disk write error'
   | 'memory full'
   | 'replica out of sync';
 
@@ -108,40 +108,40 @@ export function getProxyHealth(proxy: ProxyStatus): ProxyHealth {
 
 /** Explains what a failed proxy needs before it is used again. */
 export function describeFailedProxy({ address, epoch, nodes }: ProxyStatus): string {
-  if (epoch === null) return 'it does not answer';
-  const silent = nodes.filter(isUnresponsive).map((node) => node.address);
-  if (silent.length > 0) {
-    return `it answers again, and is used once its Redis servers do, too: start ${silent.join(' and ')}`;
+  if (epoch === null) return 'unreachable';
+  const unreachable = nodes.filter(isUnresponsive).map((node) => node.address);
+  if (unreachable.length > 0) {
+    return `reachable again, but its Redis servers are down. Start ${unreachable.join(' and ')}`;
   }
-  return `it answers again, and is used once it has been well for a while; at once after "undermoon proxy add ${address}"`;
+  return `reachable again; it will be reused once it has stayed healthy for a while. To reuse it now, run "undermoon proxy add ${address}"`;
 }
 
 /** Checks whether a Redis server did not reply at all. */
-export function isUnresponsive({ replication, asksPassword }: NodeStatus): boolean {
-  return replication === null && !asksPassword;
+export function isUnresponsive({ replication, requiresAuth }: NodeStatus): boolean {
+  return replication === null && !requiresAuth;
 }
 
 function getCondition(proxy: ProxyStatus): ProxyHealth {
   if (proxy.isFailed) return 'failed';
-  if (proxy.epoch === null) return 'no answer';
-  if (proxy.cluster === null) return proxy.nodes.some(isUnresponsive) ? 'no Redis' : 'ok';
+  if (proxy.epoch === null) return 'unreachable';
+  if (proxy.cluster === null) return proxy.nodes.some(isUnresponsive) ? 'Redis down' : 'ok';
   if (proxy.epoch < proxy.desiredEpoch) return 'behind';
-  if (proxy.asksPassword) return 'asks for password';
+  if (proxy.requiresAuth) return 'auth required';
   if (proxy.coveredSlots !== SLOT_COUNT) return 'not serving';
-  if (proxy.isReplicaAddressUp === false) return 'no replica address';
-  if (proxy.nodes.some(({ asksPassword }) => asksPassword)) return 'asks for password';
+  if (proxy.isReplicaAddressUp === false) return 'replica port down';
+  if (proxy.nodes.some(({ requiresAuth }) => requiresAuth)) return 'auth required';
   if (proxy.nodes.some((node) => findReplicationProblem(node) !== null))
     return 'replica out of sync';
-  if (proxy.nodes.some(({ failsToSave }) => failsToSave)) return 'fails to save';
+  if (proxy.nodes.some(({ hasSaveError }) => hasSaveError)) return 'disk write error';
   return proxy.nodes.some(rejectsWritesForMemory) ? 'memory full' : 'ok';
 }
 
 /** Explains that the broker has lost metadata, and how to recover it. */
 export function describeMetadataConflicts(differences: readonly string[]): string {
   return (
-    'the broker lost metadata that its proxies have, so it changes nothing, and nobody takes over from a proxy that fails: ' +
-    `${differences.join('; ')}. Create no cluster: its keys are there. Register all proxies of before ("undermoon proxy add"); ` +
-    '"undermoon recover" tells what is still missing'
+    'the broker has lost metadata that its proxies still have, so changes and failover are disabled: ' +
+    `${differences.join('; ')}. Do not create a cluster: the existing keys are still there. Register all previous proxies with "undermoon proxy add", ` +
+    'then run "undermoon recover" to see what is still missing'
   );
 }
 
@@ -149,7 +149,7 @@ export function describeMetadataConflicts(differences: readonly string[]): strin
 export function findBrokerProblem(snapshot: Snapshot): string | null {
   const { epoch, unreadiness, proxies, differences } = snapshot;
   if (unreadiness !== null) {
-    return `${unreadiness}; until then nothing is changed, and nobody takes over from a proxy that fails`;
+    return `${unreadiness}; changes and failover are disabled until this is fixed`;
   }
   if (differences.length > 0) return describeMetadataConflicts(differences);
   const ahead = proxies.filter((proxy) => proxy.epoch !== null && proxy.epoch > epoch);
@@ -157,22 +157,22 @@ export function findBrokerProblem(snapshot: Snapshot): string | null {
   if (first === undefined) return null;
   const others = ahead.length > 1 ? ` and ${ahead.length - 1} more` : '';
   return (
-    `proxy ${first.address}${others} had newer metadata (epoch ${first.epoch}) and refuses the broker's; ` +
-    '"undermoon recover" has the broker learn from its proxies'
+    `proxy ${first.address}${others} reported newer metadata (epoch ${first.epoch}) and rejected the broker's. ` +
+    'Run "undermoon recover" to rebuild the broker metadata from the proxies'
   );
 }
 
-/** Coordinators speak to every proxy several times a second. */
-const SILENCE_MS = 15_000;
+/** Running coordinators probe every proxy several times per second. */
+const COORDINATOR_TIMEOUT_MS = 15_000;
 
 /** Returns a problem if no coordinator has contacted any proxy recently, otherwise `null`. */
 export function findCoordinatorProblem({ proxies }: Snapshot): string | null {
   const seen = proxies.flatMap(({ coordinatorSeenMs: ms }) => (ms === null ? [] : [ms]));
   const latestMs = Math.min(...seen);
-  if (seen.length === 0 || latestMs < SILENCE_MS) return null;
+  if (seen.length === 0 || latestMs < COORDINATOR_TIMEOUT_MS) return null;
   return (
-    `no coordinator has spoken to any proxy for ${Math.round(latestMs / 1000)} s: ` +
-    'nobody acts when a proxy fails, until an undermoon-coordinator runs again'
+    `no coordinator has contacted any proxy for ${Math.round(latestMs / 1000)} s: ` +
+    'automatic failover is unavailable. Start undermoon-coordinator'
   );
 }
 
@@ -180,13 +180,13 @@ export function findCoordinatorProblem({ proxies }: Snapshot): string | null {
 export function describeMassFailures({ massFailures }: Snapshot): string[] {
   return massFailures.map(({ reporter, what, failing, targets }) => {
     const count = `${failing} of ${targets} proxies`;
-    const fault =
+    const cause =
       what === 'proxies'
-        ? `${count} do not answer it, so it may be cut off itself: start them again, or mend the network between them and the coordinator`
-        : `${count} with masters miss one, so the fault is rather common to them: look for the cause, and start the Redis servers again`;
+        ? `${count} are unreachable, so the coordinator itself may be partitioned. Restart the proxies or restore connectivity`
+        : `${count} with masters report a master down, which suggests a common cause. Fix it and restart the Redis servers`;
     return (
-      `coordinator ${reporter} fails nothing over: ${fault}. ` +
-      'Where a proxy is lost for good, and its partner answers: "undermoon proxy failover <address>"'
+      `coordinator ${reporter} has suspended failover: ${cause}. ` +
+      'If a proxy is permanently lost and its partner is reachable, run "undermoon proxy failover <address>"'
     );
   });
 }
@@ -198,13 +198,13 @@ export function findClusterProblems(snapshot: Snapshot, cluster: ClusterName): s
     .flatMap(({ nodes }) => nodes.filter(rejectsWritesForMemory))
     .map(
       ({ address }) =>
-        `Redis server ${address} has used up its maxmemory, and refuses writes: raise it there, remove keys, ` +
-        `or give the cluster more nodes ("undermoon cluster scale ${cluster}")`,
+        `Redis server ${address} has reached maxmemory and rejects writes. Increase maxmemory, delete keys, ` +
+        `or scale out ("undermoon cluster scale ${cluster}")`,
     );
   return [...findAvailabilityProblems(snapshot, cluster), ...full];
 }
 
-// A replica takes what its master has.
+// Replicas ignore `maxmemory` for replicated writes.
 function rejectsWritesForMemory({ role, isFull }: NodeStatus): boolean {
   return role === 'master' && isFull;
 }
@@ -212,90 +212,90 @@ function rejectsWritesForMemory({ role, isFull }: NodeStatus): boolean {
 /** Lists what keeps a cluster from serving every slot with every replica in sync. */
 export function findAvailabilityProblems(snapshot: Snapshot, cluster: ClusterName): string[] {
   const proxies = snapshot.proxies.filter((proxy) => proxy.cluster === cluster);
-  if (proxies.length === 0) return [`there is no cluster ${cluster}`];
+  if (proxies.length === 0) return [`cluster ${cluster} not found`];
   const owned = proxies
     .flatMap(({ nodes }) => nodes)
     .reduce((sum, node) => sum + node.slotCount, 0);
   const problems = owned === SLOT_COUNT ? [] : [`${owned} of ${SLOT_COUNT} slots have an owner`];
-  const withheld = snapshot.withheld.filter((failover) => failover.cluster === cluster);
+  const blocked = snapshot.blocked.filter((failover) => failover.cluster === cluster);
   return [
     ...problems,
-    ...withheld.map(describeBlockedFailover),
+    ...blocked.map(describeBlockedFailover),
     ...proxies.flatMap(findProxyProblems),
   ];
 }
 
 /** Returns the command that forces a blocked failover, at the risk of data loss. */
-export function formatForceCommand({ address }: WithheldFailover): string {
+export function formatForceCommand({ address }: BlockedFailover): string {
   return `undermoon proxy failover ${address} --force`;
 }
 
-function describeBlockedFailover(failover: WithheldFailover): string {
+function describeBlockedFailover(failover: BlockedFailover): string {
   const { address, survivor, reason, message, since } = failover;
   const time = new Date(since * 1000).toISOString().replace('.000', '');
   return (
-    `start ${address} again if it still has its data: ${survivor} does not take over from it since ${time} (${reason}): ${message}: ` +
+    `failover from ${address} to ${survivor} blocked since ${time} (${reason}): ${message}. Restart ${address} if it still has its data, or run ` +
     `"${formatForceCommand(failover)}"`
   );
 }
 
 function findProxyProblems(proxy: ProxyStatus): string[] {
-  const who = `proxy ${proxy.address}`;
-  if (proxy.isFailed) return [`${who} is marked as failed`];
-  if (proxy.epoch === null) return [`${who} does not answer`];
+  const label = `proxy ${proxy.address}`;
+  if (proxy.isFailed) return [`${label} is marked as failed`];
+  if (proxy.epoch === null) return [`${label} is unreachable`];
   if (proxy.epoch < proxy.desiredEpoch) {
-    return [`${who} has metadata of epoch ${proxy.epoch}, not yet ${proxy.desiredEpoch}`];
+    return [`${label} is at epoch ${proxy.epoch}, expected ${proxy.desiredEpoch}`];
   }
   const problems: string[] = [];
-  if (proxy.asksPassword) problems.push(`${who} asks for a password: UNDERMOON_PASSWORD`);
+  if (proxy.requiresAuth) problems.push(`${label} requires a password. Set UNDERMOON_PASSWORD`);
   else if (proxy.coveredSlots !== SLOT_COUNT) {
-    problems.push(`${who} knows the owners of ${proxy.coveredSlots ?? 0} of ${SLOT_COUNT} slots`);
+    problems.push(`${label} knows the owners of ${proxy.coveredSlots ?? 0} of ${SLOT_COUNT} slots`);
   }
   if (proxy.isReplicaAddressUp === false) {
-    problems.push(`${who} does not answer at its replica_address ${proxy.replicaAddress}`);
+    problems.push(`${label} is unreachable at its replica_address ${proxy.replicaAddress}`);
   }
   for (const node of proxy.nodes) {
     const problem = findReplicationProblem(node);
     if (problem !== null) problems.push(`Redis server ${node.address} ${problem}`);
-    if (node.failsToSave) problems.push(describeSaveError(proxy, node));
+    if (node.hasSaveError) problems.push(describeSaveError(proxy, node));
   }
   return problems;
 }
 
 function describeSaveError(proxy: ProxyStatus, { address, slotCount }: NodeStatus): string {
-  const text = `Redis server ${address} fails to write its data to the disk, and may refuse writes: make room there`;
+  const text = `Redis server ${address} cannot write to disk and may reject writes. Free up disk space`;
   return slotCount === 0
     ? text
-    : `${text}; "undermoon proxy drain ${proxy.address}" has the replicas take over until then`;
+    : `${text}; meanwhile, "undermoon proxy drain ${proxy.address}" promotes its replicas`;
 }
 
 /** Returns why a Redis server is not in its desired role with all keys of its shard, or `null`. */
 export function findReplicationProblem(node: NodeStatus): string | null {
   const actual = node.replication;
-  if (node.asksPassword) return 'asks for a password: UNDERMOON_BACKEND_PASSWORD';
-  if (actual === null) return 'does not answer';
+  if (node.requiresAuth) return 'requires a password. Set UNDERMOON_BACKEND_PASSWORD';
+  if (actual === null) return 'is unreachable';
   if (actual.role !== node.role) return `is still a ${actual.role}, not a ${node.role}`;
   if (node.role === 'master') return null;
   if (actual.masterAddress !== node.peer) {
-    return `follows ${actual.masterAddress ?? 'nobody'}, not ${node.peer ?? 'anybody'}`;
+    return `replicates from ${actual.masterAddress ?? 'no master'}, expected ${node.peer ?? 'no master'}`;
   }
   if (!actual.isLinkUp) return `is not yet in sync with ${node.peer}`;
-  if (node.isUnsure) return 'was not seen complete yet, so it could not take over';
-  if (node.behindMs <= COPY_GAP_MS) return null;
+  if (node.isSyncUnconfirmed) return 'is not confirmed in sync yet and cannot be promoted';
+  if (node.behindMs <= MAX_REPLICA_LAG_MS) return null;
   return (
-    `lacks what ${node.peer} wrote in the last ${Math.round(node.behindMs / 1000)} s, so it could not take over: ` +
-    'look at the network between them, and at its load'
+    `lags behind ${node.peer} by ${Math.round(node.behindMs / 1000)} s and cannot be promoted. ` +
+    'Check its load and the network between them'
   );
 }
 
-/** The usual `redis_copy_gap`: no replica that lacks more takes over by itself. */
-const COPY_GAP_MS = 10_000;
+/** The default `redis_copy_gap`. A replica with more lag is not promoted automatically. */
+const MAX_REPLICA_LAG_MS = 10_000;
 
 /** A slot migration in progress. */
 export interface RunningMigration {
   readonly slots: string;
   readonly slotCount: number;
-  /** Redis servers. */
+  /** The address of the source Redis server. `to` is the destination. */
   readonly from: NodeAddress;
   readonly to: NodeAddress;
   /** `null` if no proxy reports it. */
@@ -304,7 +304,7 @@ export interface RunningMigration {
 
 /** Lists the running migrations of a cluster. A snapshot does not include those that are only planned. */
 export function getRunningMigrations(snapshot: Snapshot, cluster: ClusterName): RunningMigration[] {
-  const said = snapshot.proxies.flatMap(({ progress }) => progress);
+  const reports = snapshot.proxies.flatMap(({ progress }) => progress);
   return snapshot.proxies
     .filter((proxy) => proxy.cluster === cluster)
     .flatMap(({ nodes }) =>
@@ -312,7 +312,7 @@ export function getRunningMigrations(snapshot: Snapshot, cluster: ClusterName): 
         migrations
           .filter(({ direction }) => direction === 'to')
           .map(({ slots, slotCount, node: to }) => {
-            const own = findMigrationProgress(said, from, to);
+            const own = findMigrationProgress(reports, from, to);
             return { slots, slotCount, from, to, progress: own };
           }),
       ),
@@ -320,8 +320,11 @@ export function getRunningMigrations(snapshot: Snapshot, cluster: ClusterName): 
 }
 
 /** Returns the overall progress of some migrations, from 0 to 1, weighted by slot count. */
-export function getCompletedFraction(moves: readonly RunningMigration[]): number {
-  const slotCount = moves.reduce((sum, move) => sum + move.slotCount, 0);
-  const done = moves.reduce((sum, move) => sum + move.slotCount * (move.progress?.done ?? 0), 0);
+export function getCompletedFraction(migrations: readonly RunningMigration[]): number {
+  const slotCount = migrations.reduce((sum, migration) => sum + migration.slotCount, 0);
+  const done = migrations.reduce(
+    (sum, migration) => sum + migration.slotCount * (migration.progress?.done ?? 0),
+    0,
+  );
   return slotCount === 0 ? 1 : done / slotCount;
 }

@@ -144,7 +144,7 @@ export interface ProxyCalls {
   checkResources(): Promise<ResourceCheck>;
   /**
    * Fails a proxy over and returns its replacement, or `null` if there is none. Unless `isForced` is set, rejects
-   * with FAILOVER_WITHHELD and changes nothing if the partner's replicas are not known to be in sync.
+   * with FAILOVER_BLOCKED and changes nothing if the partner's replicas are not known to be in sync.
    */
   failover(address: NodeAddress, options?: ForceOptions): Promise<ProxyMeta | null>;
   /**

@@ -30,7 +30,7 @@ export class BrokerClientError extends Error {
   readonly status: number | null;
   /** The request field that the broker rejected, or `null` if it named none. */
   readonly field: string | null;
-  /** For FAILOVER_WITHHELD, the reason code (see `BlockedReasonCode`). */
+  /** For FAILOVER_BLOCKED, the reason code (see `BlockedReasonCode`). */
   readonly reason: string | null;
   /** The broker's human-readable message, without the request context that `message` adds. */
   readonly explanation: string | null;

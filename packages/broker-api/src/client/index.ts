@@ -1,10 +1,10 @@
 export { createBrokerClient } from './broker-client.ts';
 export type { BrokerClient, WatchOptions } from './broker-calls.ts';
 export type { ClusterChange } from './cluster-change.ts';
-export { hasRoomIn } from '../payloads/cluster-memory.ts';
+export { fitsInMemory } from '../payloads/cluster-memory.ts';
 export type { MetaStore, StoredProxy } from '../payloads/meta-store.ts';
 export type { ResourceCheck } from '../payloads/resource-check.ts';
-export type { DoubtfulReporter, MassFailure, WithheldFailover } from '../payloads/failovers.ts';
+export type { SuspendedReporter, MassFailure, BlockedFailover } from '../payloads/failovers.ts';
 export { BrokerClientError } from './errors.ts';
 export type { BrokerClientErrorCode, BrokerClientErrorDetail } from './errors.ts';
 export type { BrokerClientOptions } from './options.ts';

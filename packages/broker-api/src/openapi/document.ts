@@ -174,7 +174,7 @@ const ERROR_SHAPE: JsonShape = {
     field: { ...TEXT, description: 'The invalid request field.' },
     key: { ...TEXT, description: 'For INVALID_CONFIG, the configuration key.' },
     value: { ...TEXT, description: 'For INVALID_CONFIG, the rejected value.' },
-    reason: { ...TEXT, description: 'For FAILOVER_WITHHELD, the reason code.' },
+    reason: { ...TEXT, description: 'For FAILOVER_BLOCKED, the reason code.' },
   },
 };
 

@@ -16,7 +16,7 @@ export interface ClusterMemory {
 const MAX_FILL_RATIO = 0.9;
 
 /** Checks whether the data fits into 90% of `maxBytes`. Always true if the cluster evicts keys. */
-export function hasRoomIn({ usedBytes, isEvicting }: ClusterMemory, maxBytes: number): boolean {
+export function fitsInMemory({ usedBytes, isEvicting }: ClusterMemory, maxBytes: number): boolean {
   return isEvicting || usedBytes <= MAX_FILL_RATIO * maxBytes;
 }
 

@@ -11,7 +11,7 @@ export interface ErrorBody {
   readonly field?: string | undefined;
   readonly key?: string | undefined;
   readonly value?: string | undefined;
-  /** For FAILOVER_WITHHELD, a `BlockedReasonCode`. */
+  /** For FAILOVER_BLOCKED, a `BlockedReasonCode`. */
   readonly reason?: string | undefined;
   /** For ROLES_DIFFER, one sentence per conflict. */
   readonly differences?: readonly string[] | undefined;

@@ -36,7 +36,7 @@ export interface BlockedReason {
 }
 
 /** A proxy that is down but keeps its slots, because no replica is known to be in sync. */
-export interface WithheldFailover extends BlockedReason {
+export interface BlockedFailover extends BlockedReason {
   readonly address: NodeAddress;
   readonly cluster: ClusterName;
   /** The proxy that would take over. */
@@ -54,14 +54,14 @@ export interface MassFailure {
 }
 
 /** A coordinator that has suspended failure reports and failovers because of a mass failure. */
-export interface DoubtfulReporter extends MassFailure {
+export interface SuspendedReporter extends MassFailure {
   readonly reporter: string;
 }
 
 /** Response of `GET /failovers`. */
 export interface FailoversPayload {
-  readonly withheld: readonly WithheldFailover[];
-  readonly massFailures: readonly DoubtfulReporter[];
+  readonly blocked: readonly BlockedFailover[];
+  readonly massFailures: readonly SuspendedReporter[];
   /** Conflicts between the broker and proxies with newer metadata. Mutations are rejected until they are resolved. */
   readonly differences: readonly string[];
 }
@@ -74,7 +74,7 @@ const reasonShape = {
 
 export const blockedReasonSchema: z.ZodType<BlockedReason> = z.object(reasonShape);
 
-const suspendedReporterSchema: z.ZodType<DoubtfulReporter> = z.object({
+const suspendedReporterSchema: z.ZodType<SuspendedReporter> = z.object({
   reporter: z.string().meta({ description: 'The coordinator.' }),
   what: z.enum(FAILURE_KINDS),
   failing: countSchema,
@@ -84,7 +84,7 @@ const suspendedReporterSchema: z.ZodType<DoubtfulReporter> = z.object({
 /** Parses the response of `GET /failovers`. Older brokers send only the blocked failovers. */
 export const failoversSchema: z.ZodType<FailoversPayload> = z
   .object({
-    withheld: z.array(
+    blocked: z.array(
       z.object({
         address: nodeAddressSchema,
         cluster: clusterNameSchema,
@@ -95,8 +95,8 @@ export const failoversSchema: z.ZodType<FailoversPayload> = z
     mass_failures: z.array(suspendedReporterSchema).optional(),
     differences: z.array(z.string()).optional(),
   })
-  .transform(({ withheld, mass_failures: massFailures = [], differences = [] }) => ({
-    withheld,
+  .transform(({ blocked, mass_failures: massFailures = [], differences = [] }) => ({
+    blocked,
     massFailures,
     differences,
   }));

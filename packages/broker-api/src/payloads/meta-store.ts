@@ -105,7 +105,7 @@ export interface FailureReport {
 export interface ReportedFailure {
   readonly reports: ReadonlyMap<string, FailureReport>;
   /** The reason a requested failover was blocked, or `null`. Not in the 0.6.2 dump; written only if set. */
-  readonly withheld: BlockedReason | null;
+  readonly blocked: BlockedReason | null;
 }
 
 /** The weight of a proxy that was registered without one. */
@@ -240,7 +240,7 @@ export const metaStoreSchema: z.ZodType<MetaStore> = z
         );
         return [
           address,
-          { reports, withheld: dump.blocked_failovers?.get(address) ?? null },
+          { reports, blocked: dump.blocked_failovers?.get(address) ?? null },
         ] as const;
       }),
     ),
@@ -269,11 +269,11 @@ export function metaStoreToJson(store: MetaStore): unknown {
 
 function failureAdditions({ failures }: MetaStore): Record<string, unknown> {
   const since = new Map<NodeAddress, ReadonlyMap<string, FailureReport>>();
-  const withheld = new Map<NodeAddress, BlockedReason>();
+  const blocked = new Map<NodeAddress, BlockedReason>();
   for (const [address, failure] of failures) {
     const older = [...failure.reports].filter(([, report]) => report.since !== report.at);
     if (older.length > 0) since.set(address, new Map(older));
-    if (failure.withheld !== null) withheld.set(address, failure.withheld);
+    if (failure.blocked !== null) blocked.set(address, failure.blocked);
   }
   return {
     ...(since.size === 0
@@ -283,9 +283,9 @@ function failureAdditions({ failures }: MetaStore): Record<string, unknown> {
             sortedObject(reports, (report) => report.since),
           ),
         }),
-    ...(withheld.size === 0
+    ...(blocked.size === 0
       ? {}
-      : { blocked_failovers: sortedObject(withheld, blockedReasonToJson) }),
+      : { blocked_failovers: sortedObject(blocked, blockedReasonToJson) }),
   };
 }
 

@@ -262,7 +262,7 @@ describe('metadata dump', () => {
       ['r1', { at: 9, since: 5 }],
       ['r2', { at: 9, since: 9 }],
     ]);
-    expect([...parsed.value.failures.values()]).toEqual([{ reports, withheld: reason }]);
+    expect([...parsed.value.failures.values()]).toEqual([{ reports, blocked: reason }]);
     expect(metaStoreToJson(parsed.value)).toEqual(dump);
   });
 

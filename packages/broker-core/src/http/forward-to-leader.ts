@@ -22,7 +22,7 @@ export interface ForwardingOptions {
   /** Maximum time that a mutation waits for a leader to accept it. */
   readonly forwardTimeoutMs: number;
   /** Maximum time to wait for the leader's response. */
-  readonly forwardAnswerTimeoutMs: number;
+  readonly forwardResponseTimeoutMs: number;
   readonly responseBytesMax: number;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -64,8 +64,8 @@ export class Forwarding {
     this.#options = options;
     this.#agent = new Agent({
       connect: { timeout: options.forwardTimeoutMs },
-      headersTimeout: options.forwardAnswerTimeoutMs,
-      bodyTimeout: options.forwardAnswerTimeoutMs,
+      headersTimeout: options.forwardResponseTimeoutMs,
+      bodyTimeout: options.forwardResponseTimeoutMs,
       maxResponseSize: options.responseBytesMax,
     });
   }
@@ -151,7 +151,7 @@ export class Forwarding {
 
   // Aborts when the leader changes: the old leader can no longer write and may never respond.
   async #send(request: FastifyRequest, leader: OtherWriter): Promise<ForwardedResponse> {
-    const { storage, forwardAnswerTimeoutMs } = this.#options;
+    const { storage, forwardResponseTimeoutMs } = this.#options;
     const done = new AbortController();
     const replaced = new AbortController();
     const abortOnLeaderChange = async (): Promise<void> => {
@@ -163,7 +163,7 @@ export class Forwarding {
       const response = await sendRequest(`${leader.url}${request.url}`, {
         method: getMethod(request),
         dispatcher: this.#agent,
-        signal: AbortSignal.any([replaced.signal, AbortSignal.timeout(forwardAnswerTimeoutMs)]),
+        signal: AbortSignal.any([replaced.signal, AbortSignal.timeout(forwardResponseTimeoutMs)]),
         headers: {
           ...pickHeaders(request.headers, FORWARDED_REQUEST_HEADERS),
           // The leader's audit log should record the original client, not this broker.

@@ -18,7 +18,7 @@ import {
   resourceCheckToJson,
 } from '@undermoon/broker-api';
 import {
-  hostOf,
+  getAddressHost,
   type NodeAddress,
   parseClusterName,
   parseEpoch,
@@ -30,8 +30,8 @@ import { promotedInCluster } from '../core/placement/promotion.ts';
 import { drainedProxies, listProxiesToCheckForDrain } from '../core/operations/drain-ops.ts';
 import {
   needsOwnerStatus,
-  survivorsOf,
-  withheldFailovers,
+  listProxiesToCheckForFailover,
+  listBlockedFailovers,
 } from '../core/operations/failover-ops.ts';
 import { hasExpiredReports, reportedProxies } from '../core/state/failure-reports.ts';
 import { clusterInfo, findProxyCluster, paginate, proxyView } from '../core/state/query.ts';
@@ -201,7 +201,7 @@ async function addProxy(context: RouteContext, call: RouteCall): Promise<RouteRe
     kind: 'add-proxy',
     address,
     nodeAddresses: nodes,
-    host: host ?? hostOf(address),
+    host: host ?? getAddressHost(address),
     index: index ?? null,
     zone: zone ?? null,
     weight: weight ?? null,
@@ -264,7 +264,10 @@ async function fetchFailoverStatuses(
 ): Promise<readonly ProxyStatus[]> {
   const { runner, options } = context;
   const ownerRequest = collectStatuses([address], options.fetchStatus);
-  const statuses = await collectStatuses(survivorsOf(runner.state, address), options.fetchStatus);
+  const statuses = await collectStatuses(
+    listProxiesToCheckForFailover(runner.state, address),
+    options.fetchStatus,
+  );
   const own = await Promise.race([ownerRequest, wait(OWNER_GRACE_MS, [], { ref: false })]);
   // A coordinator that reports nothing can reach the proxy, unless it has announced a mass failure.
   const partners = context.reporters.hasReportingCoordinator
@@ -282,10 +285,10 @@ function withoutLastContact(status: ProxyStatus): ProxyStatus {
 }
 
 function failovers({ runner, reporters, recovery }: RouteContext): RouteReply {
-  const withheld = withheldFailovers(runner.state);
+  const blocked = listBlockedFailovers(runner.state);
   const massFailures = reporters.listSuspended();
   const differences = recovery.differences ?? [];
-  return json(failoversToJson({ withheld, massFailures, differences }));
+  return json(failoversToJson({ blocked, massFailures, differences }));
 }
 
 async function failures(context: RouteContext): Promise<RouteReply> {

@@ -1,6 +1,6 @@
 import type { ClusterMemory, StoredCluster } from '@undermoon/broker-api';
 import type { NodeAddress } from '@undermoon/cluster-meta';
-import { textOf } from '@undermoon/resp';
+import { getReplyText } from '@undermoon/resp';
 import { isFree } from '../core/operations/scale-ops.ts';
 import { mapInBatches, sendProxyCommand } from './proxy-command.ts';
 
@@ -14,7 +14,7 @@ export async function fetchMemory(
 ): Promise<ClusterMemory | null> {
   const reply = await sendProxyCommand(proxy, ['INFO', 'memory'], controlPassword);
   if (!reply.ok) return null;
-  const text = textOf(reply.value) ?? '';
+  const text = getReplyText(reply.value) ?? '';
   const getField = (name: string): string | undefined =>
     new RegExp(`^${name}:(.*?)\\r?$`, 'm').exec(text)?.[1];
   const [used, own, max] = ['used_memory', 'used_memory_startup', 'maxmemory'].map((name) =>

@@ -5,7 +5,7 @@ import {
   type MigrationTask,
   type NodeAddress,
 } from '@undermoon/cluster-meta';
-import { textOf, type RespValue } from '@undermoon/resp';
+import { getReplyText, type RespValue } from '@undermoon/resp';
 import { normalizeRanges, SLOT_COUNT, type SlotRange, type SlotRanges } from '@undermoon/slots';
 import type { ReportedRoles, ReportedServer, RoleReport } from '../core/state/reported-roles.ts';
 import { mapInBatches, sendProxyCommand } from './proxy-command.ts';
@@ -79,21 +79,21 @@ function parseNodeSlots(reply: RespValue): ServedSlots | null {
   if (list === undefined) return null;
   const nodes = new Map<NodeAddress, SlotRanges>();
   for (const item of getItems(list)) {
-    const [address, ranges] = getItems(item).map((value) => textOf(value) ?? '');
+    const [address, ranges] = getItems(item).map((value) => getReplyText(value) ?? '');
     const node = parseNodeAddress(address);
     const slots = parseRanges(ranges ?? '');
     if (node === null || slots === null) return null;
     nodes.set(node, slots);
   }
   const moves = (tasks === undefined ? [] : getItems(tasks)).flatMap((item) => {
-    const task = parseMigrationTask(textOf(item) ?? '');
+    const task = parseMigrationTask(getReplyText(item) ?? '');
     return task.ok ? [task.value] : [];
   });
   return { nodes, moves, config: settings === undefined ? null : parsePairs(settings) };
 }
 
 function parsePairs(list: RespValue): (readonly [string, string])[] {
-  const texts = getItems(list).map((token) => textOf(token) ?? '');
+  const texts = getItems(list).map((token) => getReplyText(token) ?? '');
   return texts.flatMap((name, index) =>
     index % 2 === 0 ? [[name, texts[index + 1] ?? ''] as const] : [],
   );

@@ -89,7 +89,7 @@ export class AuditLog {
     if (command.kind !== 'failover') return null;
     const { address } = command;
     const previous = this.#blockedFailovers.get(address);
-    if (outcome !== 'FAILOVER_WITHHELD') {
+    if (outcome !== 'FAILOVER_BLOCKED') {
       this.#blockedFailovers.delete(address);
       return null;
     }

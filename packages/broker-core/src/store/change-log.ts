@@ -1,11 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import type { WatchChanges, WatchCursor } from '@undermoon/broker-api';
 import type { Epoch } from '@undermoon/cluster-meta';
-import {
-  changesBetween,
-  changedWithoutEpochBump,
-  type StoreChanges,
-} from '../core/state/changes.ts';
+import { diffStates, changedWithoutEpochBump, type StoreChanges } from '../core/state/changes.ts';
 import type { StoreState } from '../core/state/model.ts';
 
 export interface ChangeLogLimits {
@@ -40,7 +36,7 @@ export class ChangeLog {
       return true;
     }
     if (after.globalEpoch === before.globalEpoch) return false;
-    const changes = changesBetween(before, after);
+    const changes = diffStates(before, after);
     this.#epoch = changes.epoch;
     if (countNames(changes) > this.#limits.namesMax) {
       this.#restart(changes.epoch);

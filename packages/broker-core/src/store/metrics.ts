@@ -1,6 +1,6 @@
 import { monitorEventLoopDelay, type IntervalHistogram } from 'node:perf_hooks';
 import { Counter, Gauge, Histogram, Registry } from 'prom-client';
-import { withheldFailovers } from '../core/operations/failover-ops.ts';
+import { listBlockedFailovers } from '../core/operations/failover-ops.ts';
 import { countMigrations, countProxies } from '../core/state/counts.ts';
 import type { StoreState } from '../core/state/model.ts';
 import type { Mutation } from './mutation.ts';
@@ -108,7 +108,7 @@ export class BrokerMetrics {
     this.#gauge(
       'failovers_blocked',
       'Number of failovers blocked because no replica is known to be in sync.',
-      () => withheldFailovers(state()).length,
+      () => listBlockedFailovers(state()).length,
     );
     this.#gauge('queue_length', 'Number of queued mutations.', sources.queueLength);
     this.#gauge('watchers', 'Number of open watch requests.', sources.watcherCount);

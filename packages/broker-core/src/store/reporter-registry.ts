@@ -1,4 +1,4 @@
-import type { DoubtfulReporter, MassFailure } from '@undermoon/broker-api';
+import type { SuspendedReporter, MassFailure } from '@undermoon/broker-api';
 import type { Clock } from '@undermoon/runtime';
 import { REPORTERS_MAX } from '../core/state/failure-reports.ts';
 
@@ -48,7 +48,7 @@ export class ReporterRegistry {
   }
 
   /** Lists the active reporters that have suspended reporting. */
-  listSuspended(): DoubtfulReporter[] {
+  listSuspended(): SuspendedReporter[] {
     return this.listActive().flatMap((reporter) => {
       const massFailure = this.#suspended.get(reporter);
       return massFailure === undefined ? [] : [{ reporter, ...massFailure }];

@@ -1,6 +1,6 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import type { CancelTimer, Clock, Logger } from '@undermoon/runtime';
-import { isAllowedWhileBehind, isUnheard } from '../core/operations/adopt-roles.ts';
+import { isAllowedWhileBehind, isInconclusive } from '../core/operations/adopt-roles.ts';
 import { isAhead } from '../core/placement/reported-pairs.ts';
 import type { StoreCommand, StoreOutcome } from '../core/state/command.ts';
 import type { RoleReport } from '../core/state/reported-roles.ts';
@@ -93,7 +93,7 @@ export class RoleRecovery {
   async recover(isForced: boolean, origin: Origin | null): Promise<Recovery> {
     const { runner } = this.#options;
     const reports = await this.#fetchRoles(runner.state.proxies.keys(), QUERY_TIMEOUT_MS);
-    const isUndecided = !isForced && isUnheard(runner.state, reports);
+    const isUndecided = !isForced && isInconclusive(runner.state, reports);
     const { outcome } = await runner.run({ kind: 'adopt-roles', reports, isForced }, origin);
     const unreachable = reports
       .filter(({ metadata }) => metadata === null)

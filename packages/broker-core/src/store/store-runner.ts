@@ -262,7 +262,7 @@ export class StoreRunner {
 
   #log(events: readonly StoreEvent[]): void {
     for (const { kind, ...fields } of events) {
-      if (kind === 'failover-withheld' || kind === 'replacement-pending') {
+      if (kind === 'failover-blocked' || kind === 'replacement-pending') {
         this.#options.logger.warn({ event: kind, ...fields }, 'store event');
       } else {
         this.#options.logger.info({ event: kind, ...fields }, 'store event');

@@ -1,4 +1,4 @@
-import { accept, refuse, type Outcome } from '@undermoon/runtime';
+import { ok, err, type Outcome } from '@undermoon/runtime';
 import { parseClusterName, type ClusterName } from '../cluster-name.ts';
 import { parseEpoch, type Epoch } from '../epoch.ts';
 import { parseNodeAddress, type NodeAddress } from '../node-address.ts';
@@ -38,9 +38,9 @@ export class JsonFieldError extends Error {
 /** Parses a value and returns errors as an outcome. `path` is the prefix for error messages. */
 export function readJson<T>({ read }: JsonCodec<T>, value: unknown, path: string): JsonOutcome<T> {
   try {
-    return accept(read(value));
+    return ok(read(value));
   } catch (error) {
-    return refuse('INVALID_JSON_FIELD', prependPath(path, error).message);
+    return err('INVALID_JSON_FIELD', prependPath(path, error).message);
   }
 }
 

@@ -1,4 +1,4 @@
-import { accept, refuse, type Outcome } from '@undermoon/runtime';
+import { ok, err, type Outcome } from '@undermoon/runtime';
 import { parseClusterName, type ClusterName } from '../cluster-name.ts';
 import { parseEpoch, type Epoch } from '../epoch.ts';
 import { parseNodeAddress, type NodeAddress } from '../node-address.ts';
@@ -20,9 +20,9 @@ export class ArgsError extends Error {
 /** Runs `read` and returns its result, or its `ArgsError` as a failed outcome. */
 export function catchArgsError<T>(read: () => T): Outcome<T, UmctlErrorCode> {
   try {
-    return accept(read());
+    return ok(read());
   } catch (error) {
-    if (error instanceof ArgsError) return refuse(error.code, error.message);
+    if (error instanceof ArgsError) return err(error.code, error.message);
     throw error;
   }
 }

@@ -1,6 +1,6 @@
 import { DEFAULT_CLUSTER_CONFIG } from '../cluster-config.ts';
 import type { ProxyMeta } from '../cluster.ts';
-import { hostOf, type NodeAddress } from '../node-address.ts';
+import { getAddressHost, type NodeAddress } from '../node-address.ts';
 import type { NodeMeta } from '../node.ts';
 import type { ReplEntry, SetCluster, SetRepl } from './commands.ts';
 
@@ -11,7 +11,7 @@ export interface CommandOptions {
 }
 
 /** Builds the routing metadata to push to a proxy: its masters and the other proxies, with their slots. */
-export function setClusterOf(meta: ProxyMeta, options: CommandOptions = {}): SetCluster {
+export function buildSetCluster(meta: ProxyMeta, options: CommandOptions = {}): SetCluster {
   return {
     epoch: meta.epoch,
     force: options.force ?? false,
@@ -28,7 +28,7 @@ export function setClusterOf(meta: ProxyMeta, options: CommandOptions = {}): Set
 }
 
 /** Builds the roles to push to a proxy, masters first. The nodes of a free proxy become standalone masters. */
-export function setReplOf(meta: ProxyMeta, options: CommandOptions = {}): SetRepl {
+export function buildSetRepl(meta: ProxyMeta, options: CommandOptions = {}): SetRepl {
   const { clusterName } = meta;
   const entry = (node: NodeMeta): ReplEntry =>
     clusterName === null
@@ -51,6 +51,6 @@ export function setReplOf(meta: ProxyMeta, options: CommandOptions = {}): SetRep
  * undermoon 0.6.2.
  */
 function getRecipient({ address, nodes }: ProxyMeta): NodeAddress | undefined {
-  const host = hostOf(address);
-  return nodes.every((node) => hostOf(node.address) === host) ? undefined : address;
+  const host = getAddressHost(address);
+  return nodes.every((node) => getAddressHost(node.address) === host) ? undefined : address;
 }

@@ -1,5 +1,5 @@
-import { textOf, type RespValue, type RespWriter } from '@undermoon/resp';
-import { accept, refuse, type Outcome } from '@undermoon/runtime';
+import { getReplyText, type RespValue, type RespWriter } from '@undermoon/resp';
+import { ok, err, type Outcome } from '@undermoon/runtime';
 import { parseClusterName } from '../cluster-name.ts';
 import { parseNodeAddress, type NodeAddress } from '../node-address.ts';
 import type { ReplPeer } from '../node.ts';
@@ -77,10 +77,10 @@ export function writeInfoRepl(writer: RespWriter, backends: readonly BackendInfo
 export function parseInfoRepl(reply: RespValue): Outcome<readonly BackendInfo[], 'BAD_REPLY'> {
   try {
     if (reply.type === 'error') throw new InvalidReply(`error reply ${quote(reply.value)}`);
-    return accept(readArray(reply, SERVERS_MAX, 'servers').map(parseBackend));
+    return ok(readArray(reply, SERVERS_MAX, 'servers').map(parseBackend));
   } catch (error) {
     if (!(error instanceof InvalidReply)) throw error;
-    return refuse('BAD_REPLY', `INFOREPL: ${error.message}`);
+    return err('BAD_REPLY', `INFOREPL: ${error.message}`);
   }
 }
 
@@ -115,7 +115,9 @@ function formatStatus(status: BackendStatus, isReplica: boolean): string[] {
 }
 
 function parseBackend(value: RespValue): BackendInfo {
-  const lines = readArray(value, LINES_MAX, 'lines').map((line) => textOf(line)?.trimEnd() ?? '');
+  const lines = readArray(value, LINES_MAX, 'lines').map(
+    (line) => getReplyText(line)?.trimEnd() ?? '',
+  );
   const getAll = (name: string): string[] =>
     lines.filter((line) => line.startsWith(`${name}:`)).map((line) => line.slice(name.length + 1));
   const get = (name: string): string | undefined => getAll(name)[0];

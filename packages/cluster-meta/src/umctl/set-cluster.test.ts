@@ -17,7 +17,7 @@ import { parseProxyJson } from '../json/documents.ts';
 import { readSetClusterJson } from '../json/set-cluster.ts';
 import type { SetCluster } from './commands.ts';
 import { compressJson, decompressJson } from './compress.ts';
-import { setClusterOf } from './build-commands.ts';
+import { buildSetCluster } from './build-commands.ts';
 import { encodeSetCluster, parseSetCluster } from './set-cluster.ts';
 
 const parse = (text: string): ReturnType<typeof parseSetCluster> =>
@@ -35,17 +35,17 @@ function asReceived(command: SetCluster): SetCluster {
 
 describe('encodeSetCluster', () => {
   it('encodes the worked example exactly', () => {
-    const command = setClusterOf(member);
+    const command = buildSetCluster(member);
     expect(encodeSetCluster(command, { compress: false })).toEqual(MEMBER_SET_CLUSTER);
   });
 
   it('encodes a free proxy with an empty cluster name and the configuration', () => {
-    const command = setClusterOf(free);
+    const command = buildSetCluster(free);
     expect(encodeSetCluster(command, { compress: false })).toEqual(FREE_SET_CLUSTER);
   });
 
   it('keeps addresses without slots in the compressed form', () => {
-    const [version, epoch, flags, payload, ...rest] = encodeSetCluster(setClusterOf(member), {
+    const [version, epoch, flags, payload, ...rest] = encodeSetCluster(buildSetCluster(member), {
       compress: true,
     });
     expect([version, epoch, flags, rest]).toEqual(['v2', '7', 'COMPRESS', []]);
@@ -74,7 +74,7 @@ describe('encodeSetCluster', () => {
 
   it('includes PEER only if a peer has slots', () => {
     const command = unwrap(parse('v2 1 NOFLAG c 127.0.0.1:1 1 5-5'));
-    const [peer] = setClusterOf(member).peers.slice(-1);
+    const [peer] = buildSetCluster(member).peers.slice(-1);
     expect(encodeSetCluster({ ...command, peers: [peer!] }, { compress: false })).not.toContain(
       'PEER',
     );
@@ -117,7 +117,7 @@ describe('parseSetCluster', () => {
       /^(?:PEER|CONFIG|MIGRATING|IMPORTING)$/.test(word) ? word.toLowerCase() : word,
     );
     const plain = unwrap(parseSetCluster(lower));
-    const packed = encodeSetCluster(setClusterOf(member), { compress: true });
+    const packed = encodeSetCluster(buildSetCluster(member), { compress: true });
     expect(unwrap(parseSetCluster(packed))).toEqual(plain);
   });
 
@@ -310,9 +310,9 @@ describe('the CONFIG part is read leniently', () => {
       migration: { ...DEFAULT_CLUSTER_CONFIG.migration, scanCount: 99 },
       splitCommands: false,
       durability: 'async',
-      moveBytesPerSecond: 0,
-      moveFixedBytesPerSecond: 0,
-      isMovePaused: false,
+      migrationBytesPerSecond: 0,
+      migrationFixedBytesPerSecond: 0,
+      isMigrationPaused: false,
     });
     expect(command.configWarning).toBeNull();
   });
@@ -367,9 +367,9 @@ describe('the CONFIG part is read leniently', () => {
       },
       splitCommands: false,
       durability: 'async',
-      moveBytesPerSecond: 0,
-      moveFixedBytesPerSecond: 0,
-      isMovePaused: false,
+      migrationBytesPerSecond: 0,
+      migrationFixedBytesPerSecond: 0,
+      isMigrationPaused: false,
     });
     expect(command.configWarning).toBe(
       'ignored invalid config: payload.cluster_config.compression_strategy: not one of disabled, set_get_only, allow_all; ' +

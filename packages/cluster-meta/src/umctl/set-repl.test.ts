@@ -10,15 +10,15 @@ import {
   splitArgs,
 } from '../../test/worked-example.ts';
 import { parseProxyJson } from '../json/documents.ts';
-import { setReplOf } from './build-commands.ts';
+import { buildSetRepl } from './build-commands.ts';
 import { encodeSetRepl, parseSetRepl } from './set-repl.ts';
 
 describe('encodeSetRepl', () => {
   it('encodes the worked examples exactly', () => {
     const member = unwrap(parseProxyJson(MEMBER_PROXY));
-    expect(encodeSetRepl(setReplOf(member))).toEqual(MEMBER_SET_REPL);
+    expect(encodeSetRepl(buildSetRepl(member))).toEqual(MEMBER_SET_REPL);
     const free = unwrap(parseProxyJson(FREE_PROXY));
-    expect(encodeSetRepl(setReplOf(free))).toEqual(FREE_SET_REPL);
+    expect(encodeSetRepl(buildSetRepl(free))).toEqual(FREE_SET_REPL);
   });
 });
 

@@ -36,7 +36,7 @@ export interface BrokerView {
   readonly failed: ReadonlySet<NodeAddress>;
   readonly clusters: ReadonlyMap<ClusterName, ClusterMeta>;
   readonly members: ReadonlyMap<ClusterName, readonly NodeAddress[]>;
-  readonly clusterOf: ReadonlyMap<NodeAddress, ClusterName>;
+  readonly clusterByProxy: ReadonlyMap<NodeAddress, ClusterName>;
   readonly nextId: number;
 }
 
@@ -80,19 +80,19 @@ export function newBrokerView(): BrokerView {
     failed: new Set(),
     clusters: new Map(),
     members: new Map(),
-    clusterOf: new Map(),
+    clusterByProxy: new Map(),
     nextId: 1,
   };
 }
 
 /** Every proxy that is registered or in a cluster. */
 export function knownProxies(view: BrokerView): ReadonlySet<NodeAddress> {
-  return new Set([...view.registered, ...view.clusterOf.keys()]);
+  return new Set([...view.registered, ...view.clusterByProxy.keys()]);
 }
 
 /** Returns cluster members that are marked as failed and have not been replaced yet. */
 export function unreplacedProxies(view: BrokerView): readonly NodeAddress[] {
-  return [...view.failed].filter((address) => view.clusterOf.has(address));
+  return [...view.failed].filter((address) => view.clusterByProxy.has(address));
 }
 
 /** Returns the epoch up to which the cache is complete. */
@@ -210,7 +210,7 @@ export function applyDocuments(
     if (cached === undefined || cached.epoch <= cluster.epoch) clusters.set(cluster.name, cluster);
   }
   const next = withClusters(view, clusters);
-  const addresses = next.registered.filter((address) => !next.clusterOf.has(address));
+  const addresses = next.registered.filter((address) => !next.clusterByProxy.has(address));
   const isIncomplete = event.unread.length > 0;
   if (addresses.length === 0)
     return { state: endRead(next, settings, event, isIncomplete), effects: [] };
@@ -331,5 +331,5 @@ function withClusters(
     members.set(name, addresses);
     for (const address of addresses) clusterOf.set(address, name);
   }
-  return { ...view, clusters, members, clusterOf };
+  return { ...view, clusters, members, clusterByProxy: clusterOf };
 }

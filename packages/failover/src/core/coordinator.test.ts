@@ -513,7 +513,7 @@ describe('failover', () => {
   test('retries a blocked failover every second and reports each reason once', () => {
     const story = reportedDead();
     story.event({ kind: 'failures', addresses: [A] });
-    const code = 'FAILOVER_WITHHELD';
+    const code = 'FAILOVER_BLOCKED';
     const reasons = ['COPY_OLD', 'COPY_OLD', 'COPY_OLD', 'PARTNER_DOWN', 'PARTNER_DOWN'];
     for (const reason of reasons) {
       const { id } = story.one('failover');
@@ -521,7 +521,7 @@ describe('failover', () => {
       expect(getStatus(story.state).blocked).toEqual([{ address: A, what: 'failover', reason }]);
       story.pass(1700, () => replyToProbes(story, [A]));
     }
-    expect(story.notices('failover-withheld').map(({ reason }) => reason)).toEqual([
+    expect(story.notices('failover-blocked').map(({ reason }) => reason)).toEqual([
       'COPY_OLD',
       'PARTNER_DOWN',
     ]);

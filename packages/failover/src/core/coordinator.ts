@@ -54,7 +54,7 @@ export function step(state: CoordinatorState, event: CoordinatorEvent): Coordina
       return onTick(state, event);
     case 'brokers-changed':
       return onBrokersChanged(state, event);
-    case 'probe-answered':
+    case 'probe-succeeded':
     case 'probe-failed':
       return onProbe(state, event);
     case 'inspected':
@@ -176,8 +176,8 @@ function onInventory(
   const slot = broker.inventory;
   if (slot.runningId !== event.id) return noEffects(state);
   if (event.kind === 'inventory-failed') {
-    const missed = lift(state, 'broker', view.handleInventoryFailure(state.broker, event.code));
-    return andThen(missed, (next) =>
+    const failed = lift(state, 'broker', view.handleInventoryFailure(state.broker, event.code));
+    return andThen(failed, (next) =>
       noEffects(withDetector(next, detector.setBrokerUnreachable(next.detector, true, event.at))),
     );
   }
@@ -313,7 +313,7 @@ function onFailover(
       : failures.failoverFailed(state.failures, state.settings, event);
   // Even a failed request may have changed roles: without a spare, the partner proxy is still promoted.
   const lifted = lift(state, 'failures', done);
-  const name = state.broker.clusterOf.get(event.address);
+  const name = state.broker.clusterByProxy.get(event.address);
   const cluster = name === undefined ? undefined : state.broker.clusters.get(name);
   const { broker, watch } = lifted.state;
   const next = {

@@ -33,7 +33,7 @@ export type Health =
   | {
       readonly kind: 'reported';
       readonly nextReportAt: number;
-      readonly missedAt: number;
+      readonly lastFailedAt: number;
       /** A report has reached the broker. */
       readonly isAcknowledged: boolean;
     };
@@ -108,7 +108,7 @@ export function listDownProxies(
 /** Returns the time since the last failed probe of a reported proxy, or `Infinity` for other proxies. */
 export function missAgeMs(state: DetectorState, address: NodeAddress, at: number): number {
   const health = state.targets.get(address)?.health;
-  return health?.kind === 'reported' ? at - health.missedAt : Infinity;
+  return health?.kind === 'reported' ? at - health.lastFailedAt : Infinity;
 }
 
 /** Checks whether reports and failovers are suspended. */
@@ -319,7 +319,7 @@ function probePause(health: Health, settings: CoordinatorSettings): number {
 }
 
 function afterMiss(health: Health, settings: CoordinatorSettings, at: number): Health {
-  if (health.kind === 'reported') return { ...health, missedAt: at };
+  if (health.kind === 'reported') return { ...health, lastFailedAt: at };
   if (health.kind !== 'suspect') return { kind: 'suspect', misses: 1, lastMissAt: at };
   if (at - health.lastMissAt < settings.missSpacingMs) return health;
   return { kind: 'suspect', misses: health.misses + 1, lastMissAt: at };
@@ -384,19 +384,22 @@ function evaluateTarget(
   const isDueAgain =
     health.kind === 'reported' &&
     health.nextReportAt <= at &&
-    at - health.missedAt < settings.missSpacingMs &&
+    at - health.lastFailedAt < settings.missSpacingMs &&
     !isMarkedFailed;
   if (!isDead && !isDueAgain) return null;
   if (isDead && isMarkedFailed) {
     return {
-      health: { kind: 'reported', nextReportAt: at, missedAt: at, isAcknowledged: true },
+      health: { kind: 'reported', nextReportAt: at, lastFailedAt: at, isAcknowledged: true },
       isReport: false,
     };
   }
   if (isBlocked) return null;
   const nextReportAt = at + settings.reportIntervalMs;
   const isRepeated = health.kind === 'reported';
-  const missedAt = isRepeated ? health.missedAt : at;
+  const lastFailedAt = isRepeated ? health.lastFailedAt : at;
   const isAcknowledged = isRepeated && health.isAcknowledged;
-  return { health: { kind: 'reported', nextReportAt, missedAt, isAcknowledged }, isReport: true };
+  return {
+    health: { kind: 'reported', nextReportAt, lastFailedAt, isAcknowledged },
+    isReport: true,
+  };
 }

@@ -1,4 +1,9 @@
-import { encodeSetCluster, encodeSetRepl, setClusterOf, setReplOf } from '@undermoon/cluster-meta';
+import {
+  encodeSetCluster,
+  encodeSetRepl,
+  buildSetCluster,
+  buildSetRepl,
+} from '@undermoon/cluster-meta';
 import { describe, expect, test } from 'vitest';
 import { address, createCluster, epoch, stable, tagged } from '../../test/fixtures.ts';
 import { buildDocuments, listMembers, findPartners } from './documents.ts';
@@ -48,11 +53,11 @@ describe('documents of a cluster', () => {
 
   test('encode to exactly the commands in the specification', () => {
     const { meta } = buildDocuments(CLUSTER, [])[0]!;
-    expect(encodeSetRepl(setReplOf(meta)).join(' ')).toBe(
+    expect(encodeSetRepl(buildSetRepl(meta)).join(' ')).toBe(
       '7 NOFLAG master demo 10.0.1.1:7001 1 10.0.1.2:8001 10.0.1.2:6001 replica demo 10.0.1.1:8001 1 10.0.1.2:7001 10.0.1.2:6001',
     );
     const tag = '7 10.0.1.1:6001 10.0.1.1:7001 10.0.1.3:6001 10.0.1.3:7001';
-    expect(encodeSetCluster(setClusterOf(meta), { compress: false }).join(' ')).toBe(
+    expect(encodeSetCluster(buildSetCluster(meta), { compress: false }).join(' ')).toBe(
       `v2 7 NOFLAG demo 10.0.1.1:7001 1 0-4095 10.0.1.1:7001 MIGRATING 1 4096-8191 ${tag} ` +
         `PEER 10.0.1.2:6001 1 8192-16383 10.0.1.3:6001 IMPORTING 1 4096-8191 ${tag} ` +
         'CONFIG compression_strategy disabled migration_max_migration_time 10800 ' +
@@ -67,7 +72,7 @@ describe('documents of a cluster', () => {
     const [a, b] = buildDocuments({ ...CLUSTER, replicas, replicaAddresses }, []);
     expect(a!.meta).toMatchObject({ replicaAddress, replicas });
     expect(b!.meta).toMatchObject({ replicaAddress: null, replicas: null });
-    expect(encodeSetCluster(setClusterOf(a!.meta), { compress: false }).join(' ')).toContain(
+    expect(encodeSetCluster(buildSetCluster(a!.meta), { compress: false }).join(' ')).toContain(
       ' REPLICA 10.0.1.2:6001 10.0.1.1:6002 CONFIG ',
     );
   });

@@ -30,7 +30,7 @@ export type CoordinatorInput = Variants<Inputs>;
 interface Inputs {
   tick: object;
   'brokers-changed': object;
-  'probe-answered': {
+  'probe-succeeded': {
     id: number;
     address: NodeAddress;
     /** A timestamp on the proxy's clock for the next lease, or `null` if it does not support leases. */

@@ -3,11 +3,11 @@ import type { CoordinatorEffect } from './effect.ts';
 import type { CoordinatorInput } from './event.ts';
 
 /** An effect that produces one result event. */
-export type AnsweredEffect = Exclude<CoordinatorEffect, { kind: 'notice' | 'forget' }>;
+export type RequestEffect = Exclude<CoordinatorEffect, { kind: 'notice' | 'forget' }>;
 
 /** Creates the result event for a failed effect. */
-export function failureOf(
-  effect: AnsweredEffect,
+export function createFailureEvent(
+  effect: RequestEffect,
   code: string,
   reason: string | null = null,
 ): CoordinatorInput {

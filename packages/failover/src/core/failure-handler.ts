@@ -131,7 +131,7 @@ export function failoverFailed(
   const { address, code } = event;
   const entry = state.cases.get(address);
   if (entry === undefined || entry.runningId !== event.id) return { state, effects: [] };
-  if (code === 'FAILOVER_WITHHELD') return handleBlocked(state, settings, event, entry);
+  if (code === 'FAILOVER_BLOCKED') return handleBlocked(state, settings, event, entry);
   const retryInMs = computeBackoff(entry, settings, event.draw);
   const next = { ...entry, runningId: null, nextAt: event.at + retryInMs, blockedReason: null };
   return {
@@ -154,7 +154,7 @@ function handleBlocked(
   const shouldNotify = entry.blockedReason !== reason;
   return {
     state: withCase(state, address, next),
-    effects: shouldNotify ? [notify({ kind: 'failover-withheld', address, reason })] : [],
+    effects: shouldNotify ? [notify({ kind: 'failover-blocked', address, reason })] : [],
   };
 }
 

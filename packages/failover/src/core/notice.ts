@@ -35,7 +35,7 @@ interface Notices {
   'failover-done': { address: NodeAddress; replacement: NodeAddress | null };
   'failover-failed': { address: NodeAddress; code: string; retryInMs: number };
   /** Failover is blocked because no replica is known to be in sync. Emitted once per reason. */
-  'failover-withheld': { address: NodeAddress; reason: string };
+  'failover-blocked': { address: NodeAddress; reason: string };
   /** A failed proxy responds again but has been flapping, so it must stay healthy for longer than usual. */
   'rejoin-delayed': { address: NodeAddress; neededMs: number };
   /** A failed proxy has stayed healthy long enough and was registered again. */

@@ -65,7 +65,7 @@ export function onInspection(
 // A free proxy may have leftover metadata that is newer than its cached document, because the watch does not
 // deliver that document again when only the epoch rises. Fetch it explicitly.
 function withReads({ state, effects }: CoordinatorStep, address: NodeAddress): CoordinatorStep {
-  const isFree = !state.broker.clusterOf.has(address);
+  const isFree = !state.broker.clusterByProxy.has(address);
   const { epoch } = state.broker;
   const isBehind = epoch !== null && sync.hasLeftoverMetadata(state.sync, address, epoch);
   if (!isFree || !isBehind) return { state, effects };

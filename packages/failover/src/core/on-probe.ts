@@ -44,7 +44,7 @@ export function planProbes(state: CoordinatorState, event: CoordinatorEvent): Co
 /** Handles a probe reply or failure. */
 export function onProbe(
   state: CoordinatorState,
-  event: EventOf<'probe-answered' | 'probe-failed'>,
+  event: EventOf<'probe-succeeded' | 'probe-failed'>,
 ): CoordinatorStep {
   const { settings } = state;
   if (event.kind === 'probe-failed') {
@@ -53,8 +53,8 @@ export function onProbe(
     const trusted = isStalled
       ? detector.distrustRunningProbes(state.detector, event.at)
       : state.detector;
-    const missed = detector.probeFailed(trusted, settings, event, event.at);
-    const reported = lift(state, 'detector', detector.planReports(missed, settings, event.at));
+    const failed = detector.probeFailed(trusted, settings, event, event.at);
+    const reported = lift(state, 'detector', detector.planReports(failed, settings, event.at));
     return andThen(reported, (next) => planFailovers(next, event.at));
   }
   const wasAlive = detector.isAlive(state.detector, event.address);
@@ -102,7 +102,7 @@ export function onEpoch(
 
 function withToken(
   state: CoordinatorState,
-  { address, token, at }: EventOf<'probe-answered'>,
+  { address, token, at }: EventOf<'probe-succeeded'>,
 ): CoordinatorState {
   if (token === null || !state.detector.targets.has(address)) return state;
   return {
@@ -113,7 +113,7 @@ function withToken(
 
 /** Checks whether the broker has marked all proxies with replicas of this one as failed. */
 function isAlone({ broker }: CoordinatorState, address: NodeAddress): boolean {
-  const name = broker.clusterOf.get(address);
+  const name = broker.clusterByProxy.get(address);
   const cluster = name === undefined ? undefined : broker.clusters.get(name);
   if (cluster === undefined) return false;
   const partners = findPartners(cluster, address);
@@ -129,7 +129,7 @@ function createDownSlotCounter(state: CoordinatorState): (address: NodeAddress) 
   const own = new Map<NodeAddress, number>();
   const all = new Map<ClusterName, number>();
   const add = (address: NodeAddress, node: NodeAddress | null): void => {
-    const name = broker.clusterOf.get(address);
+    const name = broker.clusterByProxy.get(address);
     const cluster = name === undefined ? undefined : broker.clusters.get(name);
     if (name === undefined || cluster === undefined) return;
     const count = countServedSlots(cluster, address, node);
@@ -141,7 +141,7 @@ function createDownSlotCounter(state: CoordinatorState): (address: NodeAddress) 
     if (kind !== 'down' && !own.has(address)) add(address, node);
   }
   return (address) => {
-    const name = broker.clusterOf.get(address);
+    const name = broker.clusterByProxy.get(address);
     return name === undefined ? 0 : (all.get(name) ?? 0) - (own.get(address) ?? 0);
   };
 }

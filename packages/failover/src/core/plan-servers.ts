@@ -57,7 +57,8 @@ export function getFailoverBlocker(
 function buildConditions(state: CoordinatorState): servers.ServerConditions {
   const { broker } = state;
   return {
-    isSpare: (address) => !broker.clusterOf.has(address) && broker.registered.includes(address),
+    isSpare: (address) =>
+      !broker.clusterByProxy.has(address) && broker.registered.includes(address),
     getMasters: (address) => listMasters(state, address),
     isAlive: (address) => detector.isAlive(state.detector, address),
     isMarkedFailed: (address) => state.broker.failed.has(address),
@@ -68,7 +69,7 @@ function listMasters(
   { broker }: CoordinatorState,
   address: NodeAddress,
 ): readonly servers.WatchedMaster[] {
-  const name = broker.clusterOf.get(address);
+  const name = broker.clusterByProxy.get(address);
   const cluster = name === undefined ? undefined : broker.clusters.get(name);
   return cluster === undefined ? [] : listServingMasters(cluster, address);
 }

@@ -129,7 +129,7 @@ function predatesRegression(
 
 /** Checks whether pushes and failovers for this proxy are suspended because of its epoch. */
 export function isBlocked(state: CoordinatorState, address: NodeAddress): boolean {
-  const name = state.broker.clusterOf.get(address) ?? null;
+  const name = state.broker.clusterByProxy.get(address) ?? null;
   return epochs.isSuspendedByEpoch(state.epochs, address, name);
 }
 

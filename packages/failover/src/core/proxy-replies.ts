@@ -1,7 +1,7 @@
 import type { Epoch, MigrationTask } from '@undermoon/cluster-meta';
 import { parseEpoch, parseMigrationTask } from '@undermoon/cluster-meta';
 import type { Outcome } from '@undermoon/runtime';
-import { accept, refuse } from '@undermoon/runtime';
+import { ok, err } from '@undermoon/runtime';
 import type { PushReply } from './event.ts';
 
 /** The reason a proxy rejected metadata. */
@@ -19,9 +19,9 @@ export function parsePushReply(value: unknown): PushReply {
 /** Parses an error reply to SETREPL or SETCLUSTER. `OLD_EPOCH` counts as success. */
 export function parsePushError(text: string): Outcome<PushReply, PushErrorCode> {
   const prefix = text.split(' ', 1)[0];
-  if (prefix === 'OLD_EPOCH') return accept({ kind: 'old' });
-  if (prefix === 'ERR_NOT_MY_META') return refuse('PROXY_NOT_MY_META', text);
-  return refuse(prefix === 'TRY_AGAIN' ? 'PROXY_TRY_AGAIN' : 'PROXY_REFUSED', text);
+  if (prefix === 'OLD_EPOCH') return ok({ kind: 'old' });
+  if (prefix === 'ERR_NOT_MY_META') return err('PROXY_NOT_MY_META', text);
+  return err(prefix === 'TRY_AGAIN' ? 'PROXY_TRY_AGAIN' : 'PROXY_REFUSED', text);
 }
 
 /** Parses the reply to GETEPOCH. Returns `null` if it is invalid. */
@@ -39,17 +39,17 @@ export function parseLeaseToken(value: unknown): number | null {
 export function parseFinishedTasks(
   value: unknown,
 ): Outcome<readonly MigrationTask[], 'PROXY_BAD_REPLY'> {
-  if (!Array.isArray(value)) return refuse('PROXY_BAD_REPLY', 'INFOMGR: expected an array');
+  if (!Array.isArray(value)) return err('PROXY_BAD_REPLY', 'INFOMGR: expected an array');
   if (value.length > INFOMGR_TASKS_MAX) {
-    return refuse('PROXY_BAD_REPLY', `INFOMGR: more than ${INFOMGR_TASKS_MAX} tasks`);
+    return err('PROXY_BAD_REPLY', `INFOMGR: more than ${INFOMGR_TASKS_MAX} tasks`);
   }
   const tasks: MigrationTask[] = [];
   for (const element of value as unknown[]) {
     const task = typeof element === 'string' ? parseMigrationTask(element) : null;
     if (task === null || !task.ok) {
-      return refuse('PROXY_BAD_REPLY', `INFOMGR: ${task?.message ?? 'expected bulk strings'}`);
+      return err('PROXY_BAD_REPLY', `INFOMGR: ${task?.message ?? 'expected bulk strings'}`);
     }
     tasks.push(task.value);
   }
-  return accept(tasks);
+  return ok(tasks);
 }

@@ -1,7 +1,7 @@
 import { createServer } from 'node:net';
 import type { Server, Socket } from 'node:net';
 import type { NodeAddress } from '@undermoon/cluster-meta';
-import { hostOf, portOf } from '@undermoon/cluster-meta';
+import { getAddressHost, getAddressPort } from '@undermoon/cluster-meta';
 import { RequestScanner } from '@undermoon/resp';
 import type { Clock, Logger } from '@undermoon/runtime';
 import { FailoverError } from '../errors.ts';
@@ -62,13 +62,13 @@ export class AdminApi {
       this.#server.once('close', () => {
         reject(new FailoverError('CLOSED', 'closed while the port was being opened'));
       });
-      this.#server.listen({ host: hostOf(address), port: portOf(address) }, () => {
+      this.#server.listen({ host: getAddressHost(address), port: getAddressPort(address) }, () => {
         this.#server.off('error', onError);
         // A failed accept affects only that client, so keep the server running.
         this.#server.on('error', (error: Error) => logger.warn({ error }, 'accept failed'));
         this.#sweep();
         const bound = this.#server.address();
-        resolve(bound !== null && typeof bound === 'object' ? bound.port : portOf(address));
+        resolve(bound !== null && typeof bound === 'object' ? bound.port : getAddressPort(address));
       });
     });
   }

@@ -22,7 +22,7 @@ const LINES: Readonly<Record<CoordinatorNotice['kind'], Line>> = {
   'proxy-restarted': ['info', 'proxy restarted; resending metadata'],
   'failover-done': ['warn', 'failover completed'],
   'failover-failed': ['error', 'failover request failed; retrying'],
-  'failover-withheld': ['error', 'failover blocked: no replica is known to be in sync'],
+  'failover-blocked': ['error', 'failover blocked: no replica is known to be in sync'],
   'rejoin-delayed': ['warn', 'proxy is flapping; delaying its registration'],
   'proxy-registered': ['info', 'proxy recovered; registered it again'],
   'register-failed': ['warn', 'failed to register recovered proxy; retrying'],

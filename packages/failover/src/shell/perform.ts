@@ -1,6 +1,6 @@
 import { BrokerClientError } from '@undermoon/broker-api/client';
 import { unreachable } from '@undermoon/runtime';
-import type { AnsweredEffect } from '../core/failed-effect.ts';
+import type { RequestEffect } from '../core/failed-effect.ts';
 import type { CoordinatorInput } from '../core/event.ts';
 import { FailoverError } from '../errors.ts';
 import type { BrokerGateway } from './broker-gateway.ts';
@@ -14,13 +14,13 @@ export interface Gateways {
 
 /** Runs an effect and returns its result event. If it rejects, use `createFailureEvent` to build the event. */
 export async function perform(
-  effect: AnsweredEffect,
+  effect: RequestEffect,
   { proxies, broker }: Gateways,
 ): Promise<CoordinatorInput> {
   switch (effect.kind) {
     case 'probe':
       return {
-        kind: 'probe-answered',
+        kind: 'probe-succeeded',
         id: effect.id,
         address: effect.address,
         token: await proxies.probe(effect.address, effect.lease),

@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { connect } from 'node:net';
 import type { Socket } from 'node:net';
 import { gunzipSync } from 'node:zlib';
-import { parseSetCluster, setClusterOf } from '@undermoon/cluster-meta';
+import { parseSetCluster, buildSetCluster } from '@undermoon/cluster-meta';
 import { systemClock } from '@undermoon/runtime/node';
 import { RespWriter } from '@undermoon/resp';
 import { afterEach, describe, expect, test } from 'vitest';
@@ -287,7 +287,7 @@ describe('push', () => {
     expect(inflated).toMatchObject({ cluster_name: 'demo' });
     const parsed = parseSetCluster(args.slice(2));
     expect(parsed).toMatchObject({ ok: true, value: { clusterName: 'demo', epoch: 7 } });
-    expect(parsed.ok && parsed.value.local).toEqual(setClusterOf(META).local);
+    expect(parsed.ok && parsed.value.local).toEqual(buildSetCluster(META).local);
   });
 
   test('a free proxy gets an empty cluster name', async () => {

@@ -3,10 +3,10 @@ import {
   encodeSetCluster,
   encodeSetRepl,
   parseInfoRepl,
-  setClusterOf,
-  setReplOf,
+  buildSetCluster,
+  buildSetRepl,
 } from '@undermoon/cluster-meta';
-import { textOf, type RespValue } from '@undermoon/resp';
+import { getReplyText, type RespValue } from '@undermoon/resp';
 import type { Clock } from '@undermoon/runtime';
 import type { LeaseGrant, PushParts } from '../core/effect.ts';
 import type { PushReply } from '../core/event.ts';
@@ -92,7 +92,7 @@ export class ProxyGateway {
           buildProbeArgs(lease),
           expiresAt - clock.monotonicMs(),
         );
-        return parseLeaseToken(textOf(reply));
+        return parseLeaseToken(getReplyText(reply));
       } catch (error) {
         // A connection attempt started by an earlier probe can time out before this probe does.
         const isEarlier =
@@ -112,8 +112,8 @@ export class ProxyGateway {
     // Leave nothing in flight when one of them fails.
     await Promise.allSettled(requests);
     const [epochReply, tasksReply, serversReply] = await Promise.all(requests);
-    const epoch = parseEpochReply(textOf(epochReply));
-    const taskTexts = tasksReply.type === 'array' ? tasksReply.items.map(textOf) : null;
+    const epoch = parseEpochReply(getReplyText(epochReply));
+    const taskTexts = tasksReply.type === 'array' ? tasksReply.items.map(getReplyText) : null;
     const tasks = tasksReply.type === 'error' ? null : parseFinishedTasks(taskTexts);
     // Server status is optional: without it, the proxy's servers are just not monitored.
     const servers = serversReply.type === 'error' ? null : parseInfoRepl(serversReply);
@@ -134,12 +134,12 @@ export class ProxyGateway {
     try {
       if (parts.repl) {
         this.#announceLease(address);
-        const args = encodeSetRepl(setReplOf(meta));
+        const args = encodeSetRepl(buildSetRepl(meta));
         repl = await this.#send(channel, address, ['SETREPL', ...args]);
       }
       if (parts.cluster) {
         const { compress } = this.#options;
-        const args = encodeSetCluster(setClusterOf(meta), { compress });
+        const args = encodeSetCluster(buildSetCluster(meta), { compress });
         cluster = await this.#send(channel, address, ['SETCLUSTER', ...args]);
       }
       return { repl, cluster, code: null };
@@ -179,7 +179,7 @@ export class ProxyGateway {
     args: readonly string[],
   ): Promise<PushReply> {
     const reply = await this.#umctl(address, args);
-    if (reply.type !== 'error') return parsePushReply(textOf(reply));
+    if (reply.type !== 'error') return parsePushReply(getReplyText(reply));
     const outcome = parsePushError(reply.value);
     if (outcome.ok) return outcome.value;
     if (outcome.code === 'PROXY_NOT_MY_META') channel.renew();

@@ -3,7 +3,7 @@ import type { Clock, Logger, Random } from '@undermoon/runtime';
 import { step } from '../core/coordinator.ts';
 import type { CoordinatorEffect } from '../core/effect.ts';
 import type { CoordinatorInput } from '../core/event.ts';
-import { failureOf, type AnsweredEffect } from '../core/failed-effect.ts';
+import { createFailureEvent, type RequestEffect } from '../core/failed-effect.ts';
 import type { CoordinatorNotice } from '../core/notice.ts';
 import type { CoordinatorSettings } from '../core/settings.ts';
 import { newCoordinatorState } from '../core/state.ts';
@@ -114,7 +114,7 @@ export class Runner {
     }
   }
 
-  async #perform(effect: AnsweredEffect): Promise<void> {
+  async #perform(effect: RequestEffect): Promise<void> {
     const { clock, logger } = this.#options;
     const limitMs = this.#limitMs(effect);
     const expire = (): FailoverError =>
@@ -127,12 +127,12 @@ export class Runner {
       if (code === null) logger.error({ effect: effect.kind, error }, 'unexpected failure');
       else logger.debug({ effect: effect.kind, code, error }, 'effect failed');
       const reason = error instanceof BrokerClientError ? error.reason : null;
-      this.dispatch(failureOf(effect, code ?? 'UNEXPECTED', reason));
+      this.dispatch(createFailureEvent(effect, code ?? 'UNEXPECTED', reason));
     }
   }
 
   /** Returns a backstop timeout, in case the gateways' own timeouts do not fire. */
-  #limitMs(effect: AnsweredEffect): number {
+  #limitMs(effect: RequestEffect): number {
     const { proxyTimeoutMs, brokerTimeoutMs } = this.#options;
     switch (effect.kind) {
       case 'probe':

@@ -8,7 +8,7 @@ import {
   type KubernetesObject,
 } from '@undermoon/kubernetes-client';
 import type { Clock, Logger } from '@undermoon/runtime';
-import { undermoonDefinition } from '../core/crd.ts';
+import { buildCrd } from '../core/crd.ts';
 import { getOwnerLabels } from '../core/names.ts';
 import { UNDERMOON } from '../core/resource.ts';
 import { ClusterWorker } from './cluster-worker.ts';
@@ -112,7 +112,7 @@ class OperatorServer implements Operator {
   /** Updates the CRD. Helm installs a missing CRD but never upgrades it. */
   async #updateCrd(): Promise<void> {
     const { kubernetes, release, logger } = this.#options;
-    const definition = undermoonDefinition(release);
+    const definition = buildCrd(release);
     try {
       // Apply as "helm", because Helm refuses to install over fields owned by another field manager.
       await kubernetes.apply(KINDS.customResourceDefinition, definition, { fieldManager: 'helm' });

@@ -237,7 +237,7 @@ const column = (name: string, jsonPath: string, type = 'string', priority = 0): 
 });
 
 /** Builds the `Undermoon` CustomResourceDefinition. `version` is the default image tag, as `major.minor`. */
-export function undermoonDefinition(version: string): KubernetesObject {
+export function buildCrd(version: string): KubernetesObject {
   const [group = '', apiVersion = ''] = UNDERMOON.apiVersion.split('/');
   return {
     apiVersion: 'apiextensions.k8s.io/v1',
@@ -297,7 +297,7 @@ export function undermoonDefinition(version: string): KubernetesObject {
 }
 
 /** Builds the JSON schema for the values of the `undermoon-cluster` Helm chart. */
-export function valuesSchema(version: string): Schema {
+export function buildValuesSchema(version: string): Schema {
   const { properties } = specSchema(version);
   return {
     $schema: 'http://json-schema.org/draft-07/schema#',

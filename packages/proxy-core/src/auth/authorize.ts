@@ -8,7 +8,7 @@ import {
   hasFlag,
   KeyPositions,
   locateKeys,
-  wordAt,
+  readLowerCaseArg,
 } from '@undermoon/commands';
 import { errorReply } from '../protocol/replies.ts';
 import {
@@ -28,7 +28,7 @@ const UMCTL_PERMISSIONS: ReadonlyMap<string, number> = new Map([
   ['infomgr', STATUS],
   ['inforepl', STATUS],
   ['listcluster', STATUS],
-  ['moves', STATUS],
+  ['migrations', STATUS],
   ['nodeslots', STATUS],
   ['ready', STATUS],
   ['stats', STATUS],
@@ -87,7 +87,7 @@ export function findDenial(principal: Principal, required: number): Buffer | nul
 // Cold path: UMCTL comes from the control plane, or carries a whole transaction.
 function getUmctlPermissions(bytes: Buffer, frame: CommandFrame): number {
   if (frame.argc < 2) return CONTROL;
-  const permissions = UMCTL_PERMISSIONS.get(wordAt(bytes, frame, 1)) ?? CONTROL;
+  const permissions = UMCTL_PERMISSIONS.get(readLowerCaseArg(bytes, frame, 1)) ?? CONTROL;
   const isPublish = frame.argc > 3 && argumentIs('PUBSUB', bytes, frame, 1);
   return isPublish ? permissions | getChannelPermissions(bytes, frame, 3) : permissions;
 }

@@ -1,16 +1,19 @@
 import { type Buffer, isUtf8 } from 'node:buffer';
-import { accept, type Outcome, refuse } from '@undermoon/runtime';
+import { ok, type Outcome, err } from '@undermoon/runtime';
 
-/** The passwords with which clients may log in. Null: none is needed; an empty list: nobody gets in. */
+/**
+ * The passwords that clients can authenticate with. `null` means that none is required; an empty list rejects every
+ * login.
+ */
 export type Passwords = readonly string[] | null;
 
-/** The passwords at this moment, for one thread. */
+/** A mutable holder of one thread's current passwords. */
 export interface ClientPasswords {
   all: Passwords;
 }
 
-/** Rights that the only user has anyway. */
-const RIGHTS: ReadonlySet<string> = new Set([
+/** Rules that grant permissions the default user always has. They are accepted and ignored. */
+const NO_OP_RULES: ReadonlySet<string> = new Set([
   'on',
   '~*',
   'allkeys',
@@ -22,53 +25,53 @@ const RIGHTS: ReadonlySet<string> = new Set([
 const PASSWORDS_MAX = 16;
 
 /**
- * Applies the rules of ACL SETUSER for the default user: all of them, or none. `hashOf`: the SHA-256 of a password in
- * hexadecimal.
+ * Applies ACL SETUSER rules for the default user atomically.
+ * @param hashPassword Returns the SHA-256 of a password in hexadecimal.
  */
 export function changePasswords(
-  now: Passwords,
+  current: Passwords,
   rules: readonly Buffer[],
-  hashOf: (password: string) => string,
+  hashPassword: (password: string) => string,
 ): Outcome<Passwords, 'ERR'> {
-  let passwords = now;
+  let passwords = current;
   for (const rule of rules) {
     const text = isUtf8(rule) ? rule.toString() : '';
-    const changed = changedBy(passwords, text, hashOf);
+    const changed = applyRule(passwords, text, hashPassword);
     if (typeof changed === 'string') {
-      // A password must not get into logs of errors.
+      // Keep passwords out of error messages, which clients may log.
       const shown = /^[<>]/.test(text) ? `${text[0]}...` : rule.toString('latin1');
-      return refuse('ERR', `Error in ACL SETUSER modifier '${shown}': ${changed}`);
+      return err('ERR', `Error in ACL SETUSER modifier '${shown}': ${changed}`);
     }
     passwords = changed;
   }
-  return accept(passwords);
+  return ok(passwords);
 }
 
-/** The passwords after one rule, or what is wrong with it. */
-function changedBy(
+/** Returns the passwords after applying one rule, or an error message. */
+function applyRule(
   passwords: Passwords,
   rule: string,
-  hashOf: (password: string) => string,
+  hashPassword: (password: string) => string,
 ): Passwords | string {
-  const known = passwords ?? [];
-  const word = rule.toLowerCase();
-  if (RIGHTS.has(word)) return passwords;
-  if (word === 'nopass') return null;
-  if (word === 'resetpass') return [];
+  const existing = passwords ?? [];
+  const keyword = rule.toLowerCase();
+  if (NO_OP_RULES.has(keyword)) return passwords;
+  if (keyword === 'nopass') return null;
+  if (keyword === 'resetpass') return [];
   const given = rule.slice(1);
   if (rule.startsWith('>')) {
-    if (known.includes(given)) return known;
-    if (known.length < PASSWORDS_MAX) return [...known, given];
-    return `There may be ${PASSWORDS_MAX} passwords`;
+    if (existing.includes(given)) return existing;
+    if (existing.length < PASSWORDS_MAX) return [...existing, given];
+    return `At most ${PASSWORDS_MAX} passwords are allowed`;
   }
   if (rule.startsWith('<') || rule.startsWith('!')) {
-    const isGone = (password: string): boolean =>
-      (rule.startsWith('<') ? password : hashOf(password)) === given;
-    if (known.some(isGone)) return known.filter((password) => !isGone(password));
+    const isRemoved = (password: string): boolean =>
+      (rule.startsWith('<') ? password : hashPassword(password)) === given;
+    if (existing.some(isRemoved)) return existing.filter((password) => !isRemoved(password));
     return 'The password you are trying to remove from the user does not exist';
   }
   if (rule.startsWith('#')) {
-    return 'Give the password itself (>password): this proxy logs in to the others with it';
+    return 'Password hashes are not supported: use >password, which the proxy needs to authenticate with other proxies';
   }
-  return 'The only user has all rights, and only its passwords can be changed';
+  return 'Only password rules are supported: the default user always has all permissions';
 }

@@ -18,12 +18,13 @@ export function getControlLogins(options: AuthOptions): readonly Login[] {
  * is optional because undermoon 0.6 does not have it.
  */
 export function getPeerLogins(
-  options: AuthOptions & { readonly plainAddress: string | null },
+  options: AuthOptions & { readonly standaloneAddress: string | null },
 ): readonly Login[] {
-  const { controlPassword, plainAddress } = options;
+  const { controlPassword, standaloneAddress } = options;
   const logins = getClientLogins(options);
-  // Without a control password, only the internal keys of the plain port need more than the default user has.
-  if (controlPassword === null && plainAddress === null) return logins;
+  // Without a control password, only the standalone port's internal keys need more permissions than the default
+  // user has.
+  if (controlPassword === null && standaloneAddress === null) return logins;
   return [...logins, { username: PEER_USER, password: controlPassword ?? '', isOptional: true }];
 }
 

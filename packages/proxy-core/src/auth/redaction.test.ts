@@ -9,7 +9,7 @@ test.each([
   ['ACL SETUSER default on >pw', 'ACL SETUSER * * *'],
   ['CONFIG SET maxmemory 1 primaryauth pw', 'CONFIG SET maxmemory 1 primaryauth *'],
   ['SET auth value', 'SET auth value'],
-])('%s is shown as %s', (line, expected) => {
+])('redacts %s to %s', (line, expected) => {
   const args = redactArguments(line.split(' ').map((arg) => Buffer.from(arg)));
   const shown = args.map((arg) => Buffer.from(arg).toString()).join(' ');
   expect(shown).toBe(expected.replaceAll('*', '(redacted)'));

@@ -3,7 +3,7 @@ import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { secretEquals } from './secret.ts';
 
-test('only the secret itself is equal to it', () => {
+test('accepts only the exact secret', () => {
   const bytes = fc.uint8Array({ maxLength: 12 });
   fc.assert(
     fc.property(bytes, fc.string({ maxLength: 12 }), (given, secret) => {
@@ -18,7 +18,7 @@ test('only the secret itself is equal to it', () => {
   expect(secretEquals(Buffer.alloc(0), 'a')).toBe(false);
 });
 
-test('a huge password costs no more reads than a short one', () => {
+test('reads no more bytes of a huge password than of a short one', () => {
   let reads = 0;
   const given = new Proxy(new Uint8Array(1_000_000), {
     get(target, key) {

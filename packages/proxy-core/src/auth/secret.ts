@@ -1,14 +1,14 @@
 import { Buffer } from 'node:buffer';
 
 /**
- * Compares two texts in a time that does not tell where they differ. The time depends only on the secret, so that a
- * password of many megabytes cannot stop the event loop.
+ * Compares a password with a secret in constant time. The time depends only on the length of the secret, so a
+ * password of many megabytes cannot block the event loop.
  */
 export function secretEquals(given: Uint8Array, secret: string): boolean {
-  const wanted = Buffer.from(secret);
-  let difference = given.length ^ wanted.length;
-  for (let i = 0; i < wanted.length; i++) {
-    difference |= (given[i % Math.max(1, given.length)] ?? 0) ^ (wanted[i] ?? 0);
+  const expected = Buffer.from(secret);
+  let difference = given.length ^ expected.length;
+  for (let i = 0; i < expected.length; i++) {
+    difference |= (given[i % Math.max(1, given.length)] ?? 0) ^ (expected[i] ?? 0);
   }
   return difference === 0;
 }

@@ -1,63 +1,66 @@
-import { hostOf, type NodeAddress, portOf } from '@undermoon/cluster-meta';
+import { getAddressHost, type NodeAddress, getAddressPort } from '@undermoon/cluster-meta';
 import type { Logger } from '@undermoon/runtime';
-import { type LostUnit, type Remains, sortOut } from './resend-rules.ts';
+import { type LostUnit, type RetainedCommands, planResend } from './resend-rules.ts';
 import { Outage } from './outage.ts';
-import { type BackendCredentials, GreetingExchange } from './backend-greeting.ts';
+import { type BackendCredentials, HandshakeRunner } from './backend-handshake.ts';
 import { BackendOutput } from './backend-output.ts';
 import type { PushFrames } from './push-frames.ts';
 import type { DataLoop } from '../event-loop/data-loop.ts';
 import { COMMANDS_UNREACHABLE } from '../stats/loop-counters.ts';
 import {
   type BackendLoss,
-  concludeLoss,
+  handleConnectionLoss,
   failOldest,
-  type LossTaker,
-  noteResent,
+  type LossHandler,
+  countResent,
 } from './lost-replies.ts';
-import { ReplyDemux, type ReplyTaker } from './reply-demux.ts';
+import { ReplyDemux, type ReplyReceiver } from './reply-demux.ts';
 import { Backpressure } from './backpressure.ts';
-import { type ReplyTimeout, silenceMsOf } from './reply-timeout.ts';
-import { type AckSource, HeldReplies } from './held-replies.ts';
-import { type RoomWaiter, RoomWaiters } from './room-waiters.ts';
+import { type ReplyTimeout, getHardTimeoutMs } from './reply-timeout.ts';
+import { type AckSource, UnackedReplies } from './unacked-replies.ts';
+import { type DrainWaiter, DrainWaiters } from './drain-waiters.ts';
 import type { ConnectHandler, ConnectTarget, Transport } from '../sockets/transport.ts';
 import type { TurnFlush } from '../event-loop/turn-flush.ts';
 import { WaitingCommands } from './waiting-commands.ts';
 
-/** Whoever waits for replies of a backend. It must live as long as its own connection does. */
+/** Receives replies from a backend. A sink must live as long as its own connection. */
 export interface ReplySink
-  extends ReplyTaker<BackendConnection>, LossTaker<BackendConnection, ReplySink> {
-  /** Whether each reply is only a part of what the client gets. */
+  extends ReplyReceiver<BackendConnection>, LossHandler<BackendConnection, ReplySink> {
+  /** True if each reply is only one part of the reply that the client receives. */
   readonly isPart?: boolean;
-  /** Drops what has come of a reply: the rest will not follow, and half a reply must not be used. */
-  forgetPart?(): void;
-  /** Drops the last command, because it is sent again, perhaps for another sink. */
-  forgetLast?(): void;
+  /** Discards a partially received reply after the connection was lost. */
+  discardPartialReply?(): void;
+  /** Discards the sink's record of the last command, which is about to be resent, possibly with another sink. */
+  discardLastCommand?(): void;
   /**
-   * Called for a command that was not executed, or only reads. True: its sender chooses a new server, and the client is
-   * still owed the reply.
+   * Called after a connection loss for a command that was not executed or is read-only.
+   * @returns `true` if the sender reroutes the command itself. The client's reply stays pending.
    */
   replan?(): boolean;
   /**
-   * Sends a command that was not executed to another proxy, in the form for keys of several slots. False: it cannot
-   * be sent.
+   * Sends an unexecuted command to another proxy in the packed form, which allows keys in several slots.
+   * @returns `false` if the command cannot be sent.
    */
   sendPacked?(peer: BackendConnection): boolean;
 }
 
 export interface BackendEndpoint {
   /**
-   * The path of a Unix socket that is used instead of the address. `{host}` and `{port}` stand for the parts of the
+   * Unix socket path to use instead of the TCP address. `{host}` and `{port}` are replaced with the parts of the
    * address.
    */
   readonly socketPath: string | null;
-  /** The logins at this moment, one of which has to work; none: the server wants no password. */
+  /** Returns the current credentials, at least one of which must be accepted. Empty if no password is required. */
   readonly logins: () => readonly BackendCredentials[];
-  /** Whether it is another proxy, not a Redis server. */
+  /** True if the endpoint is another proxy rather than a Redis server. */
   readonly isPeer: boolean;
-  /** A command that is sent first on each new connection; an error for it does no harm. Null: there is none. */
+  /** An optional command to send in the handshake of each connection. An error reply to it is ignored. */
   readonly request: readonly string[] | null;
-  /** Which process the server has to be, see `ServerRuns`; undefined: any will do. Null for other proxies. */
-  readonly runOf: ((address: NodeAddress) => string | null | undefined) | null;
+  /**
+   * Returns the `run_id` that the server must report (see `ServerRuns`), or `undefined` to accept any. The field is
+   * `null` for other proxies.
+   */
+  readonly getExpectedRunId: ((address: NodeAddress) => string | null | undefined) | null;
 }
 
 export interface BackendOptions extends BackendEndpoint {
@@ -66,19 +69,19 @@ export interface BackendOptions extends BackendEndpoint {
   readonly connectTimeoutMs: number;
   readonly replyTimeout: ReplyTimeout;
   readonly retryDelayMs: number;
-  /** How long commands wait for a server that cannot be reached; 0: not at all. */
+  /** How long commands wait for an unreachable server. With 0, they fail as soon as connecting fails. */
   readonly waitMs: number;
-  /** Bytes of commands that are kept until their replies, to be sent again if they only read. */
+  /** Maximum bytes of in-flight commands to retain, so that reads can be resent after a connection loss. */
   readonly resendBytesMax: number;
-  /** Whether the lease must hold while clients use this server: see `ServingPermit`. */
+  /** True if clients may use this server only while the lease is valid. See `ServingPermit`. */
   readonly needsPermit: boolean;
-  /** Whether one client has this connection for itself. What it loses cannot be sent again over another one. */
-  readonly isOwn: boolean;
-  /** Clients are no longer read while more bytes than this wait for the kernel. */
+  /** True for a dedicated connection. Its in-flight commands are never resent on a new connection. */
+  readonly isDedicated: boolean;
+  /** Reading from clients pauses while more than this many bytes are queued for the socket. */
   readonly queuedBytesMax: number;
-  /** How long the connection waits for one client to take a reply that is larger than all that may wait for it. */
+  /** Maximum time for which one slow client may pause this connection during an oversized reply. */
   readonly readerWaitMs: number;
-  /** Clients are no longer read while more replies than this are owed. */
+  /** Reading from clients pauses while more than this many replies are pending. */
   readonly pendingMax: number;
   readonly counters: Float64Array;
   readonly logger: Logger;
@@ -88,27 +91,27 @@ export interface BackendOptions extends BackendEndpoint {
  * | state      | on request          | on connect             | on loss                                    |
  * |------------|---------------------|------------------------|--------------------------------------------|
  * | idle       | connect, wait       | -                      | -                                          |
- * | connecting | wait                | ready: what waits goes | idle, what waits does so until its time    |
- * | ready      | gather, then write  | -                      | idle, see `core/backend/resend-rules.ts`   |
- * | closed     | refuse              | -                      | -                                          |
+ * | connecting | wait                | ready; send the queue  | idle; commands wait until their deadline   |
+ * | ready      | batch, then write   | -                      | idle; see `resend-rules.ts`                |
+ * | closed     | reject              | -                      | -                                          |
  */
 type State = 'idle' | 'connecting' | 'ready' | 'closed';
 
 /**
- * A server that owes a reply for so long, which is two ticks, may have many large ones to make: new commands had better not
- * stand behind them.
+ * A server that has not replied for this long (two ticks) may be producing large replies, so new commands should
+ * use another connection.
  */
-const SILENT_MS = 150;
+const UNRESPONSIVE_AFTER_MS = 150;
 
 /** One pipelined connection to a Redis server, shared by many clients. */
 export class BackendConnection implements ConnectHandler, TurnFlush {
   readonly options: BackendOptions;
-  /** Called when a connection in use broke, or none could be made, before those who wait for replies hear of it. */
+  /** Called when an established connection breaks or connecting times out, before the sinks are notified. */
   onLost: (() => void) | null = null;
   readonly reader: Backpressure;
   readonly #loop: DataLoop;
   #demux = new ReplyDemux<BackendConnection, ReplySink>();
-  readonly #room = new RoomWaiters();
+  readonly #drainWaiters = new DrainWaiters();
   readonly #outage: Outage;
   readonly #output: BackendOutput;
   readonly #waiting = new WaitingCommands();
@@ -117,56 +120,56 @@ export class BackendConnection implements ConnectHandler, TurnFlush {
   #progressMs = 0;
   #connectingSinceMs = 0;
   #isDraining = false;
-  readonly #greeting: GreetingExchange;
-  /** Replies that wait for the replica. Null: clients see each reply as soon as it comes. */
-  #held: HeldReplies | null = null;
+  readonly #handshake: HandshakeRunner;
+  /** Replies awaiting the replica's acknowledgement, or `null` if replies are delivered immediately. */
+  #unackedReplies: UnackedReplies | null = null;
 
   constructor(loop: DataLoop, options: BackendOptions) {
     this.#loop = loop;
     this.options = options;
-    this.#greeting = new GreetingExchange(options);
+    this.#handshake = new HandshakeRunner(options);
     this.#outage = new Outage(options);
     this.reader = new Backpressure(loop.clock, options.readerWaitMs, () => this.#transport);
-    this.#output = new BackendOutput(loop, this, (size) => this.#barLarge(size));
+    this.#output = new BackendOutput(loop, this, (size) => this.#checkLeaseBeforeFlush(size));
   }
 
   get state(): State {
     return this.#state;
   }
 
-  /** How many replies the server still owes. */
+  /** Number of replies still expected from the server. */
   get pending(): number {
     return this.#demux.queue.total;
   }
 
-  /** Whether the server owes a reply, and has sent nothing for a while. */
-  get isSilent(): boolean {
-    const isOwed = this.#state === 'ready' && this.pending > this.#output.gatedCount;
-    return isOwed && this.#loop.watchedMs - this.#progressMs >= SILENT_MS;
+  /** True if a reply is pending and the server has sent nothing for `UNRESPONSIVE_AFTER_MS`. */
+  get isUnresponsive(): boolean {
+    const isPending = this.#state === 'ready' && this.pending > this.#output.gatedCount;
+    return isPending && this.#loop.runningMs - this.#progressMs >= UNRESPONSIVE_AFTER_MS;
   }
 
-  /** From now on replies to writes wait until the replica has them, as `acks` tells. Null: they do not wait. */
+  /** Delays replies to writes until `acks` confirms that the replica has them. Passing `null` has no effect. */
   awaitReplica(acks: AckSource | null): void {
-    if (acks !== null) this.#held ??= new HeldReplies(acks, this);
+    if (acks !== null) this.#unackedReplies ??= new UnackedReplies(acks, this);
   }
 
-  /** From now on `pushes` gets what the server sends between replies. */
-  takePushes(pushes: PushFrames): void {
+  /** Routes the server's push frames to `pushes`. */
+  setPushHandler(pushes: PushFrames): void {
     this.#demux.pushes = pushes;
   }
 
-  /** Whether the last bytes that were delivered end in the middle of a reply. */
+  /** True if the bytes delivered last end in the middle of a reply. */
   get isCut(): boolean {
     return this.#demux.isCut;
   }
 
-  /** Whether the lease is over, so that this server must not be used. Clients are told that it cannot be reached. */
-  get isBarred(): boolean {
+  /** True if the lease has expired, so that this server must not be used. Clients get an error. */
+  get isLeaseExpired(): boolean {
     const { needsPermit, address } = this.options;
-    return needsPermit && this.#loop.permit.isOverFor(address);
+    return needsPermit && this.#loop.permit.isExpiredFor(address);
   }
 
-  /** Whether clients of this backend should not be read for now. */
+  /** True if reading from this backend's clients should pause (backpressure). */
   get isFull(): boolean {
     const { queuedBytesMax, pendingMax } = this.options;
     const queued = this.#transport === null ? 0 : this.#transport.queuedBytes;
@@ -174,15 +177,18 @@ export class BackendConnection implements ConnectHandler, TurnFlush {
     return kept + queued > queuedBytesMax || this.#demux.queue.total > pendingMax;
   }
 
-  /** Calls `waiter.onBackendRoom()` once there is room again. False: it waits for that already. */
-  awaitRoom(waiter: RoomWaiter): boolean {
-    return this.#room.add(waiter);
+  /**
+   * Calls `waiter.onBackendDrain()` once the connection has capacity again.
+   * @returns `false` if the waiter is already registered.
+   */
+  waitForDrain(waiter: DrainWaiter): boolean {
+    return this.#drainWaiters.add(waiter);
   }
 
   /**
-   * Sends `bytes[start, end)`, which hold `count` commands, and owes `sink` as many replies. False: the
-   * server cannot be reached, for too long already, and nothing was sent. The bytes are copied. `canMerge`: the
-   * replies may be delivered together with those of the sink's request before this one.
+   * Copies and sends the `count` commands in `bytes[start, end)`. Their replies go to `sink`.
+   * @param canMerge Allows the replies to be delivered together with those of the sink's previous request.
+   * @returns `false` if nothing was sent because the server has been unreachable for too long.
    */
   request(
     sink: ReplySink,
@@ -192,129 +198,135 @@ export class BackendConnection implements ConnectHandler, TurnFlush {
     start: number,
     end: number,
   ): boolean {
-    this.#barLarge(end - start);
+    this.#checkLeaseBeforeFlush(end - start);
     if (this.#state !== 'ready' && !this.#canWait()) {
-      if (sink.isOwnWork !== true) this.options.counters[COMMANDS_UNREACHABLE]! += count;
+      if (sink.isInternal !== true) this.options.counters[COMMANDS_UNREACHABLE]! += count;
       return false;
     }
-    if (this.#demux.queue.total === 0) this.#progressMs = this.#loop.watchedMs;
+    if (this.#demux.queue.total === 0) this.#progressMs = this.#loop.runningMs;
     this.#demux.queue.push(sink, count, canMerge);
-    if (this.#held !== null) this.#held.note(bytes, start, end, count);
+    if (this.#unackedReplies !== null) this.#unackedReplies.recordSent(bytes, start, end, count);
     if (this.#state === 'ready') this.#append(bytes, start, end, count, -1);
     else this.#waiting.add(bytes.subarray(start, end), count, this.#outage.deadlineMs);
     return true;
   }
 
-  /** Sends what was never executed, or only reads, once more. The bytes are kept. */
+  /** Resends commands that were never executed or are read-only. Takes ownership of the bytes. */
   resend(unit: LostUnit<ReplySink>): boolean {
     const { sink, bytes, count, lostAtMs } = unit;
-    this.#barLarge(bytes.length);
+    this.#checkLeaseBeforeFlush(bytes.length);
     if (this.#state !== 'ready' && !this.#canWait()) return false;
-    if (this.#demux.queue.total === 0) this.#progressMs = this.#loop.watchedMs;
+    if (this.#demux.queue.total === 0) this.#progressMs = this.#loop.runningMs;
     for (const part of unit.parts) this.#demux.queue.push(sink, part, false);
-    if (this.#held !== null) this.#held.note(bytes, 0, bytes.length, count);
+    if (this.#unackedReplies !== null)
+      this.#unackedReplies.recordSent(bytes, 0, bytes.length, count);
     if (this.#state !== 'ready') this.#waiting.push(unit, this.#outage.deadlineMs);
     else {
-      noteResent(this.options.counters, unit);
+      countResent(this.options.counters, unit);
       this.#append(bytes, 0, bytes.length, count, lostAtMs);
     }
     return true;
   }
 
-  /** Closes when the last owed reply has come; new requests are refused. */
+  /** Stops accepting new work and closes the connection after the last pending reply. */
   drain(): void {
     this.#isDraining = true;
     if (this.#demux.queue.total === 0) this.destroy();
   }
 
-  /** The routing table has changed, so commands that wait here may belong to another server. */
+  /** Reroutes the commands that are waiting for a connection. Called when the routing table changes. */
   rerouteWaiting(): void {
     if (this.#state === 'ready' || this.#demux.queue.total === 0) return;
-    this.#settle(this.#waiting.remains(), 'lost', this.options.waitMs);
-    this.#conclude();
+    this.#resendOrFail(this.#waiting.remains(), 'lost', this.options.waitMs);
+    this.#afterEvent();
   }
 
   destroy(): void {
     this.#fail('lost', true);
   }
 
-  /** Gives up commands that have waited too long, and tries to connect again. The coarse timer calls it. */
+  /** Fails commands that have waited too long and retries connecting. Called on every tick. */
   tick(): void {
-    const nowMs = this.#loop.watchedMs;
-    this.reader.look(this.isSilent);
-    if (!this.#isAccepted && this.#waiting.isLate(nowMs)) {
+    const nowMs = this.#loop.runningMs;
+    this.reader.tick(this.isUnresponsive);
+    if (!this.#isAwaitingHandshake && this.#waiting.isLate(nowMs)) {
       this.onLost?.();
       failOldest(this, this.#demux.queue, this.#waiting.takeLate(nowMs));
-      this.#conclude();
+      this.#afterEvent();
     }
-    if (this.#outage.isOn) this.#connectAgain(nowMs);
+    if (this.#outage.isActive) this.#reconnect(nowMs);
   }
 
   /**
-   * Fails a connection whose oldest request, or whose greeting, got no answer for too long. Called by the
-   * coarse timer. `ownMs`: how long the server may let the request wait; minus infinity: it is known
-   * to say nothing any more. True: an answer is late, and it is time to ask elsewhere whether the server lives.
+   * Fails the connection if its handshake or oldest request has timed out. Called on every tick.
+   * @param extraMs Additional time for which the server may block the request, or `-Infinity` if the server is
+   * known to be unresponsive.
+   * @returns `true` if a reply is overdue and the server should be probed on another connection.
    */
-  checkDeadline(ownMs = 0): boolean {
-    const isOwed = this.#greeting.isOn || this.#state === 'ready';
-    if (!isOwed || this.pending === 0 || this.reader.holds()) return false;
-    if (this.#held !== null && !this.#held.isEmpty) return false;
+  checkDeadline(extraMs = 0): boolean {
+    const isPending = this.#handshake.isOn || this.#state === 'ready';
+    if (!isPending || this.pending === 0 || this.reader.checkPaused()) return false;
+    if (this.#unackedReplies !== null && !this.#unackedReplies.isEmpty) return false;
     if (this.pending === this.#output.gatedCount) this.noteBusy();
-    const silentMs = this.#loop.watchedMs - this.#progressMs;
-    if (silentMs >= silenceMsOf(this.options) + ownMs) this.#fail('timeout');
-    else return silentMs >= this.options.replyTimeout.ms;
+    const idleMs = this.#loop.runningMs - this.#progressMs;
+    if (idleMs >= getHardTimeoutMs(this.options) + extraMs) this.#fail('timeout');
+    else return idleMs >= this.options.replyTimeout.ms;
     return false;
   }
 
-  /** Closes a connection that owes an answer for too long, without asking the server once more. */
+  /** Fails the connection as soon as a reply is overdue, without probing the server first. */
   failIfLate(): void {
     if (this.checkDeadline()) this.#fail('timeout');
   }
 
-  /** The server said on another connection that it runs a slow script, so its silence here is no fault. */
+  /**
+   * Restarts the reply timeout, e.g. because the server reported on another connection that it is running a slow
+   * script.
+   */
   noteBusy(): void {
-    this.#progressMs = this.#loop.watchedMs;
+    this.#progressMs = this.#loop.runningMs;
   }
 
   onBytes(buffer: Buffer, length: number): void {
-    this.#progressMs = this.#loop.watchedMs;
-    if (this.#greeting.isOn) this.#onGreeting(buffer, length);
-    else if (this.#held === null || !this.#held.take(buffer, length)) this.deliver(buffer, length);
+    this.#progressMs = this.#loop.runningMs;
+    if (this.#handshake.isOn) this.#onHandshakeBytes(buffer, length);
+    else if (this.#unackedReplies === null || !this.#unackedReplies.buffer(buffer, length))
+      this.deliver(buffer, length);
   }
 
-  /** Gives replies of the server to those who wait for them. The bytes are only read during the call. */
+  /** Passes replies to their sinks. The buffer is only accessed during the call. */
   deliver(buffer: Buffer, length: number): void {
-    // The lease is over: the answer may be old, or be about a write that the next master does not have.
-    if (this.isBarred) {
+    // After the lease has expired, a reply may be stale or acknowledge a write that the next master lacks.
+    if (this.isLeaseExpired) {
       this.#fail('lost');
       return;
     }
     if (this.#demux.deliver(this, buffer, length)) {
-      this.#outage.onAnswered();
+      this.#outage.onReply();
       this.#output.settle(this.#demux.queue.total);
     } else this.#fail('lost');
-    this.#conclude();
+    this.#afterEvent();
   }
 
-  #onGreeting(buffer: Buffer, length: number): void {
-    if (!this.#greeting.accept(buffer.subarray(0, length))) this.#fail('lost');
-    else if (!this.#greeting.isOn) this.#becomeReady();
-    this.#conclude();
+  #onHandshakeBytes(buffer: Buffer, length: number): void {
+    if (!this.#handshake.accept(buffer.subarray(0, length))) this.#fail('lost');
+    else if (!this.#handshake.isOn) this.#becomeReady();
+    this.#afterEvent();
   }
 
-  /** Drops replies that no client may see. The clients hear that their commands may have been executed. */
-  giveUp(loss: BackendLoss): void {
+  /** Discards replies that must not reach clients. The clients are told that their commands may have been executed. */
+  abort(loss: BackendLoss): void {
     this.#fail(loss);
   }
 
-  /** Stops reading, so that what the server sends waits in the kernel; or reads on. */
+  /** Pauses or resumes reading. While paused, the server's output stays in the kernel's buffers. */
   pauseReading(isPaused: boolean): void {
     if (isPaused) this.#transport?.pause();
     else this.#transport?.resume();
   }
 
   onDrain(): void {
-    if (!this.#room.isEmpty && !this.isFull) this.#room.offer(this.#loop, this);
+    if (!this.#drainWaiters.isEmpty && !this.isFull) this.#drainWaiters.wake(this.#loop, this);
   }
 
   onEnd(): void {
@@ -322,82 +334,82 @@ export class BackendConnection implements ConnectHandler, TurnFlush {
   }
 
   onClose(): void {
-    // A transport that was dropped on purpose is no longer ours.
+    // Ignore the close event of a transport that was destroyed on purpose.
     if (this.#transport !== null) this.#fail('lost');
   }
 
   flushTurn(): void {
     if (this.#transport !== null && this.#state === 'ready') {
-      if (this.isBarred) this.#fail('lost');
+      if (this.isLeaseExpired) this.#fail('lost');
       else this.#output.flush(this.#transport);
     }
-    if (!this.#room.isEmpty && !this.isFull) this.#room.offer(this.#loop, this);
+    if (!this.#drainWaiters.isEmpty && !this.isFull) this.#drainWaiters.wake(this.#loop, this);
   }
 
   /**
-   * Whether the server accepted the connection and has not answered the greeting. A busy server may take long,
-   * another proxy does not.
+   * True while a Redis server has accepted the connection but not completed the handshake. A busy server can take
+   * long to do so, unlike another proxy.
    */
-  get #isAccepted(): boolean {
-    return this.#greeting.isOn && !this.options.isPeer;
+  get #isAwaitingHandshake(): boolean {
+    return this.#handshake.isOn && !this.options.isPeer;
   }
 
   #canWait(): boolean {
     if (this.#state === 'closed' || this.#isDraining) return false;
-    const nowMs = this.#loop.watchedMs;
-    this.#outage.noteBar(this.isBarred, nowMs);
-    const isWaitedFor = this.#outage.onWanted(nowMs) || this.#isAccepted;
-    this.#connectAgain(nowMs);
-    // Even where commands do not wait for a lost server, they wait for a connection that is being made.
-    return isWaitedFor || (this.options.waitMs === 0 && this.#state === 'connecting');
+    const nowMs = this.#loop.runningMs;
+    this.#outage.setLeaseExpired(this.isLeaseExpired, nowMs);
+    const mayWait = this.#outage.onRequest(nowMs) || this.#isAwaitingHandshake;
+    this.#reconnect(nowMs);
+    // Even with `waitMs` of 0, commands wait for a connection attempt that is in progress.
+    return mayWait || (this.options.waitMs === 0 && this.#state === 'connecting');
   }
 
   /**
-   * A command too large for the gathered output would be written at once and take the output with it, although the
-   * lease is over.
+   * Checks the lease before a command that does not fit into the current batch, since appending it flushes the
+   * batch immediately.
    */
-  #barLarge(size: number): void {
-    if (this.#state === 'ready' && this.#output.isFullWith(size) && this.isBarred)
+  #checkLeaseBeforeFlush(size: number): void {
+    if (this.#state === 'ready' && this.#output.isFullWith(size) && this.isLeaseExpired)
       this.#fail('lost');
   }
 
   #append(bytes: Buffer, start: number, end: number, count: number, lostAtMs: number): void {
     const isFirst = this.#output.append(this.#transport!, bytes, start, end, count, lostAtMs);
-    this.#loop.requests.gather(isFirst ? this : null);
+    this.#loop.requests.add(isFirst ? this : null);
   }
 
-  #connectAgain(nowMs: number): void {
+  #reconnect(nowMs: number): void {
     if (this.#state !== 'idle' || this.#isDraining) return;
-    this.#outage.noteBar(this.isBarred, nowMs);
+    this.#outage.setLeaseExpired(this.isLeaseExpired, nowMs);
     if (!this.#outage.mayConnect(nowMs)) return;
     this.#state = 'connecting';
     this.#connectingSinceMs = this.#loop.clock.monotonicMs();
-    this.#transport = this.#loop.transports.connect(connectTargetOf(this.options), this);
+    this.#transport = this.#loop.transports.connect(getConnectTarget(this.options), this);
   }
 
   onConnect(transport: Transport): void {
     if (this.#transport !== transport) return;
-    const greeting = this.#greeting.begin();
-    this.#progressMs = this.#loop.watchedMs;
-    if (greeting === null) this.#becomeReady();
-    else transport.write(greeting);
+    const handshake = this.#handshake.begin();
+    this.#progressMs = this.#loop.runningMs;
+    if (handshake === null) this.#becomeReady();
+    else transport.write(handshake);
   }
 
   #becomeReady(): void {
     this.#state = 'ready';
-    this.#loop.latency.noteSince('backend-connect', this.#connectingSinceMs);
-    this.#progressMs = this.#loop.watchedMs;
+    this.#loop.latency.recordSince('backend-connect', this.#connectingSinceMs);
+    this.#progressMs = this.#loop.runningMs;
     this.#outage.onConnected(this.#progressMs);
-    const isAgain = this.#outage.failures > 0;
-    for (const piece of this.#waiting.takeAll()) {
-      if (isAgain) noteResent(this.options.counters, piece);
-      this.#append(piece.bytes, 0, piece.bytes.length, piece.count, piece.lostAtMs);
+    const isRetry = this.#outage.failures > 0;
+    for (const batch of this.#waiting.takeAll()) {
+      if (isRetry) countResent(this.options.counters, batch);
+      this.#append(batch.bytes, 0, batch.bytes.length, batch.count, batch.lostAtMs);
     }
   }
 
   /**
-   * Closes the socket. Commands without a reply go over the next connection, or fail. `isFinal`: there is no next
-   * connection.
+   * Closes the socket. In-flight commands are resent on the next connection or fail. With `isFinal`, there is no
+   * reconnect.
    */
   #fail(loss: BackendLoss, isFinal = false): void {
     if (this.#state === 'closed' && !isFinal) return;
@@ -406,55 +418,61 @@ export class BackendConnection implements ConnectHandler, TurnFlush {
     if (this.state === 'closed' && !isFinal) return;
     const transport = this.#transport;
     const unsentBytes = transport === null ? 0 : transport.unsentBytes;
-    const nowMs = this.#loop.watchedMs;
+    const nowMs = this.#loop.runningMs;
     this.#transport = null;
-    this.#greeting.end();
+    this.#handshake.end();
     this.reader.onLost();
-    this.#held?.forget();
+    this.#unackedReplies?.clear();
     this.#state = isFinal || this.#isDraining ? 'closed' : 'idle';
     transport?.destroy();
-    const waitMs = isFinal || (wasReady && this.options.isOwn) ? 0 : this.options.waitMs;
+    const waitMs = isFinal || (wasReady && this.options.isDedicated) ? 0 : this.options.waitMs;
     if (wasReady) this.#outage.onBroken(nowMs);
     else this.#outage.onRefused(nowMs);
-    if (wasReady) this.#settle(this.#output.remains(this.pending, unsentBytes), loss, waitMs);
-    else if (waitMs === 0 || this.#isDraining) this.#settle(this.#waiting.remains(), loss, 0);
-    if (this.#outage.isOn) this.#connectAgain(nowMs);
-    this.#conclude();
+    if (wasReady) this.#resendOrFail(this.#output.remains(this.pending, unsentBytes), loss, waitMs);
+    else if (waitMs === 0 || this.#isDraining) this.#resendOrFail(this.#waiting.remains(), loss, 0);
+    if (this.#outage.isActive) this.#reconnect(nowMs);
+    this.#afterEvent();
   }
 
-  /** Decides what happens to each command without a reply. Those that are sent again come back through `resend`. */
-  #settle(remains: Remains, loss: BackendLoss, waitMs: number): void {
-    const isCut = isPassedInPart(this.#demux);
-    const rules = { nowMs: this.#loop.watchedMs, waitMs, canRepeatReads: loss === 'lost', isCut };
-    const sorted = sortOut(this.#demux.queue.takeAll(), remains, rules);
-    // Sinks may send new commands when they hear of the loss. These belong to the next connection.
+  /** Resends or fails each in-flight command. Resent commands come back through `resend`. */
+  #resendOrFail(remains: RetainedCommands, loss: BackendLoss, waitMs: number): void {
+    const isCut = wasPartiallyForwarded(this.#demux);
+    const rules = { nowMs: this.#loop.runningMs, waitMs, canRepeatReads: loss === 'lost', isCut };
+    const sorted = planResend(this.#demux.queue.takeAll(), remains, rules);
+    // Sinks may send new commands when notified of the loss. Those belong to the next connection.
     this.#demux = this.#demux.next();
     this.#output.clear();
-    concludeLoss(this, sorted, loss, isCut);
+    handleConnectionLoss(this, sorted, loss, isCut);
   }
 
-  #conclude(): void {
+  #afterEvent(): void {
     this.#loop.output.flush();
-    if (!this.#room.isEmpty && !this.isFull) this.#room.offer(this.#loop, this);
+    if (!this.#drainWaiters.isEmpty && !this.isFull) this.#drainWaiters.wake(this.#loop, this);
     if (this.#isDraining && this.#demux.queue.total === 0 && this.#state !== 'closed')
       this.destroy();
   }
 }
 
-/** Cold path: once per lost connection. Sinks that gather a whole reply have passed on nothing of a part. */
-function isPassedInPart({ isCut, queue }: ReplyDemux<BackendConnection, ReplySink>): boolean {
+/**
+ * Cold path: once per lost connection. Checks whether a client has received a partial reply. Sinks that buffer
+ * complete replies have not forwarded anything and discard the partial one.
+ */
+function wasPartiallyForwarded({
+  isCut,
+  queue,
+}: ReplyDemux<BackendConnection, ReplySink>): boolean {
   const sink = queue.headSink();
-  if (!isCut || sink?.forgetPart === undefined) return isCut;
-  sink.forgetPart();
+  if (!isCut || sink?.discardPartialReply === undefined) return isCut;
+  sink.discardPartialReply();
   return false;
 }
 
-export function connectTargetOf(
+export function getConnectTarget(
   options: Pick<BackendOptions, 'address' | 'socketPath' | 'connectTimeoutMs'>,
 ): ConnectTarget {
   const { socketPath, connectTimeoutMs } = options;
-  const host = hostOf(options.address);
-  const port = portOf(options.address);
+  const host = getAddressHost(options.address);
+  const port = getAddressPort(options.address);
   const address =
     socketPath === null
       ? { host, port }

@@ -1,5 +1,5 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
-import type { Remains } from './resend-rules.ts';
+import type { RetainedCommands } from './resend-rules.ts';
 import type { DataLoop } from '../event-loop/data-loop.ts';
 import type { TurnFlush } from '../event-loop/turn-flush.ts';
 import { KeyGate } from './key-gate.ts';
@@ -7,7 +7,7 @@ import { SentLog } from './sent-log.ts';
 import { type Arena, SLAB_BYTES, type Slab } from '../sockets/slab.ts';
 import type { Transport } from '../sockets/transport.ts';
 
-/** See `BackendConnection`. */
+/** The part of `BackendConnection` that the output needs. */
 interface Connection extends TurnFlush {
   readonly options: {
     readonly address: NodeAddress;
@@ -17,22 +17,22 @@ interface Connection extends TurnFlush {
   };
 }
 
-/** The commands for one server connection: gathered for a turn of the loop, written, and kept until their replies. */
+/** Batches the commands for one backend connection, writes them, and retains them until their replies arrive. */
 export class BackendOutput {
   readonly #loop: DataLoop;
   readonly #connection: Connection;
   readonly #check: (size: number) => void;
-  /** Commands that wait for their keys. Null: the server has all keys of its slots. */
+  /** Commands waiting for their keys to be migrated, or `null` if the server has all keys of its slots. */
   #gate: KeyGate | null = null;
   readonly #arena: Arena;
   readonly #sent: SentLog;
   #slab: Slab | null = null;
-  /** When a reply to these commands was first lost; -1: never. */
+  /** When a reply to the commands in the slab was first lost, or -1 if none was. */
   #slabLostAtMs = -1;
-  /** How many commands this connection was given since it was made. */
+  /** Number of commands appended since the connection was established. */
   #commandCount = 0;
 
-  /** `check`: see `KeyGate`. */
+  /** @param check Called before gated commands are sent. See `KeyGate`. */
   constructor(loop: DataLoop, connection: Connection, check: (size: number) => void) {
     const { waitMs, resendBytesMax } = connection.options;
     this.#loop = loop;
@@ -42,7 +42,7 @@ export class BackendOutput {
     this.#sent = new SentLog(loop.arena, waitMs === 0 ? 0 : resendBytesMax);
   }
 
-  /** How many commands wait for their keys. */
+  /** Number of commands waiting for their keys. */
   get gatedCount(): number {
     return this.#gate === null ? 0 : this.#gate.count;
   }
@@ -51,7 +51,7 @@ export class BackendOutput {
     return this.#gate === null ? 0 : this.#gate.bytes;
   }
 
-  /** Adds `count` commands, which are copied. True: the first since the last flush. */
+  /** Copies `count` commands into the current batch. Returns `true` if they start a new batch. */
   append(
     transport: Transport,
     bytes: Buffer,
@@ -63,11 +63,11 @@ export class BackendOutput {
     if (this.#loop.arriving !== null || this.#gate !== null) {
       if (this.#isGated(transport, bytes.subarray(start, end), count, lostAtMs)) return false;
     }
-    return this.#gather(transport, bytes, start, end, count, lostAtMs);
+    return this.#addToBatch(transport, bytes, start, end, count, lostAtMs);
   }
 
-  // Cold path: only while slots move from or to a proxy of undermoon 0.6.
-  /** True: the gate has taken the commands. */
+  // Cold path: only while slots migrate from or to an undermoon 0.6 proxy.
+  /** Hands the commands to the key gate if one is needed, and returns whether it did. */
   #isGated(transport: Transport, bytes: Buffer, count: number, lostAtMs: number): boolean {
     const { arriving, requests } = this.#loop;
     const { address, needsPermit: isForClients } = this.#connection.options;
@@ -75,9 +75,9 @@ export class BackendOutput {
     if (isShared) {
       this.#gate ??= new KeyGate(address, {
         check: this.#check,
-        send: (sent, ...facts) => {
-          if (this.#gather(transport, sent, 0, sent.length, ...facts))
-            requests.gather(this.#connection);
+        send: (sent, ...rest) => {
+          if (this.#addToBatch(transport, sent, 0, sent.length, ...rest))
+            requests.add(this.#connection);
         },
       });
     } else if (this.gatedCount === 0) this.#gate = null;
@@ -86,7 +86,7 @@ export class BackendOutput {
     return gate !== null;
   }
 
-  #gather(
+  #addToBatch(
     transport: Transport,
     bytes: Buffer,
     start: number,
@@ -108,17 +108,17 @@ export class BackendOutput {
       this.#slab.append(bytes, start, end);
       return false;
     }
-    this.#slab = this.#arena.take();
+    this.#slab = this.#arena.acquire();
     this.#slab.append(bytes, start, end);
     return true;
   }
 
-  /** Whether a command of this size leaves no room, so that everything is written at once. */
+  /** Checks whether appending `size` bytes would overflow the batch and so flush it immediately. */
   isFullWith(size: number): boolean {
     return size > SLAB_BYTES - (this.#slab === null ? 0 : this.#slab.length);
   }
 
-  /** Writes what is gathered to the socket. */
+  /** Writes the current batch to the socket. */
   flush(transport: Transport): void {
     const slab = this.#slab;
     if (slab === null) return;
@@ -130,42 +130,41 @@ export class BackendOutput {
       this.#sent.keepSlab(slab, this.#commandCount, lostAtMs);
       return;
     }
-    // The socket owns the slab until the kernel has taken it. The replies may come later than that, so a copy is
-    // kept.
+    // The socket owns the slab and releases it once written. The replies can arrive later, so retain a copy.
     const copy = Buffer.from(slab.view());
     if (isQueued) {
       transport.write(copy);
-      this.#arena.give(slab);
+      this.#arena.release(slab);
     }
     this.#sent.keepCopy(copy, this.#commandCount, lostAtMs, transport.queuedBytes);
   }
 
-  /** Forgets all commands but the last `owed`, because the others are answered. */
-  settle(owed: number): void {
-    this.#sent.forget(this.#commandCount + this.gatedCount - owed);
+  /** Releases all commands except the last `pending`, which are still in flight. */
+  settle(pending: number): void {
+    this.#sent.forget(this.#commandCount + this.gatedCount - pending);
   }
 
-  // Cold path: once for a connection that broke.
+  // Cold path: once per lost connection.
   /**
-   * The last `owed` commands, of which the last `unsentBytes` bytes that were given to the socket never reached the
-   * kernel. Valid until `clear`.
+   * Returns the last `pending` commands. The result is valid until `clear`.
+   * @param unsentBytes Number of bytes written to the socket that never reached the kernel.
    */
-  remains(owed: number, unsentBytes: number): Remains {
-    const answered = this.#commandCount + this.gatedCount - owed;
-    const { pieces, answeredCount } = this.#sent.remains(answered, unsentBytes);
+  remains(pending: number, unsentBytes: number): RetainedCommands {
+    const completed = this.#commandCount + this.gatedCount - pending;
+    const { batches, repliedCount } = this.#sent.remains(completed, unsentBytes);
     const gated = this.#gate?.takeAll() ?? [];
     const slab = this.#slab;
-    if (slab === null) return { pieces: [...pieces, ...gated], answeredCount };
+    if (slab === null) return { batches: [...batches, ...gated], repliedCount };
     const lostAtMs = this.#slabLostAtMs;
     const last = { bytes: slab.view(), sentBytes: 0, lostAtMs, wasSent: lostAtMs >= 0 };
-    return { pieces: [...pieces, last, ...gated], answeredCount };
+    return { batches: [...batches, last, ...gated], repliedCount };
   }
 
-  /** Makes room for the commands of the next connection. */
+  /** Resets the output for the next connection. */
   clear(): void {
     this.#gate = null;
     this.#sent.clear();
-    if (this.#slab !== null) this.#arena.give(this.#slab);
+    if (this.#slab !== null) this.#arena.release(this.#slab);
     this.#slab = null;
     this.#slabLostAtMs = -1;
     this.#commandCount = 0;

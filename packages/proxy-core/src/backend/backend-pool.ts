@@ -10,29 +10,32 @@ import type { BackendStats } from '../stats/proxy-stats.ts';
 
 export interface BackendPoolOptions extends Omit<
   BackendOptions,
-  keyof BackendEndpoint | 'address' | 'protocol' | 'isOwn' | 'needsPermit'
+  keyof BackendEndpoint | 'address' | 'protocol' | 'isDedicated' | 'needsPermit'
 > {
   readonly connectionsPerNode: number;
-  readonly endpointOf: (address: NodeAddress) => BackendEndpoint;
-  /** How long the reply to a write waits for the replica. */
+  readonly getEndpoint: (address: NodeAddress) => BackendEndpoint;
+  /** Maximum time for which the reply to a write waits for the replica's acknowledgement. */
   readonly ackTimeoutMs: number;
 }
 
-/** The connections to one Redis server: a fixed number per protocol version, each opened when it is first used. */
+/** The shared connections to one Redis server: a fixed number per protocol version, each opened on first use. */
 export class BackendGroup {
   readonly address: NodeAddress;
-  /** Whether the server has lost all its slots. Nobody waits for such a server longer than necessary. */
-  isFormer = false;
-  /** The tick of the event loop, by `DataLoop.nowMs`, in which the server was last known to take writes. */
-  tookWritesAtMs = -1;
-  /** Whether it owes a reply and was silent for a while at the last tick: a script may be running. */
-  isSilent = false;
-  /** Digests of scripts that the server surely has. */
+  /** True if the server has lost all its slots. Its connections fail as soon as a reply is overdue. */
+  isFormerMaster = false;
+  /** The last tick (`DataLoop.nowMs`) in which the server was known to accept writes. */
+  acceptedWritesAtMs = -1;
+  /** True if a connection was unresponsive at the last tick, e.g. because a script is running. */
+  isUnresponsive = false;
+  /** Digests of the scripts that are known to be loaded on the server. */
   readonly scripts: Set<string> = new Set<string>();
-  /** By lane; null: nobody has used it yet. Clients wait while a group is made, and a connection takes 0.1 ms. */
+  /**
+   * Entries are `null` until first used: creating a connection takes 0.1 ms, and clients wait while a group is
+   * built.
+   */
   readonly #resp2: (BackendConnection | null)[];
   readonly #resp3: (BackendConnection | null)[];
-  /** Tells when the replica has a write. Null: no write to this server ever had to wait for that. */
+  /** Tracks the replica's acknowledgements. Created when writes to this server first have to wait for them. */
   #acks: ReplicaAcks | null = null;
   readonly #loop: DataLoop;
   readonly #options: BackendPoolOptions;
@@ -43,45 +46,48 @@ export class BackendGroup {
     this.address = address;
     this.#loop = loop;
     this.#options = options;
-    const endpoint = options.endpointOf(address);
+    const endpoint = options.getEndpoint(address);
     this.#shared = {
       ...options,
       ...endpoint,
       address,
       needsPermit: !endpoint.isPeer,
-      isOwn: false,
+      isDedicated: false,
     };
     this.#resp2 = Array.from({ length: options.connectionsPerNode }, () => null);
     this.#resp3 = this.#resp2.slice();
   }
 
-  /** One of the connections of a protocol; `lane` is below `connectionsPerNode`. */
-  connection(protocol: 2 | 3, lane: number): BackendConnection {
-    return (protocol === 2 ? this.#resp2 : this.#resp3)[lane] ?? this.#open(protocol, lane);
+  /** Returns the shared connection with the given index, which must be below `connectionsPerNode`. */
+  connection(protocol: 2 | 3, index: number): BackendConnection {
+    return (protocol === 2 ? this.#resp2 : this.#resp3)[index] ?? this.#open(protocol, index);
   }
 
-  // Cold path: only while a large reply is coming, or the server is silent.
-  /** A connection on which nobody waits for long, or at least not for a slow client; `lane` itself if there is none. */
-  laneBeside(protocol: 2 | 3, lane: number): number {
+  // Cold path: only while a large reply is arriving or the server is unresponsive.
+  /**
+   * Returns the index of an uncongested connection, or else of one that no slow client has paused. Falls back to
+   * `index`.
+   */
+  findUncongestedIndex(protocol: 2 | 3, index: number): number {
     const connections = protocol === 2 ? this.#resp2 : this.#resp3;
-    const free = connections.findIndex((connection) => connection?.reader.isLong !== true);
+    const free = connections.findIndex((connection) => connection?.reader.isCongested !== true);
     if (free >= 0) return free;
     const flowing = connections.findIndex((connection) => connection?.reader.isStopped !== true);
-    return flowing < 0 ? lane : flowing;
+    return flowing < 0 ? index : flowing;
   }
 
   get acks(): ReplicaAcks | null {
     return this.#acks;
   }
 
-  /** Sets whether replies to writes wait for the replica. It takes effect with the next reply. */
+  /** Sets whether replies to writes wait for the replica. Takes effect with the next reply. */
   set durability(durability: Durability) {
     if (this.#acks === null && durability !== 'async') {
       const { address } = this;
-      const options = { ...this.#options, ...this.#options.endpointOf(address), address };
+      const options = { ...this.#options, ...this.#options.getEndpoint(address), address };
       const own = {
         ...options,
-        isOwn: true,
+        isDedicated: true,
         needsPermit: true,
         waitMs: 0,
         resendBytesMax: 0,
@@ -94,12 +100,12 @@ export class BackendGroup {
     if (this.#acks !== null) this.#acks.durability = durability;
   }
 
-  /** Those that were used. */
+  /** Returns the connections that have been created so far. */
   connections(): readonly BackendConnection[] {
     return [...this.#resp2, ...this.#resp3].filter((connection) => connection !== null);
   }
 
-  /** Lets the connections finish their replies and close. Returns them. */
+  /** Closes each connection after its pending replies, and returns the connections. */
   drain(): readonly BackendConnection[] {
     this.#isDraining = true;
     const connections = this.connections();
@@ -107,21 +113,21 @@ export class BackendGroup {
     return connections;
   }
 
-  #open(protocol: 2 | 3, lane: number): BackendConnection {
+  #open(protocol: 2 | 3, index: number): BackendConnection {
     const connections = protocol === 2 ? this.#resp2 : this.#resp3;
-    if (connections[lane] !== null) throw new RangeError(`there is no connection ${lane}`);
+    if (connections[index] !== null) throw new RangeError(`there is no connection ${index}`);
     const connection = new BackendConnection(this.#loop, { ...this.#shared, protocol });
-    // The server may have been restarted, which makes it forget its scripts.
+    // The server may have restarted, which clears its script cache.
     connection.onLost = () => this.scripts.clear();
     connection.awaitReplica(this.#acks);
-    connections[lane] = connection;
-    // Whoever still knows this group gets a connection that refuses.
+    connections[index] = connection;
+    // Callers with a stale reference to this group get a connection that rejects requests.
     if (this.#isDraining) connection.drain();
     return connection;
   }
 }
 
-/** The server connections of one event loop. They follow the routing table. */
+/** The shared backend connections of one event loop, kept in sync with the routing table. */
 export class BackendPool {
   readonly #loop: DataLoop;
   readonly #options: BackendPoolOptions;
@@ -134,15 +140,12 @@ export class BackendPool {
     this.#options = options;
   }
 
-  /**
-   * Returns a group for each address, in the same order. Groups of servers that are no longer named finish their
-   * replies and close.
-   */
+  /** Returns a group for each address, in the same order. Groups for other addresses are drained and closed. */
   retain(addresses: readonly NodeAddress[]): readonly BackendGroup[] {
     const kept = new Map<NodeAddress, BackendGroup>();
     for (const address of addresses) {
-      const known = kept.get(address) ?? this.#groups.get(address);
-      kept.set(address, known ?? new BackendGroup(this.#loop, address, this.#options));
+      const existing = kept.get(address) ?? this.#groups.get(address);
+      kept.set(address, existing ?? new BackendGroup(this.#loop, address, this.#options));
     }
     const dropped = [...this.#groups].filter(([address]) => !kept.has(address));
     this.#groups = kept;
@@ -152,27 +155,28 @@ export class BackendPool {
     return addresses.flatMap((address) => kept.get(address) ?? []);
   }
 
-  /** Says which servers own slots, and whether writes to them wait for the replica. */
+  /** Sets which servers own slots, and whether writes to them wait for the replica. */
   useMasters(addresses: ReadonlySet<NodeAddress>, durability: Durability): void {
     for (const [address, group] of this.#groups) {
       group.durability = addresses.has(address) ? durability : 'async';
-      group.isFormer = !addresses.has(address) && (group.isFormer || this.#masters.has(address));
+      group.isFormerMaster =
+        !addresses.has(address) && (group.isFormerMaster || this.#masters.has(address));
     }
     this.#masters = addresses;
   }
 
-  /** Tells when the replica of a server has a write; null: nobody has to wait for that. */
-  acksOf(address: NodeAddress): ReplicaAcks | null {
+  /** Returns the tracker of replica acknowledgements for a server, or `null` if its writes need none. */
+  getReplicaAcks(address: NodeAddress): ReplicaAcks | null {
     return this.#groups.get(address)?.acks ?? null;
   }
 
-  /** All connections that clients use to this server, also those that are about to close. */
+  /** Returns all shared connections to a server, including those that are draining. */
   connectionsTo(address: NodeAddress): readonly BackendConnection[] {
     const draining = [...this.#draining].filter(({ options }) => options.address === address);
     return [...(this.#groups.get(address)?.connections() ?? []), ...draining];
   }
 
-  /** The routing table has changed: commands that wait for a connection go where it says now. */
+  /** Reroutes the commands that are waiting for a connection. Called when the routing table changes. */
   rerouteWaiting(): void {
     for (const group of this.#groups.values()) {
       for (const connection of group.connections()) connection.rerouteWaiting();
@@ -180,16 +184,19 @@ export class BackendPool {
     for (const connection of this.#draining) connection.rerouteWaiting();
   }
 
-  /** Closes connections to servers that do not answer. The coarse timer calls it. Returns the servers that are late. */
+  /**
+   * Enforces timeouts and reconnects. Called on every tick.
+   * @returns The servers with overdue replies.
+   */
   tick(): Set<NodeAddress> {
     const late = new Set<NodeAddress>();
     for (const group of this.#groups.values()) {
       group.acks?.tick();
-      group.isSilent = false;
+      group.isUnresponsive = false;
       for (const connection of group.connections()) {
         connection.tick();
-        if (connection.isSilent) group.isSilent = true;
-        if (group.isFormer) connection.failIfLate();
+        if (connection.isUnresponsive) group.isUnresponsive = true;
+        if (group.isFormerMaster) connection.failIfLate();
         else if (connection.checkDeadline()) late.add(group.address);
       }
     }
@@ -218,7 +225,7 @@ export class BackendPool {
   }
 }
 
-export function backendStatsOf(group: BackendGroup): BackendStats {
+export function getBackendStats(group: BackendGroup): BackendStats {
   const connections = group.connections();
   const states = new Set(connections.map((connection) => connection.state));
   return {

@@ -5,57 +5,57 @@ interface Pausable {
   resume(): void;
 }
 
-/** A reply that takes so many reads is large: it has about a megabyte. */
-const LARGE_PIECES = 16;
+/** A reply that spans this many reads (about 1 MiB) counts as large. */
+const LARGE_REPLY_READS = 16;
 
 /**
- * Stops reading from a server while the client of the present reply is slow, since the reply may be larger than what
- * may wait for a client. Replies to other clients wait behind it, so each reply may only stop the connection for a
- * limited time. After that it comes as fast as the server sends it.
+ * Pauses reading from a backend while a slow client receives a reply that may exceed its output buffer limit. This
+ * blocks the replies to other clients, so each reply has a time budget. Once that is spent, the reply is read as
+ * fast as the server sends it.
  */
 export class Backpressure {
-  /** Whether a large reply is coming, or the server is silent. Whoever can should use another connection. */
-  isLong = false;
-  /** Keeps `isLong` set until the next call of `look`, however short the replies are that come meanwhile. */
-  #isLongBetween = false;
-  /** How many pieces of the present reply have come. */
-  #pieceCount = 0;
+  /** True while a large reply is arriving or the server is unresponsive. New commands should use another connection. */
+  isCongested = false;
+  /** Keeps `isCongested` set until the next `tick`, even if only short replies arrive in the meantime. */
+  #staysCongested = false;
+  /** Number of reads that the current reply has spanned so far. */
+  #readCount = 0;
   readonly #clock: Clock;
   readonly #waitMs: number;
   readonly #connection: () => Pausable | null;
   #paused: Pausable | null = null;
   #sinceMs = 0;
-  /** How long the present reply has stopped the connection. */
+  /** How long the current reply has kept the connection paused. */
   #spentMs = 0;
-  #hasHeld = false;
+  #wasPaused = false;
 
-  /** `connection` returns the present connection to the server. */
+  /** @param connection Returns the current transport to the server. */
   constructor(clock: Clock, waitMs: number, connection: () => Pausable | null) {
     this.#clock = clock;
     this.#waitMs = waitMs;
     this.#connection = connection;
   }
 
-  /** Whether nothing is read from the server now, since a client is slow. */
+  /** True while reading is paused because of a slow client. */
   get isStopped(): boolean {
     return this.#paused !== null;
   }
 
-  /** Has to be called for each piece of a reply that does not end it. */
-  notePiece(): void {
-    this.isLong = true;
-    this.#pieceCount += 1;
-    // One large reply is often followed by more, and a command between two of them would wait for all.
-    if (this.#pieceCount >= LARGE_PIECES) this.#isLongBetween = true;
+  /** Must be called for each read that leaves a reply incomplete. */
+  recordPartialReply(): void {
+    this.isCongested = true;
+    this.#readCount += 1;
+    // Large replies tend to come in series, and a command sent between two of them would wait for all the rest.
+    if (this.#readCount >= LARGE_REPLY_READS) this.#staysCongested = true;
   }
 
-  /** The coarse timer calls it. `isSilent`: the server owes a reply and has been silent for a while. */
-  look(isSilent: boolean): void {
-    this.#isLongBetween = isSilent || this.#pieceCount >= LARGE_PIECES;
-    this.isLong = this.#isLongBetween || this.#pieceCount > 0;
+  /** Re-evaluates `isCongested`. Called on every tick. */
+  tick(isUnresponsive: boolean): void {
+    this.#staysCongested = isUnresponsive || this.#readCount >= LARGE_REPLY_READS;
+    this.isCongested = this.#staysCongested || this.#readCount > 0;
   }
 
-  /** Stops reading until `end` is called. False: this reply has used up its time. */
+  /** Pauses reading until `end` is called. Returns `false` if the current reply has spent its time budget. */
   begin(): boolean {
     if (this.#paused !== null) return true;
     if (this.#spentMs >= this.#waitMs) return false;
@@ -68,37 +68,37 @@ export class Backpressure {
   end(): void {
     const paused = this.#paused;
     if (paused === null) return;
-    this.#hasHeld = true;
+    this.#wasPaused = true;
     this.#paused = null;
     this.#spentMs += this.#clock.monotonicMs() - this.#sinceMs;
     paused.resume();
   }
 
-  /** Reads on, and gives the next reply its full time. */
-  forget(): void {
+  /** Resumes reading and resets the time budget for the next reply. */
+  reset(): void {
     this.end();
     this.#spentMs = 0;
-    this.#pieceCount = 0;
-    this.isLong = this.#isLongBetween;
+    this.#readCount = 0;
+    this.isCongested = this.#staysCongested;
   }
 
-  /** The connection is gone. Commands for the next one wait for its server, and it is no use to ask over another. */
+  /** Resets the state after a connection loss. Switching connections would not help while the server is down. */
   onLost(): void {
-    this.forget();
-    this.look(false);
+    this.reset();
+    this.tick(false);
   }
 
   /**
-   * Whether the connection was stopped since the last call, so that silence is not the server's fault. The coarse
-   * timer calls it. It also ends a stop that takes too long.
+   * Returns whether reading was paused since the last call, in which case the reply timeout must not apply. Also
+   * ends a pause that exceeds the budget. Called on every tick.
    */
-  holds(): boolean {
-    const isLong =
+  checkPaused(): boolean {
+    const isOverBudget =
       this.#paused !== null &&
       this.#spentMs + this.#clock.monotonicMs() - this.#sinceMs >= this.#waitMs;
-    if (isLong) this.end();
-    const hasHeld = this.#hasHeld || this.#paused !== null;
-    this.#hasHeld = false;
-    return hasHeld;
+    if (isOverBudget) this.end();
+    const wasPaused = this.#wasPaused || this.#paused !== null;
+    this.#wasPaused = false;
+    return wasPaused;
   }
 }

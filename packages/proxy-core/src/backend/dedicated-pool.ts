@@ -6,61 +6,61 @@ import {
   type BackendOptions,
 } from './backend-connection.ts';
 import type { DataLoop } from '../event-loop/data-loop.ts';
-import type { AckSource } from './held-replies.ts';
-import { askOver } from './reply-text.ts';
+import type { AckSource } from './unacked-replies.ts';
+import { sendTextCommand } from './reply-text.ts';
 import { LivenessCheck } from './liveness-check.ts';
 
-/** The error for a client that needs a connection of its own when the pool has no more. */
+/** The error for a client that needs a dedicated connection when the pool is exhausted. */
 export const REPLY_NO_CONNECTION: Buffer = errorReply(
   'ERR max number of dedicated server connections reached',
 );
 
 interface SharedConnections {
-  /** Tells when the replica of a server has a write; null: nobody has to wait for that. */
-  acksOf(address: NodeAddress): AckSource | null;
+  /** Returns the tracker of replica acknowledgements for a server, or `null` if its writes need none. */
+  getReplicaAcks(address: NodeAddress): AckSource | null;
   connectionsTo(address: NodeAddress): readonly BackendConnection[];
 }
 
 export interface DedicatedPoolOptions extends Omit<
   BackendOptions,
-  keyof BackendEndpoint | 'address' | 'protocol' | 'resendBytesMax' | 'isOwn' | 'needsPermit'
+  keyof BackendEndpoint | 'address' | 'protocol' | 'resendBytesMax' | 'isDedicated' | 'needsPermit'
 > {
-  readonly endpointOf: (address: NodeAddress) => BackendEndpoint;
+  readonly getEndpoint: (address: NodeAddress) => BackendEndpoint;
   readonly shared: SharedConnections;
-  /** How many connections may be open at once, reserved and idle ones together. */
+  /** Maximum number of open connections, counting both reserved and idle ones. */
   readonly connectionsMax: number;
-  /** How long an unused connection stays open. */
+  /** How long an idle connection stays open. */
   readonly idleMs: number;
 }
 
-/** Whoever has reserved a connection. It is told what may concern it. */
-export interface ReservationHolder {
-  /** Whether the server may take as long as it likes to answer, as for BLPOP. */
+/** The current user of a dedicated connection. */
+export interface DedicatedConnectionHolder {
+  /** True if the server may delay its reply, as it does for BLPOP. */
   readonly isBlocking: boolean;
-  /** After how many milliseconds the server answers by itself; null: perhaps never. */
+  /** The timeout of the blocking command, or `null` if it can block indefinitely. */
   readonly timeoutMs?: number | null;
-  /** The routing table has changed. */
+  /** Called when the routing table changes. */
   onTableChange?(): void;
   onTick?(): void;
-  /** The connection broke and left the pool. Those who wait for its replies hear of it next. */
-  onLost?(reservation: Reservation): void;
+  /** Called when the connection breaks and is removed from the pool, before its sinks are notified. */
+  onLost?(dedicated: DedicatedConnection): void;
 }
 
-/** A connection to a Redis server that one session has for itself. */
-export class Reservation {
+/** A connection to a Redis server for the exclusive use of one session. */
+export class DedicatedConnection {
   readonly connection: BackendConnection;
   readonly address: NodeAddress;
-  /** The protocol that is spoken on it. Whoever switches it has to change this, too. */
+  /** The connection's RESP version. Code that sends HELLO must update it. */
   protocol: 2 | 3;
-  holder: ReservationHolder;
-  /** Whether the connection broke. It is not opened again. */
+  holder: DedicatedConnectionHolder;
+  /** True once the connection has broken. It never reconnects. */
   isLost = false;
   idleSinceMs = 0;
-  /** The server's id of this connection; null: it is not known yet. */
+  /** The result of CLIENT ID, or `null` until it arrives. */
   #serverId: number | null = null;
   #waiter: ((serverId: number) => void) | null = null;
 
-  constructor(connection: BackendConnection, holder: ReservationHolder) {
+  constructor(connection: BackendConnection, holder: DedicatedConnectionHolder) {
     this.connection = connection;
     this.address = connection.options.address;
     this.protocol = connection.options.protocol;
@@ -68,15 +68,15 @@ export class Reservation {
   }
 
   /**
-   * Calls `take` with the server's id of this connection as soon as it is known. It gets 0 if the id will never be
-   * known, or if somebody else waits for it.
+   * Calls `callback` with the connection's CLIENT ID as soon as it is known. Passes 0 if the ID could not be
+   * fetched or another callback is already waiting.
    */
-  whenNumbered(take: (serverId: number) => void): void {
-    if (this.#serverId === null && this.#waiter === null) this.#waiter = take;
-    else take(this.#serverId ?? 0);
+  onceClientId(callback: (serverId: number) => void): void {
+    if (this.#serverId === null && this.#waiter === null) this.#waiter = callback;
+    else callback(this.#serverId ?? 0);
   }
 
-  setNumber(serverId: number): void {
+  setClientId(serverId: number): void {
     this.#serverId = serverId;
     this.#waiter?.(serverId);
     this.#waiter = null;
@@ -84,37 +84,37 @@ export class Reservation {
 }
 
 /**
- * Connections that only one client may use at a time: for blocking commands, and for sessions that watch keys. One
- * that is given back clean serves the next session.
+ * A pool of connections that serve one client at a time, for blocking commands and WATCH. A connection released in
+ * a clean state is reused.
  */
 export class DedicatedPool {
-  /** How many clients got no connection because the limit was reached. */
+  /** Number of requests for a connection that were rejected because of the limit. */
   refusedCount = 0;
   readonly #loop: DataLoop;
   readonly #options: DedicatedPoolOptions;
-  readonly #reserved = new Set<Reservation>();
-  /** The one that was given back last is at the end. */
-  readonly #idle = new Set<Reservation>();
+  readonly #reserved = new Set<DedicatedConnection>();
+  /** Ordered from least to most recently released. */
+  readonly #idle = new Set<DedicatedConnection>();
   readonly #controls = new Map<NodeAddress, BackendConnection>();
   /**
-   * One connection per server that only carries PING. Nothing slow is ever asked there, so silence means that the
-   * server is gone.
+   * One connection per server that carries only PING. Nothing slow runs on it, so a timeout means that the server
+   * is unresponsive.
    */
   readonly #pings = new Map<NodeAddress, BackendConnection>();
-  readonly #stalls: LivenessCheck;
+  readonly #liveness: LivenessCheck;
   #addresses: ReadonlySet<NodeAddress> = new Set();
 
   constructor(loop: DataLoop, options: DedicatedPoolOptions) {
     this.#loop = loop;
     this.#options = options;
-    this.#stalls = new LivenessCheck({
+    this.#liveness = new LivenessCheck({
       replyTimeout: options.replyTimeout,
       connectTimeoutMs: options.connectTimeoutMs,
-      nowMs: () => loop.watchedMs,
-      control: (address) => this.#shortTo(this.#pings, address),
-      onSilent: (address) => this.#giveUp(address),
+      nowMs: () => loop.runningMs,
+      control: (address) => this.#getAuxiliary(this.#pings, address),
+      onUnresponsive: (address) => this.#failUnresponsive(address),
       onBusy: (address) => {
-        for (const connection of this.#owingOf(address)) connection.noteBusy();
+        for (const connection of this.#getNonBlocking(address)) connection.noteBusy();
       },
     });
   }
@@ -127,21 +127,25 @@ export class DedicatedPool {
     return this.#idle.size;
   }
 
-  /** How many commands wait on their servers. */
+  /** Number of commands currently blocked on a server. */
   get blockedCount(): number {
-    const blocked = new Set<ReservationHolder>();
+    const blocked = new Set<DedicatedConnectionHolder>();
     for (const { holder } of this.#reserved) if (holder.isBlocking) blocked.add(holder);
     return blocked.size;
   }
 
-  /** Reserves a connection, which may still be connecting. Null: the limit is reached. */
-  take(address: NodeAddress, protocol: 2 | 3, holder: ReservationHolder): Reservation | null {
-    const known = this.#newestIdle(address, protocol);
-    if (known !== null) {
-      this.#idle.delete(known);
-      known.holder = holder;
-      this.#reserved.add(known);
-      return known;
+  /** Reserves a connection, which may still be connecting. Returns `null` if the limit is reached. */
+  acquire(
+    address: NodeAddress,
+    protocol: 2 | 3,
+    holder: DedicatedConnectionHolder,
+  ): DedicatedConnection | null {
+    const entry = this.#newestIdle(address, protocol);
+    if (entry !== null) {
+      this.#idle.delete(entry);
+      entry.holder = holder;
+      this.#reserved.add(entry);
+      return entry;
     }
     if (
       this.#reserved.size + this.#idle.size >= this.#options.connectionsMax &&
@@ -153,104 +157,110 @@ export class DedicatedPool {
     return this.#open(address, protocol, holder);
   }
 
-  /** Takes back a connection that watches no keys and has no open transaction. */
-  give(reservation: Reservation): void {
-    if (!this.#reserved.delete(reservation)) return;
-    reservation.idleSinceMs = this.#loop.nowMs;
-    if (this.#addresses.has(reservation.address)) this.#idle.add(reservation);
-    else reservation.connection.destroy();
+  /** Returns a connection to the pool. It must have no watched keys and no open transaction. */
+  release(dedicated: DedicatedConnection): void {
+    if (!this.#reserved.delete(dedicated)) return;
+    dedicated.idleSinceMs = this.#loop.nowMs;
+    if (this.#addresses.has(dedicated.address)) this.#idle.add(dedicated);
+    else dedicated.connection.destroy();
   }
 
-  /** Closes a connection. That also ends what the server does for it. */
-  drop(reservation: Reservation): void {
-    this.#reserved.delete(reservation);
-    reservation.connection.destroy();
+  /** Closes a connection, which also cancels its blocking command or WATCH on the server. */
+  drop(dedicated: DedicatedConnection): void {
+    this.#reserved.delete(dedicated);
+    dedicated.connection.destroy();
   }
 
   /**
-   * A connection for short commands about other connections, such as CLIENT UNBLOCK. There is one per server, and it
-   * is not counted.
+   * Returns the server's control connection, for short commands such as CLIENT UNBLOCK. It does not count towards
+   * the limit.
    */
   control(address: NodeAddress): BackendConnection {
-    return this.#shortTo(this.#controls, address);
+    return this.#getAuxiliary(this.#controls, address);
   }
 
-  #shortTo(known: Map<NodeAddress, BackendConnection>, address: NodeAddress): BackendConnection {
-    let connection = known.get(address);
+  #getAuxiliary(
+    connections: Map<NodeAddress, BackendConnection>,
+    address: NodeAddress,
+  ): BackendConnection {
+    let connection = connections.get(address);
     if (connection === undefined) {
-      // Commands do not wait for this connection: a restarted server gives the same ids to other clients.
-      connection = this.#connection(address, 2, 0, false);
-      known.set(address, connection);
+      // Commands must not wait for a reconnect: a restarted server reuses client IDs.
+      connection = this.#createConnection(address, 2, 0, false);
+      connections.set(address, connection);
     }
     return connection;
   }
 
-  /** Reserved connections to this server whose command does not block there. */
+  /** Returns the reserved connections to a server, except those running a blocking command. */
   connectionsTo(address: NodeAddress): readonly BackendConnection[] {
-    const reserved = [...this.#reserved].filter((known) => known.address === address);
+    const reserved = [...this.#reserved].filter((entry) => entry.address === address);
     return reserved.filter(({ holder }) => !holder.isBlocking).map(({ connection }) => connection);
   }
 
-  /** The routing table has changed, and these are its servers. */
+  /** Updates the pool for a new routing table with the given servers. */
   retain(addresses: readonly NodeAddress[]): void {
     this.#addresses = new Set(addresses);
-    for (const known of this.#idle) {
-      if (this.#addresses.has(known.address)) continue;
-      this.#idle.delete(known);
-      known.connection.destroy();
+    for (const entry of this.#idle) {
+      if (this.#addresses.has(entry.address)) continue;
+      this.#idle.delete(entry);
+      entry.connection.destroy();
     }
     for (const { connection, address } of [...this.#reserved, ...this.#idle]) {
-      connection.awaitReplica(this.#options.shared.acksOf(address));
+      connection.awaitReplica(this.#options.shared.getReplicaAcks(address));
     }
     for (const { holder } of this.#reserved) holder.onTableChange?.();
   }
 
-  #connection(
+  #createConnection(
     address: NodeAddress,
     protocol: 2 | 3,
     waitMs: number,
     isForClients: boolean,
   ): BackendConnection {
-    const fixed = { ...this.#options, ...this.#options.endpointOf(address) };
+    const fixed = { ...this.#options, ...this.#options.getEndpoint(address) };
     const needsPermit = isForClients && !fixed.isPeer;
-    const own = { address, protocol, waitMs, needsPermit, resendBytesMax: 0, isOwn: true };
+    const own = { address, protocol, waitMs, needsPermit, resendBytesMax: 0, isDedicated: true };
     const options = { ...fixed, ...own };
     return new BackendConnection(this.#loop, options);
   }
 
-  /** The coarse timer calls it. `late`: servers that owe an answer on a shared connection for too long. */
+  /**
+   * Enforces timeouts and closes idle connections. Called on every tick.
+   * @param late Servers with overdue replies on a shared connection.
+   */
   tick(late: Set<NodeAddress>): void {
-    for (const known of this.#reserved) {
-      known.connection.tick();
-      if (isLate(known)) late.add(known.address);
-      known.holder.onTick?.();
+    for (const entry of this.#reserved) {
+      entry.connection.tick();
+      if (isLate(entry)) late.add(entry.address);
+      entry.holder.onTick?.();
     }
-    this.#stalls.tick(this.#waitedFor(), late);
-    for (const known of this.#idle) {
-      known.connection.checkDeadline();
-      const isKept = this.#loop.nowMs - known.idleSinceMs < this.#options.idleMs;
-      // Whoever reserved a connection without a lease would lose it at once instead of waiting for the lease.
-      if (isKept && !known.connection.isBarred) continue;
-      this.#idle.delete(known);
-      known.connection.destroy();
+    this.#liveness.tick(this.#getBlockedAddresses(), late);
+    for (const entry of this.#idle) {
+      entry.connection.checkDeadline();
+      const isKept = this.#loop.nowMs - entry.idleSinceMs < this.#options.idleMs;
+      // Without a lease, a reused connection would fail immediately, whereas a new one waits for the lease.
+      if (isKept && !entry.connection.isLeaseExpired) continue;
+      this.#idle.delete(entry);
+      entry.connection.destroy();
     }
-    this.#tickShort(this.#controls);
-    this.#tickShort(this.#pings);
+    this.#tickAuxiliary(this.#controls);
+    this.#tickAuxiliary(this.#pings);
   }
 
-  #tickShort(known: Map<NodeAddress, BackendConnection>): void {
-    for (const [address, connection] of known) {
-      // Another proxy answers PING itself, so its silence is not that of a server.
-      if (known === this.#pings && connection.options.isPeer) connection.failIfLate();
+  #tickAuxiliary(connections: Map<NodeAddress, BackendConnection>): void {
+    for (const [address, connection] of connections) {
+      // Another proxy handles PING itself, so a busy Redis server cannot explain the delay.
+      if (connections === this.#pings && connection.options.isPeer) connection.failIfLate();
       else connection.checkDeadline();
       if (this.#addresses.has(address) || connection.pending > 0) continue;
-      known.delete(address);
+      connections.delete(address);
       connection.destroy();
     }
   }
 
   destroy(): void {
-    for (const known of [...this.#reserved, ...this.#idle]) known.connection.destroy();
+    for (const entry of [...this.#reserved, ...this.#idle]) entry.connection.destroy();
     for (const each of [...this.#controls.values(), ...this.#pings.values()]) each.destroy();
     this.#reserved.clear();
     this.#idle.clear();
@@ -258,71 +268,75 @@ export class DedicatedPool {
     this.#pings.clear();
   }
 
-  #waitedFor(): ReadonlySet<NodeAddress> {
+  #getBlockedAddresses(): ReadonlySet<NodeAddress> {
     const addresses = new Set<NodeAddress>();
-    for (const known of this.#reserved) if (isWaiting(known)) addresses.add(known.address);
+    for (const entry of this.#reserved) if (isWaiting(entry)) addresses.add(entry.address);
     return addresses;
   }
 
-  /** All connections on which this server may owe an answer. */
-  #owingOf(address: NodeAddress): readonly BackendConnection[] {
+  /** Returns all connections to a server on which a prompt reply is expected. */
+  #getNonBlocking(address: NodeAddress): readonly BackendConnection[] {
     return [...this.#options.shared.connectionsTo(address), ...this.connectionsTo(address)];
   }
 
-  #giveUp(address: NodeAddress): void {
-    // A Redis server may be busy. Another proxy is never busy for long, so silence means that it is gone.
-    const owing = this.#owingOf(address).filter(({ options }) => options.isPeer);
+  #failUnresponsive(address: NodeAddress): void {
+    // A Redis server may just be busy. A proxy is never busy for long, so an unresponsive one is treated as down.
+    const owing = this.#getNonBlocking(address).filter(({ options }) => options.isPeer);
     for (const connection of owing) connection.failIfLate();
-    for (const known of this.#reserved) {
-      if (known.address !== address || !isWaiting(known)) continue;
-      known.connection.checkDeadline(Number.NEGATIVE_INFINITY);
+    for (const entry of this.#reserved) {
+      if (entry.address !== address || !isWaiting(entry)) continue;
+      entry.connection.checkDeadline(Number.NEGATIVE_INFINITY);
     }
   }
 
-  #newestIdle(address: NodeAddress, protocol: 2 | 3): Reservation | null {
-    let newest: Reservation | null = null;
-    for (const known of this.#idle) {
-      if (known.address === address && known.protocol === protocol) newest = known;
+  #newestIdle(address: NodeAddress, protocol: 2 | 3): DedicatedConnection | null {
+    let newest: DedicatedConnection | null = null;
+    for (const entry of this.#idle) {
+      if (entry.address === address && entry.protocol === protocol) newest = entry;
     }
     return newest;
   }
 
   #dropOldest(): boolean {
-    for (const known of this.#idle) {
-      this.#idle.delete(known);
-      known.connection.destroy();
+    for (const entry of this.#idle) {
+      this.#idle.delete(entry);
+      entry.connection.destroy();
       return true;
     }
     return false;
   }
 
-  #open(address: NodeAddress, protocol: 2 | 3, holder: ReservationHolder): Reservation {
-    const connection = this.#connection(address, protocol, this.#options.waitMs, true);
-    connection.awaitReplica(this.#options.shared.acksOf(address));
-    const known = new Reservation(connection, holder);
-    this.#reserved.add(known);
+  #open(
+    address: NodeAddress,
+    protocol: 2 | 3,
+    holder: DedicatedConnectionHolder,
+  ): DedicatedConnection {
+    const connection = this.#createConnection(address, protocol, this.#options.waitMs, true);
+    connection.awaitReplica(this.#options.shared.getReplicaAcks(address));
+    const entry = new DedicatedConnection(connection, holder);
+    this.#reserved.add(entry);
     connection.onLost = () => {
-      known.isLost = true;
-      if (this.#reserved.delete(known)) known.holder.onLost?.(known);
-      this.#idle.delete(known);
-      // Those who wait hear of it next. If they ask again they get another connection.
+      entry.isLost = true;
+      if (this.#reserved.delete(entry)) entry.holder.onLost?.(entry);
+      this.#idle.delete(entry);
+      // The sinks are notified next. If they retry, they must get another connection.
       connection.drain();
     };
-    askOver(connection, ['CLIENT', 'ID'], (text) => {
-      known.setNumber(text?.startsWith(':') === true ? Number(text.slice(1)) : 0);
+    sendTextCommand(connection, ['CLIENT', 'ID'], (text) => {
+      entry.setClientId(text?.startsWith(':') === true ? Number(text.slice(1)) : 0);
     });
-    return known;
+    return entry;
   }
 }
 
-/** Whether the server is allowed to take its time. */
-function isWaiting({ holder, connection }: Reservation): boolean {
+/** Checks whether the connection is running a blocking command. */
+function isWaiting({ holder, connection }: DedicatedConnection): boolean {
   return holder.isBlocking && connection.state === 'ready';
 }
 
-/** Closes the connection if the server owes an answer for far too long. */
-function isLate(known: Reservation): boolean {
-  const { holder, connection } = known;
-  const ownMs = isWaiting(known) ? (holder.timeoutMs ?? null) : 0;
-  return ownMs !== null && connection.checkDeadline(ownMs);
+/** Checks whether a reply is overdue, and fails the connection if it has timed out. */
+function isLate(entry: DedicatedConnection): boolean {
+  const { holder, connection } = entry;
+  const extraMs = isWaiting(entry) ? (holder.timeoutMs ?? null) : 0;
+  return extraMs !== null && connection.checkDeadline(extraMs);
 }

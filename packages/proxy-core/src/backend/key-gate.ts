@@ -1,28 +1,28 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
-import type { CommandPiece } from './resend-rules.ts';
-import { NeededKeys, sentForm } from './needed-keys.ts';
+import type { CommandBatch } from './resend-rules.ts';
+import { NeededKeys, encodeGatedCommands } from './needed-keys.ts';
 import type { ArrivingKeys } from '../event-loop/arriving-keys.ts';
 
 interface Gated {
   readonly bytes: Buffer;
   readonly count: number;
   readonly lostAtMs: number;
-  /** What the server gets; null: keys are awaited. */
+  /** The bytes to send, or `null` while keys are still being fetched. */
   sent: Buffer | null;
 }
 
 interface Outlet {
-  /** Comes before commands that have waited are sent. It may break the connection, as the lease may be over by now. */
+  /** Called before delayed commands are sent. It fails the connection if the lease has expired in the meantime. */
   readonly check: (size: number) => void;
   readonly send: (bytes: Buffer, count: number, lostAtMs: number) => void;
 }
 
 /**
- * Keeps the commands of one connection, in their order, until their keys have come from a source of undermoon 0.6. It
- * is the last step before the server, so no kind of command has a way around it.
+ * Delays the commands of one connection, in order, until their keys have arrived from an undermoon 0.6 source. This
+ * is the last step before the socket, so no command can bypass it.
  */
 export class KeyGate {
-  /** How many commands wait, and how long they are. */
+  /** Number and total size of the waiting commands. */
   count = 0;
   bytes = 0;
   readonly #server: NodeAddress;
@@ -36,7 +36,7 @@ export class KeyGate {
     this.#outlet = outlet;
   }
 
-  /** The bytes are copied. `arriving`: null if they only have to stay behind the others. */
+  /** Copies and enqueues commands. If `arriving` is `null`, they wait only for the commands ahead of them. */
   add(view: Buffer, count: number, lostAtMs: number, arriving: ArrivingKeys | null): void {
     const bytes = Buffer.from(view);
     const gated: Gated = { bytes, count, lostAtMs, sent: null };
@@ -46,15 +46,15 @@ export class KeyGate {
     if (arriving === null) return this.#open(gated, bytes);
     const commands = this.#needed.read(bytes, (key) => arriving.isMissing(this.#server, key));
     const missing = commands.flatMap(({ keys }) => keys);
-    if (missing.length === 0) return this.#open(gated, sentForm(commands, true));
+    if (missing.length === 0) return this.#open(gated, encodeGatedCommands(commands, true));
     arriving.fetch(this.#server, missing, (haveArrived) => {
       if (this.#waiting.has(gated)) this.#outlet.check(this.bytes);
-      this.#open(gated, sentForm(commands, haveArrived));
+      this.#open(gated, encodeGatedCommands(commands, haveArrived));
     });
   }
 
-  /** The connection broke, which is the end of this gate. Returns what waited here. */
-  takeAll(): readonly CommandPiece[] {
+  /** Removes and returns the waiting commands after a connection loss. The gate must not be used afterwards. */
+  takeAll(): readonly CommandBatch[] {
     const unsent = [...this.#waiting].map(({ bytes, lostAtMs }) => {
       return { bytes, sentBytes: 0, lostAtMs, wasSent: lostAtMs >= 0 };
     });

@@ -1,34 +1,34 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import type { BackendConnection } from './backend-connection.ts';
 import type { BackendLoss } from './lost-replies.ts';
-import { askOver } from './reply-text.ts';
+import { sendTextCommand } from './reply-text.ts';
 import type { ReplyTimeout } from './reply-timeout.ts';
 
-/** What a server answers while it runs a script for longer than its `busy-reply-threshold`. */
+/** The error that a server returns while a script runs for longer than `busy-reply-threshold`. */
 const BUSY = '-BUSY ';
 
-/** A server on which commands wait. */
+/** A server with blocked or overdue commands. */
 interface Watched {
-  /** When the present wait began: for the next question, or for its answer. */
+  /** When the last probe was sent or completed. */
   sinceMs: number;
-  isAsked: boolean;
+  isProbing: boolean;
 }
 
 interface LivenessCheckOptions {
-  /** A server is asked whether it is alive when it was silent for so long. */
+  /** A server is probed after this much time without a reply. */
   readonly replyTimeout: ReplyTimeout;
   readonly connectTimeoutMs: number;
   readonly nowMs: () => number;
-  /** Returns a connection for such questions, on which nothing else waits. */
+  /** Returns a connection that is used only for probes. */
   readonly control: (address: NodeAddress) => BackendConnection;
-  readonly onSilent: (address: NodeAddress) => void;
-  /** The server is running a slow script. */
+  readonly onUnresponsive: (address: NodeAddress) => void;
+  /** Called when the server reports that it is running a slow script. */
   readonly onBusy: (address: NodeAddress) => void;
 }
 
 /**
- * Tells a server that lets commands wait, as BLPOP does, from one that is frozen or cut off: the latter does not
- * answer a PING on another connection either.
+ * Distinguishes a server that is blocking a command such as BLPOP from one that is frozen or partitioned, by
+ * sending PING on another connection.
  */
 export class LivenessCheck {
   readonly #options: LivenessCheckOptions;
@@ -38,7 +38,7 @@ export class LivenessCheck {
     this.#options = options;
   }
 
-  /** The coarse timer calls it with the servers on which commands wait, and with those whose answers are late. */
+  /** Probes the servers that have blocked commands or overdue replies. Called on every tick. */
   tick(waitedFor: ReadonlySet<NodeAddress>, late: ReadonlySet<NodeAddress>): void {
     const addresses = late.size === 0 ? waitedFor : new Set([...waitedFor, ...late]);
     for (const address of this.#watched.keys()) {
@@ -46,34 +46,34 @@ export class LivenessCheck {
     }
     const nowMs = this.#options.nowMs();
     for (const address of addresses) {
-      const known = this.#watched.get(address);
-      if (known === undefined) {
+      const existing = this.#watched.get(address);
+      if (existing === undefined) {
         const sinceMs = late.has(address) ? nowMs - this.#options.replyTimeout.ms : nowMs;
-        this.#watched.set(address, { sinceMs, isAsked: false });
-      } else if (!known.isAsked && nowMs - known.sinceMs >= this.#options.replyTimeout.ms) {
-        this.#ask(address, known);
+        this.#watched.set(address, { sinceMs, isProbing: false });
+      } else if (!existing.isProbing && nowMs - existing.sinceMs >= this.#options.replyTimeout.ms) {
+        this.#probe(address, existing);
       }
     }
   }
 
-  #ask(address: NodeAddress, watched: Watched): void {
+  #probe(address: NodeAddress, watched: Watched): void {
     const { control, nowMs } = this.#options;
     watched.sinceMs = nowMs();
-    watched.isAsked = true;
-    askOver(control(address), ['PING'], (text, loss) => {
+    watched.isProbing = true;
+    sendTextCommand(control(address), ['PING'], (text, loss) => {
       if (text?.startsWith(BUSY) === true) this.#options.onBusy(address);
-      this.#onAnswer(address, watched, loss ?? null);
+      this.#onProbeResult(address, watched, loss ?? null);
     });
   }
 
-  #onAnswer(address: NodeAddress, watched: Watched, loss: BackendLoss | null): void {
-    const { replyTimeout, connectTimeoutMs, nowMs, onSilent } = this.#options;
+  #onProbeResult(address: NodeAddress, watched: Watched, loss: BackendLoss | null): void {
+    const { replyTimeout, connectTimeoutMs, nowMs, onUnresponsive } = this.#options;
     const waitedMs = nowMs() - watched.sinceMs;
-    watched.isAsked = false;
+    watched.isProbing = false;
     watched.sinceMs = nowMs();
     if (loss === null || this.#watched.get(address) !== watched) return;
-    // If the connection was refused or closed at once, the machine behind it is running.
+    // A connection that is refused or closed immediately shows that the host is up.
     if (loss === 'timeout' || waitedMs >= Math.min(replyTimeout.ms, connectTimeoutMs))
-      onSilent(address);
+      onUnresponsive(address);
   }
 }

@@ -2,12 +2,12 @@ import { errorReply, REPLY_NOT_PERMITTED, unreachableReply } from '../protocol/r
 import type { BackendConnection } from './backend-connection.ts';
 import type { BackendLoss } from './lost-replies.ts';
 
-/** The error that a client gets when the reply to its command will not come. */
+/** Builds the error for a client whose command will get no reply from the backend. */
 export function lossReply(source: BackendConnection, loss: BackendLoss): Buffer {
   const { address } = source.options;
   switch (loss) {
     case 'unreachable':
-      return source.isBarred ? REPLY_NOT_PERMITTED : unreachableReply(address);
+      return source.isLeaseExpired ? REPLY_NOT_PERMITTED : unreachableReply(address);
     case 'lost':
       return errorReply(
         `ERR connection to ${address} was lost, the command may have been executed`,

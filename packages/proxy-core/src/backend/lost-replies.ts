@@ -1,4 +1,4 @@
-import type { LosingSink, LostUnit, SortedOut } from './resend-rules.ts';
+import type { OrderedSink, LostUnit, ResendPlan } from './resend-rules.ts';
 import type { RunQueue } from './run-queue.ts';
 import {
   COMMANDS_LOST,
@@ -7,9 +7,9 @@ import {
   COMMANDS_UNREACHABLE,
 } from '../stats/loop-counters.ts';
 
-/** Why replies will not come. */
+/** The reason why replies will not arrive. */
 export type BackendLoss =
-  /** The commands were never executed: the server cannot be reached. */
+  /** The server is unreachable; the commands were never executed. */
   | 'unreachable'
   /** The connection broke; the commands may have been executed. */
   | 'lost'
@@ -22,56 +22,54 @@ export interface FailedReply<Sink> {
   readonly loss: BackendLoss;
 }
 
-/** Whoever sent commands whose order counts, such as a client. It sends them again in the same order. */
+/** The sender of commands that must stay in order when they are resent, usually a client. */
 export interface CommandOwner<Source, Sink> {
   /**
-   * Sends the last commands again that `source` owes replies to. All of them were not executed, or only read. Those
-   * that cannot be sent now are added to `failed`.
+   * Resends the last in-flight commands of `source`, all of which are unexecuted or read-only. Those that cannot be
+   * sent are appended to `failed`.
    */
   resendLost(source: Source, units: readonly LostUnit<Sink>[], failed: FailedReply<Sink>[]): void;
 }
 
-/** Whoever hears of lost replies. */
-export interface LossTaker<Source, Sink> extends LosingSink {
-  /** Whose commands these are, because they have to stay in order. Null: their order does not matter. */
+/** A sink that is notified when its replies are lost. */
+export interface LossHandler<Source, Sink> extends OrderedSink {
+  /** The sender whose command order must be preserved, or `null` if order does not matter. */
   readonly owner: CommandOwner<Source, Sink> | null;
+  /** True for the proxy's internal commands. Losing one causes no client error and is not counted in the metrics. */
+  readonly isInternal?: boolean;
   /**
-   * Whether the proxy sent the command for itself: then no client gets an error, and it is not counted as a lost
-   * command.
+   * Reports that the next `count` replies from `source` will not arrive. `isCut` means that the first was partially
+   * delivered.
    */
-  readonly isOwnWork?: boolean;
-  /** The next `count` replies of `source` will not come. `isCut`: the first of them was delivered in part. */
   onReplyLoss(source: Source, count: number, loss: BackendLoss, isCut: boolean): void;
 }
 
 export interface Resender<Sink> {
   readonly options: { readonly counters: Float64Array };
-  /** Sends lost commands again. False: the server cannot be reached now. */
+  /** Resends lost commands. Returns `false` if the server is unreachable. */
   resend(unit: LostUnit<Sink>): boolean;
 }
 
-/** Sends again what can be sent again, then tells everybody else that their replies are lost. */
-export function concludeLoss<Source extends Resender<Sink>, Sink extends LossTaker<Source, Sink>>(
-  source: Source,
-  { failed, again }: SortedOut<Sink>,
-  loss: BackendLoss,
-  isCut: boolean,
-): void {
-  // These go first, because clients that hear of a loss may send new commands, which belong behind them.
+/** Resends the commands that are safe to retry, then notifies the sinks of all others. */
+export function handleConnectionLoss<
+  Source extends Resender<Sink>,
+  Sink extends LossHandler<Source, Sink>,
+>(source: Source, { failed, again }: ResendPlan<Sink>, loss: BackendLoss, isCut: boolean): void {
+  // Resend first: a notified client may send new commands, which must not overtake the resent ones.
   const late: FailedReply<Sink>[] = [];
-  for (const [owner, units] of byOwner(again)) {
+  for (const [owner, units] of groupByOwner(again)) {
     if (owner === null) resendAll(source, units, late);
     else owner.resendLost(source, units, late);
   }
-  const failures = failed.map(({ sink, count, isNever }): FailedReply<Sink> => {
+  const failures = failed.map(({ sink, count, wasNeverSent: isNever }): FailedReply<Sink> => {
     return { sink, count, loss: isNever ? 'unreachable' : loss };
   });
   failures.push(...late);
-  failures.forEach((failure, index) => tell(source, failure, isCut && index === 0));
+  failures.forEach((failure, index) => notifyLoss(source, failure, isCut && index === 0));
 }
 
-/** Removes the oldest replies of these commands from a queue, because they will not come. */
-export function failOldest<Source extends Resender<Sink>, Sink extends LossTaker<Source, Sink>>(
+/** Removes the expired commands from the head of the queue and notifies their sinks. */
+export function failOldest<Source extends Resender<Sink>, Sink extends LossHandler<Source, Sink>>(
   source: Source,
   queue: RunQueue<Sink>,
   late: readonly { readonly count: number; readonly wasSent: boolean }[],
@@ -83,24 +81,24 @@ export function failOldest<Source extends Resender<Sink>, Sink extends LossTaker
       const count = Math.min(left, queue.headCount());
       left -= count;
       queue.take(count);
-      tell(source, { sink, count, loss: wasSent ? 'lost' : 'unreachable' }, false);
+      notifyLoss(source, { sink, count, loss: wasSent ? 'lost' : 'unreachable' }, false);
     }
   }
 }
 
-function tell<Source extends Resender<Sink>, Sink extends LossTaker<Source, Sink>>(
+function notifyLoss<Source extends Resender<Sink>, Sink extends LossHandler<Source, Sink>>(
   source: Source,
   { sink, count, loss }: FailedReply<Sink>,
   isCut: boolean,
 ): void {
   const { counters } = source.options;
   const counter = loss === 'unreachable' ? COMMANDS_UNREACHABLE : COMMANDS_LOST;
-  if (sink.isOwnWork !== true) counters[counter] = (counters[counter] ?? 0) + count;
+  if (sink.isInternal !== true) counters[counter] = (counters[counter] ?? 0) + count;
   sink.onReplyLoss(source, count, loss, isCut);
 }
 
-/** Counts commands that are sent again, or late. */
-export function noteResent(
+/** Counts commands that are resent, or sent for the first time after a reconnect. */
+export function countResent(
   counters: Float64Array,
   { count, wasSent }: { readonly count: number; readonly wasSent: boolean },
 ): void {
@@ -113,22 +111,22 @@ function resendAll<Sink>(
   units: readonly LostUnit<Sink>[],
   failed: FailedReply<Sink>[],
 ): void {
-  for (const unit of units) if (!source.resend(unit)) failed.push(failedUnit(unit));
+  for (const unit of units) if (!source.resend(unit)) failed.push(toFailedReply(unit));
 }
 
-export function failedUnit<Sink>({ sink, count, wasSent }: LostUnit<Sink>): FailedReply<Sink> {
+export function toFailedReply<Sink>({ sink, count, wasSent }: LostUnit<Sink>): FailedReply<Sink> {
   return { sink, count, loss: wasSent ? 'lost' : 'unreachable' };
 }
 
-function byOwner<Source, Sink extends LossTaker<Source, Sink>>(
+function groupByOwner<Source, Sink extends LossHandler<Source, Sink>>(
   units: readonly LostUnit<Sink>[],
 ): ReadonlyMap<CommandOwner<Source, Sink> | null, LostUnit<Sink>[]> {
   const owners = new Map<CommandOwner<Source, Sink> | null, LostUnit<Sink>[]>();
   for (const unit of units) {
     const { owner } = unit.sink;
-    const known = owners.get(owner);
-    if (known === undefined) owners.set(owner, [unit]);
-    else known.push(unit);
+    const existing = owners.get(owner);
+    if (existing === undefined) owners.set(owner, [unit]);
+    else existing.push(unit);
   }
   return owners;
 }

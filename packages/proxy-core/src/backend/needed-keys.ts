@@ -1,6 +1,6 @@
 import { Buffer } from 'node:buffer';
 import {
-  argumentViewsOf,
+  getArgViews,
   COMMAND_ID,
   KeyPositions,
   locateKeys,
@@ -8,38 +8,39 @@ import {
 } from '@undermoon/commands';
 import { encodeCommand, PASS_THROUGH_LIMITS, RequestScanner } from '@undermoon/resp';
 
-const NOT_HERE = 'TRYAGAIN a key has not come from a proxy of undermoon 0.6 yet';
-const NO_FLUSH =
-  'TRYAGAIN a server is not emptied while slots move from or to a proxy of undermoon 0.6';
+const KEY_NOT_MIGRATED = 'TRYAGAIN key has not been migrated from the undermoon 0.6 proxy yet';
+const NO_FLUSH = 'TRYAGAIN cannot flush during a slot migration with an undermoon 0.6 proxy';
 
-/** A command, and the keys that have to arrive before it. */
-export interface NeedyCommand {
+/** A command and the keys that must be migrated before it runs. */
+export interface CommandWithMissingKeys {
   readonly bytes: Buffer;
   readonly keys: readonly Buffer[];
   readonly isInTransaction: boolean;
 }
 
-/** Reads the commands of one connection to a server that is shared with a proxy of 0.6. */
+/** Finds the missing keys of the commands on one connection to a server that is shared with an undermoon 0.6 proxy. */
 export class NeededKeys {
   readonly #scanner = new RequestScanner(PASS_THROUGH_LIMITS);
   readonly #positions = new KeyPositions();
   #isInTransaction = false;
 
-  /** `bytes`: whole commands, which nobody changes any more. */
-  read(bytes: Buffer, isMissing: (key: Buffer) => boolean): readonly NeedyCommand[] {
-    const commands: NeedyCommand[] = [];
+  /** @param bytes Complete commands. The caller must not modify them afterwards. */
+  read(bytes: Buffer, isMissing: (key: Buffer) => boolean): readonly CommandWithMissingKeys[] {
+    const commands: CommandWithMissingKeys[] = [];
     for (let start = 0; start < bytes.length;) {
       const end = this.#scanner.scan(bytes, start, bytes.length);
-      if (end < 0) throw new RangeError('servers get whole commands only');
+      if (end < 0) throw new RangeError('incomplete command in backend output');
       const id = resolveCommand(bytes, this.#scanner);
       if (id === COMMAND_ID.MULTI) this.#isInTransaction = true;
       if (id === COMMAND_ID.EXEC || id === COMMAND_ID.DISCARD) this.#isInTransaction = false;
       const isInTransaction = this.#isInTransaction;
-      // Keys would arrive after it, or those of the other proxy would go, too.
+      // A flush would miss keys that arrive later, or delete the other proxy's keys too.
       const isFlush = id === COMMAND_ID.FLUSHALL || id === COMMAND_ID.FLUSHDB;
       commands.push({
-        bytes: isFlush ? failing(NO_FLUSH, isInTransaction) : bytes.subarray(start, end),
-        keys: this.#keysOf(id, bytes).filter(isMissing),
+        bytes: isFlush
+          ? encodeFailingCommand(NO_FLUSH, isInTransaction)
+          : bytes.subarray(start, end),
+        keys: this.#findKeys(id, bytes).filter(isMissing),
         isInTransaction,
       });
       start = end;
@@ -47,28 +48,36 @@ export class NeededKeys {
     return commands;
   }
 
-  /** Of an unknown command, as that of a module, any word may be a key. */
-  #keysOf(id: number, bytes: Buffer): readonly Buffer[] {
-    const words = argumentViewsOf(this.#scanner, bytes);
+  /** For an unknown command, such as a module's, every argument is treated as a key. */
+  #findKeys(id: number, bytes: Buffer): readonly Buffer[] {
+    const args = getArgViews(this.#scanner, bytes);
     const count = id < 0 ? -1 : locateKeys(id, bytes, this.#scanner, this.#positions);
-    if (count < 0) return words.slice(1);
-    return [...this.#positions.indexes.subarray(0, count)].flatMap((index) => words[index] ?? []);
+    if (count < 0) return args.slice(1);
+    return [...this.#positions.indexes.subarray(0, count)].flatMap((index) => args[index] ?? []);
   }
 }
 
-/** What the server gets of these commands, when their keys have arrived, or have not. */
-export function sentForm(commands: readonly NeedyCommand[], haveArrived: boolean): Buffer {
+/**
+ * Encodes the commands for the server. If the fetch failed, those with missing keys are replaced with failing
+ * commands.
+ */
+export function encodeGatedCommands(
+  commands: readonly CommandWithMissingKeys[],
+  haveArrived: boolean,
+): Buffer {
   return Buffer.concat(
     commands.map(({ bytes, keys, isInTransaction }) =>
-      haveArrived || keys.length === 0 ? bytes : failing(NOT_HERE, isInTransaction),
+      haveArrived || keys.length === 0
+        ? bytes
+        : encodeFailingCommand(KEY_NOT_MIGRATED, isInTransaction),
     ),
   );
 }
 
 /**
- * A command that the server answers with an error, which so has its place among the replies. Only an unknown one makes
- * it drop a whole transaction.
+ * Encodes a command that makes the server return an error, which keeps the replies in order. Inside MULTI it is an
+ * unknown command, because only a queueing error aborts the whole transaction.
  */
-function failing(text: string, isInTransaction: boolean): Buffer {
+function encodeFailingCommand(text: string, isInTransaction: boolean): Buffer {
   return encodeCommand(isInTransaction ? [text] : ['EVAL', 'return {err=ARGV[1]}', '0', text]);
 }

@@ -1,60 +1,60 @@
 const RETRY_DELAY_MS_MAX = 1000;
 
 export interface OutageLimits {
-  /** How long commands wait after their server was first missed. 0: they do not wait. */
+  /** How long commands may wait, measured from the start of the outage. 0 disables waiting. */
   readonly waitMs: number;
-  /** How long to wait after a failed attempt to connect. Each further failure adds as much, up to a second. */
+  /** Delay after a failed connection attempt. It grows linearly with each failure, up to one second. */
   readonly retryDelayMs: number;
 }
 
 /**
- * Whether a server that cannot be reached is waited for, and when it is tried next. All times are given by the
- * caller, in one clock.
+ * Decides how long commands wait for an unreachable server, and when to reconnect. The caller supplies all
+ * times, from a single clock.
  *
  * ```text
- *            wanted                     waitMs over
- *   fine ───────────────► waited for ─────────────────► given up: commands are refused at once
+ *            request                  waitMs elapsed
+ *   up ─────────────────► waiting ────────────────────► down: commands fail immediately
  *     ▲                       │                             │
- *     └──── answered ─────────┴─────────────────────────────┘
+ *     └───── reply ───────────┴─────────────────────────────┘
  * ```
  *
- * A connection that breaks before it answered anything, soon after it was made, goes on with the same outage:
- * a server that accepts connections and closes them is not waited for anew each time.
+ * A new connection that breaks before its first reply continues the same outage, so a server that accepts
+ * connections and closes them does not restart the waiting period.
  */
 export class Outage {
   readonly #limits: OutageLimits;
-  /** When the server was first missed; -1: it is not missed. */
+  /** When the outage began, or -1 if there is none. */
   #sinceMs = -1;
   #retryAtMs = 0;
   #failures = 0;
   #connectedAtMs = 0;
-  #isBarred = false;
+  #isLeaseExpired = false;
 
   constructor(limits: OutageLimits) {
     this.#limits = limits;
   }
 
-  /** How often connecting failed, or a connection broke, since the server last answered. */
+  /** Number of failed attempts and broken connections since the server last replied. */
   get failures(): number {
     return this.#failures;
   }
 
-  /** Whether the server is missed. Then the proxy tries to connect even if no command waits. */
-  get isOn(): boolean {
+  /** True during an outage. The proxy then keeps reconnecting even if no command is waiting. */
+  get isActive(): boolean {
     return this.#sinceMs >= 0;
   }
 
   /**
-   * When commands that came during this outage are given up. If they have no time to wait, that is when connecting
-   * fails.
+   * When commands queued during this outage expire. If waiting is disabled, they fail with the connection attempt
+   * instead.
    */
   get deadlineMs(): number {
     const { waitMs } = this.#limits;
     return waitMs === 0 ? Infinity : this.#sinceMs + waitMs;
   }
 
-  /** A command found no connection. False: it is refused. */
-  onWanted(nowMs: number): boolean {
+  /** Records that a command found no connection. Returns `false` if the command must be rejected. */
+  onRequest(nowMs: number): boolean {
     const { waitMs } = this.#limits;
     if (waitMs === 0) return false;
     if (this.#sinceMs < 0) this.#sinceMs = nowMs;
@@ -62,33 +62,33 @@ export class Outage {
   }
 
   /**
-   * Notes whether the lease is over, so that the proxy must not use the server at all. When the lease is back,
-   * commands wait for the server as if it had just been lost.
+   * Records whether the lease has expired, which forbids connecting. When the lease is renewed, the waiting period
+   * starts again.
    */
-  noteBar(isBarred: boolean, nowMs: number): void {
-    if (this.#isBarred && !isBarred) {
+  setLeaseExpired(isLeaseExpired: boolean, nowMs: number): void {
+    if (this.#isLeaseExpired && !isLeaseExpired) {
       this.#sinceMs = nowMs;
       this.#failures = 0;
     }
-    this.#isBarred = isBarred;
+    this.#isLeaseExpired = isLeaseExpired;
   }
 
   mayConnect(nowMs: number): boolean {
-    return !this.#isBarred && nowMs >= this.#retryAtMs;
+    return !this.#isLeaseExpired && nowMs >= this.#retryAtMs;
   }
 
   onConnected(nowMs: number): void {
     this.#connectedAtMs = nowMs;
   }
 
-  onAnswered(): void {
+  onReply(): void {
     this.#sinceMs = -1;
     this.#failures = 0;
   }
 
   onBroken(nowMs: number): void {
-    const isProven = this.#sinceMs < 0 || nowMs - this.#connectedAtMs >= this.#limits.waitMs;
-    if (!isProven) {
+    const wasHealthy = this.#sinceMs < 0 || nowMs - this.#connectedAtMs >= this.#limits.waitMs;
+    if (!wasHealthy) {
       this.onRefused(nowMs);
       return;
     }

@@ -4,7 +4,7 @@ import { PushFrames } from './push-frames.ts';
 
 const FRAME = Buffer.from('>2\r\n$10\r\ninvalidate\r\n*2\r\n$1\r\na\r\n$2\r\nbc\r\n');
 
-test.each([1, 2, 5, 1000])('frames come whole, however they are cut: %i bytes at once', (size) => {
+test.each([1, 2, 5, 1000])('reassembles frames that arrive %i bytes at a time', (size) => {
   const frames: string[] = [];
   const pushes = new PushFrames(100, (frame) => frames.push(frame.toString()));
   const bytes = Buffer.concat([FRAME, FRAME, FRAME]);
@@ -17,7 +17,7 @@ test.each([1, 2, 5, 1000])('frames come whole, however they are cut: %i bytes at
   expect(pushes.isActive).toBe(false);
 });
 
-test('a frame whose rest will not come is forgotten', () => {
+test('discards a partial frame on reset', () => {
   const frames: string[] = [];
   const pushes = new PushFrames(100, (frame) => frames.push(frame.toString()));
   pushes.feed(FRAME, 0, 10);
@@ -27,7 +27,7 @@ test('a frame whose rest will not come is forgotten', () => {
   expect(frames).toEqual([String(FRAME)]);
 });
 
-test('a frame may not be larger than allowed', () => {
+test('rejects a frame above the size limit', () => {
   const pushes = new PushFrames(FRAME.length - 1, () => undefined);
   expect(pushes.feed(FRAME, 0, 10)).toBe(10);
   expect(pushes.feed(FRAME, 10, FRAME.length)).toBe(MALFORMED);

@@ -3,7 +3,7 @@ import { MALFORMED, ReplyStream } from '@undermoon/resp';
 
 export const PUSH_MARKER = 0x3e;
 
-/** Joins the pieces of frames that a server pushes between its replies. */
+/** Reassembles the push frames that a server sends between replies. */
 export class PushFrames {
   #stream = new ReplyStream();
   #parts: Buffer[] = [];
@@ -11,25 +11,28 @@ export class PushFrames {
   readonly #bytesMax: number;
   readonly #onFrame: (frame: Buffer) => void;
 
-  /** `onFrame` gets a copy of each whole frame. */
+  /** @param onFrame Receives a copy of each complete frame. */
   constructor(bytesMax: number, onFrame: (frame: Buffer) => void) {
     this.#bytesMax = bytesMax;
     this.#onFrame = onFrame;
   }
 
-  /** Whether a part of a frame is here and the rest is still to come. */
+  /** True while a frame is partially received. */
   get isActive(): boolean {
     return this.#stream.isActive;
   }
 
-  /** Drops the part of a frame whose rest will not come. */
+  /** Discards a partially received frame. */
   reset(): void {
     this.#stream = new ReplyStream();
     this.#parts = [];
     this.#bytes = 0;
   }
 
-  /** Reads bytes of one frame. Returns the offset behind them, or MALFORMED, also if the frame is too large. */
+  /**
+   * Consumes bytes of one frame. Returns the offset after them, or `MALFORMED` if the frame is invalid or too
+   * large.
+   */
   feed(buffer: Buffer, start: number, end: number): number {
     const next = this.#stream.feed(buffer, start, end);
     if (next === MALFORMED) return MALFORMED;

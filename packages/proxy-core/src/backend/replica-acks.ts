@@ -1,96 +1,96 @@
-// Writes that are acknowledged only when the replica has them. Replies of a master are held back until a question that was
-// asked after they had come is answered: does the replica have everything up to now? One question covers the replies of all
-// connections to that server, so its price is shared by all who write meanwhile:
+// Acknowledges writes only after the replica has them. A master's replies are buffered until a WAIT that was sent
+// after their arrival succeeds. One WAIT covers the replies of all connections to that server, so concurrent writers
+// share its cost:
 //
 //   connection 1   -- reply a --- reply b ------------------ reply d --
 //   connection 2   ------- reply c ------------------------------------
-//   question                          [ SWAPDB 0 0, WAIT ]    [ next …
+//   probe                              [ SWAPDB 0 0, WAIT ]    [ next …
 //   to clients                                           a b c
 //
-// SWAPDB 0 0 changes nothing, but has a place in the replication stream, which is what WAIT of this connection waits for.
+// SWAPDB 0 0 changes nothing, but it is replicated, which gives WAIT on this connection an offset to wait for.
 
 import type { Durability, NodeAddress } from '@undermoon/cluster-meta';
-import { IDLE_WRITE } from '@undermoon/migration';
+import { NOOP_WRITE } from '@undermoon/migration';
 import { encodeCommand } from '@undermoon/resp';
 import type { Logger } from '@undermoon/runtime';
 import type { DataLoop } from '../event-loop/data-loop.ts';
 import { REPLICA_ACKS_MISSED } from '../stats/loop-counters.ts';
 import type { TurnFlush } from '../event-loop/turn-flush.ts';
 import type { BackendConnection, ReplySink } from './backend-connection.ts';
-import type { AckSource, HeldReplies } from './held-replies.ts';
+import type { AckSource, UnackedReplies } from './unacked-replies.ts';
 import type { BackendLoss } from './lost-replies.ts';
 
-/** How often a silent replica is asked again. */
-const ASK_AGAIN_MS = 1000;
-/** How long the first question waits for a replica that is about to stop. */
+/** Interval between probes of an unresponsive replica. */
+const PROBE_INTERVAL_MS = 1000;
+/** Timeout of the first WAIT for a replica that is about to shut down. */
 const LEAVING_WAIT_MS = 100;
 const ROLE = encodeCommand(['ROLE']);
-/** The reply to it when a replica is connected. */
+/** Matches the reply to ROLE from a master with a connected replica. */
 const HAS_REPLICA = /master\r\n:\d+\r\n\*[1-9]/;
 
 export interface ReplicaAcksOptions {
   readonly address: NodeAddress;
   /**
-   * How long the reply to a write waits for the replica. This is longer than a lease, so that a proxy that was cut off confirms
-   * nothing.
+   * Maximum time for which the reply to a write waits for the replica. It exceeds the lease duration, so a
+   * partitioned proxy never acknowledges the write.
    */
   readonly ackTimeoutMs: number;
   readonly counters: Float64Array;
   readonly logger: Logger;
-  /** Opens a connection that carries only these questions. */
+  /** Opens a connection that is used only for WAIT. */
   connect(): BackendConnection;
 }
 
-/** Asks one master whether its replica has everything, for all connections of one event loop to it. */
+/** Sends WAIT to one master on behalf of all of an event loop's connections to it. */
 export class ReplicaAcks implements AckSource, TurnFlush, ReplySink {
   readonly owner = null;
-  readonly isOwnWork = true;
+  readonly isInternal = true;
   durability: Durability = 'async';
   readonly #loop: DataLoop;
   readonly #options: ReplicaAcksOptions;
-  readonly #question: Buffer;
+  readonly #waitRequest: Buffer;
   #connection: BackendConnection | null = null;
-  /** Replies that the next question will be about. */
-  #next: HeldReplies[] = [];
-  /** Replies that the present question is about. */
-  #asked: HeldReplies[] = [];
-  #isAsking = false;
-  #askedAtMs = 0;
-  #isPlanned = false;
-  /** Until this time writes do not wait, because no replica answers. */
-  #aloneUntilMs = 0;
-  #answer = '';
-  #owed = 0;
+  /** Replies that the next WAIT will cover. */
+  #next: UnackedReplies[] = [];
+  /** Replies that the in-flight WAIT covers. */
+  #covered: UnackedReplies[] = [];
+  #isInFlight = false;
+  #sentAtMs = 0;
+  #isScheduled = false;
+  /** When to probe an unresponsive replica again. While it is nonzero, writes do not wait. */
+  #degradedUntilMs = 0;
+  #replyText = '';
+  #pendingReplies = 0;
 
   constructor(loop: DataLoop, options: ReplicaAcksOptions) {
     this.#loop = loop;
     this.#options = options;
-    this.#question = questionOf(options.ackTimeoutMs);
+    this.#waitRequest = encodeWait(options.ackTimeoutMs);
   }
 
   get isOn(): boolean {
-    return this.durability !== 'async' && this.#aloneUntilMs === 0;
+    return this.durability !== 'async' && this.#degradedUntilMs === 0;
   }
 
   get #waitedMs(): number {
-    return this.#loop.nowMs - this.#askedAtMs;
+    return this.#loop.nowMs - this.#sentAtMs;
   }
 
-  cover(held: HeldReplies): void {
-    this.#next.push(held);
-    this.#plan();
+  cover(unacked: UnackedReplies): void {
+    this.#next.push(unacked);
+    this.#schedule();
   }
 
   flushTurn(): void {
-    this.#isPlanned = false;
-    if (!this.#isAsking) this.#ask();
-    else if (this.#owed === 0) this.#askBriefly();
+    this.#isScheduled = false;
+    if (!this.#isInFlight) this.#sendWait();
+    else if (this.#pendingReplies === 0) this.#sendShortWait();
   }
 
   tick(): void {
     this.#connection?.checkDeadline(this.#options.ackTimeoutMs);
-    const isDue = this.#aloneUntilMs > 0 && this.#loop.nowMs >= this.#aloneUntilMs;
-    if (isDue && !this.#isAsking) this.#ask();
+    const isDue = this.#degradedUntilMs > 0 && this.#loop.nowMs >= this.#degradedUntilMs;
+    if (isDue && !this.#isInFlight) this.#sendWait();
   }
 
   destroy(): void {
@@ -104,115 +104,121 @@ export class ReplicaAcks implements AckSource, TurnFlush, ReplySink {
     end: number,
     completed: number,
   ): void {
-    this.#answer += bytes.toString('latin1', start, end);
-    this.#owed -= completed;
-    if (this.#owed === 0) this.#onAnswer(this.#answer);
+    this.#replyText += bytes.toString('latin1', start, end);
+    this.#pendingReplies -= completed;
+    if (this.#pendingReplies === 0) this.#onReply(this.#replyText);
   }
 
   onReplyLoss(_source: BackendConnection, count: number, loss: BackendLoss): void {
-    this.#owed -= count;
-    if (this.#owed === 0) this.#onSilence(loss);
+    this.#pendingReplies -= count;
+    if (this.#pendingReplies === 0) this.#onMasterLost(loss);
   }
 
-  #plan(): void {
-    if (this.#isAsking || this.#isPlanned) return;
-    this.#isPlanned = true;
+  #schedule(): void {
+    if (this.#isInFlight || this.#isScheduled) return;
+    this.#isScheduled = true;
     this.#loop.flushAtTurnEnd(this);
   }
 
-  #ask(): void {
-    const spare = this.#asked;
-    this.#asked = this.#next;
+  #sendWait(): void {
+    const spare = this.#covered;
+    this.#covered = this.#next;
     this.#next = spare;
-    for (const held of this.#asked) held.seal();
-    this.#isAsking = true;
-    this.#askedAtMs = this.#loop.nowMs;
-    // Strict writes are better off late than refused, as the replica may be back in time.
+    for (const unacked of this.#covered) unacked.seal();
+    this.#isInFlight = true;
+    this.#sentAtMs = this.#loop.nowMs;
+    // In strict mode a delay is better than an error, since the replica may come back in time.
     const isLeaving = this.#loop.permit.isReplicaLeaving && this.durability === 'replicated';
-    if (isLeaving) this.#askBriefly();
-    else this.#send(this.#question, 2);
+    if (isLeaving) this.#sendShortWait();
+    else this.#send(this.#waitRequest, 2);
   }
 
   /**
-   * Cold path: only while a replica may stop. Asks also whether it is connected. Each time takes as long as all before, so that
-   * a replica that is always a little behind is found to have the writes, too.
+   * Cold path: only while the replica may be shutting down. Sends a short WAIT, plus ROLE to check that the replica
+   * is still connected. The timeout doubles with each attempt, so a replica with constant lag succeeds eventually.
    */
-  #askBriefly(): void {
+  #sendShortWait(): void {
     const waitMs = Math.max(LEAVING_WAIT_MS, Math.ceil(this.#waitedMs));
-    this.#send(Buffer.concat([questionOf(waitMs), ROLE]), 3);
+    this.#send(Buffer.concat([encodeWait(waitMs), ROLE]), 3);
   }
 
-  #send(question: Buffer, replies: number): void {
-    this.#answer = '';
-    this.#owed = replies;
+  #send(request: Buffer, replies: number): void {
+    this.#replyText = '';
+    this.#pendingReplies = replies;
     this.#connection ??= this.#options.connect();
-    if (this.#connection.request(this, replies, false, question, 0, question.length)) {
+    if (this.#connection.request(this, replies, false, request, 0, request.length)) {
       this.#connection.flushTurn();
-    } else this.#onSilence('unreachable');
+    } else this.#onMasterLost('unreachable');
   }
 
-  #onAnswer(answer: string): void {
-    const [mark = '', count = ''] = answer.split('\r\n');
+  #onReply(replyText: string): void {
+    const [mark = '', count = ''] = replyText.split('\r\n');
     if (count.startsWith(':') && count !== ':0' && mark.startsWith('+')) {
-      this.#hasReplica();
-      this.#conclude((held) => held.release());
+      this.#onReplicaAck();
+      this.#finish((unacked) => unacked.release());
     } else if (mark.startsWith('-READONLY')) {
-      // The server has become a replica, so it has refused the writes itself.
-      this.#conclude((held) => held.release());
-    } else if (mark.startsWith('+') && this.#isWorthWaiting(answer)) {
+      // The server has become a replica, so it has rejected the writes itself.
+      this.#finish((unacked) => unacked.release());
+    } else if (mark.startsWith('+') && this.#isWorthWaiting(replyText)) {
       this.#loop.flushAtTurnEnd(this);
     } else this.#onNoReplica(mark.startsWith('+') ? 'timeout' : mark);
   }
 
-  /** One that may stop is waited for as long as it is connected: it may not stop after all. */
-  #isWorthWaiting(answer: string): boolean {
-    return HAS_REPLICA.test(answer) && this.#waitedMs < this.#options.ackTimeoutMs;
+  /** Keeps waiting while the replica is connected, since it may not shut down after all. */
+  #isWorthWaiting(replyText: string): boolean {
+    return HAS_REPLICA.test(replyText) && this.#waitedMs < this.#options.ackTimeoutMs;
   }
 
-  #hasReplica(): void {
-    if (this.#aloneUntilMs === 0) return;
-    this.#aloneUntilMs = 0;
-    this.#options.logger.info({ node: this.#options.address }, 'writes wait for the replica again');
+  #onReplicaAck(): void {
+    if (this.#degradedUntilMs === 0) return;
+    this.#degradedUntilMs = 0;
+    this.#options.logger.info(
+      { node: this.#options.address },
+      'replica recovered; writes wait for its acknowledgement again',
+    );
   }
 
-  /** No replica answers, or the server does not know the question. */
+  /** Handles a WAIT that timed out or that the server rejected. */
   #onNoReplica(reason: string): void {
     if (this.durability === 'replicated_strict') {
-      this.#conclude((held) => held.giveUp('timeout'));
+      this.#finish((unacked) => unacked.abort('timeout'));
       return;
     }
     const { address: node, counters, logger } = this.#options;
-    if (this.#aloneUntilMs === 0) {
-      logger.warn({ node, reason }, 'writes are acknowledged without a replica: none answers');
+    if (this.#degradedUntilMs === 0) {
+      logger.warn(
+        { node, reason },
+        'replica not responding; acknowledging writes without replication',
+      );
     }
-    this.#aloneUntilMs = this.#loop.nowMs + ASK_AGAIN_MS;
+    this.#degradedUntilMs = this.#loop.nowMs + PROBE_INTERVAL_MS;
     counters[REPLICA_ACKS_MISSED] = (counters[REPLICA_ACKS_MISSED] ?? 0) + 1;
-    // Replies that came meanwhile would wait as long again, and hold up all that come behind them.
+    // Also release the replies that arrived in the meantime, which would otherwise wait for another full timeout.
     const later = this.#next;
     this.#next = [];
-    this.#conclude((held) => held.release());
-    for (const held of later) {
-      held.seal();
-      held.release();
+    this.#finish((unacked) => unacked.release());
+    for (const unacked of later) {
+      unacked.seal();
+      unacked.release();
     }
   }
 
-  /** The master itself does not answer, so nobody will ever know whether the replica has these writes. */
-  #onSilence(loss: BackendLoss): void {
+  /** Handles a lost reply from the master. Replication of the covered writes can no longer be confirmed. */
+  #onMasterLost(loss: BackendLoss): void {
     const { state } = this.#connection ?? { state: 'closed' };
     if (state === 'closed') this.#connection = null;
-    this.#conclude((held) => held.giveUp(loss === 'timeout' ? 'timeout' : 'lost'));
+    this.#finish((unacked) => unacked.abort(loss === 'timeout' ? 'timeout' : 'lost'));
   }
 
-  #conclude(end: (held: HeldReplies) => void): void {
-    const asked = this.#asked;
-    this.#isAsking = false;
-    for (const held of asked) end(held);
-    asked.length = 0;
-    if (this.#next.length > 0) this.#plan();
+  #finish(end: (unacked: UnackedReplies) => void): void {
+    const covered = this.#covered;
+    this.#isInFlight = false;
+    for (const unacked of covered) end(unacked);
+    covered.length = 0;
+    if (this.#next.length > 0) this.#schedule();
   }
 }
 
-function questionOf(waitMs: number): Buffer {
-  return Buffer.concat([IDLE_WRITE, encodeCommand(['WAIT', '1', `${waitMs}`])]);
+function encodeWait(waitMs: number): Buffer {
+  return Buffer.concat([NOOP_WRITE, encodeCommand(['WAIT', '1', `${waitMs}`])]);
 }

@@ -2,33 +2,33 @@ import { MALFORMED, ReplyStream, scanReply } from '@undermoon/resp';
 import { PUSH_MARKER, type PushFrames } from './push-frames.ts';
 import { RunQueue } from './run-queue.ts';
 
-/** Gets the bytes of its own replies, which are only valid during the call. */
-export interface ReplyTaker<Source> {
-  /** `bytes[start, end)` holds `completed` whole replies, possibly followed by a part of the next. */
+/** Receives reply bytes, which are valid only during the call. */
+export interface ReplyReceiver<Source> {
+  /** `bytes[start, end)` completes `completed` replies and may end with the beginning of the next. */
   onReplyBytes(source: Source, bytes: Buffer, start: number, end: number, completed: number): void;
 }
 
-/** Splits a server's reply stream among those who wait for it, without copying or keeping any of it. */
-export class ReplyDemux<Source, Taker extends ReplyTaker<Source>> {
-  readonly queue: RunQueue<Taker> = new RunQueue<Taker>();
-  /** Gets what the server pushes. Null: a push is a fault. */
+/** Distributes a server's reply stream to the waiting receivers without copying or retaining it. */
+export class ReplyDemux<Source, Receiver extends ReplyReceiver<Source>> {
+  readonly queue: RunQueue<Receiver> = new RunQueue<Receiver>();
+  /** Receives push frames. If `null`, a push is a protocol error. */
   pushes: PushFrames | null = null;
   readonly #stream = new ReplyStream();
 
-  /** Whether a part of a reply was delivered and the rest is still to come. */
+  /** True while a reply is partially delivered. */
   get isCut(): boolean {
     return this.#stream.isActive;
   }
 
-  /** An empty one with the same settings, for the next connection. */
-  next(): ReplyDemux<Source, Taker> {
-    const next = new ReplyDemux<Source, Taker>();
+  /** Creates an empty demultiplexer with the same settings, for the next connection. */
+  next(): ReplyDemux<Source, Receiver> {
+    const next = new ReplyDemux<Source, Receiver>();
     next.pushes = this.pushes;
     next.pushes?.reset();
     return next;
   }
 
-  /** Delivers `buffer[0, length)`. False when the server broke the protocol or sent what nobody asked for. */
+  /** Delivers `buffer[0, length)`. Returns `false` on a protocol error or an unsolicited reply. */
   deliver(source: Source, buffer: Buffer, length: number): boolean {
     const queue = this.queue;
     const stream = this.#stream;
@@ -43,12 +43,12 @@ export class ReplyDemux<Source, Taker extends ReplyTaker<Source>> {
         if (pos === MALFORMED) return false;
         continue;
       }
-      const taker = queue.headSink();
-      if (taker === null) return false;
+      const receiver = queue.headSink();
+      if (receiver === null) return false;
       const start = pos;
       let left = queue.headCount();
       let completed = 0;
-      let isSane = true;
+      let isValid = true;
       if (stream.isActive) {
         const next = stream.feed(buffer, pos, length);
         if (next === MALFORMED) return false;
@@ -60,13 +60,14 @@ export class ReplyDemux<Source, Taker extends ReplyTaker<Source>> {
       }
       while (left > 0 && pos < length) {
         if (buffer[pos] === PUSH_MARKER) {
-          // No client tracks keys on a shared connection, so a push would be counted as a reply.
-          isSane = pushes !== null;
+          // Shared connections never enable tracking, so a push is an error there. It must not be counted as a
+          // reply.
+          isValid = pushes !== null;
           break;
         }
         const next = scanReply(buffer, pos, length);
         if (next === MALFORMED) {
-          isSane = false;
+          isValid = false;
           break;
         }
         if (next < 0) {
@@ -79,9 +80,9 @@ export class ReplyDemux<Source, Taker extends ReplyTaker<Source>> {
         left--;
       }
       if (completed > 0) queue.take(completed);
-      // The replies before the fault are right. They may complete one that was delivered in part.
-      if (pos > start) taker.onReplyBytes(source, buffer, start, pos, completed);
-      if (!isSane) return false;
+      // The replies before a protocol error are valid, and may complete one that was partially delivered.
+      if (pos > start) receiver.onReplyBytes(source, buffer, start, pos, completed);
+      if (!isValid) return false;
     }
     return true;
   }

@@ -5,40 +5,40 @@ import type { BackendLoss } from './lost-replies.ts';
 const TEXT_BYTES_MAX = 4_194_304;
 
 /**
- * Sends a short command of the proxy over a connection. `take` gets the reply: see `ReplyText`. False: the command
- * cannot be sent, and `take` was told so before this returns.
+ * Sends a short command and passes the reply to `callback` as text. See `ReplyText`.
+ * @returns `false` if the command cannot be sent, in which case `callback` has already been called.
  */
-export function askOver(
+export function sendTextCommand(
   connection: BackendConnection,
-  words: readonly (string | Uint8Array)[],
-  take: TakeText = ignore,
-  isOwnWork = true,
+  args: readonly (string | Uint8Array)[],
+  callback: TextCallback = ignore,
+  isInternal = true,
 ): boolean {
-  const command = encodeCommand(words);
-  const sink = new ReplyText(take, isOwnWork);
+  const command = encodeCommand(args);
+  const sink = new ReplyText(callback, isInternal);
   const isSent = connection.request(sink, 1, false, command, 0, command.length);
-  if (!isSent) take(null, 'unreachable');
+  if (!isSent) callback(null, 'unreachable');
   return isSent;
 }
 
 function ignore(): void {}
 
-/** `loss`: why there is no reply. */
-export type TakeText = (text: string | null, loss?: BackendLoss) => void;
+/** Receives the reply, or `null` and the reason why it was lost. */
+export type TextCallback = (text: string | null, loss?: BackendLoss) => void;
 
-/** Reads one short reply to a command that the proxy sent for itself or in place of a client's command. */
+/** Reads one short reply to a command that the proxy sent for itself or on behalf of a client. */
 export class ReplyText implements ReplySink {
   readonly owner = null;
-  readonly isOwnWork: boolean;
-  readonly #onText: TakeText;
+  readonly isInternal: boolean;
+  readonly #onText: TextCallback;
   #text = '';
 
   /**
-   * `onText` gets the reply without its line end, cut at 4 MiB; null: the reply will not come. `isOwnWork`: no client
-   * gets a reply that is made from it.
+   * @param onText Receives the reply without its final CRLF, truncated to 4 MiB, or `null` if it was lost.
+   * @param isInternal True if no client's reply depends on this one.
    */
-  constructor(onText: TakeText, isOwnWork = true) {
-    this.isOwnWork = isOwnWork;
+  constructor(onText: TextCallback, isInternal = true) {
+    this.isInternal = isInternal;
     this.#onText = onText;
   }
 
@@ -49,8 +49,8 @@ export class ReplyText implements ReplySink {
     end: number,
     completed: number,
   ): void {
-    const room = TEXT_BYTES_MAX - this.#text.length;
-    this.#text += bytes.toString('latin1', start, Math.min(end, start + room));
+    const remaining = TEXT_BYTES_MAX - this.#text.length;
+    this.#text += bytes.toString('latin1', start, Math.min(end, start + remaining));
     if (completed === 0) return;
     this.#onText(this.#text.endsWith('\r\n') ? this.#text.slice(0, -2) : this.#text);
   }

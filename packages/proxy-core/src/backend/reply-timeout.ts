@@ -1,20 +1,20 @@
 /**
- * How long servers and other proxies may take to answer before they are asked over another connection whether they live.
- * One object for all connections of a loop: it can be changed at any time.
+ * Time without a reply after which a server or another proxy is probed on a separate connection. All connections of
+ * an event loop share this object, so that it can be changed at runtime.
  */
 export interface ReplyTimeout {
   ms: number;
 }
 
-/** A server that is busy with one command is silent on all connections, so it may take so many times the timeout. */
-const SERVER_PATIENCE = 5;
-/** Another proxy answers even while its servers are busy, but waits as patiently for them. */
-const PEER_PATIENCE = 100;
+/** A server running one slow command is unresponsive on all connections, so it gets this multiple of the timeout. */
+const SERVER_TIMEOUT_FACTOR = 5;
+/** Another proxy responds to probes while its servers are busy, but has to wait for them too. */
+const PEER_TIMEOUT_FACTOR = 100;
 
-/** For how long a server, or another proxy that still answers elsewhere, may be silent. */
-export function silenceMsOf(options: {
+/** Returns how long a connection may go without a reply before it is closed. */
+export function getHardTimeoutMs(options: {
   readonly replyTimeout: ReplyTimeout;
   readonly isPeer: boolean;
 }): number {
-  return options.replyTimeout.ms * (options.isPeer ? PEER_PATIENCE : SERVER_PATIENCE);
+  return options.replyTimeout.ms * (options.isPeer ? PEER_TIMEOUT_FACTOR : SERVER_TIMEOUT_FACTOR);
 }

@@ -2,75 +2,69 @@ import { Buffer } from 'node:buffer';
 import { COMMAND_FLAG, hasFlag, resolveCommand } from '@undermoon/commands';
 import { PASS_THROUGH_LIMITS, RequestScanner } from '@undermoon/resp';
 
-export interface LosingSink {
-  /** Whose commands these are, because they have to stay in order. Null: only those of this sink. */
+export interface OrderedSink {
+  /** The sender whose command order must be preserved. If `null`, order matters only within this sink. */
   readonly owner: object | null;
-  /**
-   * How many commands form one unit, such as a transaction, which is sent again as a whole or not at all. Left out:
-   * each command for itself.
-   */
+  /** Number of commands that are resent together or not at all, as in a transaction. Defaults to 1. */
   readonly unitSize?: number;
 }
 
-/** Whole commands that were sent, or are to be sent, in one piece. */
-export interface CommandPiece {
+/** Complete commands that are written to the socket together. */
+export interface CommandBatch {
   readonly bytes: Buffer;
-  /** How many of the bytes may have reached the server. */
+  /** Number of bytes that may have reached the server. */
   readonly sentBytes: number;
-  /** When a reply to them was first lost; -1: never. */
+  /** When a reply to these commands was first lost, or -1 if none was. */
   readonly lostAtMs: number;
-  /** Whether they had reached the server before, over an earlier connection. */
+  /** True if the commands may have reached the server on an earlier connection. */
   readonly wasSent: boolean;
 }
 
-/** What is known of the commands of a broken connection. */
-export interface Remains {
-  readonly pieces: readonly CommandPiece[];
+/** The commands retained from a broken connection. */
+export interface RetainedCommands {
+  readonly batches: readonly CommandBatch[];
   /**
-   * How many commands of the first pieces are answered. A negative number: so many commands before them are not
-   * answered, and their bytes are not known.
+   * Number of leading commands that already have their replies. If negative, that many earlier commands are still
+   * in flight but were not retained.
    */
-  readonly answeredCount: number;
+  readonly repliedCount: number;
 }
 
-export interface OwedRun<Sink> {
+export interface PendingRun<Sink> {
   readonly sink: Sink;
   readonly count: number;
 }
 
 export interface ResendRules {
   readonly nowMs: number;
-  /** How long commands wait for a lost server; 0: nothing is sent again. */
+  /** How long commands wait for an unreachable server. 0 disables resending. */
   readonly waitMs: number;
-  /** Whether commands that only read are sent again even if they may have been executed. */
+  /** Allows resending read-only commands that may already have been executed. */
   readonly canRepeatReads: boolean;
-  /** Whether the client already has a part of the first reply. */
+  /** True if the client has already received part of the first reply. */
   readonly isCut: boolean;
 }
 
-/** Commands that are sent again together: a single one, or a transaction with its MULTI and EXEC. */
+/** Commands that are resent together: a single command, or a transaction from MULTI to EXEC. */
 export interface LostUnit<Sink> {
   readonly sink: Sink;
   readonly bytes: Buffer;
   readonly count: number;
-  /** How many of them were sent at a time. The replies to different parts must not be delivered together. */
+  /** The command counts of the original requests. Replies to different requests must be delivered separately. */
   readonly parts: readonly number[];
   readonly lostAtMs: number;
   readonly wasSent: boolean;
 }
 
-/** Commands whose replies will not come. They were never executed, or they may have been. */
+/** Consecutive commands of one sink that will get no reply. */
 export interface FailedRun<Sink> {
   readonly sink: Sink;
   readonly count: number;
-  readonly isNever: boolean;
+  readonly wasNeverSent: boolean;
 }
 
-/**
- * Both lists are in the order of the commands. The failed commands of each owner come before those that are sent
- * again.
- */
-export interface SortedOut<Sink> {
+/** Both lists are in command order. Each owner's failed commands precede its resent ones. */
+export interface ResendPlan<Sink> {
   readonly failed: readonly FailedRun<Sink>[];
   readonly again: readonly LostUnit<Sink>[];
 }
@@ -78,49 +72,48 @@ export interface SortedOut<Sink> {
 interface Frame {
   readonly start: number;
   readonly end: number;
-  readonly piece: CommandPiece;
+  readonly batch: CommandBatch;
   readonly isReadOnly: boolean;
 }
 
-type Fate = 'again' | 'never' | 'maybe';
+type Outcome = 'again' | 'never' | 'maybe';
 
 interface Unit<Sink> {
   readonly sink: Sink;
   readonly count: number;
   readonly parts: readonly number[];
   readonly frames: readonly Frame[];
-  readonly fate: Fate;
+  readonly outcome: Outcome;
 }
 
 /**
- * Decides what happens to each command of a broken connection. A command may have been executed if its last byte was
- * given to the kernel. If not, it is sent again. If so, it is sent again only if it reads. The commands of one owner
- * keep their order: if one of them may have written and is not sent again, a read before it is not sent again either,
- * because it could see that write.
+ * Decides which commands of a broken connection to resend. A command may have been executed once its last byte
+ * reached the kernel; from then on it is resent only if it is read-only. Each owner's order is preserved: commands
+ * that precede a failed one also fail, because a resent read could observe a later write.
  */
-export function sortOut<Sink extends LosingSink>(
-  runs: readonly OwedRun<Sink>[],
-  remains: Remains,
+export function planResend<Sink extends OrderedSink>(
+  runs: readonly PendingRun<Sink>[],
+  remains: RetainedCommands,
   rules: ResendRules,
-): SortedOut<Sink> {
-  const units = unitsOf(runs, remains, rules);
+): ResendPlan<Sink> {
+  const units = readUnits(runs, remains, rules);
   const lastFailed = new Map<object, number>();
-  units.forEach(({ sink, fate }, index) => {
+  units.forEach(({ sink, outcome: fate }, index) => {
     if (fate !== 'again') lastFailed.set(sink.owner ?? sink, index);
   });
   const failed: FailedRun<Sink>[] = [];
   const again: LostUnit<Sink>[] = [];
   units.forEach((unit, index) => {
     const isAfter = index > (lastFailed.get(unit.sink.owner ?? unit.sink) ?? -1);
-    if (isAfter) again.push(lostUnit(unit, rules.nowMs));
+    if (isAfter) again.push(toLostUnit(unit, rules.nowMs));
     else addFailed(failed, unit);
   });
   return { failed, again };
 }
 
-function unitsOf<Sink extends LosingSink>(
-  runs: readonly OwedRun<Sink>[],
-  remains: Remains,
+function readUnits<Sink extends OrderedSink>(
+  runs: readonly PendingRun<Sink>[],
+  remains: RetainedCommands,
   rules: ResendRules,
 ): Unit<Sink>[] {
   const reader = new FrameReader(remains);
@@ -130,19 +123,19 @@ function unitsOf<Sink extends LosingSink>(
     if (run === undefined) break;
     const { sink } = run;
     if (sink.unitSize === undefined) {
-      for (let left = run.count; left > 0; left--) units.push(unitOf(sink, [1], reader, rules));
+      for (let left = run.count; left > 0; left--) units.push(readUnit(sink, [1], reader, rules));
     } else {
       const parts = [run.count];
       for (; runs[i + 1]?.sink === sink; i++) parts.push(runs[i + 1]?.count ?? 0);
-      units.push(unitOf(sink, parts, reader, rules));
+      units.push(readUnit(sink, parts, reader, rules));
     }
   }
   const [first] = units;
-  if (rules.isCut && first !== undefined) units[0] = { ...first, fate: 'maybe' };
+  if (rules.isCut && first !== undefined) units[0] = { ...first, outcome: 'maybe' };
   return units;
 }
 
-function unitOf<Sink extends LosingSink>(
+function readUnit<Sink extends OrderedSink>(
   sink: Sink,
   parts: readonly number[],
   reader: FrameReader,
@@ -150,54 +143,67 @@ function unitOf<Sink extends LosingSink>(
 ): Unit<Sink> {
   const count = parts.reduce((sum, part) => sum + part, 0);
   const frames = reader.take(count);
-  const isWhole = frames.length === count && count === (sink.unitSize ?? 1);
-  return { sink, count, parts, frames, fate: fateOf(frames.at(-1), isWhole, rules) };
+  const isComplete = frames.length === count && count === (sink.unitSize ?? 1);
+  return { sink, count, parts, frames, outcome: decideOutcome(frames.at(-1), isComplete, rules) };
 }
 
-/** `last`: the last command of a unit. */
-function fateOf(last: Frame | undefined, isWhole: boolean, rules: ResendRules): Fate {
+/** Decides whether to resend a unit, given its last command. */
+function decideOutcome(last: Frame | undefined, isComplete: boolean, rules: ResendRules): Outcome {
   if (last === undefined) return 'maybe';
-  const { piece, end, isReadOnly } = last;
-  const isSent = end <= piece.sentBytes;
-  if (!isSent && !piece.wasSent) return isWhole && rules.waitMs > 0 ? 'again' : 'never';
-  const isInTime = piece.lostAtMs < 0 || rules.nowMs - piece.lostAtMs < rules.waitMs;
+  const { batch, end, isReadOnly } = last;
+  const isSent = end <= batch.sentBytes;
+  if (!isSent && !batch.wasSent) return isComplete && rules.waitMs > 0 ? 'again' : 'never';
+  const isInTime = batch.lostAtMs < 0 || rules.nowMs - batch.lostAtMs < rules.waitMs;
   const isRepeated = isReadOnly && (rules.canRepeatReads || !isSent) && isInTime;
   return isRepeated && rules.waitMs > 0 ? 'again' : 'maybe';
 }
 
-function lostUnit<Sink>({ sink, frames, count, parts }: Unit<Sink>, nowMs: number): LostUnit<Sink> {
+function toLostUnit<Sink>(
+  { sink, frames, count, parts }: Unit<Sink>,
+  nowMs: number,
+): LostUnit<Sink> {
   const bytes = Buffer.concat(
-    frames.map(({ piece, start, end }) => piece.bytes.subarray(start, end)),
+    frames.map(({ batch, start, end }) => batch.bytes.subarray(start, end)),
   );
   const last = frames.at(-1);
-  const wasSent = last !== undefined && (last.piece.wasSent || last.end <= last.piece.sentBytes);
-  const known = last?.piece.lostAtMs ?? -1;
-  return { sink, bytes, count, parts, wasSent, lostAtMs: wasSent && known < 0 ? nowMs : known };
+  const wasSent = last !== undefined && (last.batch.wasSent || last.end <= last.batch.sentBytes);
+  const lostAtMs = last?.batch.lostAtMs ?? -1;
+  return {
+    sink,
+    bytes,
+    count,
+    parts,
+    wasSent,
+    lostAtMs: wasSent && lostAtMs < 0 ? nowMs : lostAtMs,
+  };
 }
 
-function addFailed<Sink>(failed: FailedRun<Sink>[], { sink, count, fate }: Unit<Sink>): void {
+function addFailed<Sink>(
+  failed: FailedRun<Sink>[],
+  { sink, count, outcome: fate }: Unit<Sink>,
+): void {
   const isNever = fate === 'never';
   const last = failed.at(-1);
-  if (last?.sink === sink && last.isNever === isNever) {
-    failed[failed.length - 1] = { sink, count: last.count + count, isNever };
-  } else failed.push({ sink, count, isNever });
+  if (last?.sink === sink && last.wasNeverSent === isNever) {
+    failed[failed.length - 1] = { sink, count: last.count + count, wasNeverSent: isNever };
+  } else failed.push({ sink, count, wasNeverSent: isNever });
 }
 
-/** Splits pieces into their commands. */
+/** Splits batches into individual commands. */
 class FrameReader {
   readonly #scanner = new RequestScanner(PASS_THROUGH_LIMITS);
-  readonly #pieces: readonly CommandPiece[];
+  readonly #batches: readonly CommandBatch[];
   #index = 0;
   #pos = 0;
   #unknownCount: number;
 
-  constructor({ pieces, answeredCount }: Remains) {
-    this.#pieces = pieces;
-    this.#unknownCount = Math.max(0, -answeredCount);
-    for (let i = 0; i < answeredCount; i++) this.#next();
+  constructor({ batches, repliedCount }: RetainedCommands) {
+    this.#batches = batches;
+    this.#unknownCount = Math.max(0, -repliedCount);
+    for (let i = 0; i < repliedCount; i++) this.#next();
   }
 
-  /** Returns the next `count` commands. If some are not known, these are the last ones. */
+  /** Consumes the next `count` commands and returns those that were retained, which are always the last ones. */
   take(count: number): Frame[] {
     const frames: Frame[] = [];
     for (let i = 0; i < count; i++) {
@@ -212,18 +218,18 @@ class FrameReader {
   }
 
   #next(): Frame | null {
-    const piece = this.#pieces[this.#index];
-    if (piece === undefined) return null;
-    const { bytes } = piece;
+    const batch = this.#batches[this.#index];
+    if (batch === undefined) return null;
+    const { bytes } = batch;
     const start = this.#pos;
     const end = this.#scanner.scan(bytes, start, bytes.length);
-    if (end < 0) throw new Error('a command that was sent is none');
+    if (end < 0) throw new Error('retained command is incomplete or malformed');
     const id = resolveCommand(bytes, this.#scanner);
     this.#pos = end;
     if (end === bytes.length) {
       this.#index++;
       this.#pos = 0;
     }
-    return { start, end, piece, isReadOnly: id >= 0 && hasFlag(id, COMMAND_FLAG.READONLY) };
+    return { start, end, batch, isReadOnly: id >= 0 && hasFlag(id, COMMAND_FLAG.READONLY) };
   }
 }

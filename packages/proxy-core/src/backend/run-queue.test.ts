@@ -2,7 +2,7 @@ import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { RunQueue } from './run-queue.ts';
 
-test('consecutive runs of one sink merge, others keep their order', () => {
+test('merges consecutive runs of one sink and keeps the others in order', () => {
   const queue = new RunQueue<string>();
   queue.push('a', 3, true);
   queue.push('a', 2, true);
@@ -20,7 +20,7 @@ test('consecutive runs of one sink merge, others keep their order', () => {
   expect([queue.headSink(), queue.headCount(), queue.total]).toEqual([null, 0, 0]);
 });
 
-test('a run that must not merge is delivered on its own', () => {
+test('keeps a run separate when merging is not allowed', () => {
   const queue = new RunQueue<string>();
   queue.push('a', 2, true);
   queue.push('a', 3, false);
@@ -29,7 +29,7 @@ test('a run that must not merge is delivered on its own', () => {
   expect([queue.headSink(), queue.headCount()]).toEqual(['a', 3]);
 });
 
-test('behaves as a plain list of owed replies, across growth and wrap-around', () => {
+test('behaves like a list of pending replies across growth and wrap-around', () => {
   const operation = fc.oneof(
     fc.record({
       push: fc.constantFrom('a', 'b', 'c', 'd'),

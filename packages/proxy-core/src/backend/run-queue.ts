@@ -1,8 +1,8 @@
 const INITIAL_CAPACITY = 64;
 
 /**
- * The replies that one backend connection still owes, as runs: "the next n replies belong to this sink".
- * A ring that doubles when full; consecutive runs of one sink may merge, so that a pipeline of any length is
+ * The pending replies of one backend connection, run-length encoded: "the next n replies belong to this sink".
+ * The ring buffer doubles when full. Consecutive runs of one sink may merge, so a pipeline of any length is
  * one entry. Nothing is allocated per command.
  *
  *      head                   head + runs
@@ -10,7 +10,7 @@ const INITIAL_CAPACITY = 64;
  *   [ A:3 | B:1 | A:16 | C:2 |   .   |   .   ]
  */
 export class RunQueue<Sink> {
-  /** How many replies are owed in all. */
+  /** Total number of pending replies. */
   total = 0;
   #sinks: (Sink | null)[] = emptyRing<Sink>(INITIAL_CAPACITY);
   #counts = new Int32Array(INITIAL_CAPACITY);
@@ -19,8 +19,8 @@ export class RunQueue<Sink> {
   #runs = 0;
 
   /**
-   * Adds `count` replies for `sink`. They are joined with the last run if that has the same sink. Without `canMerge`
-   * they are not, so that the sink sees where each batch of replies ends.
+   * Appends `count` replies for `sink`. With `canMerge`, they extend the last run if it has the same sink. Without
+   * it, the sink sees where each batch of replies ends.
    */
   push(sink: Sink, count: number, canMerge: boolean): void {
     this.total += count;
@@ -38,7 +38,7 @@ export class RunQueue<Sink> {
     this.#runs++;
   }
 
-  /** The sink of the next reply; null: none is owed. */
+  /** Returns the sink of the next reply, or `null` if none is pending. */
   headSink(): Sink | null {
     return this.#runs === 0 ? null : this.#sinks[this.#head]!;
   }
@@ -47,7 +47,7 @@ export class RunQueue<Sink> {
     return this.#runs === 0 ? 0 : this.#counts[this.#head]!;
   }
 
-  /** Removes `count` replies from the first run, which has at least as many. */
+  /** Removes `count` replies from the first run, which must have at least that many. */
   take(count: number): void {
     const index = this.#head;
     this.total -= count;
@@ -58,7 +58,7 @@ export class RunQueue<Sink> {
     this.#runs--;
   }
 
-  // Cold path: once for a connection that broke.
+  // Cold path: once per lost connection.
   /** Removes and returns all runs, oldest first. */
   takeAll(): { sink: Sink; count: number }[] {
     const runs: { sink: Sink; count: number }[] = [];

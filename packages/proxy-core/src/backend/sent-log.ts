@@ -1,24 +1,24 @@
-import type { CommandPiece, Remains } from './resend-rules.ts';
+import type { CommandBatch, RetainedCommands } from './resend-rules.ts';
 import type { Arena, Slab } from '../sockets/slab.ts';
 
 const INITIAL_CAPACITY = 16;
-/** With more pieces than this, small ones are joined: each slab takes 64 KiB even if it holds little. */
-const LOOSE_PIECES_MAX = 4;
+/** Beyond this many batches, small ones are coalesced, since each slab occupies 64 KiB however little it contains. */
+const COALESCE_THRESHOLD = 4;
 
 /**
- * Commands that were sent over one connection and have no reply yet, oldest first, up to a number of bytes. Slabs
- * stay here until then instead of going back to the arena, so commands are usually not copied.
+ * Retains the in-flight commands of one connection, oldest first, up to a byte limit. Slabs return to the arena
+ * only after their replies have arrived, so commands usually need not be copied.
  *
  * ```text
  *     head
  *      v
- *   [ slab ·· #17 | slab ·· #33 | copy ·· #34 ]     commands are numbered; each piece knows its last one
+ *   [ slab ·· #17 | slab ·· #33 | copy ·· #34 ]     each batch stores the number of its last command
  * ```
  */
 export class SentLog {
   readonly #arena: Arena;
   readonly #bytesMax: number;
-  /** The length is always a power of two. */
+  /** The capacity is always a power of two. */
   #slabs: (Slab | null)[] = Array.from({ length: INITIAL_CAPACITY }, () => null);
   #copies: (Buffer | null)[] = Array.from({ length: INITIAL_CAPACITY }, () => null);
   #ends = new Float64Array(INITIAL_CAPACITY);
@@ -27,7 +27,7 @@ export class SentLog {
   #head = 0;
   #count = 0;
   #bytes = 0;
-  /** The number of the command before the oldest piece. */
+  /** Sequence number of the command preceding the oldest batch. */
   #start = 0;
 
   constructor(arena: Arena, bytesMax: number) {
@@ -35,59 +35,56 @@ export class SentLog {
     this.#bytesMax = bytesMax;
   }
 
-  /** Keeps a slab after the kernel has taken all of it. `end`: the number of its last command. */
+  /** Retains a slab that has been written completely. `end` is the sequence number of its last command. */
   keepSlab(slab: Slab, end: number, lostAtMs: number): void {
     if (this.#bytesMax === 0) {
-      this.#arena.give(slab);
+      this.#arena.release(slab);
       if (this.#count > 0) this.#trim(0);
       this.#start = end;
       return;
     }
     const last = (this.#head + this.#count - 1) & this.#mask;
-    const before = this.#count < LOOSE_PIECES_MAX ? null : this.#slabs[last]!;
+    const before = this.#count < COALESCE_THRESHOLD ? null : this.#slabs[last]!;
     this.#bytes += slab.length;
     if (before !== null && this.#lostAt[last] === lostAtMs && before.appendSlab(slab)) {
       this.#ends[last] = end;
-      this.#arena.give(slab);
+      this.#arena.release(slab);
     } else this.#push(slab, null, end, lostAtMs);
     if (this.#bytes > this.#bytesMax) this.#trim(0);
   }
 
-  /**
-   * Keeps bytes that nobody else changes. `queuedBytes`: how much of everything that was sent still waits for the
-   * kernel.
-   */
+  /** Retains bytes that the caller will not modify. `queuedBytes` is the size of the socket's write queue. */
   keepCopy(bytes: Buffer, end: number, lostAtMs: number, queuedBytes: number): void {
     this.#bytes += bytes.length;
     this.#push(null, bytes, end, lostAtMs);
     if (this.#bytes > this.#bytesMax) this.#trim(queuedBytes);
   }
 
-  /** Forgets the commands up to this number, because they are answered. */
-  forget(answered: number): void {
-    while (this.#count > 0 && this.#ends[this.#head]! <= answered) this.#drop();
+  /** Releases the commands up to sequence number `replied`. */
+  forget(replied: number): void {
+    while (this.#count > 0 && this.#ends[this.#head]! <= replied) this.#drop();
   }
 
-  // Cold path: once for a connection that broke.
+  // Cold path: once per lost connection.
   /**
-   * What is left after `answered` commands; the last `unsentBytes` bytes never reached the kernel. Valid until
-   * `clear`.
+   * Returns the retained commands, of which the last `unsentBytes` bytes never reached the kernel. The result is
+   * valid until `clear`.
    */
-  remains(answered: number, unsentBytes: number): Remains {
-    const pieces: CommandPiece[] = [];
+  remains(replied: number, unsentBytes: number): RetainedCommands {
+    const batches: CommandBatch[] = [];
     let sentBytes = this.#bytes - unsentBytes;
     for (let i = 0; i < this.#count; i++) {
       const index = (this.#head + i) & this.#mask;
       const bytes = this.#copies[index] ?? this.#slabs[index]!.view();
       const lostAtMs = this.#lostAt[index]!;
       const sent = Math.max(0, Math.min(bytes.length, sentBytes));
-      pieces.push({ bytes, sentBytes: sent, lostAtMs, wasSent: lostAtMs >= 0 });
+      batches.push({ bytes, sentBytes: sent, lostAtMs, wasSent: lostAtMs >= 0 });
       sentBytes -= bytes.length;
     }
-    return { pieces, answeredCount: answered - this.#start };
+    return { batches, repliedCount: replied - this.#start };
   }
 
-  /** Forgets everything, and numbers commands from 0 again. */
+  /** Releases everything and restarts the sequence numbers at 0. */
   clear(): void {
     while (this.#count > 0) this.#drop();
     this.#start = 0;
@@ -103,10 +100,10 @@ export class SentLog {
     this.#count++;
   }
 
-  /** Drops the oldest pieces, but none that the kernel may not have taken: those can always be sent again. */
+  /** Drops the oldest batches, except those still in the write queue: unsent commands can always be resent. */
   #trim(queuedBytes: number): void {
     while (this.#count > 0 && this.#bytes > this.#bytesMax) {
-      if (this.#bytes - this.#sizeOf(this.#head) < queuedBytes) return;
+      if (this.#bytes - this.#getSize(this.#head) < queuedBytes) return;
       this.#drop();
     }
   }
@@ -114,16 +111,16 @@ export class SentLog {
   #drop(): void {
     const head = this.#head;
     const slab = this.#slabs[head]!;
-    this.#bytes -= this.#sizeOf(head);
+    this.#bytes -= this.#getSize(head);
     this.#start = this.#ends[head]!;
-    if (slab !== null) this.#arena.give(slab);
+    if (slab !== null) this.#arena.release(slab);
     this.#slabs[head] = null;
     this.#copies[head] = null;
     this.#head = (head + 1) & this.#mask;
     this.#count--;
   }
 
-  #sizeOf(index: number): number {
+  #getSize(index: number): number {
     const slab = this.#slabs[index]!;
     return slab === null ? this.#copies[index]!.length : slab.length;
   }

@@ -1,21 +1,21 @@
-import type { DedicatedPool, Reservation } from './dedicated-pool.ts';
-import { askOver, type TakeText } from './reply-text.ts';
+import type { DedicatedPool, DedicatedConnection } from './dedicated-pool.ts';
+import { sendTextCommand, type TextCallback } from './reply-text.ts';
 
 /**
- * Sends CLIENT UNBLOCK for a reserved connection, once its id is known. Commands that were sent over the connection
- * before have reached the server by then. `take` gets the answer; 'unreachable': the server could not be asked.
+ * Sends CLIENT UNBLOCK for a dedicated connection once its client ID is known. `callback` receives the reply, or
+ * the loss 'unreachable' if the command could not be sent.
  */
 export function unblockClient(
   pool: DedicatedPool,
-  reservation: Reservation,
+  dedicated: DedicatedConnection,
   reason: 'TIMEOUT' | 'ERROR',
-  take: TakeText,
+  callback: TextCallback,
 ): void {
-  reservation.whenNumbered((serverId) => {
-    if (serverId === 0 || reservation.isLost) take(null, 'unreachable');
+  dedicated.onceClientId((serverId) => {
+    if (serverId === 0 || dedicated.isLost) callback(null, 'unreachable');
     else {
-      const words = ['CLIENT', 'UNBLOCK', String(serverId), reason];
-      askOver(pool.control(reservation.address), words, take);
+      const args = ['CLIENT', 'UNBLOCK', String(serverId), reason];
+      sendTextCommand(pool.control(dedicated.address), args, callback);
     }
   });
 }

@@ -1,65 +1,65 @@
-import type { CommandPiece, Remains } from './resend-rules.ts';
+import type { CommandBatch, RetainedCommands } from './resend-rules.ts';
 
-/** Commands that wait for a connection. */
-export interface WaitingPiece {
+/** A batch of commands waiting for a connection. */
+export interface WaitingBatch {
   readonly bytes: Buffer;
   readonly count: number;
-  /** When a reply to them was first lost; -1: never. */
+  /** When a reply to these commands was first lost, or -1 if none was. */
   readonly lostAtMs: number;
-  /** Whether they may have been executed already, over an earlier connection. */
+  /** True if the commands may already have been executed on an earlier connection. */
   readonly wasSent: boolean;
   readonly deadlineMs: number;
 }
 
-/** The commands for a server that has no connection now, in their order. */
+/** The offline queue: commands for a server that is currently disconnected, in order. */
 export class WaitingCommands {
   bytes = 0;
-  #pieces: WaitingPiece[] = [];
+  #batches: WaitingBatch[] = [];
   #first = 0;
 
   get isEmpty(): boolean {
-    return this.#first === this.#pieces.length;
+    return this.#first === this.#batches.length;
   }
 
-  /** Adds commands that wait for the first time; the bytes are copied. */
+  /** Copies and enqueues commands that have never been sent. */
   add(bytes: Buffer, count: number, deadlineMs: number): void {
     this.push({ bytes: Buffer.from(bytes), count, lostAtMs: -1, wasSent: false }, deadlineMs);
   }
 
-  push(commands: Omit<WaitingPiece, 'deadlineMs'>, deadlineMs: number): void {
+  push(commands: Omit<WaitingBatch, 'deadlineMs'>, deadlineMs: number): void {
     const { bytes, count, lostAtMs, wasSent } = commands;
-    this.#pieces.push({ bytes, count, lostAtMs, wasSent, deadlineMs });
+    this.#batches.push({ bytes, count, lostAtMs, wasSent, deadlineMs });
     this.bytes += bytes.length;
   }
 
-  /** Whether the oldest pieces have waited long enough. */
+  /** Checks whether the oldest batch has passed its deadline. */
   isLate(nowMs: number): boolean {
-    const oldest = this.#pieces[this.#first];
+    const oldest = this.#batches[this.#first];
     return oldest !== undefined && oldest.deadlineMs <= nowMs;
   }
 
-  takeLate(nowMs: number): readonly WaitingPiece[] {
+  takeLate(nowMs: number): readonly WaitingBatch[] {
     const start = this.#first;
     while (this.isLate(nowMs)) this.#first++;
-    const late = this.#pieces.slice(start, this.#first);
+    const late = this.#batches.slice(start, this.#first);
     for (const { bytes } of late) this.bytes -= bytes.length;
     if (this.isEmpty) this.takeAll();
     return late;
   }
 
-  /** Takes all pieces, in the form of what a broken connection leaves. */
-  remains(): Remains {
-    const pieces = this.takeAll().map(({ bytes, lostAtMs, wasSent }): CommandPiece => {
+  /** Removes all batches and returns them in the form that `planResend` expects. */
+  remains(): RetainedCommands {
+    const batches = this.takeAll().map(({ bytes, lostAtMs, wasSent }): CommandBatch => {
       return { bytes, sentBytes: 0, lostAtMs, wasSent };
     });
-    return { pieces, answeredCount: 0 };
+    return { batches, repliedCount: 0 };
   }
 
-  takeAll(): readonly WaitingPiece[] {
-    const pieces = this.#pieces.slice(this.#first);
-    this.#pieces = [];
+  takeAll(): readonly WaitingBatch[] {
+    const batches = this.#batches.slice(this.#first);
+    this.#batches = [];
     this.#first = 0;
     this.bytes = 0;
-    return pieces;
+    return batches;
   }
 }

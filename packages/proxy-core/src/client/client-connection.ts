@@ -14,43 +14,43 @@ import type { ClientHandover } from '../request/client-handover.ts';
 import type { Blocking, Client, ProxyContext, Watching } from '../request/proxy-context.ts';
 import type { TransportHandler } from '../sockets/transport.ts';
 
-/** The number of words that Redis allows in a command before the password: no command with a password has more. */
-const STRANGER_WORDS_MAX = 10;
-/** A client with more unexecuted input than this is not moved to another event loop. */
-const LEAVING_INPUT_MAX = 65_536;
+/** Redis' limit on the number of arguments before authentication. */
+const MAX_UNAUTHENTICATED_ARGS = 10;
+/** A client with more unprocessed input than this is not moved to another event loop. */
+const MAX_HANDOVER_INPUT_BYTES = 65_536;
 
 /**
- * One client: its bytes come in, its replies go out in the order of its requests, and either side may slow the other
- * down. The dispatcher parses and routes, the base class knows which replies are owed, and this file reads the input
- * and ends the connection.
+ * A client connection. Replies are sent in request order, with backpressure in both directions. This class reads
+ * input and manages the connection's lifecycle; the dispatcher parses and routes commands, and the base class
+ * tracks pending replies.
  */
 export class ClientConnection extends ClientReplies implements Client, TransportHandler {
-  readonly whole: Client = this;
-  place = -1;
+  readonly underlying: Client = this;
+  listIndex = -1;
   activeMs: number;
   blocked: Blocking | null = null;
   watching: Watching | null = null;
-  isHeld = false;
+  isPaused = false;
   #queryBuffer: QueryBuffer | null = null;
-  /** The length of the input that is being executed, without having been kept before. */
+  /** Size of the input being executed directly from the shared read buffer. */
   #chunkBytes = 0;
-  /** What to do when no reply is owed any more. Input waits until then. */
-  #afterQuiet: (() => void) | null = null;
-  /** Whether the next command waits for `unpark`. */
+  /** Runs once no replies are pending. Input is not processed until then. */
+  #afterReplies: (() => void) | null = null;
+  /** True while the next command waits for `unpark`. */
   #isParked = false;
   #afterPark: (() => void) | null = null;
   #endsWhenUnparked = false;
-  /** Whether an event loop was chosen for it because it pipelines. That happens once. */
+  /** Set once the balancer has been told that this client pipelines. */
   #hasPipelined = false;
   #isEnding = false;
-  /** The client is not read while more output than this waits for the network. */
+  /** Reading pauses while the socket's write queue exceeds this size. */
   #pauseBytes: number;
   #unsentBefore = -1;
 
   constructor(context: ProxyContext, session: Session) {
     super(context, session);
     this.#pauseBytes = context.options.outputPauseBytes;
-    this.activeMs = context.loop.watchedMs;
+    this.activeMs = context.loop.runningMs;
   }
 
   get isAccepting(): boolean {
@@ -58,7 +58,7 @@ export class ClientConnection extends ClientReplies implements Client, Transport
   }
 
   get #isStalled(): boolean {
-    return this.#isParked || this.#afterQuiet !== null;
+    return this.#isParked || this.#afterReplies !== null;
   }
 
   park(): void {
@@ -82,10 +82,11 @@ export class ClientConnection extends ClientReplies implements Client, Transport
 
   leave(): ClientHandover | null {
     const { session, context } = this;
-    // The servers know a client that subscribes or tracks keys by its connections from this loop, so it has to stay.
-    if (this.owed > 0 || !this.isAccepting || !session.isPlain || this.isMuted) return null;
+    // Subscriptions and key tracking are tied to this loop's backend connections, so such clients cannot move.
+    if (this.pendingReplies > 0 || !this.isAccepting || !session.isMovable || this.isMuted)
+      return null;
     if (this.tracking !== null || this.blocked !== null || this.watching !== null) return null;
-    if (this.inputBytes > LEAVING_INPUT_MAX) return null;
+    if (this.inputBytes > MAX_HANDOVER_INPUT_BYTES) return null;
     context.loop.output.flush();
     const connection = this.transport?.detach() ?? null;
     if (connection === null) return null;
@@ -93,7 +94,7 @@ export class ClientConnection extends ClientReplies implements Client, Transport
       id: session.id,
       port: session.port,
       ageMs: context.loop.nowMs - session.createdMs,
-      session: session.facts(),
+      session: session.snapshot(),
       input: new Uint8Array(this.#queryBuffer?.bytes.subarray(0, this.#queryBuffer.length) ?? []),
       connection,
     };
@@ -102,28 +103,28 @@ export class ClientConnection extends ClientReplies implements Client, Transport
     return handover;
   }
 
-  /** Goes on with what the client had sent before it came to this loop. */
+  /** Processes the input that the client sent before it was handed over to this event loop. */
   takeOver(input: Buffer): void {
-    // The scanner of this loop remembers the input of another client.
+    // Scan again first: the loop's scanner still has the state of another client's input.
     this.#queryBuffer = new QueryBuffer(input, 0, input.length);
     this.#runBuffered(this.#queryBuffer);
     this.context.loop.output.flush();
   }
 
   deferReply(): void {
-    // It is owed like any other reply, so that nothing overtakes the replies before it.
-    this.oweDeferred();
-    this.#afterQuiet = nothing;
+    // Count it as pending, so that it keeps its position in the reply order.
+    this.expectDeferred();
+    this.#afterReplies = noop;
     this.updateReading();
   }
 
-  // Cold path: only commands of the control side. The reply waits until all replies before it have left, because the
-  // reply order would copy a large one.
+  // Cold path: only for control commands. The reply waits until all earlier replies are sent, because `ReplyOrder`
+  // would copy a large one.
   replyDeferred(bytes: Buffer): void {
     if (this.isClosed) return;
-    const before = this.#afterQuiet ?? nothing;
-    const goOn = (): void => this.whenQuiet(before);
-    this.#afterQuiet = inOrder(() => this.replyShared(bytes), goOn);
+    const before = this.#afterReplies ?? noop;
+    const resume = (): void => this.afterReplies(before);
+    this.#afterReplies = inOrder(() => this.replyShared(bytes), resume);
     this.settleDeferred();
     this.context.loop.output.flush();
   }
@@ -136,40 +137,40 @@ export class ClientConnection extends ClientReplies implements Client, Transport
     return this.#isEnding;
   }
 
-  whenQuiet(action: () => void): void {
-    const before = this.#afterQuiet;
-    if (this.owed > 0 || before !== null) {
-      this.#afterQuiet = before === null ? action : inOrder(before, action);
+  afterReplies(action: () => void): void {
+    const before = this.#afterReplies;
+    if (this.pendingReplies > 0 || before !== null) {
+      this.#afterReplies = before === null ? action : inOrder(before, action);
       this.updateReading();
     } else action();
   }
 
-  hold(action: () => void): void {
-    this.#afterQuiet = action;
-    this.isHeld = true;
+  pause(action: () => void): void {
+    this.#afterReplies = action;
+    this.isPaused = true;
     this.updateReading();
   }
 
   release(): void {
-    if (!this.isHeld) return;
-    this.isHeld = false;
-    if (this.owed === 0) this.#unstall();
+    if (!this.isPaused) return;
+    this.isPaused = false;
+    if (this.pendingReplies === 0) this.#unstall();
   }
 
   endAfterReplies(): void {
-    if (this.blocked !== null || this.isHeld) {
-      // It is not known when its reply will come, so there is no use in waiting.
+    if (this.blocked !== null || this.isPaused) {
+      // The reply could be delayed indefinitely, so do not wait for it.
       this.destroy();
       return;
     }
-    // The client still gets the replies to everything that it sent before.
+    // The client still receives the replies to everything it has already sent.
     this.#endsWhenUnparked = this.#isParked;
     if (this.#isParked) return;
     this.#isEnding = true;
     this.#queryBuffer = null;
-    // Further input is read and dropped, because only reading shows when the client closes its side.
+    // Keep reading and discarding input, which is the only way to detect that the client has closed its side.
     this.updateReading();
-    if (this.owed === 0) this.#finish();
+    if (this.pendingReplies === 0) this.#finish();
   }
 
   destroy(): void {
@@ -179,13 +180,13 @@ export class ClientConnection extends ClientReplies implements Client, Transport
 
   onBytes(buffer: Buffer, length: number): void {
     countRead(this.context, length, this.activeMs);
-    this.activeMs = this.context.loop.watchedMs;
+    this.activeMs = this.context.loop.runningMs;
     if (this.isClosed || this.#isEnding) return;
     if (this.#queryBuffer === null) {
       this.#chunkBytes = length;
       const consumed = this.#isStalled ? 0 : dispatch(this, buffer, 0, length);
       this.#chunkBytes = 0;
-      if (consumed < length) this.#keep(buffer, consumed, length);
+      if (consumed < length) this.#bufferInput(buffer, consumed, length);
     } else {
       this.#queryBuffer.append(buffer, 0, length);
       if (!this.#isStalled) this.#runBuffered(this.#queryBuffer);
@@ -194,7 +195,7 @@ export class ClientConnection extends ClientReplies implements Client, Transport
     this.context.loop.output.flush();
     if (!this.isReading || this.isBackendFull) this.updateReading();
     const { balancer } = this.context;
-    if (balancer !== null && this.owed >= PIPELINED_REPLIES && !this.#hasPipelined) {
+    if (balancer !== null && this.pendingReplies >= PIPELINED_REPLIES && !this.#hasPipelined) {
       this.#hasPipelined = true;
       balancer.onPipelined(this);
     }
@@ -202,14 +203,14 @@ export class ClientConnection extends ClientReplies implements Client, Transport
 
   onDrain(): void {
     this.#pauseBytes = this.context.options.outputPauseBytes;
-    this.readOn();
+    this.resumeBackend();
     this.resumeLargeReply();
     this.flushPushes(false);
     if (!this.isReading) this.updateReading();
   }
 
   onEnd(): void {
-    // A client may close its sending side and still read the replies that it is owed.
+    // A client may half-close the connection and still read its pending replies.
     if (!this.isClosed) this.endAfterReplies();
   }
 
@@ -217,26 +218,26 @@ export class ClientConnection extends ClientReplies implements Client, Transport
     if (this.isClosed) return;
     this.isClosed = true;
     this.#queryBuffer = null;
-    this.forgetOutput();
-    this.#afterQuiet = null;
+    this.discardOutput();
+    this.#afterReplies = null;
     this.tracking?.end();
     this.blocked?.cancel();
     this.watching?.cancel();
     this.context.forget(this);
   }
 
-  protected onQuiet(): void {
-    if (this.isHeld) return;
-    if (this.#afterQuiet !== null) this.#unstall();
+  protected onRepliesDrained(): void {
+    if (this.isPaused) return;
+    if (this.#afterReplies !== null) this.#unstall();
     else if (this.#isEnding) this.#finish();
   }
 
   #unstall(): void {
-    const action = this.#afterQuiet;
-    this.#afterQuiet = null;
+    const action = this.#afterReplies;
+    this.#afterReplies = null;
     action?.();
-    if (this.owed === 0) this.tracking?.release();
-    if (this.#isEnding && this.owed === 0) this.#finish();
+    if (this.pendingReplies === 0) this.tracking?.release();
+    if (this.#isEnding && this.pendingReplies === 0) this.#finish();
     else if (this.#queryBuffer !== null && this.isAccepting) this.#runBuffered(this.#queryBuffer);
     this.updateReading();
   }
@@ -245,21 +246,21 @@ export class ClientConnection extends ClientReplies implements Client, Transport
     this.flushPushes();
     this.context.loop.output.flush();
     this.transport?.end();
-    // The socket waits a moment for the client to close its side, too. To everybody else the client is gone now.
+    // The socket lingers until the client closes its side, but the rest of the proxy treats the client as gone.
     if (!this.isBacklogged) this.onClose();
   }
 
-  /** Closes the client if its unfinished command is too long, or says that it will be. */
+  /** Closes the connection if the incomplete command, or its announced length, exceeds the limit. */
   #limitInput(queryBuffer: QueryBuffer): void {
     const { queryBufferBytesMax, unauthenticatedBytesMax } = this.context.options;
     const bytesMax = Math.min(queryBufferBytesMax, unauthenticatedBytesMax);
     const { isAuthenticated, principal } = this.session;
-    const isKnown =
+    const isTrusted =
       isAuthenticated || (hasPermissions(principal, PERMISSION.CONTROL) && queryBuffer.isControl);
-    const fault = isKnown ? null : strangerFault(queryBuffer, bytesMax);
-    if (fault === null && queryBuffer.length <= queryBufferBytesMax) return;
+    const error = isTrusted ? null : checkUnauthenticatedLimits(queryBuffer, bytesMax);
+    if (error === null && queryBuffer.length <= queryBufferBytesMax) return;
     this.context.counters[CLIENTS_OVER_INPUT]!++;
-    failProtocol(this, `Protocol error: ${fault ?? 'command exceeds the query buffer limit'}`);
+    failProtocol(this, `Protocol error: ${error ?? 'command exceeds the query buffer limit'}`);
   }
 
   #runBuffered(queryBuffer: QueryBuffer): void {
@@ -270,14 +271,14 @@ export class ClientConnection extends ClientReplies implements Client, Transport
     if (consumed === queryBuffer.length) this.#queryBuffer = null;
     else {
       queryBuffer.consume(consumed);
-      if (!this.#isStalled) queryBuffer.note(scanner);
+      if (!this.#isStalled) queryBuffer.saveProgress(scanner);
     }
   }
 
-  #keep(buffer: Buffer, start: number, end: number): void {
+  #bufferInput(buffer: Buffer, start: number, end: number): void {
     if (this.isClosed || this.#isEnding) return;
     this.#queryBuffer = new QueryBuffer(buffer, start, end);
-    if (!this.#isStalled) this.#queryBuffer.note(this.context.loop.scanner);
+    if (!this.#isStalled) this.#queryBuffer.saveProgress(this.context.loop.scanner);
   }
 
   protected updateReading(): void {
@@ -286,9 +287,9 @@ export class ClientConnection extends ClientReplies implements Client, Transport
     const { outputPauseBytes } = this.context.options;
     const isReading =
       this.#isEnding ||
-      ((!this.#isStalled || this.blocked !== null || this.isHeld) &&
+      ((!this.#isStalled || this.blocked !== null || this.isPaused) &&
         !this.isBackendFull &&
-        this.heldBytes <= outputPauseBytes &&
+        this.bufferedBytes <= outputPauseBytes &&
         transport.queuedBytes <= this.#pauseBytes);
     if (isReading !== this.isReading) {
       this.isReading = isReading;
@@ -296,19 +297,19 @@ export class ClientConnection extends ClientReplies implements Client, Transport
       if (isReading) transport.resume();
       else transport.pause();
     }
-    // Reading may have stopped for another reason, such as a server without room.
+    // Reading may be paused for another reason, such as backpressure from a backend.
     if (isReading || transport.queuedBytes <= this.#pauseBytes) return;
     this.context.directory.watchPaused(this);
   }
 
-  // Cold path: a few times a second while the client is not read.
+  // Cold path: a few times per second while reading is paused.
   isStillPaused(): boolean {
     const { transport } = this;
     if (transport === null || this.isReading || transport.queuedBytes <= this.#pauseBytes) {
       return false;
     }
-    // The client takes nothing. Perhaps it reads no reply before it has sent everything: then both sides would wait
-    // for ever.
+    // A client that makes no progress may be sending its whole pipeline before it reads any reply. Raise the
+    // threshold to avoid a deadlock.
     const isStuck = transport.unsentBytes === this.#unsentBefore;
     this.#unsentBefore = transport.unsentBytes;
     if (isStuck) this.#pauseBytes = 2 * transport.queuedBytes;
@@ -317,25 +318,25 @@ export class ClientConnection extends ClientReplies implements Client, Transport
   }
 }
 
-function nothing(): void {}
+function noop(): void {}
 
 function countRead({ counters, loop }: ProxyContext, length: number, activeMs: number): void {
   counters[CLIENT_READS]!++;
   counters[NET_INPUT_BYTES]! += length;
-  if (activeMs !== loop.watchedMs) counters[CLIENTS_ACTIVE]!++;
+  if (activeMs !== loop.runningMs) counters[CLIENTS_ACTIVE]!++;
 }
 
-/** The error of Redis for a client that sends too much before it has given the password. */
-function strangerFault(
-  { length, announcedBytes, announcedWords }: QueryBuffer,
+/** Returns Redis' protocol error if an unauthenticated client exceeds the input limits, or else `null`. */
+function checkUnauthenticatedLimits(
+  { length, announcedBytes, announcedArgs }: QueryBuffer,
   bytesMax: number,
 ): string | null {
-  if (announcedWords > STRANGER_WORDS_MAX) return 'unauthenticated multibulk length';
+  if (announcedArgs > MAX_UNAUTHENTICATED_ARGS) return 'unauthenticated multibulk length';
   return Math.max(length, announcedBytes) > bytesMax ? 'unauthenticated bulk length' : null;
 }
 
-// Cold path: a client seldom waits for two things.
-/** Runs both actions, one after the other. */
+// Cold path: a client rarely has two pending actions.
+/** Returns a function that runs both actions in order. */
 function inOrder(first: () => void, second: () => void): () => void {
   return () => {
     first();

@@ -4,7 +4,7 @@ import type { BackendConnection, ReplySink } from '../backend/backend-connection
 import type { BackendGroup } from '../backend/backend-pool.ts';
 import { type Resender, resendLost } from '../forwarding/resend-lost.ts';
 import { ClientSending } from './client-sending.ts';
-import { PIECE_BYTES } from '../event-loop/large-replies.ts';
+import { REPLY_PART_BYTES } from '../event-loop/large-replies.ts';
 import { ERROR_REPLIES } from '../stats/loop-counters.ts';
 import type { ClientTracking } from '../request/client-tracking.ts';
 import { lossReply } from '../backend/loss-reply.ts';
@@ -14,55 +14,49 @@ import { PushQueue, type PushTarget } from './push-queue.ts';
 
 const ERROR_MARKER = 0x2d;
 
-/**
- * The replies that one client is owed. Requests go out to servers, and replies come back in the order of the
- * requests.
- */
+/** Tracks a client's pending replies and delivers them in request order. */
 export abstract class ClientReplies
   extends ClientSending
   implements Resender, DueOutput, PushTarget
 {
   tracking: ClientTracking | null = null;
-  #owed = 0;
-  /** How many of them no server sends, because the proxy answers later. */
+  #pendingReplies = 0;
+  /** Number of pending replies that the proxy itself will produce later. */
   #deferred = 0;
-  /** Which of the shared connections to a server the client uses. It stays the same while anything is owed. */
-  #lane = 0;
+  /** Index of the shared backend connection in use. It does not change while replies are pending. */
+  #connectionIndex = 0;
   #source: BackendConnection | null = null;
   #order: ReplyOrder<BackendConnection> | null = null;
   #fullBackends = 0;
-  /**
-   * Whether the last bytes that were sent end in the middle of a reply. It is only used while `ReplyOrder` is not
-   * needed.
-   */
+  /** True if the output so far ends in the middle of a reply. Used only while there is no `ReplyOrder`. */
   #isCut = false;
   #pushes: PushQueue | null = null;
 
-  abstract readonly whole: Client;
-  /** Called when no reply is owed any more. */
-  protected abstract onQuiet(): void;
+  abstract readonly underlying: Client;
+  /** Called when the last pending reply has been delivered. */
+  protected abstract onRepliesDrained(): void;
 
-  /** How many replies the client still waits for. */
-  get owed(): number {
-    return this.#owed;
+  /** Number of replies that the client is waiting for. */
+  get pendingReplies(): number {
+    return this.#pendingReplies;
   }
 
-  /** Whether a server that the client sent to has no room. */
+  /** True while a backend that the client has sent to applies backpressure. */
   protected get isBackendFull(): boolean {
     return this.#fullBackends > 0;
   }
 
-  /** How many bytes of replies wait for replies before them. */
-  protected get heldBytes(): number {
-    return this.#order === null ? 0 : this.#order.heldBytes;
+  /** Size of the replies that are buffered behind earlier ones. */
+  protected get bufferedBytes(): number {
+    return this.#order === null ? 0 : this.#order.bufferedBytes;
   }
 
   get outputBytes(): number {
-    return this.heldBytes + this.sendingBytes + (this.#pushes?.heldBytes ?? 0);
+    return this.bufferedBytes + this.sendingBytes + (this.#pushes?.bufferedBytes ?? 0);
   }
 
   get isMidReply(): boolean {
-    if (this.#owed === 0) return false;
+    if (this.#pendingReplies === 0) return false;
     return this.#order === null ? this.#isCut : this.#order.isCut;
   }
 
@@ -75,35 +69,35 @@ export abstract class ClientReplies
 
   pushBehind(source: BackendConnection, frame: Uint8Array): void {
     const isElsewhere = this.#order === null && this.isMidReply && source !== this.#source;
-    const isBetween = this.isMuted || this.isSendingInPieces;
+    const isBetween = this.isMuted || this.isSendingInParts;
     const order = isElsewhere && !isBetween ? this.#enterOrder() : this.#order;
-    // Its place does not matter if replies are dropped anyway, or if no server owes any.
+    // The frame's position is irrelevant if replies are being dropped or no backend has any pending.
     if (this.isClosed || isBetween) this.push(frame);
     else if (order === null) this.context.loop.output.append(this, frame, 0, frame.length);
     else {
       order.pushBehind(source, frame, this);
-      this.limitHeld(order.heldBytes);
+      this.limitBuffered(order.bufferedBytes);
     }
   }
 
-  /** `isForced`: even if the client has not taken earlier bytes yet. */
+  /** With `isForced`, writes the frames even if the socket is backlogged. */
   flushPushes(isForced: boolean = true): void {
     this.#pushes?.flush(isForced);
   }
 
-  backendOf(group: BackendGroup): BackendConnection {
-    if (this.tracking !== null) return this.tracking.connectionOf(group);
+  getBackend(group: BackendGroup): BackendConnection {
+    if (this.tracking !== null) return this.tracking.getConnection(group);
     const { lane, protocol } = this.session;
-    if (this.#owed > 0) return group.connection(protocol, this.#lane);
-    this.#lane = lane % this.context.laneCount;
-    const usual = group.connection(protocol, this.#lane);
-    if (!usual.reader.isLong) return usual;
-    this.#lane = group.laneBeside(protocol, this.#lane);
-    return group.connection(protocol, this.#lane);
+    if (this.#pendingReplies > 0) return group.connection(protocol, this.#connectionIndex);
+    this.#connectionIndex = lane % this.context.sharedConnectionCount;
+    const preferred = group.connection(protocol, this.#connectionIndex);
+    if (!preferred.reader.isCongested) return preferred;
+    this.#connectionIndex = group.findUncongestedIndex(protocol, this.#connectionIndex);
+    return group.connection(protocol, this.#connectionIndex);
   }
 
   connectionTo(group: BackendGroup, protocol: 2 | 3): BackendConnection {
-    return group.connection(protocol, this.#lane);
+    return group.connection(protocol, this.#connectionIndex);
   }
 
   forward(
@@ -113,7 +107,7 @@ export abstract class ClientReplies
     start: number,
     end: number,
   ): boolean {
-    const isSingleSource = this.#owed === 0 || this.#source === backend;
+    const isSingleSource = this.#pendingReplies === 0 || this.#source === backend;
     const order = this.#order;
     const canMerge = order === null ? isSingleSource : order.continues(backend);
     if (!backend.request(this, count, canMerge, bytes, start, end)) return false;
@@ -121,25 +115,25 @@ export abstract class ClientReplies
     return true;
   }
 
-  owe(backend: BackendConnection, count = 1): void {
-    this.#expect(backend, count, this.#owed === 0 || this.#source === backend);
+  expectReplies(backend: BackendConnection, count = 1): void {
+    this.#expect(backend, count, this.#pendingReplies === 0 || this.#source === backend);
   }
 
   reply(bytes: Buffer): void {
     if (this.isClosed) return;
     if (bytes[0] === ERROR_MARKER) this.context.counters[ERROR_REPLIES]!++;
-    if (this.#owed === 0) {
+    if (this.#pendingReplies === 0) {
       this.context.loop.output.appendShared(this, bytes);
       return;
     }
     const order = this.#order ?? this.#enterOrder();
     order.pushLocal(bytes);
-    this.limitHeld(order.heldBytes);
+    this.limitBuffered(order.bufferedBytes);
   }
 
-  /** Counts a reply that no server will send. `settleDeferred` sends it later. */
-  protected oweDeferred(): void {
-    this.#owed++;
+  /** Counts a pending reply that the proxy will produce itself. `settleDeferred` completes it. */
+  protected expectDeferred(): void {
+    this.#pendingReplies++;
     this.#deferred++;
   }
 
@@ -149,21 +143,21 @@ export abstract class ClientReplies
   }
 
   /**
-   * Sends a reply that several clients may share, so it must not be changed. A large one counts as owed until its
-   * last piece has left.
+   * Sends a reply that may be shared between clients and must not be modified. A large one stays pending until its
+   * last part is written.
    */
   protected replyShared(bytes: Buffer): void {
-    if (bytes.length <= PIECE_BYTES) {
+    if (bytes.length <= REPLY_PART_BYTES) {
       this.reply(bytes);
       return;
     }
-    this.#owed++;
-    // Nothing else may be sent between two pieces.
+    this.#pendingReplies++;
+    // Nothing else may be written between the parts.
     this.#isCut = true;
-    this.sendInPieces(bytes);
+    this.sendInParts(bytes);
   }
 
-  protected onLastPiece(): void {
+  protected onLastPart(): void {
     this.#isCut = false;
     this.#pushes?.flush();
     this.settle(1);
@@ -185,7 +179,7 @@ export abstract class ClientReplies
       this.#isCut = isCut;
     } else {
       order.accept(source, { bytes, start, end, completed, isCut }, this);
-      this.limitHeld(order.heldBytes);
+      this.limitBuffered(order.bufferedBytes);
     }
     this.#pushes?.flush();
     if (completed > 0) this.releaseServer();
@@ -201,7 +195,7 @@ export abstract class ClientReplies
   onReplyLoss(source: BackendConnection, count: number, loss: BackendLoss, isCut: boolean): void {
     if (this.isClosed) return;
     if (isCut) {
-      // The client has a part of the reply already, so it would read an error as data.
+      // The client already has part of the reply and would parse an error as data.
       this.destroy();
       return;
     }
@@ -209,7 +203,7 @@ export abstract class ClientReplies
     for (let i = 0; i < count; i++) this.onReplyBytes(source, error, 0, error.length, 1);
   }
 
-  /** The commands of one client keep their order when they are sent again. */
+  /** A client's commands keep their order when they are resent. */
   get owner(): this {
     return this;
   }
@@ -222,19 +216,19 @@ export abstract class ClientReplies
     if (!this.isClosed) resendLost(this, source, units, failed);
   }
 
-  reassign(source: BackendConnection, places: readonly (BackendConnection | Buffer)[]): void {
+  reassign(source: BackendConnection, targets: readonly (BackendConnection | Buffer)[]): void {
     const order = this.#order ?? this.#enterOrder();
-    this.settle(order.reassign(source, places, this));
+    this.settle(order.reassign(source, targets, this));
   }
 
-  onBackendRoom(): void {
+  onBackendDrain(): void {
     this.#fullBackends--;
     if (!this.isClosed) this.updateReading();
   }
 
-  /** The client is gone, so its replies need no order any more. */
-  protected forgetOutput(): void {
-    this.readOn();
+  /** Releases all output state after the client has disconnected. */
+  protected discardOutput(): void {
+    this.resumeBackend();
     this.endChange();
     this.releaseServer();
     this.#order = null;
@@ -242,23 +236,23 @@ export abstract class ClientReplies
   }
 
   protected settle(completed: number): void {
-    this.#owed -= completed;
-    if (this.#owed !== 0) return;
+    this.#pendingReplies -= completed;
+    if (this.#pendingReplies !== 0) return;
     this.#order = null;
-    this.onQuiet();
+    this.onRepliesDrained();
   }
 
   #expect(backend: BackendConnection, count: number, isSingleSource: boolean): void {
     const order = this.#order;
     if (order === null && isSingleSource) this.#source = backend;
     else (order ?? this.#enterOrder()).expect(backend, count);
-    this.#owed += count;
-    if (backend.isFull && backend.awaitRoom(this)) this.#fullBackends++;
+    this.#pendingReplies += count;
+    if (backend.isFull && backend.waitForDrain(this)) this.#fullBackends++;
   }
 
   #enterOrder(): ReplyOrder<BackendConnection> {
     const order = new ReplyOrder<BackendConnection>();
-    const expected = this.#owed - this.#deferred;
+    const expected = this.#pendingReplies - this.#deferred;
     if (this.#source !== null && expected > 0) {
       order.begin(this.#source, expected, this.#isCut);
     }

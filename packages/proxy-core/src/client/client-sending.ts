@@ -8,24 +8,24 @@ import type { Slab } from '../sockets/slab.ts';
 import { UNKNOWN_PEER, type Transport } from '../sockets/transport.ts';
 
 const OUTPUT_LIMIT_REACHED = 'client closed: output limit reached';
-/** Above this share of what may wait for a client, the server of the present reply has to wait for the client. */
-const SLOW_SHARE = 7 / 8;
+/** Fraction of the output buffer limit above which the backend sending the current reply is paused. */
+const THROTTLE_RATIO = 7 / 8;
 const MUTED = { OFF: 1, SKIP: 2, CHANGED: 4 } as const;
 
-/** Sends bytes to one client, within limits, or drops them while replies are not wanted. */
+/** Writes to one client and enforces its output buffer limits. Drops output while replies are turned off. */
 export abstract class ClientSending implements LargeReplyTarget {
   context: ProxyContext;
   readonly session: Session;
   isClosed = false;
   protected transport: Transport | null = null;
   protected isReading = true;
-  /** The large reply that leaves piece by piece now. */
+  /** The large reply that is currently being written in parts. */
   #large: LargeReply | null = null;
-  /** The connection over which a large reply for this client is coming. */
+  /** Flow control of the backend connection that is streaming a large reply to this client. */
   #server: Backpressure | null = null;
-  /** How much of the memory that all clients of the loop share it uses beyond its own limit. */
+  /** Bytes borrowed from the event loop's shared output budget, beyond the client's own limit. */
   protected sharedBytes = 0;
-  /** Bits of MUTED: the reasons why bytes are dropped or kept now. */
+  /** Bit set of `MUTED`: the reasons why output is currently dropped or intercepted. */
   #muted = 0;
   #changed: ChangedReply | null = null;
 
@@ -34,19 +34,19 @@ export abstract class ClientSending implements LargeReplyTarget {
     this.session = session;
   }
 
-  /** How many bytes wait for the network, or for replies before them. */
+  /** Number of bytes queued for the socket or buffered behind earlier replies. */
   abstract get outputBytes(): number;
   abstract destroy(): void;
-  /** Starts or stops reading the client, as its state demands. */
+  /** Pauses or resumes reading from the client according to its state. */
   protected abstract updateReading(): void;
-  /** The last piece of a large reply has left. */
-  protected abstract onLastPiece(): void;
+  /** Called after the last part of a large reply has been written. */
+  protected abstract onLastPart(): void;
 
   attach(transport: Transport): void {
     this.transport = transport;
   }
 
-  /** The client's address as "host:port"; empty when it is gone. */
+  /** The client's address as "host:port", or `UNKNOWN_PEER` after it has disconnected. */
   get peer(): string {
     return this.transport?.peer ?? UNKNOWN_PEER;
   }
@@ -55,13 +55,13 @@ export abstract class ClientSending implements LargeReplyTarget {
     return this.transport !== null && this.transport.queuedBytes > 0;
   }
 
-  /** Whether replies are dropped, or kept to be changed. */
+  /** True while replies are dropped or intercepted for transformation. */
   protected get isMuted(): boolean {
     return this.#muted !== 0;
   }
 
-  /** Whether only a part of a large reply has left. */
-  protected get isSendingInPieces(): boolean {
+  /** True while a large reply is partially written. */
+  protected get isSendingInParts(): boolean {
     return this.#large !== null;
   }
 
@@ -90,10 +90,10 @@ export abstract class ClientSending implements LargeReplyTarget {
     this.#muted &= ~MUTED.SKIP;
   }
 
-  // Cold path: only for commands whose replies name keys, in proxies with several databases.
+  // Cold path: only for replies that contain key names, when multiple databases are enabled.
   changeReply(change: (reply: Buffer) => Buffer): void {
     this.context.loop.output.flush();
-    // What is dropped need not be changed.
+    // A reply that is dropped needs no transformation.
     if (this.#muted !== 0) return;
     this.#changed = new ChangedReply(this.context, change);
     this.#muted = MUTED.CHANGED;
@@ -121,23 +121,23 @@ export abstract class ClientSending implements LargeReplyTarget {
     this.context.counters[NET_OUTPUT_BYTES]! += bytes.length;
     if (transport.write(bytes, slab)) return true;
     const waitingBytes = this.sendingBytes;
-    this.#share();
+    this.#updateSharedBudget();
     this.limitOutput(waitingBytes - this.sharedBytes);
     return false;
   }
 
-  /** Does the same for replies that wait for others before them. */
-  protected limitHeld(heldBytes: number): void {
-    if (heldBytes <= this.context.options.outputPauseBytes) return;
-    this.#share();
-    this.limitOutput(heldBytes - this.sharedBytes);
+  /** Applies the output limits to replies that are buffered behind earlier ones. */
+  protected limitBuffered(bufferedBytes: number): void {
+    if (bufferedBytes <= this.context.options.outputPauseBytes) return;
+    this.#updateSharedBudget();
+    this.limitOutput(bufferedBytes - this.sharedBytes);
   }
 
   /**
-   * Takes memory beyond the client's own limit from what all clients share, if there is enough, and returns what is
-   * no longer needed.
+   * Borrows from the shared output budget if the client exceeds its own limit and enough is available. Returns
+   * bytes that are no longer needed.
    */
-  #share(): void {
+  #updateSharedBudget(): void {
     const { loop, options } = this.context;
     const neededBytes = this.isClosed ? 0 : this.outputBytes - options.outputBytesMax;
     const moreBytes = Math.max(0, neededBytes) - this.sharedBytes;
@@ -147,34 +147,31 @@ export abstract class ClientSending implements LargeReplyTarget {
   }
 
   /**
-   * Sends bytes that nobody changes any more, piece by piece, and calls `onLastPiece` at the end. Nothing else may be
-   * sent meanwhile.
+   * Writes `bytes` in parts and then calls `onLastPart`. The caller must not modify the bytes or send anything else
+   * in the meantime.
    */
-  protected sendInPieces(bytes: Buffer): void {
+  protected sendInParts(bytes: Buffer): void {
     this.#large = new LargeReply(this.context.loop.largeReplies, this, bytes);
     this.#large.resume();
   }
 
-  /** The socket has taken the last piece, so the next may follow. */
+  /** Continues the large reply after the socket has drained. */
   protected resumeLargeReply(): void {
     this.#large?.resume();
   }
 
   onLargeReplySent(): void {
     this.#large = null;
-    this.onLastPiece();
+    this.onLastPart();
   }
 
-  /**
-   * Lets the server send a reply only as fast as the client takes it, because it is larger than what may wait for the
-   * client.
-   */
+  /** Throttles the backend to the client's speed when a reply is about to exceed the output buffer limit. */
   protected slowDown(server: Backpressure): void {
     if (this.isClosed) return;
-    server.notePiece();
+    server.recordPartialReply();
     this.#server = server;
     const { options, loop } = this.context;
-    const nearBytes = options.outputBytesMax * SLOW_SHARE;
+    const nearBytes = options.outputBytesMax * THROTTLE_RATIO;
     if (this.sendingBytes - this.sharedBytes < nearBytes) return;
     if (loop.spareOutputBytes > options.outputBytesMax - nearBytes) return;
     server.begin();
@@ -186,20 +183,20 @@ export abstract class ClientSending implements LargeReplyTarget {
     if (this.sendingBytes > this.context.options.outputPauseBytes) source.begin();
   }
 
-  /** The client has taken what waited, so its server may go on. */
-  protected readOn(): void {
-    this.#share();
+  /** Resumes the backend after the client's socket has drained. */
+  protected resumeBackend(): void {
+    this.#updateSharedBudget();
     this.#server?.end();
   }
 
-  /** The reply has come as a whole, or the client is gone, so its server need not wait any more. */
+  /** Stops throttling the backend, because the reply is complete or the client has disconnected. */
   protected releaseServer(): void {
     if (this.#server === null) return;
-    this.#server.forget();
+    this.#server.reset();
     this.#server = null;
   }
 
-  /** Stops reading a client with too much waiting output, or closes it. */
+  /** Pauses reading from a client with too much pending output, or closes it at the hard limit. */
   protected limitOutput(waitingBytes: number): void {
     const { outputBytesMax, outputPauseBytes, outputSoftBytes } = this.context.options;
     if (waitingBytes <= outputPauseBytes || this.isClosed) return;

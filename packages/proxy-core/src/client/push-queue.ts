@@ -3,31 +3,31 @@ import type { DataLoop } from '../event-loop/data-loop.ts';
 import { SLAB_BYTES, type Slab } from '../sockets/slab.ts';
 import type { TurnFlush } from '../event-loop/turn-flush.ts';
 
-/** The list is shortened when so many of its places are used up. */
-const SPENT_MAX = 1024;
+/** The array is compacted once this many leading entries have been consumed. */
+const COMPACT_THRESHOLD = 1024;
 
 export interface PushTarget {
   readonly isClosed: boolean;
-  /** Whether the last bytes that it was sent end in the middle of a reply. */
+  /** True if the output so far ends in the middle of a reply. */
   readonly isMidReply: boolean;
-  /** Whether earlier bytes still wait for the kernel. */
+  /** True if earlier bytes are still queued for the socket. */
   readonly isBacklogged: boolean;
-  /** Sends bytes even if replies are turned off: see `OutputTarget.send`. */
+  /** Writes bytes even if replies are turned off. See `OutputTarget.send`. */
   transmit(bytes: Uint8Array, slab: Slab | null): boolean;
 }
 
 /**
- * Messages and other frames that a client gets without a request. They leave together at the end of a turn of the
- * loop, but never inside a reply. If the client reads slowly they wait here: all its receivers share one frame, so
- * each slow client only costs a reference.
+ * Queues Pub/Sub messages and other push frames for one client. They are written together at the end of the event
+ * loop iteration, never in the middle of a reply. All recipients share a frame, so a slow client costs only a
+ * reference per frame.
  */
 export class PushQueue implements OutputTarget, TurnFlush {
-  heldBytes = 0;
+  bufferedBytes = 0;
   readonly #loop: DataLoop;
   readonly #target: PushTarget;
   #frames: Uint8Array[] = [];
   #first = 0;
-  #isAwaitingTurn = false;
+  #isFlushScheduled = false;
 
   constructor(loop: DataLoop, target: PushTarget) {
     this.#loop = loop;
@@ -38,29 +38,29 @@ export class PushQueue implements OutputTarget, TurnFlush {
     return this.#target.isBacklogged;
   }
 
-  /** Adds a whole frame, which nobody changes any more. */
+  /** Enqueues a complete frame, which must not be modified afterwards. */
   add(frame: Uint8Array): void {
     this.#frames.push(frame);
-    this.heldBytes += frame.length;
-    if (this.#isAwaitingTurn) return;
-    this.#isAwaitingTurn = true;
+    this.bufferedBytes += frame.length;
+    if (this.#isFlushScheduled) return;
+    this.#isFlushScheduled = true;
     this.#loop.flushAtTurnEnd(this);
   }
 
   flushTurn(): void {
-    this.#isAwaitingTurn = false;
+    this.#isFlushScheduled = false;
     this.flush();
   }
 
-  /** Sends what may be sent now. `isForced`: even if the client has not taken earlier bytes yet. */
+  /** Writes the queued frames if possible. With `isForced`, does so even if the socket is backlogged. */
   flush(isForced: boolean = false): void {
-    while (this.#frames.length > this.#first && !this.#isBarred(isForced)) {
-      const frames = this.#takeSome();
+    while (this.#frames.length > this.#first && !this.#isBlocked(isForced)) {
+      const frames = this.#dequeueBatch();
       const { output } = this.#loop;
-      // Replies that were written before have to leave first.
+      // Earlier replies must be written first.
       output.flush();
       if (frames.length === 1) {
-        // The frame is shared, so it is not copied.
+        // Write the shared frame without copying it.
         for (const frame of frames) this.send(frame, null);
       } else {
         for (const frame of frames) output.append(this, frame, 0, frame.length);
@@ -72,20 +72,20 @@ export class PushQueue implements OutputTarget, TurnFlush {
   clear(): void {
     this.#frames = [];
     this.#first = 0;
-    this.heldBytes = 0;
+    this.bufferedBytes = 0;
   }
 
   send(bytes: Uint8Array, slab: Slab | null): boolean {
     return this.#target.transmit(bytes, slab);
   }
 
-  #isBarred(isForced: boolean): boolean {
+  #isBlocked(isForced: boolean): boolean {
     const target = this.#target;
     return target.isClosed || target.isMidReply || (target.isBacklogged && !isForced);
   }
 
-  /** Takes the next frame, or as many as fit into one slab. */
-  #takeSome(): readonly Uint8Array[] {
+  /** Dequeues as many frames as fit into one slab, but at least one. */
+  #dequeueBatch(): readonly Uint8Array[] {
     const frames = this.#frames;
     let size = 0;
     let end = this.#first;
@@ -94,19 +94,19 @@ export class PushQueue implements OutputTarget, TurnFlush {
       if (size > 0 && size + length > SLAB_BYTES) break;
       size += length;
     }
-    this.heldBytes -= size;
+    this.bufferedBytes -= size;
     if (end === frames.length) {
       const rest = this.#first === 0 ? frames : frames.slice(this.#first);
       this.#frames = [];
       this.#first = 0;
       return rest;
     }
-    const some = frames.slice(this.#first, end);
+    const batch = frames.slice(this.#first, end);
     this.#first = end;
-    if (end > SPENT_MAX) {
+    if (end > COMPACT_THRESHOLD) {
       this.#frames = frames.slice(end);
       this.#first = 0;
     }
-    return some;
+    return batch;
   }
 }

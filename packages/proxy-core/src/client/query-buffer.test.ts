@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { QueryBuffer } from './query-buffer.ts';
 
-test('what is left behind a large command does not keep the buffer of that command', () => {
+test('shrinks after a large command is consumed', () => {
   const queryBuffer = new QueryBuffer(Buffer.alloc(3_000_000, 'a'), 0, 3_000_000);
   queryBuffer.append(Buffer.from('*2\r\n'), 0, 4);
   queryBuffer.consume(3_000_000);
@@ -9,7 +9,7 @@ test('what is left behind a large command does not keep the buffer of that comma
   expect(queryBuffer.bytes.length).toBeLessThan(10_000);
 });
 
-test('a buffer of ordinary size is used on', () => {
+test('reuses a buffer of normal size', () => {
   const queryBuffer = new QueryBuffer(Buffer.from('abcdef'), 0, 6);
   const { bytes } = queryBuffer;
   queryBuffer.consume(4);

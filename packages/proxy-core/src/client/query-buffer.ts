@@ -1,21 +1,21 @@
 import { INCOMPLETE, type RequestScanner } from '@undermoon/resp';
 
-/** The length of `*12345678 $5 UMCTL` with its line ends. */
+/** Length of `*12345678 $5 UMCTL` including the CRLFs. */
 const CONTROL_HEAD_BYTES = 24;
 const INITIAL_BYTES = 4096;
-// Scanning a shorter frame anew costs less than remembering how far the scanner came.
+// Below this size, rescanning a frame is cheaper than resuming the scan.
 const RESUME_BYTES_MIN = 65_536;
-// A buffer larger than this is not kept for an unfinished command that needs less.
+// A buffer larger than this shrinks when most of it is unused.
 const KEPT_BYTES_MAX = 131_072;
 
 /**
- * The start of a client's unfinished command, kept until the rest arrives. The buffer doubles as bytes arrive. It
- * never grows only because a client announced a length.
+ * Buffers a client's incomplete command. The buffer doubles as bytes arrive, and never grows merely because the
+ * client announced a length.
  */
 export class QueryBuffer {
   bytes: Buffer;
   length = 0;
-  /** How many bytes the scanner needs before it can go on. */
+  /** Number of bytes that the scanner needs to make progress. */
   #neededBytes = 0;
   #argsLeft = -1;
   #resumeOffset = 0;
@@ -25,27 +25,27 @@ export class QueryBuffer {
     this.append(bytes, start, end);
   }
 
-  /** The least length of the next command, as far as the client has told. */
+  /** Minimum length of the next command, based on the lengths announced so far. */
   get announcedBytes(): number {
     return this.#neededBytes;
   }
 
-  /** Whether it begins with UMCTL. undermoon 0.6 coordinators send long commands without a password. */
+  /** True if the buffer starts with UMCTL. undermoon 0.6 coordinators send long commands without authenticating. */
   get isControl(): boolean {
     return /^\*\d+\r\n\$5\r\numctl\r/i.test(this.bytes.toString('latin1', 0, CONTROL_HEAD_BYTES));
   }
 
-  /** How many of its words are still missing; -1: not known. */
-  get announcedWords(): number {
+  /** Number of arguments still missing, or -1 if unknown. */
+  get announcedArgs(): number {
     return this.#argsLeft;
   }
 
   append(from: Buffer, start: number, end: number): void {
     const total = this.length + end - start;
     if (total > this.bytes.length) {
-      const wanted = Math.max(total, this.bytes.length * 2);
-      // The announced size limits the doubling, so that a large value gets a buffer of exactly its size.
-      const size = this.#neededBytes >= total ? Math.min(wanted, this.#neededBytes) : wanted;
+      const doubled = Math.max(total, this.bytes.length * 2);
+      // Cap the doubling at the announced size, so that a large value gets an exactly sized buffer.
+      const size = this.#neededBytes >= total ? Math.min(doubled, this.#neededBytes) : doubled;
       const grown = Buffer.allocUnsafeSlow(Math.max(size, total));
       this.bytes.copy(grown, 0, 0, this.length);
       this.bytes = grown;
@@ -54,24 +54,24 @@ export class QueryBuffer {
     this.length = total;
   }
 
-  /** Remembers how far a scan came that found an unfinished command. */
-  note(scanner: RequestScanner): void {
+  /** Saves the scanner's progress through an incomplete command. */
+  saveProgress(scanner: RequestScanner): void {
     this.#neededBytes = scanner.neededBytes;
     this.#argsLeft = scanner.argsLeft;
     this.#resumeOffset = scanner.resumeOffset;
   }
 
-  /** False while the command is surely unfinished. This keeps the work for one command linear in its length. */
+  /** Returns `false` while the command is certainly incomplete. This keeps parsing linear in the command's length. */
   isWorthScanning(scanner: RequestScanner): boolean {
     if (this.length < this.#neededBytes) return false;
     if (this.length < RESUME_BYTES_MIN || this.#argsLeft < 0) return true;
     const end = scanner.resume(this.bytes, 0, this.length, this.#argsLeft, this.#resumeOffset);
     if (end !== INCOMPLETE) return true;
-    this.note(scanner);
+    this.saveProgress(scanner);
     return false;
   }
 
-  /** Drops the first `count` bytes, and what was remembered of the command there. */
+  /** Removes the first `count` bytes and resets the saved scan progress. */
   consume(count: number): void {
     const left = this.length - count;
     if (this.bytes.length > KEPT_BYTES_MAX && left < this.bytes.length / 4) {

@@ -2,7 +2,7 @@ import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { type DueOutput, ReplyOrder } from './reply-order.ts';
 
-const bytesOf = (text: string): Uint8Array => new TextEncoder().encode(text);
+const toBytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 
 function collector(): DueOutput & { text: () => string } {
   const out: string[] = [];
@@ -17,15 +17,15 @@ function chunk(
   completed: number,
   isCut: boolean = completed === 0,
 ): Parameters<ReplyOrder<string>['accept']>[1] {
-  const bytes = bytesOf(text);
+  const bytes = toBytes(text);
   return { bytes, start: 0, end: bytes.length, completed, isCut };
 }
 
-test('a later source waits for an earlier one, local replies keep their place', () => {
+test('buffers later sources and local replies behind an earlier source', () => {
   const order = new ReplyOrder<string>();
   const out = collector();
   order.expect('x', 2);
-  order.pushLocal(bytesOf('[local]'));
+  order.pushLocal(toBytes('[local]'));
   order.expect('y', 1);
   order.accept('y', chunk('y1', 1), out);
   expect(out.text()).toBe('');
@@ -36,7 +36,7 @@ test('a later source waits for an earlier one, local replies keep their place', 
   expect(order.isEmpty).toBe(true);
 });
 
-test('a part of a reply passes at once for the head and is kept for the others', () => {
+test('streams partial replies of the head segment and buffers the others', () => {
   const order = new ReplyOrder<string>();
   const out = collector();
   order.expect('x', 1);
@@ -49,7 +49,7 @@ test('a part of a reply passes at once for the head and is kept for the others',
   expect(out.text()).toBe('XXYY');
 });
 
-test('it tells whether what was given out ends within a reply', () => {
+test('reports whether the output ends in the middle of a reply', () => {
   const order = new ReplyOrder<string>();
   const out = collector();
   order.begin('x', 2, true);
@@ -65,35 +65,35 @@ test('it tells whether what was given out ends within a reply', () => {
   expect(order.isCut).toBe(false);
 });
 
-test('what a source sends between its replies keeps its place among them', () => {
+test('keeps a push frame in position among the replies of its source', () => {
   const order = new ReplyOrder<string>();
   const out = collector();
   order.begin('x', 1, false);
   order.expect('y', 1);
-  order.pushBehind('y', bytesOf('<early>'), out);
+  order.pushBehind('y', toBytes('<early>'), out);
   order.accept('y', chunk('Y', 1), out);
-  order.pushBehind('y', bytesOf('<late>'), out);
-  order.pushBehind('x', bytesOf('<x>'), out);
-  order.pushBehind('z', bytesOf('<z>'), out);
+  order.pushBehind('y', toBytes('<late>'), out);
+  order.pushBehind('x', toBytes('<x>'), out);
+  order.pushBehind('z', toBytes('<z>'), out);
   expect(out.text()).toBe('<x><z>');
   order.accept('x', chunk('X', 0), out);
-  order.pushBehind('z', bytesOf('<cut>'), out);
+  order.pushBehind('z', toBytes('<cut>'), out);
   expect(out.text()).toBe('<x><z>X');
   order.accept('x', chunk('X', 1), out);
   expect(out.text()).toBe('<x><z>XX<early>Y<late><cut>');
-  order.pushBehind('y', bytesOf('<end>'), out);
+  order.pushBehind('y', toBytes('<end>'), out);
   expect(out.text()).toBe('<x><z>XX<early>Y<late><cut><end>');
-  expect(order.heldBytes).toBe(0);
+  expect(order.bufferedBytes).toBe(0);
 });
 
-test('a reply that nobody waits for is a bug, not a guess', () => {
+test('throws on an unexpected reply', () => {
   const order = new ReplyOrder<string>();
   order.expect('x', 1);
-  expect(() => order.accept('y', chunk('y', 1), collector())).toThrow('nobody waits');
+  expect(() => order.accept('y', chunk('y', 1), collector())).toThrow('unexpected reply');
   expect(() => order.accept('x', chunk('xx', 2), collector())).toThrow('more replies');
 });
 
-test('replies leave in request order whatever the interleaving', () => {
+test('emits replies in request order for any interleaving', () => {
   const plan = fc.array(fc.constantFrom('x', 'y', 'z', 'local'), { minLength: 1, maxLength: 60 });
   fc.assert(
     fc.property(plan, fc.array(fc.nat(2), { minLength: 1 }), (places, picks) => {
@@ -105,7 +105,7 @@ test('replies leave in request order whatever the interleaving', () => {
         ['z', []],
       ]);
       places.forEach((place, i) => {
-        if (place === 'local') order.pushLocal(bytesOf(`${i};`));
+        if (place === 'local') order.pushLocal(toBytes(`${i};`));
         else {
           order.expect(place, 1);
           waiting.get(place)?.push(`${i};`);
@@ -114,7 +114,7 @@ test('replies leave in request order whatever the interleaving', () => {
       const sources = [...waiting.keys()];
       let left = places.filter((place) => place !== 'local').length;
       for (let turn = 0; left > 0; turn++) {
-        // Past the drawn ones, everybody gets a turn.
+        // After the random picks, continue round-robin.
         const source = sources[picks[turn] ?? turn % sources.length] ?? 'x';
         const text = waiting.get(source)?.shift();
         if (text === undefined) continue;
@@ -128,7 +128,7 @@ test('replies leave in request order whatever the interleaving', () => {
   );
 });
 
-test('a late first reply does not make the many behind it quadratic work', () => {
+test('takes linear time when many replies wait behind a late one', () => {
   const order = new ReplyOrder<string>();
   const count = 150_000;
   for (let i = 0; i < count; i++) {
@@ -146,22 +146,22 @@ test('a late first reply does not make the many behind it quadratic work', () =>
     order.accept('fast', { bytes, start: 0, end: 1, completed: 1, isCut: false }, output);
   }
   expect(emitted).toBe(0);
-  expect(order.heldBytes).toBeGreaterThan(count);
+  expect(order.bufferedBytes).toBeGreaterThan(count);
   for (let i = 0; i < count; i++) {
     order.accept('slow', { bytes, start: 0, end: 1, completed: 1, isCut: false }, output);
   }
-  expect([emitted, order.heldBytes, order.isEmpty]).toEqual([2 * count, 0, true]);
+  expect([emitted, order.bufferedBytes, order.isEmpty]).toEqual([2 * count, 0, true]);
 });
 
-test('the last replies of a source can come from elsewhere, in their old places', () => {
+test('reassigns the last replies of a source without changing their order', () => {
   const order = new ReplyOrder<string>();
   const out = collector();
   order.expect('x', 2);
   order.expect('y', 1);
   order.expect('x', 3);
-  order.pushLocal(bytesOf('[local]'));
-  // Of the five of x, the first stays; y is asked for the second behind what it owes already.
-  const knownCount = order.reassign('x', ['y', bytesOf('[moved]'), 'x', 'z'], out);
+  order.pushLocal(toBytes('[local]'));
+  // x keeps the first of its five replies. The second moves to y, behind y's pending replies.
+  const knownCount = order.reassign('x', ['y', toBytes('[moved]'), 'x', 'z'], out);
   expect(knownCount).toBe(1);
   order.expect('y', 1);
   order.accept('y', chunk('(y1)', 1), out);
@@ -173,5 +173,5 @@ test('the last replies of a source can come from elsewhere, in their old places'
   expect(out.text()).toBe('(x1)(x2)(y1)[moved]');
   order.accept('x', chunk('(x4)', 1), out);
   expect(out.text()).toBe('(x1)(x2)(y1)[moved](x4)(x5)[local](y2)');
-  expect([order.isEmpty, order.heldBytes]).toEqual([true, 0]);
+  expect([order.isEmpty, order.bufferedBytes]).toEqual([true, 0]);
 });

@@ -1,49 +1,52 @@
 import type { RespWriter } from '@undermoon/resp';
 import { keySlot } from '@undermoon/slots';
-import { nodeHead } from './cluster-rendering.ts';
+import { formatNodeLine } from './cluster-rendering.ts';
 import type { ClusterMember, ClusterView } from './cluster-view.ts';
 import { byteErrorReply, quotedBytes } from '../protocol/replies.ts';
 import type { ControlCall, ControlState } from './control-state.ts';
-import { wordAt, writeError } from './command-words.ts';
+import { decodeArg, writeError } from './command-args.ts';
 
-/** Commands wait about so long for a server that is out of reach. */
+/** A server that is down for longer counts as failed. Matches the default of `backend_wait_timeout`. */
 const OUTAGE_MS = 1500;
 const QUOTED_BYTES_MAX = 512;
-const NO_CLUSTER = 'CLUSTERDOWN This proxy is in no cluster: ask another one';
+const NO_CLUSTER = 'CLUSTERDOWN This proxy is not part of a cluster; try another node';
 
-/** The subcommand and the number of its words were checked against the command table. */
+/** Executes CLUSTER. The subcommand and its arity have already been validated against the command table. */
 export function executeCluster(state: ControlState, call: ControlCall): void {
-  const drawn = drawnReply(state, call);
-  if (drawn === null) answer(state, call);
-  else call.writer.raw(drawn);
+  const cached = getCachedReply(state, call);
+  if (cached === null) executeUncached(state, call);
+  else call.writer.raw(cached);
 }
 
-/** A reply that is made once for all clients, because it may take megabytes; null: this command has no such reply. */
-export function drawnReply(
+/**
+ * Returns the cached reply for subcommands whose replies can be megabytes long and are shared by all clients, or
+ * `null` for other subcommands.
+ */
+export function getCachedReply(
   { clusterReplies, table }: ControlState,
   { args, session }: Pick<ControlCall, 'args' | 'session'>,
 ): Buffer | null {
-  const name = args.length === 2 ? wordAt(args, 1)?.toUpperCase() : undefined;
+  const name = args.length === 2 ? decodeArg(args, 1)?.toUpperCase() : undefined;
   const { protocol, isReplicaPort } = session;
   if (name === 'NODES') {
-    return clusterReplies.bytesOf(table, isReplicaPort ? 'REPLICA NODES' : 'NODES', protocol);
+    return clusterReplies.getReply(table, isReplicaPort ? 'REPLICA NODES' : 'NODES', protocol);
   }
-  const isKnown = (name === 'SHARDS' || name === 'SLOTS') && table.clusterName !== null;
-  return isKnown ? clusterReplies.bytesOf(table, name, protocol) : null;
+  const isCacheable = (name === 'SHARDS' || name === 'SLOTS') && table.clusterName !== null;
+  return isCacheable ? clusterReplies.getReply(table, name, protocol) : null;
 }
 
-function answer(state: ControlState, call: ControlCall): void {
+function executeUncached(state: ControlState, call: ControlCall): void {
   const { args, session, writer } = call;
   const { protocol, isReplicaPort } = session;
   const { clusterReplies, table } = state;
-  switch (wordAt(args, 1)?.toUpperCase()) {
+  switch (decodeArg(args, 1)?.toUpperCase()) {
     case 'SHARDS':
     case 'SLOTS':
-      // An empty list would make clients forget the nodes that they know. After an error they ask the next node.
+      // An empty list would make clients discard their topology. After an error they try the next node.
       writeError(writer, NO_CLUSTER);
       break;
     case 'INFO':
-      writer.raw(clusterReplies.clusterInfo(table, protocol, downSlotsOf(state)));
+      writer.raw(clusterReplies.clusterInfo(table, protocol, countDownSlots(state)));
       break;
     case 'KEYSLOT': {
       const key = args[2] ?? new Uint8Array();
@@ -54,63 +57,73 @@ function answer(state: ControlState, call: ControlCall): void {
       writer.array(0);
       break;
     case 'MYID':
-      writer.bulk(clusterReplies.selfIdIn(table, isReplicaPort));
+      writer.bulk(clusterReplies.getSelfId(table, isReplicaPort));
       break;
     case 'MYSHARDID':
-      writer.bulk(clusterReplies.shardIdIn(table, isReplicaPort));
+      writer.bulk(clusterReplies.getShardId(table, isReplicaPort));
       break;
     case 'COUNT-FAILURE-REPORTS':
-      if (memberOf(clusterReplies.viewOf(table), idAt(args), writer) !== undefined)
+      if (
+        findMemberOrWriteError(clusterReplies.getView(table), readNodeId(args), writer) !==
+        undefined
+      )
         writer.integer(0);
       break;
     default:
-      // REPLICAS, or its old name SLAVES.
+      // REPLICAS, or its deprecated alias SLAVES.
       writeReplicas(
-        clusterReplies.viewOf(table),
-        { id: idAt(args), selfId: clusterReplies.selfIdIn(table, isReplicaPort) },
+        clusterReplies.getView(table),
+        { id: readNodeId(args), selfId: clusterReplies.getSelfId(table, isReplicaPort) },
         writer,
       );
   }
 }
 
 /**
- * How many slots have an owner that does not serve them. About other proxies this is what coordinators say, and about the
- * masters here what the proxy sees itself.
+ * Counts the assigned slots that are not being served. Remote slots are reported by the coordinators; local slots
+ * are judged from this proxy's own checks.
  */
-export function downSlotsOf({ table, lease, replication }: ControlState): number {
+export function countDownSlots({ table, lease, replication }: ControlState): number {
   const { isFenced } = lease;
   const down = new Set(
     replication
       .statuses()
       .filter(({ downForMs, hasDataLoss }) => isFenced || hasDataLoss || downForMs > OUTAGE_MS)
-      .map(({ wanted }) => table.localNodes.indexOf(wanted.nodeAddress)),
+      .map(({ desired }) => table.localNodes.indexOf(desired.nodeAddress)),
   );
-  const own = table.slots.reduce(
+  const localCount = table.slots.reduce(
     (count, value) => count + (value >= 0 && down.has(value) ? 1 : 0),
     0,
   );
-  return own + lease.downSlots;
+  return localCount + lease.downSlots;
 }
 
-function idAt(args: readonly Buffer[]): string {
+function readNodeId(args: readonly Buffer[]): string {
   return Buffer.from(args[2] ?? []).toString('latin1');
 }
 
-/** CLUSTER REPLICAS. `id`: with one character per byte. `selfId`: the node that the client has reached. */
+/**
+ * Writes the reply to CLUSTER REPLICAS. `id` is latin1-decoded, and `selfId` is the node that the client is
+ * connected to.
+ */
 function writeReplicas(
   view: ClusterView,
   { id, selfId }: { readonly id: string; readonly selfId: string },
   writer: RespWriter,
 ): void {
-  const member = memberOf(view, id, writer);
+  const member = findMemberOrWriteError(view, id, writer);
   if (member === undefined) return;
   if (member.masterId !== null) return writeError(writer, 'ERR The specified node is not a master');
   writer.array(member.replicas.length);
-  for (const replica of member.replicas) writer.bulk(nodeHead(view, replica, selfId));
+  for (const replica of member.replicas) writer.bulk(formatNodeLine(view, replica, selfId));
 }
 
-/** The member with this id. If there is none the client gets an error. */
-function memberOf(view: ClusterView, id: string, writer: RespWriter): ClusterMember | undefined {
+/** Finds the member with this ID, or writes an error reply and returns `undefined`. */
+function findMemberOrWriteError(
+  view: ClusterView,
+  id: string,
+  writer: RespWriter,
+): ClusterMember | undefined {
   const member = view.members.find(({ nodeId }) => nodeId === id);
   if (member !== undefined) return member;
   const shown = quotedBytes(Buffer.from(id, 'latin1'), QUOTED_BYTES_MAX);

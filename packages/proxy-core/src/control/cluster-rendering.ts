@@ -3,8 +3,8 @@ import type { AddressSlots, TaggedSlots } from '@undermoon/cluster-meta';
 import { RespWriter } from '@undermoon/resp';
 import { SLOT_COUNT } from '@undermoon/slots';
 import {
-  isFollowing,
-  slotOwnersOf,
+  isVisibleReplica,
+  findSlotOwners,
   type ClusterMember,
   type ClusterView,
   type ViewSource,
@@ -12,38 +12,38 @@ import {
 import type { RoutingTable } from '../routing/routing-table.ts';
 
 /**
- * The distance between a node's port and its cluster bus port in Redis. The proxy has no cluster bus, so nothing
+ * Offset of the cluster bus port from the client port, as in Redis. The proxy has no cluster bus, so nothing
  * listens there.
  */
 const BUS_PORT_OFFSET = 10_000;
 
 export type RespProtocol = 2 | 3;
 
-/** CLUSTER NODES. `selfId`: the node that the client has reached. */
+/** Renders CLUSTER NODES. `selfId` is the node that the client is connected to. */
 export function renderNodes(view: ClusterView, protocol: RespProtocol, selfId: string): Buffer {
   const lines = view.members.map((member) => {
     const slots = member.ranges.map(({ start, end }) =>
       start === end ? start : `${start}-${end}`,
     );
-    return `${[nodeHead(view, member, selfId), ...slots].join(' ')}\n`;
+    return `${[formatNodeLine(view, member, selfId), ...slots].join(' ')}\n`;
   });
   return new RespWriter(protocol).verbatim('txt', lines.join('')).take();
 }
 
-/** The beginning of a line of CLUSTER NODES, up to the slots. For a replica it is the whole line. */
-export function nodeHead(view: ClusterView, member: ClusterMember, selfId: string): string {
+/** Formats a CLUSTER NODES line without its slot ranges. */
+export function formatNodeLine(view: ClusterView, member: ClusterMember, selfId: string): string {
   const flags = `${member.nodeId === selfId ? 'myself,' : ''}${member.masterId === null ? 'master' : 'slave'}`;
   const address = `${member.host}:${member.port}@${member.port + BUS_PORT_OFFSET}`;
   return `${member.nodeId} ${address} ${flags} ${member.masterId ?? '-'} 0 0 ${view.epoch} connected`;
 }
 
 export function renderSlots({ ranges }: ClusterView, protocol: RespProtocol): Buffer {
-  // An owner may have thousands of ranges, so its nodes are written only once.
-  const nodesOf = new Map<ClusterMember, Buffer>();
+  // An owner may have thousands of ranges, so encode its node list only once.
+  const nodesByOwner = new Map<ClusterMember, Buffer>();
   const writer = new RespWriter(protocol).array(ranges.length);
   for (const { start, end, owner } of ranges) {
-    const nodes = nodesOf.get(owner) ?? slotNodes(owner, protocol);
-    nodesOf.set(owner, nodes);
+    const nodes = nodesByOwner.get(owner) ?? renderSlotNodes(owner, protocol);
+    nodesByOwner.set(owner, nodes);
     writer
       .array(3 + owner.replicas.length)
       .integer(start)
@@ -53,7 +53,7 @@ export function renderSlots({ ranges }: ClusterView, protocol: RespProtocol): Bu
   return writer.take();
 }
 
-function slotNodes(owner: ClusterMember, protocol: RespProtocol): Buffer {
+function renderSlotNodes(owner: ClusterMember, protocol: RespProtocol): Buffer {
   const writer = new RespWriter(protocol);
   for (const { host, port, nodeId } of [owner, ...owner.replicas]) {
     // The empty metadata map of Redis 7 must stay. go-redis 8 can parse neither it nor Redis 7's COMMAND reply, but only
@@ -63,7 +63,7 @@ function slotNodes(owner: ClusterMember, protocol: RespProtocol): Buffer {
   return writer.take();
 }
 
-/** CLUSTER SHARDS, ordered by the first slot of each shard. */
+/** Renders CLUSTER SHARDS, ordered by the first slot of each shard. */
 export function renderShards({ ranges }: ClusterView, protocol: RespProtocol): Buffer {
   const owners = new Set(ranges.map(({ owner }) => owner));
   const writer = new RespWriter(protocol).array(owners.size);
@@ -88,18 +88,18 @@ function writeShardNode(writer: RespWriter, node: ClusterMember): void {
 }
 
 /**
- * CLUSTER INFO. The state is `ok` only while every slot has an owner that serves it, although the other slots are served
- * in any case. `downCount`: the slots whose owner is dead.
+ * Renders CLUSTER INFO. The state is `ok` only if every slot is assigned and served, although the proxy keeps
+ * serving the remaining slots otherwise. `downCount` is the number of slots whose owner is down.
  */
 export function renderClusterInfo(
   source: Pick<ViewSource, 'table' | 'self' | 'links'> & { readonly downCount: number },
   protocol: RespProtocol,
 ): Buffer {
   const { table, self, links, downCount } = source;
-  const owners = slotOwnersOf(table, self);
-  const followers = links.filter((link) => isFollowing(link, owners));
-  const known = new Set([self, ...followers.map(({ address }) => address)]);
-  for (const { address } of table.peers) known.add(address);
+  const owners = findSlotOwners(table, self);
+  const followers = links.filter((link) => isVisibleReplica(link, owners));
+  const knownNodes = new Set([self, ...followers.map(({ address }) => address)]);
+  for (const { address } of table.peers) knownNodes.add(address);
   const { coveredCount } = owners;
   const fields: readonly (readonly [string, string | number])[] = [
     ['cluster_state', coveredCount === SLOT_COUNT && downCount === 0 ? 'ok' : 'fail'],
@@ -107,7 +107,7 @@ export function renderClusterInfo(
     ['cluster_slots_ok', Math.max(0, coveredCount - downCount)],
     ['cluster_slots_pfail', 0],
     ['cluster_slots_fail', Math.min(coveredCount, downCount)],
-    ['cluster_known_nodes', known.size],
+    ['cluster_known_nodes', knownNodes.size],
     ['cluster_size', owners.addresses.size],
     ['cluster_current_epoch', table.epoch],
     ['cluster_my_epoch', table.epoch],
@@ -119,7 +119,7 @@ export function renderClusterInfo(
   return new RespWriter(protocol).verbatim('txt', text).take();
 }
 
-/** The first two of the six parts of UMCTL INFO, which depend only on the routing table. */
+/** Renders the first two of the six elements of UMCTL INFO, which depend only on the routing table. */
 export function renderMetadata({ clusterName, epoch, meta }: RoutingTable): Buffer {
   const name = clusterName ?? '';
   const { local = [], peers = [] } = meta ?? {};

@@ -9,47 +9,47 @@ import {
   type RespProtocol,
 } from './cluster-rendering.ts';
 import {
-  clusterViewOf,
-  isFollowing,
-  replicaLinksOf,
-  slotOwnersOf,
+  buildClusterView,
+  isVisibleReplica,
+  deriveReplicaLinks,
+  findSlotOwners,
   type ClusterView,
-  nodeIdOf,
-  shardIdOf,
+  computeNodeId,
+  computeShardId,
   type Sha1Hex,
 } from './cluster-view.ts';
 import type { RoutingTable } from '../routing/routing-table.ts';
 
 /**
- * Replies, or parts of them, that depend only on the metadata and the protocol. REPLICA NODES is CLUSTER NODES at the
- * replica port.
+ * Replies, or parts of replies, that depend only on the metadata and the RESP version. REPLICA NODES is CLUSTER
+ * NODES on the replica port.
  */
 export type RenderedReply = 'METADATA' | 'NODES' | 'REPLICA NODES' | 'SHARDS' | 'SLOTS';
 
 export interface OwnAddresses {
   readonly address: NodeAddress;
-  /** The address where clients find the proxy as a replica; null: it has none. */
+  /** The announced address of the replica port, or `null` if it is disabled. */
   readonly replicaAddress: NodeAddress | null;
   readonly clientHost?: string | null | undefined;
 }
 
-/** The replies that were made from one version of the metadata so far. */
-interface DrawnReplies {
+/** The replies rendered so far for one version of the metadata. */
+interface ReplyCache {
   readonly table: RoutingTable;
   readonly links: readonly ListedReplica[];
   readonly rendered: Map<string, Buffer>;
   view: ClusterView | null;
 }
 
-/** The CLUSTER replies of one proxy. Each is made once for each version of the metadata and each protocol. */
+/** Renders the CLUSTER replies of a proxy and caches them per metadata version and RESP version. */
 export class ClusterReplies {
   readonly #self: NodeAddress;
   readonly #sha1Hex: Sha1Hex;
   readonly #clientHost: string | null | undefined;
   readonly #replicaAddress: NodeAddress | null;
-  /** Which servers beside this proxy replicate whom. The metadata does not tell. */
+  /** Replication links derived from the roles of the local servers, for routing tables that list no replicas. */
   #links: readonly ListedReplica[] = [];
-  #drawn: DrawnReplies | null = null;
+  #cache: ReplyCache | null = null;
 
   constructor({ address, replicaAddress, clientHost }: OwnAddresses, sha1Hex: Sha1Hex) {
     this.#self = address;
@@ -58,79 +58,87 @@ export class ClusterReplies {
     this.#sha1Hex = sha1Hex;
   }
 
-  /** Sets the roles of the servers beside this proxy. They tell which proxies hold copies. */
+  /** Sets the roles of the local servers, which determine the proxies that are listed as replicas. */
   setRoles(entries: readonly ReplEntry[]): void {
-    this.#links = replicaLinksOf(entries, this.#self);
+    this.#links = deriveReplicaLinks(entries, this.#self);
   }
 
-  /** Returns a reply, which is made when it is first asked for. Its bytes are shared, so they must never be changed. */
-  bytesOf(table: RoutingTable, kind: RenderedReply, protocol: RespProtocol): Buffer {
-    const { rendered } = this.#drawnOf(table);
+  /** Returns a reply, rendering it on first use. The buffer is shared and must not be modified. */
+  getReply(table: RoutingTable, kind: RenderedReply, protocol: RespProtocol): Buffer {
+    const { rendered } = this.#getCache(table);
     const name = `${kind} ${protocol}`;
     const bytes = rendered.get(name) ?? this.#render(table, kind, protocol);
     rendered.set(name, bytes);
     return bytes;
   }
 
-  viewOf(table: RoutingTable): ClusterView {
-    const drawn = this.#drawnOf(table);
-    const idOf = (address: NodeAddress): string => nodeIdOf(address, this.#sha1Hex);
+  getView(table: RoutingTable): ClusterView {
+    const cache = this.#getCache(table);
+    const getNodeId = (address: NodeAddress): string => computeNodeId(address, this.#sha1Hex);
     const [self, clientHost] = [this.#self, this.#clientHost];
-    drawn.view ??= clusterViewOf({ table, links: drawn.links, self, clientHost, idOf });
-    return drawn.view;
+    cache.view ??= buildClusterView({
+      table,
+      links: cache.links,
+      self,
+      clientHost,
+      idOf: getNodeId,
+    });
+    return cache.view;
   }
 
-  /** `downCount`: how many slots have an owner that is dead. */
+  /** Renders CLUSTER INFO. `downCount` is the number of slots whose owner is down. */
   clusterInfo(table: RoutingTable, protocol: RespProtocol, downCount: number): Buffer {
-    const links = this.#linksOf(table);
+    const links = this.#getLinks(table);
     return renderClusterInfo({ table, self: this.#self, links, downCount }, protocol);
   }
 
   coveredCount(table: RoutingTable): number {
-    return slotOwnersOf(table, this.#self).coveredCount;
+    return findSlotOwners(table, this.#self).coveredCount;
   }
 
   /**
-   * The id of the node that a client has reached. The replica port is a node of its own while CLUSTER NODES lists it.
+   * Returns the ID of the node that a client is connected to. The replica port counts as a separate node while
+   * CLUSTER NODES lists it.
    */
-  selfIdIn(table: RoutingTable, isReplicaPort = false): string {
-    // Looking through the whole table is only needed for replies that list nodes.
-    const self = isReplicaPort ? this.#reachedIn(table, true).self : this.#self;
-    return nodeIdOf(self, this.#sha1Hex);
+  getSelfId(table: RoutingTable, isReplicaPort = false): string {
+    // Only the replica port needs a scan of the slot table.
+    const self = isReplicaPort ? this.#resolveSelf(table, true).self : this.#self;
+    return computeNodeId(self, this.#sha1Hex);
   }
 
-  shardIdIn(table: RoutingTable, isReplicaPort = false): string {
-    const { self, master } = this.#reachedIn(table, isReplicaPort);
-    return shardIdOf(master ?? self, this.#sha1Hex);
+  getShardId(table: RoutingTable, isReplicaPort = false): string {
+    const { self, master } = this.#resolveSelf(table, isReplicaPort);
+    return computeShardId(master ?? self, this.#sha1Hex);
   }
 
-  /** The replies that were made from this table and the present roles. */
-  #drawnOf(table: RoutingTable): DrawnReplies {
-    const links = this.#linksOf(table);
-    if (this.#drawn?.table !== table || this.#drawn.links !== links) {
-      this.#drawn = { table, links, rendered: new Map(), view: null };
+  /** Returns the cache for this table and the current roles, discarding a stale one. */
+  #getCache(table: RoutingTable): ReplyCache {
+    const links = this.#getLinks(table);
+    if (this.#cache?.table !== table || this.#cache.links !== links) {
+      this.#cache = { table, links, rendered: new Map(), view: null };
     }
-    return this.#drawn;
+    return this.#cache;
   }
 
-  #linksOf(table: RoutingTable): readonly ListedReplica[] {
+  #getLinks(table: RoutingTable): readonly ListedReplica[] {
     return table.listed ?? this.#links;
   }
 
-  #reachedIn(
+  #resolveSelf(
     table: RoutingTable,
     isReplicaPort: boolean,
   ): { readonly self: NodeAddress; readonly master: NodeAddress | null } {
-    const owners = slotOwnersOf(table, this.#self);
-    const links = this.#linksOf(table);
-    const masterOf = (replica: NodeAddress): NodeAddress | null =>
-      links.find((link) => link.address === replica && isFollowing(link, owners))?.master ?? null;
+    const owners = findSlotOwners(table, this.#self);
+    const links = this.#getLinks(table);
+    const findMaster = (replica: NodeAddress): NodeAddress | null =>
+      links.find((link) => link.address === replica && isVisibleReplica(link, owners))?.master ??
+      null;
     const replica = this.#replicaAddress;
     if (isReplicaPort && replica !== null) {
-      const master = masterOf(replica);
+      const master = findMaster(replica);
       if (master !== null) return { self: replica, master };
     }
-    return { self: this.#self, master: masterOf(this.#self) };
+    return { self: this.#self, master: findMaster(this.#self) };
   }
 
   #render(table: RoutingTable, kind: RenderedReply, protocol: RespProtocol): Buffer {
@@ -140,14 +148,14 @@ export class ClusterReplies {
       case 'NODES':
       case 'REPLICA NODES':
         return renderNodes(
-          this.viewOf(table),
+          this.getView(table),
           protocol,
-          this.selfIdIn(table, kind === 'REPLICA NODES'),
+          this.getSelfId(table, kind === 'REPLICA NODES'),
         );
       case 'SHARDS':
-        return renderShards(this.viewOf(table), protocol);
+        return renderShards(this.getView(table), protocol);
       case 'SLOTS':
-        return renderSlots(this.viewOf(table), protocol);
+        return renderSlots(this.getView(table), protocol);
     }
   }
 }

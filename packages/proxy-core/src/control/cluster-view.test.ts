@@ -2,10 +2,10 @@ import { parseClusterName, parseEpoch, parseNodeAddress } from '@undermoon/clust
 import { SLOT_COUNT } from '@undermoon/slots';
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { clusterViewOf, slotOwnersOf, type ClusterView } from './cluster-view.ts';
+import { buildClusterView, findSlotOwners, type ClusterView } from './cluster-view.ts';
 import {
   EMPTY_TABLE,
-  peerIndexOf,
+  toPeerIndex,
   SLOT_UNCOVERED,
   type RoutingTable,
 } from '../routing/routing-table.ts';
@@ -16,10 +16,10 @@ const PEERS = ['10.0.0.2:6001', '10.0.0.3:6001', '[::1]:6001'].map((text) => ({
   movedSuffix: new Uint8Array(),
 }));
 
-function tableOf(pieces: readonly { length: number; value: number }[]): RoutingTable {
+function createTable(segments: readonly { length: number; value: number }[]): RoutingTable {
   const slots = new Int16Array(SLOT_COUNT).fill(SLOT_UNCOVERED);
   let slot = 0;
-  for (const { length, value } of pieces) {
+  for (const { length, value } of segments) {
     slots.fill(value, slot, slot + length);
     slot += length;
   }
@@ -29,19 +29,19 @@ function tableOf(pieces: readonly { length: number; value: number }[]): RoutingT
   return { ...EMPTY_TABLE, epoch, clusterName, slots, localNodes, peerStart: 2, peers: PEERS };
 }
 
-function draw(table: RoutingTable, idOf: (address: string) => string): ClusterView {
-  return clusterViewOf({ table, self: SELF, links: [], idOf });
+function buildView(table: RoutingTable, idOf: (address: string) => string): ClusterView {
+  return buildClusterView({ table, self: SELF, links: [], idOf });
 }
 
-test('properties: ranges are sorted, merged and say of each slot what the table says', () => {
+test('property: ranges are sorted, merged and agree with the table for every slot', () => {
   const piece = fc.record({
     length: fc.integer({ min: 1, max: 3000 }),
     value: fc.integer({ min: -4, max: 1 }),
   });
   fc.assert(
-    fc.property(fc.array(piece, { maxLength: 20 }), (pieces) => {
-      const table = tableOf(pieces);
-      const view = draw(table, (text) => `id of ${text}`);
+    fc.property(fc.array(piece, { maxLength: 20 }), (segments) => {
+      const table = createTable(segments);
+      const view = buildView(table, (text) => `id of ${text}`);
       const owners: string[] = Array.from({ length: SLOT_COUNT }, () => 'nobody');
       let last = { end: -1, id: '' };
       for (const { start, end, owner } of view.ranges) {
@@ -52,10 +52,10 @@ test('properties: ranges are sorted, merged and say of each slot what the table 
       }
       const expected = [...table.slots].map((value) => {
         if (value === SLOT_UNCOVERED) return 'nobody';
-        return `id of ${value >= 0 ? SELF : PEERS[peerIndexOf(value)]!.address}`;
+        return `id of ${value >= 0 ? SELF : PEERS[toPeerIndex(value)]!.address}`;
       });
       expect(owners).toEqual(expected);
-      expect(slotOwnersOf(table, SELF).coveredCount).toBe(
+      expect(findSlotOwners(table, SELF).coveredCount).toBe(
         owners.filter((owner) => owner !== 'nobody').length,
       );
       for (const member of view.members) {
@@ -66,8 +66,8 @@ test('properties: ranges are sorted, merged and say of each slot what the table 
   );
 });
 
-test('members are this proxy and all peers, with or without slots, by address', () => {
-  const view = draw(tableOf([]), (text) => text);
+test('lists this proxy and all peers by address, with or without slots', () => {
+  const view = buildView(createTable([]), (text) => text);
   expect(view.members.map(({ nodeId }) => nodeId)).toEqual([
     '10.0.0.1:6001',
     '10.0.0.2:6001',
@@ -78,9 +78,9 @@ test('members are this proxy and all peers, with or without slots, by address', 
   expect(view.ranges).toEqual([]);
 });
 
-test('replicas are addresses without slots that follow proxies with slots, whatever their number', () => {
+test('lists an address as a replica only if it has no slots and its master has some', () => {
   const half = SLOT_COUNT / 2;
-  const table = tableOf([
+  const table = createTable([
     { length: half, value: 0 },
     { length: half, value: -2 },
   ]);
@@ -88,12 +88,12 @@ test('replicas are addresses without slots that follow proxies with slots, whate
   const links = [
     { master: SELF, address: parseNodeAddress('10.0.0.2:6002')! },
     { master: peer!, address: parseNodeAddress('10.0.0.1:6002')! },
-    // Has slots itself; follows a proxy without slots.
+    // The first has slots itself; the second replicates a proxy without slots.
     { master: SELF, address: peer! },
     { master: empty!, address: parseNodeAddress('10.0.0.4:6002')! },
   ];
   const source = { table, self: SELF, links, idOf: (address: string) => address };
-  const view = clusterViewOf(source);
+  const view = buildClusterView(source);
   expect(view.members.map(({ nodeId, masterId }) => [nodeId, masterId])).toEqual([
     ['10.0.0.1:6001', null],
     ['10.0.0.1:6002', '10.0.0.2:6001'],

@@ -1,23 +1,23 @@
 import {
-  hostOf,
-  portOf,
+  getAddressHost,
+  getAddressPort,
   type Epoch,
   type ListedReplica,
   type NodeAddress,
   type ReplEntry,
 } from '@undermoon/cluster-meta';
 import { SLOT_COUNT } from '@undermoon/slots';
-import { peerIndexOf, SLOT_UNCOVERED, type RoutingTable } from '../routing/routing-table.ts';
+import { toPeerIndex, SLOT_UNCOVERED, type RoutingTable } from '../routing/routing-table.ts';
 
 /**
- * A node as clients see it: one address. It is a master with all slots of the Redis servers behind that proxy, or a
- * replica of another proxy.
+ * A cluster node as clients see it, identified by one address. It is either a master that owns the slots of all
+ * Redis servers behind that proxy, or a replica of another proxy.
  */
 export interface ClusterMember {
   readonly host: string;
   readonly port: number;
   readonly nodeId: string;
-  /** The id of its master. Null: it is a master itself. */
+  /** The ID of its master, or `null` if it is a master. */
   readonly masterId: string | null;
   /** Ordered by address. */
   readonly replicas: readonly ClusterMember[];
@@ -31,7 +31,7 @@ export interface OwnedRange {
   readonly owner: ClusterMember;
 }
 
-/** The content of the CLUSTER replies, made from one routing table. */
+/** The topology that the CLUSTER replies describe, derived from one routing table. */
 export interface ClusterView {
   readonly epoch: Epoch;
   /** Ordered by address, so that every proxy lists them in the same order. */
@@ -43,7 +43,7 @@ export interface ClusterView {
 export interface ViewSource {
   readonly table: RoutingTable;
   readonly self: NodeAddress;
-  /** Which proxy replicates which, as far as that is known. */
+  /** The known replication links between proxies. */
   readonly links: readonly ListedReplica[];
   readonly clientHost?: string | null | undefined;
   readonly idOf: (address: NodeAddress) => string;
@@ -51,12 +51,12 @@ export interface ViewSource {
 
 export interface SlotOwners {
   readonly addresses: ReadonlySet<NodeAddress>;
-  /** How many slots have an owner. */
+  /** The number of assigned slots. */
   readonly coveredCount: number;
 }
 
-/** Which proxy replicates which, by the roles of the servers beside this proxy. */
-export function replicaLinksOf(
+/** Derives the replication links between proxies from the roles of the local servers. */
+export function deriveReplicaLinks(
   entries: readonly ReplEntry[],
   self: NodeAddress,
 ): readonly ListedReplica[] {
@@ -69,8 +69,8 @@ export function replicaLinksOf(
   );
 }
 
-/** Finds the owners of all slots in one pass over the table, which takes some ten microseconds. */
-export function slotOwnersOf(table: RoutingTable, self: NodeAddress): SlotOwners {
+/** Finds the owners of all slots in one pass over the table, which takes tens of microseconds. */
+export function findSlotOwners(table: RoutingTable, self: NodeAddress): SlotOwners {
   const { slots, peers } = table;
   const isOwner = new Uint8Array(peers.length);
   const addresses = new Set<NodeAddress>();
@@ -81,7 +81,7 @@ export function slotOwnersOf(table: RoutingTable, self: NodeAddress): SlotOwners
     if (value === SLOT_UNCOVERED) continue;
     coveredCount += 1;
     if (value >= 0) isSelfOwner = true;
-    else isOwner[peerIndexOf(value)] = 1;
+    else isOwner[toPeerIndex(value)] = 1;
   }
   if (isSelfOwner) addresses.add(self);
   for (const [index, { address }] of peers.entries()) {
@@ -90,40 +90,44 @@ export function slotOwnersOf(table: RoutingTable, self: NodeAddress): SlotOwners
   return { addresses, coveredCount };
 }
 
-/**
- * Whether clients should see this address as a replica. A replica must have no slots, and its master must have some.
- */
-export function isFollowing(
+/** Checks whether to show an address to clients as a replica: it must own no slots, and its master must own some. */
+export function isVisibleReplica(
   { address, master }: ListedReplica,
   { addresses }: Pick<SlotOwners, 'addresses'>,
 ): boolean {
   return !addresses.has(address) && addresses.has(master);
 }
 
-/** A member while the view is being made. */
-interface DrawnMember extends ClusterMember {
+/** A member whose lists are still being filled. */
+interface MutableMember extends ClusterMember {
   readonly replicas: ClusterMember[];
   readonly ranges: OwnedRange[];
 }
 
 /**
- * Makes the view. This proxy is a member even without slots, and so is every other proxy in the metadata. A proxy
- * that only holds copies is shown as a replica. Otherwise a client of a chunk that was failed over would know a
- * single node, and could ask nobody if that one died too.
+ * Builds the view. This proxy and every other proxy in the metadata are members, even without slots. A proxy that
+ * has only replicas is listed as a replica. Otherwise clients of a failed-over chunk would know a single node, and
+ * could not refresh the topology if that node failed too.
  */
-export function clusterViewOf({ table, self, links, clientHost, idOf }: ViewSource): ClusterView {
-  const owners = slotOwnersOf(table, self);
-  const following = links.filter((link) => isFollowing(link, owners));
+export function buildClusterView({
+  table,
+  self,
+  links,
+  clientHost,
+  idOf: getNodeId,
+}: ViewSource): ClusterView {
+  const owners = findSlotOwners(table, self);
+  const following = links.filter((link) => isVisibleReplica(link, owners));
   const masters = new Map(following.map(({ address, master }) => [address, master]));
   const peers = table.peers.map(({ address }) => address);
-  const members = new Map<NodeAddress, DrawnMember>();
+  const members = new Map<NodeAddress, MutableMember>();
   for (const address of [...new Set([...masters.keys(), ...peers, self])].toSorted()) {
     const master = masters.get(address);
     members.set(address, {
-      host: clientHost ?? hostOf(address),
-      port: portOf(address),
-      nodeId: idOf(address),
-      masterId: master === undefined ? null : idOf(master),
+      host: clientHost ?? getAddressHost(address),
+      port: getAddressPort(address),
+      nodeId: getNodeId(address),
+      masterId: master === undefined ? null : getNodeId(master),
       replicas: [],
       ranges: [],
     });
@@ -132,7 +136,7 @@ export function clusterViewOf({ table, self, links, clientHost, idOf }: ViewSour
     const master = masters.get(address);
     if (master !== undefined) members.get(master)?.replicas.push(member);
   }
-  const ranges = rangesOf(
+  const ranges = assignRanges(
     table,
     members.get(self),
     peers.map((address) => members.get(address)),
@@ -140,20 +144,20 @@ export function clusterViewOf({ table, self, links, clientHost, idOf }: ViewSour
   return { epoch: table.epoch, members: [...members.values()], ranges };
 }
 
-/** Returns all ranges of slots that have an owner, and adds each range to its owner. */
-function rangesOf(
+/** Returns all assigned slot ranges, and also appends each range to its owner. */
+function assignRanges(
   { slots }: RoutingTable,
-  self: DrawnMember | undefined,
-  peers: readonly (DrawnMember | undefined)[],
+  self: MutableMember | undefined,
+  peers: readonly (MutableMember | undefined)[],
 ): readonly OwnedRange[] {
-  const ownerOf = (slot: number): DrawnMember | undefined => {
+  const findOwner = (slot: number): MutableMember | undefined => {
     const value = slots[slot] ?? SLOT_UNCOVERED;
-    return value >= 0 ? self : peers[peerIndexOf(value)];
+    return value >= 0 ? self : peers[toPeerIndex(value)];
   };
   const ranges: OwnedRange[] = [];
   for (let start = 0, end = 0; start < SLOT_COUNT; start = end) {
-    const owner = ownerOf(start);
-    while (end < SLOT_COUNT && ownerOf(end) === owner) end++;
+    const owner = findOwner(start);
+    while (end < SLOT_COUNT && findOwner(end) === owner) end++;
     if (owner === undefined) continue;
     const range = { start, end: end - 1, owner };
     owner.ranges.push(range);
@@ -162,18 +166,18 @@ function rangesOf(
   return ranges;
 }
 
-/** Returns the SHA-1 of a text in lower-case hexadecimal. It is passed in, because `core/` does not import crypto. */
+/** Returns the SHA-1 of a string in lowercase hex. Injected so that this module does not import `node:crypto`. */
 export type Sha1Hex = (text: string) => string;
 
 /**
- * The node id of a proxy: 40 hexadecimal characters that depend only on its address. So every proxy uses the same id,
- * also after a restart.
+ * Returns the node ID of a proxy: 40 hex characters derived from its address, so that all proxies agree on it and
+ * it survives restarts.
  */
-export function nodeIdOf(address: NodeAddress, sha1Hex: Sha1Hex): string {
+export function computeNodeId(address: NodeAddress, sha1Hex: Sha1Hex): string {
   return sha1Hex(address);
 }
 
-/** The id of the shard whose master is this proxy. It never equals a node id. */
-export function shardIdOf(address: NodeAddress, sha1Hex: Sha1Hex): string {
+/** Returns the ID of the shard that has this proxy as its master. It never equals a node ID. */
+export function computeShardId(address: NodeAddress, sha1Hex: Sha1Hex): string {
   return sha1Hex(`shard ${address}`);
 }

@@ -1,4 +1,4 @@
-import { hostOf, portOf } from '@undermoon/cluster-meta';
+import { getAddressHost, getAddressPort } from '@undermoon/cluster-meta';
 import {
   isSameName,
   planConfigSet,
@@ -8,76 +8,73 @@ import {
   type ConfigSource,
 } from './config-table.ts';
 import { fitOpenFiles } from './open-files-limit.ts';
-import { apartParameters, toldParameters } from './server-parameters.ts';
-import type { LiveSettings } from '../session/loop-question.ts';
+import { createRejectingParameters, toServerParameters } from './server-parameters.ts';
+import type { LiveSettings } from '../session/loop-request.ts';
 import { byteErrorReply, quotedBytes } from '../protocol/replies.ts';
-import { CLIENTS_MAX, liveParameters } from './config-parameters.ts';
-import { openFilesMax } from './open-files.ts';
+import { CLIENTS_MAX, createLiveParameters } from './config-parameters.ts';
+import { readOpenFileLimit } from './open-files.ts';
 import { KEEP_ALIVE_DELAY_MS } from '../sockets/transport.ts';
 import { PROXY_OPTIONS } from '../options/option-table.ts';
 import type { ProxyOptions } from '../options/options.ts';
 import type { ControlCall, ControlSession, ControlState } from './control-state.ts';
-import { wordAt } from './command-words.ts';
+import { decodeArg } from './command-args.ts';
 import type { OwnAddresses } from './cluster-replies.ts';
 
-const WORD_BYTES_MAX = 512;
+const ARG_BYTES_MAX = 512;
 
-/** Descriptions of parameters that are not settings of the same name. */
-const MEANINGS: ReadonlyMap<string, string> = new Map([
+/** Descriptions of the parameters that have no setting of the same name. */
+const DESCRIPTIONS: ReadonlyMap<string, string> = new Map([
   ['announce_host', 'The host in `announce_address`.'],
   ['bind', 'The host in `address`.'],
   [
     'client-output-buffer-limit',
-    'The settings `output_bytes_max`, `output_soft_bytes` and `output_soft_ms`, in the form of Redis.',
+    'The settings `output_bytes_max`, `output_soft_bytes` and `output_soft_ms`, in Redis format.',
   ],
   ['client-query-buffer-limit', 'The setting `query_buffer_bytes_max`.'],
   ['port', 'The port in `announce_address`.'],
-  ['proto-max-bulk-len', 'The largest argument of a command, in bytes.'],
-  [
-    'tcp-keepalive',
-    'Seconds of silence after which the network is asked whether a client is there.',
-  ],
+  ['proto-max-bulk-len', 'Maximum size of a command argument, in bytes.'],
+  ['tcp-keepalive', 'Idle time in seconds before TCP keepalive probes are sent to a client.'],
 ]);
 
 /**
- * The parameters of a proxy: those that Redis has too, under the names of Redis, and all others under their names in
- * the configuration file. Passwords are left out. `apply`: makes changed settings effective.
+ * Builds the CONFIG parameters of a proxy. Those that Redis also has use the Redis names, and the others use their
+ * setting names. Passwords are omitted. `apply` is called when CONFIG SET changes a setting.
  */
-export function configSourceOf(
+export function buildConfigSource(
   options: ProxyOptions,
   { address: announceAddress, replicaAddress }: OwnAddresses,
   apply: (settings: LiveSettings) => void,
 ): ConfigSource {
   const values: readonly (readonly [string, string | number])[] = [
-    ['announce_host', hostOf(announceAddress)],
+    ['announce_host', getAddressHost(announceAddress)],
     ['backend_batch_strategy', options.pausesWhenBusy ? 'dynamic' : 'disabled'],
-    ['bind', hostOf(options.address)],
-    ['client-output-buffer-limit', outputLimits(options)],
+    ['bind', getAddressHost(options.address)],
+    ['client-output-buffer-limit', formatOutputLimits(options)],
     ['client-query-buffer-limit', options.queryBufferBytesMax],
-    ['port', portOf(announceAddress)],
+    ['port', getAddressPort(announceAddress)],
     ['proto-max-bulk-len', options.limits.bulkBytesMax],
     ['tcp-keepalive', KEEP_ALIVE_DELAY_MS / 1000],
   ];
   const { clientsMax, sessionTimeoutMs, backendTimeoutMs } = options;
   const { latencyMonitorThresholdMs, aclLogEntriesMax, slowLog } = options;
   const limits = { clientsMax, sessionTimeoutMs, backendTimeoutMs, aclLogEntriesMax };
-  const fitting = fitOpenFiles({ ...options, clientsMax: CLIENTS_MAX }, openFilesMax());
+  const fitting = fitOpenFiles({ ...options, clientsMax: CLIENTS_MAX }, readOpenFileLimit());
   const parameters = [
-    ...liveParameters(
+    ...createLiveParameters(
       { ...slowLog, ...limits, latencyMonitorThresholdMs },
       apply,
       fitting.clientsMax,
     ),
     ...values.map(([name, value]) =>
-      readOnlyParameter(name, () => String(value), { meaning: MEANINGS.get(name) ?? null }),
+      readOnlyParameter(name, () => String(value), { description: DESCRIPTIONS.get(name) ?? null }),
     ),
   ];
-  const settled = { ...options, announceAddress, announceReplicaAddress: replicaAddress };
-  return [...parameters, ...otherSettings(settled, parameters)];
+  const effective = { ...options, announceAddress, announceReplicaAddress: replicaAddress };
+  return [...parameters, ...listOtherSettings(effective, parameters)];
 }
 
-/** The settings that no other parameter shows, without passwords. */
-function otherSettings(options: ProxyOptions, others: ConfigSource): ConfigSource {
+/** Lists the remaining settings as read-only parameters, except for credentials. */
+function listOtherSettings(options: ProxyOptions, others: ConfigSource): ConfigSource {
   return Object.entries(PROXY_OPTIONS).flatMap(([name, entry]) => {
     const isShown = others.some((other) => isSameName(other.name, name));
     if (isShown || 'secret' in entry || name === 'backend_username') return [];
@@ -88,17 +85,21 @@ function otherSettings(options: ProxyOptions, others: ConfigSource): ConfigSourc
 }
 
 /**
- * The output limits as Redis writes them: hard limit, soft limit, seconds. Subscribers have the same limits as other
- * clients.
+ * Formats the output buffer limits as Redis does: hard limit, soft limit, seconds. Subscribers have the same limits
+ * as other clients.
  */
-function outputLimits({ outputBytesMax, outputSoftBytes, outputSoftMs }: ProxyOptions): string {
+function formatOutputLimits({
+  outputBytesMax,
+  outputSoftBytes,
+  outputSoftMs,
+}: ProxyOptions): string {
   const normal = `${outputBytesMax} ${outputSoftBytes} ${Math.ceil(outputSoftMs / 1000)}`;
   return `normal ${normal} slave 0 0 0 pubsub ${normal}`;
 }
 
-/** The subcommand and the number of its words were checked against the command table. */
+/** Executes CONFIG. The subcommand and its arity have already been validated against the command table. */
 export function executeConfig(state: ControlState, call: ControlCall): void {
-  const name = wordAt(call.args, 1)?.toUpperCase();
+  const name = decodeArg(call.args, 1)?.toUpperCase();
   if (name === 'GET') configGet(state, call);
   else if (name === 'SET') configSet(state, call);
   else {
@@ -107,18 +108,18 @@ export function executeConfig(state: ControlState, call: ControlCall): void {
   }
 }
 
-function sourceFor(
+function getSessionConfig(
   { config }: ControlState,
-  { isPlain }: ControlSession,
-  ofServers: ConfigSource,
+  { isStandalone }: ControlSession,
+  serverParameters: ConfigSource,
 ): ConfigSource {
-  return [...config, ...portParameters(isPlain), ...ofServers];
+  return [...config, ...portParameters(isStandalone), ...serverParameters];
 }
 
 function configGet(state: ControlState, { args, writer, session }: ControlCall): void {
-  const patterns = args.slice(2).map((_, i) => wordAt(args, i + 2) ?? '');
+  const patterns = args.slice(2).map((_, i) => decodeArg(args, i + 2) ?? '');
   const found = readConfig(
-    sourceFor(state, session, toldParameters(session.fromServers)),
+    getSessionConfig(state, session, toServerParameters(session.fromServers)),
     patterns,
   );
   writer.map(found.length);
@@ -126,10 +127,13 @@ function configGet(state: ControlState, { args, writer, session }: ControlCall):
 }
 
 function configSet(state: ControlState, { args, writer, session }: ControlCall): void {
-  // Each byte becomes one character: names and values are ASCII, and anything else is returned as it came.
-  const words = args.slice(2).map((word) => quotedBytes(word, WORD_BYTES_MAX));
-  const names = words.filter((_, i) => i % 2 === 0);
-  const plan = planConfigSet(sourceFor(state, session, apartParameters(names)), words);
+  // Decode one character per byte: valid names and values are ASCII, and errors echo anything else unchanged.
+  const pairs = args.slice(2).map((arg) => quotedBytes(arg, ARG_BYTES_MAX));
+  const names = pairs.filter((_, i) => i % 2 === 0);
+  const plan = planConfigSet(
+    getSessionConfig(state, session, createRejectingParameters(names)),
+    pairs,
+  );
   if (!plan.ok) {
     writer.raw(byteErrorReply(`ERR ${plan.message}`));
     return;

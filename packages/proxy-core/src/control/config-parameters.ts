@@ -1,7 +1,7 @@
 import { type ConfigSource, integerParameter } from './config-table.ts';
-import type { LiveSettings } from '../session/loop-question.ts';
+import type { LiveSettings } from '../session/loop-request.ts';
 
-/** Redis allows as many. */
+/** The same upper bound as `maxclients` in Redis. */
 export const CLIENTS_MAX = 0xff_ff_ff_ff;
 const TOO_MANY_CLIENTS =
   'The operating system is not able to handle the specified number of clients, try with';
@@ -9,20 +9,20 @@ const TOO_MANY_CLIENTS =
 interface LiveParameter {
   readonly name: string;
   readonly setting: keyof LiveSettings;
-  /** Left out: the parameter is the setting of the same name. */
-  readonly meaning?: string;
+  /** Omitted if the parameter has a setting of the same name. */
+  readonly description?: string;
   readonly min?: number;
   readonly max?: number;
-  /** How much of the setting one unit of the parameter is. */
+  /** Multiplier that converts the parameter's value to the setting's unit. */
   readonly unit?: number;
 }
 
-/** The parameters that CONFIG SET changes, under the names of Redis, of undermoon 0.6 and of the settings. */
+/** The parameters that CONFIG SET can change, under their Redis, undermoon 0.6 and setting names. */
 const LIVE_PARAMETERS: readonly LiveParameter[] = [
   {
     name: 'maxclients',
     setting: 'clientsMax',
-    meaning: 'The setting `clients_max`.',
+    description: 'The setting `clients_max`.',
     min: 1,
     max: CLIENTS_MAX,
   },
@@ -31,13 +31,13 @@ const LIVE_PARAMETERS: readonly LiveParameter[] = [
   {
     name: 'timeout',
     setting: 'sessionTimeoutMs',
-    meaning: 'The setting `session_timeout`, in seconds.',
+    description: 'The setting `session_timeout`, in seconds.',
     max: 0x7f_ff_ff_ff,
     unit: 1000,
   },
   { name: 'session_timeout', setting: 'sessionTimeoutMs' },
   { name: 'slowlog-log-slower-than', setting: 'slowerThanUs', min: Number.MIN_SAFE_INTEGER },
-  { name: 'slowlog-max-len', setting: 'entriesMax', meaning: 'The setting `slowlog_len`.' },
+  { name: 'slowlog-max-len', setting: 'entriesMax', description: 'The setting `slowlog_len`.' },
   { name: 'slowlog_len', setting: 'entriesMax' },
   { name: 'slowlog_sample_rate', setting: 'sampleRate' },
   { name: 'latency-monitor-threshold', setting: 'latencyMonitorThresholdMs' },
@@ -45,21 +45,22 @@ const LIVE_PARAMETERS: readonly LiveParameter[] = [
 ];
 
 /**
- * `apply`: makes a change effective. `clientsFitting`: with more clients the process would run out of files.
+ * Creates the writable parameters. `apply` is called with the new settings after each change. `clientsLimit` is the
+ * highest client limit that the open file limit allows.
  */
-export function liveParameters(
+export function createLiveParameters(
   initial: LiveSettings,
   apply: (settings: LiveSettings) => void,
-  clientsFitting: number,
+  clientsLimit: number,
 ): ConfigSource {
   let settings = initial;
-  const clientsFault = (value: number): string | null =>
-    value <= clientsFitting ? null : `${TOO_MANY_CLIENTS} ${clientsFitting}`;
+  const validateClientsMax = (value: number): string | null =>
+    value <= clientsLimit ? null : `${TOO_MANY_CLIENTS} ${clientsLimit}`;
   return LIVE_PARAMETERS.map(
-    ({ name, setting, meaning, min = 0, max = Number.MAX_SAFE_INTEGER, unit = 1 }) =>
+    ({ name, setting, description, min = 0, max = Number.MAX_SAFE_INTEGER, unit = 1 }) =>
       integerParameter({
         name,
-        meaning,
+        description,
         min,
         max,
         read: () => Math.ceil(settings[setting] / unit),
@@ -67,7 +68,7 @@ export function liveParameters(
           settings = { ...settings, [setting]: value * unit };
           apply(settings);
         },
-        fault: setting === 'clientsMax' ? clientsFault : undefined,
+        validate: setting === 'clientsMax' ? validateClientsMax : undefined,
       }),
   );
 }

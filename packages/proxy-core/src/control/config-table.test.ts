@@ -60,7 +60,7 @@ function failed(name: string, reason: string): string {
 }
 
 describe('planConfigSet', () => {
-  test('applies nothing until told, then everything', () => {
+  test('changes nothing until the steps are run, then applies all values', () => {
     const { table, held } = source();
     const plan = planConfigSet(table, [
       'SLOWLOG_LOG_SLOWER_THAN',
@@ -95,8 +95,8 @@ describe('planConfigSet', () => {
       ['slowlog_sample_rate', '1', 'slowlog-sample-rate', '2'],
       failed('slowlog-sample-rate', 'duplicate parameter'),
     ],
-  ])('%j is refused as by Redis', (words, message) => {
-    expect(planConfigSet(source().table, words)).toEqual({
+  ])('rejects %j as Redis does', (args, message) => {
+    expect(planConfigSet(source().table, args)).toEqual({
       ok: false,
       code: 'CONFIG_REFUSED',
       message,

@@ -1,25 +1,29 @@
-import { accept, refuse, type Outcome } from '@undermoon/runtime';
+import { ok, err, type Outcome } from '@undermoon/runtime';
 import { matchesGlob } from '../protocol/glob.ts';
 
-/** The result of checking a value: what makes it effective, or Redis' text after "CONFIG SET failed … - ". */
+/**
+ * The result of validating a value: a function that applies it, or the reason that Redis gives after "CONFIG SET
+ * failed … - ".
+ */
 export type ConfigValueOutcome = Outcome<() => void, 'INVALID_VALUE'>;
 
-/** One parameter of CONFIG GET and CONFIG SET. Secrets are no parameters, because clients must not read them. */
+/** A parameter of CONFIG GET and CONFIG SET. Secrets are never parameters, because clients must not read them. */
 export interface ConfigParameter {
-  /** The name as CONFIG GET shows it. For look-ups, case is ignored, and `-` and `_` are the same. */
+  /** The name that CONFIG GET shows. Lookups ignore case and treat `-` and `_` as equal. */
   readonly name: string;
-  /** The description in the documentation; null: it is a setting of the same name, which is described there. */
-  readonly meaning: string | null;
+  /** The description for the documentation, or `null` if a setting of the same name already describes it. */
+  readonly description: string | null;
   readonly read: () => string;
   /**
-   * Checks a new value and returns what makes it effective. A text: why the parameter cannot be changed at run time.
+   * Validates a new value and returns a function that applies it. For a read-only parameter, a string with the
+   * reason instead.
    */
   readonly write: ((text: string) => ConfigValueOutcome) | string;
 }
 
 export type ConfigSource = readonly ConfigParameter[];
 
-/** Why CONFIG SET changed nothing. The message is Redis' text without "ERR ". */
+/** The steps that apply a CONFIG SET, or the Redis error message without the "ERR " prefix. */
 export type ConfigSetOutcome = Outcome<readonly (() => void)[], 'CONFIG_REFUSED'>;
 
 const IMMUTABLE = "can't set immutable config";
@@ -27,44 +31,46 @@ const IMMUTABLE = "can't set immutable config";
 export function readOnlyParameter(
   name: string,
   read: () => string,
-  { meaning = null, reason = IMMUTABLE }: { meaning?: string | null; reason?: string } = {},
+  { description = null, reason = IMMUTABLE }: { description?: string | null; reason?: string } = {},
 ): ConfigParameter {
-  return { name, meaning, read, write: reason };
+  return { name, description, read, write: reason };
 }
 
 export function integerParameter(options: {
   name: string;
-  meaning?: string | undefined;
+  description?: string | undefined;
   min: number;
   max: number;
   read: () => number;
   write: (value: number) => void;
-  /** Why a value is refused although it is within the limits; null: it is accepted. */
-  fault?: ((value: number) => string | null) | undefined;
+  /** Additional check for a value within range. Returns an error message, or `null` if the value is valid. */
+  validate?: ((value: number) => string | null) | undefined;
 }): ConfigParameter {
-  const { name, meaning = null, min, max, read, write, fault = () => null } = options;
+  const { name, description = null, min, max, read, write, validate = () => null } = options;
   return {
     name,
-    meaning,
+    description,
     read: () => String(read()),
-    write: (given) => {
-      const value = /^-?\d{1,19}$/.test(given) ? Number(given) : Number.NaN;
+    write: (input) => {
+      const value = /^-?\d{1,19}$/.test(input) ? Number(input) : Number.NaN;
       if (!Number.isSafeInteger(value)) {
-        return refuse('INVALID_VALUE', "argument couldn't be parsed into an integer");
+        return err('INVALID_VALUE', "argument couldn't be parsed into an integer");
       }
       if (value < min || value > max) {
-        return refuse('INVALID_VALUE', `argument must be between ${min} and ${max} inclusive`);
+        return err('INVALID_VALUE', `argument must be between ${min} and ${max} inclusive`);
       }
-      const text = fault(value);
-      return text === null ? accept(() => write(value)) : refuse('INVALID_VALUE', text);
+      const text = validate(value);
+      return text === null ? ok(() => write(value)) : err('INVALID_VALUE', text);
     },
   };
 }
 
-/** Parameters whose value depends on whether the client sees one Redis server or a cluster. */
-export function portParameters(isPlain: boolean): ConfigSource {
-  const meaning = '`yes` on the cluster port, `no` where clients see one Redis server.';
-  return [readOnlyParameter('cluster-enabled', () => (isPlain ? 'no' : 'yes'), { meaning })];
+/** Returns the parameters that differ between the standalone port and the cluster port. */
+export function portParameters(isStandalone: boolean): ConfigSource {
+  const description = '`yes` on the cluster port, `no` on the standalone port.';
+  return [
+    readOnlyParameter('cluster-enabled', () => (isStandalone ? 'no' : 'yes'), { description }),
+  ];
 }
 
 /**
@@ -90,39 +96,39 @@ function isGlobFor(pattern: string, name: string): boolean {
   return /[*?[\\]/.test(pattern) && matchesGlob(pattern.toLowerCase(), name.toLowerCase());
 }
 
-/** Checks all values before any becomes effective. The caller has to run the steps that are returned. */
-export function planConfigSet(source: ConfigSource, words: readonly string[]): ConfigSetOutcome {
-  if (words.length % 2 !== 0) return refuse('CONFIG_REFUSED', 'syntax error');
-  const wanted = new Map<ConfigParameter, string>();
-  for (let i = 0; i < words.length; i += 2) {
-    const name = words[i] ?? '';
+/** Validates all values without applying any. The caller must run the returned steps. */
+export function planConfigSet(source: ConfigSource, args: readonly string[]): ConfigSetOutcome {
+  if (args.length % 2 !== 0) return err('CONFIG_REFUSED', 'syntax error');
+  const requested = new Map<ConfigParameter, string>();
+  for (let i = 0; i < args.length; i += 2) {
+    const name = args[i] ?? '';
     const parameter = source.find((candidate) => isSameName(candidate.name, name));
     if (parameter === undefined) {
       const text = `Unknown option or number of arguments for CONFIG SET - '${name}'`;
-      return refuse('CONFIG_REFUSED', text);
+      return err('CONFIG_REFUSED', text);
     }
-    if (typeof parameter.write === 'string') return refuseValue(name, parameter.write);
-    if (wanted.has(parameter)) return refuseValue(name, 'duplicate parameter');
-    wanted.set(parameter, words[i + 1] ?? '');
+    if (typeof parameter.write === 'string') return rejectValue(name, parameter.write);
+    if (requested.has(parameter)) return rejectValue(name, 'duplicate parameter');
+    requested.set(parameter, args[i + 1] ?? '');
   }
   const steps: (() => void)[] = [];
-  for (const [parameter, text] of wanted) {
+  for (const [parameter, text] of requested) {
     if (typeof parameter.write === 'string') continue;
     const outcome = parameter.write(text);
-    if (!outcome.ok) return refuseValue(parameter.name, outcome.message);
+    if (!outcome.ok) return rejectValue(parameter.name, outcome.message);
     steps.push(outcome.value);
   }
-  return accept(steps);
+  return ok(steps);
 }
 
-function refuseValue(name: string, reason: string): ConfigSetOutcome {
-  return refuse(
+function rejectValue(name: string, reason: string): ConfigSetOutcome {
+  return err(
     'CONFIG_REFUSED',
     `CONFIG SET failed (possibly related to argument '${name}') - ${reason}`,
   );
 }
 
-/** Whether both names mean the same parameter. */
+/** Checks whether two names refer to the same parameter. */
 export function isSameName(one: string, other: string): boolean {
   return foldName(one) === foldName(other);
 }

@@ -7,7 +7,7 @@ import type { RoutingTable } from '../routing/routing-table.ts';
 import type { ClusterReplies } from './cluster-replies.ts';
 import type { LeaseKeeper } from '../node/lease/lease-keeper.ts';
 import type { YieldedMasters } from '../node/lease/yielded-masters.ts';
-import type { LoopAnswer, LoopQuestion } from '../session/loop-question.ts';
+import type { LoopResponse, LoopRequest } from '../session/loop-request.ts';
 import type { SlotMigrator } from '../node/slot-migrator.ts';
 import type {
   ReplicationRunner,
@@ -16,27 +16,27 @@ import type {
 import type { ProxyStats } from '../stats/proxy-stats.ts';
 
 export interface ProxyControlOptions {
-  /** How clients and other proxies reach this proxy. */
+  /** The address at which clients and other proxies reach this proxy. */
   readonly announceAddress: NodeAddress;
-  /** How clients reach it as a replica; null: they cannot. */
+  /** The address at which clients reach the replica port, or `null` if it is disabled. */
   readonly announceReplicaAddress: NodeAddress | null;
   readonly clientHost?: string | null | undefined;
-  /** Further parameters of CONFIG. They take precedence over fixed ones of the same name. */
+  /** The parameters of CONFIG GET and CONFIG SET. */
   readonly config: ConfigSource;
   readonly logger: Logger;
   readonly clock: Clock;
   /** The version of the package, for INFO. */
   readonly version: string;
-  /** It is called once, after the reply to UMCTL SHUTDOWN was written. */
+  /** Called once, after the reply to UMCTL SHUTDOWN has been written. */
   readonly onShutdown: () => void;
   readonly stats: () => ProxyStats;
   /** Sets all counters to zero, for CONFIG RESETSTAT. */
   readonly resetStats: () => void;
   readonly replication?: Partial<ReplicationSettings>;
-  /** The event loops read here until when they may serve: see `ServingPermit`. */
+  /** Shared memory from which the event loops read the lease expiry. See `ServingPermit`. */
   readonly permitUntil?: Float64Array;
-  /** Asks every event loop. If it is left out there are none. */
-  readonly askLoops?: (question: LoopQuestion, take: (answer: LoopAnswer) => void) => void;
+  /** Sends a request to every event loop. Omitted if there are no event loops. */
+  readonly queryLoops?: (request: LoopRequest, callback: (response: LoopResponse) => void) => void;
 }
 
 export interface ReplicationSettings extends Pick<
@@ -48,11 +48,11 @@ export interface ReplicationSettings extends Pick<
   | 'credentials'
   | 'controlCredentials'
 > {
-  /** How long clients wait for a master that is moving. */
+  /** Maximum time that clients wait for a master during a handover. */
   readonly waitMs: number;
-  /** How long writes wait for the replica before they are acknowledged without it, with the durability `replicated`. */
+  /** With durability `replicated`, the time that a write waits for the replica before it is acknowledged anyway. */
   readonly ackTimeoutMs: number;
-  /** The most Redis servers that one SETREPL, and masters that one SETCLUSTER, may name beside the proxy. */
+  /** Maximum number of local servers in one SETREPL, and of local masters in one SETCLUSTER. */
   readonly localNodesMax: number;
 }
 
@@ -62,12 +62,12 @@ export interface ControlState {
   readonly localNodesMax: number;
   readonly replication: ReplicationRunner;
   readonly lease: LeaseKeeper;
-  readonly mover: SlotMigrator;
+  readonly migrator: SlotMigrator;
   readonly yielded: YieldedMasters;
   readonly clusterReplies: ClusterReplies;
-  /** The routing table, exactly as the metadata says. */
+  /** The routing table exactly as the metadata defines it. */
   metadata: RoutingTable;
-  /** The same with slots that have already moved to their new owner. The metadata says so only later. */
+  /** `metadata` plus the slot migrations that have finished but that the broker has not yet committed. */
   table: RoutingTable;
   replicationEpoch: Epoch;
   isShuttingDown: boolean;
@@ -75,17 +75,17 @@ export interface ControlState {
   setRoles(entries: readonly ReplEntry[]): void;
 }
 
-/** What the reply to a command depends on besides the command itself. */
+/** The client state that affects the reply to a control command. */
 export interface ControlSession {
   readonly protocol: 2 | 3;
-  /** The client sees one Redis server, not a cluster. */
-  readonly isPlain: boolean;
+  /** True if the client sees a single Redis server rather than a cluster. */
+  readonly isStandalone: boolean;
   readonly isReplicaPort: boolean;
-  /** What the servers answered, which INFO or CONFIG GET needs. */
+  /** Fields fetched from the Redis servers for INFO or CONFIG GET. */
   readonly fromServers: Fields;
 }
 
-export type ReplyTaker = (reply: Buffer) => void;
+export type ReplyCallback = (reply: Buffer) => void;
 
 export interface ControlCall {
   readonly args: readonly Buffer[];

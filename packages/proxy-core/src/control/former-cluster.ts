@@ -1,37 +1,37 @@
 import type { ClusterName, NodeAddress } from '@undermoon/cluster-meta';
-import { textOf } from '@undermoon/resp';
+import { getReplyText } from '@undermoon/resp';
 import type { ControlCredentials } from '@undermoon/resp/node';
 import type { CancelTimer, Clock } from '@undermoon/runtime';
-import { peerAddressesOf, type RoutingTable } from '../routing/routing-table.ts';
+import { getPeerAddresses, type RoutingTable } from '../routing/routing-table.ts';
 import { ProxyCalls } from '../node/replication/proxy-calls.ts';
 
 const CHECK_INTERVAL_MS = 1000;
-/** After so many rounds without a member the cluster counts as gone. One that was restarted has its metadata long before. */
-const MISSES_MAX = 60;
-/** When a large cluster is deleted, not all of its proxies should ask all others. */
+/** Failed polls after which the cluster is considered deleted. A restarted member receives its metadata much sooner. */
+const FAILED_POLLS_MAX = 60;
+/** Limits the polling traffic when a large cluster is deleted. */
 const MEMBERS_MAX = 8;
 
 interface Membership {
   readonly clusterName: ClusterName;
-  /** Some of the other proxies. */
+  /** A subset of the other proxies in the cluster. */
   readonly members: readonly NodeAddress[];
   readonly hasSlots: boolean;
 }
 
 /**
- * Knows where to send clients after this proxy has left its cluster. Some of them, node-redis for one, only ask for the
- * nodes anew when they are redirected: an error would keep them here for ever.
+ * Tracks where to redirect clients after this proxy has left its cluster. Some clients, such as node-redis, refresh
+ * the topology only on a redirection, so an error would keep them here forever.
  *
- * That member is asked again and again whether it still is one. Otherwise the proxies of a deleted cluster would send
- * clients in a circle, or into another cluster.
+ * The redirection target is polled to verify that it is still a member. Otherwise the proxies of a deleted cluster
+ * would redirect clients in a loop, or into another cluster.
  */
 export class FormerCluster {
-  /** Null: this proxy is in a cluster, or it knows no member of its last one. */
+  /** The redirection target, or `null` if this proxy is in a cluster or knows no member of its former one. */
   member: NodeAddress | null = null;
   readonly #clock: Clock;
   readonly #calls: ProxyCalls;
   readonly #onChange: () => void;
-  #present: Membership | null = null;
+  #current: Membership | null = null;
   #former: Membership | null = null;
   #cancelTimer: CancelTimer = () => undefined;
 
@@ -41,20 +41,20 @@ export class FormerCluster {
     this.#onChange = onChange;
   }
 
-  /** `partners`: the other proxies of its chunk, which a table only names if they have slots. */
+  /** `partners` are the other proxies of the chunk, which the table lists only if they own slots. */
   onTable(table: RoutingTable, partners: readonly NodeAddress[]): void {
     const { clusterName } = table;
     if (clusterName !== null) {
       this.stop();
-      const members = [...peerAddressesOf(table).slice(0, MEMBERS_MAX), ...partners];
-      this.#present = { clusterName, members, hasSlots: table.localNodes.length > 0 };
+      const members = [...getPeerAddresses(table).slice(0, MEMBERS_MAX), ...partners];
+      this.#current = { clusterName, members, hasSlots: table.localNodes.length > 0 };
       return;
     }
-    const former = this.#present;
+    const former = this.#current;
     if (former === null) return;
-    this.#present = null;
+    this.#current = null;
     this.#former = former;
-    // It has been sending all clients to others, and they must not see an error until the first answer.
+    // A proxy without slots was already redirecting all clients. Keep doing so until the first poll completes.
     if (!former.hasSlots) this.member = former.members[0] ?? null;
     void this.#watch(former, 0);
   }
@@ -66,7 +66,7 @@ export class FormerCluster {
     this.#calls.retain([]);
   }
 
-  async #watch(former: Membership, missesBefore: number): Promise<void> {
+  async #watch(former: Membership, previousFailures: number): Promise<void> {
     const member = await this.#find(former);
     if (this.#former !== former) return;
     this.#calls.retain(member === null ? [] : [member]);
@@ -74,11 +74,11 @@ export class FormerCluster {
       this.member = member;
       this.#onChange();
     }
-    const misses = member === null ? missesBefore + 1 : 0;
-    if (misses === MISSES_MAX) return;
+    const failures = member === null ? previousFailures + 1 : 0;
+    if (failures === FAILED_POLLS_MAX) return;
     this.#cancelTimer = this.#clock.after(
       CHECK_INTERVAL_MS,
-      () => void this.#watch(former, misses),
+      () => void this.#watch(former, failures),
     );
   }
 
@@ -88,7 +88,7 @@ export class FormerCluster {
       const reply = await this.#calls.call(proxy, ['UMCTL', 'LISTCLUSTER']);
       if (this.#former !== former) break;
       const [name] = typeof reply === 'object' && reply.type === 'array' ? reply.items : [];
-      if (name !== undefined && textOf(name) === clusterName) return proxy;
+      if (name !== undefined && getReplyText(name) === clusterName) return proxy;
     }
     return null;
   }

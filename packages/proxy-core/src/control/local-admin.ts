@@ -1,21 +1,21 @@
-import { argumentViewsOf } from '@undermoon/commands';
+import { getArgViews } from '@undermoon/commands';
 import { RequestScanner, type RespLimits } from '@undermoon/resp';
 import type { Fields } from '../stats/info.ts';
 import type { ProxyControl } from './proxy-control.ts';
 import type { ControlSession } from './control-state.ts';
-import type { AdminCommands, AnsweredClient, Span } from '../request/proxy-context.ts';
+import type { AdminCommands, LocalClient, Span } from '../request/proxy-context.ts';
 import { isInCluster } from '../request/routes.ts';
-import { written } from '../request/encode-reply.ts';
+import { encodeClientReply } from '../request/encode-reply.ts';
 
-/** For the commands of an event loop itself. */
-export const OWN_SESSION: ControlSession = {
+/** The session for commands that an event loop issues itself. */
+export const INTERNAL_SESSION: ControlSession = {
   protocol: 2,
-  isPlain: false,
+  isStandalone: false,
   isReplicaPort: false,
   fromServers: [],
 };
 
-/** Runs commands of the control side on its own event loop. */
+/** Runs control commands directly, for the event loop that hosts the control plane. */
 export class LocalAdmin implements AdminCommands {
   readonly #control: ProxyControl;
 
@@ -23,49 +23,57 @@ export class LocalAdmin implements AdminCommands {
     this.#control = control;
   }
 
-  take(client: AnsweredClient, scanner: RequestScanner, { bytes }: Span): void {
-    const reply = this.#control.begin(argumentViewsOf(scanner, bytes), sessionOf(client), (late) =>
-      client.replyDeferred(late),
+  handle(client: LocalClient, scanner: RequestScanner, { bytes }: Span): void {
+    const reply = this.#control.begin(
+      getArgViews(scanner, bytes),
+      toControlSession(client),
+      (deferred) => client.replyDeferred(deferred),
     );
     if (reply === null) client.deferReply();
     else client.reply(reply);
   }
 
-  ask(words: readonly (string | Buffer)[], take: (reply: Buffer) => void): void {
+  execute(args: readonly (string | Buffer)[], callback: (reply: Buffer) => void): void {
     const reply = this.#control.begin(
-      words.map((word) => Buffer.from(word)),
-      OWN_SESSION,
-      take,
+      args.map((arg) => Buffer.from(arg)),
+      INTERNAL_SESSION,
+      callback,
     );
-    if (reply !== null) take(reply);
+    if (reply !== null) callback(reply);
   }
 
-  answerDeferred(client: AnsweredClient, frame: Buffer, fromServers: Fields): void {
+  handleDeferred(client: LocalClient, frame: Buffer, fromServers: Fields): void {
     const control = this.#control;
-    const session = { ...sessionOf(client), fromServers };
-    const args = wordsIn(frame, client.context.options.limits);
-    client.replyDeferred(written(client, (writer) => control.execute(args, session, writer)));
+    const session = { ...toControlSession(client), fromServers };
+    const args = parseFrameArgs(frame, client.context.options.limits);
+    client.replyDeferred(
+      encodeClientReply(client, (writer) => control.execute(args, session, writer)),
+    );
   }
 
-  answer(client: AnsweredClient, args: readonly Buffer[]): void {
+  handleSync(client: LocalClient, args: readonly Buffer[]): void {
     const control = this.#control;
-    client.reply(written(client, (writer) => control.execute(args, sessionOf(client), writer)));
+    client.reply(
+      encodeClientReply(client, (writer) =>
+        control.execute(args, toControlSession(client), writer),
+      ),
+    );
   }
 }
 
-/** The words of a command. `frame` holds exactly one, which another event loop has found. */
-export function wordsIn(frame: Uint8Array, limits: RespLimits): readonly Buffer[] {
+/** Parses the arguments of a command. `frame` contains exactly one command, already scanned by another event loop. */
+export function parseFrameArgs(frame: Uint8Array, limits: RespLimits): readonly Buffer[] {
   const scanner = new RequestScanner(limits);
   const bytes = Buffer.from(frame.buffer, frame.byteOffset, frame.length);
   scanner.scan(bytes, 0, bytes.length);
-  return argumentViewsOf(scanner, bytes);
+  return getArgViews(scanner, bytes);
 }
 
-export function sessionOf({ session, context }: AnsweredClient): ControlSession {
+export function toControlSession({ session, context }: LocalClient): ControlSession {
   const { protocol, port } = session;
   return {
     protocol,
-    isPlain: !isInCluster({ context, session }),
+    isStandalone: !isInCluster({ context, session }),
     isReplicaPort: port === 'replica',
     fromServers: [],
   };

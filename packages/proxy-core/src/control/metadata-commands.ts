@@ -5,32 +5,35 @@ import {
   type SetRepl,
 } from '@undermoon/cluster-meta';
 import type { RespWriter } from '@undermoon/resp';
-import { checkMetadata, type MetadataRefusal } from '../routing/metadata-epoch.ts';
+import { checkMetadata, type MetadataRejection } from '../routing/metadata-epoch.ts';
 import { buildRoutingTable } from '../routing/routing-table.ts';
 import type { ControlCall, ControlState } from './control-state.ts';
-import { wordsFrom, writeError } from './command-words.ts';
+import { decodeArgs, writeError } from './command-args.ts';
 
 export function setCluster(state: ControlState, { args, writer }: ControlCall): void {
-  const words = wordsFrom(args, 2);
-  if (typeof words === 'number') {
-    return writeError(writer, clusterFault(`InvalidArgs: word ${words}: not UTF-8`));
+  const decoded = decodeArgs(args, 2);
+  if (typeof decoded === 'number') {
+    return writeError(writer, formatSetClusterError(`InvalidArgs: argument ${decoded}: not UTF-8`));
   }
-  const parsed = parseSetCluster(words);
+  const parsed = parseSetCluster(decoded);
   if (parsed.ok) installCluster(state, parsed.value, writer);
-  else writeError(writer, clusterFault(`${parsed.code}: ${parsed.message}`));
+  else writeError(writer, formatSetClusterError(`${parsed.code}: ${parsed.message}`));
 }
 
 function installCluster(state: ControlState, command: SetCluster, writer: RespWriter): void {
   const { announceAddress, logger } = state.options;
   const { epoch, force, recipient, clusterName, local } = command;
   if (local.length > state.localNodesMax) {
-    return writeError(writer, clusterFault(`InvalidArgs: ${nodesFault(state, local.length)}`));
+    return writeError(
+      writer,
+      formatSetClusterError(`InvalidArgs: ${formatNodeLimitError(state, local.length)}`),
+    );
   }
-  const refusal = checkMetadata(
+  const error = checkMetadata(
     { epoch, force, recipient, localAddresses: local.map(({ address }) => address) },
     { epoch: state.table.epoch, announceAddress },
   );
-  if (refusal !== null) return refuse(state, refusal, writer);
+  if (error !== null) return rejectMetadata(state, error, writer);
   state.setTable(buildRoutingTable(command, announceAddress));
   logger.info({ epoch, clusterName, force }, 'accepted cluster metadata');
   if (command.configWarning === null) writer.simple('OK');
@@ -41,45 +44,50 @@ function installCluster(state: ControlState, command: SetCluster, writer: RespWr
 }
 
 export function setRepl(state: ControlState, { args, writer }: ControlCall): void {
-  const words = wordsFrom(args, 2);
-  if (typeof words === 'number') return writeError(writer, replFault(`word ${words}: not UTF-8`));
-  const parsed = parseSetRepl(words);
+  const decoded = decodeArgs(args, 2);
+  if (typeof decoded === 'number')
+    return writeError(writer, formatSetReplError(`argument ${decoded}: not UTF-8`));
+  const parsed = parseSetRepl(decoded);
   if (parsed.ok) installRoles(state, parsed.value, writer);
-  else writeError(writer, replFault(parsed.message));
+  else writeError(writer, formatSetReplError(parsed.message));
 }
 
 function installRoles(state: ControlState, command: SetRepl, writer: RespWriter): void {
   const { epoch, force, recipient, entries } = command;
   if (entries.length > state.localNodesMax) {
-    return writeError(writer, replFault(nodesFault(state, entries.length)));
+    return writeError(writer, formatSetReplError(formatNodeLimitError(state, entries.length)));
   }
-  const refusal = checkMetadata(
+  const error = checkMetadata(
     { epoch, force, recipient, localAddresses: entries.map(({ nodeAddress }) => nodeAddress) },
     { epoch: state.replicationEpoch, announceAddress: state.options.announceAddress },
   );
-  if (refusal !== null) return refuse(state, refusal, writer);
+  if (error !== null) return rejectMetadata(state, error, writer);
   state.replicationEpoch = epoch;
   state.setRoles(entries);
   state.options.logger.info({ epoch, force }, 'accepted replication metadata');
   writer.simple('OK');
 }
 
-function refuse({ options }: ControlState, refusal: MetadataRefusal, writer: RespWriter): void {
-  if (refusal === 'ERR_NOT_MY_META') {
+function rejectMetadata(
+  { options }: ControlState,
+  error: MetadataRejection,
+  writer: RespWriter,
+): void {
+  if (error === 'ERR_NOT_MY_META') {
     const { announceAddress } = options;
-    options.logger.warn({ announceAddress }, 'refused metadata that is meant for another proxy');
+    options.logger.warn({ announceAddress }, 'rejected metadata addressed to another proxy');
   }
-  writeError(writer, refusal);
+  writeError(writer, error);
 }
 
-function clusterFault(reason: string): string {
+function formatSetClusterError(reason: string): string {
   return `Failed to parse args: ${reason}`;
 }
 
-function replFault(reason: string): string {
+function formatSetReplError(reason: string): string {
   return `Invalid arguments: ${reason}`;
 }
 
-function nodesFault(state: ControlState, count: number): string {
+function formatNodeLimitError(state: ControlState, count: number): string {
   return `${count} nodes: at most ${state.localNodesMax} (localNodesMax)`;
 }

@@ -18,7 +18,7 @@ test.each([
   expect(fitOpenFiles(USE, openFilesMax)).toEqual({ clientsMax, dedicatedConnectionsMax });
 });
 
-test('what the system says', () => {
+test('parses the limit from /proc/self/limits', () => {
   const line = (value: string): string =>
     `Limit                     Soft Limit           Hard Limit           Units     
 Max processes             96339                96339                processes 

@@ -1,4 +1,4 @@
-/** The options of a proxy that decide how many files it opens. */
+/** The options that determine how many file descriptors a proxy needs. */
 export interface FileUse {
   readonly clientsMax: number;
   readonly dedicatedConnectionsMax: number;
@@ -6,30 +6,30 @@ export interface FileUse {
   readonly backendConnNumLarge: number;
 }
 
-/** For the runtime, the ports, connections that are refused, and a reserve. */
-const OWN_FILES = 64;
-/** The connections to two servers, each for RESP2 and RESP3, and as many to other proxies. */
-const BACKEND_SETS = 8;
-/** The share of the remaining files for clients that need a connection to a server of their own. */
+/** File descriptors reserved for the runtime, the listeners and connections that are being rejected. */
+const RESERVED_FILES = 64;
+/** Connection pools to budget for: two servers with RESP2 and RESP3 each, and as many for other proxies. */
+const BACKEND_POOLS = 8;
+/** The share of the remaining file descriptors that goes to dedicated backend connections. */
 const DEDICATED_SHARE = 1 / 4;
 
 /**
- * Lowers the numbers of clients and of their own connections if the process may open only `openFilesMax` files.
- * Otherwise clients could take all files, and none would be left for connections to the Redis servers.
+ * Lowers the client and dedicated connection limits to fit `openFilesMax`. Otherwise clients could use up all file
+ * descriptors and leave none for backend connections.
  */
 export function fitOpenFiles(
   use: FileUse,
   openFilesMax: number,
 ): Pick<FileUse, 'clientsMax' | 'dedicatedConnectionsMax'> {
-  const lanes = Math.max(use.backendConnNum, use.backendConnNumLarge);
-  const room = Math.max(2, openFilesMax - OWN_FILES - BACKEND_SETS * lanes);
-  const dedicatedRoom = Math.max(1, Math.floor(room * DEDICATED_SHARE));
-  const dedicatedConnectionsMax = Math.min(use.dedicatedConnectionsMax, dedicatedRoom);
-  const clientsMax = Math.min(use.clientsMax, room - dedicatedConnectionsMax);
+  const poolSize = Math.max(use.backendConnNum, use.backendConnNumLarge);
+  const available = Math.max(2, openFilesMax - RESERVED_FILES - BACKEND_POOLS * poolSize);
+  const dedicatedAvailable = Math.max(1, Math.floor(available * DEDICATED_SHARE));
+  const dedicatedConnectionsMax = Math.min(use.dedicatedConnectionsMax, dedicatedAvailable);
+  const clientsMax = Math.min(use.clientsMax, available - dedicatedConnectionsMax);
   return { clientsMax, dedicatedConnectionsMax };
 }
 
-/** Reads the number in `/proc/self/limits`; Infinity: there is none. */
+/** Parses the open file limit from the contents of `/proc/self/limits`. Returns `Infinity` if there is none. */
 export function parseOpenFilesMax(text: string): number {
   const [, digits] = /^Max open files +(\d+) /m.exec(text) ?? [];
   return digits === undefined ? Number.POSITIVE_INFINITY : Number(digits);

@@ -2,8 +2,8 @@ import { readFileSync } from 'node:fs';
 import { fitOpenFiles, parseOpenFilesMax } from './open-files-limit.ts';
 import type { ProxyOptions } from '../options/options.ts';
 
-/** How many files this process may open; Infinity if no system file tells. */
-export function openFilesMax(): number {
+/** Returns the open file limit of this process, or `Infinity` if it cannot be read. */
+export function readOpenFileLimit(): number {
   try {
     return parseOpenFilesMax(readFileSync('/proc/self/limits', 'latin1'));
   } catch (error) {
@@ -12,22 +12,19 @@ export function openFilesMax(): number {
   }
 }
 
-/**
- * Lowers the limit of clients to the number of files that the process may open, and logs a warning if that is too
- * few.
- */
-export function withRoomForClients(options: ProxyOptions): ProxyOptions {
-  const filesMax = openFilesMax();
+/** Lowers the connection limits to fit the open file limit, and logs a warning if they change. */
+export function applyOpenFileLimit(options: ProxyOptions): ProxyOptions {
+  const filesMax = readOpenFileLimit();
   const fitting = fitOpenFiles(options, filesMax);
-  const wanted = { clientsMax: options.clientsMax, dedicated: options.dedicatedConnectionsMax };
+  const requested = { clientsMax: options.clientsMax, dedicated: options.dedicatedConnectionsMax };
   if (
-    fitting.clientsMax < wanted.clientsMax ||
-    fitting.dedicatedConnectionsMax < wanted.dedicated
+    fitting.clientsMax < requested.clientsMax ||
+    fitting.dedicatedConnectionsMax < requested.dedicated
   ) {
     const { clientsMax, dedicatedConnectionsMax } = fitting;
     options.logger.warn(
-      { openFilesMax: filesMax, clientsMax, dedicatedConnectionsMax, wanted },
-      'fewer clients than wanted: the process may not open more files',
+      { openFilesMax: filesMax, clientsMax, dedicatedConnectionsMax, requested },
+      'connection limits lowered to fit the open file limit; raise ulimit -n',
     );
   }
   return { ...options, ...fitting };

@@ -8,7 +8,7 @@ import {
   NET_INPUT_BYTES,
   NET_OUTPUT_BYTES,
 } from '../stats/loop-counters.ts';
-import { askControl, NO_STATS } from '../../test/control/control-fixture.ts';
+import { executeControl, IDLE_STATS } from '../../test/control/control-fixture.ts';
 import { integerParameter, readOnlyParameter } from './config-table.ts';
 import type { RoutingTable } from '../routing/routing-table.ts';
 import { createProxyControl, type ProxyControl } from './proxy-control.ts';
@@ -21,7 +21,7 @@ const COUNTS: ReadonlyMap<number, number> = new Map([
   [NET_OUTPUT_BYTES, 200],
 ]);
 const STATS: ProxyStats = {
-  ...NO_STATS,
+  ...IDLE_STATS,
   uptimeSeconds: 90_000,
   connectedClients: 3,
   connectionsReceived: 7,
@@ -45,7 +45,7 @@ const ID_7000 = '866a95987cd8f228c2a99d31f2928d64ebbdcd34';
 interface Fixture {
   readonly control: ProxyControl;
   readonly calls: string[];
-  /** The reply to one command; a space separates words, `""` is the empty word. */
+  /** Runs one command and returns its reply. Arguments are separated by spaces, and `""` is an empty argument. */
   readonly ask: (line: string, protocol?: 2 | 3) => string;
 }
 
@@ -79,8 +79,8 @@ function fixture(announce = '127.0.0.1:5299'): Fixture {
     control,
     calls,
     ask(line, protocol = 2) {
-      const words = line.split(' ').map((word) => (word === '""' ? '' : word));
-      return askControl(control, words, protocol);
+      const args = line.split(' ').map((word) => (word === '""' ? '' : word));
+      return executeControl(control, args, protocol);
     },
   };
 }
@@ -111,7 +111,7 @@ describe('UMCTL on a fresh proxy', () => {
     expect(fixture().ask(line)).toBe(reply);
   });
 
-  test('CANCELMGR promises for migrations that this proxy is the source of', () => {
+  test('CANCELMGR confirms the cancellation of migrations from this proxy', () => {
     const { ask } = fixture();
     const meta = '7 127.0.0.1:5299 127.0.0.1:7001 127.0.0.1:5300 127.0.0.1:7003';
     const task = (range: string, kind = 'MIGRATING') => `${kind} 1 ${range} ${meta}`;
@@ -132,7 +132,7 @@ describe('UMCTL on a fresh proxy', () => {
     }
   });
 
-  test('CANCELMGR promises nothing for slots that it may have given away before it was started', () => {
+  test('CANCELMGR does not confirm for slots that may have been handed over before a restart', () => {
     const { ask } = fixture();
     const task =
       'MIGRATING 1 100-199 7 127.0.0.1:5299 127.0.0.1:7001 127.0.0.1:5300 127.0.0.1:7003';
@@ -140,12 +140,12 @@ describe('UMCTL on a fresh proxy', () => {
     expect(ask(`UMCTL CANCELMGR mydb ${task}`)).toBe('-TRY_AGAIN\r\n');
   });
 
-  test('a sub-command that is not UTF-8', () => {
-    const reply = askControl(fixture().control, ['UMCTL', Buffer.from([0xff])]);
+  test('rejects a subcommand that is not UTF-8', () => {
+    const reply = executeControl(fixture().control, ['UMCTL', Buffer.from([0xff])]);
     expect(reply).toBe('-Invalid sub command\r\n');
   });
 
-  test('STATS lists the 22 counters of the original', () => {
+  test('STATS lists the 22 counters of undermoon 0.6', () => {
     const reply = fixture().ask('UMCTL STATS');
     expect(reply.startsWith(`*23\r\n${bulks('# Migration', 'migrating_src_redis_conn: 0')}`)).toBe(
       true,
@@ -153,7 +153,7 @@ describe('UMCTL on a fresh proxy', () => {
     expect(reply.endsWith(bulks('importing_src_failed: 0'))).toBe(true);
   });
 
-  test('SHUTDOWN replies first, and once', () => {
+  test('SHUTDOWN replies before shutting down, and succeeds only once', () => {
     const { ask, calls } = fixture();
     expect(ask('UMCTL SHUTDOWN')).toBe('+OK\r\n');
     expect(ask('UMCTL SHUTDOWN')).toBe('-failed to send shutdown\r\n');
@@ -162,7 +162,7 @@ describe('UMCTL on a fresh proxy', () => {
 });
 
 describe('UMCTL SETCLUSTER', () => {
-  test('swaps the table and tells listeners before it answers', () => {
+  test('swaps the table and notifies listeners before replying', () => {
     const { ask, control } = fixture();
     const seen: RoutingTable[] = [];
     control.onTableChange((table) => seen.push(table));
@@ -174,7 +174,7 @@ describe('UMCTL SETCLUSTER', () => {
     expect(ask('UMCTL LISTCLUSTER')).toBe('*1\r\n$4\r\nmydb\r\n');
   });
 
-  test('epochs only rise, unless forced', () => {
+  test('rejects an older epoch unless forced', () => {
     const { ask } = fixture();
     expect(ask(`UMCTL SETCLUSTER v2 5 NOFLAG ${MYDB}`)).toBe('+OK\r\n');
     expect(ask(`UMCTL SETCLUSTER v2 5 NOFLAG ${MYDB}`)).toBe('-OLD_EPOCH\r\n');
@@ -184,7 +184,7 @@ describe('UMCTL SETCLUSTER', () => {
     expect(ask(`UMCTL SETCLUSTER v2 4 NOFLAG ${MYDB}`)).toBe('+OK\r\n');
   });
 
-  test('an empty name takes the proxy out of its cluster', () => {
+  test('removes the proxy from its cluster if the name is empty', () => {
     const { ask, control } = fixture();
     ask(`UMCTL SETCLUSTER v2 1 NOFLAG ${MYDB}`);
     expect(ask('UMCTL SETCLUSTER v2 2 NOFLAG ""')).toBe('+OK\r\n');
@@ -196,7 +196,7 @@ describe('UMCTL SETCLUSTER', () => {
   const COMPRESSED =
     'H4sIAAAAAAAE/21QW6rDIBDdy3xL0Rtu0mYR3UAJYsxU5OpY1F5agnvv5KMtheLXnDOex6xgw7VUzJpMRBgh3pcZBIRkTYBxBfUz7CQ/NfbdcIDxtEI25FAHXyqPJyn2UsppElCNY4FjIoQ2NQEXxPwpMfDmFwkWUEL13b77JvMMaBOdPTusYFO8ZCzFJ9KlZlPR3dl58cXMAReOH71jeOPfv6K56Tde/VZXSfbmdaZmrvznyeknw1kFFGtIe+ID/W/3+H1hNl2J+6u+tfYA1rNbVUUBAAA=';
 
-  test('compressed', () => {
+  test('accepts compressed metadata', () => {
     const { ask, control } = fixture();
     expect(ask(`UMCTL SETCLUSTER v2 9 COMPRESS ${COMPRESSED}`)).toBe('+OK\r\n');
     expect(control.table.clusterName).toBe('mydb');
@@ -215,42 +215,42 @@ describe('UMCTL SETCLUSTER', () => {
     ['v2 1 NOFLAG c 127.0.0.1:6379 2 0-1', 'InvalidArgs: local'],
     ['v2 1 NOFLAG c PEER 127.0.0.1:6379 1 0-16384', 'InvalidArgs: peer'],
     ['v2 1 COMPRESS ====', 'InvalidArgs: payload'],
-  ])('malformed: %s changes nothing', (words, code) => {
+  ])('malformed: %s changes nothing', (args, code) => {
     const { ask, control } = fixture();
     ask(`UMCTL SETCLUSTER v2 1 NOFLAG ${MYDB}`);
     const before = control.table;
     control.onTableChange(() => expect.unreachable('the table was swapped'));
-    const reply = ask(`UMCTL SETCLUSTER ${words}`.trim());
+    const reply = ask(`UMCTL SETCLUSTER ${args}`.trim());
     expect(reply).toMatch(new RegExp(`^-Failed to parse args: (${code}).*\r\n$`));
     expect(control.table).toBe(before);
   });
 
-  test('a word that is not UTF-8 is refused', () => {
+  test('rejects an argument that is not UTF-8', () => {
     const { control } = fixture();
-    const words = ['UMCTL', 'SETCLUSTER', 'v2', '1', 'NOFLAG', Buffer.from([0xc3])];
-    expect(askControl(control, words)).toMatch(
-      /^-Failed to parse args: InvalidArgs: word 5: .*\r\n$/,
+    const args = ['UMCTL', 'SETCLUSTER', 'v2', '1', 'NOFLAG', Buffer.from([0xc3])];
+    expect(executeControl(control, args)).toMatch(
+      /^-Failed to parse args: InvalidArgs: argument 5: .*\r\n$/,
     );
   });
 
-  test('a long and hostile word makes one short line', () => {
+  test('limits the error for a long, hostile argument to one short line', () => {
     const reply = fixture().ask(`UMCTL SETCLUSTER v2 1 NOFLAG a\r\n+OK${'x'.repeat(9999)}`);
     expect(reply.indexOf('\r\n')).toBe(reply.length - 2);
     expect(reply.length).toBeLessThan(600);
   });
 
-  test('servers of another host are refused, even with FORCE and an old epoch', () => {
+  test('rejects servers on another host, even with FORCE and an old epoch', () => {
     const { ask } = fixture();
-    const words = 'mydb 127.0.0.2:6379 1 0-8000 PEER 127.0.0.1:7000 1 8001-16383';
-    expect(ask(`UMCTL SETCLUSTER v2 1 FORCE ${words}`)).toBe('-ERR_NOT_MY_META\r\n');
-    expect(ask(`UMCTL SETCLUSTER v2 0 NOFLAG ${words}`)).toBe('-ERR_NOT_MY_META\r\n');
+    const args = 'mydb 127.0.0.2:6379 1 0-8000 PEER 127.0.0.1:7000 1 8001-16383';
+    expect(ask(`UMCTL SETCLUSTER v2 1 FORCE ${args}`)).toBe('-ERR_NOT_MY_META\r\n');
+    expect(ask(`UMCTL SETCLUSTER v2 0 NOFLAG ${args}`)).toBe('-ERR_NOT_MY_META\r\n');
     expect(ask('UMCTL GETEPOCH')).toBe(':0\r\n');
   });
 
-  test('servers under names of their own are taken from a coordinator that names this proxy', () => {
+  test('accepts servers with other host names if the metadata is addressed to this proxy', () => {
     const { ask } = fixture('proxy-a:7000');
     const local = 'mydb 127.0.0.2:6379 1 0-16383';
-    // A coordinator of undermoon 0.6.2 names nobody.
+    // An undermoon 0.6.2 coordinator sends no recipient.
     expect(ask(`UMCTL SETCLUSTER v2 1 NOFLAG ${local}`)).toBe('-ERR_NOT_MY_META\r\n');
     expect(ask(`UMCTL SETCLUSTER v2 1 TO=proxy-b:7000 ${local}`)).toBe('-ERR_NOT_MY_META\r\n');
     expect(ask(`UMCTL SETCLUSTER v2 1 TO=proxy-a:7000 ${local}`)).toBe('+OK\r\n');
@@ -259,7 +259,7 @@ describe('UMCTL SETCLUSTER', () => {
     expect(ask(`UMCTL SETREPL 1 TO=proxy-a:7000 ${roles}`)).toBe('+OK\r\n');
   });
 
-  test('an invalid CONFIG part is a warning', () => {
+  test('warns about an invalid CONFIG section', () => {
     const { ask } = fixture();
     expect(ask(`UMCTL SETCLUSTER v2 1 NOFLAG ${MYDB} CONFIG nonsense 1`)).toBe(
       '+WARNING: ignored invalid config\r\n',
@@ -272,7 +272,7 @@ describe('UMCTL SETREPL', () => {
   const PAIR =
     'replica mydb 127.0.0.1:7002 1 127.0.0.1:7003 127.0.0.1:5300 master mydb 127.0.0.1:7001 1 127.0.0.1:7004 127.0.0.1:5300';
 
-  test('has an epoch of its own', () => {
+  test('tracks its epoch separately from SETCLUSTER', () => {
     const { ask } = fixture();
     expect(ask(`UMCTL SETCLUSTER v2 9 NOFLAG ${MYDB}`)).toBe('+OK\r\n');
     expect(ask(`UMCTL SETREPL 5 NOFLAG ${PAIR}`)).toBe('+OK\r\n');
@@ -282,7 +282,7 @@ describe('UMCTL SETREPL', () => {
     expect(ask('UMCTL GETEPOCH')).toBe(':9\r\n');
   });
 
-  test('INFOREPL lists masters first: the lines of the original, then what was observed', () => {
+  test('INFOREPL lists masters first, with the undermoon 0.6 fields before the observed state', () => {
     const { ask } = fixture();
     ask(`UMCTL SETREPL 5 NOFLAG ${PAIR}`);
     const observed = [
@@ -320,14 +320,14 @@ describe('UMCTL SETREPL', () => {
     '1 NOFLAG master mydb 127.0.0.1:7001 1',
     '1 NOFLAG master mydb 127.0.0.1:7001 0 replica mydb 127.0.0.1:7001 0',
     `1 NOFLAG ${Array.from({ length: 65 }, (_, i) => `master mydb 127.0.0.1:${7000 + i} 0`).join(' ')}`,
-  ])('malformed: %s', (words) => {
+  ])('malformed: %s', (args) => {
     const { ask } = fixture();
-    expect(ask(`UMCTL SETREPL ${words}`)).toMatch(/^-Invalid arguments: \S.*\r\n$/);
+    expect(ask(`UMCTL SETREPL ${args}`)).toMatch(/^-Invalid arguments: \S.*\r\n$/);
     expect(ask('UMCTL INFOREPL')).toBe('*0\r\n');
     expect(ask(`UMCTL SETREPL 1 NOFLAG ${PAIR}`)).toBe('+OK\r\n');
   });
 
-  test('servers of another host are refused', () => {
+  test('rejects servers on another host', () => {
     const { ask } = fixture();
     expect(ask('UMCTL SETREPL 1 FORCE master mydb 127.0.0.2:7001 0')).toBe('-ERR_NOT_MY_META\r\n');
   });
@@ -351,11 +351,11 @@ describe('UMCTL READY', () => {
   });
 });
 
-test('UMCTL INFO nests the metadata as the original does', () => {
+test('UMCTL INFO nests the metadata as undermoon 0.6 does', () => {
   const { ask } = fixture();
   const task = '2 5-6 8-8 3 127.0.0.1:5299 127.0.0.1:1 b:1 b:2';
-  const words = `127.0.0.1:1 1 0-4 127.0.0.1:1 MIGRATING ${task} PEER b:1 IMPORTING ${task}`;
-  ask(`UMCTL SETCLUSTER v2 4 NOFLAG c ${words}`);
+  const args = `127.0.0.1:1 1 0-4 127.0.0.1:1 MIGRATING ${task} PEER b:1 IMPORTING ${task}`;
+  ask(`UMCTL SETCLUSTER v2 4 NOFLAG c ${args}`);
   const tagged = `*6\r\n${bulks(
     '3',
     'src_proxy: 127.0.0.1:5299',
@@ -375,7 +375,7 @@ test('UMCTL INFO nests the metadata as the original does', () => {
 });
 
 describe('CLUSTER', () => {
-  test('the example of the wire document, with ids of our own', () => {
+  test('matches the example in the protocol specification, except for node IDs', () => {
     const { ask } = fixture();
     ask(`UMCTL SETCLUSTER v2 1 NOFLAGS ${MYDB}`);
     expect(ask('CLUSTER NODES')).toBe(
@@ -392,20 +392,20 @@ describe('CLUSTER', () => {
     expect(ask('CLUSTER INFO')).toContain('cluster_state:ok\r\ncluster_slots_assigned:16384\r\n');
   });
 
-  test('in no cluster', () => {
+  test('replies correctly outside a cluster', () => {
     const { ask } = fixture();
     expect(ask('CLUSTER NODES')).toBe(
       bulks(`${ID_5299} 127.0.0.1:5299@15299 myself,master - 0 0 0 connected\n`),
     );
     for (const kind of ['SHARDS', 'SLOTS']) {
       expect(ask(`CLUSTER ${kind}`)).toBe(
-        '-CLUSTERDOWN This proxy is in no cluster: ask another one\r\n',
+        '-CLUSTERDOWN This proxy is not part of a cluster; try another node\r\n',
       );
     }
     expect(ask('CLUSTER INFO')).toContain('cluster_state:fail\r\ncluster_slots_assigned:0\r\n');
   });
 
-  test('two proxies give one view, whatever the order and the split of their metadata', () => {
+  test('two proxies report the same topology however their metadata is ordered and split', () => {
     const one = fixture('127.0.0.1:5299');
     const two = fixture('127.0.0.1:7000');
     one.ask(
@@ -440,7 +440,7 @@ describe('CLUSTER', () => {
     );
   });
 
-  test('after a failover the proxy with the copies is shown as a replica, by both of them', () => {
+  test('after a failover both proxies list the one that has only replicas as a replica', () => {
     const leader = fixture('127.0.0.1:5299');
     const copier = fixture('127.0.0.1:7000');
     leader.ask(
@@ -474,7 +474,7 @@ describe('CLUSTER', () => {
     expect(copier.ask('CLUSTER MYSHARDID')).toBe(leader.ask('CLUSTER MYSHARDID'));
   });
 
-  test('proxies with slots of their own are masters only', () => {
+  test('lists proxies that own slots only as masters', () => {
     const { ask } = fixture();
     ask(
       'UMCTL SETREPL 3 NOFLAG master c 127.0.0.1:1 1 127.0.0.1:4 127.0.0.1:7000 ' +
@@ -483,7 +483,7 @@ describe('CLUSTER', () => {
     ask(`UMCTL SETCLUSTER v2 3 NOFLAG ${MYDB}`);
     expect(ask('CLUSTER NODES')).not.toContain('slave');
     expect(ask('CLUSTER SLOTS')).toMatch(/^\*2\r\n\*3\r\n:0\r\n/);
-    // Roles that change later change the replies, too.
+    // A later role change also updates the replies.
     ask('UMCTL SETREPL 4 NOFLAG master c 127.0.0.1:1 1 127.0.0.1:9 127.0.0.1:9000');
     expect(ask('CLUSTER SLOTS')).toMatch(/^\*2\r\n\*4\r\n:0\r\n/);
   });
@@ -523,7 +523,7 @@ describe('CLUSTER', () => {
 });
 
 describe('CONFIG', () => {
-  test('GET in the shape of either protocol', () => {
+  test('GET replies in RESP2 and RESP3 format', () => {
     const { ask } = fixture();
     const body = bulks('databases', '1', 'maxclients', '77');
     expect(ask('CONFIG GET databases maxclients')).toBe(`*4\r\n${body}`);
@@ -583,7 +583,7 @@ describe('INFO', () => {
     }
   });
 
-  test('sections, in either protocol', () => {
+  test('filters by section in RESP2 and RESP3', () => {
     const { ask } = fixture();
     expect(ask('INFO cluster')).toBe(bulks('# Cluster\r\ncluster_enabled:1\r\n'));
     expect(ask('INFO CLUSTER keyspace')).toBe(

@@ -8,16 +8,16 @@ import {
 } from '@undermoon/cluster-meta';
 import { RespWriter } from '@undermoon/resp';
 import { EMPTY_TABLE, type RoutingTable } from '../routing/routing-table.ts';
-import { drawnReply, executeCluster } from './cluster-command.ts';
+import { getCachedReply, executeCluster } from './cluster-command.ts';
 import { executeConfig } from './config-command.ts';
 import { FormerCluster } from './former-cluster.ts';
 import { executeInfo } from './proxy-info.ts';
-import { isWhole } from './readiness.ts';
+import { isHealthy } from './readiness.ts';
 import { executeRole } from './role-command.ts';
-import { executeUmctl, newestEpoch, yieldMaster } from './umctl-command.ts';
-import { writeError, wordAt } from './command-words.ts';
-import { answerFetch, answerMove, isMoveCommand } from './move-commands.ts';
-import { masterUse } from '../node/replication/key-origin.ts';
+import { executeUmctl, getNewestEpoch, yieldMaster } from './umctl-command.ts';
+import { writeError, decodeArg } from './command-args.ts';
+import { handleFetch, handleMigrationCommand, isMigrationCommand } from './migration-commands.ts';
+import { getMasterUse } from '../node/replication/key-origin.ts';
 import { ClusterReplies } from './cluster-replies.ts';
 import type {
   ControlCall,
@@ -25,14 +25,14 @@ import type {
   ControlState,
   ProxyControlOptions,
   ReplicationSettings,
-  ReplyTaker,
+  ReplyCallback,
 } from './control-state.ts';
-import { DONE, type LoopAnswer, type LoopQuestion } from '../session/loop-question.ts';
+import { EMPTY_RESPONSE, type LoopResponse, type LoopRequest } from '../session/loop-request.ts';
 import { SlotMigrator } from '../node/slot-migrator.ts';
 import { AwaitedMasters, type AwaitedMastersOptions } from '../node/lease/awaited-masters.ts';
 import { YieldedMasters, type YieldedMastersOptions } from '../node/lease/yielded-masters.ts';
 import { LeaseKeeper } from '../node/lease/lease-keeper.ts';
-import { partnersOf } from '../node/replication/witness.ts';
+import { listPartners } from '../node/replication/witness.ts';
 import { ProxyCalls } from '../node/replication/proxy-calls.ts';
 import { ReplicaRoutes } from '../node/replication/replica-routes.ts';
 import { ReplicationRunner } from '../node/replication/replication-runner.ts';
@@ -49,54 +49,58 @@ const DEFAULT_REPLICATION: ReplicationSettings = {
 };
 
 /**
- * A larger reply leaves in pieces, in turn with those of other clients, because all clients may ask for it at the
- * same moment.
+ * Replies of at least this size are deferred and written in parts, interleaved with those of other clients, because
+ * all clients may request them at once.
  */
-const LATER_BYTES_MIN = 32_768;
+const DEFERRED_REPLY_BYTES_MIN = 32_768;
 
-/** How long a proxy that stops waits for an answer to its goodbye. */
-const GOODBYE_MS = 300;
+/** Time that a stopping proxy waits for the reply to UMCTL LEAVE. */
+const LEAVE_TIMEOUT_MS = 300;
 
-/** The control side of one proxy: its metadata, the roles of its Redis servers, and the commands about them. */
+/**
+ * The control plane of a proxy: its metadata, the roles of its Redis servers, and the commands that read or change
+ * them.
+ */
 export interface ProxyControl {
   readonly table: RoutingTable;
   /**
-   * Calls the listener with each new table: within SETCLUSTER before the reply is sent, and when other slots can be
-   * read from copies.
+   * Registers a listener for new routing tables. It is called during SETCLUSTER, before the reply is sent, and
+   * whenever the set of slots readable from replicas changes.
    */
   onTableChange(listener: (table: RoutingTable) => void): void;
-  /** Whether the proxy serves slots, and its servers have all their data. */
-  readonly isWhole: boolean;
+  /** True if the proxy is ready and each local server is a master or a connected replica. */
+  readonly isHealthy: boolean;
   start(): void;
-  /** Tells the proxies of their masters, and stops watching them. The servers keep their roles. */
+  /** Notifies the proxies of the local replicas' masters, then stops monitoring. The servers keep their roles. */
   close(): Promise<void>;
   destroy(): void;
   /**
-   * Runs UMCTL, CLUSTER, CONFIG or INFO; `args[0]` is the name. Returns the reply. Null: the reply is large, or needs
-   * answers from others, and `taker` gets it once in a later turn. The bytes of replies are shared, so they must
-   * never be changed.
+   * Starts UMCTL, CLUSTER, CONFIG or INFO; `args[0]` is the command name. Reply buffers are shared and must not be
+   * modified.
+   * @returns The reply, or `null` if it is large or needs I/O. In that case `callback` receives it once, in a later
+   * event loop turn.
    */
-  begin(args: readonly Buffer[], session: ControlSession, taker: ReplyTaker): Buffer | null;
-  /** Runs a command that needs no answers from others, and writes exactly one reply. */
+  begin(args: readonly Buffer[], session: ControlSession, callback: ReplyCallback): Buffer | null;
+  /** Runs a command that needs no I/O, and writes exactly one reply. */
   execute(args: readonly Buffer[], session: ControlSession, writer: RespWriter): void;
 }
 
-/** Creates the control side. It has no metadata yet, and does nothing before `start`. */
+/** Creates the control plane. It has no metadata yet and is idle until `start` is called. */
 export function createProxyControl(options: ProxyControlOptions): ProxyControl {
   const listeners: ((table: RoutingTable) => void)[] = [];
   const { state, routes, watchers } = createState(options, (table) => {
     for (const listener of listeners) listener(table);
   });
-  const { replication, lease, mover } = state;
+  const { replication, lease, migrator } = state;
   const stop = (): void => {
-    for (const part of [lease, mover, routes, replication, ...watchers]) part.stop();
+    for (const part of [lease, migrator, routes, replication, ...watchers]) part.stop();
   };
   return {
     get table() {
       return state.table;
     },
-    get isWhole() {
-      return isWhole(state);
+    get isHealthy() {
+      return isHealthy(state);
     },
     onTableChange(listener) {
       listeners.push(listener);
@@ -106,12 +110,12 @@ export function createProxyControl(options: ProxyControlOptions): ProxyControl {
       routes.start();
     },
     async close() {
-      await sayGoodbye(state);
+      await announceLeave(state);
       stop();
     },
     destroy: stop,
-    begin(args, session, taker) {
-      return begin(state, args, session, taker);
+    begin(args, session, callback) {
+      return begin(state, args, session, callback);
     },
     execute(args, session, writer) {
       execute(state, { args, session, writer });
@@ -129,45 +133,45 @@ function createState(
     ...settings,
     isWatched: () => lease.isArmed,
     isAlone: () => lease.isAlone,
-    ackWaitMs: () => ackWaitOf(state.metadata.config.durability, settings.ackTimeoutMs),
-    onReplicas: () => routes.setCopies(replication.replicas()),
-    onRuns: () => tellAgain(),
-    useOf: (master, freeUntil) => masterUse(state, master, freeUntil),
-    onAwaited: () => tellAgain(),
-    view: () => lease.viewAt(newestEpoch(state)),
+    ackWaitMs: () => getAckWaitMs(state.metadata.config.durability, settings.ackTimeoutMs),
+    onReplicas: () => routes.setSyncedReplicas(replication.replicas()),
+    onRuns: () => republish(),
+    useOf: (master, freeUntil) => getMasterUse(state, master, freeUntil),
+    onAwaited: () => republish(),
+    view: () => lease.viewAt(getNewestEpoch(state)),
   });
   let latest = EMPTY_TABLE;
-  const tellLoops = (table: RoutingTable): void => {
+  const publish = (table: RoutingTable): void => {
     latest = table;
     const masters = new Set([...replication.awaited(), ...yielded.under(table.epoch)]);
     const served = { ...awaited.tableOf(table, masters), runs: replication.runs() };
-    onTable(mover.routed({ ...served, formerPeer: former.member }));
+    onTable(migrator.buildRoutes({ ...served, formerPeer: former.member }));
   };
-  const mover = moverOf(settings, replication, () => {
-    state.table = mover.moved(state.metadata);
-    tellLoops(latest);
+  const migrator = createMigrator(settings, replication, () => {
+    state.table = migrator.applyProgress(state.metadata);
+    publish(latest);
   });
-  // Without metadata nobody is served, so there is no need to tell it again.
-  const tellAgain = (): void => {
-    if (state.table !== EMPTY_TABLE) tellLoops(latest);
+  // No client is served before the first metadata, so there is nothing to republish.
+  const republish = (): void => {
+    if (state.table !== EMPTY_TABLE) publish(latest);
   };
-  const { awaited, yielded } = mastersOnTheMove(options, {
+  const { awaited, yielded } = createHandoverTrackers(options, {
     limitMs: () => settings.waitMs + lease.leaseMs,
-    positionOf: (master) => replication.positionOf(master),
-    onChange: tellAgain,
+    fetchPosition: (master) => replication.readPosition(master),
+    onChange: republish,
   });
-  const routes = new ReplicaRoutes({ ...settings, clock, onTable: tellLoops });
-  const former = new FormerCluster(clock, settings.controlCredentials ?? null, tellAgain);
-  const lease = leaseOf(options, replication);
+  const routes = new ReplicaRoutes({ ...settings, clock, onTable: publish });
+  const former = new FormerCluster(clock, settings.controlCredentials ?? null, republish);
+  const lease = createLeaseKeeper(options, replication);
   const state: ControlState = {
     options,
     config: options.config,
     localNodesMax: settings.localNodesMax,
     replication,
     lease,
-    mover,
+    migrator,
     yielded,
-    clusterReplies: clusterRepliesOf(options),
+    clusterReplies: createClusterReplies(options),
     table: EMPTY_TABLE,
     metadata: EMPTY_TABLE,
     replicationEpoch: EPOCH_ZERO,
@@ -175,41 +179,44 @@ function createState(
     setTable(table) {
       state.metadata = table;
       lease.onTable(table);
-      mover.onTable(table);
-      former.onTable(table, partnersOf(replication.statuses().map(({ wanted }) => wanted)));
-      state.table = mover.moved(table);
+      migrator.onTable(table);
+      former.onTable(table, listPartners(replication.statuses().map(({ desired }) => desired)));
+      state.table = migrator.applyProgress(table);
       routes.setTable(table);
     },
     setRoles(entries) {
       replication.apply(entries);
       state.clusterReplies.setRoles(entries);
       routes.setRoles(entries);
-      routes.setCopies(replication.replicas());
+      routes.setSyncedReplicas(replication.replicas());
     },
   };
   return { state, routes, watchers: [awaited, former] };
 }
 
 /**
- * Whoever stops a proxy may stop its Redis servers next. A master's proxy that knows does not let writes wait for them as
- * long as for a replica that is silent.
+ * Sends UMCTL LEAVE to the proxies of the local replicas' masters. The local servers may be stopped next, and a
+ * proxy that expects this makes writes wait less long than for an unresponsive replica.
  */
-async function sayGoodbye({ options, replication, table }: ControlState): Promise<void> {
+async function announceLeave({ options, replication, table }: ControlState): Promise<void> {
   if (table.config.durability === 'async') return;
-  const replicas = replication.statuses().filter(({ wanted }) => wanted.role === 'replica');
-  const proxies = partnersOf(replicas.map(({ wanted }) => wanted));
+  const replicas = replication.statuses().filter(({ desired }) => desired.role === 'replica');
+  const proxies = listPartners(replicas.map(({ desired }) => desired));
   const credentials = options.replication?.controlCredentials ?? null;
-  const calls = new ProxyCalls(options.clock, GOODBYE_MS, credentials);
+  const calls = new ProxyCalls(options.clock, LEAVE_TIMEOUT_MS, credentials);
   await Promise.all(proxies.map((proxy) => calls.call(proxy, ['UMCTL', 'LEAVE'])));
   calls.retain([]);
 }
 
-function clusterRepliesOf(options: ProxyControlOptions): ClusterReplies {
+function createClusterReplies(options: ProxyControlOptions): ClusterReplies {
   const { announceAddress: address, announceReplicaAddress: replicaAddress, clientHost } = options;
   return new ClusterReplies({ address, replicaAddress, clientHost }, sha1Hex);
 }
 
-function leaseOf(options: ProxyControlOptions, replication: ReplicationRunner): LeaseKeeper {
+function createLeaseKeeper(
+  options: ProxyControlOptions,
+  replication: ReplicationRunner,
+): LeaseKeeper {
   return new LeaseKeeper({
     controlCredentials: options.replication?.controlCredentials ?? null,
     ...options,
@@ -219,49 +226,50 @@ function leaseOf(options: ProxyControlOptions, replication: ReplicationRunner): 
 }
 
 /**
- * Masters that are moving between proxies. Their clients wait as long as for a lost server, and at least until no
- * other proxy can have permission to serve such a master.
+ * Creates the trackers for masters that are being handed over between proxies. Their clients wait as long as for an
+ * unreachable server, plus the time until no other proxy can still hold a lease for that master.
  */
-function mastersOnTheMove(
-  { clock, logger, askLoops = answerAtOnce }: ProxyControlOptions,
-  parts: Pick<YieldedMastersOptions, 'positionOf' | 'onChange'> &
+function createHandoverTrackers(
+  { clock, logger, queryLoops = replyImmediately }: ProxyControlOptions,
+  parts: Pick<YieldedMastersOptions, 'fetchPosition' | 'onChange'> &
     Pick<AwaitedMastersOptions, 'limitMs'>,
 ): { readonly awaited: AwaitedMasters; readonly yielded: YieldedMasters } {
   const { limitMs, onChange } = parts;
   return {
     awaited: new AwaitedMasters({ clock, limitMs, onLate: onChange }),
-    yielded: new YieldedMasters({ ...parts, clock, logger, askLoops }),
+    yielded: new YieldedMasters({ ...parts, clock, logger, queryLoops }),
   };
 }
 
-/** After how long writes are acknowledged without the replica; null: none waits for it. */
-function ackWaitOf(durability: Durability, timeoutMs: number): number | null {
+/** Returns the time after which writes are acknowledged without the replica, or `null` if writes never wait for it. */
+function getAckWaitMs(durability: Durability, timeoutMs: number): number | null {
   if (durability === 'async') return null;
   return durability === 'replicated' ? timeoutMs : Infinity;
 }
 
-/** For a control side without event loops. */
-function answerAtOnce(_question: LoopQuestion, take: (answer: LoopAnswer) => void): void {
-  take(DONE);
+/** Stands in for the event loops when the control plane runs without any. */
+function replyImmediately(_request: LoopRequest, callback: (response: LoopResponse) => void): void {
+  callback(EMPTY_RESPONSE);
 }
 
-function moverOf(
+function createMigrator(
   options: ProxyControlOptions & ReplicationSettings,
   replication: ReplicationRunner,
   onRoutes: () => void,
 ): SlotMigrator {
-  const wantedOf = (server: NodeAddress): ReplEntry | undefined =>
-    replication.statuses().find(({ wanted }) => wanted.nodeAddress === server)?.wanted;
+  const findDesiredRole = (server: NodeAddress): ReplEntry | undefined =>
+    replication.statuses().find(({ desired }) => desired.nodeAddress === server)?.desired;
   return new SlotMigrator({
     ...options,
-    askLoops: options.askLoops ?? answerAtOnce,
+    queryLoops: options.queryLoops ?? replyImmediately,
     masters: () =>
       replication
         .statuses()
-        .filter(({ wanted }) => wanted.role === 'master')
-        .map(({ wanted }) => wanted.nodeAddress),
-    hasReplica: (server) => (wantedOf(server)?.peers.length ?? 0) > 0,
-    partnersOf: (server) => wantedOf(server)?.peers.map(({ proxyAddress }) => proxyAddress) ?? [],
+        .filter(({ desired }) => desired.role === 'master')
+        .map(({ desired }) => desired.nodeAddress),
+    hasReplica: (server) => (findDesiredRole(server)?.peers.length ?? 0) > 0,
+    getPartners: (server) =>
+      findDesiredRole(server)?.peers.map(({ proxyAddress }) => proxyAddress) ?? [],
     onRoutes,
   });
 }
@@ -270,23 +278,23 @@ function begin(
   state: ControlState,
   args: readonly Buffer[],
   session: ControlSession,
-  taker: ReplyTaker,
+  callback: ReplyCallback,
 ): Buffer | null {
-  const name = wordAt(args, 0)?.toUpperCase();
-  const drawn = name === 'CLUSTER' ? drawnReply(state, { args, session }) : null;
-  if (drawn !== null && drawn.length < LATER_BYTES_MIN) return drawn;
-  if (drawn !== null) {
-    setImmediate(taker, drawn);
+  const name = decodeArg(args, 0)?.toUpperCase();
+  const cached = name === 'CLUSTER' ? getCachedReply(state, { args, session }) : null;
+  if (cached !== null && cached.length < DEFERRED_REPLY_BYTES_MIN) return cached;
+  if (cached !== null) {
+    setImmediate(callback, cached);
     return null;
   }
   if (name === 'UMCTL') {
-    if (wordAt(args, 1)?.toUpperCase() === 'YIELD') return yieldMaster(state, args, taker);
-    if (wordAt(args, 1) === 'FETCH') {
-      void answerFetch(state, args).then(taker);
+    if (decodeArg(args, 1)?.toUpperCase() === 'YIELD') return yieldMaster(state, args, callback);
+    if (decodeArg(args, 1) === 'FETCH') {
+      void handleFetch(state, args).then(callback);
       return null;
     }
-    if (isMoveCommand(args)) {
-      void answerMove(state, args).then(taker);
+    if (isMigrationCommand(args)) {
+      void handleMigrationCommand(state, args).then(callback);
       return null;
     }
   }
@@ -297,7 +305,7 @@ function begin(
 
 function execute(state: ControlState, call: ControlCall): void {
   call.writer.protocol = call.session.protocol;
-  const name = wordAt(call.args, 0)?.toUpperCase();
+  const name = decodeArg(call.args, 0)?.toUpperCase();
   switch (name) {
     case 'UMCTL':
       executeUmctl(state, call);

@@ -1,33 +1,33 @@
 import os from 'node:os';
 import process from 'node:process';
-import { portOf } from '@undermoon/cluster-meta';
+import { getAddressPort } from '@undermoon/cluster-meta';
 import { SLOT_COUNT } from '@undermoon/slots';
-import { renderInfo, type ProcessFacts } from '../stats/info.ts';
-import { proxyRoleOf } from '../stats/proxy-role.ts';
-import { downSlotsOf } from './cluster-command.ts';
+import { renderInfo, type ProcessInfo } from '../stats/info.ts';
+import { getProxyRole } from '../stats/proxy-role.ts';
+import { countDownSlots } from './cluster-command.ts';
 import type { ControlCall, ControlState } from './control-state.ts';
-import { wordAt } from './command-words.ts';
+import { decodeArg } from './command-args.ts';
 
 export function executeInfo(state: ControlState, { args, writer, session }: ControlCall): void {
   const { options, table } = state;
-  const sections = args.slice(1).map((_, i) => wordAt(args, i + 1) ?? '');
+  const sections = args.slice(1).map((_, i) => decodeArg(args, i + 1) ?? '');
   const statuses = state.replication.statuses();
   const text = renderInfo(
     {
       version: options.version,
-      nodeId: state.clusterReplies.selfIdIn(table),
-      port: portOf(options.announceAddress),
+      nodeId: state.clusterReplies.getSelfId(table),
+      port: getAddressPort(options.announceAddress),
       clusterName: table.clusterName ?? '',
       epoch: table.epoch,
       replicationEpoch: state.replicationEpoch,
       isClusterOk:
-        state.clusterReplies.coveredCount(table) === SLOT_COUNT && downSlotsOf(state) === 0,
-      isPlain: session.isPlain,
-      told: session.fromServers,
-      role: proxyRoleOf(statuses, session),
-      lease: state.lease.facts(),
+        state.clusterReplies.coveredCount(table) === SLOT_COUNT && countDownSlots(state) === 0,
+      isStandalone: session.isStandalone,
+      collected: session.fromServers,
+      role: getProxyRole(statuses, session),
+      lease: state.lease.infoFields(),
       stats: options.stats(),
-      process: processFacts(),
+      process: readProcessInfo(),
       localNodes: statuses,
     },
     sections,
@@ -35,7 +35,7 @@ export function executeInfo(state: ControlState, { args, writer, session }: Cont
   writer.verbatim('txt', text);
 }
 
-function processFacts(): ProcessFacts {
+function readProcessInfo(): ProcessInfo {
   const memory = process.memoryUsage();
   const cpu = process.cpuUsage();
   return {

@@ -1,12 +1,12 @@
-import { hostOf, portOf } from '@undermoon/cluster-meta';
-import { proxyRoleOf } from '../stats/proxy-role.ts';
+import { getAddressHost, getAddressPort } from '@undermoon/cluster-meta';
+import { getProxyRole } from '../stats/proxy-role.ts';
 import type { ControlCall, ControlState } from './control-state.ts';
 
 export function executeRole(state: ControlState, { writer, session }: ControlCall): void {
-  const role = proxyRoleOf(state.replication.statuses(), session);
+  const role = getProxyRole(state.replication.statuses(), session);
   if (role.kind === 'replica') {
     const { followed, isLinkUp, offset } = role;
-    writer.array(5).bulk('slave').bulk(hostOf(followed)).integer(portOf(followed));
+    writer.array(5).bulk('slave').bulk(getAddressHost(followed)).integer(getAddressPort(followed));
     writer.bulk(isLinkUp ? 'connected' : 'connect').integer(offset);
     return;
   }
@@ -15,8 +15,8 @@ export function executeRole(state: ControlState, { writer, session }: ControlCal
   for (const proxy of replicas) {
     writer
       .array(3)
-      .bulk(hostOf(proxy))
-      .bulk(`${portOf(proxy)}`)
+      .bulk(getAddressHost(proxy))
+      .bulk(`${getAddressPort(proxy)}`)
       .bulk(`${offset}`);
   }
 }

@@ -1,18 +1,18 @@
 import type { Buffer } from 'node:buffer';
 import { type ConfigSource, foldName, isSameName, readOnlyParameter } from './config-table.ts';
-import { elementsOf } from '../protocol/split-command.ts';
+import { splitElements } from '../protocol/split-command.ts';
 import {
   READ_ONLY_SERVER_PARAMETERS,
   WRITABLE_SERVER_PARAMETERS,
 } from './server-parameter-names.ts';
 import type { Fields } from '../stats/info.ts';
 
-const GIVEN_APART =
-  'it is set on the Redis servers: give it without parameters of the proxy, and outside of MULTI';
-const MEANING =
-  'That of the first Redis server behind the proxy; `CONFIG SET` changes all of them.';
+const SET_SEPARATELY =
+  'it is a Redis server parameter: set it separately from proxy parameters and outside MULTI';
+const DESCRIPTION =
+  'Read from the first Redis server behind the proxy. `CONFIG SET` changes it on all of them.';
 
-/** The parameters of Redis servers that clients most often ask for or change. Their values are not known here. */
+/** The server parameters that clients use most, as placeholders without values. */
 export const SERVER_PARAMETERS: ConfigSource = [
   'appendfsync',
   'appendonly',
@@ -23,7 +23,9 @@ export const SERVER_PARAMETERS: ConfigSource = [
   'maxmemory-policy',
   'notify-keyspace-events',
   'save',
-].map((name) => readOnlyParameter(name, () => '', { meaning: MEANING, reason: GIVEN_APART }));
+].map((name) =>
+  readOnlyParameter(name, () => '', { description: DESCRIPTION, reason: SET_SEPARATELY }),
+);
 
 const SHARED: readonly string[] = [
   'latency-monitor-threshold',
@@ -45,26 +47,29 @@ export function findReadableName(name: string): string | null {
   return READ_ONLY_SERVER_PARAMETERS.has(folded) ? folded : findWritableName(name);
 }
 
-/** The servers' name for a parameter that they share with the proxy; null: it is not shared. */
-export function sharedNameOf(name: string): string | null {
+/** Returns the servers' name for a parameter that both they and the proxy have, or `null`. */
+export function findSharedName(name: string): string | null {
   return SHARED.find((shared) => isSameName(shared, name)) ?? null;
 }
 
-/** Parameters that one CONFIG SET cannot change together with those of the proxy. Each refuses with the reason. */
-export function apartParameters(names: readonly string[]): ConfigSource {
+/**
+ * Returns placeholders for server parameters that CONFIG SET cannot change together with proxy parameters. Each
+ * rejects writes with the reason.
+ */
+export function createRejectingParameters(names: readonly string[]): ConfigSource {
   return names.flatMap((name) => {
     if (findReadableName(name) === null) return [];
-    // If a writable one were the only parameter, the command would have gone to the servers.
-    const reason = findWritableName(name) === null ? NOT_WRITABLE : GIVEN_APART;
+    // A writable parameter on its own would have been forwarded to the servers.
+    const reason = findWritableName(name) === null ? NOT_WRITABLE : SET_SEPARATELY;
     return [readOnlyParameter(name, () => '', { reason })];
   });
 }
 
-export function toldParameters(told: Fields): ConfigSource {
-  return told.map(([name, value]) => readOnlyParameter(name, () => String(value)));
+export function toServerParameters(values: Fields): ConfigSource {
+  return values.map(([name, value]) => readOnlyParameter(name, () => String(value)));
 }
 
-/** The patterns to ask a server for, so that CONFIG GET can answer. */
+/** Returns the CONFIG GET patterns to send to a server for the client's patterns. */
 export function patternsForServers(patterns: readonly string[]): readonly string[] {
   return patterns.flatMap((pattern) => {
     const name = /[*?[\\]/.test(pattern) ? pattern : findReadableName(pattern);
@@ -72,17 +77,17 @@ export function patternsForServers(patterns: readonly string[]): readonly string
   });
 }
 
-/** Reads a server's replies to CONFIG GET, one for each pattern. Errors are left out. */
-export function toldValues(replies: readonly Buffer[]): Fields {
-  const told = new Map<string, string>();
+/** Parses a server's replies to CONFIG GET, one per pattern. Errors and hidden parameters are skipped. */
+export function parseServerValues(replies: readonly Buffer[]): Fields {
+  const values = new Map<string, string>();
   for (const reply of replies) {
-    const words = elementsOf(reply).map((word) =>
-      word.toString('latin1', word.indexOf('\n') + 1, word.length - 2),
+    const items = splitElements(reply).map((item) =>
+      item.toString('latin1', item.indexOf('\n') + 1, item.length - 2),
     );
-    for (let i = 0; i + 1 < words.length; i += 2) {
-      const name = words[i] ?? '';
-      if (findReadableName(name) !== null) told.set(name, words[i + 1] ?? '');
+    for (let i = 0; i + 1 < items.length; i += 2) {
+      const name = items[i] ?? '';
+      if (findReadableName(name) !== null) values.set(name, items[i + 1] ?? '');
     }
   }
-  return [...told];
+  return [...values];
 }

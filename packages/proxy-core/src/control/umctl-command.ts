@@ -12,12 +12,12 @@ import { RespWriter } from '@undermoon/resp';
 import { errorReply } from '../protocol/replies.ts';
 import { writeNodeSlots } from '../routing/replica-slots.ts';
 import type { MasterPosition } from '../node/replication/replication-runner.ts';
-import type { ControlCall, ControlState, ReplyTaker } from './control-state.ts';
+import type { ControlCall, ControlState, ReplyCallback } from './control-state.ts';
 import { isReady } from './readiness.ts';
 import { setCluster, setRepl } from './metadata-commands.ts';
-import { wordAt, wordsFrom, writeError } from './command-words.ts';
+import { decodeArg, decodeArgs, writeError } from './command-args.ts';
 
-/** The counters of migrations, in the order of the original undermoon. */
+/** The migration counters of undermoon 0.6, in the same order. */
 const MIGRATION_COUNTERS: readonly string[] = [
   'migrating_src_redis_conn',
   'migrating_dst_redis_conn',
@@ -43,11 +43,11 @@ const MIGRATION_COUNTERS: readonly string[] = [
   'importing_src_failed',
 ];
 
-/** UMCTL: the commands that coordinators, brokers, operators and other proxies send to a proxy. */
+/** Executes UMCTL, the admin command that coordinators, brokers, operators and other proxies send to a proxy. */
 export function executeUmctl(state: ControlState, call: ControlCall): void {
   const { args, writer } = call;
   if (args.length < 2) return writeError(writer, 'Missing sub command');
-  const name = wordAt(args, 1)?.toUpperCase();
+  const name = decodeArg(args, 1)?.toUpperCase();
   switch (name) {
     case 'SETCLUSTER':
       return setCluster(state, call);
@@ -64,7 +64,7 @@ export function executeUmctl(state: ControlState, call: ControlCall): void {
     case 'INFOREPL':
       return writeReplication(state, writer);
     case 'REPLUSER':
-      return tellUser(state, call);
+      return writeReplicationUser(state, call);
     case 'SERVE':
       return serveAnyway(state, call);
     case 'LEASE':
@@ -74,12 +74,12 @@ export function executeUmctl(state: ControlState, call: ControlCall): void {
       writer.simple('OK');
       return;
     case 'WITNESS':
-      writer.integer(newestEpoch(state));
+      writer.integer(getNewestEpoch(state));
       return;
     case 'INFOMGR':
       return writeFinished(state, writer);
-    case 'MOVES':
-      writer.bulk(state.mover.lines().join('\n'));
+    case 'MIGRATIONS':
+      writer.bulk(state.migrator.statusLines().join('\n'));
       return;
     case 'NODESLOTS':
       return writeNodeSlots(writer, state.metadata);
@@ -95,72 +95,82 @@ export function executeUmctl(state: ControlState, call: ControlCall): void {
     case 'PRECHECK':
     case 'PRESWITCH':
     case 'FINALSWITCH':
-      return refuseSwitch(call);
+      return rejectSwitch(call);
     default:
       writeError(writer, 'Invalid sub command');
   }
 }
 
 /**
- * A coordinator's ping, which also renews the lease. The reply is a token that the coordinator sends with the next
- * ping, so that both count from the same moment.
+ * Handles a coordinator's ping, which also renews the lease. The reply is a token that the coordinator returns with
+ * its next ping, so that both sides measure the lease from the same instant.
  */
 function renewLease({ lease }: ControlState, { args, writer }: ControlCall): void {
-  const words = wordsFrom(args, 2);
-  const token = typeof words === 'number' ? null : lease.onLease(words);
+  const decoded = decodeArgs(args, 2);
+  const token = typeof decoded === 'number' ? null : lease.onLease(decoded);
   if (token === null)
-    writeError(writer, 'ERR the words are <token> <ms> [<epoch>] [ALONE] [DOWN <slots>]');
+    writeError(
+      writer,
+      'ERR syntax error, expected UMCTL LEASE <token> <ms> [<epoch>] [ALONE] [DOWN <slots>]',
+    );
   else writer.integer(token);
 }
 
-/** The highest epoch that this proxy knows. It gets the roles of its servers first, and may take over from then on. */
-export function newestEpoch({ table, replicationEpoch }: ControlState): Epoch {
+/**
+ * Returns the highest epoch that this proxy has seen. Roles arrive before routing, and a takeover may start as soon
+ * as they do.
+ */
+export function getNewestEpoch({ table, replicationEpoch }: ControlState): Epoch {
   return replicationEpoch > table.epoch ? replicationEpoch : table.epoch;
 }
 
 /**
- * The epoch of the newest metadata about the use of a server; null: it is free. News about free servers have later epochs than the
- * cluster that they have left, whose proxies may still need something from them.
+ * Returns the epoch of the newest metadata that assigns a server to a cluster, or `null` if the server is free.
+ * Metadata that frees a server has a later epoch than its former cluster, whose proxies may still need the server.
  */
-function epochOfUse(state: ControlState, node: NodeAddress): Epoch | null {
-  const known = state.replication.statuses().find(({ wanted }) => wanted.nodeAddress === node);
-  return known?.wanted.clusterName === null ? null : newestEpoch(state);
+function getAssignmentEpoch(state: ControlState, node: NodeAddress): Epoch | null {
+  const status = state.replication.statuses().find(({ desired }) => desired.nodeAddress === node);
+  return status?.desired.clusterName === null ? null : getNewestEpoch(state);
 }
 
 /**
- * Another proxy has taken this master over by metadata of this epoch, so it is given up for good. `taker` gets up to
- * where its successor has to copy it; an empty list if there is nothing to copy.
+ * Handles UMCTL YIELD: permanently stops serving a master that another proxy has taken over at the given epoch.
+ * `callback` receives the replication position that the successor must reach, or an empty array if there is nothing
+ * to replicate.
  */
 export function yieldMaster(
   state: ControlState,
   args: readonly Buffer[],
-  taker: ReplyTaker,
+  callback: ReplyCallback,
 ): Buffer | null {
-  const [, , epochWord = '', masterWord = '', ...more] = args.map(String);
-  const [epoch, master] = [parseEpoch(epochWord), parseNodeAddress(masterWord)];
+  const [, , epochArg = '', masterArg = '', ...more] = args.map(String);
+  const [epoch, master] = [parseEpoch(epochArg), parseNodeAddress(masterArg)];
   if (epoch === null || master === null || more.length > 0) {
-    return errorReply('ERR the words are <epoch> <master>');
+    return errorReply('ERR syntax error, expected UMCTL YIELD <epoch> <master>');
   }
-  const known = epochOfUse(state, master);
-  if (known !== null && known > epoch) return errorReply('OLD_EPOCH');
-  const nodes = state.replication.statuses().map(({ wanted }) => wanted.nodeAddress);
+  const assignmentEpoch = getAssignmentEpoch(state, master);
+  if (assignmentEpoch !== null && assignmentEpoch > epoch) return errorReply('OLD_EPOCH');
+  const nodes = state.replication.statuses().map(({ desired }) => desired.nodeAddress);
   if (!nodes.includes(master)) return new RespWriter().array(0).take();
-  // This never rejects: a master that does not answer is a value.
-  void answerYield(state.yielded.yield(master, epoch), taker);
+  // Never rejects: an unresponsive master is reported as a result.
+  void replyToYield(state.yielded.yield(master, epoch), callback);
   return null;
 }
 
-async function answerYield(yielding: Promise<MasterPosition>, taker: ReplyTaker): Promise<void> {
+async function replyToYield(
+  yielding: Promise<MasterPosition>,
+  callback: ReplyCallback,
+): Promise<void> {
   const position = await yielding;
   const writer = new RespWriter();
-  if (position === 'busy') writer.error('TRYAGAIN the master does not answer yet');
+  if (position === 'busy') writer.error('TRYAGAIN the master is not responding yet');
   else if (position === null) writer.array(0);
   else writer.array(2).bulk(position.history).integer(position.offset);
-  taker(writer.take());
+  callback(writer.take());
 }
 
 function writeInfo(state: ControlState, { session, writer }: ControlCall): void {
-  writer.raw(state.clusterReplies.bytesOf(state.table, 'METADATA', session.protocol));
+  writer.raw(state.clusterReplies.getReply(state.table, 'METADATA', session.protocol));
   writer.bulk('Replication');
   writeReplication(state, writer);
   writer
@@ -170,33 +180,43 @@ function writeInfo(state: ControlState, { session, writer }: ControlCall): void 
 }
 
 function writeReplication({ replication }: ControlState, writer: RespWriter): void {
-  const backends = replication.statuses().map((status) => ({ ...status.wanted, status }));
+  const backends = replication.statuses().map((status) => ({ ...status.desired, status }));
   writeInfoRepl(writer, backends);
 }
 
-/** Tells with which name and password the replica of a master logs in there; null: as without the proxy. */
-function tellUser(state: ControlState, { args, writer }: ControlCall): void {
-  const master = parseNodeAddress(wordAt(args, 2) ?? '');
-  const replica = parseNodeAddress(wordAt(args, 3) ?? '');
-  const isYielded = master !== null && state.yielded.isTaken(master, epochOfUse(state, master));
-  const user = master && replica ? state.replication.userOf(master, replica, isYielded) : undefined;
-  if (user === undefined) writer.error('LATER this master is not to be followed yet');
+/**
+ * Handles UMCTL REPLUSER: replies with the credentials that a replica must use for its master, or null if the
+ * replica should use its own configuration.
+ */
+function writeReplicationUser(state: ControlState, { args, writer }: ControlCall): void {
+  const master = parseNodeAddress(decodeArg(args, 2) ?? '');
+  const replica = parseNodeAddress(decodeArg(args, 3) ?? '');
+  const isYielded =
+    master !== null && state.yielded.isTaken(master, getAssignmentEpoch(state, master));
+  const user =
+    master && replica
+      ? state.replication.getReplicationUser(master, replica, isYielded)
+      : undefined;
+  if (user === undefined) writer.error('LATER this master cannot be replicated yet');
   else if (user === null) writer.null();
   else writer.array(2).bulk(user.username).bulk(user.password);
 }
 
-/** A person has decided that this master goes on with its data, although its replica may have more. */
+/** Handles UMCTL SERVE: an administrator accepts the master's data, even though its replica may have more. */
 function serveAnyway({ options, replication }: ControlState, { args, writer }: ControlCall): void {
-  const master = parseNodeAddress(wordAt(args, 2) ?? '');
+  const master = parseNodeAddress(decodeArg(args, 2) ?? '');
   if (master === null || !replication.serveAnyway(master)) {
-    writeError(writer, 'ERR no such Redis server beside this proxy');
+    writeError(writer, 'ERR no such local Redis server');
     return;
   }
-  options.logger.warn({ node: master }, 'a master is to be served whatever it has lost');
+  options.logger.warn(
+    { node: master },
+    'serving master despite possible data loss, as requested by UMCTL SERVE',
+  );
   writer.simple('OK');
 }
 
-/** These counters are only kept for tools that expect them, and are always zero. */
+/** These counters exist only for compatibility with existing tools, and are always zero. */
 function writeStats(writer: RespWriter): void {
   writer.array(1 + MIGRATION_COUNTERS.length).bulk('# Migration');
   for (const counter of MIGRATION_COUNTERS) writer.bulk(`${counter}: 0`);
@@ -209,28 +229,28 @@ function shutDown(state: ControlState, writer: RespWriter): void {
   state.options.onShutdown();
 }
 
-/** Lists migrations that the broker can complete. */
-function writeFinished({ mover }: ControlState, writer: RespWriter): void {
-  const tasks = mover.finished();
+/** Lists the migrations that the broker can commit. */
+function writeFinished({ migrator }: ControlState, writer: RespWriter): void {
+  const tasks = migrator.finished();
   writer.array(tasks.length);
   for (const task of tasks) writer.bulk(encodeMigrationTask(task));
 }
 
-/** The broker gives up a migration that has this proxy as its source. */
-function cancelMigration({ mover }: ControlState, { args, writer }: ControlCall): void {
-  const words = wordsFrom(args, 2);
-  const task = typeof words === 'number' ? null : parseMigrationTask(words.join(' '));
+/** Handles UMCTL CANCELMGR: the broker cancels a migration that has this proxy as its source. */
+function cancelMigration({ migrator }: ControlState, { args, writer }: ControlCall): void {
+  const decoded = decodeArgs(args, 2);
+  const task = typeof decoded === 'number' ? null : parseMigrationTask(decoded.join(' '));
   if (task === null || !task.ok) return writeError(writer, 'failed to parse the migration');
-  const answer = mover.cancel(task.value);
-  if (answer === null) writer.error('TASK_NOT_FOUND');
-  else if (answer === 'later') writer.error('TRY_AGAIN');
-  else writer.simple(answer.toUpperCase());
+  const result = migrator.cancel(task.value);
+  if (result === null) writer.error('TASK_NOT_FOUND');
+  else if (result === 'later') writer.error('TRY_AGAIN');
+  else writer.simple(result.toUpperCase());
 }
 
-/** Refuses a migration by an unknown protocol. */
-function refuseSwitch({ args, writer }: ControlCall): void {
-  const words = wordsFrom(args, 3);
-  const task = typeof words === 'number' ? null : parseMigrationTask(words.join(' '));
+/** Rejects a migration request that uses an unknown protocol version. */
+function rejectSwitch({ args, writer }: ControlCall): void {
+  const decoded = decodeArgs(args, 3);
+  const task = typeof decoded === 'number' ? null : parseMigrationTask(decoded.join(' '));
   if (task === null || !task.ok) {
     return writeError(writer, 'failed to parse migration switch arguments');
   }

@@ -1,37 +1,37 @@
 import {
-  argumentsOf,
+  copyArgs,
   COMMAND_FLAG,
   COMMAND_ID,
   commandName,
-  containerOf,
+  getContainerId,
   FAMILY,
   hasFlag,
 } from '@undermoon/commands';
 import type { RequestScanner } from '@undermoon/resp';
 import { REPLY_READONLY } from '../protocol/replies.ts';
 import { connectionCommand } from '../commands/local/connection-commands.ts';
-import { forwardQuestion } from '../commands/fan-out/command-command.ts';
+import { forwardCommandQuery } from '../commands/fan-out/command-command.ts';
 import { isWaitingForScripts } from '../commands/scripts/script-calls.ts';
 import { scriptsCommand } from '../commands/scripts/script-commands.ts';
-import { answerCommand } from '../commands/local/local-commands.ts';
-import { takeConfigOfServers } from '../commands/fan-out/config-of-servers.ts';
-import { isAboutOneDatabase, runInDatabase } from '../commands/fan-out/database-commands.ts';
+import { handleLocalCommand } from '../commands/local/local-commands.ts';
+import { handleServerConfig } from '../commands/fan-out/server-config.ts';
+import { isDatabaseCommand, runInDatabase } from '../commands/fan-out/database-commands.ts';
 import { runOnAll } from '../commands/fan-out/fan-out-commands.ts';
-import { takeInfo } from '../commands/fan-out/info-command.ts';
+import { handleInfo } from '../commands/fan-out/info-command.ts';
 import {
-  channelSlot,
-  pubsubRefusal,
+  getChannelSlot,
+  checkPubsubCommand,
   runPubsub,
-  subscriberRefusal,
+  checkSubscriberMode,
   SUBSCRIPTIONS,
   waitsToPublish,
 } from '../commands/pubsub/pubsub-commands.ts';
 import { waitsForQueuedReceivers } from '../commands/pubsub/receiver-count.ts';
 import type { CommandRunner } from '../commands/transactions/peer-transaction.ts';
 import {
-  queueAnswered,
+  queueKeyless,
   queuePubsub,
-  refusalToQueue,
+  checkQueueable,
 } from '../commands/transactions/queue-commands.ts';
 import {
   discard,
@@ -39,8 +39,8 @@ import {
   isRunAtOnce,
   multi,
 } from '../commands/transactions/transaction-commands.ts';
-import { holdIfPaused } from '../forwarding/paused-commands.ts';
-import { endWhenAnswered, timedCommand } from '../forwarding/timed-call.ts';
+import { deferIfPaused } from '../forwarding/paused-commands.ts';
+import { endAfterReply, startCommandTimer } from '../forwarding/timed-call.ts';
 import {
   waitsForServers,
   waitsForSlot,
@@ -49,17 +49,14 @@ import {
 } from '../forwarding/waits-for-table.ts';
 import type { Client, Progress, Span } from '../request/proxy-context.ts';
 import { isReplicaNode } from '../request/routes.ts';
-import { hasDatabases, refusalOfDatabase } from './databases.ts';
-import { refuse } from './refusals.ts';
+import { hasDatabases, checkDatabaseSupport } from './databases.ts';
+import { rejectCommand } from './validate-command.ts';
 import { runAtServer } from './to-server.ts';
-import { answerUmctl } from './umctl.ts';
+import { handleUmctl } from './umctl.ts';
 import { runForwarded } from './umforward.ts';
 
-/**
- * Runs the commands of one family. A column of the command table tells the family of each command. The scanner knows
- * the words.
- */
-type Run = (
+/** Handles the commands of one family, as assigned by the command table. `scanner` holds the argument offsets. */
+type FamilyHandler = (
   client: Client,
   scanner: RequestScanner,
   span: Span,
@@ -67,50 +64,52 @@ type Run = (
   runner: CommandRunner,
 ) => Progress;
 
-const askControlTimed = timed(askControl);
+const forwardToControlTimed = withTiming(forwardToControl);
 
-const BY_NUMBER: Readonly<Record<(typeof FAMILY)[keyof typeof FAMILY], Run>> = {
+const BY_NUMBER: Readonly<Record<(typeof FAMILY)[keyof typeof FAMILY], FamilyHandler>> = {
   [FAMILY.KEYS]: runAtServer,
   [FAMILY.CHANNELS]: runPubsubCommand,
   [FAMILY.UMFORWARD]: runForwarded,
   [FAMILY.ALL_SERVERS]: withoutKeys((client, scanner, { bytes }, id) => {
-    const isAboutOne = hasDatabases(client) && isAboutOneDatabase(id);
-    (isAboutOne ? runInDatabase : runOnAll)(client, id, argumentsOf(scanner, bytes));
+    const isAboutOne = hasDatabases(client) && isDatabaseCommand(id);
+    (isAboutOne ? runInDatabase : runOnAll)(client, id, copyArgs(scanner, bytes));
   }),
-  // Commands for all servers are timed where they are sent.
-  [FAMILY.SCRIPTS]: withoutKeys(answerScripts),
-  [FAMILY.UMCTL]: checked(answerUmctl),
+  // Commands that fan out to all servers are timed where they are sent.
+  [FAMILY.SCRIPTS]: withoutKeys(handleScriptCommand),
+  [FAMILY.UMCTL]: withChecks(handleUmctl),
   [FAMILY.CONFIG]: withoutKeys((client, scanner, span, id) => {
-    if (!takeConfigOfServers(client, scanner, span, id)) askControlTimed(client, scanner, span, id);
+    if (!handleServerConfig(client, scanner, span, id))
+      forwardToControlTimed(client, scanner, span, id);
   }),
-  [FAMILY.CONTROL]: withoutKeys(askControlTimed),
-  [FAMILY.INFO]: withoutKeys(timed(takeInfo)),
-  [FAMILY.TRANSACTIONS]: withoutKeys(timed(runTransaction)),
-  [FAMILY.CONNECTION]: withoutKeys(timed(connectionCommand)),
-  [FAMILY.COMMAND]: withoutKeys(timed(answerAboutCommands)),
-  [FAMILY.LOCAL]: withoutKeys(timed(answerLocally)),
+  [FAMILY.CONTROL]: withoutKeys(forwardToControlTimed),
+  [FAMILY.INFO]: withoutKeys(withTiming(handleInfo)),
+  [FAMILY.TRANSACTIONS]: withoutKeys(withTiming(runTransaction)),
+  [FAMILY.CONNECTION]: withoutKeys(withTiming(connectionCommand)),
+  [FAMILY.COMMAND]: withoutKeys(withTiming(handleCommandQuery)),
+  [FAMILY.LOCAL]: withoutKeys(withTiming(handleLocally)),
 };
 
-/** The index is a number of `COMMAND_FAMILY`. */
-export const FAMILIES: readonly Run[] = Object.values(BY_NUMBER);
+/** Handlers indexed by the values of `COMMAND_FAMILY`. */
+export const FAMILIES: readonly FamilyHandler[] = Object.values(BY_NUMBER);
 
-type Answer = (client: Client, scanner: RequestScanner, span: Span, id: number) => void;
+type Handler = (client: Client, scanner: RequestScanner, span: Span, id: number) => void;
 
-function withoutKeys(answer: Answer): Run {
-  return checked((client, scanner, span, id) => {
-    answer(client, scanner, span, id);
+function withoutKeys(handler: Handler): FamilyHandler {
+  return withChecks((client, scanner, span, id) => {
+    handler(client, scanner, span, id);
     return 'done';
   });
 }
 
-function checked(run: Run): Run {
+function withChecks(run: FamilyHandler): FamilyHandler {
   return (client, scanner, span, id, runner) =>
     checkWithoutKeys(client, scanner, span, id, runner) ?? run(client, scanner, span, id, runner);
 }
 
 /**
- * The checks before a command without keys and channels runs, in the order of Redis. Keys and channels have checks of
- * their own, because those depend on the slot. Null: it may run now.
+ * Runs the checks for a command without keys or channels, in the same order as Redis. Other commands have their own
+ * checks, which depend on the slot.
+ * @returns `null` if the command may run now.
  */
 function checkWithoutKeys(
   client: Client,
@@ -123,55 +122,55 @@ function checkWithoutKeys(
   const { transaction } = session;
   // Writes with keys are redirected to their master instead.
   const isAtReplica = hasFlag(id, COMMAND_FLAG.WRITE) && isReplicaNode(context);
-  const refusal = subscriberRefusal(client, id) ?? (isAtReplica ? REPLY_READONLY : null);
-  if (refusal !== null) {
-    refuse(client, id, refusal);
+  const error = checkSubscriberMode(client, id) ?? (isAtReplica ? REPLY_READONLY : null);
+  if (error !== null) {
+    rejectCommand(client, id, error);
     return 'done';
   }
   if (isWaitingForScripts(client, id, scanner, span.bytes)) return 'parked';
   if (waitsForServers(client, id)) return 'parked';
   if (id === COMMAND_ID.EXEC && waitsForSlots(client, transaction?.slots ?? [])) return 'parked';
-  if (holdIfPaused(client, id, span, rerun)) return 'paused';
+  if (deferIfPaused(client, id, span, rerun)) return 'paused';
   if (id === COMMAND_ID.EXEC && waitsForQueuedReceivers(client)) return 'parked';
   if (transaction === null || isRunAtOnce(id)) return null;
-  const refusalInMulti = refusalToQueue(id) ?? refusalOfDatabase(client, id, scanner, span);
-  if (refusalInMulti === null) queueAnswered(client, scanner, span, id);
-  else refuse(client, id, refusalInMulti);
+  const queueError = checkQueueable(id) ?? checkDatabaseSupport(client, id, scanner, span);
+  if (queueError === null) queueKeyless(client, scanner, span, id);
+  else rejectCommand(client, id, queueError);
   return 'done';
 }
 
-/** Times the command for the slow log. */
-function timed(answer: Answer): Answer {
+/** Wraps a handler so that the command is timed for the slow log. */
+function withTiming(handler: Handler): Handler {
   return (client, scanner, span, id) => {
-    const call = timedCommand(client, span, id);
-    answer(client, scanner, span, id);
-    if (call !== null) endWhenAnswered(client, call);
+    const call = startCommandTimer(client, span, id);
+    handler(client, scanner, span, id);
+    if (call !== null) endAfterReply(client, call);
   };
 }
 
-function askControl(client: Client, scanner: RequestScanner, span: Span, id: number): void {
-  if (commandName(id).endsWith('|help')) answerLocally(client, scanner, span, id);
-  else client.context.admin.take(client, scanner, span);
+function forwardToControl(client: Client, scanner: RequestScanner, span: Span, id: number): void {
+  if (commandName(id).endsWith('|help')) handleLocally(client, scanner, span, id);
+  else client.context.admin.handle(client, scanner, span);
 }
 
-function answerLocally(client: Client, scanner: RequestScanner, { bytes }: Span, id: number): void {
-  answerCommand(client, commandName(containerOf(id)), argumentsOf(scanner, bytes));
+function handleLocally(client: Client, scanner: RequestScanner, { bytes }: Span, id: number): void {
+  handleLocalCommand(client, commandName(getContainerId(id)), copyArgs(scanner, bytes));
 }
 
-function answerScripts(client: Client, scanner: RequestScanner, span: Span, id: number): void {
-  if (commandName(id).endsWith('|help')) answerLocally(client, scanner, span, id);
-  else scriptsCommand(client, commandName(containerOf(id)), argumentsOf(scanner, span.bytes));
-}
-
-/** COMMAND, partly about commands that only a server knows. */
-function answerAboutCommands(
+function handleScriptCommand(
   client: Client,
   scanner: RequestScanner,
   span: Span,
   id: number,
 ): void {
-  const isForwarded = forwardQuestion(client, argumentsOf(scanner, span.bytes));
-  if (!isForwarded) answerLocally(client, scanner, span, id);
+  if (commandName(id).endsWith('|help')) handleLocally(client, scanner, span, id);
+  else scriptsCommand(client, commandName(getContainerId(id)), copyArgs(scanner, span.bytes));
+}
+
+/** Handles COMMAND, forwarding queries about commands that only a server knows. */
+function handleCommandQuery(client: Client, scanner: RequestScanner, span: Span, id: number): void {
+  const isForwarded = forwardCommandQuery(client, copyArgs(scanner, span.bytes));
+  if (!isForwarded) handleLocally(client, scanner, span, id);
 }
 
 function runTransaction(client: Client, _scanner: RequestScanner, _span: Span, id: number): void {
@@ -180,7 +179,7 @@ function runTransaction(client: Client, _scanner: RequestScanner, _span: Span, i
   else discard(client);
 }
 
-/** PUBLISH, SUBSCRIBE and similar commands. */
+/** Handles PUBLISH, SUBSCRIBE and related commands. */
 function runPubsubCommand(
   client: Client,
   scanner: RequestScanner,
@@ -188,20 +187,21 @@ function runPubsubCommand(
   id: number,
   { rerun }: CommandRunner,
 ): Progress {
-  const slot = channelSlot(client, scanner, span, id);
+  const slot = getChannelSlot(client, scanner, span, id);
   if (waitsForSlot(client, slot)) return 'parked';
   if (id === COMMAND_ID.PUBLISH && waitsForTable(client)) return 'parked';
-  const refusal = pubsubRefusal(client, id, slot) ?? refusalOfDatabase(client, id, scanner, span);
-  if (refusal !== null) refuse(client, id, refusal);
-  else if (holdIfPaused(client, id, span, rerun)) return 'paused';
+  const error =
+    checkPubsubCommand(client, id, slot) ?? checkDatabaseSupport(client, id, scanner, span);
+  if (error !== null) rejectCommand(client, id, error);
+  else if (deferIfPaused(client, id, span, rerun)) return 'paused';
   else {
     const isQueued = client.session.transaction !== null;
-    const args = argumentsOf(scanner, span.bytes);
+    const args = copyArgs(scanner, span.bytes);
     if (!isQueued && waitsToPublish(client, id, { slot, args })) return 'parked';
-    // What is published is in the slow log of a server.
-    const call = isQueued || !SUBSCRIPTIONS.has(id) ? null : timedCommand(client, span, id);
+    // PUBLISH is recorded in the server's slow log instead.
+    const call = isQueued || !SUBSCRIPTIONS.has(id) ? null : startCommandTimer(client, span, id);
     (isQueued ? queuePubsub : runPubsub)(client, id, span, { slot, args });
-    if (call !== null) endWhenAnswered(client, call);
+    if (call !== null) endAfterReply(client, call);
   }
   return 'done';
 }

@@ -6,7 +6,7 @@
 // The fast path skips the gate only where the result is known: the principal has `PERMISSION.DATA` (otherwise
 // `SLOW_PATH.AUTHORIZE` is set), the command has a single key, and that key is not reserved.
 import {
-  argumentsOf,
+  copyArgs,
   COMMAND_ID,
   commandName,
   isArityOk,
@@ -40,6 +40,6 @@ export function authorize(
   // Redis reports a wrong name or arity before a missing login.
   if (id >= 0) return isArityOk(id, scanner.argc) ? denial : arityReply(commandName(id));
   if (session.isAuthenticated) return denial;
-  const args = argumentsOf(scanner, bytes);
+  const args = copyArgs(scanner, bytes);
   return id === UNKNOWN_SUBCOMMAND ? unknownSubcommandReply(args) : unknownCommandReply(args);
 }

@@ -1,48 +1,48 @@
 import {
-  argumentsOf,
+  copyArgs,
   BLOCKS,
   COMMAND_ID,
   findKeys,
   hasPatterns,
   isDedicated,
-  isOptionFault,
+  isOptionError,
   keyErrorText,
   SCRIPT_WITHOUT_KEYS,
   SLOT_NONE,
-  slotOfKeys,
+  findCommonSlot,
   SLOTS_DIFFER,
 } from '@undermoon/commands';
 import type { RequestScanner } from '@undermoon/resp';
-import { concernsValues } from '../protocol/compressed-arguments.ts';
+import { usesStringValues } from '../protocol/compressed-arguments.ts';
 import { errorReply } from '../protocol/replies.ts';
 import { runBlocking } from '../commands/blocking/blocking-commands.ts';
 import { runSplit } from '../commands/fan-out/fan-out-commands.ts';
 import { sortAcross } from '../commands/fan-out/sort-across.ts';
 import { forwardOne } from '../forwarding/forward-run.ts';
-import { holdIfPaused } from '../forwarding/paused-commands.ts';
+import { deferIfPaused } from '../forwarding/paused-commands.ts';
 import type { CommandRunner } from '../commands/transactions/peer-transaction.ts';
 import type { Client, Progress, Span } from '../request/proxy-context.ts';
 import { connectionFor } from '../forwarding/server-connection.ts';
 import {
-  compressionOf,
+  getCompression,
   forwardDecoded,
-  storedForm,
-  valueRefusal,
+  compressCommand,
+  checkCompressionSupport,
 } from '../forwarding/compressed-values.ts';
-import { subscriberRefusal } from '../commands/pubsub/pubsub-commands.ts';
+import { checkSubscriberMode } from '../commands/pubsub/pubsub-commands.ts';
 import { needsMaster } from '../forwarding/readonly-mode.ts';
 import { guardScript } from '../commands/scripts/guarded-call.ts';
 import { isScriptReady } from '../commands/scripts/script-calls.ts';
-import { isForShard, slotOfShard, slotsOfKeys } from '../forwarding/shard-slots.ts';
-import { timedCommand } from '../forwarding/timed-call.ts';
+import { isForShard, pickShardSlot, getKeySlots } from '../forwarding/shard-slots.ts';
+import { startCommandTimer } from '../forwarding/timed-call.ts';
 import { waitsForSlot, waitsForSlots, waitsForTable } from '../forwarding/waits-for-table.ts';
 import { watch } from '../commands/blocking/watch-commands.ts';
-import { keysRefusal, serverRefusal } from '../forwarding/moved-reply.ts';
-import { refuse } from './refusals.ts';
-import { refuseWhatServersRefuse } from './ask-before-queueing.ts';
+import { checkKeysServed, checkServerAvailable } from '../forwarding/moved-reply.ts';
+import { rejectCommand } from './validate-command.ts';
+import { checkServerAcceptsWrites } from './write-probe.ts';
 import { queueForwarded, queueLocal } from '../commands/transactions/queue-commands.ts';
 
-/** Handles a command for the server of its keys: it is sent, queued or redirected. */
+/** Routes a command by its keys, and forwards, queues or redirects it. */
 export function runAtServer(
   client: Client,
   scanner: RequestScanner,
@@ -51,62 +51,62 @@ export function runAtServer(
   { rerun }: CommandRunner,
 ): Progress {
   const { context, session } = client;
-  const { keys } = context;
-  const keyCount = findKeys(id, span.bytes, scanner, keys);
+  const keyCount = findKeys(id, span.bytes, scanner, context.keys);
   const isQueued = session.transaction !== null;
   const isBlocking = isDedicated(id) || keyCount === BLOCKS;
   const isKeyless = keyCount === SCRIPT_WITHOUT_KEYS;
-  const barred = subscriberRefusal(client, id);
-  if (barred !== null && (context.isPlain || keyCount < 0)) {
-    refuse(client, id, barred);
+  const subscriberError = checkSubscriberMode(client, id);
+  if (subscriberError !== null && (context.isStandalone || keyCount < 0)) {
+    rejectCommand(client, id, subscriberError);
     return 'done';
   }
-  if (hasPatterns(keyCount) && context.isPlain && !isQueued && context.compression === null) {
-    if (holdIfPaused(client, id, span, rerun)) return 'paused';
-    sortAcross(client, id, argumentsOf(scanner, span.bytes));
+  if (hasPatterns(keyCount) && context.isStandalone && !isQueued && context.compression === null) {
+    if (deferIfPaused(client, id, span, rerun)) return 'paused';
+    sortAcross(client, id, copyArgs(scanner, span.bytes));
     return 'done';
   }
   if (keyCount < 0 && keyCount !== BLOCKS && !isKeyless) {
-    const error = errorReply(keyErrorText(id, keyCount, context.isPlain));
-    const isPlaceFirst = isOptionFault(keyCount) && !context.isPlain;
-    const slot = isPlaceFirst ? slotOfKeys(span.bytes, scanner, keys) : SLOT_NONE;
+    const error = errorReply(keyErrorText(id, keyCount, context.isStandalone));
+    const checksSlotFirst = isOptionError(keyCount) && !context.isStandalone;
+    const slot = checksSlotFirst ? findCommonSlot(span.bytes, scanner, context.keys) : SLOT_NONE;
     if (waitsForSlot(client, slot)) return 'parked';
-    const misplaced = isPlaceFirst ? keysRefusal(client, id, slot, false) : null;
-    if (misplaced !== null) refuse(client, id, misplaced);
-    // Redis reports this error only when it executes the command.
-    else if (isQueued) queueLocal(client, argumentsOf(scanner, span.bytes), error);
+    const routingError = checksSlotFirst ? checkKeysServed(client, id, slot, false) : null;
+    if (routingError !== null) rejectCommand(client, id, routingError);
+    // Redis reports this error at execution time, not when queueing.
+    else if (isQueued) queueLocal(client, copyArgs(scanner, span.bytes), error);
     else client.reply(error);
     return 'done';
   }
   if (isKeyless && waitsForTable(client)) return 'parked';
-  const commonSlot = slotOfKeys(span.bytes, scanner, keys);
+  const commonSlot = findCommonSlot(span.bytes, scanner, context.keys);
   const slots =
     commonSlot === SLOTS_DIFFER && isForShard(client, id)
-      ? slotsOfKeys(context, scanner, span.bytes)
+      ? getKeySlots(context, scanner, span.bytes)
       : null;
-  const slot = slots === null ? commonSlot : slotOfShard(client, id, slots);
+  const slot = slots === null ? commonSlot : pickShardSlot(client, id, slots);
   if (waitsForSlots(client, slots ?? [slot]) || waitsForCodec(client, id)) return 'parked';
-  if (slot === SLOTS_DIFFER && !isQueued && barred === null) {
+  if (slot === SLOTS_DIFFER && !isQueued && subscriberError === null) {
     const outcome = runSplit(client, { scanner, span, id }, rerun);
-    if (outcome !== 'whole') return outcome;
+    if (outcome !== 'unsplit') return outcome;
   }
   const isForMaster = needsMaster(client, scanner, span, id);
-  // As in Redis, the client gets a redirection for keys of other nodes even if the command itself would be refused.
-  const refusal =
-    (isKeyless ? serverRefusal(client) : keysRefusal(client, id, slot, isForMaster)) ?? barred;
-  if (refusal !== null) {
-    refuse(client, id, refusal);
+  // As in Redis, a redirection takes precedence over other reasons to reject the command.
+  const rejection =
+    (isKeyless ? checkServerAvailable(client) : checkKeysServed(client, id, slot, isForMaster)) ??
+    subscriberError;
+  if (rejection !== null) {
+    rejectCommand(client, id, rejection);
     return 'done';
   }
-  if (holdIfPaused(client, id, span, rerun)) return 'paused';
+  if (deferIfPaused(client, id, span, rerun)) return 'paused';
   if (id === COMMAND_ID.WATCH) {
     watch(client, scanner, span, slots ?? new Set([slot]));
     return 'done';
   }
-  const refused = isQueued ? refuseWhatServersRefuse(client, scanner, span, id) : null;
-  if (refused !== null) return refused;
+  const probeResult = isQueued ? checkServerAcceptsWrites(client, scanner, span, id) : null;
+  if (probeResult !== null) return probeResult;
   session.transaction?.noteSlots(slots ?? []);
-  if (concernsValues(id) && compressionOf(context, slot) !== null) {
+  if (usesStringValues(id) && getCompression(context, slot) !== null) {
     runWithValues(client, { scanner, span, id, slot });
   } else {
     return send(client, { scanner, span, id, slot }, { isKeyless, isForMaster, isBlocking });
@@ -114,17 +114,17 @@ export function runAtServer(
   return 'done';
 }
 
-interface Placed {
+interface RoutedCommand {
   readonly scanner: RequestScanner;
   readonly span: Span;
   readonly id: number;
   readonly slot: number;
 }
 
-/** Sends or queues a command after all checks. */
+/** Forwards or queues a command that has passed all checks. */
 function send(
   client: Client,
-  { scanner, span, id, slot }: Placed,
+  { scanner, span, id, slot }: RoutedCommand,
   {
     isKeyless,
     isForMaster,
@@ -138,33 +138,30 @@ function send(
   if (typeof sent === 'string') return sent;
   if (session.transaction !== null) {
     if (isForMaster) session.transaction.needsMaster = true;
-    if (concernsValues(id)) session.transaction.noteValues(null, false);
+    if (usesStringValues(id)) session.transaction.noteValues(null, false);
     queueForwarded(client, id, sent, slot);
   } else if (isBlocking) runBlocking(client, span, slot, isForMaster);
   else forwardOne(client, sent, target);
   return 'done';
 }
 
-/**
- * Whether a command has to wait, because its cluster compresses values and this event loop has not loaded the codec
- * yet.
- */
+/** Parks the client if its command needs the compression codec and this event loop is still loading it. */
 function waitsForCodec(client: Client, id: number): boolean {
   const { compression } = client.context;
   const isLoading =
     compression !== null && compression.codec === null && compression.failure === null;
-  if (!isLoading || !concernsValues(id)) return false;
+  if (!isLoading || !usesStringValues(id)) return false;
   client.context.park(client);
   return true;
 }
 
-/** Sends or queues a command with values, in a cluster that compresses them. */
-function runWithValues(client: Client, { scanner, span, id, slot }: Placed): void {
+/** Forwards or queues a command that reads or writes values in a cluster with compression enabled. */
+function runWithValues(client: Client, { scanner, span, id, slot }: RoutedCommand): void {
   const { context, session } = client;
   const compression = context.compression!;
-  const refusal = valueRefusal(compression, id);
-  if (refusal !== null) return refuse(client, id, refusal);
-  const form = storedForm(compression.codec!, scanner, span, id);
+  const rejection = checkCompressionSupport(compression, id);
+  if (rejection !== null) return rejectCommand(client, id, rejection);
+  const form = compressCommand(compression.codec!, scanner, span, id);
   if (session.transaction !== null) {
     session.transaction.noteValues(compression, form.codec !== null);
     queueForwarded(client, id, form.span, slot);
@@ -173,7 +170,7 @@ function runWithValues(client: Client, { scanner, span, id, slot }: Placed): voi
     const connection = connectionFor(client, context.groups[target]!);
     if (form.codec === null) forwardOne(client, form.span, target);
     else {
-      const timed = timedCommand(client, span, id);
+      const timed = startCommandTimer(client, span, id);
       forwardDecoded(client, connection, form.span, form.codec, timed);
     }
   }

@@ -1,32 +1,35 @@
-import { argumentIs, argumentsOf } from '@undermoon/commands';
+import { argumentIs, copyArgs } from '@undermoon/commands';
 import type { RequestScanner } from '@undermoon/resp';
 import { umctlSlowLog } from '../commands/local/slow-log-commands.ts';
-import { takePeerCommand } from '../commands/pubsub/pubsub-commands.ts';
-import { answerPeerScript } from '../commands/scripts/script-commands.ts';
-import { type CommandRunner, takePacked } from '../commands/transactions/peer-transaction.ts';
+import { handlePeerPubsub } from '../commands/pubsub/pubsub-commands.ts';
+import { handlePeerScript } from '../commands/scripts/script-commands.ts';
+import {
+  type CommandRunner,
+  handlePackedTransaction,
+} from '../commands/transactions/peer-transaction.ts';
 import { handlePeerQuery } from '../peers/client-queries.ts';
-import { takeRedirectRequest } from '../peers/redirect-request.ts';
+import { handleRedirectRequest } from '../peers/redirect-request.ts';
 import type { Client, Progress, Span } from '../request/proxy-context.ts';
 
 /**
- * UMCTL. Everything about the clients of this event loop is answered here, and everything about metadata by the
- * control side.
+ * Handles UMCTL. Subcommands about this event loop's clients run here; those about metadata go to the control
+ * plane.
  */
-export function answerUmctl(
+export function handleUmctl(
   client: Client,
   scanner: RequestScanner,
   span: Span,
   _id: number,
   runner: CommandRunner,
 ): Progress {
-  const isAbout = (word: string): boolean => argumentIs(word, span.bytes, scanner, 1);
-  if (isAbout('TRANSACTION')) return takePacked(client, scanner, span, runner);
-  if (isAbout('SCRIPT')) answerPeerScript(client, argumentsOf(scanner, span.bytes));
-  else if (isAbout('SLOWLOG')) umctlSlowLog(client, argumentsOf(scanner, span.bytes));
-  else if (isAbout('CLIENTS')) handlePeerQuery(client, argumentsOf(scanner, span.bytes));
-  else if (takePeerCommand(client, scanner, span)) return 'done';
-  else if (!takeRedirectRequest(client, scanner, span)) {
-    client.context.admin.take(client, scanner, span);
+  const isSubcommand = (name: string): boolean => argumentIs(name, span.bytes, scanner, 1);
+  if (isSubcommand('TRANSACTION')) return handlePackedTransaction(client, scanner, span, runner);
+  if (isSubcommand('SCRIPT')) handlePeerScript(client, copyArgs(scanner, span.bytes));
+  else if (isSubcommand('SLOWLOG')) umctlSlowLog(client, copyArgs(scanner, span.bytes));
+  else if (isSubcommand('CLIENTS')) handlePeerQuery(client, copyArgs(scanner, span.bytes));
+  else if (handlePeerPubsub(client, scanner, span)) return 'done';
+  else if (!handleRedirectRequest(client, scanner, span)) {
+    client.context.admin.handle(client, scanner, span);
   }
   return 'done';
 }

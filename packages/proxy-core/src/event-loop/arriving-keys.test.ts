@@ -3,7 +3,7 @@ import { parseNodeAddress } from '@undermoon/cluster-meta';
 import { expect, test } from 'vitest';
 import { ArrivingKeys } from './arriving-keys.ts';
 
-test('the names of keys that have arrived are forgotten when they take too much room', () => {
+test('clears the cache of migrated keys when it exceeds its size limit', () => {
   const address = parseNodeAddress('h:1');
   assert(address !== null);
   const keys = new ArrivingKeys(

@@ -1,32 +1,32 @@
-/** When clients move to other event loops: see `ProxyServerOptions.balanceClients`. */
+/** The policy for moving clients to other event loops. See `ProxyServerOptions.balanceClients`. */
 export type BalanceKind = 'when-needed' | 'at-once';
 
-/** How busy an event loop and the machine were in the last period. */
+/** The load of an event loop and of the machine during the last period. */
 export interface LoopLoad {
-  /** The share of the time in which the loop was busy, from 0 to 1. */
+  /** Fraction of the time that the loop was busy, from 0 to 1. */
   readonly utilization: number;
-  /** How many cores of the machine were idle, as a sum of shares. */
+  /** Idle CPU capacity of the machine, in cores. */
   readonly idleCores: number;
 }
 
-/** A client that waits for so many replies at once counts as one that pipelines. */
+/** A client with at least this many pending replies is considered to be pipelining. */
 export const PIPELINED_REPLIES = 8;
 
 const BUSY_UTILIZATION = 0.9;
-const MOVES_MAX = 256;
+const MAX_CLIENTS_PER_STEP = 256;
 
 /**
- * Whether another event loop would help: this one has no time left, and a core is idle. Without an idle core a second
- * loop makes everything slower, because requests and replies gather in smaller batches.
+ * Checks whether this loop is saturated while a core is idle. Without an idle core, a second loop reduces
+ * throughput, because batches get smaller.
  */
 export function needsAnotherLoop({ utilization, idleCores }: LoopLoad): boolean {
   return utilization >= BUSY_UTILIZATION && idleCores >= 1;
 }
 
 /**
- * How many clients move to the event loop with the fewest. They move in steps, so that the effect on the load can be
- * seen.
+ * Returns how many clients to move to the least loaded event loop. They move in steps, so that the effect can be
+ * measured in between.
  */
 export function clientsToMove(own: number, fewest: number): number {
-  return Math.max(0, Math.min(MOVES_MAX, Math.floor((own - fewest) / 4)));
+  return Math.max(0, Math.min(MAX_CLIENTS_PER_STEP, Math.floor((own - fewest) / 4)));
 }

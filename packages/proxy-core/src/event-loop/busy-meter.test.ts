@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { BusyMeter } from './busy-meter.ts';
 
-test('a loop is busy while it neither waits nor pauses, since the last look', () => {
+test('measures busy time since the last sample, excluding idle time and pauses', () => {
   const time = { active: 500, idle: 500 };
   let pausedMs = 40;
   const meter = new BusyMeter(
@@ -17,7 +17,7 @@ test('a loop is busy while it neither waits nor pauses, since the last look', ()
   expect(meter.next()).toEqual({ busyShare: 0, pausedMs: 0, periodMs: 0 });
 });
 
-test('the runtime knows how long a loop works', () => {
+test('uses the event loop utilization of Node.js by default', () => {
   const meter = new BusyMeter(() => 0);
   const end = performance.now() + 5;
   while (performance.now() < end);

@@ -1,26 +1,26 @@
 import { performance } from 'node:perf_hooks';
 
-/** For how many milliseconds an event loop has worked or paused, and for how many it has waited, since it began. */
+/** Cumulative active time (including pauses) and idle time of an event loop, in milliseconds. */
 export interface LoopTime {
   readonly active: number;
   readonly idle: number;
 }
 
 export interface BusyPeriod {
-  /** The share of the time in which it neither waited nor paused. */
+  /** Fraction of the period that the loop was neither idle nor paused. */
   readonly busyShare: number;
   readonly pausedMs: number;
   readonly periodMs: number;
 }
 
-/** Measures how busy an event loop is. Node.js counts a pause as work, so pauses have to be subtracted. */
+/** Measures event loop utilization. Node.js counts batching pauses as active time, so they are subtracted. */
 export class BusyMeter {
   readonly #pausedMs: () => number;
   readonly #time: () => LoopTime;
   #lastPausedMs: number;
   #last: LoopTime;
 
-  /** `pausedMs`: returns the length of all pauses so far. `time`: by default that of Node.js. */
+  /** @param pausedMs Returns the total duration of all pauses so far. */
   constructor(
     pausedMs: () => number,
     time: () => LoopTime = () => performance.eventLoopUtilization(),
@@ -31,7 +31,7 @@ export class BusyMeter {
     this.#last = time();
   }
 
-  /** The figures for the time since the last call. */
+  /** Returns the measurements for the period since the last call. */
   next(): BusyPeriod {
     const time = this.#time();
     const allPausedMs = this.#pausedMs();

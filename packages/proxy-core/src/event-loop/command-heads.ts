@@ -1,13 +1,13 @@
-/** The longest head that is kept. It has room for the count and a name of ten letters. */
+/** Maximum length of a cached head: enough for the argument count and a ten-letter name. */
 const HEAD_BYTES_MAX = 32;
 /** The length of `*2\r\n$1\r\nX\r\n`. */
 const HEAD_BYTES_MIN = 11;
-/** It has to be a power of two. */
+/** Must be a power of two. */
 const HEADS_MAX = 32;
 
 /**
- * Remembers how recent commands with one key began: the bytes before the key. Most commands begin like a recent one,
- * and then a single comparison replaces looking up their name.
+ * Caches the heads (the bytes before the key) of recent single-key commands. Most commands have a cached head, so
+ * a single comparison replaces the lookup of their name.
  *
  * ```text
  *   *2\r\n $3\r\n GET \r\n  $3\r\n key \r\n
@@ -16,42 +16,45 @@ const HEADS_MAX = 32;
  */
 export class CommandHeads {
   readonly #bytes = new Uint8Array(HEADS_MAX * HEAD_BYTES_MAX);
-  /** The length of each head; 0: the place is empty. */
+  /** Length of each head, or 0 for an empty entry. */
   readonly #lengths = new Uint8Array(HEADS_MAX);
   readonly #argsLeft = new Int32Array(HEADS_MAX);
   readonly #ids = new Int32Array(HEADS_MAX);
-  /** Where the last head that was found is. */
+  /** Index of the last match. */
   #found = 0;
 
-  /** How many arguments the command with the last head that was found has, without its name. */
+  /** Number of arguments of the last matched command, excluding its name. */
   get argsLeft(): number {
     return this.#argsLeft[this.#found]!;
   }
 
-  /** The id of that command. */
+  /** ID of the last matched command. */
   get id(): number {
     return this.#ids[this.#found]!;
   }
 
-  /** Returns the offset behind the head of the command at `pos`; -1: the head is not known. */
+  /** Returns the offset after the head of the command at `pos`, or -1 on a cache miss. */
   find(bytes: Uint8Array, pos: number, end: number): number {
     if (pos + HEAD_BYTES_MIN > end) return -1;
-    const index = placeOf(bytes, pos);
+    const index = hashHead(bytes, pos);
     const length = this.#lengths[index]!;
     const stop = pos + length;
     if (length === 0 || stop > end) return -1;
-    const known = this.#bytes;
+    const cached = this.#bytes;
     let at = index * HEAD_BYTES_MAX;
-    for (let i = pos; i < stop; i++) if (bytes[i] !== known[at++]) return -1;
+    for (let i = pos; i < stop; i++) if (bytes[i] !== cached[at++]) return -1;
     this.#found = index;
     return stop;
   }
 
-  /** Remembers `bytes[start, end)` as the head of command `id` with one key and `argc` words, unless it is too long. */
-  learn(bytes: Uint8Array, start: number, end: number, argc: number, id: number): void {
+  /**
+   * Caches `bytes[start, end)` as the head of the single-key command `id`, unless it is too long. `argc` includes
+   * the name.
+   */
+  add(bytes: Uint8Array, start: number, end: number, argc: number, id: number): void {
     const length = end - start;
     if (length < HEAD_BYTES_MIN || length > HEAD_BYTES_MAX) return;
-    const index = placeOf(bytes, start);
+    const index = hashHead(bytes, start);
     let at = index * HEAD_BYTES_MAX;
     for (let i = start; i < end; i++) this.#bytes[at++] = bytes[i]!;
     this.#lengths[index] = length;
@@ -60,7 +63,7 @@ export class CommandHeads {
   }
 }
 
-/** The place depends on the number of words and the first two letters, which keeps the usual commands apart. */
-function placeOf(bytes: Uint8Array, pos: number): number {
+/** Hashes the argument count and the first two letters of the name, which separates the common commands. */
+function hashHead(bytes: Uint8Array, pos: number): number {
   return (bytes[pos + 1]! + bytes[pos + 8]! * 3 + bytes[pos + 9]! * 5) & (HEADS_MAX - 1);
 }

@@ -1,22 +1,25 @@
 /**
- * Tells an event loop that the control loop has sent it a message. That costs the loop only one comparison per chunk
- * of input: if `word` has changed, it calls `take` before it routes anything. A proxy with a single event loop has a
- * signal that never changes.
+ * Signals to an event loop that the control loop has sent it a message, at the cost of one comparison per read: if
+ * `sequence` has changed, the loop calls `drain` before routing anything. With a single event loop, the signal
+ * never changes.
  */
 export class ControlSignal {
-  /** The control loop raises this number after it has sent a message. */
-  readonly word: Int32Array;
-  /** The number of the last message that was read. */
+  /** Shared counter that the control loop increments after sending a message. */
+  readonly sequence: Int32Array;
+  /** Sequence number of the last message that was processed. */
   seen = 0;
-  readonly #takeMessages: () => void;
+  readonly #drainMessages: () => void;
 
-  /** `takeMessages` has to read all messages at once, and to set `seen`. */
-  constructor(word: Int32Array = new Int32Array(1), takeMessages: () => void = () => undefined) {
-    this.word = word;
-    this.#takeMessages = takeMessages;
+  /** @param drainMessages Must process all queued messages synchronously and update `seen`. */
+  constructor(
+    sequence: Int32Array = new Int32Array(1),
+    drainMessages: () => void = () => undefined,
+  ) {
+    this.sequence = sequence;
+    this.#drainMessages = drainMessages;
   }
 
-  take(): void {
-    this.#takeMessages();
+  drain(): void {
+    this.#drainMessages();
   }
 }

@@ -2,20 +2,20 @@ import type { Buffer } from 'node:buffer';
 import type { OutputTarget } from './output-batch.ts';
 import type { TurnEnd, TurnFlush } from './turn-flush.ts';
 
-/** Larger replies are sent in pieces of this size. */
-export const PIECE_BYTES = 65_536;
-/** How many bytes the kernel gets in one turn of the loop for all clients together. That takes about 0.1 ms. */
+/** Larger replies are written in parts of this size. */
+export const REPLY_PART_BYTES = 65_536;
+/** Write budget per event loop iteration for all clients together. Writing this much takes about 0.1 ms. */
 const BYTES_PER_TURN = 262_144;
-/** The system call for each piece costs about as much as so many bytes. */
-const PIECE_COST_BYTES = 16_384;
+/** Approximate cost of the system call for one part, expressed in bytes. */
+const PART_COST_BYTES = 16_384;
 
 export interface LargeReplyTarget extends OutputTarget {
   readonly isClosed: boolean;
-  /** The last piece has left. */
+  /** Called after the last part has been written. */
   onLargeReplySent(): void;
 }
 
-/** A reply that is being sent to one client. Nothing else may be sent to that client until it has left. */
+/** A large reply being written to one client. Nothing else may be sent to that client until it is complete. */
 export class LargeReply {
   readonly #queue: LargeReplies;
   readonly #target: LargeReplyTarget;
@@ -33,28 +33,25 @@ export class LargeReply {
     return this.#bytes.length - this.#sentBytes;
   }
 
-  /**
-   * Sends the next piece when it is this reply's turn. It has to be called at the start, and when the socket has
-   * taken the last piece.
-   */
+  /** Schedules the next part. Must be called once to start, and whenever the socket drains. */
   resume(): void {
     if (this.#isQueued) return;
     this.#isQueued = true;
     this.#queue.add(this);
   }
 
-  /** Sends one piece. False: there is no other, or the next one has to wait for `resume`. */
-  sendPiece(): boolean {
+  /** Writes one part. Returns `false` if the reply is complete or the next part must wait for `resume`. */
+  sendPart(): boolean {
     const start = this.#sentBytes;
     if (this.#target.isClosed) return this.#stop();
-    this.#sentBytes = Math.min(start + PIECE_BYTES, this.#bytes.length);
-    const isTaken = this.#target.send(this.#bytes.subarray(start, this.#sentBytes), null);
+    this.#sentBytes = Math.min(start + REPLY_PART_BYTES, this.#bytes.length);
+    const isWritten = this.#target.send(this.#bytes.subarray(start, this.#sentBytes), null);
     if (this.leftBytes === 0 && !this.#target.isClosed) {
       this.#stop();
       this.#target.onLargeReplySent();
       return false;
     }
-    return isTaken || this.#stop();
+    return isWritten || this.#stop();
   }
 
   #stop(): false {
@@ -64,9 +61,9 @@ export class LargeReply {
 }
 
 /**
- * The large replies of one event loop. A thousand clients may ask for a megabyte at the same moment. In each turn of
- * the loop only a limited number of bytes leaves, in the order in which clients asked. A reply whose socket is full
- * lets the others go first.
+ * Schedules the large replies of one event loop, so that a thousand clients requesting a megabyte each do not block
+ * it. Each iteration writes a limited number of bytes, in request order. A reply whose socket is full yields to the
+ * others.
  */
 export class LargeReplies implements TurnFlush {
   readonly #loop: TurnEnd;
@@ -84,9 +81,10 @@ export class LargeReplies implements TurnFlush {
   flushTurn(): void {
     let left = BYTES_PER_TURN;
     for (let reply = this.#ready[0]; reply !== undefined && left > 0; reply = this.#ready[0]) {
-      left -= PIECE_BYTES + PIECE_COST_BYTES;
-      // As long as it is first in the list, others that are added do not ask for a turn of their own.
-      if (!reply.sendPiece()) this.#ready.shift();
+      left -= REPLY_PART_BYTES + PART_COST_BYTES;
+      // The reply stays in the list while it is written, so that a reentrant `add` does not schedule a second
+      // flush.
+      if (!reply.sendPart()) this.#ready.shift();
     }
     if (this.#ready.length > 0) this.#loop.flushAtTurnEnd(this);
   }

@@ -1,14 +1,14 @@
 import type { Clock } from '@undermoon/runtime';
 import {
-  forgetLatency,
+  resetLatency,
   type LatencyEvent,
   type LatencyEventName,
-  noteLatency,
+  recordLatency,
 } from '../stats/latency-events.ts';
 
-/** Records events of one event loop that took long. */
+/** Records one event loop's latency spikes for the LATENCY command. */
 export class LatencyMonitor {
-  /** 0: nothing is recorded. */
+  /** Minimum duration of a recorded event. 0 disables recording. */
   thresholdMs: number;
   readonly #clock: Clock;
   #events: readonly LatencyEvent[] = [];
@@ -23,20 +23,20 @@ export class LatencyMonitor {
   }
 
   /** Records an event that has just ended. */
-  note(name: LatencyEventName, durationMs: number): void {
+  record(name: LatencyEventName, durationMs: number): void {
     if (this.thresholdMs === 0 || durationMs < this.thresholdMs) return;
     const atSeconds = Math.floor(this.#clock.now() / 1000);
-    this.#events = noteLatency(this.#events, name, { atSeconds, ms: Math.floor(durationMs) });
+    this.#events = recordLatency(this.#events, name, { atSeconds, ms: Math.floor(durationMs) });
   }
 
   /** Records an event that began at `startMs` of the monotonic clock and has just ended. */
-  noteSince(name: LatencyEventName, startMs: number): void {
-    if (this.thresholdMs !== 0) this.note(name, this.#clock.monotonicMs() - startMs);
+  recordSince(name: LatencyEventName, startMs: number): void {
+    if (this.thresholdMs !== 0) this.record(name, this.#clock.monotonicMs() - startMs);
   }
 
-  /** Removes events and returns them. `names`: null for all. */
-  forget(names: readonly string[] | null): readonly LatencyEvent[] {
-    const { kept, forgotten } = forgetLatency(this.#events, names);
+  /** Removes and returns the events with the given names, or all events if `names` is `null`. */
+  reset(names: readonly string[] | null): readonly LatencyEvent[] {
+    const { kept, forgotten } = resetLatency(this.#events, names);
     this.#events = kept;
     return forgotten;
   }

@@ -9,17 +9,17 @@ import {
   NET_INPUT_BYTES,
   REQUEST_PAUSES,
 } from '../stats/loop-counters.ts';
-import { RequestGathering } from './request-batching.ts';
+import { RequestBatcher } from './request-batching.ts';
 
-const lanes = { usual: 2, large: 12 };
+const connections = { usual: 2, large: 12 };
 
-function watched(mayPause: boolean) {
+function createWatch(mayPause: boolean) {
   const all = new LoopCounters(1);
   const counters = all.of(0);
-  const gathering = new RequestGathering(systemClock);
+  const batcher = new RequestBatcher(systemClock);
   const time = { active: 1000, idle: 9000 };
-  const watch = new LoadWatch(counters, gathering, {
-    lanes,
+  const watch = new LoadWatch(counters, batcher, {
+    connections,
     mayPause,
     time: () => ({ ...time }),
   });
@@ -31,40 +31,40 @@ function watched(mayPause: boolean) {
     time.active += activeMs;
     time.idle += 100 - activeMs;
   };
-  return { all, gathering, watch, load };
+  return { all, batcher, watch, load };
 }
 
-test('a busy loop with many clients pauses and uses one lane, until it is quiet', () => {
-  const { all, gathering, watch, load } = watched(true);
+test('pauses and uses one connection while many clients keep the loop busy', () => {
+  const { all, batcher, watch, load } = createWatch(true);
   load(6000, 50, 75);
   expect(watch.next(50)).toBe(1);
-  expect(gathering.isPausing).toBe(true);
+  expect(batcher.isPausing).toBe(true);
   load(1000, 5, 20);
   expect(watch.next(50)).toBe(2);
-  expect(gathering.isPausing).toBe(false);
+  expect(batcher.isPausing).toBe(false);
   expect(all.sum(REQUEST_PAUSES)).toBe(0);
 });
 
-test('pauses are counted, and are no work', () => {
-  const { all, gathering, watch, load } = watched(true);
+test('counts pauses and excludes them from busy time', () => {
+  const { all, batcher, watch, load } = createWatch(true);
   load(6000, 50, 75);
-  gathering.pauses = 300;
-  gathering.pausedMs = 20;
+  batcher.pauses = 300;
+  batcher.pausedMs = 20;
   watch.next(50);
   expect(all.sum(REQUEST_PAUSES)).toBe(300);
-  expect(gathering.isPausing).toBe(false);
+  expect(batcher.isPausing).toBe(false);
 });
 
-test('clients that are gone do not count', () => {
-  const { gathering, watch, load } = watched(true);
+test('ignores disconnected clients', () => {
+  const { batcher, watch, load } = createWatch(true);
   load(6000, 6000, 75);
   expect(watch.next(5)).toBe(2);
-  expect(gathering.isPausing).toBe(false);
+  expect(batcher.isPausing).toBe(false);
 });
 
-test('a loop that may not pause still uses one lane for many clients', () => {
-  const { gathering, watch, load } = watched(false);
+test('uses one connection for many clients even if pausing is disabled', () => {
+  const { batcher, watch, load } = createWatch(false);
   load(6000, 50, 75);
   expect(watch.next(50)).toBe(1);
-  expect(gathering.isPausing).toBe(false);
+  expect(batcher.isPausing).toBe(false);
 });

@@ -1,5 +1,5 @@
 import type { ClientLoad } from './client-load.ts';
-import { nextLaneCount, type LaneOptions } from './lane-count.ts';
+import { chooseConnectionCount, type ConnectionCountOptions } from './connection-count.ts';
 import { type Pausing, nextPausing, NOT_PAUSING } from './pause-policy.ts';
 import { BusyMeter, type LoopTime } from './busy-meter.ts';
 import {
@@ -9,10 +9,10 @@ import {
   NET_INPUT_BYTES,
   REQUEST_PAUSES,
 } from '../stats/loop-counters.ts';
-import type { RequestGathering } from './request-batching.ts';
+import type { RequestBatcher } from './request-batching.ts';
 
-/** The counters at the last look. */
-interface Seen {
+/** A snapshot of the traffic counters. */
+interface Sample {
   readonly bytes: number;
   readonly requests: number;
   readonly reads: number;
@@ -21,38 +21,38 @@ interface Seen {
 }
 
 export interface LoadWatchOptions {
-  readonly lanes: LaneOptions;
+  readonly connections: ConnectionCountOptions;
   readonly mayPause: boolean;
   readonly time?: () => LoopTime;
 }
 
 /**
- * Watches the load of an event loop. It chooses how many connections to each server its clients share, and whether
- * the loop pauses to gather requests.
+ * Monitors the load of an event loop to choose the number of shared connections per server, and whether to pause
+ * for larger batches.
  */
 export class LoadWatch {
   readonly #counters: Float64Array;
-  readonly #gathering: RequestGathering;
+  readonly #batcher: RequestBatcher;
   readonly #options: LoadWatchOptions;
   readonly #meter: BusyMeter;
-  #laneCount: number;
+  #connectionCount: number;
   #pausing: Pausing = NOT_PAUSING;
-  #seen: Seen;
+  #lastSample: Sample;
 
-  constructor(counters: Float64Array, gathering: RequestGathering, options: LoadWatchOptions) {
+  constructor(counters: Float64Array, batcher: RequestBatcher, options: LoadWatchOptions) {
     this.#counters = counters;
-    this.#gathering = gathering;
+    this.#batcher = batcher;
     this.#options = options;
-    this.#meter = new BusyMeter(() => gathering.pausedMs, options.time);
-    this.#laneCount = options.lanes.usual;
-    this.#seen = this.#look();
+    this.#meter = new BusyMeter(() => batcher.pausedMs, options.time);
+    this.#connectionCount = options.connections.usual;
+    this.#lastSample = this.#sample();
   }
 
-  /** Has to be called every tenth of a second. Returns how many connections to use until the next call. */
+  /** Must be called every 100 ms. Returns the number of connections to use until the next call. */
   next(clientCount: number): number {
-    const before = this.#seen;
-    const now = this.#look();
-    this.#seen = now;
+    const before = this.#lastSample;
+    const now = this.#sample();
+    this.#lastSample = now;
     const load = {
       bytes: now.bytes - before.bytes,
       requests: now.requests - before.requests,
@@ -61,25 +61,29 @@ export class LoadWatch {
     };
     if (this.#options.mayPause) this.#decidePausing(load, now.pauses - before.pauses);
     this.#counters[REQUEST_PAUSES] = now.pauses;
-    this.#laneCount = nextLaneCount(this.#laneCount, load, this.#options.lanes);
-    return this.#laneCount;
+    this.#connectionCount = chooseConnectionCount(
+      this.#connectionCount,
+      load,
+      this.#options.connections,
+    );
+    return this.#connectionCount;
   }
 
   #decidePausing(load: ClientLoad, pauses: number): void {
     const { busyShare, pausedMs } = this.#meter.next();
     const pauseMs = pauses > 0 ? pausedMs / pauses : 0;
     this.#pausing = nextPausing(this.#pausing, load, { busyShare, pauseMs });
-    this.#gathering.isPausing = this.#pausing.isOn;
+    this.#batcher.isPausing = this.#pausing.isOn;
   }
 
-  #look(): Seen {
+  #sample(): Sample {
     const counters = this.#counters;
     return {
       bytes: counters[NET_INPUT_BYTES] ?? 0,
       requests: counters[COMMANDS_PROCESSED] ?? 0,
       reads: counters[CLIENT_READS] ?? 0,
       activeClients: counters[CLIENTS_ACTIVE] ?? 0,
-      pauses: this.#gathering.pauses,
+      pauses: this.#batcher.pauses,
     };
   }
 }

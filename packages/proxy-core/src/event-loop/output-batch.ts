@@ -1,18 +1,19 @@
 import { type Arena, SLAB_BYTES, type Slab } from '../sockets/slab.ts';
 
 export interface OutputTarget {
-  /** Whether earlier bytes still wait for the kernel. */
+  /** True if earlier bytes are still queued for the socket. */
   readonly isBacklogged: boolean;
   /**
-   * Sends bytes. True: the kernel took all of them, so the caller may use their memory again. False: it may not. If
-   * the bytes belong to `slab`, that returns to the arena when they have left.
+   * Writes bytes to the client.
+   * @returns `true` if the kernel accepted all of them, so that the caller may reuse the memory. Otherwise the
+   * socket owns it, and returns `slab` to the arena once it is written.
    */
   send(bytes: Uint8Array, slab: Slab | null): boolean;
 }
 
 /**
- * Gathers the replies of one client at a time, in a slab that the whole event loop shares. The replies to a pipeline
- * usually arrive together from the server, so they leave in one write.
+ * Batches replies for one client at a time, in a slab shared by the event loop. The replies to a pipeline usually
+ * arrive together, so they go out in one write.
  */
 export class ClientOutput {
   readonly #arena: Arena;
@@ -21,10 +22,10 @@ export class ClientOutput {
 
   constructor(arena: Arena) {
     this.#arena = arena;
-    this.#slab = arena.take();
+    this.#slab = arena.acquire();
   }
 
-  /** Adds `bytes[start, end)` to the output of `target`. The bytes are copied. */
+  /** Copies `bytes[start, end)` to the output of `target`. */
   append(target: OutputTarget, bytes: Uint8Array, start: number, end: number): void {
     if (target !== this.#target) {
       this.flush();
@@ -42,7 +43,7 @@ export class ClientOutput {
     this.#slab.append(bytes, start, end);
   }
 
-  /** Adds bytes that nobody changes any more. Large ones are not copied. */
+  /** Appends bytes that will not be modified afterwards. Large ones are written without copying. */
   appendShared(target: OutputTarget, bytes: Uint8Array): void {
     if (bytes.length > SLAB_BYTES) {
       this.flush();
@@ -50,7 +51,7 @@ export class ClientOutput {
     } else this.append(target, bytes, 0, bytes.length);
   }
 
-  /** Writes what is gathered to its socket. It has to be called at the end of each chunk. */
+  /** Writes the batch to its client. Must be called at the end of each read callback. */
   flush(): void {
     const target = this.#target;
     const slab = this.#slab;
@@ -58,7 +59,7 @@ export class ClientOutput {
     if (target === null || slab.length === 0) return;
     const view = slab.view();
     if (target.isBacklogged) target.send(Buffer.from(view), null);
-    else if (!target.send(view, slab)) this.#slab = this.#arena.take();
+    else if (!target.send(view, slab)) this.#slab = this.#arena.acquire();
     slab.length = 0;
   }
 }

@@ -1,55 +1,52 @@
 import { type ClientLoad, isCrowded } from './client-load.ts';
 
 /**
- * Whether an event loop pauses for a moment before it sends gathered commands to the servers, so that more come
- * together. Network cards do the same with their interrupts. If many clients send single requests, the loop spends
- * most of its time on waking up for a few of them, and so do the servers. With few clients, or a loop that has time
- * left, a pause would only cost time.
+ * Controls a brief pause before batched commands are written, to make the batches larger (like interrupt coalescing
+ * in network cards). With many unpipelined clients, the loop and the servers otherwise spend most of their time
+ * waking up for a few requests. With few clients or spare capacity, a pause only adds latency.
  */
 export interface Pausing {
   readonly isOn: boolean;
-  /** For so many periods there are no pauses, whatever the load is. */
-  readonly restPeriods: number;
+  /** Number of periods for which pausing stays disabled regardless of the load. */
+  readonly cooldownPeriods: number;
 }
 
-/** What an event loop did in a tenth of a second. */
+/** Event loop measurements for a 100 ms period. */
 export interface PausedLoad {
-  /** The share of the time in which it neither waited nor paused. */
+  /** Fraction of the period that the loop was neither idle nor paused. */
   readonly busyShare: number;
-  /** How long a pause took on average; 0: there was none. */
+  /** Mean duration of a pause, or 0 if there was none. */
   readonly pauseMs: number;
 }
 
-export const NOT_PAUSING: Pausing = { isOn: false, restPeriods: 0 };
+export const NOT_PAUSING: Pausing = { isOn: false, cooldownPeriods: 0 };
 
-/** With fewer requests, a pause only gathers one or two. */
+/** With fewer requests per period, a pause adds only one or two to a batch. */
 export const REQUESTS_MIN = 2500;
-/**
- * A loop that is at least so busy begins to pause. It stops below a lower value, because pauses themselves make it
- * less busy.
- */
+/** Utilization at which pausing starts. It stops at a lower one, because pausing itself reduces utilization. */
 export const BUSY_SHARE_MIN = 0.65;
 export const PAUSING_BUSY_SHARE_MIN = 0.5;
-/** A loop that is busier than this has no time for pauses, and finds enough requests after each turn anyway. */
+/** Above this utilization there is no time for pauses, and batches are large enough without them. */
 export const BUSY_SHARE_MAX = 0.9;
-/** Pauses usually take 0.06 to 0.1 ms. Much longer ones, as on a crowded machine, cost more than they save. */
+/** Pauses normally take 0.06 to 0.1 ms. Much longer ones, as on an overloaded machine, cost more than they save. */
 export const PAUSE_MS_MAX = 0.3;
-/** The number of periods in a minute. */
-export const REST_PERIODS = 600;
+/** One minute, in periods. */
+export const COOLDOWN_PERIODS = 600;
 
-/** Decides about the next period by the load of the last one. */
+/** Decides whether to pause during the next period, based on the load of the last one. */
 export function nextPausing(
   before: Pausing,
   clients: ClientLoad,
   { busyShare, pauseMs }: PausedLoad,
 ): Pausing {
-  if (pauseMs > PAUSE_MS_MAX) return { isOn: false, restPeriods: REST_PERIODS };
-  if (before.restPeriods > 0) return { isOn: false, restPeriods: before.restPeriods - 1 };
+  if (pauseMs > PAUSE_MS_MAX) return { isOn: false, cooldownPeriods: COOLDOWN_PERIODS };
+  if (before.cooldownPeriods > 0)
+    return { isOn: false, cooldownPeriods: before.cooldownPeriods - 1 };
   const busyShareMin = before.isOn ? PAUSING_BUSY_SHARE_MIN : BUSY_SHARE_MIN;
   const isOn =
     isCrowded(clients) &&
     clients.requests >= REQUESTS_MIN &&
     busyShare >= busyShareMin &&
     busyShare < BUSY_SHARE_MAX;
-  return { isOn, restPeriods: 0 };
+  return { isOn, cooldownPeriods: 0 };
 }

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
 import { systemClock } from '@undermoon/runtime/node';
-import { RequestGathering } from './request-batching.ts';
+import { RequestBatcher } from './request-batching.ts';
 
-/** A turn in which a client connects. */
+/** An iteration in which a client connects. */
 interface Connecting {
   readonly count: number;
 }
@@ -11,94 +11,94 @@ function connecting(count: number): Connecting {
   return { count };
 }
 
-/** Gathers as many requests as each number says, one turn after the other, and tells in which turn they left. */
-async function turnsOf(...turns: (number | Connecting)[]): Promise<number[]> {
-  return turnsOfGathering(new RequestGathering(systemClock), turns);
+/** Adds the given number of requests in each iteration, and returns the iterations in which they were flushed. */
+async function getFlushTurns(...turns: (number | Connecting)[]): Promise<number[]> {
+  return runBatcher(new RequestBatcher(systemClock), turns);
 }
 
-async function turnsOfGathering(
-  gathering: RequestGathering,
+async function runBatcher(
+  batcher: RequestBatcher,
   turns: readonly (number | Connecting)[],
 ): Promise<number[]> {
   const leftIn: number[] = [];
   let turn = 0;
-  let isGathered = false;
+  let isBatched = false;
   const flush = {
     flushTurn: (): void => {
-      isGathered = false;
+      isBatched = false;
       leftIn.push(turn);
     },
   };
-  // Whoever reads sockets does so before the immediates of a turn.
+  // Sockets are read before the immediates of the same iteration run.
   for (turn = 1; turn <= turns.length + 3; turn++) {
     const now = turns[turn - 1] ?? 0;
-    if (typeof now !== 'number') gathering.expect();
+    if (typeof now !== 'number') batcher.expect();
     for (let i = 0; i < (typeof now === 'number' ? now : now.count); i++) {
-      gathering.gather(isGathered ? null : flush);
-      isGathered = true;
+      batcher.add(isBatched ? null : flush);
+      isBatched = true;
     }
     await nextTurn();
   }
   return leftIn;
 }
 
-test('a single request leaves at the end of its turn', async () => {
-  expect(await turnsOf(1)).toEqual([1]);
-  expect(await turnsOf(1, 1, 1)).toEqual([1, 2, 3]);
+test('flushes a single request at the end of its iteration', async () => {
+  expect(await getFlushTurns(1)).toEqual([1]);
+  expect(await getFlushTurns(1, 1, 1)).toEqual([1, 2, 3]);
 });
 
-test('several wait for those of the next turn, and leave when it brings hardly any', async () => {
-  expect(await turnsOf(2)).toEqual([2]);
-  expect(await turnsOf(5, 1)).toEqual([2]);
-  expect(await turnsOf(5, 3)).toEqual([3]);
+test('delays several requests until an iteration adds almost none', async () => {
+  expect(await getFlushTurns(2)).toEqual([2]);
+  expect(await getFlushTurns(5, 1)).toEqual([2]);
+  expect(await getFlushTurns(5, 3)).toEqual([3]);
 });
 
-test('nothing waits longer than two turns', async () => {
-  expect(await turnsOf(2, 2, 2, 2, 2, 2)).toEqual([3, 6]);
+test('delays no request by more than two iterations', async () => {
+  expect(await getFlushTurns(2, 2, 2, 2, 2, 2)).toEqual([3, 6]);
 });
 
-test('many leave at once', async () => {
-  expect(await turnsOf(64)).toEqual([1]);
-  expect(await turnsOf(32, 32)).toEqual([2]);
+test('flushes a large batch immediately', async () => {
+  expect(await getFlushTurns(64)).toEqual([1]);
+  expect(await getFlushTurns(32, 32)).toEqual([2]);
 });
 
-test('while clients connect, single requests wait for those of four turns', async () => {
+test('delays single requests by up to four iterations while clients connect', async () => {
   const storm = Array.from({ length: 10 }, () => connecting(1));
-  expect(await turnsOf(...storm)).toEqual([5, 10]);
-  expect(await turnsOf(connecting(1), connecting(1), 1, 1)).toEqual([3, 4]);
-  expect(await turnsOf(connecting(0), 1)).toEqual([3]);
+  expect(await getFlushTurns(...storm)).toEqual([5, 10]);
+  expect(await getFlushTurns(connecting(1), connecting(1), 1, 1)).toEqual([3, 4]);
+  expect(await getFlushTurns(connecting(0), 1)).toEqual([3]);
 });
 
-test('a loop that gathers pauses once, and what came meanwhile leaves as well', async () => {
-  const gathering = new RequestGathering(systemClock);
-  gathering.isPausing = true;
-  expect(await turnsOfGathering(gathering, [1, 3, 2, 2])).toEqual([2, 4]);
-  expect(gathering.pauses).toBe(2);
-  expect(gathering.pausedMs).toBeGreaterThan(0.02);
-  expect(await turnsOfGathering(gathering, [connecting(1), connecting(1), 0, 1])).toEqual([2, 5]);
-  expect(gathering.pauses).toBe(4);
+test('pauses once and includes the requests that arrived in the meantime', async () => {
+  const batcher = new RequestBatcher(systemClock);
+  batcher.isPausing = true;
+  expect(await runBatcher(batcher, [1, 3, 2, 2])).toEqual([2, 4]);
+  expect(batcher.pauses).toBe(2);
+  expect(batcher.pausedMs).toBeGreaterThan(0.02);
+  expect(await runBatcher(batcher, [connecting(1), connecting(1), 0, 1])).toEqual([2, 5]);
+  expect(batcher.pauses).toBe(4);
 });
 
-test('it does not pause when enough has come together', async () => {
-  const gathering = new RequestGathering(systemClock);
-  gathering.isPausing = true;
-  expect(await turnsOfGathering(gathering, [64])).toEqual([1]);
-  expect(gathering.pauses).toBe(0);
+test('does not pause when the batch is large enough', async () => {
+  const batcher = new RequestBatcher(systemClock);
+  batcher.isPausing = true;
+  expect(await runBatcher(batcher, [64])).toEqual([1]);
+  expect(batcher.pauses).toBe(0);
 });
 
-test('what is flushed may gather more, for the next turn', async () => {
-  const gathering = new RequestGathering(systemClock);
+test('defers requests added during a flush to the next iteration', async () => {
+  const batcher = new RequestBatcher(systemClock);
   const names: string[] = [];
   const again = { flushTurn: () => names.push('again') };
   const first = {
     flushTurn: () => {
       names.push('first');
-      gathering.gather(again);
+      batcher.add(again);
     },
   };
   const second = { flushTurn: () => names.push('second') };
-  gathering.gather(first);
-  gathering.gather(second);
+  batcher.add(first);
+  batcher.add(second);
   await nextTurn();
   expect(names).toEqual([]);
   await nextTurn();

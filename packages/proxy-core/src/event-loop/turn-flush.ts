@@ -1,14 +1,14 @@
-/** Something that gathers bytes during a turn of the event loop, and has to write them at the end. */
+/** Buffers output during a turn (one iteration of the event loop) and writes it at the end. */
 export interface TurnFlush {
   flushTurn(): void;
 }
 
 export interface TurnEnd {
-  /** Calls `flush.flushTurn()` once, after all sockets that are ready in this turn have been read. */
+  /** Calls `flush.flushTurn()` once, after all ready sockets of this iteration have been read. */
   flushAtTurnEnd(flush: TurnFlush): void;
 }
 
-/** A list that is filled again in each turn. Its memory is kept, so that nothing is allocated. */
+/** A list of pending flushes that reuses its arrays to avoid allocations. */
 export class FlushList {
   count = 0;
   #items: (TurnFlush | null)[] = [];
@@ -21,7 +21,7 @@ export class FlushList {
   flush(): void {
     const items = this.#items;
     const { count } = this;
-    // While these are flushed, others may already be added for the next turn.
+    // Swap the arrays first, since a flush may add items for the next iteration.
     this.#items = this.#spare;
     this.#spare = items;
     this.count = 0;

@@ -3,14 +3,14 @@ import {
   type Compression,
   decodeReply,
   encodeValues,
-  isOnParts,
+  accessesPartialValue,
   type ValueCodec,
-  valueUseOf,
+  getValueUse,
 } from '../protocol/compressed-arguments.ts';
 import { errorReply } from '../protocol/replies.ts';
 import { SLOT_UNCOVERED } from '../routing/routing-table.ts';
 import type { BackendConnection } from '../backend/backend-connection.ts';
-import { GatheringSink, replyBytesMax, tooLargeReply } from '../request/whole-reply-sink.ts';
+import { BufferingSink, replyBytesMax, tooLargeReply } from '../request/buffering-sink.ts';
 import type { BackendLoss } from '../backend/lost-replies.ts';
 import type { TimedCall } from './timed-call.ts';
 import type { Client, Span } from '../request/proxy-context.ts';
@@ -19,36 +19,39 @@ import { lossReply } from '../backend/loss-reply.ts';
 
 const REPLY_PARTIAL = errorReply('ERR unsupported string command when compression is enabled');
 
-/** How the values of a slot are compressed; null: they are not, or another proxy does it. */
-export function compressionOf(
-  { compression, isPlain, table }: Routes,
+/** Returns the compression settings for a slot, or `null` if compression is off or another proxy applies it. */
+export function getCompression(
+  { compression, isStandalone, table }: Routes,
   slot: number,
 ): Compression | null {
-  const isElsewhere = isPlain && (table.slots[slot] ?? SLOT_UNCOVERED) >= table.peerStart;
+  const isElsewhere = isStandalone && (table.slots[slot] ?? SLOT_UNCOVERED) >= table.peerStart;
   return isElsewhere ? null : compression;
 }
 
-/** A command with compressed values, ready for its server. */
-export interface StoredForm {
+/** A command with its values compressed, ready to be forwarded. */
+export interface CompressedCommand {
   readonly span: Span;
-  /** Decompresses the values in its reply; null: there are none. */
+  /** The codec for the reply, or `null` if the reply contains no compressed values. */
   readonly codec: ValueCodec | null;
 }
 
-/** The error for a command that is impossible while the cluster compresses values; null: it is possible. */
-export function valueRefusal({ strategy, failure }: Compression, id: number): Buffer | null {
+/** Returns the error for a command that cannot run while compression is enabled, or `null` if it can. */
+export function checkCompressionSupport(
+  { strategy, failure }: Compression,
+  id: number,
+): Buffer | null {
   if (failure !== null) return errorReply(`ERR compression is not available: ${failure}`);
-  return strategy === 'set_get_only' && isOnParts(id) ? REPLY_PARTIAL : null;
+  return strategy === 'set_get_only' && accessesPartialValue(id) ? REPLY_PARTIAL : null;
 }
 
 /** Compresses the values of a command. */
-export function storedForm(
+export function compressCommand(
   codec: ValueCodec,
   frame: CommandFrame,
   span: Span,
   id: number,
-): StoredForm {
-  const use = valueUseOf(id, span.bytes, frame);
+): CompressedCommand {
+  const use = getValueUse(id, span.bytes, frame);
   if (use === null || use.isPartial) return { span, codec: null };
   const forReply = use.isRead ? codec : null;
   if (use.first === 0) return { span, codec: forReply };
@@ -56,7 +59,7 @@ export function storedForm(
   return { span: { bytes, start: 0, end: bytes.length }, codec: forReply };
 }
 
-/** Sends a command whose reply contains compressed values. `timed`: it ends when the reply has come. */
+/** Forwards a command and decompresses the values in its reply. `timed` is stopped when the reply arrives. */
 export function forwardDecoded(
   client: Client,
   backend: BackendConnection,
@@ -64,13 +67,13 @@ export function forwardDecoded(
   codec: ValueCodec,
   timed: TimedCall | null,
 ): void {
-  const sink = new StoredReply(client, codec, timed);
-  if (backend.request(sink, 1, false, bytes, start, end)) client.owe(backend);
+  const sink = new DecompressingSink(client, codec, timed);
+  if (backend.request(sink, 1, false, bytes, start, end)) client.expectReplies(backend);
   else client.reply(lossReply(backend, 'unreachable'));
 }
 
-/** Gathers a reply, decompresses its values and passes it on. */
-class StoredReply extends GatheringSink {
+/** Buffers a reply, decompresses its values and passes it to the client. */
+class DecompressingSink extends BufferingSink {
   readonly unitSize = 1;
   readonly #codec: ValueCodec;
   readonly #timed: TimedCall | null;
@@ -81,8 +84,8 @@ class StoredReply extends GatheringSink {
     this.#timed = timed;
   }
 
-  protected onWhole(source: BackendConnection): void {
-    const reply = this.#decoded();
+  protected onComplete(source: BackendConnection): void {
+    const reply = this.#decode();
     this.client.onReplyBytes(source, reply, 0, reply.length, 1);
     this.#timed?.end();
   }
@@ -92,10 +95,10 @@ class StoredReply extends GatheringSink {
     this.#timed?.end();
   }
 
-  #decoded(): Buffer {
+  #decode(): Buffer {
     const { context } = this.client;
-    const reply = this.gathered.whole();
-    this.gathered.forget();
+    const reply = this.buffered.toBuffer();
+    this.buffered.discard();
     if (reply !== null) return decodeReply(reply, this.#codec, replyBytesMax(context));
     return tooLargeReply(context, 'the reply is');
   }

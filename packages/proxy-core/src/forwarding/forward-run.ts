@@ -4,7 +4,7 @@ import { COMMANDS_PROCESSED } from '../stats/loop-counters.ts';
 import type { Client, Span } from '../request/proxy-context.ts';
 import { forwardSampled } from './timed-call.ts';
 
-/** Sends `bytes[start, end)`, which contain `count` commands, to the local server `target`. */
+/** Sends the `count` commands in `bytes[start, end)` to the server with index `target`. */
 export function forwardRun(
   client: Client,
   bytes: Buffer,
@@ -20,24 +20,24 @@ export function forwardRun(
     forwardSampled(client, group, { bytes, start, end }, count);
     return;
   }
-  const backend = client.backendOf(group);
+  const backend = client.getBackend(group);
   if (forwardOver(client, backend, bytes, start, end, count)) return;
   const error = lossReply(backend, 'unreachable');
   for (let i = 0; i < count; i++) client.reply(error);
 }
 
 /**
- * Sends one command. If the client watches keys, commands for their server go over the connection that watches them,
- * so that they stay in order.
+ * Sends one command. If the client watches keys on that server, the command uses the WATCH connection to stay in
+ * order.
  */
 export function forwardOne(client: Client, { bytes, start, end }: Span, target: number): void {
   const { watching, tracking, context } = client;
   const isWatched = watching !== null && watching.address === context.groups[target]!.address;
-  // If the client also tracks keys, all of its commands use that connection anyway.
+  // With key tracking, all of the client's commands use that connection anyway.
   if (isWatched && tracking === null) {
     if (forwardOver(client, watching.connection, bytes, start, end, 1)) return;
   }
-  // The command was counted when it came, and would be counted again.
+  // The command has already been counted, and `forwardRun` counts it again.
   context.counters[COMMANDS_PROCESSED]!--;
   forwardRun(client, bytes, start, end, target, 1);
 }

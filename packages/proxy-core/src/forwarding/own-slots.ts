@@ -2,16 +2,19 @@ import { SLOT_COUNT } from '@undermoon/slots';
 import type { ProxyContext } from '../request/proxy-context.ts';
 import { ALL_SLOTS } from '../session/script-guard.ts';
 
-/** What `ownSlots` found for each server, by the slots of the routing table. */
-const FOUND = new WeakMap<Int16Array, Map<number, string>>();
+/** Caches the slot ranges of each server, keyed by the routing table's slot array. */
+const RANGES_CACHE = new WeakMap<Int16Array, Map<number, string>>();
 
 /**
- * The slots that a script may use at the server with this index in `groups`, as "0-99,200-200".
- * @returns `null` if scripts run there without a guard: it is another proxy, which guards them itself, or there is
- * nothing to protect, because the server has all slots and one database, and every client is an administrator.
+ * Returns the slots that a script may access on the server `groups[target]`, formatted as "0-99,200-200".
+ * @returns `null` if scripts need no guard there: the target is another proxy, which guards them itself, or the
+ * server has all slots and one database and every client is an administrator.
  */
-export function ownSlots({ table, isPlain, options }: ProxyContext, target: number): string | null {
-  if (isPlain && target >= table.peerStart) return null;
+export function ownSlots(
+  { table, isStandalone, options }: ProxyContext,
+  target: number,
+): string | null {
+  if (isStandalone && target >= table.peerStart) return null;
   const own = findOwnSlots(table, target);
   const isUnprotected = options.databases === 1 && options.controlPassword === null;
   return isUnprotected && own === ALL_SLOTS ? null : own;
@@ -19,26 +22,26 @@ export function ownSlots({ table, isPlain, options }: ProxyContext, target: numb
 
 function findOwnSlots(table: ProxyContext['table'], target: number): string {
   if (table.shared.length > 0) {
-    // Nobody fetches the keys that a script finds by itself.
+    // Exclude slots that are still migrating: keys that a script does not declare are not fetched.
     const slots = table.slots.slice();
     for (const [start, end] of table.shared.flatMap(({ arriving }) => arriving))
       slots.fill(-1, start, end + 1);
-    return rangesOf(slots, target);
+    return formatRanges(slots, target);
   }
-  let found = FOUND.get(table.slots);
+  let found = RANGES_CACHE.get(table.slots);
   if (found === undefined) {
     found = new Map();
-    FOUND.set(table.slots, found);
+    RANGES_CACHE.set(table.slots, found);
   }
   let own = found.get(target);
   if (own === undefined) {
-    own = rangesOf(table.slots, target);
+    own = formatRanges(table.slots, target);
     found.set(target, own);
   }
   return own;
 }
 
-function rangesOf(slots: Int16Array, target: number): string {
+function formatRanges(slots: Int16Array, target: number): string {
   const ranges: string[] = [];
   for (let slot = 0; slot < SLOT_COUNT; slot++) {
     if (slots[slot] !== target) continue;
@@ -49,7 +52,7 @@ function rangesOf(slots: Int16Array, target: number): string {
   return ranges.join(',');
 }
 
-/** Whether scripts get a guard before they run at some server of this port. */
+/** Checks whether scripts need a guard on any server of this port. */
 export function isAnyGuarded(routes: ProxyContext): boolean {
   return routes.servers.some((_, target) => ownSlots(routes, target) !== null);
 }

@@ -1,11 +1,11 @@
-import { argumentsOf, COMMAND_FLAG, COMMAND_ID, hasFlag, wordAt } from '@undermoon/commands';
+import { copyArgs, COMMAND_FLAG, COMMAND_ID, hasFlag, readLowerCaseArg } from '@undermoon/commands';
 import { encodeCommand } from '@undermoon/resp';
-import { askOver } from '../backend/reply-text.ts';
+import { sendTextCommand } from '../backend/reply-text.ts';
 import { SLOW_PATH } from '../session/session.ts';
 import { isReadOnlyFunction, isReadOnlyScript } from './script-flags.ts';
 import type { Client, Span } from '../request/proxy-context.ts';
 
-// Commands that Redis marks as "may replicate". They can write although they do not count as writes.
+// Commands that Redis flags as "may replicate": they can write although they lack the write flag.
 const MAY_WRITE: ReadonlySet<number> = new Set([
   COMMAND_ID.EVAL,
   COMMAND_ID.EVALSHA,
@@ -14,75 +14,80 @@ const MAY_WRITE: ReadonlySet<number> = new Set([
   COMMAND_ID.PUBLISH,
   COMMAND_ID.SPUBLISH,
 ]);
-// Coordinators and other proxies use them to see whether the proxy is alive, and to send it orders.
-const NEVER_HELD: ReadonlySet<number> = new Set([COMMAND_ID.PING, COMMAND_ID.UMCTL]);
+// Coordinators and other proxies use these for health checks and admin commands.
+const NEVER_PAUSED: ReadonlySet<number> = new Set([COMMAND_ID.PING, COMMAND_ID.UMCTL]);
 
 const EMPTY = Buffer.alloc(0);
 
-/** Runs a command that has waited for the end of CLIENT PAUSE. */
+/** Runs a command that was delayed by CLIENT PAUSE. */
 export type Rerun = (client: Client, command: Buffer) => void;
 
-/** Whether CLIENT PAUSE WRITE makes a command wait. */
+/** Checks whether CLIENT PAUSE WRITE applies to a command. */
 export function mayWrite(client: Client, id: number, span: Span): boolean {
-  return hasFlag(id, COMMAND_FLAG.WRITE) || (MAY_WRITE.has(id) && !isForReading(client, id, span));
+  return (
+    hasFlag(id, COMMAND_FLAG.WRITE) || (MAY_WRITE.has(id) && !runsReadOnlyScript(client, id, span))
+  );
 }
 
-/** Keeps a command while clients are paused, and gives it to `rerun` afterwards. False: there is no pause for it. */
-export function holdIfPaused(
+/**
+ * Delays a command while clients are paused, and passes it to `rerun` afterwards. Returns `false` if no pause
+ * applies.
+ */
+export function deferIfPaused(
   client: Client,
   id: number,
   { bytes, start, end }: Span,
   rerun: Rerun,
 ): boolean {
-  if ((client.session.slowPath & SLOW_PATH.PAUSE) === 0 || NEVER_HELD.has(id)) return false;
+  if ((client.session.slowPath & SLOW_PATH.PAUSE) === 0 || NEVER_PAUSED.has(id)) return false;
   const { transaction } = client.session;
-  // A transaction that came in one piece is kept as a whole, when its EXEC is due.
-  if (id !== COMMAND_ID.EXEC && transaction?.isWhole === true) return false;
+  // A packed transaction is delayed as a unit, at its EXEC.
+  if (id !== COMMAND_ID.EXEC && transaction?.isPacked === true) return false;
   const command = Buffer.from(bytes.subarray(start, end));
   const isWrite =
     id === COMMAND_ID.EXEC
       ? transaction?.isWriting === true
       : mayWrite(client, id, { bytes: command, start: 0, end: command.length });
-  const held = { command, isOver: false };
-  const isHeld = client.context.directory.holdIfPaused(client, isWrite, () => {
-    held.isOver = true;
-    rerun(client, held.command);
+  const paused = { command, isOver: false };
+  const isPaused = client.context.directory.deferIfPaused(client, isWrite, () => {
+    paused.isOver = true;
+    rerun(client, paused.command);
   });
-  if (isHeld && id === COMMAND_ID.FCALL && transaction === null) releaseIfReading(client, held);
-  return isHeld;
+  if (isPaused && id === COMMAND_ID.FCALL && transaction === null) resumeIfReadOnly(client, paused);
+  return isPaused;
 }
 
 /**
- * Lets a held FCALL go on if its function is one that does not write. Only the servers know that. It becomes FCALL_RO,
- * so if the function was replaced meanwhile the server refuses it.
+ * Resumes a paused FCALL if the server reports that its function is read-only. The command is rewritten to
+ * FCALL_RO, so the server rejects it if the function has been replaced with one that writes.
  */
-function releaseIfReading(client: Client, held: { command: Buffer; isOver: boolean }): void {
+function resumeIfReadOnly(client: Client, paused: { command: Buffer; isOver: boolean }): void {
   const { secondScanner, servers, dedicated, directory } = client.context;
   const [server] = servers;
   if (server === undefined) return;
-  secondScanner.scan(held.command, 0, held.command.length);
-  const [, name = EMPTY, ...rest] = argumentsOf(secondScanner, held.command);
-  askOver(dedicated.control(server.address), ['FUNCTION', 'LIST'], (libraries) => {
+  secondScanner.scan(paused.command, 0, paused.command.length);
+  const [, name = EMPTY, ...rest] = copyArgs(secondScanner, paused.command);
+  sendTextCommand(dedicated.control(server.address), ['FUNCTION', 'LIST'], (libraries) => {
     const isReading = isReadOnlyFunction(Buffer.from(`${libraries}\r\n`, 'latin1'), name);
-    if (!isReading || held.isOver) return;
-    held.command = encodeCommand(['FCALL_RO', name, ...rest]);
+    if (!isReading || paused.isOver) return;
+    paused.command = encodeCommand(['FCALL_RO', name, ...rest]);
     directory.release(client);
   });
 }
 
-/** Whether the command runs a script that declares itself read-only. */
-function isForReading({ context }: Client, id: number, span: Span): boolean {
+/** Checks whether the command runs a script that declares itself read-only. */
+function runsReadOnlyScript({ context }: Client, id: number, span: Span): boolean {
   if (id !== COMMAND_ID.EVAL && id !== COMMAND_ID.EVALSHA) return false;
   const { secondScanner, scripts } = context;
   const { bytes } = span;
   secondScanner.scan(bytes, span.start, span.end);
   const [start = 0, end = 0] = [secondScanner.argStart[1], secondScanner.argEnd[1]];
   if (id === COMMAND_ID.EVAL) return isReadOnlyScript(bytes, start, end);
-  const body = scripts.bodyOf(wordAt(bytes, secondScanner, 1));
+  const body = scripts.getBody(readLowerCaseArg(bytes, secondScanner, 1));
   return body !== null && isReadOnlyScript(body, 0, body.length);
 }
 
-/** Ends CLIENT REPLY SKIP after the next command has its reply. */
-export function endSkipWhenQuiet(client: Client): void {
-  client.whenQuiet(() => client.endSkip());
+/** Ends CLIENT REPLY SKIP once the skipped reply has arrived. */
+export function endSkipAfterReplies(client: Client): void {
+  client.afterReplies(() => client.endSkip());
 }

@@ -7,50 +7,55 @@ import {
   isForwarded,
   isScript,
   lookupCommand,
-  slotOfKeys,
-  wordAt,
+  findCommonSlot,
+  readLowerCaseArg,
 } from '@undermoon/commands';
 import type { RequestScanner } from '@undermoon/resp';
-import { concernsValues } from '../protocol/compressed-arguments.ts';
+import { usesStringValues } from '../protocol/compressed-arguments.ts';
 import { scriptWrites } from './script-flags.ts';
 import { SLOW_PATH } from '../session/session.ts';
-import type { Client, AnsweredClient, Span } from '../request/proxy-context.ts';
+import type { Client, LocalClient, Span } from '../request/proxy-context.ts';
 
 // Cold path: only for READONLY and READWRITE.
-/** Switches the mode for READONLY, READWRITE and RESET. It counts from the next command on. */
-export function setReadonly(client: AnsweredClient, isReadonly: boolean): void {
+/** Sets the mode for READONLY, READWRITE and RESET. Takes effect with the next command. */
+export function setReadonly(client: LocalClient, isReadonly: boolean): void {
   const { session, context } = client;
   const { port, isRedirected } = session;
-  const usual = context.contextOf({ port, isRedirected, isReadonly: false, isToldMoves: false });
-  // Clients of the plain port have no such mode.
-  if (usual.isPlain) return;
+  const usual = context.getContext({
+    port,
+    isRedirected,
+    isReadonly: false,
+    wantsMigrationNotifications: false,
+  });
+  // The standalone port has no READONLY mode.
+  if (usual.isStandalone) return;
   session.isReadonly = isReadonly;
   if (isReadonly) session.slowPath |= SLOW_PATH.READONLY;
   else session.slowPath &= ~SLOW_PATH.READONLY;
-  client.context = context.contextOf(session);
+  client.context = context.getContext(session);
 }
 
 /**
- * The fast path for a client in READONLY mode: the index of the server for the command's key; negative: the slow path
- * has to look.
+ * The fast path for READONLY clients. Returns the index of the server for the command's keys, or a negative number
+ * if the slow path must handle it.
  */
-export function readonlyTarget(client: Client, scanner: RequestScanner, bytes: Buffer): number {
+export function findReadonlyTarget(client: Client, scanner: RequestScanner, bytes: Buffer): number {
   if (client.session.slowPath !== SLOW_PATH.READONLY) return -1;
   const id = lookupCommand(bytes, scanner.argStart[0]!, scanner.argEnd[0]!);
   client.session.lastCommand = id;
   if (id < 0 || !isArityOk(id, scanner.argc) || !isForwarded(id) || isScript(id)) return -1;
   const { keys, slots, owners, compression } = client.context;
-  if (compression !== null && concernsValues(id)) return -1;
+  if (compression !== null && usesStringValues(id)) return -1;
   if (findKeys(id, bytes, scanner, keys) <= 0) return -1;
-  const slot = slotOfKeys(bytes, scanner, keys);
+  const slot = findCommonSlot(bytes, scanner, keys);
   if (slot < 0) return -1;
   const target = slots[slot]!;
   return target >= owners.localNodes.length && hasFlag(id, COMMAND_FLAG.WRITE) ? -1 : target;
 }
 
 /**
- * Whether a command needs the master of its keys even in READONLY mode: it writes, or runs a script that declares
- * that it may write. A function counts as one that may write, because the proxy does not know its code.
+ * Checks whether a command must go to the master even in READONLY mode, because it writes or runs a script that
+ * declares writes. FCALL always does, since the proxy does not know the function's code.
  */
 export function needsMaster(
   { context }: Client,
@@ -66,7 +71,7 @@ export function needsMaster(
     case COMMAND_ID.EVAL:
       return scriptWrites(bytes, scanner.argStart[1]!, scanner.argEnd[1]!);
     case COMMAND_ID.EVALSHA: {
-      const body = context.scripts.bodyOf(wordAt(bytes, scanner, 1));
+      const body = context.scripts.getBody(readLowerCaseArg(bytes, scanner, 1));
       return body !== null && scriptWrites(body, 0, body.length);
     }
     default:

@@ -5,7 +5,7 @@ import {
   isScriptCall,
   KeyPositions,
   resolveCommand,
-  wordAt,
+  readLowerCaseArg,
 } from '@undermoon/commands';
 import { RequestScanner } from '@undermoon/resp';
 import { keySlot } from '@undermoon/slots';
@@ -14,34 +14,31 @@ import {
   execAbortReply,
   REPLY_CROSSSLOT,
   REPLY_SLOT_DOWN,
-  REPLY_TRANSACTION_APART,
+  REPLY_CROSS_SHARD_TRANSACTION,
 } from '../protocol/replies.ts';
 import type { BackendConnection, ReplySink } from '../backend/backend-connection.ts';
 import type { BackendGroup } from '../backend/backend-pool.ts';
 import { lossReply } from '../backend/loss-reply.ts';
-import { failedUnit, type FailedReply } from '../backend/lost-replies.ts';
+import { toFailedReply, type FailedReply } from '../backend/lost-replies.ts';
 import type { Client, ProxyContext } from '../request/proxy-context.ts';
-import { loadInto } from './script-loading.ts';
-import { slotRefusal } from './moved-reply.ts';
+import { ensureScriptLoaded } from './script-loading.ts';
+import { checkSlotServed } from './moved-reply.ts';
 
-/** Where a reply will come from: a server; or the reply itself, if it is known already. */
-type Place = BackendConnection | Buffer;
+/** The connection that will deliver a reply, or the reply itself if it is already known. */
+type ReplyTarget = BackendConnection | Buffer;
 
-/** A client whose commands are sent again. */
+/** A client whose commands can be resent. */
 export interface Resender extends ReplySink {
-  readonly whole: Client;
-  /** The client's connection to a server. */
+  readonly underlying: Client;
+  /** Returns the client's connection to a server. */
   connectionTo(group: BackendGroup, protocol: 2 | 3): BackendConnection;
-  /**
-   * The last `places.length` replies that `source` owes this client will come from these places instead, in this
-   * order.
-   */
-  reassign(source: BackendConnection, places: readonly Place[]): void;
+  /** Replaces the last `targets.length` pending replies from `source` with these targets, in order. */
+  reassign(source: BackendConnection, targets: readonly ReplyTarget[]): void;
 }
 
 /**
- * Sends the last commands again for which `source` owes a client replies, by the present routing table. The order of
- * the client's replies stays the same, and so does that of the commands for each server.
+ * Resends a client's last in-flight commands from `source`, using the current routing table. Preserves both the
+ * order of the replies and the order of the commands for each server.
  */
 export function resendLost(
   resender: Resender,
@@ -49,68 +46,65 @@ export function resendLost(
   units: readonly LostUnit<ReplySink>[],
   failed: FailedReply<ReplySink>[],
 ): void {
-  const router = new Router(resender.whole.context.options.limits);
-  const places: Place[] = [];
-  // Sinks that stay with their connection get the commands again, so they have to forget them first.
-  for (const { sink } of units) sink.forgetLast?.();
+  const router = new Router(resender.underlying.context.options.limits);
+  const targets: ReplyTarget[] = [];
+  // Sinks that stay on their connection will record the commands again, so clear their old records first.
+  for (const { sink } of units) sink.discardLastCommand?.();
   for (const unit of units) {
     if (unit.sink.replan?.() === true) continue;
-    const place = sendAgain(resender, source, unit, router);
-    const isKnown = place instanceof Uint8Array;
-    if (unit.sink.isPart !== true) places.push(place);
-    else if (isKnown) failed.push(failedUnit(unit));
+    const target = resendUnit(resender, source, unit, router);
+    const isKnown = target instanceof Uint8Array;
+    if (unit.sink.isPart !== true) targets.push(target);
+    else if (isKnown) failed.push(toFailedReply(unit));
   }
-  if (places.some((place) => place !== source)) resender.reassign(source, places);
+  if (targets.some((target) => target !== source)) resender.reassign(source, targets);
 }
 
-function sendAgain(
+function resendUnit(
   resender: Resender,
   source: BackendConnection,
   unit: LostUnit<ReplySink>,
   router: Router,
-): Place {
-  const { context } = resender.whole;
+): ReplyTarget {
+  const { context } = resender.underlying;
   const routes = unit.sink.isPart === true ? (context.splitBy ?? context) : context;
   const route = router.find(routes, unit);
-  // The parts of a split command that have no keys go to the servers of the client's port.
+  // Keyless parts of a split command go to the servers of the client's port.
   const { groups } = route.target === null ? context : routes;
-  const group = route.refusal === null ? groupOf(groups, source, route.target) : undefined;
-  if (group === undefined) return route.refusal ?? REPLY_SLOT_DOWN;
+  const group = route.error === null ? findGroup(groups, source, route.target) : undefined;
+  if (group === undefined) return route.error ?? REPLY_SLOT_DOWN;
   const { protocol, isPeer } = source.options;
   const isSame = group.connections().includes(source);
   const connection = isSame ? source : resender.connectionTo(group, protocol);
-  // Another proxy expects values as clients send them, but a server gets them compressed.
+  // Another proxy expects uncompressed values, whereas a server expects compressed ones.
   const isOtherForm = context.compression !== null && connection.options.isPeer !== isPeer;
-  if (isOtherForm) return lossReply(source, failedUnit(unit).loss);
+  if (isOtherForm) return lossReply(source, toFailedReply(unit).loss);
   if (route.hasSeveralSlots && connection.options.isPeer) {
     return unit.sink.sendPacked?.(connection) === true ? connection : REPLY_CROSSSLOT;
   }
-  if (route.digest !== '') loadInto(resender.whole, group, connection, route.digest);
+  if (route.digest !== '') ensureScriptLoaded(resender.underlying, group, connection, route.digest);
   if (resendOver(resender, connection, unit)) return connection;
-  return lossReply(connection, failedUnit(unit).loss);
+  return lossReply(connection, toFailedReply(unit).loss);
 }
 
-/**
- * Sends commands over a connection. For another proxy they are also kept with its replies, because those may be
- * redirections.
- */
+/** Resends commands on a connection. Commands for another proxy are also retained, in case it redirects them. */
 function resendOver(
   resender: Resender,
   connection: BackendConnection,
   unit: LostUnit<ReplySink>,
 ): boolean {
-  const { whole } = resender;
+  const { underlying } = resender;
   const { sink, bytes, count } = unit;
-  if (sink !== resender && sink.forgetLast === undefined) return connection.resend(unit);
+  if (sink !== resender && sink.discardLastCommand === undefined) return connection.resend(unit);
   if (!connection.options.isPeer) return connection.resend({ ...unit, sink: resender });
-  const replies = whole.context.redirects.repliesOf(whole, connection);
+  const replies = underlying.context.redirects.getSink(underlying, connection);
   if (!connection.resend({ ...unit, sink: replies })) return false;
   replies.keep(bytes, 0, bytes.length, count);
   return true;
 }
 
-/** A command without keys stays with its server. */
-function groupOf(
+/** Returns the group for `target`. A keyless command stays on its original server. */
+function findGroup(
   groups: readonly BackendGroup[],
   source: BackendConnection,
   target: number | null,
@@ -119,14 +113,14 @@ function groupOf(
   return groups.find(({ address }) => address === source.options.address);
 }
 
-/** Where commands go, according to the routing table. */
+/** The destination of resent commands according to the routing table. */
 interface Route {
-  /** The index of the server; null: any will do. */
+  /** Index of the server, or `null` for keyless commands. */
   readonly target: number | null;
-  readonly refusal: Buffer | null;
-  /** Whether the keys are in several slots. All of them are at the target. */
+  readonly error: Buffer | null;
+  /** True if the keys span several slots, all of which are on the target. */
   readonly hasSeveralSlots: boolean;
-  /** The digest of the script that is run; empty: there is none. */
+  /** Digest of the script being called, or an empty string if there is none. */
   readonly digest: string;
 }
 
@@ -151,19 +145,21 @@ class Router {
       this.#addSlots(bytes, slots);
       needsOwner ||= !hasFlag(id, COMMAND_FLAG.READONLY);
       if (isScriptCall(id)) {
-        digest = wordAt(bytes, scanner, 1);
+        digest = readLowerCaseArg(bytes, scanner, 1);
       }
     }
     const hasSeveralSlots = slots.size > 1;
     const [slot] = slots;
-    if (slot === undefined) return { target: null, refusal: null, hasSeveralSlots, digest };
-    // Only commands that read may go to copies.
+    if (slot === undefined) return { target: null, error: null, hasSeveralSlots, digest };
+    // Only read-only commands may go to replicas.
     const table = needsOwner ? context.owners : context.table;
     const target = table.slots[slot] ?? -1;
     const isTogether = [...slots].every((other) => table.slots[other] === target);
-    const apart = count > 1 ? execAbortReply(REPLY_TRANSACTION_APART) : REPLY_CROSSSLOT;
-    const refusal = slotRefusal(context, slot, needsOwner) ?? (isTogether ? null : apart);
-    return { target, refusal, hasSeveralSlots, digest };
+    const crossSlotError =
+      count > 1 ? execAbortReply(REPLY_CROSS_SHARD_TRANSACTION) : REPLY_CROSSSLOT;
+    const error =
+      checkSlotServed(context, slot, needsOwner) ?? (isTogether ? null : crossSlotError);
+    return { target, error, hasSeveralSlots, digest };
   }
 
   #addSlots(bytes: Buffer, slots: Set<number>): void {

@@ -1,48 +1,54 @@
 import { Buffer } from 'node:buffer';
 import { encodeCommand } from '@undermoon/resp';
-import { elementsOf } from '../protocol/split-command.ts';
+import { splitElements } from '../protocol/split-command.ts';
 
 const EMPTY = Buffer.alloc(0);
-/** A command of one word begins with the line `*1`. */
-const FIRST_WORD = 4;
+/**
+ * Length of the `*1` header line that precedes the argument of a one-argument command.
+ */
+const ARRAY_HEADER_BYTES = 4;
 const HASH = 0x23;
 const BANG = 0x21;
 const LINE_END = 0x0a;
-/** A longer first line is ignored. */
+/** The rest of a longer shebang line is ignored. */
 const SHEBANG_BYTES_MAX = 1024;
 
 /**
- * Whether the script `bytes[start, end)` declares that it may write, by a first line `#!lua` without the flag
- * `no-writes`. A script without such a line declares nothing, and Redis lets a replica run it until it writes.
+ * Checks whether the script `bytes[start, end)` has a `#!lua` shebang without the `no-writes` flag. A script
+ * without a shebang declares nothing, and Redis runs it on a replica until it tries to write.
  */
 export function scriptWrites(bytes: Uint8Array, start: number, end: number): boolean {
-  return flagsOf(bytes, start, end)?.includes('no-writes') === false;
+  return parseShebangFlags(bytes, start, end)?.includes('no-writes') === false;
 }
 
-/** Whether the script declares that it does not write. */
+/** Checks whether the script declares the `no-writes` flag. */
 export function isReadOnlyScript(bytes: Uint8Array, start: number, end: number): boolean {
-  return flagsOf(bytes, start, end)?.includes('no-writes') === true;
+  return parseShebangFlags(bytes, start, end)?.includes('no-writes') === true;
 }
 
-/** Whether a function declares that it does not write. `libraries`: a server's reply to FUNCTION LIST. */
+/** Checks whether a function declares the `no-writes` flag. `libraries` is a server's reply to FUNCTION LIST. */
 export function isReadOnlyFunction(libraries: Buffer, name: Uint8Array): boolean {
-  const wanted = wordOf(encodeCommand([name]).subarray(FIRST_WORD));
-  return elementsOf(libraries).some((library) => {
-    const [, , , , , functions = EMPTY] = elementsOf(library);
-    return elementsOf(functions).some((each) => {
-      const [, own = EMPTY, , , , flags = EMPTY] = elementsOf(each);
-      return wordOf(own) === wanted && wordOf(flags).includes('no-writes');
+  const expected = toLowerText(encodeCommand([name]).subarray(ARRAY_HEADER_BYTES));
+  return splitElements(libraries).some((library) => {
+    const [, , , , , functions = EMPTY] = splitElements(library);
+    return splitElements(functions).some((each) => {
+      const [, own = EMPTY, , , , flags = EMPTY] = splitElements(each);
+      return toLowerText(own) === expected && toLowerText(flags).includes('no-writes');
     });
   });
 }
 
-/** As in Redis, the case of letters makes no difference. */
-function wordOf(bytes: Buffer): string {
+/** Function names are case-insensitive, as in Redis. */
+function toLowerText(bytes: Buffer): string {
   return bytes.toString('latin1').toLowerCase();
 }
 
-/** The flags in the first line; null: there is no such line. */
-function flagsOf(bytes: Uint8Array, start: number, end: number): readonly string[] | null {
+/** Returns the flags of the shebang line, or `null` if there is none. */
+function parseShebangFlags(
+  bytes: Uint8Array,
+  start: number,
+  end: number,
+): readonly string[] | null {
   if (end - start < 2 || bytes[start] !== HASH || bytes[start + 1] !== BANG) return null;
   const lineEnd = bytes.indexOf(LINE_END, start);
   const last = Math.min(lineEnd < 0 || lineEnd > end ? end : lineEnd, start + SHEBANG_BYTES_MAX);

@@ -1,26 +1,26 @@
 import type { BackendConnection } from '../backend/backend-connection.ts';
 import type { BackendGroup } from '../backend/backend-pool.ts';
 import type { Client } from '../request/proxy-context.ts';
-import { askOver } from '../backend/reply-text.ts';
+import { sendTextCommand } from '../backend/reply-text.ts';
 
 /**
- * Loads a script over `backend`, a connection to the server of `group`, if the proxy knows the script and the server
- * does not have it. Commands that are sent over the same connection afterwards can use it.
+ * Sends SCRIPT LOAD on `backend` if the proxy has the script and the server of `group` may not. Later commands on
+ * the same connection can then use it.
  */
-export function loadInto(
+export function ensureScriptLoaded(
   { context }: Pick<Client, 'context'>,
   group: BackendGroup,
   backend: BackendConnection,
   digest: string,
 ): void {
   const { scripts } = context;
-  const body = scripts.missingAt(group, digest);
+  const body = scripts.claimForLoading(group, digest);
   if (body === null) return;
-  askOver(backend, ['SCRIPT', 'LOAD', body], (text) => {
+  sendTextCommand(backend, ['SCRIPT', 'LOAD', body], (text) => {
     if (text?.startsWith('$') === true) return;
-    // The server does not have the script, whatever went wrong.
+    // Whatever the error was, the script is not known to be loaded.
     group.scripts.delete(digest);
-    // A text from EVAL may not be a valid script at all.
+    // A body taken from EVAL may not compile.
     if (text?.startsWith('-ERR') === true) scripts.forget(digest);
   });
 }

@@ -1,23 +1,23 @@
 import { COMMAND_ID, SLOT_NONE, SLOTS_DIFFER } from '@undermoon/commands';
 import type { RequestScanner } from '@undermoon/resp';
 import { keySlot } from '@undermoon/slots';
-import { splitOf } from '../protocol/split-command.ts';
-import { REPLY_TRANSACTION_APART } from '../protocol/replies.ts';
-import { SLOT_HELD, SLOT_UNCOVERED } from '../routing/routing-table.ts';
+import { getSplitRule } from '../protocol/split-command.ts';
+import { REPLY_CROSS_SHARD_TRANSACTION } from '../protocol/replies.ts';
+import { SLOT_BLOCKED, SLOT_UNCOVERED } from '../routing/routing-table.ts';
 import type { Client, ProxyContext } from '../request/proxy-context.ts';
 import type { Routes } from '../request/routes.ts';
 
 /**
- * Whether the keys of a command may be in any slots of one server. That is so on the plain port, for transactions and
- * WATCH.
+ * Checks whether a command's keys may span any slots of one server, which the standalone port allows for
+ * transactions and WATCH.
  */
 export function isForShard({ context, session }: Client, id: number): boolean {
   if (session.transaction !== null) return session.transaction.scope === 'shard';
-  return context.isPlain && id === COMMAND_ID.WATCH;
+  return context.isStandalone && id === COMMAND_ID.WATCH;
 }
 
-/** The slots of the keys that were found last. */
-export function slotsOfKeys(
+/** Returns the slots of the keys in `context.keys`. */
+export function getKeySlots(
   { keys }: ProxyContext,
   { argStart, argEnd }: RequestScanner,
   bytes: Buffer,
@@ -30,20 +30,20 @@ export function slotsOfKeys(
   return slots;
 }
 
-/** One of the command's slots, if a single server or another proxy has all of them; else SLOTS_DIFFER. */
-export function slotOfShard(
+/** Returns one of the command's slots if a single server or proxy has all of them, or else `SLOTS_DIFFER`. */
+export function pickShardSlot(
   { context, session }: Client,
   id: number,
   slots: ReadonlySet<number>,
 ): number {
   const [first = SLOT_NONE] = slots;
-  // The command is refused anyway, wherever its keys are.
-  const isRefused = id === COMMAND_ID.WATCH && session.transaction !== null;
-  const isSplit = session.transaction?.canBeSplit === true && splitOf(id) !== null;
-  return isRefused || isSplit || areTogether(context, slots) ? first : SLOTS_DIFFER;
+  // WATCH inside MULTI is rejected regardless of its keys.
+  const isRejected = id === COMMAND_ID.WATCH && session.transaction !== null;
+  const isSplit = session.transaction?.canBeSplit === true && getSplitRule(id) !== null;
+  return isRejected || isSplit || areTogether(context, slots) ? first : SLOTS_DIFFER;
 }
 
-/** Whether a single server or another proxy has all of these slots. */
+/** Checks whether a single server or proxy has all of these slots. */
 export function areTogether({ table }: Routes, slots: Iterable<number>): boolean {
   let target: number | undefined;
   for (const slot of slots) {
@@ -53,32 +53,32 @@ export function areTogether({ table }: Routes, slots: Iterable<number>): boolean
   return true;
 }
 
-/** Whether a command for any of these slots has to wait. */
-export function isAnyHeld({ slots, table }: Routes, asked: Iterable<number>): boolean {
+/** Checks whether any of these slots is blocked. */
+export function isAnySlotBlocked({ slots, table }: Routes, requested: Iterable<number>): boolean {
   if (slots === table.slots) return false;
-  for (const slot of asked) if (slots[slot] === SLOT_HELD) return true;
+  for (const slot of requested) if (slots[slot] === SLOT_BLOCKED) return true;
   return false;
 }
 
-/** The same for the keys that were found last. */
-export function areKeysHeld(
+/** Checks whether the slot of any key in `context.keys` is blocked. */
+export function areKeysBlocked(
   context: ProxyContext,
   scanner: RequestScanner,
   bytes: Buffer,
 ): boolean {
   if (context.slots === context.table.slots) return false;
-  return isAnyHeld(context, slotsOfKeys(context, scanner, bytes));
+  return isAnySlotBlocked(context, getKeySlots(context, scanner, bytes));
 }
 
 /**
- * The error for keys that are at another server than the other keys of the same transaction, or than the watched
- * keys; null: they are at the same one. Clients of the cluster port get the error from EXEC, as in Redis Cluster.
+ * Returns an error if `slot` is on a different server than the transaction's other keys or the watched keys, or
+ * else `null`. Clients of the cluster port get the error from EXEC instead, as in Redis Cluster.
  */
-export function shardRefusal(client: Client, id: number, slot: number): Buffer | null {
+export function checkSameShard(client: Client, id: number, slot: number): Buffer | null {
   const { context, session, watching } = client;
-  // WATCH inside of a transaction is refused anyway.
-  const isRefused = id === COMMAND_ID.WATCH && session.transaction !== null;
-  if (isRefused || !isForShard(client, id)) return null;
+  // WATCH inside MULTI is rejected regardless of its keys.
+  const isRejected = id === COMMAND_ID.WATCH && session.transaction !== null;
+  if (isRejected || !isForShard(client, id)) return null;
   const { slots } = context.table;
   const target = slots[slot] ?? SLOT_UNCOVERED;
   const queued = session.transaction?.slot ?? SLOT_NONE;
@@ -87,5 +87,5 @@ export function shardRefusal(client: Client, id: number, slot: number): Buffer |
   const isWatching = watching !== null && !watching.isBroken;
   const isUnwatched =
     !canBeSplit && isWatching && context.groups[target]?.address !== watching.address;
-  return isElsewhere || isUnwatched ? REPLY_TRANSACTION_APART : null;
+  return isElsewhere || isUnwatched ? REPLY_CROSS_SHARD_TRANSACTION : null;
 }

@@ -1,6 +1,6 @@
 import { COMMAND_ID } from '@undermoon/commands';
 import { redactArguments } from '../auth/redaction.ts';
-import { shortened } from '../stats/slow-log.ts';
+import { truncateArguments } from '../stats/slow-log.ts';
 import { lossReply } from '../backend/loss-reply.ts';
 import type { BackendConnection, ReplySink } from '../backend/backend-connection.ts';
 import type { BackendGroup } from '../backend/backend-pool.ts';
@@ -9,7 +9,7 @@ import { COMMANDS_PROCESSED } from '../stats/loop-counters.ts';
 import type { BackendLoss, CommandOwner } from '../backend/lost-replies.ts';
 import type { Client, Span } from '../request/proxy-context.ts';
 
-/** Sends commands some of which are timed. They were counted before. */
+/** Forwards commands and times those that the slow log samples. The caller has already counted them. */
 export function forwardSampled(
   client: Client,
   group: BackendGroup,
@@ -17,10 +17,11 @@ export function forwardSampled(
   count: number,
 ): void {
   const { slowLog, counters, secondScanner } = client.context;
-  const backend = client.backendOf(group);
-  // If another proxy redirects a command, it is sent on, and timed there.
+  const backend = client.getBackend(group);
+  // Commands for another proxy may be redirected, and are timed where they run.
   if (backend.options.isPeer) {
-    if (!forwardOver(client, backend, bytes, start, end, count)) refuse(client, backend, count);
+    if (!forwardOver(client, backend, bytes, start, end, count))
+      replyUnreachable(client, backend, count);
     return;
   }
   let number = (counters[COMMANDS_PROCESSED] ?? 0) - count + 1;
@@ -38,31 +39,28 @@ export function forwardSampled(
     left -= untimed;
     if (left === 0) break;
     next = secondScanner.scan(bytes, pos, end);
-    const timed = new TimedCall(client, shortened(bytes, secondScanner));
+    const timed = new TimedCall(client, truncateArguments(bytes, secondScanner));
     if (!backend.request(timed, 1, false, bytes, pos, next)) break;
-    client.owe(backend, 1);
+    client.expectReplies(backend, 1);
     slowLog.sampled(number);
     pos = next;
     number++;
     left--;
   }
-  refuse(client, backend, left);
+  replyUnreachable(client, backend, left);
 }
 
-function refuse(client: Client, backend: BackendConnection, count: number): void {
+function replyUnreachable(client: Client, backend: BackendConnection, count: number): void {
   if (count === 0) return;
   const error = lossReply(backend, 'unreachable');
   for (let i = 0; i < count; i++) client.reply(error);
 }
 
-/** Commands of coordinators, and EXEC, which is timed when it is sent to a server. */
+/** UMCTL comes from coordinators, and EXEC is timed when it is sent to a server. */
 const NEVER_TIMED: ReadonlySet<number> = new Set([COMMAND_ID.EXEC, COMMAND_ID.UMCTL]);
 
-/**
- * Begins to time the present command, if it is one of those that are. Null: it is not timed. This is for commands
- * that are not simply forwarded.
- */
-export function timedCommand(
+/** Starts timing a command that is not simply forwarded. Returns `null` if the slow log does not sample it. */
+export function startCommandTimer(
   client: Client,
   { bytes, start, end }: Span,
   id: number,
@@ -72,34 +70,38 @@ export function timedCommand(
   if (number < slowLog.nextAt || NEVER_TIMED.has(id)) return null;
   slowLog.sampled(number);
   secondScanner.scan(bytes, start, end);
-  return new TimedCall(client, redactArguments(shortened(bytes, secondScanner)));
+  return new TimedCall(client, redactArguments(truncateArguments(bytes, secondScanner)));
 }
 
-/** Ends the timing of the present command when it has its reply, which may be in a later turn. */
-export function endWhenAnswered(client: Client, timed: TimedCall): void {
+/** Stops the timer when the current command has its reply, which may happen asynchronously. */
+export function endAfterReply(client: Client, timed: TimedCall): void {
   if (client.isAccepting) timed.end();
-  else client.whenQuiet(() => timed.end());
+  else client.afterReplies(() => timed.end());
 }
 
 /**
- * Times a transaction for LATENCY. The slow log does not have EXEC: as in Redis, it has the commands of the
- * transaction, which the servers time. Null: the slow log is off.
+ * Starts timing a transaction for LATENCY only. As in Redis, the slow log lists the individual commands, which the
+ * servers time, rather than EXEC.
+ * @returns `null` if the slow log is disabled.
  */
-export function timedExec(client: Client): TimedCall | null {
+export function startExecTimer(client: Client): TimedCall | null {
   return client.context.slowLog.nextAt === Number.POSITIVE_INFINITY
     ? null
     : new TimedCall(client, null);
 }
 
-/** Times a command for several servers. There are few of them, so each is timed. Null: the slow log is off. */
-export function timedAlways(client: Client, command: Buffer | null): TimedCall | null {
+/**
+ * Starts timing a fan-out command. These are rare, so they are not sampled.
+ * @returns `null` if the slow log is disabled.
+ */
+export function startFanOutTimer(client: Client, command: Buffer | null): TimedCall | null {
   const { slowLog, secondScanner } = client.context;
   if (command === null || slowLog.nextAt === Number.POSITIVE_INFINITY) return null;
   secondScanner.scan(command, 0, command.length);
-  return new TimedCall(client, shortened(command, secondScanner));
+  return new TimedCall(client, truncateArguments(command, secondScanner));
 }
 
-/** Passes on the reply to one command, and measures how long it took. */
+/** Passes the reply to one command on to the client and measures its latency. */
 export class TimedCall implements ReplySink {
   readonly owner: CommandOwner<BackendConnection, ReplySink>;
   readonly unitSize = 1;
@@ -109,7 +111,7 @@ export class TimedCall implements ReplySink {
   readonly #startMs: number;
   #firstReplyUs = -1;
 
-  /** `args`: the words of the command; null: it is not for the slow log. */
+  /** @param args The command's arguments, or `null` to omit it from the slow log. */
   constructor(client: Client, args: readonly Uint8Array[] | null) {
     const { clock } = client.context;
     this.owner = client.owner;
@@ -136,15 +138,15 @@ export class TimedCall implements ReplySink {
     this.end();
   }
 
-  /** A command that is sent again, perhaps to another proxy, is not timed. */
-  forgetLast(): void {}
+  /** A resent command is not timed, since it may go to another proxy. */
+  discardLastCommand(): void {}
 
   end(): void {
     const { session, peer, context } = this.#client;
     const durationUs = this.#elapsedUs();
-    context.loop.latency.note('command', durationUs / 1000);
+    context.loop.latency.record('command', durationUs / 1000);
     if (this.#args === null) return;
-    context.slowLog.note({
+    context.slowLog.record({
       atMs: this.#atMs,
       durationUs,
       firstReplyUs: this.#firstReplyUs,

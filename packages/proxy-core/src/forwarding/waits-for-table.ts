@@ -1,22 +1,22 @@
 import { COMMAND_FAMILY, COMMAND_ID, FAMILY, isFannedOut } from '@undermoon/commands';
 import type { Client } from '../request/proxy-context.ts';
-import { isAnyHeld } from './shard-slots.ts';
+import { isAnySlotBlocked } from './shard-slots.ts';
 
-// Slots are held until there is another routing table. Clients that wait go on when it has come.
+// Slots stay blocked until the next routing table arrives, which resumes the parked clients.
 
-/** Whether a command has to wait because one of its slots is held. Negative numbers are no slots. */
+/** Parks the client and returns `true` if any of the slots is blocked. Negative numbers are ignored. */
 export function waitsForSlots(client: Client, slots: Iterable<number>): boolean {
-  if (!isAnyHeld(client.context, slots)) return false;
+  if (!isAnySlotBlocked(client.context, slots)) return false;
   client.context.park(client);
   return true;
 }
 
-/** The same for a single slot. */
+/** Like `waitsForSlots`, for a single slot. */
 export function waitsForSlot(client: Client, slot: number): boolean {
   return waitsForSlots(client, [slot]);
 }
 
-/** Whether a command without a slot has to wait because any slot is held: the servers may be about to change. */
+/** Parks a keyless command and returns `true` while any slot is blocked, since the servers may be about to change. */
 export function waitsForTable(client: Client): boolean {
   const { slots, table } = client.context;
   if (slots === table.slots) return false;
@@ -24,7 +24,7 @@ export function waitsForTable(client: Client): boolean {
   return true;
 }
 
-/** The same for a command that may go to servers which no key names. */
+/** Like `waitsForTable`, but only for commands that can go to all servers. */
 export function waitsForServers(client: Client, id: number): boolean {
   return isServerWide(id) && waitsForTable(client);
 }

@@ -1,44 +1,44 @@
 import { randomBytes } from 'node:crypto';
 import type { MigrationTask, NodeAddress } from '@undermoon/cluster-meta';
 import { SharedSource, sweepSlots } from '@undermoon/migration';
-import { textOf } from '@undermoon/resp';
+import { getReplyText } from '@undermoon/resp';
 import type { ControlCredentials } from '@undermoon/resp/node';
 import type { Logger } from '@undermoon/runtime';
 import { equalRanges, SLOT_COUNT, type SlotRanges, unionRanges } from '@undermoon/slots';
-import type { LoopAnswer, LoopQuestion } from '../session/loop-question.ts';
-import { type TaskEnd, taskEndOf, taskEndsOf } from './migration/task-end.ts';
+import type { LoopResponse, LoopRequest } from '../session/loop-request.ts';
+import { type TaskEnd, toTaskEnd, listTaskEnds } from './migration/task-end.ts';
 import { type MovedSlots, withMovedSlots } from './migration/task-routes.ts';
 import { EMPTY_TABLE, type RoutingTable } from '../routing/routing-table.ts';
-import { runsOf } from '../routing/slot-runs.ts';
+import { getSlotRuns } from '../routing/slot-runs.ts';
 import { CheckedClient } from './migration/checked-client.ts';
 import { Leftovers } from './migration/leftovers.ts';
-import { OldPeers } from './migration/legacy/old-peers.ts';
+import { LegacyPeers } from './migration/legacy/legacy-peers.ts';
 import type { MigrationContext, Sweep } from './migration/migration-context.ts';
 import { RecordStore, type ServerAccess } from './migration/record-store.ts';
 import { MigrationSource } from './migration/migration-source.ts';
 import {
-  type MoveAnswer,
-  type MoveVerb,
+  type MigrationReply,
+  type MigrationVerb,
   MigrationDestination,
 } from './migration/migration-destination.ts';
 
 export interface SlotMigratorOptions extends ServerAccess {
-  /** The login for other proxies that have to take slots. */
+  /** Credentials for the destination proxies. */
   readonly controlCredentials?: ControlCredentials | null;
   readonly logger: Logger;
-  readonly askLoops: (question: LoopQuestion, take: (answer: LoopAnswer) => void) => void;
-  /** The servers beside this proxy that should be masters, even without slots. */
+  readonly queryLoops: (request: LoopRequest, callback: (response: LoopResponse) => void) => void;
+  /** Lists the local servers that are configured as masters, including those without slots. */
   readonly masters: () => readonly NodeAddress[];
-  /** Whether this server should have a replica. */
+  /** Checks whether this server is configured to have a replica. */
   readonly hasReplica: (server: NodeAddress) => boolean;
-  readonly partnersOf: MigrationContext['partnersOf'];
-  /** The result of `routed` has changed. */
+  readonly getPartners: MigrationContext['getPartners'];
+  /** Called when the routing that results from migrations has changed. */
   readonly onRoutes: () => void;
 }
 
-/** All migrations that have their source or destination beside this proxy. */
+/** Runs all slot migrations whose source or destination is a local server. */
 export class SlotMigrator {
-  readonly old: OldPeers;
+  readonly legacy: LegacyPeers;
   readonly #options: SlotMigratorOptions;
   readonly #context: MigrationContext;
   readonly #sources = new Map<string, MigrationSource>();
@@ -46,11 +46,11 @@ export class SlotMigrator {
   readonly #stores = new Map<NodeAddress, RecordStore>();
   readonly #shared = new Map<NodeAddress, SharedSource>();
   readonly #leftovers = new Map<NodeAddress, Leftovers>();
-  readonly #complaints = new Map<string, string>();
+  readonly #stallReasons = new Map<string, string>();
   readonly #prefix = randomBytes(6).toString('hex');
-  /** Whether there is new metadata that the event loops have not got yet. */
-  #isTaking = false;
-  /** The last routing table for the event loops. */
+  /** Suppresses route notifications while new metadata is being applied. */
+  #isUpdating = false;
+  /** The routing table last published to the event loops. */
   #routed: RoutingTable = EMPTY_TABLE;
 
   constructor(options: SlotMigratorOptions) {
@@ -58,76 +58,81 @@ export class SlotMigrator {
     this.#context = {
       ...options,
       onRoutes: () => {
-        if (!this.#isTaking) options.onRoutes();
+        if (!this.#isUpdating) options.onRoutes();
       },
-      storeOf: (server) => this.#storeOf(server),
-      sharedOf: (server) => this.#sharedOf(server),
-      runOf: (server) => this.#routed.runs.get(server),
+      getStore: (server) => this.#getStore(server),
+      getSharedSource: (server) => this.#getSharedSource(server),
+      getRunId: (server) => this.#routed.runs.get(server),
       settle: (server) => this.#settle(server),
       sweep: (server, sweep) => this.#sweep(server, sweep),
-      onGivenUp: (server) => this.#leftovers.get(server)?.lookAgain(),
-      endCopies: (server, spared) => this.#endCopies(server, spared),
-      relay: async ({ id }, ...asked) => this.old.destinations.get(id)?.relay(...asked) ?? null,
-      complain: (end, reason) => this.#complain(end, reason),
+      onAborted: (server) => this.#leftovers.get(server)?.recheck(),
+      endTransfers: (server, spared) => this.#endTransfers(server, spared),
+      relay: async ({ id }, ...asked) => this.legacy.destinations.get(id)?.relay(...asked) ?? null,
+      reportStall: (end, reason) => this.#reportStall(end, reason),
     };
-    this.old = new OldPeers(this.#context, {
-      destinationOf: (id) => this.#destinations.get(id),
+    this.legacy = new LegacyPeers(this.#context, {
+      getDestination: (id) => this.#destinations.get(id),
       isGiven: (id) => this.#sources.get(id)?.owner?.kind === 'proxy',
       table: () => this.#routed,
     });
   }
 
-  /** The metadata has changed. This is called before the event loops get the new routing table. */
+  /** Applies new metadata. Called before the event loops receive the new routing table. */
   onTable(table: RoutingTable): void {
-    this.#isTaking = true;
-    const ends = taskEndsOf(table);
-    // They take milliseconds to find, and are needed first at the hand-over, when clients wait.
-    if (ends.length > 0) runsOf(table.slots);
-    this.old.onTable(table, ends);
-    const given = new Map(this.#sources);
-    const received = new Map(this.#destinations);
+    this.#isUpdating = true;
+    const ends = listTaskEnds(table);
+    // Precompute the slot runs. That takes milliseconds, and would otherwise happen during the handover, while
+    // clients wait.
+    if (ends.length > 0) getSlotRuns(table.slots);
+    this.legacy.onTable(table, ends);
+    const previousSources = new Map(this.#sources);
+    const previousDestinations = new Map(this.#destinations);
     this.#sources.clear();
     this.#destinations.clear();
     for (const end of ends) {
-      if (end.side === 'source') this.#sources.set(end.id, this.#sourceOf(end, given));
-      else this.#destinations.set(end.id, this.#destinationOf(end, received));
+      if (end.side === 'source')
+        this.#sources.set(end.id, this.#getOrCreateSource(end, previousSources));
+      else this.#destinations.set(end.id, this.#getOrCreateDestination(end, previousDestinations));
     }
     const {
-      moveBytesPerSecond: limit,
-      moveFixedBytesPerSecond: fixed,
-      isMovePaused,
+      migrationBytesPerSecond: limit,
+      migrationFixedBytesPerSecond: fixed,
+      isMigrationPaused,
     } = table.config;
     for (const source of this.#sources.values()) {
       source.setSpeed({ limit: limit / this.#sources.size, fixed: fixed / this.#sources.size });
-      source.setPaused(isMovePaused);
+      source.setPaused(isMigrationPaused);
     }
-    const gone = [...given.values()].filter(({ end }) => !this.#sources.has(end.id));
+    const gone = [...previousSources.values()].filter(({ end }) => !this.#sources.has(end.id));
     for (const source of gone) source.stop();
-    for (const destination of received.values()) {
+    for (const destination of previousDestinations.values()) {
       if (!this.#destinations.has(destination.end.id)) destination.stop();
     }
-    for (const id of this.#complaints.keys()) {
-      if (!this.#sources.has(id) && !this.#destinations.has(id)) this.#complaints.delete(id);
+    for (const id of this.#stallReasons.keys()) {
+      if (!this.#sources.has(id) && !this.#destinations.has(id)) this.#stallReasons.delete(id);
     }
     const left = gone.filter(({ hasStrayKeys }) => hasStrayKeys);
-    this.#lookForLeftovers(table, ends, new Set(left.map(({ end }) => end.meta.srcNodeAddress)));
-    this.#isTaking = false;
+    this.#updateLeftovers(table, ends, new Set(left.map(({ end }) => end.meta.srcNodeAddress)));
+    this.#isUpdating = false;
   }
 
-  /** The routing table for the event loops. It includes migrations that the metadata does not show yet. */
-  routed(table: RoutingTable): RoutingTable {
+  /**
+   * Builds and stores the routing table for the event loops, including migration progress that the metadata does
+   * not show yet.
+   */
+  buildRoutes(table: RoutingTable): RoutingTable {
     this.#routed = table;
-    this.#isTaking = true;
-    for (const destination of this.#destinations.values()) destination.lookAtRun();
-    this.#isTaking = false;
-    this.#routed = this.moved(table);
+    this.#isUpdating = true;
+    for (const destination of this.#destinations.values()) destination.checkRunId();
+    this.#isUpdating = false;
+    this.#routed = this.applyProgress(table);
     return this.#routed;
   }
 
-  /** The same table, without remembering it as that of the event loops. */
-  moved(table: RoutingTable): RoutingTable {
+  /** Applies migration progress to a table without storing the result. */
+  applyProgress(table: RoutingTable): RoutingTable {
     const moved: MovedSlots[] = [];
-    // If both ends are beside this proxy, the destination's answer counts.
+    // If both ends are local, the destination takes precedence.
     for (const { end, owner } of [...this.#sources.values(), ...this.#destinations.values()]) {
       if (owner !== null) moved.push({ ranges: end.ranges, owner });
     }
@@ -137,59 +142,69 @@ export class SlotMigrator {
       ...this.#leftovers.values(),
     ];
     const hasStrayKeys = keepers.some((keeper) => keeper.hasStrayKeys);
-    const shown = this.old.shown(withMovedSlots(table, this.old.moved(moved)));
+    const shown = this.legacy.shown(withMovedSlots(table, this.legacy.moved(moved)));
     return hasStrayKeys ? { ...shown, hasStrayKeys } : shown;
   }
 
-  /** The migrations that the broker can complete. */
+  /** Lists the migrations that the broker can commit. */
   finished(): readonly MigrationTask[] {
-    return [...this.#destinations.values(), ...this.old.destinations.values()]
+    return [...this.#destinations.values(), ...this.legacy.destinations.values()]
       .filter(({ isFinished }) => isFinished)
       .map(({ end }) => end.task);
   }
 
-  /** The state of each migration that has its source here, or a source of undermoon 0.6. */
-  lines(): readonly string[] {
-    const own = [...this.#sources.values()].map(({ line, end, owner, obstacle }) => {
-      const peer = this.old.destinations.get(end.id);
-      const facts = peer?.isOld === true ? `${line} old=destination` : line;
+  /** Returns a status line for each migration whose source is local or runs undermoon 0.6. */
+  statusLines(): readonly string[] {
+    const own = [...this.#sources.values()].map(({ line, end, owner, stallReason }) => {
+      const peer = this.legacy.destinations.get(end.id);
+      const status = peer?.isOld === true ? `${line} old=destination` : line;
       const problem =
-        obstacle ?? peer?.problem ?? (owner === null ? this.#complaints.get(end.id) : undefined);
-      return problem === undefined ? facts : `${facts} problem=${problem}`;
+        stallReason ??
+        peer?.problem ??
+        (owner === null ? this.#stallReasons.get(end.id) : undefined);
+      return problem === undefined ? status : `${status} problem=${problem}`;
     });
-    return [...own, ...[...this.old.sources.values()].flatMap(({ line }) => line ?? [])];
+    return [...own, ...[...this.legacy.sources.values()].flatMap(({ line }) => line ?? [])];
   }
 
   /**
-   * The broker wants to give a migration up. Null: there is no such migration, or it is not known yet whether that is
-   * possible.
+   * Cancels a migration at the broker's request.
+   * @returns 'later' if the slot owner is not known yet, or `null` if this proxy is not the source of such a
+   * migration.
    */
   cancel(task: MigrationTask): 'cancelled' | 'committed' | 'later' | null {
-    const end = taskEndOf(task);
+    const end = toTaskEnd(task);
     const source = end?.side === 'source' ? this.#sources.get(end.id) : undefined;
     return source === undefined ? null : (source.cancel() ?? 'later');
   }
 
-  /** Answers the source of a migration. Null: the metadata of this proxy has no such migration, or not yet. */
-  async answer(verb: MoveVerb, task: MigrationTask, word: string): Promise<MoveAnswer | null> {
-    const id = taskEndOf(task)?.id;
+  /**
+   * Handles a request from a migration source. Returns `null` if the migration is not (yet) in this proxy's
+   * metadata.
+   */
+  async handle(
+    verb: MigrationVerb,
+    task: MigrationTask,
+    arg: string,
+  ): Promise<MigrationReply | null> {
+    const id = toTaskEnd(task)?.id;
     const destination = id === undefined ? undefined : this.#destinations.get(id);
     if (destination === undefined) return null;
     return (
-      (await this.old.sources.get(destination.end.id)?.answerNew(verb)) ??
-      destination.answer(verb, word)
+      (await this.legacy.sources.get(destination.end.id)?.handleCurrent(verb)) ??
+      destination.handle(verb, arg)
     );
   }
 
   stop(): void {
-    this.old.stop();
+    this.legacy.stop();
     for (const source of this.#sources.values()) source.stop();
     for (const destination of this.#destinations.values()) destination.stop();
     for (const leftovers of this.#leftovers.values()) leftovers.stop();
     for (const store of this.#stores.values()) store.close();
   }
 
-  #sourceOf(end: TaskEnd, before: ReadonlyMap<string, MigrationSource>): MigrationSource {
+  #getOrCreateSource(end: TaskEnd, before: ReadonlyMap<string, MigrationSource>): MigrationSource {
     const same = before.get(end.id);
     if (same !== undefined) return same;
     const { ranges, meta } = end;
@@ -198,11 +213,12 @@ export class SlotMigrator {
         source.end.meta.srcNodeAddress === meta.srcNodeAddress &&
         equalRanges(source.end.ranges, ranges),
     );
-    const isOwner = earlier?.isSureOwner ?? isServedBy(this.#routed, meta.srcNodeAddress, ranges);
+    const isOwner =
+      earlier?.isConfirmedOwner ?? isServedBy(this.#routed, meta.srcNodeAddress, ranges);
     return new MigrationSource(end, this.#context, isOwner, this.#prefix);
   }
 
-  #destinationOf(
+  #getOrCreateDestination(
     end: TaskEnd,
     before: ReadonlyMap<string, MigrationDestination>,
   ): MigrationDestination {
@@ -218,7 +234,7 @@ export class SlotMigrator {
     return new MigrationDestination(end, this.#context, isOwner);
   }
 
-  #lookForLeftovers(
+  #updateLeftovers(
     table: RoutingTable,
     ends: readonly TaskEnd[],
     sources: ReadonlySet<NodeAddress>,
@@ -234,61 +250,61 @@ export class SlotMigrator {
       this.#shared.delete(server);
     }
     for (const server of servers) {
-      const known = this.#leftovers.get(server) ?? new Leftovers(server, this.#context);
-      this.#leftovers.set(server, known);
-      known.look(table, moving, sources.has(server));
+      const existing = this.#leftovers.get(server) ?? new Leftovers(server, this.#context);
+      this.#leftovers.set(server, existing);
+      existing.update(table, moving, sources.has(server));
     }
   }
 
-  #storeOf(server: NodeAddress): RecordStore {
-    const known =
+  #getStore(server: NodeAddress): RecordStore {
+    const existing =
       this.#stores.get(server) ??
-      new RecordStore(server, this.#options, () => this.#context.runOf(server));
-    this.#stores.set(server, known);
-    return known;
+      new RecordStore(server, this.#options, () => this.#context.getRunId(server));
+    this.#stores.set(server, existing);
+    return existing;
   }
 
-  #sharedOf(server: NodeAddress): SharedSource {
-    const isCopied = ({ end, isSureOwner }: MigrationSource): boolean =>
-      isSureOwner && end.meta.srcNodeAddress === server;
-    const known =
+  #getSharedSource(server: NodeAddress): SharedSource {
+    const isTransferring = ({ end, isConfirmedOwner }: MigrationSource): boolean =>
+      isConfirmedOwner && end.meta.srcNodeAddress === server;
+    const existing =
       this.#shared.get(server) ??
-      new SharedSource(() => [...this.#sources.values()].filter(isCopied).length);
-    this.#shared.set(server, known);
-    return known;
+      new SharedSource(() => [...this.#sources.values()].filter(isTransferring).length);
+    this.#shared.set(server, existing);
+    return existing;
   }
 
   async #settle(server: NodeAddress | null): Promise<boolean> {
-    const ask = (asked: NodeAddress | null): Promise<boolean> =>
+    const ask = (target: NodeAddress | null): Promise<boolean> =>
       new Promise((resolve) => {
-        const question = { kind: 'settle', server: asked } as const;
-        this.#options.askLoops(question, ({ count }) => resolve(count === 0));
+        const request = { kind: 'settle', server: target } as const;
+        this.#options.queryLoops(request, ({ count }) => resolve(count === 0));
       });
-    // When all event loops have answered this, they have the new routing table, and have ended commands that wait on
+    // Once every event loop has replied, all use the new routing table and have ended the commands that block on
     // the server.
-    const isHeld = await ask(null);
-    return server === null ? isHeld : ask(server);
+    const isPublished = await ask(null);
+    return server === null ? isPublished : ask(server);
   }
 
   async #sweep(
     address: NodeAddress,
-    { ranges, isWanted, busyShare, ticket }: Sweep,
+    { ranges, isNeeded: shouldContinue, busyShare, ticket }: Sweep,
   ): Promise<boolean> {
     const { clock, credentials } = this.#options;
     const marks = new Uint8Array(SLOT_COUNT);
     for (const [start, end] of ranges) marks.fill(1, start, end + 1);
     const { done } = sweepSlots({
       server: { address, credentials },
-      isSwept: (slot) => marks[slot] === 1 && isWanted(),
-      // With this name `endCopies` finds it.
+      isSwept: (slot) => marks[slot] === 1 && shouldContinue(),
+      // `endTransfers` finds the connection by this name.
       name: `um-copy-${ticket ?? 'leftovers'}`,
       clock,
       busyShare,
     });
-    return (await done).ok && isWanted();
+    return (await done).ok && shouldContinue();
   }
 
-  async #endCopies(
+  async #endTransfers(
     server: NodeAddress,
     spared?: () => Promise<readonly string[] | null>,
   ): Promise<boolean> {
@@ -299,29 +315,29 @@ export class SlotMigrator {
     });
     const listed = await client.call(['CLIENT', 'LIST']);
     const others = spared === undefined ? [] : await spared();
-    const text = others !== null && listed.ok ? textOf(listed.value) : null;
-    const wanted = new Set([...this.#destinations.values()].map(({ ticket }) => ticket));
-    for (const ticket of others ?? []) wanted.add(ticket);
+    const text = others !== null && listed.ok ? getReplyText(listed.value) : null;
+    const activeTickets = new Set([...this.#destinations.values()].map(({ ticket }) => ticket));
+    for (const ticket of others ?? []) activeTickets.add(ticket);
     let isDone = text !== null;
     for (const line of text?.split('\n') ?? []) {
       const [, id, ticket] = /^id=(\d+) .* name=um-copy-(\S+) /.exec(line) ?? [];
-      if (id === undefined || ticket === undefined || wanted.has(ticket)) continue;
+      if (id === undefined || ticket === undefined || activeTickets.has(ticket)) continue;
       isDone &&= (await client.request(['CLIENT', 'KILL', 'ID', id])).ok;
     }
     client.destroy();
     return isDone;
   }
 
-  #complain({ id }: TaskEnd, reason: string): void {
-    if (this.#complaints.get(id) === reason) return;
-    this.#complaints.set(id, reason);
-    this.#options.logger.warn({ task: id, reason }, 'a move of slots does not go on');
+  #reportStall({ id }: TaskEnd, reason: string): void {
+    if (this.#stallReasons.get(id) === reason) return;
+    this.#stallReasons.set(id, reason);
+    this.#options.logger.warn({ task: id, reason }, 'slot migration stalled');
   }
 }
 
-/** Whether a routing table sends all commands for these slots to this server. */
+/** Checks whether a routing table sends all commands for these slots to this server. */
 function isServedBy(table: RoutingTable, server: NodeAddress, ranges: SlotRanges): boolean {
-  const { slots, localNodes, handedOver } = table;
+  const { slots, localNodes, handoverSlots: handedOver } = table;
   const index = localNodes.indexOf(server);
   if (index < 0) return false;
   for (const [start, end] of ranges) {

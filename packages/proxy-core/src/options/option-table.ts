@@ -1,8 +1,8 @@
 /**
- * The options of a proxy that are also settings. Types, defaults, limits, checks, CONFIG GET, the limits in INFO, the
- * settings of the program undermoon-proxy and their documentation all come from this table. A key is the name of the
- * setting and of the CONFIG parameter; `option` is the name in `ProxyServerOptions`. INFO lists the options with
- * `isLimit`.
+ * The proxy options that are also settings. This table is the single source for their types, defaults, ranges and
+ * validation, for CONFIG GET, and for the settings of undermoon-proxy and their documentation. Each key is the name
+ * of the setting and of the CONFIG parameter; `option` is the name in `ProxyServerOptions`. INFO lists the entries
+ * marked `isLimit`.
  */
 export const PROXY_OPTIONS = {
   address: {
@@ -11,34 +11,34 @@ export const PROXY_OPTIONS = {
     group: 'Addresses',
     default: '127.0.0.1:5299',
     isListener: true,
-    doc: 'Where the proxy listens; port 0 takes any free one.',
+    doc: 'Address to listen on for cluster clients. Port 0 selects a free port.',
   },
-  plain_address: {
-    option: 'plainAddress',
+  standalone_address: {
+    option: 'standaloneAddress',
     type: 'address',
     group: 'Addresses',
     default: null,
-    unset: 'no such port',
+    unset: 'disabled',
     isListener: true,
-    doc: 'Where the proxy listens for clients that know no clusters: they see one Redis server.',
+    doc: 'Address of the standalone port, where clients without cluster support see a single Redis server.',
   },
   replica_address: {
     option: 'replicaAddress',
     type: 'address',
     group: 'Addresses',
     default: null,
-    unset: 'no such port',
+    unset: 'disabled',
     isListener: true,
-    doc: 'Where the proxy listens for cluster clients that read from replicas, while it has masters too.',
+    doc: 'Address to listen on for cluster clients that read from replicas. Needed while this proxy also serves masters.',
   },
   ready_address: {
     option: 'readyAddress',
     type: 'address',
     group: 'Addresses',
     default: null,
-    unset: 'no such port',
+    unset: 'disabled',
     isListener: true,
-    doc: 'A port that is only open while the proxy serves slots and each of its Redis servers is a master or follows one: for probes and load balancers. Connections are closed at once.',
+    doc: 'Address of a readiness port for TCP probes and load balancers. It is open only while the proxy is ready and each of its Redis servers is a master or a connected replica. Connections are closed immediately.',
   },
   announce_address: {
     option: 'announceAddress',
@@ -46,7 +46,7 @@ export const PROXY_OPTIONS = {
     group: 'Addresses',
     default: null,
     unset: 'the value of `address`',
-    doc: 'How clients and other proxies reach this one; the address that is registered at the broker.',
+    doc: 'Address at which clients and other proxies reach this proxy. It is registered with the broker.',
   },
   announce_replica_address: {
     option: 'announceReplicaAddress',
@@ -54,15 +54,15 @@ export const PROXY_OPTIONS = {
     group: 'Addresses',
     default: null,
     unset: 'the value of `replica_address`',
-    doc: 'How clients reach `replica_address`; what is registered at the broker as such.',
+    doc: 'Address at which clients reach `replica_address`. It is registered with the broker.',
   },
   client_host: {
     option: 'clientHost',
     type: 'string',
     group: 'Addresses',
     default: null,
-    unset: 'that of each proxy',
-    doc: 'Host that cluster clients are told for every proxy, with the port of its address: for clients that reach all of them through one host, as with published ports of containers.',
+    unset: 'the host of each proxy',
+    doc: 'Host name reported to cluster clients for every proxy; ports are unchanged. Use it when clients reach all proxies through one host, as with published container ports.',
   },
   default_redirection_address: {
     option: 'defaultRedirectionAddress',
@@ -70,7 +70,7 @@ export const PROXY_OPTIONS = {
     group: 'Addresses',
     default: '',
     isEmptyAllowed: true,
-    doc: 'Where clients are sent while this proxy belongs to no cluster; empty refuses them.',
+    doc: 'Address that clients are redirected to while this proxy belongs to no cluster. If empty, they get an error.',
   },
   password: {
     option: 'password',
@@ -79,7 +79,7 @@ export const PROXY_OPTIONS = {
     default: null,
     unset: 'no password',
     secret: true,
-    doc: 'Password of clients. An empty text is a password too.',
+    doc: 'Password that clients must authenticate with. An empty string counts as a password.',
   },
   control_password: {
     option: 'controlPassword',
@@ -89,7 +89,7 @@ export const PROXY_OPTIONS = {
     unset: 'same as `password`',
     secret: true,
     isEmptyAllowed: false,
-    doc: 'Password for admin commands (`UMCTL`), used with the user name `undermoon`. Coordinators, brokers and all proxies of a cluster need the same. If unset, every authenticated client can run them.',
+    doc: 'Password for admin commands (`UMCTL`), used with the user name `undermoon`. It must be the same on coordinators, brokers and all proxies of a cluster. If unset, every authenticated client can run them.',
   },
   allow_unauthenticated_control: {
     option: 'allowUnauthenticatedControl',
@@ -103,7 +103,7 @@ export const PROXY_OPTIONS = {
     type: 'bool',
     group: 'Clients',
     default: false,
-    doc: 'Passes `DEBUG` on to the Redis servers, which have to allow it too: their `enable-debug-command`. With it every client can stop them.',
+    doc: 'Forwards `DEBUG` to the Redis servers, which must also allow it with `enable-debug-command`. Any client can then crash them.',
   },
   session_timeout: {
     option: 'sessionTimeoutMs',
@@ -112,7 +112,7 @@ export const PROXY_OPTIONS = {
     default: 0,
     min: 0,
     unit: 'milliseconds',
-    doc: 'Idle time after which a client is disconnected; 0 is never.',
+    doc: 'Idle time after which a client is disconnected. 0 disables the timeout.',
   },
   clients_max: {
     option: 'clientsMax',
@@ -122,7 +122,7 @@ export const PROXY_OPTIONS = {
     min: 1,
     unit: 'clients',
     isLimit: true,
-    doc: 'Connections of clients at one time; further ones are refused. Fewer, with a warning, where the process may not open as many files.',
+    doc: 'Maximum number of connected clients; further connections are rejected. Lowered, with a warning, if the open file limit is too low.',
   },
   output_bytes_max: {
     option: 'outputBytesMax',
@@ -132,7 +132,7 @@ export const PROXY_OPTIONS = {
     min: 1,
     unit: 'bytes',
     isLimit: true,
-    doc: 'Replies waiting for one client above which it is disconnected.',
+    doc: 'Hard limit of the output buffer of a client. A client that exceeds it is disconnected.',
   },
   output_pause_bytes: {
     option: 'outputPauseBytes',
@@ -142,7 +142,7 @@ export const PROXY_OPTIONS = {
     min: 65_536,
     unit: 'bytes',
     isLimit: true,
-    doc: 'Replies waiting for one client above which it is no longer read.',
+    doc: 'Output buffer size above which the proxy stops reading from a client (backpressure).',
   },
   output_shared_bytes_max: {
     option: 'outputSharedBytesMax',
@@ -152,7 +152,7 @@ export const PROXY_OPTIONS = {
     min: 0,
     unit: 'bytes',
     isLimit: true,
-    doc: 'What clients may have waiting beyond `output_bytes_max`, all of a thread together: replies gathered from several servers may be large, a client on a slow line gets a value of any size, and nobody waits for it.',
+    doc: 'Output buffer space that all clients of a thread share beyond `output_bytes_max`. It holds large replies aggregated from several servers, and lets a slow client receive a large value without delaying other clients.',
   },
   output_wait_ms: {
     option: 'outputWaitMs',
@@ -162,7 +162,7 @@ export const PROXY_OPTIONS = {
     min: 0,
     unit: 'milliseconds',
     isLimit: true,
-    doc: 'Once `output_shared_bytes_max` is used up: how long a connection to a Redis server waits for one client that takes a single reply larger than `output_bytes_max`, while others wait behind it; then the client is disconnected. 0: not at all.',
+    doc: 'Maximum time that a slow client receiving one reply larger than `output_bytes_max` may block a shared backend connection once `output_shared_bytes_max` is exhausted. The client is then disconnected. 0 disconnects it immediately.',
   },
   output_soft_bytes: {
     option: 'outputSoftBytes',
@@ -172,7 +172,7 @@ export const PROXY_OPTIONS = {
     min: 0,
     unit: 'bytes',
     isLimit: true,
-    doc: 'Replies waiting for one client above which it is disconnected after `output_soft_ms`; 0 is never, else at least `output_pause_bytes`.',
+    doc: 'Soft limit of the output buffer of a client. A client that exceeds it for `output_soft_ms` is disconnected. 0 disables the limit; other values must be at least `output_pause_bytes`.',
   },
   output_soft_ms: {
     option: 'outputSoftMs',
@@ -182,7 +182,7 @@ export const PROXY_OPTIONS = {
     min: 0,
     unit: 'milliseconds',
     isLimit: true,
-    doc: 'How long a client may stay above `output_soft_bytes`.',
+    doc: 'Maximum time that a client may stay above `output_soft_bytes`.',
   },
   unauthenticated_bytes_max: {
     option: 'unauthenticatedBytesMax',
@@ -192,7 +192,7 @@ export const PROXY_OPTIONS = {
     min: 1,
     unit: 'bytes',
     isLimit: true,
-    doc: 'The largest command of a client that has not given the password; it may have 10 words.',
+    doc: 'Maximum size of a command from an unauthenticated client. Such commands are also limited to 10 arguments.',
   },
   query_buffer_bytes_max: {
     option: 'queryBufferBytesMax',
@@ -202,7 +202,7 @@ export const PROXY_OPTIONS = {
     min: 1,
     unit: 'bytes',
     isLimit: true,
-    doc: 'The largest command of a client.',
+    doc: 'Maximum size of a single command.',
   },
   transaction_bytes_max: {
     option: 'transactionBytesMax',
@@ -212,7 +212,7 @@ export const PROXY_OPTIONS = {
     min: 1,
     unit: 'bytes',
     isLimit: true,
-    doc: 'Commands that one client may queue between MULTI and EXEC.',
+    doc: 'Maximum total size of the commands that a client may queue between `MULTI` and `EXEC`.',
   },
   transaction_commands_max: {
     option: 'transactionCommandsMax',
@@ -222,7 +222,7 @@ export const PROXY_OPTIONS = {
     min: 1,
     unit: 'commands',
     isLimit: true,
-    doc: 'Commands that one client may queue between MULTI and EXEC.',
+    doc: 'Maximum number of commands that a client may queue between `MULTI` and `EXEC`.',
   },
   subscriptions_per_client_max: {
     option: 'subscriptionsPerClientMax',
@@ -232,7 +232,7 @@ export const PROXY_OPTIONS = {
     min: 1,
     unit: 'subscriptions',
     isLimit: true,
-    doc: 'Channels and patterns that one client may subscribe to.',
+    doc: 'Maximum number of channels and patterns that one client may subscribe to.',
   },
   subscriptions_max: {
     option: 'subscriptionsMax',
@@ -242,7 +242,7 @@ export const PROXY_OPTIONS = {
     min: 1,
     unit: 'subscriptions',
     isLimit: true,
-    doc: 'Channels and patterns that all clients of an event loop may subscribe to, and that another proxy may ask for.',
+    doc: 'Maximum number of channels and patterns that the clients of one event loop, or one other proxy, may subscribe to.',
   },
   pubsub_message_bytes_max: {
     option: 'pubsubMessageBytesMax',
@@ -252,7 +252,7 @@ export const PROXY_OPTIONS = {
     min: 1,
     unit: 'bytes',
     isLimit: true,
-    doc: 'The largest published message, with its channel, that subscribers get.',
+    doc: 'Maximum size of a message, including its channel name, that is delivered to subscribers.',
   },
   script_cache_bytes_max: {
     option: 'scriptCacheBytesMax',
@@ -262,7 +262,7 @@ export const PROXY_OPTIONS = {
     min: 0,
     unit: 'bytes',
     isLimit: true,
-    doc: 'Scripts that are kept to load them into a Redis server that lacks them.',
+    doc: 'Size of the script cache, from which the proxy loads scripts into Redis servers that lack them.',
   },
   script_digests_max: {
     option: 'scriptDigestsMax',
@@ -272,7 +272,7 @@ export const PROXY_OPTIONS = {
     min: 1,
     unit: 'digests',
     isLimit: true,
-    doc: 'Digests of scripts that are remembered for one Redis server, and of those that no proxy knew.',
+    doc: 'Maximum number of script digests tracked per Redis server. Also limits the cache of digests that no proxy knows.',
   },
   script_lookups_max: {
     option: 'scriptLookupsMax',
@@ -282,7 +282,7 @@ export const PROXY_OPTIONS = {
     min: 0,
     unit: 'scripts',
     isLimit: true,
-    doc: 'Scripts that are asked for at other proxies at one time; 0 never asks.',
+    doc: 'Maximum number of concurrent lookups of unknown scripts on other proxies. 0 disables lookups.',
   },
   script_lookup_ms: {
     option: 'scriptLookupMs',
@@ -291,17 +291,17 @@ export const PROXY_OPTIONS = {
     default: 200,
     min: 1,
     unit: 'milliseconds',
-    doc: 'How long other proxies have to hand over a script, and until one that they do not know is asked for again.',
+    doc: 'Timeout for looking up a script on other proxies. A failed lookup is cached for the same time.',
   },
-  learned_commands_max: {
-    option: 'learnedCommandsMax',
+  discovered_commands_max: {
+    option: 'discoveredCommandsMax',
     type: 'int',
     group: 'Clients',
     default: 1024,
     min: 0,
     unit: 'commands',
     isLimit: true,
-    doc: 'Commands of modules and newer servers that are learned from the Redis servers, in each event loop; 0 leaves them unknown.',
+    doc: 'Maximum number of commands, per event loop, that the proxy discovers from the Redis servers, such as module commands and those of newer versions. 0 disables discovery.',
   },
   slot_scan_timeout_ms: {
     option: 'slotScanTimeoutMs',
@@ -311,7 +311,7 @@ export const PROXY_OPTIONS = {
     min: 0,
     unit: 'milliseconds',
     isLimit: true,
-    doc: 'How long CLUSTER COUNTKEYSINSLOT and GETKEYSINSLOT may read the keys of the Redis servers.',
+    doc: 'Maximum time that `CLUSTER COUNTKEYSINSLOT` and `CLUSTER GETKEYSINSLOT` may spend scanning keys.',
   },
   slot_scan_bytes_max: {
     option: 'slotScanBytesMax',
@@ -321,7 +321,7 @@ export const PROXY_OPTIONS = {
     min: 0,
     unit: 'bytes',
     isLimit: true,
-    doc: 'Memory for the keys that one such command finds.',
+    doc: 'Maximum memory for the keys found by one slot scan (`CLUSTER COUNTKEYSINSLOT` or `CLUSTER GETKEYSINSLOT`).',
   },
   slot_scans_max: {
     option: 'slotScansMax',
@@ -331,7 +331,7 @@ export const PROXY_OPTIONS = {
     min: 0,
     unit: 'commands',
     isLimit: true,
-    doc: 'Such commands at once, in each event loop.',
+    doc: 'Maximum number of concurrent slot scans per event loop.',
   },
   backend_conn_num: {
     option: 'backendConnNum',
@@ -341,7 +341,7 @@ export const PROXY_OPTIONS = {
     min: 1,
     max: 1024,
     unit: 'connections',
-    doc: 'Connections to each Redis server. A client uses one of them at a time; all use the same one while many wait for single small replies.',
+    doc: 'Number of shared connections to each Redis server. A client uses one at a time. While many clients wait for single small replies, they all use the same connection.',
   },
   backend_conn_num_large: {
     option: 'backendConnNumLarge',
@@ -352,7 +352,7 @@ export const PROXY_OPTIONS = {
     min: 1,
     max: 1024,
     unit: 'connections',
-    doc: 'The same while requests in pipelines are large (512 bytes and more on average), if that is more. For large ones without a pipeline: twice `backend_conn_num`, but no more than this.',
+    doc: 'Number of shared connections to each Redis server while pipelined requests average 512 bytes or more, if greater than `backend_conn_num`. Large requests without pipelining use twice `backend_conn_num`, up to this number.',
   },
   backend_socket_path: {
     option: 'backendSocketPath',
@@ -360,7 +360,7 @@ export const PROXY_OPTIONS = {
     group: 'Redis servers',
     default: null,
     unset: 'TCP',
-    doc: 'Unix socket of the Redis servers, with `{host}` and `{port}` for those of their address.',
+    doc: 'Path of the Unix socket of each Redis server. `{host}` and `{port}` are replaced with the parts of its address.',
   },
   dedicated_connections_max: {
     option: 'dedicatedConnectionsMax',
@@ -370,7 +370,7 @@ export const PROXY_OPTIONS = {
     min: 1,
     unit: 'connections',
     isLimit: true,
-    doc: 'Connections to Redis servers that single clients have for themselves, for blocking commands, WATCH and key tracking.',
+    doc: 'Maximum number of dedicated backend connections, which clients need for blocking commands, `WATCH` and key tracking.',
   },
   dedicated_idle_ms: {
     option: 'dedicatedIdleMs',
@@ -379,7 +379,7 @@ export const PROXY_OPTIONS = {
     default: 60_000,
     min: 0,
     unit: 'milliseconds',
-    doc: 'How long such a connection stays open unused.',
+    doc: 'Idle time after which a dedicated backend connection is closed.',
   },
   backend_pending_max: {
     option: 'backendPendingMax',
@@ -389,7 +389,7 @@ export const PROXY_OPTIONS = {
     min: 1,
     unit: 'replies',
     isLimit: true,
-    doc: 'Replies that a connection to a Redis server may owe before its clients are no longer read.',
+    doc: 'Number of pending replies on a backend connection above which the proxy stops reading from its clients.',
   },
   backend_queued_bytes_max: {
     option: 'backendQueuedBytesMax',
@@ -399,7 +399,7 @@ export const PROXY_OPTIONS = {
     min: 1,
     unit: 'bytes',
     isLimit: true,
-    doc: 'Bytes that may wait for a Redis server before its clients are no longer read.',
+    doc: 'Amount of data queued for a Redis server above which the proxy stops reading from its clients.',
   },
   backend_timeout: {
     option: 'backendTimeoutMs',
@@ -408,7 +408,7 @@ export const PROXY_OPTIONS = {
     default: 3000,
     min: 1,
     unit: 'milliseconds',
-    doc: 'Time without an owed reply after which a Redis server is asked over another connection whether it lives. One that is busy with a script is waited for; one that says nothing at all is given up after five times as long.',
+    doc: 'Time to wait for a reply before probing the Redis server on another connection. The proxy keeps waiting for a server that is busy with a script, and gives up on an unresponsive one after five times this timeout.',
   },
   replica_ack_timeout: {
     option: 'replicaAckTimeoutMs',
@@ -417,7 +417,7 @@ export const PROXY_OPTIONS = {
     default: 3000,
     min: 1,
     unit: 'milliseconds',
-    doc: 'How long a write waits for the replica, in clusters whose durability is replicated. Longer than the lease of the coordinators.',
+    doc: 'Maximum time that a write waits for the replica in clusters with durability `replicated`. Set it longer than the coordinator lease.',
   },
   backend_connect_timeout: {
     option: 'backendConnectTimeoutMs',
@@ -426,7 +426,7 @@ export const PROXY_OPTIONS = {
     default: 1000,
     min: 1,
     unit: 'milliseconds',
-    doc: 'Time to connect to a Redis server.',
+    doc: 'Timeout for connecting to a Redis server.',
   },
   backend_wait_timeout: {
     option: 'backendWaitMs',
@@ -435,7 +435,7 @@ export const PROXY_OPTIONS = {
     default: 1500,
     min: 0,
     unit: 'milliseconds',
-    doc: 'How long commands wait for a Redis server that cannot be reached, from the moment it is first missed. After that they fail at once until it is there again. 0: they never wait.',
+    doc: 'Maximum time that commands wait for an unreachable Redis server, counted from when it became unreachable. After that they fail immediately until it is back. 0 disables waiting.',
   },
   backend_resend_bytes_max: {
     option: 'backendResendBytesMax',
@@ -445,7 +445,7 @@ export const PROXY_OPTIONS = {
     min: 0,
     unit: 'bytes',
     isLimit: true,
-    doc: 'Commands per connection to a Redis server that are kept until their replies, so that those that only read can be sent again when the connection breaks. 0: none is.',
+    doc: 'Size of the buffer of in-flight commands per backend connection, from which read-only commands are retried if the connection breaks. 0 disables retries.',
   },
   backend_username: {
     option: 'backendUsername',
@@ -469,14 +469,14 @@ export const PROXY_OPTIONS = {
     type: 'bool',
     group: 'Redirection',
     default: false,
-    doc: 'Serves clients of `address` as those of `plain_address`: they are never redirected, but commands for all servers are for those of this proxy. Cluster clients may use the same address.',
+    doc: 'Forwards commands received on `address` to other proxies instead of redirecting clients, as the standalone port does. Commands for all servers still reach only those of this proxy. Cluster clients can use the same address.',
   },
   split_transactions: {
     option: 'splitTransactions',
     type: 'bool',
     group: 'Redirection',
     default: true,
-    doc: 'Lets `MULTI` of plain clients have keys of several servers, each of which executes its commands as one piece; `false` refuses such keys.',
+    doc: 'Allows `MULTI` on the standalone port to use keys on several servers. The transaction is then atomic per server only. If `false`, such keys are rejected.',
   },
   databases: {
     option: 'databases',
@@ -486,7 +486,7 @@ export const PROXY_OPTIONS = {
     min: 1,
     max: 10_000,
     unit: 'databases',
-    doc: 'How many databases clients of `plain_address` can `SELECT`, from 0 on. The same for all proxies of a cluster.',
+    doc: 'Number of databases that clients of the standalone port can `SELECT`, numbered from 0. Must be the same on all proxies of a cluster.',
   },
   databases_in_one_slot: {
     option: 'databasesInOneSlot',
@@ -494,7 +494,7 @@ export const PROXY_OPTIONS = {
     group: 'Databases',
     default: null,
     unset: 'none',
-    doc: 'Which of them, such as `1,2`, have all of their keys at one server, so that scripts and transactions may use any of them together. If this changes later, the database looks empty. The same for all proxies of a cluster.',
+    doc: 'Databases, such as `1,2`, that keep all their keys in one slot, so that scripts and transactions can combine any of them. Adding or removing a database later makes it appear empty. Must be the same on all proxies of a cluster.',
   },
   redirect_timeout_ms: {
     option: 'redirectTimeoutMs',
@@ -503,7 +503,7 @@ export const PROXY_OPTIONS = {
     default: 5000,
     min: 0,
     unit: 'milliseconds',
-    doc: 'How long a command of a plain client is sent on that other proxies redirect, since they have newer or older metadata.',
+    doc: 'Maximum time that the proxy follows redirections for a forwarded command while other proxies have newer or older metadata.',
   },
   redirect_bytes_max: {
     option: 'redirectBytesMax',
@@ -513,7 +513,7 @@ export const PROXY_OPTIONS = {
     min: 0,
     unit: 'bytes',
     isLimit: true,
-    doc: 'Commands of plain clients to other proxies that one event loop keeps, to be sent on if need be, until they are answered.',
+    doc: 'Maximum total size, per event loop, of the forwarded commands kept until their reply arrives, in case they are redirected.',
   },
   latency_monitor_threshold: {
     option: 'latencyMonitorThresholdMs',
@@ -522,7 +522,7 @@ export const PROXY_OPTIONS = {
     default: 0,
     min: 0,
     unit: 'milliseconds',
-    doc: '`LATENCY` shows events that last so long; 0 shows none.',
+    doc: 'Minimum duration of the events that `LATENCY` records. 0 disables the latency monitor.',
   },
   acllog_max_len: {
     option: 'aclLogEntriesMax',
@@ -531,7 +531,7 @@ export const PROXY_OPTIONS = {
     default: 128,
     min: 0,
     unit: 'entries',
-    doc: 'Failed logins that `ACL LOG` keeps, for each thread.',
+    doc: 'Maximum number of failed logins that `ACL LOG` keeps per thread.',
   },
   thread_number: {
     option: 'threads',
@@ -541,7 +541,7 @@ export const PROXY_OPTIONS = {
     min: 1,
     max: 1024,
     unit: 'threads',
-    doc: 'Event loops that carry clients. More than one is for machines with cores to spare and pipelined loads.',
+    doc: 'Number of event loop threads that serve clients. More than one helps with pipelined workloads on machines with spare cores.',
   },
   balance_clients: {
     option: 'balanceClients',
@@ -549,6 +549,6 @@ export const PROXY_OPTIONS = {
     group: 'Process',
     default: 'when-needed',
     values: ['when-needed', 'at-once'],
-    doc: 'When clients go to other loops than the first: those that pipeline, and others while it is busy and a core is idle; or every new one at once.',
+    doc: 'Policy for assigning clients to additional event loops. `when-needed` moves pipelining clients, and other clients while the first loop is busy and a core is idle. `at-once` distributes every new client immediately.',
   },
 } as const;

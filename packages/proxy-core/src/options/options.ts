@@ -6,13 +6,13 @@ import { systemClock } from '@undermoon/runtime/node';
 import type { ClientPasswords } from '../auth/passwords.ts';
 import type { SlowLogSettings } from '../stats/slow-log.ts';
 import { ProxyError } from '../errors.ts';
-import { databasesIn, type DatabaseOptions, isDatabase } from '../protocol/key-space.ts';
+import { parseDatabaseList, type DatabaseOptions, isDatabase } from '../protocol/key-namespace.ts';
 import { PROXY_OPTIONS } from './option-table.ts';
 import type { SocketKind } from '../sockets/transport.ts';
 
 type Table = typeof PROXY_OPTIONS;
 
-/** The fields that an entry of the table may have. */
+/** The fields of a `PROXY_OPTIONS` entry that validation uses. */
 interface Entry {
   readonly option: string;
   readonly type: 'address' | 'string' | 'int' | 'bool' | 'enum';
@@ -31,52 +31,57 @@ type ValueOf<E> = E extends { readonly type: 'int' }
       ? V
       : string | null;
 
-/** The options in `PROXY_OPTIONS`, under their names here. */
-type GivenOptions = { [K in keyof Table as Table[K]['option']]: ValueOf<Table[K]> };
+/** The options in `PROXY_OPTIONS`, keyed by their API names. */
+type InputOptions = { [K in keyof Table as Table[K]['option']]: ValueOf<Table[K]> };
 
-/** The same options after addresses were checked. */
+/** `InputOptions` after validation, with addresses parsed. */
 type TableOptions = {
   readonly [K in keyof Table as Table[K]['option']]: Table[K]['type'] extends 'address'
     ? NodeAddress | null
     : ValueOf<Table[K]>;
 };
 
-/** Options that are no settings of the program, or have another form there. */
-interface OwnOptions {
+/** Options that have no matching setting in `PROXY_OPTIONS`. */
+interface ApiOnlyOptions {
   /**
-   * Whether a loop that many clients keep busy with single requests gathers them in pauses of 0.06 to 0.1 ms, in which it does nothing
-   * else either: more requests per second at less CPU time for each. Whatever else runs on that loop stands still, too, so this is
-   * for a process that does nothing but this. Default false.
+   * Lets an event loop that is busy with many unpipelined clients sleep for 0.06 to 0.1 ms to batch their requests.
+   * This raises throughput and lowers the CPU time per request, but the sleep blocks the entire event loop, so
+   * enable it only in a process that runs nothing else. Default: false.
    */
   pausesWhenBusy: boolean;
   /**
-   * How sockets are used; where the runtime cannot do it, the next slower way. 'raw-handle' is the fastest, and uses
-   * `process.binding`, which is not public API. Default: 'shared-buffer', or 'raw-handle' with several `threads`, which
-   * need it and the main thread; where that cannot be had, one loop is used and a warning logged.
+   * The socket implementation. Falls back to the next slower one if the runtime does not support it. 'raw-handle'
+   * is the fastest, but uses the non-public `process.binding`. Default: 'shared-buffer', or 'raw-handle' if
+   * `threads` is greater than 1. Multiple threads require 'raw-handle' and a proxy created on the main thread;
+   * otherwise the proxy logs a warning and uses one event loop.
    */
   sockets: SocketKind;
-  /** Milliseconds to wait after a failed connect to a Redis server before the next one. Default 100. */
+  /** Delay before reconnecting to a Redis server after a failed attempt, in milliseconds. Default: 100. */
   backendRetryDelayMs: number;
-  /** Milliseconds that all loops have to agree on new routing; a loop that is later is left behind. Default 1000. */
+  /**
+   * Time to wait for all event loops to pause for a routing change, in milliseconds. The change then proceeds
+   * without the late ones. Default: 1000.
+   */
   loopHoldTimeoutMs: number;
-  /** Milliseconds between two looks at the roles of the Redis servers. Default 1000. */
+  /** Interval between checks of the Redis servers' replication roles, in milliseconds. Default: 1000. */
   replicationCheckIntervalMs: number;
   logger: Logger;
   clock: Clock;
   /** Called when a peer sends UMCTL SHUTDOWN. Default: the proxy closes itself. */
   onShutdown: (() => void) | null;
-  /** Called when the proxy cannot go on, since one of its threads died. It was destroyed by then. Default: nothing. */
+  /** Called after the proxy has been destroyed because one of its worker threads died. */
   onFailure: ((error: Error) => void) | null;
 }
 
 /**
- * Options of `createProxyServer`; every field may be left out. `PROXY_OPTIONS` says what most of them mean, with defaults
- * and limits, and so does docs/reference/configuration.md.
+ * Options for `createProxyServer`. All are optional. See `PROXY_OPTIONS` or docs/reference/configuration.md for
+ * descriptions, defaults and ranges.
  */
-export interface ProxyServerOptions extends Partial<GivenOptions>, Partial<OwnOptions> {
+export interface ProxyServerOptions extends Partial<InputOptions>, Partial<ApiOnlyOptions> {
   /**
-   * The slow log: which commands are kept (`slowerThanUs`, microseconds from dispatch to reply; negative: none), how many of
-   * them (`entriesMax`), and that one command in `sampleRate` is timed. Default 50000, 1024, 1000.
+   * Slow log settings. `slowerThanUs` is the threshold from dispatch to reply in microseconds (default 50000;
+   * negative disables the log). `entriesMax` is the log length (default 1024). One in `sampleRate` commands is
+   * timed (default 1000).
    */
   slowLog?: Partial<SlowLogSettings>;
   /** Limits of the protocol parser. */
@@ -85,22 +90,25 @@ export interface ProxyServerOptions extends Partial<GivenOptions>, Partial<OwnOp
 
 /** The options with every default filled in. */
 export type ProxyOptions = Omit<TableOptions, 'address' | 'backendConnNumLarge'> &
-  Readonly<OwnOptions> & {
+  Readonly<ApiOnlyOptions> & {
     readonly address: NodeAddress;
     readonly backendConnNumLarge: number;
-    /** `password` at first; then what ACL SETUSER made of it. */
+    /** Initialized from `password` and updated by ACL SETUSER. */
     readonly passwords: ClientPasswords;
     readonly slowLog: SlowLogSettings;
     readonly limits: RespLimits;
   };
 
-/** Fills in defaults and checks. Throws ProxyError INVALID_OPTION naming the option. */
-export function resolveOptions(given: ProxyServerOptions): ProxyOptions {
-  const table = tableOptionsOf(given);
+/**
+ * Applies defaults and validates the options.
+ * @throws ProxyError INVALID_OPTION, with the name of the option.
+ */
+export function resolveOptions(input: ProxyServerOptions): ProxyOptions {
+  const table = resolveTableOptions(input);
   const { address, backendConnNum, backendConnNumLarge, outputPauseBytes, outputSoftBytes } = table;
   if (address === null) throw invalid('address', 'expected host:port');
   if (table.announceReplicaAddress !== null && table.replicaAddress === null) {
-    throw invalid('announceReplicaAddress', 'there is no replicaAddress to announce');
+    throw invalid('announceReplicaAddress', 'requires replicaAddress');
   }
   checkDatabases(table);
   if (table.allowUnauthenticatedControl && table.controlPassword !== null) {
@@ -108,7 +116,7 @@ export function resolveOptions(given: ProxyServerOptions): ProxyOptions {
   }
   // The soft limit is only checked for clients that are paused.
   if (outputSoftBytes !== 0) checkInteger('outputSoftBytes', outputSoftBytes, outputPauseBytes);
-  const slowLog = { slowerThanUs: 50_000, entriesMax: 1024, sampleRate: 1000, ...given.slowLog };
+  const slowLog = { slowerThanUs: 50_000, entriesMax: 1024, sampleRate: 1000, ...input.slowLog };
   checkInteger('slowLog.sampleRate', slowLog.sampleRate, 0);
   checkInteger('slowLog.entriesMax', slowLog.entriesMax, 0);
   checkInteger('slowLog.slowerThanUs', slowLog.slowerThanUs, Number.MIN_SAFE_INTEGER);
@@ -116,7 +124,7 @@ export function resolveOptions(given: ProxyServerOptions): ProxyOptions {
     backendRetryDelayMs = 100,
     loopHoldTimeoutMs = 1000,
     replicationCheckIntervalMs = 1000,
-  } = given;
+  } = input;
   checkInteger('backendRetryDelayMs', backendRetryDelayMs, 0);
   checkInteger('loopHoldTimeoutMs', loopHoldTimeoutMs, 1);
   checkInteger('replicationCheckIntervalMs', replicationCheckIntervalMs, 1);
@@ -127,70 +135,71 @@ export function resolveOptions(given: ProxyServerOptions): ProxyOptions {
     backendRetryDelayMs,
     loopHoldTimeoutMs,
     replicationCheckIntervalMs,
-    pausesWhenBusy: given.pausesWhenBusy ?? false,
+    pausesWhenBusy: input.pausesWhenBusy ?? false,
     passwords: { all: table.password === null ? null : [table.password] },
     slowLog,
-    limits: { ...DEFAULT_RESP_LIMITS, ...given.limits },
-    sockets: given.sockets ?? (table.threads > 1 ? 'raw-handle' : 'shared-buffer'),
-    logger: given.logger ?? silentLogger,
-    clock: given.clock ?? systemClock,
-    onShutdown: given.onShutdown ?? null,
-    onFailure: given.onFailure ?? null,
+    limits: { ...DEFAULT_RESP_LIMITS, ...input.limits },
+    sockets: input.sockets ?? (table.threads > 1 ? 'raw-handle' : 'shared-buffer'),
+    logger: input.logger ?? silentLogger,
+    clock: input.clock ?? systemClock,
+    onShutdown: input.onShutdown ?? null,
+    onFailure: input.onFailure ?? null,
   };
 }
 
 function checkDatabases(options: DatabaseOptions): void {
   const { databases, databasesInOneSlot } = options;
-  const isKnown = (index: number): boolean => Number.isInteger(index) && isDatabase(index, options);
-  if (databasesIn(databasesInOneSlot ?? '').every((index) => index > 0 && isKnown(index))) return;
+  const isValid = (index: number): boolean => Number.isInteger(index) && isDatabase(index, options);
+  if (parseDatabaseList(databasesInOneSlot ?? '').every((index) => index > 0 && isValid(index)))
+    return;
   throw invalid('databasesInOneSlot', `expected numbers from 1 to ${databases - 1}, such as 1,2`);
 }
 
-/** The limits that clients may reach, under the names of the configuration file. */
-export function limitsOf(options: ProxyOptions): readonly (readonly [string, number])[] {
+/** Lists the configured limits by setting name, for INFO. */
+export function listLimits(options: ProxyOptions): readonly (readonly [string, number])[] {
   return Object.entries(PROXY_OPTIONS).flatMap(([name, entry]) => {
     const value = options[entry.option];
     return 'isLimit' in entry && typeof value === 'number' ? [[name, value] as const] : [];
   });
 }
 
-function tableOptionsOf(given: ProxyServerOptions): TableOptions {
+function resolveTableOptions(input: ProxyServerOptions): TableOptions {
   const options: object = Object.fromEntries(
     Object.values(PROXY_OPTIONS).map((entry) => [
       entry.option,
-      checkedValue(entry, given[entry.option] ?? entry.default),
+      validateValue(entry, input[entry.option] ?? entry.default),
     ]),
   );
-  assert(isWhole(options));
+  assert(hasAllOptions(options));
   return options;
 }
 
-/** True for each of them, because `checkedValue` made all values. */
-function isWhole(options: object): options is TableOptions {
+/** Checks only that the keys exist: `validateValue` has already validated the values. */
+function hasAllOptions(options: object): options is TableOptions {
   return Object.values(PROXY_OPTIONS).every(({ option }) => option in options);
 }
 
-function checkedValue({ option, type, min, max, values }: Entry, value: unknown): unknown {
-  // In a configuration file an empty address means that there is none.
+function validateValue({ option, type, min, max, values }: Entry, value: unknown): unknown {
+  // The configuration file uses an empty string for an unset address.
   if (value === null || (type === 'address' && value === '')) return null;
   if (type === 'int') checkInteger(option, value, min, max);
-  else if (values !== undefined && !values.some((known) => known === value)) {
+  else if (values !== undefined && !values.some((allowed) => allowed === value)) {
     throw invalid(option, `expected '${values.join("' or '")}'`);
   } else if (type === 'address' && parseNodeAddress(value) === null) {
     throw invalid(option, `${JSON.stringify(value)} is not host:port`);
   } else if (typeof value !== (type === 'bool' ? 'boolean' : 'string')) {
-    throw invalid(option, `expected a ${type === 'bool' ? 'boolean' : 'text'}`);
+    throw invalid(option, `expected a ${type === 'bool' ? 'boolean' : 'string'}`);
   }
   return value;
 }
 
 function checkInteger(name: string, value: unknown, min = 0, max = Infinity): void {
   if (!Number.isSafeInteger(value) || Number(value) < min) {
-    throw invalid(name, `expected a whole number of at least ${min}`);
+    throw invalid(name, `expected an integer of at least ${min}`);
   }
   if (Number(value) > max) throw invalid(name, `expected at most ${max}`);
 }
 
-function invalid(name: string, fault: string): ProxyError {
-  return new ProxyError('INVALID_OPTION', `${name}: ${fault}`);
+function invalid(name: string, reason: string): ProxyError {
+  return new ProxyError('INVALID_OPTION', `${name}: ${reason}`);
 }

@@ -1,16 +1,16 @@
-// Commands about other clients. To clients of the standalone port the whole cluster is one server, so their commands
-// cover the event loops of every proxy. On the other ports each proxy is a node of its own, as in Redis Cluster.
+// Commands about other clients. Clients of the standalone port see the cluster as one server, so their commands
+// cover the event loops of every proxy. On the other ports each proxy is a separate node, as in Redis Cluster.
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { encodeCommand } from '@undermoon/resp';
 import type { BackendConnection } from '../backend/backend-connection.ts';
 import type { BackendLoss } from '../backend/lost-replies.ts';
 import { errorReply, isError } from '../protocol/replies.ts';
-import { answerLater } from '../request/answer-later.ts';
-import { askLoops } from '../request/ask-loops.ts';
-import type { AnsweredClient, Client } from '../request/proxy-context.ts';
+import { replyWhenDone } from '../request/reply-when-done.ts';
+import { queryLoops } from '../request/query-loops.ts';
+import type { LocalClient, Client } from '../request/proxy-context.ts';
 import { isInCluster } from '../request/routes.ts';
-import { GatheringSink } from '../request/whole-reply-sink.ts';
-import { peerAddressesOf } from '../routing/routing-table.ts';
+import { BufferingSink } from '../request/buffering-sink.ts';
+import { getPeerAddresses } from '../routing/routing-table.ts';
 import {
   type ClientQuery,
   encodeClientQuery,
@@ -18,10 +18,10 @@ import {
   parseClientQuery,
   parseClientResult,
 } from '../session/client-query.ts';
-import { type LoopAnswer, mergeAnswers } from '../session/loop-question.ts';
+import { type LoopResponse, mergeResponses } from '../session/loop-request.ts';
 
 /** The merged result of all proxies, or the reason why there is none. */
-export type QueryOutcome = LoopAnswer | { readonly failure: string };
+export type QueryOutcome = LoopResponse | { readonly failure: string };
 
 const INVALID_QUERY = errorReply('ERR invalid arguments for UMCTL CLIENTS');
 const LOSS_REASONS: Readonly<Record<BackendLoss, string>> = {
@@ -32,27 +32,27 @@ const LOSS_REASONS: Readonly<Record<BackendLoss, string>> = {
 
 /** Replies to the current command with the result of `query`, or with an error if any proxy fails to contribute. */
 export function queryClients(
-  client: AnsweredClient,
+  client: LocalClient,
   query: ClientQuery,
-  createReply: (result: LoopAnswer) => Buffer,
+  createReply: (result: LoopResponse) => Buffer,
 ): void {
-  if (isInCluster(client) || peerAddressesOf(client.context.owners).length === 0) {
-    askLoops(client, query, createReply);
+  if (isInCluster(client) || getPeerAddresses(client.context.owners).length === 0) {
+    queryLoops(client, query, createReply);
     return;
   }
-  let isLater = false;
+  let isAsync = false;
   let isKilled = false;
-  answerLater(client, (done) => {
-    client.context.loops.ask(query, (own) => {
-      queryPeers(client.whole, query, own, (outcome) => {
-        isKilled = own.isAskerIn;
-        if (isLater && isKilled) client.whenQuiet(() => client.endAfterReplies());
+  replyWhenDone(client, (done) => {
+    client.context.loops.query(query, (own) => {
+      queryPeers(client.underlying, query, own, (outcome) => {
+        isKilled = own.includesCaller;
+        if (isAsync && isKilled) client.afterReplies(() => client.endAfterReplies());
         if (!('failure' in outcome)) done(createReply(outcome));
         else
           done(errorReply(`CLUSTERDOWN the command did not cover all clients: ${outcome.failure}`));
       });
     });
-    isLater = true;
+    isAsync = true;
   });
   if (isKilled) client.endAfterReplies();
 }
@@ -61,19 +61,19 @@ export function queryClients(
 export function queryPeers(
   client: Client,
   query: ClientQuery,
-  own: LoopAnswer,
+  own: LoopResponse,
   callback: (outcome: QueryOutcome) => void,
 ): void {
   const { dedicated, owners } = client.context;
-  const peers = peerAddressesOf(owners);
+  const peers = getPeerAddresses(owners);
   const command = encodeCommand(['UMCTL', 'CLIENTS', ...encodeClientQuery(query)]);
   const results = [own];
   let failed: QueryOutcome | null = null;
-  let left = peers.length;
+  let remaining = peers.length;
   const collect = (outcome: QueryOutcome): void => {
     if ('failure' in outcome) failed ??= outcome;
     else results.push(outcome);
-    if (--left === 0) callback(failed ?? mergeAnswers(results));
+    if (--remaining === 0) callback(failed ?? mergeResponses(results));
   };
   for (const peer of peers) {
     const sink = new PeerResultSink(client, peer, collect);
@@ -88,10 +88,10 @@ export function queryPeers(
 export function handlePeerQuery(client: Client, args: readonly Buffer[]): void {
   const query = parseClientQuery(args.slice(2).map((arg) => arg.toString('latin1')));
   if (query === null) client.reply(INVALID_QUERY);
-  else askLoops(client, query, encodeClientResult);
+  else queryLoops(client, query, encodeClientResult);
 }
 
-class PeerResultSink extends GatheringSink {
+class PeerResultSink extends BufferingSink {
   readonly isPart = true;
   readonly #peer: NodeAddress;
   readonly #callback: (outcome: QueryOutcome) => void;
@@ -106,9 +106,9 @@ class PeerResultSink extends GatheringSink {
     this.#callback({ failure: `proxy ${this.#peer} ${reason}` });
   }
 
-  protected onWhole(): void {
-    const reply = this.gathered.whole();
-    this.gathered.forget();
+  protected onComplete(): void {
+    const reply = this.buffered.toBuffer();
+    this.buffered.discard();
     if (reply === null) this.fail('sent a reply larger than output_bytes_max');
     else if (isError(reply)) this.fail(`replied: ${reply.toString('utf8', 1)}`);
     else {

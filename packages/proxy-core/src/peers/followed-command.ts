@@ -4,97 +4,97 @@ import {
   lookupCommand,
   resolveSubcommand,
   SLOT_NONE,
-  slotOfKeys,
-  wordAt,
+  findCommonSlot,
+  readLowerCaseArg,
 } from '@undermoon/commands';
 import {
   type Compression,
-  concernsValues,
+  usesStringValues,
   decodeReply,
   type ValueCodec,
 } from '../protocol/compressed-arguments.ts';
-import { type Redirection, redirectionOf } from '../routing/read-redirection.ts';
+import { type Redirection, parseRedirection } from '../routing/read-redirection.ts';
 import { errorReply } from '../protocol/replies.ts';
 import type { BackendConnection } from '../backend/backend-connection.ts';
 import type { BackendLoss } from '../backend/lost-replies.ts';
 import type { BackendGroup } from '../backend/backend-pool.ts';
-import { GatheringSink, replyBytesMax, tooLargeReply } from '../request/whole-reply-sink.ts';
+import { BufferingSink, replyBytesMax, tooLargeReply } from '../request/buffering-sink.ts';
 import { lossReply } from '../backend/loss-reply.ts';
-import type { Client, Patience, Redirected, ProxyContext } from '../request/proxy-context.ts';
-import { RepeatedCommand, type TakeReply } from './retried-command.ts';
-import { loadInto } from '../forwarding/script-loading.ts';
+import type { Client, RetryBudget, Redirected, ProxyContext } from '../request/proxy-context.ts';
+import { RetriedCommand, type ReplyCallback } from './retried-command.ts';
+import { ensureScriptLoaded } from '../forwarding/script-loading.ts';
 import {
-  compressionOf,
-  type StoredForm,
-  storedForm,
-  valueRefusal,
+  getCompression,
+  type CompressedCommand,
+  compressCommand,
+  checkCompressionSupport,
 } from '../forwarding/compressed-values.ts';
-import { learnedSlot } from '../forwarding/learned-lookup.ts';
+import { getDiscoveredSlot } from '../forwarding/discovered-lookup.ts';
 
 const ERROR_MARKER = 0x2d;
 
-/** A command that another proxy did not execute. */
-export interface Refused {
+/** A command that another proxy redirected instead of executing it. */
+export interface RedirectedRequest {
   readonly command: Buffer;
   readonly redirection: Redirection;
 }
 
 /**
- * Sends a redirected command on, until a server gives it another reply. A redirection without a slot means that the
- * same proxy has to be asked again.
+ * Follows redirects for a command until it gets a final reply. If neither the redirect nor the command has a slot,
+ * the command is retried on the same proxy.
  */
 export function followCommand(
   client: Client,
   source: BackendConnection,
-  { command, redirection }: Refused,
-  onReply: TakeReply,
+  { command, redirection }: RedirectedRequest,
+  onReply: ReplyCallback,
 ): void {
   const { redirects } = client.context;
-  const slot = redirection.slot ?? commandSlot(client.context, command);
+  const slot = redirection.slot ?? findCommandSlot(client.context, command);
   if (slot < 0) {
     const onMoved = (to: Redirection): void =>
       followCommand(client, source, { command, redirection: to }, onReply);
-    redirects.repeat(new RepeatedCommand(client, source, command, { onReply, onMoved }));
+    redirects.repeat(new RetriedCommand(client, source, command, { onReply, onMoved }));
   } else {
     const followed = new FollowedCommand(client, command, slot, onReply);
     redirects.follow(followed, source.options, redirection);
   }
 }
 
-/** Sends a command with keys of one slot to whoever serves that slot now. */
-export function sendByRoutes(client: Client, command: Buffer, onReply: TakeReply): void {
-  const slot = commandSlot(client.context, command);
+/** Sends a single-slot command to the current owner of its slot. */
+export function sendToSlotOwner(client: Client, command: Buffer, onReply: ReplyCallback): void {
+  const slot = findCommandSlot(client.context, command);
   client.context.redirects.again(new FollowedCommand(client, command, slot, onReply));
 }
 
-class FollowedCommand extends GatheringSink implements Redirected {
+class FollowedCommand extends BufferingSink implements Redirected {
   readonly isPart = true;
   readonly slots: readonly [number];
-  readonly patience: Patience;
+  readonly retryBudget: RetryBudget;
   readonly #command: Buffer;
-  readonly #onReply: TakeReply;
-  /** Decompresses the values of the reply; null: there are none. */
+  readonly #onReply: ReplyCallback;
+  /** The codec for decompressing the reply, or `null` if it contains no compressed values. */
   #codec: ValueCodec | null = null;
 
-  constructor(client: Client, command: Buffer, slot: number, onReply: TakeReply) {
+  constructor(client: Client, command: Buffer, slot: number, onReply: ReplyCallback) {
     super(client);
     this.slots = [slot];
-    this.patience = client.context.redirects.patienceOf(client);
+    this.retryBudget = client.context.redirects.createRetryBudget(client);
     this.#command = command;
     this.#onReply = onReply;
   }
 
   retry(group: BackendGroup): void {
     const { client } = this;
-    const backend = client.backendOf(group);
+    const backend = client.getBackend(group);
     const id = this.#scan();
     if (isScriptCall(id)) {
       const { scanner } = client.context.loop;
-      loadInto(client, group, backend, wordAt(this.#command, scanner, 1));
+      ensureScriptLoaded(client, group, backend, readLowerCaseArg(this.#command, scanner, 1));
     }
-    const compression = concernsValues(id) ? compressionOf(client.context, this.slots[0]) : null;
+    const compression = usesStringValues(id) ? getCompression(client.context, this.slots[0]) : null;
     const isStoredHere = !backend.options.isPeer && compression !== null;
-    const form = isStoredHere ? this.#storedForm(id, compression) : this.#asGiven();
+    const form = isStoredHere ? this.#storedForm(id, compression) : this.#uncompressedForm();
     if (form === null) return;
     this.#codec = form.codec;
     const { bytes, start, end } = form.span;
@@ -102,7 +102,7 @@ class FollowedCommand extends GatheringSink implements Redirected {
     this.#onReply(lossReply(backend, 'unreachable'), false);
   }
 
-  refuse(reply: Buffer): void {
+  reject(reply: Buffer): void {
     this.#onReply(reply, false);
   }
 
@@ -110,14 +110,14 @@ class FollowedCommand extends GatheringSink implements Redirected {
     this.#onReply(lossReply(source, loss), false);
   }
 
-  protected onWhole(source: BackendConnection): void {
+  protected onComplete(source: BackendConnection): void {
     const { client } = this;
     const { redirects } = client.context;
     const { isPeer } = source.options;
-    const reply = this.gathered.whole();
-    this.gathered.forget();
+    const reply = this.buffered.toBuffer();
+    this.buffered.discard();
     if (client.isClosed) return;
-    const redirection = reply?.[0] === ERROR_MARKER ? redirectionOf(reply) : null;
+    const redirection = reply?.[0] === ERROR_MARKER ? parseRedirection(reply) : null;
     if (redirection !== null) redirects.follow(this, source.options, redirection);
     else if (reply === null) {
       this.#onReply(tooLargeReply(client.context, 'the reply to a redirected command is'), false);
@@ -125,7 +125,7 @@ class FollowedCommand extends GatheringSink implements Redirected {
     else this.#onReply(decodeReply(reply, this.#codec, replyBytesMax(client.context)), isPeer);
   }
 
-  /** Returns the command's id. The scanner then knows its words. */
+  /** Scans the command into the loop's shared scanner and returns its id. */
   #scan(): number {
     const command = this.#command;
     const { scanner } = this.client.context.loop;
@@ -134,36 +134,36 @@ class FollowedCommand extends GatheringSink implements Redirected {
     return resolveSubcommand(container, command, scanner);
   }
 
-  #asGiven(): StoredForm {
+  #uncompressedForm(): CompressedCommand {
     const bytes = this.#command;
     return { span: { bytes, start: 0, end: bytes.length }, codec: null };
   }
 
-  /** Prepares the command for a server beside this proxy. Null: that is impossible, and the client got an error. */
-  #storedForm(id: number, compression: Compression): StoredForm | null {
-    const { span } = this.#asGiven();
+  /** Compresses the command's values for a local server. On failure, replies with an error and returns `null`. */
+  #storedForm(id: number, compression: Compression): CompressedCommand | null {
+    const { span } = this.#uncompressedForm();
     const { scanner } = this.client.context.loop;
-    const refusal = valueRefusal(compression, id);
+    const error = checkCompressionSupport(compression, id);
     const { codec } = compression;
-    if (refusal === null && codec !== null) return storedForm(codec, scanner, span, id);
-    this.#onReply(refusal ?? NO_CODEC_YET, false);
+    if (error === null && codec !== null) return compressCommand(codec, scanner, span, id);
+    this.#onReply(error ?? NO_CODEC_YET, false);
     return null;
   }
 }
 
 const NO_CODEC_YET = errorReply(
-  'TRYAGAIN the slot has moved here, and compression is being loaded',
+  'TRYAGAIN the slot has migrated here and the compression codec is still loading',
 );
 
-/** The slot of the keys of a command; negative: it has none, or only a server could tell. */
-function commandSlot(context: ProxyContext, command: Buffer): number {
+/** Returns the slot of a command's keys, or a negative value if it has no keys or only a server can locate them. */
+function findCommandSlot(context: ProxyContext, command: Buffer): number {
   const { keys, loop } = context;
   const { scanner } = loop;
   scanner.scan(command, 0, command.length);
   const container = lookupCommand(command, scanner.argStart[0] ?? 0, scanner.argEnd[0] ?? 0);
   const id = resolveSubcommand(container, command, scanner);
-  if (id < 0) return learnedSlot(context, scanner, command, container);
+  if (id < 0) return getDiscoveredSlot(context, scanner, command, container);
   return locateKeys(id, command, scanner, keys) > 0
-    ? slotOfKeys(command, scanner, keys)
+    ? findCommonSlot(command, scanner, keys)
     : SLOT_NONE;
 }

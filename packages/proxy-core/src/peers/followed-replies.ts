@@ -1,51 +1,52 @@
 import { ReplyStream, scanReply } from '@undermoon/resp';
-import { redirectionOf } from '../routing/read-redirection.ts';
+import { parseRedirection } from '../routing/read-redirection.ts';
 import { errorReply } from '../protocol/replies.ts';
 import type { BackendConnection, ReplySink } from '../backend/backend-connection.ts';
 import type { BackendLoss, CommandOwner } from '../backend/lost-replies.ts';
 import { lossReply } from '../backend/loss-reply.ts';
-import { followCommand, type Refused } from './followed-command.ts';
+import { followCommand, type RedirectedRequest } from './followed-command.ts';
 import { CLIENTS_OVER_OUTPUT } from '../stats/loop-counters.ts';
 import type { Client, FinishReply } from '../request/proxy-context.ts';
 
 const ERROR_MARKER = 0x2d;
 
-/** Commands that were sent together, while some of them have no reply yet. */
-interface Run {
-  /** Null: there was no room to keep them. */
+/** A batch of commands that were sent together and still have replies pending. */
+interface CommandBatch {
+  /** The commands, or `null` if they were not retained. */
   readonly bytes: Buffer | null;
-  /** The offset from which commands are still needed. The first `skipped` of them have been answered. */
+  /** The offset of the first command that has not been scanned past yet. */
   start: number;
-  /** How many commands from `start` on have been answered. */
+  /** Number of commands from `start` on whose replies have arrived. */
   skipped: number;
-  /** How many replies are still to come. */
-  left: number;
-  /** Whether the client gets redirections, instead of the proxy following them. */
+  /** Number of pending replies. */
+  pending: number;
+  /** If set, redirects are returned to the client instead of being followed. */
   readonly isPassedOn: boolean;
 }
 
-/** Whole replies, or a part of one, that wait for the reply before them. */
-interface Held {
-  /** Null: the command was redirected and is being sent on. */
+/** Complete replies, or part of one, queued behind the reply to a redirected command. */
+interface QueuedReply {
+  /** `null` while the redirected command is still in flight. */
   bytes: Buffer | null;
   readonly count: number;
 }
 
 /**
- * Reads the replies of another proxy for one client. The commands are kept until they are answered. A redirected
- * command is sent on, and later replies wait for its reply. All other replies are passed on at once.
+ * Receives another proxy's replies for one client. Commands are retained until their replies arrive, so that
+ * redirects can be followed. Replies after a redirect are queued to preserve the order. All others are relayed
+ * immediately.
  */
 export class FollowedReplies implements ReplySink {
   readonly owner: CommandOwner<BackendConnection, ReplySink>;
   readonly #client: Client;
-  #runs: Run[] = [];
-  #firstRun = 0;
-  /** Finds the end of a reply that comes in pieces. */
+  #batches: CommandBatch[] = [];
+  #firstBatch = 0;
+  /** Finds the end of a reply that spans several reads. */
   #stream = new ReplyStream();
-  /** The pieces of an error. It is not passed on before it is complete, because it may be a redirection. */
-  #errorPieces: Buffer[] = [];
-  #held: Held[] = [];
-  #heldBytes = 0;
+  /** The parts of an incomplete error reply. It is buffered because it may turn out to be a redirect. */
+  #errorParts: Buffer[] = [];
+  #queue: QueuedReply[] = [];
+  #queuedBytes = 0;
 
   constructor(client: Client) {
     this.owner = client.owner;
@@ -53,20 +54,20 @@ export class FollowedReplies implements ReplySink {
   }
 
   get isIdle(): boolean {
-    return this.#runs.length === 0 && this.#held.length === 0;
+    return this.#batches.length === 0 && this.#queue.length === 0;
   }
 
-  /** Keeps `bytes[start, end)`, which are `count` commands that were just sent. */
+  /** Retains `bytes[start, end)`, the `count` commands that were just sent. */
   keep(bytes: Buffer, start: number, end: number, count: number): void {
     const { redirects, options } = this.#client.context;
-    const hasRoom = redirects.keptBytes + end - start <= options.redirectBytesMax;
-    const kept = hasRoom ? Buffer.from(bytes.subarray(start, end)) : null;
+    const fits = redirects.keptBytes + end - start <= options.redirectBytesMax;
+    const kept = fits ? Buffer.from(bytes.subarray(start, end)) : null;
     if (kept !== null) redirects.keptBytes += kept.length;
-    this.#runs.push({ bytes: kept, start: 0, skipped: 0, left: count, isPassedOn: false });
+    this.#batches.push({ bytes: kept, start: 0, skipped: 0, pending: count, isPassedOn: false });
   }
 
   passOn(count: number): void {
-    this.#runs.push({ bytes: null, start: 0, skipped: 0, left: count, isPassedOn: true });
+    this.#batches.push({ bytes: null, start: 0, skipped: 0, pending: count, isPassedOn: true });
   }
 
   take(
@@ -74,25 +75,25 @@ export class FollowedReplies implements ReplySink {
     { reply, command }: { readonly reply: Buffer; readonly command: Buffer | null },
     finish: FinishReply,
   ): void {
-    const redirection = command === null ? null : redirectionOf(reply);
-    if (redirection === null || command === null) this.#pass(source, finish(reply, true), 1);
+    const redirection = command === null ? null : parseRedirection(reply);
+    if (redirection === null || command === null) this.#relay(source, finish(reply, true), 1);
     else this.#follow(source, { command, redirection }, finish);
   }
 
   lose(source: BackendConnection, loss: BackendLoss): void {
-    if (this.#held.length === 0) this.#client.onReplyLoss(source, 1, loss, false);
-    else this.#pass(source, lossReply(source, loss), 1);
+    if (this.#queue.length === 0) this.#client.onReplyLoss(source, 1, loss, false);
+    else this.#relay(source, lossReply(source, loss), 1);
   }
 
-  /** Forgets the last command, because it is sent again elsewhere. */
-  forgetLast(): void {
-    const run = this.#runs.at(-1);
-    if (run === undefined || --run.left > 0) return;
-    if (run.bytes !== null) this.#client.context.redirects.keptBytes -= run.bytes.length;
-    this.#runs.pop();
-    if (this.#runs.length > this.#firstRun) return;
-    this.#runs = [];
-    this.#firstRun = 0;
+  /** Discards the last command, because it is being rerouted. */
+  discardLastCommand(): void {
+    const batch = this.#batches.at(-1);
+    if (batch === undefined || --batch.pending > 0) return;
+    if (batch.bytes !== null) this.#client.context.redirects.keptBytes -= batch.bytes.length;
+    this.#batches.pop();
+    if (this.#batches.length > this.#firstBatch) return;
+    this.#batches = [];
+    this.#firstBatch = 0;
   }
 
   onReplyBytes(
@@ -104,145 +105,151 @@ export class FollowedReplies implements ReplySink {
   ): void {
     let from = start;
     let pos = start;
-    let whole = 0;
+    let completeCount = 0;
     for (let i = 0; i < completed; i++) {
       const isError = this.#stream.isActive
-        ? this.#errorPieces.length > 0
+        ? this.#errorParts.length > 0
         : bytes[pos] === ERROR_MARKER;
       const next = this.#stream.isActive
         ? this.#stream.feed(bytes, pos, end)
         : scanReply(bytes, pos, end);
       if (isError) {
-        if (pos > from) this.#pass(source, bytes.subarray(from, pos), whole);
-        this.#errorPieces.push(bytes.subarray(pos, next));
-        this.#takeError(source);
+        if (pos > from) this.#relay(source, bytes.subarray(from, pos), completeCount);
+        this.#errorParts.push(bytes.subarray(pos, next));
+        this.#handleError(source);
         from = next;
-        whole = 0;
+        completeCount = 0;
       } else {
-        this.#answered();
-        whole++;
+        this.#advance();
+        completeCount++;
       }
       pos = next;
     }
-    this.#takeRest(source, bytes, from, pos, end, whole);
+    this.#handleRemainder(source, bytes, from, pos, end, completeCount);
   }
 
   onReplyLoss(source: BackendConnection, count: number, loss: BackendLoss, isCut: boolean): void {
-    const isPassedInPart = isCut && this.#errorPieces.length === 0;
+    const isPassedInPart = isCut && this.#errorParts.length === 0;
     this.#stream = new ReplyStream();
-    this.#errorPieces = [];
-    for (let i = 0; i < count; i++) this.#answered();
-    if (this.#held.length === 0) this.#client.onReplyLoss(source, count, loss, isPassedInPart);
+    this.#errorParts = [];
+    for (let i = 0; i < count; i++) this.#advance();
+    if (this.#queue.length === 0) this.#client.onReplyLoss(source, count, loss, isPassedInPart);
     else if (isPassedInPart) this.#client.destroy();
     else {
       const error = lossReply(source, loss);
-      for (let i = 0; i < count; i++) this.#pass(source, error, 1);
+      for (let i = 0; i < count; i++) this.#relay(source, error, 1);
     }
   }
 
-  /** Passes on the whole replies in `bytes[from, pos)`, and what has come of the next one unless it is an error. */
-  #takeRest(
+  /** Relays the complete replies in `bytes[from, pos)`, plus the start of the next reply unless it is an error. */
+  #handleRemainder(
     source: BackendConnection,
     bytes: Buffer,
     from: number,
     pos: number,
     end: number,
-    whole: number,
+    completeCount: number,
   ): void {
     let until = pos;
     if (pos < end) {
       const isError = this.#stream.isActive
-        ? this.#errorPieces.length > 0
+        ? this.#errorParts.length > 0
         : bytes[pos] === ERROR_MARKER;
       this.#stream.feed(bytes, pos, end);
-      if (isError) this.#errorPieces.push(Buffer.from(bytes.subarray(pos, end)));
+      if (isError) this.#errorParts.push(Buffer.from(bytes.subarray(pos, end)));
       else until = end;
     }
     if (until === from) return;
-    if (this.#held.length === 0) this.#client.onReplyBytes(source, bytes, from, until, whole);
-    else this.#pass(source, bytes.subarray(from, until), whole);
+    if (this.#queue.length === 0)
+      this.#client.onReplyBytes(source, bytes, from, until, completeCount);
+    else this.#relay(source, bytes.subarray(from, until), completeCount);
   }
 
-  #takeError(source: BackendConnection): void {
-    const [piece = NOTHING, ...more] = this.#errorPieces;
-    const reply = more.length === 0 ? piece : Buffer.concat([piece, ...more]);
-    this.#errorPieces = [];
-    const isPassedOn = this.#runs[this.#firstRun]?.isPassedOn === true;
-    const redirection = isPassedOn ? null : redirectionOf(reply);
-    const command = redirection === null ? null : this.#commandAnswered();
-    this.#answered();
-    if (redirection === null) this.#pass(source, reply, 1);
-    else if (command === null) this.#pass(source, NOT_KEPT, 1);
+  #handleError(source: BackendConnection): void {
+    const [part = NOTHING, ...more] = this.#errorParts;
+    const reply = more.length === 0 ? part : Buffer.concat([part, ...more]);
+    this.#errorParts = [];
+    const isPassedOn = this.#batches[this.#firstBatch]?.isPassedOn === true;
+    const redirection = isPassedOn ? null : parseRedirection(reply);
+    const command = redirection === null ? null : this.#getCurrentCommand();
+    this.#advance();
+    if (redirection === null) this.#relay(source, reply, 1);
+    else if (command === null) this.#relay(source, NOT_KEPT, 1);
     else this.#follow(source, { command, redirection });
   }
 
-  #follow(source: BackendConnection, refused: Refused, finish: FinishReply = asItIs): void {
+  #follow(
+    source: BackendConnection,
+    request: RedirectedRequest,
+    finish: FinishReply = keepUnchanged,
+  ): void {
     const client = this.#client;
     if (client.isClosed) return;
-    const place: Held = { bytes: null, count: 1 };
-    this.#held.push(place);
-    // Later commands of the client have to wait, so that they cannot overtake the redirected one.
-    if (this.#held.length === 1) client.whenQuiet(doNothing);
-    // An invalidation must not come before the value that it is about.
+    const placeholder: QueuedReply = { bytes: null, count: 1 };
+    this.#queue.push(placeholder);
+    // Block the client's later commands, so that they cannot overtake the redirected one.
+    if (this.#queue.length === 1) client.afterReplies(doNothing);
+    // An invalidation must not arrive before the value that it invalidates.
     client.tracking?.hold();
-    followCommand(client, source, refused, (reply, isFromPeer) => {
+    followCommand(client, source, request, (reply, isFromPeer) => {
       const bytes = finish(reply, isFromPeer);
-      place.bytes = bytes;
-      this.#heldBytes += bytes.length;
+      placeholder.bytes = bytes;
+      this.#queuedBytes += bytes.length;
       this.#release(source);
     });
   }
 
-  /** The command of the reply that has come; null: it was not kept. */
-  #commandAnswered(): Buffer | null {
-    const run = this.#runs[this.#firstRun];
-    if (run === undefined || run.bytes === null) return null;
+  /** Returns the command that the current reply belongs to, or `null` if it was not retained. */
+  #getCurrentCommand(): Buffer | null {
+    const batch = this.#batches[this.#firstBatch];
+    if (batch === undefined || batch.bytes === null) return null;
     const { scanner } = this.#client.context.loop;
-    const { bytes } = run;
-    for (; run.skipped > 0; run.skipped--) run.start = scanner.scan(bytes, run.start, bytes.length);
-    const end = scanner.scan(bytes, run.start, bytes.length);
-    return Buffer.from(bytes.subarray(run.start, end));
+    const { bytes } = batch;
+    for (; batch.skipped > 0; batch.skipped--)
+      batch.start = scanner.scan(bytes, batch.start, bytes.length);
+    const end = scanner.scan(bytes, batch.start, bytes.length);
+    return Buffer.from(bytes.subarray(batch.start, end));
   }
 
-  #answered(): void {
-    const run = this.#runs[this.#firstRun];
-    if (run === undefined) return;
-    run.skipped++;
-    if (--run.left > 0) return;
-    if (run.bytes !== null) this.#client.context.redirects.keptBytes -= run.bytes.length;
-    this.#firstRun++;
-    if (this.#firstRun < this.#runs.length && this.#firstRun < RUNS_DROPPED_AT_ONCE) return;
-    this.#runs = this.#runs.slice(this.#firstRun);
-    this.#firstRun = 0;
+  #advance(): void {
+    const batch = this.#batches[this.#firstBatch];
+    if (batch === undefined) return;
+    batch.skipped++;
+    if (--batch.pending > 0) return;
+    if (batch.bytes !== null) this.#client.context.redirects.keptBytes -= batch.bytes.length;
+    this.#firstBatch++;
+    if (this.#firstBatch < this.#batches.length && this.#firstBatch < COMPACTION_THRESHOLD) return;
+    this.#batches = this.#batches.slice(this.#firstBatch);
+    this.#firstBatch = 0;
   }
 
-  /** `bytes` is only valid during the call. */
-  #pass(source: BackendConnection, bytes: Buffer, count: number): void {
+  /** Relays or queues replies. `bytes` is valid only during the call. */
+  #relay(source: BackendConnection, bytes: Buffer, count: number): void {
     const client = this.#client;
-    if (this.#held.length === 0) {
+    if (this.#queue.length === 0) {
       client.onReplyBytes(source, bytes, 0, bytes.length, count);
       return;
     }
     if (client.isClosed) return;
-    this.#held.push({ bytes: Buffer.from(bytes), count });
-    this.#heldBytes += bytes.length;
+    this.#queue.push({ bytes: Buffer.from(bytes), count });
+    this.#queuedBytes += bytes.length;
     const { counters, logger, options } = client.context;
-    if (this.#heldBytes <= options.outputBytesMax) return;
+    if (this.#queuedBytes <= options.outputBytesMax) return;
     logger.warn(
       { client: client.peer },
-      'client closed: output limit reached behind a redirection',
+      'client closed: output limit reached while following a redirect',
     );
     counters[CLIENTS_OVER_OUTPUT] = (counters[CLIENTS_OVER_OUTPUT] ?? 0) + 1;
     client.destroy();
   }
 
   #release(source: BackendConnection): void {
-    const next = this.#held.findIndex(({ bytes }) => bytes === null);
-    const due = this.#held.slice(0, next < 0 ? this.#held.length : next);
-    this.#held = this.#held.slice(due.length);
+    const next = this.#queue.findIndex(({ bytes }) => bytes === null);
+    const due = this.#queue.slice(0, next < 0 ? this.#queue.length : next);
+    this.#queue = this.#queue.slice(due.length);
     for (const { bytes, count } of due) {
       if (bytes === null) continue;
-      this.#heldBytes -= bytes.length;
+      this.#queuedBytes -= bytes.length;
       this.#client.onReplyBytes(source, bytes, 0, bytes.length, count);
     }
     this.#client.context.loop.output.flush();
@@ -251,34 +258,34 @@ export class FollowedReplies implements ReplySink {
 
 export class PeerReplies {
   readonly #client: Client;
-  readonly #known = new Map<BackendConnection, FollowedReplies>();
+  readonly #byBackend = new Map<BackendConnection, FollowedReplies>();
 
   constructor(client: Client) {
     this.#client = client;
   }
 
   of(backend: BackendConnection): FollowedReplies {
-    return this.#known.get(backend) ?? this.#add(backend);
+    return this.#byBackend.get(backend) ?? this.#add(backend);
   }
 
   #add(backend: BackendConnection): FollowedReplies {
-    for (const [other, replies] of this.#known) {
-      if (other.state === 'closed' && replies.isIdle) this.#known.delete(other);
+    for (const [other, replies] of this.#byBackend) {
+      if (other.state === 'closed' && replies.isIdle) this.#byBackend.delete(other);
     }
     const added = new FollowedReplies(this.#client);
-    this.#known.set(backend, added);
+    this.#byBackend.set(backend, added);
     return added;
   }
 }
 
 const NOTHING = Buffer.alloc(0);
-const RUNS_DROPPED_AT_ONCE = 1024;
-/** The error for a redirected command that was not kept, so that it cannot be sent on. */
+const COMPACTION_THRESHOLD = 1024;
+/** The error for a redirected command that cannot be retried because it was not retained. */
 export const NOT_KEPT: Buffer = errorReply(
-  'TRYAGAIN the slot has moved, and the command was not kept to be sent on (redirect_bytes_max)',
+  'TRYAGAIN the slot has migrated and the command was not buffered for a retry (redirect_bytes_max)',
 );
 
-function asItIs(reply: Buffer): Buffer {
+function keepUnchanged(reply: Buffer): Buffer {
   return reply;
 }
 

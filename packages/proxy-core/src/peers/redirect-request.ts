@@ -3,22 +3,23 @@ import type { RequestScanner } from '@undermoon/resp';
 import { REPLY_OK } from '../protocol/replies.ts';
 import type { Client, Span } from '../request/proxy-context.ts';
 
-/** The first command to another proxy, so that it answers with redirections: see `takeRedirectRequest`. */
+/** Sent to another proxy on connect to make it reply with redirects. See `handleRedirectRequest`. */
 export const REDIRECT_COMMAND: readonly string[] = ['UMCTL', 'REDIRECT'];
 
 /**
- * UMCTL REDIRECT. From now on this connection gets MOVED for keys of other proxies, even where clients never do.
- * Otherwise two proxies with active redirection could each take the other for the owner of a slot, and send a command
- * back and forth for ever. False: this is another command.
+ * Handles UMCTL REDIRECT, after which this connection gets MOVED for keys of other proxies even if clients never
+ * do. Otherwise two proxies with active redirection that each consider the other the owner of a slot would forward
+ * a command back and forth forever.
+ * @returns `false` if this is a different command.
  */
-export function takeRedirectRequest(
+export function handleRedirectRequest(
   client: Client,
   scanner: RequestScanner,
   { bytes }: Span,
 ): boolean {
   if (scanner.argc !== 2 || !argumentIs('REDIRECT', bytes, scanner, 1)) return false;
   client.session.isRedirected = true;
-  client.context = client.context.contextOf(client.session);
+  client.context = client.context.getContext(client.session);
   client.reply(REPLY_OK);
   return true;
 }

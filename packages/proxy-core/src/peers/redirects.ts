@@ -1,26 +1,26 @@
-import { isNamed, type Redirection } from '../routing/read-redirection.ts';
-import { errorReply, execAbortReply, REPLY_TRANSACTION_APART } from '../protocol/replies.ts';
+import { isRedirectionTo, type Redirection } from '../routing/read-redirection.ts';
+import { errorReply, execAbortReply, REPLY_CROSS_SHARD_TRANSACTION } from '../protocol/replies.ts';
 import type { BackendConnection } from '../backend/backend-connection.ts';
 import { PeerReplies } from './followed-replies.ts';
 import type {
   Client,
-  KeepingSink,
-  Patience,
+  RetainingSink,
+  RetryBudget,
   ProxyContext,
   RedirectedCommands,
   Redirected,
   Repeated,
 } from '../request/proxy-context.ts';
-import { areTogether, isAnyHeld } from '../forwarding/shard-slots.ts';
-import { slotRefusal } from '../forwarding/moved-reply.ts';
+import { areTogether, isAnySlotBlocked } from '../forwarding/shard-slots.ts';
+import { checkSlotServed } from '../forwarding/moved-reply.ts';
 
-/** So many redirections are followed at once. After that a command waits until the proxies agree. */
+/** Maximum number of redirects to follow in a row. After that, the command waits for the routing tables to converge. */
 const HOPS_MAX = 3;
 
 /**
- * Follows redirections for plain clients, and for the parts of split commands, so that no client sees one. A command
- * is sent to the proxy that the redirection names. If this proxy does not know that one, or if proxies send the
- * command in circles, it waits for this proxy's next routing table, or for a moment.
+ * Follows redirects on behalf of standalone clients and for the parts of split commands, so that clients never see
+ * them. A command is resent to the redirect target. If the target is unknown or the redirects form a loop, the
+ * command is retried after the next routing table change or timer tick.
  */
 export class Redirects implements RedirectedCommands {
   keptBytes = 0;
@@ -28,28 +28,28 @@ export class Redirects implements RedirectedCommands {
   #waiting: Redirected[] = [];
   #repeated: Repeated[] = [];
 
-  repliesOf(client: Client, backend: BackendConnection): KeepingSink {
+  getSink(client: Client, backend: BackendConnection): RetainingSink {
     let replies = this.#replies.get(client);
     if (replies === undefined) this.#replies.set(client, (replies = new PeerReplies(client)));
     return replies.of(backend);
   }
 
-  patienceOf({ context }: Client): Patience {
-    return { untilMs: context.loop.watchedMs + context.options.redirectTimeoutMs, hops: 0 };
+  createRetryBudget({ context }: Client): RetryBudget {
+    return { untilMs: context.loop.runningMs + context.options.redirectTimeoutMs, hops: 0 };
   }
 
   follow(redirected: Redirected, source: { readonly address: string }, to: Redirection): void {
-    const { client, patience } = redirected;
-    const { groups, table } = followedBy(client);
+    const { client, retryBudget } = redirected;
+    const { groups, table } = getForwardingContext(client);
     const group = groups.find(
       ({ address }, i) =>
         i >= table.peerStart &&
         address !== source.address &&
-        isNamed(to, address, client.context.options.clientHost),
+        isRedirectionTo(to, address, client.context.options.clientHost),
     );
-    if (group === undefined || patience.hops >= HOPS_MAX) this.#waiting.push(redirected);
+    if (group === undefined || retryBudget.hops >= HOPS_MAX) this.#waiting.push(redirected);
     else {
-      patience.hops++;
+      retryBudget.hops++;
       redirected.retry(group);
     }
   }
@@ -59,7 +59,7 @@ export class Redirects implements RedirectedCommands {
   }
 
   wake(): void {
-    if (this.#repeated.length > 0) this.#askAgain();
+    if (this.#repeated.length > 0) this.#retryRepeated();
     if (this.#waiting.length === 0) return;
     const waiting = this.#waiting;
     this.#waiting = [];
@@ -69,43 +69,43 @@ export class Redirects implements RedirectedCommands {
   }
 
   again(redirected: Redirected): void {
-    const { client, patience } = redirected;
-    const context = followedBy(client);
+    const { client, retryBudget } = redirected;
+    const context = getForwardingContext(client);
     const { slots, groups, loop, options } = context;
     const [slot = 0] = redirected.slots;
     const group = groups[slots[slot] ?? -1];
-    if (loop.watchedMs >= patience.untilMs) {
+    if (loop.runningMs >= retryBudget.untilMs) {
       const time = `within ${options.redirectTimeoutMs} ms (redirect_timeout_ms)`;
-      redirected.refuse(errorReply(`CLUSTERDOWN no proxy served slot ${slot} ${time}`));
-    } else if (isAnyHeld(context, redirected.slots)) this.#waiting.push(redirected);
+      redirected.reject(errorReply(`CLUSTERDOWN no proxy served slot ${slot} ${time}`));
+    } else if (isAnySlotBlocked(context, redirected.slots)) this.#waiting.push(redirected);
     else if (redirected.splitAgain?.(context) === true) return;
     else if (!areTogether(context, redirected.slots)) {
-      redirected.refuse(execAbortReply(REPLY_TRANSACTION_APART));
+      redirected.reject(execAbortReply(REPLY_CROSS_SHARD_TRANSACTION));
     } else if (group === undefined) {
-      const refusal = slotRefusal(context, slot, true);
-      if (refusal !== null) redirected.refuse(refusal);
+      const error = checkSlotServed(context, slot, true);
+      if (error !== null) redirected.reject(error);
     } else {
-      patience.hops = 0;
+      retryBudget.hops = 0;
       redirected.retry(group);
     }
   }
 
-  #askAgain(): void {
+  #retryRepeated(): void {
     const repeated = this.#repeated;
     this.#repeated = [];
     for (const one of repeated) {
       const { isClosed, context } = one.client;
       if (isClosed) continue;
-      if (context.loop.watchedMs >= one.patience.untilMs) one.giveUp();
+      if (context.loop.runningMs >= one.retryBudget.untilMs) one.giveUp();
       else one.again();
     }
   }
 }
 
 /**
- * The routes in which other proxies are servers. For clients of the cluster port only the parts of split commands use
- * them.
+ * Returns the context in which other proxies are backends. On the cluster port, only the parts of split commands
+ * use it.
  */
-function followedBy({ context }: Client): ProxyContext {
+function getForwardingContext({ context }: Client): ProxyContext {
   return context.splitBy ?? context;
 }

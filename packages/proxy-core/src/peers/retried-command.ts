@@ -1,68 +1,76 @@
-import { type Redirection, redirectionOf } from '../routing/read-redirection.ts';
+import { type Redirection, parseRedirection } from '../routing/read-redirection.ts';
 import { errorReply } from '../protocol/replies.ts';
 import type { BackendConnection } from '../backend/backend-connection.ts';
-import { GatheringSink, tooLargeReply } from '../request/whole-reply-sink.ts';
+import { BufferingSink, tooLargeReply } from '../request/buffering-sink.ts';
 import { lossReply } from '../backend/loss-reply.ts';
 import type { BackendLoss } from '../backend/lost-replies.ts';
-import type { Client, Patience, Repeated } from '../request/proxy-context.ts';
+import type { Client, RetryBudget, Repeated } from '../request/proxy-context.ts';
 
-/** Gets the final reply to a command. `isFromPeer`: whether another proxy sent it. */
-export type TakeReply = (reply: Buffer, isFromPeer: boolean) => void;
+/** Receives the final reply to a command. `isFromPeer` is set if the reply came from another proxy. */
+export type ReplyCallback = (reply: Buffer, isFromPeer: boolean) => void;
 
-export interface RepeatedEnd {
-  readonly onReply: TakeReply;
-  /** The other proxy has found out that a third one has the keys. */
+export interface RetryCallbacks {
+  readonly onReply: ReplyCallback;
+  /** Called if the other proxy redirects the command to a third one. */
   readonly onMoved: (to: Redirection) => void;
 }
 
 /**
- * A command without keys for another proxy that was just restarted and knows no server yet. Nothing was executed, so
- * the proxy is asked again until it has its metadata.
+ * A keyless command for another proxy that has just restarted and has no metadata yet. The command was not
+ * executed, so it is retried until that proxy is ready.
  */
-export class RepeatedCommand extends GatheringSink implements Repeated {
+export class RetriedCommand extends BufferingSink implements Repeated {
   readonly isPart = true;
-  readonly patience: Patience;
+  readonly retryBudget: RetryBudget;
   readonly #source: BackendConnection;
   readonly #command: Buffer;
-  readonly #end: RepeatedEnd;
+  readonly #callbacks: RetryCallbacks;
 
-  /** `source`: the connection to that proxy. */
-  constructor(client: Client, source: BackendConnection, command: Buffer, end: RepeatedEnd) {
+  /** @param source The connection to that proxy. */
+  constructor(
+    client: Client,
+    source: BackendConnection,
+    command: Buffer,
+    callbacks: RetryCallbacks,
+  ) {
     super(client);
-    this.patience = client.context.redirects.patienceOf(client);
+    this.retryBudget = client.context.redirects.createRetryBudget(client);
     this.#source = source;
     this.#command = command;
-    this.#end = end;
+    this.#callbacks = callbacks;
   }
 
   again(): void {
     const command = this.#command;
     if (this.#source.request(this, 1, false, command, 0, command.length)) return;
-    this.#end.onReply(lossReply(this.#source, 'unreachable'), false);
+    this.#callbacks.onReply(lossReply(this.#source, 'unreachable'), false);
   }
 
   giveUp(): void {
     const { redirectTimeoutMs } = this.client.context.options;
     const time = `within ${redirectTimeoutMs} ms (redirect_timeout_ms)`;
     const { address } = this.#source.options;
-    this.#end.onReply(errorReply(`CLUSTERDOWN proxy ${address} knew no server ${time}`), false);
+    this.#callbacks.onReply(
+      errorReply(`CLUSTERDOWN proxy ${address} had no backend available ${time}`),
+      false,
+    );
   }
 
   protected onLoss(source: BackendConnection, _: number, loss: BackendLoss): void {
-    this.#end.onReply(lossReply(source, loss), false);
+    this.#callbacks.onReply(lossReply(source, loss), false);
   }
 
-  protected onWhole(): void {
+  protected onComplete(): void {
     const { client } = this;
     const { redirects } = client.context;
-    const reply = this.gathered.whole();
-    this.gathered.forget();
+    const reply = this.buffered.toBuffer();
+    this.buffered.discard();
     if (client.isClosed) return;
-    const redirection = reply === null ? null : redirectionOf(reply);
+    const redirection = reply === null ? null : parseRedirection(reply);
     if (reply === null) {
-      this.#end.onReply(tooLargeReply(client.context, 'the reply is'), false);
-    } else if (redirection === null) this.#end.onReply(reply, true);
-    else if (redirection.named === null) redirects.repeat(this);
-    else this.#end.onMoved(redirection);
+      this.#callbacks.onReply(tooLargeReply(client.context, 'the reply is'), false);
+    } else if (redirection === null) this.#callbacks.onReply(reply, true);
+    else if (redirection.target === null) redirects.repeat(this);
+    else this.#callbacks.onMoved(redirection);
   }
 }

@@ -1,13 +1,13 @@
 import { isListed, lookupCommand, lookupSubcommand } from '@undermoon/commands';
-import type { LearnedByName, LearnedCommand } from './learned-command.ts';
+import type { DiscoveredByName, DiscoveredCommand } from './discovered-command.ts';
 
 const BAR = 0x7c;
 
 /**
- * The id of a command by a name such as `get` or `client|id`, even if it is refused here; -1: there is no such
- * command.
+ * Returns the id for a name such as `get` or `client|id`, even if the proxy does not support the command, or -1 if
+ * there is no such command.
  */
-export function idOfName(name: Uint8Array): number {
+export function findCommandId(name: Uint8Array): number {
   const bar = name.indexOf(BAR);
   const container = lookupCommand(name, 0, bar < 0 ? name.length : bar);
   return container < 0 || bar < 0
@@ -15,35 +15,38 @@ export function idOfName(name: Uint8Array): number {
     : lookupSubcommand(container, name, bar + 1, name.length);
 }
 
-/** The same, but only for commands that COMMAND lists. */
-export function listedId(name: Uint8Array): number {
-  const id = idOfName(name);
+/** Like `findCommandId`, but returns -1 for commands that COMMAND does not list. */
+export function findListedCommandId(name: Uint8Array): number {
+  const id = findCommandId(name);
   return id >= 0 && isListed(id) ? id : -1;
 }
 
-/** Whether this is the name of a learned command or subcommand. `name`: in lower case. */
-export function isLearnedName(learned: LearnedByName, name: string): boolean {
+/** Checks whether a lowercase name belongs to a discovered command or subcommand. */
+export function isDiscoveredName(discovered: DiscoveredByName, name: string): boolean {
   const bar = name.indexOf('|');
-  if (learned.has(name)) return true;
-  const container = bar < 0 ? undefined : learned.get(name.slice(0, bar));
+  if (discovered.has(name)) return true;
+  const container = bar < 0 ? undefined : discovered.get(name.slice(0, bar));
   return container?.subcommands.has(name.slice(bar + 1)) === true;
 }
 
-/** The names of learned commands and their subcommands: of all, or of one category, given without the '@'. */
-export function learnedNames(
-  learned: LearnedByName,
+/**
+ * Lists the names of discovered commands and their subcommands, optionally filtered by an ACL category without the
+ * '@'.
+ */
+export function listDiscoveredNames(
+  discovered: DiscoveredByName,
   category: string | null = null,
 ): readonly string[] {
-  const isWanted = ({ categories }: LearnedCommand): boolean =>
+  const matchesCategory = ({ categories }: DiscoveredCommand): boolean =>
     category === null || categories.includes(`@${category.toLowerCase()}`);
-  return [...learned.values()]
+  return [...discovered.values()]
     .flatMap((command) => [command, ...command.subcommands.values()])
-    .filter(isWanted)
+    .filter(matchesCategory)
     .map(({ name }) => name);
 }
 
-/** The categories of learned commands, without the '@'. */
-export function learnedCategories(learned: LearnedByName): readonly string[] {
-  const all = [...learned.values()].flatMap(({ categories }) => categories);
+/** Lists the ACL categories of discovered commands, without the '@'. */
+export function listDiscoveredCategories(discovered: DiscoveredByName): readonly string[] {
+  const all = [...discovered.values()].flatMap(({ categories }) => categories);
   return [...new Set(all)].map((category) => category.replace(/^@/, ''));
 }

@@ -7,7 +7,7 @@ import {
   isArityOk,
   isInCategory,
   isListed,
-  keyFlagsOf,
+  getKeyFlags,
   KeyPositions,
   listedCommands,
   listedSubcommands,
@@ -22,71 +22,76 @@ import {
   writeInfo,
 } from '@undermoon/commands';
 import { RespWriter } from '@undermoon/resp';
-import { learnedNames, listedId } from './command-names.ts';
-import { type LearnedByName, type LearnedCommand, writeLearned } from './learned-command.ts';
+import { listDiscoveredNames, findListedCommandId } from './command-names.ts';
+import {
+  type DiscoveredByName,
+  type DiscoveredCommand,
+  writeDiscoveredInfo,
+} from './discovered-command.ts';
 import { matchesGlob } from './glob.ts';
 
-const NONE: LearnedByName = new Map();
+const NONE: DiscoveredByName = new Map();
 const SYNTAX = 'ERR syntax error';
 
 /**
- * Writes the answer to COMMAND and its subcommands. `args`: the whole request. Commands that are not supported here
- * are left out.
+ * Writes the reply to COMMAND or one of its subcommands, omitting commands that the proxy does not support.
+ * @param args The complete request, including the command name.
  */
 export function writeCommandReply(
   writer: RespWriter,
   args: readonly Uint8Array[],
-  learned: LearnedByName = NONE,
+  discovered: DiscoveredByName = NONE,
 ): void {
   const name = args[1];
   if (name === undefined) {
-    writeAll(writer, learned);
+    writeAll(writer, discovered);
     return;
   }
   const id = lookupSubcommand(COMMAND_ID.COMMAND, name, 0, name.length);
-  if (id < 0) writer.error(`ERR unknown subcommand '${wordOf(name)}'. Try COMMAND HELP.`);
+  if (id < 0) writer.error(`ERR unknown subcommand '${toLowerCaseText(name)}'. Try COMMAND HELP.`);
   else if (!isArityOk(id, args.length)) {
     writer.error(`ERR wrong number of arguments for '${commandName(id)}' command`);
-  } else writeSubcommand(writer, id, args, learned);
+  } else writeSubcommand(writer, id, args, discovered);
 }
 
-/** The answer to COMMAND without arguments. */
-export function renderCommandList(protocol: 2 | 3, learned: LearnedByName = NONE): Buffer {
+/** Renders the reply to COMMAND without arguments. */
+export function renderCommandList(protocol: 2 | 3, discovered: DiscoveredByName = NONE): Buffer {
   const writer = new RespWriter(protocol);
-  writeAll(writer, learned);
+  writeAll(writer, discovered);
   return writer.take();
 }
 
-function writeAll(writer: RespWriter, learned: LearnedByName): void {
+function writeAll(writer: RespWriter, discovered: DiscoveredByName): void {
   const ids = listedCommands();
-  const more = [...learned.values()].filter(isTopLevel);
+  const more = [...discovered.values()].filter(isTopLevel);
   writer.array(ids.length + more.length);
   for (const id of ids) writeInfo(writer, id);
-  for (const command of more) writeLearned(writer, command);
+  for (const command of more) writeDiscoveredInfo(writer, command);
 }
 
-/** Whether it is not a subcommand of a command that the proxy knows. */
-function isTopLevel({ name }: LearnedCommand): boolean {
+/** Excludes discovered subcommands of commands that are in the command table. */
+function isTopLevel({ name }: DiscoveredCommand): boolean {
   return !name.includes('|');
 }
 
 /**
- * Writes the answer to COMMAND DOCS. `names`: if it is empty, all commands are described. `learned`: the names and
- * descriptions that a server wrote, in turn.
+ * Writes the reply to COMMAND DOCS.
+ * @param names The commands to describe, or an empty list for all.
+ * @param discovered Alternating names and descriptions from a server's reply.
  */
 export function writeDocsReply(
   writer: RespWriter,
   names: readonly Uint8Array[],
-  learned: readonly Buffer[],
+  discovered: readonly Buffer[],
 ): void {
-  const ids = names.length > 0 ? names.map(listedId) : listedCommands();
-  const known = ids.filter((id) => id >= 0);
-  writer.map(known.length + learned.length / 2);
-  for (const id of known) writeDocs(writer, id);
-  for (const element of learned) writer.raw(element);
+  const ids = names.length > 0 ? names.map(findListedCommandId) : listedCommands();
+  const validIds = ids.filter((id) => id >= 0);
+  writer.map(validIds.length + discovered.length / 2);
+  for (const id of validIds) writeDocs(writer, id);
+  for (const element of discovered) writer.raw(element);
 }
 
-/** Writes the answer to HELP. `name`: that of the container, such as OBJECT. */
+/** Writes the reply to the HELP subcommand of a container command such as OBJECT. */
 export function writeHelpReply(writer: RespWriter, name: Uint8Array): void {
   writeHelp(writer, lookupCommand(name, 0, name.length));
 }
@@ -95,21 +100,21 @@ function writeSubcommand(
   writer: RespWriter,
   id: number,
   args: readonly Uint8Array[],
-  learned: LearnedByName,
+  discovered: DiscoveredByName,
 ): void {
   switch (id) {
     case COMMAND_ID.COMMAND_COUNT:
-      writer.integer(listedCommands().length + [...learned.values()].filter(isTopLevel).length);
+      writer.integer(listedCommands().length + [...discovered.values()].filter(isTopLevel).length);
       break;
     case COMMAND_ID.COMMAND_INFO:
-      if (args.length > 2) writeInfos(writer, args.slice(2), learned);
-      else writeAll(writer, learned);
+      if (args.length > 2) writeInfos(writer, args.slice(2), discovered);
+      else writeAll(writer, discovered);
       break;
     case COMMAND_ID.COMMAND_DOCS:
       writeDocsReply(writer, args.slice(2), []);
       break;
     case COMMAND_ID.COMMAND_LIST:
-      writeList(writer, args, learned);
+      writeList(writer, args, discovered);
       break;
     case COMMAND_ID.COMMAND_GETKEYS:
       writeKeys(writer, args.slice(2), false);
@@ -125,25 +130,34 @@ function writeSubcommand(
 function writeInfos(
   writer: RespWriter,
   names: readonly Uint8Array[],
-  learned: LearnedByName,
+  discovered: DiscoveredByName,
 ): void {
   writer.array(names.length);
   for (const name of names) {
-    const id = listedId(name);
-    const command = learned.get(wordOf(name));
+    const id = findListedCommandId(name);
+    const command = discovered.get(toLowerCaseText(name));
     if (id >= 0) writeInfo(writer, id);
     else if (command === undefined) writer.null();
-    else writeLearned(writer, command);
+    else writeDiscoveredInfo(writer, command);
   }
 }
 
 /** COMMAND LIST [FILTERBY MODULE name | ACLCAT category | PATTERN pattern] */
-function writeList(writer: RespWriter, args: readonly Uint8Array[], learned: LearnedByName): void {
+function writeList(
+  writer: RespWriter,
+  args: readonly Uint8Array[],
+  discovered: DiscoveredByName,
+): void {
   const [, , filter, kind, value] = args;
-  const all = [...namesOf(listedCommands()), ...learnedNames(learned)];
+  const all = [...listNames(listedCommands()), ...listDiscoveredNames(discovered)];
   if (filter === undefined) writeNames(writer, all);
-  else if (args.length !== 5 || wordOf(filter) !== 'filterby') writer.error(SYNTAX);
-  else writeFiltered(writer, all, { kind: wordOf(kind), value: wordOf(value), learned });
+  else if (args.length !== 5 || toLowerCaseText(filter) !== 'filterby') writer.error(SYNTAX);
+  else
+    writeFiltered(writer, all, {
+      kind: toLowerCaseText(kind),
+      value: toLowerCaseText(value),
+      learned: discovered,
+    });
 }
 
 function writeFiltered(
@@ -152,15 +166,15 @@ function writeFiltered(
   {
     kind,
     value,
-    learned,
-  }: { readonly kind: string; readonly value: string; readonly learned: LearnedByName },
+    learned: discovered,
+  }: { readonly kind: string; readonly value: string; readonly learned: DiscoveredByName },
 ): void {
-  // The proxy has no modules. Those of the servers are learned commands.
+  // The proxy has no modules of its own. Commands of server modules appear as discovered commands.
   if (kind === 'module') writer.array(0);
   else if (kind === 'aclcat') {
     const ids = listedCommands().flatMap((id) => [id, ...listedSubcommands(id)]);
     const found = ids.filter((id) => isInCategory(id, value));
-    writeNames(writer, [...found.map(commandName), ...learnedNames(learned, value)]);
+    writeNames(writer, [...found.map(commandName), ...listDiscoveredNames(discovered, value)]);
   } else if (kind === 'pattern') {
     writeNames(
       writer,
@@ -169,7 +183,7 @@ function writeFiltered(
   } else writer.error(SYNTAX);
 }
 
-function namesOf(ids: readonly number[]): string[] {
+function listNames(ids: readonly number[]): string[] {
   return ids.flatMap((id) => [id, ...listedSubcommands(id)]).map(commandName);
 }
 
@@ -178,13 +192,13 @@ function writeNames(writer: RespWriter, names: readonly string[]): void {
   for (const name of names) writer.bulk(name);
 }
 
-function writeKeys(writer: RespWriter, words: readonly Uint8Array[], hasFlags: boolean): void {
-  const bytes = Buffer.concat(words);
-  const frame = frameOf(words);
+function writeKeys(writer: RespWriter, args: readonly Uint8Array[], hasFlags: boolean): void {
+  const bytes = Buffer.concat(args);
+  const frame = buildFrame(args);
   const id = resolveCommand(bytes, frame);
   if (id < 0 || !isListed(id)) writer.error('ERR Invalid command specified');
   else if (!takesKeys(id)) writer.error('ERR The command has no key arguments');
-  else if (!isArityOk(id, words.length)) {
+  else if (!isArityOk(id, args.length)) {
     writer.error('ERR Invalid number of arguments specified for command');
   } else {
     const keys = new KeyPositions();
@@ -194,8 +208,8 @@ function writeKeys(writer: RespWriter, words: readonly Uint8Array[], hasFlags: b
       writer.array(count);
       for (const index of indexes) {
         if (hasFlags) writer.array(2);
-        writer.bulk(words[index] ?? '');
-        if (hasFlags) writeKeyFlags(writer, keyFlags(id, index, bytes, frame));
+        writer.bulk(args[index] ?? '');
+        if (hasFlags) writeKeyFlags(writer, resolveKeyFlags(id, index, bytes, frame));
       }
     } else if (mayLackKeys(id)) writer.array(0);
     else writer.error('ERR Invalid arguments specified for command');
@@ -211,8 +225,8 @@ const WRITES = ['OW', 'update'];
 const READS = ['RO', 'access'];
 const READS_AND_WRITES = ['RW', 'access', 'update'];
 
-/** For SET and BITFIELD this depends on their options. */
-function keyFlags(
+/** Returns the flags of one key. For SET and BITFIELD they depend on the command's options. */
+function resolveKeyFlags(
   id: number,
   index: number,
   bytes: Uint8Array,
@@ -232,23 +246,23 @@ function keyFlags(
     }
     return READS;
   }
-  return keyFlagsOf(id, index, frame.argc);
+  return getKeyFlags(id, index, frame.argc);
 }
 
-/** A frame for words that follow each other directly. */
-function frameOf(words: readonly Uint8Array[]): CommandFrame {
-  const argStart = new Int32Array(words.length);
-  const argEnd = new Int32Array(words.length);
+/** Builds the frame for arguments that are concatenated without separators. */
+function buildFrame(args: readonly Uint8Array[]): CommandFrame {
+  const argStart = new Int32Array(args.length);
+  const argEnd = new Int32Array(args.length);
   let offset = 0;
-  words.forEach((word, i) => {
+  args.forEach((arg, i) => {
     argStart[i] = offset;
-    offset += word.length;
+    offset += arg.length;
     argEnd[i] = offset;
   });
-  return { argc: words.length, argStart, argEnd };
+  return { argc: args.length, argStart, argEnd };
 }
 
-function wordOf(bytes: Uint8Array | undefined): string {
+function toLowerCaseText(bytes: Uint8Array | undefined): string {
   return Buffer.from(bytes ?? [])
     .toString('latin1')
     .toLowerCase();

@@ -2,36 +2,36 @@ import { Buffer } from 'node:buffer';
 import type { CompressionStrategy } from '@undermoon/cluster-meta';
 import { argumentIs, COMMAND_ID, COMMAND_NAMES, type CommandFrame } from '@undermoon/commands';
 import { encodeCommand } from '@undermoon/resp';
-import { elementsOf } from './split-command.ts';
+import { splitElements } from './split-command.ts';
 import { errorReply, isError } from './replies.ts';
 
 /** Compresses and decompresses values. */
 export interface ValueCodec {
-  /** Returns the value as the servers store it. The caller owns the result. */
+  /** Returns the value in its stored form. The caller owns the result. */
   encode(value: Uint8Array): Uint8Array;
   /**
-   * Returns the value, or the reason why there is none. A value from before compression was switched on is returned
-   * as it is. `bytesMax`: the longest value that is allowed.
+   * Returns the original value, or an error message if it is invalid or longer than `bytesMax`. A value that was
+   * stored before compression was enabled is returned unchanged.
    */
   decode(stored: Uint8Array, bytesMax: number): Uint8Array | string;
 }
 
-/** The compression of a cluster, as one event loop knows it. */
+/** An event loop's view of the cluster's compression settings. */
 export interface Compression {
   readonly strategy: Exclude<CompressionStrategy, 'disabled'>;
-  /** Null: it is still being loaded, or loading has failed. */
+  /** `null` while the codec is loading, or if loading failed. */
   readonly codec: ValueCodec | null;
-  /** Why loading has failed; null: it has not. */
+  /** The reason why loading failed, or `null` if it has not failed. */
   readonly failure: string | null;
 }
 
-/** Which arguments of a command are whole values, and whether its reply contains some. */
+/** Describes which arguments of a command are string values, and whether its reply contains values. */
 export interface ValueUse {
-  /** The index of the first value, and the distance to the next one. `first` is 0 if there is none. */
+  /** The index of the first value, or 0 if there is none, and the step to the next one. */
   readonly first: number;
   readonly step: number;
   readonly isRead: boolean;
-  /** Whether the command reads or changes a part of a value, which is impossible while it is compressed. */
+  /** Set if the command reads or modifies part of a value, which is impossible on compressed data. */
   readonly isPartial: boolean;
 }
 
@@ -84,17 +84,17 @@ function write(first: number, step: number = Number.POSITIVE_INFINITY): ValueUse
   return { first, step, isRead: false, isPartial: false };
 }
 
-export function concernsValues(id: number): boolean {
+export function usesStringValues(id: number): boolean {
   return HAS_USE[id] === 1;
 }
 
-/** Whether the command reads or changes a part of a value. */
-export function isOnParts(id: number): boolean {
+/** Checks whether the command reads or modifies part of a value. */
+export function accessesPartialValue(id: number): boolean {
   return USES.get(id)?.isPartial === true;
 }
 
-/** How a command uses values; null: compression does not concern it. */
-export function valueUseOf(id: number, bytes: Uint8Array, frame: CommandFrame): ValueUse | null {
+/** Returns how a command uses values, or `null` if compression does not affect it. */
+export function getValueUse(id: number, bytes: Uint8Array, frame: CommandFrame): ValueUse | null {
   const use = USES.get(id) ?? null;
   if (id !== COMMAND_ID.SET || use === null) return use;
   for (let i = 3; i < frame.argc; i++) {
@@ -103,33 +103,34 @@ export function valueUseOf(id: number, bytes: Uint8Array, frame: CommandFrame): 
   return use;
 }
 
-/** Returns the command with its values compressed. */
+/** Re-encodes the command with its values compressed. */
 export function encodeValues(
   bytes: Uint8Array,
   frame: CommandFrame,
   { first, step }: ValueUse,
   codec: ValueCodec,
 ): Buffer {
-  const words: Uint8Array[] = [];
+  const args: Uint8Array[] = [];
   let next = first;
   for (let i = 0; i < frame.argc; i++) {
-    const word = bytes.subarray(frame.argStart[i], frame.argEnd[i]);
-    words.push(i === next && i > 0 ? codec.encode(word) : word);
+    const arg = bytes.subarray(frame.argStart[i], frame.argEnd[i]);
+    args.push(i === next && i > 0 ? codec.encode(arg) : arg);
     if (i === next) next += step;
   }
-  return encodeCommand(words);
+  return encodeCommand(args);
 }
 
-/** Decompresses the values in a reply, which is one value or a list. If that fails, the result is an error reply. */
+/** Decompresses the values in a bulk string or array reply. Returns an error reply on failure. */
 export function decodeReply(reply: Buffer, codec: ValueCodec, bytesMax: number): Buffer {
   if (reply[0] === BULK_MARKER) return decodeBulk(reply, codec, bytesMax);
   if (reply[0] !== ARRAY_MARKER) return reply;
   const elements: Buffer[] = [];
-  let left = bytesMax;
-  for (const element of elementsOf(reply)) {
-    const decoded = element[0] === BULK_MARKER ? decodeBulk(element, codec, left) : element;
+  let remainingBytes = bytesMax;
+  for (const element of splitElements(reply)) {
+    const decoded =
+      element[0] === BULK_MARKER ? decodeBulk(element, codec, remainingBytes) : element;
     if (isError(decoded)) return decoded;
-    left = Math.max(0, left - decoded.length);
+    remainingBytes = Math.max(0, remainingBytes - decoded.length);
     elements.push(decoded);
   }
   return Buffer.concat([reply.subarray(0, reply.indexOf(LINE_END) + 1), ...elements]);

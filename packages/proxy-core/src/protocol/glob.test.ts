@@ -32,13 +32,13 @@ test.each([
   expect(matchesGlob(pattern, text)).toBe(expected);
 });
 
-test('a hostile pattern takes no exponential time', () => {
+test('avoids exponential time on a malicious pattern', () => {
   const started = process.cpuUsage().user;
   expect(matchesGlob('*a'.repeat(200), `${'a'.repeat(5000)}b`)).toBe(false);
   expect(process.cpuUsage().user - started).toBeLessThan(3_000_000);
 });
 
-test('any pattern on any text ends, and a text with its special characters escaped matches itself', () => {
+test('terminates on any input, and matches a text against its escaped form', () => {
   fc.assert(
     fc.property(fc.string(), fc.string(), (pattern, text) => {
       matchesGlob(pattern, text);

@@ -1,19 +1,19 @@
 /**
- * Matches the patterns of Redis: `*`, `?`, `[abc]`, `[^a-z]` and `\x`. Each character stands for one byte. It only
- * ever goes back to the last `*`, so the time is limited by the product of both lengths.
+ * Matches text against a Redis glob pattern: `*`, `?`, `[abc]`, `[^a-z]` and `\x`. Each character represents one
+ * byte. It backtracks only to the last `*`, so the time is bounded by the product of the two lengths.
  */
-export function matchesGlob(p: string, t: string): boolean {
+export function matchesGlob(pattern: string, text: string): boolean {
   let at = 0;
   let starAt = -1;
   let starText = 0;
   let i = 0;
-  while (i < t.length) {
-    if (p[at] === '*') {
+  while (i < text.length) {
+    if (pattern[at] === '*') {
       starAt = at++;
       starText = i;
       continue;
     }
-    const next = matchOne(p, at, t[i] ?? '');
+    const next = matchOne(pattern, at, text[i] ?? '');
     if (next >= 0) {
       at = next;
       i++;
@@ -24,31 +24,31 @@ export function matchesGlob(p: string, t: string): boolean {
       return false;
     }
   }
-  while (p[at] === '*') at++;
-  return at >= p.length;
+  while (pattern[at] === '*') at++;
+  return at >= pattern.length;
 }
 
-/** The index at which the pattern goes on after one character; -1: it does not match. */
-function matchOne(p: string, at: number, char: string): number {
-  const c = p[at];
+/** Matches one character. Returns the next index in the pattern, or -1 on a mismatch. */
+function matchOne(pattern: string, at: number, char: string): number {
+  const c = pattern[at];
   if (c === undefined) return -1;
   if (c === '?') return at + 1;
-  if (c === '[') return matchClass(p, at + 1, char);
-  if (c === '\\' && at + 1 < p.length) return p[at + 1] === char ? at + 2 : -1;
+  if (c === '[') return matchClass(pattern, at + 1, char);
+  if (c === '\\' && at + 1 < pattern.length) return pattern[at + 1] === char ? at + 2 : -1;
   return c === char ? at + 1 : -1;
 }
 
-/** As in Redis, a class without an end reaches to the end of the pattern. */
-function matchClass(p: string, start: number, char: string): number {
+/** As in Redis, an unterminated class extends to the end of the pattern. */
+function matchClass(pattern: string, start: number, char: string): number {
   let at = start;
-  const isNegated = p[at] === '^';
+  const isNegated = pattern[at] === '^';
   if (isNegated) at++;
   let isIn = false;
-  while (at < p.length && p[at] !== ']') {
-    if (p[at] === '\\' && at + 1 < p.length) at++;
-    const low = p[at] ?? '';
-    if (p[at + 1] === '-' && at + 2 < p.length) {
-      const high = p[at + 2] ?? '';
+  while (at < pattern.length && pattern[at] !== ']') {
+    if (pattern[at] === '\\' && at + 1 < pattern.length) at++;
+    const low = pattern[at] ?? '';
+    if (pattern[at + 1] === '-' && at + 2 < pattern.length) {
+      const high = pattern[at + 2] ?? '';
       if ((char >= low && char <= high) || (char >= high && char <= low)) isIn = true;
       at += 3;
     } else {
@@ -56,5 +56,5 @@ function matchClass(p: string, start: number, char: string): number {
       at++;
     }
   }
-  return isIn === isNegated ? -1 : Math.min(at + 1, p.length);
+  return isIn === isNegated ? -1 : Math.min(at + 1, pattern.length);
 }

@@ -9,8 +9,8 @@ import {
 
 const bytes = (text: string): Buffer => Buffer.from(text, 'latin1');
 
-describe('errors that quote a client', () => {
-  test('show its bytes as they came, up to the first NUL', () => {
+describe('errors that quote client input', () => {
+  test('keep the bytes unchanged up to the first NUL', () => {
     expect(unknownCommandReply([bytes('g\0t'), bytes('\xff\xc3')]).toString('latin1')).toBe(
       "-ERR unknown command 'g', with args beginning with: '\xff\xc3' \r\n",
     );
@@ -21,7 +21,7 @@ describe('errors that quote a client', () => {
     expect(quotedBytes(undefined)).toBe('');
   });
 
-  test('show 128 bytes of arguments, the last of them cut', () => {
+  test('truncate the arguments after 128 bytes', () => {
     const reply = unknownCommandReply([
       bytes('x'),
       bytes('a'.repeat(100)),
@@ -34,7 +34,7 @@ describe('errors that quote a client', () => {
     );
   });
 
-  test('have no line breaks: blanks inside, nothing at the end', () => {
+  test('replace inner line breaks with spaces and strip trailing ones', () => {
     expect(errorReply('ERR a\r\nb\r\n').toString()).toBe('-ERR a  b\r\n');
     expect(byteErrorReply('ERR \xff\n').toString('latin1')).toBe('-ERR \xff\r\n');
   });

@@ -1,59 +1,61 @@
 import { Buffer } from 'node:buffer';
 
-const bytesOf = (line: string): Buffer => Buffer.from(`${line}\r\n`, 'latin1');
+const encodeLine = (line: string): Buffer => Buffer.from(`${line}\r\n`, 'latin1');
 
-/** The error for an unknown command shows so many bytes of its name, and so many of its arguments. */
-const SHOWN_BYTES_MAX = 128;
+/** The "unknown command" error quotes at most this many bytes of the name, and as many of the arguments. */
+const QUOTED_BYTES_MAX = 128;
 
 const ERROR_CODE_BYTES_MAX = 32;
 
-/** These replies never change, so they are encoded once. */
-export const REPLY_OK: Buffer = bytesOf('+OK');
-export const REPLY_PONG: Buffer = bytesOf('+PONG');
-export const REPLY_RESET: Buffer = bytesOf('+RESET');
-export const REPLY_NOT_IN_MULTI: Buffer = bytesOf('-ERR Command not allowed inside a transaction');
-/** Invalidations would name the keys as the servers do. */
-export const REPLY_NO_TRACKING: Buffer = bytesOf(
+/** Constant replies, encoded once. */
+export const REPLY_OK: Buffer = encodeLine('+OK');
+export const REPLY_PONG: Buffer = encodeLine('+PONG');
+export const REPLY_RESET: Buffer = encodeLine('+RESET');
+export const REPLY_NOT_IN_MULTI: Buffer = encodeLine(
+  '-ERR Command not allowed inside a transaction',
+);
+/** Invalidation messages would expose the prefixed key names. */
+export const REPLY_NO_TRACKING: Buffer = encodeLine(
   '-ERR CLIENT TRACKING is available in database 0 only',
 );
-export const REPLY_QUEUED: Buffer = bytesOf('+QUEUED');
-export const REPLY_EXECABORT: Buffer = bytesOf(
+export const REPLY_QUEUED: Buffer = encodeLine('+QUEUED');
+export const REPLY_EXECABORT: Buffer = encodeLine(
   '-EXECABORT Transaction discarded because of previous errors.',
 );
-export const REPLY_CROSSSLOT: Buffer = bytesOf(
+export const REPLY_CROSSSLOT: Buffer = encodeLine(
   "-CROSSSLOT Keys in request don't hash to the same slot",
 );
-/** The same for clients that do not know about slots. */
-export const REPLY_KEYS_APART: Buffer = bytesOf(
-  "-CROSSSLOT Keys in request don't hash to the same slot; those with the same {tag} in their names do",
+/** CROSSSLOT with a hint, for standalone clients, which are unaware of slots. */
+export const REPLY_CROSSSLOT_WITH_HINT: Buffer = encodeLine(
+  "-CROSSSLOT Keys in request don't hash to the same slot; use the same {tag} in their names",
 );
-export const REPLY_TRANSACTION_APART: Buffer = bytesOf(
-  "-CROSSSLOT Keys in transaction don't hash to the same shard; those with the same {tag} in their names do",
+export const REPLY_CROSS_SHARD_TRANSACTION: Buffer = encodeLine(
+  "-CROSSSLOT Keys in transaction don't hash to the same shard; use the same {tag} in their names",
 );
-/** Another proxy has sent the command, and does not allow it to be passed on again. */
-export const REPLY_TOO_MANY_HOPS: Buffer = bytesOf('-ERR_TOO_MANY_REDIRECTIONS');
-export const REPLY_READONLY: Buffer = bytesOf(
+/** The reply to a command from another proxy that would have to be forwarded beyond its hop limit. */
+export const REPLY_TOO_MANY_HOPS: Buffer = encodeLine('-ERR_TOO_MANY_REDIRECTIONS');
+export const REPLY_READONLY: Buffer = encodeLine(
   "-READONLY You can't write against a read only replica.",
 );
-export const REPLY_SLOT_DOWN: Buffer = bytesOf('-CLUSTERDOWN Hash slot not served');
-/** For slots that this proxy may have lost, because its lease is over: see `ServingPermit`. */
-export const REPLY_NOT_PERMITTED: Buffer = bytesOf(
-  '-CLUSTERDOWN Hash slot not served: this proxy does not know whether it still owns it',
+export const REPLY_SLOT_DOWN: Buffer = encodeLine('-CLUSTERDOWN Hash slot not served');
+/** The reply for slots that this proxy may no longer own because its lease has expired. See `ServingPermit`. */
+export const REPLY_NOT_PERMITTED: Buffer = encodeLine(
+  '-CLUSTERDOWN Hash slot not served: this proxy cannot confirm that it still owns the slot',
 );
-export const REPLY_MAX_CLIENTS: Buffer = bytesOf('-ERR max number of clients reached');
-export const REPLY_SYNTAX: Buffer = bytesOf('-ERR syntax error');
+export const REPLY_MAX_CLIENTS: Buffer = encodeLine('-ERR max number of clients reached');
+export const REPLY_SYNTAX: Buffer = encodeLine('-ERR syntax error');
 
-/** Makes an error reply. A line break would end it too early, so line breaks are replaced or removed, as in Redis. */
+/** Encodes an error reply. As in Redis, line breaks are replaced or removed, because they would end the reply early. */
 export function errorReply(text: string): Buffer {
-  return Buffer.from(`-${onOneLine(text)}\r\n`);
+  return Buffer.from(`-${stripLineBreaks(text)}\r\n`);
 }
 
-/** The same for a text with one character per byte, such as one with `quotedBytes`. */
+/** Like `errorReply`, but for a latin1 string, such as one that contains the result of `quotedBytes`. */
 export function byteErrorReply(text: string): Buffer {
-  return bytesOf(`-${onOneLine(text)}`);
+  return encodeLine(`-${stripLineBreaks(text)}`);
 }
 
-/** Bytes of a client for the text of an error. They end at the first zero byte, as in Redis. */
+/** Decodes client input as latin1 for use in an error message. As in Redis, it is truncated at the first NUL byte. */
 export function quotedBytes(bytes: Uint8Array | undefined, lengthMax: number = Infinity): string {
   if (bytes === undefined) return '';
   const nul = bytes.indexOf(0);
@@ -61,29 +63,32 @@ export function quotedBytes(bytes: Uint8Array | undefined, lengthMax: number = I
   return Buffer.from(bytes.buffer, bytes.byteOffset, end).toString('latin1');
 }
 
-/** Makes a redirection to another proxy. `movedSuffix`: " host:port\r\n". */
+/** Encodes a MOVED redirect. `movedSuffix` is the pre-encoded " host:port" and CRLF. */
 export function movedReply(slot: number, movedSuffix: Uint8Array): Buffer {
   return Buffer.concat([Buffer.from(`-MOVED ${slot}`), movedSuffix]);
 }
 
-/** The error of Redis for an unknown command. */
+/** Encodes the Redis error for an unknown command. */
 export function unknownCommandReply(args: readonly Buffer[]): Buffer {
   let list = '';
-  for (let i = 1; i < args.length && list.length < SHOWN_BYTES_MAX; i++) {
-    list += `'${quotedBytes(args[i], SHOWN_BYTES_MAX - list.length)}' `;
+  for (let i = 1; i < args.length && list.length < QUOTED_BYTES_MAX; i++) {
+    list += `'${quotedBytes(args[i], QUOTED_BYTES_MAX - list.length)}' `;
   }
-  const name = quotedBytes(args[0], SHOWN_BYTES_MAX);
+  const name = quotedBytes(args[0], QUOTED_BYTES_MAX);
   return byteErrorReply(`ERR unknown command '${name}', with args beginning with: ${list}`);
 }
 
-/** The error of Redis for an unknown subcommand. */
+/** Encodes the Redis error for an unknown subcommand. */
 export function unknownSubcommandReply(args: readonly Buffer[]): Buffer {
-  const container = quotedBytes(args[0], SHOWN_BYTES_MAX).toUpperCase();
-  const name = quotedBytes(args[1], SHOWN_BYTES_MAX);
+  const container = quotedBytes(args[0], QUOTED_BYTES_MAX).toUpperCase();
+  const name = quotedBytes(args[1], QUOTED_BYTES_MAX);
   return byteErrorReply(`ERR unknown subcommand '${name}'. Try ${container} HELP.`);
 }
 
-/** The error of Redis for a subcommand of CLIENT with too many arguments. `given`: as the client typed it. */
+/**
+ * Encodes the Redis error for a CLIENT subcommand with too many arguments. `given` is the name as the client sent
+ * it.
+ */
 export function clientSyntaxReply(given: string): Buffer {
   const what = 'unknown subcommand or wrong number of arguments for';
   return errorReply(`ERR ${what} '${given.slice(0, 128)}'. Try CLIENT HELP.`);
@@ -93,13 +98,13 @@ export function arityReply(name: string): Buffer {
   return errorReply(`ERR wrong number of arguments for '${name}' command`);
 }
 
-function onOneLine(text: string): string {
+function stripLineBreaks(text: string): string {
   return text.replace(/[\r\n]+$/, '').replace(/[\r\n]/g, ' ');
 }
 
 /**
- * The error of Redis for a transaction that has failed. `cause`: the error reply that made it fail, with its '-' and
- * line end.
+ * Encodes the Redis error for an aborted transaction.
+ * @param cause The complete error reply that caused the abort.
  */
 export function execAbortReply(cause: Buffer): Buffer {
   const text = cause.toString().slice(1).trimEnd().replace(/^ERR /, '');
@@ -110,19 +115,22 @@ export function isError(reply: Uint8Array): boolean {
   return reply[0] === 0x2d;
 }
 
-/** Whether an error begins with a code, as all errors of Redis do. Some errors of undermoon 0.6 have none. */
+/**
+ * Checks whether an error reply starts with an error code. All Redis errors do, but some undermoon 0.6 errors do
+ * not.
+ */
 export function hasErrorCode(reply: Buffer): boolean {
   return /^-[A-Z]+ /.test(reply.toString('latin1', 0, ERROR_CODE_BYTES_MAX));
 }
 
-/** The error for a command that was not sent, because its server cannot be reached. */
+/** Encodes the error for a command that was not sent because its server is unreachable. */
 export function unreachableReply(address: string): Buffer {
   return errorReply(`${UNREACHABLE} ${address}`);
 }
 
 const UNREACHABLE = 'CLUSTERDOWN Hash slot not served: cannot reach';
 
-/** Whether this is the error of `unreachableReply`, which says that nothing was executed. */
+/** Checks whether a reply came from `unreachableReply`, which guarantees that the command was not executed. */
 export function isUnreachable(reply: Buffer): boolean {
   return isError(reply) && reply.toString('latin1', 1, 1 + UNREACHABLE.length) === UNREACHABLE;
 }

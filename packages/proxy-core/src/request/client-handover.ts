@@ -1,14 +1,14 @@
 import type { PortKind } from '../routing/connection-label.ts';
-import type { SessionFacts } from '../session/session.ts';
+import type { SessionSnapshot } from '../session/session.ts';
 import type { AcceptedConnection } from '../sockets/transport.ts';
 
-/** A client that moves to another event loop. */
+/** The state of a client that is being moved to another event loop. */
 export interface ClientHandover {
   readonly id: number;
   readonly port: PortKind;
   readonly ageMs: number;
-  readonly session: SessionFacts;
-  /** The input that was not executed yet. */
+  readonly session: SessionSnapshot;
+  /** Input that has not been executed yet. */
   readonly input: Uint8Array;
   readonly connection: AcceptedConnection;
 }

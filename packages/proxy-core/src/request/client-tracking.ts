@@ -2,44 +2,47 @@ import type { RoutingTable } from '../routing/routing-table.ts';
 import type { TrackingOptions } from '../session/tracking-options.ts';
 import type { BackendConnection } from '../backend/backend-connection.ts';
 import type { BackendGroup } from '../backend/backend-pool.ts';
-import type { Reservation, ReservationHolder } from '../backend/dedicated-pool.ts';
-import { hasLostSlots } from '../routing/held-slots.ts';
+import type { DedicatedConnection, DedicatedConnectionHolder } from '../backend/dedicated-pool.ts';
+import { hasLostSlots } from '../routing/blocked-slots.ts';
 
 /**
- * The additional state of a client that tracks keys. It has connections of its own, so that each server knows what it
- * has read.
+ * The state of a client with CLIENT TRACKING enabled. It uses dedicated connections, so that each server can track
+ * the keys that it reads.
  */
 export interface ClientTracking {
   readonly options: TrackingOptions;
-  /** Whether CLIENT CACHING was sent for the present command or the next one. */
+  /** True if CLIENT CACHING applies to the current or next command. */
   isCaching: boolean;
-  /** Whether the client that should have got the invalidations was gone. */
+  /** True if the REDIRECT target for invalidations has disconnected. */
   readonly isRedirectBroken: boolean;
-  /**
-   * The connection for commands to a server. If CLIENT CACHING was sent for the present command, the server is told
-   * first.
-   */
-  connectionOf(group: BackendGroup): BackendConnection;
-  /** Tells the server about CLIENT CACHING before the present command is sent over this connection. */
+  /** Returns the connection to a server, after sending CLIENT CACHING on it if that applies to the current command. */
+  getConnection(group: BackendGroup): BackendConnection;
+  /** Sends CLIENT CACHING on this connection ahead of the current command, if it applies. */
   announceCaching(connection: BackendConnection): void;
-  /** Lends the connection to a command that cannot share one, until `takeBack`. Null: there is none. */
-  lend(group: BackendGroup, holder: ReservationHolder): Reservation | null;
-  /** `isBroken`: the connection is closed, which also ends what the server does for it. */
-  takeBack(holder: ReservationHolder, isBroken: boolean): void;
-  /** Changes the protocol. No reply may be owed. */
-  speak(protocol: 2 | 3): void;
-  /** Keeps invalidations back, because the reply that they follow is still being put together. */
+  /**
+   * Lends the connection to a command that needs a dedicated one, until `takeBack`. Returns `null` if none is
+   * available.
+   */
+  lend(group: BackendGroup, holder: DedicatedConnectionHolder): DedicatedConnection | null;
+  /** Ends the loan. With `isBroken`, closes the connection, which also cancels its blocking command or WATCH. */
+  takeBack(holder: DedicatedConnectionHolder, isBroken: boolean): void;
+  /** Switches the RESP version. No replies may be pending. */
+  setProtocol(protocol: 2 | 3): void;
+  /** Delays invalidations while the reply that they must follow is still being assembled. */
   hold(): void;
-  /** The reply was sent, so invalidations may follow. */
+  /** Resumes invalidations after that reply has been sent. */
   release(): void;
-  /** The routing table has changed. `isLosing`: whether slots of the first table are served elsewhere by the second. */
+  /**
+   * Called when the routing table changes. `isLosing` checks whether any slot of `from` is served elsewhere in
+   * `to`.
+   */
   onTableChange(isLosing: (from: RoutingTable, to: RoutingTable) => boolean): void;
   onTick(): void;
-  /** Closes the connections. No reply may be owed, unless the client is gone. */
+  /** Closes the connections. No replies may be pending unless the client has disconnected. */
   end(): void;
 }
 
-/** The clients of one event loop that track keys. */
+/** The clients of one event loop that have CLIENT TRACKING enabled. */
 export class TrackingClients {
   readonly #all = new Set<ClientTracking>();
 
@@ -56,12 +59,12 @@ export class TrackingClients {
   }
 
   onTableChange(): void {
-    // All clients of a port have the same tables, so this is computed only once for them.
-    const known = new Map<RoutingTable, boolean>();
+    // All clients of a port share their tables, so the result is cached.
+    const cache = new Map<RoutingTable, boolean>();
     const isLosing = (from: RoutingTable, to: RoutingTable): boolean => {
-      const answer = known.get(from) ?? hasLostSlots(from, to);
-      known.set(from, answer);
-      return answer;
+      const result = cache.get(from) ?? hasLostSlots(from, to);
+      cache.set(from, result);
+      return result;
     };
     for (const tracking of this.#all) tracking.onTableChange(isLosing);
   }

@@ -23,7 +23,7 @@ export function sendDeferredNotifications(client: Client, container: number): vo
   if (container === COMMAND_ID.COMMAND) return;
   const { session } = client;
   const notifications = session.drainNotifications();
-  if (!session.isToldMoves || session.protocol === 2) return;
+  if (!session.wantsMigrationNotifications || session.protocol === 2) return;
   for (const push of notifications) client.push(push);
   client.flushPushes();
 }

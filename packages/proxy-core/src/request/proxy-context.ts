@@ -4,10 +4,10 @@ import type { RequestScanner, RespValue } from '@undermoon/resp';
 import type { Clock, Logger } from '@undermoon/runtime';
 import type { DeniedLogins } from '../auth/denied-logins.ts';
 import type { Fields } from '../stats/info.ts';
-import type { LoopAnswer, LoopQuestion } from '../session/loop-question.ts';
+import type { LoopResponse, LoopRequest } from '../session/loop-request.ts';
 import type { PortAddresses } from '../routing/port-addresses.ts';
 import type { Redirection } from '../routing/read-redirection.ts';
-import type { LearnedByName, LearnedCommand } from '../protocol/learned-command.ts';
+import type { DiscoveredByName, DiscoveredCommand } from '../protocol/discovered-command.ts';
 import type { ScriptCache } from '../session/script-cache.ts';
 import type { Session } from '../session/session.ts';
 import type { TopicKind } from '../session/subscriptions.ts';
@@ -35,89 +35,91 @@ export interface Span {
 }
 
 /**
- * How far a command came. 'done': it has run, or was refused. 'parked': the client has to wait, and the command is
- * read again from its input. 'paused': the command is kept, and runs after CLIENT PAUSE has ended.
+ * The outcome of dispatching a command. 'done': it was executed or rejected. 'parked': the client must wait, and
+ * the command is parsed from its input again. 'paused': the command was saved and runs when CLIENT PAUSE ends.
  */
 export type Progress = 'done' | 'parked' | 'paused';
 
-/** Answers the commands for the control side of the proxy: UMCTL, CLUSTER, CONFIG and INFO. */
+/** Handles the control plane commands: UMCTL, CLUSTER, CONFIG and INFO. */
 export interface AdminCommands {
-  /** Sends one reply to the command in `span`, which was scanned last. It may come in a later turn. */
-  take(client: Client, scanner: RequestScanner, span: Span): void;
-  /** Sends the reply to the whole request `frame`. The client's reply was deferred before: see `Client.deferReply`. */
-  answerDeferred(client: AnsweredClient, frame: Buffer, fromServers: Fields): void;
-  /** Sends one reply at once, however long that takes. `args[0]` is the command's name. */
-  answer(client: AnsweredClient, args: readonly Buffer[]): void;
-  /** Runs a command of the event loop itself. */
-  ask(words: readonly (string | Buffer)[], take: (reply: Buffer) => void): void;
+  /** Handles the command in `span`, which `scanner` has just read. Sends one reply, possibly asynchronously. */
+  handle(client: Client, scanner: RequestScanner, span: Span): void;
+  /** Handles the complete request `frame`. The caller must already have called `Client.deferReply`. */
+  handleDeferred(client: LocalClient, frame: Buffer, fromServers: Fields): void;
+  /** Handles a command synchronously and sends one reply. `args[0]` is the command name. */
+  handleSync(client: LocalClient, args: readonly Buffer[]): void;
+  /** Runs a command on behalf of the event loop rather than a client. */
+  execute(args: readonly (string | Buffer)[], callback: (reply: Buffer) => void): void;
 }
 
-/** The part of a session's state that decides about the routes of its commands. */
+/** The session state that determines how commands are routed. */
 export type SessionMode = Readonly<
-  Pick<Session, 'port' | 'isReadonly' | 'isRedirected' | 'isToldMoves'>
+  Pick<Session, 'port' | 'isReadonly' | 'isRedirected' | 'wantsMigrationNotifications'>
 >;
 
 /** Moves clients between event loops. Only the loop that accepts clients has one. */
 export interface Balancer {
-  /** A client waits for many replies at once. This is called once for each client. */
+  /** Called once per client, when it first has many replies pending. */
   onPipelined(client: Client): void;
   onGone(client: Client): void;
 }
 
 /** MONITOR for the clients of one event loop. */
 export interface Monitoring {
-  /** Whether any client of the proxy uses MONITOR. */
+  /** True if any client of the proxy is running MONITOR. */
   readonly isOn: boolean;
-  /** Answers MONITOR. No reply may be owed. */
+  /** Starts MONITOR for a client. No replies may be pending. */
   add(client: Client): void;
   delete(client: Client): void;
-  /** `context`: that of the cluster port, whose servers tell what scripts call. */
+  /** @param context The cluster port's context, whose servers report the commands that scripts run. */
   tick(context: ProxyContext): void;
   destroy(): void;
-  /** The line for the present command; null: it is not shown. */
-  lineOf(client: Client, scanner: RequestScanner, bytes: Buffer): Buffer | null;
+  /** Formats the MONITOR line for the current command, or returns `null` if the command is hidden. */
+  formatLine(client: Client, scanner: RequestScanner, bytes: Buffer): Buffer | null;
   show(client: Client, line: Buffer): void;
-  /** There is a client with MONITOR more, or one less. */
+  /** Adjusts the proxy-wide number of MONITOR clients by `change`. */
   onChange(change: number): void;
-  /** Sends lines from any event loop to the clients of this one. */
+  /** Sends lines from any event loop to this loop's MONITOR clients. */
   onLines(lines: Uint8Array): void;
 }
 
-/** Finds scripts that this event loop does not know. */
+/** Looks up scripts that are missing from this event loop's cache. */
 export interface ScriptFinder {
   /**
-   * Whether the client has to wait until it is known whether these scripts exist. It was parked then, and its present
-   * command comes again. `group`: the server for the command; null: all servers.
+   * Parks the client and returns `true` if any of the scripts has to be looked up. Its command is then dispatched
+   * again.
+   * @param group The command's server, or `null` for all servers.
    */
   isAwaited(client: Client, digests: readonly string[], group: BackendGroup | null): boolean;
 }
 
-/** Knows the functions of the servers, for calls whose keys have to be checked. */
+/** Looks up the servers' functions, for calls whose key accesses must be checked. */
 export interface FunctionFinder {
   /**
-   * The digest of a script that is known here and does the same as the function `name` of the server. Null: the function
-   * uses only the keys that it is given. 'waits': the client was parked, and its present command comes again.
+   * Returns the digest of a cached script that is equivalent to the server's function `name`, `null` if the
+   * function accesses only its declared keys, or 'waits' if the client was parked and its command will be
+   * dispatched again.
    */
-  scriptOf(client: Client, group: BackendGroup, name: string): string | null;
-  /** Whether it is known that the function uses only the keys that it is given. */
+  getScriptDigest(client: Client, group: BackendGroup, name: string): string | null;
+  /** Checks whether the function is known to access only its declared keys. */
   isDeclaring(client: Client, group: BackendGroup, name: string): boolean;
-  /** Functions may have changed on any server. */
+  /** Clears the cache, because functions may have changed on some server. */
   forget(): void;
 }
 
-/** What all connections of one event loop to the same port share. */
+/** State shared by all of an event loop's connections to the same port. */
 export interface ProxyContext extends Routes {
   readonly options: ProxyOptions;
   addresses: PortAddresses;
   readonly loop: DataLoop;
   readonly logger: Logger;
   readonly clock: Clock;
-  /** The counters for INFO: see `loop-counters.ts`. */
+  /** The counters for INFO. See `loop-counters.ts`. */
   readonly counters: Float64Array;
   readonly signal: ControlSignal;
-  /** Null: clients stay on this event loop. */
+  /** `null` if clients never leave this event loop. */
   balancer: Balancer | null;
-  /** Stops running commands of a client whose next command is for a held slot, until the hold ends. */
+  /** Parks a client whose next command is for a blocked slot, until the slot is unblocked. */
   readonly park: (client: Waiting) => void;
   readonly forget: (client: Client) => void;
   readonly admin: AdminCommands;
@@ -130,129 +132,123 @@ export interface ProxyContext extends Routes {
   readonly scriptLookup: ScriptFinder;
   readonly functions: FunctionFinder;
   readonly redirects: RedirectedCommands;
-  readonly learned: ServerCommands;
-  /** How many searches for the keys of a slot are running. */
+  readonly discovered: ServerCommands;
+  /** Number of running scans for the keys of a slot. */
   readonly slotScans: { count: number };
   readonly monitor: Monitoring;
   readonly slowLog: SlowLog;
   readonly deniedLogins: DeniedLogins;
   readonly replyTimeout: ReplyTimeout;
-  /** Reads commands again while `loop.scanner` is in use. */
+  /** A scanner for re-parsing commands while `loop.scanner` is in use. */
   readonly secondScanner: RequestScanner;
-  /** The positions of the present command's keys. The object is used again for every command. */
+  /** Key positions of the current command. The object is reused for every command. */
   readonly keys: KeyPositions;
-  /** How many connections to each server clients share at present: see `lane-count.ts`. */
-  laneCount: number;
+  /** Current number of shared connections per server. See `connection-count.ts`. */
+  sharedConnectionCount: number;
   /**
-   * The routes for the parts of commands that are split. They are those of the plain port, in which other proxies are
-   * servers. Null: such commands are refused.
+   * The routes for the parts of split commands, or `null` if such commands are rejected. These are the standalone
+   * port's routes, which treat other proxies as servers.
    */
   splitBy: ProxyContext | null;
-  /** What clients with sessions in this mode share. */
-  readonly contextOf: (mode: SessionMode) => ProxyContext;
+  /** Returns the context for sessions in the given mode. */
+  readonly getContext: (mode: SessionMode) => ProxyContext;
 }
 
-/** All event loops of the proxy, for commands about all clients and scripts. */
+/** All event loops of the proxy, for commands that concern every client or script. */
 export interface AllLoops {
   /**
-   * Asks every event loop, including this one, in the order of the calls. `take` gets the joined answers. With a
-   * single event loop that happens at once, unless a server has to be asked.
+   * Sends a request to every event loop, including this one, in call order. `callback` receives the merged
+   * response; with a single event loop it does so synchronously, unless a server has to be queried.
    */
-  ask(question: LoopQuestion, take: (answer: LoopAnswer) => void): void;
+  query(request: LoopRequest, callback: (response: LoopResponse) => void): void;
 }
 
-/**
- * A command, or transaction, that another proxy redirected because its routing table is older or newer. It was not
- * executed.
- */
+/** An unexecuted command or transaction that another proxy redirected because the routing tables differ. */
 export interface Redirected {
   readonly client: Client;
-  /** The slots of its keys. Only a transaction has more than one. */
+  /** The slots of its keys. Only a transaction can have more than one. */
   readonly slots: Iterable<number>;
-  readonly patience: Patience;
-  /** Tries it at this server, which may be the same one. */
+  readonly retryBudget: RetryBudget;
+  /** Retries on the given server, which may be the same one. */
   retry(group: BackendGroup): void;
-  /** Divides it among the servers that `routes` names, and sends the parts. Returns false if it stays in one piece. */
+  /** Splits the command among the servers in `routes` and sends the parts. Returns `false` if no split is needed. */
   splitAgain?(routes: Routes): boolean;
-  /** Gives the client an error in place of the reply. */
-  refuse(reply: Buffer): void;
+  /** Fails the command with the given error reply. */
+  reject(reply: Buffer): void;
 }
 
-/** A command that another proxy could not execute, because it knew no server. */
+/** A command that another proxy could not execute because it had no server for it. */
 export interface Repeated {
   readonly client: Client;
-  readonly patience: Patience;
+  readonly retryBudget: RetryBudget;
   again(): void;
-  /** Gives the client an error in place of the reply. */
+  /** Fails the command with an error reply. */
   giveUp(): void;
 }
 
-/** For how long a redirected command is sent on. */
-export interface Patience {
-  /** By the monotonic clock. */
+/** Limits how long a command's redirections are followed. */
+export interface RetryBudget {
+  /** Deadline on the monotonic clock. */
   readonly untilMs: number;
   hops: number;
 }
 
-/** Sends commands on that other proxies have redirected. */
+/** Follows redirections from other proxies. */
 export interface RedirectedCommands {
-  /** How many bytes of commands are kept until their replies have come. */
+  /** Total size of the commands retained until their replies arrive. */
   keptBytes: number;
-  /** The sink for the replies of another proxy to a client. */
-  repliesOf(client: Client, backend: BackendConnection): KeepingSink;
-  /** For a command that is redirected for the first time. */
-  patienceOf(client: Client): Patience;
-  /** `source`: the proxy that redirected it. */
+  /** Returns the sink for another proxy's replies to a client. */
+  getSink(client: Client, backend: BackendConnection): RetainingSink;
+  /** Creates the budget for a command's first redirection. */
+  createRetryBudget(client: Client): RetryBudget;
+  /** Follows a redirection that came from the proxy `source`. */
   follow(redirected: Redirected, source: { readonly address: string }, to: Redirection): void;
-  /** Tries it at the server that the routing table of this proxy names. */
+  /** Retries the command according to this proxy's routing table. */
   again(redirected: Redirected): void;
-  /** Asks the same proxy again after a moment, until the time is over. */
+  /** Retries on the same proxy after a short delay, until the deadline. */
   repeat(repeated: Repeated): void;
-  /**
-   * The routing table has changed, or a moment has passed. Waiting commands are tried again in the order in which
-   * they came.
-   */
+  /** Retries the waiting commands in arrival order. Called periodically and when the routing table changes. */
   wake(): void;
 }
 
-/** Makes the client's reply. `isFromPeer`: whether another proxy sent it. */
+/** Transforms a backend's reply into the client's. `isFromPeer` is true if another proxy sent it. */
 export type FinishReply = (reply: Buffer, isFromPeer: boolean) => Buffer;
 
-/** A sink that keeps commands until their replies have come. */
-export interface KeepingSink extends ReplySink {
-  /** Keeps `bytes[start, end)`, which are `count` commands that were sent. */
+/** A sink that retains commands until their replies arrive, so that it can follow redirections. */
+export interface RetainingSink extends ReplySink {
+  /** Retains the `count` commands in `bytes[start, end)`, which have just been sent. */
   keep(bytes: Buffer, start: number, end: number, count: number): void;
-  /** Counts commands whose redirections go to the client, instead of being followed. */
+  /** Records commands whose redirections are returned to the client instead of being followed. */
   passOn(count: number): void;
   /**
-   * Takes a whole reply that another sink got from `source`, and sends it in its turn. If it is a redirection and
-   * there is a command, that is sent on.
+   * Accepts a complete reply that another sink received from `source`, and delivers it in order. A redirection is
+   * followed if the command is provided.
    */
   take(
     source: BackendConnection,
-    answered: { readonly reply: Buffer; readonly command: Buffer | null },
+    completed: { readonly reply: Buffer; readonly command: Buffer | null },
     finish: FinishReply,
   ): void;
-  /** The reply that another sink waits for will not come. */
+  /** Reports that the reply another sink was waiting for is lost. */
   lose(source: BackendConnection, loss: BackendLoss): void;
 }
 
 /** PUBLISH and SUBSCRIBE for the clients of one event loop. */
 export interface Pubsub {
   readonly book: TopicRegistry<Client>;
-  /** Where a message for `channel` has to be published; null: nowhere. */
+  /** Returns where to publish a message for `channel`, or `null` if there is no destination. */
   publishRoute(channel: Buffer): PublishRoute | null;
   /**
-   * SUBSCRIBE and similar commands. No reply may be owed to the client. It goes on when the subscriptions are
+   * Handles SUBSCRIBE and its variants. No replies may be pending. The client resumes once the subscriptions are
    * confirmed.
    */
   subscribe(client: Client, kind: TopicKind, names: readonly string[]): void;
   /**
-   * UNSUBSCRIBE and similar commands. No reply may be owed to the client. Without names, all subscriptions of this
-   * kind end.
+   * Handles UNSUBSCRIBE and its variants. No replies may be pending. Without names, ends all subscriptions of this
+   * kind.
    */
   unsubscribe(client: Client, kind: TopicKind, names: readonly string[]): void;
-  /** Does the same, but returns the confirmations instead of sending them. */
+  /** Like `unsubscribe`, but returns the confirmations instead of sending them. */
   endSubscriptions(client: Client, kind: TopicKind, names: readonly string[]): Buffer;
   /** Ends all subscriptions of a client without confirmations. */
   forget(client: Client): void;
@@ -260,28 +256,31 @@ export interface Pubsub {
 
 export interface PublishRoute {
   readonly group: BackendGroup;
-  /** Whether it is another proxy, because this one has no server. */
+  /** True if the destination is another proxy, because this one has no server. */
   readonly isPeer: boolean;
 }
 
-/** Commands that the servers know and the proxy does not. */
+/** Discovers commands that the servers know but the proxy's built-in table does not. */
 export interface ServerCommands {
-  readonly byName: LearnedByName;
-  /** `name`: in lower case. Null: no server knows it. Undefined: a server has to be asked. */
-  find(name: string, nowMs: number): LearnedCommand | null | undefined;
-  /** Asks the servers about names. True: `done` is called in a later turn. False: there is nothing to wait for. */
-  learn(context: ProxyContext, names: readonly string[], done: () => void): boolean;
-  /** Asks the servers about all of their commands. */
-  learnAll(context: ProxyContext, done: () => void): boolean;
-  /** The reply to COMMAND. It must never be changed. */
+  readonly byName: DiscoveredByName;
+  /** Looks up a lowercase name. Returns `null` if no server knows it, or `undefined` if it has to be discovered. */
+  find(name: string, nowMs: number): DiscoveredCommand | null | undefined;
+  /**
+   * Looks up `names` on the servers and calls `done` asynchronously. Returns `false`, without calling `done`, if
+   * nothing was sent.
+   */
+  discover(context: ProxyContext, names: readonly string[], done: () => void): boolean;
+  /** Like `discover`, for all commands of the servers. */
+  discoverAll(context: ProxyContext, done: () => void): boolean;
+  /** Returns the reply to COMMAND, which must not be modified. */
   commandList(context: ProxyContext, protocol: 2 | 3): Buffer;
   /**
-   * The answer that this client has waited for; null: there was none. Undefined: the client did not ask this
-   * question.
+   * Consumes the reply to a client's `query`. Returns `null` if no reply arrived, or `undefined` if the client did
+   * not send this request.
    */
-  answerTo(client: Client, question: Buffer): RespValue | null | undefined;
-  /** Asks a server for a client, which goes on in a later turn. False: no server can be asked. */
-  ask(client: Client, question: Buffer): boolean;
+  takeReply(client: Client, request: Buffer): RespValue | null | undefined;
+  /** Queries a server and unparks the client when it has replied. Returns `false` if no server is available. */
+  query(client: Client, request: Buffer): boolean;
 }
 
 export interface OutputReader {
@@ -290,87 +289,84 @@ export interface OutputReader {
   destroy(): void;
 }
 
-/** A client that is not read while its output waits. */
+/** A client that is not being read because of output backpressure. */
 export interface PausedClient {
-  /** Called from time to time. The client may decide to be read again. */
+  /** Polled periodically. The client may resume reading during the call. */
   isStillPaused(): boolean;
 }
 
-/** The clients of one event loop, for commands and limits that concern them. */
+/** The clients of one event loop, for commands and limits that apply to them. */
 export interface ClientDirectory {
-  /** Closes a client whose output stays above the soft limit for too long. */
+  /** Monitors a client, and closes it if its output stays above the soft limit for too long. */
   watchOutput(client: OutputReader): void;
-  /** Calls `isStillPaused` of a client regularly until it returns false. */
+  /** Polls the client's `isStillPaused` until it returns `false`. */
   watchPaused(client: PausedClient): void;
-  /** True: clients are paused, and `action` runs when that is over. */
-  holdIfPaused(client: Client, isWrite: boolean, action: () => void): boolean;
-  /** Runs the action of a client that is held, before the pause is over. */
+  /** If CLIENT PAUSE applies, schedules `action` for the end of the pause and returns `true`. */
+  deferIfPaused(client: Client, isWrite: boolean, action: () => void): boolean;
+  /** Resumes a paused client before the pause ends. */
   release(client: Client): void;
 }
 
-/** A command that waits on its server. */
+/** A command that is blocked on its server, such as BLPOP. */
 export interface Blocking {
-  /** CLIENT UNBLOCK. `take` gets whether that has ended the wait, perhaps before this returns. */
-  unblock(reason: 'TIMEOUT' | 'ERROR', take: (isEnded: boolean) => void): void;
+  /** Implements CLIENT UNBLOCK. `callback` receives whether the command was unblocked, possibly synchronously. */
+  unblock(reason: 'TIMEOUT' | 'ERROR', callback: (isEnded: boolean) => void): void;
   cancel(): void;
 }
 
-/** The keys that a client watches, and the connection for that. */
+/** A client's WATCH state and its dedicated connection. */
 export interface Watching {
   readonly address: NodeAddress;
   readonly connection: BackendConnection;
-  /** Whether EXEC has to fail, whatever the server answers. */
+  /** True if EXEC must fail regardless of the server's reply. */
   readonly isBroken: boolean;
-  speak(protocol: 2 | 3): void;
-  /** Gives the connection back. `isClean`: nothing is watched on it any more. */
+  setProtocol(protocol: 2 | 3): void;
+  /** Releases the connection. `isClean` means that it has no watched keys left. */
   end(isClean: boolean): void;
   cancel(): void;
 }
 
 /**
- * A client whose command the proxy answers itself. While EXEC runs queued commands, this is an object that gathers
- * their replies.
+ * The client as seen by commands that the proxy handles locally. During EXEC, this is a stand-in that collects the
+ * replies of the queued commands.
  */
-export interface AnsweredClient extends Replying {
-  /** It depends on the client's port and mode. It can change with each command. */
+export interface LocalClient extends Replying {
+  /** Depends on the client's port and mode, and can change with every command. */
   context: ProxyContext;
   readonly watching: Watching | null;
   readonly tracking: ClientTracking | null;
-  /** The client with everything that its connection can do. */
-  readonly whole: Client;
+  /** The underlying client, even if this object is a stand-in. */
+  readonly underlying: Client;
 }
 
-/** One client, for the code that runs its commands. */
-export interface Client extends AnsweredClient, Waiting, ReplySink {
+/** A client as seen by the code that runs its commands. */
+export interface Client extends LocalClient, Waiting, ReplySink {
   readonly owner: CommandOwner<BackendConnection, ReplySink>;
-  /** Its index in the list of the event loop's clients. Only that list may set it. */
-  place: number;
-  /** The client's address as "host:port"; empty when it is gone. */
+  /** Position in the event loop's client list. Only that list may set it. */
+  listIndex: number;
+  /** The client's address as "host:port", or "?:0" after it has disconnected. */
   readonly peer: string;
-  /**
-   * The command that waits on its server. Meanwhile input is read, to notice the end of the connection, but not
-   * executed.
-   */
+  /** The current blocking command. While it is set, input is still read to detect a disconnect, but not executed. */
   blocked: Blocking | null;
   watching: Watching | null;
   tracking: ClientTracking | null;
-  /** How many bytes of input were not executed yet, and how many bytes of replies have not left. */
+  /** Sizes of the unprocessed input and of the unsent output. */
   readonly inputBytes: number;
   readonly outputBytes: number;
   readonly isClosed: boolean;
-  /** Whether the connection ends after all replies that are owed. */
+  /** True if the connection will close after its pending replies. */
   readonly isEnding: boolean;
-  /** How many replies the client still waits for. */
-  readonly owed: number;
-  /** `DataLoop.watchedMs` when the client last sent something. */
+  /** Number of replies that the client is waiting for. */
+  readonly pendingReplies: number;
+  /** The value of `DataLoop.runningMs` when the client last sent data. */
   readonly activeMs: number;
   /**
-   * This client's connection to a server. It only changes when no reply is owed, so that commands run in the order in
-   * which they were sent.
+   * Returns this client's connection to a server. It changes only while no replies are pending, so that commands
+   * run in order.
    */
-  backendOf(group: BackendGroup): BackendConnection;
+  getBackend(group: BackendGroup): BackendConnection;
   /**
-   * Sends `bytes[start, end)`, which are `count` commands, to a server. False: that server is known to be
+   * Sends the `count` commands in `bytes[start, end)` to a server. Returns `false` if it is known to be
    * unreachable.
    */
   forward(
@@ -380,40 +376,43 @@ export interface Client extends AnsweredClient, Waiting, ReplySink {
     start: number,
     end: number,
   ): boolean;
-  /** Expects more replies of a server, by default one. Another sink gets them first and passes them on. */
-  owe(backend: BackendConnection, count?: number): void;
+  /** Expects `count` (default 1) more replies from a backend, which another sink receives and passes on. */
+  expectReplies(backend: BackendConnection, count?: number): void;
   /**
-   * Sends whole frames that are no replies to the present command. They leave at the end of this turn, never inside a
-   * reply, and even while replies are turned off. They have to be in the client's protocol, and must not be changed
-   * any more.
+   * Sends complete out-of-band frames at the end of this event loop iteration, never in the middle of a reply, and
+   * even while replies are turned off. They must be in the client's RESP version and must not be modified
+   * afterwards.
    */
   push(frame: Uint8Array): void;
   /**
-   * Sends a whole frame that `source` sent between its replies. It keeps that place among the client's replies, and
-   * is sent even while replies are turned off. The frame is kept, not copied.
+   * Sends a complete push frame from `source` at its original position among the replies, even while replies are
+   * turned off. The frame is retained without copying.
    */
   pushBehind(source: BackendConnection, frame: Uint8Array): void;
-  /** Sends pushed frames before the next replies. Only the reply to the present command may be owed. */
+  /** Writes queued push frames ahead of the next replies. Only the current command's reply may be pending. */
   flushPushes(): void;
   /**
-   * Sends a part of the present reply, which nobody changes any more. `source` waits while the client does not take
-   * it.
+   * Writes part of the current reply, which must not be modified afterwards. Pauses `source` while the client is
+   * slow.
    */
   passOn(bytes: Uint8Array, source: Backpressure): void;
-  /** Gives the connection away, if no reply is owed and the client's state can move. Null: it cannot. */
+  /**
+   * Detaches the client for a handover to another event loop. Returns `null` if replies are pending or its state
+   * cannot move.
+   */
   leave(): ClientHandover | null;
   /**
-   * Turns replies on or off, or back to the state of a new connection. Only with 'on' the present command gets a
-   * reply that was to be skipped. No other reply may be owed.
+   * Turns replies on or off, or resets them to the default. Only 'on' cancels skipping the current command's reply.
+   * No other replies may be pending.
    */
   setReplies(mode: 'on' | 'off' | 'reset'): void;
-  /** Drops the reply to the next command, unless replies are off. No reply may be owed. */
+  /** Drops the reply to the next command, unless replies are off. No replies may be pending. */
   skipNextReply(): void;
   beginSkip(): void;
   endSkip(): void;
-  /** Sends the reply to the present command in another form, once it is whole. No reply may be owed. */
+  /** Transforms the reply to the current command once it is complete. No replies may be pending. */
   changeReply(change: (reply: Buffer) => Buffer): void;
-  /** The present command comes again, so its reply does too. */
+  /** Cancels `changeReply`, e.g. because the command will be dispatched again. */
   endChange(): void;
   destroy(): void;
 }

@@ -3,47 +3,45 @@ import type { PortKind } from '../routing/connection-label.ts';
 import type { RoutingTable } from '../routing/routing-table.ts';
 import type { BackendGroup } from '../backend/backend-pool.ts';
 
-/** Where commands go. All of these fields change together, between two chunks of input. */
+/** The routing state of a port. All fields are updated together, between two reads. */
 export interface Routes {
   /**
-   * Whether clients see one Redis server, not a cluster. They are not redirected, and their keys may be in any slots.
+   * True if clients see a single Redis server rather than a cluster: they are never redirected, and keys may span
+   * slots.
    */
-  readonly isPlain: boolean;
+  readonly isStandalone: boolean;
   table: RoutingTable;
-  /** The slots of the routing table, or a copy in which some are held: see `SLOT_HELD`. */
+  /** The routing table's slot array, or a copy of it in which some slots are marked as blocked. */
   slots: Int16Array;
-  /** Null: values are not compressed. */
+  /** `null` if values are not compressed. */
   compression: Compression | null;
-  /** The connections to each server, by its index in the routing table. */
+  /** The connections to each server, indexed as in the routing table. */
   groups: readonly BackendGroup[];
-  /**
-   * The routing table without copies, for what only masters may do. It is the same as `table` except in READONLY
-   * mode.
-   */
+  /** The routing table without replicas, for commands that need a master. Same as `table` except in READONLY mode. */
   owners: RoutingTable;
-  /** The servers for commands without keys: the masters, or the copies if there are no masters. */
+  /** The servers for keyless commands: the masters, or the replicas if there are no masters. */
   servers: readonly BackendGroup[];
-  /** The port whose clients see only a part of this proxy as their node; null: the node is the whole proxy. */
+  /** The port whose clients see only part of this proxy as their node, or `null` if the node is the entire proxy. */
   ownPort: PortKind | null;
 }
 
-/** Whether clients see a replica, because all servers are copies of other proxies' masters. */
-export function isReplicaNode({ isPlain, owners, servers }: Routes): boolean {
-  return !isPlain && owners.localNodes.length === 0 && servers.length > 0;
+/** Checks whether clients see this node as a replica, because all its servers replicate other proxies' masters. */
+export function isReplicaNode({ isStandalone, owners, servers }: Routes): boolean {
+  return !isStandalone && owners.localNodes.length === 0 && servers.length > 0;
 }
 
-/** Whether clients see a replica with a copy of this slot. */
-export function isCopiedHere(routes: Routes, slot: number): boolean {
+/** Checks whether clients see this node as a replica of the slot. */
+export function isReplicatedHere(routes: Routes, slot: number): boolean {
   return isReplicaNode(routes) && (routes.table.replicas?.slots[slot] ?? -1) >= 0;
 }
 
 /**
- * Whether a client may ask about the cluster. With active redirection, clients of the cluster port may, although none
- * of their commands is redirected: cluster clients and others share one address.
+ * Checks whether a client may use cluster commands. With active redirection, clients of the cluster port may even
+ * though they are never redirected, since cluster and standalone clients share that address.
  */
 export function isInCluster(client: {
   readonly context: Routes;
   readonly session: { readonly port: PortKind };
 }): boolean {
-  return !client.context.isPlain || client.session.port !== 'plain';
+  return !client.context.isStandalone || client.session.port !== 'standalone';
 }

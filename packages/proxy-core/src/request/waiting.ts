@@ -1,18 +1,18 @@
-/** Someone whose commands can wait. */
+/** A client whose command processing can be suspended. */
 export interface Waiting {
-  /** Whether a command waits for the end of CLIENT PAUSE. */
-  readonly isHeld: boolean;
-  /** Whether more commands may run now. */
+  /** True while a command is waiting for CLIENT PAUSE to end. */
+  readonly isPaused: boolean;
+  /** True if more commands may run now. */
   readonly isAccepting: boolean;
-  /** Stops before the present command, until `unpark`. Commands that were sent before go on. */
+  /** Suspends processing before the current command, until `unpark`. Commands already in flight are unaffected. */
   park(): void;
-  /** Sets what `unpark` does before it goes on with the input. */
+  /** Sets an action for `unpark` to run before it resumes processing input. */
   whenUnparked(action: () => void): void;
   unpark(): void;
   /**
-   * Stops running commands until `release`, then runs `action` and goes on. Input is still read, to notice the end of
-   * the connection.
+   * Suspends processing until `release`, which runs `action` and resumes. Input is still read to detect a
+   * disconnect.
    */
-  hold(action: () => void): void;
+  pause(action: () => void): void;
   release(): void;
 }

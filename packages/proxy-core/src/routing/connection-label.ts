@@ -1,29 +1,29 @@
-/** The ports of a proxy. Each serves another kind of clients. */
-export type PortKind = 'cluster' | 'plain' | 'replica';
+/** The ports of a proxy. Each serves a different kind of client. */
+export type PortKind = 'cluster' | 'standalone' | 'replica';
 
-/** What an event loop is told about a connection from the loop that accepts. */
+/** The information that accompanies a connection from the accepting event loop to a worker thread. */
 export interface ConnectionLabel {
   /**
-   * The port of a new client. 'arrival': another event loop has served this client before. 'trial': there is no
-   * client, because the connection only tests whether connections arrive.
+   * The port of a new client, 'arrival' for a client that moves from another event loop, or 'trial' for a probe
+   * connection that only checks that handle passing works.
    */
   readonly kind: PortKind | 'arrival' | 'trial';
-  /** The id of the client, from 1. */
+  /** The client id, starting at 1. */
   readonly id: number;
 }
 
-/** The index of each kind is part of the label. */
-const KINDS = ['trial', 'cluster', 'plain', 'replica', 'arrival'] as const;
-/** No client has so high an id. */
+/** The index of the kind is encoded in the label. */
+const KINDS = ['trial', 'cluster', 'standalone', 'replica', 'arrival'] as const;
+/** Greater than any client id. */
 const KIND_STEP = 1e15;
 
-/** Writes a label as digits. All labels have the same length, so that all messages with a connection do, too. */
-export function labelText({ kind, id }: ConnectionLabel): string {
+/** Encodes a label as a fixed number of digits, so that all messages that carry a connection have the same length. */
+export function encodeLabel({ kind, id }: ConnectionLabel): string {
   return String(KINDS.indexOf(kind) * KIND_STEP + id).padStart(String(KIND_STEP).length, '0');
 }
 
-/** Reads a label. */
-export function labelOf(text: string): ConnectionLabel {
+/** Decodes the result of `encodeLabel`. */
+export function decodeLabel(text: string): ConnectionLabel {
   const number = Number(text);
   const kind = KINDS[Math.floor(number / KIND_STEP)] ?? 'trial';
   return { kind, id: number % KIND_STEP };

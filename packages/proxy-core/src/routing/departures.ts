@@ -1,28 +1,28 @@
 import { Buffer } from 'node:buffer';
-import { hostOf, portOf, type NodeAddress } from '@undermoon/cluster-meta';
+import { getAddressHost, getAddressPort, type NodeAddress } from '@undermoon/cluster-meta';
 import type { SlotRanges } from '@undermoon/slots';
 
-/** Slots that another proxy has taken over from this one, while the metadata does not say so yet. */
+/** Slots that have migrated from this proxy to another one, before the metadata reflects it. */
 export interface Departure {
-  /** It is different for each move of the cluster, whichever proxy tells of it. */
+  /** Unique for each migration in the cluster, regardless of which proxy reports it. */
   readonly id: number;
   readonly ranges: SlotRanges;
   readonly to: NodeAddress;
 }
 
 /**
- * The push that tells a client where slots have gone: `SMIGRATED`, a number, and a list of sources, destinations and slots.
- * `clientHost`: the host by which clients know all proxies; null: they know them by their addresses.
+ * Encodes the `SMIGRATED` push message: a sequence number and a list of (source, destination, slots) entries.
+ * @param clientHost The host name that clients use for all proxies, or `null` if they use the proxies' addresses.
  */
-export function departurePush(
+export function encodeMigratedPush(
   { id, ranges, to }: Departure,
   from: NodeAddress,
   clientHost: string | null,
 ): Buffer {
-  const shown = (address: NodeAddress): string =>
-    `${clientHost ?? hostOf(address)}:${portOf(address)}`;
+  const formatAddress = (address: NodeAddress): string =>
+    `${clientHost ?? getAddressHost(address)}:${getAddressPort(address)}`;
   const slots = ranges.map(([start, end]) => (start === end ? `${start}` : `${start}-${end}`));
-  const texts = [shown(from), shown(to), slots.join(',')].map(
+  const texts = [formatAddress(from), formatAddress(to), slots.join(',')].map(
     (text) => `$${Buffer.byteLength(text)}\r\n${text}\r\n`,
   );
   return Buffer.from(`>3\r\n$9\r\nSMIGRATED\r\n:${id}\r\n*1\r\n*3\r\n${texts.join('')}`);

@@ -3,21 +3,21 @@ import type { PortKind } from './connection-label.ts';
 
 /** The addresses on which a proxy listens. */
 export interface PortAddresses {
-  /** For cluster clients. */
+  /** The cluster port. */
   readonly address: NodeAddress;
-  /** For plain clients; null: there is no such port. */
-  readonly plainAddress: NodeAddress | null;
-  /** For cluster clients that read from copies; null: there is no such port. */
+  /** The standalone port, or `null` if it is disabled. */
+  readonly standaloneAddress: NodeAddress | null;
+  /** The port for cluster clients that read from replicas, or `null` if it is disabled. */
   readonly replicaAddress: NodeAddress | null;
 }
 
-export function portAddressOf(addresses: PortAddresses, port: PortKind): NodeAddress {
-  const { address, plainAddress, replicaAddress } = addresses;
+export function getPortAddress(addresses: PortAddresses, port: PortKind): NodeAddress {
+  const { address, standaloneAddress, replicaAddress } = addresses;
   switch (port) {
     case 'cluster':
       return address;
-    case 'plain':
-      return plainAddress ?? address;
+    case 'standalone':
+      return standaloneAddress ?? address;
     case 'replica':
       return replicaAddress ?? address;
   }

@@ -11,13 +11,13 @@ import { type RespValue, RespWriter, ValueDecoder } from '@undermoon/resp';
 import type { SlotRanges } from '@undermoon/slots';
 import { describe, expect, test } from 'vitest';
 import {
-  renewedAnswer,
+  carryOverNodeSlots,
   isSameReplicas,
   type LocalReplica,
   type NodeSlots,
   parseNodeSlots,
-  replicaSlotsOf,
-  replicaTableOf,
+  findReplicaSlots,
+  buildReadonlyTable,
   writeNodeSlots,
 } from './replica-slots.ts';
 import { buildRoutingTable, type RoutingTable } from './routing-table.ts';
@@ -28,12 +28,12 @@ function must<T>(value: T | null): T {
 }
 
 const at = (port: number): NodeAddress => must(parseNodeAddress(`10.0.0.1:${port}`));
-const epochOf = (value: number): Epoch => must(parseEpoch(value));
+const toEpoch = (value: number): Epoch => must(parseEpoch(value));
 const PROXY = at(1);
 const MASTER: LocalReplica = { node: at(21), master: at(11), masterProxy: PROXY };
 const OTHER: LocalReplica = { node: at(22), master: at(12), masterProxy: PROXY };
 
-function tableOf(
+function createTable(
   epoch: number,
   peers: readonly (readonly [NodeAddress, SlotRanges])[],
   local: readonly (readonly [NodeAddress, SlotRanges])[] = [],
@@ -43,7 +43,7 @@ function tableOf(
     slots: [{ ranges, tag: { kind: 'none' } }],
   });
   return buildRoutingTable({
-    epoch: epochOf(epoch),
+    epoch: toEpoch(epoch),
     force: false,
     clusterName: parseClusterName('test'),
     local: local.map(slotsOf),
@@ -54,24 +54,27 @@ function tableOf(
   });
 }
 
-function said(epoch: number, ...nodes: (readonly [NodeAddress, SlotRanges])[]): NodeSlots {
-  return { epoch: epochOf(epoch), nodes: new Map(nodes) };
+function createNodeSlots(
+  epoch: number,
+  ...nodes: (readonly [NodeAddress, SlotRanges])[]
+): NodeSlots {
+  return { epoch: toEpoch(epoch), nodes: new Map(nodes) };
 }
 
 const found = (table: RoutingTable, replicas: readonly LocalReplica[], by: NodeSlots) =>
-  replicaSlotsOf(table, replicas, new Map([[PROXY, by]]));
+  findReplicaSlots(table, replicas, new Map([[PROXY, by]]));
 
-describe('which slots can be read here', () => {
-  const table = tableOf(7, [[PROXY, [[0, 9]]]], [[at(31), [[10, 12]]]]);
+describe('slots readable from local replicas', () => {
+  const table = createTable(7, [[PROXY, [[0, 9]]]], [[at(31), [[10, 12]]]]);
 
-  test('those of a followed server that its proxy has by this metadata', () => {
-    const by = said(7, [at(11), [[0, 4]]], [at(12), [[5, 12]]]);
+  test('include the slots of a replicated master that its proxy owns in this epoch', () => {
+    const by = createNodeSlots(7, [at(11), [[0, 4]]], [at(12), [[5, 12]]]);
     const replicas = found(table, [MASTER, OTHER], by);
     expect(replicas?.nodes).toEqual([at(21), at(22)]);
     expect([...(replicas?.slots.subarray(0, 14) ?? [])]).toEqual([
       0, 0, 0, 0, 0, 1, 1, 1, 1, 1, -1, -1, -1, -1,
     ]);
-    const { slots, localNodes } = replicaTableOf({ ...table, replicas });
+    const { slots, localNodes } = buildReadonlyTable({ ...table, replicas });
     expect(localNodes).toEqual([at(31), at(21), at(22)]);
     expect([...slots.subarray(0, 14)]).toEqual([1, 1, 1, 1, 1, 2, 2, 2, 2, 2, 0, 0, 0, -1]);
     expect(isSameReplicas(replicas, found(table, [MASTER, OTHER], by))).toBe(true);
@@ -79,44 +82,53 @@ describe('which slots can be read here', () => {
     expect(isSameReplicas(replicas, null)).toBe(false);
   });
 
-  test('none by other metadata, of another server, or of slots that the proxy does not have', () => {
-    expect(found(table, [MASTER], said(6, [at(11), [[0, 4]]]))).toBeNull();
-    expect(found(table, [MASTER], said(8, [at(11), [[0, 4]]]))).toBeNull();
-    expect(found(table, [MASTER], said(7, [at(13), [[0, 4]]]))).toBeNull();
-    expect(found(table, [MASTER], said(7, [at(11), [[10, 20]]]))).toBeNull();
-    expect(replicaSlotsOf(table, [MASTER], new Map())).toBeNull();
-    expect(replicaTableOf(table)).toBe(table);
+  test('exclude other epochs, other servers, and slots that the proxy does not own', () => {
+    expect(found(table, [MASTER], createNodeSlots(6, [at(11), [[0, 4]]]))).toBeNull();
+    expect(found(table, [MASTER], createNodeSlots(8, [at(11), [[0, 4]]]))).toBeNull();
+    expect(found(table, [MASTER], createNodeSlots(7, [at(13), [[0, 4]]]))).toBeNull();
+    expect(found(table, [MASTER], createNodeSlots(7, [at(11), [[10, 20]]]))).toBeNull();
+    expect(findReplicaSlots(table, [MASTER], new Map())).toBeNull();
+    expect(buildReadonlyTable(table)).toBe(table);
   });
 });
 
-describe('newer metadata', () => {
+describe('after a metadata update', () => {
   const all: SlotRanges = [[0, 9]];
-  const before = tableOf(7, [[PROXY, all]]);
+  const before = createTable(7, [[PROXY, all]]);
 
-  test('keeps what one server was said to have as long as its proxy has the same slots', () => {
-    const kept = renewedAnswer(said(7, [at(11), all]), PROXY, before, tableOf(9, [[PROXY, all]]));
-    expect(kept).toEqual(said(9, [at(11), all]));
+  test('keeps the slots of a single server while its proxy owns the same slots', () => {
+    const kept = carryOverNodeSlots(
+      createNodeSlots(7, [at(11), all]),
+      PROXY,
+      before,
+      createTable(9, [[PROXY, all]]),
+    );
+    expect(kept).toEqual(createNodeSlots(9, [at(11), all]));
   });
 
   test.each([
-    ['the proxy has less', said(7, [at(11), all]), tableOf(9, [[PROXY, [[0, 8]]]])],
-    ['the proxy has more', said(7, [at(11), all]), tableOf(9, [[PROXY, [[0, 10]]]])],
-    ['it is another proxy', said(7, [at(11), all]), tableOf(9, [[at(2), all]])],
+    ['the proxy has less', createNodeSlots(7, [at(11), all]), createTable(9, [[PROXY, [[0, 8]]]])],
+    ['the proxy has more', createNodeSlots(7, [at(11), all]), createTable(9, [[PROXY, [[0, 10]]]])],
+    ['it is another proxy', createNodeSlots(7, [at(11), all]), createTable(9, [[at(2), all]])],
     [
       'there are two servers',
-      said(7, [at(11), [[0, 4]]], [at(12), [[5, 9]]]),
-      tableOf(9, [[PROXY, all]]),
+      createNodeSlots(7, [at(11), [[0, 4]]], [at(12), [[5, 9]]]),
+      createTable(9, [[PROXY, all]]),
     ],
-    ['it was said of less', said(7, [at(11), [[0, 4]]]), tableOf(9, [[PROXY, all]])],
-    ['it was said by older metadata', said(6, [at(11), all]), tableOf(9, [[PROXY, all]])],
-  ])('drops it when %s', (_, what, after) => {
-    expect(renewedAnswer(what, PROXY, before, after)).toBeNull();
+    ['it was said of less', createNodeSlots(7, [at(11), [[0, 4]]]), createTable(9, [[PROXY, all]])],
+    [
+      'it was said by older metadata',
+      createNodeSlots(6, [at(11), all]),
+      createTable(9, [[PROXY, all]]),
+    ],
+  ])('discards the reported slots when %s', (_, what, after) => {
+    expect(carryOverNodeSlots(what, PROXY, before, after)).toBeNull();
   });
 });
 
 describe('UMCTL NODESLOTS', () => {
-  test('says the epoch and the slots of each local server', () => {
-    const table = tableOf(
+  test('reports the epoch and the slots of each local server', () => {
+    const table = createTable(
       7,
       [[PROXY, [[5, 6]]]],
       [
@@ -135,7 +147,7 @@ describe('UMCTL NODESLOTS', () => {
     const decoder = new ValueDecoder();
     decoder.push(writer.take());
     expect(parseNodeSlots(decoder.next() ?? { type: 'null' })).toEqual(
-      said(
+      createNodeSlots(
         7,
         [at(31), [[0, 4]]],
         [
@@ -166,7 +178,7 @@ describe('UMCTL NODESLOTS', () => {
     ['no ranges', reply('1', '10.0.0.1:1', '')],
     ['a range that ends before it begins', reply('1', '10.0.0.1:1', '2-1')],
     ['a slot too high', reply('1', '10.0.0.1:1', '16384')],
-  ])('is nothing if it is %s', (_, value) => {
+  ])('parses as null if the reply is %s', (_, value) => {
     expect(parseNodeSlots(value)).toBeNull();
   });
 });

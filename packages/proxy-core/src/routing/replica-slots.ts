@@ -7,27 +7,27 @@ import {
   type MigrationTask,
   type NodeAddress,
 } from '@undermoon/cluster-meta';
-import { type RespValue, type RespWriter, textOf } from '@undermoon/resp';
+import { type RespValue, type RespWriter, getReplyText } from '@undermoon/resp';
 import { SLOT_COUNT, type SlotRange, type SlotRanges } from '@undermoon/slots';
 import {
-  peerTargetOf,
-  peerIndexOf,
+  createPeerTarget,
+  toPeerIndex,
   SLOT_UNCOVERED,
   type ReplicaSlots,
   type RoutingTable,
 } from './routing-table.ts';
-import { runsOf, withRuns, withValues } from './slot-runs.ts';
+import { getSlotRuns, withRuns, withValues } from './slot-runs.ts';
 
 const NO_REPLICA = -1;
 
-/** Which slots each server beside another proxy has, according to that proxy. */
+/** The slots of each of another proxy's local servers, as reported by that proxy. */
 export interface NodeSlots {
-  /** The epoch of the metadata that this answer belongs to. */
+  /** The epoch of the metadata that the report is based on. */
   readonly epoch: Epoch;
   readonly nodes: ReadonlyMap<NodeAddress, SlotRanges>;
 }
 
-/** A server beside this proxy with a copy of a master beside another proxy. */
+/** A local server that replicates a master of another proxy. */
 export interface LocalReplica {
   readonly node: NodeAddress;
   readonly master: NodeAddress;
@@ -35,20 +35,20 @@ export interface LocalReplica {
 }
 
 /**
- * Finds the slots that can be read here. Metadata tells which proxy has a slot, but not which of its servers. `known`
- * has the answers of the other proxies to that question. An answer for other metadata than `table` does not count.
+ * Finds the slots that can be read from local replicas. Metadata maps slots to proxies but not to their servers, so
+ * `reports` supplies each proxy's UMCTL NODESLOTS reply. Reports from an epoch other than the table's are ignored.
  */
-export function replicaSlotsOf(
+export function findReplicaSlots(
   table: RoutingTable,
   replicas: readonly LocalReplica[],
-  known: ReadonlyMap<NodeAddress, NodeSlots>,
+  reports: ReadonlyMap<NodeAddress, NodeSlots>,
 ): ReplicaSlots | null {
   const slots = new Int16Array(SLOT_COUNT).fill(NO_REPLICA);
   const nodes: NodeAddress[] = [];
   for (const { node, master, masterProxy } of replicas) {
-    const said = known.get(masterProxy);
-    if (said?.epoch !== table.epoch) continue;
-    const isAny = fill(slots, said.nodes.get(master) ?? [], nodes.length, (slot) =>
+    const report = reports.get(masterProxy);
+    if (report?.epoch !== table.epoch) continue;
+    const isAny = fill(slots, report.nodes.get(master) ?? [], nodes.length, (slot) =>
       isOwnedBy(table, slot, masterProxy),
     );
     if (isAny) nodes.push(node);
@@ -56,17 +56,17 @@ export function replicaSlotsOf(
   return nodes.length === 0 ? null : { nodes, slots };
 }
 
-/** Sets these slots, as far as `isWanted` returns true. Returns whether there was any. */
+/** Assigns `value` to the unassigned slots in `ranges` that pass `predicate`. Returns `true` if there were any. */
 function fill(
   slots: Int16Array,
   ranges: SlotRanges,
   value: number,
-  isWanted: (slot: number) => boolean,
+  predicate: (slot: number) => boolean,
 ): boolean {
   let isAny = false;
   for (const [start, end] of ranges) {
     for (let slot = start; slot <= end; slot++) {
-      if (slots[slot] !== NO_REPLICA || !isWanted(slot)) continue;
+      if (slots[slot] !== NO_REPLICA || !predicate(slot)) continue;
       slots[slot] = value;
       isAny = true;
     }
@@ -76,10 +76,10 @@ function fill(
 
 function isOwnedBy({ slots, peers }: RoutingTable, slot: number, proxy: NodeAddress): boolean {
   const value = slots[slot] ?? SLOT_UNCOVERED;
-  return value < SLOT_UNCOVERED && peers[peerIndexOf(value)]?.address === proxy;
+  return value < SLOT_UNCOVERED && peers[toPeerIndex(value)]?.address === proxy;
 }
 
-/** Whether both objects have the same copies. They may share one array. */
+/** Checks whether two replica slot maps are equal. */
 export function isSameReplicas(left: ReplicaSlots | null, right: ReplicaSlots | null): boolean {
   if (left === null || right === null) return left === right;
   return (
@@ -90,75 +90,75 @@ export function isSameReplicas(left: ReplicaSlots | null, right: ReplicaSlots | 
 }
 
 /**
- * Turns an answer for the last metadata into one for the new metadata. That is only right if a single server has all
- * slots of that proxy and they have not changed. So reads go on while the proxy is away and epochs rise.
+ * Carries a report over to a new epoch, so that replica reads continue while the reporting proxy is down. That is
+ * safe only if a single server has all of the proxy's slots and they have not changed. Returns `null` otherwise.
  */
-export function renewedAnswer(
-  said: NodeSlots,
+export function carryOverNodeSlots(
+  report: NodeSlots,
   proxy: NodeAddress,
   from: RoutingTable,
   to: RoutingTable,
 ): NodeSlots | null {
-  if (said.epoch !== from.epoch || from.clusterName !== to.clusterName) return null;
-  const owners = [...said.nodes.values()].filter((ranges) => ranges.length > 0);
+  if (report.epoch !== from.epoch || from.clusterName !== to.clusterName) return null;
+  const owners = [...report.nodes.values()].filter((ranges) => ranges.length > 0);
   const [ranges] = owners;
   if (owners.length !== 1 || ranges === undefined) return null;
   const isServed = new Uint8Array(SLOT_COUNT);
   for (const [start, end] of ranges) isServed.fill(1, start, end + 1);
   for (let slot = 0; slot < SLOT_COUNT; slot++) {
-    const isSaid = isServed[slot] === 1;
-    if (isOwnedBy(from, slot, proxy) !== isSaid || isOwnedBy(to, slot, proxy) !== isSaid)
+    const isReported = isServed[slot] === 1;
+    if (isOwnedBy(from, slot, proxy) !== isReported || isOwnedBy(to, slot, proxy) !== isReported)
       return null;
   }
-  return { ...said, epoch: to.epoch };
+  return { ...report, epoch: to.epoch };
 }
 
 /**
- * The routing table for clients in READONLY mode. The copies come after the local servers, and own the slots of their
- * masters.
+ * Builds the routing table for READONLY clients. Local replicas are appended to the local servers and own the slots
+ * of their masters.
  */
-export function replicaTableOf(table: RoutingTable): RoutingTable {
+export function buildReadonlyTable(table: RoutingTable): RoutingTable {
   const { replicas } = table;
   if (replicas === null) return table;
   const start = table.localNodes.length;
-  const copies = runsOf(replicas.slots).filter(({ value }) => value !== NO_REPLICA);
+  const replicaRuns = getSlotRuns(replicas.slots).filter(({ value }) => value !== NO_REPLICA);
   const slots = withRuns(table.slots, [
-    ...copies.map((run) => ({ ...run, value: start + run.value })),
-    ...runsOf(table.slots).filter(({ value }) => value >= 0),
+    ...replicaRuns.map((run) => ({ ...run, value: start + run.value })),
+    ...getSlotRuns(table.slots).filter(({ value }) => value >= 0),
   ]);
   return { ...table, slots, localNodes: [...table.localNodes, ...replicas.nodes] };
 }
 
 /**
- * The routing table for a node that has only the copies beside a proxy. `self`: the address of that proxy as the
- * owner of its own slots.
+ * Builds the routing table for the replica port, which is a node without masters. The slots of this proxy's masters
+ * are redirected to `self`, its cluster port.
  */
-export function tableOfCopies(table: RoutingTable, self: NodeAddress): RoutingTable {
+export function buildReplicaPortTable(table: RoutingTable, self: NodeAddress): RoutingTable {
   const own = -2 - table.peers.length;
   const slots = withValues(table.slots, (value) => (value >= 0 ? own : value));
-  const peers = [...table.peers, peerTargetOf(self)];
+  const peers = [...table.peers, createPeerTarget(self)];
   return { ...table, slots, localNodes: [], peerStart: 0, peers };
 }
 
 /**
- * Writes the answer to UMCTL NODESLOTS: the epoch, the address and slots of each server beside this proxy, the
- * migrations from or to these servers in the form of INFOMGR, and the cluster's configuration as names and values.
+ * Writes the reply to UMCTL NODESLOTS: the epoch, the address and slots of each local server, the migrations from
+ * or to those servers in INFOMGR format, and the cluster configuration as name-value pairs.
  */
 export function writeNodeSlots(writer: RespWriter, table: RoutingTable): void {
-  const ranges = localRanges(table);
+  const ranges = groupLocalRanges(table);
   writer.array(4).integer(table.epoch).array(ranges.size);
   for (const [address, list] of ranges) {
-    writer.array(2).bulk(address).bulk(list.map(rangeText).join(' '));
+    writer.array(2).bulk(address).bulk(list.map(formatRange).join(' '));
   }
-  const moves = movesIn(table);
-  writer.array(moves.length);
-  for (const move of moves) writer.bulk(encodeMigrationTask(move));
+  const migrations = listMigrations(table);
+  writer.array(migrations.length);
+  for (const migration of migrations) writer.bulk(encodeMigrationTask(migration));
   const config = clusterConfigFields(table.config).flat();
   writer.array(config.length);
-  for (const word of config) writer.bulk(word);
+  for (const token of config) writer.bulk(token);
 }
 
-function movesIn({ clusterName, meta }: RoutingTable): MigrationTask[] {
+function listMigrations({ clusterName, meta }: RoutingTable): MigrationTask[] {
   if (clusterName === null || meta === null) return [];
   return meta.local
     .flatMap(({ slots }) => slots)
@@ -166,7 +166,7 @@ function movesIn({ clusterName, meta }: RoutingTable): MigrationTask[] {
     .map((slots) => ({ clusterName, slots }));
 }
 
-function localRanges({ slots, localNodes }: RoutingTable): Map<NodeAddress, SlotRange[]> {
+function groupLocalRanges({ slots, localNodes }: RoutingTable): Map<NodeAddress, SlotRange[]> {
   const lists = new Map<NodeAddress, SlotRange[]>();
   let start = 0;
   for (let slot = 1; slot <= SLOT_COUNT; slot++) {
@@ -182,22 +182,23 @@ function localRanges({ slots, localNodes }: RoutingTable): Map<NodeAddress, Slot
   return lists;
 }
 
-function rangeText([start, end]: SlotRange): string {
+function formatRange([start, end]: SlotRange): string {
   return start === end ? `${start}` : `${start}-${end}`;
 }
 
 /**
- * Reads the reply to UMCTL NODESLOTS. Null: it is an error, for instance because the proxy does not know the command.
+ * Parses the reply to UMCTL NODESLOTS. Returns `null` if it is malformed or an error, for example from a proxy that
+ * does not support the command.
  */
 export function parseNodeSlots(reply: RespValue): NodeSlots | null {
-  const [epochValue, list] = itemsOf(reply);
-  const epoch = parseEpoch(wordOf(epochValue));
+  const [epochValue, list] = getItems(reply);
+  const epoch = parseEpoch(getText(epochValue));
   if (epoch === null || list === undefined) return null;
   const nodes = new Map<NodeAddress, SlotRanges>();
-  for (const item of itemsOf(list)) {
-    const [addressValue, rangesValue] = itemsOf(item);
-    const address = parseNodeAddress(wordOf(addressValue));
-    const ranges = parseRanges(wordOf(rangesValue));
+  for (const item of getItems(list)) {
+    const [addressValue, rangesValue] = getItems(item);
+    const address = parseNodeAddress(getText(addressValue));
+    const ranges = parseRanges(getText(rangesValue));
     if (address === null || ranges === null) return null;
     nodes.set(address, ranges);
   }
@@ -206,8 +207,8 @@ export function parseNodeSlots(reply: RespValue): NodeSlots | null {
 
 function parseRanges(text: string): SlotRanges | null {
   const ranges: SlotRange[] = [];
-  for (const word of text.split(' ')) {
-    const found = /^(\d{1,5})(?:-(\d{1,5}))?$/.exec(word);
+  for (const token of text.split(' ')) {
+    const found = /^(\d{1,5})(?:-(\d{1,5}))?$/.exec(token);
     if (found === null) return null;
     const start = Number(found[1]);
     const end = Number(found[2] ?? found[1]);
@@ -217,10 +218,10 @@ function parseRanges(text: string): SlotRanges | null {
   return ranges;
 }
 
-function itemsOf(value: RespValue | undefined): readonly RespValue[] {
+function getItems(value: RespValue | undefined): readonly RespValue[] {
   return value?.type === 'array' ? value.items : [];
 }
 
-function wordOf(value: RespValue | undefined): string {
-  return (value === undefined ? null : textOf(value)) ?? '';
+function getText(value: RespValue | undefined): string {
+  return (value === undefined ? null : getReplyText(value)) ?? '';
 }

@@ -14,64 +14,66 @@ import { describe, expect, test } from 'vitest';
 import {
   buildRoutingTable,
   EMPTY_TABLE,
-  peerIndexOf,
+  toPeerIndex,
   SLOT_UNCOVERED,
   type RoutingTable,
 } from './routing-table.ts';
 
 const SELF = parseNodeAddress('127.0.0.1:5299')!;
 
-function metaOf(line: string): SetCluster {
-  const words = line.split(' ').map((word) => (word === '""' ? '' : word));
-  const parsed = parseSetCluster(words);
+function parseMeta(line: string): SetCluster {
+  const tokens = line.split(' ').map((token) => (token === '""' ? '' : token));
+  const parsed = parseSetCluster(tokens);
   if (!parsed.ok) throw new Error(parsed.message);
   return parsed.value;
 }
 
-function ownerOf(table: RoutingTable, slot: number): string {
+function getOwner(table: RoutingTable, slot: number): string {
   const value = table.slots[slot]!;
   if (value >= 0) return `local ${table.localNodes[value]}`;
-  return value === SLOT_UNCOVERED ? 'nobody' : `peer ${table.peers[peerIndexOf(value)]!.address}`;
+  return value === SLOT_UNCOVERED ? 'nobody' : `peer ${table.peers[toPeerIndex(value)]!.address}`;
 }
 
 describe('buildRoutingTable', () => {
-  test('before any metadata nothing is served', () => {
+  test('serves no slots before the first metadata', () => {
     expect(EMPTY_TABLE.slots).toHaveLength(SLOT_COUNT);
     expect(EMPTY_TABLE.slots.every((value) => value === SLOT_UNCOVERED)).toBe(true);
   });
 
-  test('local nodes and peers', () => {
+  test('routes slots to local nodes and peers', () => {
     const table = buildRoutingTable(
-      metaOf('v2 7 NOFLAGS mydb 127.0.0.1:6379 1 0-8000 PEER 127.0.0.1:7000 1 8001-16382'),
+      parseMeta('v2 7 NOFLAGS mydb 127.0.0.1:6379 1 0-8000 PEER 127.0.0.1:7000 1 8001-16382'),
     );
-    expect(ownerOf(table, 0)).toBe('local 127.0.0.1:6379');
-    expect(ownerOf(table, 8000)).toBe('local 127.0.0.1:6379');
-    expect(ownerOf(table, 8001)).toBe('peer 127.0.0.1:7000');
-    expect(ownerOf(table, 16_383)).toBe('nobody');
+    expect(getOwner(table, 0)).toBe('local 127.0.0.1:6379');
+    expect(getOwner(table, 8000)).toBe('local 127.0.0.1:6379');
+    expect(getOwner(table, 8001)).toBe('peer 127.0.0.1:7000');
+    expect(getOwner(table, 16_383)).toBe('nobody');
     expect([table.epoch, table.clusterName]).toEqual([7, 'mydb']);
     expect(Buffer.from(table.peers[0]!.movedSuffix).toString()).toBe(' 127.0.0.1:7000\r\n');
   });
 
-  test('a redirection to an IPv6 peer has no brackets, as in Redis', () => {
-    const table = buildRoutingTable(metaOf('v2 1 NOFLAG c PEER [::1]:7000 1 0-1'));
+  test('omits brackets in a redirect to an IPv6 peer, as Redis does', () => {
+    const table = buildRoutingTable(parseMeta('v2 1 NOFLAG c PEER [::1]:7000 1 0-1'));
     expect(Buffer.from(table.peers[0]!.movedSuffix).toString()).toBe(' ::1:7000\r\n');
   });
 
-  test('local wins over peer, and the lowest address among equals', () => {
+  test('prefers a local node to a peer, then the lowest address', () => {
     const table = buildRoutingTable(
-      metaOf(
+      parseMeta(
         'v2 1 NOFLAG c 127.0.0.1:2 1 0-10 127.0.0.1:1 1 5-20 PEER 127.0.0.1:8 1 0-30 127.0.0.1:7 1 25-40',
       ),
     );
-    expect(ownerOf(table, 4)).toBe('local 127.0.0.1:2');
-    expect(ownerOf(table, 5)).toBe('local 127.0.0.1:1');
-    expect(ownerOf(table, 24)).toBe('peer 127.0.0.1:8');
-    expect(ownerOf(table, 25)).toBe('peer 127.0.0.1:7');
+    expect(getOwner(table, 4)).toBe('local 127.0.0.1:2');
+    expect(getOwner(table, 5)).toBe('local 127.0.0.1:1');
+    expect(getOwner(table, 24)).toBe('peer 127.0.0.1:8');
+    expect(getOwner(table, 25)).toBe('peer 127.0.0.1:7');
   });
 
-  test('without a cluster name nothing is routed', () => {
-    const table = buildRoutingTable(metaOf('v2 1 NOFLAG "" 127.0.0.1:1 1 0-10 PEER a:1 1 11-20'));
-    expect([ownerOf(table, 0), ownerOf(table, 11)]).toEqual(['nobody', 'nobody']);
+  test('routes nothing without a cluster name', () => {
+    const table = buildRoutingTable(
+      parseMeta('v2 1 NOFLAG "" 127.0.0.1:1 1 0-10 PEER a:1 1 11-20'),
+    );
+    expect([getOwner(table, 0), getOwner(table, 11)]).toEqual(['nobody', 'nobody']);
     expect([table.localNodes, table.peers]).toEqual([[], []]);
   });
 
@@ -121,13 +123,13 @@ describe('buildRoutingTable', () => {
       'nobody',
     ],
   ])('a migrating range at %s is served by the source', (_, self, nodes, expected) => {
-    const table = buildRoutingTable(metaOf(`v2 9 NOFLAG c ${nodes}`), parseNodeAddress(self));
-    expect(ownerOf(table, 150)).toBe(expected);
+    const table = buildRoutingTable(parseMeta(`v2 9 NOFLAG c ${nodes}`), parseNodeAddress(self));
+    expect(getOwner(table, 150)).toBe(expected);
   });
 
   test('never redirects to itself', () => {
-    const meta = metaOf(`v2 1 NOFLAG c PEER ${SELF} 1 0-16383`);
-    expect(ownerOf(buildRoutingTable(meta, SELF), 5)).toBe('nobody');
+    const meta = parseMeta(`v2 1 NOFLAG c PEER ${SELF} 1 0-16383`);
+    expect(getOwner(buildRoutingTable(meta, SELF), 5)).toBe('nobody');
   });
 });
 
@@ -169,7 +171,7 @@ function command(local: AddressSlots[], peers: AddressSlots[]): SetCluster {
   };
 }
 
-/** Sorted. */
+/** Returns the sorted addresses of the nodes that serve the slot. */
 function servedBy(nodes: readonly AddressSlots[], slot: number): string[] {
   return nodes
     .filter(({ slots }) =>
@@ -182,7 +184,7 @@ function servedBy(nodes: readonly AddressSlots[], slot: number): string[] {
     .toSorted();
 }
 
-test('properties: the order of the metadata does not matter, served claims always win', () => {
+test('property: ignores metadata order and prefers served slots to importing ones', () => {
   const lists = fc.record({
     local: fc.array(addressSlots('local'), { maxLength: 4 }),
     peers: fc.array(addressSlots('peer'), { maxLength: 6 }),
@@ -195,8 +197,8 @@ test('properties: the order of the metadata does not matter, served claims alway
         slots.flatMap(({ ranges }) => ranges.flat()),
       );
       for (const slot of edges) {
-        const owner = ownerOf(table, slot);
-        expect(ownerOf(reversed, slot)).toBe(owner);
+        const owner = getOwner(table, slot);
+        expect(getOwner(reversed, slot)).toBe(owner);
         const here = servedBy(local, slot).map((address) => `local ${address}`);
         const there = servedBy(peers, slot).map((address) => `peer ${address}`);
         expect(owner).toBe([...here, ...there, 'peer peer:7001'][0]);

@@ -2,8 +2,8 @@ import { Buffer } from 'node:buffer';
 import {
   DEFAULT_CLUSTER_CONFIG,
   EPOCH_ZERO,
-  hostOf,
-  portOf,
+  getAddressHost,
+  getAddressPort,
   type AddressSlots,
   type ClusterConfig,
   type ClusterName,
@@ -20,71 +20,71 @@ import { withValues } from './slot-runs.ts';
 export const SLOT_UNCOVERED = -1;
 
 /**
- * Commands for a slot with this value have to wait. No routing table has it, but event loops write it into their
- * copies of `slots`.
+ * The value for a slot whose commands are blocked. It never appears in a routing table, only in an event loop's
+ * copy of `slots`.
  */
-export const SLOT_HELD = -32_768;
+export const SLOT_BLOCKED = -32_768;
 
 export interface PeerTarget {
   readonly address: NodeAddress;
-  /** The end of a redirection to this proxy, after "-MOVED <slot>": the bytes " host:port\r\n". */
+  /** The pre-encoded " host:port" and CRLF that follow "-MOVED <slot>" in a redirect to this proxy. */
   readonly movedSuffix: Uint8Array;
 }
 
-/** Slots of other proxies that have a copy beside this proxy. */
+/** Slots of other proxies that have a replica on one of this proxy's local servers. */
 export interface ReplicaSlots {
   readonly nodes: readonly NodeAddress[];
-  /** For each slot an index into `nodes`, or -1. */
+  /** For each slot, an index into `nodes`, or -1. */
   readonly slots: Int16Array;
 }
 
 /**
- * For masters beside this proxy, the process (`run_id`) that has the data; null: there is none. Another process at
- * the same address must not be used. Masters that are not in the map may be used in any case.
+ * Maps each local master to the `run_id` of the process that has its data, or to `null` if no process has it. Any
+ * other process at that address must not be used. Masters that are not in the map are not restricted.
  */
 export type ServerRuns = ReadonlyMap<NodeAddress, string | null>;
 
-/** A server that a proxy of undermoon 0.6 uses too, because slots move from that proxy or to it. */
+/** A server that an undermoon 0.6 proxy also uses, because slots are migrating from or to that proxy. */
 export interface SharedServer {
   readonly address: NodeAddress;
-  /** Slots that are served from it although the source may still have their keys. */
+  /** Slots that this server serves although the source may still have their keys. */
   readonly arriving: SlotRanges;
-  /** Whether it is beside that proxy. */
+  /** Set if the server is local to the other proxy. */
   readonly isForeign: boolean;
 }
 
-/** Tells who serves each slot. It is made from metadata and never changed. New metadata replaces it as a whole. */
+/** An immutable map from slots to their owners, built from metadata. New metadata replaces the entire table. */
 export interface RoutingTable {
   readonly epoch: Epoch;
-  /** Null: the proxy is in no cluster. */
+  /** `null` if the proxy is not in a cluster. */
   readonly clusterName: ClusterName | null;
-  /** A member of the cluster that this proxy has left, to which its clients are sent; null: there is none. */
+  /** After this proxy has left a cluster, a remaining member to which its clients are redirected. Otherwise `null`. */
   readonly formerPeer: NodeAddress | null;
-  /** For each slot an index into `localNodes`, or `SLOT_UNCOVERED`, or -2 - (an index into `peers`). */
+  /** For each slot, an index into `localNodes`, or `SLOT_UNCOVERED`, or -2 minus an index into `peers`. */
   readonly slots: Int16Array;
   readonly localNodes: readonly NodeAddress[];
-  /** The index in `localNodes` from which on there are other proxies: see `plainTableOf`. */
+  /** Entries of `localNodes` from this index on are other proxies. See `buildForwardingTable`. */
   readonly peerStart: number;
   readonly peers: readonly PeerTarget[];
   readonly config: ClusterConfig;
-  /** The addresses that are listed as replicas; null: the metadata does not tell. */
+  /** The addresses to list as replicas, or `null` if the metadata does not include them. */
   readonly listed: readonly ListedReplica[] | null;
-  /** Copies for clients in READONLY mode; null: there are none. */
+  /** The local replicas that READONLY clients can use, or `null` if there are none. */
   readonly replicas: ReplicaSlots | null;
   readonly runs: ServerRuns;
-  /** Masters beside this proxy that are moving to another proxy, or come from one. Their commands have to wait. */
-  readonly awaited: ReadonlySet<NodeAddress>;
+  /** Local masters that are being transferred to or from another proxy. Their commands are blocked. */
+  readonly awaitedMasters: ReadonlySet<NodeAddress>;
   /**
-   * One byte for each slot. If it is not 0, the slot is being handed over, and its commands have to wait. Null: there
-   * is no such slot.
+   * One byte per slot, non-zero while the slot is in a handover and its commands are blocked. `null` if no handover
+   * is in progress.
    */
-  readonly handedOver: Uint8Array | null;
-  /** Slots that other proxies have just taken over from this one. */
+  readonly handoverSlots: Uint8Array | null;
+  /** Slots that have just migrated from this proxy to others. */
   readonly departures: readonly Departure[];
-  /** Whether servers beside this proxy may have keys of slots that they do not serve, because slots are moving. */
+  /** Set if local servers may contain keys of slots that they do not serve, because of a slot migration. */
   readonly hasStrayKeys: boolean;
   readonly shared: readonly SharedServer[];
-  /** The metadata that the table was made from; null: there was none yet. */
+  /** The metadata that the table was built from, or `null` before the first metadata. */
   readonly meta: SetCluster | null;
 }
 
@@ -100,8 +100,8 @@ export const EMPTY_TABLE: RoutingTable = {
   listed: null,
   replicas: null,
   runs: new Map(),
-  awaited: new Set(),
-  handedOver: null,
+  awaitedMasters: new Set(),
+  handoverSlots: null,
   departures: [],
   hasStrayKeys: false,
   shared: [],
@@ -109,42 +109,45 @@ export const EMPTY_TABLE: RoutingTable = {
 };
 
 /**
- * The same table with the other proxies behind the local servers, as if they were servers, too. It is for clients
- * that are not redirected.
+ * Builds the table for clients that never get redirects. Other proxies are appended to the local servers and
+ * treated as backends.
  */
-export function plainTableOf(table: RoutingTable): RoutingTable {
+export function buildForwardingTable(table: RoutingTable): RoutingTable {
   const peerStart = table.localNodes.length;
   const slots = withValues(table.slots, (value) =>
-    value < SLOT_UNCOVERED ? peerStart + peerIndexOf(value) : value,
+    value < SLOT_UNCOVERED ? peerStart + toPeerIndex(value) : value,
   );
   const peers = table.peers.map(({ address }) => address);
   return { ...table, slots, localNodes: [...table.localNodes, ...peers], peers: [] };
 }
 
-/** The other proxies in a routing table. It may also be one of `plainTableOf`. */
-export function peerAddressesOf(table: RoutingTable): readonly NodeAddress[] {
+/** Returns the addresses of the other proxies. Also accepts a table from `buildForwardingTable`. */
+export function getPeerAddresses(table: RoutingTable): readonly NodeAddress[] {
   const { localNodes, peerStart, peers } = table;
   return peers.length === 0 ? localNodes.slice(peerStart) : peers.map(({ address }) => address);
 }
 
-/** Turns a value of `slots` below `SLOT_UNCOVERED` into an index into `peers`. */
-export function peerIndexOf(slotValue: number): number {
+/** Converts a value of `slots` below `SLOT_UNCOVERED` to an index into `peers`. */
+export function toPeerIndex(slotValue: number): number {
   return -2 - slotValue;
 }
 
 /**
- * Makes the routing table. A slot belongs to the first of these that claims it: a local server; another proxy; and,
- * if only the destination of a migration claims it, the source of that migration, which serves it until the migration
- * is completed. If two claims are equal, the lower address wins, so the order of the metadata does not matter. A
- * proxy without a cluster name serves no slots. `self`: the address of this proxy, to which nobody is redirected.
+ * Builds the routing table. A slot goes to the first of these that claims it: a local server; another proxy; or, if
+ * only the destination of a migration claims it, the source, which serves it until the migration completes. Ties go
+ * to the lower address, so the order of the metadata does not matter. A proxy without a cluster name serves no
+ * slots.
+ * @param self This proxy's address, which is never used as a redirect target.
  */
 export function buildRoutingTable(meta: SetCluster, self: NodeAddress | null = null): RoutingTable {
   const isMember = meta.clusterName !== null;
-  const local = isMember ? byAddress(meta.local) : [];
-  const remote = isMember ? byAddress(meta.peers).filter(({ address }) => address !== self) : [];
+  const local = isMember ? sortByAddress(meta.local) : [];
+  const remote = isMember
+    ? sortByAddress(meta.peers).filter(({ address }) => address !== self)
+    : [];
   const claims = new SlotClaims(self);
-  for (const item of local) claims.addServed(item, claims.localValueOf(item.address));
-  for (const item of remote) claims.addServed(item, claims.peerValueOf(item.address));
+  for (const item of local) claims.addServed(item, claims.getLocalValue(item.address));
+  for (const item of remote) claims.addServed(item, claims.getPeerValue(item.address));
   for (const item of [...local, ...remote]) claims.addImported(item);
   const localNodes = [...new Set(local.map(({ address }) => address))];
   return {
@@ -161,23 +164,26 @@ export function buildRoutingTable(meta: SetCluster, self: NodeAddress | null = n
   };
 }
 
-function byAddress(list: readonly AddressSlots[]): readonly AddressSlots[] {
+function sortByAddress(list: readonly AddressSlots[]): readonly AddressSlots[] {
   return list.toSorted((left, right) =>
     left.address < right.address ? -1 : left.address > right.address ? 1 : 0,
   );
 }
 
-export function peerTargetOf(address: NodeAddress): PeerTarget {
-  // Redis writes an IPv6 host without brackets here, and clients split the text at the last colon.
-  return { address, movedSuffix: Buffer.from(` ${hostOf(address)}:${portOf(address)}\r\n`) };
+export function createPeerTarget(address: NodeAddress): PeerTarget {
+  // Redis writes IPv6 hosts without brackets here, and clients split at the last colon.
+  return {
+    address,
+    movedSuffix: Buffer.from(` ${getAddressHost(address)}:${getAddressPort(address)}\r\n`),
+  };
 }
 
-/** Gives each slot to the first that claims it. */
+/** Assigns each slot to its first claimant. */
 class SlotClaims {
   readonly slots: Int16Array = new Int16Array(SLOT_COUNT).fill(SLOT_UNCOVERED);
   readonly peers: PeerTarget[] = [];
   readonly #self: NodeAddress | null;
-  /** The value in `slots` that stands for each address. */
+  /** The value in `slots` that represents each address. */
   readonly #localValues = new Map<NodeAddress, number>();
   readonly #peerValues = new Map<NodeAddress, number>();
 
@@ -185,38 +191,38 @@ class SlotClaims {
     this.#self = self;
   }
 
-  localValueOf(address: NodeAddress): number {
+  getLocalValue(address: NodeAddress): number {
     const value = this.#localValues.get(address) ?? this.#localValues.size;
     this.#localValues.set(address, value);
     return value;
   }
 
-  peerValueOf(address: NodeAddress): number {
-    const known = this.#peerValues.get(address);
-    if (known !== undefined) return known;
+  getPeerValue(address: NodeAddress): number {
+    const existing = this.#peerValues.get(address);
+    if (existing !== undefined) return existing;
     const value = -2 - this.peers.length;
     this.#peerValues.set(address, value);
-    this.peers.push(peerTargetOf(address));
+    this.peers.push(createPeerTarget(address));
     return value;
   }
 
-  /** Claims the slots that an address serves, but not those that are only on their way there. */
+  /** Claims the slots that an address serves, excluding those that it is importing. */
   addServed({ slots }: AddressSlots, value: number): void {
     for (const { ranges, tag } of slots) {
       if (tag.kind !== 'importing') this.#claim(ranges, value);
     }
   }
 
-  /** Gives slots that nobody serves to the source of their migration. */
+  /** Assigns importing slots that are still unclaimed to the source of their migration. */
   addImported({ slots }: AddressSlots): void {
     for (const { ranges, tag } of slots) {
       if (tag.kind !== 'importing') continue;
       const { srcNodeAddress, srcProxyAddress } = tag.meta;
       const local = this.#localValues.get(srcNodeAddress);
       if (local !== undefined) this.#claim(ranges, local);
-      // A source without any slot of its own is not listed.
-      else if (srcProxyAddress !== this.#self && this.#isAnyLeft(ranges)) {
-        this.#claim(ranges, this.peerValueOf(srcProxyAddress));
+      // A source that has no slots of its own is missing from the metadata.
+      else if (srcProxyAddress !== this.#self && this.#hasUnclaimed(ranges)) {
+        this.#claim(ranges, this.getPeerValue(srcProxyAddress));
       }
     }
   }
@@ -230,7 +236,7 @@ class SlotClaims {
     }
   }
 
-  #isAnyLeft(ranges: SlotRanges): boolean {
+  #hasUnclaimed(ranges: SlotRanges): boolean {
     return ranges.some(
       ([start, end]) => this.slots.subarray(start, end + 1).indexOf(SLOT_UNCOVERED) >= 0,
     );

@@ -1,12 +1,12 @@
 import { SLOT_COUNT } from '@undermoon/slots';
 import { seededRandom } from '@undermoon/testkit';
 import { expect, test } from 'vitest';
-import { runsOf, type SlotRun, withRuns, withValues } from './slot-runs.ts';
+import { getSlotRuns, type SlotRun, withRuns, withValues } from './slot-runs.ts';
 
 const isSame = (left: Int16Array, right: Int16Array): boolean =>
   left.every((value, slot) => value === right[slot]);
 
-test('the remembered runs of a changed copy are those that a look at its slots finds', () => {
+test('cached runs of a modified copy match a full scan of its slots', () => {
   const random = seededRandom(1);
   for (let round = 0; round < 50; round++) {
     let slots: Int16Array = new Int16Array(SLOT_COUNT).fill(-1);
@@ -19,7 +19,7 @@ test('the remembered runs of a changed copy are those that a look at its slots f
       for (const { start, end, value } of changes) expected.fill(value, start, end);
       slots = withRuns(slots, changes);
       expect(isSame(slots, expected)).toBe(true);
-      expect(runsOf(slots)).toEqual(runsOf(expected));
+      expect(getSlotRuns(slots)).toEqual(getSlotRuns(expected));
       slots = withValues(slots, (value) => value >> 1);
       expect(
         isSame(
@@ -27,12 +27,12 @@ test('the remembered runs of a changed copy are those that a look at its slots f
           expected.map((value) => value >> 1),
         ),
       ).toBe(true);
-      expect(runsOf(slots)).toEqual(runsOf(slots.slice()));
+      expect(getSlotRuns(slots)).toEqual(getSlotRuns(slots.slice()));
     }
   }
 });
 
-test('many changes at once are made, too', () => {
+test('applies a large number of changes at once', () => {
   const slots = new Int16Array(SLOT_COUNT);
   const changes = Array.from({ length: SLOT_COUNT / 2 }, (_, i) => {
     return { start: 2 * i, end: 2 * i + 1, value: 1 };
@@ -44,5 +44,5 @@ test('many changes at once are made, too', () => {
       slots.map((_, slot) => 1 - (slot % 2)),
     ),
   ).toBe(true);
-  expect(runsOf(changed)).toHaveLength(SLOT_COUNT);
+  expect(getSlotRuns(changed)).toHaveLength(SLOT_COUNT);
 });

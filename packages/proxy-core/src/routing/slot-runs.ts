@@ -1,4 +1,4 @@
-/** Slots from `start` to before `end` with the same value. */
+/** The consecutive slots `[start, end)` that have the same value. */
 export interface SlotRun {
   readonly start: number;
   readonly end: number;
@@ -7,34 +7,37 @@ export interface SlotRun {
 
 const CHANGES_TRACKED_MAX = 32;
 
-const known = new WeakMap<Int16Array, readonly SlotRun[]>();
+const runCache = new WeakMap<Int16Array, readonly SlotRun[]>();
 
 /**
- * The runs of equal values in the slots of a routing table, which must not change any more. They are remembered, because
- * clients wait while a routing table is made, and a loop over 16,384 slots takes milliseconds where that is rarely done.
+ * Returns the runs of equal values in a slot array, which must not be modified afterwards. The result is cached,
+ * because clients are blocked while a routing table is built, and an unoptimized loop over 16,384 slots takes
+ * milliseconds.
  */
-export function runsOf(slots: Int16Array): readonly SlotRun[] {
-  const found = known.get(slots) ?? findRuns(slots);
-  known.set(slots, found);
+export function getSlotRuns(slots: Int16Array): readonly SlotRun[] {
+  const found = runCache.get(slots) ?? findRuns(slots);
+  runCache.set(slots, found);
   return found;
 }
 
-/** A copy of the slots of a routing table with other values. */
-export function withValues(slots: Int16Array, valueOf: (value: number) => number): Int16Array {
-  const runs = joined(runsOf(slots).map((run) => ({ ...run, value: valueOf(run.value) })));
+/** Returns a copy of a slot array with every value mapped. */
+export function withValues(slots: Int16Array, mapValue: (value: number) => number): Int16Array {
+  const runs = mergeAdjacent(
+    getSlotRuns(slots).map((run) => ({ ...run, value: mapValue(run.value) })),
+  );
   const changed = new Int16Array(slots.length);
   for (const { start, end, value } of runs) changed.fill(value, start, end);
-  known.set(changed, runs);
+  runCache.set(changed, runs);
   return changed;
 }
 
-/** A copy of the slots of a routing table with the values of `changes`. Where these overlap, the later one counts. */
+/** Returns a copy of a slot array with `changes` applied. Where changes overlap, the last one wins. */
 export function withRuns(slots: Int16Array, changes: readonly SlotRun[]): Int16Array {
   const changed = slots.slice();
   for (const { start, end, value } of changes) changed.fill(value, start, end);
-  // With many changes it is quicker to look at all slots, if anybody wants to know.
+  // With many changes, it is faster to rescan all slots on demand.
   if (changes.length <= CHANGES_TRACKED_MAX) {
-    known.set(changed, changes.reduce(withRun, runsOf(slots)));
+    runCache.set(changed, changes.reduce(withRun, getSlotRuns(slots)));
   }
   return changed;
 }
@@ -44,15 +47,15 @@ function withRun(runs: readonly SlotRun[], change: SlotRun): readonly SlotRun[] 
   if (start >= end) return runs;
   const before = runs.filter((run) => run.start < start);
   const after = runs.filter((run) => run.end > end);
-  return joined([
+  return mergeAdjacent([
     ...before.map((run) => ({ ...run, end: Math.min(run.end, start) })),
     change,
     ...after.map((run) => ({ ...run, start: Math.max(run.start, end) })),
   ]);
 }
 
-/** Makes one run of neighbours with the same value. */
-function joined(runs: readonly SlotRun[]): readonly SlotRun[] {
+/** Merges adjacent runs that have the same value. */
+function mergeAdjacent(runs: readonly SlotRun[]): readonly SlotRun[] {
   const result: SlotRun[] = [];
   for (const run of runs) {
     const last = result.at(-1);

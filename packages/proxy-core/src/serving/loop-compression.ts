@@ -3,9 +3,9 @@ import type { Logger } from '@undermoon/runtime';
 import type { Compression, ValueCodec } from '../protocol/compressed-arguments.ts';
 import { loadZstdCodec } from './zstd-codec.ts';
 
-/** Compression for one event loop. The codec is loaded once, when a cluster first needs it. */
+/** The compression state of one event loop. The codec is loaded lazily, when a cluster first enables compression. */
 export class LoopCompression {
-  /** Null: values are not compressed. */
+  /** `null` if compression is disabled. */
   current: Compression | null = null;
   readonly #logger: Logger;
   readonly #onLoaded: () => void;
@@ -13,7 +13,7 @@ export class LoopCompression {
   #failure: string | null = null;
   #isLoading = false;
 
-  /** `onLoaded`: called when the codec was loaded, so that commands which wait for it can go on. */
+  /** @param onLoaded Called when loading has finished, so that commands waiting for the codec can resume. */
   constructor(logger: Logger, onLoaded: () => void) {
     this.#logger = logger;
     this.#onLoaded = onLoaded;
@@ -35,7 +35,7 @@ export class LoopCompression {
       this.#failure = null;
     } catch (error) {
       this.#failure = error instanceof Error ? error.message : String(error);
-      this.#logger.error({ reason: this.#failure }, 'values cannot be compressed');
+      this.#logger.error({ reason: this.#failure }, 'failed to load the compression codec');
     }
     this.#isLoading = false;
     const { current } = this;

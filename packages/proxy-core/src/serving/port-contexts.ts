@@ -1,148 +1,164 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import type { Compression } from '../protocol/compressed-arguments.ts';
-import { type SlotMarks, withHeld } from '../routing/held-slots.ts';
-import { replicaTableOf, tableOfCopies } from '../routing/replica-slots.ts';
-import { peerAddressesOf, plainTableOf, type RoutingTable } from '../routing/routing-table.ts';
+import { type SlotMarks, withBlockedSlots } from '../routing/blocked-slots.ts';
+import { buildReadonlyTable, buildReplicaPortTable } from '../routing/replica-slots.ts';
+import {
+  getPeerAddresses,
+  buildForwardingTable,
+  type RoutingTable,
+} from '../routing/routing-table.ts';
 import type { BackendGroup } from '../backend/backend-pool.ts';
 import type { PortAddresses } from '../routing/port-addresses.ts';
 import type { ProxyContext, SessionMode, Balancer } from '../request/proxy-context.ts';
 
-/** Returns the connections to these servers, in the same order. */
+/** Returns the connection groups for these servers, in the same order. */
 type Retain = (addresses: readonly NodeAddress[]) => readonly BackendGroup[];
 
 /**
- * The shared state of an event loop's connections. There is one object for each port, and further ones for clients in
- * READONLY mode and for other proxies.
+ * The contexts that the client connections of an event loop share: one for each port, plus variants for READONLY
+ * clients and for other proxies.
  */
 export class PortContexts {
   readonly cluster: ProxyContext;
-  readonly plain: ProxyContext;
-  /** The other proxies in the newest routing table. */
+  readonly standalone: ProxyContext;
+  /** The other proxies in the latest routing table. */
   peers: ReadonlySet<NodeAddress> = new Set();
-  readonly #replica: ProxyContext;
-  /** For clients of the replica port, without READONLY and with it. */
-  readonly #copies: ProxyContext;
-  readonly #readCopies: ProxyContext;
-  /** For other proxies that use the cluster port. They are redirected even where clients never are. */
+  readonly #readonly: ProxyContext;
+  /** Contexts for clients of the replica port, without and with READONLY. */
+  readonly #replicaPort: ProxyContext;
+  readonly #replicaPortReadonly: ProxyContext;
+  /** The context for other proxies on the cluster port. They get redirects even if clients never do. */
   readonly #redirecting: ProxyContext;
-  /** Whether commands of clients that are told where slots go are sent on at present, instead of being redirected. */
-  isSendingOn = false;
-  readonly #sendingOn: ProxyContext;
-  readonly #hasPlainClients: boolean;
+  /** While set, commands of clients that use migration notifications are forwarded instead of redirected. */
+  isForwarding = false;
+  readonly #forwarding: ProxyContext;
+  readonly #hasStandaloneClients: boolean;
 
-  constructor(facts: Omit<ProxyContext, 'contextOf'>, hasPlainClients: boolean) {
-    const contextOf = (session: SessionMode): ProxyContext => this.of(session);
-    this.cluster = { ...facts, contextOf };
-    this.#replica = { ...facts, contextOf };
-    this.#copies = { ...facts, contextOf };
-    this.#readCopies = { ...facts, contextOf };
-    this.#redirecting = facts.isPlain ? { ...facts, contextOf, isPlain: false } : this.cluster;
-    this.plain = { ...facts, contextOf, isPlain: true };
-    this.#sendingOn = { ...facts, contextOf, isPlain: true };
-    this.plain.splitBy = this.plain;
-    if (facts.isPlain) this.#splitByPlain(true);
-    this.#hasPlainClients = hasPlainClients;
+  constructor(base: Omit<ProxyContext, 'getContext'>, hasStandaloneClients: boolean) {
+    const getContext = (session: SessionMode): ProxyContext => this.of(session);
+    this.cluster = { ...base, getContext };
+    this.#readonly = { ...base, getContext };
+    this.#replicaPort = { ...base, getContext };
+    this.#replicaPortReadonly = { ...base, getContext };
+    this.#redirecting = base.isStandalone
+      ? { ...base, getContext, isStandalone: false }
+      : this.cluster;
+    this.standalone = { ...base, getContext, isStandalone: true };
+    this.#forwarding = { ...base, getContext, isStandalone: true };
+    this.standalone.splitBy = this.standalone;
+    if (base.isStandalone) this.#splitByStandalone(true);
+    this.#hasStandaloneClients = hasStandaloneClients;
   }
 
   set addresses(addresses: PortAddresses) {
     for (const context of this.#all()) context.addresses = addresses;
   }
 
-  of({ port, isReadonly, isRedirected, isToldMoves }: SessionMode): ProxyContext {
-    if (port === 'plain') return this.plain;
-    if (isRedirected && this.cluster.isPlain) return this.#redirecting;
-    if (port === 'replica') return isReadonly ? this.#readCopies : this.#copies;
-    if (isReadonly) return this.#replica;
-    return isToldMoves && this.isSendingOn ? this.#sendingOn : this.cluster;
+  of({ port, isReadonly, isRedirected, wantsMigrationNotifications }: SessionMode): ProxyContext {
+    if (port === 'standalone') return this.standalone;
+    if (isRedirected && this.cluster.isStandalone) return this.#redirecting;
+    if (port === 'replica') return isReadonly ? this.#replicaPortReadonly : this.#replicaPort;
+    if (isReadonly) return this.#readonly;
+    return wantsMigrationNotifications && this.isForwarding ? this.#forwarding : this.cluster;
   }
 
-  /** From now on clients may move to other event loops. */
+  /** Allows the balancer to move clients to other event loops. */
   balanceBy(balancer: Balancer): void {
     for (const context of this.#all()) context.balancer = balancer;
   }
 
-  set laneCount(count: number) {
-    for (const context of this.#all()) context.laneCount = count;
+  set sharedConnectionCount(count: number) {
+    for (const context of this.#all()) context.sharedConnectionCount = count;
   }
 
   set compression(compression: Compression | null) {
     for (const context of this.#all()) context.compression = compression;
   }
 
-  /** Takes another routing table. `retain`: makes the connections to its servers. Returns all servers. */
+  /**
+   * Installs a new routing table in every context.
+   * @param retain Creates or reuses the connections to the table's servers.
+   * @returns The addresses of all backends.
+   */
   useTable(table: RoutingTable, retain: Retain): readonly NodeAddress[] {
-    const { cluster, plain } = this;
-    const isSplitting = cluster.isPlain || table.config.splitCommands;
-    // A proxy without a server of its own publishes through other proxies.
-    const hasPeerServers = this.#hasPlainClients || isSplitting || table.localNodes.length === 0;
-    const wholeTable = hasPeerServers || this.isSendingOn ? plainTableOf(table) : table;
-    const plainTable = hasPeerServers ? wholeTable : table;
-    // It has to be known before connections to them are made.
-    this.peers = new Set(peerAddressesOf(table));
-    const addresses = [...wholeTable.localNodes, ...(table.replicas?.nodes ?? [])];
+    const { cluster, standalone } = this;
+    const isSplitting = cluster.isStandalone || table.config.splitCommands;
+    // A proxy without a local server publishes through other proxies.
+    const hasPeerServers =
+      this.#hasStandaloneClients || isSplitting || table.localNodes.length === 0;
+    const fullTable = hasPeerServers || this.isForwarding ? buildForwardingTable(table) : table;
+    const standaloneTable = hasPeerServers ? fullTable : table;
+    // Must be set before connections to the peers are created.
+    this.peers = new Set(getPeerAddresses(table));
+    const addresses = [...fullTable.localNodes, ...(table.replicas?.nodes ?? [])];
     const groups = retain(addresses);
-    setServers(plain, plainTable, groups.slice(0, plainTable.localNodes.length));
-    setServers(this.#sendingOn, wholeTable, groups.slice(0, wholeTable.localNodes.length));
+    setServers(standalone, standaloneTable, groups.slice(0, standaloneTable.localNodes.length));
+    setServers(this.#forwarding, fullTable, groups.slice(0, fullTable.localNodes.length));
     setServers(this.#redirecting, table, groups.slice(0, table.localNodes.length));
-    const own = cluster.isPlain ? plainTable : table;
+    const own = cluster.isStandalone ? standaloneTable : table;
     setServers(cluster, own, groups.slice(0, own.localNodes.length));
-    // Other proxies ask this port for the keys here, so commands for all servers must not go back to them.
+    // Other proxies query this port for local keys, so commands for all servers must not fan out back to them.
     cluster.servers = groups.slice(0, table.localNodes.length);
-    const copies = groups.slice(wholeTable.localNodes.length);
-    setServers(this.#replica, replicaTableOf(table), [...cluster.groups, ...copies]);
-    this.#replica.owners = table;
-    this.#replica.servers = cluster.groups.length > 0 ? cluster.groups : copies;
-    if (!cluster.isPlain && table.localNodes.length === 0) setServers(cluster, table, copies);
-    this.#useCopies(table, copies);
-    this.#splitByPlain(isSplitting);
+    const replicaGroups = groups.slice(fullTable.localNodes.length);
+    setServers(this.#readonly, buildReadonlyTable(table), [...cluster.groups, ...replicaGroups]);
+    this.#readonly.owners = table;
+    this.#readonly.servers = cluster.groups.length > 0 ? cluster.groups : replicaGroups;
+    if (!cluster.isStandalone && table.localNodes.length === 0)
+      setServers(cluster, table, replicaGroups);
+    this.#updateReplicaPort(table, replicaGroups);
+    this.#splitByStandalone(isSplitting);
     return addresses;
   }
 
-  /** The replica port is a node of its own while CLUSTER NODES lists it, and the same as the proxy otherwise. */
-  #useCopies(table: RoutingTable, copies: readonly BackendGroup[]): void {
-    const { options, addresses, isPlain } = this.cluster;
+  /**
+   * The replica port acts as a separate node while CLUSTER NODES lists it. Otherwise it behaves like the cluster
+   * port.
+   */
+  #updateReplicaPort(table: RoutingTable, replicaGroups: readonly BackendGroup[]): void {
+    const { options, addresses, isStandalone } = this.cluster;
     const own = options.announceReplicaAddress ?? addresses.replicaAddress;
     const isListed = table.listed?.some(({ address }) => address === own) === true;
-    if (isPlain || !isListed) {
-      Object.assign(this.#copies, routesOf(this.cluster));
-      Object.assign(this.#readCopies, routesOf(this.#replica));
+    if (isStandalone || !isListed) {
+      Object.assign(this.#replicaPort, pickRoutes(this.cluster));
+      Object.assign(this.#replicaPortReadonly, pickRoutes(this.#readonly));
       return;
     }
-    const owners = tableOfCopies(table, options.announceAddress ?? addresses.address);
-    setServers(this.#copies, owners, copies);
-    setServers(this.#readCopies, replicaTableOf(owners), copies);
-    this.#readCopies.owners = owners;
-    this.#copies.ownPort = 'replica';
-    this.#readCopies.ownPort = 'replica';
+    const owners = buildReplicaPortTable(table, options.announceAddress ?? addresses.address);
+    setServers(this.#replicaPort, owners, replicaGroups);
+    setServers(this.#replicaPortReadonly, buildReadonlyTable(owners), replicaGroups);
+    this.#replicaPortReadonly.owners = owners;
+    this.#replicaPort.ownPort = 'replica';
+    this.#replicaPortReadonly.ownPort = 'replica';
   }
 
-  /** Stops all commands for these slots; null: no slot is held. */
-  routeBy(held: SlotMarks | null): void {
-    // Contexts with the same routing table share its slots, and the copy in which some are held.
-    const copies = new Map<Int16Array, Int16Array>();
+  /** Blocks all commands for these slots. `null` unblocks all slots. */
+  routeBy(blocked: SlotMarks | null): void {
+    // Contexts with the same routing table share its slot array, so they can also share the masked copy.
+    const maskedBySource = new Map<Int16Array, Int16Array>();
     for (const context of this.#all()) {
       const { slots } = context.table;
-      const copy = held === null ? slots : (copies.get(slots) ?? withHeld(slots, held));
-      copies.set(slots, copy);
+      const copy =
+        blocked === null ? slots : (maskedBySource.get(slots) ?? withBlockedSlots(slots, blocked));
+      maskedBySource.set(slots, copy);
       context.slots = copy;
     }
   }
 
-  #splitByPlain(isOn: boolean): void {
+  #splitByStandalone(isOn: boolean): void {
     for (const context of this.#all()) {
-      if (context !== this.plain) context.splitBy = isOn ? this.plain : null;
+      if (context !== this.standalone) context.splitBy = isOn ? this.standalone : null;
     }
   }
 
   #all(): readonly ProxyContext[] {
     return [
       this.cluster,
-      this.#replica,
-      this.#copies,
-      this.#readCopies,
+      this.#readonly,
+      this.#replicaPort,
+      this.#replicaPortReadonly,
       this.#redirecting,
-      this.#sendingOn,
-      this.plain,
+      this.#forwarding,
+      this.standalone,
     ];
   }
 }
@@ -158,6 +174,6 @@ function setServers(
   context.servers = groups;
 }
 
-function routesOf({ table, owners, groups, servers }: ProxyContext): Partial<ProxyContext> {
+function pickRoutes({ table, owners, groups, servers }: ProxyContext): Partial<ProxyContext> {
   return { table, owners, groups, servers, ownPort: null };
 }

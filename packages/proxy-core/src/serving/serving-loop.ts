@@ -6,7 +6,7 @@ import type { PortKind } from '../routing/connection-label.ts';
 import { DeniedLogins } from '../auth/denied-logins.ts';
 import { getInitialPrincipal } from '../auth/principal.ts';
 import { getPeerLogins } from '../auth/proxy-logins.ts';
-import { awaitedSlots, type SlotMarks } from '../routing/held-slots.ts';
+import { findBlockedSlots, type SlotMarks } from '../routing/blocked-slots.ts';
 import type { PortAddresses } from '../routing/port-addresses.ts';
 import { EMPTY_TABLE, type RoutingTable } from '../routing/routing-table.ts';
 import { ScriptCache } from '../session/script-cache.ts';
@@ -14,8 +14,8 @@ import { Session } from '../session/session.ts';
 import { SlowLog } from '../stats/slow-log.ts';
 import type { ProxyOptions } from '../options/options.ts';
 import type { BackendConnection, BackendEndpoint } from '../backend/backend-connection.ts';
-import type { BackendCredentials } from '../backend/backend-greeting.ts';
-import { BackendPool, backendStatsOf } from '../backend/backend-pool.ts';
+import type { BackendCredentials } from '../backend/backend-handshake.ts';
+import { BackendPool, getBackendStats } from '../backend/backend-pool.ts';
 import { ClientConnection } from '../client/client-connection.ts';
 import { type DataLoop, TICK_MS } from '../event-loop/data-loop.ts';
 import { ArrivingKeys } from '../event-loop/arriving-keys.ts';
@@ -23,11 +23,11 @@ import type { ControlSignal } from '../event-loop/control-signal.ts';
 import { CommandMonitor } from '../commands/local/command-monitor.ts';
 import type { ClientHandover } from '../request/client-handover.ts';
 import { DedicatedPool } from '../backend/dedicated-pool.ts';
-import { PubsubHub, pubsubOptionsOf } from '../commands/pubsub/pubsub-hub.ts';
-import { LearnedCommands } from '../dispatch/learned-commands.ts';
+import { PubsubHub, getPubsubOptions } from '../commands/pubsub/pubsub-hub.ts';
+import { DiscoveredCommands } from '../dispatch/discovered-commands.ts';
 import { LoopClients } from '../commands/local/client-directory.ts';
-import { HeldClients } from './held-clients.ts';
-import { LoopAnswerer } from './loop-answerer.ts';
+import { ParkedClients } from './parked-clients.ts';
+import { LoopRequestHandler } from './loop-request-handler.ts';
 import { LoopCompression } from './loop-compression.ts';
 import { CLIENTS_ACTIVE, CLIENTS_CLOSED, CLIENTS_OVER_OUTPUT } from '../stats/loop-counters.ts';
 import { PortContexts } from './port-contexts.ts';
@@ -44,32 +44,32 @@ import { FunctionLookup } from '../commands/scripts/function-lookup.ts';
 import { ScriptLookup } from '../commands/scripts/script-lookup.ts';
 import { REDIRECT_COMMAND } from '../peers/redirect-request.ts';
 import { Redirects } from '../peers/redirects.ts';
-import { ToldMoves } from './told-moves.ts';
+import { MigrationNotifier } from './migration-notifier.ts';
 import type { AcceptedConnection } from '../sockets/transport.ts';
 import { TrackingClients } from '../request/client-tracking.ts';
 import type { BackendStats, DedicatedStats, PubsubStats } from '../stats/proxy-stats.ts';
-import { RefusedClients } from '../sockets/listener.ts';
+import { RejectedClients } from '../sockets/listener.ts';
 
 export interface ServingLoopParts {
   readonly options: ProxyOptions;
   readonly addresses: PortAddresses;
   readonly loop: DataLoop;
   readonly admin: AdminCommands;
-  /** Null: this is the only event loop. */
+  /** `null` if this is the only event loop. */
   readonly loops: AllLoops | null;
   readonly counters: Float64Array;
   readonly logger: Logger;
   readonly signal: ControlSignal;
-  /** How many event loops the proxy has. They divide the connections to each Redis server among them. */
+  /** Number of event loops in the proxy. The connection limits for each backend are divided among them. */
   readonly loopCount: number;
-  /** The first has the index 0. */
+  /** Zero-based. */
   readonly loopIndex: number;
 }
 
-/** One event loop of a proxy, with its clients, its connections to the Redis servers, and its routing table. */
+/** One event loop of a proxy, with its clients, backend connections and routing table. */
 export class ServingLoop {
-  /** The answers of this event loop to questions for all of them. */
-  readonly answers: AllLoops;
+  /** Handles requests that are broadcast to all event loops. */
+  readonly requestHandler: AllLoops;
   readonly #options: ProxyOptions;
   readonly #pool: BackendPool;
   readonly #dedicated: DedicatedPool;
@@ -78,9 +78,9 @@ export class ServingLoop {
   readonly #contexts: PortContexts;
   readonly #clients: LoopClients;
   readonly #compression: LoopCompression;
-  readonly #waiting: HeldClients;
-  readonly #turnedAway = new RefusedClients();
-  readonly #toldMoves = new ToldMoves(
+  readonly #waiting: ParkedClients;
+  readonly #rejected = new RejectedClients();
+  readonly #migrationNotifier = new MigrationNotifier(
     () => this.#contexts,
     () => this.#clients.all(),
   );
@@ -98,12 +98,13 @@ export class ServingLoop {
       onSlow: (client) => this.#closeSlow(client),
     });
     const replyTimeout = { ms: options.backendTimeoutMs };
-    const runOf = (address: NodeAddress) => this.#contexts.cluster.owners.runs.get(address);
+    const getExpectedRunId = (address: NodeAddress) =>
+      this.#contexts.cluster.owners.runs.get(address);
     const backend = {
-      endpointOf: (address: NodeAddress) =>
+      getEndpoint: (address: NodeAddress) =>
         this.#contexts.peers.has(address)
-          ? peerEndpointOf(options)
-          : { ...serverEndpointOf(options, loop, address), runOf },
+          ? createPeerEndpoint(options)
+          : { ...createServerEndpoint(options, loop, address), getExpectedRunId },
       connectTimeoutMs: options.backendConnectTimeoutMs,
       replyTimeout,
       retryDelayMs: options.backendRetryDelayMs,
@@ -117,49 +118,53 @@ export class ServingLoop {
       logger: parts.logger,
     };
     const lanes = {
-      usual: shareOf(options.backendConnNum, parts.loopCount),
-      large: shareOf(options.backendConnNumLarge, parts.loopCount),
+      usual: divideAmongLoops(options.backendConnNum, parts.loopCount),
+      large: divideAmongLoops(options.backendConnNumLarge, parts.loopCount),
     };
     const connectionsPerNode = Math.max(lanes.usual, lanes.large);
     this.#pool = new BackendPool(loop, { ...backend, connectionsPerNode });
     this.#load = new LoadWatch(parts.counters, loop.requests, {
-      lanes,
+      connections: lanes,
       mayPause: options.pausesWhenBusy,
     });
     this.#dedicated = new DedicatedPool(loop, {
       ...backend,
       shared: this.#pool,
-      connectionsMax: shareOf(options.dedicatedConnectionsMax, parts.loopCount),
+      connectionsMax: divideAmongLoops(options.dedicatedConnectionsMax, parts.loopCount),
       idleMs: options.dedicatedIdleMs,
     });
-    this.#pubsub = new PubsubHub(loop, { ...backend, ...pubsubOptionsOf(options) }, parts.counters);
-    this.answers = new LoopAnswerer(
+    this.#pubsub = new PubsubHub(
+      loop,
+      { ...backend, ...getPubsubOptions(options) },
+      parts.counters,
+    );
+    this.requestHandler = new LoopRequestHandler(
       this.#clients,
-      () => this.#contexts.plain,
+      () => this.#contexts.standalone,
       (server) => [...this.#pool.connectionsTo(server), ...this.#dedicated.connectionsTo(server)],
     );
     this.#compression = new LoopCompression(parts.logger, () => this.#useCodec());
-    this.#waiting = new HeldClients(
-      (held) => this.#contexts.routeBy(held),
+    this.#waiting = new ParkedClients(
+      (blocked) => this.#contexts.routeBy(blocked),
       () => loop.output.flush(),
     );
-    const cluster = contextOf(parts, {
+    const cluster = createInitialContext(parts, {
       park: (client) => this.#waiting.park(client),
       forget: (client) => this.#forget(client),
       dedicated: this.#dedicated,
       pubsub: this.#pubsub,
       directory: this.#clients,
-      loops: parts.loops ?? this.answers,
-      laneCount: lanes.usual,
+      loops: parts.loops ?? this.requestHandler,
+      sharedConnectionCount: lanes.usual,
       replyTimeout,
     });
-    const hasPlainClients = options.plainAddress !== null || options.activeRedirection;
-    this.#contexts = new PortContexts(cluster, hasPlainClients);
+    const hasStandaloneClients = options.standaloneAddress !== null || options.activeRedirection;
+    this.#contexts = new PortContexts(cluster, hasStandaloneClients);
     this.#timer = setInterval(() => this.#tick(), TICK_MS);
   }
 
-  /** Sets the addresses when they are known. */
-  listensAt(addresses: PortAddresses): void {
+  /** Sets the listening addresses once the ports are bound. */
+  setListenAddresses(addresses: PortAddresses): void {
     this.#contexts.addresses = addresses;
   }
 
@@ -171,43 +176,43 @@ export class ServingLoop {
     return this.#clients.all();
   }
 
-  /** From now on clients may move to other event loops. */
+  /** Allows the balancer to move clients to other event loops. */
   balanceBy(balancer: Balancer): void {
     this.#contexts.balanceBy(balancer);
   }
 
-  /** Serves a new connection. `id`: the client's id. */
+  /** Serves a new connection under the given client id. */
   accept(connection: AcceptedConnection, port: PortKind, id: number): void {
-    const session = this.#sessionOf(id, port, 0);
+    const session = this.#createSession(id, port, 0);
     this.#contexts.cluster.loop.requests.expect();
     this.#serve(this.#contexts.of(session), connection, session);
   }
 
-  /** Serves a client that comes from another event loop. */
+  /** Serves a client that was moved from another event loop. */
   adopt(connection: AcceptedConnection, from: Omit<ClientHandover, 'connection'>): void {
-    const session = this.#sessionOf(from.id, from.port, from.ageMs);
+    const session = this.#createSession(from.id, from.port, from.ageMs);
     session.restore(from.session);
     this.#serve(this.#contexts.of(session), connection, session).takeOver(Buffer.from(from.input));
   }
 
-  /** Tells a client that there are too many, and closes its connection. */
-  refuseClient(connection: AcceptedConnection): void {
-    this.#turnedAway.add(connection, this.#contexts.cluster.loop.transports);
+  /** Replies with the "max number of clients reached" error and closes the connection. */
+  rejectClient(connection: AcceptedConnection): void {
+    this.#rejected.add(connection, this.#contexts.cluster.loop.transports);
   }
 
   /**
-   * Uses another routing table from the next command on, and ends every hold. Clients go on in the order in which
-   * they began to wait.
+   * Installs a routing table, effective from the next command, and ends all holds. Blocked clients resume in the
+   * order in which they were blocked.
    */
   useTable(table: RoutingTable): void {
     const { clock, loop, admin } = this.#contexts.cluster;
     loop.arriving =
       table.shared.length === 0
         ? null
-        : new ArrivingKeys(table.shared, (words, take) => admin.ask(words, take));
-    loop.permit.copies = new Set(table.replicas?.nodes);
+        : new ArrivingKeys(table.shared, (args, callback) => admin.execute(args, callback));
+    loop.permit.replicas = new Set(table.replicas?.nodes);
     loop.permit.onEpoch(table.epoch);
-    this.#toldMoves.prepare(table, loop.nowMs);
+    this.#migrationNotifier.prepare(table, loop.nowMs);
     const startMs = clock.monotonicMs();
     const retain = (addresses: readonly NodeAddress[]) => this.#pool.retain(addresses);
     const addresses = this.#contexts.useTable(table, retain);
@@ -215,25 +220,25 @@ export class ServingLoop {
     this.#dedicated.retain(addresses);
     this.#compression.use(table.config.compressionStrategy);
     this.#contexts.compression = this.#compression.current;
-    this.#waiting.useTable(awaitedSlots(table));
-    this.#toldMoves.tell();
-    this.#contexts.plain.tracking.onTableChange();
+    this.#waiting.useTable(findBlockedSlots(table));
+    this.#migrationNotifier.notify();
+    this.#contexts.standalone.tracking.onTableChange();
     this.#pool.rerouteWaiting();
-    this.#contexts.plain.redirects.wake();
-    this.#pubsub.useTable(table, this.#contexts.plain.table, this.#contexts.plain.groups);
+    this.#contexts.standalone.redirects.wake();
+    this.#pubsub.useTable(table, this.#contexts.standalone.table, this.#contexts.standalone.groups);
     this.#waiting.retry();
-    loop.latency.noteSince('table-swap', startMs);
+    loop.latency.recordSince('table-swap', startMs);
   }
 
   /**
-   * Lets clients wait whose next command is for one of these slots. Earlier commands go on. All holds end with the
-   * next routing table. Clients that wait are not read, which limits their input.
+   * Blocks clients whose next command is for one of these slots, until the next routing table. Commands already in
+   * flight continue. Blocked clients are not read from, which bounds their buffered input.
    */
   holdSlots(slots: SlotMarks): void {
     this.#waiting.holdSlots(slots);
   }
 
-  /** A connection for the proxy's own commands, to a server beside it or to another proxy. */
+  /** Returns the connection for the proxy's own commands to a local server or another proxy. */
   control(address: NodeAddress): BackendConnection {
     return this.#dedicated.control(address);
   }
@@ -241,7 +246,7 @@ export class ServingLoop {
   dedicatedStats(): DedicatedStats {
     const { reservedCount, idleCount, refusedCount } = this.#dedicated;
     const blockedCount = this.#dedicated.blockedCount + this.#clients.heldCount;
-    const trackingCount = this.#contexts.plain.tracking.count;
+    const trackingCount = this.#contexts.standalone.tracking.count;
     return { reservedCount, idleCount, blockedCount, refusedCount, trackingCount };
   }
 
@@ -250,10 +255,10 @@ export class ServingLoop {
   }
 
   backendStats(): readonly BackendStats[] {
-    return this.#pool.groups().map(backendStatsOf);
+    return this.#pool.groups().map(getBackendStats);
   }
 
-  /** Closes each client as soon as it has the replies that it is owed. */
+  /** Closes each client as soon as it has received its pending replies. */
   endClients(): void {
     for (const client of this.#clients.all()) client.endAfterReplies();
   }
@@ -261,14 +266,14 @@ export class ServingLoop {
   destroy(): void {
     clearInterval(this.#timer);
     for (const client of this.#clients.all()) client.destroy();
-    this.#turnedAway.destroy();
+    this.#rejected.destroy();
     this.#pool.destroy();
     this.#dedicated.destroy();
     this.#pubsub.destroy();
     this.#contexts.cluster.monitor.destroy();
   }
 
-  /** The codec was loaded, so values can be compressed from now on. */
+  /** Installs the codec that has just loaded and resumes the clients that waited for it. */
   #useCodec(): void {
     this.#contexts.compression = this.#compression.current;
     this.#waiting.retry();
@@ -276,13 +281,13 @@ export class ServingLoop {
 
   #closeSlow(client: OutputReader): void {
     const { counters, logger } = this.#contexts.cluster;
-    const facts = { client: client.peer, waitingBytes: client.outputBytes };
-    logger.warn(facts, 'client closed: above the soft output limit for too long');
+    const fields = { client: client.peer, waitingBytes: client.outputBytes };
+    logger.warn(fields, 'client closed: above the soft output limit for too long');
     counters[CLIENTS_OVER_OUTPUT] = (counters[CLIENTS_OVER_OUTPUT] ?? 0) + 1;
     client.destroy();
   }
 
-  #sessionOf(id: number, port: PortKind, ageMs: number): Session {
+  #createSession(id: number, port: PortKind, ageMs: number): Session {
     return new Session({
       id,
       lane: this.#acceptedCount++,
@@ -317,30 +322,30 @@ export class ServingLoop {
   #tick(): void {
     const { loop } = this.#contexts.cluster;
     loop.tick();
-    this.#toldMoves.tick(loop.nowMs);
+    this.#migrationNotifier.tick(loop.nowMs);
     this.#dedicated.tick(this.#pool.tick());
-    this.#contexts.plain.tracking.tick();
+    this.#contexts.standalone.tracking.tick();
     this.#pubsub.tick();
     this.#contexts.cluster.monitor.tick(this.#contexts.cluster);
-    this.#contexts.laneCount = this.#load.next(this.#clients.count);
-    this.#contexts.plain.redirects.wake();
+    this.#contexts.sharedConnectionCount = this.#load.next(this.#clients.count);
+    this.#contexts.standalone.redirects.wake();
     this.#clients.tick(loop.nowMs);
-    closeIdle(this.#clients.all(), loop.watchedMs, this.#clients.sessionTimeoutMs);
+    closeIdle(this.#clients.all(), loop.runningMs, this.#clients.sessionTimeoutMs);
   }
 }
 
-/** Closes clients that were silent for too long; 0: never. */
-function closeIdle(clients: Iterable<Client>, watchedMs: number, sessionTimeoutMs: number): void {
+/** Closes clients that have been idle for longer than `sessionTimeoutMs`. 0 disables the timeout. */
+function closeIdle(clients: Iterable<Client>, runningMs: number, sessionTimeoutMs: number): void {
   if (sessionTimeoutMs === 0) return;
   for (const client of clients) {
-    // A subscriber is expected to be silent.
-    const isQuiet = client.owed === 0 && client.session.subscriptions === null;
-    if (isQuiet && watchedMs - client.activeMs > sessionTimeoutMs) client.destroy();
+    // Subscribers are expected to be idle.
+    const isIdle = client.pendingReplies === 0 && client.session.subscriptions === null;
+    if (isIdle && runningMs - client.activeMs > sessionTimeoutMs) client.destroy();
   }
 }
 
-/** The shared state before there is a routing table. */
-function contextOf(
+/** Creates the context that applies until the first routing table arrives. */
+function createInitialContext(
   parts: ServingLoopParts,
   own: Pick<
     ProxyContext,
@@ -350,16 +355,16 @@ function contextOf(
     | 'pubsub'
     | 'directory'
     | 'loops'
-    | 'laneCount'
+    | 'sharedConnectionCount'
     | 'replyTimeout'
   >,
-): Omit<ProxyContext, 'contextOf'> {
+): Omit<ProxyContext, 'getContext'> {
   const { options } = parts;
   const numbers = { next: parts.loopIndex, step: parts.loopCount };
   return {
     ...parts,
     ...own,
-    isPlain: options.activeRedirection,
+    isStandalone: options.activeRedirection,
     clock: options.clock,
     balancer: null,
     scripts: new ScriptCache({
@@ -376,7 +381,7 @@ function contextOf(
     monitor: new CommandMonitor(parts.loop),
     keys: new KeyPositions(),
     tracking: new TrackingClients(),
-    learned: new LearnedCommands(options.learnedCommandsMax, parts.logger),
+    discovered: new DiscoveredCommands(options.discoveredCommandsMax, parts.logger),
     slotScans: { count: 0 },
     table: EMPTY_TABLE,
     slots: EMPTY_TABLE.slots,
@@ -389,37 +394,37 @@ function contextOf(
   };
 }
 
-function serverEndpointOf(
+function createServerEndpoint(
   options: ProxyOptions,
   loop: DataLoop,
   address: NodeAddress,
 ): BackendEndpoint {
-  const credentials = credentialsOf(options);
+  const credentials = getBackendCredentials(options);
   const logins = credentials === null ? [] : [credentials];
   return {
-    // The socket with the port of a server on another host would lead to one of this host.
+    // For a server on another host, the Unix socket path would lead to a different server on this host.
     socketPath: loop.arriving?.isForeign(address) === true ? null : options.backendSocketPath,
     logins: () => logins,
     isPeer: false,
     request: null,
-    runOf: null,
+    getExpectedRunId: null,
   };
 }
 
-function peerEndpointOf(options: ProxyOptions): BackendEndpoint {
+function createPeerEndpoint(options: ProxyOptions): BackendEndpoint {
   const logins = () => getPeerLogins(options);
-  // Two proxies that follow redirections for each other could wait for each other.
+  // Two proxies that both follow redirects on each other's behalf could deadlock.
   const request = options.activeRedirection ? REDIRECT_COMMAND : null;
-  return { socketPath: null, logins, isPeer: true, request, runOf: null };
+  return { socketPath: null, logins, isPeer: true, request, getExpectedRunId: null };
 }
 
-/** The login for the Redis servers; null: none is needed. */
-export function credentialsOf(options: ProxyOptions): BackendCredentials | null {
+/** Returns the credentials for the Redis servers, or `null` if they need none. */
+export function getBackendCredentials(options: ProxyOptions): BackendCredentials | null {
   const { backendPassword, backendUsername } = options;
   return backendPassword === null ? null : { username: backendUsername, password: backendPassword };
 }
 
-/** The part of one event loop, if all of them share a number equally. */
-function shareOf(count: number, loopCount: number): number {
+/** Returns one event loop's equal share of a limit, at least 1. */
+function divideAmongLoops(count: number, loopCount: number): number {
   return Math.max(1, Math.floor(count / loopCount));
 }

@@ -5,16 +5,16 @@ import { encodeCommand, type RequestScanner, scanReply } from '@undermoon/resp';
 import { keySlot } from '@undermoon/slots';
 import type { CommandHeads } from '../event-loop/command-heads.ts';
 import { withMovedSlots } from '../node/migration/task-routes.ts';
-import type { SlotMarks } from '../routing/held-slots.ts';
+import type { SlotMarks } from '../routing/blocked-slots.ts';
 import {
   buildRoutingTable,
   EMPTY_TABLE,
-  peerTargetOf,
+  createPeerTarget,
   type RoutingTable,
 } from '../routing/routing-table.ts';
 import { ClusterReplies } from '../control/cluster-replies.ts';
-import { wordsFrom } from '../control/command-words.ts';
-import { shareTable, takeTable } from '../routing/shared-table.ts';
+import { decodeArgs } from '../control/command-args.ts';
+import { shareTable, fromSharedTable } from '../routing/shared-table.ts';
 
 interface WarmLoop {
   readonly scanner: RequestScanner;
@@ -24,20 +24,20 @@ interface WarmLoop {
 
 const METADATA_ROUNDS = 10;
 const PEERS = 100;
-const DRAWN = ['SLOTS', 'SHARDS', 'NODES', 'METADATA'] as const;
+const CLUSTER_REPLY_KINDS = ['SLOTS', 'SHARDS', 'NODES', 'METADATA'] as const;
 const ROUNDS = 3000;
-const MANY_WORDS = 200;
-/** After so many rounds the runtime has compiled the code. */
+const LARGE_ARG_COUNT = 200;
+/** Enough rounds for the JIT to compile the code path for large commands. */
 const LARGE_ROUNDS = 30;
 const LARGE = encodeCommand([
   'DEL',
-  ...Array.from({ length: MANY_WORDS }, (_, i) => 'k'.repeat(1 + (i % 20))),
+  ...Array.from({ length: LARGE_ARG_COUNT }, (_, i) => 'k'.repeat(1 + (i % 20))),
 ]);
 
 /**
- * Runs made-up commands through the parser until the runtime has compiled it. Otherwise the first requests after a
- * start take 10 to 20 ms longer (measured). It also makes the reply to COMMAND, which some clients ask for first and
- * which takes 7 ms.
+ * Warms up the JIT by running synthetic commands through the parser. Without this, the first requests after startup
+ * take 10 to 20 ms longer (measured). Also pre-renders the COMMAND reply, which takes 7 ms and which some clients
+ * request on connect.
  */
 export function warmUp(loop: WarmLoop): void {
   const { scanner, heads } = loop;
@@ -59,7 +59,7 @@ export function warmUp(loop: WarmLoop): void {
       if (isArityOk(id, scanner.argc) && singleKeyIndex(id) === 1) {
         keySlot(requests, keyStart, keyEnd);
       }
-      heads.learn(requests, pos, nameEnd + 2, scanner.argc, id);
+      heads.add(requests, pos, nameEnd + 2, scanner.argc, id);
       const rest = heads.find(requests, pos, requests.length);
       scanner.scanRest(requests, rest, requests.length, heads.argsLeft);
       pos = end;
@@ -69,8 +69,8 @@ export function warmUp(loop: WarmLoop): void {
 }
 
 /**
- * Scans a command with many words that comes in two reads, as metadata does. Otherwise the compiled code would have
- * to be thrown away when the first metadata comes.
+ * Scans a command with many arguments that is split across two reads, as metadata is. Otherwise the first metadata
+ * update would deoptimize the parser.
  */
 function scanLarge(scanner: RequestScanner): void {
   scanner.scan(LARGE, 0, LARGE.length);
@@ -79,24 +79,24 @@ function scanLarge(scanner: RequestScanner): void {
 }
 
 /**
- * Reads made-up metadata and makes the replies about it until the runtime has compiled the code. Otherwise the first
+ * Warms up the JIT by parsing synthetic metadata and rendering the CLUSTER replies for it. Without this, the first
  * metadata of a thousand proxies blocks the event loop for 30 ms, and the first CLUSTER SLOTS for 50 ms.
  */
 export function warmUpMetadata(self: NodeAddress): void {
-  const words = metadataWords().map((word) => Buffer.from(word));
+  const args = buildMetadataArgs().map((arg) => Buffer.from(arg));
   for (let round = 0; round < METADATA_ROUNDS; round++) {
-    const read = wordsFrom(words, 0);
+    const read = decodeArgs(args, 0);
     const parsed = typeof read === 'number' ? null : parseSetCluster(read);
-    if (parsed?.ok !== true) throw new Error('the made-up metadata was refused');
+    if (parsed?.ok !== true) throw new Error('failed to parse the warm-up metadata');
     const table = buildRoutingTable(parsed.value, self);
     const own = { address: self, replicaAddress: null };
     const replies = new ClusterReplies(own, (text) => hash('sha1', text));
-    for (const kind of DRAWN) replies.bytesOf(table, kind, 2);
+    for (const kind of CLUSTER_REPLY_KINDS) replies.getReply(table, kind, 2);
   }
 }
 
-function metadataWords(): readonly string[] {
-  const rangesOf = (peer: number): readonly string[] =>
+function buildMetadataArgs(): readonly string[] {
+  const buildRanges = (peer: number): readonly string[] =>
     Array.from(
       { length: 8 },
       (_, i) => `${(i * PEERS + peer) * 20}-${(i * PEERS + peer) * 20 + 9}`,
@@ -104,7 +104,7 @@ function metadataWords(): readonly string[] {
   const peers = Array.from({ length: PEERS }, (_, peer) => [
     `peer:${peer + 1}`,
     '8',
-    ...rangesOf(peer),
+    ...buildRanges(peer),
   ]);
   const replicas = peers.flatMap(([master = ''], i) => [master, `copy:${i + 1}`]);
   return ['v2', '1', 'NOFLAG', 'warm-up', 'PEER', ...peers.flat(), 'REPLICA', ...replicas];
@@ -116,26 +116,25 @@ interface TableUser {
 }
 
 /**
- * Gives an event loop a made-up routing table and takes it back, before there are clients. Otherwise the first change
- * takes 2 ms longer, mostly for the code that handles servers beside the proxy. Connections are only opened when they
- * are used, so none is made here.
+ * Installs and removes a synthetic routing table before any client connects. Without this, the first table change
+ * takes 2 ms longer, mostly in the code for local servers. Connections are opened lazily, so this opens none.
  */
 export function warmUpSwap(loop: TableUser): void {
   const address = parseNodeAddress('127.0.0.1:1');
   if (address === null) return;
   const { slots } = EMPTY_TABLE;
-  // As in a real change of metadata, some slots are held and others are not.
+  // As in a real metadata change, only some slots are blocked.
   loop.holdSlots(Uint8Array.from(slots, (_, slot) => slot & 1));
   const table = {
     ...EMPTY_TABLE,
     slots: slots.map((_, slot) => (slot < slots.length / 2 ? 0 : -2)),
     localNodes: [address],
     peerStart: 1,
-    peers: [peerTargetOf(address)],
+    peers: [createPeerTarget(address)],
   };
-  // The table comes in the form in which threads pass it on.
-  loop.useTable(takeTable(shareTable(table)));
-  // Clients wait for these changes when slots are handed over.
+  // Use the form in which tables are passed between threads.
+  loop.useTable(fromSharedTable(shareTable(table)));
+  // Clients are blocked during these changes in a slot handover.
   const ranges = [[0, 0]] as const;
   loop.useTable(withMovedSlots(table, [{ ranges, owner: { kind: 'open' } }]));
   loop.useTable(withMovedSlots(table, [{ ranges, owner: { kind: 'server', address } }]));

@@ -1,30 +1,30 @@
 import { Buffer } from 'node:buffer';
 import type { ValueCodec } from '../protocol/compressed-arguments.ts';
 
-/** Each frame begins with these bytes (RFC 8878, section 3.1.1). */
+/** The magic number that starts every frame (RFC 8878, section 3.1.1). */
 const MAGIC = Uint8Array.of(0x28, 0xb5, 0x2f, 0xfd);
-/** undermoon 0.6.2 uses the same level. */
+/** The same compression level as in undermoon 0.6.2. */
 const LEVEL = 1;
-/** The end of the error ZSTD_error_dstSize_tooSmall. */
+/** Matches the message of ZSTD_error_dstSize_tooSmall, which ends with the error code. */
 const TOO_SMALL = /-70$/;
-/** If a frame does not tell the length of its value, so many bytes are reserved at first for each byte of the frame. */
-const ROOM_RATIO = 8;
-const ROOM_MIN = 4096;
+/** Initial output capacity per input byte, for frames that do not declare their content size. */
+const CAPACITY_RATIO = 8;
+const MIN_CAPACITY = 4096;
 
-// The package has a single instance for each thread, and each `init` gives it new memory. Two at the same time would
-// return values full of zeros.
+// The package has one instance per thread, and each `init` replaces its memory. Concurrent calls to `init` would
+// produce zero-filled values.
 let loading: Promise<Zstd> | null = null;
 
-/** The functions of the package that are used here. */
+/** The subset of the package's API that is used here. */
 interface Zstd {
   compress(value: Uint8Array, level?: number): Uint8Array;
   decompress(frame: Uint8Array, options?: { defaultHeapSize?: number }): Uint8Array;
 }
 
 /**
- * Compresses each value as one Zstandard frame, like undermoon 0.6.2. The package is only loaded when this is called,
- * because most clusters do not compress. Node.js 20 has no Zstandard, and later versions take several times as long
- * for small values.
+ * Loads a codec that stores each value as one Zstandard frame, like undermoon 0.6.2. The WebAssembly package is
+ * loaded on demand, because most clusters do not compress. `node:zlib` is not used: Node.js 20 has no Zstandard,
+ * and later versions are several times slower for small values.
  */
 export async function loadZstdCodec(): Promise<ValueCodec> {
   loading ??= load();
@@ -45,33 +45,34 @@ async function load(): Promise<Zstd> {
   await zstd.init();
   const probe = Buffer.from('a value that is stored and read again');
   if (!probe.equals(zstd.decompress(zstd.compress(probe, LEVEL)))) {
-    throw new Error('the Zstandard module does not give back what it was given');
+    throw new Error('the Zstandard module failed its round-trip self-test');
   }
   return zstd;
 }
 
 function decode(zstd: Zstd, stored: Uint8Array, bytesMax: number): Uint8Array | string {
   if (!MAGIC.every((byte, i) => stored[i] === byte)) return stored;
-  const claimed = contentSize(stored);
-  if (claimed > bytesMax) return tooLong(bytesMax);
-  let room = Math.max(ROOM_MIN, stored.length * ROOM_RATIO);
+  const declaredSize = readContentSize(stored);
+  if (declaredSize > bytesMax) return formatTooLong(bytesMax);
+  let capacity = Math.max(MIN_CAPACITY, stored.length * CAPACITY_RATIO);
   for (;;) {
     try {
-      const value = zstd.decompress(stored, { defaultHeapSize: Math.min(room, bytesMax) });
+      const value = zstd.decompress(stored, { defaultHeapSize: Math.min(capacity, bytesMax) });
       if (value.length <= bytesMax) return value;
     } catch (error) {
       const text = error instanceof Error ? error.message : String(error);
-      if (!TOO_SMALL.test(text)) return 'it is no complete Zstandard frame';
-      // The value would be longer than the first frame says. Nobody ever stored several frames.
-      if (claimed >= 0) return 'it is more than one Zstandard frame';
+      if (!TOO_SMALL.test(text)) return 'it is not a complete Zstandard frame';
+      // The output exceeds the size that the first frame declares, so more frames follow. Proxies never write such
+      // values.
+      if (declaredSize >= 0) return 'it contains more than one Zstandard frame';
     }
-    if (room >= bytesMax) return tooLong(bytesMax);
-    room *= 4;
+    if (capacity >= bytesMax) return formatTooLong(bytesMax);
+    capacity *= 4;
   }
 }
 
-/** The length of the value (RFC 8878, section 3.1.1.1.4); -1: the frame does not tell it. */
-function contentSize(frame: Uint8Array): number {
+/** Returns the declared content size (RFC 8878, section 3.1.1.1.4), or -1 if the frame does not declare one. */
+function readContentSize(frame: Uint8Array): number {
   const descriptor = frame[MAGIC.length] ?? 0;
   const isSingleSegment = (descriptor & 0x20) !== 0;
   const sizeFlag = descriptor >> 6;
@@ -84,7 +85,7 @@ function contentSize(frame: Uint8Array): number {
   return size;
 }
 
-function tooLong(bytesMax: number): string {
+function formatTooLong(bytesMax: number): string {
   const limits = 'output_bytes_max and what is left of output_shared_bytes_max';
   return `it is longer than ${bytesMax} bytes (${limits})`;
 }

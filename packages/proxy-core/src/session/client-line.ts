@@ -1,46 +1,43 @@
 import { commandName } from '@undermoon/commands';
 import type { Session } from './session.ts';
 
-/** What CLIENT LIST shows about one client. */
-export interface ClientFacts {
+/** The data that CLIENT LIST shows for one client. */
+export interface ClientInfo {
   readonly session: Session;
-  /** The client's address, and that of the proxy, as "host:port". */
+  /** The remote and local addresses of the connection, as "host:port". */
   readonly address: string;
   readonly localAddress: string;
   readonly ageSeconds: number;
   readonly idleSeconds: number;
   readonly isBlocked: boolean;
-  /** How the client tracks keys; null: it does not. */
+  /** The CLIENT TRACKING state, or `null` if tracking is off. */
   readonly tracking: {
-    /** The id of the client that gets its invalidations; 0: it gets them itself. */
+    /** The id of the client that receives the invalidations, or 0 if they are not redirected. */
     readonly redirect: number;
     readonly isBroadcast: boolean;
     readonly isRedirectBroken: boolean;
   } | null;
-  /** Whether EXEC will fail, because a watched key may have been changed. */
+  /** Set if a watched key may have changed, so EXEC will fail. */
   readonly isWatchBroken: boolean;
-  /** How many bytes of input wait to be executed, and how many bytes of replies wait to be sent. */
+  /** Bytes of unprocessed input and of unsent replies. */
   readonly inputBytes: number;
   readonly outputBytes: number;
 }
 
-/**
- * The line for one client in CLIENT LIST and CLIENT INFO, without its line end. Fields are named and ordered as in
- * Redis.
- */
-export function renderClient(facts: ClientFacts): string {
-  const { session, inputBytes, outputBytes } = facts;
+/** Renders one line of CLIENT LIST or CLIENT INFO, without the line terminator. Field names and order match Redis. */
+export function renderClient(info: ClientInfo): string {
+  const { session, inputBytes, outputBytes } = info;
   const { subscriptions, transaction, lastCommand } = session;
   const queuedBytes = transaction?.byteLength ?? 0;
   const fields: readonly (readonly [string, string | number])[] = [
     ['id', session.id],
-    ['addr', facts.address],
-    ['laddr', facts.localAddress],
+    ['addr', info.address],
+    ['laddr', info.localAddress],
     ['fd', 0],
     ['name', session.name],
-    ['age', facts.ageSeconds],
-    ['idle', facts.idleSeconds],
-    ['flags', flagsOf(facts)],
+    ['age', info.ageSeconds],
+    ['idle', info.idleSeconds],
+    ['flags', formatFlags(info)],
     ['db', session.database],
     ['sub', subscriptions?.channel.size ?? 0],
     ['psub', subscriptions?.pattern.size ?? 0],
@@ -59,7 +56,7 @@ export function renderClient(facts: ClientFacts): string {
     ['events', outputBytes > 0 ? 'rw' : 'r'],
     ['cmd', lastCommand < 0 ? 'NULL' : commandName(lastCommand)],
     ['user', 'default'],
-    ['redir', facts.tracking?.redirect ?? -1],
+    ['redir', info.tracking?.redirect ?? -1],
     ['resp', session.protocol],
     ['lib-name', session.libraryName],
     ['lib-ver', session.libraryVersion],
@@ -67,17 +64,17 @@ export function renderClient(facts: ClientFacts): string {
   return fields.map(([name, value]) => `${name}=${value}`).join(' ');
 }
 
-function flagsOf(facts: ClientFacts): string {
-  const { session, tracking } = facts;
+function formatFlags(info: ClientInfo): string {
+  const { session, tracking } = info;
   const letters: readonly (readonly [boolean, string])[] = [
     [session.isMonitor, 'O'],
     [session.subscriptions !== null, 'P'],
     [session.transaction !== null, 'x'],
-    [facts.isBlocked, 'b'],
+    [info.isBlocked, 'b'],
     [tracking !== null, 't'],
     [tracking?.isRedirectBroken === true, 'R'],
     [tracking?.isBroadcast === true, 'B'],
-    [facts.isWatchBroken, 'd'],
+    [info.isWatchBroken, 'd'],
     [session.isReadonly, 'r'],
     [session.isNoEvict, 'e'],
     [session.isNoTouch, 'T'],

@@ -1,12 +1,12 @@
 // The wire format of UMCTL CLIENTS, with which one proxy queries the clients of another: see docs/reference/protocols.md.
 import { RespWriter, type RespValue, ValueDecoder } from '@undermoon/resp';
 import { type ClientFilter, parseKillFilter, parseListFilter } from './client-filter.ts';
-import { DONE, type LoopAnswer, type LoopQuestion } from './loop-question.ts';
+import { EMPTY_RESPONSE, type LoopResponse, type LoopRequest } from './loop-request.ts';
 import type { TopicKind } from './subscriptions.ts';
 
-/** The requests to event loops that are about other clients. */
+/** The event loop requests that concern other clients. */
 export type ClientQuery = Extract<
-  LoopQuestion,
+  LoopRequest,
   {
     kind:
       | 'list'
@@ -34,17 +34,17 @@ export function parseClientQuery([name = '', ...args]: readonly string[]): Clien
   switch (name.toLowerCase()) {
     case 'list': {
       const filter = parseListFilter(args);
-      return filter.ok ? { kind: 'list', filter: { ...filter.value, port: 'plain' } } : null;
+      return filter.ok ? { kind: 'list', filter: { ...filter.value, port: 'standalone' } } : null;
     }
     case 'kill': {
       const filter = parseKillFilter(args);
       if (!filter.ok) return null;
-      return { kind: 'kill', filter: { ...filter.value, port: 'plain' }, asker: NO_CLIENT };
+      return { kind: 'kill', filter: { ...filter.value, port: 'standalone' }, callerId: NO_CLIENT };
     }
     case 'unblock': {
       const [reason] = rest;
       if (reason !== 'TIMEOUT' && reason !== 'ERROR') return null;
-      return { kind: 'unblock', client: Number(first), reason, port: 'plain' };
+      return { kind: 'unblock', client: Number(first), reason, port: 'standalone' };
     }
     case 'pause':
       if (!/^\d+$/.test(first)) return null;
@@ -73,7 +73,7 @@ export function parseClientQuery([name = '', ...args]: readonly string[]): Clien
 }
 
 /** Encodes the reply to UMCTL CLIENTS: a count, a list of counts, a list of topics, and lines of CLIENT LIST. */
-export function encodeClientResult({ count, counts, topics, lines }: LoopAnswer): Buffer {
+export function encodeClientResult({ count, counts, topics, lines }: LoopResponse): Buffer {
   const writer = new RespWriter().array(4).integer(count).array(counts.length);
   for (const value of counts) writer.integer(value);
   writer.array(topics.length);
@@ -84,7 +84,7 @@ export function encodeClientResult({ count, counts, topics, lines }: LoopAnswer)
 }
 
 /** Parses one complete reply to UMCTL CLIENTS. Returns `null` if it has another shape. */
-export function parseClientResult(reply: Buffer): LoopAnswer | null {
+export function parseClientResult(reply: Buffer): LoopResponse | null {
   const decoder = new ValueDecoder();
   decoder.push(reply);
   const value = decoder.next();
@@ -92,7 +92,7 @@ export function parseClientResult(reply: Buffer): LoopAnswer | null {
   const [counts, topics, lines] = lists.map(parseStrings);
   if (count?.type !== 'integer' || !counts || !topics || !lines) return null;
   return {
-    ...DONE,
+    ...EMPTY_RESPONSE,
     count: Number(count.value),
     counts: counts.map(Number),
     topics,

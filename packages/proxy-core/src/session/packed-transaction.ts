@@ -1,21 +1,23 @@
 import { Buffer } from 'node:buffer';
 import type { RequestScanner } from '@undermoon/resp';
 
-/** The commands begin behind this many words. */
+/** The index of the first packed command, after `UMCTL TRANSACTION`. */
 const PACKED_FROM = 2;
 
 const CR = 13;
 const LF = 10;
 const DOLLAR = 36;
 const ZERO = 48;
-/** The most bytes that the protocol adds to a command: "$1073741824\r\n" in front and "\r\n" behind. */
+/** Maximum RESP framing overhead per command: the header "$1073741824" and two CRLFs. */
 const FRAME_BYTES_MAX = 15;
-/** Shorter pieces are copied byte by byte, because calling `copy` costs more. */
+/** Commands up to this length are copied byte by byte, which is faster than calling `Buffer#copy`. */
 const COPIED_BY_BYTE_MAX = 64;
 
 /**
- * Makes UMCTL TRANSACTION of commands. They are back to back in `body`, and `ends` are the offsets of their ends.
- * There may be 100,000 of them, so nothing is allocated for each.
+ * Packs commands into one UMCTL TRANSACTION request. There may be 100,000 of them, so nothing is allocated per
+ * command.
+ * @param body The concatenated commands.
+ * @param ends The end offset of each command in `body`.
  */
 export function packTransaction(body: Buffer, ends: readonly number[]): Buffer {
   const head = `*${ends.length + PACKED_FROM}\r\n$5\r\nUMCTL\r\n$11\r\nTRANSACTION\r\n`;
@@ -33,7 +35,7 @@ export function packTransaction(body: Buffer, ends: readonly number[]): Buffer {
   return packed.subarray(0, at);
 }
 
-/** Returns the offset behind "$length\r\n". */
+/** Writes a bulk string header and returns the offset after it. */
 function writeLength(bytes: Buffer, at: number, length: number): number {
   let digits = 1;
   for (let rest = length; rest >= 10; rest = Math.floor(rest / 10)) digits++;
@@ -52,48 +54,48 @@ interface Framed {
   readonly end: number;
 }
 
-/** One command inside of UMCTL TRANSACTION. */
+/** One command inside a UMCTL TRANSACTION request. */
 export interface PackedCommand extends Framed {
-  /** Its number, counted from 1. */
+  /** The 1-based position in the transaction. */
   readonly number: number;
 }
 
-/** The commands inside of a UMCTL TRANSACTION. They are not checked here. */
+/** The commands inside a UMCTL TRANSACTION request. They are not validated here. */
 export class PackedCommands {
   readonly count: number;
-  /** The whole request. */
+  /** The complete request. */
   readonly frame: Framed;
   readonly #starts: Int32Array;
   readonly #ends: Int32Array;
-  /** How many bytes earlier the request begins now than when it was scanned. */
-  readonly #moved: number;
+  /** The amount to subtract from scanned offsets if the request was copied. */
+  readonly #shift: number;
 
   /**
-   * `frame`: the request that was scanned last. `isKept`: it is copied, so that its commands can be read in later
-   * turns.
+   * @param frame The request that was scanned last.
+   * @param shouldCopy Copies the request, so that its commands can be read after the input buffer is reused.
    */
-  constructor({ argc, argStart, argEnd }: RequestScanner, frame: Framed, isKept: boolean) {
+  constructor({ argc, argStart, argEnd }: RequestScanner, frame: Framed, shouldCopy: boolean) {
     this.count = argc - PACKED_FROM;
-    // Reading one of the commands makes the scanner forget where the others are, so the offsets are copied.
+    // Scanning an inner command overwrites the scanner's offsets, so copy them.
     this.#starts = argStart.slice(PACKED_FROM, argc);
     this.#ends = argEnd.slice(PACKED_FROM, argc);
-    this.#moved = isKept ? frame.start : 0;
-    this.frame = isKept ? copyOf(frame) : frame;
+    this.#shift = shouldCopy ? frame.start : 0;
+    this.frame = shouldCopy ? copyFrame(frame) : frame;
   }
 
-  /** `index`: counted from 0. */
+  /** Returns the command at a zero-based index. */
   at(index: number): PackedCommand {
-    const start = (this.#starts[index] ?? 0) - this.#moved;
-    const end = (this.#ends[index] ?? 0) - this.#moved;
+    const start = (this.#starts[index] ?? 0) - this.#shift;
+    const end = (this.#ends[index] ?? 0) - this.#shift;
     return { bytes: this.frame.bytes, start, end, number: index + 1 };
   }
 }
 
-function copyOf({ bytes, start, end }: Framed): Framed {
+function copyFrame({ bytes, start, end }: Framed): Framed {
   return { bytes: Buffer.from(bytes.subarray(start, end)), start: 0, end: end - start };
 }
 
-/** Whether the bytes are exactly one command with at least one word. The scanner then knows its words. */
+/** Checks that the bytes are exactly one non-empty command. On success, the scanner holds its argument offsets. */
 export function isOneCommand(
   scanner: RequestScanner,
   { bytes, start, end }: PackedCommand,

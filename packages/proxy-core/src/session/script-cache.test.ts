@@ -8,11 +8,11 @@ function host(): { scripts: Set<string> } {
   return { scripts: new Set() };
 }
 
-test('the script used least recently makes room', () => {
+test('evicts the least recently used script', () => {
   const cache = new ScriptCache(LIMITS);
   cache.add('a', Buffer.from('aaaa'));
   cache.add('b', Buffer.from('bbbb'));
-  expect(cache.missingAt(host(), 'a')).toEqual(Buffer.from('aaaa'));
+  expect(cache.claimForLoading(host(), 'a')).toEqual(Buffer.from('aaaa'));
   cache.add('c', Buffer.from('cccc'));
   expect(['a', 'b', 'c'].map((digest) => cache.has(digest))).toEqual([true, false, true]);
   cache.add('d', Buffer.alloc(11));
@@ -21,32 +21,32 @@ test('the script used least recently makes room', () => {
   expect([cache.count, cache.bytes]).toEqual([1, 4]);
 });
 
-test('scripts that were only run make room first, until one is used by its digest', () => {
+test('evicts EVAL-only scripts first, unless they were used by digest', () => {
   const cache = new ScriptCache(LIMITS);
   cache.add('a', Buffer.from('aaaa'));
   cache.addRun('b', Buffer.from('bbbb'));
   cache.addRun('c', Buffer.from('cccc'));
   expect(['a', 'b', 'c'].map((digest) => cache.has(digest))).toEqual([true, false, true]);
-  expect(cache.bodyOf('c')).toEqual(Buffer.from('cccc'));
+  expect(cache.getBody('c')).toEqual(Buffer.from('cccc'));
   cache.addRun('d', Buffer.from('dddd'));
   expect(['a', 'c', 'd'].map((digest) => cache.has(digest))).toEqual([true, true, false]);
   expect(cache.bytes).toBe(8);
 });
 
-test('a script is loaded once into a server, and what is remembered of it is bounded', () => {
+test('loads a script into a server once and bounds the digests tracked per server', () => {
   const cache = new ScriptCache(LIMITS);
   const server = host();
   cache.add('a', Buffer.from('a'));
-  expect(cache.missingAt(server, 'a')).toEqual(Buffer.from('a'));
-  expect(cache.missingAt(server, 'a')).toBeNull();
+  expect(cache.claimForLoading(server, 'a')).toEqual(Buffer.from('a'));
+  expect(cache.claimForLoading(server, 'a')).toBeNull();
   for (const digest of ['b', 'c', 'd']) cache.markLoaded(server, digest);
   expect([...server.scripts]).toEqual(['d']);
-  expect(cache.missingAt(server, 'a')).toEqual(Buffer.from('a'));
+  expect(cache.claimForLoading(server, 'a')).toEqual(Buffer.from('a'));
   cache.clear();
-  expect(cache.missingAt(host(), 'a')).toBeNull();
+  expect(cache.claimForLoading(host(), 'a')).toBeNull();
 });
 
-test('what nobody knows is not asked for again for a while', () => {
+test('caches a failed lookup for a limited time', () => {
   const cache = new ScriptCache(LIMITS);
   const server = host();
   expect(cache.isSettled(server, 'x', 0)).toBe(false);
@@ -61,7 +61,7 @@ test('what nobody knows is not asked for again for a while', () => {
   expect(cache.isSettled(server, 'x', 1000)).toBe(true);
 });
 
-test('a text that was seen is known again, whichever bytes are around it', () => {
+test('recognizes a seen script body regardless of the surrounding bytes', () => {
   const seen = new SeenScripts();
   const body = Buffer.from('return redis.call("GET", KEYS[1])');
   const around = Buffer.concat([Buffer.from('$33\r\n'), body, Buffer.from('\r\n')]);

@@ -1,42 +1,40 @@
 import type { Buffer } from 'node:buffer';
-import { guardedScript, usesDeclaredKeysOnly } from './script-guard.ts';
+import { buildGuardedScript, usesDeclaredKeysOnly } from './script-guard.ts';
 
-/** Longer scripts are not compared with earlier ones. */
+/** Scripts longer than this are not remembered in `SeenScripts`. */
 const SEEN_BYTES_MAX = 65_536;
 
-/** A server that scripts are loaded into. */
+/** A server into which scripts are loaded. */
 export interface ScriptHost {
-  /** The digests of the scripts that it surely has. */
+  /** Digests of the scripts that are known to be loaded on the server. */
   readonly scripts: Set<string>;
 }
 
 export interface ScriptCacheLimits {
-  /** How many bytes of scripts are kept. */
+  /** Maximum total size of the cached scripts. */
   readonly bytesMax: number;
-  /** How many digests are remembered as loaded into each server, and how many as missing. */
+  /** Maximum number of digests tracked as loaded on each server, and as missing. */
   readonly digestsMax: number;
-  /** For how long a digest counts as missing. */
+  /** Time for which a failed lookup is cached. */
   readonly missingMs: number;
 }
 
 /**
- * The scripts that clients have loaded or run through this proxy. They are kept because a server may lack them after
- * a restart, a failover, or when a client uses another proxy. If there is no more room, scripts that were only run
- * with EVAL go first, then those that were not used for the longest time.
+ * Caches the scripts that clients have loaded or run through this proxy, so that they can be reloaded into a server
+ * that lacks them after a restart, a failover, or a client's switch to another proxy. When the cache is full,
+ * scripts that were only run with EVAL are evicted first, then the least recently used.
  */
 export class ScriptCache {
   readonly #limits: ScriptCacheLimits;
   #bytes = 0;
   readonly #run = new Map<string, Buffer>();
   readonly #loaded = new Map<string, Buffer>();
-  /**
-   * Digests that no proxy knew, and until when nobody is asked for them again. They are in the order of these times.
-   */
+  /** Negative cache: digests that no proxy knew, with their expiry times, in order of expiry. */
   readonly #missing = new Map<string, number>();
   readonly #seen = new SeenScripts();
-  /** Scripts among them that use only the keys that they are given. */
+  /** The subset of `#seen` that uses only declared keys. */
   readonly #declaring = new SeenScripts();
-  /** For each digest, that of the same script with a guard in front; '': it needs no guard. */
+  /** Maps a digest to the digest of the guarded script, or to '' if the script needs no guard. */
   readonly #guarded = new Map<string, string>();
 
   constructor(limits: ScriptCacheLimits) {
@@ -55,8 +53,8 @@ export class ScriptCache {
     return this.#loaded.has(digest) || this.#run.has(digest);
   }
 
-  /** Returns a script if it is kept here. It then counts as just used. */
-  bodyOf(digest: string): Buffer | null {
+  /** Returns a cached script and marks it as recently used, or returns `null` on a miss. */
+  getBody(digest: string): Buffer | null {
     const body = this.#loaded.get(digest) ?? this.#run.get(digest);
     if (body === undefined) return null;
     this.#drop(digest);
@@ -64,12 +62,12 @@ export class ScriptCache {
     return body;
   }
 
-  /** Keeps a script that was loaded, unless it is larger than the whole cache. */
+  /** Caches a script from SCRIPT LOAD, unless it is larger than the cache. */
   add(digest: string, body: Buffer): void {
-    if (this.bodyOf(digest) === null) this.#keep(this.#loaded, digest, body);
+    if (this.getBody(digest) === null) this.#keep(this.#loaded, digest, body);
   }
 
-  /** Keeps a script that was run with EVAL. */
+  /** Caches a script that was run with EVAL. */
   addRun(digest: string, body: Buffer): void {
     if (body.length <= SEEN_BYTES_MAX && !this.#seen.has(body, 0, body.length)) {
       this.#seen.add(body);
@@ -78,39 +76,39 @@ export class ScriptCache {
     if (!this.has(digest)) this.#keep(this.#run, digest, body);
   }
 
-  /** Whether the script `bytes[start, end)` was run a short while ago, so that nothing needs to be done. */
+  /** Checks whether the script `bytes[start, end)` was run recently, in which case it need not be cached again. */
   wasRun(bytes: Buffer, start: number, end: number): boolean {
     return this.#seen.has(bytes, start, end);
   }
 
-  /** Whether the script is known to use only the keys that it is given. */
-  isDeclaring(bytes: Buffer, start: number, end: number): boolean {
+  /** Checks whether the script `bytes[start, end)` is known to use only its declared keys. */
+  usesOnlyDeclaredKeys(bytes: Buffer, start: number, end: number): boolean {
     return this.#declaring.has(bytes, start, end);
   }
 
-  /** The same for a digest. `guardedOf` has to be called first. */
+  /** Checks whether the script with this digest needs no guard. Valid only after `getGuardedDigest`. */
   needsNoGuard(digest: string): boolean {
     return this.#guarded.get(digest) === '';
   }
 
   /**
-   * The digest of the script with a guard in front. That script is also kept. '': it needs no guard. Null: the script
-   * is not known here. `digestOf`: computes digests.
+   * Builds and caches the guarded version of a script.
+   * @returns Its digest, '' if the script needs no guard, or `null` if the script is not cached.
    */
-  guardedOf(digest: string, digestOf: (body: Buffer) => string): string | null {
-    const known = this.#guarded.get(digest);
-    if (known === '' || (known !== undefined && this.has(known))) return known;
-    const body = this.bodyOf(digest);
+  getGuardedDigest(digest: string, computeDigest: (body: Buffer) => string): string | null {
+    const cached = this.#guarded.get(digest);
+    if (cached === '' || (cached !== undefined && this.has(cached))) return cached;
+    const body = this.getBody(digest);
     if (body === null) return null;
-    const text = usesDeclaredKeysOnly(body) ? null : guardedScript(body);
-    const guarded = text === null ? '' : digestOf(text);
+    const text = usesDeclaredKeysOnly(body) ? null : buildGuardedScript(body);
+    const guarded = text === null ? '' : computeDigest(text);
     if (text !== null) this.add(guarded, text);
     if (this.#guarded.size >= this.#limits.digestsMax) this.#guarded.clear();
     this.#guarded.set(digest, guarded);
     return guarded;
   }
 
-  /** Forgets a text that has turned out not to be a valid script. */
+  /** Removes a script that failed to compile. */
   forget(digest: string): void {
     this.#drop(digest);
   }
@@ -125,23 +123,21 @@ export class ScriptCache {
     this.#bytes = 0;
   }
 
-  /**
-   * Returns a script if it is kept here and the server does not have it. From then on the server counts as having it.
-   */
-  missingAt(host: ScriptHost, digest: string): Buffer | null {
+  /** Returns a cached script if the server lacks it, and marks it as loaded there. The caller must load it. */
+  claimForLoading(host: ScriptHost, digest: string): Buffer | null {
     if (host.scripts.has(digest)) return null;
-    const body = this.bodyOf(digest);
+    const body = this.getBody(digest);
     if (body !== null) this.markLoaded(host, digest);
     return body;
   }
 
   markLoaded({ scripts }: ScriptHost, digest: string): void {
-    // Then some scripts are loaded once more than needed, which does no harm.
+    // Clearing only causes some scripts to be loaded again, which is harmless.
     if (scripts.size >= this.#limits.digestsMax) scripts.clear();
     scripts.add(digest);
   }
 
-  /** Remembers that no proxy knows this script. */
+  /** Records that no proxy knows this script. */
   markMissing(digest: string, nowMs: number): void {
     const { digestsMax, missingMs } = this.#limits;
     this.#missing.delete(digest);
@@ -153,19 +149,19 @@ export class ScriptCache {
   }
 
   /**
-   * Whether nothing more needs to be found out about a script. `host`: the server that is to run it. Null: the text
-   * of the script is needed, even if the servers have it.
+   * Checks whether a script needs no lookup, because it is available or known to be missing.
+   * @param host The server that will run it, or `null` if the body is needed even if the servers have it.
    */
   isSettled(host: ScriptHost | null, digest: string, nowMs: number): boolean {
     if (host?.scripts.has(digest) === true || this.has(digest)) return true;
     return (this.#missing.get(digest) ?? 0) > nowMs;
   }
 
-  #keep(among: Map<string, Buffer>, digest: string, body: Buffer): void {
+  #keep(store: Map<string, Buffer>, digest: string, body: Buffer): void {
     const { bytesMax } = this.#limits;
     if (body.length > bytesMax) return;
     this.#missing.delete(digest);
-    this.#put(among, digest, body);
+    this.#put(store, digest, body);
     while (this.#bytes > bytesMax) this.#drop(this.#oldest());
   }
 
@@ -175,8 +171,8 @@ export class ScriptCache {
     return '';
   }
 
-  #put(among: Map<string, Buffer>, digest: string, body: Buffer): void {
-    among.set(digest, body);
+  #put(store: Map<string, Buffer>, digest: string, body: Buffer): void {
+    store.set(digest, body);
     this.#bytes += body.length;
   }
 
@@ -189,39 +185,39 @@ export class ScriptCache {
   }
 }
 
-const PLACES = 64;
+const BUCKET_COUNT = 64;
 
 /**
- * Remembers the texts of the last scripts, so that a known text is recognised without computing its digest. Each text
- * has one place, and a later text with the same place replaces it.
+ * A direct-mapped cache of recent script bodies, used to recognize a script without computing its digest. A script
+ * replaces any earlier one in the same bucket.
  */
 export class SeenScripts {
-  readonly #places: (Buffer | null)[] = Array.from({ length: PLACES }, () => null);
+  readonly #buckets: (Buffer | null)[] = Array.from({ length: BUCKET_COUNT }, () => null);
 
-  /** Whether `bytes[start, end)` was added and not replaced since. */
+  /** Checks whether `bytes[start, end)` is in the cache. */
   has(bytes: Buffer, start: number, end: number): boolean {
-    const seen = this.#places[placeOf(bytes, start, end)] ?? null;
+    const seen = this.#buckets[getBucketIndex(bytes, start, end)] ?? null;
     if (seen === null || seen.length !== end - start) return false;
     return bytes.compare(seen, 0, seen.length, start, end) === 0;
   }
 
-  /** Adds a text, which is kept, not copied. */
+  /** Adds a script body. The buffer is retained, not copied. */
   add(body: Buffer): void {
-    this.#places[placeOf(body, 0, body.length)] = body;
+    this.#buckets[getBucketIndex(body, 0, body.length)] = body;
   }
 
   clear(): void {
-    this.#places.fill(null);
+    this.#buckets.fill(null);
   }
 }
 
 /**
- * The place depends on the length and on some bytes in the middle, because the scripts of one program often begin and
- * end in the same way.
+ * Hashes the length and a few bytes from the middle, because the scripts of one application often share a prefix
+ * and a suffix.
  */
-function placeOf(bytes: Buffer, start: number, end: number): number {
+function getBucketIndex(bytes: Buffer, start: number, end: number): number {
   const length = end - start;
   let hash = length;
   for (let i = 1; i < 8; i++) hash = (hash * 31 + (bytes[start + ((length * i) >> 3)] ?? 0)) | 0;
-  return (hash ^ (hash >>> 8)) & (PLACES - 1);
+  return (hash ^ (hash >>> 8)) & (BUCKET_COUNT - 1);
 }

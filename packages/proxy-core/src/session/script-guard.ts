@@ -3,50 +3,50 @@ import {
   COMMAND_ID,
   COMMAND_NAMES,
   lookupCommand,
-  refusalOf,
+  getUnsupportedError,
   singleKeyIndex,
 } from '@undermoon/commands';
 import { SLOT_COUNT } from '@undermoon/slots';
-import { SPACES_PREFIX } from '../protocol/key-space.ts';
+import { NAMESPACE_PREFIX } from '../protocol/key-namespace.ts';
 import { RESERVED_CHANNEL_PREFIX, RESERVED_KEY_PREFIX } from '../protocol/reserved-names.ts';
-import { isScriptInSpace } from './script-in-space.ts';
-import { beforeScript, buildSandbox, stripCommentsAndStrings } from './script-sandbox.ts';
+import { isNamespacedScript } from './namespaced-script.ts';
+import { prependCode, buildSandbox, stripCommentsAndStrings } from './script-sandbox.ts';
 
-/** The last argument of a guarded script at a server that has every slot. */
+/** The last argument of a guarded script on a server that owns every slot. */
 export const ALL_SLOTS: string = `0-${SLOT_COUNT - 1}`;
 
-/** The error of Redis Cluster for a script that uses keys of other nodes. */
-const FAR_KEY = 'Script attempted to access a non local key in a cluster node';
+/** The Redis Cluster error for a script that accesses keys of another node. */
+const NON_LOCAL_KEY = 'Script attempted to access a non local key in a cluster node';
 
 /**
- * Commands whose first argument is their only key. They are in one string, because a Lua table would be made for each
+ * Commands whose only key is the first argument. This is a string because a Lua table would be rebuilt on every
  * call.
  */
 const FIRST_KEY_ONLY = ` ${COMMAND_NAMES.filter((name, id) => singleKeyIndex(id) === 1 && !name.includes('|')).join(' ')} `;
 
-/** Commands that the proxy does not offer to clients, such as MOVE and SWAPDB. */
-const UNAVAILABLE = ` ${COMMAND_NAMES.filter((name, id) => refusalOf(id) !== '' && !name.includes('|')).join(' ')} `;
+/** Commands that the proxy does not support, such as MOVE and SWAPDB. */
+const UNAVAILABLE = ` ${COMMAND_NAMES.filter((name, id) => getUnsupportedError(id) !== '' && !name.includes('|')).join(' ')} `;
 
 const OTHER_DATABASE = 'Script attempted to access another database';
 const RESERVED_NAME = 'Script attempted to access a reserved key or channel';
 
 /**
- * Builds the code that is put in front of a script. It refuses other databases, reserved names, and keys whose slots
- * are not in the last argument, which is hidden from the script. For keys with the hash tag of a declared key the slot
- * does not have to be computed. If a script was given no keys and its first key is elsewhere, it ends before it has
- * done anything, so that it can run there.
+ * Builds the Lua guard that is prepended to a script. It rejects access to other databases, to reserved names, and
+ * to keys outside the slot ranges in the last argument, which is hidden from the script. The slot is not computed
+ * for keys that share the hash tag of a declared key. If a script has no declared keys and its first key is on
+ * another server, it aborts without side effects, so that it can be retried there.
  *
- * Servers compare names and options only up to a zero byte, so options are recognized by how they start.
+ * Servers compare names and options only up to a NUL byte, so options are matched by prefix.
  *
- * @param isInSpace Whether the script prefixes all of its keys with that of an emulated database.
+ * @param isNamespaced Set if the script adds the prefix of an emulated database to all of its keys.
  */
-const buildGuard = (isInSpace: boolean): Buffer =>
+const buildGuard = (isNamespaced: boolean): Buffer =>
   buildSandbox(`
 local own,call,try,done,lost=A[#A],R.call,R.pcall,false,nil
 A[#A]=nil
 local function starts(s,prefix) return type(s)=='string' and string.sub(s,1,#prefix)==prefix end
 local function reserved(k)
-return starts(k,'${RESERVED_KEY_PREFIX}')${isInSpace ? ` and not starts(k,'${SPACES_PREFIX}')` : ''}
+return starts(k,'${RESERVED_KEY_PREFIX}')${isNamespaced ? ` and not starts(k,'${NAMESPACE_PREFIX}')` : ''}
 end
 local function deny(name,...)
 local a={...}
@@ -98,9 +98,9 @@ return false
 end
 local function refuse(s)
 if type(s)=='string' then return s end
-if done or #K>0 then return '${FAR_KEY}' end
+if done or #K>0 then return '${NON_LOCAL_KEY}' end
 lost=s
-error('${FAR_KEY} (slot '..(s-1)..')',0)
+error('${NON_LOCAL_KEY} (slot '..(s-1)..')',0)
 end
 local function safe(c,...)
 if type(c)=='string' and #c==8 and string.lower(c)=='flushall' then return 'flushdb',... end
@@ -110,12 +110,12 @@ return function(...) local s=check(...) if s then error(refuse(s),0) end done=tr
 function(...) local s=check(...) if s then return {err='ERR '..refuse(s)} end done=true return try(safe(...)) end`);
 
 const GUARD = buildGuard(false);
-const GUARD_IN_SPACE = buildGuard(true);
+const NAMESPACED_GUARD = buildGuard(true);
 
 /** Longer scripts are guarded without being analyzed. */
 export const ANALYZED_BYTES_MAX: number = 1024 * 1024;
 
-/** Commands that have only keys as arguments. */
+/** Commands whose arguments are all keys. */
 const FIRST_KEYS: ReadonlySet<number> = new Set([
   COMMAND_ID.DEL,
   COMMAND_ID.EXISTS,
@@ -124,15 +124,15 @@ const FIRST_KEYS: ReadonlySet<number> = new Set([
   COMMAND_ID.UNLINK,
 ]);
 
-export function guardedScript(body: Buffer): Buffer {
-  return beforeScript(isScriptInSpace(body) ? GUARD_IN_SPACE : GUARD, body);
+export function buildGuardedScript(body: Buffer): Buffer {
+  return prependCode(isNamespacedScript(body) ? NAMESPACED_GUARD : GUARD, body);
 }
 
 /**
- * The slot of the first key, if a guarded script without keys ended because that key is elsewhere; null: it ended for
- * another reason.
+ * Returns the slot of the first key if a guarded script without declared keys aborted because that key is on
+ * another server, or `null` for any other reply.
  */
-export function farSlotOf(reply: Buffer): number | null {
+export function parseNonLocalSlot(reply: Buffer): number | null {
   if (reply[0] !== 0x2d) return null;
   const found = /non local key in a cluster node \(slot (\d+)\)/.exec(reply.toString('latin1'));
   return found === null ? null : Number(found[1]);
@@ -140,14 +140,14 @@ export function farSlotOf(reply: Buffer): number | null {
 
 const CALL =
   /\bredis\s*\.\s*p?call\s*\(\s*(['"])(\w+)\1\s*,\s*(?:KEYS\s*\[\s*\w+\s*\]|(\w+))\s*([,)])/g;
-/** A name for a key that the script was given. The statement has to end behind it. */
+/** Matches a local variable that aliases a declared key, as in `local key = KEYS[1]`, if the statement ends there. */
 const NAMED_KEY = /\blocal\s+(\w+)\s*=\s*KEYS\s*\[\s*\w+\s*\]\s*(?=;|$|(?!and\b|or\b)[A-Za-z_])/g;
 const HARMLESS =
   /\bredis\s*\.\s*(?:error_reply|status_reply|sha1hex|setresp|log|LOG_\w+)\b|\bredis\s*\.\s*call\s*\(\s*['"](?:time|TIME)['"]\s*\)|#\s*KEYS\b(?!\s*\[)/g;
-/** Everything else through which a script could use keys. */
+/** Any other identifier through which a script could access keys. */
 const SUSPECT = /\b(?:redis|server|KEYS|_G|load\w*|[gs]etfenv|rawset|rawget|debug)\b/;
 
-/** Whether a script clearly uses only the keys that it is given. For most scripts that is easy to see. */
+/** Checks, conservatively and without parsing, whether a script uses only its declared keys. Most scripts pass. */
 export function usesDeclaredKeysOnly(body: Buffer): boolean {
   if (body.length > ANALYZED_BYTES_MAX) return false;
   const used = new Set<string>();
@@ -163,9 +163,9 @@ export function usesDeclaredKeysOnly(body: Buffer): boolean {
       named.add(name);
       return ' ';
     });
-  // Under that name a script could do anything else with the key.
+  // Any other use of an alias could reassign it.
   const others = new Set(rest.match(/\w+/g));
-  const isGiven =
+  const isDeclared =
     [...used].every((name) => named.has(name)) && [...named].every((name) => !others.has(name));
-  return isGiven && !SUSPECT.test(rest.replace(HARMLESS, ' '));
+  return isDeclared && !SUSPECT.test(rest.replace(HARMLESS, ' '));
 }

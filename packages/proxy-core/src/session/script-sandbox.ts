@@ -40,19 +40,19 @@ end)(_G,redis,(function(R,K,A) ${wrapper} end)(redis,KEYS,ARGV));`;
   return Buffer.from(code.replaceAll('\n', ' '));
 }
 
-/** Puts code in front of a script. */
-export function beforeScript(code: Buffer, body: Buffer): Buffer {
+/** Prepends code to a script, after the shebang line if there is one. */
+export function prependCode(code: Buffer, body: Buffer): Buffer {
   const start = findCodeStart(body);
   return Buffer.concat([body.subarray(0, start), code, body.subarray(start)]);
 }
 
-/** Checks whether `beforeScript` has put this code in front of the script. */
+/** Checks whether `prependCode` has added this code to the script. */
 export function startsWithCode(code: Buffer, body: Buffer): boolean {
   const start = findCodeStart(body);
   return code.equals(body.subarray(start, start + code.length));
 }
 
-/** The first line may tell which engine runs the script. */
+/** Returns the offset after the shebang line, or 0 if there is none. */
 function findCodeStart(body: Buffer): number {
   return body[0] === SHEBANG ? body.indexOf(LINE_END) + 1 : 0;
 }

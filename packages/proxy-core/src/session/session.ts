@@ -3,39 +3,39 @@ import type { PortKind } from '../routing/connection-label.ts';
 import type { Subscriptions } from './subscriptions.ts';
 import type { Transaction } from './transaction.ts';
 
-/** Reasons why the fast path must not run a session's commands. They are bits of `Session.slowPath`. */
+/** Bits of `Session.slowPath`. Each is a reason why the session's commands cannot use the fast path. */
 export const SLOW_PATH = {
-  /** The principal may not run every data command, so each one has to pass the gate. */
+  /** The principal lacks the data permission, so every command must be authorized. */
   AUTHORIZE: 1,
   /** Commands are being queued for EXEC. */
   TRANSACTION: 2,
-  /** Keys are watched, so commands for their server go over the connection that watches them. */
+  /** Keys are watched, so commands for their server use the connection that watches them. */
   WATCH: 4,
-  /** The reply to the next command is not wanted. */
+  /** CLIENT REPLY SKIP suppresses the reply to the next command. */
   SKIP: 8,
-  /** CLIENT PAUSE makes some commands wait. */
+  /** CLIENT PAUSE blocks some commands. */
   PAUSE: 16,
-  /** In protocol 2 a client with subscriptions may send few other commands. */
+  /** A RESP2 client with subscriptions may send only a few commands. */
   SUBSCRIBER: 32,
-  /** Reads may go to copies, but writes may not. */
+  /** Reads may go to replicas, but writes may not. */
   READONLY: 64,
   /** CLIENT CACHING was sent for the next command. */
   CACHING: 128,
-  /** Another database than 0 is selected, so keys get a prefix. */
+  /** A database other than 0 is selected, so keys are prefixed. */
   DATABASE: 256,
-  /** Maintenance notifications wait for the next command. */
+  /** Maintenance notifications are deferred until the next command. */
   NOTIFICATIONS: 512,
 } as const;
 
-/** The state that moves along when a client moves to another event loop. */
-export interface SessionFacts {
+/** The session state that is transferred when a client moves to another event loop. */
+export interface SessionSnapshot {
   readonly protocol: 2 | 3;
   readonly isReadonly: boolean;
   readonly isRedirected: boolean;
   readonly principal: Principal;
   readonly isNoEvict: boolean;
   readonly isNoTouch: boolean;
-  readonly isToldMoves: boolean;
+  readonly wantsMigrationNotifications: boolean;
   readonly database: number;
   readonly keyPrefix: string;
   readonly lastCommand: number;
@@ -44,37 +44,37 @@ export interface SessionFacts {
   readonly libraryVersion: string;
 }
 
-/** The state of one client that its commands change and later commands depend on. */
+/** The per-connection state that commands such as HELLO, SELECT and MULTI change. */
 export class Session {
   readonly id: number;
-  /** Which of the shared connections to each server the session uses. */
+  /** Selects which of the shared connections to each backend this session uses. */
   readonly lane: number;
   readonly createdMs: number;
   /** The port that the client connected to. */
   readonly port: PortKind;
   protocol: 2 | 3 = 2;
-  /** Bits of `SLOW_PATH`. 0: the fast path may run its commands. */
+  /** A bit mask of `SLOW_PATH`. Commands can use the fast path only if it is 0. */
   slowPath = 0;
   isReadonly = false;
   isNoEvict = false;
   isNoTouch = false;
-  /** Whether it wants to be told where slots go, instead of being redirected. */
-  isToldMoves = false;
+  /** Set if the client opted in to slot migration notifications instead of redirects. */
+  wantsMigrationNotifications = false;
   /** The selected database. */
   database = 0;
-  /** What that database puts before its keys: see `key-space.ts`. */
+  /** The key prefix of the selected database. See `key-namespace.ts`. */
   keyPrefix = '';
-  /** The transaction between MULTI and EXEC. */
+  /** The open transaction between MULTI and EXEC. */
   transaction: Transaction | null = null;
-  /** Null: it has none. Whoever changes them has to call `noteSubscriptions`. */
+  /** `null` if there are no subscriptions. Call `onSubscriptionsChanged` after every change. */
   subscriptions: Subscriptions | null = null;
-  /** Whether it is another proxy that listens to what is published at this proxy's servers. */
+  /** Set if the client is another proxy that subscribes to messages published on this proxy's servers. */
   isPeerLink = false;
-  /** Whether it is another proxy. It is told where keys are, even where clients never are. */
+  /** Set if the client is another proxy that asked for redirects, even if clients of this port never get them. */
   isRedirected = false;
-  /** Whether it gets the commands of all clients, after MONITOR. */
+  /** Set after MONITOR. */
   isMonitor = false;
-  /** The id of its last command; negative: there was none, or the proxy does not know its name. */
+  /** The id of the last command. Negative if there was none or if it is not in the command table. */
   lastCommand = -1;
   name = '';
   libraryName = '';
@@ -137,44 +137,44 @@ export class Session {
     return notifications;
   }
 
-  /** Has to be called when the subscriptions or the protocol have changed. */
-  noteSubscriptions(): void {
+  /** Must be called after the subscriptions or the protocol version change. */
+  onSubscriptionsChanged(): void {
     if (this.subscriptions?.count === 0) this.subscriptions = null;
     if (this.subscriptions !== null && this.protocol === 2) this.slowPath |= SLOW_PATH.SUBSCRIBER;
     else this.slowPath &= ~SLOW_PATH.SUBSCRIBER;
   }
 
-  /** Whether only commands about subscriptions are allowed now. */
+  /** `true` while only pub/sub commands are allowed. */
   get isSubscriberOnly(): boolean {
     return (this.slowPath & SLOW_PATH.SUBSCRIBER) !== 0;
   }
 
-  /** Whether the client can move to another event loop: `facts` describes its whole state. */
-  get isPlain(): boolean {
+  /** `true` if the client can move to another event loop, because `snapshot` captures its entire state. */
+  get isMovable(): boolean {
     const movable = SLOW_PATH.READONLY | SLOW_PATH.DATABASE;
     const isOrdinary = (this.slowPath & ~movable) === 0 && !this.isPeerLink;
     return isOrdinary && !this.isMonitor && this.subscriptions === null;
   }
 
-  /** Only valid if `isPlain`. */
-  facts(): SessionFacts {
+  /** Captures the state for a move to another event loop. Complete only if the session is movable. */
+  snapshot(): SessionSnapshot {
     const { protocol, isReadonly, isRedirected, principal, isNoEvict, isNoTouch } = this;
-    const { isToldMoves, database, keyPrefix, lastCommand } = this;
+    const { wantsMigrationNotifications, database, keyPrefix, lastCommand } = this;
     const { name, libraryName, libraryVersion } = this;
     const modes = { protocol, isReadonly, isRedirected, principal, isNoEvict, isNoTouch };
-    const place = { isToldMoves, database, keyPrefix };
-    return { ...modes, ...place, lastCommand, name, libraryName, libraryVersion };
+    const routing = { wantsMigrationNotifications, database, keyPrefix };
+    return { ...modes, ...routing, lastCommand, name, libraryName, libraryVersion };
   }
 
-  /** Gives a new session the state of another one. */
-  restore({ principal, ...facts }: SessionFacts): void {
+  /** Restores a snapshot into a new session. */
+  restore({ principal, ...state }: SessionSnapshot): void {
     this.logIn(principal);
-    Object.assign(this, facts);
-    if (facts.isReadonly) this.slowPath |= SLOW_PATH.READONLY;
-    this.select(facts.database, facts.keyPrefix);
+    Object.assign(this, state);
+    if (state.isReadonly) this.slowPath |= SLOW_PATH.READONLY;
+    this.select(state.database, state.keyPrefix);
   }
 
-  /** SELECT: `keyPrefix` is what the database puts before its keys. */
+  /** Selects a database and its key prefix. */
   select(database: number, keyPrefix: string): void {
     this.database = database;
     this.keyPrefix = keyPrefix;
@@ -182,7 +182,7 @@ export class Session {
     else this.slowPath |= SLOW_PATH.DATABASE;
   }
 
-  /** RESET: restores the state of a new connection. The subscriptions were ended before. */
+  /** Restores the state of a new connection, for RESET. The caller must end the subscriptions first. */
   reset(): void {
     this.endTransaction();
     this.select(0, '');
@@ -191,7 +191,7 @@ export class Session {
     this.slowPath &= ~SLOW_PATH.SKIP;
     this.isNoEvict = false;
     this.isNoTouch = false;
-    this.isToldMoves = false;
+    this.wantsMigrationNotifications = false;
     this.isMonitor = false;
     this.name = '';
     this.isPeerLink = false;

@@ -1,7 +1,7 @@
-/** A channel, a pattern of channels, or a shard channel, which belongs to a slot. */
+/** A channel, a channel pattern, or a shard channel (which hashes to a slot). */
 export type TopicKind = 'channel' | 'pattern' | 'shard';
 
-/** What one client subscribed to. A name has one character per byte. */
+/** The subscriptions of one client. Names are latin1 strings, one character per byte. */
 export class Subscriptions {
   readonly channel: Set<string> = new Set<string>();
   readonly pattern: Set<string> = new Set<string>();
@@ -12,8 +12,8 @@ export class Subscriptions {
   }
 
   /**
-   * The number in a confirmation. As in Redis, channels and patterns are counted together, and shard channels on
-   * their own.
+   * Returns the count for a subscribe or unsubscribe reply. As in Redis, channels and patterns are counted
+   * together, and shard channels separately.
    */
   shownCount(kind: TopicKind): number {
     return kind === 'shard' ? this.shard.size : this.channel.size + this.pattern.size;

@@ -5,23 +5,23 @@ import type { TopicKind } from './subscriptions.ts';
 /** One channel or pattern with its subscribers. */
 export interface Topic<S> {
   readonly kind: TopicKind;
-  /** It has one character per byte. */
+  /** A latin1 string, one character per byte. */
   readonly name: string;
-  /** Clients whose subscription is confirmed. Only they get messages. */
+  /** Clients with a confirmed subscription. Only they receive messages. */
   readonly members: Set<S>;
-  /** The same for other proxies. */
+  /** Other proxies with a confirmed subscription. */
   readonly links: Set<S>;
-  /** How many subscriptions there are, confirmed or not. */
-  interest: number;
-  /** How many of them are for all servers of the cluster. */
-  wideInterest: number;
+  /** Number of subscriptions, including unconfirmed ones. */
+  refCount: number;
+  /** Number of those subscriptions that cover all servers of the cluster. */
+  clusterWideRefCount: number;
   /**
-   * Whether the proxy has subscribed to it at its own servers, and at other proxies. Shard channels have an `owner`
-   * instead.
+   * Set while the proxy is subscribed to the topic on its local servers and on other proxies, respectively. Shard
+   * channels use `owner` instead.
    */
-  isAtOwn: boolean;
-  isAtPeers: boolean;
-  /** For a shard channel: the server or proxy at which this proxy has subscribed to it; null: none. */
+  isSubscribedLocally: boolean;
+  isSubscribedOnPeers: boolean;
+  /** For a shard channel, the server or proxy on which this proxy is subscribed, or `null` if there is none. */
   owner: NodeAddress | null;
 }
 
@@ -32,8 +32,8 @@ export class TopicRegistry<S> {
     pattern: new Map(),
     shard: new Map(),
   };
-  /** How many channels and patterns have clients. */
-  readonly #shown = { channel: 0, pattern: 0, shard: 0 };
+  /** Number of topics of each kind that have at least one client. */
+  readonly #activeCounts = { channel: 0, pattern: 0, shard: 0 };
 
   find(kind: TopicKind, name: string): Topic<S> | undefined {
     return this.#topics[kind].get(name);
@@ -43,8 +43,8 @@ export class TopicRegistry<S> {
     return this.#topics[kind].values();
   }
 
-  /** Counts a new subscription, which is not confirmed yet. */
-  enter(kind: TopicKind, name: string, isWide: boolean): Topic<S> {
+  /** Registers an unconfirmed subscription, creating the topic if necessary. */
+  retain(kind: TopicKind, name: string, isWide: boolean): Topic<S> {
     let topic = this.#topics[kind].get(name);
     if (topic === undefined) {
       topic = {
@@ -52,79 +52,81 @@ export class TopicRegistry<S> {
         name,
         members: new Set(),
         links: new Set(),
-        interest: 0,
-        wideInterest: 0,
-        isAtOwn: false,
-        isAtPeers: false,
+        refCount: 0,
+        clusterWideRefCount: 0,
+        isSubscribedLocally: false,
+        isSubscribedOnPeers: false,
         owner: null,
       };
       this.#topics[kind].set(name, topic);
     }
-    topic.interest++;
-    if (isWide) topic.wideInterest++;
+    topic.refCount++;
+    if (isWide) topic.clusterWideRefCount++;
     return topic;
   }
 
-  /** Counts a subscription less. A channel or pattern without any is forgotten. */
-  leave(topic: Topic<S>, isWide: boolean): void {
-    topic.interest--;
-    if (isWide) topic.wideInterest--;
-    if (topic.interest === 0) this.#topics[topic.kind].delete(topic.name);
+  /** Unregisters a subscription, and removes the topic if it was the last one. */
+  release(topic: Topic<S>, isWide: boolean): void {
+    topic.refCount--;
+    if (isWide) topic.clusterWideRefCount--;
+    if (topic.refCount === 0) this.#topics[topic.kind].delete(topic.name);
   }
 
-  /** The subscription is confirmed. */
-  join(topic: Topic<S>, subscriber: S, isLink: boolean): void {
+  /** Adds a subscriber whose subscription has been confirmed. */
+  addSubscriber(topic: Topic<S>, subscriber: S, isLink: boolean): void {
     if (isLink) topic.links.add(subscriber);
     else {
-      if (topic.members.size === 0) this.#shown[topic.kind]++;
+      if (topic.members.size === 0) this.#activeCounts[topic.kind]++;
       topic.members.add(subscriber);
     }
   }
 
-  /** The confirmed subscription has ended. */
-  part(topic: Topic<S>, subscriber: S): void {
+  /** Removes a confirmed subscriber. */
+  removeSubscriber(topic: Topic<S>, subscriber: S): void {
     topic.links.delete(subscriber);
-    if (topic.members.delete(subscriber) && topic.members.size === 0) this.#shown[topic.kind]--;
+    if (topic.members.delete(subscriber) && topic.members.size === 0)
+      this.#activeCounts[topic.kind]--;
   }
 
-  /** How many channels or patterns of a kind have clients. */
-  shownCount(kind: TopicKind): number {
-    return this.#shown[kind];
+  /** Returns the number of topics of this kind that have at least one client. */
+  countActive(kind: TopicKind): number {
+    return this.#activeCounts[kind];
   }
 
   /**
-   * The names of a kind that have clients. `pattern`: only names that match it; null: all. `isCounted`: which clients
-   * count; left out: all.
+   * Returns the names of the topics of this kind that have at least one client.
+   * @param pattern A glob that names must match, or `null` for all names.
+   * @param isCounted Selects the clients that count. Defaults to all.
    */
-  shownNames(
+  listActiveNames(
     kind: TopicKind,
     pattern: string | null,
     isCounted?: (client: S) => boolean,
   ): string[] {
     const names: string[] = [];
     for (const { name, members } of this.#topics[kind].values()) {
-      const isShown = countOf(members, isCounted) > 0;
-      if (isShown && (pattern === null || matchesGlob(pattern, name))) names.push(name);
+      const isActive = countMembers(members, isCounted) > 0;
+      if (isActive && (pattern === null || matchesGlob(pattern, name))) names.push(name);
     }
     return names;
   }
 
   memberCount(kind: TopicKind, name: string, isCounted?: (client: S) => boolean): number {
     const members = this.#topics[kind].get(name)?.members;
-    return members === undefined ? 0 : countOf(members, isCounted);
+    return members === undefined ? 0 : countMembers(members, isCounted);
   }
 
-  /** How often clients get a message on a channel: once for the channel, and once for each pattern that matches. */
+  /** Returns the number of deliveries for a message: one per subscriber of the channel and of each matching pattern. */
   receiverCount(channel: string): number {
     let count = this.memberCount('channel', channel);
-    if (this.#shown.pattern === 0) return count;
+    if (this.#activeCounts.pattern === 0) return count;
     for (const { name, members } of this.#topics.pattern.values()) {
       if (members.size > 0 && matchesGlob(name, channel)) count += members.size;
     }
     return count;
   }
 
-  /** Whether another proxy gets the messages on a channel from this event loop. */
+  /** Checks whether this event loop relays the channel's messages to another proxy. */
   isRelayed(kind: 'channel' | 'shard', channel: string): boolean {
     if ((this.find(kind, channel)?.links.size ?? 0) > 0) return true;
     if (kind === 'shard') return false;
@@ -135,6 +137,6 @@ export class TopicRegistry<S> {
   }
 }
 
-function countOf<S>(members: ReadonlySet<S>, isCounted?: (client: S) => boolean): number {
+function countMembers<S>(members: ReadonlySet<S>, isCounted?: (client: S) => boolean): number {
   return isCounted === undefined ? members.size : [...members].filter(isCounted).length;
 }

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { parseTracking, trackingCommands, type TrackingOptions } from './tracking-options.ts';
+import { parseTracking, buildTrackingCommands, type TrackingOptions } from './tracking-options.ts';
 
 const NONE: TrackingOptions = {
   isBroadcast: false,
@@ -12,19 +12,19 @@ const NONE: TrackingOptions = {
 
 function parsed(
   line: string,
-  known: TrackingOptions | null = null,
+  existing: TrackingOptions | null = null,
 ): ReturnType<typeof parseTracking> {
   return parseTracking(
-    line.split(' ').map((word) => Buffer.from(word, 'latin1')),
-    known,
+    line.split(' ').map((token) => Buffer.from(token, 'latin1')),
+    existing,
   );
 }
 
-function wordsFor(options: TrackingOptions, known: readonly string[], redirect = 0): string[] {
-  return trackingCommands(options, redirect, known).map((words) => words.join(' '));
+function buildArgs(options: TrackingOptions, existing: readonly string[], redirect = 0): string[] {
+  return buildTrackingCommands(options, redirect, existing).map((tokens) => tokens.join(' '));
 }
 
-test('options in any case and order', () => {
+test('parses options in any case and order', () => {
   expect(parsed('on Redirect 7 NoLoop OPTIN').outcome).toEqual({
     ok: true,
     value: { ...NONE, redirect: 7, isNoLoop: true, isOptIn: true },
@@ -32,32 +32,32 @@ test('options in any case and order', () => {
   expect(parsed('OFF').outcome).toEqual({ ok: true, value: null });
 });
 
-test('a redirection is named even if something else is wrong', () => {
+test('reports the REDIRECT target even if another argument is invalid', () => {
   expect(parsed('ON REDIRECT 7 FOO')).toMatchObject({ redirect: 7, outcome: { ok: false } });
   expect(parsed('ON REDIRECT 7 REDIRECT 8')).toMatchObject({ redirect: 7, outcome: { ok: false } });
   expect(parsed('ON FOO REDIRECT 7')).toMatchObject({ redirect: null, outcome: { ok: false } });
 });
 
-test('prefixes add up in the order of their bytes', () => {
-  const known = { ...NONE, isBroadcast: true, prefixes: ['b'] };
-  const more = parsed('ON BCAST PREFIX c PREFIX a\u00ff', known).outcome;
+test('accumulates prefixes in byte order', () => {
+  const existing = { ...NONE, isBroadcast: true, prefixes: ['b'] };
+  const more = parsed('ON BCAST PREFIX c PREFIX a\u00ff', existing).outcome;
   expect(more).toMatchObject({ ok: true, value: { prefixes: ['a\u00ff', 'b', 'c'] } });
-  expect(parsed('ON BCAST', known).outcome).toMatchObject({ value: { prefixes: ['', 'b'] } });
-  expect(parsed('ON BCAST PREFIX bb', known).outcome).toMatchObject({ ok: false });
+  expect(parsed('ON BCAST', existing).outcome).toMatchObject({ value: { prefixes: ['', 'b'] } });
+  expect(parsed('ON BCAST PREFIX bb', existing).outcome).toMatchObject({ ok: false });
 });
 
-test('a server is told what it does not know, the empty prefix last', () => {
+test('sends a server only new prefixes, with the empty prefix last', () => {
   const options = { ...NONE, isBroadcast: true, isNoLoop: true, prefixes: ['', 'a', 'b'] };
-  expect(wordsFor(options, [])).toEqual([
+  expect(buildArgs(options, [])).toEqual([
     'CLIENT TRACKING ON BCAST NOLOOP PREFIX a PREFIX b',
     'CLIENT TRACKING ON BCAST NOLOOP',
   ]);
-  expect(wordsFor(options, ['a'])).toEqual([
+  expect(buildArgs(options, ['a'])).toEqual([
     'CLIENT TRACKING ON BCAST NOLOOP PREFIX b',
     'CLIENT TRACKING ON BCAST NOLOOP',
   ]);
-  expect(wordsFor(options, ['', 'a', 'b'])).toEqual(['CLIENT TRACKING ON BCAST NOLOOP']);
-  expect(wordsFor({ ...NONE, isOptOut: true }, [], 9)).toEqual([
+  expect(buildArgs(options, ['', 'a', 'b'])).toEqual(['CLIENT TRACKING ON BCAST NOLOOP']);
+  expect(buildArgs({ ...NONE, isOptOut: true }, [], 9)).toEqual([
     'CLIENT TRACKING ON REDIRECT 9 OPTOUT',
   ]);
 });

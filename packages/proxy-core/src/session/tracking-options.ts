@@ -1,32 +1,35 @@
 import { Buffer } from 'node:buffer';
-import { integerOf } from '@undermoon/commands';
-import { accept, type Outcome, refuse } from '@undermoon/runtime';
+import { parseRedisInteger } from '@undermoon/commands';
+import { ok, type Outcome, err } from '@undermoon/runtime';
 
 export interface TrackingOptions {
-  /** Whether the client hears about every key with one of the prefixes, even if it has not read the key. */
+  /** BCAST: the client gets invalidations for every key that matches a prefix, even if it has not read the key. */
   readonly isBroadcast: boolean;
   /**
-   * `isOptIn`: only keys that were read after CLIENT CACHING YES are tracked. `isOptOut`: all keys but those that
-   * were read after CLIENT CACHING NO.
+   * OPTIN tracks only keys read after CLIENT CACHING YES. OPTOUT tracks all keys except those read after CLIENT
+   * CACHING NO.
    */
   readonly isOptIn: boolean;
   readonly isOptOut: boolean;
-  /** Whether the client does not hear about its own writes. */
+  /** NOLOOP: the client gets no invalidations for its own writes. */
   readonly isNoLoop: boolean;
-  /** The id of the client that gets the invalidations; 0: the client itself. */
+  /** The id of the client that receives the invalidations, or 0 if they are not redirected. */
   readonly redirect: number;
-  /** Ordered by their bytes, with one character per byte. With `isBroadcast` there is at least one. */
+  /** Latin1 strings in byte order. Never empty if `isBroadcast` is set. */
   readonly prefixes: readonly string[];
 }
 
 export interface TrackingRequest {
-  /** The client in the first REDIRECT, which has to exist even if another argument is wrong. Null: none. */
+  /**
+   * The client id of the first REDIRECT option, or `null` if there is none. It must be checked for existence even
+   * if another argument is invalid.
+   */
   readonly redirect: number | null;
-  /** The new options; null for OFF. For an error it is the text with its code, with one character per byte. */
+  /** The new options, or `null` for OFF. An error message is a latin1 string that includes the error code. */
   readonly outcome: Outcome<TrackingOptions | null, 'REFUSED'>;
 }
 
-const NO_WORDS: TrackingOptions = {
+const DEFAULT_OPTIONS: TrackingOptions = {
   isBroadcast: false,
   isOptIn: false,
   isOptOut: false,
@@ -39,57 +42,58 @@ const OTHER_MODE =
   'before disabling tracking for this client, and then re-enabling it with a different mode.';
 
 /**
- * Reads CLIENT TRACKING ON|OFF with its options. `args`: the words after TRACKING. `known`: the present options;
- * null: there are none. Errors are those of Redis, in the same order.
+ * Parses CLIENT TRACKING ON|OFF and its options. Errors and their precedence match Redis.
+ * @param args The arguments after TRACKING.
+ * @param current The current options, or `null` if tracking is off.
  */
 export function parseTracking(
   args: readonly Buffer[],
-  known: TrackingOptions | null,
+  current: TrackingOptions | null,
 ): TrackingRequest {
   const [mode = Buffer.alloc(0), ...options] = args;
-  let words = NO_WORDS;
+  let parsed = DEFAULT_OPTIONS;
   let redirect: number | null = null;
   for (let i = 0; i < options.length; i++) {
-    const option = textOf(options[i]).toLowerCase();
+    const option = decodeLatin1(options[i]).toLowerCase();
     const value = options[i + 1];
     const flag = FLAGS.get(option);
-    if (flag !== undefined) words = { ...words, [flag]: true };
+    if (flag !== undefined) parsed = { ...parsed, [flag]: true };
     else if (option === 'redirect' && value !== undefined) {
-      if (words.redirect !== 0) {
-        return refused(redirect, 'ERR A client can only redirect to a single other client');
+      if (parsed.redirect !== 0) {
+        return reject(redirect, 'ERR A client can only redirect to a single other client');
       }
-      const id = integerOf(value);
+      const id = parseRedisInteger(value);
       if (Number.isNaN(id)) {
-        return refused(redirect, 'ERR value is not an integer or out of range');
+        return reject(redirect, 'ERR value is not an integer or out of range');
       }
       redirect ??= id;
-      words = { ...words, redirect: id };
+      parsed = { ...parsed, redirect: id };
       i++;
     } else if (option === 'prefix' && value !== undefined) {
-      words = { ...words, prefixes: [...words.prefixes, textOf(value)] };
+      parsed = { ...parsed, prefixes: [...parsed.prefixes, decodeLatin1(value)] };
       i++;
-    } else return refused(redirect, SYNTAX);
+    } else return reject(redirect, SYNTAX);
   }
-  const name = textOf(mode).toLowerCase();
-  if (name === 'off') return { redirect, outcome: accept(null) };
-  if (name !== 'on') return refused(redirect, SYNTAX);
-  const reason = reasonAgainst(words, known);
-  if (reason !== '') return refused(redirect, reason);
-  return { redirect, outcome: accept(optionsOf(words, known)) };
+  const name = decodeLatin1(mode).toLowerCase();
+  if (name === 'off') return { redirect, outcome: ok(null) };
+  if (name !== 'on') return reject(redirect, SYNTAX);
+  const reason = validateOptions(parsed, current);
+  if (reason !== '') return reject(redirect, reason);
+  return { redirect, outcome: ok(mergeOptions(parsed, current)) };
 }
 
-/** Checks CLIENT CACHING YES|NO. Returns '' or the text of an error with its code. */
-export function cachingRefusal(known: TrackingOptions | null, answer: string): string {
-  if (known === null) {
+/** Validates CLIENT CACHING YES|NO. Returns the error message with its code, or '' if the command is valid. */
+export function validateCaching(current: TrackingOptions | null, mode: string): string {
+  if (current === null) {
     return 'ERR CLIENT CACHING can be called only when the client is in tracking mode with OPTIN or OPTOUT mode enabled';
   }
-  switch (answer.toLowerCase()) {
+  switch (mode.toLowerCase()) {
     case 'yes':
-      return known.isOptIn
+      return current.isOptIn
         ? ''
         : 'ERR CLIENT CACHING YES is only valid when tracking is enabled in OPTIN mode.';
     case 'no':
-      return known.isOptOut
+      return current.isOptOut
         ? ''
         : 'ERR CLIENT CACHING NO is only valid when tracking is enabled in OPTOUT mode.';
     default:
@@ -98,35 +102,36 @@ export function cachingRefusal(known: TrackingOptions | null, answer: string): s
 }
 
 /**
- * The commands that give a server connection these options. `known`: the options whose prefixes the server has
- * already. `redirect`: the server's id of the client that gets the invalidations; 0: none.
+ * Builds the commands that apply these options to a backend connection.
+ * @param redirect The server-side id of the client that receives the invalidations, or 0 for none.
+ * @param current The prefixes that the connection already tracks.
  */
-export function trackingCommands(
+export function buildTrackingCommands(
   options: TrackingOptions,
   redirect: number,
-  known: readonly string[],
+  current: readonly string[],
 ): readonly Buffer[][] {
-  const added = options.prefixes.filter((prefix) => !known.includes(prefix));
+  const added = options.prefixes.filter((prefix) => !current.includes(prefix));
   const named = added.filter((prefix) => prefix !== '');
-  // In Redis, the empty prefix can only be given by naming no prefix at all, and no other can be added to it.
+  // Redis registers the empty prefix only if no PREFIX is given, and rejects further prefixes after that.
   const isBare = named.length === 0 || named.length < added.length;
   const groups = [...(named.length > 0 ? [named] : []), ...(isBare ? [[]] : [])];
-  return groups.map((prefixes) => trackingCommand(options, redirect, prefixes));
+  return groups.map((prefixes) => buildTrackingCommand(options, redirect, prefixes));
 }
 
-function trackingCommand(
+function buildTrackingCommand(
   options: TrackingOptions,
   redirect: number,
   prefixes: readonly string[],
 ): Buffer[] {
-  const words = ['CLIENT', 'TRACKING', 'ON'];
-  if (redirect !== 0) words.push('REDIRECT', String(redirect));
-  if (options.isBroadcast) words.push('BCAST');
-  if (options.isOptIn) words.push('OPTIN');
-  if (options.isOptOut) words.push('OPTOUT');
-  if (options.isNoLoop) words.push('NOLOOP');
+  const args = ['CLIENT', 'TRACKING', 'ON'];
+  if (redirect !== 0) args.push('REDIRECT', String(redirect));
+  if (options.isBroadcast) args.push('BCAST');
+  if (options.isOptIn) args.push('OPTIN');
+  if (options.isOptOut) args.push('OPTOUT');
+  if (options.isNoLoop) args.push('NOLOOP');
   return [
-    ...words.map((word) => Buffer.from(word)),
+    ...args.map((arg) => Buffer.from(arg)),
     ...prefixes.flatMap((prefix) => [Buffer.from('PREFIX'), Buffer.from(prefix, 'latin1')]),
   ];
 }
@@ -140,38 +145,38 @@ const FLAGS: ReadonlyMap<string, Flag> = new Map<string, Flag>([
   ['noloop', 'isNoLoop'],
 ]);
 
-function refused(redirect: number | null, text: string): TrackingRequest {
-  return { redirect, outcome: refuse('REFUSED', text) };
+function reject(redirect: number | null, text: string): TrackingRequest {
+  return { redirect, outcome: err('REFUSED', text) };
 }
 
-function textOf(bytes: Buffer | undefined): string {
+function decodeLatin1(bytes: Buffer | undefined): string {
   return bytes === undefined ? '' : bytes.toString('latin1');
 }
 
-function reasonAgainst(words: TrackingOptions, known: TrackingOptions | null): string {
-  const { isBroadcast, isOptIn, isOptOut, prefixes } = words;
+function validateOptions(parsed: TrackingOptions, current: TrackingOptions | null): string {
+  const { isBroadcast, isOptIn, isOptOut, prefixes } = parsed;
   if (!isBroadcast && prefixes.length > 0) {
     return 'ERR PREFIX option requires BCAST mode to be enabled';
   }
-  if (known !== null && known.isBroadcast !== isBroadcast) {
+  if (current !== null && current.isBroadcast !== isBroadcast) {
     return `ERR You can't switch BCAST mode on/off ${OTHER_MODE}`;
   }
   if (isBroadcast && (isOptIn || isOptOut)) {
     return 'ERR OPTIN and OPTOUT are not compatible with BCAST';
   }
   if (isOptIn && isOptOut) return "ERR You can't specify both OPTIN mode and OPTOUT mode";
-  if (known !== null && ((isOptIn && known.isOptOut) || (isOptOut && known.isOptIn))) {
+  if (current !== null && ((isOptIn && current.isOptOut) || (isOptOut && current.isOptIn))) {
     return `ERR You can't switch OPTIN/OPTOUT mode ${OTHER_MODE}`;
   }
-  return isBroadcast ? collisionIn(prefixes, known?.prefixes ?? []) : '';
+  return isBroadcast ? findOverlap(prefixes, current?.prefixes ?? []) : '';
 }
 
-function collisionIn(prefixes: readonly string[], known: readonly string[]): string {
+function findOverlap(prefixes: readonly string[], current: readonly string[]): string {
   for (const [i, prefix] of prefixes.entries()) {
-    const old = known.find((other) => isOverlapping(prefix, other));
-    if (old !== undefined) return collision(prefix, 'an existing prefix', old);
+    const old = current.find((other) => isOverlapping(prefix, other));
+    if (old !== undefined) return formatOverlapError(prefix, 'an existing prefix', old);
     const other = prefixes.slice(i + 1).find((later) => isOverlapping(prefix, later));
-    if (other !== undefined) return collision(prefix, 'another provided prefix', other);
+    if (other !== undefined) return formatOverlapError(prefix, 'another provided prefix', other);
   }
   return '';
 }
@@ -180,15 +185,15 @@ function isOverlapping(a: string, b: string): boolean {
   return a.startsWith(b) || b.startsWith(a);
 }
 
-function collision(prefix: string, what: string, other: string): string {
-  // Redis shows a prefix only up to the first zero byte.
+function formatOverlapError(prefix: string, what: string, other: string): string {
+  // Redis prints a prefix only up to the first NUL byte.
   const [a, b] = [prefix, other].map((text) => text.split('\0')[0] ?? '');
   return `ERR Prefix '${a}' overlaps with ${what} '${b}'. Prefixes for a single client must not overlap.`;
 }
 
-function optionsOf(words: TrackingOptions, known: TrackingOptions | null): TrackingOptions {
-  if (!words.isBroadcast) return { ...words, prefixes: [] };
-  const added = words.prefixes.length === 0 ? [''] : words.prefixes;
-  const prefixes = [...new Set([...(known?.prefixes ?? []), ...added])];
-  return { ...words, prefixes: prefixes.toSorted((a, b) => (a < b ? -1 : 1)) };
+function mergeOptions(parsed: TrackingOptions, current: TrackingOptions | null): TrackingOptions {
+  if (!parsed.isBroadcast) return { ...parsed, prefixes: [] };
+  const added = parsed.prefixes.length === 0 ? [''] : parsed.prefixes;
+  const prefixes = [...new Set([...(current?.prefixes ?? []), ...added])];
+  return { ...parsed, prefixes: prefixes.toSorted((a, b) => (a < b ? -1 : 1)) };
 }

@@ -1,7 +1,7 @@
 import { Buffer } from 'node:buffer';
 import { SLOT_NONE } from '@undermoon/commands';
 import type { Compression } from '../protocol/compressed-arguments.ts';
-import type { KeysInReply } from '../protocol/reply-in-space.ts';
+import type { KeysInReply } from '../protocol/namespaced-reply.ts';
 import { packTransaction } from './packed-transaction.ts';
 
 export interface TransactionLimits {
@@ -9,27 +9,27 @@ export interface TransactionLimits {
   readonly commandsMax: number;
 }
 
-/** Where the keys of a transaction may be: in one slot, as in Redis Cluster, or in all slots of one server. */
+/** Where the keys of a transaction may be: in one slot, as in Redis Cluster, or in any slots of one server. */
 export type TransactionScope = 'slot' | 'shard';
 
-/** A queued command that the proxy runs itself. */
+/** A queued command that the proxy executes itself. */
 export interface QueuedLocal {
-  /** Its index among all commands of the transaction. */
+  /** The position in the transaction. */
   readonly index: number;
-  /** All words of the command. */
+  /** The command name and its arguments. */
   readonly args: readonly Buffer[];
-  /** The error that it returns at EXEC; null: it runs. */
-  readonly refusal: Buffer | null;
+  /** The error to return at EXEC, or `null` if the command is executed. */
+  readonly error: Buffer | null;
 }
 
-/** A queued command for a server. */
+/** A queued command that is forwarded to a server. */
 export interface QueuedForwarded {
   readonly command: Buffer;
   readonly slots: readonly number[];
 }
 
 export interface QueuedPublish {
-  /** Its index among all commands of the transaction. */
+  /** The position in the transaction. */
   readonly index: number;
   readonly channel: Buffer;
   readonly isSharded: boolean;
@@ -39,94 +39,97 @@ export interface QueuedPublish {
 
 const INITIAL_BYTES = 256;
 const NO_SLOTS: readonly number[] = [];
-// How much memory each word of a local command takes besides its bytes.
-const WORD_BYTES = 32;
+// Estimated memory overhead per argument of a local command.
+const ARG_OVERHEAD_BYTES = 32;
 
-/** The commands between MULTI and EXEC. Those for a server are kept as the bytes that came, the others as words. */
+/** The commands queued between MULTI and EXEC. Forwarded commands are stored as raw RESP, local ones as arguments. */
 export class Transaction {
-  /** How many commands are queued. */
+  /** Number of queued commands. */
   count = 0;
-  /** How many of them are for a server. */
+  /** Number of queued commands that are forwarded to a server. */
   forwardedCount = 0;
-  /** The first error of a command that could not be queued. With one, EXEC is refused. */
-  refusal: Buffer | null = null;
-  /** What a server said when it was asked whether it takes the present command; null: nothing against it. */
-  toldRefusal: Buffer | null = null;
-  /** The slot of the first key; SLOT_NONE: there is no key yet. */
+  /** The error of the first command that could not be queued. If set, EXEC fails. */
+  error: Buffer | null = null;
+  /**
+   * The error that a server returned when it was asked to validate the current command, or `null` if there was
+   * none.
+   */
+  serverError: Buffer | null = null;
+  /** The slot of the first key, or `SLOT_NONE` if there is no key yet. */
   slot: number = SLOT_NONE;
   readonly scope: TransactionScope;
-  /** Whether another proxy sent it in one piece. Then queued commands get no replies of their own. */
-  readonly isWhole: boolean;
-  /** Whether its keys may be at several servers, each of which runs its part. */
+  /** Set if another proxy sent the transaction as one request. Queued commands then get no individual replies. */
+  readonly isPacked: boolean;
+  /** Set if the keys may span several servers, each of which executes its part. */
   canBeSplit = false;
   isForAll = false;
   isWriting = false;
-  /** Whether some command needs the master of its keys. */
+  /** Set if at least one command must run on a master. */
   needsMaster = false;
   /** The permissions that the queued commands require. */
   permissions = 0;
   readonly locals: QueuedLocal[] = [];
-  /** How the values in its commands are compressed; undefined: there are no values. */
+  /** The compression applied to the queued values, or `undefined` if no command has values yet. */
   compression: Compression | null | undefined = undefined;
-  /** Whether compression was switched on or off between two commands. */
+  /** Set if compression was enabled or disabled between two queued commands. */
   isMixed = false;
   /** The indexes of the commands whose replies contain compressed values. */
-  readonly stored: Set<number> = new Set();
-  /** The indexes of the commands whose replies have keys of a database, and where. */
-  readonly keyed: Map<number, KeysInReply> = new Map();
-  /** Commands for a server that return a number of clients, which only the proxy knows. */
+  readonly compressedReplies: Set<number> = new Set();
+  /** Maps the index of each command whose reply contains prefixed keys to the location of those keys. */
+  readonly repliesWithKeys: Map<number, KeysInReply> = new Map();
+  /** Forwarded commands whose reply is a subscriber count, which only the proxy can compute. */
   readonly published: QueuedPublish[] = [];
   isFlushingScripts = false;
-  /** The digests of the scripts that its commands run. */
+  /** The digests of the scripts that the queued commands run. */
   readonly scripts: string[] = [];
-  /** The scripts that its commands contain. They count as known after EXEC. */
+  /** The script bodies in the queued commands. They are cached after EXEC. */
   readonly scriptTexts: Buffer[] = [];
   readonly #limits: TransactionLimits;
-  /** The offsets where commands end, which are needed if they go to another proxy or to several servers. */
+  /** The end offset of each forwarded command, needed to send them to another proxy or to several servers. */
   readonly #ends: number[] = [];
-  /** The slots of each of these commands, or its only one. */
-  readonly #places: (readonly number[] | number)[] = [];
+  /** The slot or slots of each forwarded command. */
+  readonly #commandSlots: (readonly number[] | number)[] = [];
   #nextSlots: readonly number[] = NO_SLOTS;
-  /** All slots; null as long as there is only one. */
+  /** All slots of the transaction, or `null` while there is at most one. */
   #slots: Set<number> | null = null;
   #bytes: Buffer = Buffer.allocUnsafe(INITIAL_BYTES);
   #length = 0;
   #localBytes = 0;
 
-  constructor(limits: TransactionLimits, scope: TransactionScope = 'slot', isWhole = false) {
+  constructor(limits: TransactionLimits, scope: TransactionScope = 'slot', isPacked = false) {
     this.#limits = limits;
     this.scope = scope;
-    this.isWhole = isWhole;
+    this.isPacked = isPacked;
   }
 
-  /** Whether some command could not be queued. */
+  /** `true` if a command could not be queued. */
   get isAborted(): boolean {
-    return this.refusal !== null;
+    return this.error !== null;
   }
 
-  /** The transaction as one UMCTL TRANSACTION. Another proxy accepts single commands only for keys of one slot. */
+  /** The transaction as one UMCTL TRANSACTION request. Another proxy accepts MULTI only for keys of a single slot. */
   get packed(): Buffer {
     return packTransaction(this.body, this.#ends);
   }
 
-  /** The commands for servers one by one, which is needed if they are for several. */
+  /** The forwarded commands with their slots, for splitting the transaction across servers. */
   get forwarded(): readonly QueuedForwarded[] {
-    return this.#places.map((place, i) => {
+    return this.#commandSlots.map((slots, i) => {
       const command = this.#bytes.subarray(this.#ends[i - 1] ?? 0, this.#ends[i]);
-      if (typeof place !== 'number') return { command, slots: place };
-      return { command, slots: place === SLOT_NONE ? NO_SLOTS : [place] };
+      if (typeof slots !== 'number') return { command, slots };
+      return { command, slots: slots === SLOT_NONE ? NO_SLOTS : [slots] };
     });
   }
 
-  /** Such a refusal counts once, because the server may have changed its mind before the next command. */
-  takeToldRefusal(): Buffer | null {
-    const refusal = this.toldRefusal;
-    this.toldRefusal = null;
-    return refusal;
+  /** Returns and clears `serverError`. It applies to one command only, because the server's state may change. */
+  takeServerError(): Buffer | null {
+    const error = this.serverError;
+    this.serverError = null;
+    return error;
   }
 
-  abort(refusal: Buffer): void {
-    this.refusal ??= refusal;
+  abort(error: Buffer): void {
+    this.error ??= error;
   }
 
   get slots(): Iterable<number> {
@@ -138,24 +141,24 @@ export class Transaction {
     return this.#slots !== null;
   }
 
-  /** The commands for a server, back to back. */
+  /** The forwarded commands, concatenated. */
   get body(): Buffer {
     return this.#bytes.subarray(0, this.#length);
   }
 
-  /** How much memory the queued commands take. */
+  /** The memory used by the queued commands. */
   get byteLength(): number {
     return this.#length + this.#localBytes;
   }
 
-  /** Queues `bytes[start, end)` for the server of `slot`. The bytes are copied. False: a limit is reached. */
+  /** Queues a copy of `bytes[start, end)` for the server of `slot`. Returns `false` if a limit would be exceeded. */
   queueForwarded(bytes: Buffer, start: number, end: number, slot: number): boolean {
-    // As in Redis, a transaction that cannot run any more keeps nothing.
+    // As in Redis, an aborted transaction stores no further commands.
     if (this.isAborted) return true;
-    if (!this.#hasRoom(end - start)) return false;
+    if (!this.#hasCapacity(end - start)) return false;
     this.#append(bytes, start, end);
     this.#ends.push(this.#length);
-    this.#places.push(this.#nextSlots.length > 0 ? this.#nextSlots : slot);
+    this.#commandSlots.push(this.#nextSlots.length > 0 ? this.#nextSlots : slot);
     this.#nextSlots = NO_SLOTS;
     this.count++;
     this.forwardedCount++;
@@ -163,38 +166,41 @@ export class Transaction {
     return true;
   }
 
-  /** The next command that is queued has keys in these slots. */
+  /** Records the slots of the command that is queued next. */
   noteSlots(slots: Iterable<number>): void {
     this.#nextSlots = [...slots];
     for (const slot of this.#nextSlots) this.noteSlot(slot);
   }
 
-  /** The next command that is queued has a key in this slot. */
+  /** Records one slot of the command that is queued next. */
   noteSlot(slot: number): void {
     if (this.#slots !== null) this.#slots.add(slot);
     else if (this.slot === SLOT_NONE) this.slot = slot;
     else if (this.slot !== slot) this.#slots = new Set([this.slot, slot]);
   }
 
-  /** The next command that is queued contains values. `isRead`: its reply does, too. */
+  /** Records that the command queued next uses string values. `isRead` is set if its reply contains values. */
   noteValues(compression: Compression | null, isRead: boolean): void {
     if (this.compression !== undefined && this.compression !== compression) this.isMixed = true;
     this.compression = compression;
-    if (isRead) this.stored.add(this.count);
+    if (isRead) this.compressedReplies.add(this.count);
   }
 
-  /** Queues a command that the proxy runs itself. Its words are kept, not copied. False: a limit is reached. */
-  queueLocal(args: readonly Buffer[], refusal: Buffer | null): boolean {
+  /**
+   * Queues a command that the proxy executes itself. `args` is retained, not copied. Returns `false` if a limit
+   * would be exceeded.
+   */
+  queueLocal(args: readonly Buffer[], error: Buffer | null): boolean {
     if (this.isAborted) return true;
-    const size = args.reduce((sum, arg) => sum + arg.length + WORD_BYTES, 0);
-    if (!this.#hasRoom(size)) return false;
+    const size = args.reduce((sum, arg) => sum + arg.length + ARG_OVERHEAD_BYTES, 0);
+    if (!this.#hasCapacity(size)) return false;
     this.#localBytes += size;
-    this.locals.push({ index: this.count, args, refusal });
+    this.locals.push({ index: this.count, args, error });
     this.count++;
     return true;
   }
 
-  #hasRoom(size: number): boolean {
+  #hasCapacity(size: number): boolean {
     const { bytesMax, commandsMax } = this.#limits;
     return this.count < commandsMax && this.byteLength + size <= bytesMax;
   }

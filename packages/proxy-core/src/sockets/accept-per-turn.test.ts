@@ -20,7 +20,7 @@ async function startServer(kind: SocketKind): Promise<{
   return { transports, server, port: address.port };
 }
 
-/** How many connections are accepted in each turn when all clients connect at once. */
+/** Connects all clients at once and returns the number accepted in each iteration. */
 async function acceptedPerTurn(kind: SocketKind, count: number): Promise<number[]> {
   const { transports, server, port } = await startServer(kind);
   const perTurn: number[] = [];
@@ -48,17 +48,20 @@ async function acceptedPerTurn(kind: SocketKind, count: number): Promise<number[
   return perTurn;
 }
 
-test('the runtime accepts one connection in a turn, several handles accept several', async () => {
+test('accepts one connection per iteration with one handle, and more with several', async () => {
   expect(Math.max(...(await acceptedPerTurn('raw-handle', 1)))).toBe(1);
   expect(Math.max(...(await acceptedPerTurn('raw-handle', 4)))).toBe(4);
 });
 
-test.each(['shared-buffer', 'data-events'] as const)('%s accept all connections', async (kind) => {
-  const perTurn = await acceptedPerTurn(kind, 4);
-  expect(perTurn.reduce((sum, count) => sum + count)).toBe(CLIENTS);
-});
+test.each(['shared-buffer', 'data-events'] as const)(
+  'accepts all connections with %s',
+  async (kind) => {
+    const perTurn = await acceptedPerTurn(kind, 4);
+    expect(perTurn.reduce((sum, count) => sum + count)).toBe(CLIENTS);
+  },
+);
 
-test('nobody is accepted once the server is closed, whenever the further handles come', async () => {
+test('accepts nothing after close, even if the extra handles arrive later', async () => {
   for (const isClosedBefore of [true, false]) {
     const { transports, server, port } = await startServer('raw-handle');
     transports.acceptFrom(server, () => expect.unreachable('it was closed'));

@@ -3,13 +3,13 @@ import { chooseTransports } from './choose-transports.ts';
 import { Arena } from './slab.ts';
 
 test.each(['raw-handle', 'shared-buffer', 'data-events'] as const)(
-  'this runtime can use sockets by %s',
+  'supports %s sockets on this runtime',
   async (kind) => {
     expect((await chooseTransports(kind, new Arena())).kind).toBe(kind);
   },
 );
 
-test('a runtime without the binding gets the next slower way', async () => {
+test('falls back to the next fastest transport when the binding is missing', async () => {
   const binding: unknown = Reflect.get(process, 'binding');
   const throwing = (): never => {
     throw new Error('no such binding');

@@ -5,19 +5,19 @@ import { DataEventTransports, SharedBufferTransports } from './stream-transport.
 import type { SocketKind, TransportFactory } from './transport.ts';
 
 /**
- * Chooses the wanted way to use sockets, or the next slower one that works here. Handles are not a public API, so a
- * test decides whether they can be used directly. The shared buffer needs to move the handle of an accepted socket.
- * Data events always work.
+ * Returns the preferred transport, or the next fastest one that works on this runtime. Raw handles are not a public
+ * API and must pass a self-test. The shared buffer requires access to the handle of an accepted socket. Data events
+ * always work.
  */
 export async function chooseTransports(
-  wanted: SocketKind,
+  preferred: SocketKind,
   arena: Arena,
 ): Promise<TransportFactory> {
-  if (wanted === 'raw-handle') {
+  if (preferred === 'raw-handle') {
     const raw = await tryRawTransports(arena);
     if (raw !== null) return raw;
   }
-  if (wanted !== 'data-events' && '_handle' in new net.Socket()) {
+  if (preferred !== 'data-events' && '_handle' in new net.Socket()) {
     return new SharedBufferTransports(arena);
   }
   return new DataEventTransports();

@@ -2,11 +2,11 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import net from 'node:net';
 import os from 'node:os';
 import path from 'node:path';
-import { type ConnectionLabel, labelOf, labelText } from '../routing/connection-label.ts';
+import { type ConnectionLabel, decodeLabel, encodeLabel } from '../routing/connection-label.ts';
 import { hasMethods, loadBinding } from './runtime-binding.ts';
 import type { AcceptedConnection } from './transport.ts';
 
-/** The methods of a pipe's handle that are used here. */
+/** The subset of the internal pipe handle that this module uses. */
 interface PipeHandle {
   readonly fd: number;
   pendingHandle: object | null;
@@ -22,7 +22,7 @@ interface PipeRequest {
   oncomplete: (status: number) => void;
 }
 
-/** The parts of the runtime that are used here. */
+/** The Node.js internals that this module uses. */
 interface PipeBinding {
   readonly Pipe: new (type: number) => PipeHandle;
   readonly PipeConnectWrap: new () => PipeRequest;
@@ -33,35 +33,38 @@ interface PipeBinding {
   readonly kArrayBufferOffset: number;
 }
 
-/** The handle of a connection that was sent to another thread. */
+/** The handle of a connection that is being sent to another thread. */
 interface ClosableHandle {
   close(): void;
 }
 
-/** The label that comes with a copy. It has no meaning. */
+/** Placeholder label for duplicated handles. */
 const COPY: ConnectionLabel = { kind: 'trial', id: 0 };
 
-/** The end that sends connections, in the event loop that accepts them. */
+/** The sending end of the channel, owned by the event loop that accepts connections. */
 export interface HandleSender {
   /** The file descriptor of the receiving end. */
   readonly receiverFd: number;
-  /** Sends a connection that nobody reads from, and forgets it. `onLost`: called if it does not arrive. */
+  /**
+   * Transfers a connection that is not being read, and closes the local handle. Calls `onLost` if the transfer
+   * fails.
+   */
   send(connection: AcceptedConnection, label: ConnectionLabel, onLost: () => void): void;
-  /** Sends another descriptor for the same socket as this handle, which stays open here. False: it will not arrive. */
+  /** Sends a duplicate of `handle`, which stays open. Returns `false` if the write fails. */
   sendCopy(handle: object): boolean;
-  /** Closes the channel, and connections that are still on their way. */
+  /** Closes the channel and any connections still in transit. */
   close(): void;
 }
 
 export interface HandleReceiver {
-  /** Closes the channel. Handles that are still on their way are lost. */
+  /** Closes the channel. Handles still in transit are lost. */
   close(): void;
 }
 
 /**
- * Opens a channel that carries connections from one thread of this process to another. It is a pair of Unix sockets
- * through which the kernel passes file descriptors, as between a parent and its child process. Null: the runtime
- * cannot do it. See docs/decisions/0009.
+ * Opens a channel that transfers connections between threads by passing file descriptors over a pair of Unix
+ * sockets, as `child_process` does. See docs/decisions/0009.
+ * @returns `null` if the runtime does not support it.
  */
 export async function openHandleChannel(): Promise<HandleSender | null> {
   const binding = findBinding();
@@ -89,8 +92,8 @@ function connectPair(
     };
     server.once('error', fail);
     server.once('connection', (socket) => {
-      // The receiver opens this descriptor again, as a pipe that accepts handles, and closes it later. So this socket
-      // is never closed: by then the number may belong to another file.
+      // The receiver reopens this descriptor as an IPC pipe and closes it later. Never close this socket: by then
+      // the descriptor number may have been reused.
       socket.unref();
       const handle: unknown = Reflect.get(socket, '_handle');
       const fd: unknown = hasMethods(handle, ['close']) ? Reflect.get(Object(handle), 'fd') : -1;
@@ -120,9 +123,9 @@ class PipeSender implements HandleSender {
   }
 
   send(connection: AcceptedConnection, label: ConnectionLabel, onLost: () => void): void {
-    if (!isClosable(connection)) throw new TypeError('not a connection of this kind');
+    if (!isClosable(connection)) throw new TypeError('connection is not a raw handle');
     const request = new this.#binding.WriteWrap();
-    // The kernel has its own reference to the connection after the message was sent.
+    // Once the message is sent, the kernel holds its own reference to the connection.
     const finish = (status: number): void => {
       connection.close();
       if (status !== 0) onLost();
@@ -132,14 +135,14 @@ class PipeSender implements HandleSender {
       return;
     }
     request.oncomplete = finish;
-    const status = this.#pipe.writeLatin1String(request, labelText(label), connection);
+    const status = this.#pipe.writeLatin1String(request, encodeLabel(label), connection);
     if (status !== 0) finish(status);
   }
 
   sendCopy(handle: object): boolean {
     const request = new this.#binding.WriteWrap();
     request.oncomplete = () => undefined;
-    return this.#pipe.writeLatin1String(request, labelText(COPY), handle) === 0;
+    return this.#pipe.writeLatin1String(request, encodeLabel(COPY), handle) === 0;
   }
 
   close(): void {
@@ -150,8 +153,9 @@ class PipeSender implements HandleSender {
 }
 
 /**
- * Opens the receiving end in the thread that serves the connections. Null: the runtime cannot do it. `onHandle`: gets
- * null for a handle that was lost because the process has too many open files.
+ * Opens the receiving end in the thread that serves the connections.
+ * @param onHandle Receives `null` for a handle that was lost because the process has too many open files.
+ * @returns `null` if the runtime does not support it.
  */
 export function receiveHandles(
   fd: number,
@@ -170,7 +174,7 @@ export function receiveHandles(
     if (length < 0) pipe.close();
     if (length < 0 || bytes === undefined) return;
     const offset = streamBaseState[kArrayBufferOffset] ?? 0;
-    onHandle(handle, labelOf(Buffer.from(bytes, offset, length).toString('latin1')));
+    onHandle(handle, decodeLabel(Buffer.from(bytes, offset, length).toString('latin1')));
   };
   return pipe.readStart() === 0 ? { close: () => pipe.close() } : null;
 }
@@ -218,11 +222,10 @@ function isPipeBinding(parts: Record<keyof PipeBinding, unknown>): parts is Pipe
 const TIMEOUT_MS = 2000;
 
 /**
- * Makes more handles for the same socket, each with a descriptor of its own, by sending the handle from this thread
- * to itself. There are fewer than `count`, or none, if the runtime cannot do it or the process has too many open
- * files.
+ * Duplicates a socket handle `count` times by sending it from this thread to itself. Returns fewer handles if the
+ * runtime does not support it or the process has too many open files.
  */
-export async function copiesOf(handle: object, count: number): Promise<readonly object[]> {
+export async function duplicateHandle(handle: object, count: number): Promise<readonly object[]> {
   if (count < 1) return [];
   const sender = await openHandleChannel().catch(() => null);
   if (sender === null) return [];

@@ -1,5 +1,10 @@
 import net from 'node:net';
-import { hostOf, type NodeAddress, parseNodeAddress, portOf } from '@undermoon/cluster-meta';
+import {
+  getAddressHost,
+  type NodeAddress,
+  parseNodeAddress,
+  getAddressPort,
+} from '@undermoon/cluster-meta';
 import { ProxyError } from '../errors.ts';
 import {
   type AcceptedConnection,
@@ -12,18 +17,18 @@ import {
 import { REPLY_MAX_CLIENTS } from '../protocol/replies.ts';
 
 /**
- * When all clients come back at the same moment, accepting several at a time lets more of their first requests share
- * a write to the server.
+ * When many clients reconnect at once, accepting several per iteration lets their first requests share a backend
+ * write.
  */
 const ACCEPTS_PER_TURN = 4;
 
-/** Listens on one address and passes on accepted connections. Nothing is read from them. */
+/** Listens on one address and hands over accepted connections without reading from them. */
 export class Listener {
   readonly #server: net.Server;
   readonly #onAccepted: (connection: AcceptedConnection) => void;
   readonly #onError: (error: Error) => void;
 
-  /** `onError`: gets errors of accepting, such as too many open files. The listener goes on. */
+  /** @param onError Receives accept errors such as EMFILE. The listener keeps running. */
   constructor(
     onAccepted: (connection: AcceptedConnection) => void,
     onError: (error: Error) => void,
@@ -40,13 +45,13 @@ export class Listener {
   }
 
   /**
-   * Resolves with the address that it listens on. Throws ProxyError CANNOT_LISTEN, or CLOSED if `close` was called
-   * before.
+   * Starts listening and resolves with the bound address.
+   * @throws ProxyError `CANNOT_LISTEN`, or `CLOSED` if `close` is called in the meantime.
    */
   async listen(address: NodeAddress, transports: TransportFactory): Promise<NodeAddress> {
     await new Promise<void>((resolve, reject) => {
       const onClosed = (): void => {
-        reject(new ProxyError('CLOSED', 'the proxy was closed while it started'));
+        reject(new ProxyError('CLOSED', 'the proxy was closed during startup'));
       };
       const onFailure = (error: NodeJS.ErrnoException): void => {
         this.#server.off('close', onClosed);
@@ -60,7 +65,7 @@ export class Listener {
       this.#server.once('error', onFailure);
       this.#server.once('close', onClosed);
       this.#server.listen(
-        { host: hostOf(address), port: portOf(address), backlog: LISTEN_BACKLOG },
+        { host: getAddressHost(address), port: getAddressPort(address), backlog: LISTEN_BACKLOG },
         () => {
           this.#server.off('error', onFailure);
           this.#server.off('close', onClosed);
@@ -76,23 +81,26 @@ export class Listener {
     return parseNodeAddress(`${host}:${bound.port}`) ?? address;
   }
 
-  /** Stops accepting. Connections that were accepted before stay open. */
+  /** Stops accepting. Existing connections stay open. */
   close(): void {
     this.#server.close();
   }
 }
 
-/** At most so many connections stay open until their clients have read why they are refused. */
-const REFUSED_MAX = 32;
+/** Maximum number of rejected connections kept open so that their clients can read the error. */
+const MAX_REJECTED = 32;
 
-/** Clients for which there is no room. Each gets an error, and its input is dropped until it is gone. */
-export class RefusedClients {
+/**
+ * Clients rejected because of the connection limit. Each gets an error, and its input is discarded until it
+ * disconnects.
+ */
+export class RejectedClients {
   readonly #open = new Set<Transport>();
 
   add(connection: AcceptedConnection, transports: TransportFactory): void {
-    // Each connection takes one of the files that the process may open, so the oldest is closed first.
+    // Each connection uses a file descriptor, so close the oldest at the limit.
     const [oldest] = this.#open;
-    if (oldest !== undefined && this.#open.size >= REFUSED_MAX) {
+    if (oldest !== undefined && this.#open.size >= MAX_REJECTED) {
       this.#open.delete(oldest);
       oldest.destroy();
     }

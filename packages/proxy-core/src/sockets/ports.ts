@@ -4,25 +4,25 @@ import { Listener } from './listener.ts';
 import type { PortAddresses } from '../routing/port-addresses.ts';
 import { type AcceptedConnection, IGNORING_HANDLER, type TransportFactory } from './transport.ts';
 
-/** A connection that was accepted before anybody could serve it. */
-interface Early {
+/** A connection that was accepted while the proxy was still starting. */
+interface EarlyConnection {
   readonly connection: AcceptedConnection;
   readonly port: PortKind;
 }
 
-/** The ports of a proxy: one for cluster clients, and others if they are wanted. */
+/** The listeners of a proxy: the cluster port, and the optional standalone and replica ports. */
 export class Ports {
-  readonly #wanted: PortAddresses;
+  readonly #configured: PortAddresses;
   readonly #listeners: Readonly<Record<PortKind, Listener>>;
   readonly #onAccepted: (connection: AcceptedConnection, port: PortKind) => void;
   #addresses: PortAddresses;
   #transports: TransportFactory | null = null;
-  /** Null after `begin`. */
-  #early: Early[] | null = [];
+  /** Set to `null` by `begin`. */
+  #early: EarlyConnection[] | null = [];
 
-  /** `onAccepted`: it is not called before `begin`. */
+  /** @param onAccepted Not called until `begin`. */
   constructor(
-    { address, plainAddress, replicaAddress }: PortAddresses,
+    { address, standaloneAddress, replicaAddress }: PortAddresses,
     onAccepted: (connection: AcceptedConnection, port: PortKind) => void,
     onError: (error: Error) => void,
   ) {
@@ -32,35 +32,35 @@ export class Ports {
         if (this.#early === null) onAccepted(connection, port);
         else this.#early.push({ connection, port });
       }, onError);
-    this.#wanted = { address, plainAddress, replicaAddress };
-    this.#addresses = { address, plainAddress: null, replicaAddress: null };
+    this.#configured = { address, standaloneAddress, replicaAddress };
+    this.#addresses = { address, standaloneAddress: null, replicaAddress: null };
     this.#listeners = {
       cluster: listener('cluster'),
-      plain: listener('plain'),
+      standalone: listener('standalone'),
       replica: listener('replica'),
     };
   }
 
-  /** The addresses of the proxy. Before `listen` there is only the one for cluster clients. */
+  /** The bound addresses. Before `listen`, only the cluster port's configured address is set. */
   get addresses(): PortAddresses {
     return this.#addresses;
   }
 
-  /** Listens on all ports, or on none. Throws the errors of `Listener.listen`. */
+  /** Listens on all configured ports, or on none if one fails. Throws the errors of `Listener.listen`. */
   async listen(transports: TransportFactory): Promise<void> {
     this.#transports = transports;
-    const { address, plainAddress, replicaAddress } = this.#wanted;
-    const { cluster, plain, replica } = this.#listeners;
+    const { address, standaloneAddress, replicaAddress } = this.#configured;
+    const { cluster, standalone, replica } = this.#listeners;
     const listenIf = async (
       listener: Listener,
-      wanted: NodeAddress | null,
+      configured: NodeAddress | null,
     ): Promise<NodeAddress | null> =>
-      wanted === null ? null : await listener.listen(wanted, transports);
-    const taken = await cluster.listen(address, transports);
+      configured === null ? null : await listener.listen(configured, transports);
+    const bound = await cluster.listen(address, transports);
     try {
       this.#addresses = {
-        address: taken,
-        plainAddress: await listenIf(plain, plainAddress),
+        address: bound,
+        standaloneAddress: await listenIf(standalone, standaloneAddress),
         replicaAddress: await listenIf(replica, replicaAddress),
       };
     } catch (error) {
@@ -69,7 +69,7 @@ export class Ports {
     }
   }
 
-  /** Passes on the connections that came while the proxy was starting, and from now on each new one. */
+  /** Starts passing connections to `onAccepted`, beginning with those accepted during startup. */
   begin(): void {
     const early = this.#early ?? [];
     this.#early = null;

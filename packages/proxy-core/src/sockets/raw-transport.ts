@@ -1,14 +1,14 @@
 import type net from 'node:net';
 import { getSystemErrorName } from 'node:util';
 import type { Arena, Slab } from './slab.ts';
-import { LINGER_MS, peerText, type Transport, type TransportHandler } from './transport.ts';
+import { LINGER_MS, formatPeer, type Transport, type TransportHandler } from './transport.ts';
 
 const UV_EOF = -4095;
 
-/** A write that is on its way. The runtime adds further fields. */
+/** An in-flight write request. Node.js adds further fields. */
 interface WriteRequest {
   transport: RawTransport | null;
-  /** The reference keeps the memory alive until the kernel has taken it. */
+  /** Keeps the memory alive until the write completes. */
   bytes: Uint8Array | null;
   slab: Slab | null;
   oncomplete: (this: WriteRequest, status: number) => void;
@@ -19,7 +19,7 @@ interface ShutdownRequest {
   oncomplete: (this: ShutdownRequest) => void;
 }
 
-/** The methods of a socket's handle that are used here. */
+/** The subset of the internal stream handle that this module uses. */
 export interface StreamHandle {
   transport: RawTransport | null;
   onread: (this: StreamHandle) => void;
@@ -29,16 +29,13 @@ export interface StreamHandle {
   writeBuffer(request: WriteRequest, bytes: Uint8Array): number;
   shutdown(request: ShutdownRequest): number;
   close(onClosed: (this: StreamHandle) => void): void;
-  /** How many bytes the kernel has not taken. */
+  /** Number of bytes not yet passed to the kernel. */
   readonly writeQueueSize?: number;
-  /** Only TCP handles have it. */
+  /** Present only on TCP handles. */
   getpeername?(out: { address?: string; port?: number }): number;
 }
 
-/**
- * The part of the runtime that handles streams. It is not a public API, so every part of it is checked before it is
- * used.
- */
+/** The internal stream binding of Node.js. It is not a public API, so each member is validated before use. */
 export interface StreamBinding {
   readonly WriteWrap: new () => WriteRequest;
   readonly ShutdownWrap: new () => ShutdownRequest;
@@ -53,8 +50,8 @@ export interface RawContext {
 }
 
 /**
- * A socket that is used only through its handle. Reads go into the shared buffer, a write that the kernel takes at
- * once allocates nothing, and a connection needs no stream.
+ * A socket that uses its libuv handle directly, without a stream. Reads go into the shared buffer, and a write that
+ * completes synchronously allocates nothing.
  *
  * ```text
  * open ── end() ──► shutting down ── done ──► lingering ── peer ended or LINGER_MS ──► closed
@@ -64,7 +61,7 @@ export interface RawContext {
  */
 export class RawTransport implements Transport {
   queuedBytes = 0;
-  /** How many bytes were dropped when the handle was closed. */
+  /** Number of unsent bytes that were discarded when the handle failed or closed. */
   #droppedBytes = 0;
   readonly #context: RawContext;
   readonly #handler: TransportHandler;
@@ -76,7 +73,7 @@ export class RawTransport implements Transport {
   #hasPeerEnded = false;
   #failure: Error | null = null;
   #linger: NodeJS.Timeout | null = null;
-  /** The socket while it is connecting. It is empty after its handle was taken. */
+  /** The socket used for connecting, until its handle is taken over. */
   #connecting: net.Socket | null;
 
   constructor(
@@ -89,7 +86,7 @@ export class RawTransport implements Transport {
     this.#connecting = connecting;
   }
 
-  /** Takes the handle of a connected socket that nobody else uses. */
+  /** Takes ownership of a connected handle and starts reading. */
   start(handle: StreamHandle): void {
     this.#connecting = null;
     this.#handle = handle;
@@ -102,7 +99,7 @@ export class RawTransport implements Transport {
   get peer(): string {
     const name: { address?: string; port?: number } = {};
     this.#handle?.getpeername?.(name);
-    return peerText(name.address, name.port);
+    return formatPeer(name.address, name.port);
   }
 
   write(bytes: Uint8Array, slab: Slab | null = null): boolean {
@@ -154,12 +151,12 @@ export class RawTransport implements Transport {
       this.#close();
       return;
     }
-    // The peer's input still has to be read, because only that shows when it closes its side.
+    // Keep reading, which is the only way to detect that the peer has closed its side.
     this.resume();
     const request = new this.#context.binding.ShutdownWrap();
     request.transport = this;
     request.oncomplete = onShutdown;
-    // The runtime closes this side only after all writes.
+    // libuv shuts down the write side only after all queued writes.
     const status = handle.shutdown(request);
     if (status !== 0) this.#fail('shutdown', status);
   }
@@ -182,7 +179,7 @@ export class RawTransport implements Transport {
     this.#close();
   }
 
-  /** The connection could not be made. */
+  /** Called when the connection attempt fails. */
   onRefused(failure: Error | null): void {
     if (!this.#isDropped) this.#handler.onClose(failure);
   }
@@ -196,7 +193,7 @@ export class RawTransport implements Transport {
 
   onWritten(bytes: Uint8Array, slab: Slab | null, status: number): void {
     this.queuedBytes -= bytes.length;
-    if (slab !== null) this.#context.arena.give(slab);
+    if (slab !== null) this.#context.arena.release(slab);
     if (status < 0) this.#fail('write', status);
     else if (this.queuedBytes === 0 && this.#handle !== null) this.#handler.onDrain();
   }
@@ -220,23 +217,23 @@ export class RawTransport implements Transport {
     return this.#context.binding;
   }
 
-  /** The peer has closed its side, so the runtime has stopped reading. */
+  /** Handles EOF from the peer. libuv has already stopped reading. */
   #onEnd(): void {
     this.#hasPeerEnded = true;
     if (this.#isShutDown) this.#close();
     else this.#handler.onEnd();
   }
 
-  #fail(what: string, status: number): void {
+  #fail(syscall: string, status: number): void {
     if (this.#handle === null) return;
-    this.#failure = new Error(`${what} ${getSystemErrorName(status)}`);
+    this.#failure = new Error(`${syscall} ${getSystemErrorName(status)}`);
     this.#close();
   }
 
   #close(): void {
     const handle = this.#handle;
     if (handle === null) return;
-    // The bytes of a failed write are not included, because the runtime has subtracted them already.
+    // This excludes the bytes of a failed write, which libuv has already subtracted.
     this.#droppedBytes += handle.writeQueueSize ?? 0;
     this.#handle = null;
     if (this.#linger !== null) clearTimeout(this.#linger);

@@ -20,12 +20,12 @@ import {
   type TransportFactory,
   type TransportHandler,
 } from './transport.ts';
-import { copiesOf } from './handle-channel.ts';
+import { duplicateHandle } from './handle-channel.ts';
 
-const TRIAL_BYTES = 1024 * 1024;
-const TRIAL_TIMEOUT_MS = 2000;
+const SELF_TEST_BYTES = 1024 * 1024;
+const SELF_TEST_TIMEOUT_MS = 2000;
 
-/** The methods of a listening handle that are used here. */
+/** The subset of the internal server handle that this module uses. */
 interface ListeningHandle {
   onconnection: (status: number, accepted: AcceptedConnection) => void;
   setNoDelay(isOn: boolean): number;
@@ -37,7 +37,7 @@ interface ListeningHandle {
 class RawTransports implements TransportFactory {
   readonly kind = 'raw-handle';
   readonly #context: RawContext;
-  /** The prototype of accepted handles, which is checked only once. */
+  /** The prototype of accepted handles, cached so that it is validated only once. */
   #prototype: object | null = null;
 
   constructor(context: RawContext) {
@@ -45,12 +45,12 @@ class RawTransports implements TransportFactory {
   }
 
   /**
-   * Accepts connections without the runtime, which would make a stream of each. That would cost more than everything
-   * else.
+   * Accepts raw handles and bypasses `net.Server`, whose `net.Socket` per connection would dominate the cost of
+   * accepting.
    */
   acceptFrom(server: net.Server, onAccepted: (connection: AcceptedConnection) => void): void {
-    const handle = listeningHandleOf(server);
-    // On Linux and BSD, accepted sockets inherit both options, so they need no system calls of their own.
+    const handle = getListeningHandle(server);
+    // On Linux and BSD, accepted sockets inherit both options, which saves system calls per connection.
     handle.setNoDelay(true);
     handle.setKeepAlive(true, KEEP_ALIVE_DELAY_MS / 1000);
     handle.onconnection = (status, accepted) => {
@@ -59,10 +59,10 @@ class RawTransports implements TransportFactory {
     };
   }
 
-  /** Each handle of the listening socket accepts one connection per turn. */
+  /** libuv accepts one connection per handle and iteration, so this duplicates the listening handle. */
   async acceptPerTurn(server: net.Server, count: number): Promise<void> {
-    const handle = listeningHandleOf(server);
-    const copies = (await copiesOf(handle, count - 1)).filter(isListeningHandle);
+    const handle = getListeningHandle(server);
+    const copies = (await duplicateHandle(handle, count - 1)).filter(isListeningHandle);
     const close = (): void => {
       for (const copy of copies) copy.close();
     };
@@ -70,7 +70,7 @@ class RawTransports implements TransportFactory {
       close();
       return;
     }
-    // This event comes before the next turn of the event loop.
+    // 'close' is emitted before the next event loop iteration.
     server.once('close', close);
     for (const copy of copies) {
       copy.onconnection = handle.onconnection;
@@ -79,7 +79,7 @@ class RawTransports implements TransportFactory {
   }
 
   accepted(connection: AcceptedConnection, handler: TransportHandler): Transport {
-    if (!this.#isOurs(connection)) throw new TypeError('not a connection of this kind');
+    if (!this.#isOurs(connection)) throw new TypeError('connection is not a raw handle');
     const transport = new RawTransport(this.#context, handler);
     transport.start(connection);
     return transport;
@@ -96,7 +96,7 @@ class RawTransports implements TransportFactory {
       handler.onConnect(transport);
     };
     const socket = openConnection(target.address, { timeoutMs: target.timeoutMs, onConnect });
-    // The socket itself must never read, because the handle is used directly.
+    // The handle is used directly, so the socket itself must never read.
     socket.pause();
     const transport = new RawTransport(this.#context, handler, socket);
     let failure: Error | null = null;
@@ -116,7 +116,7 @@ class RawTransports implements TransportFactory {
   }
 }
 
-/** The binding; null: some part of it is missing or different in this runtime. */
+/** Returns the stream binding, or `null` if this runtime lacks any part of it. */
 function findBinding(): StreamBinding | null {
   const parts = loadBinding('stream_wrap');
   const binding = {
@@ -139,7 +139,7 @@ function isBinding(parts: Record<keyof StreamBinding, unknown>): parts is Stream
   );
 }
 
-/** Takes the handle out of a socket, which is empty and unused after that. */
+/** Detaches and returns the handle of a socket, which must not be used afterwards. */
 function takeStreamHandle(socket: net.Socket): StreamHandle | null {
   const handle: unknown = Reflect.get(socket, '_handle');
   if (!isStreamHandle(handle)) return null;
@@ -164,15 +164,15 @@ function isListeningHandle(value: unknown): value is ListeningHandle {
   return hasMethods(value, ['setNoDelay', 'setKeepAlive', 'listen', 'close']);
 }
 
-function listeningHandleOf(server: net.Server): ListeningHandle {
+function getListeningHandle(server: net.Server): ListeningHandle {
   const handle: unknown = Reflect.get(server, '_handle');
-  if (!isListeningHandle(handle)) throw new TypeError('a server that does not listen');
+  if (!isListeningHandle(handle)) throw new TypeError('server is not listening');
   return handle;
 }
 
 /**
- * Tests raw handles, and returns transports that use them. Null: the test has failed. In the test, both sides of a
- * local connection exchange more data than the kernel's buffers hold, in both directions.
+ * Returns transports that use raw handles, or `null` if they fail a self-test. The test echoes more data over a
+ * loopback connection than the kernel's buffers hold.
  */
 export async function tryRawTransports(arena: Arena): Promise<TransportFactory | null> {
   const binding = findBinding();
@@ -189,20 +189,20 @@ async function isWorking(transports: RawTransports): Promise<boolean> {
     const address = server.address();
     if (address === null || typeof address === 'string') return false;
     return await new Promise<boolean>((resolve) => {
-      const timer = setTimeout(() => resolve(false), TRIAL_TIMEOUT_MS);
+      const timer = setTimeout(() => resolve(false), SELF_TEST_TIMEOUT_MS);
       const finish = (isOk: boolean): void => {
         clearTimeout(timer);
         resolve(isOk);
       };
       transports.acceptFrom(server, (connection) => {
-        const echo = new TrialSide((bytes) => accepted.write(Buffer.from(bytes)), finish);
+        const echo = new SelfTestEndpoint((bytes) => accepted.write(Buffer.from(bytes)), finish);
         const accepted = transports.accepted(connection, echo);
         open.push(accepted);
       });
-      const counting = new TrialSide((bytes) => counting.count(bytes), finish);
+      const counting = new SelfTestEndpoint((bytes) => counting.count(bytes), finish);
       const target = {
         address: { host: '127.0.0.1', port: address.port },
-        timeoutMs: TRIAL_TIMEOUT_MS,
+        timeoutMs: SELF_TEST_TIMEOUT_MS,
       };
       open.push(transports.connect(target, counting));
     });
@@ -212,8 +212,8 @@ async function isWorking(transports: RawTransports): Promise<boolean> {
   }
 }
 
-/** One side of the test. It sends a pattern after connecting, and checks what comes back. */
-class TrialSide implements ConnectHandler {
+/** One end of the self-test. The connecting end sends a pattern and verifies the echo. */
+class SelfTestEndpoint implements ConnectHandler {
   readonly #onChunk: (bytes: Buffer) => void;
   readonly #finish: (isOk: boolean) => void;
   #received = 0;
@@ -224,7 +224,7 @@ class TrialSide implements ConnectHandler {
   }
 
   onConnect(transport: Transport): void {
-    const pattern = Buffer.alloc(TRIAL_BYTES);
+    const pattern = Buffer.alloc(SELF_TEST_BYTES);
     for (let i = 0; i < pattern.length; i++) pattern[i] = i % 251;
     transport.write(pattern);
   }
@@ -238,7 +238,7 @@ class TrialSide implements ConnectHandler {
       if (byte !== this.#received % 251) this.#finish(false);
       this.#received++;
     }
-    if (this.#received === TRIAL_BYTES) this.#finish(true);
+    if (this.#received === SELF_TEST_BYTES) this.#finish(true);
   }
 
   onDrain(): void {}

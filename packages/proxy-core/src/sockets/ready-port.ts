@@ -1,10 +1,13 @@
 import net from 'node:net';
-import { hostOf, type NodeAddress, portOf } from '@undermoon/cluster-meta';
+import { getAddressHost, type NodeAddress, getAddressPort } from '@undermoon/cluster-meta';
 import type { CancelTimer, Clock, Logger } from '@undermoon/runtime';
 
-const LOOK_MS = 250;
+const POLL_INTERVAL_MS = 250;
 
-/** A port that is only open while something is so. Its connections are closed at once. */
+/**
+ * A port for TCP readiness probes. It listens only while `isReady` returns `true`, and closes each connection
+ * immediately.
+ */
 export class ReadyPort {
   readonly #server = net.createServer((socket) => socket.destroy());
   readonly #options: ReadyPortOptions;
@@ -14,13 +17,14 @@ export class ReadyPort {
     this.#options = options;
     let reason = '';
     this.#server.on('error', ({ message }) => {
-      if (message !== reason) options.logger.error({ error: message }, 'ready_address is not open');
+      if (message !== reason)
+        options.logger.error({ error: message }, 'cannot listen on ready_address');
       reason = message;
     });
   }
 
   start(): void {
-    this.#look();
+    this.#poll();
   }
 
   stop(): void {
@@ -28,13 +32,13 @@ export class ReadyPort {
     this.#server.close();
   }
 
-  #look(): void {
+  #poll(): void {
     const { address, clock, isReady } = this.#options;
     if (isReady() !== this.#server.listening) {
       if (this.#server.listening) this.#server.close();
-      else this.#server.listen({ host: hostOf(address), port: portOf(address) });
+      else this.#server.listen({ host: getAddressHost(address), port: getAddressPort(address) });
     }
-    this.#cancelTimer = clock.after(LOOK_MS, () => this.#look());
+    this.#cancelTimer = clock.after(POLL_INTERVAL_MS, () => this.#poll());
   }
 }
 

@@ -1,6 +1,6 @@
 /**
- * Returns the parts of an internal module of the runtime, by name; null: this runtime does not give it out. This is
- * not a public API, so each part has to be checked before it is used.
+ * Returns the members of an internal Node.js binding, or `null` if it is unavailable. Bindings are not a public
+ * API, so callers must validate each member.
  */
 export function loadBinding(name: string): ReadonlyMap<string, unknown> | null {
   const load: unknown = Reflect.get(process, 'binding');
@@ -10,7 +10,7 @@ export function loadBinding(name: string): ReadonlyMap<string, unknown> | null {
     if (typeof binding !== 'object' || binding === null) return null;
     return new Map<string, unknown>(Object.entries(binding));
   } catch {
-    // Any error means that the module is not available.
+    // Any error means that the binding is unavailable.
     return null;
   }
 }

@@ -4,9 +4,9 @@ import { expect, test } from 'vitest';
 import { tryRawTransports } from './raw-transports.ts';
 import { Arena, READ_BYTES, SLAB_BYTES, type Slab } from './slab.ts';
 
-test('a slab gathers bytes of the read buffer, of other memory and of any length', () => {
+test('appends bytes of any length from the read buffer and from other memory', () => {
   const arena = new Arena();
-  const slab = arena.take();
+  const slab = arena.acquire();
   const parts = [3, 48, 49, 5000].map((length, i) => Buffer.alloc(length, `${i}`));
   const expected: Buffer[] = [];
   for (const part of parts) {
@@ -19,9 +19,9 @@ test('a slab gathers bytes of the read buffer, of other memory and of any length
   expect(slab.view().buffer).toBe(arena.memory.buffer);
 });
 
-test('no two slabs share memory, those beyond the arena neither', () => {
+test('never lets slabs overlap, including those allocated outside the arena', () => {
   const arena = new Arena();
-  const slabs = Array.from({ length: 40 }, () => arena.take());
+  const slabs = Array.from({ length: 40 }, () => arena.acquire());
   const full = slabs.map((_, i) => Buffer.alloc(SLAB_BYTES, i));
   slabs.forEach((slab, i) => slab.append(full[i]!, 0, SLAB_BYTES));
   expect(slabs.every((slab, i) => slab.view().equals(full[i]!))).toBe(true);
@@ -29,29 +29,29 @@ test('no two slabs share memory, those beyond the arena neither', () => {
   expect(outside.length).toBe(40 - (arena.memory.length - READ_BYTES) / SLAB_BYTES);
 });
 
-test('a slab that was given back is empty when it is taken again', () => {
+test('empties a released slab before reusing it', () => {
   const arena = new Arena();
-  const slab = arena.take();
+  const slab = arena.acquire();
   slab.append(Buffer.from('abc'), 0, 3);
-  arena.give(slab);
-  expect(arena.take()).toBe(slab);
+  arena.release(slab);
+  expect(arena.acquire()).toBe(slab);
   expect(slab.length).toBe(0);
 });
 
-test('slabs of the arena are kept and come first, whichever were given back first', () => {
+test('reuses arena slabs first, regardless of the release order', () => {
   const arena = new Arena();
   const isInside = (slab: Slab): boolean => slab.isIn(arena.memory);
   const insideCount = (arena.memory.length - READ_BYTES) / SLAB_BYTES;
-  const slabs = Array.from({ length: 3 * insideCount }, () => arena.take());
-  // Those with memory of their own fill whatever keeps free slabs before the arena's come back.
-  for (const slab of slabs.toReversed()) arena.give(slab);
-  const again = slabs.map(() => arena.take());
+  const slabs = Array.from({ length: 3 * insideCount }, () => arena.acquire());
+  // Release the standalone slabs first, so that they fill the free list before the arena's do.
+  for (const slab of slabs.toReversed()) arena.release(slab);
+  const again = slabs.map(() => arena.acquire());
   expect(again.map(isInside)).toEqual(slabs.map((_, i) => i < insideCount));
-  // Of the others as many are kept, the rest is made anew.
+  // The same number of standalone slabs is reused; the rest are newly allocated.
   expect(new Set([...slabs, ...again]).size).toBe(slabs.length + insideCount);
 });
 
-test('a slab that a socket still writes from comes back when it has been written', async () => {
+test('releases a slab only after the socket has written it', async () => {
   const arena = new Arena();
   const transports = await tryRawTransports(arena);
   const server = net.createServer({ pauseOnConnect: true });
@@ -74,16 +74,16 @@ test('a slab that a socket still writes from comes back when it has been written
   );
   await connected;
   const piece = Buffer.alloc(SLAB_BYTES, 'x');
-  let slab = arena.take();
+  let slab = arena.acquire();
   let written = 0;
   for (;;) {
     slab.append(piece, 0, SLAB_BYTES);
     written += SLAB_BYTES;
     if (!transport.write(slab.view(), slab)) break;
-    arena.give(slab);
-    slab = arena.take();
+    arena.release(slab);
+    slab = arena.acquire();
   }
-  const other = arena.take();
+  const other = arena.acquire();
   expect(other).not.toBe(slab);
   const [peer] = (await accepted) as [net.Socket];
   let received = 0;
@@ -92,7 +92,7 @@ test('a slab that a socket still writes from comes back when it has been written
   });
   peer.resume();
   await drained;
-  expect(arena.take()).toBe(slab);
+  expect(arena.acquire()).toBe(slab);
   transport.end();
   await once(peer, 'end');
   expect(received).toBe(written);

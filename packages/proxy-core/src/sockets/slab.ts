@@ -1,13 +1,13 @@
-/** The size of a slab. Larger pieces are not copied into slabs. */
+/** Size of a slab. Larger data bypasses the slabs. */
 export const SLAB_BYTES = 65_536;
-/** The most bytes of one read. */
+/** Maximum size of one read. */
 export const READ_BYTES = 65_536;
 
 const CACHED_VIEW_MAX = 4096;
 const ARENA_SLABS = 32;
 const BYTE_LOOP_MAX = 48;
 
-/** A fixed buffer that gathers bytes for one socket. Views of common lengths are made only once. */
+/** A fixed-size buffer that batches output for one socket. Views of small lengths are cached. */
 export class Slab {
   length = 0;
   readonly #memory: Buffer;
@@ -20,14 +20,14 @@ export class Slab {
     this.#base = base;
   }
 
-  /** Copies `from[start, end)` to the end. The caller has to make sure that it fits. */
+  /** Appends `from[start, end)`. The caller must ensure that it fits. */
   append(from: Uint8Array, start: number, end: number): void {
     const to = this.#memory;
     let at = this.#base + this.length;
     this.length += end - start;
-    // Within the same memory no view of the source is needed. Making one would cost more than the copy itself.
+    // `copyWithin` needs no view of the source, which would cost more than the copy itself.
     if (from === to) to.copyWithin(at, start, end);
-    // For less than about 50 bytes a loop is faster than a call into the runtime.
+    // Below about 50 bytes, a loop is faster than a native call.
     else if (end - start <= BYTE_LOOP_MAX) for (let i = start; i < end; i++) to[at++] = from[i]!;
     else to.set(from.subarray(start, end), at);
   }
@@ -36,7 +36,7 @@ export class Slab {
     return this.#memory === memory;
   }
 
-  /** Takes over the content of another slab. False: it does not fit. */
+  /** Appends the contents of another slab. Returns `false` if they do not fit. */
   appendSlab(other: Slab): boolean {
     const { length } = other;
     if (length > SLAB_BYTES - this.length) return false;
@@ -45,7 +45,7 @@ export class Slab {
     return true;
   }
 
-  /** A view of the gathered bytes. It is valid until the slab is filled again. */
+  /** Returns a view of the contents, valid until the slab is reused. */
   view(): Buffer {
     const length = this.length;
     if (length > CACHED_VIEW_MAX) return this.#memory.subarray(this.#base, this.#base + length);
@@ -58,27 +58,27 @@ export class Slab {
  * them are fast.
  *
  * ```text
- *   [ read buffer | slab 0 | slab 1 | … | slab 31 ]      further slabs have memory of their own
+ *   [ read buffer | slab 0 | slab 1 | … | slab 31 ]      further slabs are allocated separately
  * ```
  */
 export class Arena {
   readonly memory: Buffer = Buffer.allocUnsafeSlow(READ_BYTES + ARENA_SLABS * SLAB_BYTES);
-  /** It is the beginning of `memory`. */
+  /** The first `READ_BYTES` of `memory`. */
   readonly readBuffer: Buffer = this.memory.subarray(0, READ_BYTES);
   readonly #free: Slab[] = [];
-  /** Free slabs that have memory of their own. */
+  /** Free slabs that were allocated outside the arena. */
   readonly #freeOutside: Slab[] = [];
   #unused = ARENA_SLABS;
 
-  /** Returns an empty slab. If all slabs of the arena are in use, it has memory of its own. */
-  take(): Slab {
+  /** Returns an empty slab, allocating one outside the arena if all are in use. */
+  acquire(): Slab {
     const slab = this.#free.pop() ?? this.#make();
     slab.length = 0;
     return slab;
   }
 
-  /** Takes a slab back. If a socket still writes from it, that has to be finished first. */
-  give(slab: Slab): void {
+  /** Releases a slab. No write from it may still be in progress. */
+  release(slab: Slab): void {
     if (slab.isIn(this.memory)) this.#free.push(slab);
     else if (this.#freeOutside.length < ARENA_SLABS) this.#freeOutside.push(slab);
   }

@@ -6,7 +6,7 @@ import {
   type ConnectHandler,
   type ConnectTarget,
   LINGER_MS,
-  peerText,
+  formatPeer,
   type Transport,
   type TransportFactory,
   type TransportHandler,
@@ -40,8 +40,7 @@ class SocketTransport implements Transport {
   }
 
   get unsentBytes(): number {
-    // Bytes that the stream still holds cannot be told apart from those that its handle has, so only the handle's
-    // count.
+    // The stream's buffered bytes overlap with those of its handle, so report only the handle's queue.
     const handle: unknown = Reflect.get(this.#socket, '_handle');
     if (typeof handle !== 'object' || handle === null) return 0;
     const size: unknown = Reflect.get(handle, 'writeQueueSize');
@@ -49,7 +48,7 @@ class SocketTransport implements Transport {
   }
 
   get peer(): string {
-    return peerText(this.#socket.remoteAddress, this.#socket.remotePort);
+    return formatPeer(this.#socket.remoteAddress, this.#socket.remotePort);
   }
 
   write(bytes: Uint8Array): boolean {
@@ -84,27 +83,27 @@ class SocketTransport implements Transport {
 }
 
 /**
- * Takes the handle out of an accepted socket. The socket then closes as if its connection was lost. This is not a
- * public API, so it is checked first, and a runtime without it uses the fallback.
+ * Detaches and returns the handle of an accepted socket, and destroys the socket. This relies on Node.js internals;
+ * runtimes without them use `DataEventTransports`.
  */
 function takeHandle(socket: net.Socket): object | null {
   const handle: unknown = Reflect.get(socket, '_handle');
   if (typeof handle !== 'object' || handle === null) return null;
   Reflect.set(socket, '_handle', null);
-  // The server forgets the empty socket. The handle lives on in a new one.
+  // Remove the empty socket from the server's connection count. The handle lives on in a new socket.
   socket.destroy();
   return handle;
 }
 
 /**
- * All sockets read into one buffer. So reads allocate nothing, and idle connections have no read buffer. `onread` is
- * a public API only for outgoing sockets, so an accepted socket gives its handle to a new one.
+ * Reads all sockets into one buffer, so that reads allocate nothing and idle connections need no read buffer.
+ * `onread` is public only for outgoing sockets, so the handle of an accepted socket is moved to a new one.
  */
 export class SharedBufferTransports implements TransportFactory {
   readonly kind = 'shared-buffer';
   readonly #buffer: Buffer;
 
-  /** Reads go into the first bytes of the arena. */
+  /** Uses the arena's read buffer. */
   constructor(arena: Arena) {
     this.#buffer = arena.readBuffer;
   }
@@ -113,13 +112,13 @@ export class SharedBufferTransports implements TransportFactory {
     server.on('connection', onAccepted);
   }
 
-  // The public API cannot do this.
+  // Not possible with the public API.
   async acceptPerTurn(): Promise<void> {}
 
   accepted(connection: AcceptedConnection, handler: TransportHandler): Transport {
     const socket = acceptedSocket(connection);
     const handle = takeHandle(socket);
-    // If the connection is gone already, the empty socket closes by itself.
+    // If the connection has already closed, the empty socket emits 'close' by itself.
     if (handle === null) return new SocketTransport(socket, handler);
     const options = { handle, allowHalfOpen: true, onread: this.#onread(handler) };
     const taken = new net.Socket(options);
@@ -144,7 +143,7 @@ export class SharedBufferTransports implements TransportFactory {
   }
 }
 
-/** The fallback, which only uses the public events of streams. */
+/** The fallback, which uses only public stream events. */
 export class DataEventTransports implements TransportFactory {
   readonly kind = 'data-events';
 
@@ -152,7 +151,7 @@ export class DataEventTransports implements TransportFactory {
     server.on('connection', onAccepted);
   }
 
-  // The public API cannot do this.
+  // Not possible with the public API.
   async acceptPerTurn(): Promise<void> {}
 
   accepted(connection: AcceptedConnection, handler: TransportHandler): Transport {
@@ -171,7 +170,7 @@ export class DataEventTransports implements TransportFactory {
 
 function acceptedSocket(connection: AcceptedConnection): net.Socket {
   if (connection instanceof net.Socket) return connection;
-  throw new TypeError('a connection that another kind of sockets accepted');
+  throw new TypeError('connection was accepted by a different transport');
 }
 
 function connectSocket(

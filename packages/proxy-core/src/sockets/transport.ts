@@ -2,13 +2,16 @@ import type net from 'node:net';
 import type { Slab } from './slab.ts';
 
 export interface TransportHandler {
-  /** Gets `buffer[0, length)`. All sockets of the event loop share the buffer, so it is overwritten after the call. */
+  /**
+   * Receives `buffer[0, length)`. The buffer is shared by all sockets of the event loop and is overwritten after
+   * the call.
+   */
   onBytes(buffer: Buffer, length: number): void;
-  /** All bytes that waited have left. */
+  /** Called when the write queue becomes empty. */
   onDrain(): void;
-  /** The peer has closed its side and will send nothing more. */
+  /** Called when the peer has closed its side. */
   onEnd(): void;
-  /** The connection is gone. This is called exactly once, unless `destroy` was called before. */
+  /** Called exactly once when the connection closes, unless `destroy` was called first. */
   onClose(error: Error | null): void;
 }
 
@@ -18,73 +21,74 @@ export interface ConnectHandler extends TransportHandler {
 
 /** One TCP or Unix socket. */
 export interface Transport {
-  /** How many bytes wait for the kernel. */
+  /** Number of bytes in the write queue. */
   readonly queuedBytes: number;
-  /** How many of the last bytes for `write` never reached the kernel. The true number may be smaller. */
+  /** Number of trailing written bytes that never reached the kernel. The actual number may be smaller. */
   readonly unsentBytes: number;
   /**
-   * The peer's address as "host:port", with an IPv6 host in brackets. It is empty if the connection is gone or has no
-   * address.
+   * The peer's address as "host:port", with an IPv6 host in brackets, or `UNKNOWN_PEER` if the connection is closed
+   * or has no address.
    */
   readonly peer: string;
   /**
-   * Writes bytes. True: the kernel took all of them, so their memory may be used again. False: the memory belongs to
-   * the socket now. If the bytes are those of `slab`, the slab returns to the arena when they have left.
+   * Writes bytes.
+   * @returns `true` if the kernel accepted all of them, so that the caller may reuse the memory. Otherwise the
+   * socket owns it, and returns `slab` to the arena once it is written.
    */
   write(bytes: Uint8Array, slab?: Slab | null): boolean;
   pause(): void;
   resume(): void;
   /**
-   * Sends what waits, then closes. If this side closed while the peer is still sending, the peer's kernel would drop
-   * replies that were not read yet. So the peer has a moment to close first.
+   * Flushes the write queue and closes gracefully. Closing while the peer is still sending would reset the
+   * connection and discard unread replies, so the peer gets `LINGER_MS` to close first.
    */
   end(): void;
   /**
-   * Gives the connection away, so that the factory of another event loop can take it with `accepted`. It is not read
-   * any more, and the handler gets no more events. Null: bytes wait to be written, the peer has closed its side, or
-   * this kind of transport cannot do it.
+   * Stops reading and releases the connection, so that another event loop can adopt it with `accepted`. The handler
+   * gets no further events.
+   * @returns `null` if writes are queued, the peer has closed its side, or the transport does not support it.
    */
   detach(): AcceptedConnection | null;
-  /** Closes at once. The handler gets no more events, because a late one could be taken for that of the next socket. */
+  /** Closes immediately. The handler gets no further events, which it could mistake for those of its next socket. */
   destroy(): void;
 }
 
 /**
- * How sockets are used. 'raw-handle': through their handles, which allocates nothing per read and write.
- * 'shared-buffer': as streams that read into one shared buffer. 'data-events': as streams with data events, which
- * only uses public APIs.
+ * The socket implementation. 'raw-handle' uses libuv handles directly and allocates nothing per read or write.
+ * 'shared-buffer' uses streams that read into one shared buffer. 'data-events' uses streams with 'data' events and
+ * needs only public APIs.
  */
 export type SocketKind = 'raw-handle' | 'shared-buffer' | 'data-events';
 
-/** A connection that was accepted and is not read yet. Only the factory that made it knows what is in it. */
+/** An accepted connection that is not being read yet. It is opaque to everything but the factory that accepted it. */
 export type AcceptedConnection = object;
 
-/** Makes the sockets of one event loop. */
+/** Creates the sockets of one event loop. */
 export interface TransportFactory {
   readonly kind: SocketKind;
   /**
-   * Passes accepted connections to `onAccepted`. The server has to be listening, and must have been created with
+   * Passes accepted connections to `onAccepted`. The server must be listening and must have been created with
    * `pauseOnConnect`.
    */
   acceptFrom(server: net.Server, onAccepted: (connection: AcceptedConnection) => void): void;
   /**
-   * Accepts up to `count` connections in each turn of the event loop, where Node.js accepts only one. It has to be
-   * called after `acceptFrom`. The promise resolves when that works, or has turned out to be impossible.
+   * Accepts up to `count` connections per event loop iteration instead of one. Must be called after `acceptFrom`.
+   * Resolves once this is in effect or has proved unsupported.
    */
   acceptPerTurn(server: net.Server, count: number): Promise<void>;
-  /** Takes over an accepted connection and begins to read. */
+  /** Takes over an accepted connection and starts reading. */
   accepted(connection: AcceptedConnection, handler: TransportHandler): Transport;
-  /** Opens a connection. The handler's `onConnect` is called if that succeeds, and `onClose` if not. */
+  /** Opens a connection. Calls the handler's `onConnect` on success and `onClose` on failure. */
   connect(target: ConnectTarget, handler: ConnectHandler): Transport;
 }
 
-/** An address, or the path of a Unix socket. */
+/** A TCP address or a Unix socket path, with a connect timeout. */
 export interface ConnectTarget {
   readonly address: { readonly host: string; readonly port: number } | { readonly path: string };
   readonly timeoutMs: number;
 }
 
-/** The handler for connections that are not served. It ignores everything. */
+/** A handler that ignores all events, for connections that are not served. */
 export const IGNORING_HANDLER: TransportHandler = {
   onBytes: () => undefined,
   onDrain: () => undefined,
@@ -92,20 +96,23 @@ export const IGNORING_HANDLER: TransportHandler = {
   onClose: () => undefined,
 };
 
-/** How many connections the kernel keeps until they are accepted. */
+/** Maximum number of connections that the kernel queues for `accept`. */
 export const LISTEN_BACKLOG = 1024;
 
-/** The same as in Redis. It shows that a client's machine has vanished, even if the client was idle. */
+/** Same as Redis' default `tcp-keepalive`. Detects dead client hosts even on idle connections. */
 export const KEEP_ALIVE_DELAY_MS = 300_000;
 
 /** How long a peer has to close its side after `Transport.end`. */
 export const LINGER_MS = 1000;
 
-/** Redis writes this for a peer that is gone. So nobody can find a client by an empty address. */
+/**
+ * The address that Redis reports for a disconnected peer. Unlike an empty string, it does not match an empty
+ * filter.
+ */
 export const UNKNOWN_PEER = '?:0';
 
-/** Writes an address as Redis does. */
-export function peerText(host: string | undefined, port: number | undefined): string {
+/** Formats an address as Redis does. */
+export function formatPeer(host: string | undefined, port: number | undefined): string {
   if (host === undefined || port === undefined) return UNKNOWN_PEER;
   return host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`;
 }

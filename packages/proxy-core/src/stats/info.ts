@@ -17,18 +17,18 @@ import {
 } from './loop-counters.ts';
 import {
   type Epoch,
-  hostOf,
-  portOf,
+  getAddressHost,
+  getAddressPort,
   type BackendStatus,
   type ReplEntry,
 } from '@undermoon/cluster-meta';
 import type { ConnectedReplica, ProxyRole } from './proxy-role.ts';
 import type { BackendStats, ProxyStats } from './proxy-stats.ts';
 
-/** The version of Redis that the proxy behaves like. */
+/** The Redis version that the proxy emulates. */
 export const REDIS_VERSION = '7.2.0';
 
-export interface ProcessFacts {
+export interface ProcessInfo {
   readonly processId: number;
   readonly os: string;
   readonly usedMemoryBytes: number;
@@ -40,15 +40,15 @@ export interface ProcessFacts {
   readonly cpuUserSeconds: number;
 }
 
-/** A Redis server beside the proxy, with the role that it should have and the one that it has. */
-interface LocalNodeFacts extends BackendStatus {
-  readonly wanted: ReplEntry;
+/** A local Redis server with its desired and observed roles. */
+interface LocalNodeInfo extends BackendStatus {
+  readonly desired: ReplEntry;
 }
 
-/** The lines of a section. */
+/** The name-value pairs of an INFO section. */
 export type Fields = readonly (readonly [name: string, value: string | number])[];
 
-export interface InfoFacts {
+export interface InfoSnapshot {
   readonly version: string;
   readonly nodeId: string;
   readonly port: number;
@@ -56,22 +56,22 @@ export interface InfoFacts {
   readonly epoch: Epoch;
   readonly replicationEpoch: Epoch;
   readonly isClusterOk: boolean;
-  /** Whether the client sees one Redis server, not a cluster. */
-  readonly isPlain: boolean;
+  /** Set if the client sees a standalone server instead of a cluster. */
+  readonly isStandalone: boolean;
   /**
-   * What had to be asked for: the figures of the servers, as `Section.field`, and the number of channels that clients
-   * of all event loops subscribed to.
+   * Values that were collected asynchronously: the INFO fields of the servers, named `Section.field`, and the
+   * channel counts across all event loops.
    */
-  readonly told: Fields;
+  readonly collected: Fields;
   readonly role: ProxyRole;
-  /** Lines about the lease. */
+  /** Fields that describe the lease. */
   readonly lease: Fields;
   readonly stats: ProxyStats;
-  readonly process: ProcessFacts;
-  readonly localNodes: readonly LocalNodeFacts[];
+  readonly process: ProcessInfo;
+  readonly localNodes: readonly LocalNodeInfo[];
 }
 
-type Section = { readonly title: string; readonly fields: (facts: InfoFacts) => Fields };
+type Section = { readonly title: string; readonly fields: (info: InfoSnapshot) => Fields };
 
 const SECTIONS: readonly Section[] = [
   { title: 'Server', fields: serverFields },
@@ -81,55 +81,61 @@ const SECTIONS: readonly Section[] = [
   { title: 'Stats', fields: statsFields },
   { title: 'Replication', fields: replicationFields },
   { title: 'CPU', fields: cpuFields },
-  { title: 'Cluster', fields: ({ isPlain }) => [['cluster_enabled', isPlain ? 0 : 1]] },
-  { title: 'Commandstats', fields: ({ told }) => toldOf(told, 'Commandstats') },
-  { title: 'Errorstats', fields: ({ told }) => toldOf(told, 'Errorstats') },
-  { title: 'Latencystats', fields: ({ told }) => toldOf(told, 'Latencystats') },
-  { title: 'Keyspace', fields: ({ told }) => toldOf(told, 'Keyspace') },
+  { title: 'Cluster', fields: ({ isStandalone }) => [['cluster_enabled', isStandalone ? 0 : 1]] },
+  { title: 'Commandstats', fields: ({ collected }) => getSectionFields(collected, 'Commandstats') },
+  { title: 'Errorstats', fields: ({ collected }) => getSectionFields(collected, 'Errorstats') },
+  { title: 'Latencystats', fields: ({ collected }) => getSectionFields(collected, 'Latencystats') },
+  { title: 'Keyspace', fields: ({ collected }) => getSectionFields(collected, 'Keyspace') },
   { title: 'Undermoon', fields: undermoonFields },
   { title: 'Limits', fields: ({ stats }) => stats.limits },
 ];
 
-/** As in Redis, these sections are only shown by `all` and `everything`. */
+/** As in Redis, only `all` and `everything` include these sections by default. */
 const ONLY_IN_ALL: ReadonlySet<string> = new Set(['Commandstats', 'Latencystats']);
-/** These sections are left out if the servers have said nothing about them. */
-const OF_SERVERS: ReadonlySet<string> = new Set(['Commandstats', 'Errorstats', 'Latencystats']);
+/** These sections are omitted if the servers reported no fields for them. */
+const SERVER_SECTIONS: ReadonlySet<string> = new Set([
+  'Commandstats',
+  'Errorstats',
+  'Latencystats',
+]);
 
 /**
- * The text of INFO. Without a section, or with `default`, it has nearly all sections; with `all` or `everything` it
- * has every one.
+ * Renders the INFO reply. No sections, or `default`, selects all except `ONLY_IN_ALL`. `all` and `everything`
+ * select every section.
  */
-export function renderInfo(facts: InfoFacts, sections: readonly string[]): string {
-  const wanted = new Set(sections.map((section) => section.toLowerCase()));
-  const isAll = wanted.has('all') || wanted.has('everything');
-  const isDefault = wanted.size === 0 || wanted.has('default');
+export function renderInfo(info: InfoSnapshot, sections: readonly string[]): string {
+  const requested = new Set(sections.map((section) => section.toLowerCase()));
+  const isAll = requested.has('all') || requested.has('everything');
+  const isDefault = requested.size === 0 || requested.has('default');
   return SECTIONS.flatMap(({ title, fields }) => {
-    const isNamed = wanted.has(title.toLowerCase());
+    const isNamed = requested.has(title.toLowerCase());
     if (!isNamed && !isAll && (!isDefault || ONLY_IN_ALL.has(title))) return [];
-    const lines = fields(facts).map(([name, value]) => `${name}:${value}\r\n`);
-    return lines.length === 0 && OF_SERVERS.has(title) ? [] : `# ${title}\r\n${lines.join('')}`;
+    const lines = fields(info).map(([name, value]) => `${name}:${value}\r\n`);
+    return lines.length === 0 && SERVER_SECTIONS.has(title)
+      ? []
+      : `# ${title}\r\n${lines.join('')}`;
   }).join('\r\n');
 }
 
-function serverFields(facts: InfoFacts): Fields {
+function serverFields(info: InfoSnapshot): Fields {
   return [
-    ['redis_version', new Map(facts.told).get('Server.redis_version') ?? REDIS_VERSION],
-    ['redis_mode', facts.isPlain ? 'standalone' : 'cluster'],
-    ['os', facts.process.os],
+    ['redis_version', new Map(info.collected).get('Server.redis_version') ?? REDIS_VERSION],
+    ['redis_mode', info.isStandalone ? 'standalone' : 'cluster'],
+    ['os', info.process.os],
     ['arch_bits', 64],
     ['multiplexing_api', 'libuv'],
-    ['process_id', facts.process.processId],
-    ['run_id', facts.nodeId],
-    ['tcp_port', facts.port],
-    ['uptime_in_seconds', facts.stats.uptimeSeconds],
-    ['uptime_in_days', Math.floor(facts.stats.uptimeSeconds / 86_400)],
-    ['executable', facts.process.executable],
+    ['process_id', info.process.processId],
+    ['run_id', info.nodeId],
+    ['tcp_port', info.port],
+    ['uptime_in_seconds', info.stats.uptimeSeconds],
+    ['uptime_in_days', Math.floor(info.stats.uptimeSeconds / 86_400)],
+    ['executable', info.process.executable],
     ['config_file', ''],
-    ['io_threads_active', facts.stats.loopClients.length > 1 ? 1 : 0],
+    ['io_threads_active', info.stats.loopClients.length > 1 ? 1 : 0],
   ];
 }
 
-function clientFields({ stats }: InfoFacts): Fields {
+function clientFields({ stats }: InfoSnapshot): Fields {
   return [
     ['connected_clients', stats.connectedClients],
     ['maxclients', stats.connectionsMax],
@@ -139,39 +145,39 @@ function clientFields({ stats }: InfoFacts): Fields {
   ];
 }
 
-function toldOf(told: Fields, section: string): Fields {
+function getSectionFields(collected: Fields, section: string): Fields {
   const start = `${section}.`;
-  return told.flatMap(([name, value]) =>
+  return collected.flatMap(([name, value]) =>
     name.startsWith(start) ? [[name.slice(start.length), value] as const] : [],
   );
 }
 
-/** The memory of the servers if they were asked, because alerts compare it with the limit of the servers. */
-function memoryFields({ process, told }: InfoFacts): Fields {
-  const ofServers = toldOf(told, 'Memory');
-  if (ofServers.length > 0) return ofServers;
+/** Prefers the servers' memory figures, because alerts compare them with the servers' `maxmemory`. */
+function memoryFields({ process, collected }: InfoSnapshot): Fields {
+  const fromServers = getSectionFields(collected, 'Memory');
+  if (fromServers.length > 0) return fromServers;
   return [
     ['used_memory', process.usedMemoryBytes],
-    ['used_memory_human', mebibytes(process.usedMemoryBytes)],
+    ['used_memory_human', formatMebibytes(process.usedMemoryBytes)],
     ['used_memory_rss', process.residentMemoryBytes],
-    ['used_memory_rss_human', mebibytes(process.residentMemoryBytes)],
+    ['used_memory_rss_human', formatMebibytes(process.residentMemoryBytes)],
     ['used_memory_peak', process.peakMemoryBytes],
-    ['used_memory_peak_human', mebibytes(process.peakMemoryBytes)],
+    ['used_memory_peak_human', formatMebibytes(process.peakMemoryBytes)],
     ['used_memory_dataset', 0],
     ['total_system_memory', process.systemMemoryBytes],
-    ['total_system_memory_human', mebibytes(process.systemMemoryBytes)],
+    ['total_system_memory_human', formatMebibytes(process.systemMemoryBytes)],
   ];
 }
 
-/** A number of bytes as Redis writes it for people. */
-export function mebibytes(bytes: number): string {
+/** Formats a byte count like the `*_human` fields of Redis. */
+export function formatMebibytes(bytes: number): string {
   return `${(bytes / 1_048_576).toFixed(2)}M`;
 }
 
-/** The figures of the servers, because the proxy saves nothing. Clients wait until `loading` is 0. */
-function persistenceFields({ told }: InfoFacts): Fields {
-  const ofServers = toldOf(told, 'Persistence');
-  if (ofServers.length > 0) return ofServers;
+/** Reports the servers' persistence state, since the proxy persists nothing. Clients wait until `loading` is 0. */
+function persistenceFields({ collected }: InfoSnapshot): Fields {
+  const fromServers = getSectionFields(collected, 'Persistence');
+  if (fromServers.length > 0) return fromServers;
   return [
     ['loading', 0],
     ['async_loading', 0],
@@ -183,11 +189,11 @@ function persistenceFields({ told }: InfoFacts): Fields {
   ];
 }
 
-function statsFields({ stats, told }: InfoFacts): Fields {
-  const once = new Map(told);
+function statsFields({ stats, collected }: InfoSnapshot): Fields {
+  const byName = new Map(collected);
   const { pubsub } = stats;
-  // Errors of servers are passed on without being counted.
-  const serverErrors = Number(once.get('Stats.total_error_replies') ?? 0);
+  // The proxy relays server errors without counting them.
+  const serverErrors = Number(byName.get('Stats.total_error_replies') ?? 0);
   const own: Fields = [
     ['total_connections_received', stats.connectionsReceived],
     ['total_commands_processed', stats.count(COMMANDS_PROCESSED)],
@@ -198,21 +204,21 @@ function statsFields({ stats, told }: InfoFacts): Fields {
     ['acl_access_denied_auth', stats.count(LOGINS_DENIED)],
     ['client_query_buffer_limit_disconnections', stats.count(CLIENTS_OVER_INPUT)],
     ['client_output_buffer_limit_disconnections', stats.count(CLIENTS_OVER_OUTPUT)],
-    ['pubsub_channels', once.get('pubsub_channels') ?? pubsub.channelCount],
-    ['pubsub_patterns', once.get('pubsub_patterns') ?? pubsub.patternCount],
-    ['pubsubshard_channels', once.get('pubsubshard_channels') ?? pubsub.shardChannelCount],
+    ['pubsub_channels', byName.get('pubsub_channels') ?? pubsub.channelCount],
+    ['pubsub_patterns', byName.get('pubsub_patterns') ?? pubsub.patternCount],
+    ['pubsubshard_channels', byName.get('pubsubshard_channels') ?? pubsub.shardChannelCount],
   ];
-  // The proxy counts what clients did, and the servers count what happened to keys.
+  // The proxy counts client activity, and the servers count keyspace activity.
   const names = new Set(own.map(([name]) => name));
-  return [...own, ...toldOf(told, 'Stats').filter(([name]) => !names.has(name))];
+  return [...own, ...getSectionFields(collected, 'Stats').filter(([name]) => !names.has(name))];
 }
 
-/** The role of the proxy, as ROLE tells it. The roles of its servers are in the section "Undermoon". */
-function replicationFields({ nodeId, role }: InfoFacts): Fields {
+/** Reports the same role as ROLE. The roles of the local servers are in the "Undermoon" section. */
+function replicationFields({ nodeId, role }: InfoSnapshot): Fields {
   const isMaster = role.kind === 'master';
   return [
     ['role', isMaster ? 'master' : 'slave'],
-    ...(isMaster ? [] : followedFields(role)),
+    ...(isMaster ? [] : masterLinkFields(role)),
     ['connected_slaves', isMaster ? role.connectedCount : 0],
     ...(isMaster ? role.connected.map(replicaField) : []),
     ['master_replid', nodeId],
@@ -221,20 +227,20 @@ function replicationFields({ nodeId, role }: InfoFacts): Fields {
   ];
 }
 
-/** The field `lag` is always 0, because the proxy does not know when the replica last answered. */
+/** `lag` is always 0, because the proxy does not know when the replica last sent an acknowledgement. */
 function replicaField(
   { proxy, offset }: ConnectedReplica,
   index: number,
 ): readonly [string, string] {
-  const value = `ip=${hostOf(proxy)},port=${portOf(proxy)},state=online,offset=${offset},lag=0`;
+  const value = `ip=${getAddressHost(proxy)},port=${getAddressPort(proxy)},state=online,offset=${offset},lag=0`;
   return [`slave${index}`, value];
 }
 
-function followedFields(role: Extract<ProxyRole, { kind: 'replica' }>): Fields {
+function masterLinkFields(role: Extract<ProxyRole, { kind: 'replica' }>): Fields {
   const { followed, isLinkUp, isSyncing, offset } = role;
   return [
-    ['master_host', hostOf(followed)],
-    ['master_port', portOf(followed)],
+    ['master_host', getAddressHost(followed)],
+    ['master_port', getAddressPort(followed)],
     ['master_link_status', isLinkUp ? 'up' : 'down'],
     ['master_sync_in_progress', isSyncing ? 1 : 0],
     ['slave_repl_offset', Math.max(0, offset)],
@@ -242,50 +248,50 @@ function followedFields(role: Extract<ProxyRole, { kind: 'replica' }>): Fields {
   ];
 }
 
-function cpuFields({ process }: InfoFacts): Fields {
+function cpuFields({ process }: InfoSnapshot): Fields {
   return [
     ['used_cpu_sys', process.cpuSystemSeconds.toFixed(6)],
     ['used_cpu_user', process.cpuUserSeconds.toFixed(6)],
   ];
 }
 
-function undermoonFields(facts: InfoFacts): Fields {
-  const { count: countOf, dedicated, pubsub } = facts.stats;
+function undermoonFields(info: InfoSnapshot): Fields {
+  const { count: readCounter, dedicated, pubsub } = info.stats;
   return [
-    ['undermoon_version', facts.version],
-    ['node_id', facts.nodeId],
-    ['cluster_name', facts.clusterName],
-    ['cluster_state', facts.isClusterOk ? 'ok' : 'fail'],
-    ['epoch', facts.epoch],
-    ['replication_epoch', facts.replicationEpoch],
-    ...facts.lease,
-    ...facts.localNodes.map(localNodeField),
-    ['proxy_memory_used', facts.process.usedMemoryBytes],
-    ['proxy_memory_rss', facts.process.residentMemoryBytes],
-    ['proxy_memory_peak', facts.process.peakMemoryBytes],
+    ['undermoon_version', info.version],
+    ['node_id', info.nodeId],
+    ['cluster_name', info.clusterName],
+    ['cluster_state', info.isClusterOk ? 'ok' : 'fail'],
+    ['epoch', info.epoch],
+    ['replication_epoch', info.replicationEpoch],
+    ...info.lease,
+    ...info.localNodes.map(localNodeField),
+    ['proxy_memory_used', info.process.usedMemoryBytes],
+    ['proxy_memory_rss', info.process.residentMemoryBytes],
+    ['proxy_memory_peak', info.process.peakMemoryBytes],
     ['dedicated_connections', dedicated.reservedCount + dedicated.idleCount],
     ['dedicated_connections_idle', dedicated.idleCount],
     ['dedicated_connections_refused', dedicated.refusedCount],
     ['pubsub_links', pubsub.linkCount],
     ['pubsub_links_up', pubsub.readyLinkCount],
-    ['pubsub_links_lost', countOf(PUBSUB_LINKS_LOST)],
-    ['pubsub_messages_dropped', countOf(PUBSUB_MESSAGES_DROPPED)],
-    ['request_pauses', countOf(REQUEST_PAUSES)],
-    ['replica_acks_missed', countOf(REPLICA_ACKS_MISSED)],
-    ['backend_commands_retried', countOf(COMMANDS_RETRIED)],
-    ['backend_commands_resent', countOf(COMMANDS_RESENT)],
-    ['backend_commands_lost', countOf(COMMANDS_LOST)],
-    ['backend_commands_unreachable', countOf(COMMANDS_UNREACHABLE)],
-    ...facts.stats.backends.map(backendField),
-    ...facts.stats.loopClients.map((count, i) => [`loop${i}`, `clients=${count}`] as const),
+    ['pubsub_links_lost', readCounter(PUBSUB_LINKS_LOST)],
+    ['pubsub_messages_dropped', readCounter(PUBSUB_MESSAGES_DROPPED)],
+    ['request_pauses', readCounter(REQUEST_PAUSES)],
+    ['replica_acks_missed', readCounter(REPLICA_ACKS_MISSED)],
+    ['backend_commands_retried', readCounter(COMMANDS_RETRIED)],
+    ['backend_commands_resent', readCounter(COMMANDS_RESENT)],
+    ['backend_commands_lost', readCounter(COMMANDS_LOST)],
+    ['backend_commands_unreachable', readCounter(COMMANDS_UNREACHABLE)],
+    ...info.stats.backends.map(backendField),
+    ...info.stats.loopClients.map((count, i) => [`loop${i}`, `clients=${count}`] as const),
   ];
 }
 
-function localNodeField(node: LocalNodeFacts, index: number): readonly [string, string] {
-  const { wanted, observedRole, link, offset, state } = node;
+function localNodeField(node: LocalNodeInfo, index: number): readonly [string, string] {
+  const { desired, observedRole, link, offset, state } = node;
   return [
     `node${index}`,
-    `address=${wanted.nodeAddress},role=${wanted.role},observed_role=${observedRole},link=${link},offset=${offset ?? -1},state=${state}`,
+    `address=${desired.nodeAddress},role=${desired.role},observed_role=${observedRole},link=${link},offset=${offset ?? -1},state=${state}`,
   ];
 }
 

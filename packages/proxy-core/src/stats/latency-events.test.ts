@@ -1,26 +1,26 @@
 import { Buffer } from 'node:buffer';
 import { expect, test } from 'vitest';
 import {
-  forgetLatency,
-  historyOfServers,
+  resetLatency,
+  parseLatencyHistory,
   type LatencyEvent,
   type LatencyEventName,
-  latestOfServers,
+  parseLatencyLatest,
   mergeLatency,
-  noteLatency,
+  recordLatency,
 } from './latency-events.ts';
 
-function noted(
+function recordSamples(
   ...entries: readonly (readonly [name: LatencyEventName, atSeconds: number, ms: number])[]
 ): readonly LatencyEvent[] {
   return entries.reduce<readonly LatencyEvent[]>(
-    (events, [name, atSeconds, ms]) => noteLatency(events, name, { atSeconds, ms }),
+    (events, [name, atSeconds, ms]) => recordLatency(events, name, { atSeconds, ms }),
     [],
   );
 }
 
-test('the longest of a second is kept, in the order of time', () => {
-  const events = noted(
+test('keeps the highest sample of each second, in chronological order', () => {
+  const events = recordSamples(
     ['table-swap', 10, 7],
     ['command', 10, 5],
     ['command', 10, 9],
@@ -40,8 +40,8 @@ test('the longest of a second is kept, in the order of time', () => {
   });
 });
 
-test('160 samples are kept, and the longest of all times', () => {
-  const [event] = noted(
+test('keeps 160 samples and the all-time maximum', () => {
+  const [event] = recordSamples(
     ...Array.from({ length: 200 }, (_, i) => ['command', i, i === 0 ? 99 : 1] as const),
   );
   expect(event?.samples).toHaveLength(160);
@@ -49,24 +49,24 @@ test('160 samples are kept, and the longest of all times', () => {
   expect(event?.worstMs).toBe(99);
 });
 
-test('events of several loops are one', () => {
+test('merges events from several loops', () => {
   const merged = mergeLatency([
-    ...noted(['event-loop', 1, 5], ['event-loop', 2, 8]),
-    ...noted(['event-loop', 2, 3], ['event-loop', 3, 4], ['command', 3, 1]),
+    ...recordSamples(['event-loop', 1, 5], ['event-loop', 2, 8]),
+    ...recordSamples(['event-loop', 2, 3], ['event-loop', 3, 4], ['command', 3, 1]),
   ]);
   expect(merged.map(({ name }) => name)).toEqual(['command', 'event-loop']);
   expect(merged[1]?.samples.map(({ ms }) => ms)).toEqual([5, 8, 4]);
 });
 
-test('some events are forgotten, or all', () => {
-  const events = noted(['command', 1, 5], ['event-loop', 1, 5]);
-  const { kept, forgotten } = forgetLatency(events, ['event-loop', 'event-loop', 'nothing']);
+test('resets the named events, or all of them', () => {
+  const events = recordSamples(['command', 1, 5], ['event-loop', 1, 5]);
+  const { kept, forgotten } = resetLatency(events, ['event-loop', 'event-loop', 'nothing']);
   expect(kept.map(({ name }) => name)).toEqual(['command']);
   expect(forgotten.map(({ name }) => name)).toEqual(['event-loop']);
-  expect(forgetLatency(events, null)).toEqual({ kept: [], forgotten: events });
+  expect(resetLatency(events, null)).toEqual({ kept: [], forgotten: events });
 });
 
-test('events of servers follow, and are joined with those of the proxy', () => {
+test('lists server events after the proxy events and merges those with the same name', () => {
   const entry = (name: string, ...numbers: readonly number[]): string =>
     `*4\r\n$${name.length}\r\n${name}\r\n${numbers.map((number) => `:${number}\r\n`).join('')}`;
   const replies = [
@@ -75,7 +75,10 @@ test('events of servers follow, and are joined with those of the proxy', () => {
     '*0\r\n',
     '-ERR no reply\r\n',
   ].map((reply) => Buffer.from(reply));
-  const merged = mergeLatency([...noted(['command', 1, 5]), ...latestOfServers(replies)]);
+  const merged = mergeLatency([
+    ...recordSamples(['command', 1, 5]),
+    ...parseLatencyLatest(replies),
+  ]);
   expect(merged.map(({ name, worstMs }) => [name, worstMs])).toEqual([
     ['command', 8],
     ['fork', 9],
@@ -85,7 +88,7 @@ test('events of servers follow, and are joined with those of the proxy', () => {
     Buffer.from('*2\r\n*2\r\n:1\r\n:5\r\n*2\r\n:2\r\n:3\r\n'),
     Buffer.from('*0\r\n'),
   ];
-  expect(historyOfServers('fork', history)).toEqual([
+  expect(parseLatencyHistory('fork', history)).toEqual([
     {
       name: 'fork',
       worstMs: 5,

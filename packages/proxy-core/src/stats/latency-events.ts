@@ -1,32 +1,32 @@
 import type { Buffer } from 'node:buffer';
-import { elementsOf, textIn } from '../protocol/split-command.ts';
+import { splitElements, getBulkPayload } from '../protocol/split-command.ts';
 
-/** The events that the latency monitor watches, in the order in which they are shown. Those of the servers follow. */
+/** The events that the latency monitor records, in display order. Server events are listed after them. */
 const LATENCY_EVENTS = ['command', 'event-loop', 'backend-connect', 'table-swap'] as const;
 
 export type LatencyEventName = (typeof LATENCY_EVENTS)[number];
 
-/** The longest event of one second. */
+/** The highest latency within one second. */
 export interface LatencySample {
-  /** In Unix seconds. */
+  /** Unix time. */
   readonly atSeconds: number;
   readonly ms: number;
 }
 
 export interface LatencyEvent {
-  /** One of `LatencyEventName`, or what a server calls it. */
+  /** A `LatencyEventName`, or the name of a server event. */
   readonly name: string;
-  /** The longest of all, even if its sample was dropped. */
+  /** The all-time maximum, even if its sample has been dropped. */
   readonly worstMs: number;
-  /** The oldest comes first. There is at least one, and at most one for each second. */
+  /** Oldest first. Never empty, with at most one sample per second. */
   readonly samples: readonly LatencySample[];
 }
 
-/** Redis keeps as many. */
+/** The same limit as in Redis. */
 const SAMPLES_MAX = 160;
 
-/** Adds a sample. If there is one for the same second, the longer one stays. */
-export function noteLatency(
+/** Adds a sample. Of two samples in the same second, the higher one is kept. */
+export function recordLatency(
   events: readonly LatencyEvent[],
   name: LatencyEventName,
   sample: LatencySample,
@@ -36,8 +36,8 @@ export function noteLatency(
   return mergeLatency([...events, { name, worstMs: sample.ms, samples: [sample] }]);
 }
 
-/** Removes the events with these names; null: all events. */
-export function forgetLatency(
+/** Removes the named events, or all events if `names` is `null`. */
+export function resetLatency(
   events: readonly LatencyEvent[],
   names: readonly string[] | null,
 ): { readonly kept: readonly LatencyEvent[]; readonly forgotten: readonly LatencyEvent[] } {
@@ -48,7 +48,7 @@ export function forgetLatency(
   };
 }
 
-/** Joins the events of several event loops and servers, so that each is listed once. */
+/** Merges the events of several event loops and servers into one entry per name. */
 export function mergeLatency(events: readonly LatencyEvent[]): readonly LatencyEvent[] {
   const names = new Set([...LATENCY_EVENTS, ...events.map(({ name }) => name)]);
   return [...names].flatMap((name) => {
@@ -58,44 +58,48 @@ export function mergeLatency(events: readonly LatencyEvent[]): readonly LatencyE
       {
         name,
         worstMs: Math.max(...same.map(({ worstMs }) => worstMs)),
-        samples: longestOfSeconds(same.flatMap(({ samples }) => samples)),
+        samples: keepMaxPerSecond(same.flatMap(({ samples }) => samples)),
       },
     ];
   });
 }
 
-/** Reads the replies of servers to LATENCY LATEST. Errors are left out. */
-export function latestOfServers(replies: readonly Buffer[]): readonly LatencyEvent[] {
-  return replies.flatMap(elementsOf).flatMap((entry) => {
-    const [name, atSeconds, ms, worstMs] = elementsOf(entry);
+/** Parses the servers' replies to LATENCY LATEST, ignoring errors. */
+export function parseLatencyLatest(replies: readonly Buffer[]): readonly LatencyEvent[] {
+  return replies.flatMap(splitElements).flatMap((entry) => {
+    const [name, atSeconds, ms, worstMs] = splitElements(entry);
     if (name === undefined) return [];
-    const sample = { atSeconds: numberIn(atSeconds), ms: numberIn(ms) };
+    const sample = { atSeconds: parseIntegerReply(atSeconds), ms: parseIntegerReply(ms) };
     return [
-      { name: textIn(name).toString('latin1'), worstMs: numberIn(worstMs), samples: [sample] },
+      {
+        name: getBulkPayload(name).toString('latin1'),
+        worstMs: parseIntegerReply(worstMs),
+        samples: [sample],
+      },
     ];
   });
 }
 
-/** Reads the replies of servers to LATENCY HISTORY. */
-export function historyOfServers(
+/** Parses the servers' replies to LATENCY HISTORY. */
+export function parseLatencyHistory(
   name: string,
   replies: readonly Buffer[],
 ): readonly LatencyEvent[] {
   return replies.flatMap((reply) => {
-    const samples = elementsOf(reply).map((entry) => {
-      const [atSeconds, ms] = elementsOf(entry);
-      return { atSeconds: numberIn(atSeconds), ms: numberIn(ms) };
+    const samples = splitElements(reply).map((entry) => {
+      const [atSeconds, ms] = splitElements(entry);
+      return { atSeconds: parseIntegerReply(atSeconds), ms: parseIntegerReply(ms) };
     });
     const worstMs = Math.max(...samples.map(({ ms }) => ms));
     return samples.length === 0 ? [] : [{ name, worstMs, samples }];
   });
 }
 
-function numberIn(integer: Buffer | undefined): number {
+function parseIntegerReply(integer: Buffer | undefined): number {
   return Number(integer?.toString('latin1', 1) ?? 0);
 }
 
-function longestOfSeconds(samples: readonly LatencySample[]): readonly LatencySample[] {
+function keepMaxPerSecond(samples: readonly LatencySample[]): readonly LatencySample[] {
   const longest = new Map<number, number>();
   for (const { atSeconds, ms } of samples) {
     longest.set(atSeconds, Math.max(ms, longest.get(atSeconds) ?? 0));

@@ -1,52 +1,52 @@
 /**
- * The index of each counter in the array of an event loop. Counters only rise. CONFIG RESETSTAT remembers their
- * values, which are subtracted when they are read.
+ * Indexes into the counter array of an event loop. Counters are monotonic: CONFIG RESETSTAT records a baseline that
+ * is subtracted on read.
  */
 export const COMMANDS_PROCESSED = 0;
 export const ERROR_REPLIES = 1;
 export const NET_INPUT_BYTES = 2;
 export const NET_OUTPUT_BYTES = 3;
-/** How many accepted connections have been closed. */
+/** Accepted connections that have been closed. */
 export const CLIENTS_CLOSED = 4;
 
-/** How many clients were closed because of too much input, and of too much output. */
+/** Clients closed for exceeding the input limit and the output limit, respectively. */
 export const CLIENTS_OVER_INPUT = 5;
 export const CLIENTS_OVER_OUTPUT = 6;
 
-/** How many connections for subscriptions broke, and how many messages were too long. */
+/** Pub/sub connections that broke, and messages dropped for being too large. */
 export const PUBSUB_LINKS_LOST = 7;
 export const PUBSUB_MESSAGES_DROPPED = 8;
 
-/** Commands that were sent later than usual, because their connection broke before or there was none. */
+/** Commands whose first send was delayed because their connection was down. */
 export const COMMANDS_RETRIED = 9;
-/** Commands that only read, and were sent again because their replies were lost. */
+/** Read-only commands that were sent again because their replies were lost. */
 export const COMMANDS_RESENT = 10;
-/** Commands that may have been executed before their connection broke. Their clients got an error that says so. */
+/** Commands with an unknown outcome because their connection broke. Their clients got an error that says so. */
 export const COMMANDS_LOST = 11;
-/** Commands that got an error because their server could not be reached. */
+/** Commands that failed because their server was unreachable. */
 export const COMMANDS_UNREACHABLE = 12;
 
 export const CLIENT_READS = 13;
 
 export const LOGINS_DENIED = 14;
 
-/** The sum over all ticks of how many clients sent something since the tick before. */
+/** The number of clients that sent data during a tick, summed over all ticks. */
 export const CLIENTS_ACTIVE = 15;
 
-/** How often the loop paused to gather requests: see `pause-policy.ts`. */
+/** Times that the loop slept to batch requests. See `pause-policy.ts`. */
 export const REQUEST_PAUSES = 16;
 
-/** How often clients were answered although the replica had not confirmed their writes in time. */
+/** Times that replies were released although the replica had not acknowledged the writes in time. */
 export const REPLICA_ACKS_MISSED = 17;
 
 const COUNTER_COUNT = 18;
 
-/** The counters of a proxy. Each event loop writes only into its own array. */
+/** The counters of a proxy. Each event loop writes only to its own array. */
 export class LoopCounters {
   readonly #loops: readonly Float64Array[];
-  readonly #zero = new Float64Array(COUNTER_COUNT);
+  readonly #baseline = new Float64Array(COUNTER_COUNT);
 
-  /** With several event loops the arrays are in shared memory. */
+  /** With several event loops, the arrays are allocated in shared memory. */
   constructor(loopCount: number) {
     const bytes = COUNTER_COUNT * Float64Array.BYTES_PER_ELEMENT;
     this.#loops = Array.from(
@@ -57,17 +57,17 @@ export class LoopCounters {
 
   of(loop: number): Float64Array {
     const counters = this.#loops[loop];
-    if (counters === undefined) throw new RangeError(`there is no loop ${loop}`);
+    if (counters === undefined) throw new RangeError(`event loop index out of range: ${loop}`);
     return counters;
   }
 
-  /** The sum over all event loops since the last reset. */
+  /** Returns the sum over all event loops since the last reset. */
   sum(counter: number): number {
-    return this.#total(counter) - (this.#zero[counter] ?? 0);
+    return this.#total(counter) - (this.#baseline[counter] ?? 0);
   }
 
   reset(): void {
-    for (let i = 0; i < COUNTER_COUNT; i++) this.#zero[i] = this.#total(i);
+    for (let i = 0; i < COUNTER_COUNT; i++) this.#baseline[i] = this.#total(i);
   }
 
   #total(counter: number): number {

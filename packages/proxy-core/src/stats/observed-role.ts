@@ -1,20 +1,20 @@
-/** The states that Redis reports for the connection of a replica to its master. */
+/** The states of a replication link, as reported by ROLE. */
 export type ReplicaLink = 'connected' | 'connect' | 'connecting' | 'sync' | 'handshake' | 'none';
 
-/** A replica as its master sees it. */
-export interface SeenReplica {
+/** A replica as reported by its master. */
+export interface ObservedReplica {
   readonly host: string;
   readonly port: number;
-  /** The offset up to which it has acknowledged writes. */
+  /** The replication offset that the replica has acknowledged. */
   readonly offset: number;
 }
 
-/** The role that a Redis server reports, or the reason why it is not known. */
+/** The role that a Redis server reports, or the reason why it is unknown. */
 export type ObservedRole =
   | {
       readonly kind: 'master';
       readonly offset: number;
-      readonly replicas: readonly SeenReplica[];
+      readonly replicas: readonly ObservedReplica[];
     }
   | {
       readonly kind: 'replica';
@@ -23,7 +23,7 @@ export type ObservedRole =
       readonly link: ReplicaLink;
       readonly offset: number;
     }
-  /** It was not asked yet, or it answers but does not tell its role. */
+  /** The server has not been queried yet, or its reply contained no role. */
   | { readonly kind: 'unknown'; readonly reason: string }
-  /** There is no connection, or no reply came in time. */
+  /** The connection failed or the request timed out. */
   | { readonly kind: 'unreachable'; readonly reason: string };

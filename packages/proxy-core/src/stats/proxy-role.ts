@@ -1,24 +1,29 @@
-import { hostOf, type NodeAddress, portOf, type ReplEntry } from '@undermoon/cluster-meta';
-import type { ObservedRole, SeenReplica } from './observed-role.ts';
+import {
+  getAddressHost,
+  type NodeAddress,
+  getAddressPort,
+  type ReplEntry,
+} from '@undermoon/cluster-meta';
+import type { ObservedRole, ObservedReplica } from './observed-role.ts';
 
 /** The replication role of a proxy, as clients see it. */
 export type ProxyRole =
   | {
       readonly kind: 'master';
-      /** The proxies that have the copies. */
+      /** The proxies that host the replicas. */
       readonly replicas: readonly NodeAddress[];
       readonly offset: number;
-      /** Those of them whose copies follow, according to the servers beside this proxy. */
+      /** The subset of `replicas` that the local masters report as connected. */
       readonly connected: readonly ConnectedReplica[];
       /**
-       * How many replicas each of these servers sees, even if the metadata does not name them. So many can
-       * acknowledge a write, and clients wait for them.
+       * The lowest replica count among the local masters, including replicas that are not in the metadata. Clients
+       * use it to decide how many acknowledgements to wait for.
        */
       readonly connectedCount: number;
     }
   | {
       readonly kind: 'replica';
-      /** The proxy with the master of the first copy. */
+      /** The proxy that hosts the master of the first local replica. */
       readonly followed: NodeAddress;
       readonly isLinkUp: boolean;
       readonly isSyncing: boolean;
@@ -27,59 +32,62 @@ export type ProxyRole =
 
 export interface ConnectedReplica {
   readonly proxy: NodeAddress;
-  /** The offset up to which the copy has acknowledged writes. */
+  /** The replication offset that the replica has acknowledged. */
   readonly offset: number;
 }
 
 interface LocalServer {
-  readonly wanted: ReplEntry;
+  readonly desired: ReplEntry;
   readonly observed: ObservedRole;
 }
 
 /**
- * The role of a proxy by its metadata. If it has a master beside it, it is a master, and the proxies with the copies
- * are its replicas. If it only has copies, it is a replica, and so is the replica port of any proxy. Clients that see
- * one Redis server always see a master, because they can write there.
+ * Derives the role of a proxy from its metadata. A proxy with a local master is a master, and the proxies that host
+ * its replicas are its replicas. A proxy with only replicas is a replica, and so is the replica port of any proxy.
+ * Standalone clients always see a master, because they can write through any proxy.
  */
-export function proxyRoleOf(
+export function getProxyRole(
   servers: readonly LocalServer[],
-  { isPlain, isReplicaPort }: { readonly isPlain: boolean; readonly isReplicaPort: boolean },
+  {
+    isStandalone,
+    isReplicaPort,
+  }: { readonly isStandalone: boolean; readonly isReplicaPort: boolean },
 ): ProxyRole {
-  const of = (role: string) => servers.filter(({ wanted }) => wanted.role === role);
-  const masters = isPlain || isReplicaPort ? [] : of('master');
-  const [copy] = isPlain || masters.length > 0 ? [] : of('replica');
-  const followed = copy?.wanted.peers[0]?.proxyAddress;
-  if (copy !== undefined && followed !== undefined) {
-    const { observed } = copy;
+  const filterByRole = (role: string) => servers.filter(({ desired }) => desired.role === role);
+  const masters = isStandalone || isReplicaPort ? [] : filterByRole('master');
+  const [replica] = isStandalone || masters.length > 0 ? [] : filterByRole('replica');
+  const followed = replica?.desired.peers[0]?.proxyAddress;
+  if (replica !== undefined && followed !== undefined) {
+    const { observed } = replica;
     const link = observed.kind === 'replica' ? observed.link : 'none';
     return {
       kind: 'replica',
       followed,
       isLinkUp: link === 'connected',
       isSyncing: link === 'sync',
-      offset: offsetOf(observed),
+      offset: getOffset(observed),
     };
   }
-  const proxies = masters.flatMap(({ wanted }) =>
-    wanted.peers.map(({ proxyAddress }) => proxyAddress),
+  const proxies = masters.flatMap(({ desired }) =>
+    desired.peers.map(({ proxyAddress }) => proxyAddress),
   );
-  const counts = masters.map(({ observed }) => seenBy(observed).length);
+  const counts = masters.map(({ observed }) => getObservedReplicas(observed).length);
   return {
     kind: 'master',
     replicas: [...new Set(proxies)],
-    offset: Math.max(0, ...masters.map(({ observed }) => offsetOf(observed))),
-    connected: connectedOf(masters),
+    offset: Math.max(0, ...masters.map(({ observed }) => getOffset(observed))),
+    connected: listConnectedReplicas(masters),
     connectedCount: counts.length === 0 ? 0 : Math.min(...counts),
   };
 }
 
-/** Lists each proxy once, in the order of the metadata. */
-function connectedOf(masters: readonly LocalServer[]): readonly ConnectedReplica[] {
+/** Lists each proxy with a connected replica once, in metadata order. */
+function listConnectedReplicas(masters: readonly LocalServer[]): readonly ConnectedReplica[] {
   const found = new Map<NodeAddress, ConnectedReplica>();
-  for (const { wanted, observed } of masters) {
-    const seen = seenBy(observed);
-    for (const { proxyAddress, nodeAddress } of wanted.peers) {
-      const replica = replicaAt(seen, nodeAddress, wanted.peers.length);
+  for (const { desired, observed } of masters) {
+    const reported = getObservedReplicas(observed);
+    for (const { proxyAddress, nodeAddress } of desired.peers) {
+      const replica = findObservedReplica(reported, nodeAddress, desired.peers.length);
       if (replica === undefined || found.has(proxyAddress)) continue;
       found.set(proxyAddress, { proxy: proxyAddress, offset: replica.offset });
     }
@@ -88,24 +96,26 @@ function connectedOf(masters: readonly LocalServer[]): readonly ConnectedReplica
 }
 
 /**
- * Finds a replica among those that a server sees. Servers know replicas by IP address, but the metadata may have a
- * host name. If there is only one, it is the right one.
+ * Finds a replica among those that a master reports. Masters report IP addresses while the metadata may use host
+ * names, so a sole replica is assumed to match.
  */
-export function replicaAt(
-  seen: readonly SeenReplica[],
+export function findObservedReplica(
+  reported: readonly ObservedReplica[],
   node: NodeAddress,
   peerCount: number,
-): SeenReplica | undefined {
-  const isAlone = peerCount === 1 && seen.length === 1;
-  const named = seen.find(({ host, port }) => host === hostOf(node) && port === portOf(node));
-  return named ?? (isAlone ? seen[0] : undefined);
+): ObservedReplica | undefined {
+  const isAlone = peerCount === 1 && reported.length === 1;
+  const named = reported.find(
+    ({ host, port }) => host === getAddressHost(node) && port === getAddressPort(node),
+  );
+  return named ?? (isAlone ? reported[0] : undefined);
 }
 
-function seenBy(observed: ObservedRole): readonly SeenReplica[] {
+function getObservedReplicas(observed: ObservedRole): readonly ObservedReplica[] {
   return observed.kind === 'master' ? observed.replicas : [];
 }
 
-/** The offset of the replication stream; -1: it is not known. */
-function offsetOf(observed: ObservedRole): number {
+/** Returns the replication offset, or -1 if it is unknown. */
+function getOffset(observed: ObservedRole): number {
   return observed.kind === 'master' || observed.kind === 'replica' ? observed.offset : -1;
 }

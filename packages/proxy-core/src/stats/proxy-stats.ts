@@ -1,22 +1,22 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
 
-/** The connections to one Redis server behind the proxy. */
+/** Statistics about the connections to one backend. */
 export interface BackendStats {
   readonly address: NodeAddress;
   readonly state: 'up' | 'connecting' | 'idle';
   readonly connectionCount: number;
-  /** How many commands have no reply yet. */
+  /** Number of commands in flight. */
   readonly pendingCount: number;
 }
 
-/** Connections to Redis servers that are reserved for single clients. */
+/** Statistics about backend connections that are dedicated to a single client. */
 export interface DedicatedStats {
   readonly reservedCount: number;
   readonly idleCount: number;
-  /** How many clients have a command that waits on its server. */
+  /** Number of clients in a blocking command. */
   readonly blockedCount: number;
   readonly trackingCount: number;
-  /** How many clients got no connection since the start, because there were too many. */
+  /** Number of requests for a dedicated connection that were rejected since startup because the pool was full. */
   readonly refusedCount: number;
 }
 
@@ -30,14 +30,14 @@ export const NO_DEDICATED: DedicatedStats = {
 
 export interface PubsubStats {
   /**
-   * How many channels, patterns and shard channels have subscribers. One that is used on two event loops counts
-   * twice.
+   * Number of channels, patterns and shard channels with subscribers. A name counts once per event loop that uses
+   * it.
    */
   readonly channelCount: number;
   readonly patternCount: number;
   readonly shardChannelCount: number;
   readonly clientCount: number;
-  /** How many connections to servers and other proxies there are for this, and how many of them are ready. */
+  /** Number of pub/sub connections to servers and other proxies: in total, and ready. */
   readonly linkCount: number;
   readonly readyLinkCount: number;
 }
@@ -51,9 +51,9 @@ export const NO_PUBSUB: PubsubStats = {
   readyLinkCount: 0,
 };
 
-/** All figures count from the start, or from the last CONFIG RESETSTAT. */
+/** Cumulative values count from startup or from the last CONFIG RESETSTAT. */
 export interface ProxyStats {
-  /** The value of a counter: see `loop-counters.ts`. */
+  /** Reads a counter. The indexes are in `loop-counters.ts`. */
   readonly count: (counter: number) => number;
   readonly uptimeSeconds: number;
   readonly connectedClients: number;
@@ -64,23 +64,23 @@ export interface ProxyStats {
   readonly pubsub: PubsubStats;
   readonly limits: readonly (readonly [name: string, value: number])[];
   readonly backends: readonly BackendStats[];
-  /** The present number of clients on each event loop. */
+  /** The current number of clients on each event loop. */
   readonly loopClients: readonly number[];
 }
 
-/** Adds up what all event loops know about each server. Servers stay in the order in which they are first named. */
+/** Merges the statistics of all event loops by backend, in order of first appearance. */
 export function mergeBackends(
   loops: readonly (readonly BackendStats[])[],
 ): readonly BackendStats[] {
   const merged = new Map<NodeAddress, BackendStats>();
   for (const backend of loops.flat()) {
-    const known = merged.get(backend.address);
-    merged.set(backend.address, known === undefined ? backend : together(known, backend));
+    const existing = merged.get(backend.address);
+    merged.set(backend.address, existing === undefined ? backend : combineStats(existing, backend));
   }
   return [...merged.values()];
 }
 
-function together(left: BackendStats, right: BackendStats): BackendStats {
+function combineStats(left: BackendStats, right: BackendStats): BackendStats {
   const states = [left.state, right.state];
   return {
     address: left.address,
@@ -90,7 +90,7 @@ function together(left: BackendStats, right: BackendStats): BackendStats {
   };
 }
 
-/** Adds up counts, field by field. */
+/** Adds two sets of counts, field by field. */
 export function addCounts<Name extends string>(
   left: Readonly<Record<Name, number>>,
   right: Readonly<Record<Name, number>>,

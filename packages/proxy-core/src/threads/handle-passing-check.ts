@@ -7,17 +7,17 @@ import type {
   TransportHandler,
 } from '../sockets/transport.ts';
 
-/** Several connections are sent at once, because some runtimes confuse connections that travel together. */
-const TRIAL_COUNT = 3;
-const TRIAL_TIMEOUT_MS = 2000;
+/** Several connections are sent at once, because some runtimes mix up handles that are in transit together. */
+const PROBE_COUNT = 3;
+const PROBE_TIMEOUT_MS = 2000;
 
-/** Sends back every byte that comes over such a connection. */
-export function echoTrial(transports: TransportFactory, connection: AcceptedConnection): void {
-  const echo = new TrialEcho();
+/** Echoes every byte received on a probe connection. */
+export function echoProbe(transports: TransportFactory, connection: AcceptedConnection): void {
+  const echo = new ProbeEcho();
   echo.attach(transports.accepted(connection, echo));
 }
 
-class TrialEcho implements TransportHandler {
+class ProbeEcho implements TransportHandler {
   #transport: Transport | null = null;
 
   attach(transport: Transport): void {
@@ -35,12 +35,12 @@ class TrialEcho implements TransportHandler {
   }
 
   onClose(): void {
-    // The other side of the test will notice.
+    // The probing side detects the close.
   }
 }
 
-/** Tests whether connections that are accepted here and sent by `send` are served at the other end. */
-export async function isSendingWorking(
+/** Checks that connections accepted on this thread and passed to `send` are served by the receiving thread. */
+export async function checkHandlePassing(
   transports: TransportFactory,
   send: (connection: AcceptedConnection) => void,
 ): Promise<boolean> {
@@ -53,10 +53,10 @@ export async function isSendingWorking(
     const accepted: AcceptedConnection[] = [];
     transports.acceptFrom(server, (connection) => {
       accepted.push(connection);
-      if (accepted.length === TRIAL_COUNT) for (const one of accepted) send(one);
+      if (accepted.length === PROBE_COUNT) for (const one of accepted) send(one);
     });
-    for (let i = 0; i < TRIAL_COUNT; i++) clients.push(net.connect(address.port, address.address));
-    const echoes = await Promise.all(clients.map((client, i) => echoOf(client, `${i}`)));
+    for (let i = 0; i < PROBE_COUNT; i++) clients.push(net.connect(address.port, address.address));
+    const echoes = await Promise.all(clients.map((client, i) => requestEcho(client, `${i}`)));
     return echoes.every((echo, i) => echo === `${i}`);
   } finally {
     for (const client of clients) client.destroy();
@@ -64,10 +64,10 @@ export async function isSendingWorking(
   }
 }
 
-/** Returns the answer to a text; empty: there is none. */
-function echoOf(client: net.Socket, text: string): Promise<string> {
+/** Sends `text` and resolves with the response, or with an empty string on error or timeout. */
+function requestEcho(client: net.Socket, text: string): Promise<string> {
   return new Promise((resolve) => {
-    client.setTimeout(TRIAL_TIMEOUT_MS, () => resolve(''));
+    client.setTimeout(PROBE_TIMEOUT_MS, () => resolve(''));
     client.on('error', () => resolve(''));
     client.on('close', () => resolve(''));
     client.on('data', (bytes) => resolve(bytes.toString()));

@@ -1,9 +1,9 @@
 import type { PortKind } from '../routing/connection-label.ts';
 import type { RoutingTable } from '../routing/routing-table.ts';
-import type { LoopAnswer, LoopQuestion } from '../session/loop-question.ts';
-import { ClientBalancer, type ClientBalancerParts, clientsOf } from './client-balancer.ts';
+import type { LoopResponse, LoopRequest } from '../session/loop-request.ts';
+import { ClientBalancer, type ClientBalancerParts, countThreadClients } from './client-balancer.ts';
 import type { LoopCounters } from '../stats/loop-counters.ts';
-import type { LoopQuestions } from './ask-every-loop.ts';
+import type { LoopBroadcaster } from './loop-broadcaster.ts';
 import type { LoopThread } from './loop-thread.ts';
 import type { ServingLoop } from '../serving/serving-loop.ts';
 import { TableBarrier, type TableBarrierParts } from './table-barrier.ts';
@@ -17,25 +17,25 @@ import {
 } from '../stats/proxy-stats.ts';
 
 /**
- * The event loops of one proxy. The first one, on which this runs, accepts clients and makes all decisions. Each
- * other loop has a thread of its own. Without threads, everything goes directly to the first loop.
+ * The event loops of one proxy. This runs on the first one, the control loop, which accepts clients and makes all
+ * decisions. Every other loop runs in a worker thread. Without threads, all calls go directly to the control loop.
  */
 export class LoopGroup {
   readonly #own: ServingLoop;
   #threads: readonly LoopThread[];
   readonly #counters: LoopCounters;
   readonly #barrier: TableBarrier;
-  readonly #questions: LoopQuestions;
-  /** Null: there is only one event loop. */
+  readonly #broadcaster: LoopBroadcaster;
+  /** `null` if there is only one event loop. */
   readonly #balancer: ClientBalancer | null;
 
-  constructor(parts: TableBarrierParts & ClientBalancerParts & { questions: LoopQuestions }) {
+  constructor(parts: TableBarrierParts & ClientBalancerParts & { broadcaster: LoopBroadcaster }) {
     this.#own = parts.own;
     this.#threads = parts.threads;
     this.#counters = parts.counters;
     this.#barrier = new TableBarrier(parts);
-    this.#questions = parts.questions;
-    this.#questions.begin(parts.own.answers);
+    this.#broadcaster = parts.broadcaster;
+    this.#broadcaster.setLocalHandler(parts.own.requestHandler);
     this.#balancer = parts.threads.length === 0 ? null : new ClientBalancer(parts);
   }
 
@@ -43,42 +43,45 @@ export class LoopGroup {
     return this.clientCounts().reduce((sum, count) => sum + count, 0);
   }
 
-  /** The number of clients on each event loop. */
+  /** Returns the number of clients on each event loop. */
   clientCounts(): readonly number[] {
     const counters = this.#counters;
-    return [this.#own.clientCount, ...this.#threads.map((thread) => clientsOf(thread, counters))];
+    return [
+      this.#own.clientCount,
+      ...this.#threads.map((thread) => countThreadClients(thread, counters)),
+    ];
   }
 
-  /** Gives a connection to one of the event loops. */
+  /** Assigns a new connection to one of the event loops. */
   accept(connection: AcceptedConnection, port: PortKind, id: number): void {
     const thread = this.#balancer?.choose() ?? null;
     if (thread === null) this.#own.accept(connection, port, id);
     else thread.serve(connection, port, id);
   }
 
-  refuseClient(connection: AcceptedConnection): void {
-    this.#own.refuseClient(connection);
+  rejectClient(connection: AcceptedConnection): void {
+    this.#own.rejectClient(connection);
   }
 
   /**
-   * Changes the routing table. A single event loop does that at once; several do it when none of them uses the old
-   * table any more.
+   * Replaces the routing table. With a single event loop this is immediate. With several, it happens once none of
+   * them routes by the old table.
    */
   useTable(table: RoutingTable): void {
     if (this.#threads.length === 0) this.#own.useTable(table);
     else this.#barrier.change(table);
   }
 
-  onHeld(thread: LoopThread, generation: number): void {
-    this.#barrier.onHeld(thread.index, generation);
+  onBlocked(thread: LoopThread, generation: number): void {
+    this.#barrier.onBlocked(thread.index, generation);
   }
 
-  onQuestion(thread: LoopThread, ask: number, question: LoopQuestion): void {
-    this.#questions.onQuestion(thread, ask, question);
+  onBroadcast(thread: LoopThread, requestId: number, request: LoopRequest): void {
+    this.#broadcaster.onBroadcast(thread, requestId, request);
   }
 
-  onAnswered(number: number, answer: LoopAnswer): void {
-    this.#questions.onAnswer(number, answer);
+  onResponse(number: number, response: LoopResponse): void {
+    this.#broadcaster.onResponse(number, response);
   }
 
   backendStats(): readonly BackendStats[] {
@@ -98,17 +101,17 @@ export class LoopGroup {
     return this.#threads.reduce((sum, { stats }) => addCounts(sum, stats.pubsub), own);
   }
 
-  ask(question: LoopQuestion, take: (answer: LoopAnswer) => void = () => undefined): void {
-    const all = this.#threads.length === 0 ? this.#own.answers : this.#questions;
-    all.ask(question, take);
+  query(request: LoopRequest, callback: (response: LoopResponse) => void = () => undefined): void {
+    const all = this.#threads.length === 0 ? this.#own.requestHandler : this.#broadcaster;
+    all.query(request, callback);
   }
 
   endClients(): void {
     this.#own.endClients();
-    for (const thread of this.#threads) thread.order({ kind: 'drain' });
+    for (const thread of this.#threads) thread.send({ kind: 'drain' });
   }
 
-  /** Closes everything. The promise resolves when the threads have ended. */
+  /** Closes all loops. Resolves when the threads have exited. */
   async destroy(): Promise<void> {
     this.#barrier.destroy();
     this.#balancer?.destroy();

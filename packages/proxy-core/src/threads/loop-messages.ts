@@ -1,7 +1,7 @@
 import type { MessagePort } from 'node:worker_threads';
 import type { LogFields } from '@undermoon/runtime';
-import type { SlotMarks } from '../routing/held-slots.ts';
-import type { LoopAnswer, LoopQuestion } from '../session/loop-question.ts';
+import type { SlotMarks } from '../routing/blocked-slots.ts';
+import type { LoopResponse, LoopRequest } from '../session/loop-request.ts';
 import type { PortAddresses } from '../routing/port-addresses.ts';
 import type { ProxyOptions } from '../options/options.ts';
 import type { ControlSession } from '../control/control-state.ts';
@@ -9,29 +9,32 @@ import type { ClientHandover } from '../request/client-handover.ts';
 import type { BackendStats, DedicatedStats, PubsubStats } from '../stats/proxy-stats.ts';
 import type { SharedTable } from '../routing/shared-table.ts';
 
-/** The options that another thread needs. Functions and objects with methods cannot be sent to it. */
+/** The proxy options that can be sent to a worker thread. Functions and objects with methods cannot be cloned. */
 export type LoopOptions = Omit<ProxyOptions, 'logger' | 'clock' | 'onShutdown' | 'onFailure'>;
 
-/** What an event loop in a thread gets at its start. */
+/** The `workerData` of an event loop thread. */
 export interface LoopBoot {
   readonly options: LoopOptions;
-  /** The index of the event loop. The control loop has the index 0. */
+  /** The index of the event loop. The control loop has index 0. */
   readonly loopIndex: number;
-  /** The file descriptor through which connections come. */
+  /** The file descriptor on which the thread receives client connections. */
   readonly connectionsFd: number;
-  /** Shared memory: see `ControlSignal`. */
+  /** Shared memory behind `ControlSignal`. */
   readonly signalWord: Int32Array;
-  /** Shared memory: see `ServingPermit`. */
+  /** Shared memory behind `ServingPermit`. */
   readonly permitUntil: Float64Array;
-  /** For messages about routing tables and holds. */
+  /** The port that carries `SignalMessage`s. */
   readonly signalPort: MessagePort;
-  /** Shared memory: see `loop-counters.ts`. */
+  /** Shared memory behind this loop's counters. See `loop-counters.ts`. */
   readonly counters: Float64Array;
 }
 
-// Both ends of a thread run the same version, so nobody checks these messages.
+// All threads run the same version of the code, so these messages are not validated.
 
-/** Messages of the control loop that have to be read before the next chunk of input. `number`: that of the signal. */
+/**
+ * Messages from the control loop that a worker must handle before its next chunk of input. `number` is the sequence
+ * number that is also written to the shared signal.
+ */
 export type SignalMessage =
   | {
       readonly kind: 'hold';
@@ -40,40 +43,44 @@ export type SignalMessage =
       readonly slots: SlotMarks;
     }
   | { readonly kind: 'commit'; readonly number: number; readonly table: SharedTable }
-  /** A client comes from the control loop. Its connection follows through the other channel. */
-  | { readonly kind: 'arrival'; readonly client: Arrival }
-  /** The connection of a client was lost on its way. */
+  /** Announces a client that moves from the control loop. Its connection follows on the handle channel. */
+  | { readonly kind: 'arrival'; readonly client: IncomingClient }
+  /** The connection of an announced client was lost in transit. */
   | { readonly kind: 'lost'; readonly id: number };
 
-/** A client that moves, without its connection. */
-export type Arrival = Omit<ClientHandover, 'connection'>;
+/** The state of a client that moves to another event loop, without its connection. */
+export type IncomingClient = Omit<ClientHandover, 'connection'>;
 
-/** Other messages of the control loop. */
-export type LoopOrder =
+/** All other messages from the control loop to a worker. */
+export type MessageToWorker =
   | ({ readonly kind: 'listening' } & PortAddresses)
-  /** The event loop has to close its clients after their replies, and gets no new ones. */
+  /** Tells the loop to close each client after its pending replies, and to accept no new ones. */
   | { readonly kind: 'drain' }
-  /** The reply to a command that this event loop has passed on. */
-  | { readonly kind: 'answer'; readonly ask: number; readonly bytes: Uint8Array }
-  /** A question to every event loop. The answer has to name its number. */
-  | { readonly kind: 'question'; readonly number: number; readonly question: LoopQuestion }
-  /** The answers of all event loops to a question of this one. */
-  | { readonly kind: 'answers'; readonly ask: number; readonly answer: LoopAnswer };
+  /** The reply to an admin command that this loop forwarded. */
+  | { readonly kind: 'admin-reply'; readonly requestId: number; readonly bytes: Uint8Array }
+  /** A request broadcast to all loops. The response must carry the same number. */
+  | { readonly kind: 'broadcast'; readonly number: number; readonly request: LoopRequest }
+  /** The merged response of all loops to a broadcast that this loop started. */
+  | {
+      readonly kind: 'broadcast-result';
+      readonly requestId: number;
+      readonly response: LoopResponse;
+    };
 
-/** Messages to the control loop. */
-export type LoopReport =
+/** Messages from a worker to the control loop. */
+export type MessageFromWorker =
   | { readonly kind: 'ready' }
-  /** The event loop cannot serve clients, so the proxy has to do without it. */
-  | { readonly kind: 'unfit'; readonly reason: string }
-  /** The event loop does not use the old routing table any more. */
+  /** The loop failed to start, so the proxy has to run without it. */
+  | { readonly kind: 'start-failed'; readonly reason: string }
+  /** Acknowledges a hold: the loop no longer routes the affected slots by the old table. */
   | { readonly kind: 'held'; readonly generation: number }
-  /** A command for the control side. */
-  | ({ readonly kind: 'ask' } & LoopAsk)
-  /** A question to every event loop, for a command of one of its clients. */
-  | { readonly kind: 'question'; readonly ask: number; readonly question: LoopQuestion }
-  /** Its own answer to a question. */
-  | { readonly kind: 'answered'; readonly number: number; readonly answer: LoopAnswer }
-  /** The state of its connections to the Redis servers. */
+  /** An admin command that the control loop must execute. */
+  | ({ readonly kind: 'admin-request' } & AdminRequest)
+  /** Asks the control loop to broadcast a request on behalf of a client of this loop. */
+  | { readonly kind: 'broadcast'; readonly requestId: number; readonly request: LoopRequest }
+  /** This loop's response to a broadcast request. */
+  | { readonly kind: 'response'; readonly number: number; readonly response: LoopResponse }
+  /** Statistics about this loop's backend connections. */
   | ({ readonly kind: 'stats' } & LoopStats)
   | {
       readonly kind: 'log';
@@ -88,9 +95,9 @@ export interface LoopStats {
   readonly pubsub: PubsubStats;
 }
 
-export interface LoopAsk {
-  /** The number of the question. It tells which client waits for the answer. */
-  readonly ask: number;
+export interface AdminRequest {
+  /** The request id, which identifies the client that waits for the reply. */
+  readonly requestId: number;
   readonly frame: Uint8Array;
   readonly session: ControlSession;
 }

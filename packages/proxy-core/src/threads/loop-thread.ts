@@ -1,69 +1,69 @@
 import { MessageChannel, type MessagePort, type Transferable, Worker } from 'node:worker_threads';
 import type { Logger } from '@undermoon/runtime';
 import type { PortKind } from '../routing/connection-label.ts';
-import type { LoopAnswer, LoopQuestion } from '../session/loop-question.ts';
+import type { LoopResponse, LoopRequest } from '../session/loop-request.ts';
 import { type HandleSender, openHandleChannel } from '../sockets/handle-channel.ts';
 import type {
   SignalMessage,
-  LoopAsk,
+  AdminRequest,
   LoopBoot,
-  LoopOrder,
-  LoopReport,
+  MessageToWorker,
+  MessageFromWorker,
   LoopStats,
 } from './loop-messages.ts';
 import type { ClientHandover } from '../request/client-handover.ts';
 import type { AcceptedConnection, TransportFactory } from '../sockets/transport.ts';
-import { isSendingWorking } from './handle-passing-check.ts';
+import { checkHandlePassing } from './handle-passing-check.ts';
 import { NO_DEDICATED, NO_PUBSUB } from '../stats/proxy-stats.ts';
 
-// It only ends threads that hang. A thread that fails reports that itself. A slow one on a busy machine is worth
-// waiting for, because without it the process would have one event loop until its end.
+// This only catches threads that hang; a thread that fails reports the failure itself. It is generous because
+// giving up on a slow thread leaves the process with a single event loop until it restarts.
 const START_TIMEOUT_MS = 60_000;
 
-/** The file that a thread runs. It is beside this file, and has the same form: TypeScript or compiled. */
+/** The entry point of a worker thread: the TypeScript source or the compiled file, whichever this module is. */
 export const LOOP_WORKER: URL = new URL(
   import.meta.url.endsWith('.ts') ? '../loop-worker.ts' : './loop-worker.js',
   import.meta.url,
 );
 
 export interface LoopThreadEvents {
-  onAsk(thread: LoopThread, ask: LoopAsk): void;
-  /** A command of one of its clients has a question for every event loop. */
-  onQuestion(thread: LoopThread, ask: number, question: LoopQuestion): void;
-  /** It has answered question `number` of `LoopQuestions`. */
-  onAnswered(number: number, answer: LoopAnswer): void;
-  onHeld(thread: LoopThread, generation: number): void;
-  /** It has ended by itself. */
+  onAdminRequest(thread: LoopThread, request: AdminRequest): void;
+  /** Called when a command of one of the thread's clients needs a broadcast to all event loops. */
+  onBroadcast(thread: LoopThread, requestId: number, request: LoopRequest): void;
+  /** Called when the thread responds to the broadcast request with this number. */
+  onResponse(number: number, response: LoopResponse): void;
+  onBlocked(thread: LoopThread, generation: number): void;
+  /** Called when the thread exits unexpectedly. */
   onDeath(thread: LoopThread, error: Error): void;
 }
 
-export interface LoopThreadPlan {
-  /** The first thread has the index 1, because the control loop has 0. */
+export interface LoopThreadOptions {
+  /** Starts at 1, because the control loop has index 0. */
   readonly index: number;
   readonly file: URL;
   readonly boot: Omit<LoopBoot, 'connectionsFd' | 'signalPort'>;
-  /** Those of the event loop that accepts clients. */
+  /** The transport factory of the event loop that accepts clients. */
   readonly transports: TransportFactory;
   readonly events: LoopThreadEvents;
   readonly logger: Logger;
 }
 
-/** An event loop in a thread of its own, as the control loop sees it. */
+/** The control loop's handle to an event loop that runs in a worker thread. */
 export class LoopThread {
   readonly index: number;
-  /** The last report about its connections to the Redis servers. */
+  /** The latest statistics that the thread reported. */
   stats: LoopStats = { backends: [], dedicated: NO_DEDICATED, pubsub: NO_PUBSUB };
-  /** How many connections it was given. Those that were lost on their way do not count. */
+  /** Total number of connections sent to the thread, excluding those lost in transit. */
   connectionsSent = 0;
-  readonly #plan: LoopThreadPlan;
+  readonly #plan: LoopThreadOptions;
   readonly #worker: Worker;
   readonly #sender: HandleSender;
   readonly #signalPort: MessagePort;
-  /** Whether it serves clients. Then its end is also the end of the proxy. */
+  /** Set once the thread serves clients. From then on, its exit is fatal for the proxy. */
   #isServing = false;
   #settleStart: (failure: string) => void = () => undefined;
 
-  private constructor(plan: LoopThreadPlan, sender: HandleSender) {
+  private constructor(plan: LoopThreadOptions, sender: HandleSender) {
     const { port1, port2 } = new MessageChannel();
     const boot: LoopBoot = { ...plan.boot, connectionsFd: sender.receiverFd, signalPort: port2 };
     const transferList: Transferable[] = [port2];
@@ -78,23 +78,26 @@ export class LoopThread {
     });
   }
 
-  /** Starts a thread and tests it. Null: it does not work, and the reason was logged. */
-  static async start(plan: LoopThreadPlan): Promise<LoopThread | null> {
+  /** Starts a thread and checks that it can receive connections. On failure, logs the reason and returns `null`. */
+  static async start(plan: LoopThreadOptions): Promise<LoopThread | null> {
     const sender = await openHandleChannel();
     if (sender === null) {
-      plan.logger.warn({}, 'connections cannot be passed between threads');
+      plan.logger.warn({}, 'cannot pass connections between threads');
       return null;
     }
     const thread = new LoopThread(plan, sender);
-    const failure = await thread.#started();
+    const failure = await thread.#waitUntilReady();
     if (failure === '') {
       const send = (connection: AcceptedConnection): void => {
         sender.send(connection, { kind: 'trial', id: 0 }, () => undefined);
       };
-      thread.#isServing = await isSendingWorking(plan.transports, send);
+      thread.#isServing = await checkHandlePassing(plan.transports, send);
       if (thread.#isServing) return thread;
     }
-    plan.logger.warn({ reason: failure || 'a trial failed' }, 'a thread cannot serve connections');
+    plan.logger.warn(
+      { reason: failure || 'the connection passing check failed' },
+      'event loop thread failed to start',
+    );
     await thread.end();
     return null;
   }
@@ -106,24 +109,24 @@ export class LoopThread {
     });
   }
 
-  /** Gives it a client of the control loop. `connectionsSent` already includes that client. */
+  /** Transfers a client from the control loop. The caller has already counted it in `connectionsSent`. */
   adopt({ connection, ...client }: ClientHandover): void {
-    this.tellGate({ kind: 'arrival', client });
+    this.sendSignal({ kind: 'arrival', client });
     this.#sender.send(connection, { kind: 'arrival', id: client.id }, () => {
       this.connectionsSent--;
-      this.tellGate({ kind: 'lost', id: client.id });
+      this.sendSignal({ kind: 'lost', id: client.id });
     });
   }
 
-  tellGate(message: SignalMessage): void {
+  sendSignal(message: SignalMessage): void {
     this.#signalPort.postMessage(message);
   }
 
-  order(order: LoopOrder): void {
-    this.#worker.postMessage(order);
+  send(message: MessageToWorker): void {
+    this.#worker.postMessage(message);
   }
 
-  /** Ends the thread with all of its connections, including those on their way. */
+  /** Terminates the thread and closes its connections, including those in transit. */
   async end(): Promise<void> {
     this.#isServing = false;
     this.#sender.close();
@@ -131,16 +134,16 @@ export class LoopThread {
     await this.#worker.terminate();
   }
 
-  /** Resolves with an empty text when it is ready, or with the reason why it is not. */
-  #started(): Promise<string> {
+  /** Resolves with an empty string once the thread is ready, or with the reason why it failed to start. */
+  #waitUntilReady(): Promise<string> {
     return new Promise((resolve) => {
-      const timer = setTimeout(() => resolve('it did not start in time'), START_TIMEOUT_MS);
+      const timer = setTimeout(() => resolve('startup timed out'), START_TIMEOUT_MS);
       this.#settleStart = (failure) => {
         clearTimeout(timer);
         resolve(failure);
       };
-      this.#worker.on('message', (report: LoopReport) => this.#onReport(report));
-      let failure = new Error('the thread ended');
+      this.#worker.on('message', (report: MessageFromWorker) => this.#onMessage(report));
+      let failure = new Error('the thread exited');
       this.#worker.on('error', (error) => {
         failure = error instanceof Error ? error : new Error(String(error));
       });
@@ -151,26 +154,26 @@ export class LoopThread {
     });
   }
 
-  #onReport(report: LoopReport): void {
+  #onMessage(report: MessageFromWorker): void {
     const { events, logger } = this.#plan;
     switch (report.kind) {
       case 'ready':
         this.#settleStart('');
         break;
-      case 'unfit':
+      case 'start-failed':
         this.#settleStart(report.reason);
         break;
       case 'held':
-        events.onHeld(this, report.generation);
+        events.onBlocked(this, report.generation);
         break;
-      case 'ask':
-        events.onAsk(this, report);
+      case 'admin-request':
+        events.onAdminRequest(this, report);
         break;
-      case 'question':
-        events.onQuestion(this, report.ask, report.question);
+      case 'broadcast':
+        events.onBroadcast(this, report.requestId, report.request);
         break;
-      case 'answered':
-        events.onAnswered(report.number, report.answer);
+      case 'response':
+        events.onResponse(report.number, report.response);
         break;
       case 'stats':
         this.stats = report;

@@ -8,26 +8,32 @@ import { DataLoop } from '../event-loop/data-loop.ts';
 import { ServingPermit } from '../event-loop/serving-permit.ts';
 import { ControlSignal } from '../event-loop/control-signal.ts';
 import { receiveHandles } from '../sockets/handle-channel.ts';
-import type { Arrival, LoopBoot, LoopOrder, LoopReport, SignalMessage } from './loop-messages.ts';
+import type {
+  IncomingClient,
+  LoopBoot,
+  MessageToWorker,
+  MessageFromWorker,
+  SignalMessage,
+} from './loop-messages.ts';
 import { CLIENTS_CLOSED } from '../stats/loop-counters.ts';
-import { QuestionQueue } from './question-queue.ts';
-import { RemoteQuestions } from './ask-every-loop.ts';
+import { LoopRequestQueue } from './loop-request-queue.ts';
+import { RemoteBroadcaster } from './loop-broadcaster.ts';
 import { RemoteAdmin } from './remote-admin.ts';
 import { ServingLoop } from '../serving/serving-loop.ts';
 import type { AcceptedConnection } from '../sockets/transport.ts';
-import { echoTrial } from './handle-passing-check.ts';
+import { echoProbe } from './handle-passing-check.ts';
 import { warmUp, warmUpSwap } from '../serving/warm-up.ts';
-import { takeTable } from '../routing/shared-table.ts';
+import { fromSharedTable } from '../routing/shared-table.ts';
 
-const REPORT_MS = 100;
+const STATS_INTERVAL_MS = 100;
 
-/** Serves the clients of one event loop in this thread, until the thread is ended. */
+/** Runs one event loop of the proxy in this worker thread until the thread is terminated. */
 export async function serveInThread(port: MessagePort, boot: LoopBoot): Promise<void> {
-  const report = (message: LoopReport): void => port.postMessage(message);
+  const report = (message: MessageFromWorker): void => port.postMessage(message);
   const options = {
     ...boot.options,
     clock: systemClock,
-    logger: loggerTo(report),
+    logger: createForwardingLogger(report),
     onShutdown: null,
     onFailure: null,
   };
@@ -36,49 +42,50 @@ export async function serveInThread(port: MessagePort, boot: LoopBoot): Promise<
   warmUp(loop);
   loop.transports = await chooseTransports('raw-handle', loop.arena);
   if (loop.transports.kind !== 'raw-handle') {
-    report({ kind: 'unfit', reason: 'handles of sockets cannot be used' });
+    report({ kind: 'start-failed', reason: 'raw socket handles are not available' });
     return;
   }
   const admin = new RemoteAdmin(port);
-  const questions = new RemoteQuestions((ask, question) => {
-    report({ kind: 'question', ask, question });
+  const broadcaster = new RemoteBroadcaster((requestId, request) => {
+    report({ kind: 'broadcast', requestId, request });
   });
-  const served = new ThreadLoop(boot, { options, loop, admin, questions, report });
-  boot.signalPort.on('message', (message: SignalMessage) => served.onSignalMessage(message));
-  port.on('message', (order: LoopOrder) => {
-    if (order.kind === 'answer') admin.onAnswer(order.ask, order.bytes);
-    else if (order.kind === 'answers') questions.onAnswers(order.ask, order.answer);
-    else served.obey(order);
+  const threadLoop = new ThreadLoop(boot, { options, loop, admin, broadcaster, report });
+  boot.signalPort.on('message', (message: SignalMessage) => threadLoop.onSignalMessage(message));
+  port.on('message', (message: MessageToWorker) => {
+    if (message.kind === 'admin-reply') admin.onReply(message.requestId, message.bytes);
+    else if (message.kind === 'broadcast-result')
+      broadcaster.onResult(message.requestId, message.response);
+    else threadLoop.handleMessage(message);
   });
   const receiver = receiveHandles(boot.connectionsFd, (connection, label) => {
-    if (connection === null) served.onLost(label);
-    else if (label.kind === 'trial') echoTrial(loop.transports, connection);
-    else served.take(connection, label.kind, label.id);
+    if (connection === null) threadLoop.onLost(label);
+    else if (label.kind === 'trial') echoProbe(loop.transports, connection);
+    else threadLoop.onConnection(connection, label.kind, label.id);
   });
   if (receiver === null) {
-    report({ kind: 'unfit', reason: 'connections cannot be received' });
+    report({ kind: 'start-failed', reason: 'cannot receive connections from the main thread' });
     return;
   }
-  warmUpSwap(served.serving);
-  reportStats(served.serving, report);
+  warmUpSwap(threadLoop.serving);
+  reportStats(threadLoop.serving, report);
   report({ kind: 'ready' });
 }
 
-/** Handles the messages of the control loop. */
+/** Handles the messages that a worker receives from the control loop. */
 class ThreadLoop {
   readonly serving: ServingLoop;
   readonly #boot: LoopBoot;
   readonly #signal: ControlSignal;
-  readonly #report: (message: LoopReport) => void;
-  /** Clients whose connection is still on its way. */
-  readonly #arrivals = new Map<number, Arrival>();
-  readonly #questions: QuestionQueue;
+  readonly #report: (message: MessageFromWorker) => void;
+  /** Announced clients whose connections are still in transit. */
+  readonly #arrivals = new Map<number, IncomingClient>();
+  readonly #requests: LoopRequestQueue;
   #isDraining = false;
   /**
-   * Handling a message may let clients go on, which also look at the signal. The next message has to wait until this
-   * one is handled.
+   * Guards against re-entry. Handling a message may resume clients, which check the signal too, and the next
+   * message must wait until this one is finished.
    */
-  #isTakingMessage = false;
+  #isHandlingMessage = false;
 
   constructor(
     boot: LoopBoot,
@@ -86,41 +93,41 @@ class ThreadLoop {
       readonly options: ProxyOptions;
       readonly loop: DataLoop;
       readonly admin: RemoteAdmin;
-      readonly questions: RemoteQuestions;
-      readonly report: (message: LoopReport) => void;
+      readonly broadcaster: RemoteBroadcaster;
+      readonly report: (message: MessageFromWorker) => void;
     },
   ) {
-    const { options, loop, admin, questions } = parts;
+    const { options, loop, admin, broadcaster } = parts;
     this.#boot = boot;
     this.#report = parts.report;
-    this.#signal = new ControlSignal(boot.signalWord, () => this.#takeSignals());
+    this.#signal = new ControlSignal(boot.signalWord, () => this.#drainSignals());
     this.serving = new ServingLoop({
       options,
-      addresses: { ...options, plainAddress: null, replicaAddress: null },
+      addresses: { ...options, standaloneAddress: null, replicaAddress: null },
       loop,
       admin,
-      loops: questions,
+      loops: broadcaster,
       signal: this.#signal,
       counters: boot.counters,
       logger: options.logger,
       loopCount: options.threads,
       loopIndex: boot.loopIndex,
     });
-    this.#questions = new QuestionQueue((number, question) => {
-      this.serving.answers.ask(question, (answer) => {
-        this.#report({ kind: 'answered', number, answer });
+    this.#requests = new LoopRequestQueue((number, request) => {
+      this.serving.requestHandler.query(request, (response) => {
+        this.#report({ kind: 'response', number, response });
       });
     });
   }
 
   onSignalMessage(message: SignalMessage): void {
-    this.#isTakingMessage = true;
+    this.#isHandlingMessage = true;
     switch (message.kind) {
       case 'arrival':
         this.#arrivals.set(message.client.id, message.client);
         break;
       case 'lost':
-        this.#arrived(message.id);
+        this.#completeArrival(message.id);
         break;
       case 'hold':
         this.#signal.seen = message.number;
@@ -129,29 +136,31 @@ class ThreadLoop {
         break;
       case 'commit':
         this.#signal.seen = message.number;
-        this.serving.useTable(takeTable(message.table));
+        this.serving.useTable(fromSharedTable(message.table));
         break;
     }
-    this.#isTakingMessage = false;
+    this.#isHandlingMessage = false;
   }
 
-  obey(order: Exclude<LoopOrder, { kind: 'answer' } | { kind: 'answers' }>): void {
-    switch (order.kind) {
+  handleMessage(
+    message: Exclude<MessageToWorker, { kind: 'admin-reply' } | { kind: 'broadcast-result' }>,
+  ): void {
+    switch (message.kind) {
       case 'listening':
-        this.serving.listensAt(order);
+        this.serving.setListenAddresses(message);
         break;
       case 'drain':
         this.#isDraining = true;
         this.serving.endClients();
         break;
-      case 'question':
-        this.#takeSignals();
-        this.#questions.add(order.number, order.question, this.#arrivals.keys());
+      case 'broadcast':
+        this.#drainSignals();
+        this.#requests.add(message.number, message.request, this.#arrivals.keys());
         break;
     }
   }
 
-  take(
+  onConnection(
     connection: AcceptedConnection,
     kind: Exclude<ConnectionLabel['kind'], 'trial'>,
     id: number,
@@ -160,46 +169,49 @@ class ThreadLoop {
       this.serving.accept(connection, kind, id);
       return;
     }
-    // The message about a client is always sent before its connection.
-    this.#takeSignals();
+    // A client is always announced before its connection is sent.
+    this.#drainSignals();
     const arrival = kind === 'arrival' ? this.#arrivals.get(id) : undefined;
     if (arrival === undefined) {
       const { counters } = this.#boot;
-      this.serving.refuseClient(connection);
+      this.serving.rejectClient(connection);
       counters[CLIENTS_CLOSED] = (counters[CLIENTS_CLOSED] ?? 0) + 1;
       return;
     }
     this.serving.adopt(connection, arrival);
     if (this.#isDraining) this.serving.endClients();
-    this.#arrived(arrival.id);
+    this.#completeArrival(arrival.id);
   }
 
-  /** A connection did not arrive, because the process has too many open files. Its client sees that it is closed. */
+  /**
+   * Handles a connection that was dropped in transit because the process ran out of file descriptors. The client
+   * sees a closed connection.
+   */
   onLost({ kind, id }: ConnectionLabel): void {
     if (kind === 'trial') return;
     const { counters } = this.#boot;
     counters[CLIENTS_CLOSED] = (counters[CLIENTS_CLOSED] ?? 0) + 1;
     if (kind !== 'arrival') return;
-    // The message about a client is always sent before its connection.
-    this.#takeSignals();
-    this.#arrived(id);
+    // A client is always announced before its connection is sent.
+    this.#drainSignals();
+    this.#completeArrival(id);
   }
 
-  #arrived(id: number): void {
+  #completeArrival(id: number): void {
     this.#arrivals.delete(id);
-    this.#questions.onArrival(id);
+    this.#requests.onArrival(id);
   }
 
-  #takeSignals(): void {
-    if (this.#isTakingMessage) return;
+  #drainSignals(): void {
+    if (this.#isHandlingMessage) return;
     const { signalPort } = this.#boot;
     const read = (): { message: SignalMessage } | undefined => receiveMessageOnPort(signalPort);
     for (let next = read(); next !== undefined; next = read()) this.onSignalMessage(next.message);
   }
 }
 
-/** Regularly reports the state of the connections to the Redis servers, for INFO. */
-function reportStats(serving: ServingLoop, report: (message: LoopReport) => void): void {
+/** Periodically reports backend connection statistics to the control loop, for INFO. */
+function reportStats(serving: ServingLoop, report: (message: MessageFromWorker) => void): void {
   let last = '';
   setInterval(() => {
     const stats = {
@@ -211,11 +223,11 @@ function reportStats(serving: ServingLoop, report: (message: LoopReport) => void
     if (text === last) return;
     last = text;
     report({ kind: 'stats', ...stats });
-  }, REPORT_MS);
+  }, STATS_INTERVAL_MS);
 }
 
-/** A logger whose lines are written by the control loop. */
-function loggerTo(report: (message: LoopReport) => void): Logger {
+/** Creates a logger that forwards its entries to the control loop. */
+function createForwardingLogger(report: (message: MessageFromWorker) => void): Logger {
   const level = (name: 'debug' | 'info' | 'warn' | 'error') => {
     return (fields: LogFields, message: string): void => {
       report({ kind: 'log', level: name, fields, message });

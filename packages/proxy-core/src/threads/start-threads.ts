@@ -5,8 +5,8 @@ import type { LoopOptions } from './loop-messages.ts';
 import { LOOP_WORKER, LoopThread, type LoopThreadEvents } from './loop-thread.ts';
 import type { TransportFactory } from '../sockets/transport.ts';
 
-/** The other event loops of a proxy, and the memory that all loops share. */
-export interface ExtraLoops {
+/** The worker threads of a proxy, and the memory that all event loops share. */
+export interface WorkerLoops {
   readonly threads: readonly LoopThread[];
   readonly counters: LoopCounters;
   readonly signalWord: Int32Array;
@@ -14,15 +14,15 @@ export interface ExtraLoops {
 }
 
 /**
- * Starts as many threads as the options ask for. If threads do not work here, there are none, and a warning is
- * logged.
+ * Starts the configured number of threads. If threads are not supported in this environment, logs a warning and
+ * returns none.
  */
 export async function startThreads(
   options: ProxyOptions,
   transports: TransportFactory,
   events: LoopThreadEvents,
   file: URL = LOOP_WORKER,
-): Promise<ExtraLoops> {
+): Promise<WorkerLoops> {
   const { threads: loopCount, logger } = options;
   const counters = new LoopCounters(loopCount);
   const signalWord = new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT));
@@ -30,12 +30,11 @@ export async function startThreads(
   permitUntil[0] = Infinity;
   const shared = { counters, signalWord, permitUntil };
   if (loopCount === 1) return { threads: [], ...shared };
-  // In other cases the end of the thread could close a file descriptor that belongs to somebody else: see
-  // docs/decisions/0009.
+  // Otherwise a terminating thread could close a file descriptor that it does not own. See docs/decisions/0009.
   if (transports.kind !== 'raw-handle' || !isMainThread) {
     logger.warn(
       { sockets: transports.kind, isMainThread },
-      'more than one event loop is not possible',
+      'multiple event loops need raw socket handles and the main thread',
     );
     return { threads: [], ...shared };
   }
@@ -43,7 +42,7 @@ export async function startThreads(
     Array.from({ length: loopCount - 1 }, (_, i) => {
       const loopIndex = i + 1;
       const boot = {
-        options: cloneable(options),
+        options: toLoopOptions(options),
         loopIndex,
         signalWord,
         permitUntil,
@@ -54,16 +53,19 @@ export async function startThreads(
   );
   const threads = started.filter((thread) => thread !== null);
   if (threads.length === loopCount - 1) return { threads, ...shared };
-  logger.warn({ threads: loopCount }, 'threads do not work here, one event loop is used');
-  await endThreads(threads);
+  logger.warn(
+    { threads: loopCount },
+    'failed to start threads; falling back to a single event loop',
+  );
+  await terminateThreads(threads);
   return { threads: [], ...shared };
 }
 
-export async function endThreads(threads: readonly LoopThread[]): Promise<void> {
+export async function terminateThreads(threads: readonly LoopThread[]): Promise<void> {
   await Promise.all(threads.map((thread) => thread.end()));
 }
 
-function cloneable(options: ProxyOptions): LoopOptions {
+function toLoopOptions(options: ProxyOptions): LoopOptions {
   const {
     logger: _logger,
     clock: _clock,

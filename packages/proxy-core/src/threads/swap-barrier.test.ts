@@ -20,7 +20,7 @@ const held = (loop: number, generation: number): BarrierEvent<string> => ({
 });
 const timeout: BarrierEvent<string> = { kind: 'timeout' };
 
-/** The effects of each event. */
+/** Applies the events in order and returns the effects of each. */
 function play(...events: readonly BarrierEvent<string>[]): BarrierEffect<string>[][] {
   let state: BarrierState<string> = BARRIER_IDLE;
   return events.map((event) => {
@@ -30,8 +30,8 @@ function play(...events: readonly BarrierEvent<string>[]): BarrierEffect<string>
   });
 }
 
-describe('by script', () => {
-  test('commits when the last loop holds', () => {
+describe('scripted scenarios', () => {
+  test('commits when the last loop acknowledges the hold', () => {
     expect(play(change('a'), held(1, 1), held(1, 1), held(2, 1))).toEqual([
       [{ kind: 'hold', generation: 1, target: 'a' }],
       [],
@@ -40,11 +40,11 @@ describe('by script', () => {
     ]);
   });
 
-  test('without other loops it commits at once', () => {
+  test('commits immediately if there are no other loops', () => {
     expect(play(change('a', []))).toEqual([[{ kind: 'commit', generation: 1, target: 'a' }]]);
   });
 
-  test('a newer target replaces the one that waits, and every loop has to hold for it', () => {
+  test('replaces a pending target with a newer one and requires new acknowledgements', () => {
     expect(play(change('a'), held(1, 1), change('b'), held(2, 1), held(1, 2), held(2, 2))).toEqual([
       [{ kind: 'hold', generation: 1, target: 'a' }],
       [],
@@ -55,7 +55,7 @@ describe('by script', () => {
     ]);
   });
 
-  test('after the time limit it goes on without the loops that are late', () => {
+  test('commits without the late loops after the timeout', () => {
     expect(play(change('a'), held(2, 1), timeout, held(1, 1), timeout)).toEqual([
       [{ kind: 'hold', generation: 1, target: 'a' }],
       [],
@@ -70,8 +70,9 @@ describe('by script', () => {
 });
 
 /**
- * Loops as they are: each gets holds and commits in order but any time later, acknowledges a hold when it
- * sees it, and routes at any time by what it has seen. Tables are numbers; a loop that holds routes nothing.
+ * A model of the event loops. Each receives holds and commits in order but with arbitrary delay, acknowledges a
+ * hold on receipt, and may route at any time by the last table it received. Tables are numbers. A loop on hold
+ * routes nothing.
  */
 class Loops {
   readonly #inbox: { kind: 'hold' | 'commit'; generation: number; table: number }[][];
@@ -98,7 +99,7 @@ class Loops {
       const { kind, generation, target: table } = effect;
       if (kind === 'commit') this.committed = table;
       for (const inbox of this.#inbox) inbox.push({ kind, generation, table });
-      // Loop 0 decides, and does what it decides at once.
+      // Loop 0 is the control loop, which applies its own decisions immediately.
       this.read(0);
     }
   }
@@ -124,7 +125,7 @@ class Loops {
   }
 }
 
-test('by seed: no loop routes by an older table than another did before, and all end at the newest', () => {
+test('randomized: routing never goes back to an older table, and all loops end on the newest', () => {
   const action = fc.record({
     kind: fc.constantFrom('change', 'read', 'route', 'route'),
     loop: fc.nat({ max: 3 }),

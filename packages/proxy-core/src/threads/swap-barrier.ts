@@ -1,31 +1,31 @@
 import type { Step } from '@undermoon/runtime';
 
 /**
- * Decides when several event loops go over to another routing table, so that no command is routed by the
- * old one after another was routed by the new one.
+ * State machine that switches several event loops to a new routing table. Invariant: no command is routed by the
+ * old table after any command was routed by the new one.
  *
  * | phase   | event                    | next    | effects                                        |
  * |---------|--------------------------|---------|------------------------------------------------|
  * | idle    | change                   | holding | hold; without other loops: idle, commit        |
- * | holding | change                   | holding | hold more, for the newer target; ask all again |
+ * | holding | change                   | holding | extend the hold; all loops acknowledge again   |
  * | holding | held, by the last loop   | idle    | commit                                         |
- * | holding | held, by another or old  | holding | -                                              |
+ * | holding | held, not last or stale   | holding | -                                              |
  * | holding | timeout                  | idle    | report the late loops, commit                  |
  * | idle    | held, timeout            | idle    | -                                              |
  *
- * A newer target replaces the one that waits, so nothing queues up; the time limit runs from the first hold.
+ * A newer target replaces the pending one, so changes never queue up. The timeout runs from the first hold.
  */
 export interface BarrierState<Target> {
-  /** The number of the last hold. Answers to earlier ones do not count. */
+  /** The sequence number of the latest hold. Acknowledgements of earlier holds are ignored. */
   readonly generation: number;
-  /** The new table; null: nothing is held. */
+  /** The table that is waiting to be committed, or `null` if the barrier is idle. */
   readonly target: Target | null;
-  /** Event loops that may still use the old table. */
+  /** Event loops that have not acknowledged the hold and may still use the old table. */
   readonly awaited: ReadonlySet<number>;
 }
 
 export type BarrierEvent<Target> =
-  /** `loops`: those that have to hold commands, besides the one that decides. */
+  /** `loops` lists the loops that must acknowledge the hold, excluding the control loop. */
   | { readonly kind: 'change'; readonly target: Target; readonly loops: readonly number[] }
   | { readonly kind: 'held'; readonly loop: number; readonly generation: number }
   | { readonly kind: 'timeout' };

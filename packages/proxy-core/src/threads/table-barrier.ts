@@ -1,5 +1,5 @@
 import type { CancelTimer, Clock, Logger } from '@undermoon/runtime';
-import { changedSlots } from '../routing/held-slots.ts';
+import { findChangedSlots } from '../routing/blocked-slots.ts';
 import { EMPTY_TABLE, type RoutingTable } from '../routing/routing-table.ts';
 import {
   BARRIER_IDLE,
@@ -14,25 +14,25 @@ import type { ServingLoop } from '../serving/serving-loop.ts';
 import { shareTable } from '../routing/shared-table.ts';
 
 export interface TableBarrierParts {
-  /** The event loop on which this runs. */
+  /** The control loop, on which the barrier runs. */
   readonly own: ServingLoop;
   readonly threads: readonly LoopThread[];
   readonly signalWord: Int32Array;
-  /** How long an event loop may take to hold its commands. */
+  /** Maximum time to wait for an event loop to acknowledge a hold. */
   readonly timeoutMs: number;
   readonly clock: Clock;
   readonly logger: Logger;
 }
 
 /**
- * Lets all event loops of a proxy change their routing table at the same point. First each loop holds the commands
- * for slots that change. Then all use the new table and let these commands go on. `core/loops/swap-barrier.ts`
- * decides.
+ * Switches all event loops of a proxy to a new routing table in two phases. First, each loop blocks commands for
+ * the slots that change. Then all loops install the new table and resume those commands. The state machine is in
+ * `swap-barrier.ts`.
  */
 export class TableBarrier {
   readonly #parts: TableBarrierParts;
   #state: BarrierState<RoutingTable> = BARRIER_IDLE;
-  /** The routing table that all event loops use. */
+  /** The routing table that all event loops currently use. */
   #committed = EMPTY_TABLE;
   #messageCount = 0;
   #cancelTimeout: CancelTimer | null = null;
@@ -41,14 +41,14 @@ export class TableBarrier {
     this.#parts = parts;
   }
 
-  /** After this returns, no event loop starts another chunk of input with the old routing table. */
+  /** Starts the switch. Once this returns, no event loop starts a new chunk of input with the old routing table. */
   change(table: RoutingTable): void {
     const loops = this.#parts.threads.map(({ index }) => index);
-    this.#take({ kind: 'change', target: table, loops });
+    this.#dispatch({ kind: 'change', target: table, loops });
   }
 
-  onHeld(loop: number, generation: number): void {
-    this.#take({ kind: 'held', loop, generation });
+  onBlocked(loop: number, generation: number): void {
+    this.#dispatch({ kind: 'held', loop, generation });
   }
 
   destroy(): void {
@@ -56,7 +56,7 @@ export class TableBarrier {
     this.#cancelTimeout = null;
   }
 
-  #take(event: BarrierEvent<RoutingTable>): void {
+  #dispatch(event: BarrierEvent<RoutingTable>): void {
     const { state, effects } = stepBarrier(this.#state, event);
     this.#state = state;
     for (const effect of effects) this.#perform(effect);
@@ -71,19 +71,22 @@ export class TableBarrier {
         this.#commit(effect.target);
         break;
       case 'late':
-        this.#parts.logger.warn({ loops: effect.loops }, 'event loops are late to hold commands');
+        this.#parts.logger.warn(
+          { loops: effect.loops },
+          'timed out waiting for event loops to pause for a routing change',
+        );
         break;
     }
   }
 
   #hold(target: RoutingTable, generation: number): void {
     const { own, clock, timeoutMs } = this.#parts;
-    const slots = changedSlots(this.#committed, target);
-    this.#tellAll((number) => ({ kind: 'hold', number, generation, slots }));
+    const slots = findChangedSlots(this.#committed, target);
+    this.#broadcast((number) => ({ kind: 'hold', number, generation, slots }));
     own.holdSlots(slots);
     this.#cancelTimeout ??= clock.after(timeoutMs, () => {
       this.#cancelTimeout = null;
-      this.#take({ kind: 'timeout' });
+      this.#dispatch({ kind: 'timeout' });
     });
   }
 
@@ -93,15 +96,15 @@ export class TableBarrier {
     this.#cancelTimeout = null;
     this.#committed = target;
     const table = shareTable(target);
-    this.#tellAll((number) => ({ kind: 'commit', number, table }));
+    this.#broadcast((number) => ({ kind: 'commit', number, table }));
     own.useTable(target);
   }
 
-  /** The signal is raised after the message was sent, so that whoever sees the signal finds the message. */
-  #tellAll(messageOf: (number: number) => SignalMessage): void {
+  /** The signal is raised after the message is posted, so a thread that sees the signal always finds the message. */
+  #broadcast(createMessage: (number: number) => SignalMessage): void {
     const number = ++this.#messageCount;
-    const message = messageOf(number);
-    for (const thread of this.#parts.threads) thread.tellGate(message);
+    const message = createMessage(number);
+    for (const thread of this.#parts.threads) thread.sendSignal(message);
     Atomics.store(this.#parts.signalWord, 0, number);
   }
 }

@@ -8,8 +8,8 @@ import { createProxyControl, type ProxyControl } from '../../src/control/proxy-c
 import type { ReplicationSettings } from '../../src/control/control-state.ts';
 import type { ProxyStats } from '../../src/stats/proxy-stats.ts';
 
-/** A proxy that has hardly done anything. */
-export const NO_STATS: ProxyStats = {
+/** Statistics of a proxy that has served a single command. */
+export const IDLE_STATS: ProxyStats = {
   count: (counter) => (counter === COMMANDS_PROCESSED ? 1 : 0),
   uptimeSeconds: 1,
   connectedClients: 1,
@@ -36,8 +36,8 @@ export const NO_STATS: ProxyStats = {
   loopClients: [],
 };
 
-/** The control side of a proxy without sockets for clients. */
-export function controlAt(
+/** Creates a proxy's control plane without client sockets. */
+export function createControl(
   announceAddress: string,
   options: { logger?: Logger; replication?: Partial<ReplicationSettings> } = {},
 ): ProxyControl {
@@ -64,29 +64,29 @@ export function controlAt(
     version: '1.2.3',
     onShutdown: () => undefined,
     resetStats: () => undefined,
-    stats: () => NO_STATS,
+    stats: () => IDLE_STATS,
     replication: options.replication ?? {},
   });
 }
 
-/** The reply to one command, as text. */
-export function askControl(
+/** Executes one command and returns the encoded reply. */
+export function executeControl(
   control: ProxyControl,
-  words: readonly (string | Uint8Array)[],
+  command: readonly (string | Uint8Array)[],
   protocol: 2 | 3 = 2,
 ): string {
   const writer = new RespWriter(protocol);
-  const args = words.map((word) => Buffer.from(word));
+  const args = command.map((arg) => Buffer.from(arg));
   control.execute(
     args,
-    { protocol, isPlain: false, isReplicaPort: false, fromServers: [] },
+    { protocol, isStandalone: false, isReplicaPort: false, fromServers: [] },
     writer,
   );
   return writer.take().toString();
 }
 
-/** A logger whose lines can be awaited. */
-export class WatchedLogger implements Logger {
+/** A logger that records its lines so that tests can wait for them. */
+export class RecordingLogger implements Logger {
   readonly lines: { readonly fields: LogFields; readonly message: string }[] = [];
   #wake: () => void = () => undefined;
 
@@ -106,7 +106,7 @@ export class WatchedLogger implements Logger {
     this.#add(fields, message);
   }
 
-  /** Resolves when `isDone` holds; it is asked again after each line. */
+  /** Resolves once `isDone` returns true. It is checked after each log line. */
   async until(isDone: () => boolean): Promise<void> {
     while (!isDone()) {
       await new Promise<void>((resolve) => {

@@ -16,11 +16,11 @@ const proxies = useProxies();
 
 async function connect(proxy: ProxyServer): Promise<RawClient> {
   const client = await RawClient.connect(proxy.address);
-  proxies.endWith(() => client.close());
+  proxies.onCleanup(() => client.close());
   return client;
 }
 
-function frameOf(document: SetCluster, compress = false): Buffer {
+function encodeFrame(document: SetCluster, compress = false): Buffer {
   return encodeCommand(['UMCTL', 'SETCLUSTER', ...encodeSetCluster(document, { compress })]);
 }
 
@@ -31,11 +31,13 @@ test.each([
   ['a thousand proxies', MANY_PROXIES],
   ['single slots of two proxies', SINGLE_SLOTS_OF_TWO],
   ['single slots of a thousand', SINGLE_SLOTS_OF_MANY],
-])('%s, plain and compressed', async (_, shape) => {
+])('accepts %s, uncompressed and compressed', async (_, shape) => {
   const proxy = await proxies.start();
   const client = await connect(proxy);
   for (const [index, compress] of [false, true].entries()) {
-    await client.send(frameOf(largeMetadata(shape, { epoch: index + 1, local: LOCAL }), compress));
+    await client.send(
+      encodeFrame(largeMetadata(shape, { epoch: index + 1, local: LOCAL }), compress),
+    );
     expect(textOf(await client.reply())).toBe('OK');
     expect(proxy.epoch).toBe(index + 1);
     const ranges = await client.command('CLUSTER', 'SLOTS');
@@ -43,14 +45,14 @@ test.each([
   }
 });
 
-test('the sender is answered when its metadata is in force, and what it sent behind waits', async () => {
+test("replies only after the metadata is applied, and delays the sender's later commands", async () => {
   const proxy = await proxies.start();
   const client = await connect(proxy);
   const document = largeMetadata(SINGLE_SLOTS_OF_TWO, { epoch: 7, local: LOCAL });
   await client.send(
     Buffer.concat([
       encodeCommand(['PING']),
-      frameOf(document),
+      encodeFrame(document),
       encodeCommand(['UMCTL', 'GETEPOCH']),
       encodeCommand(['CLUSTER', 'SLOTS']),
       encodeCommand(['ECHO', 'last']),
@@ -62,54 +64,54 @@ test('the sender is answered when its metadata is in force, and what it sent beh
   expect(JSON.stringify(last)).toContain(JSON.stringify(Buffer.from('last')));
 });
 
-test('of two documents on their way the first one counts first', async () => {
+test('applies two concurrent updates in the order in which they complete', async () => {
   const proxy = await proxies.start();
   const [first, second] = [await connect(proxy), await connect(proxy)];
   const replies = [first.reply(), second.reply()];
-  const large = frameOf(largeMetadata(SINGLE_SLOTS_OF_MANY, { epoch: 9, local: LOCAL }));
-  // The end of the large one comes when the small one is there already.
+  const large = encodeFrame(largeMetadata(SINGLE_SLOTS_OF_MANY, { epoch: 9, local: LOCAL }));
+  // The large update completes after the small one has arrived.
   await first.send(large);
   await second.send(encodeCommand('UMCTL SETCLUSTER v2 8 NOFLAG c'.split(' ')));
   expect((await Promise.all(replies)).map(textOf)).toContain('OK');
-  // Whichever was complete first: the higher epoch is what remains.
+  // The higher epoch wins, whichever update completed first.
   expect(proxy.epoch).toBe(9);
   expect(textOf(await second.command(...'UMCTL SETCLUSTER v2 8 NOFLAG c'.split(' ')))).toBe(
     'OLD_EPOCH',
   );
   await second.send(
     Buffer.concat([
-      frameOf(largeMetadata(SINGLE_SLOTS_OF_TWO, { epoch: 11, local: LOCAL })),
+      encodeFrame(largeMetadata(SINGLE_SLOTS_OF_TWO, { epoch: 11, local: LOCAL })),
       encodeCommand('UMCTL SETCLUSTER v2 10 NOFLAG c'.split(' ')),
     ]),
   );
   expect((await second.replies(2)).map(textOf)).toEqual(['OK', 'OLD_EPOCH']);
 });
 
-test('metadata of a sender that is gone counts', async () => {
+test('applies metadata even if its sender has disconnected', async () => {
   const proxy = await proxies.start();
   const [gone, other] = [await connect(proxy), await connect(proxy)];
-  await gone.send(frameOf(largeMetadata(SINGLE_SLOTS_OF_TWO, { epoch: 3, local: LOCAL })));
+  await gone.send(encodeFrame(largeMetadata(SINGLE_SLOTS_OF_TWO, { epoch: 3, local: LOCAL })));
   gone.end();
   await gone.closed;
   while (proxy.epoch !== 3) await other.command('PING');
   expect(await other.command('UMCTL', 'GETEPOCH')).toMatchObject({ value: 3 });
 });
 
-test('all clients that ask after a swap get the same reply', async () => {
+test('gives every client the same reply after a routing table swap', async () => {
   const proxy = await proxies.start();
   const sender = await connect(proxy);
   const clients = await Promise.all(Array.from({ length: 12 }, () => connect(proxy)));
-  await sender.send(frameOf(largeMetadata(SINGLE_SLOTS_OF_TWO, { epoch: 3, local: LOCAL })));
+  await sender.send(encodeFrame(largeMetadata(SINGLE_SLOTS_OF_TWO, { epoch: 3, local: LOCAL })));
   expect(textOf(await sender.reply())).toBe('OK');
-  const ask = encodeCommand(['CLUSTER', 'SLOTS']);
-  await Promise.all(clients.map((client) => client.send(ask)));
+  const query = encodeCommand(['CLUSTER', 'SLOTS']);
+  await Promise.all(clients.map((client) => client.send(query)));
   await Promise.all(clients.map((client) => client.reply()));
   const [expected, ...others] = clients.map((client) => client.receivedBytes);
   expect(expected?.length).toBeGreaterThan(1_000_000);
   for (const bytes of others) expect(expected?.equals(bytes)).toBe(true);
 });
 
-test('metadata has limits', async () => {
+test('rejects metadata that exceeds the limits', async () => {
   const client = await connect(await proxies.start());
   const local = Array.from({ length: 65 }, (_, i) => ['127.0.0.1:' + (i + 1), '0']).flat();
   const refused = await client.command('UMCTL', 'SETCLUSTER', 'v2', '1', 'NOFLAG', 'c', ...local);
@@ -129,7 +131,9 @@ test('metadata has limits', async () => {
     ...peers,
   );
   expect(textOf(many)).toContain('peer[10000]: more than 10000 addresses');
-  const badWord = encodeCommand(['UMCTL', 'SETCLUSTER', 'v2', '1', Uint8Array.of(0xc3), 'c']);
-  await other.send(badWord);
-  expect(textOf(await other.reply())).toBe('Failed to parse args: InvalidArgs: word 4: not UTF-8');
+  const invalidArg = encodeCommand(['UMCTL', 'SETCLUSTER', 'v2', '1', Uint8Array.of(0xc3), 'c']);
+  await other.send(invalidArg);
+  expect(textOf(await other.reply())).toBe(
+    'Failed to parse args: InvalidArgs: argument 4: not UTF-8',
+  );
 });

@@ -12,13 +12,13 @@ const SLOTS = encodeCommand(['CLUSTER', 'SLOTS']);
 const PONG = '+PONG\r\n';
 const proxies = useProxies();
 
-/** A proxy whose CLUSTER SLOTS is 1.5 MB. */
+/** Starts a proxy whose CLUSTER SLOTS reply is 1.5 MB. */
 async function startProxy(options: ProxyServerOptions = {}): Promise<ProxyServer> {
   const proxy = await proxies.start(options);
   const client = await RawClient.connect(proxy.address);
   const document = largeMetadata(SINGLE_SLOTS_OF_MANY, { epoch: 1, local: '127.0.0.1:1' });
-  const words = encodeSetCluster(document, { compress: false });
-  expect(await client.command('UMCTL', 'SETCLUSTER', ...words)).toMatchObject({ value: 'OK' });
+  const args = encodeSetCluster(document, { compress: false });
+  expect(await client.command('UMCTL', 'SETCLUSTER', ...args)).toMatchObject({ value: 'OK' });
   await client.close();
   return proxy;
 }
@@ -26,12 +26,12 @@ async function startProxy(options: ProxyServerOptions = {}): Promise<ProxyServer
 async function open(proxy: ProxyServer): Promise<Socket> {
   const [host, port] = proxy.address.split(':');
   const socket = connect({ host: host ?? '', port: Number(port) });
-  proxies.endWith(() => socket.destroy());
+  proxies.onCleanup(() => socket.destroy());
   await once(socket, 'connect');
   return socket;
 }
 
-/** What comes up to the PONG at the end. */
+/** Reads everything up to the final PONG. */
 async function receive(socket: Socket): Promise<Buffer> {
   const chunks: Buffer[] = [];
   for await (const chunk of socket) {
@@ -42,10 +42,10 @@ async function receive(socket: Socket): Promise<Buffer> {
   return Buffer.concat(chunks);
 }
 
-test('many clients get a large reply at once, each whole and before what was asked after it', async () => {
+test('sends a large reply to many clients at once, complete and in order', async () => {
   const proxy = await startProxy();
   const sockets = await Promise.all(Array.from({ length: 30 }, () => open(proxy)));
-  // One that does not read holds nobody up.
+  // A client that does not read must not block the others.
   const lazy = await open(proxy);
   lazy.pause();
   lazy.write(Buffer.concat([SLOTS, SLOTS, SLOTS, SLOTS, encodeCommand(['PING'])]));
@@ -60,21 +60,21 @@ test('many clients get a large reply at once, each whole and before what was ask
   expect(late.equals(Buffer.concat([slots, slots, slots, slots, Buffer.from(PONG)]))).toBe(true);
 });
 
-test('a client that ends its side gets the whole reply, and nothing when it wants none', async () => {
+test('sends the complete reply to a half-closed client, and nothing when replies are off', async () => {
   const proxy = await startProxy();
   const socket = await open(proxy);
   socket.end(SLOTS);
   let received = 0;
   for await (const chunk of socket) received += (chunk as Buffer).length;
   expect(received).toBeGreaterThan(1_000_000);
-  const silent = await open(proxy);
-  silent.write(
+  const muted = await open(proxy);
+  muted.write(
     Buffer.concat([encodeCommand(['CLIENT', 'REPLY', 'SKIP']), SLOTS, encodeCommand(['PING'])]),
   );
-  expect((await receive(silent)).toString()).toBe(PONG);
+  expect((await receive(muted)).toString()).toBe(PONG);
 });
 
-test('what waits of a large reply counts as output', async () => {
+test('counts the unsent part of a large reply against the output limit', async () => {
   const proxy = await startProxy({
     outputPauseBytes: 65_536,
     outputBytesMax: 65_536,
@@ -82,7 +82,7 @@ test('what waits of a large reply counts as output', async () => {
   });
   const lazy = await open(proxy);
   lazy.pause();
-  // More than the kernel keeps for a client that does not read.
+  // More than the kernel buffers for a client that does not read.
   lazy.write(Buffer.concat(Array.from({ length: 20 }, () => SLOTS)));
   const other = await RawClient.connect(proxy.address);
   const infoText = async (): Promise<string> => {

@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import net from 'node:net';
 import { encodeCommand, scanReply } from '@undermoon/resp';
 
-/** A connection to a server that shows replies as the bytes they came in. */
+/** A server connection that returns replies undecoded. */
 export class RedisProbe {
   readonly #socket: net.Socket;
   #bytes: Buffer = Buffer.alloc(0);
@@ -20,9 +20,9 @@ export class RedisProbe {
     return new RedisProbe(socket);
   }
 
-  /** The reply's bytes as text. */
-  async ask(words: readonly (string | Uint8Array)[]): Promise<string> {
-    this.#socket.write(encodeCommand(words));
+  /** Sends a command and returns the raw reply as a string. */
+  async query(args: readonly (string | Uint8Array)[]): Promise<string> {
+    this.#socket.write(encodeCommand(args));
     for (;;) {
       const end = scanReply(this.#bytes, 0, this.#bytes.length);
       if (end >= 0) {

@@ -2,14 +2,14 @@ import { afterEach } from 'vitest';
 import type { ProxyServer, ProxyServerOptions } from '../../src/index.ts';
 import { createProxyServer } from '../program-proxy.ts';
 
-/** What a test started. */
+/** Starts proxies and tracks cleanup for the current test. */
 export interface StartedProxies {
   start(options?: ProxyServerOptions): Promise<ProxyServer>;
-  /** Called after the test, in the order in which they were given. */
-  endWith(stop: () => unknown): void;
+  /** Registers a cleanup function. They run after the test, in registration order. */
+  onCleanup(stop: () => unknown): void;
 }
 
-/** Proxies in no cluster that end after each test of a file. */
+/** Returns a factory for proxies without metadata, which are destroyed after each test. */
 export function useProxies(): StartedProxies {
   const stops: (() => unknown)[] = [];
   afterEach(async () => {
@@ -22,6 +22,6 @@ export function useProxies(): StartedProxies {
       stops.push(() => proxy.destroy());
       return proxy;
     },
-    endWith: (stop) => void stops.push(stop),
+    onCleanup: (stop) => void stops.push(stop),
   };
 }

@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import net from 'node:net';
 import { RawClient } from '@undermoon/testkit';
 
-/** What a coordinator says about leases, over a connection of its own. */
+/** Sends a coordinator's lease commands over a separate connection. */
 export class ScriptedCoordinator {
   readonly #client: RawClient;
   #token = 0;
@@ -15,23 +15,23 @@ export class ScriptedCoordinator {
     return new ScriptedCoordinator(await RawClient.connect(address));
   }
 
-  /** Probes, with the token of the probe before. */
-  async lease(leaseMs: number, ...words: readonly string[]): Promise<void> {
+  /** Sends a lease probe with the token from the previous probe. */
+  async lease(leaseMs: number, ...args: readonly string[]): Promise<void> {
     const reply = await this.#client.command(
       'UMCTL',
       'LEASE',
       `${this.#token}`,
       `${leaseMs}`,
-      ...words,
+      ...args,
     );
     if (reply.type !== 'integer') throw new Error(`no token: ${JSON.stringify(reply)}`);
     this.#token = Number(reply.value);
   }
 
-  /** Two probes: the second one gives a permission. */
-  async renew(leaseMs: number, ...words: readonly string[]): Promise<void> {
-    await this.lease(leaseMs, ...words);
-    await this.lease(leaseMs, ...words);
+  /** Sends two probes. The second one grants the lease. */
+  async renew(leaseMs: number, ...args: readonly string[]): Promise<void> {
+    await this.lease(leaseMs, ...args);
+    await this.lease(leaseMs, ...args);
   }
 
   [Symbol.asyncDispose](): Promise<void> {
@@ -39,8 +39,8 @@ export class ScriptedCoordinator {
   }
 }
 
-/** A port that takes connections and says nothing, as a host behind a broken network. */
-export async function startSilent(): Promise<{ readonly address: string } & AsyncDisposable> {
+/** Listens on a port that accepts connections but never replies, like a host behind a broken network. */
+export async function startBlackhole(): Promise<{ readonly address: string } & AsyncDisposable> {
   const sockets = new Set<net.Socket>();
   const server = net.createServer((socket) => {
     sockets.add(socket);
@@ -48,7 +48,8 @@ export async function startSilent(): Promise<{ readonly address: string } & Asyn
   });
   await once(server.listen(0, '127.0.0.1'), 'listening');
   const address = server.address();
-  if (address === null || typeof address === 'string') throw new Error('it does not listen');
+  if (address === null || typeof address === 'string')
+    throw new Error('the server is not listening');
   return {
     address: `127.0.0.1:${address.port}`,
     async [Symbol.asyncDispose]() {
@@ -59,7 +60,7 @@ export async function startSilent(): Promise<{ readonly address: string } & Asyn
   };
 }
 
-/** Gives a proxy one master with all slots, and a partner with its replica. */
+/** Assigns a proxy one master with all slots, and a partner proxy with its replica. */
 export async function setMaster(
   proxy: string,
   master: string,
@@ -69,7 +70,7 @@ export async function setMaster(
   await using client = await RawClient.connect(proxy);
   // Nothing listens at the discard port.
   const roles = ['master', 'test', master, '1', '127.0.0.1:9', partner];
-  const answers = [
+  const replies = [
     await client.command('UMCTL', 'SETREPL', epoch, 'NOFLAG', ...roles),
     await client.command(
       'UMCTL',
@@ -83,7 +84,7 @@ export async function setMaster(
       '0-16383',
     ),
   ];
-  for (const answer of answers) {
-    if (answer.type !== 'simple') throw new Error(`metadata refused: ${JSON.stringify(answer)}`);
+  for (const reply of replies) {
+    if (reply.type !== 'simple') throw new Error(`metadata refused: ${JSON.stringify(reply)}`);
   }
 }

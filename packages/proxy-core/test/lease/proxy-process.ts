@@ -1,6 +1,6 @@
 import { createProxyServer } from '../../src/index.ts';
 
-// A proxy in a process of its own, which a test can stop and let go on. Its address is the first line.
+// Runs a proxy in its own process, so that a test can suspend and resume it. Prints its address as the first line.
 const threads = Number(process.argv[2]);
 const proxy = createProxyServer({
   address: '127.0.0.1:0',

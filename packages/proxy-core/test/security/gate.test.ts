@@ -4,9 +4,9 @@ import { encodeCommand, type RespValue } from '@undermoon/resp';
 import { RawClient, type RedisServer, startRedis } from '@undermoon/testkit';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import type { ProxyServer } from '../../src/index.ts';
-import { ALL_SLOTS, PATIENT, setCluster } from '../fixture.ts';
+import { ALL_SLOTS, RELAXED_TIMEOUTS, setCluster } from '../fixture.ts';
 import { createProxyServer } from '../program-proxy.ts';
-import { shown } from '../use-replicated.ts';
+import { formatReply } from '../use-replicated.ts';
 
 type Args = readonly string[];
 type Right = 'none' | 'data' | 'peer' | 'control' | 'internal';
@@ -25,11 +25,11 @@ interface Principal {
 interface Route {
   readonly name: string;
   readonly wrap: (args: Args) => readonly Buffer[];
-  /** What the wrapper itself requires. */
+  /** The right that the wrapper itself requires. */
   readonly requires?: Right;
   /** The error for commands that this route does not carry for any principal. */
   readonly unsupported?: RegExp;
-  readonly port?: 'plain';
+  readonly port?: 'standalone';
 }
 
 const RESERVED_KEY = 'undermoon:db:2:k';
@@ -55,14 +55,14 @@ const encodeAll = (...commands: readonly Args[]) => commands.map((args) => encod
 const DIRECT: Route = { name: 'direct', wrap: encodeAll };
 const ROUTES: readonly Route[] = [
   DIRECT,
-  { name: 'plain port', wrap: encodeAll, port: 'plain' },
+  { name: 'standalone port', wrap: encodeAll, port: 'standalone' },
   { name: 'inline', wrap: (args) => [Buffer.from(`${args.join(' ')}\r\n`)] },
   { name: 'READONLY', wrap: (args) => encodeAll(['READONLY'], args), requires: 'data' },
   {
     name: 'another database',
     wrap: (args) => encodeAll(['SELECT', '1'], args),
     requires: 'data',
-    port: 'plain',
+    port: 'standalone',
   },
   { name: 'MULTI', wrap: (args) => encodeAll(['MULTI'], args, ['EXEC']), requires: 'data' },
   {
@@ -75,12 +75,12 @@ const ROUTES: readonly Route[] = [
     name: 'a peer transaction',
     wrap: (args) => [encodeCommand(['UMCTL', 'TRANSACTION', encodeCommand(args)])],
     requires: 'peer',
-    unsupported: /is for commands that servers execute/,
+    unsupported: /only accepts commands that run on a Redis server/,
   },
 ];
 
 const UMCTL: Readonly<Record<Exclude<Right, 'none' | 'internal'>, string>> = {
-  data: 'GETEPOCH READY INFO INFOREPL INFOMGR WITNESS MOVES NODESLOTS LISTCLUSTER STATS SLOWLOG',
+  data: 'GETEPOCH READY INFO INFOREPL INFOMGR WITNESS MIGRATIONS NODESLOTS LISTCLUSTER STATS SLOWLOG',
   peer: 'SCRIPT PUBSUB TRANSACTION REDIRECT',
   control:
     'SETCLUSTER SETREPL REPLUSER SERVE LEASE LEAVE YIELD FETCH SHUTDOWN CANCELMGR PRECHECK PRESWITCH FINALSWITCH NOSUCH',
@@ -105,9 +105,9 @@ let cases: readonly Case[];
 beforeAll(async () => {
   redis = await startRedis({ args: ['--rename-command', 'getdel', 'module.getdel'] });
   proxy = createProxyServer({
-    ...PATIENT,
+    ...RELAXED_TIMEOUTS,
     address: '127.0.0.1:0',
-    plainAddress: '127.0.0.1:0',
+    standaloneAddress: '127.0.0.1:0',
     password: 'client',
     controlPassword: 'control',
     databases: 4,
@@ -167,7 +167,7 @@ async function generateCases(): Promise<readonly Case[]> {
     candidates.map((args) => server.command('COMMAND', 'GETKEYS', ...args)),
   );
   for (const [i, args] of candidates.entries()) {
-    const isKey = keys[i]!.type === 'array' && shown(keys[i]).includes(RESERVED_KEY);
+    const isKey = keys[i]!.type === 'array' && formatReply(keys[i]).includes(RESERVED_KEY);
     if (isKey) generated.push({ args, requires: 'internal' });
   }
   return generated;
@@ -182,7 +182,9 @@ async function run(
 ): Promise<readonly string[]> {
   await using client =
     connected ??
-    (await RawClient.connect(route.port === 'plain' ? proxy.plainAddress! : proxy.address));
+    (await RawClient.connect(
+      route.port === 'standalone' ? proxy.standaloneAddress! : proxy.address,
+    ));
   const before = login === null ? [] : encodeAll(['AUTH', ...login]);
   const after = encodeCommand(['RESET']);
   await client.send(
@@ -265,7 +267,7 @@ describe('single commands', () => {
   async function converse(address: string, ...lines: readonly string[]): Promise<string[]> {
     await using client = await RawClient.connect(address);
     const replies = await Promise.all(lines.map((line) => client.command(...line.split(' '))));
-    return replies.map(shown);
+    return replies.map(formatReply);
   }
 
   test('an anonymous client can quit and reset, but cannot make the server fork', async () => {
@@ -303,7 +305,7 @@ describe('single commands', () => {
     await using client = await RawClient.connect(proxy.address);
     await client.command('AUTH', 'client');
     await client.send(`CLIENT REPLY SKIP\r\nGET ${RESERVED_KEY}\r\n`);
-    expect(shown(await client.command('ECHO', 'next'))).toBe('next');
+    expect(formatReply(await client.command('ECHO', 'next'))).toBe('next');
   });
 
   test('a reserved key is denied in the middle of a run of fast-path commands', async () => {
@@ -320,7 +322,7 @@ describe('single commands', () => {
   test('wrapped commands cannot leave the selected database', async () => {
     const wrapped = ['UMFORWARD 1 GET k', 'UMCTL TRANSACTION x'];
     const replies = await converse(
-      proxy.plainAddress!,
+      proxy.standaloneAddress!,
       'AUTH undermoon control',
       'SELECT 1',
       ...wrapped,
@@ -331,9 +333,10 @@ describe('single commands', () => {
   });
 
   test('patterns and options with a zero byte do not reach other databases', async () => {
-    const plain = (...lines: string[]) => converse(proxy.plainAddress!, 'AUTH client', ...lines);
-    await plain('FLUSHDB', `RPUSH list ${RESERVED_KEY}`, 'SELECT 2', 'DEL k', 'SET k secret');
-    const replies = await plain(
+    const standalone = (...lines: string[]) =>
+      converse(proxy.standaloneAddress!, 'AUTH client', ...lines);
+    await standalone('FLUSHDB', `RPUSH list ${RESERVED_KEY}`, 'SELECT 2', 'DEL k', 'SET k secret');
+    const replies = await standalone(
       'SORT list BY nosort GET *',
       'SORT list BY nosort GET\0 *',
       'SORT_RO list BY nosort GET\0x *',

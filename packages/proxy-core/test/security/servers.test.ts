@@ -1,11 +1,11 @@
-// What clients must not reach at the servers: secrets in their configuration, other databases and internal keys.
+// Clients must not reach the servers' configuration secrets, other databases or internal keys.
 import { createHash } from 'node:crypto';
 import { findValkey, RawClient, type RedisServer, startRedis } from '@undermoon/testkit';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import type { ProxyServer } from '../../src/index.ts';
 import { ALL_SLOTS, setCluster } from '../fixture.ts';
 import { createProxyServer } from '../program-proxy.ts';
-import { shown } from '../use-replicated.ts';
+import { formatReply } from '../use-replicated.ts';
 
 const SECRET = 'hidden-value';
 const RECORD = 'undermoon:moves';
@@ -31,7 +31,7 @@ const CALLS = [
   "(function() local s = 'return redis.call' return load(function() local t = s s = nil return t end)() end)()",
 ];
 
-/** What a script does with such a function `call`. */
+/** Forbidden operations that a script attempts with such a `call`. */
 const ATTACKS = [
   `call('select', 1) return call('getdel', 'under' .. 'moon:moves')`,
   `call('select', 1) return call('set', 'planted', 1)`,
@@ -69,20 +69,21 @@ describe.each([
     let server: RawClient;
     let client: RawClient;
 
-    const send = async (...args: string[]): Promise<string> => shown(await client.command(...args));
+    const send = async (...args: string[]): Promise<string> =>
+      formatReply(await client.command(...args));
 
     beforeAll(async () => {
       redis = await startRedis({ ...options, args: ['--masterauth', SECRET] });
       proxy = createProxyServer({
         address: '127.0.0.1:0',
-        plainAddress: '127.0.0.1:0',
+        standaloneAddress: '127.0.0.1:0',
         controlPassword: 'control',
         databases: 4,
       });
       await proxy.listen();
       await setCluster(proxy, [[redis.address, ALL_SLOTS]]);
       server = await RawClient.connect(redis.address);
-      client = await RawClient.connect(proxy.plainAddress!);
+      client = await RawClient.connect(proxy.standaloneAddress!);
       await server.command('SET', OTHER_KEY, SECRET);
       await server.command('SELECT', '1');
       await server.command('SET', RECORD, '');
@@ -95,7 +96,7 @@ describe.each([
     });
 
     async function expectRecordOnly(): Promise<void> {
-      expect(shown(await server.command('KEYS', '*'))).toBe(`[${RECORD}]`);
+      expect(formatReply(await server.command('KEYS', '*'))).toBe(`[${RECORD}]`);
     }
 
     test('CONFIG neither shows nor changes a parameter outside the allow list', async () => {

@@ -6,12 +6,12 @@ import { ALL_SLOTS, startFixture } from '../fixture.ts';
 
 const WHEN_NEEDED = { threads: 2, balanceClients: 'when-needed' } as const;
 
-async function textOf(client: RawClient, ...words: string[]): Promise<string> {
-  const reply = await client.command(...words);
+async function textOf(client: RawClient, ...args: string[]): Promise<string> {
+  const reply = await client.command(...args);
   return 'value' in reply ? String(reply.value) : reply.type;
 }
 
-/** Sends many increments at once; the last reply. */
+/** Sends `count` increments in one pipeline and returns the last reply. */
 async function pipeline(client: RawClient, count: number, key: string): Promise<unknown> {
   const replies = client.replies(count);
   await client.send(
@@ -20,12 +20,12 @@ async function pipeline(client: RawClient, count: number, key: string): Promise<
   return (await replies).at(-1);
 }
 
-/** The clients of the loop that accepts. */
+/** Returns the number of clients on the accepting event loop. */
 async function firstLoopClients(client: RawClient): Promise<number> {
   return Number(/loop0:clients=(\d+)/.exec(await textOf(client, 'INFO'))?.[1]);
 }
 
-test('clients that pipeline move to other loops with their sessions, the others stay', async () => {
+test('moves only pipelining clients to other event loops and keeps their session state', async () => {
   const fixture = await startFixture([ALL_SLOTS], WHEN_NEEDED);
   const idle = await fixture.connect();
   const clients = await Promise.all(Array.from({ length: 6 }, () => fixture.connect()));
@@ -52,7 +52,7 @@ test('clients that pipeline move to other loops with their sessions, the others 
   await fixture.stop();
 });
 
-test('what a client sends while it moves is answered in order, however it is cut', async () => {
+test('replies in order to input that arrives during a move, however it is split', async () => {
   const fixture = await startFixture([ALL_SLOTS], WHEN_NEEDED);
   const count = 400;
   const bytes = Buffer.concat(
@@ -75,7 +75,7 @@ test('what a client sends while it moves is answered in order, however it is cut
   await fixture.stop();
 });
 
-test('a client with a transaction, watched keys or muted replies stays until that is over', async () => {
+test('does not move a client during a transaction, a WATCH or while replies are off', async () => {
   const fixture = await startFixture([ALL_SLOTS], WHEN_NEEDED);
   const idle = await fixture.connect();
   const client = await fixture.connect();
@@ -83,14 +83,14 @@ test('a client with a transaction, watched keys or muted replies stays until tha
   expect(await pipeline(client, 50, 'n')).toMatchObject({ value: 50 });
   expect(await firstLoopClients(idle)).toBe(2);
   await client.send(
-    Buffer.concat([['MULTI'], ['INCR', 'n'], ['EXEC']].map((words) => encodeCommand(words))),
+    Buffer.concat([['MULTI'], ['INCR', 'n'], ['EXEC']].map((args) => encodeCommand(args))),
   );
   expect((await client.replies(3)).at(-1)).toMatchObject({ items: [{ value: 51 }] });
   await Promise.all([client.close(), idle.close()]);
   await fixture.stop();
 });
 
-test('a client that goes away while it should move leaves nothing behind', async () => {
+test('leaks nothing when a client disconnects before it is moved', async () => {
   const fixture = await startFixture([ALL_SLOTS], WHEN_NEEDED);
   for (let i = 0; i < 20; i++) {
     const client = await fixture.connect();
@@ -108,7 +108,7 @@ test('a client that goes away while it should move leaves nothing behind', async
   await fixture.stop();
 });
 
-test('a wrong kind of spreading is named', () => {
+test('rejects an invalid balanceClients option by name', () => {
   const balanceClients = 'sometimes' as 'at-once';
   expect(() => createProxyServer({ balanceClients })).toThrow('balanceClients: expected');
 });

@@ -1,9 +1,9 @@
-// Commands about clients and scripts, with clients on several event loops.
+// CLIENT and SCRIPT commands with clients on several event loops.
 import { createHash } from 'node:crypto';
-import { encodeCommand, textOf as valueText } from '@undermoon/resp';
+import { encodeCommand, getReplyText as valueText } from '@undermoon/resp';
 import { RawClient } from '@undermoon/testkit';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { transcript } from '../reference.ts';
+import { recordTranscript } from '../reference.ts';
 import { ALL_SLOTS, type Fixture, startFixture } from '../fixture.ts';
 
 const THREADS = 3;
@@ -20,7 +20,7 @@ async function textOf(client: RawClient, line: string): Promise<string> {
   return valueText(reply) ?? (reply.type === 'error' ? reply.value : reply.type);
 }
 
-/** Clients in the order of their numbers; one after another, so that they are on all loops. */
+/** Connects the clients one at a time, so that they are in ID order and cover all event loops. */
 async function connectSix(): Promise<{ clients: RawClient[]; ids: string[] }> {
   const clients: RawClient[] = [];
   const ids: string[] = [];
@@ -45,19 +45,21 @@ function idsIn(list: string): string[] {
   return [...list.matchAll(/^id=(\d+) /gm)].map(([, id = '']) => id);
 }
 
-test('LIST shows the clients of all loops, whoever asks', async () => {
+test('lists the clients of all event loops from any loop', async () => {
   const { clients, ids } = await connectSix();
   for (const [i, client] of clients.entries()) {
     const list = await textOf(client, 'CLIENT LIST');
     expect(idsIn(list)).toEqual(ids);
     expect(list).toMatch(new RegExp(`^id=${ids[i]} .*cmd=client\\|list`, 'm'));
-    const wanted = [ids[4], ids[1], ids[4]];
-    expect(idsIn(await textOf(client, `CLIENT LIST ID ${wanted.join(' ')} 999`))).toEqual(wanted);
+    const expected = [ids[4], ids[1], ids[4]];
+    expect(idsIn(await textOf(client, `CLIENT LIST ID ${expected.join(' ')} 999`))).toEqual(
+      expected,
+    );
   }
   await end(clients);
 });
 
-test('KILL closes clients of all loops and counts them; the asker goes last', async () => {
+test('kills and counts clients on all event loops, and the caller last', async () => {
   const { clients, ids } = await connectSix();
   expect(await textOf(clients[0]!, `CLIENT KILL ID ${ids[5]}`)).toBe('1');
   await clients[5]!.closed;
@@ -65,7 +67,7 @@ test('KILL closes clients of all loops and counts them; the asker goes last', as
   expect(await textOf(clients[1]!, `CLIENT KILL ${address}`)).toBe('OK');
   await clients[4]!.closed;
   expect(await textOf(clients[1]!, `CLIENT KILL ${address}`)).toBe('ERR No such client');
-  // What comes behind it is not carried out.
+  // Commands pipelined after KILL are not executed.
   await clients[2]!.send(
     Buffer.concat([
       encodeCommand(['CLIENT', 'KILL', 'TYPE', 'normal', 'SKIPME', 'no']),
@@ -79,43 +81,43 @@ test('KILL closes clients of all loops and counts them; the asker goes last', as
   await end([later]);
 });
 
-test('PAUSE holds clients of all loops before it is answered, UNPAUSE lets all go', async () => {
+test('pauses all event loops before replying to PAUSE and resumes them on UNPAUSE', async () => {
   const { clients } = await connectSix();
-  const asker = clients[1]!;
-  expect(await transcript(asker, ['CLIENT PAUSE 100000 WRITE'])).toEqual([
+  const caller = clients[1]!;
+  expect(await recordTranscript(caller, ['CLIENT PAUSE 100000 WRITE'])).toEqual([
     'CLIENT PAUSE 100000 WRITE -> +OK\r\n',
   ]);
-  const others = clients.filter((client) => client !== asker);
+  const others = clients.filter((client) => client !== caller);
   await Promise.all(others.map((client) => client.send(encodeCommand(['INCR', 'paused']))));
   await expect
-    .poll(() => textOf(asker, 'INFO clients'))
+    .poll(() => textOf(caller, 'INFO clients'))
     .toContain(`blocked_clients:${others.length}\r\n`);
-  expect(await textOf(asker, 'EXISTS paused')).toBe('0');
-  expect(await textOf(asker, 'CLIENT UNPAUSE')).toBe('OK');
+  expect(await textOf(caller, 'EXISTS paused')).toBe('0');
+  expect(await textOf(caller, 'CLIENT UNPAUSE')).toBe('OK');
   await Promise.all(others.map((client) => client.reply()));
-  expect(await textOf(asker, 'GET paused')).toBe(`${others.length}`);
+  expect(await textOf(caller, 'GET paused')).toBe(`${others.length}`);
   await end(clients);
 });
 
-test('UNBLOCK ends the wait of a client on another loop', async () => {
+test('unblocks a client on another event loop', async () => {
   const { clients, ids } = await connectSix();
   await using server = await RawClient.connect(fixture.redis[0]!.address);
   for (const [i, blocked] of clients.entries()) {
-    const asker = clients[(i + 1) % CLIENTS]!;
+    const caller = clients[(i + 1) % CLIENTS]!;
     await blocked.send(encodeCommand(['BLPOP', `waiting${i}`, '0']));
-    // The proxy says so as soon as it has the command, which then is on its way.
+    // Check on the server, since the proxy reports a client as blocked while its command is still in flight.
     await expect.poll(() => textOf(server, 'INFO clients')).toContain('blocked_clients:1\r\n');
-    expect(await textOf(asker, `CLIENT UNBLOCK ${ids[i]} ERROR`)).toBe('1');
+    expect(await textOf(caller, `CLIENT UNBLOCK ${ids[i]} ERROR`)).toBe('1');
     expect(await blocked.reply()).toMatchObject({
       value: 'UNBLOCKED client unblocked via CLIENT UNBLOCK',
     });
-    expect(await textOf(asker, `CLIENT UNBLOCK ${ids[i]}`)).toBe('0');
+    expect(await textOf(caller, `CLIENT UNBLOCK ${ids[i]}`)).toBe('0');
   }
   expect(await textOf(clients[0]!, 'CLIENT UNBLOCK 999')).toBe('0');
   await end(clients);
 });
 
-test('commands of the control side and about clients work in a transaction on every loop', async () => {
+test('runs control and CLIENT commands in a transaction on every event loop', async () => {
   const { clients, ids } = await connectSix();
   const lines = [
     'INCR n',
@@ -153,13 +155,13 @@ test('commands of the control side and about clients work in a transaction on ev
   await end(clients);
 });
 
-test('a script that one loop has seen loaded is known to all, until one sees a flush', async () => {
+test('shares loaded scripts and SCRIPT FLUSH among all event loops', async () => {
   const { clients } = await connectSix();
   const body = "return 'scripted'";
   const digest = createHash('sha1').update(body).digest('hex');
   const load = await clients[0]!.command('SCRIPT', 'LOAD', body);
   expect(valueText(load)).toBe(digest);
-  // A round to all loops: the news is ahead of it.
+  // CLIENT LIST visits every event loop after the script notification has.
   await clients[0]!.command('CLIENT', 'LIST');
   await fixture.redis[0]!.restart();
   for (const client of clients) {
@@ -173,10 +175,10 @@ test('a script that one loop has seen loaded is known to all, until one sees a f
   await end(clients);
 });
 
-test('a client that moves to another loop is listed once, at any time', async () => {
+test('lists a client exactly once while it moves to another event loop', async () => {
   const moving = await startFixture([ALL_SLOTS], { threads: 2, balanceClients: 'when-needed' });
-  const asker = await moving.connect();
-  const askerId = await textOf(asker, 'CLIENT ID');
+  const caller = await moving.connect();
+  const callerId = await textOf(caller, 'CLIENT ID');
   for (let i = 0; i < 20; i++) {
     const client = await moving.connect();
     const id = await textOf(client, 'CLIENT ID');
@@ -185,13 +187,13 @@ test('a client that moves to another loop is listed once, at any time', async ()
     await client.send(
       Buffer.concat(Array.from({ length: count }, () => encodeCommand(['INCR', 'n']))),
     );
-    const lists = asker.replies(10);
-    for (let n = 0; n < 10; n++) await asker.send(encodeCommand(['CLIENT', 'LIST']));
-    for (const list of await lists) expect(idsIn(valueText(list) ?? '')).toEqual([askerId, id]);
+    const lists = caller.replies(10);
+    for (let n = 0; n < 10; n++) await caller.send(encodeCommand(['CLIENT', 'LIST']));
+    for (const list of await lists) expect(idsIn(valueText(list) ?? '')).toEqual([callerId, id]);
     await replies;
-    expect(await textOf(asker, `CLIENT KILL ID ${id}`)).toBe('1');
+    expect(await textOf(caller, `CLIENT KILL ID ${id}`)).toBe('1');
     await client.closed;
   }
-  await asker.close();
+  await caller.close();
   await moving.stop();
 });

@@ -9,10 +9,10 @@ import { resolveOptions } from '../../src/options/options.ts';
 import { chooseTransports } from '../../src/sockets/choose-transports.ts';
 import { DataLoop } from '../../src/event-loop/data-loop.ts';
 import { LOOP_WORKER, type LoopThread } from '../../src/threads/loop-thread.ts';
-import { endThreads, startThreads } from '../../src/threads/start-threads.ts';
-import { WatchedLogger } from '../control/control-fixture.ts';
+import { terminateThreads, startThreads } from '../../src/threads/start-threads.ts';
+import { RecordingLogger } from '../control/control-fixture.ts';
 import { ALL_SLOTS, setCluster, startFixture } from '../fixture.ts';
-import { metaOf } from './meta.ts';
+import { buildMetadata } from './metadata.ts';
 
 function textOf(reply: Awaited<ReturnType<RawClient['command']>>): string {
   return 'value' in reply ? String(reply.value) : reply.type;
@@ -28,36 +28,41 @@ function clientAt(clients: readonly RawClient[], index: number): RawClient {
   return client;
 }
 
-test.each([2, 3])('%i loops share the clients, and count as one proxy', async (threads) => {
-  const logger = new WatchedLogger();
-  const fixture = await startFixture([ALL_SLOTS], { threads, logger });
-  expect(logger.lines).toContainEqual({
-    message: 'proxy listening',
-    fields: { address: fixture.proxy.address, sockets: 'raw-handle', loops: threads },
-  });
-  const clients = await Promise.all(Array.from({ length: 9 }, () => fixture.connect()));
-  const ids = await Promise.all(clients.map((client) => client.command('CLIENT', 'ID')));
-  expect(new Set(ids.map(textOf)).size).toBe(9);
-  expect(textOf(await clientAt(clients, 1).command('CLIENT', 'INFO'))).toContain(
-    ` laddr=${fixture.proxy.address} `,
-  );
-  for (const client of clients) await client.command('INCR', 'n');
-  const before = processedIn(textOf(await clientAt(clients, 2).command('INFO')));
-  for (const client of clients) await client.command('INCR', 'n');
-  for (const client of clients) {
-    const text = textOf(await client.command('INFO'));
-    expect(text).toContain('connected_clients:9');
-    expect(processedIn(text)).toBeGreaterThanOrEqual(before + 10);
-  }
-  expect(await clients[1]?.command('GET', 'n')).toMatchObject({ value: Buffer.from('18') });
-  await clients[3]?.command('CONFIG', 'RESETSTAT');
-  expect(textOf(await clientAt(clients, 4).command('INFO'))).toMatch(/commands_processed:[1-9]\r/);
-  await Promise.all(clients.map((client) => client.close()));
-  await expect.poll(() => fixture.proxy.clientCount).toBe(0);
-  await fixture.stop();
-});
+test.each([2, 3])(
+  'spreads clients over %i event loops and aggregates their statistics',
+  async (threads) => {
+    const logger = new RecordingLogger();
+    const fixture = await startFixture([ALL_SLOTS], { threads, logger });
+    expect(logger.lines).toContainEqual({
+      message: 'proxy listening',
+      fields: { address: fixture.proxy.address, sockets: 'raw-handle', loops: threads },
+    });
+    const clients = await Promise.all(Array.from({ length: 9 }, () => fixture.connect()));
+    const ids = await Promise.all(clients.map((client) => client.command('CLIENT', 'ID')));
+    expect(new Set(ids.map(textOf)).size).toBe(9);
+    expect(textOf(await clientAt(clients, 1).command('CLIENT', 'INFO'))).toContain(
+      ` laddr=${fixture.proxy.address} `,
+    );
+    for (const client of clients) await client.command('INCR', 'n');
+    const before = processedIn(textOf(await clientAt(clients, 2).command('INFO')));
+    for (const client of clients) await client.command('INCR', 'n');
+    for (const client of clients) {
+      const text = textOf(await client.command('INFO'));
+      expect(text).toContain('connected_clients:9');
+      expect(processedIn(text)).toBeGreaterThanOrEqual(before + 10);
+    }
+    expect(await clients[1]?.command('GET', 'n')).toMatchObject({ value: Buffer.from('18') });
+    await clients[3]?.command('CONFIG', 'RESETSTAT');
+    expect(textOf(await clientAt(clients, 4).command('INFO'))).toMatch(
+      /commands_processed:[1-9]\r/,
+    );
+    await Promise.all(clients.map((client) => client.close()));
+    await expect.poll(() => fixture.proxy.clientCount).toBe(0);
+    await fixture.stop();
+  },
+);
 
-test('control commands on every loop keep their place among the others', async () => {
+test('keeps control commands in pipeline order on every event loop', async () => {
   const fixture = await startFixture([ALL_SLOTS], { threads: 3 });
   const clients = await Promise.all(Array.from({ length: 3 }, () => fixture.connect()));
   for (const client of clients) {
@@ -91,9 +96,9 @@ test('control commands on every loop keep their place among the others', async (
   await fixture.stop();
 });
 
-test('the limit of clients is that of the proxy', async () => {
+test('applies the client limit across all event loops', async () => {
   const fixture = await startFixture([ALL_SLOTS], { threads: 2, clientsMax: 4 });
-  // The connection that sent the metadata counts until its end is noticed.
+  // The connection that sent the metadata counts until the proxy sees it close.
   await expect.poll(() => fixture.proxy.clientCount).toBe(0);
   const clients = await Promise.all(Array.from({ length: 4 }, () => fixture.connect()));
   for (const client of clients) await client.command('PING');
@@ -109,7 +114,7 @@ test('the limit of clients is that of the proxy', async () => {
 });
 
 test.each(['close', 'destroy'] as const)(
-  '%s answers what all loops have received, unless it is at once; nothing is left of them',
+  'releases all event loops on %s, and drains received commands only on close',
   async (stop) => {
     const count = (): number =>
       process.getActiveResourcesInfo().filter((name) => !/^(Pipe|TTY|Process)/.test(name)).length;
@@ -147,7 +152,7 @@ test.each(['close', 'destroy'] as const)(
   },
 );
 
-test('connections on their way to a loop end with the proxy', async () => {
+test('closes connections that are being handed to an event loop on shutdown', async () => {
   for (const stop of ['close', 'destroy'] as const) {
     const proxy = createProxyServer({
       address: '127.0.0.1:0',
@@ -172,7 +177,7 @@ test('connections on their way to a loop end with the proxy', async () => {
   }
 });
 
-test('UMCTL SHUTDOWN from a client of any loop is answered and ends the proxy', async () => {
+test('replies to UMCTL SHUTDOWN on any event loop and stops the proxy', async () => {
   for (const which of [0, 1]) {
     const proxy = createProxyServer({
       address: '127.0.0.1:0',
@@ -190,7 +195,7 @@ test('UMCTL SHUTDOWN from a client of any loop is answered and ends the proxy', 
   }
 });
 
-test('idle sessions end on every loop', async () => {
+test('closes idle sessions on every event loop', async () => {
   const fixture = await startFixture([ALL_SLOTS], { threads: 2, sessionTimeoutMs: 300 });
   const clients = await Promise.all(Array.from({ length: 4 }, () => fixture.connect()));
   await Promise.all(clients.map((client) => client.closed));
@@ -198,7 +203,7 @@ test('idle sessions end on every loop', async () => {
   await fixture.stop();
 });
 
-test('a server that hangs is given up by every loop', async () => {
+test('times out a hung server on every event loop', async () => {
   const fixture = await startFixture([ALL_SLOTS], { threads: 2, backendTimeoutMs: 200 });
   const clients = await Promise.all(Array.from({ length: 4 }, () => fixture.connect()));
   for (const client of clients) await client.command('SET', 'a', '1');
@@ -210,11 +215,11 @@ test('a server that hangs is given up by every loop', async () => {
   await fixture.stop();
 });
 
-test('with sockets that cannot be passed on there is one loop, and a warning', async () => {
-  const logger = new WatchedLogger();
+test('falls back to one event loop with a warning when sockets cannot be transferred', async () => {
+  const logger = new RecordingLogger();
   const fixture = await startFixture([ALL_SLOTS], { threads: 2, sockets: 'data-events', logger });
   expect(logger.lines.map(({ message }) => message)).toContain(
-    'more than one event loop is not possible',
+    'multiple event loops need raw socket handles and the main thread',
   );
   const client = await fixture.connect();
   expect(await client.command('PING')).toMatchObject({ value: 'PONG' });
@@ -222,8 +227,8 @@ test('with sockets that cannot be passed on there is one loop, and a warning', a
   await fixture.stop();
 });
 
-test('a thread that does not start leaves one loop; one that dies later is reported', async () => {
-  const logger = new WatchedLogger();
+test('falls back to one event loop when a worker fails to start, and reports a later crash', async () => {
+  const logger = new RecordingLogger();
   const options = resolveOptions({ threads: 2, logger });
   const transports = await chooseTransports('raw-handle', new DataLoop(options).arena);
   let report: (dead: readonly [LoopThread, Error]) => void = () => undefined;
@@ -231,41 +236,41 @@ test('a thread that does not start leaves one loop; one that dies later is repor
     report = resolve;
   });
   const events = {
-    onAsk: () => undefined,
-    onQuestion: () => undefined,
-    onAnswered: () => undefined,
-    onHeld: () => undefined,
+    onAdminRequest: () => undefined,
+    onBroadcast: () => undefined,
+    onResponse: () => undefined,
+    onBlocked: () => undefined,
     onDeath: (thread: LoopThread, error: Error) => report([thread, error]),
   };
   const start = (file: string): ReturnType<typeof startThreads> =>
     startThreads(options, transports, events, new URL(file, import.meta.url));
   expect((await start('./broken-worker.mjs')).threads).toEqual([]);
   expect(logger.lines).toContainEqual({
-    message: 'a thread cannot serve connections',
+    message: 'event loop thread failed to start',
     fields: { reason: 'broken on purpose' },
   });
-  // The first message after start-up is the order to listen.
+  // The first message after startup tells the worker to listen.
   const dyingWorker = `
     import { parentPort } from 'node:worker_threads';
     await import(${JSON.stringify(LOOP_WORKER.href)});
     parentPort.once('message', () => { throw new Error('dies on purpose'); });`;
   const { threads } = await start(`data:text/javascript,${encodeURIComponent(dyingWorker)}`);
   const { address } = options;
-  threads[0]?.order({ kind: 'listening', address, plainAddress: null, replicaAddress: null });
+  threads[0]?.send({ kind: 'listening', address, standaloneAddress: null, replicaAddress: null });
   const [thread, error] = await death;
   expect(threads).toEqual([thread]);
   expect(error.message).toBe('dies on purpose');
-  await endThreads(threads);
+  await terminateThreads(threads);
 });
 
-test('a loop that is late is left behind, and says so', async () => {
-  const logger = new WatchedLogger();
+test('swaps the routing table without a late event loop and logs it', async () => {
+  const logger = new RecordingLogger();
   const fixture = await startFixture([ALL_SLOTS], { threads: 2, loopHoldTimeoutMs: 1, logger });
   const next = await startRedis();
   const first = await fixture.connect();
   const busy = await fixture.connect();
   const isLate = (): boolean => logger.lines.some(({ message }) => message.includes('are late'));
-  // Taking so long a line apart is milliseconds of work, and a chunk is not interrupted.
+  // Parsing such a long line takes milliseconds, and a read is never interrupted.
   const lines = `PING${' x'.repeat(30_000)}\r\n`.repeat(20);
   for (let epoch = 2; !isLate(); epoch++) {
     const begun = busy.reply();
@@ -273,7 +278,7 @@ test('a loop that is late is left behind, and says so', async () => {
     void busy.send(lines);
     await begun;
     const server = epoch % 2 === 0 ? next : (fixture.redis[0] ?? next);
-    fixture.proxy.setMetadata(metaOf(fixture.proxy, server, epoch));
+    fixture.proxy.setMetadata(buildMetadata(fixture.proxy, server, epoch));
     await first.command('SET', 'where', `${epoch}`);
     await replies;
     expect(await busy.command('GET', 'where')).toMatchObject({ value: Buffer.from(`${epoch}`) });
@@ -283,7 +288,7 @@ test('a loop that is late is left behind, and says so', async () => {
   await next.stop();
 });
 
-test('a stock cluster client works on several loops', async () => {
+test('serves a cluster client library on several event loops', async () => {
   const fixture = await startFixture([ALL_SLOTS], { threads: 3 });
   const [host = '', port = ''] = fixture.proxy.address.split(':');
   const clients = Array.from({ length: 4 }, () => new Cluster([{ host, port: Number(port) }]));

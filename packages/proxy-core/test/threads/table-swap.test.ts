@@ -3,20 +3,20 @@ import { RawClient, type RedisServer, startRedis } from '@undermoon/testkit';
 import { expect, test } from 'vitest';
 import type { ProxyServer } from '../../src/index.ts';
 import { createProxyServer } from '../program-proxy.ts';
-import { PATIENT } from '../fixture.ts';
-import { metaOf } from './meta.ts';
+import { RELAXED_TIMEOUTS } from '../fixture.ts';
+import { buildMetadata } from './metadata.ts';
 
-// Metadata of generation g sends all slots to the first server, the second server or a peer, by g modulo 3. The
-// peer's port is the generation. Counters start at different values, so every reply tells where its command went.
+// Generation g of the metadata routes all slots to the first server, the second server or a peer, depending on g
+// modulo 3. The peer's port is g. Counters start at different values, so each reply shows where its command went.
 const SECOND_BASE = 1_000_000_000;
 const CLIENTS = 12;
 const PIPELINE = 10;
 
-/** What all clients of the storm know together. */
+/** State shared by all clients for checking replies. */
 class Oracle {
-  /** Of the metadata that was installed last. */
+  /** The generation that was installed last. */
   installed = 0;
-  /** The newest generation that some reply has shown to be in use. */
+  /** The newest generation observed in a reply. */
   seen = 0;
   flips = 0;
   readonly #batches = new Map<number, number>();
@@ -31,12 +31,12 @@ class Oracle {
     this.#batches.set(client, 1);
   }
 
-  /** Every client has sent and received something since the last change. */
+  /** True if every client has completed a round trip since the last change. */
   get isSettled(): boolean {
     return this.#batches.size === CLIENTS;
   }
 
-  /** Checks that a command sent when `floor` was known went where a table of then or later sends it. */
+  /** Checks that a command sent after generation `floor` was observed was routed by that generation or a later one. */
   check(reply: RespValue, floor: number): 'first' | 'second' | 'peer' {
     if (reply.type === 'error') {
       const generation = Number(/^MOVED \d+ 10\.0\.0\.1:(\d+)$/.exec(reply.value)?.[1]);
@@ -60,7 +60,7 @@ interface Counts {
   second: number;
 }
 
-async function storm(
+async function runLoad(
   client: RawClient,
   index: number,
   oracle: Oracle,
@@ -76,12 +76,12 @@ async function storm(
     const replies = client.replies(PIPELINE);
     void client.send(batch);
     for (const reply of await replies) {
-      const place = oracle.check(reply, floor);
-      if (place === 'peer' || reply.type !== 'integer') continue;
-      counts[place]++;
-      // In order, none lost, none doubled.
-      const base = place === 'first' ? 0 : SECOND_BASE;
-      expect(reply.value).toBe(base + counts[place]);
+      const target = oracle.check(reply, floor);
+      if (target === 'peer' || reply.type !== 'integer') continue;
+      counts[target]++;
+      // Counters must increase in order, without gaps or duplicates.
+      const base = target === 'first' ? 0 : SECOND_BASE;
+      expect(reply.value).toBe(base + counts[target]);
     }
     newest = oracle.seen;
     oracle.batchDone(index);
@@ -89,7 +89,7 @@ async function storm(
   return counts;
 }
 
-async function startStorm(
+async function startLoad(
   threads: number,
   balanceClients: 'at-once' | 'when-needed',
 ): Promise<{
@@ -99,7 +99,12 @@ async function startStorm(
   stop(): Promise<void>;
 }> {
   const redis = await Promise.all([startRedis(), startRedis()]);
-  const proxy = createProxyServer({ ...PATIENT, address: '127.0.0.1:0', balanceClients, threads });
+  const proxy = createProxyServer({
+    ...RELAXED_TIMEOUTS,
+    address: '127.0.0.1:0',
+    balanceClients,
+    threads,
+  });
   await proxy.listen();
   const second = await RawClient.connect(redis[1].address);
   for (let i = 0; i < CLIENTS; i++) {
@@ -142,24 +147,24 @@ test.each([
   [2, 'when-needed'],
   [3, 'when-needed'],
 ] as const)(
-  'with %i loops, clients spread %s, no command goes by an old table after another went by a new one',
+  'never routes by an old table once a new one has been used, with %i event loops balanced %s',
   { timeout: 180_000 },
   async (threads, balanceClients) => {
-    const started = await startStorm(threads, balanceClients);
+    const started = await startLoad(threads, balanceClients);
     const { redis, proxy, clients } = started;
     const oracle = new Oracle();
     const install = (generation: number): void => {
-      proxy.setMetadata(metaOf(proxy, redis[generation % 3] ?? null, generation));
+      proxy.setMetadata(buildMetadata(proxy, redis[generation % 3] ?? null, generation));
       oracle.install(generation);
     };
     install(2);
     const flip = (): boolean => {
-      // Most changes come when the one before is through, some in its middle.
+      // Usually swap after the previous change has settled, and sometimes earlier.
       if (oracle.isSettled || oracle.flips % 7 === 0) install(oracle.installed + 1);
       return oracle.flips < 200;
     };
     const counts = await Promise.all(
-      clients.map((client, index) => storm(client, index, oracle, flip)),
+      clients.map((client, index) => runLoad(client, index, oracle, flip)),
     );
     await checkCounters(redis, counts);
     expect(counts.some(({ first, second }) => first > 100 && second > 100)).toBe(true);

@@ -102,7 +102,7 @@ export class CommandReader {
     const to = argEnd[0]!;
     if (to - from <= NAME_BYTES_MAX && CANDIDATES[(to - from) * 256 + bytes[from]!] === 1) {
       command.kind = KINDS.get(bytes.toString('latin1', from, to).toUpperCase()) ?? 'write';
-      if (command.kind === 'select') command.database = Number(command.word(1).toString());
+      if (command.kind === 'select') command.database = Number(command.arg(1).toString());
     }
   }
 }

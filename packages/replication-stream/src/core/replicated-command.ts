@@ -32,7 +32,7 @@ export class ReplicatedCommand {
   argEnd: Int32Array = new Int32Array(0);
 
   /** Returns a copy of one argument, or an empty buffer if there is none. Index 0 is the command name. */
-  word(index: number): Buffer {
+  arg(index: number): Buffer {
     if (index >= this.argc) return Buffer.alloc(0);
     return Buffer.from(this.bytes.subarray(this.argStart[index], this.argEnd[index]));
   }
@@ -50,7 +50,7 @@ export class ReplicatedCommand {
   }
 
   /** Returns all arguments as UTF-8 strings. Use `arg` for binary data. */
-  words(): string[] {
-    return Array.from({ length: this.argc }, (_, index) => this.word(index).toString());
+  args(): string[] {
+    return Array.from({ length: this.argc }, (_, index) => this.arg(index).toString());
   }
 }

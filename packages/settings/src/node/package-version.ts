@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
 
-/** The version in the package.json one folder above a module, given the module's `import.meta.url`. */
+/** Reads the version from the package.json one directory above a module's `import.meta.url`. */
 export function packageVersion(moduleUrl: string): string {
   const text = readFileSync(new URL('../package.json', moduleUrl), 'utf8');
   const manifest: unknown = JSON.parse(text);

@@ -11,6 +11,6 @@ it('lists every flag with its default and keeps lines short', () => {
   expect(text).toContain('sample/1.2.3');
   expect(text).toMatch(/--slow-log-len <number> +How many .*\. \(default: 1024 entries\)/);
   expect(text).toMatch(/--announce-address <host:port> +.* \(default: the value of `address`\)/);
-  expect(text).toMatch(/This run:\n {2}-h, --help +Show this text\./);
+  expect(text).toMatch(/General:\n {2}-h, --help +Show this help\./);
   for (const line of text.split('\n')) expect(line.length).toBeLessThanOrEqual(100);
 });

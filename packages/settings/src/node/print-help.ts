@@ -7,11 +7,11 @@ const LINE_WIDTH = 100;
 const FOOTER = [
   {
     title: 'Sources',
-    body: '  Flags win over UNDERMOON_<KEY> variables, variables over the file, the file over the defaults.',
+    body: '  Precedence, highest first: flags, UNDERMOON_<KEY> variables, the configuration file, defaults.',
   },
   {
     title: 'Exit codes',
-    body: '  0 stopped as asked; 1 failed while starting or running; 2 wrong flags or settings',
+    body: '  0 clean shutdown; 1 startup or runtime failure; 2 invalid flags or settings',
   },
 ];
 

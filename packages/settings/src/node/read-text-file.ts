@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
 
-/** Reads a whole file that has to be UTF-8. Throws errors with the codes of Node.js. */
+/** Reads a UTF-8 file. Throws a Node.js error if it is unreadable or not valid UTF-8. */
 export function readTextFile(path: string): string {
   return new TextDecoder('utf-8', { fatal: true }).decode(readFileSync(path));
 }

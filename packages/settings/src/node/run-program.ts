@@ -13,33 +13,33 @@ import { EXIT_CODES, type RunnableServer, runServer } from './run-server.ts';
 /** A server that is ready to listen. */
 export interface StartedServer {
   readonly server: RunnableServer;
-  /** Settles when the server asks for its own end; the value is the reason. Rejects when it cannot go on. */
+  /** Resolves with a reason when the server requests its own shutdown. Rejects on a fatal error. */
   readonly stopRequested?: Promise<string>;
 }
 
-/** What a command adds to its table. */
+/** Options of `runProgram`. */
 export interface ProgramParts<D extends SettingDefinitions> {
   readonly program: Program<D>;
-  /** `import.meta.url` of the command's file, one folder below its package.json. */
+  /** The `import.meta.url` of the entry file, which must be one directory below its package.json. */
   readonly moduleUrl: string;
-  /** Makes the server. An error with a code is reported as a refusal of the settings. */
+  /** Creates the server. A thrown error that has a `code` is reported as invalid settings. */
   readonly createServer: (settings: Settings<D>, logger: Logger, version: string) => StartedServer;
 }
 
 /**
- * Runs a command from its arguments to its exit. Errors go to stderr as plain lines that begin with the command's name;
- * everything else that happens goes there as lines of JSON.
+ * Runs a program from argument parsing to process exit. Startup errors go to stderr as plain text prefixed with the
+ * program name. Logs go to stderr as JSON lines.
  */
 export async function runProgram<D extends SettingDefinitions>(
   parts: ProgramParts<D>,
 ): Promise<never> {
-  // Whatever a library left behind must not keep a stopped program alive.
-  process.exit(await exitCodeOf(parts));
+  // Exit explicitly, so that leaked handles cannot keep the process alive.
+  process.exit(await main(parts));
 }
 
-async function exitCodeOf<D extends SettingDefinitions>(parts: ProgramParts<D>): Promise<number> {
+async function main<D extends SettingDefinitions>(parts: ProgramParts<D>): Promise<number> {
   const { program, moduleUrl } = parts;
-  const complain = (text: string): void => {
+  const printError = (text: string): void => {
     for (const line of text.split('\n')) process.stderr.write(`${program.name}: ${line}\n`);
   };
   let settings: Settings<D>;
@@ -48,7 +48,7 @@ async function exitCodeOf<D extends SettingDefinitions>(parts: ProgramParts<D>):
     settings = readSettings(program, { argv: argv.slice(2), env, readFile: readTextFile });
   } catch (error) {
     if (!(error instanceof SettingsError)) throw error;
-    complain(error.message);
+    printError(error.message);
     return EXIT_CODES.usage;
   }
   const version = packageVersion(moduleUrl);
@@ -60,11 +60,11 @@ async function exitCodeOf<D extends SettingDefinitions>(parts: ProgramParts<D>):
       printVersion(program, version);
       return EXIT_CODES.ok;
     case 'print-config':
-      for (const { text } of settings.warnings) complain(text);
+      for (const { text } of settings.warnings) printError(text);
       process.stdout.write(printConfig(program, settings));
       return EXIT_CODES.ok;
     case 'run':
-      return run(parts, settings, version, complain);
+      return run(parts, settings, version, printError);
     default:
       return unreachable(settings.action);
   }
@@ -74,7 +74,7 @@ async function run<D extends SettingDefinitions>(
   { program: { name }, createServer }: ProgramParts<D>,
   settings: Settings<D>,
   version: string,
-  complain: (text: string) => void,
+  printError: (text: string) => void,
 ): Promise<number> {
   const logger = pino(
     {
@@ -90,9 +90,9 @@ async function run<D extends SettingDefinitions>(
   try {
     started = createServer(settings, logger, version);
   } catch (error) {
-    // The libraries refuse options by errors with a code; anything else is a fault of the program.
+    // Libraries reject invalid options with errors that have a code. Any other error is a bug.
     if (!(error instanceof Error) || !('code' in error)) throw error;
-    complain(error.message);
+    printError(error.message);
     return EXIT_CODES.usage;
   }
   return runServer({

@@ -1,16 +1,16 @@
 import type { Logger } from '@undermoon/runtime';
 import type { RunSwitches } from '../flags.ts';
 
-/** A server as the libraries offer it. */
+/** The server interface that `runServer` requires. */
 export interface RunnableServer {
-  /** Where it is to listen, and once `listen` is done, where it does. */
+  /** The configured address, or the bound address once `listen` has resolved. */
   readonly address: string;
   listen(): Promise<void>;
   close(options?: { readonly drainTimeoutMs?: number }): Promise<void>;
   destroy(reason?: Error): void;
 }
 
-/** How a server is run as the only job of this process. */
+/** Options of `runServer`. */
 export interface RunOptions {
   /** The command's name, for the ready line. */
   readonly name: string;
@@ -18,10 +18,7 @@ export interface RunOptions {
   readonly logger: Logger;
   readonly shutdownTimeoutMs: number;
   readonly switches: RunSwitches;
-  /**
-   * Settles when the server is asked to stop by other means than a signal; the value is the reason. Rejects when
-   * the server cannot go on.
-   */
+  /** Resolves with a reason to stop the server without a signal. Rejects on a fatal server error. */
   readonly stopRequested?: Promise<string>;
 }
 
@@ -32,14 +29,14 @@ export const EXIT_CODES: { readonly ok: 0; readonly failure: 1; readonly usage: 
   usage: 2,
 };
 
-// `close` gives up on what still runs at its own deadline; this much later it counts as stuck.
+// Extra time after the drain deadline before `close` is considered stuck.
 const CLOSE_GRACE_MS = 1000;
 
 /**
- * Listens, prints the ready line on stdout, and runs until SIGTERM, SIGINT, `stopRequested`, or with
- * `exitWithParent` the end of stdin. The first of them closes the server, waiting for running work up
- * to the deadline; a second signal or a close that gets stuck destroys it. Returns the exit code:
- * 0 after a close, 1 when it could not start, could not go on or had to be destroyed. Never throws.
+ * Starts a server, prints the ready line on stdout, and runs until SIGTERM, SIGINT, `stopRequested` or (with
+ * `exitWithParent`) the end of stdin. It then shuts down gracefully. A second signal or a stuck shutdown destroys
+ * the server. Never throws.
+ * @returns 0 after a graceful shutdown, or 1 if the server failed or had to be destroyed.
  */
 export async function runServer(options: RunOptions): Promise<number> {
   const stops = watchStops(options);
@@ -50,7 +47,7 @@ export async function runServer(options: RunOptions): Promise<number> {
     printReady(options);
     logger.info({ address: server.address, pid: process.pid }, 'listening');
     const reason = await stops.first.catch((error: unknown) => {
-      logger.error({ err: error }, 'the server failed');
+      logger.error({ err: error }, 'server failed');
       return null;
     });
     if (reason === null) {
@@ -64,7 +61,7 @@ export async function runServer(options: RunOptions): Promise<number> {
   }
 }
 
-/** Null when the server listens, otherwise the exit code. Starting may take long: a stop ends it. */
+/** Starts listening, unless a stop request arrives first. Returns `null` on success, otherwise the exit code. */
 async function listen(options: RunOptions, stopped: Promise<string>): Promise<number | null> {
   const { server, logger } = options;
   const { address } = server;
@@ -72,23 +69,23 @@ async function listen(options: RunOptions, stopped: Promise<string>): Promise<nu
   try {
     const reason = await Promise.race([listening, stopped]);
     if (reason === null) return null;
-    logger.info({ reason }, 'stopped before it was ready');
+    logger.info({ reason }, 'stopped during startup');
     server.destroy();
     return EXIT_CODES.ok;
   } catch (error) {
     server.destroy();
-    process.stderr.write(`${options.name}: ${startFailureText(address, error)}\n`);
+    process.stderr.write(`${options.name}: ${formatStartError(address, error)}\n`);
     return EXIT_CODES.failure;
   } finally {
-    // After a stop its outcome no longer matters, but it must not be an unhandled rejection.
+    // Avoid an unhandled rejection if `listen` fails after a stop request.
     listening.catch(() => undefined);
   }
 }
 
 interface Stops {
-  /** The reason of the first request to stop. */
+  /** Resolves with the reason for the first stop request. */
   readonly first: Promise<string>;
-  /** The name of a signal that came after the first request. */
+  /** Resolves with the name of a signal that arrives during shutdown. */
   readonly second: Promise<string>;
   unwatch(): void;
 }
@@ -105,10 +102,10 @@ function watchStops({ switches, stopRequested }: RunOptions): Stops {
     if (isStopping) second.resolve(signal);
     else request(signal);
   };
-  const onParentGone = (): void => request('the parent process is gone');
+  const onParentGone = (): void => request('parent process exited');
   process.on('SIGTERM', onSignal);
   process.on('SIGINT', onSignal);
-  // Whoever started this process may have closed the reading end.
+  // The parent may have closed its end of the pipe.
   process.stdout.on('error', ignoreBrokenPipe);
   stopRequested?.then(request, first.reject);
   if (switches.exitWithParent) {
@@ -160,25 +157,25 @@ async function stop(options: RunOptions, second: Promise<string>): Promise<numbe
   const { server, logger, shutdownTimeoutMs } = options;
   let timer: NodeJS.Timeout | undefined;
   const stuck = new Promise<string>((resolve) => {
-    timer = setTimeout(resolve, shutdownTimeoutMs + CLOSE_GRACE_MS, 'the shutdown deadline passed');
+    timer = setTimeout(resolve, shutdownTimeoutMs + CLOSE_GRACE_MS, 'shutdown timed out');
   });
   const closed = server.close({ drainTimeoutMs: shutdownTimeoutMs }).then(() => null);
   try {
-    const cut = await Promise.race([closed, second, stuck]);
-    if (cut === null) {
+    const forceReason = await Promise.race([closed, second, stuck]);
+    if (forceReason === null) {
       logger.info({}, 'stopped');
       return EXIT_CODES.ok;
     }
-    logger.warn({ reason: cut }, 'stopped without waiting for running work');
-    server.destroy(new Error(cut));
+    logger.warn({ reason: forceReason }, 'forced shutdown; in-flight work aborted');
+    server.destroy(new Error(forceReason));
     return EXIT_CODES.failure;
   } catch (error) {
-    logger.error({ err: error }, 'failed while stopping');
+    logger.error({ err: error }, 'shutdown failed');
     server.destroy();
     return EXIT_CODES.failure;
   } finally {
     clearTimeout(timer);
-    // After a cut its outcome no longer matters, but it must not be an unhandled rejection.
+    // Avoid an unhandled rejection if `close` fails after a forced shutdown.
     closed.catch(() => undefined);
   }
 }
@@ -186,23 +183,23 @@ async function stop(options: RunOptions, second: Promise<string>): Promise<numbe
 const REASONS: ReadonlyMap<string, string> = new Map([
   ['EADDRINUSE', 'address already in use'],
   ['EACCES', 'permission denied'],
-  ['EADDRNOTAVAIL', 'this machine does not have that address'],
-  ['ENOTFOUND', 'the host name is not known'],
-  ['EAI_AGAIN', 'the host name cannot be resolved at the moment'],
+  ['EADDRNOTAVAIL', 'address not available on this machine'],
+  ['ENOTFOUND', 'host name not found'],
+  ['EAI_AGAIN', 'temporary DNS failure'],
 ]);
 
 const CAUSES_MAX = 8;
 
 /**
- * Says why a server did not start: "cannot listen on 127.0.0.1:5299: address already in use" when the
- * error, or one that it wraps, is about its address, and the error's own message otherwise.
+ * Formats a startup error. A bind or DNS error anywhere in the cause chain becomes, for example, "cannot listen on
+ * 127.0.0.1:5299: address already in use".
  */
-function startFailureText(address: string, error: unknown): string {
+function formatStartError(address: string, error: unknown): string {
   let cause = error;
   for (let depth = 0; depth < CAUSES_MAX && cause instanceof Error; depth++) {
     const code: unknown = 'code' in cause ? cause.code : undefined;
     const reason = typeof code === 'string' ? REASONS.get(code) : undefined;
-    if (reason !== undefined && isAboutListening(cause)) {
+    if (reason !== undefined && isListenError(cause)) {
       return `cannot listen on ${address}: ${reason}`;
     }
     cause = cause.cause;
@@ -210,8 +207,8 @@ function startFailureText(address: string, error: unknown): string {
   return error instanceof Error ? error.message : String(error);
 }
 
-// A file that cannot be opened has codes such as EACCES too.
-function isAboutListening(error: Error): boolean {
+// Check the syscall, because file errors also use codes such as EACCES.
+function isListenError(error: Error): boolean {
   const syscall: unknown = 'syscall' in error ? error.syscall : undefined;
   return syscall === 'listen' || syscall === 'bind' || syscall === 'getaddrinfo';
 }

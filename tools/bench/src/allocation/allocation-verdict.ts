@@ -1,26 +1,30 @@
 import { GROWTH_BYTES_MAX } from './allocation-loads.ts';
 import type { AllocationRow } from './measure-allocation.ts';
 
-/** A row and what is wrong with it; nothing when `faults` is empty. */
+/** A measurement and the limits it exceeds, if any. */
 export interface AllocationVerdict {
   readonly row: AllocationRow;
   readonly allocatedBytesMax: number;
-  readonly faults: readonly string[];
+  readonly violations: readonly string[];
 }
 
-/** Compares what was allocated with what may be. */
+/** Checks a measurement against the limits of its load. */
 export function judgeAllocation(row: AllocationRow): AllocationVerdict {
   const { load, requests, turns, allocatedBytes, growthBytes } = row;
   const { turnBytesMax, requestBytesMax } = load.bounds;
   const allocatedBytesMax = turns * turnBytesMax + requests * requestBytesMax;
-  const each = (bytes: number): string => (bytes / requests).toFixed(1);
-  const faults = [
+  const formatPerRequest = (bytes: number): string => (bytes / requests).toFixed(1);
+  const violations = [
     ...(allocatedBytes > allocatedBytesMax
-      ? [`allocates ${each(allocatedBytes)} B per request, not at most ${each(allocatedBytesMax)}`]
+      ? [
+          `allocates ${formatPerRequest(allocatedBytes)} B per request, over the limit of ${formatPerRequest(allocatedBytesMax)}`,
+        ]
       : []),
     ...(growthBytes > GROWTH_BYTES_MAX
-      ? [`keeps ${Math.round(growthBytes / 1024)} KiB more, not at most ${GROWTH_BYTES_MAX / 1024}`]
+      ? [
+          `retains ${Math.round(growthBytes / 1024)} KiB, over the limit of ${GROWTH_BYTES_MAX / 1024}`,
+        ]
       : []),
   ];
-  return { row, allocatedBytesMax, faults };
+  return { row, allocatedBytesMax, violations };
 }

@@ -1,5 +1,5 @@
-// Preloaded into a program whose heap is measured: node --expose-gc --import heap-probe.mjs PROGRAM.
-// Answers the questions of its parent (see heap-question.ts), one at a time, over the IPC channel.
+// Preloaded into the measured process: node --expose-gc --import heap-probe.mjs PROGRAM. Handles requests from the
+// parent (see heap-request.ts) one at a time over the IPC channel.
 import { Session } from 'node:inspector/promises';
 import v8 from 'node:v8';
 
@@ -13,27 +13,27 @@ const session = new Session();
 session.connect();
 
 /** @type {Map<unknown, () => object | Promise<object>>} */
-const ANSWERS = new Map(Object.entries({ collect, start, stop, sample, sampled }));
+const HANDLERS = new Map(Object.entries({ collect, start, stop, sample, sampled }));
 
-// A rejection ends the program, as an error in it would.
-process.on('message', (question) => void answer(question));
+// An unhandled rejection deliberately terminates the process.
+process.on('message', (request) => void handleRequest(request));
 
-/** @param {unknown} question */
-async function answer(question) {
-  const find = ANSWERS.get(question);
-  if (find === undefined) throw new Error(`no such question: ${String(question)}`);
-  const found = await Promise.resolve(find());
-  process.send?.(found);
+/** @param {unknown} request */
+async function handleRequest(request) {
+  const handler = HANDLERS.get(request);
+  if (handler === undefined) throw new Error(`unknown request: ${String(request)}`);
+  const response = await Promise.resolve(handler());
+  process.send?.(response);
 }
 
-/** What is left of the heap, and outside of it, when nothing can be collected any more. */
+/** Runs a full garbage collection and returns the remaining heap and external memory. */
 function collect() {
   if (globalThis.gc === undefined) throw new Error('the program runs without --expose-gc');
   let heapBytes = Infinity;
   for (let count = 0; count < COLLECTIONS; count += 1) {
-    // What finalizers release is collected by the next one.
+    // Memory released by finalizers is only freed by the next collection.
     globalThis.gc();
-    // Two readings with next to nothing between them differ by up to 230 KiB at times, so one alone can be too high.
+    // Consecutive readings can differ by up to 230 KiB, so use the minimum.
     heapBytes = Math.min(heapBytes, usedBytes());
   }
   return { heapBytes, externalBytes: process.memoryUsage().external };
@@ -47,7 +47,7 @@ function start() {
   return {};
 }
 
-/** What was allocated since `start`: how much the heap grew up to each collection, and since the last. */
+/** Returns the bytes allocated since `start`, by summing the heap growth between collections. */
 function stop() {
   const endBytes = usedBytes();
   const endTurns = turns();
@@ -72,7 +72,7 @@ async function sample() {
   return {};
 }
 
-/** Bytes allocated since `sample`, by function and what called it. */
+/** Returns the bytes allocated since `sample`, grouped by function and caller. */
 async function sampled() {
   const { profile } = await session.post('HeapProfiler.stopSampling');
   /** @type {Map<string, number>} */
@@ -84,7 +84,7 @@ async function sampled() {
 /**
  * @param {import('node:inspector').HeapProfiler.SamplingHeapProfileNode} node
  * @param {string} caller
- * @param {Map<string, number>} bytesBySite changed
+ * @param {Map<string, number>} bytesBySite Modified in place.
  */
 function addSites({ callFrame, selfSize, children }, caller, bytesBySite) {
   const { functionName, url, lineNumber } = callFrame;

@@ -1,48 +1,48 @@
-import { coresOf } from '../machine.ts';
+import { assignCores } from '../machine.ts';
 import { flood } from '../load.ts';
 import type { MeasuredProcess } from '../measured-process.ts';
 import { startUndermoon } from '../proxy-target.ts';
 import { startRedisInstance } from '../redis-target.ts';
 import type { AllocationLoad } from './allocation-loads.ts';
-import { askHeap, PROBE_FLAGS } from './heap-question.ts';
+import { queryHeap, PROBE_FLAGS } from './heap-request.ts';
 
-/** What the proxy allocated under one load. */
+/** The proxy's allocations under one load. */
 export interface AllocationRow {
   readonly load: AllocationLoad;
   readonly requests: number;
-  /** Without what the connections of the load cost. */
+  /** Excludes the cost of setting up the load's connections. */
   readonly allocatedBytes: number;
-  /** Turns of the proxy's event loop. */
+  /** Iterations of the proxy's event loop. */
   readonly turns: number;
   readonly scavenges: number;
-  /** Of heap and external memory, between two collections of all garbage. */
+  /** Growth of heap and external memory between two full garbage collections. */
   readonly growthBytes: number;
-  /** Who allocated, with bytes per request; empty when that was not asked for. */
+  /** Allocation sites with bytes per request. Empty unless `hasSites` is set. */
   readonly sites: readonly (readonly [string, number])[];
 }
 
 export interface AllocationPlan {
-  /** The built file of undermoon-proxy. */
+  /** Path of the undermoon-proxy build. */
   readonly program: string;
   readonly loads: readonly AllocationLoad[];
-  /** Each load makes this part of its requests. */
+  /** Fraction of each load's requests to send. */
   readonly share: number;
-  /** Also find out who allocates. */
+  /** Also sample allocation sites. */
   readonly hasSites: boolean;
   readonly keyCount: number;
   readonly onProgress: (load: AllocationLoad) => void;
 }
 
-/** More than enough for its code to be compiled; without a pipeline they take longer. */
+/** Enough for JIT compilation. Unpipelined requests are slower, so fewer are sent. */
 const WARM_UP_REQUESTS = 200_000;
 const WARM_UP_REQUESTS_UNPIPELINED = 40_000;
-/** Opens the same connections as a load, and little else. */
+/** A baseline run that measures little more than connection setup. */
 const SHORT_REQUESTS = 2000;
 const SAMPLED_REQUESTS = 200_000;
 
-/** Counts what one proxy process allocates under each load in turn. */
+/** Measures the allocations of one proxy process under each load in turn. */
 export async function measureAllocation(plan: AllocationPlan): Promise<readonly AllocationRow[]> {
-  const cores = coresOf('pinned');
+  const cores = assignCores('pinned');
   const { program, keyCount } = plan;
   const redis = await startRedisInstance({ cores: cores.rest, isCluster: false, keyCount });
   try {
@@ -60,7 +60,7 @@ export async function measureAllocation(plan: AllocationPlan): Promise<readonly 
           await flood([part], requests, { port: proxy.port, cores: cores.rest });
         },
       };
-      // All before the first is measured: whatever code a load needs is compiled by then.
+      // Warm up every load first, so that no measurement includes JIT compilation.
       for (const load of plan.loads) {
         const isPipelined = load.part.pipeline > 1;
         await target.make(load, isPipelined ? WARM_UP_REQUESTS : WARM_UP_REQUESTS_UNPIPELINED);
@@ -91,9 +91,9 @@ async function measureLoad(
 ): Promise<AllocationRow> {
   const requests = Math.ceil(load.requests * share);
   const short = await count(load, SHORT_REQUESTS, target);
-  const before = await askHeap(target.process, 'collect');
+  const before = await queryHeap(target.process, 'collect');
   const long = await count(load, requests, target);
-  const after = await askHeap(target.process, 'collect');
+  const after = await queryHeap(target.process, 'collect');
   return {
     load,
     requests,
@@ -101,19 +101,19 @@ async function measureLoad(
     turns: Math.max(0, long.turns - short.turns),
     scavenges: long.scavenges,
     growthBytes: after.heapBytes + after.externalBytes - before.heapBytes - before.externalBytes,
-    sites: hasSites ? await sitesOf(load, target) : [],
+    sites: hasSites ? await sampleSites(load, target) : [],
   };
 }
 
 async function count(load: AllocationLoad, requests: number, target: Target) {
-  await askHeap(target.process, 'start');
+  await queryHeap(target.process, 'start');
   await target.make(load, requests);
-  return askHeap(target.process, 'stop');
+  return queryHeap(target.process, 'stop');
 }
 
-async function sitesOf(load: AllocationLoad, target: Target): Promise<AllocationRow['sites']> {
-  await askHeap(target.process, 'sample');
+async function sampleSites(load: AllocationLoad, target: Target): Promise<AllocationRow['sites']> {
+  await queryHeap(target.process, 'sample');
   await target.make(load, SAMPLED_REQUESTS);
-  const { sites } = await askHeap(target.process, 'sampled');
+  const { sites } = await queryHeap(target.process, 'sampled');
   return sites.map(([site, bytes]) => [site, bytes / SAMPLED_REQUESTS]);
 }

@@ -11,7 +11,7 @@ import { measureAllocation } from './measure-allocation.ts';
 const QUICK_SHARE = 0.1;
 const SITES_SHOWN = 12;
 
-/** Runs `bench allocation` and returns its exit code: 1 when something is over its bound. */
+/** Runs `bench allocation` and returns its exit code: 1 if a limit is exceeded. */
 export async function runAllocation(
   command: Extract<BenchCommand, { readonly kind: 'allocation' }>,
 ): Promise<number> {
@@ -28,12 +28,12 @@ export async function runAllocation(
   const verdicts = rows.map(judgeAllocation);
   const report = { date: new Date().toISOString(), machine: describeMachine(), verdicts };
   process.stdout.write(
-    command.isJson ? `${JSON.stringify(report, null, 2)}\n` : renderText(sectionsOf(verdicts)),
+    command.isJson ? `${JSON.stringify(report, null, 2)}\n` : renderText(buildSections(verdicts)),
   );
-  for (const { row, faults } of verdicts) {
-    for (const fault of faults) note(`${row.load.name}: ${fault}`);
+  for (const { row, violations } of verdicts) {
+    for (const violation of violations) note(`${row.load.name}: ${violation}`);
   }
-  return verdicts.some(({ faults }) => faults.length > 0) ? 1 : 0;
+  return verdicts.some(({ violations }) => violations.length > 0) ? 1 : 0;
 }
 
 function selectLoads(only: readonly string[]): readonly AllocationLoad[] {
@@ -41,14 +41,22 @@ function selectLoads(only: readonly string[]): readonly AllocationLoad[] {
   const chosen = ALLOCATION_LOADS.filter(({ name }) => only.some((one) => name.startsWith(one)));
   if (chosen.length > 0) return chosen;
   throw new Error(
-    `no load ${only.join(', ')}; there are: ${ALLOCATION_LOADS.map(({ name }) => name).join(', ')}`,
+    `unknown load ${only.join(', ')}; available: ${ALLOCATION_LOADS.map(({ name }) => name).join(', ')}`,
   );
 }
 
-function sectionsOf(verdicts: readonly AllocationVerdict[]): readonly Section[] {
+function buildSections(verdicts: readonly AllocationVerdict[]): readonly Section[] {
   const summary = {
     title: 'Allocations of the proxy',
-    head: ['load', 'requests', 'B/request', 'at most', 'requests/turn', 'scavenges', 'kept KiB'],
+    head: [
+      'load',
+      'requests',
+      'B/request',
+      'at most',
+      'requests/turn',
+      'scavenges',
+      'retained KiB',
+    ],
     rows: verdicts.map(({ row, allocatedBytesMax }) => [
       row.load.name,
       row.requests.toLocaleString('en'),
@@ -62,7 +70,7 @@ function sectionsOf(verdicts: readonly AllocationVerdict[]): readonly Section[] 
   const sites = verdicts
     .filter(({ row }) => row.sites.length > 0)
     .map(({ row }) => ({
-      title: `Who allocates: ${row.load.name}`,
+      title: `Allocation sites: ${row.load.name}`,
       head: ['B/request', 'caller > function'],
       rows: row.sites.slice(0, SITES_SHOWN).map(([site, bytes]) => [bytes.toFixed(2), site]),
     }));

@@ -1,12 +1,12 @@
-import { askBroker, clusterDocument } from '@undermoon/e2e/broker-http';
+import { requestBroker, clusterDocument } from '@undermoon/e2e/broker-http';
 import { untilHealthy } from '@undermoon/e2e/cluster-state';
 import { startTestCluster } from '@undermoon/e2e/test-cluster';
 import type { LocalCluster } from '@undermoon/local-cluster';
-import { keySlotOf } from '@undermoon/slots';
-import { flood, type LoadAim } from '../load.ts';
+import { stringKeySlot } from '@undermoon/slots';
+import { flood, type LoadDestination } from '../load.ts';
 import { describeMachine, type Machine } from '../machine.ts';
 import { writeMarkedTable } from '../marked-table.ts';
-import { requestsFor } from '../measure.ts';
+import { calibrateRequestCount } from '../measure.ts';
 import { processCpuUs } from '../os-counters.ts';
 import { buildApp, REPOSITORY } from '../programs.ts';
 import type { LoadPart } from '../redis-benchmark.ts';
@@ -14,7 +14,7 @@ import { renderText } from '../render.ts';
 import type { Section } from '../report.ts';
 import { median } from '../statistics.ts';
 
-/** What `bench durability` is told. */
+/** Options of `bench durability`. */
 export interface DurabilityCommand {
   readonly isJson: boolean;
   readonly isBuilt: boolean;
@@ -26,14 +26,14 @@ const READY_MS = 60_000;
 const SAMPLE_MS = 3000;
 const DURABILITIES = ['async', 'replicated'] as const;
 type Durability = (typeof DURABILITIES)[number];
-/** Writes with `replicated` are at least this share of those without, with 50 clients. */
+/** Minimum write throughput of `replicated` relative to `async`, with 50 clients. */
 const GOAL = 0.5;
 
 interface Sample {
   readonly rps: number;
   readonly p50Ms: number;
   readonly p99Ms: number;
-  /** Of the proxy and its master, for each request. */
+  /** CPU time per request, for the proxy and its master together. */
   readonly cpuUs: number;
 }
 
@@ -66,12 +66,14 @@ export async function runDurability(command: DurabilityCommand): Promise<number>
   } finally {
     await cluster.stop();
   }
-  const [plain, safe] = rows.map(({ samples }) => median(samples.map(({ rps }) => rps)));
-  const share = (safe ?? 0) / (plain ?? 1);
+  const [asyncRps, replicatedRps] = rows.map(({ samples }) =>
+    median(samples.map(({ rps }) => rps)),
+  );
+  const share = (replicatedRps ?? 0) / (asyncRps ?? 1);
   const missedGoals =
-    share >= GOAL ? [] : [`replicated makes ${share.toFixed(2)} of async, goal ${GOAL}`];
+    share >= GOAL ? [] : [`replicated reaches ${share.toFixed(2)} of async, goal ${GOAL}`];
   const report = { date: new Date().toISOString(), machine: describeMachine(), rows, missedGoals };
-  const section = sectionOf(report);
+  const section = buildSection(report);
   const missed = missedGoals.map((goal) => `missed: ${goal}\n`).join('');
   process.stdout.write(
     isJson ? `${JSON.stringify(report, null, 2)}\n` : `${renderText([section])}${missed}`,
@@ -89,7 +91,7 @@ async function measurePipeline(
   const samples = new Map<Durability, Sample[]>(DURABILITIES.map((name) => [name, []]));
   for (let round = 1; round <= rounds; round++) {
     for (const [durability, found] of samples) {
-      await use(cluster, durability);
+      await setDurability(cluster, durability);
       found.push(await sample(cluster, pipeline));
       const rps = Math.round(found.at(-1)?.rps ?? 0);
       process.stderr.write(`pipeline ${pipeline}, ${durability} ${round}: ${rps}/s\n`);
@@ -98,14 +100,14 @@ async function measurePipeline(
   return [...samples].map(([durability, found]) => ({ pipeline, durability, samples: found }));
 }
 
-async function use(cluster: LocalCluster, durability: Durability): Promise<void> {
+async function setDurability(cluster: LocalCluster, durability: Durability): Promise<void> {
   const path = `/clusters/config/${cluster.name}`;
-  const { status, text } = await askBroker(cluster.brokerUrl, 'PATCH', path, { durability });
+  const { status, text } = await requestBroker(cluster.brokerUrl, 'PATCH', path, { durability });
   if (status !== 200) throw new Error(`durability ${durability}: ${status} ${text}`);
   await untilHealthy(cluster, READY_MS);
 }
 
-/** Writes to one master, beside whose proxy the clients are. */
+/** Measures writes to one master through its local proxy. */
 async function sample(cluster: LocalCluster, pipeline: number): Promise<Sample> {
   const { nodes } = await clusterDocument(cluster.brokerUrl, cluster.name);
   const master = nodes.find(({ slots }) => slots.length > 0);
@@ -114,29 +116,34 @@ async function sample(cluster: LocalCluster, pipeline: number): Promise<Sample> 
   const server = proxy?.redis.find(({ address }) => address === master?.address);
   if (proxy === undefined || server === undefined) throw new Error('no master has slots');
   let tag = 0;
-  while (keySlotOf(`${tag}`) < start || keySlotOf(`${tag}`) > end) tag += 1;
-  const words = ['SET', `{${tag}}:__rand_int__`, 'v'.repeat(64)];
-  const parts: readonly LoadPart[] = [{ connections: 50, pipeline, words, isKeptAlive: true }];
-  const aim: LoadAim = { port: Number(proxy.address.split(':').at(-1)), cores: '0-1023' };
-  const requests = await requestsFor(parts, aim, SAMPLE_MS);
+  while (stringKeySlot(`${tag}`) < start || stringKeySlot(`${tag}`) > end) tag += 1;
+  const args = ['SET', `{${tag}}:__rand_int__`, 'v'.repeat(64)];
+  const parts: readonly LoadPart[] = [
+    { connections: 50, pipeline, command: args, isKeptAlive: true },
+  ];
+  const destination: LoadDestination = {
+    port: Number(proxy.address.split(':').at(-1)),
+    cores: '0-1023',
+  };
+  const requests = await calibrateRequestCount(parts, destination, SAMPLE_MS);
   const cpuUs = (): number => processCpuUs(proxy.pid) + processCpuUs(server.pid);
   const before = cpuUs();
-  const { rps, p50Ms, p99Ms } = await flood(parts, requests, aim);
+  const { rps, p50Ms, p99Ms } = await flood(parts, requests, destination);
   return { rps, p50Ms, p99Ms, cpuUs: (cpuUs() - before) / requests };
 }
 
-function sectionOf({ rows }: DurabilityReport): Section {
+function buildSection({ rows }: DurabilityReport): Section {
   return {
     title: 'Writes of 64 bytes by 50 clients, medians',
     head: ['', 'requests/s', 'p50', 'p99', 'CPU of proxy and master per request'],
     rows: rows.map(({ pipeline, durability, samples }) => {
-      const middle = (figure: keyof Sample): number => median(samples.map((one) => one[figure]));
+      const getMedian = (figure: keyof Sample): number => median(samples.map((one) => one[figure]));
       return [
         pipeline === 1 ? durability : `${durability}, pipeline ${pipeline}`,
-        Math.round(middle('rps')).toLocaleString('en'),
-        `${middle('p50Ms').toFixed(2)} ms`,
-        `${middle('p99Ms').toFixed(2)} ms`,
-        `${middle('cpuUs').toFixed(1)} µs`,
+        Math.round(getMedian('rps')).toLocaleString('en'),
+        `${getMedian('p50Ms').toFixed(2)} ms`,
+        `${getMedian('p99Ms').toFixed(2)} ms`,
+        `${getMedian('cpuUs').toFixed(1)} µs`,
       ];
     }),
   };

@@ -1,4 +1,4 @@
-import { keySlotOf } from '@undermoon/slots';
+import { stringKeySlot } from '@undermoon/slots';
 import {
   RawClient,
   type RedisCluster,
@@ -6,7 +6,7 @@ import {
   startRedisCluster,
 } from '@undermoon/testkit';
 import type { FailoverSubject, FaultKind } from './subject.ts';
-import type { LostKey } from './write-again.ts';
+import type { AffectedKey } from './outage.ts';
 
 const SLOTS = [
   [0, 5460],
@@ -25,7 +25,7 @@ class RedisSubject implements FailoverSubject {
   readonly #cluster: RedisCluster;
   readonly name: string;
   readonly #servers: readonly RedisServer[];
-  #struck: RedisServer | null = null;
+  #failed: RedisServer | null = null;
   #isFrozen = false;
 
   constructor(name: string, cluster: RedisCluster) {
@@ -34,19 +34,19 @@ class RedisSubject implements FailoverSubject {
     this.#servers = cluster.nodes;
   }
 
-  async strike(kind: FaultKind): Promise<LostKey> {
-    const { server, key } = await this.#someMaster();
-    this.#struck = server;
+  async injectFault(kind: FaultKind): Promise<AffectedKey> {
+    const { server, key } = await this.#pickMaster();
+    this.#failed = server;
     this.#isFrozen = kind === 'host-frozen';
     await server.kill(this.#isFrozen ? 'SIGSTOP' : 'SIGKILL');
     return { key, addresses: this.#others(server) };
   }
 
   async heal(): Promise<void> {
-    const struck = this.#struck;
-    this.#struck = null;
-    if (struck !== null && this.#isFrozen) await struck.kill('SIGCONT');
-    else if (struck !== null) await struck.restart();
+    const failed = this.#failed;
+    this.#failed = null;
+    if (failed !== null && this.#isFrozen) await failed.kill('SIGCONT');
+    else if (failed !== null) await failed.restart();
     await this.#cluster.waitUntilHealthy();
   }
 
@@ -54,11 +54,11 @@ class RedisSubject implements FailoverSubject {
     return this.#servers.map(({ address }) => address);
   }
 
-  async moveOnPurpose(): Promise<void> {
-    const { key } = await this.#someMaster();
-    const slot = keySlotOf(key);
+  async switchOver(): Promise<void> {
+    const { key } = await this.#pickMaster();
+    const slot = stringKeySlot(key);
     for (const server of this.#servers) {
-      const [first, second] = await this.#ownersOf(server, slot);
+      const [first, second] = await this.#getOwners(server, slot);
       if (server.address !== second || first === undefined) continue;
       await using client = await RawClient.connect(server.address);
       await client.command('CLUSTER', 'FAILOVER');
@@ -71,22 +71,22 @@ class RedisSubject implements FailoverSubject {
     await this.#cluster.stop();
   }
 
-  #others(struck: RedisServer): readonly string[] {
-    return this.#servers.filter((server) => server !== struck).map(({ address }) => address);
+  #others(failed: RedisServer): readonly string[] {
+    return this.#servers.filter((server) => server !== failed).map(({ address }) => address);
   }
 
-  async #someMaster(): Promise<{ readonly server: RedisServer; readonly key: string }> {
+  async #pickMaster(): Promise<{ readonly server: RedisServer; readonly key: string }> {
     for (let number = 0; ; number++) {
       const key = `failover:${number}`;
-      const [owner] = await this.#ownersOf(this.#servers[0], keySlotOf(key));
+      const [owner] = await this.#getOwners(this.#servers[0], stringKeySlot(key));
       const server = this.#servers.find(({ address }) => address === owner);
-      // The first one is asked, so it stays.
+      // The first node serves the topology queries, so it must not be the one that fails.
       if (server !== undefined && server !== this.#servers[0]) return { server, key };
     }
   }
 
-  /** The addresses that serve a slot, the master first. */
-  async #ownersOf(server: RedisServer | undefined, slot: number): Promise<readonly string[]> {
+  /** Returns the addresses that serve a slot, master first. */
+  async #getOwners(server: RedisServer | undefined, slot: number): Promise<readonly string[]> {
     await using client = await RawClient.connect(server?.address ?? '');
     const reply = await client.command('CLUSTER', 'SLOTS');
     const rows = reply.type === 'array' ? reply.items : [];

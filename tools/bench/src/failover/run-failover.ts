@@ -7,11 +7,11 @@ import { renderText } from '../render.ts';
 import type { Section } from '../report.ts';
 import { startRedisSubject } from './redis-cluster.ts';
 import { FAULT_KINDS, type FailoverSubject, type FaultKind } from './subject.ts';
-import { timingOf } from './timing.ts';
+import { summarizeTimings } from './timing.ts';
 import { startUndermoon } from './undermoon-cluster.ts';
-import { writesAgainMs } from './write-again.ts';
+import { measureOutageMs } from './outage.ts';
 
-/** What `bench failover` is told. */
+/** Options of `bench failover`. */
 export interface FailoverCommand {
   readonly isJson: boolean;
   readonly isBuilt: boolean;
@@ -20,35 +20,35 @@ export interface FailoverCommand {
   readonly only: readonly string[];
 }
 
-/** What became of one kind of fault. */
-interface FaultFigures {
+/** Results for one kind of fault. */
+interface FaultResult {
   readonly kind: FaultKind;
-  /** Milliseconds until a write was taken again, of each round; null: not within the limit. */
+  /** Time until a write succeeded again in each round, or `null` if none did within the limit. */
   readonly outagesMs: readonly (number | null)[];
 }
 
-interface SubjectFigures {
+interface SubjectResult {
   readonly name: string;
-  readonly faults: readonly FaultFigures[];
-  /** Over all planned moves. */
+  readonly faults: readonly FaultResult[];
+  /** Totals over all planned switchovers. */
   readonly planned: { readonly errors: number; readonly longestMs: number };
 }
 
-/** The whole of a run, as `--json` prints it. */
+/** The report that `--json` prints. */
 interface FailoverReport {
   readonly date: string;
   readonly machine: Machine;
   readonly rounds: number;
-  readonly subjects: readonly SubjectFigures[];
+  readonly subjects: readonly SubjectResult[];
   readonly missedGoals: readonly string[];
 }
 
 const OUTAGE_MS_MAX = 60_000;
 
-/** What is measured. */
+/** A system to benchmark. */
 interface Candidate {
   readonly name: string;
-  /** The rounds are shared by so many clusters at the same time: most of theirs is spent waiting. */
+  /** Number of clusters that run rounds concurrently. Most of a round is spent waiting. */
   readonly clusters: number;
   readonly start: () => Promise<FailoverSubject>;
 }
@@ -59,7 +59,7 @@ const CANDIDATES: readonly Candidate[] = [
   { name: 'redis-15000', clusters: 4, start: () => startRedisSubject(15_000) },
 ];
 
-/** Of undermoon: the most that the median and the 99th percentile may be, in milliseconds. */
+/** Upper limits for undermoon's median and p99 outage, in milliseconds. */
 const GOALS: Readonly<Record<FaultKind, { readonly p50: number; readonly p99: number }>> = {
   'host-killed': { p50: 1000, p99: 2000 },
   'host-frozen': { p50: 5000, p99: 5000 },
@@ -72,7 +72,7 @@ export async function runFailover(command: FailoverCommand): Promise<number> {
   const { isJson, isBuilt, isWritten, rounds, only } = command;
   const chosen = CANDIDATES.filter(({ name }) => only.length === 0 || only.includes(name));
   if (chosen.length === 0) {
-    throw new Error(`--only: one of ${CANDIDATES.map(({ name }) => name).join(', ')}`);
+    throw new Error(`--only must be one of ${CANDIDATES.map(({ name }) => name).join(', ')}`);
   }
   if (isBuilt) {
     for (const name of ['undermoon-broker', 'undermoon-coordinator', 'undermoon-proxy']) {
@@ -80,24 +80,24 @@ export async function runFailover(command: FailoverCommand): Promise<number> {
       buildApp(REPOSITORY, name);
     }
   }
-  const subjects: SubjectFigures[] = [];
+  const subjects: SubjectResult[] = [];
   for (const candidate of chosen) subjects.push(await measureAll(candidate, rounds));
   const missedGoals = subjects
     .filter(({ name }) => name === 'undermoon')
-    .flatMap((figures) => missedBy(figures));
+    .flatMap((figures) => findMissedGoals(figures));
   const date = new Date().toISOString();
   const report = { date, machine: describeMachine(), rounds, subjects, missedGoals };
-  process.stdout.write(isJson ? `${JSON.stringify(report, null, 2)}\n` : textOf(report));
+  process.stdout.write(isJson ? `${JSON.stringify(report, null, 2)}\n` : formatReport(report));
   if (isWritten) {
     writeMarkedTable('operations/reliability.md', 'bench failover', {
       ...report,
-      section: sectionOf(report),
+      section: buildSection(report),
     });
   }
   return missedGoals.length === 0 ? 0 : 1;
 }
 
-async function measureAll(candidate: Candidate, rounds: number): Promise<SubjectFigures> {
+async function measureAll(candidate: Candidate, rounds: number): Promise<SubjectResult> {
   const count = Math.min(candidate.clusters, rounds);
   const parts = await Promise.all(
     Array.from({ length: count }, async (_, index) => {
@@ -125,16 +125,16 @@ async function measureAll(candidate: Candidate, rounds: number): Promise<Subject
   };
 }
 
-async function measure(subject: FailoverSubject, rounds: number): Promise<SubjectFigures> {
-  const faults: FaultFigures[] = [];
+async function measure(subject: FailoverSubject, rounds: number): Promise<SubjectResult> {
+  const faults: FaultResult[] = [];
   for (const kind of FAULT_KINDS) {
     const outagesMs: (number | null)[] = [];
     for (let round = 0; round < rounds; round++) {
       const since = performance.now();
-      const lost = await subject.strike(kind);
-      const outageMs = await writesAgainMs(lost, since, OUTAGE_MS_MAX);
+      const lost = await subject.injectFault(kind);
+      const outageMs = await measureOutageMs(lost, since, OUTAGE_MS_MAX);
       outagesMs.push(outageMs);
-      note(`${subject.name}, ${kind} ${round + 1} of ${rounds}: ${shownMs(outageMs)}`);
+      note(`${subject.name}, ${kind} ${round + 1} of ${rounds}: ${formatMs(outageMs)}`);
       await subject.heal();
     }
     faults.push({ kind, outagesMs });
@@ -145,12 +145,12 @@ async function measure(subject: FailoverSubject, rounds: number): Promise<Subjec
 async function measurePlanned(
   subject: FailoverSubject,
   rounds: number,
-): Promise<SubjectFigures['planned']> {
+): Promise<SubjectResult['planned']> {
   const client = await openIoredis({ nodes: subject.addresses, protocol: 2 });
   const probe = startWriteProbe(client, 'planned', 5);
   const from = performance.now();
   for (let round = 0; round < rounds; round++) {
-    await subject.moveOnPurpose();
+    await subject.switchOver();
     note(
       `${subject.name}, planned ${round + 1} of ${rounds}: ${probe.getErrors(from).length} errors`,
     );
@@ -160,32 +160,32 @@ async function measurePlanned(
   return { errors: probe.getErrors(from).length, longestMs: probe.getMaxLatencyMs(from) };
 }
 
-function missedBy({ faults, planned }: SubjectFigures): string[] {
+function findMissedGoals({ faults, planned }: SubjectResult): string[] {
   const missed = faults.flatMap(({ kind, outagesMs }) => {
     const { p50, p99 } = GOALS[kind];
-    const found = figuresOf(outagesMs);
+    const found = computePercentiles(outagesMs);
     return [
-      ...(found.p50 <= p50 ? [] : [`${kind}: median ${shownMs(found.p50)}, goal ${p50} ms`]),
-      ...(found.p99 <= p99 ? [] : [`${kind}: p99 ${shownMs(found.p99)}, goal ${p99} ms`]),
+      ...(found.p50 <= p50 ? [] : [`${kind}: median ${formatMs(found.p50)}, goal ${p50} ms`]),
+      ...(found.p99 <= p99 ? [] : [`${kind}: p99 ${formatMs(found.p99)}, goal ${p99} ms`]),
     ];
   });
   if (planned.errors > 0) missed.push(`planned: ${planned.errors} errors, goal 0`);
   if (planned.longestMs > PLANNED_LONGEST_MS) {
-    missed.push(`planned: ${shownMs(planned.longestMs)}, goal ${PLANNED_LONGEST_MS} ms`);
+    missed.push(`planned: ${formatMs(planned.longestMs)}, goal ${PLANNED_LONGEST_MS} ms`);
   }
   return missed;
 }
 
-/** A round that never ended is the longest. */
-function figuresOf(outagesMs: readonly (number | null)[]): { p50: number; p99: number } {
-  const { p50Ms, p99Ms } = timingOf(outagesMs.map((ms) => ms ?? Number.POSITIVE_INFINITY));
+/** Computes percentiles. A round that timed out counts as infinitely long. */
+function computePercentiles(outagesMs: readonly (number | null)[]): { p50: number; p99: number } {
+  const { p50Ms, p99Ms } = summarizeTimings(outagesMs.map((ms) => ms ?? Number.POSITIVE_INFINITY));
   return { p50: p50Ms, p99: p99Ms };
 }
 
-function sectionOf({ subjects, rounds }: FailoverReport): Section {
+function buildSection({ subjects, rounds }: FailoverReport): Section {
   const cell = (outagesMs: readonly (number | null)[]): string => {
-    const { p50, p99 } = figuresOf(outagesMs);
-    return `${shownMs(p50)} / ${shownMs(p99)}`;
+    const { p50, p99 } = computePercentiles(outagesMs);
+    return `${formatMs(p50)} / ${formatMs(p99)}`;
   };
   return {
     title: `Until writes succeed again, median / p99 of ${rounds} rounds`,
@@ -193,17 +193,17 @@ function sectionOf({ subjects, rounds }: FailoverReport): Section {
     rows: subjects.map(({ name, faults, planned }) => [
       name,
       ...faults.map(({ outagesMs }) => cell(outagesMs)),
-      `${planned.errors}, ${shownMs(planned.longestMs)}`,
+      `${planned.errors}, ${formatMs(planned.longestMs)}`,
     ]),
   };
 }
 
-function textOf(report: FailoverReport): string {
+function formatReport(report: FailoverReport): string {
   const missed = report.missedGoals.map((goal) => `missed: ${goal}\n`).join('');
-  return `${renderText([sectionOf(report)])}${missed}`;
+  return `${renderText([buildSection(report)])}${missed}`;
 }
 
-function shownMs(ms: number | null): string {
+function formatMs(ms: number | null): string {
   if (ms === null || !Number.isFinite(ms)) return `over ${OUTAGE_MS_MAX / 1000} s`;
   return ms < 1000 ? `${Math.round(ms)} ms` : `${(ms / 1000).toFixed(2)} s`;
 }

@@ -1,21 +1,21 @@
-import type { LostKey } from './write-again.ts';
+import type { AffectedKey } from './outage.ts';
 
-/** What fails: a host with everything on it, by being killed or by standing still, or one Redis master alone. */
+/** The fault to inject: kill or freeze all processes of a host, or kill a single Redis master. */
 export type FaultKind = 'host-killed' | 'host-frozen' | 'redis-killed';
 
-/** In the order of the table. */
+/** All fault kinds, in table order. */
 export const FAULT_KINDS: readonly FaultKind[] = ['host-killed', 'host-frozen', 'redis-killed'];
 
-/** A running system of some masters with a replica each, of which one after the other fails. */
+/** A running cluster under test, in which every master has one replica. */
 export interface FailoverSubject {
   readonly name: string;
-  /** Lets a master fail, and says which key has lost it. */
-  strike(kind: FaultKind): Promise<LostKey>;
-  /** Repairs what was struck, and waits until all is as it was before. */
+  /** Makes a master fail and returns one of its keys. */
+  injectFault(kind: FaultKind): Promise<AffectedKey>;
+  /** Restores the failed processes and waits until the cluster is healthy. */
   heal(): Promise<void>;
-  /** Where clients begin. */
+  /** Seed addresses for clients. */
   readonly addresses: readonly string[];
-  /** Moves a master to another host on purpose; clients are to notice nothing. */
-  moveOnPurpose(): Promise<void>;
+  /** Performs a planned switchover of one master, which clients should not notice. */
+  switchOver(): Promise<void>;
   stop(): Promise<void>;
 }

@@ -1,4 +1,4 @@
-/** What a number of calls took, in ms. */
+/** Summary of a set of durations, in milliseconds. */
 export interface Timing {
   readonly count: number;
   readonly p50Ms: number;
@@ -6,7 +6,7 @@ export interface Timing {
   readonly maxMs: number;
 }
 
-export function timingOf(samplesMs: readonly number[]): Timing {
+export function summarizeTimings(samplesMs: readonly number[]): Timing {
   const sorted = samplesMs.toSorted((a, b) => a - b);
   const at = (share: number): number => {
     return sorted[Math.max(0, Math.ceil(sorted.length * share) - 1)] ?? Number.NaN;

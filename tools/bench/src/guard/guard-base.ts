@@ -14,7 +14,7 @@ export type GuardBase =
 
 const BASELINE_FILE = 'tools/bench/baseline.json';
 
-/** Everything that the built undermoon-proxy is made of. */
+/** The inputs of the undermoon-proxy build. */
 const PROXY_SOURCES: readonly string[] = [
   ':(glob)packages/*/src/**',
   ':(glob)packages/*/package.json',

@@ -1,7 +1,7 @@
 import { checkOut } from '../base-checkout.ts';
 import { compareRows, type Comparison } from '../comparison.ts';
 import { findBenchmark, findInPath } from '../find-program.ts';
-import { coresOf } from '../machine.ts';
+import { assignCores } from '../machine.ts';
 import { printFailure } from '../progress.ts';
 import { buildProxy, REPOSITORY } from '../programs.ts';
 import { KEY_COUNT } from '../redis-benchmark.ts';
@@ -11,14 +11,14 @@ import { comparedWorkloads, comparisonSection } from '../run-compare.ts';
 import { findBase } from './guard-base.ts';
 import {
   EXIT_CODES,
-  FIRST_LOOK,
+  FIRST_STAGE,
   GUARDED,
-  judgeLooks,
-  SECOND_LOOK,
-  suspects,
+  judgeStages,
+  SECOND_STAGE,
+  findSuspects,
   type GuardResult,
-  type Look,
-} from './guard-looks.ts';
+  type Stage,
+} from './guard-stages.ts';
 
 /** Runs `bench guard` and returns its exit code: 0 for no regression, 1 for a regression, 77 if it could not judge. */
 export async function runGuard(): Promise<number> {
@@ -32,17 +32,17 @@ async function compareWithBaseline(): Promise<GuardResult> {
   if (base.kind === 'unavailable') return { outcome: 'skipped', reason: base.reason };
   const name = `baseline ${base.ref.slice(0, 10)}`;
   if (!base.hasChanges) return { outcome: 'passed', reason: `the proxy is identical to ${name}` };
-  const obstacle = findObstacle();
-  if (obstacle !== null) return { outcome: 'skipped', reason: obstacle };
+  const skipReason = findSkipReason();
+  if (skipReason !== null) return { outcome: 'skipped', reason: skipReason };
   const builds = build(base.ref);
   if (builds === null) return { outcome: 'skipped', reason: `${name} could not be built` };
   try {
-    const first = await look(FIRST_LOOK, GUARDED, builds);
+    const first = await runStage(FIRST_STAGE, GUARDED, builds);
     print(name, first);
-    const again = suspects(first);
-    const second = again.length === 0 ? [] : await look(SECOND_LOOK, again, builds);
-    if (again.length > 0) print(`${name}, second look`, second);
-    return judgeLooks(first, second);
+    const again = findSuspects(first);
+    const second = again.length === 0 ? [] : await runStage(SECOND_STAGE, again, builds);
+    if (again.length > 0) print(`${name}, second stage`, second);
+    return judgeStages(first, second);
   } finally {
     builds.remove();
   }
@@ -54,20 +54,23 @@ interface Builds {
   remove(): void;
 }
 
-/** What is missing to measure anything. */
-function findObstacle(): string | null {
+/** Returns the reason this machine cannot run the guard, or `null` if it can. */
+function findSkipReason(): string | null {
   if (process.platform !== 'linux') return 'it needs Linux';
   if (findInPath('taskset') === null) return 'taskset is not in PATH (Debian: util-linux)';
   try {
     findBenchmark();
-    coresOf('pinned');
+    assignCores('pinned');
     return null;
   } catch (error) {
     return error instanceof Error ? error.message : String(error);
   }
 }
 
-/** Null when the base does not build, for example without a network for its dependencies. */
+/**
+ * Builds head and base. Returns `null` if base fails to build, for example because its dependencies cannot be
+ * fetched.
+ */
 function build(ref: string): Builds | null {
   const head = buildProxy(REPOSITORY);
   try {
@@ -85,15 +88,15 @@ function build(ref: string): Builds | null {
   }
 }
 
-async function look(
-  { rounds, makeUpRounds, pace, errorProbability, limitMs }: Look,
+async function runStage(
+  { rounds, extraRounds, pace, errorProbability, limitMs }: Stage,
   names: readonly string[],
   { head, base }: Builds,
 ): Promise<readonly Comparison[]> {
   const rows = await measureRounds({
     workloads: comparedWorkloads(names),
     rounds,
-    makeUpRounds,
+    extraRounds,
     limitMs,
     pace,
     programs: { undermoon: head, base, nutcracker: null },

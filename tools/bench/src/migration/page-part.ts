@@ -1,13 +1,13 @@
 const BEGIN = '<!-- bench migration -->';
 const END = '<!-- end of bench migration -->';
 
-/** What `bench migration` wrote into docs/internals/benchmarks.md; empty when it never did. */
-export function migrationPartOf(page: string): string {
+/** Returns the `bench migration` section of docs/internals/benchmarks.md, or an empty string if there is none. */
+export function extractMigrationPart(page: string): string {
   const [from, to] = [page.indexOf(BEGIN), page.indexOf(END)];
   return from < 0 || to < from ? '' : page.slice(from + BEGIN.length, to).trim();
 }
 
-/** The page with this part in its place, or at its end. */
+/** Replaces the migration section of the page, or appends it if there is none. */
 export function withMigrationPart(page: string, part: string): string {
   if (part === '') return page;
   const [from, to] = [page.indexOf(BEGIN), page.indexOf(END)];

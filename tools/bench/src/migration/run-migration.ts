@@ -7,15 +7,15 @@ import { renderMarkdown, renderText } from '../render.ts';
 import type { Section } from '../report.ts';
 import { median } from '../statistics.ts';
 import { withMigrationPart } from './page-part.ts';
-import { CLIENT_GOALS, DATA_SETS, type MoveFigures, type MoveSubject } from './subject.ts';
+import { CLIENT_GOALS, DATA_SETS, type MigrationResult, type MigrationSubject } from './subject.ts';
 import { findSubjects } from './subjects.ts';
 
-/** What `bench migration` is told. */
+/** Options of `bench migration`. */
 export interface MigrationCommand {
   readonly isJson: boolean;
   readonly isWritten: boolean;
   readonly rounds: number;
-  /** Names of subjects and data sets; empty: all. */
+  /** Names of the subjects and data sets to run. Empty selects all. */
   readonly only: readonly string[];
 }
 
@@ -23,7 +23,7 @@ interface Row {
   readonly data: string;
   readonly subject: string;
   readonly title: string;
-  readonly rounds: readonly MoveFigures[];
+  readonly rounds: readonly MigrationResult[];
 }
 
 interface MigrationReport {
@@ -33,7 +33,7 @@ interface MigrationReport {
   readonly missedGoals: readonly string[];
 }
 
-/** How many times as fast as another subject ours has to be, for a data set. */
+/** Required speedups over other subjects, per data set. */
 const GOALS: readonly { own: string; other: string; data: string; times: number }[] = [
   { own: 'undermoon', other: 'reshard', data: 'small', times: 5 },
   { own: 'undermoon', other: 'reshard', data: 'large', times: 4 },
@@ -43,17 +43,19 @@ const GOALS: readonly { own: string; other: string; data: string; times: number 
 /** Runs `bench migration` and returns its exit code: 1 when a goal is missed. */
 export async function runMigration(command: MigrationCommand): Promise<number> {
   const { isJson, isWritten, rounds, only } = command;
-  const isWanted = (names: readonly { readonly name: string }[], name: string): boolean =>
+  const isSelected = (names: readonly { readonly name: string }[], name: string): boolean =>
     !names.some((one) => only.includes(one.name)) || only.includes(name);
   const all = findSubjects();
   const unknown = only.find((name) => ![...all, ...DATA_SETS].some((one) => one.name === name));
-  if (unknown !== undefined) throw new Error(`--only: there is no ${unknown}`);
-  const subjects = all.filter(({ name }) => isWanted(all, name));
+  if (unknown !== undefined) throw new Error(`--only: unknown name ${unknown}`);
+  const subjects = all.filter(({ name }) => isSelected(all, name));
   buildProxy(REPOSITORY);
   const rows: Row[] = [];
-  for (const data of DATA_SETS.filter(({ name }) => isWanted(DATA_SETS, name))) {
-    const taking = subjects.filter((subject) => subject.only?.includes(data.name) ?? true);
-    const figures = new Map<MoveSubject, MoveFigures[]>(taking.map((subject) => [subject, []]));
+  for (const data of DATA_SETS.filter(({ name }) => isSelected(DATA_SETS, name))) {
+    const participants = subjects.filter((subject) => subject.only?.includes(data.name) ?? true);
+    const figures = new Map<MigrationSubject, MigrationResult[]>(
+      participants.map((subject) => [subject, []]),
+    );
     for (let round = 1; round <= rounds; round++) {
       for (const [subject, found] of figures) {
         const one = await subject.move(data);
@@ -65,42 +67,45 @@ export async function runMigration(command: MigrationCommand): Promise<number> {
       rows.push({ data: data.name, subject: name, title, rounds: found });
     }
   }
-  const missedGoals = [...missedBy(rows), ...rows.flatMap(missedByClients)];
+  const missedGoals = [...findMissedGoals(rows), ...rows.flatMap(findMissedClientGoals)];
   const report = { date: new Date().toISOString(), machine: describeMachine(), rows, missedGoals };
-  process.stdout.write(isJson ? `${JSON.stringify(report, null, 2)}\n` : textOf(report));
+  process.stdout.write(isJson ? `${JSON.stringify(report, null, 2)}\n` : formatReport(report));
   if (isWritten) write(report);
   return missedGoals.length === 0 ? 0 : 1;
 }
 
-const secondsOf = ({ rounds }: Row): number => median(rounds.map(({ elapsed }) => elapsed));
+const getMedianSeconds = ({ rounds }: Row): number => median(rounds.map(({ elapsed }) => elapsed));
 
-function missedBy(rows: readonly Row[]): string[] {
-  const rowOf = (data: string, subject: string): Row | undefined =>
+function findMissedGoals(rows: readonly Row[]): string[] {
+  const findRow = (data: string, subject: string): Row | undefined =>
     rows.find((row) => row.data === data && row.subject === subject);
   return GOALS.flatMap(({ own, other, data, times }) => {
-    const [ours, theirs] = [rowOf(data, own), rowOf(data, other)];
+    const [ours, theirs] = [findRow(data, own), findRow(data, other)];
     if (ours === undefined || theirs === undefined) return [];
-    const found = secondsOf(theirs) / secondsOf(ours);
+    const found = getMedianSeconds(theirs) / getMedianSeconds(ours);
     if (found >= times) return [];
     return [`${data}: ${own} is ${found.toFixed(2)} times as fast as ${other}, goal ${times}`];
   });
 }
 
-/** What the clients of all rounds saw: medians, but the longest request and hold, and all errors and redirections. */
-interface Seen {
+/**
+ * Client statistics over all rounds: medians of rates and p99, maxima of durations, and totals of errors and
+ * redirections.
+ */
+interface ClientSummary {
   readonly rps: number;
   readonly share: number;
   readonly p99Ms: number;
   readonly timesP99: number;
-  /** With its redirection, and the connection to the new owner. */
+  /** Includes the redirection and connecting to the new owner. */
   readonly longestMs: number;
-  /** Null: it is not known. */
+  /** Longest handover pause, or `null` if the subject does not report it. */
   readonly heldMs: number | null;
   readonly errors: number;
   readonly redirections: number;
 }
 
-function seenIn({ rounds }: Row): Seen | null {
+function summarizeClients({ rounds }: Row): ClientSummary | null {
   const all = rounds.flatMap(({ clients }) => clients ?? []);
   if (all.length === 0) return null;
   const held = all.flatMap(({ heldMs }) => heldMs);
@@ -116,14 +121,14 @@ function seenIn({ rounds }: Row): Seen | null {
   };
 }
 
-function missedByClients(row: Row): string[] {
-  const seen = row.subject === 'undermoon' ? seenIn(row) : null;
-  if (seen === null) return [];
-  const { share, timesP99, heldMs, errors, redirections } = seen;
+function findMissedClientGoals(row: Row): string[] {
+  const summary = row.subject === 'undermoon' ? summarizeClients(row) : null;
+  if (summary === null) return [];
+  const { share, timesP99, heldMs, errors, redirections } = summary;
   const checks: readonly (readonly [boolean, string])[] = [
     [share >= CLIENT_GOALS.shareOfThroughput, `clients keep ${(100 * share).toFixed(1)} %`],
-    [timesP99 <= CLIENT_GOALS.timesP99, `p99 is ${timesP99.toFixed(2)} times that of before`],
-    [heldMs !== null && heldMs <= CLIENT_GOALS.heldMs, `commands are held for ${heldMs} ms`],
+    [timesP99 <= CLIENT_GOALS.timesP99, `p99 is ${timesP99.toFixed(2)} times the baseline`],
+    [heldMs !== null && heldMs <= CLIENT_GOALS.heldMs, `commands are paused for ${heldMs} ms`],
     [errors === 0, `${errors} errors`],
     [redirections === 0, `${redirections} extra redirections`],
   ];
@@ -131,33 +136,33 @@ function missedByClients(row: Row): string[] {
 }
 
 const CLIENT_HEAD = [
-  'requests/s (of before)',
-  'p99 (times before)',
+  'requests/s (% of baseline)',
+  'p99 (× baseline)',
   'longest request',
-  'longest hold',
+  'longest pause',
   'errors',
   'extra redirections',
 ];
 
 function clientCells(row: Row): readonly string[] {
-  const seen = seenIn(row);
-  if (seen === null) return [];
+  const summary = summarizeClients(row);
+  if (summary === null) return [];
   return [
-    `${seen.rps.toFixed(0)} (${(100 * seen.share).toFixed(0)} %)`,
-    `${seen.p99Ms.toFixed(1)} ms (${seen.timesP99.toFixed(1)})`,
-    `${seen.longestMs.toFixed(0)} ms`,
-    seen.heldMs === null ? '' : `${seen.heldMs} ms`,
-    `${seen.errors}`,
-    `${seen.redirections}`,
+    `${summary.rps.toFixed(0)} (${(100 * summary.share).toFixed(0)} %)`,
+    `${summary.p99Ms.toFixed(1)} ms (${summary.timesP99.toFixed(1)})`,
+    `${summary.longestMs.toFixed(0)} ms`,
+    summary.heldMs === null ? '' : `${summary.heldMs} ms`,
+    `${summary.errors}`,
+    `${summary.redirections}`,
   ];
 }
 
-function sectionsOf({ rows }: MigrationReport): readonly Section[] {
-  const cpuOf = ({ rounds }: Row): string =>
+function buildSections({ rows }: MigrationReport): readonly Section[] {
+  const formatCpu = ({ rounds }: Row): string =>
     [
       rounds.map(({ sourceCpu }) => sourceCpu),
       rounds.map(({ destinationCpu }) => destinationCpu),
-      rounds.map(({ moverCpu }) => moverCpu),
+      rounds.map(({ migratorCpu }) => migratorCpu),
     ]
       .map((seconds) => median(seconds).toFixed(1))
       .join(' + ');
@@ -166,18 +171,23 @@ function sectionsOf({ rows }: MigrationReport): readonly Section[] {
     head: [
       '',
       'seconds',
-      'CPU seconds: source + destination + program that moves',
+      'CPU seconds: source + destination + migration tool',
       ...(clients === undefined ? [] : CLIENT_HEAD),
     ],
     rows: rows
       .filter(({ data }) => data === name)
-      .map((row) => [row.title, secondsOf(row).toFixed(1), cpuOf(row), ...clientCells(row)]),
+      .map((row) => [
+        row.title,
+        getMedianSeconds(row).toFixed(1),
+        formatCpu(row),
+        ...clientCells(row),
+      ]),
   })).filter((section) => section.rows.length > 0);
 }
 
-function textOf(report: MigrationReport): string {
+function formatReport(report: MigrationReport): string {
   const missed = report.missedGoals.map((goal) => `missed: ${goal}\n`).join('');
-  return `${renderText(sectionsOf(report))}${missed}`;
+  return `${renderText(buildSections(report))}${missed}`;
 }
 
 function write(report: MigrationReport): void {
@@ -185,7 +195,7 @@ function write(report: MigrationReport): void {
   const { cpu, cores, kernel } = report.machine;
   const rounds = report.rows[0]?.rounds.length ?? 0;
   const about = `Medians of ${rounds} rounds in turn, on ${report.date.slice(0, 10)}: ${cpu}, ${cores} cores, Linux ${kernel}. \`pnpm bench migration --write\` wrote this part.`;
-  const part = `${renderMarkdown(sectionsOf(report))}\n${about}\n`;
+  const part = `${renderMarkdown(buildSections(report))}\n${about}\n`;
   writeFileSync(file, withMigrationPart(readFileSync(file, 'utf8'), part));
   execFileSync('pnpm', ['exec', 'oxfmt', file], { cwd: REPOSITORY, stdio: 'ignore' });
 }

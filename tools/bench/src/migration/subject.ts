@@ -1,16 +1,16 @@
-import type { LoadFigures } from '../cluster-load.ts';
+import type { LoadStats } from '../cluster-load.ts';
 
-/** What may become of clients while slots move. */
+/** Limits on the impact of a migration on clients. */
 export const CLIENT_GOALS = { shareOfThroughput: 0.8, timesP99: 2, heldMs: 20 } as const;
 
-/** What the server is filled with that half of the keys are moved from. */
+/** The initial contents of the source server. */
 export interface DataSet {
   readonly name: string;
   readonly title: string;
   readonly keys: number;
-  /** Strings of this size; null: hashes, sorted sets and streams of 20 elements in turn. */
+  /** Size of each string, or `null` for a mix of 20-element hashes, sorted sets and streams. */
   readonly valueBytes: number | null;
-  /** So many clients read and write meanwhile, as fast as they are answered. Default: none. */
+  /** Number of closed-loop clients that read and write during the migration. Default: none. */
   readonly clients?: number;
 }
 
@@ -27,30 +27,30 @@ export const DATA_SETS: readonly DataSet[] = [
   },
 ];
 
-/** What one move took, in seconds. */
-export interface MoveFigures {
+/** Measurements of one migration. Times are in seconds. */
+export interface MigrationResult {
   readonly elapsed: number;
-  /** CPU time of the server that had the data, of the one that got it, and of the program that moved it. */
+  /** CPU time of the source server, the destination server and the migration tool. */
   readonly sourceCpu: number;
   readonly destinationCpu: number;
-  readonly moverCpu: number;
-  readonly clients: ClientFigures | null;
+  readonly migratorCpu: number;
+  readonly clients: ClientStats | null;
 }
 
-/** What clients saw of a move. */
-export interface ClientFigures {
-  readonly before: LoadFigures;
-  readonly during: LoadFigures;
-  /** For how long commands were held at each hand-over; empty: the subject does not tell. */
+/** Client statistics before and during a migration. */
+export interface ClientStats {
+  readonly before: LoadStats;
+  readonly during: LoadStats;
+  /** Duration of each handover pause. Empty if the subject does not report it. */
   readonly heldMs: readonly number[];
 }
 
-/** A way to move half the slots from one server to an empty one. */
-export interface MoveSubject {
+/** A method of migrating half the slots of a server to an empty one. */
+export interface MigrationSubject {
   readonly name: string;
   readonly title: string;
-  /** The data sets that it is measured with. Default: all. */
+  /** Names of the data sets to measure with. Default: all. */
   readonly only?: readonly string[];
-  /** With new servers each time. */
-  move(data: DataSet): Promise<MoveFigures>;
+  /** Runs one migration on new servers. */
+  move(data: DataSet): Promise<MigrationResult>;
 }

@@ -1,47 +1,54 @@
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { parseNodeAddress, type NodeAddress } from '@undermoon/cluster-meta';
-import { startSlotCopy } from '@undermoon/migration';
-import { textOf, type RespValue } from '@undermoon/resp';
+import { startSlotTransfer } from '@undermoon/migration';
+import { getReplyText, type RespValue } from '@undermoon/resp';
 import { silentLogger } from '@undermoon/runtime';
 import { systemClock } from '@undermoon/runtime/node';
 import { findValkey, RawClient, type RedisServer, until } from '@undermoon/testkit';
-import { fromOldProxy, throughProxies } from './proxy-pair.ts';
-import { LAST_SLOT, measureMove, MOVE_MS_MAX, type Mover, type ServerPair } from './server-pair.ts';
-import type { DataSet, MoveSubject } from './subject.ts';
+import { fromLegacyProxy, throughProxies } from './proxy-pair.ts';
+import {
+  LAST_SLOT,
+  measureMigration,
+  MIGRATION_TIMEOUT_MS,
+  type Migrator,
+  type ServerPair,
+} from './server-pair.ts';
+import type { DataSet, MigrationSubject } from './subject.ts';
 
 const FINISH_MS_MAX = 10_000;
-/** redis-cli asks for each key and prints it. */
+/** redis-cli prints progress for every key. */
 const OUTPUT_BYTES_MAX = 2 ** 30;
 const IDLE = ['small', 'large', 'mixed'];
 const run = promisify(execFile);
 
-/** All that can be measured here: those on Valkey only where there is one. */
-export function findSubjects(): readonly MoveSubject[] {
+/** Returns the subjects available on this machine. Those on Valkey require it to be installed. */
+export function findSubjects(): readonly MigrationSubject[] {
   const valkey = findValkey();
   const plain = { engine: null, isCluster: false };
-  const subjects: MoveSubject[] = [
+  const subjects: MigrationSubject[] = [
     {
       name: 'undermoon',
       title: 'undermoon, Redis',
-      move: (data) => measureMove(plain, data, ourMover(data)),
+      move: (data) => measureMigration(plain, data, selectMigrator(data)),
     },
     {
       name: 'undermoon-fast',
       title: 'undermoon with --speed 200, Redis',
       only: ['busy'],
-      move: (data) => measureMove(plain, data, (pair) => throughProxies(pair, 200_000_000)),
+      move: (data) => measureMigration(plain, data, (pair) => throughProxies(pair, 200_000_000)),
     },
     {
       name: 'old',
       title: 'mgr-0.2 from a stand-in for 0.6, 1,000 keys a page, Redis',
       only: IDLE,
-      move: (data) => measureMove(plain, data, fromOldProxy),
+      move: (data) => measureMigration(plain, data, fromLegacyProxy),
     },
     {
       name: 'reshard',
       title: 'redis-cli --cluster reshard, Redis Cluster',
-      move: (data) => measureMove({ engine: null, isCluster: true }, data, by(reshard)),
+      move: (data) =>
+        measureMigration({ engine: null, isCluster: true }, data, toMigrator(reshard)),
     },
   ];
   if (valkey === null) return subjects;
@@ -51,29 +58,31 @@ export function findSubjects(): readonly MoveSubject[] {
       name: 'undermoon-valkey',
       title: 'undermoon, Valkey',
       only: IDLE,
-      move: (data) => measureMove({ engine: valkey, isCluster: false }, data, ourMover(data)),
+      move: (data) =>
+        measureMigration({ engine: valkey, isCluster: false }, data, selectMigrator(data)),
     },
     {
       name: 'valkey',
       title: 'CLUSTER MIGRATESLOTS, Valkey',
-      move: (data) => measureMove({ engine: valkey, isCluster: true }, data, by(migrateSlots)),
+      move: (data) =>
+        measureMigration({ engine: valkey, isCluster: true }, data, toMigrator(migrateSlots)),
     },
   ];
 }
 
-function ourMover({ clients }: DataSet): (pair: ServerPair) => Mover | Promise<Mover> {
-  return clients === undefined ? by(copySlots) : throughProxies;
+function selectMigrator({ clients }: DataSet): (pair: ServerPair) => Migrator | Promise<Migrator> {
+  return clients === undefined ? toMigrator(transferSlots) : throughProxies;
 }
 
-function by(move: (pair: ServerPair) => Promise<void>): (pair: ServerPair) => Mover {
+function toMigrator(move: (pair: ServerPair) => Promise<void>): (pair: ServerPair) => Migrator {
   return (pair) => ({ move: () => move(pair) });
 }
 
-/** What a proxy does until it hands the slots over. */
-async function copySlots({ source, destination }: ServerPair): Promise<void> {
-  const copy = startSlotCopy({
-    source: { address: addressOf(source) },
-    destination: { address: addressOf(destination) },
+/** Runs only the transfer engine, as a proxy does before the handover. */
+async function transferSlots({ source, destination }: ServerPair): Promise<void> {
+  const copy = startSlotTransfer({
+    source: { address: parseAddress(source) },
+    destination: { address: parseAddress(destination) },
     slots: [[0, LAST_SLOT]],
     taskId: 'bench',
     clock: systemClock,
@@ -86,7 +95,7 @@ async function copySlots({ source, destination }: ServerPair): Promise<void> {
 }
 
 async function reshard({ source, destination }: ServerPair): Promise<void> {
-  const [from, to] = await Promise.all([idOf(source), idOf(destination)]);
+  const [from, to] = await Promise.all([fetchNodeId(source), fetchNodeId(destination)]);
   const ends = ['--cluster-from', from, '--cluster-to', to, '--cluster-slots', `${LAST_SLOT + 1}`];
   const how = ['--cluster-yes', '--cluster-pipeline', '100', '--cluster-timeout', '60000'];
   await run('redis-cli', ['--cluster', 'reshard', source.address, ...ends, ...how], {
@@ -96,35 +105,35 @@ async function reshard({ source, destination }: ServerPair): Promise<void> {
 
 async function migrateSlots({ source, destination }: ServerPair): Promise<void> {
   await using client = await RawClient.connect(source.address);
-  const to = await idOf(destination);
+  const to = await fetchNodeId(destination);
   const range = ['SLOTSRANGE', '0', `${LAST_SLOT}`, 'NODE', to];
   const started = await client.command('CLUSTER', 'MIGRATESLOTS', ...range);
   if (started.type === 'error') throw new Error(started.value);
   await until(
     'the slots have moved',
     async () => {
-      const state = stateOf(await client.command('CLUSTER', 'GETSLOTMIGRATIONS'));
-      if (state === 'failed' || state === 'cancelled') throw new Error(`the move has ${state}`);
+      const state = parseMigrationState(await client.command('CLUSTER', 'GETSLOTMIGRATIONS'));
+      if (state === 'failed' || state === 'cancelled') throw new Error(`migration ${state}`);
       return state === 'success';
     },
-    { timeoutMs: MOVE_MS_MAX, intervalMs: 10 },
+    { timeoutMs: MIGRATION_TIMEOUT_MS, intervalMs: 10 },
   );
 }
 
-/** Of the only migration: its fields and their values come in turn. */
-function stateOf(reply: RespValue): string | null {
+/** Returns the state of the only migration. The reply lists field names and values alternately. */
+function parseMigrationState(reply: RespValue): string | null {
   const [migration] = reply.type === 'array' ? reply.items : [];
-  const fields = migration?.type === 'array' ? migration.items.map(textOf) : [];
+  const fields = migration?.type === 'array' ? migration.items.map(getReplyText) : [];
   return fields[fields.indexOf('state') + 1] ?? null;
 }
 
-async function idOf(server: RedisServer): Promise<string> {
+async function fetchNodeId(server: RedisServer): Promise<string> {
   await using client = await RawClient.connect(server.address);
-  return textOf(await client.command('CLUSTER', 'MYID')) ?? '';
+  return getReplyText(await client.command('CLUSTER', 'MYID')) ?? '';
 }
 
-function addressOf(server: RedisServer): NodeAddress {
+function parseAddress(server: RedisServer): NodeAddress {
   const address = parseNodeAddress(server.address);
-  if (address === null) throw new Error(`${server.address} is no address`);
+  if (address === null) throw new Error(`${server.address} is not a valid address`);
   return address;
 }

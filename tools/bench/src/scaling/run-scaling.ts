@@ -1,14 +1,14 @@
 import { readFileSync } from 'node:fs';
 import { setTimeout as wait } from 'node:timers/promises';
-import { askBroker, clusterDocument } from '@undermoon/e2e/broker-http';
-import { untilCopiesAreFresh, untilHealthy } from '@undermoon/e2e/cluster-state';
+import { requestBroker, clusterDocument } from '@undermoon/e2e/broker-http';
+import { untilReplicasFresh, untilHealthy } from '@undermoon/e2e/cluster-state';
 import { startTestCluster } from '@undermoon/e2e/test-cluster';
 import type { LocalCluster } from '@undermoon/local-cluster';
 import { RawClient, slotTags, until } from '@undermoon/testkit';
-import { ClusterLoad, type LoadFigures } from '../cluster-load.ts';
+import { ClusterLoad, type LoadStats } from '../cluster-load.ts';
 import { describeMachine, type Machine } from '../machine.ts';
 import { writeMarkedTable } from '../marked-table.ts';
-import { heldMsIn } from '../migration/proxy-pair.ts';
+import { parsePauseDurations } from '../migration/proxy-pair.ts';
 import { CLIENT_GOALS } from '../migration/subject.ts';
 import { residentBytes } from '../os-counters.ts';
 import { parseKilobytes } from '../proc-text.ts';
@@ -17,7 +17,7 @@ import { renderText } from '../render.ts';
 import type { Section } from '../report.ts';
 import { median } from '../statistics.ts';
 
-/** What `bench scaling` is told. */
+/** Options of `bench scaling`. */
 export interface ScalingCommand {
   readonly isJson: boolean;
   readonly isBuilt: boolean;
@@ -26,15 +26,15 @@ export interface ScalingCommand {
   readonly only: readonly string[];
 }
 
-/** What is in the cluster while it grows. */
+/** The data and load of the cluster while it scales out. */
 interface Contents {
   readonly name: string;
   readonly title: string;
-  /** Strings of `VALUE_BYTES` in each slot. */
+  /** Number of `VALUE_BYTES` strings per slot. */
   readonly keysPerSlot: number;
-  /** Fields of 1,000 bytes of a hash in a slot that moves. */
+  /** Number of 1,000-byte fields in one large hash that is migrated. */
   readonly fields: number;
-  /** How much clients ask for, of what they could get before. */
+  /** Offered load as a fraction of the maximum throughput before scaling. */
   readonly loadShare: number;
 }
 
@@ -69,30 +69,30 @@ const FIELDS_PER_CALL = 10_000;
 const SLOTS_PER_CALL = 256;
 const READY_MS = 120_000;
 const WARM_UP_MS = 2000;
-const CALM_MS = 6000;
-const MOVE_MS_MAX = 600_000;
+const BASELINE_MS = 6000;
+const MIGRATION_TIMEOUT_MS = 600_000;
 const MIB = 2 ** 20;
 
-/** What may become of clients, and of the memory of proxies. */
+/** Limits on client impact and proxy memory. */
 const GOALS = {
   ...CLIENT_GOALS,
-  /** With a large value. */
+  /** Applies only to the large hash. */
   p99Ms: 50,
   extraMiB: 200,
 };
 
 interface Round {
   readonly seconds: number;
-  readonly before: LoadFigures;
-  /** Until the first slots have another owner. */
-  readonly copying: LoadFigures;
-  /** From then on until all have moved. */
-  readonly spreading: LoadFigures;
-  /** Nothing moves any more, and the old masters have deleted what they gave away. */
-  readonly after: LoadFigures;
-  /** For how long commands for slots that changed hands were held, once for each task. */
+  readonly before: LoadStats;
+  /** From the start of the migration until the first handover. */
+  readonly copying: LoadStats;
+  /** From the first handover until the migration is complete. */
+  readonly spreading: LoadStats;
+  /** After the source masters have deleted the migrated keys. */
+  readonly after: LoadStats;
+  /** Handover pause of each migration task. */
   readonly heldMs: readonly number[];
-  /** The most that a proxy took beyond what it had before. */
+  /** Largest increase in peak memory of any proxy. */
   readonly extraMiB: number;
 }
 
@@ -113,7 +113,7 @@ export async function runScaling(command: ScalingCommand): Promise<number> {
   const { isJson, isBuilt, isWritten, rounds, only } = command;
   const chosen = CONTENTS.filter(({ name }) => only.length === 0 || only.includes(name));
   if (chosen.length === 0) {
-    throw new Error(`--only: one of ${CONTENTS.map(({ name }) => name).join(', ')}`);
+    throw new Error(`--only must be one of ${CONTENTS.map(({ name }) => name).join(', ')}`);
   }
   if (isBuilt) {
     for (const name of ['undermoon-broker', 'undermoon-coordinator', 'undermoon-proxy']) {
@@ -133,9 +133,9 @@ export async function runScaling(command: ScalingCommand): Promise<number> {
     }
     rows.push({ contents, rounds: found });
   }
-  const missedGoals = rows.flatMap(missedBy);
+  const missedGoals = rows.flatMap(findMissedGoals);
   const report = { date: new Date().toISOString(), machine: describeMachine(), rows, missedGoals };
-  const section = sectionOf(report);
+  const section = buildSection(report);
   const missed = missedGoals.map((goal) => `missed: ${goal}\n`).join('');
   process.stdout.write(
     isJson ? `${JSON.stringify(report, null, 2)}\n` : `${renderText([section])}${missed}`,
@@ -145,17 +145,20 @@ export async function runScaling(command: ScalingCommand): Promise<number> {
   return missedGoals.length === 0 ? 0 : 1;
 }
 
-/** Fills a cluster of one chunk, makes it two while clients work, and takes it down. */
+/** Fills a one-chunk cluster, scales it to two chunks under load, and stops it. */
 async function measure(contents: Contents): Promise<Round> {
   const cluster = await startTestCluster();
   try {
     const owners = await fill(cluster, contents);
     await untilHealthy(cluster, READY_MS);
-    await untilCopiesAreFresh(cluster, READY_MS);
+    await untilReplicasFresh(cluster, READY_MS);
     const tags = slotTags();
     const randomKey = (): { slot: number; key: string } => {
       const slot = Math.floor(Math.random() * tags.length);
-      return { slot, key: keyOf(tags[slot], 1 + Math.floor(Math.random() * contents.keysPerSlot)) };
+      return {
+        slot,
+        key: formatKey(tags[slot], 1 + Math.floor(Math.random() * contents.keysPerSlot)),
+      };
     };
     const load = new ClusterLoad({ clients: CLIENTS, randomKey, valueBytes: VALUE_BYTES, owners });
     try {
@@ -172,53 +175,65 @@ async function grow(cluster: LocalCluster, load: ClusterLoad, loadShare: number)
   const keys = await keyCount(cluster);
   await wait(WARM_UP_MS);
   load.take();
-  await wait(CALM_MS);
+  await wait(BASELINE_MS);
   if (loadShare < 1) {
     load.limitTo(loadShare * load.take().rps);
     await wait(WARM_UP_MS);
     load.take();
-    await wait(CALM_MS);
+    await wait(BASELINE_MS);
   }
   const before = load.take();
   const memory = cluster.proxies.map(({ pid }) => residentBytes(pid));
   const since = performance.now();
   const copied = load.firstRedirection.then(() => load.take());
-  await ask(cluster, 'POST', 'migrations/auto/demo/8');
+  await requestClusterApi(cluster, 'POST', 'migrations/auto/demo/8');
   await until('all slots have moved', () => isSettled(cluster), {
-    timeoutMs: MOVE_MS_MAX,
+    timeoutMs: MIGRATION_TIMEOUT_MS,
     intervalMs: 50,
   });
   const seconds = (performance.now() - since) / 1000;
   const copying = await copied;
   const spreading = load.take();
   const extra = cluster.proxies.map(({ pid }, index) => peakBytes(pid) - (memory[index] ?? 0));
-  await until('no key is at two masters', async () => (await keyCount(cluster)) <= keys, {
-    timeoutMs: READY_MS,
-  });
+  await until(
+    'migrated keys are deleted from the source',
+    async () => (await keyCount(cluster)) <= keys,
+    {
+      timeoutMs: READY_MS,
+    },
+  );
   load.take();
-  await wait(CALM_MS);
+  await wait(BASELINE_MS);
   return {
     seconds,
     before,
     copying,
     spreading,
     after: load.take(),
-    heldMs: heldMsIn(cluster.proxies.map((proxy) => proxy.readLog()).join('')),
+    heldMs: parsePauseDurations(cluster.proxies.map((proxy) => proxy.readLog()).join('')),
     extraMiB: Math.max(...extra) / MIB,
   };
 }
 
-function keyOf(tag: string | undefined, number: number): string {
+function formatKey(tag: string | undefined, number: number): string {
   return `{${tag}}:${number}`;
 }
 
-async function ask(cluster: LocalCluster, method: string, path: string): Promise<unknown> {
-  const { status, text, json } = await askBroker(cluster.brokerUrl, method, `/clusters/${path}`);
+async function requestClusterApi(
+  cluster: LocalCluster,
+  method: string,
+  path: string,
+): Promise<unknown> {
+  const { status, text, json } = await requestBroker(
+    cluster.brokerUrl,
+    method,
+    `/clusters/${path}`,
+  );
   if (status !== 200) throw new Error(`${method} ${path}: ${status} ${text}`);
   return json;
 }
 
-/** How many keys all masters have. */
+/** Returns the total number of keys on all masters. */
 async function keyCount({ brokerUrl, name }: LocalCluster): Promise<number> {
   const { nodes } = await clusterDocument(brokerUrl, name);
   let count = 0;
@@ -232,13 +247,13 @@ async function keyCount({ brokerUrl, name }: LocalCluster): Promise<number> {
 }
 
 async function isSettled(cluster: LocalCluster): Promise<boolean> {
-  const { migrations } = (await ask(cluster, 'GET', 'migrations/demo')) as {
+  const { migrations } = (await requestClusterApi(cluster, 'GET', 'migrations/demo')) as {
     migrations: readonly unknown[];
   };
   return migrations.length === 0;
 }
 
-/** Has each master make its own keys. Returns the proxy of each slot. */
+/** Generates the keys on each master. Returns the proxy address for each slot. */
 async function fill(cluster: LocalCluster, contents: Contents): Promise<readonly string[]> {
   const { nodes } = await clusterDocument(cluster.brokerUrl, cluster.name);
   const tags = slotTags();
@@ -251,7 +266,7 @@ async function fill(cluster: LocalCluster, contents: Contents): Promise<readonly
         const part = tags.slice(from, Math.min(from + SLOTS_PER_CALL, end + 1));
         await client.command('EVAL', STRINGS, '0', `${contents.keysPerSlot}`, ...part);
       }
-      // The last slots of a range are those that a new master gets.
+      // Put the hash in the last slot of the range, which migrates to a new master.
       const fields = start === 0 ? contents.fields : 0;
       for (let made = 0; made < fields; made += FIELDS_PER_CALL) {
         await client.command('EVAL', FIELDS, '0', `{${tags[end]}}:hash`, `${made}`);
@@ -274,29 +289,29 @@ function peakBytes(pid: number): number {
   return parseKilobytes(readFileSync(`/proc/${pid}/status`, 'utf8'), 'VmHWM') ?? 0;
 }
 
-interface Figures extends Record<
+interface Summary extends Record<
   'seconds' | 'heldMs' | 'longestMs' | 'extraMiB' | 'errors',
   number
 > {
-  /** Requests per second, as a share of before. */
+  /** Throughput relative to the baseline. */
   readonly shares: Record<SpanName, number>;
   readonly p99Ms: Record<SpanName, number>;
 }
 
 type SpanName = 'before' | 'copying' | 'spreading' | 'after';
 
-function figuresOf({ rounds }: Row): Figures {
-  const middle = (pick: (round: Round) => number): number => median(rounds.map(pick));
-  const each = (pick: (span: LoadFigures, round: Round) => number): Record<SpanName, number> => ({
-    before: middle((round) => pick(round.before, round)),
-    copying: middle((round) => pick(round.copying, round)),
-    spreading: middle((round) => pick(round.spreading, round)),
-    after: middle((round) => pick(round.after, round)),
+function summarizeRow({ rounds }: Row): Summary {
+  const getMedian = (pick: (round: Round) => number): number => median(rounds.map(pick));
+  const each = (pick: (span: LoadStats, round: Round) => number): Record<SpanName, number> => ({
+    before: getMedian((round) => pick(round.before, round)),
+    copying: getMedian((round) => pick(round.copying, round)),
+    spreading: getMedian((round) => pick(round.spreading, round)),
+    after: getMedian((round) => pick(round.after, round)),
   });
   const held = rounds.flatMap(({ heldMs }) => heldMs).toSorted((left, right) => left - right);
   const moving = rounds.flatMap(({ copying, spreading }) => [copying, spreading]);
   return {
-    seconds: middle(({ seconds }) => seconds),
+    seconds: getMedian(({ seconds }) => seconds),
     shares: each(({ rps }, { before }) => rps / before.rps),
     p99Ms: each(({ p99Ms }) => p99Ms),
     longestMs: Math.max(...moving.map(({ longestMs }) => longestMs)),
@@ -307,11 +322,12 @@ function figuresOf({ rounds }: Row): Figures {
 }
 
 /**
- * While the first slots are copied, the cluster is compared with itself before. From then on a part of it is larger already, which costs
- * clients something where all share the same cores, so that it is compared with what is worse: before, or afterwards.
+ * The first phase is compared with the baseline. After that the cluster is already partly scaled out, which costs
+ * throughput when all processes share the same cores, so the second phase is compared with the worse of before and
+ * after.
  */
-function missedBy(row: Row): string[] {
-  const { shares, p99Ms, heldMs, extraMiB, errors } = figuresOf(row);
+function findMissedGoals(row: Row): string[] {
+  const { shares, p99Ms, heldMs, extraMiB, errors } = summarizeRow(row);
   const isLarge = row.contents.fields > 0;
   const texts = row.rounds.flatMap(({ copying, spreading }) =>
     [copying, spreading].flatMap(({ errorTexts }) => errorTexts),
@@ -330,11 +346,11 @@ function missedBy(row: Row): string[] {
       `${percent(shares.copying)} while slots are copied`,
     ],
     [lateShare >= GOALS.shareOfThroughput, `${percent(lateShare)} until all have moved`],
-    [isLarge || times <= GOALS.timesP99, `p99 is ${times.toFixed(1)} times that of before`],
+    [isLarge || times <= GOALS.timesP99, `p99 is ${times.toFixed(1)} times the baseline`],
     [isLarge || lateTimes <= GOALS.timesP99, `later p99 is ${lateTimes.toFixed(1)} times as long`],
     [!isLarge || worstMs <= GOALS.p99Ms, `p99 is ${worstMs.toFixed(0)} ms`],
-    [heldMs <= GOALS.heldMs, `commands are held for ${heldMs} ms`],
-    [extraMiB <= GOALS.extraMiB, `a proxy takes ${extraMiB.toFixed(0)} MiB more`],
+    [heldMs <= GOALS.heldMs, `commands are paused for ${heldMs} ms`],
+    [extraMiB <= GOALS.extraMiB, `a proxy uses ${extraMiB.toFixed(0)} MiB more`],
     [redirections === 0, `${redirections} extra redirections`],
     [errors === 0, `${errors} errors: ${texts.join('; ')}`],
   ];
@@ -343,21 +359,21 @@ function missedBy(row: Row): string[] {
 
 const percent = (share: number): string => `${(100 * share).toFixed(0)} %`;
 
-function sectionOf({ rows }: ScalingReport): Section {
+function buildSection({ rows }: ScalingReport): Section {
   return {
-    title: 'What 50 clients notice while a cluster doubles',
+    title: 'Impact on 50 clients while a cluster doubles in size',
     head: [
       '',
       'seconds',
-      'requests/s, of before: first slots copied, others too, all done',
-      'p99 in ms: before, first slots copied, others too, all done',
+      'requests/s vs. baseline: until first handover, until done, after',
+      'p99 in ms: baseline, until first handover, until done, after',
       'longest request',
-      'held at the hand-over, p99',
+      'handover pause, p99',
       'errors',
-      'memory of a proxy, more than before',
+      'extra proxy memory',
     ],
     rows: rows.map((row) => {
-      const { seconds, shares, p99Ms, longestMs, heldMs, extraMiB, errors } = figuresOf(row);
+      const { seconds, shares, p99Ms, longestMs, heldMs, extraMiB, errors } = summarizeRow(row);
       const { copying, spreading, after } = shares;
       return [
         row.contents.title,

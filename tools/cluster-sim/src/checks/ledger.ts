@@ -1,13 +1,13 @@
-// What clients were promised. A write counts from the moment its client has read OK; each is a value that no key had
-// before, so whether a server has it can be told from the highest value of the key there.
+// Records acknowledged writes. The values written to a key only increase, so the highest value on a server shows
+// which writes it has.
 
 /** Acknowledged writes that a server does not have. */
 export interface MissingWrites {
   readonly key: number;
   readonly count: number;
-  /** The first of them. */
+  /** The first missing value. */
   readonly value: number;
-  /** Between the first and the last write that was acknowledged for this key. */
+  /** Time between the first missing write and the key's latest acknowledged write. */
   readonly lagMs: number;
 }
 
@@ -20,7 +20,7 @@ export class Ledger {
     this.#keys = Array.from({ length: keyCount }, () => ({ next: 1, acked: [] }));
   }
 
-  /** A value that was not written to this key yet. */
+  /** Returns the next unused value for a key. */
   next(key: number): number {
     const entry = this.#keys[key];
     return entry === undefined ? 0 : entry.next++;
@@ -31,23 +31,23 @@ export class Ledger {
     if (acked === undefined) return;
     this.count++;
     acked.push({ value, at });
-    // Old ones tell no more than that there were any.
+    // Bound memory use. Keeping the oldest entry is enough to detect the loss of old writes.
     if (acked.length > 2000) acked.splice(1, 1000);
   }
 
-  /** What is missing where the highest value of a key is `present`. */
+  /** Returns the acknowledged writes above `present`, or `null` if there are none. */
   missing(key: number, present: number): MissingWrites | null {
     const acked = this.#keys[key]?.acked ?? [];
     const last = acked.at(-1);
     if (last === undefined) return null;
-    // Answers may overtake each other, but only by a few.
+    // Replies can be slightly out of order, so the list is not sorted.
     const lost = acked.filter(({ value }) => value > present);
     const [first] = lost;
     if (first === undefined) return null;
     return { key, count: lost.length, value: first.value, lagMs: last.at - first.at };
   }
 
-  /** Takes a loss as given, so that it is counted once. */
+  /** Drops the writes above `present`, so that a loss is counted only once. */
   forget(key: number, present: number): void {
     const entry = this.#keys[key];
     if (entry !== undefined) entry.acked = entry.acked.filter(({ value }) => value <= present);

@@ -12,8 +12,8 @@ const OLD = nextEpoch(EPOCH_ZERO);
 const NEW = nextEpoch(OLD);
 const MINUTE_MS = 60_000;
 
-describe('a watch over owners', () => {
-  it('sees two servers that take writes of one key', () => {
+describe('OwnerWatch', () => {
+  it('detects two servers accepting writes for the same key', () => {
     const { watch, owners, broken, pass } = createWatch();
     watch.check({ key: KEY, epoch: OLD, ...owners[0] });
     watch.check({ key: KEY, epoch: NEW, ...owners[1] });
@@ -24,7 +24,7 @@ describe('a watch over owners', () => {
     expect(broken).toEqual(['one-owner']);
   });
 
-  it('sees an owner that lacks what another server has', () => {
+  it('detects an owner that lacks writes which another server has', () => {
     const { watch, owners, ledger, broken, pass } = createWatch();
     for (const value of [1, 2]) {
       owners[0].server.write(KEY, value);
@@ -36,7 +36,7 @@ describe('a watch over owners', () => {
     expect(watch.lostCount).toBe(2);
   });
 
-  it('takes a loss for one that nobody could prevent when no server is left with the data', () => {
+  it('treats a loss as unavoidable if no server has the data', () => {
     const { watch, owners, ledger, broken } = createWatch();
     for (const value of [1, 2]) ledger.acknowledge(KEY, value, value * MINUTE_MS);
     watch.check({ key: KEY, epoch: NEW, ...owners[1] });
@@ -58,13 +58,13 @@ function createWatch() {
     serverAt: () => undefined,
     keyCount: 1,
     persistence: 'none',
-    copyMs: 1,
-    tell: ignore,
+    fullSyncMs: 1,
+    trace: ignore,
     onReplace: ignore,
   } as const;
   const createOwner = (host: string) => {
     const machine = new Machine(host, queue);
-    const server = new RedisServer(addressOf(`${host}:6001`), machine, world);
+    const server = new RedisServer(parseAddress(`${host}:6001`), machine, world);
     servers.push(server);
     server.start();
     const { network } = world;
@@ -72,10 +72,13 @@ function createWatch() {
       network,
       slots: [0],
       proxyAt: () => undefined,
-      tell: ignore,
+      trace: ignore,
       onWrite: ignore,
     };
-    return { server, proxy: new ProxyModel(addressOf(`${host}:5299`), machine, [server], shared) };
+    return {
+      server,
+      proxy: new ProxyModel(parseAddress(`${host}:5299`), machine, [server], shared),
+    };
   };
   const owners = [createOwner('10.0.0.1'), createOwner('10.0.0.2')] as const;
   const watch = new OwnerWatch({
@@ -83,13 +86,13 @@ function createWatch() {
     servers: () => servers,
     now: () => queue.now,
     newestEpoch: () => Infinity,
-    tell: ignore,
+    trace: ignore,
     fail: (rule) => broken.push(rule),
   });
   return { watch, owners, ledger, broken, pass: (ms: number) => queue.skip(ms) };
 }
 
-function addressOf(text: string) {
+function parseAddress(text: string) {
   const address = parseNodeAddress(text);
   if (address === null) throw new Error(`${text} is no address`);
   return address;

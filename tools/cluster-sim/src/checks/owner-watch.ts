@@ -1,4 +1,4 @@
-// Who takes the writes of a key, and whether the one who does has what was promised before.
+// Checks that each key has a single owner and that the owner has all acknowledged writes.
 
 import type { AcceptedWrite } from '../model/proxy.ts';
 import type { RedisServer } from '../model/redis-server.ts';
@@ -11,33 +11,33 @@ export interface OwnerWorld {
   readonly now: () => number;
   /** The highest epoch that the broker or any proxy knows. */
   readonly newestEpoch: () => number;
-  readonly tell: (text: () => string) => void;
+  readonly trace: (text: () => string) => void;
   readonly fail: (rule: Rule, message: string) => void;
 }
 
-/** The owner of a key by the newest metadata that any proxy acted on. */
+/** The owner of a key according to the newest metadata that any proxy has acted on. */
 interface Claim {
   readonly server: RedisServer;
   readonly epoch: number;
   readonly since: number;
-  /** Of the server's data when it was compared with the ledger last. */
-  dataLife: number;
+  /** The server's `dataGeneration` when it was last compared with the ledger. */
+  dataGeneration: number;
 }
 
-/** How long an old owner may go on after the first write to the new one. */
+/** How long the previous owner may keep accepting writes after the new owner's first write. */
 const LEASE_MS = 2000;
-/** By so much a copy may be behind its master when it takes its place, `redis_copy_gap`. */
-const COPY_GAP_MS = 10_000;
-/** Clients write each key about so often, which is how exactly a lag can be measured. */
+/** Maximum replication lag of a promoted replica (`redis_copy_gap`). */
+const REPLICA_LAG_MAX_MS = 10_000;
+/** Clients write each key about this often, which limits the precision of the measured lag. */
 const SLACK_MS = 3000;
 
-/** Looks at each write before it is taken. */
+/** Checks every write before it is applied. */
 export class OwnerWatch {
   readonly #world: OwnerWorld;
   readonly #claims: (Claim | undefined)[] = [];
-  /** The highest values that servers had when a full copy of another took their place. */
+  /** Highest value of each key that a full resync has overwritten. */
   readonly #replaced: number[] = [];
-  /** Acknowledged writes that are gone. */
+  /** Number of acknowledged writes that were lost. */
   lostCount = 0;
 
   constructor(world: OwnerWorld) {
@@ -45,40 +45,41 @@ export class OwnerWatch {
   }
 
   check({ key, server, epoch, proxy }: AcceptedWrite): void {
-    // A broker that was restored while all proxies were without power cannot know who owned what since.
-    const known = this.#claims[key];
+    // Ignore a claim whose epoch is no longer known anywhere, as when the broker is restored while all proxies are
+    // down.
+    const existing = this.#claims[key];
     const claim =
-      known !== undefined && known.epoch > this.#world.newestEpoch() ? undefined : known;
+      existing !== undefined && existing.epoch > this.#world.newestEpoch() ? undefined : existing;
     const now = this.#world.now();
     if (claim?.server === server) {
-      if (claim.dataLife === server.dataLife) return;
-      claim.dataLife = server.dataLife;
+      if (claim.dataGeneration === server.dataGeneration) return;
+      claim.dataGeneration = server.dataGeneration;
       return this.compare(key, server);
     }
     if (claim === undefined || epoch > claim.epoch) {
-      this.#claims[key] = { server, epoch, since: now, dataLife: server.dataLife };
+      this.#claims[key] = { server, epoch, since: now, dataGeneration: server.dataGeneration };
       if (claim !== undefined) {
-        this.#world.tell(() => `key ${key} is written at ${server.address} now, epoch ${epoch}`);
+        this.#world.trace(() => `key ${key} is now written on ${server.address}, epoch ${epoch}`);
       }
       return this.compare(key, server);
     }
     const overMs = now - claim.since;
     if (overMs <= LEASE_MS) return;
-    const since = `${Math.round(overMs)} ms after the first write at ${claim.server.address}`;
+    const since = `${Math.round(overMs)} ms after the first write on ${claim.server.address}`;
     this.#world.fail(
       'one-owner',
-      `${proxy.address} takes writes of key ${key} by epoch ${epoch}, ${since} by ${claim.epoch}`,
+      `${proxy.address} accepts writes for key ${key} in epoch ${epoch}, ${since} in epoch ${claim.epoch}`,
     );
   }
 
-  /** What a server had that copies another one now. */
+  /** Records the values that a full resync is about to overwrite. */
   noteReplaced(values: readonly number[]): void {
     for (const [key, value] of values.entries()) {
       this.#replaced[key] = Math.max(this.#replaced[key] ?? 0, value);
     }
   }
 
-  /** Compares what a server has with what was acknowledged. */
+  /** Checks a server's value of a key against the acknowledged writes. */
   compare(key: number, server: RedisServer): void {
     const { ledger } = this.#world;
     const present = server.values[key] ?? 0;
@@ -87,18 +88,21 @@ export class OwnerWatch {
     this.lostCount += missing.count;
     ledger.forget(key, present);
     const { count, value, lagMs } = missing;
-    const holder = this.#holderOf(key, value);
-    const text = `${server.address} serves key ${key} without ${count} acknowledged writes of ${Math.round(lagMs)} ms`;
-    this.#world.tell(() => `${text}; ${holder ?? 'nobody'} has them`);
-    if (holder === null || lagMs <= COPY_GAP_MS + LEASE_MS + SLACK_MS) return;
+    const holder = this.#findHolder(key, value);
+    const text = `${server.address} serves key ${key} without ${count} acknowledged writes spanning ${Math.round(lagMs)} ms`;
+    this.#world.trace(() => `${text}; ${holder ?? 'no server'} has them`);
+    if (holder === null || lagMs <= REPLICA_LAG_MAX_MS + LEASE_MS + SLACK_MS) return;
     this.#world.fail('fuller-copy', `${text}, which ${holder} has`);
   }
 
-  /** Who has a value or would have it if nobody had replaced it. */
-  #holderOf(key: number, value: number): string | null {
+  /**
+   * Describes where a value still exists or was overwritten by a resync. Returns `null` if the loss was
+   * unavoidable.
+   */
+  #findHolder(key: number, value: number): string | null {
     for (const server of this.#world.servers()) {
       if (server.valueLeft(key) >= value) return server.address;
     }
-    return (this.#replaced[key] ?? 0) >= value ? 'a copy that was replaced by this data' : null;
+    return (this.#replaced[key] ?? 0) >= value ? 'a server overwritten by a full resync' : null;
   }
 }

@@ -1,14 +1,17 @@
-/** What has to hold; each has a name, so that it can be left out while the product does not keep it. */
+/** An invariant that the simulation checks. Rules are selected by name. */
 export type Rule =
-  /** Only one server takes writes of a key, beyond the lease. */
+  /** Only one server accepts writes for a key, apart from an overlap of at most one lease. */
   | 'one-owner'
-  /** A copy is not replaced by one with less, unless the difference is as short as configured. */
+  /**
+   * A failover loses no more acknowledged writes than the configured replication lag allows, if another server has
+   * them.
+   */
   | 'fuller-copy'
-  /** Epochs of the broker rise, and do so when a document changes. */
+  /** Broker epochs only increase, and increase whenever a document changes. */
   | 'epochs'
-  /** Once faults stop, the cluster becomes whole. */
+  /** Once faults stop, the cluster becomes healthy, with operator action if necessary. */
   | 'convergence'
-  /** It does so without a person. */
+  /** Once faults stop, the cluster becomes healthy without operator action. */
   | 'self-healing';
 
 export const ALL_RULES: readonly Rule[] = [
@@ -19,12 +22,12 @@ export const ALL_RULES: readonly Rule[] = [
   'self-healing',
 ];
 
-/** A rule that was broken, and how. */
+/** A violated rule. */
 export interface Violation {
   readonly rule: Rule;
   readonly message: string;
   readonly at: number;
 }
 
-/** Those that the product keeps, and that are checked unless others are named. */
-export const KEPT_RULES: readonly Rule[] = ['one-owner', 'epochs', 'convergence'];
+/** The rules that undermoon guarantees, which are checked by default. */
+export const DEFAULT_RULES: readonly Rule[] = ['one-owner', 'epochs', 'convergence'];

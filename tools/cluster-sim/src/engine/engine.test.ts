@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { EventQueue, Machine, Network, Process, SeededRandom } from './index.ts';
 
 describe('the event queue', () => {
-  it('runs events in order of time, and of scheduling where that is the same', () => {
+  it('runs events in time order, and in scheduling order on ties', () => {
     const queue = new EventQueue();
     const random = new SeededRandom(7);
     const times = Array.from({ length: 500 }, () => random.below(50));
@@ -14,7 +14,7 @@ describe('the event queue', () => {
     expect(queue.now).toBe(50);
   });
 
-  it('leaves out what was cancelled, and keeps distances when time is skipped', () => {
+  it('skips cancelled events and preserves delays when time is skipped', () => {
     const queue = new EventQueue();
     const seen: number[] = [];
     queue.after(10, () => seen.push(queue.now)).run = null;
@@ -26,7 +26,7 @@ describe('the event queue', () => {
 });
 
 describe('a process', () => {
-  it('handles what has gathered when it goes on, and nothing after its death', () => {
+  it('handles its backlog when it resumes, and nothing after it is killed', () => {
     const { queue, processes } = createTwo();
     const [first] = processes;
     const seen: string[] = [];
@@ -45,7 +45,7 @@ describe('a process', () => {
 });
 
 describe('a call', () => {
-  it('is answered, refused by a dead process, and lost with one that dies', () => {
+  it('succeeds, is refused by a dead process, and is lost if the process dies', () => {
     const { queue, processes, call } = createTwo();
     const seen: string[] = [];
     call((answer) => answer('yes'), seen);
@@ -59,7 +59,7 @@ describe('a call', () => {
     expect(seen).toEqual(['yes', 'LOST', 'REFUSED']);
   });
 
-  it('gets no answer over a cut link, and still arrives when that is mended', () => {
+  it('times out on a cut link but is still delivered once the link is restored', () => {
     const { queue, network, machines, call } = createTwo();
     const seen: string[] = [];
     network.cut(machines[0], machines[1]);
@@ -69,7 +69,7 @@ describe('a call', () => {
     }, seen);
     queue.runFor(2000);
     expect(seen).toEqual(['TIMEOUT']);
-    network.mend(machines[0], machines[1]);
+    network.restore(machines[0], machines[1]);
     queue.runFor(10_000);
     expect(seen).toEqual(['TIMEOUT', 'arrived']);
   });
@@ -87,7 +87,7 @@ function createTwo() {
       to: processes[1],
       timeoutMs: 1000,
       handle,
-      onAnswer: (value) => seen.push(value),
+      onReply: (value) => seen.push(value),
       onFailure: (failure) => seen.push(failure),
     });
   return { queue, network, machines, processes, call };

@@ -1,14 +1,11 @@
-/** Something that will happen. `run` is null once it was cancelled. */
+/** A scheduled callback. `run` is `null` once it is cancelled. */
 export interface ScheduledEvent {
   readonly at: number;
   readonly order: number;
   run: (() => void) | null;
 }
 
-/**
- * All that is going to happen, in order of time, and of scheduling where the time is the same. The queue is the only
- * clock: nothing happens between two events.
- */
+/** Pending events in time order, with ties in scheduling order. The queue is the simulation's only clock. */
 export class EventQueue {
   /** A binary heap: the children of `i` are at `2i + 1` and `2i + 2`. */
   readonly #heap: ScheduledEvent[] = [];
@@ -17,25 +14,25 @@ export class EventQueue {
   #order = 0;
   #count = 0;
 
-  /** Milliseconds since the beginning, those included that were skipped. */
+  /** Milliseconds since the start, including skipped time. */
   get now(): number {
     return this.#now + this.#skippedMs;
   }
 
-  /** Events that were run so far. */
+  /** Number of events run so far. */
   get count(): number {
     return this.#count;
   }
 
-  /** Runs a callback after so many milliseconds. Cancelled by setting its `run` to null. */
+  /** Schedules a callback. To cancel it, set the event's `run` to `null`. */
   after(delayMs: number, run: () => void): ScheduledEvent {
     const event = { at: this.#now + delayMs, order: this.#order++, run };
     this.#heap.push(event);
-    this.#rise(this.#heap.length - 1);
+    this.#siftUp(this.#heap.length - 1);
     return event;
   }
 
-  /** Runs all events of the next `durationMs`, or until `isOver` says so after one of them. */
+  /** Runs the events of the next `durationMs`, stopping early if `isOver` returns `true`. */
   runFor(durationMs: number, isOver: () => boolean = () => false): void {
     const end = this.#now + durationMs;
     for (let next = this.#heap[0]; next !== undefined && next.at <= end; next = this.#heap[0]) {
@@ -50,8 +47,8 @@ export class EventQueue {
   }
 
   /**
-   * Lets time pass in which nothing happens: all clocks go ahead, and what was to happen does so that much later. To
-   * the processes it is as if all machines had been suspended for that time.
+   * Advances all clocks and postpones all pending events by the same amount, as if every machine had been
+   * suspended.
    */
   skip(durationMs: number): void {
     this.#skippedMs += durationMs;
@@ -61,10 +58,10 @@ export class EventQueue {
     const last = this.#heap.pop();
     if (last === undefined || this.#heap.length === 0) return;
     this.#heap[0] = last;
-    this.#sink();
+    this.#siftDown();
   }
 
-  #rise(from: number): void {
+  #siftUp(from: number): void {
     const heap = this.#heap;
     const event = heap[from];
     if (event === undefined) return;
@@ -79,7 +76,7 @@ export class EventQueue {
     heap[index] = event;
   }
 
-  #sink(): void {
+  #siftDown(): void {
     const heap = this.#heap;
     const event = heap[0];
     if (event === undefined) return;

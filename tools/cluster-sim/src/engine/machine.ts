@@ -1,17 +1,17 @@
 import type { CancelTimer, Clock, Millis } from '@undermoon/runtime';
 import type { EventQueue } from './event-queue.ts';
 
-/** A host: what runs on it fails with it. */
+/** A simulated host. Its processes fail with it. */
 export class Machine {
   readonly name: string;
   readonly queue: EventQueue;
   readonly processes: Process[] = [];
   isUp = true;
-  /** How far its wall clock is ahead of the others'. */
+  /** Offset of the wall clock from true time. */
   wallOffsetMs = 0;
-  /** Its monotonic clock stands still while it is suspended. */
+  /** Total time spent suspended, which the monotonic clock does not count. */
   suspendedMs = 0;
-  /** When it was switched on last: the monotonic clock counts from there. */
+  /** Time of the last boot, which is the origin of the monotonic clock. */
   bootedAt = 0;
 
   constructor(name: string, queue: EventQueue) {
@@ -19,13 +19,13 @@ export class Machine {
     this.queue = queue;
   }
 
-  /** The power is cut: all processes die, and nobody is told. */
+  /** Cuts the power. All processes die without notifying their peers. */
   crash(): void {
     this.isUp = false;
     for (const process of this.processes) process.kill();
   }
 
-  /** It runs again. Its processes have to be started. */
+  /** Powers the machine on. Its processes must be started separately. */
   boot(): void {
     this.isUp = true;
     this.bootedAt = this.queue.now;
@@ -37,8 +37,8 @@ export class Machine {
 export type OnDeath = () => void;
 
 /**
- * A process on a machine, and its clock. While it is frozen, timers and messages wait; they are all handled when it goes
- * on, in order. What it had planned dies with it.
+ * A simulated process and its clock. While it is frozen, timers and messages queue up and are handled in order when
+ * it resumes. Killing it cancels its timers.
  */
 export class Process implements Clock {
   readonly name: string;
@@ -60,7 +60,7 @@ export class Process implements Clock {
     return this.#isRunning && !this.#isFrozen;
   }
 
-  /** It may be frozen. */
+  /** `true` even while frozen. */
   get isRunning(): boolean {
     return this.#isRunning;
   }
@@ -69,12 +69,12 @@ export class Process implements Clock {
     return this.#isFrozen;
   }
 
-  /** Which start of it this is. */
+  /** A counter that changes on every start and kill. */
   get life(): number {
     return this.#life;
   }
 
-  /** Starts it, unless it runs or its machine is down. */
+  /** Starts the process. Returns `false` if it is already running or its machine is down. */
   start(): boolean {
     if (this.#isRunning || !this.machine.isUp) return false;
     this.#isRunning = true;
@@ -82,7 +82,7 @@ export class Process implements Clock {
     return true;
   }
 
-  /** Ends it at once. Its machine tells those who are connected, if it still runs. */
+  /** Kills the process. Connected peers are notified if the machine is still up. */
   kill(): void {
     if (!this.#isRunning) return;
     this.#isRunning = false;
@@ -98,7 +98,7 @@ export class Process implements Clock {
     if (this.#isRunning) this.#isFrozen = true;
   }
 
-  /** Goes on, and handles what has gathered. */
+  /** Resumes the process and handles its backlog. */
   thaw(): void {
     if (!this.#isFrozen) return;
     this.#isFrozen = false;
@@ -114,13 +114,13 @@ export class Process implements Clock {
     }
   }
 
-  /** Lets the process handle something now, or when it goes on; a dead one never does. */
+  /** Runs a callback now, or on resume if the process is frozen. A dead process drops it. */
   handle(run: () => void): void {
     if (this.#isFrozen) this.#backlog.push(run);
     else if (this.#isRunning) run();
   }
 
-  /** Notes a connection. Returns what is to be called when it ends. */
+  /** Registers a connection and returns a function that closes it. */
   connect(onDeath: OnDeath): () => void {
     this.#connections.add(onDeath);
     return () => void this.#connections.delete(onDeath);

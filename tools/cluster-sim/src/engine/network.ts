@@ -6,15 +6,15 @@ import type { SeededRandom } from './seeded-random.ts';
 interface Link {
   isCut: boolean;
   cutAt: number;
-  /** Added to every message. */
+  /** Extra latency for every message. */
   delayMs: number;
-  /** Share of the messages that get lost once, and come late because they are sent again. */
+  /** Fraction of messages that are dropped once and arrive late after retransmission. */
   lossRatio: number;
-  /** What was sent while it was cut. */
+  /** Messages sent while the link was cut. */
   waiting: (() => void)[];
 }
 
-/** Why a call got no answer. */
+/** The reason a call failed. */
 export type CallFailure = 'TIMEOUT' | 'REFUSED' | 'LOST';
 
 /** A call to another process. */
@@ -22,28 +22,27 @@ export interface Call<T> {
   readonly from: Process;
   readonly to: Process;
   readonly timeoutMs: number;
-  /** Runs in the process that is called. It may answer later, or never. */
-  readonly handle: (answer: (value: T) => void) => void;
-  /** Runs in the calling process, once. */
-  readonly onAnswer: (value: T) => void;
+  /** Runs in the callee, which may reply later or never. */
+  readonly handle: (reply: (value: T) => void) => void;
+  /** Runs in the caller, at most once. */
+  readonly onReply: (value: T) => void;
   readonly onFailure: (failure: CallFailure) => void;
 }
 
 const DELAY_MS = { low: 0.1, high: 1 };
 const RESEND_MS = { low: 200, high: 1000 };
-/** After a longer cut, what waits is sent again no later than this. */
+/** Maximum retransmission delay after a link is restored. */
 const RESEND_MAX_MS = 8000;
 
 /**
- * Carries messages as TCP does: what is sent over a cut or lossy link comes late, when the link is whole again, even if
- * the sender has given up meanwhile; it never comes if either machine went down. Messages overtake each other, as those
- * of different connections do.
+ * Delivers messages like TCP. A message on a cut or lossy link arrives late, even if the sender has timed out by
+ * then, and is dropped only if either machine is down. Messages can be reordered, as on separate connections.
  */
 export class Network {
   readonly #queue: EventQueue;
   readonly #random: SeededRandom;
   readonly #links = new Map<Machine, Map<Machine, Link>>();
-  /** Share of the calls that are carried out twice, as by somebody in between who tries again. */
+  /** Fraction of calls that are delivered twice, as if an intermediary had retried them. */
   duplicateRatio = 0;
 
   constructor(queue: EventQueue, random: SeededRandom) {
@@ -51,7 +50,7 @@ export class Network {
     this.#random = random;
   }
 
-  /** Nothing arrives in this direction any more. */
+  /** Blocks one direction of a link. */
   cut(from: Machine, to: Machine): void {
     const link = this.#link(from, to);
     if (link.isCut) return;
@@ -59,8 +58,8 @@ export class Network {
     link.cutAt = this.#queue.now;
   }
 
-  /** The direction works again; what was sent meanwhile arrives soon. */
-  mend(from: Machine, to: Machine): void {
+  /** Restores one direction of a link. Pending messages arrive shortly afterwards. */
+  restore(from: Machine, to: Machine): void {
     const link = this.#link(from, to);
     link.delayMs = 0;
     link.lossRatio = 0;
@@ -79,7 +78,7 @@ export class Network {
     return from !== to && this.#link(from, to).isCut;
   }
 
-  /** Brings a message to a machine, unless one of the two goes down before it arrives. */
+  /** Delivers a message, unless a machine is down. */
   send(from: Machine, to: Machine, arrive: () => void): void {
     const arriveIfUp = (): void => {
       if (to.isUp) arrive();
@@ -100,11 +99,11 @@ export class Network {
       link.lossRatio > 0 && this.#random.chance(link.lossRatio)
         ? this.#random.between(RESEND_MS.low, RESEND_MS.high)
         : 0;
-    const wayMs = this.#random.between(DELAY_MS.low, DELAY_MS.high);
-    this.#queue.after(wayMs + link.delayMs + lateMs, arriveIfUp);
+    const transitMs = this.#random.between(DELAY_MS.low, DELAY_MS.high);
+    this.#queue.after(transitMs + link.delayMs + lateMs, arriveIfUp);
   }
 
-  /** Calls another process, and tells its answer or why there is none. */
+  /** Calls another process and reports the reply or the failure. */
   call<T>(call: Call<T>): void {
     const { from, to, timeoutMs } = call;
     let isOpen = true;
@@ -126,7 +125,7 @@ export class Network {
       to.handle(() =>
         call.handle((value) => {
           disconnect();
-          back(() => call.onAnswer(value));
+          back(() => call.onReply(value));
         }),
       );
     };

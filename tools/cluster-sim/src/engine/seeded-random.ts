@@ -1,6 +1,6 @@
 import type { Random } from '@undermoon/runtime';
 
-/** Numbers that look random and are the same for the same seed (the generator is called mulberry32). */
+/** A deterministic pseudorandom generator (mulberry32). */
 export class SeededRandom implements Random {
   #state: number;
 
@@ -24,29 +24,29 @@ export class SeededRandom implements Random {
     return text;
   }
 
-  /** A whole number from 0 to `limit - 1`. */
+  /** Returns an integer from 0 to `limit - 1`. */
   below(limit: number): number {
     return Math.floor(this.next() * limit);
   }
 
-  /** A number from `low` to `high`. */
+  /** Returns a number in [low, high). */
   between(low: number, high: number): number {
     return low + this.next() * (high - low);
   }
 
-  /** True in this share of the cases. */
+  /** Returns `true` with the given probability. */
   chance(share: number): boolean {
     return this.next() < share;
   }
 
-  /** One of them. Throws if there is none. */
+  /** Returns a random item. Throws if there are none. */
   pick<T>(items: readonly T[]): T {
     const item = items[this.below(items.length)];
     if (item === undefined) throw new Error('nothing to pick from');
     return item;
   }
 
-  /** Another generator that follows from this one, so that two users do not disturb each other. */
+  /** Derives an independent generator, so that one consumer does not affect another's sequence. */
   fork(): SeededRandom {
     return new SeededRandom(this.below(0x1_0000_0000));
   }

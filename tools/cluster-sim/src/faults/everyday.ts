@@ -1,8 +1,8 @@
-// Faults that everybody meets sooner or later, one scenario each. In all of them the data lives on somewhere.
+// Scenarios for common faults. In each of them the data survives on at least one server.
 
 import type { Fault, Scenario } from '../scenario.ts';
 
-/** A scenario by name, for any seed. */
+/** A named scenario that can run with any seed. */
 export interface EverydayFault {
   readonly name: string;
   readonly scenario: (seed: number) => Scenario;
@@ -12,10 +12,10 @@ const FIRST = { chunk: 0, half: 0 } as const;
 const SECOND = { chunk: 0, half: 1 } as const;
 const HOUR_MS = 3_600_000;
 
-/** One chunk, disks that keep everything, and the troubles given. */
+/** Creates a scenario that defaults to one chunk with AOF persistence. */
 function scenario(
   name: string,
-  troubles: readonly (readonly Fault[])[],
+  incidents: readonly (readonly Fault[])[],
   settings: Partial<Scenario> = {},
 ): EverydayFault {
   return {
@@ -26,29 +26,29 @@ function scenario(
       coordinators: 2,
       failureQuorum: 1,
       persistence: 'aof',
-      copyMs: 1000,
-      troubles: troubles.map((faults) => ({ quietMs: HOUR_MS, faults })),
+      fullSyncMs: 1000,
+      incidents: incidents.map((faults) => ({ quietMs: HOUR_MS, faults })),
       ...settings,
       seed,
     }),
   };
 }
 
-/** Where a replacement still copies for a while. */
-const SLOW_COPY = { spares: 1, copyMs: 12_000 };
-/** Enough others for the coordinators to trust themselves. */
+/** A spare proxy whose initial sync is slow. */
+const SLOW_SYNC = { spares: 1, fullSyncMs: 12_000 };
+/** Enough healthy proxies that the coordinators do not suspect their own connectivity. */
 const MANY = { chunks: 2, spares: 2 };
 const HOST_LOST: Fault = { at: 0, forMs: 60_000, kind: 'host-down', host: FIRST, keepsDisk: true };
 const PARTNER_RESTARTS: Fault = { at: 9000, forMs: 3000, kind: 'proxy-down', host: SECOND };
 
 export const EVERYDAY_FAULTS: readonly EverydayFault[] = [
   scenario(
-    'the switch of both hosts of a chunk is away for 5 s',
+    'the network switch of a chunk is down for 5 s',
     [[{ at: 0, forMs: 5000, kind: 'switch-down', chunk: 0 }]],
     MANY,
   ),
   scenario(
-    'the same where two coordinators have to agree',
+    'the same with a failure quorum of two',
     [[{ at: 0, forMs: 5000, kind: 'switch-down', chunk: 0 }]],
     { ...MANY, failureQuorum: 2 },
   ),
@@ -58,17 +58,17 @@ export const EVERYDAY_FAULTS: readonly EverydayFault[] = [
     MANY,
   ),
   scenario(
-    'a proxy restarts while the replacement of its lost partner still copies',
+    'a proxy restarts while the replacement of its failed partner is still syncing',
     [[HOST_LOST, PARTNER_RESTARTS]],
-    SLOW_COPY,
+    SLOW_SYNC,
   ),
   scenario(
-    'the same with a replacement that has data of a former life',
+    'the same with a replacement that has stale data',
     [[HOST_LOST], [HOST_LOST, PARTNER_RESTARTS]],
-    SLOW_COPY,
+    SLOW_SYNC,
   ),
   scenario(
-    'the broker gets a copy of its state from before a replacement',
+    'the broker is restored from a backup that predates a replacement',
     [
       [{ at: 0, forMs: 20_000, kind: 'host-down', host: FIRST, keepsDisk: true }],
       [{ at: 0, forMs: 1000, kind: 'broker-restored' }],
@@ -89,11 +89,11 @@ export const EVERYDAY_FAULTS: readonly EverydayFault[] = [
     [{ at: 0, forMs: 20_000, kind: 'host-down', host: SECOND, keepsDisk: true }],
   ]),
   scenario(
-    'a master without persistence is started again at once',
+    'a master without persistence restarts immediately',
     [[{ at: 0, forMs: 300, kind: 'redis-down', host: FIRST, server: 0 }]],
     { persistence: 'none' },
   ),
-  scenario('a host stands still for 10 s', [
+  scenario('a host is suspended for 10 s', [
     [{ at: 0, forMs: 10_000, kind: 'host-suspended', host: FIRST }],
   ]),
 ];

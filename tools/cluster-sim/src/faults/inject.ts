@@ -1,4 +1,4 @@
-// Carries out faults, and ends them.
+// Injects faults and reverts them.
 
 import type { StoreState } from '@undermoon/broker-core/core/state/model';
 import type { Machine } from '../engine/index.ts';
@@ -8,7 +8,7 @@ import { CLUSTER, type Host, type World } from '../world.ts';
 
 type FaultOf<K extends Fault['kind']> = Extract<Fault, { kind: K }>;
 
-/** Begins a fault. Returns what ends it; null: there is nothing to which it could happen. */
+/** Injects a fault. Returns a function that reverts it, or `null` if its target does not exist. */
 export function inject(world: World, fault: Fault, oldState: StoreState): (() => void) | null {
   switch (fault.kind) {
     case 'proxy-down':
@@ -19,21 +19,21 @@ export function inject(world: World, fault: Fault, oldState: StoreState): (() =>
     case 'host-suspended':
     case 'cut':
     case 'slow': {
-      const host = hostIn(world, fault.host);
-      return host === null ? null : atHost(world, host, fault);
+      const host = findHost(world, fault.host);
+      return host === null ? null : injectHostFault(world, host, fault);
     }
     case 'switch-down':
-      return together(hostsOf(world, fault.chunk).map((host) => cutOff(world, host.machine)));
+      return combine(getChunkHosts(world, fault.chunk).map((host) => isolate(world, host.machine)));
     case 'power-cut':
-      return together(hostsOf(world, fault.chunk).map((host) => powerOff(world, host, true)));
+      return combine(getChunkHosts(world, fault.chunk).map((host) => powerOff(world, host, true)));
     default:
-      return atControl(world, fault, oldState);
+      return injectControlFault(world, fault, oldState);
   }
 }
 
 type HostFault = Extract<Fault, { host: HostRole }>;
 
-function atHost(world: World, host: Host, fault: HostFault): () => void {
+function injectHostFault(world: World, host: Host, fault: HostFault): () => void {
   const { machine, proxy, servers } = host;
   switch (fault.kind) {
     case 'proxy-down':
@@ -58,9 +58,9 @@ function atHost(world: World, host: Host, fault: HostFault): () => void {
     case 'host-suspended':
       return suspend(machine);
     case 'cut':
-      return cutSome(world, host, fault);
+      return partition(world, host, fault);
     case 'slow':
-      return together(
+      return combine(
         othersThan(world, machine).map((other) => {
           world.network.disturb(machine, other, fault.delayMs, fault.lossRatio);
           world.network.disturb(other, machine, fault.delayMs, fault.lossRatio);
@@ -77,7 +77,11 @@ function atHost(world: World, host: Host, fault: HostFault): () => void {
 
 type ControlFault = Exclude<Fault, HostFault | FaultOf<'switch-down' | 'power-cut'>>;
 
-function atControl(world: World, fault: ControlFault, oldState: StoreState): (() => void) | null {
+function injectControlFault(
+  world: World,
+  fault: ControlFault,
+  oldState: StoreState,
+): (() => void) | null {
   const { broker, coordinators, network } = world;
   const brokerDown = (): (() => void) => {
     broker.process.kill();
@@ -92,22 +96,22 @@ function atControl(world: World, fault: ControlFault, oldState: StoreState): (()
     case 'coordinator-cut': {
       const machine = coordinators[fault.index]?.process.machine;
       if (machine === undefined) return null;
-      return together(
-        othersThan(world, machine).flatMap((other) => cutWays(network, machine, other, fault.way)),
+      return combine(
+        othersThan(world, machine).flatMap((other) => cutLinks(network, machine, other, fault.way)),
       );
     }
     case 'broker-down':
       return brokerDown();
     case 'control-down':
       for (const coordinator of coordinators) coordinator.process.kill();
-      return together([
+      return combine([
         brokerDown(),
         ...coordinators.map((coordinator) => () => coordinator.start()),
       ]);
     case 'broker-restored': {
       const end = brokerDown();
       return () => {
-        // It may run again after another fault.
+        // The end of an overlapping fault may have restarted the broker.
         broker.process.kill();
         broker.state = oldState;
         end();
@@ -149,21 +153,21 @@ function suspend(machine: Machine): () => void {
   };
 }
 
-function cutSome(world: World, { machine }: Host, { from, way }: FaultOf<'cut'>): () => void {
+function partition(world: World, { machine }: Host, { from, way }: FaultOf<'cut'>): () => void {
   const others = from === 'members' ? [] : controlMachines(world);
   const members = world.hosts.map((host) => host.machine).filter((other) => other !== machine);
   if (from !== 'control') others.push(...members);
   if (from === 'all') others.push(...clientMachines(world));
-  return together(others.flatMap((other) => cutWays(world.network, machine, other, way)));
+  return combine(others.flatMap((other) => cutLinks(world.network, machine, other, way)));
 }
 
-function cutOff(world: World, machine: Machine): () => void {
-  return together(
-    othersThan(world, machine).flatMap((other) => cutWays(world.network, machine, other, 'both')),
+function isolate(world: World, machine: Machine): () => void {
+  return combine(
+    othersThan(world, machine).flatMap((other) => cutLinks(world.network, machine, other, 'both')),
   );
 }
 
-function cutWays(
+function cutLinks(
   network: World['network'],
   machine: Machine,
   other: Machine,
@@ -172,11 +176,11 @@ function cutWays(
   const ends: (() => void)[] = [];
   if (way !== 'in') {
     network.cut(machine, other);
-    ends.push(() => network.mend(machine, other));
+    ends.push(() => network.restore(machine, other));
   }
   if (way !== 'out') {
     network.cut(other, machine);
-    ends.push(() => network.mend(other, machine));
+    ends.push(() => network.restore(other, machine));
   }
   return ends;
 }
@@ -198,14 +202,14 @@ function clientMachines({ clients }: World): Machine[] {
   return clients.map(({ process }) => process.machine);
 }
 
-function together(ends: readonly (() => void)[]): () => void {
+function combine(ends: readonly (() => void)[]): () => void {
   return () => {
     for (const end of ends) end();
   };
 }
 
-function hostIn(world: World, role: HostRole): Host | null {
-  if ('chunk' in role) return hostsOf(world, role.chunk)[role.half] ?? null;
+function findHost(world: World, role: HostRole): Host | null {
+  if ('chunk' in role) return getChunkHosts(world, role.chunk)[role.half] ?? null;
   const { proxies } = world.broker.state;
   const spares = world.hosts.filter(
     ({ proxy }) => (proxies.get(proxy.address)?.cluster ?? null) === null,
@@ -213,8 +217,8 @@ function hostIn(world: World, role: HostRole): Host | null {
   return spares[role.spare] ?? null;
 }
 
-/** The hosts of a chunk's halves. */
-function hostsOf(world: World, chunkIndex: number): Host[] {
+/** Returns the two hosts of a chunk. */
+function getChunkHosts(world: World, chunkIndex: number): Host[] {
   const chunk = world.broker.state.clusters.get(CLUSTER)?.chunks[chunkIndex];
   return (chunk?.proxyAddresses ?? []).flatMap(
     (address) => world.hosts.find(({ proxy }) => proxy.address === address) ?? [],

@@ -1,12 +1,12 @@
-// Makes a scenario out of a seed.
+// Generates a scenario from a seed.
 
 import { SeededRandom } from '../engine/index.ts';
-import type { Fault, HostRole, Scenario, Trouble } from '../scenario.ts';
+import type { Fault, HostRole, Scenario, Incident } from '../scenario.ts';
 
 const HOUR_MS = 3_600_000;
 const QUIET_MS = { low: 0.5 * HOUR_MS, high: 1.5 * HOUR_MS };
 
-/** A scenario of about so many hours, with trouble once an hour. */
+/** Generates a scenario of about `hours` hours with one incident per hour. */
 export function planScenario(seed: number, hours: number): Scenario {
   const random = new SeededRandom(seed);
   const chunks = random.chance(0.6) ? 1 : 2;
@@ -18,17 +18,17 @@ export function planScenario(seed: number, hours: number): Scenario {
     coordinators,
     failureQuorum: random.chance(0.6) ? 1 : Math.floor(coordinators / 2) + 1,
     persistence: random.pick(['aof', 'aof', 'rdb', 'none'] as const),
-    copyMs: random.pick([200, 2000, 12_000]),
+    fullSyncMs: random.pick([200, 2000, 12_000]),
   };
-  const troubles = Array.from({ length: Math.round(hours) }, () => planTrouble(random, base));
-  return { ...base, troubles };
+  const incidents = Array.from({ length: Math.round(hours) }, () => planIncident(random, base));
+  return { ...base, incidents };
 }
 
-type Base = Omit<Scenario, 'troubles'>;
+type Base = Omit<Scenario, 'incidents'>;
 
-function planTrouble(random: SeededRandom, base: Base): Trouble {
+function planIncident(random: SeededRandom, base: Base): Incident {
   const count = random.pick([1, 1, 2, 2, 3]);
-  // Faults that meet in one chunk are the interesting ones.
+  // Target one chunk, because overlapping faults there are the most likely to expose bugs.
   const chunk = random.below(base.chunks);
   const faults = Array.from({ length: count }, () => planFault(random, base, chunk));
   return { quietMs: Math.round(random.between(QUIET_MS.low, QUIET_MS.high)), faults };
@@ -36,7 +36,7 @@ function planTrouble(random: SeededRandom, base: Base): Trouble {
 
 function planFault(random: SeededRandom, base: Base, chunk: number): Fault {
   const at = random.below(12_000);
-  // Some end before anybody notices, some long after.
+  // Durations range from well below the failure detection time to well above it.
   const forMs = random.pick([300, 1500, 3000, 5000, 10_000, 25_000]) + random.below(1000);
   const time = { at, forMs };
   const isSpare = base.spares > 0 && random.chance(0.1);

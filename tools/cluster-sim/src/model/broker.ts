@@ -1,4 +1,4 @@
-// The broker: the real state and rules, and a short form of its HTTP server around them.
+// The broker model: the real state machine behind a simplified HTTP server.
 
 import { apply } from '@undermoon/broker-core/core/operations/apply';
 import type {
@@ -14,18 +14,18 @@ import {
   type ProxyStatus,
   type BackendStatus,
 } from '@undermoon/broker-core/core/state/proxy-status';
-import { changesBetween, type StoreChanges } from '@undermoon/broker-core/core/state/changes';
+import { diffStates, type StoreChanges } from '@undermoon/broker-core/core/state/changes';
 import {
   hasExpiredReports,
   reportedProxies,
 } from '@undermoon/broker-core/core/state/failure-reports';
 import {
   isAllowedWhileBehind,
-  isUnheard,
+  isInconclusive,
 } from '@undermoon/broker-core/core/operations/adopt-roles';
 import { isAhead } from '@undermoon/broker-core/core/placement/reported-pairs';
 import type { RoleReport } from '@undermoon/broker-core/core/state/reported-roles';
-import { survivorsOf } from '@undermoon/broker-core/core/operations/failover-ops';
+import { listProxiesToCheckForFailover } from '@undermoon/broker-core/core/operations/failover-ops';
 import type { ClusterMeta, ClusterName, NodeAddress, ProxyMeta } from '@undermoon/cluster-meta';
 import { DEFAULT_CLUSTER_CONFIG, EPOCH_ZERO } from '@undermoon/cluster-meta';
 import type { CoordinatorInput } from '@undermoon/failover/core/event';
@@ -34,48 +34,48 @@ import { Process, type Machine, type Network } from '../engine/index.ts';
 import type { ProxyModel } from './proxy.ts';
 
 type Watched = Extract<CoordinatorInput, { kind: 'watched' }>;
-/** The answer to a watch. */
-export type WatchAnswer = Omit<Watched, 'kind' | 'id'>;
+/** The response to a watch request. */
+export type WatchResponse = Omit<Watched, 'kind' | 'id'>;
 
 export interface BrokerWorld {
   readonly network: Network;
-  /** Null: a majority of the coordinators that are there. */
+  /** `null` means a majority of the live coordinators. */
   readonly failureQuorum: number | null;
   readonly proxyAt: (address: NodeAddress) => ProxyModel | undefined;
-  readonly tell: (text: () => string) => void;
-  /** A mutation was carried out. */
+  readonly trace: (text: () => string) => void;
+  /** Called after each mutation. */
   readonly onApply: (before: StoreState, after: StoreState, command: StoreCommand) => void;
 }
 
 interface Watcher {
   readonly since: BrokerCursor;
-  readonly answer: (answer: WatchAnswer) => void;
+  readonly answer: (answer: WatchResponse) => void;
 }
 
 const FAILURE_TTL_SECONDS = 60;
 const WATCH_WAIT_MS = 10_000;
 const HISTORY_MAX = 64;
-const ASK_TIMEOUT_MS = 1000;
-/** For how long a coordinator that is not heard of is taken to be there still. */
+const REQUEST_TIMEOUT_MS = 1000;
+/** A coordinator counts as live for this long after its last request. */
 const PRESENT_MS = 3000;
 const COPY_GAP_MS = 10_000;
 const ADOPT_AGAIN_MS = 5000;
 
-/** One broker. Its state is on its disk before it answers. */
+/** A broker that persists its state before it responds. */
 export class BrokerModel {
   readonly process: Process;
   readonly #world: BrokerWorld;
-  /** When each coordinator was heard of last. */
-  readonly #heardAt = new Map<string, number>();
+  /** Time of each coordinator's last request. */
+  readonly #lastSeenAt = new Map<string, number>();
   state: StoreState = emptyStore(false);
   #stream = 0;
   #changes: StoreChanges[] = [];
   #baseEpoch: number = EPOCH_ZERO;
   #watchers = new Set<Watcher>();
   readonly #views = new WeakMap<object, ClusterMeta>();
-  /** Whether it answers: it has found out whether its state is an old copy. */
+  /** `false` until the broker has checked at startup whether its state is stale. */
   isListening = false;
-  /** Proxies have newer metadata that does not fit. */
+  /** Proxies have newer metadata that could not be adopted. */
   #isBehind = false;
 
   constructor(machine: Machine, world: BrokerWorld) {
@@ -83,11 +83,11 @@ export class BrokerModel {
     this.#world = world;
   }
 
-  /** Starts with what is stored, or with what somebody put in its place. */
+  /** Starts with the persisted state, or with `stored` to simulate a restore. */
   start(stored: StoreState = this.state): void {
     if (!this.process.start()) return;
     this.state = stored;
-    this.#heardAt.clear();
+    this.#lastSeenAt.clear();
     this.#restartChanges();
     this.isListening = false;
     this.#isBehind = false;
@@ -97,21 +97,21 @@ export class BrokerModel {
     });
   }
 
-  /** A coordinator named itself with a request. */
+  /** Records a request from a coordinator. */
   hear(reporterId: string): void {
-    this.#heardAt.set(reporterId, this.process.monotonicMs());
+    this.#lastSeenAt.set(reporterId, this.process.monotonicMs());
   }
 
-  /** Carries out a mutation. */
+  /** Applies a mutation. */
   run(command: StoreCommand): StoreOutcome {
     if (this.#isBehind && !isAllowedWhileBehind(command)) {
-      return { ok: false, code: 'ROLES_DIFFER', message: 'the state is an old copy' };
+      return { ok: false, code: 'ROLES_DIFFER', message: 'the state is stale' };
     }
     const before = this.state;
     const { state, events, outcome } = apply(before, command, this.#context());
     this.state = state;
     for (const { kind, ...fields } of events) {
-      this.#world.tell(() => `broker: ${kind} ${Object.values(fields).join(' ')}`);
+      this.#world.trace(() => `broker: ${kind} ${Object.values(fields).join(' ')}`);
     }
     if (state === before) return outcome;
     this.#world.onApply(before, state, command);
@@ -138,42 +138,45 @@ export class BrokerModel {
     return proxyView(this.state, address, 1);
   }
 
-  /** Proxies that enough coordinators see as down. */
+  /** Returns the proxies that a quorum of coordinators reports as down. */
   failures(): readonly NodeAddress[] {
     const context = this.#context();
     if (hasExpiredReports(this.state, context)) this.run({ kind: 'purge-failures' });
     return reportedProxies(this.state, context);
   }
 
-  /** PUT /clusters/balance: proxies are asked first which copies are in step. */
+  /** PUT /clusters/balance. First queries the proxies for which replicas are in sync. */
   balance(name: ClusterName, answer: (outcome: StoreOutcome) => void): void {
     const proxies = promotedInCluster(this.state, name).flatMap((promotion) => [
       promotion.proxyAddress,
       promotion.masterProxyAddress,
     ]);
-    this.#ask(proxies, (statuses) => answer(this.run({ kind: 'balance', name, statuses })));
-  }
-
-  /** POST /failover: the partner is asked first what it has, and the reported proxy whether it is back. */
-  failover(address: NodeAddress, answer: (outcome: StoreOutcome) => void): void {
-    this.#ask([...survivorsOf(this.state, address), address], (statuses) =>
-      answer(this.run({ kind: 'failover', address, statuses })),
+    this.#fetchStatuses(proxies, (statuses) =>
+      answer(this.run({ kind: 'balance', name, statuses })),
     );
   }
 
-  /** PUT /epoch/recovery: takes over the newer roles of the proxies, and goes above their epochs. */
+  /** POST /failover. First queries the status of the reported proxy and its partner. */
+  failover(address: NodeAddress, answer: (outcome: StoreOutcome) => void): void {
+    this.#fetchStatuses(
+      [...listProxiesToCheckForFailover(this.state, address), address],
+      (statuses) => answer(this.run({ kind: 'failover', address, statuses })),
+    );
+  }
+
+  /** PUT /epoch/recovery. Adopts newer roles from the proxies and advances past their epochs. */
   recoverEpochs(answer: (outcome: StoreOutcome) => void): void {
     this.#fetchRoles((reports) => answer(this.#adopt(reports)));
   }
 
   #adopt(reports: readonly RoleReport[]): StoreOutcome {
-    const isOpen = isUnheard(this.state, reports);
+    const isOpen = isInconclusive(this.state, reports);
     const outcome = this.run({ kind: 'adopt-roles', reports, isForced: false });
     this.#isBehind = !outcome.ok || (isOpen && this.#isBehind);
     if (this.#isBehind) {
       const { code, message } = outcome.ok ? { code: 'silent', message: '' } : outcome;
-      this.#world.tell(() => `broker: ${code}: ${message}`);
-      // Who was silent may answer by then.
+      this.#world.trace(() => `broker: ${code}: ${message}`);
+      // Retry later, when unreachable proxies may be back.
       this.process.after(ADOPT_AGAIN_MS, () => {
         if (this.#isBehind) this.recoverEpochs(() => undefined);
       });
@@ -181,29 +184,29 @@ export class BrokerModel {
     return outcome;
   }
 
-  #fetchRoles(onTold: (reports: readonly RoleReport[]) => void): void {
+  #fetchRoles(onReports: (reports: readonly RoleReport[]) => void): void {
     const reports: RoleReport[] = [];
-    this.#each(
+    this.#queryAll(
       [...this.state.proxies.keys()],
-      (proxy) => proxy.heldRoles(),
+      (proxy) => proxy.reportedRoles(),
       (proxy, metadata) => reports.push({ proxy, metadata, isNew: false }),
-      () => onTold(reports),
+      () => onReports(reports),
     );
   }
 
-  /** GET /watch: answers when something changes, or after a while. */
-  watch(since: BrokerCursor | null, answer: (answer: WatchAnswer) => void): void {
+  /** GET /watch. Responds on the next change or after a timeout. */
+  watch(since: BrokerCursor | null, answer: (answer: WatchResponse) => void): void {
     const isCovered =
       since !== null &&
       since.stream === this.#streamName &&
       since.epoch >= this.#baseEpoch &&
       since.epoch <= this.state.globalEpoch;
-    if (!isCovered) return answer(this.#answer(null));
-    if (since.epoch < this.state.globalEpoch) return answer(this.#answer(since));
+    if (!isCovered) return answer(this.#buildWatchResponse(null));
+    if (since.epoch < this.state.globalEpoch) return answer(this.#buildWatchResponse(since));
     const watcher = { since, answer };
     this.#watchers.add(watcher);
     this.process.after(WATCH_WAIT_MS, () => {
-      if (this.#watchers.delete(watcher)) answer(this.#answer(since));
+      if (this.#watchers.delete(watcher)) answer(this.#buildWatchResponse(since));
     });
   }
 
@@ -214,7 +217,7 @@ export class BrokerModel {
   #context(): ApplyContext {
     const { failureQuorum } = this.#world;
     const since = this.process.monotonicMs() - PRESENT_MS;
-    const reporters = [...this.#heardAt].flatMap(([id, at]) => (at > since ? [id] : []));
+    const reporters = [...this.#lastSeenAt].flatMap(([id, at]) => (at > since ? [id] : []));
     return {
       nowSeconds: Math.floor(this.process.now() / 1000),
       failureTtlSeconds: FAILURE_TTL_SECONDS,
@@ -236,18 +239,18 @@ export class BrokerModel {
 
   #publish(before: StoreState, after: StoreState): void {
     if (after.globalEpoch === before.globalEpoch) return;
-    this.#changes.push(changesBetween(before, after));
+    this.#changes.push(diffStates(before, after));
     if (this.#changes.length > HISTORY_MAX) {
       const dropped = this.#changes.splice(0, HISTORY_MAX / 2);
       this.#baseEpoch = dropped.at(-1)?.epoch ?? this.#baseEpoch;
     }
     const watchers = [...this.#watchers];
     this.#watchers.clear();
-    for (const { since, answer } of watchers) answer(this.#answer(since));
+    for (const { since, answer } of watchers) answer(this.#buildWatchResponse(since));
   }
 
-  /** The documents of what changed since then; null: nobody can tell. */
-  #answer(since: BrokerCursor | null): WatchAnswer {
+  /** Builds a response with the changes after `since`, or one that demands a resync if `since` is `null`. */
+  #buildWatchResponse(since: BrokerCursor | null): WatchResponse {
     const later = since === null ? [] : this.#changes.filter(({ epoch }) => epoch > since.epoch);
     const names = new Set(later.flatMap(({ clusters }) => clusters));
     const addresses = new Set(later.flatMap(({ proxies }) => proxies));
@@ -266,30 +269,30 @@ export class BrokerModel {
     };
   }
 
-  /** Asks proxies what they say of their servers. */
-  #ask(
+  /** Fetches the backend status from the given proxies. */
+  #fetchStatuses(
     addresses: readonly NodeAddress[],
-    onSights: (statuses: readonly ProxyStatus[]) => void,
+    onStatuses: (statuses: readonly ProxyStatus[]) => void,
   ): void {
     const statuses: ProxyStatus[] = [];
-    this.#each(
+    this.#queryAll(
       [...new Set(addresses)],
-      sightOf,
+      getBackendStatuses,
       (proxy, servers) => statuses.push({ proxy, servers }),
-      () => onSights(statuses),
+      () => onStatuses(statuses),
     );
   }
 
-  #each<T>(
+  #queryAll<T>(
     addresses: readonly NodeAddress[],
-    question: (proxy: ProxyModel) => T,
-    onAnswer: (address: NodeAddress, value: T | null) => void,
+    query: (proxy: ProxyModel) => T,
+    onReply: (address: NodeAddress, value: T | null) => void,
     onEnd: () => void,
   ): void {
     let open = addresses.length;
     if (open === 0) return onEnd();
     const settle = (address: NodeAddress, value: T | null): void => {
-      onAnswer(address, value);
+      onReply(address, value);
       if (--open === 0) onEnd();
     };
     for (const address of addresses) {
@@ -301,15 +304,15 @@ export class BrokerModel {
       this.#world.network.call<T>({
         from: this.process,
         to: proxy.process,
-        timeoutMs: ASK_TIMEOUT_MS,
-        handle: (answer) => answer(question(proxy)),
-        onAnswer: (value) => settle(address, value),
+        timeoutMs: REQUEST_TIMEOUT_MS,
+        handle: (answer) => answer(query(proxy)),
+        onReply: (value) => settle(address, value),
         onFailure: () => settle(address, null),
       });
     }
   }
 }
 
-function sightOf(proxy: ProxyModel): readonly BackendStatus[] {
+function getBackendStatuses(proxy: ProxyModel): readonly BackendStatus[] {
   return proxy.statuses().map(toBackendStatus);
 }

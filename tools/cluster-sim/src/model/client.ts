@@ -1,4 +1,4 @@
-// A client of the cluster: writes one value after another, follows redirections, and goes to another proxy when one fails.
+// A cluster client that writes sequentially, follows redirections and retries on another proxy after a failure.
 
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import {
@@ -27,11 +27,11 @@ const ATTEMPTS_MAX = 6;
 const RETRY_MS = 60;
 const NEWCOMER_RATIO = 0.05;
 
-/** One client, which has one write under way at a time. */
+/** A client with at most one write in flight. */
 export class ClientModel {
   readonly process: Process;
   readonly #world: ClientWorld;
-  readonly #places = new Map<number, ProxyModel>();
+  readonly #routes = new Map<number, ProxyModel>();
   #isPaused = true;
 
   constructor(name: string, world: ClientWorld) {
@@ -46,7 +46,7 @@ export class ClientModel {
     this.#writeLater();
   }
 
-  /** Begins no further write. */
+  /** Stops starting new writes. */
   pause(): void {
     this.#isPaused = true;
   }
@@ -56,18 +56,18 @@ export class ClientModel {
     this.process.after(random.between(PAUSE_MS.low, PAUSE_MS.high), () => {
       if (this.#isPaused) return;
       const key = random.below(this.#world.keyCount);
-      // As a client does that has just come.
-      if (random.chance(NEWCOMER_RATIO)) this.#places.clear();
+      // Occasionally drop the cached routes to simulate a new client.
+      if (random.chance(NEWCOMER_RATIO)) this.#routes.clear();
       this.#write(key, this.#world.ledger.next(key), 1);
     });
   }
 
   #write(key: number, value: number, attempt: number): void {
     const { network, random, proxies, ledger, proxyAt } = this.#world;
-    const proxy = this.#places.get(key) ?? random.pick(proxies);
+    const proxy = this.#routes.get(key) ?? random.pick(proxies);
     const retry = (next: ProxyModel | null): void => {
-      if (next === null) this.#places.delete(key);
-      else this.#places.set(key, next);
+      if (next === null) this.#routes.delete(key);
+      else this.#routes.set(key, next);
       if (attempt >= ATTEMPTS_MAX) return this.#writeLater();
       const again = (): void => this.#write(key, value, attempt + 1);
       if (next === null) this.process.after(RETRY_MS, again);
@@ -77,11 +77,11 @@ export class ClientModel {
       from: this.process,
       to: proxy.process,
       timeoutMs: TIMEOUT_MS,
-      handle: (answer) => proxy.write(key, value, answer),
-      onAnswer: (reply) => {
+      handle: (respond) => proxy.write(key, value, respond),
+      onReply: (reply) => {
         if (reply.kind === 'moved') return retry(proxyAt(reply.to) ?? null);
         if (reply.kind === 'error') return retry(null);
-        this.#places.set(key, proxy);
+        this.#routes.set(key, proxy);
         ledger.acknowledge(key, value, this.#world.queue.now);
         this.#writeLater();
       },

@@ -1,9 +1,9 @@
-// The coordinator: its real reducer, and effects carried out over the simulated network.
+// The coordinator model: the real reducer, with its effects run over the simulated network.
 
 import { step } from '@undermoon/failover/core/coordinator';
 import type { CoordinatorEffect } from '@undermoon/failover/core/effect';
 import type { CoordinatorInput, PushReply } from '@undermoon/failover/core/event';
-import { failureOf } from '@undermoon/failover/core/failed-effect';
+import { createFailureEvent } from '@undermoon/failover/core/failed-effect';
 import { toServerStatuses } from '@undermoon/failover/core/server-status';
 import type { CoordinatorSettings } from '@undermoon/failover/core/settings';
 import { newCoordinatorState, type CoordinatorState } from '@undermoon/failover/core/state';
@@ -16,7 +16,7 @@ import {
   type Network,
   type SeededRandom,
 } from '../engine/index.ts';
-import { askBroker, type BrokerEffect } from './ask-broker.ts';
+import { handleBrokerEffect, type BrokerEffect } from './broker-effects.ts';
 import type { BrokerModel } from './broker.ts';
 import type { ProxyModel } from './proxy.ts';
 
@@ -26,7 +26,7 @@ export interface CoordinatorWorld {
   readonly settings: CoordinatorSettings;
   readonly broker: BrokerModel;
   readonly proxyAt: (address: NodeAddress) => ProxyModel | undefined;
-  readonly tell: (text: () => string) => void;
+  readonly trace: (text: () => string) => void;
 }
 
 type EffectOf<K extends CoordinatorEffect['kind']> = Extract<CoordinatorEffect, { kind: K }>;
@@ -34,10 +34,10 @@ type EffectOf<K extends CoordinatorEffect['kind']> = Extract<CoordinatorEffect, 
 const PROXY_TIMEOUT_MS = 2000;
 const BROKER_TIMEOUT_MS = 3000;
 const WATCH_TIMEOUT_MS = 13_000;
-/** The real one ticks twice as often, which only makes it a little more punctual. */
+/** The real coordinator ticks twice as often, which only improves timer precision. */
 const TICK_MS = 100;
 
-/** One coordinator. It knows nothing when it starts. */
+/** A coordinator. It keeps no state across restarts. */
 export class CoordinatorModel {
   readonly process: Process;
   readonly #world: CoordinatorWorld;
@@ -80,7 +80,7 @@ export class CoordinatorModel {
   #perform(effect: CoordinatorEffect): void {
     switch (effect.kind) {
       case 'notice':
-        return this.#tellNotice(effect);
+        return this.#traceNotice(effect);
       case 'forget':
         return;
       case 'probe':
@@ -92,23 +92,23 @@ export class CoordinatorModel {
     }
   }
 
-  #tellNotice({ notice }: EffectOf<'notice'>): void {
+  #traceNotice({ notice }: EffectOf<'notice'>): void {
     const { kind, ...fields } = notice;
     if (kind === 'metadata-pushed') return;
-    this.#world.tell(() => `${this.process.name}: ${kind} ${Object.values(fields).join(' ')}`);
+    this.#world.trace(() => `${this.process.name}: ${kind} ${Object.values(fields).join(' ')}`);
   }
 
   #toProxy(effect: EffectOf<'probe' | 'inspect' | 'push'>): void {
     const { id, address } = effect;
     const proxy = this.#world.proxyAt(address);
-    if (proxy === undefined) throw new Error(`there is no proxy ${address}`);
+    if (proxy === undefined) throw new Error(`unknown proxy ${address}`);
     switch (effect.kind) {
       case 'probe':
         return this.#callProxy(
           proxy,
           () => {
             const token = proxy.lease.onLease(effect.lease);
-            return { kind: 'probe-answered', id, address, token };
+            return { kind: 'probe-succeeded', id, address, token };
           },
           () => ({ kind: 'probe-failed', id, address }),
         );
@@ -133,13 +133,13 @@ export class CoordinatorModel {
     }
   }
 
-  /** SETREPL, and when that was taken, SETCLUSTER. */
+  /** Sends SETREPL and, after its reply, SETCLUSTER. */
   #push(proxy: ProxyModel, { id, address, meta, parts }: EffectOf<'push'>): void {
     const sendCluster = (repl: PushReply | null): void =>
       this.#callProxy(
         proxy,
         () => {
-          const cluster = parts.cluster ? replyOf(proxy.setCluster(meta)) : null;
+          const cluster = parts.cluster ? toPushReply(proxy.setCluster(meta)) : null;
           return { kind: 'pushed', id, address, repl, cluster };
         },
         (code) => ({ kind: 'push-failed', id, address, repl, code }),
@@ -150,7 +150,7 @@ export class CoordinatorModel {
       from: this.process,
       to: proxy.process,
       timeoutMs: PROXY_TIMEOUT_MS,
-      handle: (answer) => {
+      handle: (respond) => {
         const { leaseMs } = this.#state.settings;
         if (leaseMs > 0) {
           proxy.lease.onLease({
@@ -161,11 +161,11 @@ export class CoordinatorModel {
             downSlots: 0,
           });
         }
-        answer(replyOf(proxy.setRoles(meta)));
+        respond(toPushReply(proxy.setRoles(meta)));
       },
-      onAnswer: sendCluster,
+      onReply: sendCluster,
       onFailure: (failure) => {
-        const code = proxyCodeOf(failure);
+        const code = toProxyErrorCode(failure);
         this.#dispatch({ kind: 'push-failed', id, address, repl: null, code });
       },
     });
@@ -173,16 +173,16 @@ export class CoordinatorModel {
 
   #callProxy(
     proxy: ProxyModel,
-    ask: () => CoordinatorInput,
+    handleRequest: () => CoordinatorInput,
     fail: (code: string) => CoordinatorInput,
   ): void {
     this.#world.network.call<CoordinatorInput>({
       from: this.process,
       to: proxy.process,
       timeoutMs: PROXY_TIMEOUT_MS,
-      handle: (answer) => answer(ask()),
-      onAnswer: (input) => this.#dispatch(input),
-      onFailure: (failure) => this.#dispatch(fail(proxyCodeOf(failure))),
+      handle: (respond) => respond(handleRequest()),
+      onReply: (input) => this.#dispatch(input),
+      onFailure: (failure) => this.#dispatch(fail(toProxyErrorCode(failure))),
     });
   }
 
@@ -191,20 +191,21 @@ export class CoordinatorModel {
       from: this.process,
       to: this.#world.broker.process,
       timeoutMs: effect.kind === 'watch' ? WATCH_TIMEOUT_MS : BROKER_TIMEOUT_MS,
-      handle: (answer) => askBroker(this.#world.broker, this.process.name, effect, answer),
-      onAnswer: (input) => this.#dispatch(input),
+      handle: (respond) =>
+        handleBrokerEffect(this.#world.broker, this.process.name, effect, respond),
+      onReply: (input) => this.#dispatch(input),
       onFailure: (failure) => {
         const code = failure === 'TIMEOUT' ? 'BROKER_TIMEOUT' : 'BROKER_UNREACHABLE';
-        this.#dispatch(failureOf(effect, code));
+        this.#dispatch(createFailureEvent(effect, code));
       },
     });
   }
 }
 
-function replyOf(isTaken: boolean): PushReply {
-  return { kind: isTaken ? 'ok' : 'old' };
+function toPushReply(isAccepted: boolean): PushReply {
+  return { kind: isAccepted ? 'ok' : 'old' };
 }
 
-function proxyCodeOf(failure: CallFailure): string {
+function toProxyErrorCode(failure: CallFailure): string {
   return failure === 'TIMEOUT' ? 'PROXY_TIMEOUT' : 'PROXY_UNREACHABLE';
 }

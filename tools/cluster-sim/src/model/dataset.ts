@@ -1,29 +1,29 @@
-/** Where a server is in the history of writes. */
-export interface Place {
+/** A position in a replication history. */
+export interface ReplicationPosition {
   readonly historyId: number;
   readonly offset: number;
 }
 
-/** All that a server has at some time. */
-export interface Snapshot extends Place {
+/** A server's data at one point in time. */
+export interface Snapshot extends ReplicationPosition {
   readonly values: readonly number[];
 }
 
 const BACKLOG_MAX = 4096;
 const VALUE_STEP = 64;
-/** An entry that only moves the offset. */
+/** An entry that only advances the offset. */
 export const PING = -1;
 
 /**
- * The data of a server and the history that led to it. A write is the number of a key and a value that only rises, so
- * whether a copy has it can be told from the highest value.
+ * A server's data and replication backlog. The values of a key only increase, so the highest value shows which
+ * writes the server has.
  */
 export class Dataset {
-  /** Highest value of each key; 0 is none. */
+  /** Highest value of each key, or 0 if it was never written. */
   values: number[];
   historyId: number;
   offset = 0;
-  #older: Place | null = null;
+  #older: ReplicationPosition | null = null;
   /** The latest entries, each as `value * VALUE_STEP + key`. */
   #log: number[] = [];
 
@@ -32,14 +32,14 @@ export class Dataset {
     this.historyId = historyId;
   }
 
-  /** Takes a write. Returns the entry for the replicas. */
+  /** Applies a client write and returns the entry to replicate. */
   write(key: number, value: number): number {
     const entry = value * VALUE_STEP + key;
     this.apply(entry);
     return entry;
   }
 
-  /** Takes an entry of a master. */
+  /** Applies an entry from the replication stream. */
   apply(entry: number): void {
     this.offset++;
     this.#log.push(entry);
@@ -49,19 +49,19 @@ export class Dataset {
     this.values[key] = Math.max(this.values[key] ?? 0, (entry - key) / VALUE_STEP);
   }
 
-  /** Goes on under another name, as the history of a new master. */
+  /** Starts a new history ID and remembers the previous one, as Redis does on promotion. */
   branch(historyId: number): void {
     this.#older = { historyId: this.historyId, offset: this.offset };
     this.historyId = historyId;
   }
 
-  /** The history that this one goes on from, up to where. */
-  get older(): Place | null {
+  /** The previous history and the offset at which this one branched from it. */
+  get older(): ReplicationPosition | null {
     return this.#older;
   }
 
-  /** What somebody lacks who is at this place; null: it cannot go on from there. */
-  since({ historyId, offset }: Place): readonly number[] | null {
+  /** Returns the entries after a position, or `null` if a partial resync from there is impossible. */
+  since({ historyId, offset }: ReplicationPosition): readonly number[] | null {
     const older = this.#older;
     const isOurs =
       historyId === this.historyId ||
@@ -76,7 +76,7 @@ export class Dataset {
     return { values: [...this.values], historyId, offset };
   }
 
-  /** Takes the place of all that was there. */
+  /** Replaces all data with a snapshot. */
   load({ values, historyId, offset }: Snapshot): void {
     this.values = [...values];
     this.historyId = historyId;

@@ -1,49 +1,49 @@
-// Whether a master that was started again may go on with what it has. The decisions are the real ones.
+// Decides whether a restarted master may serve its data, using the proxy's real decision functions.
 
 import type { ReplEntry } from '@undermoon/cluster-meta';
 import {
-  ownVerdict,
-  replicaSightOf,
-  verdictBy,
-  type MemoryVerdict,
+  decideLocally,
+  classifyReplica,
+  decideByReplica,
+  type RestartDecision,
 } from '@undermoon/proxy-core/internal/node/replication/restarted-master';
 import type { ObservedRole } from '@undermoon/proxy-core/internal/node/replication/replication';
 import type { RespValue } from '@undermoon/resp';
 import type { RedisServer } from './redis-server.ts';
 
-/** A server that ran for so long before this proxy is not one that was started with it. */
+/** A server that started this long before the proxy was not restarted together with it. */
 const OLDER_MS_MIN = 60_000;
 
-/** What the guard has to know besides the server. */
+/** The guard's dependencies. */
 export interface GuardWorld {
   readonly startedAt: number;
   readonly isWatched: () => boolean;
   readonly isAlone: () => boolean;
-  /** The partner's reply to UMCTL INFOREPL; null: it is silent. */
+  /** Sends UMCTL INFOREPL to the partner proxy. The reply is `null` if it is unreachable. */
   readonly askPartner: (onReply: (reply: RespValue | null) => void) => void;
-  readonly tell: (text: () => string) => void;
+  readonly trace: (text: () => string) => void;
 }
 
-/** Watches over one master. */
+/** Guards one master against serving after a restart with data loss. */
 export class MemoryGuard {
   readonly #server: RedisServer;
   readonly #world: GuardWorld;
-  /** The process whose data counts. */
+  /** The process generation whose data was accepted. */
   #accepted: number | null = null;
-  #verdict: MemoryVerdict = 'serve';
+  #verdict: RestartDecision = 'serve';
 
   constructor(server: RedisServer, world: GuardWorld) {
     this.#server = server;
     this.#world = world;
   }
 
-  /** Clients may use the process that runs now. */
+  /** `true` if clients may use the current server process. */
   get isServed(): boolean {
     return this.#accepted === this.#server.process.life;
   }
 
-  /** Its replica surely has more. */
-  isOutdone = false;
+  /** `true` if the replica is known to be ahead of this master. */
+  isBehindReplica = false;
 
   get isLost(): boolean {
     return this.#verdict !== 'serve';
@@ -59,22 +59,22 @@ export class MemoryGuard {
     this.#verdict = 'serve';
   }
 
-  /** Judges a process that is not known, and lets the replica in. */
-  look(wanted: ReplEntry, observed: ObservedRole, onEnd: () => void): void {
+  /** Evaluates a new server process and, if it is accepted, lets the replica connect. */
+  evaluate(desired: ReplEntry, observed: ObservedRole, onEnd: () => void): void {
     const end = (): void => {
       if (this.isServed && observed.kind === 'master') this.#server.letIn();
       onEnd();
     };
     if (this.isServed) return end();
-    const [peer] = wanted.peers;
+    const [peer] = desired.peers;
     const { mark, process } = this.#server;
     if (peer === undefined || mark === 'on') {
       this.accept();
       return end();
     }
-    const { startedAt, isWatched, isAlone, askPartner, tell } = this.#world;
+    const { startedAt, isWatched, isAlone, askPartner, trace } = this.#world;
     const isFollowed = observed.kind === 'master' && observed.replicas.length > 0;
-    const own = ownVerdict({
+    const own = decideLocally({
       isWatched: isWatched(),
       isPromoted: observed.kind === 'replica',
       isFollowed,
@@ -90,9 +90,9 @@ export class MemoryGuard {
       return end();
     }
     const { life } = process;
-    // The keys are counted as they are asked for.
+    // Sample the key count at the time of the request.
     const pair = {
-      master: wanted.nodeAddress,
+      master: desired.nodeAddress,
       replica: peer.nodeAddress,
       contents: {
         keyCount: this.#server.keyCount,
@@ -103,17 +103,20 @@ export class MemoryGuard {
     };
     askPartner((reply) => {
       if (process.life !== life) return onEnd();
-      const sight = replicaSightOf(reply, pair);
-      this.isOutdone = sight === 'ahead';
-      const verdict = verdictBy(sight, { isAlone: isAlone(), keyCount: this.#server.keyCount });
+      const replicaStatus = classifyReplica(reply, pair);
+      this.isBehindReplica = replicaStatus === 'ahead';
+      const verdict = decideByReplica(replicaStatus, {
+        isAlone: isAlone(),
+        keyCount: this.#server.keyCount,
+      });
       if (verdict === null) return onEnd();
       if (verdict === 'serve') {
         this.accept();
         return end();
       }
       if (verdict !== this.#verdict) {
-        tell(
-          () => `${wanted.nodeAddress} came back without its data and is not served: ${verdict}`,
+        trace(
+          () => `${desired.nodeAddress} restarted without its data and is not served: ${verdict}`,
         );
       }
       this.#server.mark = 'off';

@@ -1,4 +1,4 @@
-// Whether a proxy may serve: the real decisions, and the questions to other proxies over the simulated network.
+// The serving lease: the real decision functions, with witness requests sent over the simulated network.
 
 import type { Epoch, NodeAddress } from '@undermoon/cluster-meta';
 import type { LeaseGrant } from '@undermoon/failover/core/effect';
@@ -15,37 +15,37 @@ import {
   type LeaseState,
 } from '@undermoon/proxy-core/internal/node/lease/lease';
 import {
-  verdictOfOthers,
-  verdictOfPartners,
+  evaluateOthers,
+  evaluatePartners,
   type Witness,
 } from '@undermoon/proxy-core/internal/node/replication/witness';
 import type { Network, Process } from '../engine/index.ts';
 
-/** Another proxy, as far as it can be asked. */
+/** The view of another proxy that witness requests need. */
 export interface WitnessProxy {
   readonly process: Process;
   readonly newestEpoch: Epoch;
 }
 
-/** What the lease depends on besides itself. */
+/** The lease's dependencies. */
 export interface LeaseWorld {
   readonly network: Network;
   readonly process: Process;
   readonly proxyAt: (address: NodeAddress) => WitnessProxy | undefined;
-  /** Proxies with the replicas of the masters here. */
+  /** The proxies that host the replicas of the local masters. */
   readonly partners: () => readonly NodeAddress[];
   /** The other proxies of the cluster. */
   readonly others: () => readonly NodeAddress[];
-  /** A replica follows one of the masters here. */
+  /** `true` if a replica is connected to a local master. */
   readonly hasReplica: () => boolean;
 }
 
-/** The permission of one process of a proxy. */
+/** The lease of one proxy process. */
 export class ProxyLease {
   readonly #world: LeaseWorld;
   #state: LeaseState = UNARMED;
   #time: ElapsedTime;
-  /** On the wall clock, which every read of a socket is compared with. */
+  /** Expiry time on the wall clock, which the proxy checks on every socket read. */
   #permitUntil = Infinity;
   #isAsking = false;
   #isScheduled = false;
@@ -63,7 +63,7 @@ export class ProxyLease {
     return this.#state.isAlone;
   }
 
-  /** Whether clients must not use the masters here now. */
+  /** `true` if the lease has expired and the local masters must not be served. */
   get isOver(): boolean {
     return this.#permitUntil !== Infinity && this.#world.process.now() >= this.#permitUntil;
   }
@@ -71,13 +71,13 @@ export class ProxyLease {
   /** UMCTL LEASE. Returns the new token. */
   onLease({ token, leaseMs, epoch, isAlone }: LeaseGrant): number {
     const at = this.#now();
-    this.#take({ kind: 'leased', at, token, leaseMs, epoch, isAlone });
+    this.#apply({ kind: 'leased', at, token, leaseMs, epoch, isAlone });
     this.#schedule();
     return Math.floor(at);
   }
 
   onMetadata(epoch: Epoch): void {
-    this.#take({ kind: 'metadata', at: this.#now(), epoch });
+    this.#apply({ kind: 'metadata', at: this.#now(), epoch });
   }
 
   #now(): number {
@@ -86,7 +86,7 @@ export class ProxyLease {
     return elapsedMs(this.#time);
   }
 
-  #take(event: LeaseEvent): void {
+  #apply(event: LeaseEvent): void {
     this.#state = stepLease(this.#state, event);
     const { leaseMs, until } = this.#state;
     this.#permitUntil = leaseMs === 0 ? Infinity : this.#world.process.now() + until - event.at;
@@ -98,14 +98,14 @@ export class ProxyLease {
     this.#isScheduled = true;
     this.#world.process.after(leaseMs / 4, () => {
       this.#isScheduled = false;
-      this.#look();
+      this.#poll();
       this.#schedule();
     });
   }
 
-  #look(): void {
+  #poll(): void {
     const { partners, hasReplica } = this.#world;
-    this.#take({ kind: 'looked', at: this.#now(), hasReplica: hasReplica() });
+    this.#apply({ kind: 'looked', at: this.#now(), hasReplica: hasReplica() });
     const asked = partners();
     if (this.#isAsking || asked.length === 0) return;
     this.#isAsking = true;
@@ -128,16 +128,16 @@ export class ProxyLease {
     proxies: readonly NodeAddress[],
     onEnd: (witnesses: readonly Witness[]) => void,
   ): void {
-    const askedAt = this.#now();
+    const requestedAt = this.#now();
     const witnesses: Witness[] = [];
     const take = (witness: Witness): void => {
       witnesses.push(witness);
       if (witnesses.length === proxies.length) end();
     };
     const end = (): void => {
-      const verdictOf = by === 'partner' ? verdictOfPartners : verdictOfOthers;
+      const verdictOf = by === 'partner' ? evaluatePartners : evaluateOthers;
       const verdict = verdictOf(witnesses, this.#state.epoch);
-      this.#take({ kind: 'witnessed', at: this.#now(), askedAt, by, verdict });
+      this.#apply({ kind: 'witnessed', at: this.#now(), requestedAt, by, verdict });
       onEnd(witnesses);
     };
     if (proxies.length === 0) return end();
@@ -152,7 +152,7 @@ export class ProxyLease {
         to: proxy.process,
         timeoutMs: this.#state.leaseMs / 4,
         handle: (answer) => answer(proxy.newestEpoch),
-        onAnswer: (epoch) => take({ epoch }),
+        onReply: (epoch) => take({ epoch }),
         onFailure: (failure) => take(failure === 'REFUSED' ? 'gone' : 'silent'),
       });
     }

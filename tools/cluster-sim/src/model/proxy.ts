@@ -1,5 +1,4 @@
-// A server proxy without its data path: the checks of metadata, the roles of its Redis servers, its permission to serve, and
-// where it sends a key.
+// A server proxy without its data path: metadata validation, backend roles, the lease and routing.
 
 import type {
   BackendInfo,
@@ -8,9 +7,9 @@ import type {
   ProxyMeta,
   TaggedSlots,
 } from '@undermoon/cluster-meta';
-import { EPOCH_ZERO, setReplOf, writeInfoRepl } from '@undermoon/cluster-meta';
+import { EPOCH_ZERO, buildSetRepl, writeInfoRepl } from '@undermoon/cluster-meta';
 import type { ReportedRoles } from '@undermoon/broker-core/core/state/reported-roles';
-import { partnersOf } from '@undermoon/proxy-core/internal/node/replication/witness';
+import { listPartners } from '@undermoon/proxy-core/internal/node/replication/witness';
 import { checkMetadata } from '@undermoon/proxy-core/internal/routing/metadata-epoch';
 import { RespWriter, ValueDecoder, type RespValue } from '@undermoon/resp';
 import { Process, type Machine, type Network } from '../engine/index.ts';
@@ -22,10 +21,10 @@ import { TakeoverModel } from './takeover-model.ts';
 const WRITER = new RespWriter();
 const DECODER = new ValueDecoder();
 
-/** Where a key is. */
-type KeyPlace = RedisServer | NodeAddress | null;
+/** The route of a key: a local server, another proxy or none. */
+type Route = RedisServer | NodeAddress | null;
 
-/** What a client gets for a write. */
+/** The reply to a client write. */
 export type WriteReply =
   | { readonly kind: 'ok' }
   | { readonly kind: 'moved'; readonly to: NodeAddress }
@@ -35,12 +34,12 @@ export interface ProxyWorld {
   readonly network: Network;
   readonly slots: readonly number[];
   readonly proxyAt: (address: NodeAddress) => ProxyModel | undefined;
-  readonly tell: (text: () => string) => void;
-  /** A write is about to be answered with OK by this server. */
+  readonly trace: (text: () => string) => void;
+  /** Called just before a write is acknowledged. */
   readonly onWrite: (write: AcceptedWrite) => void;
 }
 
-/** A write that a server took. */
+/** A write that a server accepted. */
 export interface AcceptedWrite {
   readonly key: number;
   readonly proxy: ProxyModel;
@@ -48,11 +47,11 @@ export interface AcceptedWrite {
   readonly epoch: Epoch;
 }
 
-const ASK_TIMEOUT_MS = 1000;
+const REQUEST_TIMEOUT_MS = 1000;
 const OK: WriteReply = { kind: 'ok' };
 const ERROR: WriteReply = { kind: 'error' };
 
-/** One proxy and the watch over the two servers beside it. */
+/** A proxy and the monitors of its two local servers. */
 export class ProxyModel {
   readonly address: NodeAddress;
   readonly process: Process;
@@ -61,12 +60,12 @@ export class ProxyModel {
   clusterEpoch: Epoch = EPOCH_ZERO;
   lease: ProxyLease;
   #replEpoch: Epoch = EPOCH_ZERO;
-  #places: KeyPlace[] = [];
+  #routes: Route[] = [];
   #nodes: ProxyMeta['nodes'] = [];
   #peers: readonly NodeAddress[] = [];
   #watches: ServerWatch[] = [];
   #takeovers = new Map<NodeAddress, TakeoverModel>();
-  /** Masters that were given up, and the epoch of the metadata by which another proxy has them. */
+  /** Masters that were handed over, with the epoch that assigns them to another proxy. */
   #yielded = new Map<NodeAddress, Epoch>();
 
   constructor(
@@ -82,8 +81,8 @@ export class ProxyModel {
     this.lease = this.#newLease();
   }
 
-  get tell(): ProxyWorld['tell'] {
-    return this.#world.tell;
+  get trace(): ProxyWorld['trace'] {
+    return this.#world.trace;
   }
 
   /** UMCTL WITNESS. */
@@ -96,12 +95,12 @@ export class ProxyModel {
     return this.#peers;
   }
 
-  /** Starts it without any metadata. */
+  /** Starts the proxy without any metadata. */
   start(): void {
     if (!this.process.start()) return;
     this.clusterEpoch = EPOCH_ZERO;
     this.#replEpoch = EPOCH_ZERO;
-    this.#places = [];
+    this.#routes = [];
     this.#nodes = [];
     this.#peers = [];
     this.#watches = [];
@@ -110,50 +109,52 @@ export class ProxyModel {
     this.lease = this.#newLease();
   }
 
-  /** UMCTL SETREPL. False: it has this epoch, or a newer one. */
+  /** UMCTL SETREPL. Returns `false` if the epoch is not newer than the current one. */
   setRoles(meta: ProxyMeta): boolean {
-    const { epoch, force, entries } = setReplOf(meta);
+    const { epoch, force, entries } = buildSetRepl(meta);
     const localAddresses = entries.map(({ nodeAddress }) => nodeAddress);
-    const held = { epoch: this.#replEpoch, announceAddress: this.address };
-    if (checkMetadata({ epoch, force, localAddresses }, held) !== null) return false;
+    const current = { epoch: this.#replEpoch, announceAddress: this.address };
+    if (checkMetadata({ epoch, force, localAddresses }, current) !== null) return false;
     this.#replEpoch = epoch;
     this.#takeovers = new Map();
     this.#watches = entries.flatMap((entry) => {
-      const known = this.#watches.find(({ wanted }) => wanted.nodeAddress === entry.nodeAddress);
+      const existing = this.#watches.find(
+        ({ desired }) => desired.nodeAddress === entry.nodeAddress,
+      );
       const server = this.servers.find(({ address }) => address === entry.nodeAddress);
       if (server === undefined) return [];
-      const watch = known ?? new ServerWatch(this, server, entry);
-      watch.want(entry);
+      const watch = existing ?? new ServerWatch(this, server, entry);
+      watch.setDesired(entry);
       return [watch];
     });
     return true;
   }
 
-  /** UMCTL SETCLUSTER. False: it has this epoch, or a newer one. */
+  /** UMCTL SETCLUSTER. Returns `false` if the epoch is not newer than the current one. */
   setCluster(meta: ProxyMeta): boolean {
     const { epoch } = meta;
-    const held = { epoch: this.clusterEpoch, announceAddress: this.address };
-    if (checkMetadata({ epoch, force: false, localAddresses: [] }, held) !== null) return false;
+    const current = { epoch: this.clusterEpoch, announceAddress: this.address };
+    if (checkMetadata({ epoch, force: false, localAddresses: [] }, current) !== null) return false;
     this.clusterEpoch = epoch;
     this.#nodes = meta.nodes;
-    this.#places = this.#world.slots.map((slot) => this.#placeOf(meta, slot));
+    this.#routes = this.#world.slots.map((slot) => this.#findRoute(meta, slot));
     this.#peers = meta.peers.map(({ proxyAddress }) => proxyAddress);
     this.lease.onMetadata(epoch);
     return true;
   }
 
-  /** What INFOREPL tells. */
+  /** Returns the data that INFOREPL reports. */
   statuses(): readonly BackendInfo[] {
     return this.#watches.map((watch) => watch.status());
   }
 
-  /** What GETEPOCH, INFOREPL and NODESLOTS tell. */
-  heldRoles(): ReportedRoles {
+  /** Returns the data that GETEPOCH, INFOREPL and NODESLOTS report. */
+  reportedRoles(): ReportedRoles {
     return {
       epoch: this.clusterEpoch,
-      cluster: this.#watches[0]?.wanted.clusterName ?? null,
+      cluster: this.#watches[0]?.desired.clusterName ?? null,
       moves: [],
-      servers: this.#watches.map(({ wanted: { nodeAddress: node, role, peers } }) => {
+      servers: this.#watches.map(({ desired: { nodeAddress: node, role, peers } }) => {
         const [peer] = peers;
         const slots = this.#nodes.find(({ address }) => address === node)?.slots ?? [];
         return {
@@ -172,41 +173,41 @@ export class ProxyModel {
     return DECODER.next() ?? { type: 'null' };
   }
 
-  /** UMCTL REPLUSER: what the replica of this master logs in with. */
+  /** UMCTL REPLUSER. Returns the replication password for a master. */
   passwordFor(master: NodeAddress): number | 'later' {
-    const watch = this.#watchOf(master);
+    const watch = this.#findWatch(master);
     if (watch === undefined) return 'later';
     const { server } = watch;
     const yielded = this.#yielded.get(master);
     const isYielded =
-      yielded !== undefined && (watch.wanted.clusterName === null || yielded >= this.newestEpoch);
+      yielded !== undefined && (watch.desired.clusterName === null || yielded >= this.newestEpoch);
     if (isYielded && server.isMaster && server.mark === 'on') {
       server.letIn();
       return server.password ?? 'later';
     }
-    if (watch.wanted.role !== 'master') return 'later';
-    watch.look();
+    if (watch.desired.role !== 'master') return 'later';
+    watch.reconcile();
     return (watch.isServed ? watch.server.password : null) ?? 'later';
   }
 
   /**
-   * UMCTL YIELD: gives a master up for good to metadata of this epoch. Returns the server, if it is a master that lives;
-   * null: there is none. `newer`: this proxy has newer metadata.
+   * UMCTL YIELD. Permanently hands over a master for the given epoch.
+   * @returns The server if it is a live master, `newer` if this proxy has newer metadata, and otherwise `null`.
    */
   yieldMaster(epoch: Epoch, master: NodeAddress): RedisServer | null | 'newer' {
-    // News about free servers have later epochs than the cluster that they have left.
-    if (this.newestEpoch > epoch && this.#watchOf(master)?.wanted.clusterName !== null) {
+    // Metadata for free servers has a later epoch than the cluster they left.
+    if (this.newestEpoch > epoch && this.#findWatch(master)?.desired.clusterName !== null) {
       return 'newer';
     }
     this.#yielded.set(master, epoch);
     const server = this.servers.find(({ address }) => address === master);
-    const isLost = this.#watchOf(master)?.hasLostMemory === true || server?.mark === 'off';
+    const isLost = this.#findWatch(master)?.hasDataLoss === true || server?.mark === 'off';
     return server?.process.isRunning === true && server.isMaster && !isLost ? server : null;
   }
 
-  /** Whether a replica may become a master now: its old one has stopped, and it has all that this had. */
+  /** Returns `true` once the old master has stopped serving and the replica has caught up. */
   mayPromote(watch: ServerWatch): boolean {
-    const { nodeAddress, peers } = watch.wanted;
+    const { nodeAddress, peers } = watch.desired;
     if (!this.lease.isArmed || peers.length === 0) return true;
     let takeover = this.#takeovers.get(nodeAddress);
     if (takeover === undefined) {
@@ -219,7 +220,7 @@ export class ProxyModel {
     return takeover.isDone;
   }
 
-  /** A server beside it died: its connection tells so at once. */
+  /** Handles the death of a local server, which the proxy notices immediately as a closed connection. */
   onServerDeath(server: RedisServer): void {
     for (const watch of this.#watches) if (watch.server === server) watch.onDown();
   }
@@ -228,68 +229,68 @@ export class ProxyModel {
     return this.#world.proxyAt(address);
   }
 
-  /** Asks another proxy something. */
+  /** Sends a request to another proxy. */
   ask<T>(
     proxy: PartnerProxy,
-    question: () => T,
-    onAnswer: (value: T) => void,
+    query: () => T,
+    onReply: (value: T) => void,
     onFailure: () => void,
   ): void {
     this.#world.network.call<T>({
       from: this.process,
       to: proxy.process,
-      timeoutMs: ASK_TIMEOUT_MS,
-      handle: (answer) => answer(question()),
-      onAnswer,
+      timeoutMs: REQUEST_TIMEOUT_MS,
+      handle: (respond) => respond(query()),
+      onReply,
       onFailure,
     });
   }
 
-  /** A client's write. Not answered while the server beside it is frozen. */
-  write(key: number, value: number, answer: (reply: WriteReply) => void): void {
-    const place = this.#places[key] ?? null;
-    if (place === null) return answer(ERROR);
-    if (typeof place === 'string') return answer({ kind: 'moved', to: place });
-    if (!place.process.isRunning || !this.#serves(place)) return answer(ERROR);
+  /** Handles a client write. There is no reply while the local server is frozen. */
+  write(key: number, value: number, respond: (reply: WriteReply) => void): void {
+    const route = this.#routes[key] ?? null;
+    if (route === null) return respond(ERROR);
+    if (typeof route === 'string') return respond({ kind: 'moved', to: route });
+    if (!route.process.isRunning || !this.#serves(route)) return respond(ERROR);
     const { clusterEpoch: epoch, process } = this;
     const { life } = process;
-    place.process.handle(() => {
-      if (!place.isMaster) return answer(ERROR);
-      // An answer that comes after the end of the permission is not passed on, nor is one of a master given up meanwhile.
-      const isGivenUp = (this.#yielded.get(place.address) ?? 0) > epoch;
-      // Nobody gets one that comes after the proxy has died, though its server may only then execute the write.
-      const isHere = process.isActive && process.life === life;
-      const isAnswered = !isGivenUp && this.#serves(place) && isHere;
-      if (isAnswered) this.#world.onWrite({ key, proxy: this, server: place, epoch });
-      place.write(key, value);
-      answer(isAnswered ? OK : ERROR);
+    route.process.handle(() => {
+      if (!route.isMaster) return respond(ERROR);
+      // Do not acknowledge if the lease expired or the master was handed over in the meantime.
+      const isHandedOver = (this.#yielded.get(route.address) ?? 0) > epoch;
+      // A dead proxy cannot acknowledge either, although the server may still execute the write.
+      const isProxyAlive = process.isActive && process.life === life;
+      const isAcknowledged = !isHandedOver && this.#serves(route) && isProxyAlive;
+      if (isAcknowledged) this.#world.onWrite({ key, proxy: this, server: route, epoch });
+      route.write(key, value);
+      respond(isAcknowledged ? OK : ERROR);
     });
   }
 
   #serves(server: RedisServer): boolean {
     const yielded = this.#yielded.get(server.address);
     if (yielded !== undefined && this.clusterEpoch < yielded) return false;
-    return !this.lease.isOver && this.#watchOf(server.address)?.isServed === true;
+    return !this.lease.isOver && this.#findWatch(server.address)?.isServed === true;
   }
 
-  #watchOf(node: NodeAddress): ServerWatch | undefined {
-    return this.#watches.find(({ wanted }) => wanted.nodeAddress === node);
+  #findWatch(node: NodeAddress): ServerWatch | undefined {
+    return this.#watches.find(({ desired }) => desired.nodeAddress === node);
   }
 
   #newLease(): ProxyLease {
     const masters = (): readonly ServerWatch[] =>
-      this.#watches.filter(({ wanted }) => wanted.role === 'master');
+      this.#watches.filter(({ desired }) => desired.role === 'master');
     return new ProxyLease({
       network: this.#world.network,
       process: this.process,
       proxyAt: this.#world.proxyAt,
-      partners: () => partnersOf(masters().map(({ wanted }) => wanted)),
+      partners: () => listPartners(masters().map(({ desired }) => desired)),
       others: () => this.#peers,
       hasReplica: () => masters().some(({ isFollowed }) => isFollowed),
     });
   }
 
-  #placeOf({ nodes, peers }: ProxyMeta, slot: number): KeyPlace {
+  #findRoute({ nodes, peers }: ProxyMeta, slot: number): Route {
     for (const node of nodes) {
       if (node.role !== 'master' || !hasSlot(node.slots, slot)) continue;
       return this.servers.find(({ address }) => address === node.address) ?? null;
@@ -298,7 +299,7 @@ export class ProxyModel {
   }
 }
 
-/** Whether these slots, of an owner, have this one. */
+/** Returns `true` if `slots` contains the slot, ignoring ranges that are being imported. */
 export function hasSlot(slots: readonly TaggedSlots[], slot: number): boolean {
   return slots.some(
     ({ ranges, tag }) =>

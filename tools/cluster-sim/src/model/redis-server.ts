@@ -1,28 +1,32 @@
-// A Redis server as far as replication goes: partial and full copies, links that break, what is on its disk, and what it does
-// when it starts again.
+// Models Redis replication: partial and full resyncs, broken links, persistence and restarts.
 
-import { hostOf, portOf, type NodeAddress, type ReplicationHistory } from '@undermoon/cluster-meta';
+import {
+  getAddressHost,
+  getAddressPort,
+  type NodeAddress,
+  type ReplicationHistory,
+} from '@undermoon/cluster-meta';
 import { Process, type Machine, type Network, type SeededRandom } from '../engine/index.ts';
-import { Dataset, PING, type Place, type Snapshot } from './dataset.ts';
+import { Dataset, PING, type ReplicationPosition, type Snapshot } from './dataset.ts';
 import { ReplicaFeeds, type Feed, type Replica } from './replica-feeds.ts';
 
-/** What outlives a process. With `none` nothing does, with `rdb` what the latest snapshot had, with `aof` all. */
+/** The data that survives a restart: nothing (`none`), the latest snapshot (`rdb`) or everything (`aof`). */
 export type Persistence = 'none' | 'rdb' | 'aof';
 
-/** The link of a replica to its master, as ROLE names it. */
+/** The state of a replica's link, as reported by ROLE. */
 export type LinkState = 'connect' | 'sync' | 'connected';
 
-/** What the servers share. */
+/** The environment shared by all servers. */
 export interface RedisWorld {
   readonly network: Network;
   readonly random: SeededRandom;
   readonly serverAt: (address: NodeAddress) => RedisServer | undefined;
   readonly keyCount: number;
   readonly persistence: Persistence;
-  /** How long a full copy takes. */
-  readonly copyMs: number;
-  readonly tell: (text: () => string) => void;
-  /** A full copy is about to take the place of what a server has. */
+  /** Duration of a full resync. */
+  readonly fullSyncMs: number;
+  readonly trace: (text: () => string) => void;
+  /** Called just before a full resync overwrites a server's data. */
   readonly onReplace: (values: readonly number[]) => void;
 }
 
@@ -31,7 +35,7 @@ const PING_MS = 10_000;
 const REPL_TIMEOUT_MS = 60_000;
 const SNAPSHOT_MS = 60_000;
 
-/** One server. The process that it runs in is its own. */
+/** A Redis server with its own simulated process. */
 export class RedisServer implements Replica {
   readonly address: NodeAddress;
   readonly host: string;
@@ -39,18 +43,18 @@ export class RedisServer implements Replica {
   readonly process: Process;
   master: RedisServer | null = null;
   link: LinkState = 'connect';
-  /** Rises whenever its data became other data: started, copied, promoted. */
-  dataLife = 0;
+  /** Incremented on every start, full resync and promotion. */
+  dataGeneration = 0;
   startedAt = 0;
-  /** The user for replication, as the process remembers it: whether there is one, and its password. */
+  /** State of the in-memory replication ACL user, or `null` if it does not exist. */
   mark: 'on' | 'off' | null = null;
   #password: number | null = null;
-  /** What this server logs in to its master with; null: as anybody. */
+  /** The password used to authenticate to the master, or `null` for the default user. */
   login: number | null = null;
   readonly #world: RedisWorld;
   #data: Dataset;
   readonly #feeds: ReplicaFeeds;
-  /** The feed that this replica hangs on. */
+  /** The connection to the master, if this server is a replica. */
   #source: Feed | null = null;
   #attempt = 0;
   #isConnecting = false;
@@ -61,8 +65,8 @@ export class RedisServer implements Replica {
 
   constructor(address: NodeAddress, machine: Machine, world: RedisWorld) {
     this.address = address;
-    this.host = hostOf(address);
-    this.port = portOf(address);
+    this.host = getAddressHost(address);
+    this.port = getAddressPort(address);
     this.process = new Process(`redis ${address}`, machine);
     this.#world = world;
     this.#data = this.#newData();
@@ -78,15 +82,18 @@ export class RedisServer implements Replica {
     return this.#data.offset;
   }
 
-  get position(): Place {
+  get position(): ReplicationPosition {
     const { historyId, offset } = this.#data;
     return { historyId, offset };
   }
 
-  /** As INFO replication has it. */
+  /** The replication history, as in INFO replication. */
   get history(): ReplicationHistory {
     const { older } = this.#data;
-    return { ...placeOf(this.position), older: older === null ? null : placeOf(older) };
+    return {
+      ...toHistoryPosition(this.position),
+      older: older === null ? null : toHistoryPosition(older),
+    };
   }
 
   get isPersistent(): boolean {
@@ -97,7 +104,7 @@ export class RedisServer implements Replica {
     return this.values.filter((value) => value > 0).length;
   }
 
-  /** The password for its replica; null: none is needed now, since that is here. */
+  /** The replication password, or `null` if none is set, as while the replica is connected. */
   get password(): number | null {
     return this.#password;
   }
@@ -106,12 +113,12 @@ export class RedisServer implements Replica {
     return this.master === null;
   }
 
-  /** What its replicas have acknowledged. */
+  /** The connected replicas and their acknowledged offsets. */
   get replicas(): readonly Feed[] {
     return this.#feeds.open;
   }
 
-  /** The highest value of a key that is here now, or would be if the server were started again. */
+  /** Returns the highest value of a key in memory, or on disk if the server is down. */
   valueLeft(key: number): number {
     if (this.process.isRunning) return this.values[key] ?? 0;
     return this.#disk?.values[key] ?? 0;
@@ -121,13 +128,13 @@ export class RedisServer implements Replica {
     if (!this.process.start()) return;
     this.#data = this.#newData();
     if (this.#disk !== null) this.#data.load(this.#disk);
-    // A snapshot names its history, so that copies need not begin anew; a log does not.
+    // An RDB file stores the replication offset, which allows a partial resync. An AOF does not.
     if (this.#world.persistence === 'aof') this.#data.offset = 0;
     this.#data.branch(this.#newHistoryId());
     this.#feeds.forgetAll();
     this.#source = null;
     this.master = null;
-    this.dataLife++;
+    this.dataGeneration++;
     this.mark = null;
     this.#password = null;
     this.login = null;
@@ -137,11 +144,11 @@ export class RedisServer implements Replica {
     this.process.after(this.#world.random.between(0, CRON_MS), () => this.#cron());
   }
 
-  /** The process ends without warning. Its partners are told if the machine still runs. */
+  /** Kills the process. Replication peers are notified if the machine is still up. */
   kill(): void {
     if (!this.process.isRunning) return;
     const { isUp } = this.process.machine;
-    // What was written last is in the memory of the system, and lost with that only.
+    // The latest writes are in the page cache and are lost only if the machine goes down.
     if (this.#world.persistence === 'aof' && isUp) this.#save();
     this.process.kill();
     if (!isUp) return;
@@ -149,17 +156,17 @@ export class RedisServer implements Replica {
     if (this.#source !== null) this.#source.isOpen = false;
   }
 
-  /** What was stored is gone. */
+  /** Discards the persisted data. */
   loseDisk(): void {
     this.#disk = null;
   }
 
-  /** Takes a write of a client. Only a master does. */
+  /** Applies a client write. Must only be called on a master. */
   write(key: number, value: number): void {
     this.#feeds.passOn(this.#data.write(key, value));
   }
 
-  /** Gives the user for replication a password while the replica is away, and takes it again. */
+  /** Enables the replication user. It has a password only while no replica is connected. */
   letIn(): void {
     this.mark = 'on';
     if (this.#feeds.open.length > 0) this.#password = null;
@@ -172,7 +179,7 @@ export class RedisServer implements Replica {
     this.#leaveMaster();
     this.master = null;
     this.#data.branch(this.#newHistoryId());
-    this.dataLife++;
+    this.dataGeneration++;
     this.#feeds.endAll();
   }
 
@@ -255,59 +262,59 @@ export class RedisServer implements Replica {
     const fail = (): void => {
       if (attempt === this.#attempt) this.#isConnecting = false;
     };
-    this.#world.network.call<Copy | null>({
+    this.#world.network.call<SyncReply | null>({
       from: this.process,
       to: master.process,
       timeoutMs: REPL_TIMEOUT_MS,
-      handle: (answer) => answer(master.#serve(this, position, login)),
-      onAnswer: (copy) => {
+      handle: (respond) => respond(master.#serve(this, position, login)),
+      onReply: (sync) => {
         if (attempt !== this.#attempt) {
-          if (copy !== null) master.#feeds.end(copy.feed);
+          if (sync !== null) master.#feeds.end(sync.feed);
           return;
         }
         this.#isConnecting = false;
-        if (copy !== null) this.#begin(master, copy);
+        if (sync !== null) this.#begin(master, sync);
       },
       onFailure: fail,
     });
   }
 
-  /** PSYNC: goes on where the replica is, if that is a part of this history, or else begins anew. Null: refused. */
-  #serve(replica: RedisServer, from: Place, login: number | null): Copy | null {
+  /** PSYNC. Starts a partial resync if possible and a full one otherwise. Returns `null` if the request is rejected. */
+  #serve(replica: RedisServer, from: ReplicationPosition, login: number | null): SyncReply | null {
     if (login !== null && login !== this.#password) return null;
-    // A replica whose own link is down does not pass on what it has.
+    // A replica whose own link is down does not serve other replicas.
     if (this.master !== null && this.link !== 'connected') return null;
     const feed = this.#feeds.create(replica);
     const entries = this.#data.since(from);
-    if (entries === null) return { kind: 'all', feed, snapshot: this.#data.snapshot() };
+    if (entries === null) return { kind: 'full', feed, snapshot: this.#data.snapshot() };
     feed.ackedOffset = from.offset;
-    return { kind: 'rest', feed, historyId: this.#data.historyId, entries };
+    return { kind: 'partial', feed, historyId: this.#data.historyId, entries };
   }
 
-  #begin(master: RedisServer, copy: Copy): void {
-    const { feed } = copy;
+  #begin(master: RedisServer, sync: SyncReply): void {
+    const { feed } = sync;
     this.#source = feed;
     this.#lastInputAt = this.process.monotonicMs();
-    if (copy.kind === 'rest') {
-      this.#data.historyId = copy.historyId;
+    if (sync.kind === 'partial') {
+      this.#data.historyId = sync.historyId;
       this.link = 'connected';
-      this.take(feed, copy.entries);
+      this.take(feed, sync.entries);
       master.#feeds.resume(feed);
       return;
     }
     this.link = 'sync';
-    const { random, copyMs, tell } = this.#world;
-    // The old data is kept until the new has arrived.
-    this.process.after(copyMs * random.between(0.7, 1.3), () => {
+    const { random, fullSyncMs, trace } = this.#world;
+    // The old data is kept until the transfer completes.
+    this.process.after(fullSyncMs * random.between(0.7, 1.3), () => {
       if (this.#source !== feed || !feed.isOpen) return;
       if (this.#world.network.isCut(master.process.machine, this.process.machine)) {
         this.onFeedEnd(feed);
         return;
       }
-      tell(() => `${this.address} has a full copy of ${master.address}`);
+      trace(() => `${this.address} completed a full resync from ${master.address}`);
       this.#world.onReplace(this.values);
-      this.#data.load(copy.snapshot);
-      this.dataLife++;
+      this.#data.load(sync.snapshot);
+      this.dataGeneration++;
       this.link = 'connected';
       this.#lastInputAt = this.process.monotonicMs();
       this.#feeds.endAll();
@@ -323,16 +330,19 @@ export class RedisServer implements Replica {
   }
 }
 
-function placeOf({ historyId, offset }: Place): Omit<ReplicationHistory, 'older'> {
+function toHistoryPosition({
+  historyId,
+  offset,
+}: ReplicationPosition): Omit<ReplicationHistory, 'older'> {
   return { id: historyId.toString(16).padStart(40, '0'), offset };
 }
 
-/** What a master gives to a replica that connects. */
-type Copy =
+/** A master's reply to PSYNC. */
+type SyncReply =
   | {
-      readonly kind: 'rest';
+      readonly kind: 'partial';
       readonly feed: Feed;
       readonly historyId: number;
       readonly entries: readonly number[];
     }
-  | { readonly kind: 'all'; readonly feed: Feed; readonly snapshot: Snapshot };
+  | { readonly kind: 'full'; readonly feed: Feed; readonly snapshot: Snapshot };

@@ -1,6 +1,6 @@
 import type { Network, Process } from '../engine/index.ts';
 
-/** Who hangs on a feed. */
+/** The receiving end of a replication stream. */
 export interface Replica {
   readonly process: Process;
   readonly host: string;
@@ -9,19 +9,19 @@ export interface Replica {
   onFeedEnd(feed: Feed): void;
 }
 
-/** The connection of a replica, as its master has it. */
+/** The master's state for one replica connection. */
 export interface Feed {
   readonly replica: Replica;
-  /** Which start of the master it belongs to. */
+  /** The generation of the master process that accepted the connection. */
   readonly life: number;
   ackedOffset: number;
   ackedAt: number;
   isOpen: boolean;
-  /** Writes that follow those under way, or that wait for the copy to arrive; null: there is nothing to wait for. */
+  /** Entries queued behind an in-flight message or the initial sync, or `null` if the connection is idle. */
   waiting: number[] | null;
 }
 
-/** The replicas of one server, and what is on its way to them. */
+/** The replica connections of one server. */
 export class ReplicaFeeds {
   readonly #process: Process;
   readonly #network: Network;
@@ -36,19 +36,19 @@ export class ReplicaFeeds {
     return this.#feeds.filter((feed) => feed.isOpen);
   }
 
-  /** A connection that gets nothing before `resume`. */
+  /** Creates a connection that buffers entries until `resume` is called. */
   create(replica: Replica): Feed {
     const ackedAt = this.#process.monotonicMs();
     const { life } = this.#process;
     const feed = { replica, life, ackedOffset: 0, ackedAt, isOpen: true, waiting: [] };
-    this.#feeds = this.open.filter((known) => known.replica !== replica);
+    this.#feeds = this.open.filter((existing) => existing.replica !== replica);
     this.#feeds.push(feed);
     return feed;
   }
 
-  /** Sends what has gathered since the copy was made. */
+  /** Sends the entries buffered since the sync started. */
   resume(feed: Feed): void {
-    if (feed.life !== this.#process.life) return this.tellEnd(feed);
+    if (feed.life !== this.#process.life) return this.notifyClosed(feed);
     const entries = feed.waiting ?? [];
     feed.waiting = null;
     if (entries.length > 0) this.#send(feed, entries);
@@ -59,45 +59,45 @@ export class ReplicaFeeds {
   }
 
   acknowledge(feed: Feed, offset: number): void {
-    // The system that started again, or without the process, knows no such connection.
-    if (this.#process.life !== feed.life) return this.tellEnd(feed);
+    // A master that died or restarted resets the connection.
+    if (this.#process.life !== feed.life) return this.notifyClosed(feed);
     this.#process.handle(() => {
       feed.ackedOffset = Math.max(feed.ackedOffset, offset);
       feed.ackedAt = this.#process.monotonicMs();
     });
   }
 
-  /** Ends those that were silent for so long. */
-  expire(silentMs: number): void {
-    const limit = this.#process.monotonicMs() - silentMs;
+  /** Closes connections with no acknowledgement for `timeoutMs`. */
+  expire(timeoutMs: number): void {
+    const limit = this.#process.monotonicMs() - timeoutMs;
     for (const feed of this.#feeds) if (feed.ackedAt < limit) this.end(feed);
   }
 
   end(feed: Feed): void {
     feed.isOpen = false;
     this.#feeds = this.open;
-    this.tellEnd(feed);
+    this.notifyClosed(feed);
   }
 
   endAll(): void {
-    for (const feed of this.#feeds) this.tellEnd(feed);
+    for (const feed of this.#feeds) this.notifyClosed(feed);
     this.#feeds = [];
   }
 
-  /** Nobody is told: the machine went down. */
+  /** Drops all connections without notifying the replicas, as after a power loss. */
   forgetAll(): void {
     this.#feeds = [];
   }
 
-  /** The replica finds out when it is told, which a cut link prevents. */
-  tellEnd(feed: Feed): void {
+  /** Notifies the replica that the connection is closed. A cut link delays the notification. */
+  notifyClosed(feed: Feed): void {
     const { process } = feed.replica;
     this.#network.send(this.#process.machine, process.machine, () =>
       process.handle(() => feed.replica.onFeedEnd(feed)),
     );
   }
 
-  /** Writes are given to the system at once: they arrive even if this process dies meanwhile. */
+  /** Entries are handed to the kernel immediately, so they arrive even if the process dies. */
   #send(feed: Feed, entries: readonly number[]): void {
     if (feed.waiting !== null) {
       feed.waiting.push(...entries);

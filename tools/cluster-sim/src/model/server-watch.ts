@@ -1,23 +1,23 @@
-// Keeps one Redis server in its wanted role, as the proxy's own runner does: one look after another, each on the newest
-// metadata.
+// Keeps one Redis server in its desired role, as the real proxy does. Reconciliation passes run one at a time on
+// the latest metadata.
 
 import type { BackendInfo, NodeAddress, ReplEntry, ReplPeer } from '@undermoon/cluster-meta';
 import {
-  copyReportOf,
-  isMasterBy,
+  parseSyncReport,
+  isReportedMaster,
 } from '@undermoon/proxy-core/internal/node/replication/replication-info';
 import {
-  healthOf,
-  masterOf,
+  getHealth,
+  getMaster,
   nextAction,
   NOT_OBSERVED,
   type ObservedRole,
 } from '@undermoon/proxy-core/internal/node/replication/replication';
 import {
   NO_RECORD,
-  recordLook,
-  recordWanted,
-  recordWord,
+  recordObservation,
+  recordRoleChange,
+  recordSyncReport,
   type ServerRecord,
 } from '@undermoon/proxy-core/internal/node/replication/server-record';
 import type { RespValue } from '@undermoon/resp';
@@ -30,106 +30,106 @@ const CHECK_MS = 1000;
 const RETRY_MS = 50;
 const COMMAND_TIMEOUT_MS = 1000;
 /** A login that no master accepts. */
-const NOBODY = -1;
+const INVALID_LOGIN = -1;
 
-/** Another proxy, which is asked about the server at the other end of the replication. */
+/** The proxy at the other end of the replication link. */
 export interface PartnerProxy {
   readonly process: Process;
   infoRepl(): RespValue;
   passwordFor(master: NodeAddress): number | 'later';
 }
 
-/** The proxy beside the server. */
+/** The server's local proxy. */
 export interface OwnProxy {
   readonly process: Process;
   readonly lease: ProxyLease;
-  readonly tell: (text: () => string) => void;
+  readonly trace: (text: () => string) => void;
   mayPromote(watch: ServerWatch): boolean;
   peerAt(address: NodeAddress): PartnerProxy | undefined;
   ask<T>(
     proxy: PartnerProxy,
-    question: () => T,
-    onAnswer: (value: T) => void,
+    query: () => T,
+    onReply: (value: T) => void,
     onFailure: () => void,
   ): void;
 }
 
-/** The watch over one server. */
+/** Monitors one server and reconciles its role. */
 export class ServerWatch {
   readonly server: RedisServer;
-  wanted: ReplEntry;
+  desired: ReplEntry;
   readonly #proxy: OwnProxy;
   readonly #guard: MemoryGuard;
   readonly #life: number;
   #observed: ObservedRole = NOT_OBSERVED;
   #record: ServerRecord = NO_RECORD;
   #retryMs = RETRY_MS;
-  /** Whom it was to follow last. */
+  /** The most recently desired master. */
   #followed: ReplPeer | null = null;
   #isBusy = false;
   #isStale = false;
   #cancelTimer: () => void = () => undefined;
 
-  constructor(proxy: OwnProxy, server: RedisServer, wanted: ReplEntry) {
+  constructor(proxy: OwnProxy, server: RedisServer, desired: ReplEntry) {
     this.#proxy = proxy;
     this.server = server;
-    this.wanted = wanted;
+    this.desired = desired;
     this.#life = proxy.process.life;
     this.#guard = new MemoryGuard(server, {
       startedAt: proxy.process.machine.queue.now,
       isWatched: () => proxy.lease.isArmed,
       isAlone: () => proxy.lease.isAlone,
       askPartner: (onReply) => this.#askPartner(onReply),
-      tell: proxy.tell,
+      trace: proxy.trace,
     });
-    this.#watchCopy();
+    this.#watchReplica();
   }
 
-  /** Clients may use the server as a master, as far as its memory is concerned. */
+  /** `true` unless the server is suspected of having restarted with data loss. */
   get isServed(): boolean {
-    return this.wanted.peers.length === 0 || this.#guard.isServed;
+    return this.desired.peers.length === 0 || this.#guard.isServed;
   }
 
   get isFollowed(): boolean {
     return this.#observed.kind === 'master' && this.#observed.replicas.length > 0;
   }
 
-  want(entry: ReplEntry): void {
-    const { wanted } = this;
-    this.#record = recordWanted(this.#record, wanted, entry);
-    this.wanted = entry;
-    this.#followed = masterOf(wanted) ?? this.#followed;
-    if (wanted.role !== entry.role) {
+  setDesired(entry: ReplEntry): void {
+    const { desired } = this;
+    this.#record = recordRoleChange(this.#record, desired, entry);
+    this.desired = entry;
+    this.#followed = getMaster(desired) ?? this.#followed;
+    if (desired.role !== entry.role) {
       this.#guard.forget();
       if (entry.role === 'master' && this.#observed.kind === 'replica') this.#guard.accept();
     }
     this.#retryMs = RETRY_MS;
-    this.look();
+    this.reconcile();
   }
 
-  /** The master that it follows, if it is known beside which proxy that is: the new partner may be another one. */
+  /** The current master and its proxy, or `null` if unknown. May differ from the desired peer. */
   get source(): ReplPeer | null {
     const address = this.server.master?.address;
-    const known = [this.#followed, this.wanted.peers[0] ?? null];
+    const known = [this.#followed, this.desired.peers[0] ?? null];
     return known.find((peer) => peer !== null && peer.nodeAddress === address) ?? null;
   }
 
   /** The connection to the server was lost. */
   onDown(): void {
-    this.#see({ kind: 'unreachable', reason: 'the connection was lost' });
+    this.#observe({ kind: 'unreachable', reason: 'the connection was lost' });
     if (!this.#isBusy) this.#schedule();
   }
 
   status(): BackendInfo {
-    const { missedAt, copiedAt } = this.#record;
+    const { downSince: lastFailedAt, inSyncAt: copiedAt } = this.#record;
     const now = this.#proxy.process.monotonicMs();
     const observed = this.#observed;
     const status = {
       observedRole: observed.kind,
       link: observed.kind === 'replica' ? observed.link : 'none',
       offset: null,
-      state: healthOf(this.wanted, observed),
-      downForMs: missedAt === null ? 0 : Math.max(1, Math.round(now - missedAt)),
+      state: getHealth(this.desired, observed),
+      downForMs: lastFailedAt === null ? 0 : Math.max(1, Math.round(now - lastFailedAt)),
       lastInSyncAgoMs: copiedAt === null ? null : Math.round(now - copiedAt),
       lastContactAgoMs: null,
       keyCount: this.server.keyCount,
@@ -137,36 +137,36 @@ export class ServerWatch {
       history: this.server.history,
       isLoading: false,
       hasDataLoss: this.#isLost,
-      isBehindReplica: this.#isLost && this.#guard.isOutdone,
+      isBehindReplica: this.#isLost && this.#guard.isBehindReplica,
       isUnresponsive: false,
     };
-    return { ...this.wanted, status };
+    return { ...this.desired, status };
   }
 
-  /** Looks now, or once more after the look that is under way. */
-  look(): void {
+  /** Reconciles now, or again after the pass in progress. */
+  reconcile(): void {
     this.#cancelTimer();
     this.#isStale = this.#isBusy;
     if (this.#isBusy) return;
     this.#isBusy = true;
     this.#pass(() => {
       this.#isBusy = false;
-      if (this.#isStale) this.look();
+      if (this.#isStale) this.reconcile();
       else this.#schedule();
     });
   }
 
-  /** Also once it has left its cluster, until it joins another one. */
-  get hasLostMemory(): boolean {
-    return this.wanted.role === 'master' && this.#guard.isLost;
+  /** Stays set after the server leaves its cluster, until it joins another one. */
+  get hasDataLoss(): boolean {
+    return this.desired.role === 'master' && this.#guard.isLost;
   }
 
   get #isLost(): boolean {
-    return this.hasLostMemory && this.wanted.clusterName !== null;
+    return this.hasDataLoss && this.desired.clusterName !== null;
   }
 
   #pass(onEnd: () => void): void {
-    const { server, wanted } = this;
+    const { server, desired } = this;
     if (server.process.isFrozen) {
       this.#proxy.process.after(COMMAND_TIMEOUT_MS, () => {
         if (server.process.isFrozen) this.onDown();
@@ -174,68 +174,68 @@ export class ServerWatch {
       });
       return;
     }
-    const observed = roleOf(server);
+    const observed = observeRole(server);
     const act = (): void => {
-      this.#see(observed);
+      this.#observe(observed);
       this.#act(onEnd);
     };
-    const isGuarded = wanted.role === 'master' && wanted.clusterName !== null;
+    const isGuarded = desired.role === 'master' && desired.clusterName !== null;
     if (observed.kind === 'unreachable' || !isGuarded) act();
-    else this.#guard.look(wanted, observed, act);
+    else this.#guard.evaluate(desired, observed, act);
   }
 
   #act(onEnd: () => void): void {
-    const { server, wanted } = this;
-    const action = nextAction(wanted, this.#observed);
-    const [master] = wanted.peers;
+    const { server, desired } = this;
+    const action = nextAction(desired, this.#observed);
+    const [master] = desired.peers;
     if (action.kind === 'promote') {
       if (this.#proxy.mayPromote(this)) {
-        this.#proxy.tell(() => `${server.address} becomes a master: ${server.values.join(' ')}`);
+        this.#proxy.trace(() => `${server.address} becomes a master: ${server.values.join(' ')}`);
         server.promote();
-        this.#see(roleOf(server));
+        this.#observe(observeRole(server));
       }
     } else if (action.kind === 'follow' && master !== undefined) {
       const follow = (): void => {
-        if (this.wanted === wanted && server.process.isActive) {
-          this.#proxy.tell(() => `${server.address} is to follow ${master.nodeAddress}`);
+        if (this.desired === desired && server.process.isActive) {
+          this.#proxy.trace(() => `${server.address} becomes a replica of ${master.nodeAddress}`);
           server.follow(master.nodeAddress);
-          this.#see(roleOf(server));
+          this.#observe(observeRole(server));
         }
         onEnd();
       };
       this.#whenSucceeded(master.nodeAddress, onEnd, () => this.#logIn(true, follow));
       return;
-    } else if (wanted.role === 'replica' && server.link === 'connect' && !server.isMaster) {
+    } else if (desired.role === 'replica' && server.link === 'connect' && !server.isMaster) {
       this.#logIn(false, onEnd);
       return;
     }
     onEnd();
   }
 
-  /** A master follows its successor once that is a master, by the word of its proxy. */
+  /** Waits to demote a master until its successor's proxy reports the promotion. */
   #whenSucceeded(successor: NodeAddress, onNotYet: () => void, onReady: () => void): void {
     if (!this.#proxy.lease.isArmed || this.#observed.kind !== 'master') return onReady();
     this.#askPartner((reply) => {
-      if (reply !== null && isMasterBy(reply, successor)) onReady();
+      if (reply !== null && isReportedMaster(reply, successor)) onReady();
       else onNotYet();
     });
   }
 
-  /** A replica that takes over has lost its connection before it had everything. */
+  /** Reauthenticates a replica that lost its link while catching up for a takeover. */
   logInAt(master: ReplPeer | null): void {
     this.#askForLogin(master, false, () => undefined);
   }
 
   #logIn(isNew: boolean, onEnd: () => void): void {
-    this.#askForLogin(this.wanted.peers[0] ?? null, isNew, onEnd);
+    this.#askForLogin(this.desired.peers[0] ?? null, isNew, onEnd);
   }
 
-  /** UMCTL REPLUSER, and the login that follows from it. */
+  /** Fetches replication credentials with UMCTL REPLUSER and applies them. */
   #askForLogin(master: ReplPeer | null, isNew: boolean, onEnd: () => void): void {
     const { server } = this;
     const partner = master === null ? undefined : this.#proxy.peerAt(master.proxyAddress);
     const later = (): void => {
-      if (isNew) server.login = NOBODY;
+      if (isNew) server.login = INVALID_LOGIN;
       onEnd();
     };
     if (partner === undefined || master === null) return onEnd();
@@ -252,7 +252,7 @@ export class ServerWatch {
   }
 
   #askPartner(onReply: (reply: RespValue | null) => void): void {
-    const [peer] = this.wanted.peers;
+    const [peer] = this.desired.peers;
     const partner = peer === undefined ? undefined : this.#proxy.peerAt(peer.proxyAddress);
     if (partner === undefined) return onReply(null);
     this.#proxy.ask(
@@ -263,49 +263,54 @@ export class ServerWatch {
     );
   }
 
-  /** Asks the master's proxy, again and again, how complete the copy is. */
-  #watchCopy(): void {
-    const askedAt = this.#proxy.process.monotonicMs();
-    const { wanted } = this;
-    const [peer] = wanted.peers;
+  /** Polls the master's proxy for the sync state of this replica. */
+  #watchReplica(): void {
+    const requestedAt = this.#proxy.process.monotonicMs();
+    const { desired } = this;
+    const [peer] = desired.peers;
     const again = (): void => {
-      this.#proxy.process.after(CHECK_MS, () => this.#watchCopy());
+      this.#proxy.process.after(CHECK_MS, () => this.#watchReplica());
     };
-    if (wanted.role === 'master' || peer === undefined) return again();
+    if (desired.role === 'master' || peer === undefined) return again();
     this.#askPartner((reply) => {
-      if (reply !== null && this.wanted === wanted) {
-        const word = copyReportOf(reply, peer.nodeAddress, wanted.nodeAddress);
-        this.#record = recordWord(this.#record, word, askedAt);
+      if (reply !== null && this.desired === desired) {
+        const report = parseSyncReport(reply, peer.nodeAddress, desired.nodeAddress);
+        this.#record = recordSyncReport(this.#record, report, requestedAt);
       }
       again();
     });
   }
 
-  #see(observed: ObservedRole): void {
+  #observe(observed: ObservedRole): void {
     this.#observed = observed;
     const { process } = this.#proxy;
-    // To everybody else a master without its data is as one that died with them, before the present process was started.
+    // Report a master that lost its data as down since before its current process started.
     const seen: ObservedRole = this.#isLost ? { kind: 'unreachable', reason: 'lost' } : observed;
     const uptimeMs = this.#isLost ? process.machine.queue.now - this.server.startedAt : 0;
-    this.#record = recordLook(this.#record, this.wanted, seen, process.monotonicMs() - uptimeMs);
+    this.#record = recordObservation(
+      this.#record,
+      this.desired,
+      seen,
+      process.monotonicMs() - uptimeMs,
+    );
   }
 
   #schedule(): void {
     this.#cancelTimer();
     if (this.#proxy.process.life !== this.#life) return;
     let delayMs = CHECK_MS;
-    if (!this.#isLost && healthOf(this.wanted, this.#observed) === 'ok') {
+    if (!this.#isLost && getHealth(this.desired, this.#observed) === 'ok') {
       this.#retryMs = RETRY_MS;
     } else {
       delayMs = Math.min(this.#retryMs, CHECK_MS);
       this.#retryMs = Math.min(this.#retryMs * 2, CHECK_MS);
     }
-    this.#cancelTimer = this.#proxy.process.after(delayMs, () => this.look());
+    this.#cancelTimer = this.#proxy.process.after(delayMs, () => this.reconcile());
   }
 }
 
-/** The reply to ROLE. */
-function roleOf(server: RedisServer): ObservedRole {
+/** Models the reply to ROLE. */
+function observeRole(server: RedisServer): ObservedRole {
   if (!server.process.isRunning) return { kind: 'unreachable', reason: 'connection refused' };
   const { master, offset } = server;
   if (master === null) {

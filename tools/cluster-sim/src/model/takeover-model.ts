@@ -1,4 +1,4 @@
-// How a replica becomes the master beside another proxy: the real decisions, and the questions over the simulated network.
+// Replica promotion: the real decision functions, with requests sent over the simulated network.
 
 import type { Epoch, NodeAddress, ReplPeer } from '@undermoon/cluster-meta';
 import {
@@ -6,7 +6,7 @@ import {
   stepTakeover,
   type Position,
   type Takeover,
-  type Yielding,
+  type YieldReply,
 } from '@undermoon/proxy-core/internal/node/replication/takeover';
 import {
   isKnownToHalf,
@@ -16,7 +16,7 @@ import type { Network, Process } from '../engine/index.ts';
 import type { RedisServer } from './redis-server.ts';
 import type { ServerWatch } from './server-watch.ts';
 
-/** The old master's proxy, and the others that are asked whether they know of the new metadata. */
+/** The old master's proxy, or another proxy that is queried as a witness. */
 export interface OtherProxy {
   readonly process: Process;
   readonly newestEpoch: Epoch;
@@ -26,16 +26,16 @@ export interface OtherProxy {
 export interface TakeoverWorld {
   readonly network: Network;
   readonly proxyAt: (address: NodeAddress) => OtherProxy | undefined;
-  /** The one beside the replica. */
+  /** The replica's local proxy. */
   readonly proxy: {
     readonly process: Process;
     readonly newestEpoch: Epoch;
     readonly peers: readonly NodeAddress[];
-    readonly tell: (text: () => string) => void;
+    readonly trace: (text: () => string) => void;
   };
-  /** Over the replica that is to be promoted. */
+  /** The monitor of the replica to promote. */
   readonly watch: ServerWatch;
-  /** The old master; null: it is not known beside which proxy that is. */
+  /** The old master, or `null` if its proxy is unknown. */
   readonly peer: ReplPeer | null;
   readonly epoch: Epoch;
 }
@@ -52,7 +52,7 @@ export class TakeoverModel {
   constructor(world: TakeoverWorld) {
     this.#world = world;
     this.#state = beginTakeover(this.#now(), LEASE_MS);
-    this.#goOn();
+    this.#advance();
   }
 
   get isDone(): boolean {
@@ -63,57 +63,56 @@ export class TakeoverModel {
     return this.#world.proxy.process.monotonicMs();
   }
 
-  #goOn(): void {
+  #advance(): void {
     const { proxy, watch, epoch, peer } = this.#world;
     if (this.isDone) {
       const { outcome } = this.#state;
-      proxy.tell(() => `${watch.server.address} takes over from ${peer?.nodeAddress}: ${outcome}`);
-      return watch.look();
+      proxy.trace(() => `${watch.server.address} takes over from ${peer?.nodeAddress}: ${outcome}`);
+      return watch.reconcile();
     }
-    // Other metadata has come since.
+    // Newer metadata has superseded this takeover.
     if (proxy.newestEpoch !== epoch) return;
     if (this.#state.phase === 'asking') {
       this.#askOwner();
       this.#askOthers();
     } else {
-      const position = positionOf(watch.server);
+      const position = getPosition(watch.server);
       const isRefilling = watch.server.link === 'sync';
       const event = { kind: 'looked', at: this.#now(), position, isRefilling } as const;
       this.#state = stepTakeover(this.#state, event);
       if (watch.server.link === 'connect') watch.logInAt(peer);
-      // The old master may have died with what is missing.
+      // The old master may have died before sending the remaining writes.
       this.#askOwner();
     }
-    proxy.process.after(ASK_MS, () => this.#goOn());
+    proxy.process.after(ASK_MS, () => this.#advance());
   }
 
   #askOwner(): void {
     const { network, proxy, proxyAt, peer, epoch } = this.#world;
     if (peer === null) return;
     const owner = proxyAt(peer.proxyAddress);
-    const take = (answer: Yielding): void => {
+    const take = (answer: YieldReply): void => {
       this.#state = stepTakeover(this.#state, { kind: 'answered', at: this.#now(), answer });
     };
     if (owner === undefined) return take({ kind: 'unable' });
-    network.call<Yielding>({
+    network.call<YieldReply>({
       from: proxy.process,
       to: owner.process,
       timeoutMs: TIMEOUT_MS,
       handle: (answer) => {
         const server = owner.yieldMaster(epoch, peer.nodeAddress);
         if (server === 'newer') return answer({ kind: 'newer' });
-        // What is under way there may still be carried out.
-        // So may a process whose data nobody has judged yet.
+        // A frozen server may still execute in-flight writes, and a restarted one has not been evaluated yet.
         const isBusy = server !== null && (server.process.isFrozen || server.mark === null);
         if (isBusy) return answer({ kind: 'busy' });
-        answer({ kind: 'yielded', position: server === null ? null : positionOf(server) });
+        answer({ kind: 'yielded', position: server === null ? null : getPosition(server) });
       },
-      onAnswer: take,
+      onReply: take,
       onFailure: (failure) => take({ kind: failure === 'REFUSED' ? 'gone' : 'silent' }),
     });
   }
 
-  /** None of them may go on permitting the old owner anything. */
+  /** Checks that the witnesses can no longer extend the old owner's lease. */
   #askOthers(): void {
     const { network, proxy, proxyAt, peer, epoch } = this.#world;
     const others = proxy.peers.filter((address) => address !== peer?.proxyAddress);
@@ -133,14 +132,14 @@ export class TakeoverModel {
         to: other.process,
         timeoutMs: TIMEOUT_MS,
         handle: (answer) => answer(other.newestEpoch),
-        onAnswer: (newest) => take({ epoch: newest }),
+        onReply: (newest) => take({ epoch: newest }),
         onFailure: (failure) => take(failure === 'REFUSED' ? 'gone' : 'silent'),
       });
     }
   }
 }
 
-function positionOf(server: RedisServer): Position {
+function getPosition(server: RedisServer): Position {
   const { historyId, offset } = server.position;
   return { history: String(historyId), offset };
 }

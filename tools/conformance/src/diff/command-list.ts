@@ -2,28 +2,28 @@ import { readFileSync } from 'node:fs';
 
 /** A command that the proxy supports. */
 export interface SupportedCommand {
-  /** "xgroup|create" */
+  /** Command table name, such as "xgroup|create". */
   readonly name: string;
-  /** How: "forward", "answer", … */
+  /** The section of policy.json that lists the command, such as "forward". */
   readonly verdict: string;
 }
 
-/** What the tool knows of the command table. */
+/** The parts of the command table that the generator needs. */
 export interface CommandList {
   readonly supported: readonly SupportedCommand[];
-  /** Commands of which some forms are refused. */
+  /** Commands that the proxy rejects in some forms. */
   readonly conditional: ReadonlySet<string>;
-  /** Commands that came after the version of the server that tests run on. */
+  /** Commands that are newer than the Redis version the tests run on. */
   readonly unknownToServer: ReadonlySet<string>;
-  /** Commands that take other numbers of arguments since. */
+  /** Commands whose arity changed after that version. */
   readonly changedArity: ReadonlySet<string>;
-  /** Words that a command has, its name included; negative: at least so many. */
+  /** Arity by command, including the command name. A negative value is a minimum. */
   readonly arities: ReadonlyMap<string, number>;
 }
 
 const DATA = new URL('../../../codegen/data/', import.meta.url);
-// Sections of policy.json that give no verdict, or the one that leaves a command out.
-const NO_VERDICT: ReadonlySet<string> = new Set([
+// Sections of policy.json that do not list supported commands.
+const IGNORED_SECTIONS: ReadonlySet<string> = new Set([
   'reasons',
   'conditions',
   'own',
@@ -32,7 +32,7 @@ const NO_VERDICT: ReadonlySet<string> = new Set([
   'reject',
 ]);
 
-/** Reads the source data of the command table. Throws a TypeError for data of another form. */
+/** Reads the source data of the command table. Throws a TypeError if it is malformed. */
 export function readCommandList(): CommandList {
   const policy = readObject('policy.json');
   const own = objectAt(policy, 'own');
@@ -42,16 +42,16 @@ export function readCommandList(): CommandList {
   const changed = Object.entries(objectAt(changes, 'change'));
   const supported: SupportedCommand[] = [];
   for (const [verdict, section] of Object.entries(policy)) {
-    if (NO_VERDICT.has(verdict)) continue;
+    if (IGNORED_SECTIONS.has(verdict)) continue;
     for (const name of Object.keys(objectAt(section))) {
       if (own[name] === undefined) supported.push({ name, verdict });
     }
   }
-  const answered = new Set(supported.map(({ name }) => name.split('|')[0]));
-  // HELP of a container is answered as soon as one of its subcommands is of use.
+  const containers = new Set(supported.map(({ name }) => name.split('|')[0]));
+  // A container command supports HELP if it supports any other subcommand.
   for (const name of [...Object.keys(all), ...Object.keys(added)]) {
     const [container = '', subcommand] = name.split('|');
-    if (subcommand === 'help' && answered.has(container))
+    if (subcommand === 'help' && containers.has(container))
       supported.push({ name, verdict: 'local' });
   }
   return {
@@ -59,17 +59,17 @@ export function readCommandList(): CommandList {
     conditional: new Set(Object.keys(objectAt(policy, 'conditions'))),
     unknownToServer: new Set(Object.keys(added)),
     changedArity: new Set(
-      changed.filter(([, facts]) => 'arity' in objectAt(facts)).map(([name]) => name),
+      changed.filter(([, spec]) => 'arity' in objectAt(spec)).map(([name]) => name),
     ),
     arities: new Map(
-      Object.entries({ ...all, ...added }).map(([name, facts]) => [name, arityOf(facts)]),
+      Object.entries({ ...all, ...added }).map(([name, spec]) => [name, readArity(spec)]),
     ),
   };
 }
 
-function arityOf(facts: unknown): number {
-  const arity = objectAt(facts)['arity'];
-  if (typeof arity !== 'number') throw new TypeError('command data: arity is no number');
+function readArity(spec: unknown): number {
+  const arity = objectAt(spec)['arity'];
+  if (typeof arity !== 'number') throw new TypeError('command data: arity is not a number');
   return arity;
 }
 
@@ -79,7 +79,8 @@ function readObject(file: string): Record<string, unknown> {
 }
 
 function objectAt(value: unknown, field?: string): Record<string, unknown> {
-  if (typeof value !== 'object' || value === null) throw new TypeError('command data: no object');
+  if (typeof value !== 'object' || value === null)
+    throw new TypeError('command data: expected an object');
   const object: Record<string, unknown> = Object.fromEntries(Object.entries(value));
   return field === undefined ? object : objectAt(object[field]);
 }

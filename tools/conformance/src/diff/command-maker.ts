@@ -2,33 +2,38 @@ import type { SeededRandom } from '@undermoon/testkit';
 import type { CommandList } from './command-list.ts';
 import { GRAMMAR } from './grammar.ts';
 import { type Form, type Part, parseGrammar } from './grammar-parser.ts';
-import { type Request, requestOf } from './program.ts';
-import type { PlainRule } from './reply-rules.ts';
-import { hasSeveralKeys, NOT_IN_PLAIN_TRANSACTION, type Port, SPLIT_COMMANDS } from './port.ts';
+import { type Request, createRequest } from './program.ts';
+import type { SimpleRule } from './reply-rules.ts';
+import {
+  hasSeveralKeys,
+  NOT_IN_STANDALONE_TRANSACTION,
+  type Port,
+  SPLIT_COMMANDS,
+} from './port.ts';
 import {
   ANY_TAG,
-  makeOddWord,
-  makeWord,
+  makeArbitraryArg,
+  makeArg,
   ONE_TAG,
   type OtherTags,
-  othersOf,
+  withShardTags,
   pickOnlyTag,
   pickShard,
   pickTag,
-  type WordContext,
-} from './words.ts';
+  type ArgContext,
+} from './random-args.ts';
 
-/** A request with its command's name and the way to compare its reply. */
-export interface MadeCommand {
+/** A generated request with its command name and reply comparison rule. */
+export interface GeneratedCommand {
   readonly request: Request;
-  readonly rule: PlainRule;
-  /** As in the command table; null: there is no such command. */
+  readonly rule: SimpleRule;
+  /** Command table name, or `null` for an unknown command. */
   readonly name: string | null;
 }
 
-const DAMAGED = 0.12;
-const UNKNOWN = 0.01;
-const INLINE = 0.04;
+const CORRUPTION_CHANCE = 0.12;
+const UNKNOWN_CHANCE = 0.01;
+const INLINE_CHANCE = 0.04;
 const INLINE_BYTES_MAX = 2000;
 const REPEAT_MAX = 4;
 const UNKNOWN_NAMES = [
@@ -43,19 +48,19 @@ const UNKNOWN_NAMES = [
   'über',
 ];
 
-// What stands before a NUL must name nothing: Redis compares names up to there, so it takes "get\0x" for "get" when the
-// two fall into the same bucket, which the random seed of each server's hashes decides.
+// The text before a NUL must not be a valid name. Redis compares names only up to the NUL, so "get\0x" matches
+// "get" if both land in the same hash bucket, which depends on each server's random seed.
 const UNKNOWN_SUBCOMMANDS = ['nope', '', '\xed\xb7\x04', 'ge\0x', 'x'.repeat(200), "quo'te"].map(
   (text) => Buffer.from(text, 'latin1'),
 );
 
-/** Makes random commands from the grammar. */
+/** Generates random commands from the grammar. */
 export class CommandMaker {
   readonly #random: SeededRandom;
   readonly #list: CommandList;
   readonly #forms: ReadonlyMap<string, readonly Form[]>;
   readonly #names: readonly string[];
-  /** Each once for every form that it has. */
+  /** Each name appears once per form, so that all forms are equally likely. */
   readonly #weighted: readonly string[];
   readonly #port: Port;
   #entries = 0;
@@ -63,61 +68,61 @@ export class CommandMaker {
   constructor(random: SeededRandom, list: CommandList, port: Port = 'cluster') {
     this.#random = random;
     this.#list = list;
-    this.#forms = formsOf(list);
+    this.#forms = groupForms(list);
     this.#names = [...this.#forms.keys()];
     this.#weighted = [...this.#forms].flatMap(([name, forms]) => forms.map(() => name));
     this.#port = port;
   }
 
-  /** Names that `make` may choose. */
+  /** The commands that `make` can generate. */
   get names(): readonly string[] {
     return this.#names;
   }
 
-  /** Those that the reference refuses and accepts in the same forms. */
+  /** Commands for which the proxy and the reference accept the same forms. */
   get comparableNames(): readonly string[] {
     const { unknownToServer, changedArity } = this.#list;
     return this.#names.filter(
       (name) =>
         !unknownToServer.has(name) &&
         !changedArity.has(name) &&
-        !(this.#port === 'plain' && NOT_IN_PLAIN_TRANSACTION.test(name)),
+        !(this.#port === 'standalone' && NOT_IN_STANDALONE_TRANSACTION.test(name)),
     );
   }
 
-  /** A tag for keys that belong together. */
+  /** Picks a hash tag for related keys. */
   pickTag(): string {
-    return this.#port === 'plain' ? pickOnlyTag(this.#random) : pickTag(this.#random);
+    return this.#port === 'standalone' ? pickOnlyTag(this.#random) : pickTag(this.#random);
   }
 
-  /** Tags for commands that belong together, in a transaction: each takes one of them. */
-  pickTogether(): readonly string[] {
-    return this.#port === 'plain' ? pickShard(this.#random) : [pickTag(this.#random)];
+  /** Picks the hash tags for a transaction. Each of its commands uses one of them. */
+  pickTransactionTags(): readonly string[] {
+    return this.#port === 'standalone' ? pickShard(this.#random) : [pickTag(this.#random)];
   }
 
-  /** A command of any of `names`; all its keys have mostly the same tag. `together`: see `pickTogether`. */
-  make(names: readonly string[] = this.#weighted, together?: readonly string[]): MadeCommand {
+  /** Generates one of the commands in `names`. Its keys usually share a hash tag, chosen from `together` if given. */
+  make(names: readonly string[] = this.#weighted, together?: readonly string[]): GeneratedCommand {
     const random = this.#random;
     const [first, ...more] = together ?? [];
     const tag = more.length === 0 ? first : random.pick(together ?? []);
-    if (random.chance(UNKNOWN)) return this.#unknown(tag ?? this.pickTag());
+    if (random.chance(UNKNOWN_CHANCE)) return this.#unknown(tag ?? this.pickTag());
     const name = random.pick(names);
     const form = random.pick(this.#forms.get(name) ?? []);
     const isFree = this.#port === 'cluster' || (tag === undefined && SPLIT_COMMANDS.has(name));
-    const others = isFree ? ANY_TAG : together === undefined ? ONE_TAG : othersOf(together);
+    const others = isFree ? ANY_TAG : together === undefined ? ONE_TAG : withShardTags(together);
     const context = this.#context(tag ?? (isFree ? pickTag(random) : this.pickTag()), others);
-    const words = [...this.#nameWords(name), ...this.#words(form.parts, context)];
-    const isDamaged = random.chance(DAMAGED);
-    // Odd words may be keys of other slots.
-    const canBeDamaged = isFree || (tag === undefined && !this.#hasSeveralKeys(name));
-    const sent = isDamaged && canBeDamaged ? this.#damaged(form, words, context) : words;
+    const args = [...this.#makeNameArgs(name), ...this.#makeArgs(form.parts, context)];
+    const shouldCorrupt = random.chance(CORRUPTION_CHANCE);
+    // A corrupted argument may become a key in another slot.
+    const canCorrupt = isFree || (tag === undefined && !this.#hasSeveralKeys(name));
+    const sent = shouldCorrupt && canCorrupt ? this.#corrupt(form, args, context) : args;
     const isUnknown = this.#list.unknownToServer.has(name);
     return { request: this.#request(sent), rule: isUnknown ? 'none' : form.rule, name };
   }
 
-  /** A word of the grammar. */
+  /** Generates an argument for a grammar placeholder. */
   word(name: string, tag: string): Buffer {
-    return makeWord(name, this.#context(tag, this.#usualOthers));
+    return makeArg(name, this.#context(tag, this.#usualOthers));
   }
 
   #hasSeveralKeys(name: string): boolean {
@@ -125,30 +130,31 @@ export class CommandMaker {
   }
 
   get #usualOthers(): OtherTags {
-    return this.#port === 'plain' ? ONE_TAG : ANY_TAG;
+    return this.#port === 'standalone' ? ONE_TAG : ANY_TAG;
   }
 
-  #context(tag: string, others: OtherTags): WordContext {
+  #context(tag: string, others: OtherTags): ArgContext {
     return { random: this.#random, tag, others, nextEntry: () => ++this.#entries };
   }
 
-  #request(words: readonly Buffer[]): Request {
-    const size = words.reduce((sum, word) => sum + word.length, 0);
-    const canBeInline = size < INLINE_BYTES_MAX && (words[0]?.length ?? 0) > 0;
-    return requestOf(words, canBeInline && this.#random.chance(INLINE));
+  #request(args: readonly Buffer[]): Request {
+    const size = args.reduce((sum, word) => sum + word.length, 0);
+    const canBeInline = size < INLINE_BYTES_MAX && (args[0]?.length ?? 0) > 0;
+    return createRequest(args, canBeInline && this.#random.chance(INLINE_CHANCE));
   }
 
-  #unknown(tag: string): MadeCommand {
-    const words: Buffer[] = [Buffer.from(this.#random.pick(UNKNOWN_NAMES))];
-    while (this.#random.chance(0.5)) words.push(makeOddWord(this.#context(tag, this.#usualOthers)));
-    return { request: this.#request(words), rule: 'exact', name: null };
+  #unknown(tag: string): GeneratedCommand {
+    const args: Buffer[] = [Buffer.from(this.#random.pick(UNKNOWN_NAMES))];
+    while (this.#random.chance(0.5))
+      args.push(makeArbitraryArg(this.#context(tag, this.#usualOthers)));
+    return { request: this.#request(args), rule: 'exact', name: null };
   }
 
-  #nameWords(name: string): Buffer[] {
-    return name.split('|').map((word) => this.#inSomeCase(word));
+  #makeNameArgs(name: string): Buffer[] {
+    return name.split('|').map((word) => this.#randomizeCase(word));
   }
 
-  #inSomeCase(text: string): Buffer {
+  #randomizeCase(text: string): Buffer {
     const choice = this.#random.int(4);
     if (choice === 0) return Buffer.from(text.toLowerCase());
     if (choice < 3) return Buffer.from(text.toUpperCase());
@@ -158,63 +164,66 @@ export class CommandMaker {
     return Buffer.from(letters.join(''));
   }
 
-  #words(parts: readonly Part[], context: WordContext): Buffer[] {
-    return parts.flatMap((part) => this.#partWords(part, context));
+  #makeArgs(parts: readonly Part[], context: ArgContext): Buffer[] {
+    return parts.flatMap((part) => this.#makePartArgs(part, context));
   }
 
-  #partWords(part: Part, context: WordContext): Buffer[] {
+  #makePartArgs(part: Part, context: ArgContext): Buffer[] {
     const random = this.#random;
     switch (part.kind) {
       case 'literal':
         return [
-          /^[A-Z-]{2,}$/.test(part.text) ? this.#inSomeCase(part.text) : Buffer.from(part.text),
+          /^[A-Z-]{2,}$/.test(part.text) ? this.#randomizeCase(part.text) : Buffer.from(part.text),
         ];
       case 'word':
-        return [makeWord(part.name, context)];
+        return [makeArg(part.name, context)];
       case 'optional':
-        return random.chance(0.4) ? this.#words(part.parts, context) : [];
+        return random.chance(0.4) ? this.#makeArgs(part.parts, context) : [];
       case 'choice':
-        return this.#words(random.pick(part.options), context);
+        return this.#makeArgs(random.pick(part.options), context);
       case 'repeat': {
         const count = 1 + random.int(REPEAT_MAX);
-        return Array.from({ length: count }, () => this.#partWords(part.part, context)).flat();
+        return Array.from({ length: count }, () => this.#makePartArgs(part.part, context)).flat();
       }
     }
   }
 
-  /** The command with a fault; its name stays. */
-  #damaged(form: Form, words: readonly Buffer[], context: WordContext): Buffer[] {
+  /** Corrupts the arguments of a command and keeps its name. */
+  #corrupt(form: Form, args: readonly Buffer[], context: ArgContext): Buffer[] {
     const random = this.#random;
     const nameCount = form.command.split('|').length;
-    if (!form.isDamageable || words.length === nameCount) {
-      // Without any argument it is either refused or as good as before.
+    if (!form.isCorruptible || args.length === nameCount) {
+      // Drop all arguments only if that guarantees an arity error.
       const arity = this.#list.arities.get(form.command) ?? 0;
-      const isRefused = arity < 0 ? nameCount < -arity : nameCount !== arity;
-      return isRefused ? words.slice(0, nameCount) : [...words];
+      const isRejected = arity < 0 ? nameCount < -arity : nameCount !== arity;
+      return isRejected ? args.slice(0, nameCount) : [...args];
     }
     switch (random.int(5)) {
       case 0:
-        return words.slice(0, nameCount + random.int(words.length - nameCount));
+        return args.slice(0, nameCount + random.int(args.length - nameCount));
       case 1:
-        return [...words, makeOddWord(context)];
+        return [...args, makeArbitraryArg(context)];
       case 2:
-        return nameCount === 1 ? [...words] : words.with(1, random.pick(UNKNOWN_SUBCOMMANDS));
+        return nameCount === 1 ? [...args] : args.with(1, random.pick(UNKNOWN_SUBCOMMANDS));
       default:
-        return words.with(nameCount + random.int(words.length - nameCount), makeOddWord(context));
+        return args.with(
+          nameCount + random.int(args.length - nameCount),
+          makeArbitraryArg(context),
+        );
     }
   }
 }
 
-/** The forms of supported commands by name. */
-function formsOf(list: CommandList): Map<string, Form[]> {
+/** Groups the forms of the supported commands by name. */
+function groupForms(list: CommandList): Map<string, Form[]> {
   const supported = new Set(list.supported.map(({ name }) => name));
   const forms = new Map<string, Form[]>();
   for (const form of parseGrammar(GRAMMAR)) {
     if (!supported.has(form.command)) continue;
     if (form.isUnconditional && list.conditional.has(form.command)) continue;
-    const known = forms.get(form.command);
-    if (known === undefined) forms.set(form.command, [form]);
-    else known.push(form);
+    const existing = forms.get(form.command);
+    if (existing === undefined) forms.set(form.command, [form]);
+    else existing.push(form);
   }
   return forms;
 }

@@ -1,18 +1,18 @@
 import type { CommandList } from './command-list.ts';
 import type { Batch } from './program.ts';
 
-/** Which commands a run used. */
+/** The command coverage of a run. */
 export interface Coverage {
-  /** Requests sent to each side. */
+  /** Number of requests sent to each side. */
   readonly requests: number;
   readonly supported: number;
   readonly covered: number;
-  /** Covered and supported commands by verdict. */
+  /** Covered and supported commands per policy.json section. */
   readonly byVerdict: Readonly<Record<string, { covered: number; supported: number }>>;
   readonly missing: readonly string[];
 }
 
-/** Counts what batches use. */
+/** Tracks which commands the batches use. */
 export class CoverageCounter {
   readonly #list: CommandList;
   readonly #used = new Set<string>();

@@ -1,26 +1,26 @@
 import { readCommandList } from './command-list.ts';
 import { type Coverage, CoverageCounter } from './coverage.ts';
 import { ProgramGenerator } from './generator.ts';
-import { knownDifferencesAt } from './known-differences.ts';
+import { getKnownDifferences } from './known-differences.ts';
 import type { Port } from './port.ts';
-import { type Batch, textOfProgram } from './program.ts';
+import { type Batch, formatProgram } from './program.ts';
 import { type Difference, Runner } from './runner.ts';
 import { startServers } from './servers.ts';
 import { shrink } from './shrink.ts';
 
-/** When a run ends and what it tells. */
+/** Options of a differential test run. */
 export interface DiffRunOptions {
   readonly seed: number;
   readonly port: Port;
   readonly hasMore: (requests: number) => boolean;
-  /** A run ends after so many differences. */
+  /** The run stops after this many differences. */
   readonly differencesMax: number;
   readonly note: (line: string) => void;
 }
 
-/** A difference with the shortest program found for it. */
+/** A difference with the shortest program found to reproduce it. */
 export interface FoundDifference extends Difference {
-  /** A run with this seed meets it in its first round. */
+  /** A run with this seed reproduces the difference in its first round. */
   readonly seed: number;
   readonly program: readonly string[];
 }
@@ -31,21 +31,21 @@ export interface DiffResult {
   readonly rounds: number;
   readonly batches: number;
   readonly coverage: Coverage;
-  /** How often each known difference was met. */
+  /** Number of occurrences of each known difference. */
   readonly known: Readonly<Record<string, number>>;
   readonly differences: readonly FoundDifference[];
 }
 
-/** So that the way to a difference stays short; each round starts from nothing with a seed of its own. */
+/** Keeps reproductions short. Each round starts with empty servers and its own seed. */
 const BATCHES_PER_ROUND = 300;
 const BATCHES_PER_DATA_CHECK = 25;
 const SHRINK_TRIES_MAX = 200;
 
-/** Runs random programs on both sides until `hasMore` says no. */
+/** Runs random programs on both sides until `hasMore` returns `false`. */
 export async function runDiff(options: DiffRunOptions): Promise<DiffResult> {
   const list = readCommandList();
   const servers = await startServers(options.port);
-  const runner = new Runner(servers.ours, servers.theirs, knownDifferencesAt(options.port));
+  const runner = new Runner(servers.ours, servers.theirs, getKnownDifferences(options.port));
   const coverage = new CoverageCounter(list);
   const known: Record<string, number> = {};
   const differences: FoundDifference[] = [];
@@ -79,12 +79,12 @@ export async function runDiff(options: DiffRunOptions): Promise<DiffResult> {
       if (found === null) continue;
       const shortest = await shrink(
         sent,
-        (program) => differsAlike(runner, program, found),
+        (program) => reproduces(runner, program, found),
         SHRINK_TRIES_MAX,
       );
-      const difference = { ...found, seed, program: textOfProgram(shortest) };
+      const difference = { ...found, seed, program: formatProgram(shortest) };
       differences.push(difference);
-      options.note(textOfDifference(difference));
+      options.note(formatDifference(difference));
     }
   } finally {
     await servers.stop();
@@ -92,46 +92,48 @@ export async function runDiff(options: DiffRunOptions): Promise<DiffResult> {
   return { seed: options.seed, rounds, batches, coverage: coverage.result(), known, differences };
 }
 
-/** A difference as people read it. */
-export function textOfDifference(difference: FoundDifference): string {
+/** Formats a difference for display. */
+export function formatDifference(difference: FoundDifference): string {
   return [
-    `seed ${difference.seed}: ${difference.kind} differs at ${clipped(difference.at)}`,
+    `seed ${difference.seed}: ${difference.kind} differs at ${truncate(difference.at)}`,
     ...difference.program.slice(-PROGRAM_LINES_MAX).map((line) => `    ${line}`),
-    `  ours:   ${clipped(difference.ours)}`,
-    `  theirs: ${clipped(difference.theirs)}`,
+    `  ours:   ${truncate(difference.ours)}`,
+    `  theirs: ${truncate(difference.theirs)}`,
   ].join('\n');
 }
 
 const PROGRAM_LINES_MAX = 60;
 const LINE_CHARS_MAX = 1500;
 
-function clipped(text: string): string {
+function truncate(text: string): string {
   return text.length <= LINE_CHARS_MAX ? text : `${text.slice(0, LINE_CHARS_MAX)}…`;
 }
 
-async function differsAlike(
+async function reproduces(
   runner: Runner,
   program: readonly Batch[],
-  wanted: Difference,
+  expected: Difference,
 ): Promise<boolean> {
   await runner.reset();
   for (const batch of program) {
     const found = await runner.runBatch(batch);
-    if (found !== null) return isAlike(found, wanted);
+    if (found !== null) return isSimilar(found, expected);
   }
-  const found = wanted.kind === 'data' ? await runner.compareData() : null;
-  return found !== null && isAlike(found, wanted);
+  const found = expected.kind === 'data' ? await runner.compareData() : null;
+  return found !== null && isSimilar(found, expected);
 }
 
-/** Roughly the same: values and sizes may change when other requests are left out. */
-function isAlike(a: Difference, b: Difference): boolean {
+/** Compares loosely, because removing requests while shrinking can change values and sizes. */
+function isSimilar(a: Difference, b: Difference): boolean {
   if (a.kind !== b.kind) return false;
-  return a.kind === 'data' || (isAlikeReply(a.ours, b.ours) && isAlikeReply(a.theirs, b.theirs));
+  return (
+    a.kind === 'data' || (isSimilarReply(a.ours, b.ours) && isSimilarReply(a.theirs, b.theirs))
+  );
 }
 
-const ALIKE_CHARS = 12;
+const ERROR_PREFIX_CHARS = 12;
 
-function isAlikeReply(a: string, b: string): boolean {
-  const length = a.startsWith('"-') ? ALIKE_CHARS : 2;
+function isSimilarReply(a: string, b: string): boolean {
+  const length = a.startsWith('"-') ? ERROR_PREFIX_CHARS : 2;
   return a.slice(0, length) === b.slice(0, length);
 }

@@ -3,32 +3,32 @@ import { readCommandList } from './command-list.ts';
 import { commandsWithoutGenerator, ProgramGenerator } from './generator.ts';
 import { GRAMMAR } from './grammar.ts';
 import { parseGrammar } from './grammar-parser.ts';
-import { textOfProgram } from './program.ts';
+import { formatProgram } from './program.ts';
 
-function programOf(seed: number): string[] {
+function generateProgram(seed: number): string[] {
   const generator = new ProgramGenerator(seed, readCommandList());
-  return textOfProgram(Array.from({ length: 200 }, () => generator.nextBatch()));
+  return formatProgram(Array.from({ length: 200 }, () => generator.nextBatch()));
 }
 
 describe('the generator', () => {
-  test('can make every command that the proxy supports', () => {
-    // Add lines for these to grammar.ts, or a scene to scenes.ts.
+  test('covers every command that the proxy supports', () => {
+    // To fix a failure, add a line to grammar.ts or a scene to scenes.ts.
     expect(commandsWithoutGenerator(readCommandList())).toEqual([]);
   });
 
-  test('has lines for commands that exist only', () => {
+  test('has grammar lines only for existing commands', () => {
     const { arities } = readCommandList();
     const unknown = parseGrammar(GRAMMAR).filter(({ command }) => !arities.has(command));
     expect(unknown.map(({ command }) => command)).toEqual([]);
   });
 
-  test('depends on nothing but its seed', () => {
-    expect(programOf(7)).toEqual(programOf(7));
-    expect(programOf(7)).not.toEqual(programOf(8));
+  test('is deterministic for a seed', () => {
+    expect(generateProgram(7)).toEqual(generateProgram(7));
+    expect(generateProgram(7)).not.toEqual(generateProgram(8));
   });
 });
 
-test('a line of the grammar is read with its marks, choices, repeats and rule', () => {
+test('parses the markers, choices, repeats and rule of a grammar line', () => {
   const [form] = parseGrammar('? ! cmd|sub <k>+ [(A | <v> B)] - + => sorted');
   expect(form).toEqual({
     command: 'cmd|sub',
@@ -53,9 +53,9 @@ test('a line of the grammar is read with its marks, choices, repeats and rule', 
       { kind: 'literal', text: '+' },
     ],
     rule: 'sorted',
-    isDamageable: false,
+    isCorruptible: false,
     isUnconditional: true,
   });
-  expect(() => parseGrammar('cmd (a')).toThrow(/no \) in "cmd \(a"/);
+  expect(() => parseGrammar('cmd (a')).toThrow(/missing \) in "cmd \(a"/);
   expect(() => parseGrammar('cmd => guess')).toThrow(/unknown rule in "cmd => guess"/);
 });

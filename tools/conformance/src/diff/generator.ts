@@ -2,13 +2,13 @@ import { seededRandom, type SeededRandom } from '@undermoon/testkit';
 import type { CommandList } from './command-list.ts';
 import { CommandMaker } from './command-maker.ts';
 import type { Port } from './port.ts';
-import { type Batch, CONNECTIONS, plainUnit, type Unit } from './program.ts';
+import { type Batch, CONNECTIONS, createSingleUnit, type Unit } from './program.ts';
 import { sceneNames, scenesFor } from './scenes.ts';
 
 const UNITS_MAX = 24;
-const SCENE = 0.06;
-const RARE = 0.1;
-/** These take away what others built; every tenth of them is enough. */
+const SCENE_CHANCE = 0.06;
+const RARE_CHANCE = 0.1;
+/** These commands discard accumulated state, so they are sent a tenth as often. */
 const RARE_NAMES: ReadonlySet<string> = new Set([
   'flushall',
   'flushdb',
@@ -17,7 +17,7 @@ const RARE_NAMES: ReadonlySet<string> = new Set([
   'function|flush',
 ]);
 
-/** An endless random program that depends on nothing but the seed and the list of commands. */
+/** Generates an endless random program, determined by the seed and the command list. */
 export class ProgramGenerator {
   readonly #random: SeededRandom;
   readonly #maker: CommandMaker;
@@ -34,20 +34,22 @@ export class ProgramGenerator {
     const connection = random.int(CONNECTIONS);
     const count = random.chance(0.3) ? 1 : 1 + random.int(UNITS_MAX);
     const units: Unit[] = [];
-    // Nothing goes to a connection that the server closes.
+    // End the batch at a unit that closes the connection.
     while (units.length < count && (units.at(-1)?.closes ?? null) === null) {
-      units.push(random.chance(SCENE) ? this.#scene(connection) : this.#plain(connection));
+      units.push(
+        random.chance(SCENE_CHANCE) ? this.#scene(connection) : this.#singleCommand(connection),
+      );
     }
     return { units, cutSeed: random.int(2 ** 31) };
   }
 
-  #plain(connection: number): Unit {
+  #singleCommand(connection: number): Unit {
     let made = this.#maker.make();
-    while (made.name !== null && RARE_NAMES.has(made.name) && !this.#random.chance(RARE)) {
+    while (made.name !== null && RARE_NAMES.has(made.name) && !this.#random.chance(RARE_CHANCE)) {
       made = this.#maker.make();
     }
     const names = made.name === null ? [] : [made.name];
-    return plainUnit(connection, made.request, made.rule, names);
+    return createSingleUnit(connection, made.request, made.rule, names);
   }
 
   #scene(connection: number): Unit {
@@ -57,7 +59,7 @@ export class ProgramGenerator {
   }
 }
 
-/** Supported commands that no line of the grammar and no scene uses. */
+/** Returns the supported commands that neither the grammar nor a scene covers. */
 export function commandsWithoutGenerator(list: CommandList): string[] {
   const made = new Set(new CommandMaker(seededRandom(1), list).names);
   for (const name of sceneNames(new Set(list.supported.map((command) => command.name)))) {

@@ -1,4 +1,4 @@
-import { isReplyRule, type PlainRule } from './reply-rules.ts';
+import { isReplyRule, type SimpleRule } from './reply-rules.ts';
 
 /** A part of a command's form. */
 export type Part =
@@ -10,17 +10,17 @@ export type Part =
 
 /** One line of the grammar. */
 export interface Form {
-  /** As in the command table: "xgroup|create". */
+  /** Command table name, such as "xgroup|create". */
   readonly command: string;
   readonly parts: readonly Part[];
-  readonly rule: PlainRule;
-  /** Whether arguments may be dropped, doubled and replaced. */
-  readonly isDamageable: boolean;
-  /** Whether it is for proxies only that refuse no form of the command. */
+  readonly rule: SimpleRule;
+  /** The generator may drop, add or replace arguments. */
+  readonly isCorruptible: boolean;
+  /** The form applies only if the proxy supports every form of the command. */
   readonly isUnconditional: boolean;
 }
 
-/** Reads the grammar. Throws a SyntaxError that names the line. */
+/** Parses the grammar. Throws a SyntaxError that quotes the invalid line. */
 export function parseGrammar(text: string): Form[] {
   return text
     .split('\n')
@@ -32,40 +32,41 @@ function parseLine(line: string): Form {
   const [body = '', rule = 'exact'] = line.split(' => ');
   if (!isReplyRule(rule)) throw new SyntaxError(`grammar: unknown rule in "${line}"`);
   const [, marks = '', rest = ''] = /^([?! ]*)(.*)$/.exec(body) ?? [];
-  const [command = '', ...words] = tokens(rest);
+  const [command = '', ...tokens] = tokenize(rest);
   return {
     command,
-    parts: new Reader(line, words).sequence(),
+    parts: new Reader(line, tokens).sequence(),
     rule,
-    isDamageable: !marks.includes('!'),
+    isCorruptible: !marks.includes('!'),
     isUnconditional: marks.includes('?'),
   };
 }
 
-function tokens(body: string): string[] {
+function tokenize(body: string): string[] {
   return body.match(/<[^>]+>|[()[\]|]|\+(?= |$|[)\]])|[^\s()[\]<+]+|\+/g) ?? [];
 }
 
-/** Recursive descent over the words of a line, all of which this package wrote itself. */
+/** A recursive descent parser for one line of trusted input. */
 class Reader {
   readonly #line: string;
-  readonly #words: string[];
+  readonly #tokens: string[];
   #at = 0;
 
-  constructor(line: string, words: string[]) {
+  constructor(line: string, tokens: string[]) {
     this.#line = line;
-    this.#words = words;
+    this.#tokens = tokens;
   }
 
   sequence(): Part[] {
     const parts: Part[] = [];
     for (;;) {
-      const word = this.#words[this.#at];
+      const word = this.#tokens[this.#at];
       if (word === undefined || word === ')' || word === ']' || word === '|') return parts;
       this.#at++;
       const part = this.#part(word);
-      // "+" repeats what it touches; alone it is the literal of stream and name ranges.
-      if (this.#words[this.#at] === '+' && part.kind !== 'literal') {
+      // "+" repeats the preceding part. After a literal it is itself a literal, as in stream and lexicographic
+      // ranges.
+      if (this.#tokens[this.#at] === '+' && part.kind !== 'literal') {
         this.#at++;
         parts.push({ kind: 'repeat', part });
       } else parts.push(part);
@@ -86,12 +87,12 @@ class Reader {
 
   #options(end: string): Part[][] {
     const options = [this.sequence()];
-    while (this.#words[this.#at] === '|') {
+    while (this.#tokens[this.#at] === '|') {
       this.#at++;
       options.push(this.sequence());
     }
-    if (this.#words[this.#at] !== end)
-      throw new SyntaxError(`grammar: no ${end} in "${this.#line}"`);
+    if (this.#tokens[this.#at] !== end)
+      throw new SyntaxError(`grammar: missing ${end} in "${this.#line}"`);
     this.#at++;
     return options;
   }

@@ -1,10 +1,10 @@
-// What the generator may send, one line per form of a command: words in capitals are literal (their case
-// varies), <…> is a random word, [a] may be left out, (a | b) is a choice, a + repeats what stands before it.
-// A line that begins with ? is for proxies that carry every form of its command.
-// A line that begins with ! is never damaged on purpose, since a damaged one could depend on time or chance.
-// `=> rule` says how replies are compared where bytes would be too strict; see reply-rules.ts.
+// The commands that the generator can send, one line per form. Uppercase words are literals (sent in random case),
+// <…> is a random argument, [a] is optional, (a | b) is a choice, and + repeats the preceding part.
+// A leading ? marks a form that is used only if the proxy supports every form of the command.
+// A leading ! marks a form that is never corrupted, because the result could be nondeterministic.
+// `=> rule` selects a looser reply comparison from reply-rules.ts.
 
-import { WHOLE_NODE } from './grammar-whole-node.ts';
+import { SERVER_COMMANDS } from './grammar-server.ts';
 
 const STRINGS = `
 append <s> <v>
@@ -367,7 +367,7 @@ const BLOCKING = `
 ? ! xreadgroup GROUP <grp> <con> BLOCK 10 STREAMS <x> >
 `;
 
-/** Every form of every command that single lines can say. */
+/** All command forms that need only a single request. */
 export const GRAMMAR: string = [
   STRINGS,
   KEYSPACE,
@@ -377,5 +377,5 @@ export const GRAMMAR: string = [
   SCRIPTS,
   CONNECTION,
   BLOCKING,
-  WHOLE_NODE,
+  SERVER_COMMANDS,
 ].join('');

@@ -1,9 +1,9 @@
 import type { Port } from './port.ts';
 
-/** A difference from the reference that is meant. */
+/** An intentional difference from the reference server. */
 export interface KnownDifference {
   readonly name: string;
-  /** Why it is right. */
+  /** Justification for the difference. */
   readonly reason: string;
   /** Matches the text of the requests. */
   readonly request: RegExp;
@@ -11,20 +11,20 @@ export interface KnownDifference {
   readonly ours: RegExp;
   /** Matches the reference's reply. */
   readonly theirs: RegExp;
-  /** Requests that show the difference; without it the entry has to go. */
-  readonly witness: readonly (readonly string[])[];
+  /** Requests that reproduce the difference. A test fails if they no longer do. */
+  readonly example: readonly (readonly string[])[];
 }
 
-/** What differs on purpose on both ports. */
+/** Differences that apply to both ports. */
 const COMMON_DIFFERENCES: readonly KnownDifference[] = [
   {
     name: 'COMMAND GETKEYS and GETKEYSANDFLAGS with a bare command name',
     reason:
-      'Redis 7.2 asks them for one argument less than 7.0, and finds the fault in what is given.',
+      'Redis 7.2 requires one argument fewer than 7.0 and reports an error about the given command instead.',
     request: /^\[\d\] "?command"? "?getkeys/i,
     ours: /^-ERR (?:Invalid|The command has no key)/,
     theirs: /^-ERR wrong number of arguments for 'command\|getkeys/,
-    witness: [['COMMAND', 'GETKEYS', 'get']],
+    example: [['COMMAND', 'GETKEYS', 'get']],
   },
   {
     name: 'XREAD and XREADGROUP with an odd list of streams',
@@ -32,16 +32,16 @@ const COMMON_DIFFERENCES: readonly KnownDifference[] = [
     request: /\[\d\] "?xread/i,
     ours: /^(?:\*\d+\r\n[^]*)?-ERR Unbalanced 'xread/,
     theirs: /^(?:\*\d+\r\n[^]*)?-ERR Unbalanced XREAD list/,
-    witness: [['XREAD', 'COUNT', '1', 'STREAMS', 'a']],
+    example: [['XREAD', 'COUNT', '1', 'STREAMS', 'a']],
   },
   {
     name: 'CLIENT TRACKING in a transaction',
     reason:
-      'It is a change of server connections, which cannot be made while commands for one of them are queued.',
+      'Tracking switches backend connections, which is impossible while commands are queued for one.',
     request: /client"? "?tracking/i,
     ours: /^-ERR 'CLIENT TRACKING in MULTI' is not available/,
     theirs: /^\+QUEUED/,
-    witness: [['MULTI'], ['CLIENT', 'TRACKING', 'OFF']],
+    example: [['MULTI'], ['CLIENT', 'TRACKING', 'OFF']],
   },
 ];
 
@@ -50,29 +50,29 @@ const CLUSTER_DIFFERENCES: readonly KnownDifference[] = [
   {
     name: 'new subscriptions in a transaction',
     reason:
-      'Redis puts several confirmations, or pushes, in the place of one element, which no client can read.',
+      'Redis emits several confirmations or pushes for one array element, which no client can parse.',
     request: /\bp?subscribe/i,
     ours: /^-ERR 'P?SUBSCRIBE in MULTI' is not available/,
     theirs: /^\+QUEUED/,
-    witness: [['MULTI'], ['SUBSCRIBE', 'a']],
+    example: [['MULTI'], ['SUBSCRIBE', 'a']],
   },
   {
-    name: 'a count of keys that begins with a number but is none',
+    name: 'a non-integer key count that starts with digits',
     reason:
-      'Redis Cluster takes its first digits for the count when it looks for the slot, and may say CROSSSLOT.',
+      'Redis Cluster uses the leading digits as the count for routing and may reply with CROSSSLOT.',
     request: /./,
     ours: /^-ERR (?:value is not an integer|numkeys should be greater|Invalid arguments)/,
     theirs: /^(?:-CROSSSLOT|\*\d)/,
-    witness: [['EVAL', 'return 1', '2.5', 'a', 'b']],
+    example: [['EVAL', 'return 1', '2.5', 'a', 'b']],
   },
   {
-    name: 'SORT of other than whole numbers after a count of keys above 2^63',
+    name: 'SORT of non-integers after a key count above 2^63',
     reason:
-      'Redis Cluster reads the count with atoi, which leaves ERANGE in errno. Its next SORT takes that for a fault of its own.',
+      'Redis Cluster reads the count with atoi, which leaves ERANGE in errno. The next SORT misreads that as its own error.',
     request: /\bsort/i,
     ours: /^/,
     theirs: /^(?:\*\d+\r\n[^]*)?-ERR One or more scores can't be converted into double/,
-    witness: [
+    example: [
       ['RPUSH', 'numbers', '1.5'],
       ['EVAL', 'return 1', '99999999999999999999', 'a'],
       ['SORT', 'numbers'],
@@ -80,41 +80,43 @@ const CLUSTER_DIFFERENCES: readonly KnownDifference[] = [
   },
 ];
 
-const PLAIN_DIFFERENCES: readonly KnownDifference[] = [
+const STANDALONE_DIFFERENCES: readonly KnownDifference[] = [
   ...COMMON_DIFFERENCES,
   {
     name: 'keys in different slots',
-    reason: 'Commands that can be neither split nor carried out key by key need keys of one slot.',
+    reason: 'Commands that cannot be split or emulated per key require all keys in one slot.',
     request: /./,
     ours: /^-CROSSSLOT Keys in request .*\{tag\}/,
     theirs: /^(?!-CROSSSLOT)/,
-    witness: [['EVAL', 'return 1', '2', 'a', 'b']],
+    example: [['EVAL', 'return 1', '2', 'a', 'b']],
   },
   {
     name: 'the name of a script in its errors',
-    reason: 'A script that may use keys that it was not given runs with a guard around it.',
+    reason:
+      'A script that may access undeclared keys is wrapped in a guard, which changes its SHA1.',
     request: /eval/i,
     ours: /script: [0-9a-f]{40}, on @user_script/,
     theirs: /script: [0-9a-f]{40}, on @user_script/,
-    witness: [['EVAL', "return redis.call('GET')", '0']],
+    example: [['EVAL', "return redis.call('GET')", '0']],
   },
   {
     name: 'a script that uses keys of several servers',
-    reason: 'It runs at one server; a write there would be lost to everybody else.',
+    reason:
+      'A script runs on one server, so a write to a non-local key would be invisible to clients.',
     request: /eval/i,
     ours: /^-ERR Script attempted to access a non local key/,
     theirs: /^/,
-    witness: [['EVAL', "return redis.call('GET', ARGV[1])", '1', 'a', 'b']],
+    example: [['EVAL', "return redis.call('GET', ARGV[1])", '1', 'a', 'b']],
   },
 ];
 
-/** What is allowed at a port. */
-export function knownDifferencesAt(port: Port): readonly KnownDifference[] {
-  return port === 'plain' ? PLAIN_DIFFERENCES : CLUSTER_DIFFERENCES;
+/** Returns the differences allowed on a port. */
+export function getKnownDifferences(port: Port): readonly KnownDifference[] {
+  return port === 'standalone' ? STANDALONE_DIFFERENCES : CLUSTER_DIFFERENCES;
 }
 
-/** The entry that allows two replies to the same request, or null. */
-export function knownDifferenceOf(
+/** Returns the known difference that explains two replies to a request, or `null` if there is none. */
+export function findKnownDifference(
   list: readonly KnownDifference[],
   text: string,
   ours: Buffer,

@@ -1,9 +1,12 @@
 import type { Form, Part } from './grammar-parser.ts';
 
-/** Which port of a proxy is compared: with a node of Redis Cluster, or with a Redis server without cluster mode. */
-export type Port = 'cluster' | 'plain';
+/**
+ * The proxy port under test. The cluster port is compared with Redis Cluster, and the standalone port with
+ * standalone Redis.
+ */
+export type Port = 'cluster' | 'standalone';
 
-/** Commands that the plain port carries out wherever their keys are. */
+/** Commands that the standalone port splits across slots. */
 export const SPLIT_COMMANDS: ReadonlySet<string> = new Set([
   'mget',
   'mset',
@@ -14,35 +17,35 @@ export const SPLIT_COMMANDS: ReadonlySet<string> = new Set([
 ]);
 
 /**
- * Commands that the plain port refuses in a transaction, or that only one of its servers executes there, or whose channel
- * may be in another slot.
+ * Commands excluded from transactions on the standalone port: it rejects them, runs them on only one server, or
+ * their channel may be in another slot.
  */
-export const NOT_IN_PLAIN_TRANSACTION: RegExp =
+export const NOT_IN_STANDALONE_TRANSACTION: RegExp =
   /^(?:spublish|sunsubscribe|(?:script|function)\|.*)$/;
 
-/** Names of words that are keys. */
+/** Grammar placeholders that generate keys. */
 const KEYS: ReadonlySet<string> = new Set('s n l h t z x g p b k y single'.split(' '));
 
-/** Whether a form may have several keys: a fault in its words could put them into different slots. */
+/** Returns `true` if a form can have several keys, which corruption could spread over different slots. */
 export function hasSeveralKeys({ parts }: Form): boolean {
-  return keyCount(parts) > 1;
+  return countKeys(parts) > 1;
 }
 
-function keyCount(parts: readonly Part[]): number {
-  return parts.reduce((total, part) => total + keysOf(part), 0);
+function countKeys(parts: readonly Part[]): number {
+  return parts.reduce((total, part) => total + countPartKeys(part), 0);
 }
 
-function keysOf(part: Part): number {
+function countPartKeys(part: Part): number {
   switch (part.kind) {
     case 'literal':
       return 0;
     case 'word':
       return KEYS.has(part.name) ? 1 : 0;
     case 'optional':
-      return keyCount(part.parts);
+      return countKeys(part.parts);
     case 'choice':
-      return Math.max(...part.options.map(keyCount));
+      return Math.max(...part.options.map(countKeys));
     case 'repeat':
-      return 2 * keysOf(part.part);
+      return 2 * countPartKeys(part.part);
   }
 }

@@ -1,50 +1,50 @@
 import { encodeCommand } from '@undermoon/resp';
 import type { ReplyRule } from './reply-rules.ts';
 
-/** Connections on each side. */
+/** Number of client connections on each side. */
 export const CONNECTIONS = 3;
 
-/** One request as it is sent. */
+/** An encoded request. */
 export interface Request {
   readonly bytes: Buffer;
-  /** As one would type it in redis-cli. */
+  /** The request in redis-cli syntax. */
   readonly text: string;
 }
 
-/** A reply that is due, and where. */
-export interface DueReply {
+/** A reply that is expected on a connection. */
+export interface ExpectedReply {
   readonly connection: number;
   readonly rule: ReplyRule;
 }
 
-/** Requests that leave in one write, and the replies to await before the next step. */
+/** Requests sent in one write, and the replies to await before the next step. */
 export interface Step {
   readonly connection: number;
   readonly requests: readonly Request[];
-  readonly replies: readonly DueReply[];
-  /** The request waits at the server: go on when it does, or when there is a reply. */
+  readonly replies: readonly ExpectedReply[];
+  /** The request may block. The next step starts once it is blocked or has a reply. */
   readonly isBlocking: boolean;
 }
 
-/** Steps that belong together: a program stays valid when whole units are taken out. */
+/** A self-contained group of steps. Removing a unit leaves a valid program. */
 export interface Unit {
   readonly steps: readonly Step[];
-  /** Commands of the table that it uses. */
+  /** The commands that the unit uses, for coverage. */
   readonly names: readonly string[];
-  /** The connection that the server closes at the end; null: none. */
+  /** The connection that the server closes at the end, or `null` if none. */
   readonly closes: number | null;
-  /** Which keys it removes of those of which the time has passed is left to chance, or differs between the sides. */
+  /** The unit may remove different expired keys on each side, so both are swept afterwards. */
   readonly isSweptAfter?: boolean;
 }
 
-/** Units that are sent one after the other; those of one step for one connection in one pipeline. */
+/** Units sent in sequence. Adjacent single-step units on the same connection are pipelined. */
 export interface Batch {
   readonly units: readonly Unit[];
-  /** Decides where the bytes for the proxy are cut. */
+  /** Seeds the positions at which writes to the proxy are split. */
   readonly cutSeed: number;
 }
 
-/** Commands that meet random keys, those of one server of several, or for which the proxy scans its server. */
+/** Commands that touch random keys, scan only one of several servers, or that the proxy implements with a scan. */
 const SWEPT_AFTER: ReadonlySet<string> = new Set([
   'randomkey',
   'scan',
@@ -52,25 +52,25 @@ const SWEPT_AFTER: ReadonlySet<string> = new Set([
   'cluster|getkeysinslot',
 ]);
 
-/** Whether both sides may hold different keys of which the time has passed once one of these was executed. */
-export function areSweptAfter(names: readonly string[]): boolean {
+/** Returns `true` if these commands can leave the two sides with different expired keys. */
+export function needsSweep(names: readonly string[]): boolean {
   return names.some((name) => SWEPT_AFTER.has(name));
 }
 
-/** A request from its words; in the inline form its words are quoted. */
-export function requestOf(words: readonly Buffer[], isInline: boolean): Request {
-  const text = words.map(quoted).join(' ');
-  if (!isInline) return { bytes: encodeCommand(words), text };
+/** Encodes a request as RESP, or as an inline command with quoted arguments. */
+export function createRequest(args: readonly Buffer[], isInline: boolean): Request {
+  const text = args.map(quote).join(' ');
+  if (!isInline) return { bytes: encodeCommand(args), text };
   return { bytes: Buffer.from(`${text}\r\n`), text: `${text}   (inline)` };
 }
 
-/** Bytes that are no request at all. */
+/** Wraps arbitrary bytes, for testing malformed input. */
 export function rawRequest(bytes: string): Request {
   return { bytes: Buffer.from(bytes, 'latin1'), text: `raw bytes ${JSON.stringify(bytes)}` };
 }
 
 /** A unit of one request and one reply. */
-export function plainUnit(
+export function createSingleUnit(
   connection: number,
   request: Request,
   rule: ReplyRule,
@@ -82,15 +82,15 @@ export function plainUnit(
     replies: [{ connection, rule }],
     isBlocking: false,
   };
-  return { steps: [step], names, closes: null, isSweptAfter: areSweptAfter(names) };
+  return { steps: [step], names, closes: null, isSweptAfter: needsSweep(names) };
 }
 
-/** The program as lines to read and to try again by hand. */
-export function textOfProgram(batches: readonly Batch[]): string[] {
+/** Formats a program as one line per request, for replaying by hand. */
+export function formatProgram(batches: readonly Batch[]): string[] {
   return batches.flatMap(({ units }) =>
     units.flatMap(({ steps }) =>
       steps.flatMap((step) =>
-        step.requests.map(({ text }) => `[${step.connection}] ${shortened(text)}`),
+        step.requests.map(({ text }) => `[${step.connection}] ${elide(text)}`),
       ),
     ),
   );
@@ -98,14 +98,14 @@ export function textOfProgram(batches: readonly Batch[]): string[] {
 
 const TEXT_CHARS_MAX = 600;
 
-/** A long text with its middle left out. */
-function shortened(text: string): string {
+/** Elides the middle of a long text. */
+function elide(text: string): string {
   if (text.length <= TEXT_CHARS_MAX) return text;
   return `${text.slice(0, TEXT_CHARS_MAX - 100)} … (${text.length} characters) … ${text.slice(-60)}`;
 }
 
-function quoted(word: Buffer): string {
-  const text = word.toString('latin1');
+function quote(arg: Buffer): string {
+  const text = arg.toString('latin1');
   if (/^[\w.:*{}[(+^$?=~<>|@%-]+$/.test(text)) return text;
   const escaped = text.replaceAll(/["\\]|[^ -~]/g, (character) => {
     if (character === '"' || character === '\\') return `\\${character}`;

@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
 import { MALFORMED, scanReply } from '@undermoon/resp';
 
-/** One connection to a server; hands out whole replies as the bytes that came. */
+/** A client connection that returns complete replies as raw bytes. */
 export class ReplyConnection {
   readonly #socket: Socket;
   #bytes: Buffer = Buffer.alloc(0);
@@ -24,12 +24,12 @@ export class ReplyConnection {
   private constructor(socket: Socket) {
     this.#socket = socket;
     socket.on('data', (chunk: Buffer) => this.#onBytes(chunk));
-    // A reset is an end like any other here: what matters is which replies came before it.
+    // Treat a reset like a normal close. Only the replies received before it matter.
     socket.on('error', () => this.#onClose());
     socket.on('close', () => this.#onClose());
   }
 
-  /** Whole replies that nobody took yet. */
+  /** Number of complete replies that have not been consumed. */
   get readyCount(): number {
     return this.#frames.length;
   }
@@ -38,19 +38,19 @@ export class ReplyConnection {
     return this.#isClosed;
   }
 
-  /** Resolves when the kernel has the bytes. What cannot be sent any more is missed by its reply. */
+  /** Resolves once the bytes are written. A failed write shows up later as a missing reply. */
   send(bytes: Buffer): Promise<void> {
     if (this.#isClosed) return Promise.resolve();
     return new Promise((resolve) => this.#socket.write(bytes, () => resolve()));
   }
 
-  /** Up to `count` replies: fewer when the connection ends, or nothing comes for `timeoutMs`. */
+  /** Returns `count` replies, or fewer if the connection closes or `timeoutMs` elapses first. */
   async take(count: number, timeoutMs: number): Promise<Buffer[]> {
     await this.#until(() => this.#frames.length >= count || this.#isClosed, timeoutMs);
     return this.#frames.splice(0, count);
   }
 
-  /** Whether the server ends the connection within `timeoutMs`. */
+  /** Resolves to `true` if the server closes the connection within `timeoutMs`. */
   async ends(timeoutMs: number): Promise<boolean> {
     await this.#until(() => this.#isClosed, timeoutMs);
     return this.#isClosed;
@@ -61,9 +61,9 @@ export class ReplyConnection {
   }
 
   async #until(isDone: () => boolean, timeoutMs: number): Promise<void> {
-    const giveUpAt = performance.now() + timeoutMs;
+    const deadline = performance.now() + timeoutMs;
     const timer = setTimeout(() => this.#wake?.(), timeoutMs + 1);
-    while (!isDone() && performance.now() < giveUpAt) {
+    while (!isDone() && performance.now() < deadline) {
       await new Promise<void>((resolve) => {
         this.#wake = resolve;
       });
@@ -78,7 +78,7 @@ export class ReplyConnection {
     while (start < this.#bytes.length) {
       const end = scanReply(this.#bytes, start, this.#bytes.length);
       if (end === MALFORMED) {
-        // Kept as one frame, so that it is compared and shown.
+        // Keep malformed input as one frame, so that it is compared and reported.
         this.#frames.push(Buffer.from(this.#bytes.subarray(start)));
         start = this.#bytes.length;
       } else if (end < 0) break;

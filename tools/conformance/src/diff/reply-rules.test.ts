@@ -22,7 +22,7 @@ describe('rules', () => {
     ['dump', `$13\r\n\x02ab${DUMP_TAIL}\r\n`, `$13\r\n\x02ba${DUMP_TAIL}\r\n`],
     ['idle', '*2\r\n$4\r\nidle\r\n:5\r\n', '*2\r\n$4\r\nidle\r\n:7\r\n'],
     [{ items: ['exact', 'time'] }, '*2\r\n:1\r\n:5\r\n', '*2\r\n:1\r\n:6\r\n'],
-  ])('%s: the same', (rule, ours, theirs) => {
+  ])('%s: accepts equivalent replies', (rule, ours, theirs) => {
     expect(agree(rule, ours, theirs)).toBe(true);
   });
 
@@ -40,7 +40,7 @@ describe('rules', () => {
     ['idle', '*2\r\n$4\r\nname\r\n:5\r\n', '*2\r\n$4\r\nname\r\n:7\r\n'],
     [{ items: ['exact', 'time'] }, '*2\r\n:1\r\n:5\r\n', '*2\r\n:2\r\n:6\r\n'],
     [{ items: ['time'] }, '*1\r\n-ERR a\r\n', '*1\r\n-ERR b\r\n'],
-  ])('%s: not the same', (rule, ours, theirs) => {
+  ])('%s: rejects different replies', (rule, ours, theirs) => {
     expect(agree(rule, ours, theirs)).toBe(false);
   });
 });

@@ -1,39 +1,39 @@
 import { type RespValue, ValueDecoder } from '@undermoon/resp';
 
-const PLAIN_RULES = [
+const SIMPLE_RULES = [
   /** Byte by byte. */
   'exact',
-  /** Elements in any order: sets and hashes have none, and each server hashes with a seed of its own. */
+  /** Ignores element order, which for sets and hashes depends on each server's hash seed. */
   'sorted',
-  /** The same for field and value pairs. */
+  /** Ignores the order of field-value pairs. */
   'pairs',
-  /** A cursor and elements in any order; unless the scan was whole, only the types. */
+  /** Ignores element order in a complete scan. For a partial scan, compares only the types. */
   'scan',
-  /** Types and sizes: the elements are random. */
+  /** Compares types and sizes, because the elements are random. */
   'shape',
-  /** The type only: the content belongs to one server, or is in our own words. */
+  /** Compares only the type, because the content is specific to the server or the proxy. */
   'type',
-  /** Times, or spans of time, that are less than a minute apart. */
+  /** Allows timestamps and durations to differ by up to a minute. */
   'time',
-  /** A serialized value; its elements may be in any order, and a stream holds the times of its readers. */
+  /** Compares DUMP payloads, ignoring element order and the contents of streams, which include timestamps. */
   'dump',
-  /** With milliseconds of idleness, and times of day. */
+  /** Ignores idle times and timestamps. */
   'idle',
-  /** With ids of nodes, and the addresses of servers. */
+  /** Ignores node IDs and addresses. */
   'ids',
-  /** HELLO: with the version and the connection's number. */
+  /** Ignores the version and client ID in a HELLO reply. */
   'hello',
-  /** Not at all. */
+  /** Accepts any reply. */
   'none',
 ] as const;
 
-export type PlainRule = (typeof PLAIN_RULES)[number];
+export type SimpleRule = (typeof SIMPLE_RULES)[number];
 
-/** How two replies are compared. */
-export type ReplyRule = PlainRule | { readonly items: readonly ReplyRule[] };
+/** A rule for comparing two replies, or one rule per element of an EXEC reply. */
+export type ReplyRule = SimpleRule | { readonly items: readonly ReplyRule[] };
 
-export function isReplyRule(text: string): text is PlainRule {
-  return PLAIN_RULES.some((rule) => rule === text);
+export function isReplyRule(text: string): text is SimpleRule {
+  return SIMPLE_RULES.some((rule) => rule === text);
 }
 
 const SAME_TIME_SECONDS = 60;
@@ -41,7 +41,7 @@ const STREAM_DUMP_TYPES: readonly number[] = [15, 19, 21];
 /** DUMP ends with two bytes of version and eight of checksum. */
 const DUMP_TAIL_BYTES = 10;
 
-/** Whether two replies are the same as far as the rule asks. Errors are always compared by their bytes. */
+/** Returns `true` if two replies are equivalent under `rule`. Errors must match exactly, except under `none`. */
 export function repliesAgree(rule: ReplyRule, ours: Buffer, theirs: Buffer): boolean {
   if (rule === 'none' || ours.equals(theirs)) return true;
   if (rule === 'exact') return false;
@@ -56,15 +56,15 @@ function valuesAgree(rule: ReplyRule, a: RespValue, b: RespValue): boolean {
     case 'none':
       return true;
     case 'exact':
-      return textOf(a) === textOf(b);
+      return serialize(a) === serialize(b);
     case 'type':
       return a.type === b.type;
     case 'shape':
-      return shapeOf(a) === shapeOf(b);
+      return describeShape(a) === describeShape(b);
     case 'sorted':
-      return textOf(sorted(a)) === textOf(sorted(b));
+      return serialize(sorted(a)) === serialize(sorted(b));
     case 'pairs':
-      return textOf(sorted(inPairs(a))) === textOf(sorted(inPairs(b)));
+      return serialize(sorted(inPairs(a))) === serialize(sorted(inPairs(b)));
     case 'scan':
       return scansAgree(a, b);
     case 'time':
@@ -81,9 +81,9 @@ function valuesAgree(rule: ReplyRule, a: RespValue, b: RespValue): boolean {
 }
 
 function itemsAgree(rules: readonly ReplyRule[], a: RespValue, b: RespValue): boolean {
-  const [left, right] = [itemsOf(a), itemsOf(b)];
+  const [left, right] = [getItems(a), getItems(b)];
   if (a.type !== b.type || left.length !== right.length) return false;
-  if (left.length !== rules.length) return textOf(a) === textOf(b);
+  if (left.length !== rules.length) return serialize(a) === serialize(b);
   return left.every((item, i) => {
     const other = right[i];
     if (other === undefined) return false;
@@ -98,31 +98,31 @@ function decode(frame: Buffer): RespValue | null {
   return decoder.next() ?? null;
 }
 
-function itemsOf(value: RespValue): readonly RespValue[] {
+function getItems(value: RespValue): readonly RespValue[] {
   if ('items' in value) return value.items;
   return value.type === 'map' ? value.entries.flat() : [];
 }
 
-/** A text that is the same for the same values only. */
-function textOf(value: RespValue): string {
+/** Serializes a value so that equal strings imply equal values. */
+function serialize(value: RespValue): string {
   return JSON.stringify(value, (_key, part: unknown) =>
     typeof part === 'bigint' ? `${part}n` : Object.is(part, -0) ? '-0' : part,
   );
 }
 
-function shapeOf(value: RespValue): string {
-  const items = itemsOf(value);
-  return items.length === 0 ? value.type : `${value.type}(${items.map(shapeOf).join()})`;
+function describeShape(value: RespValue): string {
+  const items = getItems(value);
+  return items.length === 0 ? value.type : `${value.type}(${items.map(describeShape).join()})`;
 }
 
 function sorted(value: RespValue): RespValue {
   const byText = (a: string, b: string): number => (a < b ? -1 : a > b ? 1 : 0);
   if (value.type === 'map') {
-    const entries = value.entries.toSorted(([a], [b]) => byText(textOf(a), textOf(b)));
+    const entries = value.entries.toSorted(([a], [b]) => byText(serialize(a), serialize(b)));
     return { ...value, entries };
   }
   if (!('items' in value)) return value;
-  return { ...value, items: value.items.toSorted((a, b) => byText(textOf(a), textOf(b))) };
+  return { ...value, items: value.items.toSorted((a, b) => byText(serialize(a), serialize(b))) };
 }
 
 /** RESP2 sends a map as an array of keys and values. */
@@ -136,26 +136,28 @@ function inPairs(value: RespValue): RespValue {
 }
 
 function scansAgree(a: RespValue, b: RespValue): boolean {
-  const isWhole = [a, b].every((value) => textOf(itemsOf(value)[0] ?? value) === WHOLE_SCAN);
-  const [left, right] = [itemsOf(a)[1], itemsOf(b)[1]];
-  if (!isWhole || left === undefined || right === undefined) {
+  const isComplete = [a, b].every(
+    (value) => serialize(getItems(value)[0] ?? value) === FINAL_CURSOR,
+  );
+  const [left, right] = [getItems(a)[1], getItems(b)[1]];
+  if (!isComplete || left === undefined || right === undefined) {
     return a.type === b.type && left?.type === right?.type;
   }
-  // Sorted by element and not in pairs: enough to notice a lost or a foreign one.
-  return textOf(sorted(left)) === textOf(sorted(right));
+  // Sorting individual elements instead of pairs is enough to detect a missing or extra one.
+  return serialize(sorted(left)) === serialize(sorted(right));
 }
 
-const WHOLE_SCAN: string = textOf({ type: 'bulk', value: Buffer.from('0') });
+const FINAL_CURSOR: string = serialize({ type: 'bulk', value: Buffer.from('0') });
 
 function timesAgree(a: RespValue, b: RespValue): boolean {
-  if (a.type !== 'integer' || b.type !== 'integer') return textOf(a) === textOf(b);
+  if (a.type !== 'integer' || b.type !== 'integer') return serialize(a) === serialize(b);
   const [left, right] = [Number(a.value), Number(b.value)];
   if (left < 0 || right < 0) return left === right;
   return Math.abs(left - right) <= SAME_TIME_SECONDS * 1000;
 }
 
 function dumpText(value: RespValue): string {
-  if (value.type !== 'bulk') return textOf(value);
+  if (value.type !== 'bulk') return serialize(value);
   const [type = 0] = value.value;
   if (STREAM_DUMP_TYPES.includes(type)) return 'stream';
   const body = value.value.subarray(0, -DUMP_TAIL_BYTES);
@@ -163,8 +165,8 @@ function dumpText(value: RespValue): string {
 }
 
 function withoutTimes(value: RespValue): string {
-  const text = textOf(value);
-  // Members of XPENDING with a range: [id, consumer, idle, count].
+  const text = serialize(value);
+  // Entries of the extended XPENDING reply are [id, consumer, idle, count].
   return text
     .replaceAll(/"value":\d{12,}/g, '"value":"time"')
     .replaceAll(IDLE_FIELD, '$1"value":"idle"')
@@ -197,17 +199,17 @@ function withoutNumbers(value: RespValue): string {
   );
 }
 
-/** The value's text, with bulk strings as strings that `change` has passed. */
+/** Serializes a value after applying `change` to each of its strings. */
 function mapTexts(value: RespValue, change: (text: string) => string): string {
-  const plain = (part: RespValue): unknown => {
+  const convert = (part: RespValue): unknown => {
     if (part.type === 'bulk' || part.type === 'verbatim' || part.type === 'simple') {
       return { type: part.type, value: change(part.value.toString()) };
     }
     if (part.type === 'map')
-      return { type: 'map', items: part.entries.map((pair) => pair.map(plain)) };
-    return 'items' in part ? { type: part.type, items: part.items.map(plain) } : part;
+      return { type: 'map', items: part.entries.map((pair) => pair.map(convert)) };
+    return 'items' in part ? { type: part.type, items: part.items.map(convert) } : part;
   };
-  return JSON.stringify(plain(value), (_key, part: unknown) =>
+  return JSON.stringify(convert(value), (_key, part: unknown) =>
     typeof part === 'bigint' ? `${part}n` : part,
   );
 }

@@ -1,27 +1,27 @@
 import { setImmediate as turn } from 'node:timers/promises';
 import { seededRandom, type SeededRandom } from '@undermoon/testkit';
-import { type KnownDifference, knownDifferenceOf } from './known-differences.ts';
+import { type KnownDifference, findKnownDifference } from './known-differences.ts';
 import {
   type Batch,
   CONNECTIONS,
-  type DueReply,
+  type ExpectedReply,
   type Step,
-  textOfProgram,
+  formatProgram,
   type Unit,
 } from './program.ts';
 import { repliesAgree } from './reply-rules.ts';
-import type { KeyFacts, Side } from './side.ts';
+import type { KeyInfo, Side } from './side.ts';
 
-/** Where the two sides are not the same. */
+/** A mismatch between the proxy and the reference. */
 export interface Difference {
   readonly kind: 'reply' | 'end' | 'data';
-  /** The requests that it was noticed at. */
+  /** The requests at which it was detected. */
   readonly at: string;
   readonly ours: string;
   readonly theirs: string;
 }
 
-/** What a run tells while it goes on. */
+/** Progress callbacks of a run. */
 export interface RunWatcher {
   onBatch?(batch: Batch): void;
   onKnownDifference?(known: KnownDifference): void;
@@ -31,7 +31,7 @@ const REPLY_TIMEOUT_MS = 8000;
 const CUTS_MAX = 3;
 const SAME_TIME_MS = 60_000;
 
-/** Runs programs on our side and on Redis' side and compares what both answer and hold. */
+/** Runs programs against the proxy and the reference, and compares their replies and data. */
 export class Runner {
   readonly #ours: Side;
   readonly #theirs: Side;
@@ -43,12 +43,12 @@ export class Runner {
     this.#known = known;
   }
 
-  /** Empty servers and new connections on both sides. */
+  /** Empties the servers and reconnects on both sides. */
   async reset(): Promise<void> {
     await Promise.all([this.#ours.reset(), this.#theirs.reset()]);
   }
 
-  /** Sends a batch to both sides; the first difference, or null. */
+  /** Sends a batch to both sides. Returns the first difference, or `null` if there is none. */
   async runBatch(batch: Batch, watcher: RunWatcher = {}): Promise<Difference | null> {
     const cuts = seededRandom(batch.cutSeed);
     for (const pipeline of pipelines(batch.units)) {
@@ -56,7 +56,7 @@ export class Runner {
         const found = await this.#runStep(step, cuts, watcher);
         if (found !== null) return found;
       }
-      const found = await this.#endOf(pipeline.closes, pipeline.text);
+      const found = await this.#checkClosed(pipeline.closes, pipeline.text);
       if (found !== null) return found;
       if (pipeline.isSweptAfter) await this.#sweep();
     }
@@ -71,13 +71,13 @@ export class Runner {
     const scanned = (await this.#ours.scanned()).toSorted().join(' ');
     const expected = [...ours.keys()].toSorted().join(' ');
     if (scanned !== expected) {
-      return { kind: 'data', at: 'a whole SCAN', ours: scanned, theirs: expected };
+      return { kind: 'data', at: 'a full SCAN', ours: scanned, theirs: expected };
     }
     for (const key of new Set([...ours.keys(), ...theirs.keys()])) {
       const [a, b] = [ours.get(key), theirs.get(key)];
       if (!isSameKey(a, b)) {
         const at = `the key ${JSON.stringify(key)}`;
-        return { kind: 'data', at, ours: textOfFacts(a), theirs: textOfFacts(b) };
+        return { kind: 'data', at, ours: formatKeyInfo(a), theirs: formatKeyInfo(b) };
       }
     }
     return null;
@@ -90,11 +90,11 @@ export class Runner {
   ): Promise<Difference | null> {
     const bytes = Buffer.concat(step.requests.map((request) => request.bytes));
     await Promise.all([
-      sendInPieces(this.#ours, step.connection, bytes, cuts),
+      sendFragmented(this.#ours, step.connection, bytes, cuts),
       this.#theirs.connection(step.connection).send(bytes),
     ]);
     if (step.isBlocking) {
-      await Promise.all([waits(this.#ours, step), waits(this.#theirs, step)]);
+      await Promise.all([waitUntilBlocked(this.#ours, step), waitUntilBlocked(this.#theirs, step)]);
     }
     for (let connection = 0; connection < CONNECTIONS; connection++) {
       const due = step.due.filter((reply) => reply.connection === connection);
@@ -118,19 +118,19 @@ export class Runner {
       const [a, b] = [ours?.[i], theirs?.[i]];
       if (a !== undefined && b !== undefined) {
         if (repliesAgree(rule, a, b)) continue;
-        const known = knownDifferenceOf(this.#known, text, a, b);
+        const known = findKnownDifference(this.#known, text, a, b);
         if (known !== null) {
           watcher.onKnownDifference?.(known);
           continue;
         }
       }
-      return { kind: 'reply', at: text, ours: textOfReply(a), theirs: textOfReply(b) };
+      return { kind: 'reply', at: text, ours: formatReply(a), theirs: formatReply(b) };
     }
     return null;
   }
 
-  /** Both sides must end the connection that the unit ends; it is opened anew. */
-  async #endOf(closes: number | null, text: string): Promise<Difference | null> {
+  /** Checks that both sides close the connection, then reopens it. */
+  async #checkClosed(closes: number | null, text: string): Promise<Difference | null> {
     if (closes === null) return null;
     const [ours, theirs] = await Promise.all(
       [this.#ours, this.#theirs].map((side) => side.connection(closes).ends(REPLY_TIMEOUT_MS)),
@@ -153,16 +153,16 @@ export class Runner {
       const [ours = '', theirs = ''] = await Promise.all(
         sides.map(async (side) => {
           const [frame] = await side.take(side.readyCount === 0 ? 0 : 1, 0);
-          return `connection ${index} ${side.isClosed ? 'closed' : 'open'}, besides: ${textOfReply(frame)}`;
+          return `connection ${index} ${side.isClosed ? 'closed' : 'open'}, unexpected reply: ${formatReply(frame)}`;
         }),
       );
-      return { kind: 'end', at: textOfProgram([batch]).join('; '), ours, theirs };
+      return { kind: 'end', at: formatProgram([batch]).join('; '), ours, theirs };
     }
     return null;
   }
 }
 
-interface LabelledReply extends DueReply {
+interface LabelledReply extends ExpectedReply {
   readonly text: string;
 }
 
@@ -177,11 +177,11 @@ interface Pipeline {
   readonly text: string;
 }
 
-/** Neighbouring units of one step for one connection become one write. */
+/** Merges adjacent single-step units on the same connection into one write. */
 function pipelines(units: readonly Unit[]): Pipeline[] {
   const joined: Pipeline[] = [];
   for (const unit of units) {
-    const text = textOfProgram([{ units: [unit], cutSeed: 0 }]).join('; ');
+    const text = formatProgram([{ units: [unit], cutSeed: 0 }]).join('; ');
     const steps = unit.steps.map((step) => ({
       ...step,
       due: step.replies.map((reply) => ({ ...reply, text })),
@@ -197,10 +197,10 @@ function pipelines(units: readonly Unit[]): Pipeline[] {
 }
 
 function mergedStep(a: readonly LabelledStep[], b: readonly LabelledStep[]): LabelledStep | null {
-  const [first, ...moreOfFirst] = a;
-  const [second, ...moreOfSecond] = b;
+  const [first, ...firstRest] = a;
+  const [second, ...secondRest] = b;
   if (first === undefined || second === undefined) return null;
-  const isAlone = moreOfFirst.length === 0 && moreOfSecond.length === 0;
+  const isAlone = firstRest.length === 0 && secondRest.length === 0;
   if (!isAlone || first.connection !== second.connection || first.isBlocking || second.isBlocking) {
     return null;
   }
@@ -211,8 +211,8 @@ function mergedStep(a: readonly LabelledStep[], b: readonly LabelledStep[]): Lab
   };
 }
 
-/** Cuts the bytes at random places, so that the proxy reads them in pieces. */
-async function sendInPieces(
+/** Splits the write at random positions, so that the proxy sees partial requests. */
+async function sendFragmented(
   side: Side,
   index: number,
   bytes: Buffer,
@@ -225,30 +225,30 @@ async function sendInPieces(
     if (cut === start) continue;
     await connection.send(bytes.subarray(start, cut));
     start = cut;
-    // The server is in this process: it reads what was sent before more comes.
+    // The proxy runs in this process. Yield so that it reads this part before the next one.
     if (cut < bytes.length) await turn();
   }
 }
 
-/** Resolves when the request waits at the server or was answered. */
-async function waits(side: Side, { connection }: Step): Promise<void> {
-  const giveUpAt = performance.now() + REPLY_TIMEOUT_MS;
-  while (performance.now() < giveUpAt) {
+/** Resolves once the request is blocked on the server or has a reply. */
+async function waitUntilBlocked(side: Side, { connection }: Step): Promise<void> {
+  const deadline = performance.now() + REPLY_TIMEOUT_MS;
+  while (performance.now() < deadline) {
     if (side.connection(connection).readyCount > 0) return;
     if (await side.hasBlockedClient()) return;
   }
 }
 
-function isSameKey(a: KeyFacts | undefined, b: KeyFacts | undefined): boolean {
+function isSameKey(a: KeyInfo | undefined, b: KeyInfo | undefined): boolean {
   if (a === undefined || b === undefined || a.digest !== b.digest) return false;
   if (a.expiryMs < 0 || b.expiryMs < 0) return a.expiryMs === b.expiryMs;
   return Math.abs(a.expiryMs - b.expiryMs) <= SAME_TIME_MS;
 }
 
-function textOfFacts(facts: KeyFacts | undefined): string {
-  return facts === undefined ? 'no such key' : `value ${facts.digest}, expiry ${facts.expiryMs}`;
+function formatKeyInfo(info: KeyInfo | undefined): string {
+  return info === undefined ? 'no such key' : `value ${info.digest}, expiry ${info.expiryMs}`;
 }
 
-function textOfReply(frame: Buffer | undefined): string {
+function formatReply(frame: Buffer | undefined): string {
   return frame === undefined ? '(none)' : JSON.stringify(frame.toString('latin1'));
 }

@@ -1,45 +1,45 @@
-// What takes more than one request: transactions, commands that wait, subscriptions, connections that end.
+// Scenes are multi-request sequences: transactions, blocking commands, subscriptions and closed connections.
 import type { SeededRandom } from '@undermoon/testkit';
-import type { CommandMaker, MadeCommand } from './command-maker.ts';
+import type { CommandMaker, GeneratedCommand } from './command-maker.ts';
 import {
-  areSweptAfter,
+  needsSweep,
   CONNECTIONS,
-  type DueReply,
+  type ExpectedReply,
   rawRequest,
   type Request,
-  requestOf,
+  createRequest,
   type Step,
   type Unit,
 } from './program.ts';
 import type { ReplyRule } from './reply-rules.ts';
 
-/** What a scene is made from. */
+/** Inputs for generating a scene. */
 export interface SceneContext {
   readonly random: SeededRandom;
   readonly maker: CommandMaker;
   /** Supported commands. */
   readonly names: ReadonlySet<string>;
-  /** The connection of the scene. */
+  /** Index of the scene's main connection. */
   readonly connection: number;
 }
 
-/** A kind of scene and the commands it needs. */
+/** A scene generator and the commands it requires. */
 interface Scene {
   readonly uses: readonly string[];
   make(context: SceneContext): Unit;
 }
 
-/** Scenes in which only supported commands occur. */
+/** Returns the scenes that use only supported commands. */
 export function scenesFor(names: ReadonlySet<string>): readonly Scene[] {
   return SCENES.filter(({ uses }) => uses.every((name) => names.has(name)));
 }
 
-/** Commands that occur in scenes. */
+/** Returns the commands that the supported scenes cover. */
 export function sceneNames(names: ReadonlySet<string>): string[] {
   return scenesFor(names).flatMap(({ uses }) => uses);
 }
 
-const PROTOCOL_FAULTS = [
+const MALFORMED_REQUESTS = [
   '*abc\r\n',
   '*1\r\n+PING\r\n',
   '*1\r\n$-5\r\n',
@@ -50,21 +50,21 @@ const PROTOCOL_FAULTS = [
   "SET 'a'b c\r\n",
 ] as const;
 
-const NO_REQUESTS = ['\r\n', '*0\r\n', '*-1\r\n', '  \r\n', '\n'] as const;
+const EMPTY_REQUESTS = ['\r\n', '*0\r\n', '*-1\r\n', '  \r\n', '\n'] as const;
 
 const SCENES: readonly Scene[] = [
-  { uses: ['quit'], make: ({ connection }) => closing(connection, words('QUIT'), ['quit']) },
-  { uses: [], make: (context) => protocolFault(context) },
+  { uses: ['quit'], make: ({ connection }) => closing(connection, command('QUIT'), ['quit']) },
+  { uses: [], make: (context) => protocolError(context) },
   { uses: ['ping'], make: (context) => emptyRequest(context) },
   { uses: ['multi', 'exec'], make: (context) => transaction(context, 'exec') },
   { uses: ['multi', 'exec'], make: (context) => transaction(context, 'exec') },
   { uses: ['multi', 'discard'], make: (context) => transaction(context, 'discard') },
   { uses: ['watch', 'multi', 'exec'], make: (context) => watched(context) },
-  { uses: ['multi', 'exec', 'discard', 'unwatch'], make: (context) => strayWords(context) },
-  { uses: ['multi', 'exec', 'monitor', 'sync'], make: (context) => refusedInTransaction(context) },
+  { uses: ['multi', 'exec', 'discard', 'unwatch'], make: (context) => outsideTransaction(context) },
+  { uses: ['multi', 'exec', 'monitor', 'sync'], make: (context) => rejectedInTransaction(context) },
   {
     uses: ['multi', 'exec', 'unsubscribe', 'punsubscribe', 'sunsubscribe', 'ssubscribe'],
-    make: (context) => subscriberWords(context),
+    make: (context) => unsubscribeInTransaction(context),
   },
   { uses: ['client|reply'], make: (context) => muted(context) },
   {
@@ -72,7 +72,7 @@ const SCENES: readonly Scene[] = [
     make: (context) => tracked(context),
   },
   ...['blpop', 'brpop', 'blmove', 'brpoplpush', 'blmpop', 'bzpopmin', 'bzpopmax', 'bzmpop'].map(
-    (name) => ({ uses: [name], make: (context: SceneContext) => waiting(context, name) }),
+    (name) => ({ uses: [name], make: (context: SceneContext) => blocking(context, name) }),
   ),
   { uses: ['subscribe', 'unsubscribe', 'publish'], make: (context) => subscription(context, '') },
   {
@@ -85,8 +85,8 @@ const SCENES: readonly Scene[] = [
   },
 ];
 
-function words(...list: readonly (string | Buffer)[]): Request {
-  return requestOf(
+function command(...list: readonly (string | Buffer)[]): Request {
+  return createRequest(
     list.map((word) => Buffer.from(word)),
     false,
   );
@@ -95,35 +95,47 @@ function words(...list: readonly (string | Buffer)[]): Request {
 function step(
   connection: number,
   requests: readonly Request[],
-  replies: readonly DueReply[],
+  replies: readonly ExpectedReply[],
 ): Step {
   return { connection, requests, replies, isBlocking: false };
 }
 
-function due(connection: number, count: number, rule: ReplyRule = 'exact'): DueReply[] {
+function expectReplies(
+  connection: number,
+  count: number,
+  rule: ReplyRule = 'exact',
+): ExpectedReply[] {
   return Array.from({ length: count }, () => ({ connection, rule }));
 }
 
 function closing(connection: number, request: Request, names: readonly string[]): Unit {
-  return { steps: [step(connection, [request], due(connection, 1))], names, closes: connection };
+  return {
+    steps: [step(connection, [request], expectReplies(connection, 1))],
+    names,
+    closes: connection,
+  };
 }
 
-function protocolFault({ random, connection }: SceneContext): Unit {
-  return closing(connection, rawRequest(random.pick(PROTOCOL_FAULTS)), []);
+function protocolError({ random, connection }: SceneContext): Unit {
+  return closing(connection, rawRequest(random.pick(MALFORMED_REQUESTS)), []);
 }
 
 function emptyRequest({ random, connection }: SceneContext): Unit {
-  const requests = [rawRequest(random.pick(NO_REQUESTS)), words('PING')];
-  return { steps: [step(connection, requests, due(connection, 1))], names: ['ping'], closes: null };
+  const requests = [rawRequest(random.pick(EMPTY_REQUESTS)), command('PING')];
+  return {
+    steps: [step(connection, requests, expectReplies(connection, 1))],
+    names: ['ping'],
+    closes: null,
+  };
 }
 
-/** Requests and their replies in one pipeline, or each by itself. */
+/** Sends the requests either pipelined or one at a time, at random. */
 function sequence(
   { random, connection }: SceneContext,
   pairs: readonly (readonly [Request, ReplyRule])[],
 ): Step[] {
   const one = ([request, rule]: readonly [Request, ReplyRule]): Step =>
-    step(connection, [request], due(connection, 1, rule));
+    step(connection, [request], expectReplies(connection, 1, rule));
   if (random.chance(0.4)) return pairs.map(one);
   const replies = pairs.map(([, rule]) => ({ connection, rule }));
   return [
@@ -135,25 +147,25 @@ function sequence(
   ];
 }
 
-/** Commands that mean in a transaction what they mean alone. */
+/** Returns the commands that behave the same inside and outside a transaction. */
 function innerNames({ maker }: SceneContext): string[] {
   const others = /^(?:hello|reset|auth|multi|exec|discard|watch|quit|client\|unblock)$/;
-  // Refused there by the proxy: see the known differences.
-  const refused = /^(?:[ps]?(?:un)?subscribe|client\|tracking|monitor)$/;
-  return maker.comparableNames.filter((name) => !others.test(name) && !refused.test(name));
+  // The proxy rejects these in a transaction. See known-differences.ts.
+  const rejected = /^(?:[ps]?(?:un)?subscribe|client\|tracking|monitor)$/;
+  return maker.comparableNames.filter((name) => !others.test(name) && !rejected.test(name));
 }
 
 function transaction(context: SceneContext, end: 'exec' | 'discard'): Unit {
   const { random, maker } = context;
-  const inner = innerCommands(context, innerNames(context), maker.pickTogether());
-  const pairs: [Request, ReplyRule][] = [[words('MULTI'), 'exact']];
+  const inner = innerCommands(context, innerNames(context), maker.pickTransactionTags());
+  const pairs: [Request, ReplyRule][] = [[command('MULTI'), 'exact']];
   for (const { request } of inner) pairs.push([request, 'exact']);
-  if (random.chance(0.05)) pairs.push([words('MULTI'), 'exact']);
-  if (random.chance(0.05)) pairs.push([words('WATCH', 'key'), 'exact']);
+  if (random.chance(0.05)) pairs.push([command('MULTI'), 'exact']);
+  if (random.chance(0.05)) pairs.push([command('WATCH', 'key'), 'exact']);
   const rule: ReplyRule = end === 'exec' ? { items: inner.map((made) => made.rule) } : 'exact';
-  pairs.push([words(end), rule]);
+  pairs.push([command(end), rule]);
   const names = ['multi', end, ...inner.flatMap(({ name }) => name ?? [])];
-  const isSweptAfter = areSweptAfter(names);
+  const isSweptAfter = needsSweep(names);
   return { steps: sequence(context, pairs), names, closes: null, isSweptAfter };
 }
 
@@ -161,30 +173,32 @@ function innerCommands(
   { random, maker }: SceneContext,
   names: string[],
   tags: readonly string[],
-): MadeCommand[] {
+): GeneratedCommand[] {
   const inner = Array.from({ length: random.int(7) }, () => maker.make(names, tags));
-  const isSwept = areSweptAfter(inner.flatMap(({ name }) => name ?? []));
+  const isSwept = needsSweep(inner.flatMap(({ name }) => name ?? []));
   return isSwept ? inner.filter(({ name }) => name !== 'dbsize') : inner;
 }
 
 function watched(context: SceneContext): Unit {
   const { random, maker, connection } = context;
-  const [tag = '', otherTag = null] = maker.pickTogether();
+  const [tag = '', otherTag = null] = maker.pickTransactionTags();
   const other = (connection + 1) % CONNECTIONS;
   const key = maker.word('s', tag);
   const second = otherTag === null ? key : maker.word('s', otherTag);
   const changed = random.chance(0.7) ? second : maker.word('s', tag);
   const steps = [
-    step(connection, [words('WATCH', key, second)], due(connection, 1)),
-    ...(random.chance(0.3) ? [step(connection, [words('UNWATCH')], due(connection, 1))] : []),
+    step(connection, [command('WATCH', key, second)], expectReplies(connection, 1)),
+    ...(random.chance(0.3)
+      ? [step(connection, [command('UNWATCH')], expectReplies(connection, 1))]
+      : []),
     ...(random.chance(0.7)
-      ? [step(other, [words('SET', changed, maker.word('v', tag))], due(other, 1))]
+      ? [step(other, [command('SET', changed, maker.word('v', tag))], expectReplies(other, 1))]
       : []),
     ...sequence(context, [
-      [words('MULTI'), 'exact'],
-      [words('APPEND', key, 'x'), 'exact'],
-      [words('GET', second), 'exact'],
-      [words('EXEC'), 'exact'],
+      [command('MULTI'), 'exact'],
+      [command('APPEND', key, 'x'), 'exact'],
+      [command('GET', second), 'exact'],
+      [command('EXEC'), 'exact'],
     ]),
   ];
   return {
@@ -194,30 +208,34 @@ function watched(context: SceneContext): Unit {
   };
 }
 
-/** Ends of transactions where there is none. */
-function strayWords(context: SceneContext): Unit {
+/** Sends EXEC, DISCARD or UNWATCH outside a transaction. */
+function outsideTransaction(context: SceneContext): Unit {
   const name = context.random.pick(['EXEC', 'DISCARD', 'UNWATCH']);
-  const pairs: [Request, ReplyRule][] = [[words(name), 'exact']];
+  const pairs: [Request, ReplyRule][] = [[command(name), 'exact']];
   return { steps: sequence(context, pairs), names: [name.toLowerCase()], closes: null };
 }
 
-/** By themselves, MONITOR would bring lines whose times differ, and SYNC a snapshot with its time in it. */
-function refusedInTransaction(context: SceneContext): Unit {
-  const refused = context.random.pick(['MONITOR', 'SYNC']);
-  const pairs = ['MULTI', refused, 'EXEC'].map((name): [Request, ReplyRule] => [
-    words(name),
+/** MONITOR and SYNC are tested only inside a transaction, because their normal output contains timestamps. */
+function rejectedInTransaction(context: SceneContext): Unit {
+  const rejected = context.random.pick(['MONITOR', 'SYNC']);
+  const pairs = ['MULTI', rejected, 'EXEC'].map((name): [Request, ReplyRule] => [
+    command(name),
     'exact',
   ]);
-  const names = ['multi', refused.toLowerCase(), 'exec'];
+  const names = ['multi', rejected.toLowerCase(), 'exec'];
   return { steps: sequence(context, pairs), names, closes: null };
 }
 
-/** Ends of subscriptions that there are not, and SSUBSCRIBE, which fails, in a transaction. */
-function subscriberWords(context: SceneContext): Unit {
+/** Unsubscribes without a subscription, or sends SSUBSCRIBE, which fails, inside a transaction. */
+function unsubscribeInTransaction(context: SceneContext): Unit {
   const { random } = context;
   const name = random.pick(['UNSUBSCRIBE', 'PUNSUBSCRIBE', 'SUNSUBSCRIBE', 'SSUBSCRIBE']);
   const isNamed = name === 'SSUBSCRIBE' || random.chance(0.5);
-  const requests = [words('MULTI'), isNamed ? words(name, 'a') : words(name), words('EXEC')];
+  const requests = [
+    command('MULTI'),
+    isNamed ? command(name, 'a') : command(name),
+    command('EXEC'),
+  ];
   const pairs = requests.map((request): [Request, ReplyRule] => [request, 'exact']);
   return {
     steps: sequence(context, pairs),
@@ -226,26 +244,26 @@ function subscriberWords(context: SceneContext): Unit {
   };
 }
 
-/** Requests without a reply; the last one ends the silence. */
+/** Suppresses replies with CLIENT REPLY. Only the last request gets one. */
 function muted(context: SceneContext): Unit {
   const { random, maker, connection } = context;
-  const names = innerNames(context).filter((name) => !MAY_WAIT.test(name));
+  const names = innerNames(context).filter((name) => !MAY_BLOCK.test(name));
   const silent = innerCommands(context, names, [maker.pickTag()]);
   const requests = random.chance(0.5)
-    ? silent.flatMap(({ request }) => [words('CLIENT', 'REPLY', 'SKIP'), request])
-    : [words('CLIENT', 'REPLY', 'OFF'), ...silent.map(({ request }) => request)];
+    ? silent.flatMap(({ request }) => [command('CLIENT', 'REPLY', 'SKIP'), request])
+    : [command('CLIENT', 'REPLY', 'OFF'), ...silent.map(({ request }) => request)];
   const isOff = requests.length === silent.length + 1;
-  const last = isOff ? words('CLIENT', 'REPLY', 'ON') : words('PING', 'after');
+  const last = isOff ? command('CLIENT', 'REPLY', 'ON') : command('PING', 'after');
   const used = silent.flatMap(({ name }) => name ?? []);
   return {
-    steps: [step(connection, [...requests, last], due(connection, 1))],
+    steps: [step(connection, [...requests, last], expectReplies(connection, 1))],
     names: ['client|reply', ...used],
     closes: null,
-    isSweptAfter: areSweptAfter(used),
+    isSweptAfter: needsSweep(used),
   };
 }
 
-const MAY_WAIT = /^(?:b[lrz]|wait|xread)/;
+const MAY_BLOCK = /^(?:b[lrz]|wait|xread)/;
 
 const TRACKING_OPTIONS = [
   '',
@@ -257,7 +275,7 @@ const TRACKING_OPTIONS = [
   'OPTIN NOLOOP',
 ];
 
-/** A client hears of a key that it has read once another one changes it. Nobody else has such keys. */
+/** One connection tracks a key and another modifies it. No other scene uses these keys. */
 function tracked({ random, maker, connection }: SceneContext): Unit {
   const other = (connection + 1) % CONNECTIONS;
   const key = `${maker.pickTag()}tracked${random.int(2)}`;
@@ -268,57 +286,61 @@ function tracked({ random, maker, connection }: SceneContext): Unit {
   const isOptIn = options.includes('OPTIN');
   const isRead = options.includes('BCAST') || random.chance(0.8);
   const isCaching = isOptIn && random.chance(0.7);
-  const isMeant = !options.includes('PREFIX') || key.startsWith('{');
-  const isToldOf = options[0] === 'BCAST' ? isMeant : isRead && (!isOptIn || isCaching);
-  const read = isRead ? [words('GET', key)] : [];
+  const matchesPrefix = !options.includes('PREFIX') || key.startsWith('{');
+  const isInvalidated = options[0] === 'BCAST' ? matchesPrefix : isRead && (!isOptIn || isCaching);
+  const read = isRead ? [command('GET', key)] : [];
   const begin = [
-    words('CLIENT', 'TRACKING', 'ON', ...options),
-    ...(isCaching ? [words('CLIENT', 'CACHING', 'YES')] : []),
+    command('CLIENT', 'TRACKING', 'ON', ...options),
+    ...(isCaching ? [command('CLIENT', 'CACHING', 'YES')] : []),
     ...read,
   ];
-  const change = words('SET', key, maker.word('v', ''));
+  const change = command('SET', key, maker.word('v', ''));
   const steps = [
-    step(connection, [words('HELLO', '3')], due(connection, 1, 'hello')),
-    step(connection, begin, due(connection, begin.length)),
-    step(other, [change], [...due(other, 1), ...due(connection, isToldOf ? 1 : 0)]),
+    step(connection, [command('HELLO', '3')], expectReplies(connection, 1, 'hello')),
+    step(connection, begin, expectReplies(connection, begin.length)),
+    step(
+      other,
+      [change],
+      [...expectReplies(other, 1), ...expectReplies(connection, isInvalidated ? 1 : 0)],
+    ),
     step(
       connection,
-      [words('CLIENT', 'TRACKING', 'OFF'), words('CLIENT', 'TRACKINGINFO')],
-      due(connection, 2),
+      [command('CLIENT', 'TRACKING', 'OFF'), command('CLIENT', 'TRACKINGINFO')],
+      expectReplies(connection, 2),
     ),
   ];
   const names = ['client|tracking', 'client|trackinginfo', 'client|caching', 'get', 'set'];
   return { steps, names, closes: null };
 }
 
-/** One connection waits for what another one brings. */
-function waiting({ random, maker, connection }: SceneContext, name: string): Unit {
+/** One connection blocks until another pushes data. */
+function blocking({ random, maker, connection }: SceneContext, name: string): Unit {
   const other = (connection + 1) % CONNECTIONS;
   const tag = random.pick(['{a}', '{b}']);
   const isSorted = name.startsWith('bz');
   const [first, second] = [`${tag}wait1`, `${tag}wait2`];
-  const wait = waitingWords(name, first, second);
+  const wait = buildBlockingArgs(name, first, second);
   const target =
     random.chance(0.5) || wait.length < 4 || name.includes('move') || name === 'brpoplpush'
       ? first
       : second;
-  const bring = isSorted
+  const push = isSorted
     ? ['ZADD', target, '1', 'one', '2', 'two']
     : ['RPUSH', target, 'one', 'two'];
   const steps = [
-    step(other, [words('DEL', first, second)], due(other, 1)),
+    step(other, [command('DEL', first, second)], expectReplies(other, 1)),
     {
-      ...step(connection, [words(...wait), words('ECHO', maker.word('v', tag))], []),
+      ...step(connection, [command(...wait), command('ECHO', maker.word('v', tag))], []),
       isBlocking: true,
     },
-    step(other, [words(...bring)], [...due(other, 1), ...due(connection, 2)]),
+    step(other, [command(...push)], [...expectReplies(other, 1), ...expectReplies(connection, 2)]),
   ];
   return { steps, names: [name, 'del', 'echo', isSorted ? 'zadd' : 'rpush'], closes: null };
 }
 
 const WAIT_SECONDS = '4';
 
-function waitingWords(name: string, first: string, second: string): string[] {
+function buildBlockingArgs(name: string, first: string, second: string): string[] {
   switch (name) {
     case 'blmove':
       return [name, first, second, 'LEFT', 'RIGHT', WAIT_SECONDS];
@@ -333,7 +355,7 @@ function waitingWords(name: string, first: string, second: string): string[] {
   }
 }
 
-/** A subscriber gets what another connection publishes, and leaves. */
+/** One connection subscribes, receives a message from another and unsubscribes. */
 function subscription({ random, maker, connection }: SceneContext, kind: '' | 'p' | 's'): Unit {
   const other = (connection + 1) % CONNECTIONS;
   const channel = `{ch}${random.int(3)}`;
@@ -342,11 +364,17 @@ function subscription({ random, maker, connection }: SceneContext, kind: '' | 'p
   const publish = kind === 's' ? 'spublish' : 'publish';
   const message = maker.word('v', '');
   const steps = [
-    step(connection, [words(subscribe, name), words('PING')], due(connection, 2)),
-    step(other, [words(publish, channel, message)], [...due(other, 1), ...due(connection, 1)]),
-    ...(random.chance(0.3) ? [step(connection, [words('GET', 'key')], due(connection, 1))] : []),
-    step(connection, [words(unsubscribe, name)], due(connection, 1)),
-    step(connection, [words('PING')], due(connection, 1)),
+    step(connection, [command(subscribe, name), command('PING')], expectReplies(connection, 2)),
+    step(
+      other,
+      [command(publish, channel, message)],
+      [...expectReplies(other, 1), ...expectReplies(connection, 1)],
+    ),
+    ...(random.chance(0.3)
+      ? [step(connection, [command('GET', 'key')], expectReplies(connection, 1))]
+      : []),
+    step(connection, [command(unsubscribe, name)], expectReplies(connection, 1)),
+    step(connection, [command('PING')], expectReplies(connection, 1)),
   ];
   return { steps, names: [subscribe, unsubscribe, publish, 'ping'], closes: null };
 }

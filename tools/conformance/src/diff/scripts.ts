@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
 
-/** Scripts for one key (or two) and one argument. Their effect depends on nothing else. */
+/** Deterministic scripts that take one or two keys and one argument. */
 export const SCRIPTS = [
   "return redis.call('GET', KEYS[1])",
   "return redis.pcall('INCR', KEYS[1])",
@@ -39,7 +39,7 @@ export const SCRIPTS = [
   '#!lua flags=nonsense\nreturn 1',
 ] as const;
 
-/** Loaded into every server before the stream begins. */
+/** Loaded into every server at the start of a round. */
 export const LIBRARY: string = [
   '#!lua name=difftest',
   "redis.register_function('difftest_echo', function(keys, args) return {keys[1], args[1]} end)",
@@ -47,7 +47,7 @@ export const LIBRARY: string = [
   "redis.register_function{function_name='difftest_type', callback=function(keys) return redis.call('TYPE', keys[1]) end, flags={'no-writes'}}",
 ].join('\n');
 
-/** Loaded by the stream. */
+/** Loaded by generated commands. */
 export const OTHER_LIBRARY: string = [
   '#!lua name=word-1',
   "redis.register_function('difftest_later', function(keys, args) return #keys + #args end)",
@@ -60,7 +60,7 @@ export const FUNCTIONS = [
   'difftest_later',
 ] as const;
 
-/** As EVALSHA names a script. */
-export function sha1Of(script: string): string {
+/** Returns the SHA1 by which EVALSHA identifies a script. */
+export function hashScript(script: string): string {
   return createHash('sha1').update(script).digest('hex');
 }

@@ -3,7 +3,7 @@ import { Side } from './side.ts';
 import {
   startClusterPort,
   startClusterRedis,
-  startPlainPort,
+  startStandalonePort,
   startPlainRedis,
   type Target,
 } from '../targets.ts';
@@ -15,11 +15,11 @@ export interface Servers {
   stop(): Promise<void>;
 }
 
-/** A port of a proxy and the kind of Redis server that it has to answer like. */
+/** Starts a proxy and the matching reference server. */
 export async function startServers(port: Port): Promise<Servers> {
   const targets = await Promise.all(
-    port === 'plain'
-      ? [startPlainPort(), startPlainRedis(['--databases', '1'])]
+    port === 'standalone'
+      ? [startStandalonePort(), startPlainRedis(['--databases', '1'])]
       : [startClusterPort(), startClusterRedis()],
   );
   const [ours, theirs] = await Promise.all([openSide(targets[0]), openSide(targets[1])]);

@@ -1,12 +1,9 @@
 import type { Batch, Unit } from './program.ts';
 
-/** Runs a program from an empty start; true when it still shows the same difference. */
+/** Runs a program on empty servers. Resolves to `true` if it reproduces the difference. */
 export type StillDiffers = (batches: readonly Batch[]) => Promise<boolean>;
 
-/**
- * A shorter program with the same difference: fewer units first, then units that need no pipeline. Tries at
- * most `triesMax` programs.
- */
+/** Minimizes a failing program by removing units and then pipelining. Runs at most `triesMax` candidates. */
 export async function shrink(
   batches: readonly Batch[],
   stillDiffers: StillDiffers,
@@ -26,7 +23,7 @@ export async function shrink(
   return apart.length > best.length && (await differs(apart)) ? apart : best;
 }
 
-/** Most differences need the last few batches only. */
+/** Most differences need only the last few batches. */
 async function shortestTail(
   batches: readonly Batch[],
   differs: StillDiffers,
@@ -38,7 +35,7 @@ async function shortestTail(
   return batches;
 }
 
-/** Takes out ever smaller pieces. */
+/** Removes progressively smaller ranges of units. */
 async function withoutUnits(
   batches: readonly Batch[],
   differs: StillDiffers,
@@ -64,7 +61,7 @@ function unitCount(batches: readonly Batch[]): number {
   return batches.reduce((sum, { units }) => sum + units.length, 0);
 }
 
-/** Without the units from `start` up to `end`, counted over all batches. */
+/** Removes the units in [start, end), indexed across all batches. */
 function without(batches: readonly Batch[], start: number, end: number): Batch[] {
   let index = 0;
   return batches.flatMap(({ units, cutSeed }): Batch[] => {

@@ -1,30 +1,30 @@
 import { RawClient } from '@undermoon/testkit';
-import { encodeCommand, textOf, type RespValue } from '@undermoon/resp';
+import { encodeCommand, getReplyText, type RespValue } from '@undermoon/resp';
 import { CONNECTIONS } from './program.ts';
 import { ReplyConnection } from './reply-connection.ts';
 import { LIBRARY } from './scripts.ts';
 
-/** A key as the two datasets are compared. */
-export interface KeyFacts {
+/** The properties by which a key is compared. */
+export interface KeyInfo {
   readonly digest: string;
-  /** Unix time in milliseconds; -1: none. */
+  /** Unix time in milliseconds, or -1 if the key does not expire. */
   readonly expiryMs: number;
 }
 
-/** One of the two servers that get the same stream: its clients' connections and its Redis server. */
+/** One side of the comparison: the client connections and the Redis servers behind them. */
 export class Side {
-  /** Where clients connect. */
+  /** The address that clients connect to. */
   readonly address: string;
-  /** To the servers that hold the data. */
+  /** Direct connections to the servers that hold the data. */
   readonly #stores: readonly RawClient[];
   #connections: ReplyConnection[] = [];
 
-  /** `redisAddresses`: the servers that hold the data of `address`. */
+  /** @param redisAddresses The servers that hold the data served at `address`. */
   static async open(address: string, redisAddresses: readonly string[]): Promise<Side> {
     const stores = await Promise.all(redisAddresses.map((redis) => RawClient.connect(redis)));
-    // A key of which the time has passed counts for DBSIZE until it is removed. When a command meets it depends on the
-    // stream only; when the server comes by would depend on time.
-    await Promise.all(stores.map((store) => ask(store, 'DEBUG', 'SET-ACTIVE-EXPIRE', '0')));
+    // DBSIZE counts expired keys until they are removed. Lazy expiry depends only on the commands, whereas active
+    // expiry depends on timing.
+    await Promise.all(stores.map((store) => sendCommand(store, 'DEBUG', 'SET-ACTIVE-EXPIRE', '0')));
     return new Side(address, stores);
   }
 
@@ -33,19 +33,19 @@ export class Side {
     this.#stores = stores;
   }
 
-  /** No data, no scripts but the library, new connections. */
+  /** Removes all data and scripts, loads the test library and reconnects. */
   async reset(): Promise<void> {
     this.#closeConnections();
-    await Promise.all(this.#stores.map((store) => ask(store, 'FLUSHALL')));
-    // Not behind the proxy's back: it remembers scripts.
+    await Promise.all(this.#stores.map((store) => sendCommand(store, 'FLUSHALL')));
+    // Go through the proxy, because it caches scripts.
     await using client = await RawClient.connect(this.address);
-    for (const words of [
+    for (const args of [
       ['SCRIPT', 'FLUSH'],
       ['FUNCTION', 'FLUSH'],
       ['FUNCTION', 'LOAD', LIBRARY],
     ]) {
-      const reply = await client.command(...words);
-      if (reply.type === 'error') throw new Error(`${words.slice(0, 2).join(' ')}: ${reply.value}`);
+      const reply = await client.command(...args);
+      if (reply.type === 'error') throw new Error(`${args.slice(0, 2).join(' ')}: ${reply.value}`);
     }
     this.#connections = await Promise.all(
       Array.from({ length: CONNECTIONS }, () => ReplyConnection.open(this.address)),
@@ -54,37 +54,39 @@ export class Side {
 
   connection(index: number): ReplyConnection {
     const connection = this.#connections[index];
-    if (connection === undefined) throw new RangeError(`there is no connection ${index}`);
+    if (connection === undefined) throw new RangeError(`unknown connection ${index}`);
     return connection;
   }
 
-  /** Replaces a connection that has ended. */
+  /** Replaces a closed connection. */
   async reconnect(index: number): Promise<void> {
     this.connection(index).close();
     this.#connections[index] = await ReplyConnection.open(this.address);
   }
 
-  /** Whether a client of the Redis server waits in a blocking command. */
+  /** Resolves to `true` if any server has a blocked client. */
   async hasBlockedClient(): Promise<boolean> {
-    const infos = await Promise.all(this.#stores.map((store) => ask(store, 'INFO', 'clients')));
-    return infos.some((info) => /^blocked_clients:[1-9]/m.test(textOf(info) ?? ''));
+    const infos = await Promise.all(
+      this.#stores.map((store) => sendCommand(store, 'INFO', 'clients')),
+    );
+    return infos.some((info) => /^blocked_clients:[1-9]/m.test(getReplyText(info) ?? ''));
   }
 
-  /** Removes the keys of which the time has passed. */
+  /** Removes all expired keys. */
   async sweep(): Promise<void> {
-    await Promise.all(this.#stores.map((store) => scanWhole(store, '1000')));
+    await Promise.all(this.#stores.map((store) => scanAll(store, '1000')));
   }
 
-  /** All keys; not DEBUG DIGEST, which counts keys that have expired but are not removed yet. */
-  async keys(): Promise<Map<string, KeyFacts>> {
-    const maps = await Promise.all(this.#stores.map((store) => keysOf(store)));
+  /** Returns all keys with their digests. DEBUG DIGEST is unsuitable because it includes expired keys. */
+  async keys(): Promise<Map<string, KeyInfo>> {
+    const maps = await Promise.all(this.#stores.map((store) => fetchKeys(store)));
     return new Map(maps.flatMap((map) => [...map]));
   }
 
-  /** All keys over the port of clients, in pages as small as the server makes them. */
+  /** Scans all keys through the client port, in small pages. */
   async scanned(): Promise<string[]> {
     await using client = await RawClient.connect(this.address);
-    return await scanWhole(client, '7');
+    return await scanAll(client, '7');
   }
 
   async close(): Promise<void> {
@@ -98,47 +100,53 @@ export class Side {
   }
 }
 
-async function ask(client: RawClient, ...words: readonly (string | Buffer)[]): Promise<RespValue> {
-  const reply = await client.command(...words);
-  if (reply.type === 'error') throw new Error(`${String(words[0])}: ${reply.value}`);
+async function sendCommand(
+  client: RawClient,
+  ...args: readonly (string | Buffer)[]
+): Promise<RespValue> {
+  const reply = await client.command(...args);
+  if (reply.type === 'error') throw new Error(`${String(args[0])}: ${reply.value}`);
   return reply;
 }
 
-/** All keys by SCAN, which removes those it meets of which the time has passed. */
-async function scanWhole(client: RawClient, count: string): Promise<string[]> {
+/** Returns all keys using SCAN, which also removes the expired keys it visits. */
+async function scanAll(client: RawClient, count: string): Promise<string[]> {
   const found = new Set<string>();
   let cursor = '0';
   do {
-    const [next, keys] = itemsOf(await ask(client, 'SCAN', cursor, 'COUNT', count));
-    cursor = (next && textOf(next)) ?? '0';
-    for (const key of keys === undefined ? [] : bulksOf(keys)) found.add(key.toString('latin1'));
+    const [next, keys] = getItems(await sendCommand(client, 'SCAN', cursor, 'COUNT', count));
+    cursor = (next && getReplyText(next)) ?? '0';
+    for (const key of keys === undefined ? [] : getBulkItems(keys))
+      found.add(key.toString('latin1'));
   } while (cursor !== '0');
   return [...found];
 }
 
-async function keysOf(store: RawClient): Promise<Map<string, KeyFacts>> {
-  const names = bulksOf(await ask(store, 'KEYS', '*'));
+async function fetchKeys(store: RawClient): Promise<Map<string, KeyInfo>> {
+  const names = getBulkItems(await sendCommand(store, 'KEYS', '*'));
   if (names.length === 0) return new Map();
-  const questions = names.map((name) => encodeCommand(['PEXPIRETIME', name]));
+  const expiryRequests = names.map((name) => encodeCommand(['PEXPIRETIME', name]));
   await store.send(
-    Buffer.concat([encodeCommand(['DEBUG', 'DIGEST-VALUE', ...names]), ...questions]),
+    Buffer.concat([encodeCommand(['DEBUG', 'DIGEST-VALUE', ...names]), ...expiryRequests]),
   );
   const [digests, ...expiries] = await store.replies(1 + names.length);
-  const list = digests === undefined ? [] : itemsOf(digests);
-  return new Map(names.map((name, i) => [name.toString('latin1'), keyFacts(list[i], expiries[i])]));
+  const list = digests === undefined ? [] : getItems(digests);
+  return new Map(
+    names.map((name, i) => [name.toString('latin1'), toKeyInfo(list[i], expiries[i])]),
+  );
 }
 
-function keyFacts(digest: RespValue | undefined, expiry: RespValue | undefined): KeyFacts {
+function toKeyInfo(digest: RespValue | undefined, expiry: RespValue | undefined): KeyInfo {
   return {
-    digest: (digest && textOf(digest)) ?? '',
+    digest: (digest && getReplyText(digest)) ?? '',
     expiryMs: expiry?.type === 'integer' ? Number(expiry.value) : Number.NaN,
   };
 }
 
-function bulksOf(value: RespValue): Buffer[] {
-  return itemsOf(value).flatMap((item) => (item.type === 'bulk' ? [item.value] : []));
+function getBulkItems(value: RespValue): Buffer[] {
+  return getItems(value).flatMap((item) => (item.type === 'bulk' ? [item.value] : []));
 }
 
-function itemsOf(value: RespValue): readonly RespValue[] {
+function getItems(value: RespValue): readonly RespValue[] {
   return 'items' in value ? value.items : [];
 }

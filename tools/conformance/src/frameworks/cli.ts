@@ -3,12 +3,12 @@ import { once } from 'node:events';
 import path from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { installOnce } from '../install-once.ts';
-import { startPlainPort, startPlainRedis, type Target } from '../targets.ts';
+import { startStandalonePort, startPlainRedis, type Target } from '../targets.ts';
 
 const CHECKS = fileURLToPath(new URL('checks', import.meta.url));
 const CHECK_MS_MAX = 300_000;
 
-/** Each file of checks, with what runs it. */
+/** The check script and runtime of each framework. */
 const FRAMEWORKS = [
   { name: 'Celery', file: 'celery_tasks.py', findRuntime: findPython },
   { name: 'RQ', file: 'rq_jobs.py', findRuntime: findPython },
@@ -16,28 +16,28 @@ const FRAMEWORKS = [
   { name: 'Sidekiq', file: 'sidekiq_jobs.rb', findRuntime: findRuby },
 ] as const;
 
-/** Where the checks run. What fails at Redis says nothing about the plain port. */
-const PLACES = [
+/** The targets to check. Redis is the control: a check that fails there says nothing about the proxy. */
+const TARGETS = [
   { place: 'Redis', database: 1, start: startPlainRedis },
-  { place: 'the plain port', database: 0, start: startPlainPort },
+  { place: 'the standalone port', database: 0, start: startStandalonePort },
   {
-    place: 'the plain port, in a database in one slot',
+    place: 'the standalone port, with a single-slot database',
     database: 1,
-    start: () => startPlainPort({ databases: 2, databasesInOneSlot: '1' }),
+    start: () => startStandalonePort({ databases: 2, databasesInOneSlot: '1' }),
   },
 ] as const;
 
-const named = process.argv.slice(2).filter((word) => word !== '--');
+const named = process.argv.slice(2).filter((arg) => arg !== '--');
 for (const { name, file, findRuntime } of FRAMEWORKS) {
-  if (named.length > 0 && !named.some((word) => file.startsWith(word))) continue;
+  if (named.length > 0 && !named.some((arg) => file.startsWith(arg))) continue;
   const runtime = findRuntime();
   if ('missing' in runtime) {
     console.info(`${name}: skipped, ${runtime.missing}`);
     continue;
   }
-  for (const { place, database, start } of PLACES) {
+  for (const { place, database, start } of TARGETS) {
     const isPassed = await runChecks(runtime.command, file, database, await start());
-    console.info(`${name} at ${place}: ${isPassed ? 'passed' : 'FAILED'}`);
+    console.info(`${name} on ${place}: ${isPassed ? 'passed' : 'FAILED'}`);
     if (!isPassed) process.exitCode = 1;
   }
 }
@@ -66,13 +66,13 @@ async function runChecks(
 
 type Runtime = { readonly command: string } | { readonly missing: string };
 
-/** Python with the frameworks of requirements.txt, which the first call installs into .tools. */
+/** Returns a Python with the frameworks from requirements.txt, installing them into .tools on first use. */
 function findPython(): Runtime {
-  if (!isDone('python3', ['--version'])) return { missing: 'there is no python3' };
+  if (!succeeds('python3', ['--version'])) return { missing: 'python3 not found' };
   try {
     return { command: path.join(installOnce('frameworks', createVirtualEnv), 'bin', 'python') };
   } catch {
-    return { missing: 'pip could not install them' };
+    return { missing: 'pip install failed' };
   }
 }
 
@@ -84,10 +84,10 @@ function createVirtualEnv(directory: string): void {
 }
 
 function findRuby(): Runtime {
-  if (isDone('ruby', ['-e', 'require "sidekiq"'])) return { command: 'ruby' };
-  return { missing: 'there is no Ruby with Sidekiq (apt-get install ruby-sidekiq)' };
+  if (succeeds('ruby', ['-e', 'require "sidekiq"'])) return { command: 'ruby' };
+  return { missing: 'Ruby with Sidekiq not found (apt-get install ruby-sidekiq)' };
 }
 
-function isDone(file: string, argv: readonly string[]): boolean {
+function succeeds(file: string, argv: readonly string[]): boolean {
   return spawnSync(file, argv, { stdio: ['ignore', 'ignore', 'inherit'] }).status === 0;
 }

@@ -4,31 +4,31 @@ import { parseArgs } from 'node:util';
 import {
   startClusterPort,
   startClusterRedis,
-  startPlainPort,
+  startStandalonePort,
   startPlainRedis,
   type Target,
 } from '../targets.ts';
-import { numberArgument, parseToolArguments, refuseArguments } from '@undermoon/testkit';
+import { numberArgument, parseToolArguments, exitWithUsage } from '@undermoon/testkit';
 import { fetchSuite } from './fetch-suite.ts';
 import { runUnit } from './run-unit.ts';
-import { SKIPPED_AT_PLAIN_PORT, SKIPPED_TAGS, SKIPPED_TESTS } from './skipped-tests.ts';
+import { SKIPPED_AT_STANDALONE_PORT, SKIPPED_TAGS, SKIPPED_TESTS } from './skipped-tests.ts';
 import { countShared, findMissing, type UnitReport } from './unit-report.ts';
 
 const USAGE =
-  'usage: redis-suite [--port cluster|plain|databases] [--unit unit/type/list …] [--test NAME …] [--unit-seconds N] [--jobs N] [--source DIR] [--json]';
+  'usage: redis-suite [--port cluster|standalone|databases] [--unit unit/type/list …] [--test NAME …] [--unit-seconds N] [--jobs N] [--source DIR] [--json]';
 
-/** Redis itself ends each test sooner than this, even on a busy machine. */
+/** Every test finishes sooner than this on Redis, even on a busy machine. */
 const REDIS_STALL_SECONDS = 300;
-/** The suite waits for a test at the port at least so long, and so many times as long as Redis took for the whole file. */
+/** The per-test timeout on the proxy is this minimum, or the factor times Redis' time for the entire file. */
 const PORT_STALL_SECONDS = 60;
 const PORT_STALL_FACTOR = 5;
-/** How many tests of a file may not end before the rest of it is given up. */
+/** The rest of a file is abandoned after this many stalled tests. */
 const STALLED_MAX = 20;
 
-/** A port, the kind of Redis server that it has to answer like, and what the suite is told about both. */
+/** A proxy port, its reference server and the suite flags for both. */
 interface Pair {
   readonly flags: readonly string[];
-  /** Names of tests that are run at neither of them. */
+  /** Tests to skip on both. */
   readonly skipped: readonly string[];
   readonly startRedis: () => Promise<Target>;
   readonly startPort: () => Promise<Target>;
@@ -47,17 +47,17 @@ const PAIRS: Readonly<Record<string, Pair>> = {
     startRedis: startClusterRedis,
     startPort: startClusterPort,
   },
-  plain: {
+  standalone: {
     flags: ['--singledb', ...FLAGS],
-    skipped: Object.keys({ ...SKIPPED_TESTS, ...SKIPPED_AT_PLAIN_PORT }),
+    skipped: Object.keys({ ...SKIPPED_TESTS, ...SKIPPED_AT_STANDALONE_PORT }),
     startRedis: startPlainRedis,
-    startPort: startPlainPort,
+    startPort: startStandalonePort,
   },
   databases: {
     flags: FLAGS,
-    skipped: Object.keys({ ...SKIPPED_TESTS, ...SKIPPED_AT_PLAIN_PORT }),
+    skipped: Object.keys({ ...SKIPPED_TESTS, ...SKIPPED_AT_STANDALONE_PORT }),
     startRedis: startPlainRedis,
-    startPort: () => startPlainPort({ databases: 16 }),
+    startPort: () => startStandalonePort({ databases: 16 }),
   },
 };
 
@@ -65,7 +65,7 @@ const { values } = parseToolArguments(USAGE, (args) =>
   parseArgs({
     args,
     options: {
-      port: { type: 'string', multiple: true, default: ['cluster', 'plain'] },
+      port: { type: 'string', multiple: true, default: ['cluster', 'standalone'] },
       unit: { type: 'string', multiple: true },
       test: { type: 'string', multiple: true, default: [] },
       'unit-seconds': { type: 'string', default: '600' },
@@ -76,19 +76,19 @@ const { values } = parseToolArguments(USAGE, (args) =>
   }),
 );
 const unitSeconds = numberArgument(USAGE, 'unit-seconds', values['unit-seconds'], {
-  isWhole: true,
+  isInteger: true,
   min: 1,
 });
-const jobs = numberArgument(USAGE, 'jobs', values.jobs, { isWhole: true, min: 1 });
+const jobs = numberArgument(USAGE, 'jobs', values.jobs, { isInteger: true, min: 1 });
 const suite = values.source ?? fetchSuite((line) => console.error(line));
 const units = values.unit ?? listUnits();
 
-/** What came of the suite at one port. */
+/** The suite's results for one port. */
 interface PortResult {
   readonly port: string;
-  /** How many tests Redis itself passes. */
+  /** Number of tests that Redis passes. */
   redis: number;
-  /** How many of those the port passes. */
+  /** Number of those tests that the proxy passes too. */
   passed: number;
   readonly missing: { readonly unit: string; readonly test: string; readonly why: string }[];
 }
@@ -97,7 +97,7 @@ const results: PortResult[] = [];
 for (const port of values.port) {
   const pair = PAIRS[port];
   if (pair === undefined)
-    refuseArguments(USAGE, `--port: expected cluster, plain or databases, got ${port}`);
+    exitWithUsage(USAGE, `--port: expected cluster, standalone or databases, got ${port}`);
   const result: PortResult = { port, redis: 0, passed: 0, missing: [] };
   const left = [...units];
   await Promise.all(
@@ -109,9 +109,11 @@ for (const port of values.port) {
   );
   results.push(result);
 }
-console.info(values.json ? JSON.stringify(results, null, 2) : results.map(summary).join('\n\n'));
+console.info(
+  values.json ? JSON.stringify(results, null, 2) : results.map(formatSummary).join('\n\n'),
+);
 
-/** A file of tests, and the number of the run among those beside it. */
+/** A test file and the index of the worker that runs it. */
 interface Job {
   readonly unit: string;
   readonly worker: number;
@@ -124,18 +126,18 @@ async function compareUnit(job: Job, pair: Pair, result: PortResult): Promise<vo
     result.redis += redis;
     result.passed += passed;
     result.missing.push(...missing.map((each) => ({ unit, ...each })));
-    // Whole files are about processes, which the suite starts itself.
+    // Some files only test servers that the suite starts itself, so nothing in them runs here.
     if (redis === 0) return;
     console.error(`${result.port} port: ${unit}: ${passed} of ${redis} (${seconds} s)`);
     for (const { test, why } of missing) console.error(`    ${test}: ${why.split('\n')[1] ?? why}`);
   } catch (error) {
-    // The other files say what they say.
-    result.missing.push({ unit, test: 'the whole file', why: String(error) });
+    // Record the failure and continue with the other files.
+    result.missing.push({ unit, test: 'entire file', why: String(error) });
     process.exitCode = 1;
   }
 }
 
-/** How many tests of a file Redis passes, and how many of these the port. */
+/** Counts the tests of a file that Redis passes, and how many of those the proxy passes. */
 async function countUnit(
   job: Job,
   pair: Pair,
@@ -147,17 +149,17 @@ async function countUnit(
 }> {
   const startedAt = performance.now();
   const secondsSince = (): number => Math.ceil((performance.now() - startedAt) / 1000);
-  const reference = await runAt(pair.startRedis, job, pair, REDIS_STALL_SECONDS);
+  const reference = await runAgainst(pair.startRedis, job, pair, REDIS_STALL_SECONDS);
   const redis = sum(reference.passed.values());
   if (redis === 0) return { redis, passed: 0, missing: [], seconds: secondsSince() };
   const stallSeconds = Math.max(PORT_STALL_SECONDS, PORT_STALL_FACTOR * secondsSince());
-  const report = await runAt(pair.startPort, job, pair, stallSeconds);
+  const report = await runAgainst(pair.startPort, job, pair, stallSeconds);
   const [passed, missing] = [countShared(reference, report), findMissing(reference, report)];
   return { redis, passed, missing, seconds: secondsSince() };
 }
 
-/** Runs a file of tests at a new server; again without the tests that do not end, so that the others count. */
-async function runAt(
+/** Runs a test file against a new server. If a test stalls, reruns the file without it so that the rest still count. */
+async function runAgainst(
   start: () => Promise<Target>,
   { unit, worker }: Job,
   { flags, skipped }: Pair,
@@ -190,7 +192,7 @@ function listUnits(): readonly string[] {
   return execFileSync('tclsh', argv, { cwd: suite, encoding: 'utf8' }).trim().split('\n');
 }
 
-function summary({ port, redis, passed, missing }: PortResult): string {
+function formatSummary({ port, redis, passed, missing }: PortResult): string {
   const percent = ((100 * passed) / redis).toFixed(1);
   return [
     ...missing.map(

@@ -3,16 +3,16 @@ import { mkdirSync, readdirSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { installOnce } from '../install-once.ts';
 
-/** Distributions that have the sources of Redis beside its packages. */
+/** Distributions that publish a Redis source package. */
 const ORIGINS = ['Debian', 'Ubuntu'];
 
 /**
- * The folder with the sources of Redis, of which the suite is a part. The first call takes them from where this machine gets
- * its Debian packages, with lists of its own: apt's settings stay as they are.
+ * Returns the Redis source directory, which contains the test suite. The first call downloads it from this
+ * machine's apt mirror, using private package lists so that the system's apt state is unchanged.
  */
 export function fetchSuite(note: (line: string) => void): string {
   return installOnce('redis-source', (directory, scratch) => {
-    note('fetching the sources of Redis (apt-get source redis)');
+    note('fetching the Redis sources (apt-get source redis)');
     download(scratch);
     const archive = readdirSync(scratch).find((name) => name.endsWith('.orig.tar.gz'));
     if (archive === undefined) throw new Error('the source package of redis has no .orig.tar.gz');
@@ -31,8 +31,7 @@ function download(directory: string): void {
         .map((line) => line.slice(origin.length + 1)),
     ),
   );
-  if (sources.size === 0)
-    throw new Error('apt-get knows no packages yet: run apt-get update first');
+  if (sources.size === 0) throw new Error('apt has no package lists: run apt-get update first');
   const list = path.join(directory, 'sources.list');
   writeFileSync(list, `${[...sources].join('\n')}\n`);
   for (const name of ['lists', 'cache']) mkdirSync(path.join(directory, name));
@@ -41,14 +40,14 @@ function download(directory: string): void {
     'Dir::Etc::SourceParts=/dev/null',
     `Dir::State::Lists=${path.join(directory, 'lists')}`,
     `Dir::Cache=${path.join(directory, 'cache')}`,
-    // apt's own user may not write here.
+    // apt's sandbox user cannot write to this directory.
     'APT::Sandbox::User=root',
   ].flatMap((setting) => ['-o', setting]);
   run('apt-get', [...settings, '-o', 'APT::Update::Error-Mode=any', 'update', '-qq'], directory);
   run('apt-get', [...settings, 'source', '-qq', '--download-only', 'redis'], directory);
 }
 
-/** What a program printed; throws with what it complained about. */
+/** Returns a program's stdout. Throws with its stderr if it fails. */
 function run(file: string, argv: readonly string[], cwd?: string): string {
   return execFileSync(file, argv, {
     encoding: 'utf8',

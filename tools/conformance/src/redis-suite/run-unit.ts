@@ -3,41 +3,41 @@ import { once } from 'node:events';
 import { onProcessExit } from '@undermoon/testkit';
 import { type UnitReport, readReport } from './unit-report.ts';
 
-/** The suite listens on a port below this one; each run beside another has its own. */
+/** The suite listens on a port below its base port, so each concurrent worker needs its own range. */
 const FIRST_PORT = 21_111;
 const PORTS_EACH = 100;
 
-/** How one part of the suite is run. */
+/** Options for running one test file. */
 export interface UnitRun {
-  /** The folder with the sources of Redis. */
+  /** The Redis source directory. */
   readonly suite: string;
-  /** The name of a file of tests, such as `unit/type/list`. */
+  /** The test file, such as `unit/type/list`. */
   readonly unit: string;
-  /** Where the server is. */
+  /** Address of the server under test. */
   readonly address: string;
-  /** What the suite is told about it, such as `--cluster-mode`. */
+  /** Extra suite flags, such as `--cluster-mode`. */
   readonly flags: readonly string[];
-  /** Names of tests that are not run. */
+  /** Names of tests to skip. */
   readonly skipped: readonly string[];
-  /** Runs with different numbers do not disturb each other. */
+  /** Concurrent runs must use different worker numbers. */
   readonly worker: number;
-  /** For how long it waits for a test to end. */
+  /** Timeout for a single test. */
   readonly stallSeconds: number;
   readonly timeLimitMs: number;
 }
 
-/** Runs one file of tests against a server, and ends it when its time is over: what it had not tested by then counts as failed. */
+/** Runs one test file against a server. Kills it at the time limit, and the remaining tests count as failed. */
 export async function runUnit(options: UnitRun): Promise<UnitReport> {
   const { suite, unit, address, flags, skipped, worker, stallSeconds, timeLimitMs } = options;
   const [host = '', port = ''] = address.split(':');
   const where = ['--host', host, '--port', port, '--single', unit];
-  // With --durable an unexpected error fails its test only, and the next one runs.
+  // With --durable, an unexpected error fails only the current test.
   const ports = ['--baseport', String(FIRST_PORT + PORTS_EACH * worker)];
   const limits = ['--durable', '--timeout', String(stallSeconds)];
-  const leftOut = skipped.flatMap((name) => ['--skiptest', name]);
-  const argv = ['tests/test_helper.tcl', ...where, ...ports, ...limits, ...flags, ...leftOut];
+  const skipArgs = skipped.flatMap((name) => ['--skiptest', name]);
+  const argv = ['tests/test_helper.tcl', ...where, ...ports, ...limits, ...flags, ...skipArgs];
   const env = { ...process.env, TERM: 'dumb' };
-  // A group of its own: the suite starts a second process, which is to end with it.
+  // Use a new process group, so that the suite's child process is killed with it.
   const child = spawn('tclsh', argv, {
     cwd: suite,
     env,
@@ -47,7 +47,7 @@ export async function runUnit(options: UnitRun): Promise<UnitReport> {
   const stop = (): void => {
     if (child.pid !== undefined && child.exitCode === null) process.kill(-child.pid, 'SIGKILL');
   };
-  const forget = onProcessExit(stop);
+  const unregister = onProcessExit(stop);
   const timer = setTimeout(stop, timeLimitMs);
   let output = '';
   for (const stream of [child.stdout, child.stderr]) {
@@ -55,8 +55,8 @@ export async function runUnit(options: UnitRun): Promise<UnitReport> {
   }
   await once(child, 'close');
   clearTimeout(timer);
-  forget();
-  // For example because another run uses the port on which the suite listens.
+  unregister();
+  // This happens, for example, if the suite's port is already in use.
   if (!output.includes(`Testing ${unit}`)) throw new Error(`the suite did not start: ${output}`);
   return readReport(output);
 }

@@ -1,19 +1,18 @@
-/** Groups of tests that are run nowhere, neither at a port nor at Redis, by their tag in the suite, each with the reason. */
+/** Suite tags that are skipped on both the proxy and Redis, with the reason. */
 export const SKIPPED_TAGS: Readonly<Record<string, string>> = {
   'needs:repl':
-    'they replicate the server that clients talk to; the servers behind a proxy replicate each other as the broker says',
+    'they replicate from the client-facing server, but the broker controls replication behind a proxy',
 };
 
 const ALLOCATION =
-  'it measures how much memory a Redis server sets aside for an idle client; a proxy has no such buffers';
+  'it measures the buffers that Redis allocates for an idle client, which the proxy does not have';
 
-const STREAM =
-  'it reads what a server sends its replicas; a proxy sends a snapshot, and nothing after that';
+const STREAM = 'it reads the replication stream, but the proxy sends only a snapshot';
 
 const QUEUED =
-  'it changes the settings of a server that queues a transaction; the proxy queues it, and sends the server all of it at once';
+  'it reconfigures the server during a transaction, but the proxy queues transactions and forwards them at EXEC';
 
-/** Single tests that are run nowhere, by name, each with the reason. A name that begins with `/` is a pattern. */
+/** Tests that are skipped everywhere, with the reason. A name that starts with `/` is a pattern. */
 export const SKIPPED_TESTS: Readonly<Record<string, string>> = {
   'query buffer resized correctly': ALLOCATION,
   'query buffer resized correctly when not idle': ALLOCATION,
@@ -24,14 +23,14 @@ export const SKIPPED_TESTS: Readonly<Record<string, string>> = {
   'EXEC with only read commands should not be rejected when OOM': QUEUED,
 };
 
-const BUSY = 'a script keeps one server busy, and the transaction is for the other one';
+const BUSY = 'the script blocks one server and the transaction goes to the other';
 
-/** Tests that are left out at the plain port, and at the Redis server that it is compared with, because there are two servers. */
-export const SKIPPED_AT_PLAIN_PORT: Readonly<Record<string, string>> = {
+/** Tests that assume a single server. They are skipped on the standalone port and its reference. */
+export const SKIPPED_AT_STANDALONE_PORT: Readonly<Record<string, string>> = {
   'Tracking invalidation message of eviction keys should be before response':
-    'a large key is to drive out a small one; here they are at different servers',
+    'it expects a large key to evict a small one, but they are on different servers',
   'Server is able to evacuate enough keys when num of keys surpasses limit by more than defined initial effort':
-    'it counts the keys above a limit; here two servers have that limit each',
+    'it counts the keys above a limit, but each of the two servers has its own limit',
   'MULTI and script timeout': BUSY,
   'EXEC and script timeout': BUSY,
   'MULTI-EXEC body and script timeout': BUSY,

@@ -29,7 +29,7 @@ sock5614 => (IN PROGRESS) RPOPLPUSH
 ERR no
 `;
 
-it('counts tests by name, and names those that only Redis passes', () => {
+it('counts tests by name and lists those that only Redis passes', () => {
   const atRedis = readReport(AT_REDIS);
   const atPort = readReport(AT_PORT);
   expect(Object.fromEntries(atRedis.passed)).toEqual({ 'LPOS basic usage': 2, RPOPLPUSH: 1 });
@@ -39,10 +39,10 @@ it('counts tests by name, and names those that only Redis passes', () => {
   const [first, second] = findMissing(atRedis, atPort);
   expect(first?.test).toBe('LPOS basic usage');
   expect(first?.why).toMatch(/^in .*\nExpected '1'[^]*2"$/);
-  expect(second).toEqual({ test: 'RPOPLPUSH', why: 'did not end, or was not run' });
+  expect(second).toEqual({ test: 'RPOPLPUSH', why: 'did not finish or was not run' });
 });
 
-it('names the test that left a script running', () => {
+it('identifies the test that left a script running', () => {
   const report = readReport(`[err]: ACL in tests/unit/scripting.tcl
 ERR no
 [err]: FUNCTION - test function kill in tests/unit/functions.tcl
@@ -52,7 +52,7 @@ Expected 'PONG' to match 'BUSY*'
   expect(report.stalledAt).toBe('FUNCTION - test function kill');
 });
 
-it('names the test that left the server without memory', () => {
+it('identifies the test that left the server out of memory', () => {
   const refusal = "OOM command not allowed when used memory > 'maxmemory'.";
   const report = readReport(`[err]: EXEC with reads in tests/unit/multi.tcl
 EXECABORT Transaction discarded because of: ${refusal}

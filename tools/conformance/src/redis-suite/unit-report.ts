@@ -1,31 +1,28 @@
-/** What the suite said about one file of tests. */
+/** The parsed output of the suite for one test file. */
 export interface UnitReport {
-  /** How often a test of a name passed: names are used again. */
+  /** Pass count per test name. Names are not unique. */
   readonly passed: ReadonlyMap<string, number>;
-  /** Each failed test with what was expected. */
+  /** The failure message of each failed test. */
   readonly failed: readonly string[];
-  /**
-   * The test at which nothing moved any more, or that left a script running for ever or the server without memory;
-   * null when there was none.
-   */
+  /** The test that hung, left a script running or left the server out of memory, or `null` if there was none. */
   readonly stalledAt: string | null;
-  /** Why it ended before its last test; null when it did not. */
-  readonly brokenOff: string | null;
+  /** The exception that aborted the file, or `null` if it ran to the end. */
+  readonly abortReason: string | null;
 }
 
-/** The suite says this of the test that runs when it gives up waiting. */
+/** Marks the running test in the suite's timeout report. */
 const STALLED = ' => (IN PROGRESS) ';
-/** What a server says to later tests when one that failed did not tidy up. */
-const SPOILT = /BUSY Redis|OOM command not allowed/;
+/** Errors that later tests get when a failed test did not clean up. */
+const LEFTOVER_STATE = /BUSY Redis|OOM command not allowed/;
 const EVENT = /^\[(ok|err|exception|skip|ignore|done|testing|ready|\d+\/\d+ done)\]: /;
 
-/** Reads what the suite prints. */
+/** Parses the suite's output. */
 export function readReport(output: string): UnitReport {
   const passed = new Map<string, number>();
   const failed: string[] = [];
   let stalledAt: string | null = null;
-  let brokenOff: string | null = null;
-  // The text of a failure goes on until the next event; then the suite prints all failures again.
+  let abortReason: string | null = null;
+  // A failure message continues until the next event. After "The End" the suite repeats all failures.
   let last: string[] = [];
   const end = (): void => {
     if (last.length > 0) failed.push(last.join('\n').trim());
@@ -39,23 +36,23 @@ export function readReport(output: string): UnitReport {
       const name = rest.replace(/ \(\d+ ms\)$/, '');
       passed.set(name, (passed.get(name) ?? 0) + 1);
     } else if (event?.[1] === 'err') last = [rest];
-    else if (event?.[1] === 'exception') brokenOff = rest;
+    else if (event?.[1] === 'exception') abortReason = rest;
     else if (line.includes(STALLED)) stalledAt = line.split(STALLED)[1] ?? null;
     else if (event === null && last.length > 0) last.push(line);
   }
   end();
-  stalledAt ??= spoilerIn(failed, brokenOff);
-  return { passed, failed, stalledAt, brokenOff };
+  stalledAt ??= findCulprit(failed, abortReason);
+  return { passed, failed, stalledAt, abortReason };
 }
 
-/** The last test that failed before the server refused others. */
-function spoilerIn(failed: readonly string[], brokenOff: string | null): string | null {
-  const first = [...failed, brokenOff ?? ''].findIndex((text) => SPOILT.test(text));
-  const guilty = failed[Math.max(0, first - 1)];
-  return first < 0 || guilty === undefined ? null : (guilty.split(' in tests/')[0] ?? null);
+/** Returns the last test that failed before the server began rejecting commands. */
+function findCulprit(failed: readonly string[], abortReason: string | null): string | null {
+  const first = [...failed, abortReason ?? ''].findIndex((text) => LEFTOVER_STATE.test(text));
+  const culprit = failed[Math.max(0, first - 1)];
+  return first < 0 || culprit === undefined ? null : (culprit.split(' in tests/')[0] ?? null);
 }
 
-/** How many of the tests that passed in `reference` passed in `report`, too. */
+/** Counts the tests that passed in both reports. */
 export function countShared(reference: UnitReport, report: UnitReport): number {
   let shared = 0;
   for (const [name, count] of reference.passed) {
@@ -64,12 +61,12 @@ export function countShared(reference: UnitReport, report: UnitReport): number {
   return shared;
 }
 
-/** The tests that passed in `reference` and not in `report`, each with what the suite says about it. */
+/** Returns the tests that passed in `reference` but not in `report`, with their failure messages. */
 export function findMissing(
   reference: UnitReport,
   report: UnitReport,
 ): { readonly test: string; readonly why: string }[] {
-  const rest = report.brokenOff ?? 'did not end, or was not run';
+  const rest = report.abortReason ?? 'did not finish or was not run';
   return [...reference.passed]
     .filter(([test, count]) => (report.passed.get(test) ?? 0) < count)
     .map(([test]) => {

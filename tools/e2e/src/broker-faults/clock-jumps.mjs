@@ -1,5 +1,5 @@
-// Loaded into a broker before anything else: its wall clock jumps by up to a day, back and forth. Timers go on as
-// they should, as they do when a machine's clock is set.
+// Preloaded into a broker to make its wall clock jump up to a day in either direction. Timers are unaffected, as
+// when the system time is changed.
 const DAY_MS = 86_400_000;
 const JUMP_EVERY = 50;
 

@@ -6,9 +6,9 @@ import { programFile } from '../programs.ts';
 import { runTool } from '../run-tool.ts';
 import { seededRandom } from '@undermoon/testkit';
 import { Ledger } from './ledger.ts';
-import { dumpOf, send } from './load.ts';
+import { fetchDump, send } from './load.ts';
 
-/** What a full and a read-only disk did. */
+/** Results of the full-disk and read-only-disk tests. */
 export interface DiskFaultCounts {
   readonly made: number;
   readonly refusedOnFullDisk: number;
@@ -16,15 +16,15 @@ export interface DiskFaultCounts {
 }
 
 const CHANGES = 40;
-const REFUSALS = 20;
+const REJECTIONS = 20;
 const ATTEMPTS_MAX = 500;
 
-/** Whether a file system of a given size can be mounted here: only root can. */
+/** Checks whether this process can mount a tmpfs, which requires root on Linux. */
 export function canMount(): boolean {
   return process.platform === 'linux' && process.getuid?.() === 0;
 }
 
-/** Runs a broker on a small file system that is full for a while, and then read-only at a start. */
+/** Runs a broker on a small file system that fills up temporarily, then restarts it with the file system read-only. */
 export async function runDiskFaults(seed: number): Promise<DiskFaultCounts> {
   const directory = await mkdtemp(path.join(tmpdir(), 'undermoon-disk-'));
   await tool('mount', '-t', 'tmpfs', '-o', 'size=512k', 'tmpfs', directory);
@@ -48,22 +48,25 @@ export async function runDiskFaults(seed: number): Promise<DiskFaultCounts> {
       ledger.settle(mutation, outcome);
       return outcome === 'made';
     };
-    for (let n = 0; n < CHANGES; n++) if (!(await change())) throw new Error('refused with room');
+    for (let n = 0; n < CHANGES; n++)
+      if (!(await change())) throw new Error('change rejected despite free disk space');
     const filler = path.join(directory, 'filler');
-    // The write ends with an error where the room does.
+    // The write fails once the disk is full.
     await writeFile(filler, Buffer.alloc(1 << 20)).catch(() => undefined);
-    for (let n = 0; ledger.counts.refused < REFUSALS; n++) {
-      if (n > ATTEMPTS_MAX) throw new Error('a full disk refuses nothing');
+    for (let n = 0; ledger.counts.refused < REJECTIONS; n++) {
+      if (n > ATTEMPTS_MAX) throw new Error('no change was rejected on a full disk');
       await change();
     }
-    ledger.check(await dumpOf(url));
+    ledger.check(await fetchDump(url));
     const ready = async (): Promise<number> => (await fetch(`${url}/readyz`)).status;
     const full = await ready();
-    if (full !== 503) throw new Error(`ready with a full disk: ${full}`);
+    if (full !== 503) throw new Error(`/readyz returned ${full} on a full disk`);
     await rm(filler);
-    const roomy = await ready();
-    if (roomy !== 200) throw new Error(`ready with room again: ${roomy}`);
-    for (let n = 0; n < CHANGES; n++) if (!(await change())) throw new Error('refused with room');
+    const afterCleanup = await ready();
+    if (afterCleanup !== 200)
+      throw new Error(`/readyz returned ${afterCleanup} after space was freed`);
+    for (let n = 0; n < CHANGES; n++)
+      if (!(await change())) throw new Error('change rejected despite free disk space');
     broker.kill('SIGKILL');
     await broker.ended;
     await tool('mount', '-o', 'remount,ro', directory);
@@ -72,7 +75,7 @@ export async function runDiskFaults(seed: number): Promise<DiskFaultCounts> {
     await tool('mount', '-o', 'remount,rw', directory);
     const again = start();
     try {
-      ledger.check(await dumpOf(`http://${(await again.firstLine).split(' ').at(-1) ?? ''}`));
+      ledger.check(await fetchDump(`http://${(await again.firstLine).split(' ').at(-1) ?? ''}`));
     } finally {
       await again[Symbol.asyncDispose]();
     }

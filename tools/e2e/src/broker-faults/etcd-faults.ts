@@ -12,21 +12,20 @@ import {
 import { seededRandom, type SeededRandom } from '@undermoon/testkit';
 import { programFile } from '../programs.ts';
 import { Ledger, type LedgerCounts } from './ledger.ts';
-import { dumpOf, Load } from './load.ts';
+import { fetchDump, Load } from './load.ts';
 
-/** How long etcd faults run. */
 export interface EtcdFaultOptions {
   readonly seed: number;
   readonly rounds: number;
   readonly note: (line: string) => void;
 }
 
-/** What etcd faults went through without a failure. */
+/** Statistics of a successful run. */
 export interface EtcdFaultCounts extends LedgerCounts {
   readonly rounds: Readonly<Record<string, number>>;
-  /** From the loss of the leader (killed, stopped, cut off) to the first change that another broker takes. */
+  /** Time from losing the leader (killed, stopped or partitioned) until another broker applies a change. */
   readonly takeoverMs: { readonly median: number; readonly max: number };
-  /** The longest time from any other fault to the next change. */
+  /** Longest time from any other fault until the next change is applied. */
   readonly otherGapMsMax: number;
 }
 
@@ -56,14 +55,14 @@ type Fault = (typeof FAULTS)[number];
 interface BrokerPart {
   readonly port: number;
   readonly url: string;
-  /** To each member of etcd; nobody else's. */
+  /** This broker's own relays, one per etcd member. */
   readonly relays: readonly FaultRelay[];
   program: RunningProgram | null;
 }
 
 /**
- * Three brokers on three members of etcd under load; kills, stops, cuts off, delays one or the other. Fails at
- * the first change that is lost or made twice, and at the first difference between brokers.
+ * Runs three brokers on a three-member etcd cluster under load while killing, freezing, partitioning and delaying
+ * them. Throws if a change is lost or applied twice, or if the brokers disagree.
  */
 export async function runEtcdFaults(options: EtcdFaultOptions): Promise<EtcdFaultCounts> {
   const etcd = await startEtcd(MEMBERS);
@@ -162,11 +161,11 @@ class EtcdDrill {
       writers: WRITERS,
     });
     await load.made(20 + this.#random.int(60));
-    const struckAt = performance.now();
-    const struck = await this.#strike(fault);
-    const gapMs = await this.#untilMade(struck.witness, struckAt);
+    const injectedAt = performance.now();
+    const injected = await this.#inject(fault);
+    const gapMs = await this.#untilMade(injected.unaffected, injectedAt);
     await load.made(20);
-    await struck.heal();
+    await injected.heal();
     await load.made(20);
     await load.stop();
     await this.#check();
@@ -176,12 +175,12 @@ class EtcdDrill {
     return gapMs;
   }
 
-  /** The time from `since` to the first change that a broker which was not hit takes. */
-  async #untilMade(witness: BrokerPart, since: number): Promise<number> {
+  /** Measures the time from `since` until an unaffected broker applies a change. */
+  async #untilMade(unaffected: BrokerPart, since: number): Promise<number> {
     const probe = new Load({
       ledger: this.#ledger,
       random: this.#random,
-      brokers: [witness.url],
+      brokers: [unaffected.url],
       writers: 1,
     });
     await probe.made(1);
@@ -190,7 +189,7 @@ class EtcdDrill {
     return gapMs;
   }
 
-  // One change after all others, so that one which is still on its way cannot be made any more.
+  // Apply one more change as a barrier, so that no earlier in-flight change can still take effect.
   async #check(): Promise<void> {
     await this.#untilAllReady();
     const load = new Load({
@@ -201,9 +200,10 @@ class EtcdDrill {
     });
     await load.made(1);
     await load.stop();
-    const dumps = await Promise.all(this.#brokers.map(({ url }) => dumpOf(url)));
+    const dumps = await Promise.all(this.#brokers.map(({ url }) => fetchDump(url)));
     for (const dump of dumps) {
-      if (JSON.stringify(dump) !== JSON.stringify(dumps[0])) throw new Error('brokers differ');
+      if (JSON.stringify(dump) !== JSON.stringify(dumps[0]))
+        throw new Error('the brokers have different metadata');
     }
     this.#ledger.check(dumps[0]);
   }
@@ -221,7 +221,7 @@ class EtcdDrill {
 
   async #leader(): Promise<BrokerPart> {
     return until(
-      'a broker leads',
+      'a broker is the leader',
       async () => {
         const url = await leaderUrl(this.#etcd.endpoints);
         return this.#brokers.find((broker) => broker.url === url);
@@ -230,38 +230,38 @@ class EtcdDrill {
     );
   }
 
-  async #strike(fault: Fault): Promise<Struck> {
+  async #inject(fault: Fault): Promise<InjectedFault> {
     const leader = await this.#leader();
     const [follower = leader, other = leader] = this.#brokers.filter((broker) => broker !== leader);
     const member = this.#random.pick(this.#etcd.members);
     switch (fault) {
       case 'leader killed':
-        return { heal: await this.#kill(leader), witness: follower };
+        return { heal: await this.#kill(leader), unaffected: follower };
       case 'follower killed':
-        return { heal: await this.#kill(follower), witness: other };
+        return { heal: await this.#kill(follower), unaffected: other };
       case 'leader stopped':
         leader.program?.kill('SIGSTOP');
-        return { heal: () => leader.program?.kill('SIGCONT'), witness: follower };
+        return { heal: () => leader.program?.kill('SIGCONT'), unaffected: follower };
       case 'leader cut off from etcd':
         for (const relay of leader.relays) relay.freeze();
-        return { heal: () => leader.relays.forEach((relay) => relay.thaw()), witness: follower };
+        return { heal: () => leader.relays.forEach((relay) => relay.thaw()), unaffected: follower };
       case 'member killed':
         await member.kill();
-        return { heal: () => member.start(), witness: follower };
+        return { heal: () => member.start(), unaffected: follower };
       case 'member frozen':
         member.relay.freeze();
-        return { heal: () => member.relay.thaw(), witness: follower };
+        return { heal: () => member.relay.thaw(), unaffected: follower };
       case 'members slow':
         for (const { relay } of this.#etcd.members) relay.delay(100);
         return {
           heal: () => this.#etcd.members.forEach(({ relay }) => relay.delay(0)),
-          witness: follower,
+          unaffected: follower,
         };
       case 'all members stopped':
         for (const each of this.#etcd.members) each.signal('SIGSTOP');
         await wait(1500);
         for (const each of this.#etcd.members) each.signal('SIGCONT');
-        return { heal: () => undefined, witness: follower };
+        return { heal: () => undefined, unaffected: follower };
     }
   }
 
@@ -272,13 +272,13 @@ class EtcdDrill {
   }
 }
 
-interface Struck {
+interface InjectedFault {
   heal(): Promise<void> | void;
-  /** A broker that the fault did not hit itself. */
-  readonly witness: BrokerPart;
+  /** A broker that the fault did not affect directly. */
+  readonly unaffected: BrokerPart;
 }
 
-// Straight from etcd: what the brokers believe is what is tested.
+// Read from etcd directly, because the brokers' own view is under test.
 async function leaderUrl(endpoints: readonly string[]): Promise<string | null> {
   for (const endpoint of endpoints) {
     try {
@@ -293,7 +293,7 @@ async function leaderUrl(endpoints: readonly string[]): Promise<string | null> {
       const value = JSON.parse(Buffer.from(entry.value, 'base64').toString()) as { url: string };
       return value.url;
     } catch {
-      // The next member.
+      // Try the next member.
     }
   }
   return null;

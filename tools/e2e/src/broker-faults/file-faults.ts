@@ -6,18 +6,17 @@ import { startProgram, type RunningProgram } from '@undermoon/testkit';
 import { programFile } from '../programs.ts';
 import { seededRandom, type SeededRandom } from '@undermoon/testkit';
 import { Ledger, type LedgerCounts } from './ledger.ts';
-import { dumpOf, Load } from './load.ts';
+import { fetchDump, Load } from './load.ts';
 
-/** How long file faults run. */
 export interface FileFaultOptions {
   readonly seed: number;
   readonly kills: number;
-  /** Changes made in all, about. */
+  /** Approximate total number of changes. */
   readonly mutations: number;
   readonly note: (line: string) => void;
 }
 
-/** What file faults went through without a failure. */
+/** Statistics of a successful run. */
 export interface FileFaultCounts extends LedgerCounts {
   readonly kills: number;
   readonly tornLogsRecovered: number;
@@ -26,14 +25,14 @@ export interface FileFaultCounts extends LedgerCounts {
 }
 
 const WRITERS = 6;
-// Small, so that kills meet the change of logs and snapshots too.
+// Small, so that kills also hit log rotation and snapshots.
 const LOG_BYTES = '20000';
 const KILL_DELAY_MS_MAX = 12;
 const CLOCK_JUMPS = new URL('clock-jumps.mjs', import.meta.url).href;
 
 /**
- * Kills a broker on a file again and again while it is written to, and tears and alters its files in between.
- * Fails at the first change that is lost, made twice or back, and at the first damage that is not noticed.
+ * Repeatedly kills a broker with file storage under write load, and truncates or corrupts its files between runs.
+ * Throws if a change is lost, duplicated or undone, or if corruption goes undetected.
  */
 export async function runFileFaults(options: FileFaultOptions): Promise<FileFaultCounts> {
   const directory = await mkdtemp(path.join(tmpdir(), 'undermoon-faults-'));
@@ -69,13 +68,13 @@ class FileDrill {
     const { kills, note } = this.#options;
     for (let kill = 1; kill <= kills; kill++) {
       const url = await this.#start();
-      this.#ledger.check(await dumpOf(url));
+      this.#ledger.check(await fetchDump(url));
       await this.#killUnderLoad(url);
       if (kill % 4 === 0) await this.#tear();
       if (kill % 8 === 0) await this.#flip();
       if (kill % 20 === 0) note(`${kill} kills, ${this.#ledger.counts.made} changes made`);
     }
-    this.#ledger.check(await dumpOf(await this.#start()));
+    this.#ledger.check(await fetchDump(await this.#start()));
     return {
       ...this.#ledger.counts,
       kills,
@@ -112,7 +111,7 @@ class FileDrill {
     return `http://${line.split(' ').at(-1) ?? ''}`;
   }
 
-  // At a random moment of what six writers do, a little after a random number of changes.
+  // Kills the broker at a random point, shortly after a random number of changes.
   async #killUnderLoad(url: string): Promise<void> {
     const { mutations, kills } = this.#options;
     const load = new Load({
@@ -136,37 +135,38 @@ class FileDrill {
     return names.toSorted().map((name) => path.join(directory, name));
   }
 
-  // A record that was begun and never answered: the broker cuts it off and goes on.
+  // Simulates a torn write: the broker must discard the partial, unacknowledged record and start.
   async #tear(): Promise<void> {
     const log = (await this.#logs()).at(-1);
     if (log === undefined) return;
     const text = await readFile(log, 'utf8');
     const line = text.split('\n').findLast((each) => /^[0-9a-f]{8} /.test(each));
-    // The kill tore it already, or there is no record to copy.
+    // The kill already left a torn record, or there is no record to copy.
     if (line === undefined || !text.endsWith('\n')) return;
     const [, sequence = ''] = line.split(' ');
     const next = line.replace(` ${sequence} `, ` ${Number(sequence) + 1} `);
     await appendFile(log, next.slice(0, 1 + this.#random.int(next.length - 1)));
-    this.#ledger.check(await dumpOf(await this.#start()));
+    this.#ledger.check(await fetchDump(await this.#start()));
     await this.stop();
     this.#torn += 1;
   }
 
-  // One bit of what was written whole: the broker refuses to start, names the file and changes nothing.
+  // Flips one bit of committed data: the broker must refuse to start, name the file and leave it unchanged.
   async #flip(): Promise<void> {
     const file = this.#random.pick([this.#file, ...(await this.#logs())]);
-    const whole = await readFile(file);
-    const end = file === this.#file ? whole.length : whole.lastIndexOf(10) + 1;
+    const original = await readFile(file);
+    const end = file === this.#file ? original.length : original.lastIndexOf(10) + 1;
     const at = this.#random.int(end);
-    const bytes = Buffer.from(whole);
+    const bytes = Buffer.from(original);
     bytes[at] = (bytes[at] ?? 0) ^ (1 << this.#random.int(8));
     await writeFile(file, bytes);
     const { code, stderr } = await this.#spawn().ended;
     if (code !== 1 || !stderr.includes(file)) {
       throw new Error(`a flipped bit at ${at} of ${file} went unnoticed (${code}): ${stderr}`);
     }
-    if (!(await readFile(file)).equals(bytes)) throw new Error(`${file} was refused and changed`);
-    await writeFile(file, whole);
+    if (!(await readFile(file)).equals(bytes))
+      throw new Error(`${file} was modified by a broker that refused to start`);
+    await writeFile(file, original);
     this.#flipped += 1;
   }
 }

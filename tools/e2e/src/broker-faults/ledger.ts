@@ -1,20 +1,20 @@
 import type { SeededRandom } from '@undermoon/testkit';
 
-/** A change that is asked for once, about a proxy that no other change under way is about. */
+/** A change that is requested exactly once. No two concurrent changes affect the same proxy. */
 export interface Mutation {
   readonly kind: 'add' | 'remove';
   readonly address: string;
 }
 
-/** `unknown`: no answer, or one that leaves open whether it was made. */
+/** `unknown` means that there was no response, or that the response does not say whether the change was applied. */
 export type Outcome = 'made' | 'refused' | 'unknown';
 
-/** How many changes had which outcome. */
+/** Number of changes by outcome. */
 export interface LedgerCounts {
   readonly made: number;
   readonly refused: number;
   readonly unknown: number;
-  /** Of the unknown ones. */
+  /** Changes with an unknown outcome that turned out to be applied. */
   readonly foundMade: number;
   readonly checks: number;
 }
@@ -23,8 +23,8 @@ const PRESENT_MIN = 50;
 const PRESENT_MAX = 300;
 
 /**
- * What a broker's state has to be. Every change raises the epoch by exactly one, so after all of them are settled
- * the epoch counts them: one that was lost shows as missing, one that was made twice as an epoch too high.
+ * Tracks the expected broker state. Every change increments the epoch by exactly one, so a lost change shows up as
+ * a missing entry and a duplicated one as an epoch that is too high.
  */
 export class Ledger {
   readonly #present = new Set<string>();
@@ -39,7 +39,7 @@ export class Ledger {
     return { ...this.#counts };
   }
 
-  /** The next change to ask for. */
+  /** Chooses the next change to request. */
   next(random: SeededRandom): Mutation {
     const [oldest] = this.#present;
     const size = this.#present.size;
@@ -60,7 +60,7 @@ export class Ledger {
     } else if (kind === 'remove') this.#present.add(address);
   }
 
-  /** Compares with a dump that was read when no change was under way. Throws at the first difference. */
+  /** Compares the expected state with a dump taken while no change was in flight. Throws on the first difference. */
   check(dump: unknown): void {
     const { all_proxies: proxies, global_epoch: epoch } = dump as {
       readonly all_proxies: Readonly<Record<string, unknown>>;
@@ -75,18 +75,19 @@ export class Ledger {
     this.#openAdds.clear();
     this.#openRemoves.clear();
     for (const address of this.#present) {
-      if (!found.has(address)) throw new Error(`${address} was added and is lost`);
+      if (!found.has(address)) throw new Error(`${address} was added but is missing`);
     }
     for (const address of found) {
       if (this.#present.has(address)) continue;
       const what = this.#removed.has(address)
-        ? 'was removed and is back'
-        : 'was refused and is there';
+        ? 'was removed but reappeared'
+        : 'was rejected but is present';
       throw new Error(`${address} ${what}`);
     }
     if (epoch < this.#epoch) throw new Error(`the epoch fell from ${this.#epoch} to ${epoch}`);
     const expected = this.#counts.made + this.#counts.foundMade;
-    if (epoch !== expected) throw new Error(`${expected} changes were made, the epoch is ${epoch}`);
+    if (epoch !== expected)
+      throw new Error(`${expected} changes were applied, but the epoch is ${epoch}`);
     this.#epoch = epoch;
     this.#counts.checks += 1;
   }

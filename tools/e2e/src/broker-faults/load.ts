@@ -2,25 +2,24 @@ import { setTimeout as wait } from 'node:timers/promises';
 import type { SeededRandom } from '@undermoon/testkit';
 import type { Ledger, Mutation, Outcome } from './ledger.ts';
 
-/** What a load runs with. */
 export interface LoadOptions {
   readonly ledger: Ledger;
   readonly random: SeededRandom;
-  /** The brokers to ask, `http://host:port`; each change goes to one of them. */
+  /** Broker URLs (`http://host:port`). Each change goes to a random one. */
   readonly brokers: readonly string[];
   readonly writers: number;
 }
 
-const ANSWER_MS_MAX = 6000;
+const REQUEST_TIMEOUT_MS = 6000;
 const REFUSED_PAUSE_MS = 10;
 
-/** Writers that ask for changes without a pause, until they are stopped. */
+/** Writers that request changes continuously until stopped. */
 export class Load {
   readonly #options: LoadOptions;
   readonly #working: Promise<unknown>;
   #isStopped = false;
   #watchers: (() => void)[] = [];
-  #askedAt = 0;
+  #requestedAt = 0;
   #failure: Error | null = null;
 
   constructor(options: LoadOptions) {
@@ -28,7 +27,7 @@ export class Load {
     this.#working = Promise.all(Array.from({ length: options.writers }, () => this.#write()));
   }
 
-  /** Resolves when `count` more changes are made that were asked for after this call. */
+  /** Resolves once `count` changes that were requested after this call have been applied. */
   async made(count: number): Promise<void> {
     const startedAt = performance.now();
     let left = count;
@@ -36,12 +35,12 @@ export class Load {
       if (this.#failure !== null) throw this.#failure;
       if (performance.now() - startedAt > 60_000)
         throw new Error('no change was made for a minute');
-      const askedAt = await this.#nextMade();
-      if (askedAt >= startedAt) left -= 1;
+      const requestedAt = await this.#nextMade();
+      if (requestedAt >= startedAt) left -= 1;
     }
   }
 
-  /** Lets the changes under way end. */
+  /** Stops the writers and waits for changes in flight. */
   async stop(): Promise<void> {
     this.#isStopped = true;
     await this.#working;
@@ -53,18 +52,18 @@ export class Load {
       new Promise<void>((resolve) => this.#watchers.push(resolve)),
       wait(1000, undefined, { ref: false }),
     ]);
-    return this.#askedAt;
+    return this.#requestedAt;
   }
 
   async #write(): Promise<void> {
     const { ledger, random, brokers } = this.#options;
     while (!this.#isStopped && this.#failure === null) {
       const mutation = ledger.next(random);
-      const askedAt = performance.now();
+      const requestedAt = performance.now();
       try {
         const outcome = await send(random.pick(brokers), mutation);
         ledger.settle(mutation, outcome);
-        if (outcome === 'made') this.#tell(askedAt);
+        if (outcome === 'made') this.#notify(requestedAt);
         else await wait(REFUSED_PAUSE_MS);
       } catch (error) {
         this.#failure = error instanceof Error ? error : new Error(String(error));
@@ -72,13 +71,13 @@ export class Load {
     }
   }
 
-  #tell(askedAt: number): void {
-    this.#askedAt = askedAt;
+  #notify(requestedAt: number): void {
+    this.#requestedAt = requestedAt;
     for (const watcher of this.#watchers.splice(0)) watcher();
   }
 }
 
-/** Asks for a change once. Fails when the answer is one that a broker must not give. */
+/** Requests a change without retrying. Throws on a response that a broker must never give. */
 export async function send(broker: string, { kind, address }: Mutation): Promise<Outcome> {
   const host = address.slice(0, address.indexOf(':'));
   const body = { proxy_address: address, nodes: [`${host}:7001`, `${host}:7002`], host };
@@ -89,7 +88,7 @@ export async function send(broker: string, { kind, address }: Mutation): Promise
       `${broker}/api/v3/proxies/meta${kind === 'add' ? '' : `/${address}`}`,
       {
         method: kind === 'add' ? 'POST' : 'DELETE',
-        signal: AbortSignal.timeout(ANSWER_MS_MAX),
+        signal: AbortSignal.timeout(REQUEST_TIMEOUT_MS),
         ...(kind === 'add'
           ? { headers: { 'content-type': 'application/json' }, body: JSON.stringify(body) }
           : {}),
@@ -102,7 +101,7 @@ export async function send(broker: string, { kind, address }: Mutation): Promise
   }
   if (status === 200) return 'made';
   for (const [pattern, outcome] of OUTCOMES) if (pattern.test(`${status} ${text}`)) return outcome;
-  throw new Error(`${kind} ${address} was answered with ${status} ${text}`);
+  throw new Error(`${kind} ${address} got an unexpected response: ${status} ${text}`);
 }
 
 const OUTCOMES: readonly (readonly [RegExp, Outcome])[] = [
@@ -118,12 +117,12 @@ function isNeverConnected(error: unknown): boolean {
   return cause instanceof Error && 'code' in cause && cause.code === 'ECONNREFUSED';
 }
 
-/** The whole state of a broker. */
-export async function dumpOf(broker: string): Promise<unknown> {
+/** Fetches the complete metadata of a broker. */
+export async function fetchDump(broker: string): Promise<unknown> {
   const response = await fetch(`${broker}/api/v3/metadata`, {
-    signal: AbortSignal.timeout(ANSWER_MS_MAX),
+    signal: AbortSignal.timeout(REQUEST_TIMEOUT_MS),
   });
   if (response.status !== 200)
-    throw new Error(`no dump: ${response.status} ${await response.text()}`);
+    throw new Error(`cannot fetch metadata: ${response.status} ${await response.text()}`);
   return response.json();
 }

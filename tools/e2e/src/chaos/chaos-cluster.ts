@@ -1,49 +1,52 @@
 import { mkdirSync, readdirSync, rmSync } from 'node:fs';
 import path from 'node:path';
 import { until } from '@undermoon/testkit';
-import { askBroker, clusterDocument, failedProxies, registerProxy } from '../broker-http.ts';
+import { requestBroker, clusterDocument, failedProxies, registerProxy } from '../broker-http.ts';
 import { fetchSyncAges, untilHealthy } from '../cluster-state.ts';
 import { lastLines } from '../last-lines.ts';
-import { askText } from '../node-facts.ts';
+import { queryText } from '../query-node.ts';
 import { programFile } from '../programs.ts';
 import { DataHost } from './data-host.ts';
 import { LAB_DIR } from './enter-lab.ts';
 import { HostProcess } from './host-process.ts';
 import type { Host, Network } from './network.ts';
 
-/** A busy machine may take long to start a dozen programs. */
+/** Starting a dozen processes can be slow on a busy machine. */
 const START_MS = 120_000;
 const WAIT_MS = 30_000;
 const DATA_HOSTS = 4;
 const BROKER_PORT = 7799;
 const COORDINATOR_PORT = 6699;
 
-/** What a cluster is made of. Everything that is left out has the default of the product. */
+/** Cluster setup. Anything not listed here uses the product's defaults. */
 export interface ChaosClusterOptions {
-  /** Hosts with a proxy and two Redis servers, of which two make the cluster. Default, and at most, 4. */
+  /**
+   * Number of hosts with a proxy and two Redis servers. Two form the cluster, and the rest are spares. Default and
+   * maximum: 4.
+   */
   readonly dataHosts?: number;
-  /** Whether the Redis servers write an append-only file. Default: no. */
+  /** Enables the append-only file on the Redis servers. Default false. */
   readonly isDurable?: boolean;
-  /** Whether writes are acknowledged once the replica has them, too. Default: no. */
+  /** Uses `replicated` durability. Default false. */
   readonly isReplicated?: boolean;
   readonly brokerFlags?: readonly string[];
-  /** For the first and the second coordinator. */
+  /** Extra flags for the first and the second coordinator. */
   readonly coordinatorFlags?: readonly (readonly string[])[];
 }
 
-/** A coordinator on a host of its own. */
+/** A coordinator on a dedicated host. */
 export interface CoordinatorHost {
   readonly host: Host;
   readonly process: HostProcess;
 }
 
-/** The two hosts that serve the cluster's slots; `owner` has the first of them. */
+/** The two hosts that serve the cluster's slots. `owner` serves slot 0. */
 export interface Pair {
   readonly owner: DataHost;
   readonly partner: DataHost;
 }
 
-/** The programs of a cluster, each on its host of the lab's network. */
+/** The processes of a cluster, each on its own host in the lab network. */
 export class ChaosCluster {
   readonly name = 'demo';
   readonly network: Network;
@@ -72,7 +75,7 @@ export class ChaosCluster {
     });
   }
 
-  /** Those that the cluster may use in this round. */
+  /** The hosts available to the cluster in this round. */
   get dataHosts(): readonly DataHost[] {
     return this.#allHosts.slice(0, this.#hostCount);
   }
@@ -83,15 +86,15 @@ export class ChaosCluster {
   }
 
   /**
-   * Makes a new cluster. Programs that run go on, since starting them takes the longest, but nothing else is left of what
-   * was before.
+   * Creates a fresh cluster. Running processes are reused where possible, because starting them is the slowest
+   * step, but all previous state is discarded.
    */
   async renew(options: ChaosClusterOptions): Promise<void> {
     this.#hostCount = options.dataHosts ?? DATA_HOSTS;
     for (const process_ of this.processes) process_.forgetLog();
     try {
       await this.#renew(options).catch(async () => {
-        // The last round may have left something that is beyond repair.
+        // The previous round may have left unrecoverable state, so start from scratch.
         await this.end();
         for (const file of readdirSync(this.brokerDir)) rmSync(path.join(this.brokerDir, file));
         await this.#renew(options);
@@ -102,12 +105,12 @@ export class ChaosCluster {
     }
   }
 
-  /** Ends all programs. */
+  /** Kills all processes. */
   async end(): Promise<void> {
     await Promise.all(this.processes.map((process_) => process_.kill()));
   }
 
-  /** Starts what does not run. */
+  /** Starts any process that is not running. */
   start(): void {
     const control = [this.broker, ...this.coordinators.map((one) => one.process)];
     for (const process_ of control) process_.start();
@@ -123,59 +126,59 @@ export class ChaosCluster {
     });
   }
 
-  /** Fails a member over although it is well; a spare takes its place. */
+  /** Fails over a healthy member, so that a spare replaces it. */
   async replace(member: DataHost): Promise<void> {
     const request = `/proxies/failover/${member.proxyAddress}`;
     const isGone = async (): Promise<boolean> => {
       const { owner, partner } = await this.pair();
       if (owner !== member && partner !== member) return true;
-      await askBroker(this.brokerUrl, 'POST', request);
+      await requestBroker(this.brokerUrl, 'POST', request);
       return false;
     };
     await until(`${member.host.name} is replaced`, isGone, { timeoutMs: WAIT_MS });
   }
 
-  /** Who serves now. */
+  /** Returns the hosts that currently serve slots. */
   async pair(): Promise<Pair> {
     const { nodes } = await clusterDocument(this.brokerUrl, this.name);
     const owner = nodes.find(({ slots }) => slots[0]?.range_list[0]?.[0] === 0)?.proxy_address;
     const partner = nodes.find(({ proxy_address: address }) => address !== owner)?.proxy_address;
-    return { owner: this.#hostOf(owner), partner: this.#hostOf(partner) };
+    return { owner: this.#findHost(owner), partner: this.#findHost(partner) };
   }
 
-  /** All hosts of the cluster, which has more than two while slots move. */
+  /** Returns all member hosts. There are more than two during a slot migration. */
   async members(): Promise<readonly DataHost[]> {
     const { nodes } = await clusterDocument(this.brokerUrl, this.name);
     const addresses = new Set(nodes.map(({ proxy_address: address }) => address));
-    return [...addresses].map((address) => this.#hostOf(address));
+    return [...addresses].map((address) => this.#findHost(address));
   }
 
-  /** Sets a setting of all Redis servers that answer. */
+  /** Runs CONFIG SET on every reachable Redis server. */
   async configureServers(name: string, value: string): Promise<void> {
     const servers = this.dataHosts.flatMap((host) => host.serverAddresses);
     await Promise.allSettled(
-      servers.map((server) => askText(server, 'CONFIG', 'SET', name, value)),
+      servers.map((server) => queryText(server, 'CONFIG', 'SET', name, value)),
     );
   }
 
-  /** Waits until the cluster serves all slots and all replicas are in step, without the pause before copies. */
-  async untilCopied(timeoutMs: number): Promise<void> {
-    // A master waits for further replicas before it sends a copy, by default for five seconds.
+  /** Waits until the cluster serves all slots and all replicas are in sync. */
+  async untilReplicasSynced(timeoutMs: number): Promise<void> {
+    // By default a master waits five seconds for more replicas before a full sync.
     await this.configureServers('repl-diskless-sync-delay', '0');
     await untilHealthy(this, timeoutMs);
     await this.configureServers('repl-diskless-sync-delay', '5');
-    await until('proxies know of their copies', () => this.#knowsCopies(), { timeoutMs });
+    await until('proxies report their replicas in sync', () => this.#canFailOver(), { timeoutMs });
   }
 
-  /** Whether the hosts of each chunk could take over from each other. */
-  async #knowsCopies(): Promise<boolean> {
+  /** Checks whether the hosts of each chunk could fail over to each other. */
+  async #canFailOver(): Promise<boolean> {
     const ages = await fetchSyncAges(
       (await this.members()).map(({ proxyAddress }) => proxyAddress),
     );
     return ages.length > 0 && !ages.includes(null);
   }
 
-  /** Proxies that the broker holds for failed. */
+  /** Fetches the proxies that the broker has marked as failed. */
   failedProxies(): Promise<readonly string[]> {
     return failedProxies(this.brokerUrl);
   }
@@ -189,29 +192,30 @@ export class ChaosCluster {
     for (const host of this.#allHosts) await host.emptyServers(isDurable);
     for (const process_ of this.processes) process_.start();
     const isReady = async (): Promise<boolean> =>
-      (await askBroker(this.brokerUrl, 'GET', '/epoch')).status === 200;
-    await until('the broker answers', isReady, { timeoutMs: START_MS });
-    await Promise.all(this.#allHosts.map((host) => host.untilAnswers(START_MS)));
+      (await requestBroker(this.brokerUrl, 'GET', '/epoch')).status === 200;
+    await until('the broker responds', isReady, { timeoutMs: START_MS });
+    await Promise.all(this.#allHosts.map((host) => host.untilResponsive(START_MS)));
     await this.#makeCluster();
     if (options.isReplicated === true) {
       const config = `/clusters/config/${this.name}`;
-      const { status, text } = await askBroker(this.brokerUrl, 'PATCH', config, {
+      const { status, text } = await requestBroker(this.brokerUrl, 'PATCH', config, {
         durability: 'replicated',
       });
-      if (status !== 200) throw new Error(`no replicated writes: ${status} ${text}`);
+      if (status !== 200) throw new Error(`cannot enable replicated durability: ${status} ${text}`);
     }
-    await this.untilCopied(WAIT_MS);
+    await this.untilReplicasSynced(WAIT_MS);
   }
 
   async #makeCluster(): Promise<void> {
     const cluster = `/clusters/meta/${this.name}`;
-    await askBroker(this.brokerUrl, 'DELETE', cluster);
+    await requestBroker(this.brokerUrl, 'DELETE', cluster);
     for (const host of this.#allHosts) await this.register(host);
     for (const { proxyAddress } of this.#allHosts.slice(this.#hostCount)) {
-      await askBroker(this.brokerUrl, 'DELETE', `/proxies/meta/${proxyAddress}`);
+      await requestBroker(this.brokerUrl, 'DELETE', `/proxies/meta/${proxyAddress}`);
     }
-    const made = await askBroker(this.brokerUrl, 'POST', cluster, { node_number: 4 });
-    if (made.status !== 200) throw new Error(`no cluster: ${made.status} ${made.text}`);
+    const made = await requestBroker(this.brokerUrl, 'POST', cluster, { node_number: 4 });
+    if (made.status !== 200)
+      throw new Error(`cannot create the cluster: ${made.status} ${made.text}`);
   }
 
   #program(
@@ -219,13 +223,13 @@ export class ChaosCluster {
     name: 'undermoon-broker' | 'undermoon-coordinator',
     flags: readonly string[],
   ): HostProcess {
-    const words = [...this.network.on(host), process.execPath, programFile(name), ...flags];
-    return new HostProcess({ name: host.name, words: [...words, '--exit-with-parent'] });
+    const args = [...this.network.on(host), process.execPath, programFile(name), ...flags];
+    return new HostProcess({ name: host.name, args: [...args, '--exit-with-parent'] });
   }
 
-  #hostOf(proxyAddress: string | undefined): DataHost {
+  #findHost(proxyAddress: string | undefined): DataHost {
     const found = this.#allHosts.find((host) => host.proxyAddress === proxyAddress);
-    if (found === undefined) throw new Error(`no host of the proxy ${proxyAddress}`);
+    if (found === undefined) throw new Error(`no host runs the proxy ${proxyAddress}`);
     return found;
   }
 }

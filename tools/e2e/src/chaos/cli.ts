@@ -3,13 +3,13 @@ import {
   chooseSeed,
   numberArgument,
   parseToolArguments,
-  refuseArguments,
+  exitWithUsage,
   SKIPPED_EXIT_CODE,
 } from '@undermoon/testkit';
 import { SCENARIOS } from './all-scenarios.ts';
-import { continueInLab, isInLab, labObstacle, settleInLab } from './enter-lab.ts';
-import { pairOf } from './pairs.ts';
-import { play } from './play.ts';
+import { continueInLab, isInLab, findLabBlocker, initLab } from './enter-lab.ts';
+import { combineScenarios } from './pairs.ts';
+import { runChaos } from './run-chaos.ts';
 import { publish, summaryTable } from './report.ts';
 import type { Scenario } from './scenario.ts';
 
@@ -32,35 +32,35 @@ const { values } = parseToolArguments(USAGE, (args) =>
   }),
 );
 
-const rounds = numberArgument(USAGE, 'rounds', values.rounds, { isWhole: true, min: 1 });
-const seed = numberArgument(USAGE, 'seed', values.seed, { isWhole: true, min: 0 });
+const rounds = numberArgument(USAGE, 'rounds', values.rounds, { isInteger: true, min: 1 });
+const seed = numberArgument(USAGE, 'seed', values.seed, { isInteger: true, min: 0 });
 const minutes =
   values.minutes === ''
     ? 0
-    : numberArgument(USAGE, 'minutes', values.minutes, { isWhole: false, min: 0 });
-const scenarios = values.only === '' ? SCENARIOS : values.only.split(',').map(scenarioOf);
+    : numberArgument(USAGE, 'minutes', values.minutes, { isInteger: false, min: 0 });
+const scenarios = values.only === '' ? SCENARIOS : values.only.split(',').map(parseScenario);
 
 if (values.list) {
   for (const { name, title, allowance } of SCENARIOS) {
-    console.info(`${name}\n  ${title}\n  may be lost: ${allowance.why}`);
+    console.info(`${name}\n  ${title}\n  allowed data loss: ${allowance.why}`);
   }
 } else if (isInLab()) {
-  await playInLab();
+  await runInLab();
 } else {
-  const obstacle = labObstacle();
-  if (obstacle === null) continueInLab();
+  const skipReason = findLabBlocker();
+  if (skipReason === null) continueInLab();
   else {
-    console.info(values.json ? JSON.stringify({ skipped: obstacle }) : `skipped: ${obstacle}`);
+    console.info(values.json ? JSON.stringify({ skipped: skipReason }) : `skipped: ${skipReason}`);
     process.exitCode = SKIPPED_EXIT_CODE;
   }
 }
 
-async function playInLab(): Promise<never> {
-  settleInLab();
+async function runInLab(): Promise<never> {
+  initLab();
   const note = (line: string): void => {
     if (!values.json) console.info(line);
   };
-  const results = await play({
+  const results = await runChaos({
     scenarios,
     rounds,
     minutes,
@@ -71,17 +71,17 @@ async function playInLab(): Promise<never> {
   note(`\n${summaryTable(results)}`);
   if (values.write) publish(results, values.replicated ? 'replicated' : 'async');
   if (values.json) console.info(JSON.stringify({ seed, rounds: results }));
-  process.exit(results.every(({ broken }) => broken.length === 0) ? 0 : 1);
+  process.exit(results.every(({ failures }) => failures.length === 0) ? 0 : 1);
 }
 
-/** A scenario by its name, or two at once by theirs with a plus between them. */
-function scenarioOf(name: string): Scenario {
+/** Parses a scenario name, or two names joined by `+` to run both at once. */
+function parseScenario(name: string): Scenario {
   const [first, second, ...more] = name.split('+').map((part) => {
     const found = SCENARIOS.find((scenario) => scenario.name === part);
-    return found ?? refuseArguments(USAGE, `--only: there is no ${part}; --list shows all`);
+    return found ?? exitWithUsage(USAGE, `--only: unknown scenario ${part}; see --list`);
   });
   if (first === undefined || more.length > 0) {
-    return refuseArguments(USAGE, `--only: two at once at most, not ${name}`);
+    return exitWithUsage(USAGE, `--only: at most two scenarios can be combined, got ${name}`);
   }
-  return second === undefined ? first : pairOf(first, second);
+  return second === undefined ? first : combineScenarios(first, second);
 }

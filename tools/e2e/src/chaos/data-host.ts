@@ -1,7 +1,7 @@
 import { existsSync, mkdirSync, readdirSync, rmSync, symlinkSync } from 'node:fs';
 import path from 'node:path';
 import { findEngine, until } from '@undermoon/testkit';
-import { askText } from '../node-facts.ts';
+import { queryText } from '../query-node.ts';
 import { programFile } from '../programs.ts';
 import { LAB_DIR } from './enter-lab.ts';
 import { HostProcess } from './host-process.ts';
@@ -23,8 +23,8 @@ export class DataHost {
     this.proxyAddress = `${host.ip}:${PROXY_PORT}`;
     this.serverAddresses = SERVER_PORTS.map((port) => `${host.ip}:${port}`);
     const flags = ['--address', this.proxyAddress, '--exit-with-parent'];
-    const words = [...network.on(host), process.execPath, programFile('undermoon-proxy'), ...flags];
-    this.proxy = new HostProcess({ name: `${host.name}-proxy`, words });
+    const args = [...network.on(host), process.execPath, programFile('undermoon-proxy'), ...flags];
+    this.proxy = new HostProcess({ name: `${host.name}-proxy`, args });
     this.servers = SERVER_PORTS.map((port) => {
       const name = `${host.name}-redis-${port}`;
       const cwd = path.join(LAB_DIR, name);
@@ -33,7 +33,7 @@ export class DataHost {
       return new HostProcess({
         name,
         cwd,
-        words: [...network.on(host), serverFile(), ...settings],
+        args: [...network.on(host), serverFile(), ...settings],
       });
     });
   }
@@ -42,17 +42,17 @@ export class DataHost {
     return [...this.servers, this.proxy];
   }
 
-  /** Starts what does not run. */
+  /** Starts any process that is not running. */
   start(): void {
     for (const process_ of this.processes) process_.start();
   }
 
-  /** As a loss of power: all of it ends at once. What was written to files stays. */
+  /** Kills all processes at once, as in a power failure. Files are kept. */
   async kill(): Promise<void> {
     await Promise.all(this.processes.map((process_) => process_.kill()));
   }
 
-  /** Removes the files of its Redis servers, which do not run. */
+  /** Deletes the files of the Redis servers, which must be stopped. */
   loseData(): void {
     for (const { name } of this.servers) {
       const dir = path.join(LAB_DIR, name);
@@ -60,7 +60,7 @@ export class DataHost {
     }
   }
 
-  /** Ends its Redis servers and removes their data. At their next start they write an append-only file or not. */
+  /** Kills the Redis servers and deletes their data. `isDurable` enables the append-only file for their next start. */
   async emptyServers(isDurable: boolean): Promise<void> {
     for (const server of this.servers) {
       await server.kill();
@@ -69,15 +69,15 @@ export class DataHost {
     this.loseData();
   }
 
-  async untilAnswers(timeoutMs: number): Promise<void> {
+  async untilResponsive(timeoutMs: number): Promise<void> {
     for (const address of [...this.serverAddresses, this.proxyAddress]) {
-      const answers = async (): Promise<boolean> => (await askText(address, 'PING')) === 'PONG';
-      await until(`${address} answers`, answers, { timeoutMs });
+      const responds = async (): Promise<boolean> => (await queryText(address, 'PING')) === 'PONG';
+      await until(`${address} responds`, responds, { timeoutMs });
     }
   }
 }
 
-/** The engine under a name that makes it a server. */
+/** Returns a symlink to the server binary, named so that it runs as a server. */
 function serverFile(): string {
   const file = path.join(LAB_DIR, 'redis-server');
   if (!existsSync(file)) symlinkSync(findEngine().path, file);

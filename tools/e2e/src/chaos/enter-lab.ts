@@ -1,5 +1,5 @@
-// Everything happens in namespaces that end with the process that made them: its processes, its network and its files
-// are gone however it ends, and nothing of this machine's network is touched.
+// The lab is a set of Linux namespaces (mount, network, PID) tied to the process that created them. Its processes,
+// network and files disappear however that process exits, and the machine's own network is never modified.
 import { execFileSync, spawn, spawnSync } from 'node:child_process';
 import { mkdirSync } from 'node:fs';
 import { constants } from 'node:os';
@@ -9,35 +9,34 @@ const MARK = 'UNDERMOON_CHAOS_LAB';
 const TRIAL = `mount -t tmpfs tmpfs /run && mkdir /run/netns && ip netns add umc-trial &&
   ip link add umc-trial type bridge && ip netns exec umc-trial nft add table bridge trial`;
 
-/** Logs and data of the programs under test. It exists in the lab only. */
+/** Logs and data of the processes under test. Exists only inside the lab. */
 export const LAB_DIR = '/run/undermoon-chaos';
 
-/** Why hosts cannot be made of network namespaces here; null when they can. */
-export function labObstacle(): string | null {
-  if (process.platform !== 'linux') return 'network namespaces are a matter of Linux';
+/** Checks whether the lab can run on this machine. Returns the reason it cannot, or `null`. */
+export function findLabBlocker(): string | null {
+  if (process.platform !== 'linux') return 'network namespaces require Linux';
   for (const [command, from] of [
     ['unshare', 'util-linux'],
     ['ip', 'iproute2'],
     ['nft', 'nftables'],
   ] as const) {
-    if (spawnSync(command, ['--version']).error) return `there is no \`${command}\` (${from})`;
+    if (spawnSync(command, ['--version']).error) return `\`${command}\` not found; install ${from}`;
   }
   const trial = spawnSync('unshare', [...flags(), 'sh', '-c', TRIAL], { encoding: 'utf8' });
   if (trial.status === 0) return null;
-  return `no namespaces may be made here, it takes root: ${trial.stderr.trim()}`;
+  return `cannot create namespaces; run as root or enable user namespaces: ${trial.stderr.trim()}`;
 }
 
-/** Whether this process is in a lab. */
 export function isInLab(): boolean {
   return process.env[MARK] !== undefined;
 }
 
-/** Runs the program of this process once more, in a lab of its own, and ends as that one ends. */
+/** Re-executes this process in a new lab and exits with its exit code. */
 export function continueInLab(): void {
-  const words = [process.execPath, ...process.execArgv, ...process.argv.slice(1)];
-  const child = spawn('unshare', [...flags(), ...words], {
+  const args = [process.execPath, ...process.execArgv, ...process.argv.slice(1)];
+  const child = spawn('unshare', [...flags(), ...args], {
     env: { ...process.env, [MARK]: '1' },
-    // Its end tells the lab that nobody waits for it any more.
+    // EOF on stdin tells the lab that its parent has exited.
     stdio: ['pipe', 'inherit', 'inherit'],
   });
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) {
@@ -49,8 +48,8 @@ export function continueInLab(): void {
   child.once('exit', (code) => process.exit(code ?? 1));
 }
 
-/** Prepares the lab that this process is in. */
-export function settleInLab(): void {
+/** Sets up the file system inside the lab, and exits when the parent does. */
+export function initLab(): void {
   execFileSync('mount', ['-t', 'tmpfs', 'tmpfs', '/run']);
   mkdirSync('/run/netns');
   mkdirSync(LAB_DIR);

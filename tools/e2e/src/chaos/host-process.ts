@@ -4,16 +4,15 @@ import { closeSync, existsSync, openSync, readFileSync, statSync } from 'node:fs
 import path from 'node:path';
 import { LAB_DIR } from './enter-lab.ts';
 
-/** How to run a program. */
 export interface HostProgram {
   readonly name: string;
-  /** The command line up to the flags that may change, from the words that lead to its host on. */
-  readonly words: readonly string[];
-  /** Default: the folder of the lab. */
+  /** The fixed part of the command line, including the prefix that enters the host's namespace. */
+  readonly args: readonly string[];
+  /** Defaults to the lab directory. */
   readonly cwd?: string;
 }
 
-/** A program on a host of the lab. It can be started again after its end, and writes to one log. */
+/** A restartable process on a lab host. All of its runs append to one log file. */
 export class HostProcess {
   readonly name: string;
   readonly #program: HostProgram;
@@ -28,7 +27,7 @@ export class HostProcess {
     this.#logFile = path.join(LAB_DIR, `${program.name}.log`);
   }
 
-  /** What it wrote since the last `forgetLog`. */
+  /** Output since the last `forgetLog`. */
   get log(): string {
     return existsSync(this.#logFile)
       ? readFileSync(this.#logFile, 'utf8').slice(this.#logStart)
@@ -39,17 +38,17 @@ export class HostProcess {
     this.#logStart = existsSync(this.#logFile) ? statSync(this.#logFile).size : 0;
   }
 
-  /** Sets the flags it is started with. Ends it if it runs with others. */
+  /** Sets the flags for the next start. Kills the process if it is running with different flags. */
   async use(flags: readonly string[]): Promise<void> {
     if (flags.join(' ') !== this.#flags.join(' ')) await this.kill();
     this.#flags = flags;
   }
 
-  /** Starts it, unless it runs. */
+  /** Starts the process unless it is already running. */
   start(): void {
     if (this.#child !== null) return;
-    const { words, cwd = LAB_DIR } = this.#program;
-    const [command = '', ...rest] = words;
+    const { args, cwd = LAB_DIR } = this.#program;
+    const [command = '', ...rest] = args;
     const { PATH, HOME } = process.env;
     const log = openSync(this.#logFile, 'a');
     const child = spawn(command, [...rest, ...this.#flags], {
@@ -65,7 +64,7 @@ export class HostProcess {
     });
   }
 
-  /** Ends it as a crash would. */
+  /** Kills the process with SIGKILL. */
   async kill(): Promise<void> {
     const child = this.#child;
     if (child === null) return;

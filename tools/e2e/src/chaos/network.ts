@@ -4,7 +4,8 @@ const SWITCH = 'umc-switch';
 const SUBNET = '10.66.0';
 const CLIENT_NUMBER = 200;
 
-// One rule; what it drops is in the set. The switch sees every packet between two hosts, and none within one.
+// A single rule drops the address pairs in the set `cut`. The bridge sees all traffic between hosts, but none
+// within a host.
 const RULES = `
 table bridge umc {
   set cut { type ipv4_addr . ipv4_addr; }
@@ -14,22 +15,25 @@ table bridge umc {
   }
 }`;
 
-/** A machine of the lab's network. */
+/** A simulated machine in the lab network. */
 export interface Host {
   readonly name: string;
   readonly ip: string;
 }
 
-/** Mends one cut. What another one cuts too stays cut. */
-export type Mend = () => void;
+/** Heals one partition. Links that another partition also cuts stay down. */
+export type Heal = () => void;
 
-type Way = readonly [from: Host, to: Host];
+type DirectedLink = readonly [from: Host, to: Host];
 
-/** Hosts that are network namespaces on one switch, itself in a namespace. This process is one of them, `client`. */
+/**
+ * A network of hosts, each a network namespace, connected by a bridge in its own namespace. This process is the
+ * host `client`.
+ */
 export class Network {
   readonly client: Host = { name: 'client', ip: `${SUBNET}.${CLIENT_NUMBER}` };
   readonly #hosts: Host[] = [this.client];
-  /** How many cuts there are of each way. */
+  /** Number of active partitions per directed link. */
   readonly #cuts = new Map<string, number>();
 
   constructor() {
@@ -44,62 +48,62 @@ export class Network {
     inside(SWITCH, 'ip', ['link', 'set', 'client', 'master', 'br0', 'up']);
   }
 
-  /** The host of this name, which is made when it is asked for first. */
+  /** Returns the host with this name, creating it on first use. */
   host(name: string): Host {
-    const known = this.#hosts.find((host) => host.name === name);
-    if (known !== undefined) return known;
+    const existing = this.#hosts.find((host) => host.name === name);
+    if (existing !== undefined) return existing;
     const host = { name, ip: `${SUBNET}.${this.#hosts.length}` };
-    const space = spaceOf(host);
-    const link = ['link', 'add', name, 'type', 'veth', 'peer', 'name', 'eth0', 'netns', space];
-    ip('netns', 'add', space);
+    const namespace = getNamespace(host);
+    const link = ['link', 'add', name, 'type', 'veth', 'peer', 'name', 'eth0', 'netns', namespace];
+    ip('netns', 'add', namespace);
     inside(SWITCH, 'ip', link);
     inside(SWITCH, 'ip', ['link', 'set', name, 'master', 'br0', 'up']);
-    inside(space, 'ip', ['link', 'set', 'lo', 'up']);
-    inside(space, 'ip', ['address', 'add', `${host.ip}/24`, 'dev', 'eth0']);
-    inside(space, 'ip', ['link', 'set', 'eth0', 'up']);
+    inside(namespace, 'ip', ['link', 'set', 'lo', 'up']);
+    inside(namespace, 'ip', ['address', 'add', `${host.ip}/24`, 'dev', 'eth0']);
+    inside(namespace, 'ip', ['link', 'set', 'eth0', 'up']);
     this.#hosts.push(host);
     return host;
   }
 
-  /** The words that run a command on a host. */
+  /** Returns the command prefix that runs a program on a host. */
   on(host: Host): readonly string[] {
-    return host === this.client ? [] : ['nsenter', `--net=/run/netns/${spaceOf(host)}`, '--'];
+    return host === this.client ? [] : ['nsenter', `--net=/run/netns/${getNamespace(host)}`, '--'];
   }
 
-  /** Drops what one host sends to another; the other way stays open. */
-  cutOneWay(from: Host, to: Host): Mend {
+  /** Drops packets from one host to another. The reverse direction stays open. */
+  cutOneWay(from: Host, to: Host): Heal {
     return this.#cut([[from, to]]);
   }
 
-  /** Cuts two hosts off from each other. */
-  cut(one: Host, other: Host): Mend {
+  /** Drops packets between two hosts in both directions. */
+  cut(one: Host, other: Host): Heal {
     return this.#cut([
       [one, other],
       [other, one],
     ]);
   }
 
-  /** Cuts hosts off from everybody, each other included, but for the given ones. */
-  isolate(hosts: readonly Host[], but: readonly Host[] = []): Mend {
-    const ways = hosts.flatMap((host) =>
+  /** Partitions `hosts` from each other and from all other hosts, except those in `but`. */
+  isolate(hosts: readonly Host[], but: readonly Host[] = []): Heal {
+    const links = hosts.flatMap((host) =>
       this.#hosts
         .filter((other) => other !== host && !but.includes(other))
-        .flatMap((other): Way[] => [
+        .flatMap((other): DirectedLink[] => [
           [host, other],
           [other, host],
         ]),
     );
-    return this.#cut(ways);
+    return this.#cut(links);
   }
 
-  /** Mends every cut. */
-  mendAll(): void {
+  /** Heals all partitions. */
+  healAll(): void {
     this.#cuts.clear();
     inside(SWITCH, 'nft', ['flush', 'set', 'bridge', 'umc', 'cut']);
   }
 
-  #cut(ways: readonly Way[]): Mend {
-    const elements = [...new Set(ways.map(([from, to]) => `${from.ip} . ${to.ip}`))];
+  #cut(links: readonly DirectedLink[]): Heal {
+    const elements = [...new Set(links.map(([from, to]) => `${from.ip} . ${to.ip}`))];
     this.#change('add', elements, 1);
     let isCut = true;
     return () => {
@@ -121,14 +125,14 @@ export class Network {
   }
 }
 
-function spaceOf({ name }: Host): string {
+function getNamespace({ name }: Host): string {
   return `umc-${name}`;
 }
 
-function ip(...words: readonly string[]): void {
-  execFileSync('ip', words);
+function ip(...args: readonly string[]): void {
+  execFileSync('ip', args);
 }
 
-function inside(space: string, command: string, words: readonly string[], input = ''): void {
-  execFileSync('nsenter', [`--net=/run/netns/${space}`, '--', command, ...words], { input });
+function inside(namespace: string, command: string, args: readonly string[], input = ''): void {
+  execFileSync('nsenter', [`--net=/run/netns/${namespace}`, '--', command, ...args], { input });
 }

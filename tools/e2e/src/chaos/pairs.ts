@@ -2,22 +2,22 @@ import { setTimeout as wait } from 'node:timers/promises';
 import type { SeededRandom } from '@undermoon/testkit';
 import { OWNER_IS_CUT_OFF, type Scenario, type Stage } from './scenario.ts';
 
-/** The second fault begins at most so long after the first. */
+/** Maximum delay between the first and the second fault. */
 const APART_MS_MAX = 4000;
-/** For how long a host is away that would be lost for good by itself. */
+/** Downtime of a host that the scenario would otherwise lose permanently. */
 const AWAY_MS = 5000;
 
-/** Any two of them. */
-export function anyPair(scenarios: readonly Scenario[], random: SeededRandom): Scenario {
+/** Combines two different, randomly chosen scenarios. */
+export function pickPair(scenarios: readonly Scenario[], random: SeededRandom): Scenario {
   const first = random.pick(scenarios);
-  return pairOf(first, random.pick(scenarios.filter((scenario) => scenario !== first)));
+  return combineScenarios(first, random.pick(scenarios.filter((scenario) => scenario !== first)));
 }
 
 /**
- * Two faults at once. Every host comes back with its data, since two that are lost for good may have been the only ones
- * with it.
+ * Combines two scenarios into one. Lost hosts come back with their data, because two permanent losses could destroy
+ * both the master and its replica.
  */
-export function pairOf(first: Scenario, second: Scenario): Scenario {
+export function combineScenarios(first: Scenario, second: Scenario): Scenario {
   return {
     name: `${first.name}+${second.name}`,
     title: `${first.title}; and ${second.title}`,
@@ -30,20 +30,20 @@ export function pairOf(first: Scenario, second: Scenario): Scenario {
       dataHosts: 4,
       isDurable: true,
     }),
-    async strike(stage) {
+    async inject(stage) {
       const returns: Promise<void>[] = [];
       const shared: Stage = {
         ...stage,
         async lose(host) {
           await stage.lose(host);
-          // The other fault may have taken the only other host with the same data, so that all wait for this one.
+          // The other fault may have taken down the only other host with this data, so this one has to return.
           returns.push(wait(AWAY_MS).then(() => host.start()));
         },
-        // What one promises or waits for, the other may prevent. What matters is what is left in the end.
+        // One fault can prevent what the other expects or waits for, so only the final state is checked.
         expect: () => undefined,
       };
-      const later = wait(stage.random.int(APART_MS_MAX)).then(() => second.strike(shared));
-      await Promise.allSettled([first.strike(shared), later]);
+      const later = wait(stage.random.int(APART_MS_MAX)).then(() => second.inject(shared));
+      await Promise.allSettled([first.inject(shared), later]);
       await Promise.all(returns);
     },
   };

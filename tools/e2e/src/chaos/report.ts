@@ -4,36 +4,36 @@ import type { RoundResult } from './round.ts';
 const PAGE = new URL('../../../../docs/operations/reliability.md', import.meta.url);
 
 const seconds = (ms: number): string => (ms / 1000).toFixed(1);
-const counted = (count: number): string => count.toLocaleString('en');
+const formatCount = (count: number): string => count.toLocaleString('en');
 
-/** One round in a line, or two if something is broken. */
+/** Formats the statistics and the result of one round. */
 export function describeRound(result: RoundResult): string {
-  const { keys, lost, lostWrongly, lostAges, acknowledged, outageMs, broken } = result;
+  const { keys, lost, lostBeyondAllowance, lostAges, acknowledged, outageMs, failures } = result;
   const ages =
     lostAges === null
       ? ''
       : ` (acknowledged ${seconds(lostAges[0])} to ${seconds(lostAges[1])} s after a fault)`;
   const parts = [
-    `${counted(keys.lost)} keys lost`,
-    `${counted(keys.old)} old`,
-    `${counted(keys.unreadable)} unreadable`,
-    `${counted(lost)} of ${counted(acknowledged)} acknowledged writes lost${ages}, ${counted(lostWrongly)} wrongly`,
-    `${counted(result.doubled)} doubled`,
+    `${formatCount(keys.lost)} keys lost`,
+    `${formatCount(keys.stale)} stale`,
+    `${formatCount(keys.unreadable)} unreadable`,
+    `${formatCount(lost)} of ${formatCount(acknowledged)} acknowledged writes lost${ages}, ${formatCount(lostBeyondAllowance)} beyond the allowance`,
+    `${formatCount(result.duplicated)} duplicated`,
     `no writes for ${seconds(outageMs)} s`,
   ];
-  const verdict = broken.length === 0 ? 'kept' : `BROKEN: ${broken.join('; ')}`;
-  return `${result.scenario} --seed ${result.seed} (${result.seconds.toFixed(0)} s): ${parts.join(', ')}\n  ${verdict}`;
+  const outcome = failures.length === 0 ? 'passed' : `FAILED: ${failures.join('; ')}`;
+  return `${result.scenario} --seed ${result.seed} (${result.seconds.toFixed(0)} s): ${parts.join(', ')}\n  ${outcome}`;
 }
 
-/** A table in Markdown with a row for each scenario. */
+/** Formats a Markdown table with one row per scenario. */
 export function summaryTable(results: readonly RoundResult[]): string {
   return alignedTable([HEAD, ...summaryRows(results)]);
 }
 
 const HEAD = [
   'fault',
-  'rounds kept',
-  'keys lost, old or unreadable',
+  'rounds passed',
+  'keys lost, stale or unreadable',
   'acknowledged writes lost',
   'of these beyond the allowance',
   'seconds without writes, median / longest',
@@ -44,28 +44,28 @@ function summaryRows(results: readonly RoundResult[]): string[][] {
   return names.map((name) => {
     const rounds = results.filter(({ scenario }) => scenario === name);
     const sum = (pick: (round: RoundResult) => number): string =>
-      counted(rounds.reduce((all, round) => all + pick(round), 0));
+      formatCount(rounds.reduce((all, round) => all + pick(round), 0));
     const outages = rounds.map(({ outageMs }) => outageMs).toSorted((left, right) => left - right);
     const middle = outages[Math.floor(outages.length / 2)] ?? 0;
     return [
       `\`${name}\``,
-      `${rounds.filter(({ broken }) => broken.length === 0).length} of ${rounds.length}`,
-      sum(({ keys }) => keys.lost + keys.old + keys.unreadable),
+      `${rounds.filter(({ failures }) => failures.length === 0).length} of ${rounds.length}`,
+      sum(({ keys }) => keys.lost + keys.stale + keys.unreadable),
       `${sum(({ lost }) => lost)} of ${sum(({ acknowledged }) => acknowledged)}`,
-      sum(({ lostWrongly }) => lostWrongly),
+      sum(({ lostBeyondAllowance }) => lostBeyondAllowance),
       `${seconds(middle)} / ${seconds(outages.at(-1) ?? 0)}`,
     ];
   });
 }
 
-/** Puts the rows into the table of the documentation for this durability. Those of other scenarios stay. */
+/** Updates the table for this durability in the documentation. Rows of scenarios that did not run are kept. */
 export function publish(results: readonly RoundResult[], durability: 'async' | 'replicated'): void {
   const page = readFileSync(PAGE, 'utf8');
   const mark = `chaos ${durability}`;
-  const place = new RegExp(`(?<=<!-- ${mark} -->\n)[^]*(?=<!-- end of ${mark} -->)`);
-  const before = place.exec(page)?.[0];
+  const section = new RegExp(`(?<=<!-- ${mark} -->\n)[^]*(?=<!-- end of ${mark} -->)`);
+  const before = section.exec(page)?.[0];
   if (before === undefined)
-    throw new Error('docs/operations/reliability.md has no place for the table');
+    throw new Error('docs/operations/reliability.md has no markers for the table');
   const rows = new Map<string | undefined, string[]>();
   for (const line of before.split('\n').filter((text) => text.startsWith('| `'))) {
     const cells = line.split('|').slice(1, -1);
@@ -78,11 +78,11 @@ export function publish(results: readonly RoundResult[], durability: 'async' | '
   const table = alignedTable([HEAD, ...rows.values()]);
   writeFileSync(
     PAGE,
-    page.replace(place, () => `\n${table}\n\n`),
+    page.replace(section, () => `\n${table}\n\n`),
   );
 }
 
-/** As the formatter of this repository writes it. */
+/** Pads the cells in the same way as the repository's formatter. */
 function alignedTable(rows: readonly (readonly string[])[]): string {
   const widths = (rows[0] ?? []).map((_, column) =>
     Math.max(...rows.map((row) => row[column]?.length ?? 0)),

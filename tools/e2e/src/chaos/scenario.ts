@@ -1,89 +1,88 @@
 import type { CheckedWriter, SeededRandom } from '@undermoon/testkit';
 import type { ChaosCluster, ChaosClusterOptions } from './chaos-cluster.ts';
 import type { DataHost } from './data-host.ts';
-import type { Stock } from './stock.ts';
+import type { PreloadedKeys } from './preloaded-keys.ts';
 
 /**
- * Time in which a write reaches the replica on a busy machine. Replication is asynchronous: when a server takes over, what its
- * master acknowledged in that time before the fault may be gone.
+ * Replication lag on a busy machine. Replication is asynchronous, so a failover can lose the writes acknowledged
+ * within this time before the fault.
  */
 const LAG_MS = 1000;
 
-/** For how long an owner that is cut off may go on: the default of the coordinators' setting `lease`. */
+/** Time that a partitioned owner may keep accepting writes: the default of the coordinator setting `lease`. */
 const LEASE_MS = 2000;
 
-/** Which acknowledged writes a fault may cost. */
+/** The time window around a fault in which acknowledged writes may be lost. */
 export interface Allowance {
-  /** For people. */
+  /** Explanation shown in reports. */
   readonly why: string;
-  /** Those acknowledged so long before a fault. */
+  /** Length of the window before the fault. */
   readonly beforeMs: number;
-  /** Those acknowledged so long after it. */
+  /** Length of the window after the fault. */
   readonly afterMs: number;
 }
 
-/** Each write is acknowledged once two hosts have it. */
+/** For `replicated` durability: a write is acknowledged only once two hosts have it. */
 export const NOTHING: Allowance = { why: 'nothing', beforeMs: 0, afterMs: 0 };
 
-/** The owner has everything and lives on, or comes back. */
-export const OWNER_LIVES: Allowance = {
-  why: 'the owner has everything and is there again: only what was on its way to the replica at the moment of the fault',
+/** The owner keeps all its data, and either stays up or returns. */
+export const OWNER_SURVIVES: Allowance = {
+  why: 'writes not yet replicated at the time of the fault (the owner keeps its data)',
   beforeMs: LAG_MS,
   afterMs: 0,
 };
 
-/** The owner's data never comes back. */
+/** The owner's data is lost permanently. */
 export const OWNER_IS_LOST: Allowance = {
-  why: "an owner's data is gone for good: only what was on its way to the replica at the moment of the fault",
+  why: "writes not yet replicated at the time of the fault (the owner's data is lost)",
   beforeMs: LAG_MS,
   afterMs: 0,
 };
 
-/** The owner goes on for some clients, and cannot know at once that another one takes over. */
+/** The owner stays reachable for some clients and cannot detect the failover immediately. */
 export const OWNER_IS_CUT_OFF: Allowance = {
-  why: 'an owner that is cut off accepts writes until its lease is over: what was on its way to the replica, and those',
+  why: 'writes not yet replicated, and writes that the partitioned owner accepts until its lease expires',
   beforeMs: LAG_MS,
   afterMs: LEASE_MS,
 };
 
-/** How far a copy may be behind that takes over at once. */
-const COPY_GAP_MS = 4000;
+/** Maximum lag of a replica that is promoted immediately. */
+const REPLICA_LAG_MS_MAX = 4000;
 
-/** The replica got nothing for a while, and then its master is struck, too. */
-export const COPY_IS_OLD: Allowance = {
-  why: 'a copy may take over that is up to 4 s old: what the replica did not get because its link was down',
+/** Replication is interrupted for a while, and then the master fails. */
+export const REPLICA_IS_STALE: Allowance = {
+  why: 'writes that the replica missed while its link was down (a replica up to 4 s behind may be promoted)',
   beforeMs: LAG_MS,
-  afterMs: COPY_GAP_MS,
+  afterMs: REPLICA_LAG_MS_MAX,
 };
 
-/** A kind of fault, and what it may do. */
+/** A fault and the limits on its impact. */
 export interface Scenario {
   readonly name: string;
-  /** What happens. */
   readonly title: string;
   readonly allowance: Allowance;
-  /** The same when another fault comes with it. Default: `OWNER_IS_CUT_OFF`. */
+  /** The allowance when combined with another fault. Default: `OWNER_IS_CUT_OFF`. */
   readonly pairAllowance?: Allowance;
-  /** For how long some slots may not be writable, in all. */
+  /** Longest tolerated write outage for any slot. */
   readonly outageMsMax: number;
-  /** What the cluster is made of; chosen anew for each round. */
+  /** Chooses the cluster setup for each round. */
   readonly cluster?: (random: SeededRandom) => ChaosClusterOptions;
-  /** Whether hosts come back with their data although they were lost. Default: no. */
+  /** Lost hosts return with their data. Default false. */
   readonly keepsData?: boolean;
-  /** Breaks something, and takes as long as that lasts. What is broken then is mended afterwards. */
-  strike(stage: Stage): Promise<void>;
+  /** Injects the fault and resolves when it has lasted long enough. Any remaining damage is repaired afterwards. */
+  inject(stage: Stage): Promise<void>;
 }
 
-/** Where a scenario happens. */
+/** The context in which a scenario runs. */
 export interface Stage {
   readonly cluster: ChaosCluster;
   readonly random: SeededRandom;
-  readonly stock: Stock;
+  readonly preloaded: PreloadedKeys;
   readonly writers: CheckedWriter;
-  /** Notes that something breaks now. Returns the time. */
+  /** Records that a fault starts now, and returns the time. */
   readonly fault: () => number;
-  /** Ends all on a host for good. Its data is gone, unless other faults happen at the same time. */
+  /** Kills a host permanently and deletes its data. In combined scenarios, the host returns with its data. */
   readonly lose: (host: DataHost) => Promise<void>;
-  /** Notes a promise as broken unless it is kept. */
-  readonly expect: (isKept: boolean, promise: string) => void;
+  /** Records a violation if the condition is false. */
+  readonly expect: (isMet: boolean, description: string) => void;
 }

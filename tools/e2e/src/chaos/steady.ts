@@ -1,7 +1,7 @@
 import { until } from '@undermoon/testkit';
 import type { Stage } from './scenario.ts';
 
-/** Looks on for a while, and expects that nobody is failed over. */
+/** Watches the cluster for `forMs` and records a violation if a failover occurs. */
 export async function untilSteady({ cluster, expect }: Stage, forMs: number): Promise<void> {
   const before = await cluster.pair();
   const endsAt = performance.now() + forMs;
@@ -12,6 +12,9 @@ export async function untilSteady({ cluster, expect }: Stage, forMs: number): Pr
     isSteady &&= isSame && (await cluster.failedProxies()).length === 0;
     return !isSteady || performance.now() > endsAt;
   };
-  await until('it has been long enough', isOver, { timeoutMs: forMs + 10_000, intervalMs: 200 });
-  expect(isSteady, 'nobody is failed over who is well');
+  await until('the observation period ends', isOver, {
+    timeoutMs: forMs + 10_000,
+    intervalMs: 200,
+  });
+  expect(isSteady, 'no healthy proxy is failed over');
 }

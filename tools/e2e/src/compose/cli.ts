@@ -1,12 +1,12 @@
-// pnpm compose-test builds the image, starts compose.yaml with it, and does what docs/guides/docker.md says one can do.
-// UNDERMOON_IMAGE names an image that is there already.
+// `pnpm compose-test` builds the image, starts compose.yaml and checks the steps in docs/guides/docker.md. Set
+// UNDERMOON_IMAGE to use an existing image.
 import { parseArgs } from 'node:util';
 import { parseToolArguments, SKIPPED_EXIT_CODE } from '@undermoon/testkit';
 import { buildImage } from '../image/build-image.ts';
 import { findComposeTool } from './compose-project.ts';
 import { testCompose } from './compose-test.ts';
 
-parseToolArguments('usage: compose-test, with the image that UNDERMOON_IMAGE may name', (args) =>
+parseToolArguments('usage: compose-test (set UNDERMOON_IMAGE to use an existing image)', (args) =>
   parseArgs({ args }),
 );
 

@@ -1,23 +1,23 @@
 import { execFileSync, spawnSync } from 'node:child_process';
 import type { ContainerEngine } from '../image/engine.ts';
 
-/** What runs Compose files here. */
+/** A Compose implementation and its container engine. */
 export interface ComposeTool {
   readonly engine: ContainerEngine;
-  readonly words: readonly string[];
+  readonly args: readonly string[];
 }
 
-/** Null: there is none that could start a container. */
+/** Finds a working Docker Compose or podman-compose. Returns `null` if there is none. */
 export function findComposeTool(): ComposeTool | null {
   const tools: readonly ComposeTool[] = [
-    { engine: 'docker', words: ['docker', 'compose'] },
-    { engine: 'podman', words: ['podman-compose'] },
+    { engine: 'docker', args: ['docker', 'compose'] },
+    { engine: 'podman', args: ['podman-compose'] },
   ];
-  const answers = (words: readonly string[]): boolean =>
-    spawnSync(words[0] ?? '', words.slice(1)).status === 0;
+  const succeeds = (args: readonly string[]): boolean =>
+    spawnSync(args[0] ?? '', args.slice(1)).status === 0;
   return (
     tools.find(
-      ({ engine, words }) => answers([engine, 'info']) && answers([...words, 'version']),
+      ({ engine, args }) => succeeds([engine, 'info']) && succeeds([...args, 'version']),
     ) ?? null
   );
 }
@@ -33,7 +33,7 @@ export class ComposeProject {
     readonly tool: ComposeTool;
     readonly name: string;
     readonly file: string;
-    /** What the file takes from the environment. */
+    /** Environment variables for interpolation in the Compose file. */
     readonly variables: Readonly<Record<string, string>>;
   }) {
     this.#tool = options.tool;
@@ -50,12 +50,12 @@ export class ComposeProject {
     this.#compose('restart');
   }
 
-  /** Removes everything, the data too. */
+  /** Removes the containers, the network and the volumes. */
   remove(): void {
     this.#compose('down', '--volumes');
   }
 
-  /** The output of a command in the container of a service; the error has it when it fails. */
+  /** Runs a command in a service's container and returns its output. Throws if it fails. */
   run(service: string, ...command: readonly string[]): string {
     return this.#compose('exec', '-T', service, ...command);
   }
@@ -64,7 +64,7 @@ export class ComposeProject {
     return this.#compose('logs', '--tail', '20');
   }
 
-  /** Ends services as the loss of their host would: all at once. */
+  /** Kills services simultaneously, as the loss of their host would. */
   kill(services: readonly string[]): void {
     this.#onContainers('kill', services);
   }
@@ -73,7 +73,7 @@ export class ComposeProject {
     this.#onContainers('start', services);
   }
 
-  // Not every podman-compose has `kill`, and it goes through services one by one.
+  // Use the engine directly: some podman-compose versions lack `kill`, and it handles services one at a time.
   #onContainers(what: string, services: readonly string[]): void {
     const { engine } = this.#tool;
     const ids = services.map((service) => {
@@ -86,8 +86,8 @@ export class ComposeProject {
     this.#call([engine, what, ...ids]);
   }
 
-  #compose(...words: readonly string[]): string {
-    return this.#call([...this.#tool.words, '-f', this.#file, '-p', this.#name, ...words]);
+  #compose(...args: readonly string[]): string {
+    return this.#call([...this.#tool.args, '-f', this.#file, '-p', this.#name, ...args]);
   }
 
   #call([command = '', ...rest]: readonly string[]): string {

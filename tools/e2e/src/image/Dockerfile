@@ -1,5 +1,5 @@
-# One image for all commands: undermoon, undermoon-proxy, undermoon-broker and undermoon-coordinator.
-# `npm run image` packs them into tarballs/ and builds this.
+# One image for all commands: undermoon, undermoon-proxy, undermoon-broker, undermoon-coordinator and undermoon-operator.
+# `npm run image` packs them into tarballs/ and builds this image.
 ARG NODE_IMAGE=docker.io/library/node:20-bookworm-slim
 
 FROM ${NODE_IMAGE} AS install
@@ -8,7 +8,7 @@ COPY tarballs /tmp/tarballs
 RUN echo '{ "private": true }' > package.json \
   && npm install --omit=dev --no-audit --no-fund --loglevel=error /tmp/tarballs/*.tgz \
   && find node_modules -type f \( -name '*.map' -o -name '*.d.ts' -o -name '*.d.mts' -o -name '*.d.cts' \) -delete
-# Their names in images of undermoon 0.6.2.
+# Aliases for the binary names in undermoon 0.6.2 images.
 RUN cd node_modules/.bin \
   && ln -s undermoon-proxy server_proxy \
   && ln -s undermoon-broker mem_broker \
@@ -18,7 +18,7 @@ FROM ${NODE_IMAGE}
 ARG VERSION=0.0.0
 ARG REVISION=unknown
 LABEL org.opencontainers.image.title="undermoon" \
-  org.opencontainers.image.description="Makes plain Redis or Valkey servers one Redis Cluster." \
+  org.opencontainers.image.description="Turns standalone Redis or Valkey servers into a Redis Cluster." \
   org.opencontainers.image.licenses="Apache-2.0" \
   org.opencontainers.image.source="https://github.com/undermoon/undermoon" \
   org.opencontainers.image.version="${VERSION}" \
@@ -26,7 +26,7 @@ LABEL org.opencontainers.image.title="undermoon" \
 COPY --from=install /opt/undermoon /opt/undermoon
 COPY health.mjs /opt/undermoon/health.mjs
 ENV NODE_ENV=production PATH=/opt/undermoon/node_modules/.bin:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
-# The broker's metadata. Nothing else is written, so the root file system can be read-only.
+# Directory for the broker's metadata. Nothing else is written, so the root file system can be read-only.
 RUN install -d -o node -g node /var/lib/undermoon
 WORKDIR /var/lib/undermoon
 USER node

@@ -4,7 +4,7 @@ import { createRequire } from 'node:module';
 import path from 'node:path';
 import { type ContainerEngine, run } from './engine.ts';
 
-/** Where the Dockerfile is. */
+/** The directory that contains the Dockerfile. */
 const IMAGE_DIR: string = import.meta.dirname;
 
 const COMMANDS = [
@@ -16,7 +16,7 @@ const COMMANDS = [
 ];
 const require = createRequire(import.meta.url);
 
-/** Packs the commands as they would be published, and builds the image from that. Returns its name. */
+/** Packs the commands as for publishing and builds the image from the tarballs. Returns the image name. */
 export function buildImage(engine: ContainerEngine): string {
   const tarballs = path.join(IMAGE_DIR, 'tarballs');
   rmSync(tarballs, { recursive: true, force: true });
@@ -27,21 +27,21 @@ export function buildImage(engine: ContainerEngine): string {
     run(['pnpm', '--silent', 'build'], { cwd });
     run(['pnpm', '--silent', 'pack', '--pack-destination', tarballs], { cwd });
   }
-  const version = versionOf(manifests[0] ?? '');
+  const version = readVersion(manifests[0] ?? '');
   const revision = execFileSync('git', ['rev-parse', 'HEAD'], {
     cwd: IMAGE_DIR,
     encoding: 'utf8',
   });
   const image = `undermoon/undermoon:${version.replace(/\.\d+$/, '')}`;
-  const facts = [`VERSION=${version}`, `REVISION=${revision.trim()}`];
-  const flags = facts.flatMap((fact) => ['--build-arg', fact]);
-  // Podman's own format has no health checks.
+  const buildArgs = [`VERSION=${version}`, `REVISION=${revision.trim()}`];
+  const flags = buildArgs.flatMap((buildArg) => ['--build-arg', buildArg]);
+  // Podman's default OCI format does not support HEALTHCHECK.
   const format = engine === 'podman' ? ['--format', 'docker'] : [];
   run([engine, 'build', ...format, ...flags, '--tag', image, '.'], { cwd: IMAGE_DIR });
   return image;
 }
 
-function versionOf(manifestFile: string): string {
+function readVersion(manifestFile: string): string {
   const manifest: unknown = JSON.parse(readFileSync(manifestFile, 'utf8'));
   const isVersioned = typeof manifest === 'object' && manifest !== null && 'version' in manifest;
   if (isVersioned && typeof manifest.version === 'string') return manifest.version;

@@ -4,13 +4,13 @@ import { findEngine } from './engine.ts';
 
 const engine = findEngine();
 if (engine === null) {
-  console.error('the image needs Docker or podman, and neither answers here');
+  console.error('Cannot build the image: neither Docker nor podman is available.');
   process.exitCode = 1;
 } else {
   try {
     console.info(buildImage(engine));
   } catch {
-    console.error(`${engine} could not build the image; the reason stands above`);
+    console.error(`${engine} could not build the image; see the output above`);
     process.exitCode = 1;
   }
 }

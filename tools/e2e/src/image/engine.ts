@@ -1,17 +1,16 @@
 import { execFileSync, spawnSync } from 'node:child_process';
 
-/** What builds images here: Docker, or podman where no Docker answers. */
 export type ContainerEngine = 'docker' | 'podman';
 
-/** Null: there is none. */
+/** Finds a working container engine, preferring Docker. Returns `null` if there is none. */
 export function findEngine(): ContainerEngine | null {
   const engines = ['docker', 'podman'] as const;
   return engines.find((engine) => spawnSync(engine, ['info']).status === 0) ?? null;
 }
 
-/** Runs a program whose output is for the person who waits. Throws when it fails. */
-export function run(words: readonly string[], options: { readonly cwd: string }): void {
-  const [command = '', ...rest] = words;
-  // Its progress goes to stderr, so that stdout has results only.
+/** Runs a program and shows its output. Throws if it fails. */
+export function run(args: readonly string[], options: { readonly cwd: string }): void {
+  const [command = '', ...rest] = args;
+  // Send progress to stderr, so that stdout contains only results.
   execFileSync(command, rest, { ...options, stdio: ['ignore', 2, 2] });
 }

@@ -1,9 +1,9 @@
-// pnpm kubernetes-test runs the operator through everything that may happen to a cluster, and counts what clients lose. It does so
-// with a stub of Kubernetes in this process, where no program of a pod runs but the brokers, and with a real one: that which KUBECONFIG_TEST
-// names, or with --real one that it starts on this machine. Other words pick scenarios by their names.
+// `pnpm kubernetes-test` runs the operator through planned changes and failures, and checks for data loss. It first
+// uses an in-process Kubernetes stub, in which only brokers run. It then uses a real cluster: the one in
+// KUBECONFIG_TEST, or a local one with --real. Positional arguments filter scenarios by name.
 import { parseArgs } from 'node:util';
-import { parseToolArguments, refuseArguments } from '@undermoon/testkit';
-import { obstacleToNodes, startRealKubernetes } from './real/real-kubernetes.ts';
+import { parseToolArguments, exitWithUsage } from '@undermoon/testkit';
+import { findNodesBlocker, startRealKubernetes } from './real/real-kubernetes.ts';
 import { INSTALLED } from './scenarios/charts.ts';
 import { OBJECTS } from './scenarios/objects.ts';
 import { PLANNED } from './scenarios/planned.ts';
@@ -14,17 +14,17 @@ import { namedSwitch, realTarget, type Target } from './target.ts';
 
 const USAGE = "usage: kubernetes-test [--real] [part of a scenario's name …]";
 
-const { values, positionals: words } = parseToolArguments(USAGE, (args) =>
+const { values, positionals: filters } = parseToolArguments(USAGE, (args) =>
   parseArgs({ args, allowPositionals: true, options: { real: { type: 'boolean' } } }),
 );
 const all = [...OBJECTS, ...INSTALLED, ...PLANNED, ...UNPLANNED];
-const unknown = words.find((word) => !all.some(({ name }) => name.includes(word)));
-if (unknown !== undefined) refuseArguments(USAGE, `no scenario has "${unknown}" in its name`);
+const unknown = filters.find((filter) => !all.some(({ name }) => name.includes(filter)));
+if (unknown !== undefined) exitWithUsage(USAGE, `no scenario has "${unknown}" in its name`);
 const scenarios = all.filter(
-  ({ name }) => words.length === 0 || words.some((word) => name.includes(word)),
+  ({ name }) => filters.length === 0 || filters.some((filter) => name.includes(filter)),
 );
 
-/** Returns how many scenarios failed. */
+/** Returns the number of failed scenarios. */
 async function run(target: Target): Promise<number> {
   try {
     return await runScenarios(target, scenarios);
@@ -38,11 +38,11 @@ async function runForReal(): Promise<number> {
   if (named !== '')
     return run(await realTarget(named, { nodeSwitch: namedSwitch(), otherImage: null }));
   if (values.real !== true) {
-    console.info('no pods run: --real starts a Kubernetes, and KUBECONFIG_TEST names one');
+    console.info('skipped scenarios that need real pods: pass --real or set KUBECONFIG_TEST');
     return 0;
   }
-  const obstacle = obstacleToNodes();
-  if (obstacle !== null) throw new Error(`--real: ${obstacle}`);
+  const blocker = findNodesBlocker();
+  if (blocker !== null) throw new Error(`--real: ${blocker}`);
   const kubernetes = await startRealKubernetes();
   try {
     return await run(await realTarget(kubernetes.kubeconfig, kubernetes));

@@ -2,7 +2,7 @@ import { KINDS, type KubernetesObject } from '@undermoon/kubernetes-client';
 import { UNDERMOON, type UndermoonStatus } from '@undermoon/operator-core';
 import { RawClient, until } from '@undermoon/testkit';
 import { z } from 'zod';
-import { ask } from '../node-facts.ts';
+import { queryNode } from '../query-node.ts';
 import type { Target } from './target.ts';
 
 const statusSchema: z.ZodType<UndermoonStatus> = z.looseObject({
@@ -36,7 +36,7 @@ const podSchema = z.object({
   }),
 });
 
-/** A pod, as far as scenarios mind. */
+/** The pod fields that scenarios use. */
 export interface Pod {
   readonly name: string;
   readonly uid: string;
@@ -49,7 +49,7 @@ export interface Pod {
 const FIELDS = { fieldManager: 'kubernetes-test' };
 const POLL_MS = 500;
 
-/** One resource, and what belongs to it. */
+/** An Undermoon custom resource and the objects it owns. */
 export class TestedCluster {
   readonly #target: Target;
   readonly name: string;
@@ -68,10 +68,10 @@ export class TestedCluster {
     this.#spec = { clusterName: name, ...spec };
   }
 
-  /** The port of all clients. */
+  /** The client port of the proxies. */
   readonly port = 5299;
 
-  /** Changes what is wanted, as somebody with `kubectl apply` would. */
+  /** Updates the spec, like `kubectl apply`. */
   async apply(changes: Readonly<Record<string, unknown>> = {}): Promise<void> {
     const spec = { ...this.#spec, ...changes };
     const { name, namespace } = this;
@@ -88,18 +88,18 @@ export class TestedCluster {
     return this.#target.kubernetes.get(UNDERMOON, this.name, this.namespace);
   }
 
-  /** Null before the operator saw it. */
+  /** Returns the status, or `null` if the operator has not set one yet. */
   async status(): Promise<UndermoonStatus | null> {
     const parsed = statusSchema.safeParse((await this.object())?.['status']);
     return parsed.success ? parsed.data : null;
   }
 
-  /** Waits until the operator says of the newest version that all is well. */
+  /** Waits until the latest generation is reported as `Ready`. */
   async untilReady(timeoutMs: number): Promise<void> {
     await this.untilStatus('the cluster is ready', timeoutMs, ({ phase }) => phase === 'Ready');
   }
 
-  /** Waits until what the operator says of the newest version is as expected. */
+  /** Waits until the status of the latest generation satisfies `isExpected`. */
   async untilStatus(
     what: string,
     timeoutMs: number,
@@ -137,7 +137,7 @@ export class TestedCluster {
     });
   }
 
-  /** A pod by its name. */
+  /** Returns the pod with this name, or throws. */
   async pod(name: string): Promise<Pod> {
     const component = /-(broker|coordinator)-/.exec(name)?.[1] ?? 'storage';
     const found = (await this.pods(component)).find((pod) => pod.name === name);
@@ -145,16 +145,16 @@ export class TestedCluster {
     return found;
   }
 
-  /** Waits until another pod of the same name is ready. */
+  /** Waits until the pod has been recreated and is ready. */
   async untilReplaced({ name, uid }: Pod, timeoutMs: number): Promise<void> {
     const probe = async (): Promise<boolean> => {
       const pod = await this.pod(name);
       return pod.uid !== uid && pod.isReady;
     };
-    await until(`${name} is there again`, probe, { timeoutMs, intervalMs: POLL_MS });
+    await until(`${name} is recreated`, probe, { timeoutMs, intervalMs: POLL_MS });
   }
 
-  /** Addresses of proxies, for clients that look up names on their own. */
+  /** Returns the IP addresses of the ready proxies, for clients that do their own DNS resolution. */
   async proxies(): Promise<readonly string[]> {
     const pods = await this.pods('storage');
     return pods.flatMap(({ ip, isReady }) =>
@@ -162,25 +162,25 @@ export class TestedCluster {
     );
   }
 
-  /** The service that clients know. */
+  /** Address of the client service. */
   get service(): string {
     return `${this.name}.${this.namespace}.svc.cluster.local:${this.port}`;
   }
 
-  /** A proxy by the name of its pod. */
+  /** Returns the DNS address of the proxy in a pod. */
   proxyIn(pod: string): string {
     return `${pod}.${this.name}-storage.${this.namespace}.svc.cluster.local:${this.port}`;
   }
 
-  /** How many masters a storage pod has. */
+  /** Counts the masters in a storage pod. */
   async mastersIn(pod: string): Promise<number> {
-    const reply = await ask(this.proxyIn(pod), 'CLUSTER', 'NODES');
-    if (reply.type !== 'bulk') throw new Error(`${pod} does not tell its nodes`);
+    const reply = await queryNode(this.proxyIn(pod), 'CLUSTER', 'NODES');
+    if (reply.type !== 'bulk') throw new Error(`${pod} did not reply to CLUSTER NODES`);
     const lines = reply.value.toString().split('\n');
     return lines.filter((line) => line.includes('myself') && line.includes('master')).length;
   }
 
-  /** Ends a Redis server in a storage pod without a word to its proxy. */
+  /** Shuts down a Redis server in a storage pod without notifying its proxy. */
   async killRedis(pod: string, port: number): Promise<void> {
     const secret = await this.#target.kubernetes.get(
       KINDS.secret,
@@ -192,7 +192,7 @@ export class TestedCluster {
     const { ip } = await this.pod(pod);
     await using client = await RawClient.connect(`${ip}:${port}`);
     await client.command('AUTH', password);
-    // It has no time to answer.
+    // The server exits without replying.
     await client.command('SHUTDOWN', 'NOSAVE', 'NOW', 'FORCE').catch(() => undefined);
   }
 
@@ -200,9 +200,9 @@ export class TestedCluster {
     await this.#target.kubernetes.remove(UNDERMOON, this.name, this.namespace);
   }
 
-  /** Waits until the resource is gone. */
+  /** Waits until the resource is deleted. */
   async untilGone(timeoutMs: number): Promise<void> {
     const isGone = async (): Promise<boolean> => (await this.object()) === null;
-    await until(`${this.name} is gone`, isGone, { timeoutMs, intervalMs: POLL_MS });
+    await until(`${this.name} is deleted`, isGone, { timeoutMs, intervalMs: POLL_MS });
   }
 }

@@ -1,25 +1,25 @@
-import { Stock } from '../chaos/stock.ts';
+import { PreloadedKeys } from '../chaos/preloaded-keys.ts';
 import { openIoredis } from '../ioredis-client.ts';
 import { startHostFaultWriter, startWriteProbe } from '../writers.ts';
 import type { TestedCluster } from './cluster.ts';
 
-const ANSWER_MS = 120_000;
+const WRITE_MS = 120_000;
 const READ_MS = 60_000;
 
 let rounds = 0;
 
 /**
- * Does something to a cluster while clients write to all of it. Fails when an acknowledged write is lost, and, where no errors
- * are promised, when a stock client is told of one.
+ * Runs `work` while clients write to all slots. Throws if an acknowledged write is lost or, with `'no errors'`, if
+ * an ioredis client sees an error.
  */
 export async function underLoad(
   cluster: TestedCluster,
-  promised: 'no errors' | 'an outage',
+  tolerated: 'no errors' | 'an outage',
   work: () => Promise<void>,
 ): Promise<string> {
   rounds += 1;
-  await using stock = new Stock([cluster.service], rounds);
-  await stock.fill(READ_MS);
+  await using preloaded = new PreloadedKeys([cluster.service], rounds);
+  await preloaded.fill(READ_MS);
   await using writers = startHostFaultWriter([cluster.service], rounds);
   const client = await openIoredis({
     nodes: await cluster.proxies(),
@@ -27,20 +27,20 @@ export async function underLoad(
     commandTimeoutMs: 10_000,
   });
   const probe = startWriteProbe(client, `round:${rounds}`);
-  const answered = (): Promise<void> => writers.waitForWrites(performance.now(), ANSWER_MS);
+  const waitForWrites = (): Promise<void> => writers.waitForWrites(performance.now(), WRITE_MS);
   try {
-    await answered();
+    await waitForWrites();
     const startedAt = performance.now();
     await work();
-    await answered();
+    await waitForWrites();
     const outageMs = Math.round(writers.getLongestPauseMs(startedAt));
     await Promise.all([writers.stop(), probe.stop()]);
     const errors = probe.getErrors(startedAt);
-    if (promised === 'no errors' && errors.length > 0) {
+    if (tolerated === 'no errors' && errors.length > 0) {
       throw new Error(`clients had ${errors.length} errors: ${errors[0]?.message}`);
     }
     await writers.verify(READ_MS);
-    await stock.verify(READ_MS);
+    await preloaded.verify(READ_MS);
     return `${writers.acknowledged} writes acknowledged, none lost, ${errors.length} errors, longest pause ${outageMs} ms`;
   } finally {
     await probe.stop();

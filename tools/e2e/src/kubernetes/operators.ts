@@ -6,7 +6,7 @@ import type { Target } from './target.ts';
 
 const LINES = 60;
 
-/** The operator of one namespace, which can be ended and started at any time. */
+/** An operator for one namespace that can be stopped and restarted at any time. */
 export class TestedOperator {
   readonly #target: Target;
   readonly #namespace: string;
@@ -19,7 +19,7 @@ export class TestedOperator {
     this.#namespace = namespace;
   }
 
-  /** `change` may put something between it and the API server. */
+  /** Starts the operator. `change` can wrap its Kubernetes client to inject faults. */
   async start(
     change: (kubernetes: KubernetesClient) => KubernetesClient = (same) => same,
   ): Promise<void> {
@@ -39,7 +39,7 @@ export class TestedOperator {
     await operator.listen();
   }
 
-  /** Ends it in order: the next one leads at once. */
+  /** Shuts the operator down gracefully, so that the next one becomes leader immediately. */
   async stop(): Promise<void> {
     const running = this.#running;
     this.#running = null;
@@ -47,7 +47,7 @@ export class TestedOperator {
     await running?.kubernetes.close();
   }
 
-  /** What it logged last. */
+  /** The most recent log lines. */
   get tail(): string {
     return this.#lines.join('\n');
   }

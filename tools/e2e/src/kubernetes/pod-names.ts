@@ -9,42 +9,42 @@ const addressSchema = z.object({
 });
 
 /**
- * Has this process find pods and services by the names that they have inside of Kubernetes, which clients are told. Returns
- * what undoes it.
+ * Patches `dns.lookup` to resolve the in-cluster pod and service names that proxies announce to clients.
+ * @returns A function that removes the patch.
  */
 export function findPodsByName(kubernetes: KubernetesClient): () => void {
   const { lookup } = dns;
   const find = (
     name: string,
     options: { readonly all?: boolean | undefined },
-    answer: (...words: readonly unknown[]) => void,
+    callback: (...results: readonly unknown[]) => void,
   ): void => {
     if (!/\.svc(\.|$)/.test(name)) {
-      Reflect.apply(lookup, dns, [name, options, answer]);
+      Reflect.apply(lookup, dns, [name, options, callback]);
       return;
     }
-    const missing = Object.assign(new Error(`there is no ${name}`), { code: 'ENOTFOUND' });
-    addressOf(kubernetes, name).then(
+    const missing = Object.assign(new Error(`cannot resolve ${name}`), { code: 'ENOTFOUND' });
+    resolveName(kubernetes, name).then(
       (address) => {
-        if (address === null) return answer(missing);
+        if (address === null) return callback(missing);
         const family = isIP(address);
         return options.all === true
-          ? answer(null, [{ address, family }])
-          : answer(null, address, family);
+          ? callback(null, [{ address, family }])
+          : callback(null, address, family);
       },
-      () => answer(missing),
+      () => callback(missing),
     );
   };
   Object.assign(dns, { lookup: find });
   return () => void Object.assign(dns, { lookup });
 }
 
-/** `service.namespace.svc…` or `pod.service.namespace.svc…`. */
-async function addressOf(kubernetes: KubernetesClient, name: string): Promise<string | null> {
-  const words = name.slice(0, name.indexOf('.svc')).split('.');
-  const [first = '', , third] = words;
+/** Resolves `service.namespace.svc…` or `pod.service.namespace.svc…`. */
+async function resolveName(kubernetes: KubernetesClient, name: string): Promise<string | null> {
+  const labels = name.slice(0, name.indexOf('.svc')).split('.');
+  const [first = '', , third] = labels;
   const isPod = third !== undefined;
-  const found = await kubernetes.get(isPod ? KINDS.pod : KINDS.service, first, words.at(-1));
+  const found = await kubernetes.get(isPod ? KINDS.pod : KINDS.service, first, labels.at(-1));
   const { spec, status } = addressSchema.parse(found ?? {});
   return (isPod ? status?.podIP : spec?.clusterIP) ?? null;
 }

@@ -1,33 +1,32 @@
 import { randomBytes } from 'node:crypto';
 import { type Kind, KINDS, KubernetesError } from '@undermoon/kubernetes-client';
-import { UNDERMOON, undermoonDefinition } from '@undermoon/operator-core';
+import { UNDERMOON, buildCrd } from '@undermoon/operator-core';
 import { until } from '@undermoon/testkit';
 import { TestedCluster } from './cluster.ts';
 import { TestedOperator } from './operators.ts';
 import type { Target } from './target.ts';
 
-/** What a scenario cannot do without. */
+/** A requirement of a scenario. The scenario is skipped if the target does not meet it. */
 export type Need =
-  | 'pods that run'
+  | 'running pods'
   | 'two nodes'
   | 'three nodes'
-  | 'a switch for nodes'
+  | 'node power control'
   | 'another image'
   | 'helm'
-  | 'a stub to make faults with';
+  | 'the Kubernetes stub';
 
-/** One thing that may happen, and what must come of it. */
 export interface Scenario {
   readonly name: string;
   readonly needs: readonly Need[];
-  /** Returns what is worth to be told. */
+  /** Throws on failure. May return a summary for the report. */
   run(scene: Scene): Promise<string | void>;
 }
 
 const START_MS = 180_000;
 const NAMESPACE: Kind = { apiVersion: 'v1', kind: 'Namespace', plural: 'namespaces' };
 
-/** Where scenarios take place, one after the other: a namespace with an operator of its own. */
+/** The environment that scenarios share: a namespace with its own operator. */
 export class Scene {
   readonly target: Target;
   readonly namespace: string = `undermoon-test-${randomBytes(3).toString('hex')}`;
@@ -42,12 +41,12 @@ export class Scene {
   async open(): Promise<void> {
     await this.makeNamespace(this.namespace);
     await this.operator.start();
-    // The operator makes the definition of its resource.
-    const { name } = undermoonDefinition('0.1').metadata;
+    // The operator installs its CustomResourceDefinition.
+    const { name } = buildCrd('0.1').metadata;
     const isDefined = async (): Promise<boolean> =>
       (await this.target.kubernetes.get(KINDS.customResourceDefinition, name)) !== null &&
       (await this.target.kubernetes.list(UNDERMOON)).items.length >= 0;
-    await until('resources of the kind are known', isDefined, { timeoutMs: START_MS });
+    await until('the CustomResourceDefinition is established', isDefined, { timeoutMs: START_MS });
   }
 
   async makeNamespace(name: string): Promise<void> {
@@ -59,12 +58,12 @@ export class Scene {
     await this.target.kubernetes.remove(NAMESPACE, name);
   }
 
-  /** A resource that is not there yet. */
+  /** Describes a cluster without creating it. */
   cluster(name: string, spec: Readonly<Record<string, unknown>> = {}): TestedCluster {
     return new TestedCluster(this.target, this.namespace, name, { maxMemory: 64, ...spec });
   }
 
-  /** A cluster of one chunk that is well, whatever earlier scenarios did to it. */
+  /** Returns the shared cluster, reset to one chunk and ready. */
   async shared(): Promise<TestedCluster> {
     this.#shared ??= this.cluster('shared');
     await this.#shared.apply({ chunkNumber: 1 });

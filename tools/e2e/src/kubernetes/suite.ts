@@ -3,7 +3,7 @@ import { findPodsByName } from './pod-names.ts';
 import { type Need, type Scenario, Scene } from './scenario.ts';
 import type { Target } from './target.ts';
 
-/** Runs scenarios on one Kubernetes, and tells of each what came of it. Returns how many failed. */
+/** Runs scenarios against one target and prints each result. Returns the number of failures. */
 export async function runScenarios(
   target: Target,
   scenarios: readonly Scenario[],
@@ -17,7 +17,7 @@ export async function runScenarios(
     for (const scenario of scenarios) {
       const missing = scenario.needs.find((need) => !has(target, need));
       if (missing !== undefined) {
-        console.info(`skipped: ${scenario.name}: it needs ${missing}`);
+        console.info(`skipped: ${scenario.name}: requires ${missing}`);
       } else if (!(await passes(scenario, scene))) failed += 1;
     }
   } finally {
@@ -32,8 +32,10 @@ async function passes(scenario: Scenario, scene: Scene): Promise<boolean> {
   scene.operator.forgetTail();
   const seconds = (): string => ((performance.now() - startedAt) / 1000).toFixed(1);
   try {
-    const told = (await scenario.run(scene)) ?? '';
-    console.info(`passed: ${scenario.name} (${seconds()} s)${told === '' ? '' : `: ${told}`}`);
+    const summary = (await scenario.run(scene)) ?? '';
+    console.info(
+      `passed: ${scenario.name} (${seconds()} s)${summary === '' ? '' : `: ${summary}`}`,
+    );
     return true;
   } catch (error) {
     const reason = error instanceof Error ? error.message : String(error);
@@ -45,15 +47,15 @@ async function passes(scenario: Scenario, scene: Scene): Promise<boolean> {
 
 function has({ nodes, nodeSwitch, otherImage, kubeconfig, stub }: Target, need: Need): boolean {
   switch (need) {
-    case 'pods that run':
+    case 'running pods':
       return nodes.length > 0;
-    case 'a stub to make faults with':
+    case 'the Kubernetes stub':
       return stub !== null;
     case 'two nodes':
       return nodes.length >= 2;
     case 'three nodes':
       return nodes.length >= 3;
-    case 'a switch for nodes':
+    case 'node power control':
       return nodeSwitch !== null;
     case 'another image':
       return otherImage !== null;

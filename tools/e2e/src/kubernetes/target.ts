@@ -11,26 +11,26 @@ import type { KubernetesStub } from '@undermoon/testkit';
 import { parse } from 'yaml';
 import { z } from 'zod';
 
-/** Ends nodes of Kubernetes as a power cut would, and starts them again. */
+/** Powers Kubernetes nodes off and on. */
 export interface NodeSwitch {
   off(node: string): Promise<void>;
   on(node: string): Promise<void>;
 }
 
-/** A Kubernetes that scenarios run on. */
+/** A real or stub Kubernetes cluster that scenarios run against. */
 export interface Target {
   readonly name: string;
   readonly kubernetes: KubernetesClient;
-  /** Another client for each operator, which closes it. */
+  /** Creates a new client. The caller must close it. */
   connect(): KubernetesClient;
-  /** Ready nodes that run what pods ask for. With none, only objects can be looked at. */
+  /** Names of the ready nodes. Without nodes, no pods run. */
   readonly nodes: readonly string[];
   readonly nodeSwitch: NodeSwitch | null;
-  /** Another image of undermoon than clusters have, for upgrades. */
+  /** A second undermoon image for upgrade scenarios, or `null` if there is none. */
   readonly otherImage: string | null;
-  /** For `helm`; null where there is none. */
+  /** Path of the kubeconfig file for `helm`, or `null` for the stub. */
   readonly kubeconfig: string | null;
-  /** Null: it is a real one. */
+  /** The stub, or `null` for a real cluster. */
   readonly stub: KubernetesStub | null;
   close(): Promise<void>;
 }
@@ -48,7 +48,7 @@ const kubeconfigSchema = z.object({
   users: z.tuple([userSchema], userSchema),
 });
 
-/** The Kubernetes of a kubeconfig file, whose user has a token. */
+/** Connects to the cluster in a kubeconfig file. Only token authentication is supported. */
 export async function realTarget(
   kubeconfig: string,
   { nodeSwitch, otherImage }: Pick<Target, 'nodeSwitch' | 'otherImage'>,
@@ -80,7 +80,7 @@ export async function realTarget(
 
 function connectionIn(file: string): KubernetesConnection {
   const parsed = kubeconfigSchema.safeParse(parse(readFileSync(file, 'utf8')));
-  if (!parsed.success) throw new Error(`${file} names no server, or no user with a token`);
+  if (!parsed.success) throw new Error(`${file} must contain a server and a user with a token`);
   const [{ cluster }] = parsed.data.clusters;
   const [{ user }] = parsed.data.users;
   const data = cluster['certificate-authority-data'];
@@ -94,12 +94,15 @@ function connectionIn(file: string): KubernetesConnection {
   return { server: cluster.server, token: () => user.token, ca };
 }
 
-/** KUBERNETES_TEST_NODES is a program that ends and starts nodes by the number in their names: `crash 2`, `up 2`. */
+/**
+ * Uses the program in KUBERNETES_TEST_NODES to stop and start nodes by the number in their names: `crash 2`, `up
+ * 2`.
+ */
 export function namedSwitch(): NodeSwitch | null {
   const program = process.env['KUBERNETES_TEST_NODES'] ?? '';
   if (program === '') return null;
-  const call = async (word: string, node: string): Promise<void> => {
-    await promisify(execFile)(program, [word, /\d+$/.exec(node)?.[0] ?? node]);
+  const call = async (action: string, node: string): Promise<void> => {
+    await promisify(execFile)(program, [action, /\d+$/.exec(node)?.[0] ?? node]);
   };
   return { off: (node) => call('crash', node), on: (node) => call('up', node) };
 }

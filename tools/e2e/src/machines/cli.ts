@@ -1,16 +1,16 @@
-// Follows docs/guides/machines.md word by word on machines that are namespaces, then cuts one off while clients write.
-import { continueInLab, isInLab, labObstacle, settleInLab } from '../chaos/enter-lab.ts';
+// Executes docs/guides/machines.md on simulated machines, then partitions one of them while clients write.
+import { continueInLab, isInLab, findLabBlocker, initLab } from '../chaos/enter-lab.ts';
 import { followGuide } from './follow-guide.ts';
 
 if (isInLab()) {
-  settleInLab();
+  initLab();
   await followGuide().catch((error: unknown) => {
     console.error(error);
     process.exitCode = 1;
   });
-  // The lab and all that runs in it end with this process.
+  // Exiting also destroys the lab and all its processes.
   process.exit();
 }
-const obstacle = labObstacle();
-if (obstacle === null) continueInLab();
-else console.info(`skipped: ${obstacle}`);
+const skipReason = findLabBlocker();
+if (skipReason === null) continueInLab();
+else console.info(`skipped: ${skipReason}`);

@@ -3,7 +3,7 @@ import path from 'node:path';
 import { findEngine } from '@undermoon/testkit';
 import { LAB_DIR } from '../chaos/enter-lab.ts';
 import { Network } from '../chaos/network.ts';
-import { untilCopiesAreFresh, untilHealthy } from '../cluster-state.ts';
+import { untilReplicasFresh, untilHealthy } from '../cluster-state.ts';
 import { lastLines } from '../last-lines.ts';
 import { programFile, type ProgramName } from '../programs.ts';
 import { startHostFaultWriter } from '../writers.ts';
@@ -23,13 +23,16 @@ const START_MS = 120_000;
 const OUTAGE_MS = 60_000;
 const READ_MS = 60_000;
 
-/** Sets three machines up as docs/guides/machines.md says, and throws unless a client can lose one of them without losing a write. */
+/**
+ * Sets up three machines as described in docs/guides/machines.md, and verifies that losing one of them loses no
+ * writes.
+ */
 export async function followGuide(): Promise<void> {
   const network = new Network();
   const machines: Machine[] = [];
   for (const name of ['one', 'two', 'three']) machines.push(await Machine.boot(network, name));
   const ips = machines.map(({ host }) => host.ip);
-  // The page has its addresses, the lab others.
+  // Replace the guide's example addresses with those of the lab.
   const page = readFileSync(PAGE, 'utf8').replaceAll(
     /\b10\.0\.0\.([123])\b/g,
     (_, number: string) => ips[Number(number) - 1] ?? '',
@@ -37,7 +40,7 @@ export async function followGuide(): Promise<void> {
   const cluster = { brokerUrl: `http://${ips[0]}:7799`, name: 'demo' };
   const untilReady = async (): Promise<void> => {
     await untilHealthy(cluster, START_MS);
-    await untilCopiesAreFresh(cluster, START_MS);
+    await untilReplicasFresh(cluster, START_MS);
   };
   try {
     await setUp(readGuide(page), machines, untilReady);
@@ -75,7 +78,7 @@ function show(machine: Machine | undefined, line: string): void {
   console.info(`# ${line}\n${machine?.run(line)}`);
 }
 
-/** Puts the programs of this repository where every machine finds those that npm and the distribution install. */
+/** Simulates package installation by adding wrappers for this repository's programs and the Redis server to PATH. */
 function install(names: readonly string[]): void {
   if (existsSync(BIN_DIR)) return;
   const engine = findEngine();
@@ -103,12 +106,12 @@ async function loseOne(
   );
   await writers.waitForWrites(performance.now(), OUTAGE_MS);
   const cutAt = performance.now();
-  const mend = network.isolate([second.host]);
-  // Replies that were on their way arrive after the cut, too: only those after the failover show that it is over.
+  const heal = network.isolate([second.host]);
+  // Replies already in flight can arrive after the partition, so only writes after the failover prove recovery.
   await untilReady();
   await writers.waitForWrites(performance.now(), OUTAGE_MS);
   const outageMs = Math.round(writers.getLongestPauseMs(cutAt));
-  mend();
+  heal();
   await writers.waitForWrites(performance.now(), OUTAGE_MS);
   await writers.verify(READ_MS);
   console.info(`${writers.acknowledged} writes, 0 lost; longest pause ${outageMs} ms`);

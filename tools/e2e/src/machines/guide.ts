@@ -1,15 +1,15 @@
-/** What docs/guides/machines.md tells to do. */
+/** The instructions in docs/guides/machines.md. */
 export interface Guide {
-  /** The files to write, by their paths. */
+  /** File contents by path. */
   readonly files: ReadonlyMap<string, string>;
-  /** The lines of its shell commands, by the heading that they stand under. */
+  /** Shell commands by section heading. */
   readonly commands: ReadonlyMap<string, readonly string[]>;
 }
 
 const PART =
   /^## (?<heading>.+)$|^(?:`(?<file>\/[^`\n]+)`\n\n)?```(?<kind>\w+)\n(?<text>[^]*?)^```$/gm;
 
-/** Reads the page. A block of a file follows the line with its path. */
+/** Parses the guide. A code block is a file if it follows a line with its path. */
 export function readGuide(page: string): Guide {
   const files = new Map<string, string>();
   const commands = new Map<string, string[]>();

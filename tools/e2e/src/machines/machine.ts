@@ -5,12 +5,12 @@ import path from 'node:path';
 import { LAB_DIR } from '../chaos/enter-lab.ts';
 import { HostProcess } from '../chaos/host-process.ts';
 import type { Host, Network } from '../chaos/network.ts';
-import { serviceOf } from './service-unit.ts';
+import { parseService } from './service-unit.ts';
 
-/** Folders in which a machine has files of its own. */
+/** Directories that are private to each machine. */
 const OWN_FOLDERS = ['/etc', '/var/lib'];
 
-/** A host of the lab with its own /etc and /var/lib, on which commands run as root types them. */
+/** A lab host with its own /etc and /var/lib, on which commands run as root. */
 export class Machine {
   readonly host: Host;
   readonly services: HostProcess[] = [];
@@ -22,7 +22,7 @@ export class Machine {
     this.#enter = ['nsenter', `--target=${pid}`, '--mount', '--net', '--'];
   }
 
-  /** Starts a machine of the lab's network. */
+  /** Boots a machine in the lab network. */
   static async boot(network: Network, name: string): Promise<Machine> {
     const host = network.host(name);
     const mounts = OWN_FOLDERS.map((folder) => {
@@ -32,8 +32,8 @@ export class Machine {
       return `mount -t overlay overlay -o ${layers} ${folder}`;
     });
     const script = [...mounts, 'echo ready', 'exec sleep infinity'].join(' && ');
-    const words = [...network.on(host), 'unshare', '--mount', 'sh', '-c', script];
-    const child = spawn('env', words, { stdio: ['ignore', 'pipe', 'inherit'] });
+    const args = [...network.on(host), 'unshare', '--mount', 'sh', '-c', script];
+    const child = spawn('env', args, { stdio: ['ignore', 'pipe', 'inherit'] });
     await Promise.race([
       once(child.stdout, 'data'),
       once(child, 'exit').then(() => Promise.reject(new Error(`${name} did not boot`))),
@@ -45,7 +45,7 @@ export class Machine {
     this.#call(['sh', '-c', 'mkdir -p "$(dirname "$0")" && cat > "$0"', file], text);
   }
 
-  /** Runs one line of a shell. Returns what it printed. There is no systemd: this does what it would do. */
+  /** Runs one shell command and returns its output. `systemctl` commands are emulated, because there is no systemd. */
   run(line: string): string {
     if (line === 'systemctl daemon-reload') return '';
     const [, variable, value] = /^export (\w+)=(\S+)$/.exec(line) ?? [];
@@ -60,17 +60,17 @@ export class Machine {
   }
 
   #start(unit: string): void {
-    const service = serviceOf(unit, (file) => this.#call(['cat', file]));
+    const service = parseService(unit, (file) => this.#call(['cat', file]));
     const state = service.stateDirectory;
     if (state !== null) this.#call(['mkdir', '-p', `/var/lib/${state}`]);
-    const words = [...this.#enter, ...service.words];
-    const process_ = new HostProcess({ name: `${this.host.name}-${unit}`, words, cwd: '/' });
+    const args = [...this.#enter, ...service.args];
+    const process_ = new HostProcess({ name: `${this.host.name}-${unit}`, args, cwd: '/' });
     process_.start();
     this.services.push(process_);
   }
 
-  #call(words: readonly string[], input = ''): string {
-    const [command = '', ...rest] = [...this.#enter, ...words];
+  #call(args: readonly string[], input = ''): string {
+    const [command = '', ...rest] = [...this.#enter, ...args];
     const env = { ...process.env, ...Object.fromEntries(this.#variables) };
     return execFileSync(command, rest, { env, input, encoding: 'utf8', stdio: 'pipe' });
   }

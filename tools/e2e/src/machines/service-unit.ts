@@ -1,47 +1,49 @@
-/** What systemd does for a service. */
+/** A resolved systemd service. */
 export interface Service {
   readonly name: string;
   /** The program and its arguments. */
-  readonly words: readonly string[];
-  /** Below /var/lib; made before the start. */
+  readonly args: readonly string[];
+  /** Relative to /var/lib. Created before the service starts. */
   readonly stateDirectory: string | null;
 }
 
-/** Reads a file of this machine. */
+/** Reads a file on the simulated machine. */
 type ReadFile = (path: string) => string;
 
-// What they do cannot be seen here: processes of tests have no users, limits and boots of their own.
-const PASSED_OVER = ['DynamicUser', 'LimitNOFILE', 'Restart', 'RestartSec'];
+// These directives have no observable effect in the lab, which has no separate users, limits or restarts.
+const IGNORED_DIRECTIVES = ['DynamicUser', 'LimitNOFILE', 'Restart', 'RestartSec'];
 
-/** The service that `systemctl start <name>` starts, with everything that systemd fills in. */
-export function serviceOf(name: string, readFile: ReadFile): Service {
+/** Parses the unit that `systemctl start <name>` would start, expanding `%i` and environment variables. */
+export function parseService(name: string, readFile: ReadFile): Service {
   const [, template = name, instance = ''] = /^(.+@)(.+)$/.exec(name) ?? [];
   const unit = readFile(`/etc/systemd/system/${template}.service`);
   const section = /^\[Service\]\n(?<lines>(?:[^[\n].*\n)*)/m.exec(unit)?.groups?.['lines'] ?? '';
-  const settings = new Map(section.trimEnd().split('\n').map(settingOf));
+  const settings = new Map(section.trimEnd().split('\n').map(parseSetting));
   const fill = (text: string): string => text.replaceAll('%i', instance);
   const variables = new Map(
-    readFile(taken(settings, 'EnvironmentFile')).trimEnd().split('\n').map(settingOf),
+    readFile(takeSetting(settings, 'EnvironmentFile')).trimEnd().split('\n').map(parseSetting),
   );
-  const words = fill(taken(settings, 'ExecStart'))
-    .replaceAll(/\$\{(\w+)\}/g, (_, variable: string) => taken(variables, variable, false))
+  const args = fill(takeSetting(settings, 'ExecStart'))
+    .replaceAll(/\$\{(\w+)\}/g, (_, variable: string) => takeSetting(variables, variable, false))
     .split(' ');
   const state = settings.get('StateDirectory');
   settings.delete('StateDirectory');
-  const unknown = [...settings.keys()].filter((key) => !PASSED_OVER.includes(key));
-  if (unknown.length > 0 || words.some((word) => /[%"'\\$]/.test(word))) {
-    throw new Error(`${name}: this test does not know ${unknown.join(', ')} in ${words.join(' ')}`);
+  const unknown = [...settings.keys()].filter((key) => !IGNORED_DIRECTIVES.includes(key));
+  if (unknown.length > 0 || args.some((arg) => /[%"'\\$]/.test(arg))) {
+    throw new Error(
+      `${name}: unsupported directives or syntax: ${unknown.join(', ')} in ${args.join(' ')}`,
+    );
   }
-  return { name, words, stateDirectory: state === undefined ? null : fill(state) };
+  return { name, args, stateDirectory: state === undefined ? null : fill(state) };
 }
 
-function settingOf(line: string): readonly [key: string, value: string] {
+function parseSetting(line: string): readonly [key: string, value: string] {
   const at = line.indexOf('=');
-  if (at <= 0) throw new Error(`no setting: ${line}`);
+  if (at <= 0) throw new Error(`expected KEY=VALUE, got: ${line}`);
   return [line.slice(0, at), line.slice(at + 1)];
 }
 
-function taken(settings: Map<string, string>, key: string, isOnce = true): string {
+function takeSetting(settings: Map<string, string>, key: string, isOnce = true): string {
   const value = settings.get(key);
   if (value === undefined) throw new Error(`${key} is missing`);
   if (isOnce) settings.delete(key);

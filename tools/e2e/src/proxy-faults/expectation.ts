@@ -1,25 +1,25 @@
 import type { RespValue } from '@undermoon/resp';
 import type { Operation } from '@undermoon/testkit';
 
-/** What a reply says about its command. */
-export type Verdict =
-  /** It is the right one. */
+/** Classification of a reply. */
+export type ReplyClass =
+  /** The expected reply. */
   | 'right'
-  /** An error: nothing was executed. */
+  /** An error that guarantees the command was not executed. */
   | 'never'
-  /** An error: it may have been executed. */
+  /** An error after which the command may have been executed. */
   | 'maybe'
-  /** It belongs to no such command. */
+  /** A reply that this command cannot produce. */
   | 'wrong';
 
 /** Errors that a proxy may return during a fault, for a command that was not executed. */
 export const NOT_EXECUTED: RegExp = /^(EXECABORT .* LOADING |CLUSTERDOWN |LOADING |MASTERDOWN )/;
-/** The same for a command whose outcome is unknown. */
+/** Errors that a proxy may return during a fault, for a command whose outcome is unknown. */
 export const MAY_HAVE_EXECUTED: RegExp =
   /(was lost, the command may have been executed|^ERR no reply from )/;
 
-/** Judges a reply to a command whose only right one `isRight` knows. */
-export function judge(reply: RespValue, isRight: (reply: RespValue) => boolean): Verdict {
+/** Classifies a reply. `isRight` recognizes the command's successful reply. */
+export function judge(reply: RespValue, isRight: (reply: RespValue) => boolean): ReplyClass {
   if (isRight(reply)) return 'right';
   if (reply.type !== 'error') return 'wrong';
   if (NOT_EXECUTED.test(reply.value)) return 'never';
@@ -34,22 +34,22 @@ export function isText(reply: RespValue | undefined, text: string): boolean {
   );
 }
 
-export function numberOf(reply: RespValue | undefined): number {
+export function toNumber(reply: RespValue | undefined): number {
   return reply?.type === 'integer' ? Number(reply.value) : Number.NaN;
 }
 
-/** A list to which one client appends, each value once. */
+/** Tracks a list to which a single client appends unique values. */
 export class ListLedger {
   readonly key: string;
   readonly pushes: Operation[] = [];
-  /** The longest length that a reply told. */
+  /** The greatest length seen in a reply. */
   length = 0;
 
   constructor(key: string) {
     this.key = key;
   }
 
-  /** Whether `length` can be that of the list after one more value, or of a read, at this time. */
+  /** Checks that `length` neither decreases nor exceeds the number of pushes, and records it. */
   accepts(length: number): boolean {
     if (!(length >= this.length && length <= this.pushes.length)) return false;
     this.length = length;

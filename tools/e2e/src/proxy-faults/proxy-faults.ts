@@ -21,10 +21,10 @@ import { RandomFaults } from './random-faults.ts';
 const CLIENTS = 12;
 const WAIT_MS = 500;
 const TIMEOUT_MS = 400;
-/** Two losses, a timeout, and a busy machine. */
-const PATIENCE_MS = 2 * WAIT_MS + 10 * TIMEOUT_MS + 8000;
+/** Allows for two connection losses, backend timeouts and a busy machine. */
+const BATCH_TIMEOUT_MS = 2 * WAIT_MS + 10 * TIMEOUT_MS + 8000;
 
-/** How a proxy is run. */
+/** A proxy configuration to test. */
 export interface ProxyVariant {
   readonly name: string;
   readonly options: ProxyServerOptions;
@@ -47,20 +47,19 @@ export interface ProxyFaultsOptions {
   readonly seconds: number;
 }
 
-/** What one run came to. */
 export interface ProxyFaultsResult {
   readonly variant: string;
   readonly counts: FaultCounts;
   readonly faults: Readonly<Record<string, number>>;
   readonly info: Readonly<Record<string, number>>;
-  /** Empty: every promise was kept. */
+  /** Empty if the run passed. */
   readonly violations: readonly string[];
 }
 
 /**
- * Clients send pipelines through a proxy to two real servers while connections are damaged and the second server is killed,
- * frozen and started again. No reply may belong to another command, no acknowledged write may be lost, none may be
- * executed twice, and nobody may wait for ever.
+ * Sends pipelines through a proxy to two real servers while connections are damaged and the second server is
+ * killed, frozen and restarted. Checks that every reply matches its command, that no acknowledged write is lost or
+ * duplicated, and that no client hangs.
  */
 export async function runProxyFaults({
   seed,
@@ -68,41 +67,41 @@ export async function runProxyFaults({
   seconds,
 }: ProxyFaultsOptions): Promise<ProxyFaultsResult> {
   const random = seededRandom(seed).fork(variant.name);
-  const field = await startField(random, variant.options);
+  const testbed = await startTestbed(random, variant.options);
   const counts: FaultCounts = { right: 0, never: 0, maybe: 0, closed: 0, slowestMs: 0 };
   const violations: string[] = [];
   const clients = Array.from({ length: CLIENTS }, (_, id) => {
-    const isPlain = id % 4 === 3;
-    const address = isPlain ? (field.proxy.plainAddress ?? '') : field.proxy.address;
-    const own = { id, isPlain, address, random: random.fork(`client ${id}`) };
-    return new FaultClient({ ...own, patienceMs: PATIENCE_MS, counts, violations });
+    const isStandalone = id % 4 === 3;
+    const address = isStandalone ? (testbed.proxy.standaloneAddress ?? '') : testbed.proxy.address;
+    const own = { id, isStandalone, address, random: random.fork(`client ${id}`) };
+    return new FaultClient({ ...own, timeoutMs: BATCH_TIMEOUT_MS, counts, violations });
   });
   const untilMs = performance.now() + seconds * 1000;
   const isOver = (): boolean => performance.now() >= untilMs || violations.length > 0;
   const work = clients.map(async (client) => {
     while (!isOver()) await client.batch();
   });
-  await Promise.all([...work, strike(field, random.fork('strikes'), isOver)]);
-  violations.push(...(await storedFaults(field.redis, clients)));
-  const info = await lossInfo(field.proxy);
+  await Promise.all([...work, injectFaults(testbed, random.fork('strikes'), isOver)]);
+  violations.push(...(await checkStoredLists(testbed.redis, clients)));
+  const info = await lossInfo(testbed.proxy);
   for (const client of clients) await client.close();
-  await field.stop();
-  return { variant: variant.name, counts, faults: field.faults.counts, info, violations };
+  await testbed.stop();
+  return { variant: variant.name, counts, faults: testbed.faults.counts, info, violations };
 }
 
-interface Field {
+interface Testbed {
   readonly redis: readonly RedisServer[];
   readonly relays: readonly FaultRelay[];
   readonly faults: RandomFaults;
   readonly proxy: ProxyServer;
-  /** Tells the proxy the same slots again, as newer metadata. */
+  /** Sends the same slot assignment again with a higher epoch. */
   announce(): Promise<void>;
   calm(): Promise<void>;
   stop(): Promise<void>;
 }
 
-async function startField(random: SeededRandom, options: ProxyServerOptions): Promise<Field> {
-  // What was written to the log survives the death of the process.
+async function startTestbed(random: SeededRandom, options: ProxyServerOptions): Promise<Testbed> {
+  // With the append-only file, data survives a process kill.
   const args = ['--appendonly', 'yes', '--appendfsync', 'no', '--save', ''];
   const redis = await Promise.all([startRedis({ args }), startRedis({ args })]);
   const faults = new RandomFaults(random.fork('relays'));
@@ -110,7 +109,7 @@ async function startField(random: SeededRandom, options: ProxyServerOptions): Pr
   const relays = await Promise.all(redis.map((target) => startFaultRelay({ target, intercept })));
   const proxy = createProxyServer({
     address: '127.0.0.1:0',
-    plainAddress: '127.0.0.1:0',
+    standaloneAddress: '127.0.0.1:0',
     backendWaitMs: WAIT_MS,
     backendTimeoutMs: TIMEOUT_MS,
     backendRetryDelayMs: 20,
@@ -119,10 +118,18 @@ async function startField(random: SeededRandom, options: ProxyServerOptions): Pr
   await proxy.listen();
   let epoch = 0;
   const ranges = ['0-8191', '8192-16383'];
-  const words = relays.flatMap(({ address }, i) => [address, '1', ranges[i] ?? '']);
+  const slotArgs = relays.flatMap(({ address }, i) => [address, '1', ranges[i] ?? '']);
   const announce = async (): Promise<void> => {
     await using admin = await RawClient.connect(proxy.address);
-    await admin.command('UMCTL', 'SETCLUSTER', 'v2', String(++epoch), 'NOFLAG', 'test', ...words);
+    await admin.command(
+      'UMCTL',
+      'SETCLUSTER',
+      'v2',
+      String(++epoch),
+      'NOFLAG',
+      'test',
+      ...slotArgs,
+    );
   };
   await announce();
   return {
@@ -144,37 +151,41 @@ async function startField(random: SeededRandom, options: ProxyServerOptions): Pr
   };
 }
 
-/** Faults that concern a whole server, one after the other; in the end what still waits is cut off, and nothing fails. */
-async function strike(field: Field, random: SeededRandom, isOver: () => boolean): Promise<void> {
-  const [, mortal] = field.redis;
+/** Injects server-level faults one at a time. At the end, cuts any stalled connections and stops injecting faults. */
+async function injectFaults(
+  testbed: Testbed,
+  random: SeededRandom,
+  isOver: () => boolean,
+): Promise<void> {
+  const [, victim] = testbed.redis;
   while (!isOver()) {
     await wait(50 + random.int(250));
-    const relay = random.pick(field.relays);
+    const relay = random.pick(testbed.relays);
     const what = random.pick(['cut', 'refuse', 'kill', 'freeze', 'announce', 'outage']);
-    field.faults.count(what);
+    testbed.faults.count(what);
     if (what === 'cut') relay.cut();
-    else if (what === 'announce') await field.announce();
+    else if (what === 'announce') await testbed.announce();
     else if (what === 'refuse' || what === 'outage') {
       relay.refuse(true);
       relay.cut();
-      // An outage is longer than commands wait.
+      // An outage lasts longer than `backendWaitMs`.
       await wait(what === 'refuse' ? random.int(WAIT_MS) : WAIT_MS + 300);
       relay.refuse(false);
     } else if (what === 'kill') {
-      await mortal?.kill('SIGKILL');
+      await victim?.kill('SIGKILL');
       await wait(random.int(WAIT_MS));
-      await mortal?.restart();
+      await victim?.restart();
     } else {
-      await mortal?.kill('SIGSTOP');
+      await victim?.kill('SIGSTOP');
       await wait(random.int(2 * TIMEOUT_MS));
-      await mortal?.kill('SIGCONT');
+      await victim?.kill('SIGCONT');
     }
   }
-  // A command that may wait has no time limit of the proxy, so a connection that stands still would hold its client.
-  await field.calm();
+  // The proxy has no timeout for blocking commands, so a stalled connection would hang its client.
+  await testbed.calm();
 }
 
-async function storedFaults(
+async function checkStoredLists(
   servers: readonly RedisServer[],
   clients: readonly FaultClient[],
 ): Promise<string[]> {

@@ -1,68 +1,68 @@
-import { type Fields, fieldsOf, isFields, isSame } from './fields.ts';
+import { type Fields, asFields, isFields, isSame } from './fields.ts';
 
-/** What a schema makes of a value: with defaults, and without what it does not know. */
+/** The value with deerrors applied and unknown fields pruned, and its validation errors. */
 interface Checked {
   readonly value: unknown;
-  readonly faults: readonly string[];
+  readonly errors: readonly string[];
 }
 
 /**
- * Checks a value by the schema of a CustomResourceDefinition. Of the rules in CEL only `self == oldSelf` is known; the others
- * need a real API server.
+ * Validates a value against the schema of a CustomResourceDefinition. The only supported CEL rule is `self ==
+ * oldSelf`; testing the others requires a real API server.
  */
 export function checkBySchema(schema: Fields, value: unknown, old: unknown, path: string): Checked {
-  const faults = [...faultsOf(schema, value), ...rulesOf(schema, value, old)].map(
-    (fault) => `${path}: ${fault}`,
+  const errors = [...validateValue(schema, value), ...validateRules(schema, value, old)].map(
+    (error) => `${path}: ${error}`,
   );
-  if (schema['x-kubernetes-preserve-unknown-fields'] === true) return { value, faults };
+  if (schema['x-kubernetes-preserve-unknown-fields'] === true) return { value, errors };
   if (Array.isArray(value)) {
     const items = value.map((item, index) =>
-      checkBySchema(fieldsOf(schema['items']), item, undefined, `${path}[${index}]`),
+      checkBySchema(asFields(schema['items']), item, undefined, `${path}[${index}]`),
     );
-    const inner = items.flatMap((item) => item.faults);
-    return { value: items.map((item) => item.value), faults: [...faults, ...inner] };
+    const inner = items.flatMap((item) => item.errors);
+    return { value: items.map((item) => item.value), errors: [...errors, ...inner] };
   }
-  if (!isFields(value)) return { value, faults };
-  if (isFields(schema['additionalProperties'])) return { value, faults };
+  if (!isFields(value)) return { value, errors };
+  if (isFields(schema['additionalProperties'])) return { value, errors };
   const checked: Record<string, unknown> = {};
-  for (const [name, inner] of Object.entries(fieldsOf(schema['properties']))) {
-    const given = value[name] ?? fieldsOf(inner)['default'];
+  for (const [name, inner] of Object.entries(asFields(schema['properties']))) {
+    const given = value[name] ?? asFields(inner)['default'];
     if (given === undefined) continue;
-    const before = fieldsOf(old)[name];
-    const result = checkBySchema(fieldsOf(inner), given, before, `${path}.${name}`);
+    const before = asFields(old)[name];
+    const result = checkBySchema(asFields(inner), given, before, `${path}.${name}`);
     checked[name] = result.value;
-    faults.push(...result.faults);
+    errors.push(...result.errors);
   }
-  return { value: checked, faults };
+  return { value: checked, errors };
 }
 
-function faultsOf(schema: Fields, value: unknown): readonly string[] {
+function validateValue(schema: Fields, value: unknown): readonly string[] {
   const { type, minimum, maximum, minLength, maxLength, pattern } = schema;
   const options = schema['enum'];
   const required = schema['required'];
   if (!hasType(type, value)) return [`must be of type ${String(type)}`];
-  const faults: string[] = [];
+  const errors: string[] = [];
   if (Array.isArray(options) && !options.includes(value)) {
-    faults.push(`supported values: ${options.join(', ')}`);
+    errors.push(`supported values: ${options.join(', ')}`);
   }
   if (typeof value === 'number') {
     if (typeof minimum === 'number' && value < minimum) {
-      faults.push(`should be greater than or equal to ${minimum}`);
+      errors.push(`should be greater than or equal to ${minimum}`);
     }
     if (typeof maximum === 'number' && value > maximum) {
-      faults.push(`should be less than or equal to ${maximum}`);
+      errors.push(`should be less than or equal to ${maximum}`);
     }
   }
   if (typeof value === 'string') {
-    if (typeof minLength === 'number' && value.length < minLength) faults.push('is too short');
-    if (typeof maxLength === 'number' && value.length > maxLength) faults.push('is too long');
+    if (typeof minLength === 'number' && value.length < minLength) errors.push('is too short');
+    if (typeof maxLength === 'number' && value.length > maxLength) errors.push('is too long');
     if (typeof pattern === 'string' && !new RegExp(pattern, 'u').test(value)) {
-      faults.push(`should match '${pattern}'`);
+      errors.push(`should match '${pattern}'`);
     }
   }
   const names: readonly unknown[] = Array.isArray(required) ? required : [];
-  const missing = names.filter((name) => fieldsOf(value)[String(name)] === undefined);
-  return [...faults, ...missing.map((name) => `${String(name)}: Required value`)];
+  const missing = names.filter((name) => asFields(value)[String(name)] === undefined);
+  return [...errors, ...missing.map((name) => `${String(name)}: Required value`)];
 }
 
 function hasType(type: unknown, value: unknown): boolean {
@@ -81,11 +81,11 @@ function hasType(type: unknown, value: unknown): boolean {
   }
 }
 
-function rulesOf(schema: Fields, value: unknown, old: unknown): readonly string[] {
+function validateRules(schema: Fields, value: unknown, old: unknown): readonly string[] {
   const rules = schema['x-kubernetes-validations'];
   if (!Array.isArray(rules) || old === undefined || isSame(value, old)) return [];
   return rules
-    .map(fieldsOf)
+    .map(asFields)
     .filter(({ rule }) => rule === 'self == oldSelf')
     .map(({ message }) => String(message));
 }

@@ -2,17 +2,17 @@ import { randomUUID } from 'node:crypto';
 import { checkBySchema } from './custom-schema.ts';
 import {
   type Fields,
-  fieldsOf,
+  asFields,
   isSame,
-  leavesOf,
+  listLeafPaths,
   merge,
-  textOf,
+  asString,
   valueAt,
   withValue,
 } from './fields.ts';
 
-/** Why the API server does not do something. */
-export class StubRefusal extends Error {
+/** An error response of the stub API server. */
+export class StubApiError extends Error {
   readonly status: number;
   readonly reason: string;
 
@@ -23,14 +23,14 @@ export class StubRefusal extends Error {
   }
 }
 
-/** Where an object is. `plural` is the word of its kind in paths. */
-export interface Place {
+/** Identifies an object. `plural` is the resource name used in URL paths. */
+export interface ObjectRef {
   readonly plural: string;
   readonly namespace: string;
   readonly name: string;
 }
 
-/** One change. */
+/** A watch event. */
 export interface StubEvent {
   readonly version: number;
   readonly plural: string;
@@ -38,13 +38,13 @@ export interface StubEvent {
   readonly object: Fields;
 }
 
-/** Who changes an object, and which part of it. */
+/** The body of an update, and whether it targets the status subresource. */
 export interface Change {
   readonly fields: Fields;
   readonly isStatus: boolean;
 }
 
-/** Changes that watchers can still ask for. */
+/** Number of past events from which a watch can resume. */
 const EVENTS_MAX = 5000;
 const GRACE_SECONDS = 30;
 const STATEFUL_SET_MAY_CHANGE = [
@@ -57,13 +57,13 @@ const STATEFUL_SET_MAY_CHANGE = [
   'revisionHistoryLimit',
 ];
 
-const keyOf = ({ plural, namespace, name }: Place): string => `${plural}/${namespace}/${name}`;
+const toKey = ({ plural, namespace, name }: ObjectRef): string => `${plural}/${namespace}/${name}`;
 
-/** The objects of an API server, with its rules for changing them. */
+/** Stores the objects of the stub API server and enforces the Kubernetes update rules. */
 export class ObjectStore {
-  /** By plural, and then by key. */
+  /** Keyed by resource name, then by object key. */
   readonly #objects = new Map<string, Map<string, Fields>>();
-  /** Which fields somebody applied, by object and manager. */
+  /** Field paths owned through server-side apply, by object and field manager. */
   readonly #applied = new Map<string, readonly string[][]>();
   readonly #listeners = new Set<(event: StubEvent) => void>();
   readonly #now: () => number;
@@ -78,39 +78,39 @@ export class ObjectStore {
     return this.#version;
   }
 
-  /** Calls back after each change. Returns what ends that. */
+  /** Calls `listener` after each change. Returns a function that unsubscribes. */
   listen(listener: (event: StubEvent) => void): () => void {
     this.#listeners.add(listener);
     return () => void this.#listeners.delete(listener);
   }
 
-  /** Changes after a version. Refuses one that is too old, as everybody has to bear. */
+  /** Returns the events after `version`. Throws 410 Gone if that version has expired. */
   since(version: number): readonly StubEvent[] {
     const oldest = this.#events[0]?.version ?? this.#version + 1;
     if (version < oldest - 1 && this.#events.length === EVENTS_MAX) {
-      throw new StubRefusal(410, 'Expired', 'the version is too old');
+      throw new StubApiError(410, 'Expired', 'the version is too old');
     }
     return this.#events.filter((event) => event.version > version);
   }
 
-  get(place: Place): Fields | null {
-    return this.#objects.get(place.plural)?.get(keyOf(place)) ?? null;
+  get(ref: ObjectRef): Fields | null {
+    return this.#objects.get(ref.plural)?.get(toKey(ref)) ?? null;
   }
 
-  /** Empty `namespace`: of all. */
+  /** Lists the objects in `namespace`, or in all namespaces if it is empty. */
   list(plural: string, namespace = ''): readonly Fields[] {
     const start = `${plural}/${namespace}${namespace === '' ? '' : '/'}`;
     const objects = this.#objects.get(plural) ?? new Map<string, Fields>();
     return [...objects].flatMap(([key, object]) => (key.startsWith(start) ? [object] : []));
   }
 
-  create(place: Place, given: Fields): Fields {
-    const { plural, namespace, name } = place;
-    if (this.get(place) !== null) {
-      throw new StubRefusal(409, 'AlreadyExists', `${plural} "${name}" already exists`);
+  create(ref: ObjectRef, given: Fields): Fields {
+    const { plural, namespace, name } = ref;
+    if (this.get(ref) !== null) {
+      throw new StubApiError(409, 'AlreadyExists', `${plural} "${name}" already exists`);
     }
     const metadata = {
-      ...fieldsOf(given['metadata']),
+      ...asFields(given['metadata']),
       name,
       ...(namespace === '' ? {} : { namespace }),
       uid: randomUUID(),
@@ -119,92 +119,95 @@ export class ObjectStore {
     };
     const { status: _, ...rest } = given;
     const status = plural === 'pods' ? { status: { phase: 'Pending' } } : {};
-    const object = this.#checked(place, { ...rest, ...status, metadata }, {});
-    return this.#keep('ADDED', place, object);
+    const object = this.#checked(ref, { ...rest, ...status, metadata }, {});
+    return this.#store('ADDED', ref, object);
   }
 
   /** Replaces an object, or its status. */
-  replace(place: Place, { fields, isStatus }: Change): Fields {
-    const old = this.#existing(place);
+  replace(ref: ObjectRef, { fields, isStatus }: Change): Fields {
+    const old = this.#existing(ref);
     const expected = valueAt(fields, ['metadata', 'resourceVersion']);
     if (expected !== undefined && expected !== valueAt(old, ['metadata', 'resourceVersion'])) {
-      const message = `${place.plural} "${place.name}": the object has been modified`;
-      throw new StubRefusal(409, 'Conflict', message);
+      const message = `${ref.plural} "${ref.name}": the object has been modified`;
+      throw new StubApiError(409, 'Conflict', message);
     }
     const next = isStatus
       ? { ...old, status: fields['status'] }
       : { ...fields, metadata: this.#metadata(old, fields), status: old['status'] };
-    return this.#update(place, old, next);
+    return this.#update(ref, old, next);
   }
 
   /** Merges fields into an object, or into its status. */
-  patch(place: Place, { fields, isStatus }: Change): Fields {
-    const old = this.#existing(place);
+  patch(ref: ObjectRef, { fields, isStatus }: Change): Fields {
+    const old = this.#existing(ref);
     const part = isStatus ? { status: fields['status'] } : { ...fields, status: undefined };
-    const merged = fieldsOf(merge(old, part));
-    return this.#update(place, old, isStatus ? merged : { ...merged, status: old['status'] });
+    const merged = asFields(merge(old, part));
+    return this.#update(ref, old, isStatus ? merged : { ...merged, status: old['status'] });
   }
 
-  /** Server-side apply: what this manager named before and does not name any more goes, if nobody else named it. */
-  apply(place: Place, { fields, isStatus }: Change, manager: string): Fields {
-    const old = this.get(place);
+  /** Server-side apply. Removes the fields that this manager no longer sets, unless another manager owns them. */
+  apply(ref: ObjectRef, { fields, isStatus }: Change, manager: string): Fields {
+    const old = this.get(ref);
     const part: Fields = isStatus
       ? { status: fields['status'] }
       : withValue(fields, ['status'], undefined);
-    const owner = `${keyOf(place)} ${manager} ${isStatus ? 'status' : ''}`;
-    const named = leavesOf(part).filter(([first, second]) => {
+    const owner = `${toKey(ref)} ${manager} ${isStatus ? 'status' : ''}`;
+    const named = listLeafPaths(part).filter(([first, second]) => {
       return first !== 'metadata' || !['name', 'namespace'].includes(second ?? '');
     });
     const before = this.#applied.get(owner) ?? [];
     const others = [...this.#applied]
-      .filter(([key]) => key.startsWith(`${keyOf(place)} `) && key !== owner)
+      .filter(([key]) => key.startsWith(`${toKey(ref)} `) && key !== owner)
       .flatMap(([, paths]) => paths);
     const kept = new Set([...named, ...others].map((path) => path.join('\0')));
     this.#applied.set(owner, named);
     if (old === null) {
-      if (isStatus) throw new StubRefusal(404, 'NotFound', `${place.name} not found`);
-      return this.create(place, part);
+      if (isStatus) throw new StubApiError(404, 'NotFound', `${ref.name} not found`);
+      return this.create(ref, part);
     }
     const left = before
       .filter((path) => !kept.has(path.join('\0')))
       .reduce((object, path) => withValue(object, path, undefined), old);
-    return this.#update(place, old, fieldsOf(merge(left, part)));
+    return this.#update(ref, old, asFields(merge(left, part)));
   }
 
-  /** Marks an object for deletion, or removes it where nobody has to do anything before. */
-  remove(place: Place, options: { readonly uid?: string; readonly graceSeconds?: number }): Fields {
-    const old = this.#existing(place);
-    const metadata = fieldsOf(old['metadata']);
+  /** Deletes an object, or only marks it for deletion if it has finalizers or a grace period. */
+  remove(
+    ref: ObjectRef,
+    options: { readonly uid?: string; readonly graceSeconds?: number },
+  ): Fields {
+    const old = this.#existing(ref);
+    const metadata = asFields(old['metadata']);
     if (options.uid !== undefined && options.uid !== metadata['uid']) {
-      throw new StubRefusal(409, 'Conflict', `${place.name} has another uid`);
+      throw new StubApiError(409, 'Conflict', `${ref.name} has another uid`);
     }
     const finalizers = metadata['finalizers'];
-    const isHeld = Array.isArray(finalizers) && finalizers.length > 0;
-    const asked = valueAt(old, ['spec', 'terminationGracePeriodSeconds']);
-    const usual = typeof asked === 'number' ? asked : GRACE_SECONDS;
-    const grace = place.plural === 'pods' ? (options.graceSeconds ?? usual) : 0;
-    if (grace === 0 && !isHeld) return this.#drop(place, old);
-    const known = metadata['deletionGracePeriodSeconds'];
-    if (typeof known === 'number' && known <= grace) return old;
+    const hasFinalizers = Array.isArray(finalizers) && finalizers.length > 0;
+    const requested = valueAt(old, ['spec', 'terminationGracePeriodSeconds']);
+    const usual = typeof requested === 'number' ? requested : GRACE_SECONDS;
+    const grace = ref.plural === 'pods' ? (options.graceSeconds ?? usual) : 0;
+    if (grace === 0 && !hasFinalizers) return this.#drop(ref, old);
+    const current = metadata['deletionGracePeriodSeconds'];
+    if (typeof current === 'number' && current <= grace) return old;
     const marks = {
       deletionTimestamp: this.#time(grace),
       deletionGracePeriodSeconds: grace,
     };
-    return this.#keep('MODIFIED', place, { ...old, metadata: { ...metadata, ...marks } });
+    return this.#store('MODIFIED', ref, { ...old, metadata: { ...metadata, ...marks } });
   }
 
-  #existing(place: Place): Fields {
-    const found = this.get(place);
+  #existing(ref: ObjectRef): Fields {
+    const found = this.get(ref);
     if (found !== null) return found;
-    throw new StubRefusal(404, 'NotFound', `${place.plural} "${place.name}" not found`);
+    throw new StubApiError(404, 'NotFound', `${ref.plural} "${ref.name}" not found`);
   }
 
-  /** What only the server sets stays. */
+  /** Merges metadata, preserving the fields that only the server may set. */
   #metadata(old: Fields, given: Fields): Fields {
     const { uid, creationTimestamp, generation, deletionTimestamp, deletionGracePeriodSeconds } =
-      fieldsOf(old['metadata']);
+      asFields(old['metadata']);
     return {
-      ...fieldsOf(given['metadata']),
+      ...asFields(given['metadata']),
       uid,
       creationTimestamp,
       generation,
@@ -212,100 +215,100 @@ export class ObjectStore {
     };
   }
 
-  #update(place: Place, old: Fields, next: Fields): Fields {
-    const checked = this.#checked(place, next, old);
+  #update(ref: ObjectRef, old: Fields, next: Fields): Fields {
+    const checked = this.#checked(ref, next, old);
     const comparable = (object: Fields): Fields =>
       withValue(
-        fieldsOf(JSON.parse(JSON.stringify(object))),
+        asFields(JSON.parse(JSON.stringify(object))),
         ['metadata', 'resourceVersion'],
         undefined,
       );
     if (isSame(comparable(checked), comparable(old))) return old;
-    const metadata = fieldsOf(checked['metadata']);
+    const metadata = asFields(checked['metadata']);
     const finalizers = metadata['finalizers'];
-    const isHeld = Array.isArray(finalizers) && finalizers.length > 0;
-    const isOver = metadata['deletionTimestamp'] !== undefined && place.plural !== 'pods';
-    if (isOver && !isHeld) return this.#drop(place, checked);
-    const isWanted = !isSame(comparable(checked)['spec'], comparable(old)['spec']);
-    const generation = Number(metadata['generation']) + (isWanted ? 1 : 0);
-    return this.#keep('MODIFIED', place, { ...checked, metadata: { ...metadata, generation } });
+    const hasFinalizers = Array.isArray(finalizers) && finalizers.length > 0;
+    const isOver = metadata['deletionTimestamp'] !== undefined && ref.plural !== 'pods';
+    if (isOver && !hasFinalizers) return this.#drop(ref, checked);
+    const hasSpecChanged = !isSame(comparable(checked)['spec'], comparable(old)['spec']);
+    const generation = Number(metadata['generation']) + (hasSpecChanged ? 1 : 0);
+    return this.#store('MODIFIED', ref, { ...checked, metadata: { ...metadata, generation } });
   }
 
-  /** Fills in defaults, and refuses what the kind does not allow. */
-  #checked(place: Place, object: Fields, old: Fields): Fields {
-    if (place.plural === 'statefulsets') this.#checkStatefulSet(object, old);
-    if (place.plural === 'services') {
+  /** Applies deerrors and validates the object for its kind. */
+  #checked(ref: ObjectRef, object: Fields, old: Fields): Fields {
+    if (ref.plural === 'statefulsets') this.#checkStatefulSet(object, old);
+    if (ref.plural === 'services') {
       const given = valueAt(object, ['spec', 'clusterIP']) ?? valueAt(old, ['spec', 'clusterIP']);
       return withValue(object, ['spec', 'clusterIP'], given ?? `10.96.0.${this.#version % 250}`);
     }
-    if (place.plural === 'secrets') return withData(object);
-    const schema = this.#schemaOf(place.plural);
+    if (ref.plural === 'secrets') return withData(object);
+    const schema = this.#findSchema(ref.plural);
     if (schema === null) return object;
-    const properties = fieldsOf(schema['properties']);
-    const faults: string[] = [];
+    const properties = asFields(schema['properties']);
+    const errors: string[] = [];
     let checked = object;
     for (const part of ['spec', 'status']) {
       if (object[part] === undefined && part === 'status') continue;
-      const inner = fieldsOf(properties[part]);
+      const inner = asFields(properties[part]);
       const result = checkBySchema(inner, object[part] ?? {}, old[part], part);
-      faults.push(...result.faults);
+      errors.push(...result.errors);
       checked = { ...checked, [part]: result.value };
     }
-    if (faults.length === 0) return checked;
-    const message = `${place.plural} "${place.name}" is invalid: ${faults.join(', ')}`;
-    throw new StubRefusal(422, 'Invalid', message);
+    if (errors.length === 0) return checked;
+    const message = `${ref.plural} "${ref.name}" is invalid: ${errors.join(', ')}`;
+    throw new StubApiError(422, 'Invalid', message);
   }
 
   #checkStatefulSet(object: Fields, old: Fields): void {
     if (old['spec'] === undefined) return;
     const fixed = (set: Fields): Fields =>
       Object.fromEntries(
-        Object.entries(fieldsOf(set['spec'])).filter(
+        Object.entries(asFields(set['spec'])).filter(
           ([name]) => !STATEFUL_SET_MAY_CHANGE.includes(name),
         ),
       );
     if (isSame(fixed(object), fixed(old))) return;
     const may = STATEFUL_SET_MAY_CHANGE.join(', ');
-    throw new StubRefusal(422, 'Invalid', `spec: Forbidden: only ${may} may be updated`);
+    throw new StubApiError(422, 'Invalid', `spec: Forbidden: only ${may} may be updated`);
   }
 
-  #schemaOf(plural: string): Fields | null {
+  #findSchema(plural: string): Fields | null {
     const definition = this.list('customresourcedefinitions').find(
       (one) => valueAt(one, ['spec', 'names', 'plural']) === plural,
     );
     const versions = valueAt(definition, ['spec', 'versions']);
     const first: unknown = Array.isArray(versions) ? versions[0] : undefined;
     const schema = valueAt(first, ['schema', 'openAPIV3Schema']);
-    return schema === undefined ? null : fieldsOf(schema);
+    return schema === undefined ? null : asFields(schema);
   }
 
-  #drop(place: Place, old: Fields): Fields {
-    this.#objects.get(place.plural)?.delete(keyOf(place));
+  #drop(ref: ObjectRef, old: Fields): Fields {
+    this.#objects.get(ref.plural)?.delete(toKey(ref));
     for (const key of this.#applied.keys()) {
-      if (key.startsWith(`${keyOf(place)} `)) this.#applied.delete(key);
+      if (key.startsWith(`${toKey(ref)} `)) this.#applied.delete(key);
     }
-    return this.#tell('DELETED', place, old);
+    return this.#emit('DELETED', ref, old);
   }
 
-  #keep(type: 'ADDED' | 'MODIFIED', place: Place, object: Fields): Fields {
-    const told = this.#tell(type, place, object);
-    const objects = this.#objects.get(place.plural) ?? new Map<string, Fields>();
-    this.#objects.set(place.plural, objects.set(keyOf(place), told));
-    return told;
+  #store(type: 'ADDED' | 'MODIFIED', ref: ObjectRef, object: Fields): Fields {
+    const versioned = this.#emit(type, ref, object);
+    const objects = this.#objects.get(ref.plural) ?? new Map<string, Fields>();
+    this.#objects.set(ref.plural, objects.set(toKey(ref), versioned));
+    return versioned;
   }
 
-  #tell(type: StubEvent['type'], { plural }: Place, object: Fields): Fields {
+  #emit(type: StubEvent['type'], { plural }: ObjectRef, object: Fields): Fields {
     this.#version += 1;
     const version = this.#version;
-    const told = withValue(object, ['metadata', 'resourceVersion'], `${version}`);
-    const event = { version, plural, type, object: told };
+    const versioned = withValue(object, ['metadata', 'resourceVersion'], `${version}`);
+    const event = { version, plural, type, object: versioned };
     this.#events.push(event);
     if (this.#events.length > EVENTS_MAX) this.#events.shift();
-    // After the change is done, so that listeners may make others.
+    // Notify after the change is complete, so that listeners can make changes of their own.
     queueMicrotask(() => {
       for (const listener of this.#listeners) listener(event);
     });
-    return told;
+    return versioned;
   }
 
   #time(inSeconds: number): string {
@@ -314,23 +317,23 @@ export class ObjectStore {
   }
 }
 
-/** A Secret keeps the texts of `stringData` as base64 in `data`. */
+/** Moves a Secret's `stringData` into `data`, encoded as base64. */
 function withData({ stringData, data, ...rest }: Fields): Fields {
-  const encoded = Object.entries(fieldsOf(stringData)).map(([name, value]) => [
+  const encoded = Object.entries(asFields(stringData)).map(([name, value]) => [
     name,
-    Buffer.from(textOf(value)).toString('base64'),
+    Buffer.from(asString(value)).toString('base64'),
   ]);
-  return { ...rest, data: { ...fieldsOf(data), ...Object.fromEntries(encoded) } };
+  return { ...rest, data: { ...asFields(data), ...Object.fromEntries(encoded) } };
 }
 
-/** Whether an object has the labels of a selector such as `a=1,b=2`. */
+/** Checks whether an object matches a label selector such as `a=1,b=2`. */
 export function hasLabels(object: Fields, selector: string): boolean {
-  const labels = fieldsOf(valueAt(object, ['metadata', 'labels']));
+  const labels = asFields(valueAt(object, ['metadata', 'labels']));
   return selector
     .split(',')
     .filter((part) => part !== '')
     .every((part) => {
       const equals = part.indexOf('=');
-      return textOf(labels[part.slice(0, equals)]) === part.slice(equals + 1);
+      return asString(labels[part.slice(0, equals)]) === part.slice(equals + 1);
     });
 }

@@ -1,30 +1,36 @@
 import { once } from 'node:events';
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
-import { type Fields, fieldsOf, textOf, valueAt } from './fields.ts';
-import { hasLabels, ObjectStore, type Place, type StubEvent, StubRefusal } from './object-store.ts';
+import { type Fields, asFields, asString, valueAt } from './fields.ts';
+import {
+  hasLabels,
+  ObjectStore,
+  type ObjectRef,
+  type StubEvent,
+  StubApiError,
+} from './object-store.ts';
 
-/** An API server in this process: objects, and nobody who does anything about them. */
+/** An in-process Kubernetes API server. It stores objects but runs no controllers. */
 export interface KubernetesStub {
   /** `http://127.0.0.1:port`. */
   readonly server: string;
   readonly store: ObjectStore;
-  /** Called before each request; a refusal is the answer to it. Default: nothing. */
-  onRequest: (method: string, path: string) => StubRefusal | null;
-  /** Requests that change something. Leases do not count, which only say that somebody is alive. */
+  /** Called before each request. If it returns an error, that error is sent as the response. */
+  onRequest: (method: string, path: string) => StubApiError | null;
+  /** Number of mutating requests, excluding those for leases. */
   readonly writes: number;
-  /** Ends all watches. */
+  /** Closes all open watches. */
   dropWatches(): void;
   [Symbol.asyncDispose](): Promise<void>;
 }
 
-interface Route extends Place {
+interface Route extends ObjectRef {
   readonly apiVersion: string;
-  /** Such as `status`. */
+  /** The subresource, such as `status`. */
   readonly part: string;
   readonly query: URLSearchParams;
 }
 
-/** Starts an API server that has the semantics which controllers rely on, without the checks of most kinds. */
+/** Starts a stub API server with the semantics that controllers rely on. Most kinds are not validated. */
 export async function startKubernetesStub(): Promise<KubernetesStub> {
   const stub = new StubServer();
   await stub.listen();
@@ -33,11 +39,11 @@ export async function startKubernetesStub(): Promise<KubernetesStub> {
 
 class StubServer implements KubernetesStub {
   readonly store: ObjectStore = new ObjectStore(Date.now);
-  onRequest: (method: string, path: string) => StubRefusal | null = () => null;
+  onRequest: (method: string, path: string) => StubApiError | null = () => null;
   writes = 0;
   readonly #watches = new Set<ServerResponse>();
   readonly #server = createServer((request, response) => {
-    void this.#answer(request, response);
+    void this.#respond(request, response);
   });
 
   get server(): string {
@@ -60,18 +66,18 @@ class StubServer implements KubernetesStub {
     await once(this.#server, 'close');
   }
 
-  async #answer(request: IncomingMessage, response: ServerResponse): Promise<void> {
+  async #respond(request: IncomingMessage, response: ServerResponse): Promise<void> {
     try {
       const { method = 'GET', url = '/' } = request;
-      const body = await bodyOf(request);
-      const refusal = this.onRequest(method, url);
-      if (refusal !== null) throw refusal;
-      const route = routeOf(url);
+      const body = await readBody(request);
+      const injected = this.onRequest(method, url);
+      if (injected !== null) throw injected;
+      const route = parseRoute(url);
       if (method !== 'GET' && route.plural !== 'leases') this.writes += 1;
       if (route.query.get('watch') === 'true') return this.#watch(route, response);
       send(response, method === 'POST' ? 201 : 200, this.#handle(method, route, body));
     } catch (error) {
-      if (!(error instanceof StubRefusal)) throw error;
+      if (!(error instanceof StubApiError)) throw error;
       const { status, reason, message } = error;
       const content = { apiVersion: 'v1', kind: 'Status', status: 'Failure', metadata: {} };
       send(response, status, { ...content, code: status, reason, message });
@@ -86,11 +92,11 @@ class StubServer implements KubernetesStub {
       case 'GET': {
         const found = store.get(route);
         if (found !== null) return found;
-        throw new StubRefusal(404, 'NotFound', `${route.plural} "${route.name}" not found`);
+        throw new StubApiError(404, 'NotFound', `${route.plural} "${route.name}" not found`);
       }
       case 'POST': {
         if (route.part === 'eviction') return this.#evict(route);
-        const name = textOf(valueAt(body, ['metadata', 'name']));
+        const name = asString(valueAt(body, ['metadata', 'name']));
         return store.create({ ...route, name }, body);
       }
       case 'PUT':
@@ -117,13 +123,13 @@ class StubServer implements KubernetesStub {
     return { apiVersion, kind: 'List', metadata, items };
   }
 
-  /** Refuses what a budget of at most one missing pod does not allow. */
+  /** Evicts a pod, treating every disruption budget as `maxUnavailable: 1`. */
   #evict(route: Route): Fields {
     const pod = this.store.get(route);
     const budgets = this.store.list('poddisruptionbudgets', route.namespace).map((budget) => {
-      const labels = fieldsOf(valueAt(budget, ['spec', 'selector', 'matchLabels']));
+      const labels = asFields(valueAt(budget, ['spec', 'selector', 'matchLabels']));
       return Object.entries(labels)
-        .map(([name, value]) => `${name}=${textOf(value)}`)
+        .map(([name, value]) => `${name}=${asString(value)}`)
         .join(',');
     });
     const isShort = budgets
@@ -133,18 +139,18 @@ class StubServer implements KubernetesStub {
           .list('pods', route.namespace)
           .some((other) => hasLabels(other, selector) && !isPodReady(other)),
       );
-    if (isShort) throw new StubRefusal(429, 'TooManyRequests', 'it would violate the budget');
+    if (isShort) throw new StubApiError(429, 'TooManyRequests', 'it would violate the budget');
     this.store.remove(route, {});
     return { apiVersion: 'v1', kind: 'Status', metadata: {}, status: 'Success' };
   }
 
   #watch({ plural, namespace, query }: Route, response: ServerResponse): void {
     const selector = query.get('labelSelector') ?? '';
-    let told = 0;
-    const tell = (event: StubEvent): void => {
+    let lastVersion = 0;
+    const sendEvent = (event: StubEvent): void => {
       const { type, object, version } = event;
-      if (version <= told || response.writableEnded) return;
-      told = version;
+      if (version <= lastVersion || response.writableEnded) return;
+      lastVersion = version;
       const isInside = namespace === '' || valueAt(object, ['metadata', 'namespace']) === namespace;
       if (event.plural !== plural || !isInside || !hasLabels(object, selector)) return;
       response.write(`${JSON.stringify({ type, object })}\n`);
@@ -152,8 +158,8 @@ class StubServer implements KubernetesStub {
     const missed = this.store.since(Number(query.get('resourceVersion') ?? 0));
     response.writeHead(200, { 'content-type': 'application/json' });
     response.flushHeaders();
-    for (const event of missed) tell(event);
-    const end = this.store.listen(tell);
+    for (const event of missed) sendEvent(event);
+    const end = this.store.listen(sendEvent);
     this.#watches.add(response);
     response.on('close', () => {
       end();
@@ -162,33 +168,33 @@ class StubServer implements KubernetesStub {
   }
 }
 
-/** Whether a pod says that it is ready, and is not being deleted. */
+/** Checks whether a pod is ready and not terminating. */
 function isPodReady(pod: Fields): boolean {
   const conditions = valueAt(pod, ['status', 'conditions']);
   const isEnding = valueAt(pod, ['metadata', 'deletionTimestamp']) !== undefined;
   const all: readonly unknown[] = Array.isArray(conditions) ? conditions : [];
   return (
-    !isEnding && all.map(fieldsOf).some(({ type, status }) => type === 'Ready' && status === 'True')
+    !isEnding && all.map(asFields).some(({ type, status }) => type === 'Ready' && status === 'True')
   );
 }
 
-/** `/api/v1/…` or `/apis/group/version/…`, then `namespaces/NAME` where there is one, the kind, the name and a part. */
-function routeOf(url: string): Route {
+/** Parses `/api/v1` or `/apis/GROUP/VERSION`, followed by `[/namespaces/NS]/RESOURCE[/NAME[/SUBRESOURCE]]`. */
+function parseRoute(url: string): Route {
   const { pathname, searchParams: query } = new URL(url, 'http://stub');
-  const [root, ...words] = pathname.split('/').filter((word) => word !== '');
-  const versionWords = root === 'api' ? 1 : 2;
-  const apiVersion = words.slice(0, versionWords).join('/');
-  const rest = words.slice(versionWords);
+  const [root, ...segments] = pathname.split('/').filter((segment) => segment !== '');
+  const versionLength = root === 'api' ? 1 : 2;
+  const apiVersion = segments.slice(0, versionLength).join('/');
+  const rest = segments.slice(versionLength);
   const isInside = rest[0] === 'namespaces' && rest.length > 2;
   const [plural = '', name = '', part = ''] = isInside ? rest.slice(2) : rest;
   return { apiVersion, plural, name, part, namespace: isInside ? (rest[1] ?? '') : '', query };
 }
 
-async function bodyOf(request: IncomingMessage): Promise<Fields> {
+async function readBody(request: IncomingMessage): Promise<Fields> {
   request.setEncoding('utf8');
   let text = '';
   for await (const part of request) text += String(part);
-  return text === '' ? {} : fieldsOf(JSON.parse(text));
+  return text === '' ? {} : asFields(JSON.parse(text));
 }
 
 function send(response: ServerResponse, status: number, content: Fields): void {

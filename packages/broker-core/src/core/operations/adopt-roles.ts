@@ -44,7 +44,7 @@ export function adoptRoles(
   { reports, isForced }: AdoptRoles,
   context: ApplyContext,
 ): StoreStep {
-  if (!isForced && isUnheard(state, reports)) return done(state, []);
+  if (!isForced && isInconclusive(state, reports)) return done(state, []);
   const pairs = findReportedPairs(reports);
   const names = new Set([...state.clusters.keys(), ...pairs.map(({ cluster }) => cluster)]);
   const events: StoreEvent[] = [];
@@ -88,7 +88,7 @@ const ALLOWED_WHILE_BEHIND: ReadonlySet<StoreCommand['kind']> = new Set([
 ]);
 
 /** Checks whether some proxy is unreachable while no reachable proxy has newer metadata. */
-export function isUnheard(state: StoreState, reports: readonly RoleReport[]): boolean {
+export function isInconclusive(state: StoreState, reports: readonly RoleReport[]): boolean {
   return (
     reports.some(({ metadata }) => metadata === null) &&
     !reports.some((each) => isAhead(state, each))
@@ -149,7 +149,7 @@ function getReportedConfig(
     return changed.ok ? changed.value : all;
   }, DEFAULT_CLUSTER_CONFIG);
   // The pause flag is sent to proxies with the configuration but is not stored in it.
-  return { ...config, isMovePaused: false };
+  return { ...config, isMigrationPaused: false };
 }
 
 function withReportedRoles(state: StoreState, { name, pairs }: Claim): StoredCluster | null {

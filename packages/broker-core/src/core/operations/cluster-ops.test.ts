@@ -132,8 +132,8 @@ describe('changeConfig', () => {
     store.must(change(['migration_bytes_per_second', '1000000']));
     store.must(change(['migration_fixed_bytes_per_second', '500000']));
     const [cluster] = store.state.clusters.values();
-    expect(cluster?.config.moveBytesPerSecond).toBe(1_000_000);
-    expect(cluster?.config.moveFixedBytesPerSecond).toBe(500_000);
+    expect(cluster?.config.migrationBytesPerSecond).toBe(1_000_000);
+    expect(cluster?.config.migrationFixedBytesPerSecond).toBe(500_000);
   });
 
   test('rejects an unknown cluster', () => {

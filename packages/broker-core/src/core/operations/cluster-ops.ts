@@ -5,7 +5,7 @@ import {
   type ClusterConfigFieldName,
   type ClusterName,
 } from '@undermoon/cluster-meta';
-import { refuse } from '@undermoon/runtime';
+import { err } from '@undermoon/runtime';
 import type { SlotRanges } from '@undermoon/slots';
 import {
   allocateChunks,
@@ -86,9 +86,7 @@ export function changeConfig(
   for (const [key, value] of changes) {
     // Proxies receive the pause flag as a config field, but only `pause` and `resume` may change it.
     const isSettable = key.toLowerCase() !== PAUSE_FIELD;
-    const changed = isSettable
-      ? applyConfigField(config, key, value)
-      : refuse('FIELD_NOT_FOUND', '');
+    const changed = isSettable ? applyConfigField(config, key, value) : err('FIELD_NOT_FOUND', '');
     if (!changed.ok) {
       const { code: message } = changed;
       const outcome = { ok: false, code: 'INVALID_CONFIG', message, key, value } as const;

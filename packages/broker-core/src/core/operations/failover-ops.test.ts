@@ -15,7 +15,7 @@ import type { BackendStatus } from '../state/proxy-status.ts';
 import type { StoreCommand } from '../state/command.ts';
 import { emptyStore } from '../state/model.ts';
 import { parseDump } from '../state/restore.ts';
-import { withheldFailovers } from './failover-ops.ts';
+import { listBlockedFailovers } from './failover-ops.ts';
 
 /** Builds a forced failover command. */
 function forcedFailover(n: number): StoreCommand {
@@ -162,7 +162,7 @@ describe('a failover', () => {
       expect(step.outcome).toEqual({ ok: true, value: proxyAt(3) });
       return;
     }
-    expect(step.outcome).toMatchObject({ ok: false, code: 'FAILOVER_WITHHELD', reason });
+    expect(step.outcome).toMatchObject({ ok: false, code: 'FAILOVER_BLOCKED', reason });
     expect(step.outcome).toMatchObject({
       message: expect.stringContaining(
         'would lose the writes that exist only on 10.0.0.1:7001',
@@ -170,7 +170,7 @@ describe('a failover', () => {
     });
     expect(store.state.clusters).toBe(state.clusters);
     expect(store.state.failedProxies).toBe(state.failedProxies);
-    expect(withheldFailovers(store.state)).toMatchObject([
+    expect(listBlockedFailovers(store.state)).toMatchObject([
       { address: proxyAt(1), cluster: DEMO, survivor: proxyAt(2), reason },
     ]);
   });
@@ -191,7 +191,7 @@ describe('a failover', () => {
 
   test.each<[string, Partial<BackendStatus>, number, string]>([
     ['its replica has everything', {}, 1000, 'NO_AVAILABLE_RESOURCE'],
-    ['its replica was cut off from it', {}, 5000, 'FAILOVER_WITHHELD'],
+    ['its replica was cut off from it', {}, 5000, 'FAILOVER_BLOCKED'],
     ['but its Redis server does not', { downForMs: 2000 }, 5000, 'NO_AVAILABLE_RESOURCE'],
   ])('of a proxy that is reachable again: %s', (_, master, lastInSyncAgoMs, code) => {
     const store = storeWithCluster(2, 4);
@@ -209,12 +209,12 @@ describe('a failover', () => {
     store.report(3);
     const command = { kind: 'failover', address: proxyAt(3), statuses: [] } as const;
     expect(store.step(command).outcome).toMatchObject({
-      code: 'FAILOVER_WITHHELD',
+      code: 'FAILOVER_BLOCKED',
       message: expect.stringMatching(
         /forcing the failover loses nothing, because these nodes have no slots$/,
       ) as string,
     });
-    expect(withheldFailovers(store.state)).toEqual([]);
+    expect(listBlockedFailovers(store.state)).toEqual([]);
   });
 
   test('needs an in-sync replica of every master, including live ones', () => {
@@ -223,7 +223,7 @@ describe('a failover', () => {
     store.run(addProxyCommand(1));
     const oneIsOld = ({ node }: BackendStatus) =>
       node === '10.0.0.1:7002' ? { lastInSyncAgoMs: null } : {};
-    expect(runFailover(store, 2, oneIsOld)).toBe('FAILOVER_WITHHELD');
+    expect(runFailover(store, 2, oneIsOld)).toBe('FAILOVER_BLOCKED');
     expect(runFailover(store, 2)).toBe('NO_AVAILABLE_RESOURCE');
     expect(store.chunk().rolePosition).toBe('FirstChunkMaster');
   });
@@ -242,7 +242,7 @@ describe('a failover', () => {
       for (let passed = 0; passed <= 120; passed += 5) {
         const copied = () => ({ lastInSyncAgoMs: row.behindMs + passed * 1000 });
         const hasWaited = passed >= row.seconds;
-        const expected = hasWaited ? 'NO_AVAILABLE_RESOURCE' : 'FAILOVER_WITHHELD';
+        const expected = hasWaited ? 'NO_AVAILABLE_RESOURCE' : 'FAILOVER_BLOCKED';
         expect(runFailover(store, 1, copied), `after ${passed} s`).toBe(expected);
         if (hasWaited) break;
         store.pass(5);
@@ -266,12 +266,12 @@ describe('a failover', () => {
       const known = statuses.filter(({ proxy }) => owner !== null || proxy !== proxyAt(1));
       return store.code({ kind: 'failover', address: proxyAt(1), statuses: known });
     };
-    expect(ask(null, null)).toBe('FAILOVER_WITHHELD');
+    expect(ask(null, null)).toBe('FAILOVER_BLOCKED');
     expect(ask(null, 59_000)).toBe('NO_AVAILABLE_RESOURCE');
-    expect(ask(null, 40_000)).toBe('FAILOVER_WITHHELD');
+    expect(ask(null, 40_000)).toBe('FAILOVER_BLOCKED');
     expect(ask({ downForMs: 59_000 }, 100)).toBe('NO_AVAILABLE_RESOURCE');
-    expect(ask({ downForMs: 40_000 }, 59_000)).toBe('FAILOVER_WITHHELD');
-    expect(ask({ downForMs: 0 }, 59_000)).toBe('FAILOVER_WITHHELD');
+    expect(ask({ downForMs: 40_000 }, 59_000)).toBe('FAILOVER_BLOCKED');
+    expect(ask({ downForMs: 0 }, 59_000)).toBe('FAILOVER_BLOCKED');
   });
 
   test('that is blocked reports the keys at risk', () => {
@@ -306,12 +306,12 @@ describe('a failover', () => {
       store
         .step({ kind: 'failover', address: proxyAt(1), statuses: [] })
         .events.map(({ kind }) => kind);
-    expect(ask()).toEqual(['failover-withheld']);
+    expect(ask()).toEqual(['failover-blocked']);
     const { state } = store;
     expect(ask()).toEqual([]);
     expect(store.state).toBe(state);
     store.must({ kind: 'withdraw-report', address: proxyAt(1), reporterId: 'r1' });
-    expect(withheldFailovers(store.state)).toEqual([]);
+    expect(listBlockedFailovers(store.state)).toEqual([]);
   });
 });
 
@@ -322,8 +322,8 @@ describe('BUG-9: both halves down', () => {
     store.report(2);
     const { clusters } = store.state;
     for (let i = 0; i < 3; i++) {
-      expect(runFailover(store, 1, () => null)).toBe('FAILOVER_WITHHELD');
-      expect(runFailover(store, 2, () => null)).toBe('FAILOVER_WITHHELD');
+      expect(runFailover(store, 1, () => null)).toBe('FAILOVER_BLOCKED');
+      expect(runFailover(store, 2, () => null)).toBe('FAILOVER_BLOCKED');
     }
     expect(store.state.clusters).toBe(clusters);
   });
@@ -332,9 +332,9 @@ describe('BUG-9: both halves down', () => {
     const store = storeWithCluster(2, 4);
     store.report(1);
     store.report(2);
-    expect(runFailover(store, 1, () => null)).toBe('FAILOVER_WITHHELD');
+    expect(runFailover(store, 1, () => null)).toBe('FAILOVER_BLOCKED');
     // Its proxy has restarted and has not yet seen the replica in sync.
-    expect(runFailover(store, 1, () => ({ lastInSyncAgoMs: null }))).toBe('FAILOVER_WITHHELD');
+    expect(runFailover(store, 1, () => ({ lastInSyncAgoMs: null }))).toBe('FAILOVER_BLOCKED');
     expect(store.code(addProxyCommand(2))).toBe('ALREADY_EXISTED');
     expect(store.chunk().rolePosition).toBe('Normal');
     expect(runFailover(store, 1)).toBe('NO_AVAILABLE_RESOURCE');
@@ -502,7 +502,7 @@ describe('ordered mode', () => {
 
   test('does not switch roles without an in-sync replica', () => {
     const store = orderedStore();
-    expect(runFailover(store, 1, () => ({ lastInSyncAgoMs: null }))).toBe('FAILOVER_WITHHELD');
+    expect(runFailover(store, 1, () => ({ lastInSyncAgoMs: null }))).toBe('FAILOVER_BLOCKED');
     expect(store.chunk().rolePosition).toBe('Normal');
     expect(runFailover(store, 1)).toBeNull();
     expect(store.chunk().rolePosition).toBe('SecondChunkMaster');

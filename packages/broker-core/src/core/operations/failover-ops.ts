@@ -18,7 +18,7 @@ import {
   DEFAULT_WEIGHT,
   type Chunk,
   type StoredCluster,
-  type WithheldFailover,
+  type BlockedFailover,
 } from '@undermoon/broker-api';
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { isAllocatable } from '../placement/allocate.ts';
@@ -87,7 +87,10 @@ export function failover(
 }
 
 /** Returns the proxies whose status must be fetched before `address` is failed over. */
-export function survivorsOf(state: StoreState, address: NodeAddress): NodeAddress[] {
+export function listProxiesToCheckForFailover(
+  state: StoreState,
+  address: NodeAddress,
+): NodeAddress[] {
   const member = findMember(state, address);
   return member === null ? [] : [getPartner(member)];
 }
@@ -109,14 +112,14 @@ export function needsOwnerStatus(
 }
 
 /** Lists the blocked failovers, sorted by address. Chunks without slots are omitted, as they need no manual action. */
-export function withheldFailovers(state: StoreState): WithheldFailover[] {
-  const failovers: WithheldFailover[] = [];
-  for (const [address, { withheld }] of state.failures) {
-    const member = withheld === null ? null : findMember(state, address);
-    if (withheld === null || member === null || !hostsMaster(member) || isFree(member.chunk))
+export function listBlockedFailovers(state: StoreState): BlockedFailover[] {
+  const failovers: BlockedFailover[] = [];
+  for (const [address, { blocked }] of state.failures) {
+    const member = blocked === null ? null : findMember(state, address);
+    if (blocked === null || member === null || !hostsMaster(member) || isFree(member.chunk))
       continue;
     const cluster = member.cluster.name;
-    failovers.push({ address, cluster, survivor: getPartner(member), ...withheld });
+    failovers.push({ address, cluster, survivor: getPartner(member), ...blocked });
   }
   return failovers.toSorted((left, right) => compareText(left.address, right.address));
 }
@@ -258,10 +261,10 @@ function blockFailover(
   const next = markBlocked(state, address, { reason, message, since: context.nowSeconds });
   const { name } = member.cluster;
   const survivor = getPartner(member);
-  const event = { kind: 'failover-withheld', name, address, survivor, reason, message } as const;
+  const event = { kind: 'failover-blocked', name, address, survivor, reason, message } as const;
   // Coordinators keep retrying, so emit the event only when the reason changes.
   const events: StoreEvent[] = next === state && state.failures.has(address) ? [] : [event];
-  const outcome = { ok: false, code: 'FAILOVER_WITHHELD', message, reason } as const;
+  const outcome = { ok: false, code: 'FAILOVER_BLOCKED', message, reason } as const;
   return { state: next, events, outcome };
 }
 
@@ -277,7 +280,7 @@ function failMember(
   const isFailed = state.failedProxies.has(address);
   if (statuses !== null && !isFailed && state.proxies.get(address)?.isDrained === true) {
     const message = `${address} is drained and expected to return; force the failover to replace it`;
-    const outcome = { ok: false, code: 'FAILOVER_WITHHELD', message, reason: 'DRAINED' } as const;
+    const outcome = { ok: false, code: 'FAILOVER_BLOCKED', message, reason: 'DRAINED' } as const;
     return { state, events: [], outcome };
   }
   const survivor = getPartner(member);
@@ -288,7 +291,7 @@ function failMember(
   const unavailable = findUnavailableMaster(member, statuses);
   if (unavailable !== null) {
     const message = `${survivor} cannot reach its master ${unavailable}, and ${address} has the only copy; forcing the failover would lose that data`;
-    const outcome = { ok: false, code: 'FAILOVER_WITHHELD', message, reason: 'ONLY_COPY' } as const;
+    const outcome = { ok: false, code: 'FAILOVER_BLOCKED', message, reason: 'ONLY_COPY' } as const;
     return { state, events: [], outcome };
   }
   const events: StoreEvent[] = [];

@@ -59,7 +59,7 @@ describe('LIM-12: a paused cluster', () => {
     const store = expanding();
     const isPausedAt = (): readonly [boolean, number] => {
       const { config, epoch } = clusterView(store.state, getCluster(store), 0);
-      return [config.isMovePaused, epoch];
+      return [config.isMigrationPaused, epoch];
     };
     store.must(PAUSE);
     const [isPaused, epoch] = isPausedAt();

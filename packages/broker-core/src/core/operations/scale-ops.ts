@@ -33,10 +33,10 @@ import {
 } from '../state/model.ts';
 import { toChunkCount, invalidNodeNumber, NODE_NUMBER_MAX } from '../state/node-number.ts';
 import {
-  planMoves,
+  planMigrations,
   computeSlotQuotas,
   type CutEnd,
-  type SlotMove,
+  type SlotMigrationPlan,
 } from '../placement/plan-slots.ts';
 
 /** Adds chunks without slots to a cluster. */
@@ -204,7 +204,11 @@ function planEven(state: StoreState, cluster: StoredCluster, plan: EvenPlan): St
     const weight = index < plan.chunkCount ? getChunkWeight(state, chunk) : 0;
     return [weight, weight];
   });
-  const moves = planMoves(owned, computeSlotQuotas(owned.map(countSlots), weights), plan.cutEnd);
+  const moves = planMigrations(
+    owned,
+    computeSlotQuotas(owned.map(countSlots), weights),
+    plan.cutEnd,
+  );
   const { name } = cluster;
   if (moves.length === 0) {
     return rejected(
@@ -230,7 +234,7 @@ function getChunkWeight(state: StoreState, { proxyAddresses }: Chunk): number {
 // Tasks carry the epoch that the cluster is about to receive.
 function withMigrations(
   cluster: StoredCluster,
-  moves: readonly SlotMove[],
+  moves: readonly SlotMigrationPlan[],
   { epoch, isQueued }: { readonly epoch: Epoch; readonly isQueued: boolean },
 ): StoredCluster {
   const stable = cluster.chunks.flatMap((chunk) => [...chunk.stableSlots]);

@@ -11,10 +11,10 @@ import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import {
   countMoved,
-  planMoves,
+  planMigrations,
   computeSlotQuotas,
   type CutEnd,
-  type SlotMove,
+  type SlotMigrationPlan,
 } from './plan-slots.ts';
 
 const CHUNKS_MAX = 1024;
@@ -34,7 +34,7 @@ function evenLayout(masters: number): SlotRanges[] {
 
 interface Resized {
   readonly layout: readonly SlotRanges[];
-  readonly moves: readonly SlotMove[];
+  readonly moves: readonly SlotMigrationPlan[];
 }
 
 /** Resizes a layout to `masters` masters and validates the plan. */
@@ -44,7 +44,7 @@ function resize(layout: readonly SlotRanges[], masters: number): Resized {
   const weights = owned.map((_, master) => (master < masters ? 1 : 0));
   const cutEnd: CutEnd = masters < layout.length ? 'low' : 'high';
   const quotas = computeSlotQuotas(owned.map(countSlots), weights);
-  const moves = planMoves(owned, quotas, cutEnd);
+  const moves = planMigrations(owned, quotas, cutEnd);
   checkMinimal(owned, weights, moves);
   const after = applyMoves(owned, moves);
   assert.deepEqual(after.map(countSlots), quotas);
@@ -52,7 +52,10 @@ function resize(layout: readonly SlotRanges[], masters: number): Resized {
 }
 
 /** Applies the moves. Fails if one takes slots that its source does not own. */
-function applyMoves(owned: readonly SlotRanges[], moves: readonly SlotMove[]): SlotRanges[] {
+function applyMoves(
+  owned: readonly SlotRanges[],
+  moves: readonly SlotMigrationPlan[],
+): SlotRanges[] {
   const after = [...owned];
   for (const { source, destination, ranges } of moves) {
     assert.equal(normalizeRanges(ranges), ranges, 'a move is not in normal form');
@@ -72,7 +75,7 @@ function applyMoves(owned: readonly SlotRanges[], moves: readonly SlotMove[]): S
 function checkMinimal(
   owned: readonly SlotRanges[],
   weights: readonly number[],
-  moves: readonly SlotMove[],
+  moves: readonly SlotMigrationPlan[],
 ): void {
   const masters = weights.filter((weight) => weight > 0).length;
   const floor = Math.floor(SLOT_COUNT / masters);
@@ -94,7 +97,7 @@ function checkMinimal(
   for (const giver of givers) assert(!takers.has(giver), `${giver} gives and takes`);
 }
 
-function formatMoves(moves: readonly SlotMove[]): string[] {
+function formatMoves(moves: readonly SlotMigrationPlan[]): string[] {
   return moves.map(({ source, destination, ranges }) => {
     const slots = ranges.map(([start, end]) => (start === end ? `${start}` : `${start}-${end}`));
     return `${source}>${destination} ${slots.join(' ')}`;

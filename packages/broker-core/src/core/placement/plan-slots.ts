@@ -18,7 +18,7 @@ import {
 } from '@undermoon/slots';
 
 /** Slots to migrate from one master to another. Master `2c + p` is part p of chunk c. */
-export interface SlotMove {
+export interface SlotMigrationPlan {
   readonly source: number;
   readonly destination: number;
   readonly ranges: SlotRanges;
@@ -58,12 +58,12 @@ export function computeSlotQuotas(owned: readonly number[], weights: readonly nu
 }
 
 /** Plans the moves that bring every master to its quota. `owned` and `quotas` must have the same slot total. */
-export function planMoves(
+export function planMigrations(
   owned: readonly SlotRanges[],
   quotas: readonly number[],
   cutEnd: CutEnd,
-): SlotMove[] {
-  const moves: SlotMove[] = [];
+): SlotMigrationPlan[] {
+  const moves: SlotMigrationPlan[] = [];
   const deficits = owned.map((ranges, master) => (quotas[master] ?? 0) - countSlots(ranges));
   let destination = findNextDeficit(deficits, 0);
   for (const [source, ranges] of owned.entries()) {
@@ -84,7 +84,7 @@ export function planMoves(
 }
 
 /** Returns the total number of slots in the moves. */
-export function countMoved(moves: readonly SlotMove[]): number {
+export function countMoved(moves: readonly SlotMigrationPlan[]): number {
   return moves.reduce((sum, move) => sum + countSlots(move.ranges), 0);
 }
 

@@ -14,7 +14,7 @@ export interface StoreChanges {
 }
 
 /** Compares two states. Unchanged parts are shared between them, so comparing references is both exact and fast. */
-export function changesBetween(before: StoreState, after: StoreState): StoreChanges {
+export function diffStates(before: StoreState, after: StoreState): StoreChanges {
   const clusters = changedKeys(before.clusters, after.clusters);
   const records = changedKeys(before.proxies, after.proxies);
   const marked = [

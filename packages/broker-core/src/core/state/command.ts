@@ -127,7 +127,7 @@ interface Events {
   'migrations-released': { name: ClusterName; taskCount: number };
   'migration-committed': { name: ClusterName };
   'roles-flipped': { name: ClusterName; from: NodeAddress };
-  'failover-withheld': {
+  'failover-blocked': {
     name: ClusterName;
     address: NodeAddress;
     survivor: NodeAddress;

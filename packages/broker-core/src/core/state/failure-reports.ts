@@ -10,7 +10,7 @@ export const REPORTERS_MAX = 64;
 // Reports are repeated every few seconds, so a report after a longer gap starts a new failure.
 const MAX_REPORT_GAP_SECONDS = 15;
 
-const NEVER_REPORTED: ReportedFailure = { reports: new Map(), withheld: null };
+const NEVER_REPORTED: ReportedFailure = { reports: new Map(), blocked: null };
 
 /**
  * Records a failure report. The first report from a reporter bumps the epoch. Repeated ones only renew the
@@ -120,12 +120,12 @@ export function dropReports(state: StoreState, address: NodeAddress): StoreState
 export function markBlocked(
   state: StoreState,
   address: NodeAddress,
-  withheld: BlockedReason | null,
+  blocked: BlockedReason | null,
 ): StoreState {
   const failure = state.failures.get(address);
   // Skip the write if only the message changed, for example a rounded duration in it.
-  if (failure === undefined || failure.withheld?.reason === withheld?.reason) return state;
-  return { ...state, failures: withKey(state.failures, address, { ...failure, withheld }) };
+  if (failure === undefined || failure.blocked?.reason === blocked?.reason) return state;
+  return { ...state, failures: withKey(state.failures, address, { ...failure, blocked }) };
 }
 
 /** Adds a proxy to the failed set or removes it. */

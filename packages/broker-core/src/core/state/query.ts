@@ -56,7 +56,7 @@ export function clusterView(
     nodes,
     replicas,
     replicaAddresses: listReplicaAddresses(state, cluster),
-    config: cluster.isPaused ? { ...config, isMovePaused: true } : config,
+    config: cluster.isPaused ? { ...config, isMigrationPaused: true } : config,
   };
 }
 

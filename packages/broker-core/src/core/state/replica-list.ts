@@ -1,6 +1,6 @@
 import type { Chunk, ChunkPart, StoredCluster } from '@undermoon/broker-api';
 import type { ListedReplica, ReplicaAddress } from '@undermoon/cluster-meta';
-import { changesBetween } from './changes.ts';
+import { diffStates } from './changes.ts';
 import { bumpCluster } from './epoch.ts';
 import { CHUNK_PARTS, getHalf, getMasterIndex, otherHalf, type StoreState } from './model.ts';
 
@@ -47,7 +47,7 @@ export function bumpChangedReplicaLists(before: StoreState, after: StoreState): 
     return after;
   }
   let next = after;
-  for (const address of changesBetween(before, after).proxies) {
+  for (const address of diffStates(before, after).proxies) {
     const name = after.proxies.get(address)?.cluster ?? null;
     const cluster = name === null ? undefined : next.clusters.get(name);
     if (cluster === undefined || before.clusters.get(cluster.name) !== cluster) continue;

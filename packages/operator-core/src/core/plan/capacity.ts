@@ -1,4 +1,4 @@
-import { hasRoomIn } from '@undermoon/broker-api';
+import { fitsInMemory } from '@undermoon/broker-api';
 import type { Undermoon } from '../resource.ts';
 import { storageSetName } from '../names.ts';
 import { findCluster, hasFreeChunks, isMigrating } from './members.ts';
@@ -47,7 +47,8 @@ export function findShrinkBlocker(state: ObservedState): ShrinkBlocker | null {
   if (!isShrinking(state) || spec.maxMemoryPolicy !== 'noeviction') return null;
   const capacity = spec.chunkNumber * MASTERS_PER_CHUNK * spec.maxMemory;
   // Use the eviction policy from the spec; the running servers may still have the previous one.
-  if (memory !== null && hasRoomIn({ ...memory, isEvicting: false }, capacity * MIB)) return null;
+  if (memory !== null && fitsInMemory({ ...memory, isEvicting: false }, capacity * MIB))
+    return null;
   const used = memory === null ? null : Math.ceil(memory.usedBytes / MIB);
   const chunks = findCluster(state)?.chunks.length ?? spec.chunkNumber;
   const size = {
@@ -69,5 +70,5 @@ export function needsMemoryFirst(state: ObservedState): boolean {
   const chunks = findCluster(state)?.chunks.length ?? 0;
   if (memory === null || memory.maxBytes === null || !isScalingIn(state)) return false;
   const capacity = (memory.maxBytes / chunks) * resource.spec.chunkNumber;
-  return !hasRoomIn(memory, capacity);
+  return !fitsInMemory(memory, capacity);
 }

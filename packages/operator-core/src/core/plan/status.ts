@@ -129,10 +129,10 @@ function summarize(
       : 'waiting for pods to start';
     return { phase: 'Degraded', message: problem ?? `${waiting}${errorSuffix}` };
   }
-  const blocked = [...store.failures].find(([, failure]) => failure.withheld !== null);
+  const blocked = [...store.failures].find(([, failure]) => failure.blocked !== null);
   if (blocked !== undefined) {
     const [address, failure] = blocked;
-    const message = `failover blocked for ${address} (${failure.withheld?.reason})`;
+    const message = `failover blocked for ${address} (${failure.blocked?.reason})`;
     return { phase: 'Degraded', message };
   }
   if (problem !== null) return { phase: 'Degraded', message: problem };

@@ -1,56 +1,62 @@
 import { COMMAND_FLAG, hasFlag, resolveCommand, SLOT_NONE } from '@undermoon/commands';
-import { blockingTimeoutMs } from './blocking-timeout.ts';
-import { redirectionOf } from '../../routing/read-redirection.ts';
+import { parseBlockingTimeoutMs } from './blocking-timeout.ts';
+import { parseRedirection } from '../../routing/read-redirection.ts';
 import { errorReply, REPLY_SLOT_DOWN } from '../../protocol/replies.ts';
 import type { BackendConnection, ReplySink } from '../../backend/backend-connection.ts';
 import {
   closeConnection,
   returnConnection,
   reserveConnection,
-} from '../../forwarding/client-reservations.ts';
+} from '../../forwarding/dedicated-connections.ts';
 import type { BackendGroup } from '../../backend/backend-pool.ts';
 import {
-  type Reservation,
-  type ReservationHolder,
+  type DedicatedConnection,
+  type DedicatedConnectionHolder,
   REPLY_NO_CONNECTION,
 } from '../../backend/dedicated-pool.ts';
 import { unblockClient } from '../../backend/unblock-client.ts';
 import { lossReply } from '../../backend/loss-reply.ts';
 import type { BackendLoss } from '../../backend/lost-replies.ts';
-import type { Blocking, Client, Patience, Redirected, Span } from '../../request/proxy-context.ts';
-import { slotRefusal } from '../../forwarding/moved-reply.ts';
+import type {
+  Blocking,
+  Client,
+  RetryBudget,
+  Redirected,
+  Span,
+} from '../../request/proxy-context.ts';
+import { checkSlotServed } from '../../forwarding/moved-reply.ts';
 import { waitForReplicas } from './wait-command.ts';
 import { waitsForSlot, waitsForTable } from '../../forwarding/waits-for-table.ts';
 
 const ERROR_MARKER = 0x2d;
 
 /**
- * Sends a command that may wait on its server over a connection of its own. Later commands of the client are kept
- * until the reply has come. `slot`: of the command's keys; SLOT_NONE for WAIT and WAITAOF.
+ * Runs a blocking command on a dedicated connection. The client's later commands wait until it has been answered.
+ * @param slot The slot of the command's keys, or `SLOT_NONE` for WAIT and WAITAOF.
  */
 export function runBlocking(client: Client, span: Span, slot: number, needsMaster: boolean): void {
   const command = Buffer.from(span.bytes.subarray(span.start, span.end));
-  // Earlier commands went over another connection, so they must have been executed first.
-  client.whenQuiet(() => begin(client, command, slot, needsMaster));
+  // Earlier commands used a different connection, so wait for their replies to preserve ordering.
+  client.afterReplies(() => begin(client, command, slot, needsMaster));
 }
 
 function begin(client: Client, command: Buffer, slot: number, needsMaster: boolean): void {
-  // The client closed its side after this command, so nothing may be popped for it.
+  // The client half-closed its connection after this command; do not pop an element that it may never read.
   if (client.isEnding) return;
   const { context } = client;
-  const isHeld = slot === SLOT_NONE ? waitsForTable(client) : waitsForSlot(client, slot);
-  if (isHeld) {
+  const mustWait = slot === SLOT_NONE ? waitsForTable(client) : waitsForSlot(client, slot);
+  if (mustWait) {
     client.whenUnparked(() => begin(client, command, slot, needsMaster));
     return;
   }
   if (slot === SLOT_NONE) {
-    waitForReplicas(client, command, timeoutOf(client, command));
+    waitForReplicas(client, command, getTimeoutMs(client, command));
     return;
   }
-  const refusal = slotRefusal(context, slot, needsMaster);
+  const error = checkSlotServed(context, slot, needsMaster);
   const group = context.groups[context.table.slots[slot] ?? 0];
-  if (refusal !== null || group === undefined) {
-    client.reply(refusal ?? REPLY_SLOT_DOWN);
+  if (error !== null || group === undefined) {
+    client.reply(error ?? REPLY_SLOT_DOWN);
     return;
   }
   const call = new BlockedCall(client, command, slot, needsMaster);
@@ -59,11 +65,11 @@ function begin(client: Client, command: Buffer, slot: number, needsMaster: boole
   else call.begin(reservation);
 }
 
-/** After how many milliseconds the server answers by itself; null: perhaps never. */
-function timeoutOf({ context }: Client, command: Buffer): number | null {
+/** Returns the command's server-side timeout in milliseconds, or `null` if it may block forever. */
+function getTimeoutMs({ context }: Client, command: Buffer): number | null {
   const { secondScanner } = context;
   secondScanner.scan(command, 0, command.length);
-  return blockingTimeoutMs(command, secondScanner);
+  return parseBlockingTimeoutMs(command, secondScanner);
 }
 
 function isReadOnly({ context }: Client, command: Buffer): boolean {
@@ -73,8 +79,8 @@ function isReadOnly({ context }: Client, command: Buffer): boolean {
   return id >= 0 && hasFlag(id, COMMAND_FLAG.READONLY);
 }
 
-/** A command that waits on its server, over a connection that is reserved for it. */
-class BlockedCall implements Blocking, ReservationHolder, ReplySink, Redirected {
+/** A blocking command in flight on a dedicated connection. */
+class BlockedCall implements Blocking, DedicatedConnectionHolder, ReplySink, Redirected {
   readonly owner = null;
   readonly client: Client;
   readonly slot: number;
@@ -82,45 +88,42 @@ class BlockedCall implements Blocking, ReservationHolder, ReplySink, Redirected 
   readonly slots: readonly [number];
   readonly #command: Buffer;
   readonly #needsMaster: boolean;
-  #reservation: Reservation | null = null;
-  /** The redirection that the client gets in place of the server's error, because its slot is no longer served here. */
+  #reservation: DedicatedConnection | null = null;
+  /** Replaces the server's error reply once the slot is no longer served by that server. */
   #redirection: Buffer | null = null;
   #redirectedAtMs = 0;
-  /**
-   * Whether the command was ended because its slot is being handed over. It is sent again when the new owner is
-   * known.
-   */
+  /** Set when the command was unblocked for a slot handover. It is resent once the new owner is known. */
   #isSuspended = false;
-  /** The part of the server's error that has come so far. */
+  /** The chunks of the server's error reply received so far. */
   #error: Buffer[] = [];
-  #isHeld = false;
+  #isBuffering = false;
   #isStarted = false;
-  /** The connection that owes the reply. Others may have been asked since. */
-  #owedBy: BackendConnection | null = null;
-  #patience: Patience | null = null;
+  /** The connection on which the client expects the reply. Retries may use other connections. */
+  #replyConnection: BackendConnection | null = null;
+  #retryBudget: RetryBudget | null = null;
 
   constructor(client: Client, command: Buffer, slot: number, needsMaster: boolean) {
     this.client = client;
     this.slot = slot;
     this.slots = [slot];
     this.#command = command;
-    this.timeoutMs = timeoutOf(client, command);
+    this.timeoutMs = getTimeoutMs(client, command);
     this.#needsMaster = needsMaster;
   }
 
-  /** A suspended command is answered soon, so it does not count as blocking. */
+  /** A suspended command gets its reply promptly, so it does not count as blocking. */
   get isBlocking(): boolean {
     return !this.#isSuspended;
   }
 
-  get patience(): Patience {
-    return (this.#patience ??= this.client.context.redirects.patienceOf(this.client));
+  get retryBudget(): RetryBudget {
+    return (this.#retryBudget ??= this.client.context.redirects.createRetryBudget(this.client));
   }
 
-  begin(reservation: Reservation): void {
+  begin(reservation: DedicatedConnection): void {
     const { connection } = reservation;
     const command = this.#command;
-    this.#owedBy = connection;
+    this.#replyConnection = connection;
     this.#reservation = reservation;
     this.client.blocked = this;
     if (!connection.request(this, 1, false, command, 0, command.length)) {
@@ -128,19 +131,19 @@ class BlockedCall implements Blocking, ReservationHolder, ReplySink, Redirected 
       this.#finish();
       return;
     }
-    this.client.owe(connection);
-    this.client.whenQuiet(() => this.#finish());
+    this.client.expectReplies(connection);
+    this.client.afterReplies(() => this.#finish());
   }
 
-  unblock(reason: 'TIMEOUT' | 'ERROR', take: (isEnded: boolean) => void): void {
-    if (this.#reservation === null) take(false);
+  unblock(reason: 'TIMEOUT' | 'ERROR', callback: (isEnded: boolean) => void): void {
+    if (this.#reservation === null) callback(false);
     else {
       const { dedicated } = this.client.context;
-      unblockClient(dedicated, this.#reservation, reason, (text) => take(text === ':1'));
+      unblockClient(dedicated, this.#reservation, reason, (text) => callback(text === ':1'));
     }
   }
 
-  /** The client is gone. Closing the connection also ends the command on the server. */
+  /** Called when the client disconnects. Closing the connection also cancels the command on the server. */
   cancel(): void {
     if (this.#reservation !== null) closeConnection(this.client, this.#reservation, this);
     this.#reservation = null;
@@ -149,25 +152,25 @@ class BlockedCall implements Blocking, ReservationHolder, ReplySink, Redirected 
   onTableChange(): void {
     const { context } = this.client;
     if (this.#reservation === null || this.#redirection !== null) return;
-    if ((context.table.handedOver?.[this.slot] ?? 0) !== 0) {
+    if ((context.table.handoverSlots?.[this.slot] ?? 0) !== 0) {
       this.#isSuspended = true;
-      // The client has waited for its slot only since now, however often the slot moves.
-      this.#patience = null;
+      // Restart the retry deadline: time spent blocked before this handover does not count against it.
+      this.#retryBudget = null;
     }
     const owner = context.table.slots[this.slot] ?? -1;
-    const refusal = slotRefusal(context, this.slot, this.#needsMaster);
-    // The slot went to the other server beside this proxy, so the client may send the command again.
-    const isSame = refusal === null && context.groups[owner]?.address === this.#reservation.address;
+    const error = checkSlotServed(context, this.slot, this.#needsMaster);
+    // If the slot moved to the proxy's other local server, there is no redirect, and the client gets TRYAGAIN.
+    const isSame = error === null && context.groups[owner]?.address === this.#reservation.address;
     if (isSame && !this.#isSuspended) return;
-    this.#redirection = refusal ?? errorReply('TRYAGAIN the slot is served by another server now');
-    this.#redirectedAtMs = context.loop.watchedMs;
+    this.#redirection = error ?? errorReply('TRYAGAIN the slot has moved to another server');
+    this.#redirectedAtMs = context.loop.runningMs;
     this.#endForRedirection(this.#reservation);
   }
 
   onTick(): void {
     const { loop, replyTimeout } = this.client.context;
     if (this.#redirection === null || this.#reservation === null) return;
-    if (loop.watchedMs - this.#redirectedAtMs >= replyTimeout.ms) {
+    if (loop.runningMs - this.#redirectedAtMs >= replyTimeout.ms) {
       closeConnection(this.client, this.#reservation, this);
     }
   }
@@ -182,51 +185,58 @@ class BlockedCall implements Blocking, ReservationHolder, ReplySink, Redirected 
     if (!this.#isStarted) {
       this.#isStarted = true;
       const mayBeRedirected = this.#redirection !== null || source.options.isPeer;
-      this.#isHeld = mayBeRedirected && bytes[start] === ERROR_MARKER;
+      this.#isBuffering = mayBeRedirected && bytes[start] === ERROR_MARKER;
     }
-    if (!this.#isHeld) {
-      this.client.onReplyBytes(this.#owedBy ?? source, bytes, start, end, completed);
+    if (!this.#isBuffering) {
+      this.client.onReplyBytes(this.#replyConnection ?? source, bytes, start, end, completed);
       return;
     }
     this.#error.push(Buffer.from(bytes.subarray(start, end)));
-    if (completed > 0) this.#takeError(source);
+    if (completed > 0) this.#handleError(source);
   }
 
   onReplyLoss(source: BackendConnection, count: number, loss: BackendLoss, isCut: boolean): void {
-    const isPassedInPart = isCut && !this.#isHeld;
-    if (this.#redirection === null || isPassedInPart) {
-      this.client.onReplyLoss(this.#owedBy ?? source, count, loss, isPassedInPart);
+    const isPartlyForwarded = isCut && !this.#isBuffering;
+    if (this.#redirection === null || isPartlyForwarded) {
+      this.client.onReplyLoss(this.#replyConnection ?? source, count, loss, isPartlyForwarded);
       return;
     }
-    // A redirected client sends the command again, which could pop a second element if the server had popped one
-    // already.
-    const isUnsure = loss !== 'unreachable' && !isReadOnly(this.client, this.#command);
-    const isTold = this.client.context.isPlain || this.#isSuspended || isUnsure;
-    this.refuse(isTold ? lossReply(source, loss) : this.#redirection);
+    // A redirected client resends the command, which would pop a second element if the server had already popped
+    // one.
+    const mayHavePopped = loss !== 'unreachable' && !isReadOnly(this.client, this.#command);
+    const reportsLoss = this.client.context.isStandalone || this.#isSuspended || mayHavePopped;
+    this.reject(reportsLoss ? lossReply(source, loss) : this.#redirection);
   }
 
   retry(group: BackendGroup): void {
     const command = this.#command;
     this.#reservation = reserveConnection(this.client, group, this);
-    if (this.#reservation === null) this.refuse(REPLY_NO_CONNECTION);
+    if (this.#reservation === null) this.reject(REPLY_NO_CONNECTION);
     else if (!this.#reservation.connection.request(this, 1, false, command, 0, command.length)) {
-      this.refuse(lossReply(this.#reservation.connection, 'unreachable'));
+      this.reject(lossReply(this.#reservation.connection, 'unreachable'));
     }
   }
 
-  refuse(reply: Buffer): void {
-    if (this.#owedBy !== null) this.client.onReplyBytes(this.#owedBy, reply, 0, reply.length, 1);
+  reject(reply: Buffer): void {
+    if (this.#replyConnection !== null)
+      this.client.onReplyBytes(this.#replyConnection, reply, 0, reply.length, 1);
     this.client.context.loop.output.flush();
   }
 
-  /** Nothing was popped. Clients of a cluster are redirected; for plain clients the command goes to the next server. */
-  #takeError(source: BackendConnection): void {
-    const { isPlain, redirects } = this.client.context;
+  /**
+   * Handles an error reply, which means that nothing was popped. Cluster clients are redirected; on the standalone
+   * port the proxy retries on the new owner.
+   */
+  #handleError(source: BackendConnection): void {
+    const { isStandalone, redirects } = this.client.context;
     const error = Buffer.concat(this.#error);
-    const ours = this.#redirection;
-    const theirs = source.options.isPeer ? redirectionOf(error) : null;
-    if (!this.#isSuspended && (!isPlain || (ours === null && theirs === null))) {
-      this.refuse(ours ?? error);
+    const localRedirect = this.#redirection;
+    const peerRedirect = source.options.isPeer ? parseRedirection(error) : null;
+    if (
+      !this.#isSuspended &&
+      (!isStandalone || (localRedirect === null && peerRedirect === null))
+    ) {
+      this.reject(localRedirect ?? error);
       return;
     }
     this.#error = [];
@@ -235,8 +245,8 @@ class BlockedCall implements Blocking, ReservationHolder, ReplySink, Redirected 
     this.#isSuspended = false;
     if (this.#reservation !== null) returnConnection(this.client, this.#reservation, this);
     this.#reservation = null;
-    if (theirs === null) redirects.again(this);
-    else redirects.follow(this, source.options, theirs);
+    if (peerRedirect === null) redirects.again(this);
+    else redirects.follow(this, source.options, peerRedirect);
   }
 
   #finish(): void {
@@ -245,11 +255,11 @@ class BlockedCall implements Blocking, ReservationHolder, ReplySink, Redirected 
     this.#reservation = null;
   }
 
-  #endForRedirection(reservation: Reservation): void {
+  #endForRedirection(reservation: DedicatedConnection): void {
     const drop = (): void => {
       if (reservation === this.#reservation) closeConnection(this.client, reservation, this);
     };
-    // The server has not received the command.
+    // The command has not reached the server yet.
     if (reservation.connection.state !== 'ready') drop();
     else {
       const { dedicated } = this.client.context;

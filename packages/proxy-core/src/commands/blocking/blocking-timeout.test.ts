@@ -1,6 +1,6 @@
 import { encodeCommand, RequestScanner } from '@undermoon/resp';
 import { expect, test } from 'vitest';
-import { blockingTimeoutMs } from './blocking-timeout.ts';
+import { parseBlockingTimeoutMs } from './blocking-timeout.ts';
 
 test.each([
   ['BLPOP a b 1.5', 1500],
@@ -25,5 +25,5 @@ test.each([
   const bytes = encodeCommand(line.split(' '));
   const scanner = new RequestScanner();
   scanner.scan(bytes, 0, bytes.length);
-  expect(blockingTimeoutMs(bytes, scanner)).toBe(expected);
+  expect(parseBlockingTimeoutMs(bytes, scanner)).toBe(expected);
 });

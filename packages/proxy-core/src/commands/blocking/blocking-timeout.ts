@@ -17,24 +17,24 @@ const MILLISECONDS_LAST: ReadonlySet<number> = new Set([COMMAND_ID.WAIT, COMMAND
 const BLOCK_OPTION: ReadonlySet<number> = new Set([COMMAND_ID.XREAD, COMMAND_ID.XREADGROUP]);
 
 /**
- * After how many milliseconds a server ends a blocking command by itself; null: perhaps never. A timeout that the
- * server refuses, such as a negative one, counts as 0, because the answer comes at once.
+ * Returns the timeout of a blocking command in milliseconds, or `null` if it may block forever. An invalid timeout,
+ * such as a negative one, counts as 0 because the server rejects it immediately.
  */
-export function blockingTimeoutMs(bytes: Buffer, frame: CommandFrame): number | null {
+export function parseBlockingTimeoutMs(bytes: Buffer, frame: CommandFrame): number | null {
   const id = lookupCommand(bytes, frame.argStart[0] ?? 0, frame.argEnd[0] ?? 0);
   const last = frame.argc - 1;
-  if (SECONDS_LAST.has(id)) return timeoutAt(bytes, frame, last, SECOND_MS);
-  if (SECONDS_FIRST.has(id)) return timeoutAt(bytes, frame, 1, SECOND_MS);
-  if (MILLISECONDS_LAST.has(id)) return timeoutAt(bytes, frame, last, 1);
+  if (SECONDS_LAST.has(id)) return parseTimeoutArg(bytes, frame, last, SECOND_MS);
+  if (SECONDS_FIRST.has(id)) return parseTimeoutArg(bytes, frame, 1, SECOND_MS);
+  if (MILLISECONDS_LAST.has(id)) return parseTimeoutArg(bytes, frame, last, 1);
   if (!BLOCK_OPTION.has(id)) return null;
   for (let i = 1; i < last; i++) {
     if (argumentIs('STREAMS', bytes, frame, i)) break;
-    if (argumentIs('BLOCK', bytes, frame, i)) return timeoutAt(bytes, frame, i + 1, 1);
+    if (argumentIs('BLOCK', bytes, frame, i)) return parseTimeoutArg(bytes, frame, i + 1, 1);
   }
   return null;
 }
 
-function timeoutAt(
+function parseTimeoutArg(
   bytes: Buffer,
   frame: CommandFrame,
   index: number,

@@ -1,25 +1,26 @@
 import { MARK_CHANNEL_PREFIX } from '@undermoon/migration';
 import { REPLY_SLOT_DOWN } from '../../protocol/replies.ts';
-import { minimumOf } from '../../protocol/minimum-reply.ts';
+import { mergeByMinimum } from '../../protocol/minimum-reply.ts';
 import {
-  type Reservation,
-  type ReservationHolder,
+  type DedicatedConnection,
+  type DedicatedConnectionHolder,
   REPLY_NO_CONNECTION,
 } from '../../backend/dedicated-pool.ts';
 import { unblockClient } from '../../backend/unblock-client.ts';
 import type { Blocking, Client } from '../../request/proxy-context.ts';
-import { askOver, ReplyText } from '../../backend/reply-text.ts';
+import { sendTextCommand, ReplyText } from '../../backend/reply-text.ts';
 import { lossReply } from '../../backend/loss-reply.ts';
 
 const LINE_END = '\r\n';
 
-// This write moves the replication offset of the connection past all earlier writes, because WAIT only waits for the
-// connection's own writes.
+// WAIT only covers the writes of its own connection. This dummy write advances the connection's replication offset
+// past all earlier writes.
 const MARK_OFFSET: readonly string[] = ['PUBLISH', `${MARK_CHANNEL_PREFIX}wait`, ''];
 
 /**
- * WAIT and WAITAOF. The client's writes may have gone to any server behind the proxy, so each server waits for its
- * own replicas, and the client gets the smallest answer. `timeoutMs`: see `ReservationHolder`.
+ * Runs WAIT or WAITAOF. The client may have written to any server behind the proxy, so the command goes to all of
+ * them and the client gets the minimum.
+ * @param timeoutMs The server-side timeout, or `null` if the command may block forever.
  */
 export function waitForReplicas(client: Client, command: Buffer, timeoutMs: number | null): void {
   const { context, session } = client;
@@ -29,22 +30,22 @@ export function waitForReplicas(client: Client, command: Buffer, timeoutMs: numb
   }
   const call = new WaitCall(client, timeoutMs);
   for (const { address } of context.servers) {
-    const reservation = context.dedicated.take(address, session.protocol, call);
+    const reservation = context.dedicated.acquire(address, session.protocol, call);
     if (reservation !== null) call.reservations.push(reservation);
   }
   if (call.reservations.length === context.servers.length) call.begin(command);
   else {
-    call.giveBack();
+    call.releaseConnections();
     client.reply(REPLY_NO_CONNECTION);
   }
 }
 
-class WaitCall implements Blocking, ReservationHolder {
+class WaitCall implements Blocking, DedicatedConnectionHolder {
   readonly isBlocking = true;
   readonly timeoutMs: number | null;
-  reservations: Reservation[] = [];
+  reservations: DedicatedConnection[] = [];
   readonly #client: Client;
-  readonly #answers: string[] = [];
+  readonly #replies: string[] = [];
 
   constructor(client: Client, timeoutMs: number | null) {
     this.#client = client;
@@ -54,37 +55,38 @@ class WaitCall implements Blocking, ReservationHolder {
   begin(command: Buffer): void {
     this.#client.blocked = this;
     this.#client.deferReply();
-    // A server that is known to be unreachable answers at once.
+    // The callback runs synchronously for a server that is known to be unreachable.
     for (const { connection, address } of this.reservations) {
-      askOver(connection, MARK_OFFSET);
+      sendTextCommand(connection, MARK_OFFSET);
       const lost = `-ERR connection to ${address} was lost`;
-      const sink = new ReplyText((text) => this.#take(text ?? lost), false);
+      const sink = new ReplyText((text) => this.#onReply(text ?? lost), false);
       if (!connection.request(sink, 1, false, command, 0, command.length)) {
-        this.#take(lossReply(connection, 'unreachable').toString().trimEnd());
+        this.#onReply(lossReply(connection, 'unreachable').toString().trimEnd());
       }
     }
   }
 
-  giveBack(): void {
+  releaseConnections(): void {
     const { dedicated } = this.#client.context;
-    for (const reservation of this.reservations) dedicated.give(reservation);
+    for (const reservation of this.reservations) dedicated.release(reservation);
     this.reservations = [];
   }
 
-  unblock(reason: 'TIMEOUT' | 'ERROR', take: (isEnded: boolean) => void): void {
+  unblock(reason: 'TIMEOUT' | 'ERROR', callback: (isEnded: boolean) => void): void {
     const { dedicated } = this.#client.context;
     const { reservations } = this;
-    let left = reservations.length;
-    let isAnswered = left === 0;
-    // Once one server has ended its wait, servers that cannot be asked yet are not waited for.
-    const note = (text: string | null): void => {
-      left--;
-      if (isAnswered || (text !== ':1' && left > 0)) return;
-      isAnswered = true;
-      take(text === ':1');
+    let remaining = reservations.length;
+    let isSettled = remaining === 0;
+    // Report success as soon as one server is unblocked, without waiting for the others.
+    const onUnblockReply = (text: string | null): void => {
+      remaining--;
+      if (isSettled || (text !== ':1' && remaining > 0)) return;
+      isSettled = true;
+      callback(text === ':1');
     };
-    if (isAnswered) take(false);
-    for (const reservation of reservations) unblockClient(dedicated, reservation, reason, note);
+    if (isSettled) callback(false);
+    for (const reservation of reservations)
+      unblockClient(dedicated, reservation, reason, onUnblockReply);
   }
 
   cancel(): void {
@@ -94,12 +96,12 @@ class WaitCall implements Blocking, ReservationHolder {
     for (const reservation of reservations) dedicated.drop(reservation);
   }
 
-  #take(answer: string): void {
+  #onReply(reply: string): void {
     const client = this.#client;
-    this.#answers.push(answer);
-    if (client.isClosed || this.#answers.length < this.reservations.length) return;
+    this.#replies.push(reply);
+    if (client.isClosed || this.#replies.length < this.reservations.length) return;
     client.blocked = null;
-    this.giveBack();
-    client.replyDeferred(Buffer.from(`${minimumOf(this.#answers)}${LINE_END}`, 'latin1'));
+    this.releaseConnections();
+    client.replyDeferred(Buffer.from(`${mergeByMinimum(this.#replies)}${LINE_END}`, 'latin1'));
   }
 }

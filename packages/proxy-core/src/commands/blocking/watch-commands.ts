@@ -1,13 +1,13 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { encodeCommand, type RequestScanner } from '@undermoon/resp';
 import { keySlot } from '@undermoon/slots';
-import { redirectionOf } from '../../routing/read-redirection.ts';
+import { parseRedirection } from '../../routing/read-redirection.ts';
 import {
   errorReply,
   REPLY_CROSSSLOT,
   REPLY_OK,
   REPLY_SLOT_DOWN,
-  REPLY_TRANSACTION_APART,
+  REPLY_CROSS_SHARD_TRANSACTION,
 } from '../../protocol/replies.ts';
 import { SLOW_PATH } from '../../session/session.ts';
 import type { BackendConnection } from '../../backend/backend-connection.ts';
@@ -15,23 +15,20 @@ import {
   closeConnection,
   returnConnection,
   reserveConnection,
-} from '../../forwarding/client-reservations.ts';
+} from '../../forwarding/dedicated-connections.ts';
 import {
-  type Reservation,
-  type ReservationHolder,
+  type DedicatedConnection,
+  type DedicatedConnectionHolder,
   REPLY_NO_CONNECTION,
 } from '../../backend/dedicated-pool.ts';
 import type { Client, Span, Watching } from '../../request/proxy-context.ts';
-import { askOver } from '../../backend/reply-text.ts';
+import { sendTextCommand } from '../../backend/reply-text.ts';
 import { areTogether } from '../../forwarding/shard-slots.ts';
-import { slotRefusal } from '../../forwarding/moved-reply.ts';
+import { checkSlotServed } from '../../forwarding/moved-reply.ts';
 
 const WATCH_IN_MULTI = errorReply('ERR WATCH inside MULTI is not allowed');
 
-/**
- * WATCH of keys in these slots. The session keeps the connection that watches them until EXEC, DISCARD, UNWATCH or
- * RESET.
- */
+/** Runs WATCH for keys in `slots`. The session keeps a dedicated connection until EXEC, DISCARD, UNWATCH or RESET. */
 export function watch(
   client: Client,
   scanner: RequestScanner,
@@ -46,11 +43,11 @@ export function watch(
   for (let i = 1; i < scanner.argc; i++) {
     keys.push(Buffer.from(bytes.subarray(scanner.argStart[i], scanner.argEnd[i])));
   }
-  // The client's own earlier writes went over another connection. They must not make EXEC fail.
-  client.whenQuiet(() => start(client, keys, slots));
+  // The client's earlier writes used a different connection. Wait for them, or they could abort its own EXEC.
+  client.afterReplies(() => start(client, keys, slots));
 }
 
-/** Lets the session use the shared connections again. No reply may be owed. */
+/** Returns the session to the shared connections. No replies may be pending. */
 export function endWatch(client: Client, isClean: boolean): void {
   const { watching, session } = client;
   if (watching === null) return;
@@ -62,20 +59,21 @@ export function endWatch(client: Client, isClean: boolean): void {
 function start(client: Client, keys: readonly Buffer[], slots: ReadonlySet<number>): void {
   const { context, session } = client;
   const [slot = 0] = slots;
-  // The routing table may have changed since.
-  const refusal = areTogether(context, slots)
-    ? slotRefusal(context, slot, false)
-    : REPLY_TRANSACTION_APART;
+  // The routing table may have changed while earlier replies were pending.
+  const error = areTogether(context, slots)
+    ? checkSlotServed(context, slot, false)
+    : REPLY_CROSS_SHARD_TRANSACTION;
   const group = context.groups[context.table.slots[slot] ?? 0];
-  if (refusal !== null || group === undefined) {
-    client.reply(refusal ?? REPLY_SLOT_DOWN);
+  if (error !== null || group === undefined) {
+    client.reply(error ?? REPLY_SLOT_DOWN);
     return;
   }
-  const known = client.watching;
-  if (known?.isBroken === true) client.reply(REPLY_OK);
-  else if (known instanceof Watch && known.address === group.address) known.add(keys, slots);
-  else if (known !== null) {
-    client.reply(context.isPlain ? REPLY_TRANSACTION_APART : REPLY_CROSSSLOT);
+  const existing = client.watching;
+  if (existing?.isBroken === true) client.reply(REPLY_OK);
+  else if (existing instanceof Watch && existing.address === group.address)
+    existing.add(keys, slots);
+  else if (existing !== null) {
+    client.reply(context.isStandalone ? REPLY_CROSS_SHARD_TRANSACTION : REPLY_CROSSSLOT);
   } else {
     const watching = new Watch(client);
     const reservation = reserveConnection(client, group, watching);
@@ -89,11 +87,11 @@ function start(client: Client, keys: readonly Buffer[], slots: ReadonlySet<numbe
   }
 }
 
-class Watch implements Watching, ReservationHolder {
+class Watch implements Watching, DedicatedConnectionHolder {
   readonly isBlocking = false;
   readonly #client: Client;
   readonly #slots = new Set<number>();
-  #reservation: Reservation | null = null;
+  #reservation: DedicatedConnection | null = null;
   #isOutdated = false;
 
   constructor(client: Client) {
@@ -105,16 +103,20 @@ class Watch implements Watching, ReservationHolder {
   }
 
   get connection(): BackendConnection {
-    if (this.#reservation === null) throw new Error('a watch without a connection');
+    if (this.#reservation === null) throw new Error('WATCH has no dedicated connection');
     return this.#reservation.connection;
   }
 
-  /** Whether a watched key may have been changed without being noticed, so that EXEC has to fail. */
+  /** True if a change to a watched key may have gone undetected, in which case EXEC must fail. */
   get isBroken(): boolean {
     return this.#isOutdated || this.#reservation === null || this.#reservation.isLost;
   }
 
-  begin(reservation: Reservation, keys: readonly Buffer[], slots: ReadonlySet<number>): void {
+  begin(
+    reservation: DedicatedConnection,
+    keys: readonly Buffer[],
+    slots: ReadonlySet<number>,
+  ): void {
     this.#reservation = reservation;
     this.add(keys, slots);
   }
@@ -123,7 +125,7 @@ class Watch implements Watching, ReservationHolder {
     for (const slot of slots) this.#slots.add(slot);
     const { connection } = this;
     if (connection.options.isPeer)
-      this.#addAtPeer(connection, slots.size > 1 ? bySlot(keys) : [keys]);
+      this.#addAtPeer(connection, slots.size > 1 ? groupKeysBySlot(keys) : [keys]);
     else {
       const command = encodeCommand(['WATCH', ...keys]);
       this.#client.forward(connection, 1, command, 0, command.length);
@@ -131,29 +133,30 @@ class Watch implements Watching, ReservationHolder {
   }
 
   /**
-   * Watches keys at another proxy, which takes keys of one slot at a time. The client gets one reply: the first
-   * error, or OK.
+   * Watches keys on another proxy, which accepts only one slot per command. The client gets a single reply: the
+   * first error, or OK.
    */
   #addAtPeer(connection: BackendConnection, parts: readonly (readonly Buffer[])[]): void {
-    let left = parts.length;
+    let remaining = parts.length;
     const failures: (string | null)[] = [];
-    const take = (text: string | null): void => {
+    const onReply = (text: string | null): void => {
       if (this.#isFailure(text)) failures.push(text);
-      if (--left === 0) this.#onPeerReply(connection, failures.length === 0 ? '+OK' : failures[0]);
+      if (--remaining === 0)
+        this.#onPeerReply(connection, failures.length === 0 ? '+OK' : failures[0]);
     };
-    this.#client.owe(connection);
-    for (const part of parts) askOver(connection, ['WATCH', ...part], take, false);
+    this.#client.expectReplies(connection);
+    for (const part of parts) sendTextCommand(connection, ['WATCH', ...part], onReply, false);
   }
 
-  speak(protocol: 2 | 3): void {
+  setProtocol(protocol: 2 | 3): void {
     if (this.#reservation === null) return;
     this.#reservation.protocol = protocol;
-    askOver(this.connection, ['HELLO', String(protocol)]);
+    sendTextCommand(this.connection, ['HELLO', String(protocol)]);
   }
 
   end(isClean: boolean): void {
     if (this.#reservation === null) return;
-    if (!isClean) askOver(this.connection, ['UNWATCH']);
+    if (!isClean) sendTextCommand(this.connection, ['UNWATCH']);
     returnConnection(this.#client, this.#reservation, this);
     this.#reservation = null;
   }
@@ -171,10 +174,13 @@ class Watch implements Watching, ReservationHolder {
     }
   }
 
-  /** Whether another proxy did not watch the keys but redirected, so that EXEC will fail. Null: there is no reply. */
+  /**
+   * Checks whether a peer's reply to WATCH (`null` if the connection was lost) is an error to report. A redirect is
+   * not reported; it invalidates the watch so that EXEC fails.
+   */
   #isFailure(text: string | null): boolean {
     if (text === null) return true;
-    const isRedirected = redirectionOf(Buffer.from(`${text}\r\n`, 'latin1')) !== null;
+    const isRedirected = parseRedirection(Buffer.from(`${text}\r\n`, 'latin1')) !== null;
     this.#isOutdated ||= isRedirected;
     return text.startsWith('-') && !isRedirected;
   }
@@ -187,7 +193,7 @@ class Watch implements Watching, ReservationHolder {
   }
 }
 
-function bySlot(keys: readonly Buffer[]): Buffer[][] {
+function groupKeysBySlot(keys: readonly Buffer[]): Buffer[][] {
   const parts = new Map<number, Buffer[]>();
   for (const key of keys) {
     const slot = keySlot(key, 0, key.length);

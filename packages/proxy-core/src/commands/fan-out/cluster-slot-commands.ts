@@ -1,8 +1,8 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
-import { integerOf } from '@undermoon/commands';
+import { parseRedisInteger } from '@undermoon/commands';
 import {
   encodeCommand,
-  textOf,
+  getReplyText,
   ValueDecoder,
   type BulkValue,
   type RespValue,
@@ -12,32 +12,32 @@ import type { BackendConnection, ReplySink } from '../../backend/backend-connect
 import { REPLY_NO_CONNECTION } from '../../backend/dedicated-pool.ts';
 import { lossReply } from '../../backend/loss-reply.ts';
 import { errorReply } from '../../protocol/replies.ts';
-import { written } from '../../request/encode-reply.ts';
-import type { AnsweredClient } from '../../request/proxy-context.ts';
-import { answerWith, pause } from './ask-server.ts';
+import { encodeClientReply } from '../../request/encode-reply.ts';
+import type { LocalClient } from '../../request/proxy-context.ts';
+import { replyAsync, pause } from './send-by-key.ts';
 
-/** A server looks at so many keys at a time, which takes a fraction of a millisecond. */
+/** The COUNT for each SCAN. A page of this size takes a fraction of a millisecond. */
 const PAGE_KEYS = '500';
-/** The memory that a kept key takes besides its bytes. */
+/** Estimated memory overhead per collected key. */
 const KEY_BYTES = 64;
-const SLOT_MOVED = errorReply('TRYAGAIN the slots have moved while their keys were read');
+const SLOT_MOVED = errorReply('TRYAGAIN the slot was migrated during the scan');
 
-/** A question about the keys of one slot. */
+/** A COUNTKEYSINSLOT or GETKEYSINSLOT request. */
 interface SlotQuery {
   readonly slot: number;
-  /** The most keys that are wanted. Null: only their number is. */
+  /** Maximum number of keys to return, or `null` to count them instead. */
   readonly keysMax: number | null;
 }
 
-/** CLUSTER. This answers COUNTKEYSINSLOT and GETKEYSINSLOT; the control side answers all others. */
-export function clusterCommand(client: AnsweredClient, args: readonly Buffer[]): void {
+/** Handles CLUSTER COUNTKEYSINSLOT and GETKEYSINSLOT. All other subcommands go to the admin handler. */
+export function clusterCommand(client: LocalClient, args: readonly Buffer[]): void {
   const name = String(args[1]).toLowerCase();
   const isCount = name === 'countkeysinslot';
   if (!isCount && name !== 'getkeysinslot') {
-    client.context.admin.answer(client, args);
+    client.context.admin.handleSync(client, args);
     return;
   }
-  const [slot = 0, keysMax = null] = args.slice(2).map(integerOf);
+  const [slot = 0, keysMax = null] = args.slice(2).map(parseRedisInteger);
   if (Number.isNaN(slot) || Number.isNaN(keysMax)) {
     client.reply(errorReply('ERR value is not an integer or out of range'));
   } else if (slot < 0 || slot >= SLOT_COUNT || (keysMax ?? 0) < 0) {
@@ -45,40 +45,36 @@ export function clusterCommand(client: AnsweredClient, args: readonly Buffer[]):
   } else run(client, { slot, keysMax });
 }
 
-/** The servers beside the proxy have no index of keys by slot, so all their keys have to be read. */
-function run(client: AnsweredClient, query: SlotQuery): void {
+/** The local servers do not run in cluster mode and have no per-slot index, so this scans their entire keyspace. */
+function run(client: LocalClient, query: SlotQuery): void {
   const { slotScans, options } = client.context;
-  const server = query.keysMax === 0 ? undefined : serverOf(client, query.slot);
+  const server = query.keysMax === 0 ? undefined : getLocalOwner(client, query.slot);
   if (server === undefined) {
-    client.reply(replyOf(client, query, []));
+    client.reply(encodeReply(client, query, []));
   } else if (slotScans.count >= options.slotScansMax) {
     const limit = `${options.slotScansMax} (slot_scans_max)`;
-    client.reply(
-      errorReply(`ERR too many scans for keys of slots are under way: at most ${limit}`),
-    );
-  } else answerWith(client, scan(client, query, server));
+    client.reply(errorReply(`ERR too many slot scans in progress: at most ${limit}`));
+  } else replyAsync(client, scan(client, query, server));
 }
 
-async function scan(
-  client: AnsweredClient,
-  query: SlotQuery,
-  server: NodeAddress,
-): Promise<Buffer> {
+async function scan(client: LocalClient, query: SlotQuery, server: NodeAddress): Promise<Buffer> {
   const { slotScans } = client.context;
   slotScans.count++;
-  const found = await keysOfSlot(client, query, server);
+  const found = await scanSlotKeys(client, query, server);
   slotScans.count--;
   if (Buffer.isBuffer(found)) return found;
-  return serverOf(client, query.slot) === server ? replyOf(client, query, [...found]) : SLOT_MOVED;
+  return getLocalOwner(client, query.slot) === server
+    ? encodeReply(client, query, [...found])
+    : SLOT_MOVED;
 }
 
-function serverOf({ context }: AnsweredClient, slot: number): NodeAddress | undefined {
+function getLocalOwner({ context }: LocalClient, slot: number): NodeAddress | undefined {
   const { slots, localNodes } = context.table;
   return localNodes[slots[slot] ?? -1];
 }
 
-function replyOf(client: AnsweredClient, { keysMax }: SlotQuery, keys: readonly string[]): Buffer {
-  return written(client, (writer) => {
+function encodeReply(client: LocalClient, { keysMax }: SlotQuery, keys: readonly string[]): Buffer {
+  return encodeClientReply(client, (writer) => {
     if (keysMax === null) writer.integer(keys.length);
     else {
       writer.array(keys.length);
@@ -88,12 +84,12 @@ function replyOf(client: AnsweredClient, { keysMax }: SlotQuery, keys: readonly 
 }
 
 /**
- * Reads all keys of a server, page by page, over a connection of its own. After each page it waits as long as the
- * page took, so that other clients of the server never wait longer than for one page. Returns the keys, with one
- * character per byte, or an error reply.
+ * Scans a server for the keys of one slot on a dedicated connection. After each page it sleeps as long as the page
+ * took, so other clients never wait for more than one page.
+ * @returns The keys as latin1 strings, or an error reply.
  */
-async function keysOfSlot(
-  client: AnsweredClient,
+async function scanSlotKeys(
+  client: LocalClient,
   { slot, keysMax }: SlotQuery,
   server: NodeAddress,
 ): Promise<ReadonlySet<string> | Buffer> {
@@ -101,19 +97,19 @@ async function keysOfSlot(
   const { slotScanTimeoutMs, slotScanBytesMax } = options;
   const startedMs = clock.monotonicMs();
   await pause(client, 0);
-  const reservation = dedicated.take(server, 2, { isBlocking: false });
+  const reservation = dedicated.acquire(server, 2, { isBlocking: false });
   if (reservation === null) return REPLY_NO_CONNECTION;
-  // It is a set, because SCAN may return a key twice while the server enlarges its table.
+  // SCAN may return duplicates while the server rehashes.
   const found = new Set<string>();
   let bytes = 0;
   try {
-    for (let cursor = '0'; !client.whole.isClosed;) {
+    for (let cursor = '0'; !client.underlying.isClosed;) {
       const sentMs = clock.monotonicMs();
       if (sentMs - startedMs > slotScanTimeoutMs) {
         const limit = `within ${slotScanTimeoutMs} ms (slot_scan_timeout_ms)`;
-        return errorReply(`ERR the keys of the server could not be read ${limit}`);
+        return errorReply(`ERR slot scan did not finish ${limit}`);
       }
-      const page = await pageOf(reservation.connection, cursor);
+      const page = await fetchPage(reservation.connection, cursor);
       if (Buffer.isBuffer(page)) return page;
       for (const { value } of page.keys) {
         if (keySlot(value, 0, value.length) !== slot) continue;
@@ -125,24 +121,24 @@ async function keysOfSlot(
       if (cursor === '0') return found;
       if (bytes > slotScanBytesMax) {
         const limit = `${slotScanBytesMax} bytes (slot_scan_bytes_max)`;
-        return errorReply(`ERR the keys of this slot take more than ${limit}`);
+        return errorReply(`ERR the keys in this slot exceed ${limit}`);
       }
       await pause(client, Math.ceil(clock.monotonicMs() - sentMs));
     }
     return found;
   } finally {
-    dedicated.give(reservation);
+    dedicated.release(reservation);
   }
 }
 
 interface Page {
-  /** Where the next page begins. */
+  /** The cursor of the next page. */
   readonly cursor: string;
   readonly keys: readonly BulkValue[];
 }
 
-/** Asks a server for one page of its keys. A buffer: an error reply. */
-function pageOf(connection: BackendConnection, cursor: string): Promise<Page | Buffer> {
+/** Fetches one SCAN page. Resolves to a buffer with an error reply on failure. */
+function fetchPage(connection: BackendConnection, cursor: string): Promise<Page | Buffer> {
   return new Promise((resolve) => {
     const decoder = new ValueDecoder();
     const sink: ReplySink = {
@@ -164,8 +160,8 @@ function readPage(reply: RespValue): Page | Buffer {
   if (reply.type === 'error') return errorReply(reply.value);
   const [cursor, keys] = reply.type === 'array' ? reply.items : [];
   return cursor?.type === 'bulk' && keys?.type === 'array' && keys.items.every(isBulk)
-    ? { cursor: String(textOf(cursor)), keys: keys.items }
-    : errorReply('ERR the server answered SCAN with something else');
+    ? { cursor: String(getReplyText(cursor)), keys: keys.items }
+    : errorReply('ERR unexpected reply to SCAN from the server');
 }
 
 function isBulk(value: RespValue): value is BulkValue {

@@ -1,93 +1,94 @@
 import { encodeCommand } from '@undermoon/resp';
-import { idOfName, isLearnedName } from '../../protocol/command-names.ts';
+import { findCommandId, isDiscoveredName } from '../../protocol/command-names.ts';
 import { writeCommandReply, writeDocsReply } from '../../protocol/command-reply.ts';
-import { elementsOf } from '../../protocol/split-command.ts';
-import { answerWith } from './ask-server.ts';
-import { connectionsTo, repliesTo } from './fan-out-call.ts';
-import type { Client, AnsweredClient } from '../../request/proxy-context.ts';
-import { written } from '../../request/encode-reply.ts';
+import { splitElements } from '../../protocol/split-command.ts';
+import { replyAsync } from './send-by-key.ts';
+import { getPartConnections, fetchReplies } from './fan-out-call.ts';
+import type { Client, LocalClient } from '../../request/proxy-context.ts';
+import { encodeClientReply } from '../../request/encode-reply.ts';
 
 /**
- * COMMAND and its subcommands. The proxy answers for its own commands, and its servers for those that only they know.
+ * Handles COMMAND and its subcommands. Built-in commands are described from the command table; others, such as
+ * module commands, are discovered from the servers.
  */
-export function commandCommand(client: AnsweredClient, args: readonly Buffer[]): void {
-  if (wordAt(args, 1) === 'docs') {
-    answerWith(client, docs(client, args.slice(2)));
+export function commandCommand(client: LocalClient, args: readonly Buffer[]): void {
+  if (getLowercaseArg(args, 1) === 'docs') {
+    replyAsync(client, docs(client, args.slice(2)));
     return;
   }
   const { context, session } = client;
-  const { learned } = context;
-  const answer = (): Buffer =>
-    // It is made only once, because clients ask for the whole list when they connect.
+  const { discovered } = context;
+  const buildReply = (): Buffer =>
+    // The full list is cached, because many clients request it on connect.
     args.length === 1
-      ? learned.commandList(context, session.protocol)
-      : written(client, (writer) => writeCommandReply(writer, args, learned.byName));
-  const done = (): void => client.replyDeferred(answer());
-  const isAsked = isAboutAll(args)
-    ? learned.learnAll(context, done)
-    : wordAt(args, 1) === 'info' && learned.learn(context, unknownOf(args.slice(2)), done);
-  if (isAsked) client.deferReply();
-  else client.reply(answer());
+      ? discovered.commandList(context, session.protocol)
+      : encodeClientReply(client, (writer) => writeCommandReply(writer, args, discovered.byName));
+  const done = (): void => client.replyDeferred(buildReply());
+  const isPending = needsAllCommands(args)
+    ? discovered.discoverAll(context, done)
+    : getLowercaseArg(args, 1) === 'info' &&
+      discovered.discover(context, findUnknownNames(args.slice(2)), done);
+  if (isPending) client.deferReply();
+  else client.reply(buildReply());
 }
 
-/** COMMAND DOCS [name…]. A server describes the commands that only the servers know. */
-async function docs(client: AnsweredClient, names: readonly Buffer[]): Promise<Buffer> {
-  const { context, whole } = client;
-  const { learned, servers } = context;
+/** Handles COMMAND DOCS [name…]. The docs of discovered commands come from a server. */
+async function docs(client: LocalClient, names: readonly Buffer[]): Promise<Buffer> {
+  const { context, underlying: buffered } = client;
+  const { discovered, servers } = context;
   await new Promise<void>((resolve) => {
-    const isAsked =
+    const isPending =
       names.length === 0
-        ? learned.learnAll(context, resolve)
-        : learned.learn(context, unknownOf(names), resolve);
-    if (!isAsked) resolve();
+        ? discovered.discoverAll(context, resolve)
+        : discovered.discover(context, findUnknownNames(names), resolve);
+    if (!isPending) resolve();
   });
   const unknown =
     names.length > 0
-      ? unknownOf(names).filter((name) => isLearnedName(learned.byName, name))
-      : [...learned.byName.keys()].filter((name) => !name.includes('|'));
+      ? findUnknownNames(names).filter((name) => isDiscoveredName(discovered.byName, name))
+      : [...discovered.byName.keys()].filter((name) => !name.includes('|'));
   const parts =
-    unknown.length === 0 || whole.isClosed
+    unknown.length === 0 || buffered.isClosed
       ? []
       : [{ target: 0, command: encodeCommand(['COMMAND', 'DOCS', ...unknown]), keys: [] }];
-  const replies = await repliesTo(client, parts, connectionsTo(whole, servers, parts));
-  return written(client, (writer) => writeDocsReply(writer, names, replies.flatMap(elementsOf)));
+  const replies = await fetchReplies(client, parts, getPartConnections(buffered, servers, parts));
+  return encodeClientReply(client, (writer) =>
+    writeDocsReply(writer, names, replies.flatMap(splitElements)),
+  );
 }
 
-function isAboutAll(args: readonly Buffer[]): boolean {
-  const word = wordAt(args, 1);
+function needsAllCommands(args: readonly Buffer[]): boolean {
+  const arg = getLowercaseArg(args, 1);
   return (
-    args.length === 1 ||
-    word === 'count' ||
-    word === 'list' ||
-    (word === 'info' && args.length === 2)
+    args.length === 1 || arg === 'count' || arg === 'list' || (arg === 'info' && args.length === 2)
   );
 }
 
 /**
- * Passes a question on that only a server can answer, such as COMMAND GETKEYS for a module's command. False: it is
- * another question, or no server can be asked.
+ * Forwards a subcommand that only a server can handle, such as COMMAND GETKEYS for a module command.
+ * @returns `false` if it is any other subcommand, or no server is available.
  */
-export function forwardQuestion(client: Client, args: readonly Buffer[]): boolean {
+export function forwardCommandQuery(client: Client, args: readonly Buffer[]): boolean {
   const [server] = client.context.servers;
-  const isAboutKeys =
-    wordAt(args, 1).startsWith('getkeys') &&
+  const isGetKeys =
+    getLowercaseArg(args, 1).startsWith('getkeys') &&
     args.length > 2 &&
-    unknownOf(args.slice(2, 3)).length > 0;
-  const isAboutModule =
+    findUnknownNames(args.slice(2, 3)).length > 0;
+  const isModuleFilter =
     args.length === 5 &&
-    ['list', 'filterby', 'module'].every((word, i) => wordAt(args, i + 1) === word);
-  if ((!isAboutKeys && !isAboutModule) || server === undefined) return false;
+    ['list', 'filterby', 'module'].every((arg, i) => getLowercaseArg(args, i + 1) === arg);
+  if ((!isGetKeys && !isModuleFilter) || server === undefined) return false;
   const frame = encodeCommand(args);
-  return client.forward(client.backendOf(server), 1, frame, 0, frame.length);
+  return client.forward(client.getBackend(server), 1, frame, 0, frame.length);
 }
 
-/** The names, in lower case, that the proxy does not know. */
-function unknownOf(names: readonly Buffer[]): readonly string[] {
+/** Returns the lowercased names that are not in the command table. */
+function findUnknownNames(names: readonly Buffer[]): readonly string[] {
   return names
-    .filter((name) => idOfName(name) < 0)
+    .filter((name) => findCommandId(name) < 0)
     .map((name) => name.toString('latin1').toLowerCase());
 }
 
-function wordAt(args: readonly Buffer[], index: number): string {
+function getLowercaseArg(args: readonly Buffer[], index: number): string {
   return args[index]?.toString('latin1').toLowerCase() ?? '';
 }

@@ -2,117 +2,120 @@ import { Buffer } from 'node:buffer';
 import { COMMAND_ID } from '@undermoon/commands';
 import { encodeCommand } from '@undermoon/resp';
 import { keySlot } from '@undermoon/slots';
-import { isInSpace, SPACES_PREFIX } from '../../protocol/key-space.ts';
-import { keyInSpace } from '../../protocol/reply-in-space.ts';
-import { elementsOf, textIn } from '../../protocol/split-command.ts';
+import { isInNamespace, NAMESPACE_PREFIX } from '../../protocol/key-namespace.ts';
+import { stripKeyPrefix } from '../../protocol/namespaced-reply.ts';
+import { splitElements, getBulkPayload } from '../../protocol/split-command.ts';
 import { isError, REPLY_OK, REPLY_SYNTAX } from '../../protocol/replies.ts';
 import type { Client } from '../../request/proxy-context.ts';
-import { written } from '../../request/encode-reply.ts';
-import { answerWith, askEach, pause } from './ask-server.ts';
+import { encodeClientReply } from '../../request/encode-reply.ts';
+import { replyAsync, sendEachByKey, pause } from './send-by-key.ts';
 import { planOnAll } from './fan-out-commands.ts';
-import { repliesTo } from './fan-out-call.ts';
+import { fetchReplies } from './fan-out-call.ts';
 
 const KEYS_PER_PAGE = '1000';
-/** RANDOMKEY looks for so many keys to choose from. */
-const RANDOM_AMONG = 100;
-const HELD_PAUSE_MS = 5;
-/** Keys that commands need for a moment, perhaps those of a client in another database. */
+/** RANDOMKEY stops scanning once it has this many candidates. */
+const RANDOM_CANDIDATES = 100;
+const BLOCKED_RETRY_MS = 5;
+/** Temporary keys of cross-slot commands in flight, which may belong to a client of another database. */
 const TEMPORARY = /^undermoon:(?:moving|reading):/;
 
-/** Commands about all keys of one database, which the servers would carry out for all databases at once. */
-const ABOUT_ONE: ReadonlyMap<number, (client: Client) => Promise<Buffer>> = new Map([
-  [COMMAND_ID.DBSIZE, sizeOf],
-  [COMMAND_ID.FLUSHDB, empty],
-  [COMMAND_ID.RANDOMKEY, anyKeyOf],
+/**
+ * Database-wide commands. All databases share one keyspace on the servers, so these cannot be forwarded as they
+ * are.
+ */
+const DATABASE_HANDLERS: ReadonlyMap<number, (client: Client) => Promise<Buffer>> = new Map([
+  [COMMAND_ID.DBSIZE, countKeys],
+  [COMMAND_ID.FLUSHDB, flushDatabase],
+  [COMMAND_ID.RANDOMKEY, pickRandomKey],
 ]);
 
-export function isAboutOneDatabase(id: number): boolean {
-  return ABOUT_ONE.has(id);
+export function isDatabaseCommand(id: number): boolean {
+  return DATABASE_HANDLERS.has(id);
 }
 
-/** Runs such a command by reading through the keys of all servers. */
+/** Emulates DBSIZE, FLUSHDB or RANDOMKEY for the selected database by scanning all servers. */
 export function runInDatabase(client: Client, id: number, args: readonly Buffer[]): void {
-  const run = ABOUT_ONE.get(id);
-  const isKnown = args.length === 1 || /^a?sync$/i.test(String(args[1]));
-  if (run === undefined || !isKnown) client.reply(REPLY_SYNTAX);
-  else answerWith(client, run(client));
+  const run = DATABASE_HANDLERS.get(id);
+  const isValid = args.length === 1 || /^a?sync$/i.test(String(args[1]));
+  if (run === undefined || !isValid) client.reply(REPLY_SYNTAX);
+  else replyAsync(client, run(client));
 }
 
-async function sizeOf(client: Client): Promise<Buffer> {
+async function countKeys(client: Client): Promise<Buffer> {
   const { keyPrefix } = client.session;
   let count = 0;
-  const error = await eachPage(client, keyPrefix === '' ? SPACES_PREFIX : keyPrefix, (keys) => {
+  const error = await scanPages(client, keyPrefix === '' ? NAMESPACE_PREFIX : keyPrefix, (keys) => {
     count += keys.length;
   });
   if (error !== null) return error;
-  if (keyPrefix !== '') return written(client, (writer) => writer.integer(count));
-  const all = await askAll(client, COMMAND_ID.DBSIZE, ['DBSIZE']);
+  if (keyPrefix !== '') return encodeClientReply(client, (writer) => writer.integer(count));
+  const all = await sendToAll(client, COMMAND_ID.DBSIZE, ['DBSIZE']);
   if (isError(all)) return all;
-  return written(client, (writer) =>
+  return encodeClientReply(client, (writer) =>
     writer.integer(Math.max(0, Number(all.toString('latin1', 1)) - count)),
   );
 }
 
-async function empty(client: Client): Promise<Buffer> {
+async function flushDatabase(client: Client): Promise<Buffer> {
   const { keyPrefix } = client.session;
   const isOwn = (key: Buffer): boolean =>
-    isInSpace(key, keyPrefix) && !TEMPORARY.test(key.toString('latin1'));
-  const error = await eachPage(client, keyPrefix, (keys) =>
-    unlink(client, keys.map(textIn).filter(isOwn)),
+    isInNamespace(key, keyPrefix) && !TEMPORARY.test(key.toString('latin1'));
+  const error = await scanPages(client, keyPrefix, (keys) =>
+    unlink(client, keys.map(getBulkPayload).filter(isOwn)),
   );
   return error ?? REPLY_OK;
 }
 
-/** One of the first keys that are found: of a small database any. */
-async function anyKeyOf(client: Client): Promise<Buffer> {
+/** Picks one of the first keys found, so only in a small database can every key be returned. */
+async function pickRandomKey(client: Client): Promise<Buffer> {
   const { keyPrefix } = client.session;
   const found: Buffer[] = [];
-  const end = await eachPage(client, keyPrefix, (keys) => {
-    found.push(...keys.filter((key) => isInSpace(textIn(key), keyPrefix)));
-    return found.length < RANDOM_AMONG ? null : REPLY_OK;
+  const end = await scanPages(client, keyPrefix, (keys) => {
+    found.push(...keys.filter((key) => isInNamespace(getBulkPayload(key), keyPrefix)));
+    return found.length < RANDOM_CANDIDATES ? null : REPLY_OK;
   });
   const key = found[client.context.loop.nextTurn() % found.length];
-  if (key !== undefined) return keyInSpace(key, keyPrefix);
-  return end ?? written(client, (writer) => writer.null());
+  if (key !== undefined) return stripKeyPrefix(key, keyPrefix);
+  return end ?? encodeClientReply(client, (writer) => writer.null());
 }
 
 /**
- * Gives all keys that begin with `prefix` to `take`, in the form of replies, page by page. Ends with an error, or with what
- * `take` returns; null: every key was seen.
+ * Scans all keys that start with `prefix`, passing each page to `onPage` as encoded bulk strings.
+ * @returns An error reply, the buffer that `onPage` returned to stop early, or `null` otherwise.
  */
-async function eachPage(
+async function scanPages(
   client: Client,
   prefix: string,
-  take: (keys: readonly Buffer[]) => Promise<Buffer | null> | Buffer | null | void,
+  onPage: (keys: readonly Buffer[]) => Promise<Buffer | null> | Buffer | null | void,
 ): Promise<Buffer | null> {
   const options = ['MATCH', `${prefix}*`, 'COUNT', KEYS_PER_PAGE];
   let cursor = '0';
   do {
-    const page = await askAll(client, COMMAND_ID.SCAN, ['SCAN', cursor, ...options]);
+    const page = await sendToAll(client, COMMAND_ID.SCAN, ['SCAN', cursor, ...options]);
     if (isError(page)) return page;
-    const [next, keys] = elementsOf(page);
-    cursor = next === undefined ? '0' : String(textIn(next));
-    const end = keys === undefined ? null : await take(elementsOf(keys));
+    const [next, keys] = splitElements(page);
+    cursor = next === undefined ? '0' : String(getBulkPayload(next));
+    const end = keys === undefined ? null : await onPage(splitElements(keys));
     if (end instanceof Buffer) return end;
   } while (cursor !== '0' && !client.isClosed);
   return null;
 }
 
-async function askAll(client: Client, id: number, words: readonly string[]): Promise<Buffer> {
-  // While slots are held, it is not known which server has their keys.
-  while (client.context.slots !== client.context.table.slots) await pause(client, HELD_PAUSE_MS);
+async function sendToAll(client: Client, id: number, args: readonly string[]): Promise<Buffer> {
+  // The owner of a blocked slot is unknown until the handover ends.
+  while (client.context.slots !== client.context.table.slots) await pause(client, BLOCKED_RETRY_MS);
   const plan = planOnAll(
     client,
     id,
-    words.map((word) => Buffer.from(word)),
+    args.map((arg) => Buffer.from(arg)),
   );
   if (Buffer.isBuffer(plan)) return plan;
-  return plan.merge(plan.parts, await repliesTo(client, plan.parts));
+  return plan.merge(plan.parts, await fetchReplies(client, plan.parts));
 }
 
 async function unlink(client: Client, keys: readonly Buffer[]): Promise<Buffer | null> {
   if (keys.length === 0) return null;
-  // Another proxy takes keys of one slot at a time.
+  // Other proxies accept only one slot per command.
   const bySlot = new Map<number, Buffer[]>();
   for (const key of keys) {
     const slot = keySlot(key, 0, key.length);
@@ -124,8 +127,8 @@ async function unlink(client: Client, keys: readonly Buffer[]): Promise<Buffer |
   const firstKeys = groups.flatMap((group) => group.slice(0, 1));
   const commands = groups.map((group) => encodeCommand(['UNLINK', ...group]));
   for (;;) {
-    const replies = await askEach(client, firstKeys, commands);
-    if (replies !== 'held') return replies.find((reply) => isError(reply)) ?? null;
-    await pause(client, HELD_PAUSE_MS);
+    const replies = await sendEachByKey(client, firstKeys, commands);
+    if (replies !== 'blocked') return replies.find((reply) => isError(reply)) ?? null;
+    await pause(client, BLOCKED_RETRY_MS);
   }
 }

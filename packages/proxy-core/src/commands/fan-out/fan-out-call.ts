@@ -1,33 +1,33 @@
 import { type FanOutPart, type Merge, splitBySlot } from '../../protocol/split-command.ts';
-import type { GatheringRoom } from '../../protocol/gathered-reply.ts';
-import { redirectionOf } from '../../routing/read-redirection.ts';
+import type { ReplyBudget } from '../../protocol/buffered-reply.ts';
+import { parseRedirection } from '../../routing/read-redirection.ts';
 import { REPLY_SLOT_DOWN } from '../../protocol/replies.ts';
 import type { BackendConnection } from '../../backend/backend-connection.ts';
 import type { BackendGroup } from '../../backend/backend-pool.ts';
-import { followCommand, sendByRoutes } from '../../peers/followed-command.ts';
-import { GatheringSink, roomOf, tooLargeReply } from '../../request/whole-reply-sink.ts';
+import { followCommand, sendToSlotOwner } from '../../peers/followed-command.ts';
+import { BufferingSink, createReplyBudget, tooLargeReply } from '../../request/buffering-sink.ts';
 import { lossReply } from '../../backend/loss-reply.ts';
 import type { BackendLoss } from '../../backend/lost-replies.ts';
-import type { AnsweredClient, Client } from '../../request/proxy-context.ts';
-import { timedAlways } from '../../forwarding/timed-call.ts';
+import type { LocalClient, Client } from '../../request/proxy-context.ts';
+import { startFanOutTimer } from '../../forwarding/timed-call.ts';
 
 /**
- * One command that runs on several servers. Later commands of the client wait until every server has answered;
- * earlier ones go on.
+ * A command that runs on several servers. The client's later commands wait until every server has replied; earlier
+ * ones are unaffected.
  */
 export class FanOutCall {
-  readonly client: AnsweredClient;
+  readonly client: LocalClient;
   readonly #parts: readonly FanOutPart[];
   readonly #finish: Finish;
   readonly #connections: PartConnections;
   readonly #replies: Buffer[] = [];
-  /** The memory for the replies of all parts together: as much as may wait for the client. */
-  readonly room: GatheringRoom;
-  #left: number;
+  /** The memory budget shared by the replies to all parts. It equals the client's output limit. */
+  readonly budget: ReplyBudget;
+  #remaining: number;
 
-  /** `connections`: one for each part; null: the client's own connections to the servers of its port. */
+  /** @param connections One per part. Defaults to the client's usual connections to the servers of its port. */
   constructor(
-    client: AnsweredClient,
+    client: LocalClient,
     parts: readonly FanOutPart[],
     finish: Finish,
     connections: PartConnections | null = null,
@@ -35,114 +35,122 @@ export class FanOutCall {
     this.client = client;
     this.#parts = parts;
     this.#finish = finish;
-    this.#connections = connections ?? connectionsTo(client.whole, client.context.groups, parts);
-    this.room = roomOf(client.context);
-    this.#left = parts.length;
+    this.#connections =
+      connections ?? getPartConnections(client.underlying, client.context.groups, parts);
+    this.budget = createReplyBudget(client.context);
+    this.#remaining = parts.length;
   }
 
-  /** Sends all parts. The client gets one reply. `isDeferred`: that reply was counted as owed before. */
+  /**
+   * Sends all parts. The client gets a single reply.
+   * @param isDeferred Set if the caller has already deferred that reply.
+   */
   start(isDeferred = false): void {
     this.#parts.forEach(({ command }, index) => {
       const backend = this.#connections[index] ?? null;
       const sink = new PartSink(this, index);
-      if (backend === null) this.#note(index, REPLY_SLOT_DOWN);
+      if (backend === null) this.#record(index, REPLY_SLOT_DOWN);
       else if (!backend.request(sink, 1, false, command, 0, command.length)) {
-        this.#note(index, lossReply(backend, 'unreachable'));
+        this.#record(index, lossReply(backend, 'unreachable'));
       }
     });
-    // The client's input is being read at this moment, so a reply that is known at once must not start reading it
-    // again.
-    if (this.#left === 0 && isDeferred) this.#finish.later(this.#replies);
-    else if (this.#left === 0) this.#finish.atOnce(this.#replies);
+    // This runs while the client's input is being dispatched, so a synchronous reply must not re-enter the
+    // dispatch.
+    if (this.#remaining === 0 && isDeferred) this.#finish.later(this.#replies);
+    else if (this.#remaining === 0) this.#finish.atOnce(this.#replies);
     else {
-      // Invalidations that a server sends after its part must not overtake the reply.
+      // Invalidations that a server sends after its part must not overtake the merged reply.
       this.client.tracking?.hold();
       if (!isDeferred) this.client.deferReply();
     }
   }
 
-  /** One part got its reply. If that is a redirection, the part is sent on. */
-  take(index: number, source: BackendConnection, reply: Buffer): void {
+  /** Handles the reply to one part, following redirects from other proxies. */
+  onPartReply(index: number, source: BackendConnection, reply: Buffer): void {
     const part = this.#parts[index];
     const isFollowed = source.options.isPeer && part?.isPassedOn !== true;
-    const redirection = isFollowed ? redirectionOf(reply) : null;
+    const redirection = isFollowed ? parseRedirection(reply) : null;
     if (redirection === null || part === undefined) this.settle(index, reply);
     else {
-      followCommand(this.client.whole, source, { command: part.command, redirection }, (last) =>
-        this.settle(index, last),
+      followCommand(
+        this.client.underlying,
+        source,
+        { command: part.command, redirection },
+        (last) => this.settle(index, last),
       );
     }
   }
 
   /**
-   * Sends a part again that waited for its server, or only reads. Its slots may be at several servers by now, so each
-   * slot gets a command of its own. False: the part can only go as a whole.
+   * Resends a part that was never sent or is read-only. Its slots may now be on different servers, so each slot
+   * gets its own command.
+   * @returns `false` if the part cannot be split.
    */
   sendBySlot(index: number): boolean {
-    const { whole } = this.client;
+    const { underlying: buffered } = this.client;
     const part = this.#parts[index];
-    // The values have the form for servers, which other proxies do not expect.
-    if (part === undefined || part.keys.length < 2 || whole.context.compression !== null)
+    // With compression the values are already encoded for the servers, and other proxies expect raw values.
+    if (part === undefined || part.keys.length < 2 || buffered.context.compression !== null)
       return false;
     const split = splitBySlot(part.command);
     if (split === null) return false;
     const { parts, merge } = split;
     const replies: Buffer[] = [];
-    let left = parts.length;
+    let remaining = parts.length;
     parts.forEach(({ command }, i) =>
-      sendByRoutes(whole, command, (reply) => {
+      sendToSlotOwner(buffered, command, (reply) => {
         replies[i] = reply;
-        if (--left === 0) this.settle(index, merge(parts, replies));
+        if (--remaining === 0) this.settle(index, merge(parts, replies));
       }),
     );
     return true;
   }
 
-  /** Keeps the final reply to one part. */
+  /** Records the final reply to one part. */
   settle(index: number, reply: Buffer): void {
-    this.#note(index, reply);
-    if (this.#left > 0) return;
-    this.room.end();
+    this.#record(index, reply);
+    if (this.#remaining > 0) return;
+    this.budget.end();
     this.#finish.later(this.#replies);
   }
 
-  #note(index: number, reply: Buffer): void {
+  #record(index: number, reply: Buffer): void {
     this.#replies[index] = reply;
-    this.#left--;
+    this.#remaining--;
   }
 }
 
-/** The connection for each part; null: nobody serves its keys. */
+/** The connection for each part, or `null` where no server owns the keys. */
 export type PartConnections = readonly (BackendConnection | null)[];
 
-/** The client's own connections for the parts. A part's target is an index into `groups`. */
-export function connectionsTo(
+/** Returns the client's connection for each part. A part's target is an index into `groups`. */
+export function getPartConnections(
   client: Client,
   groups: readonly BackendGroup[],
   parts: readonly FanOutPart[],
 ): PartConnections {
   return parts.map(({ target }) => {
     const group = groups[target];
-    return group === undefined ? null : client.backendOf(group);
+    return group === undefined ? null : client.getBackend(group);
   });
 }
 
-/** What is done with the replies, which come in the order of the parts. */
+/** Completion callbacks. Replies are in the order of the parts. */
 export interface Finish {
-  /** All replies were known when the command was sent, so the client's input must not be started again. */
+  /** Called if all replies were available synchronously. Must not resume the client's input. */
   atOnce(replies: readonly Buffer[]): void;
-  /** The client's reply was deferred. */
+  /** Called if the client's reply was deferred. */
   later(replies: readonly Buffer[]): void;
 }
 
-/** Sends the parts of a command. `merge` makes one reply of theirs. `connections`: see `FanOutCall`. */
+/** Sends the parts of a command and replies with the result of `merge`. See `FanOutCall` for `connections`. */
 export function sendParts(
   client: Client,
   parts: readonly FanOutPart[],
   merge: Merge,
   connections: PartConnections | null = null,
 ): void {
-  const timed = timedAlways(client, parts[0]?.command ?? null);
+  const timed = startFanOutTimer(client, parts[0]?.command ?? null);
   const finish: Finish = {
     atOnce: (replies) => client.reply(merge(parts, replies)),
     later: (replies) => {
@@ -154,11 +162,11 @@ export function sendParts(
 }
 
 /**
- * Sends commands for the client's present reply, which has to be deferred in the same turn. The replies come in the
- * order of the parts.
+ * Sends `parts` and resolves with their replies, in order. The caller must defer the client's reply in the same
+ * event loop turn.
  */
-export function repliesTo(
-  client: AnsweredClient,
+export function fetchReplies(
+  client: LocalClient,
   parts: readonly FanOutPart[],
   connections: PartConnections | null = null,
 ): Promise<readonly Buffer[]> {
@@ -167,24 +175,24 @@ export function repliesTo(
   });
 }
 
-class PartSink extends GatheringSink {
+class PartSink extends BufferingSink {
   readonly isPart = true;
   readonly #call: FanOutCall;
   readonly #index: number;
 
   constructor(call: FanOutCall, index: number) {
-    super(call.client.whole, call.room);
+    super(call.client.underlying, call.budget);
     this.#call = call;
     this.#index = index;
   }
 
   replan(): boolean {
-    this.gathered.forget();
+    this.buffered.discard();
     return this.#call.sendBySlot(this.#index);
   }
 
-  protected onWhole(source: BackendConnection): void {
-    this.#call.take(this.#index, source, this.gathered.whole() ?? this.#tooLarge());
+  protected onComplete(source: BackendConnection): void {
+    this.#call.onPartReply(this.#index, source, this.buffered.toBuffer() ?? this.#tooLarge());
   }
 
   protected onLoss(source: BackendConnection, _: number, loss: BackendLoss): void {
@@ -192,6 +200,6 @@ class PartSink extends GatheringSink {
   }
 
   #tooLarge(): Buffer {
-    return tooLargeReply(this.client.context, 'the replies of all servers together are');
+    return tooLargeReply(this.client.context, 'the combined replies of all servers are');
   }
 }

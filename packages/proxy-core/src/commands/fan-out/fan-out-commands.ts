@@ -1,24 +1,24 @@
-import { argumentsOf, COMMAND_ID } from '@undermoon/commands';
+import { copyArgs, COMMAND_ID } from '@undermoon/commands';
 import { encodeCommand, type RequestScanner } from '@undermoon/resp';
 import { keySlot } from '@undermoon/slots';
 import {
-  concernsValues,
+  usesStringValues,
   decodeReply,
   type ValueCodec,
 } from '../../protocol/compressed-arguments.ts';
 import {
-  concatenated,
-  elementsOf,
+  concatReplies,
+  splitElements,
   type FanOutPart,
-  firstOf,
+  pickFirstReply,
   type Merge,
-  type Split,
+  type SplitRule,
   splitByKeys,
-  splitOf,
+  getSplitRule,
   sum,
   unlessError,
 } from '../../protocol/split-command.ts';
-import { passedCommand } from '../../protocol/umforward.ts';
+import { encodeUmforward } from '../../protocol/umforward.ts';
 import { writeHistograms } from './merge-histograms.ts';
 import {
   arityReply,
@@ -28,101 +28,102 @@ import {
 } from '../../protocol/replies.ts';
 import { SLOT_UNCOVERED } from '../../routing/routing-table.ts';
 import { withValues } from '../../routing/slot-runs.ts';
-import { cursorText, nextScanSlot, parseCursor, type ScanCursor } from './scan-cursor.ts';
-import { debugAnswer } from './debug-answer.ts';
-import { minimumOf } from '../../protocol/minimum-reply.ts';
-import { gatherAcross, GATHERS } from './gather-across.ts';
-import { moveAcross, MOVES } from './move-across.ts';
+import { formatCursor, nextScanSlot, parseCursor, type ScanCursor } from './scan-cursor.ts';
+import { mergeDebugReplies } from './merge-debug-replies.ts';
+import { mergeByMinimum } from '../../protocol/minimum-reply.ts';
+import { combineAcross, MULTI_SOURCE_COMMANDS } from './combine-across.ts';
+import { moveAcross, MOVE_COMMANDS } from './move-across.ts';
 import { setIfNone } from './set-if-none.ts';
-import { isPop, popOfKeys } from './pop-across.ts';
+import { isPop, runPopCommand } from './pop-across.ts';
 import { isStreamRead, readStreams } from './read-streams.ts';
 import { sortAcross } from './sort-across.ts';
-import { connectionsTo, sendParts } from './fan-out-call.ts';
-import { holdIfPaused, type Rerun } from '../../forwarding/paused-commands.ts';
+import { getPartConnections, sendParts } from './fan-out-call.ts';
+import { deferIfPaused, type Rerun } from '../../forwarding/paused-commands.ts';
 import type { Client, Progress, ProxyContext, Span } from '../../request/proxy-context.ts';
-import { areKeysHeld } from '../../forwarding/shard-slots.ts';
-import { valueRefusal } from '../../forwarding/compressed-values.ts';
+import { areKeysBlocked } from '../../forwarding/shard-slots.ts';
+import { checkCompressionSupport } from '../../forwarding/compressed-values.ts';
 import { isReplicaNode } from '../../request/routes.ts';
-import { replyBytesMax } from '../../request/whole-reply-sink.ts';
-import { written } from '../../request/encode-reply.ts';
+import { replyBytesMax } from '../../request/buffering-sink.ts';
+import { encodeClientReply } from '../../request/encode-reply.ts';
 
 const LINE_END = 0x0a;
-/** How many keys each server is asked for when some of its keys must not be seen, in the hope that one may be. */
+/** RANDOMKEY attempts per server while stray keys must be filtered out. */
 const RANDOM_TRIES = 16;
-/**
- * It is sent beside DBSIZE when some keys must not be seen, to estimate their share. SCAN returns keys of all slots
- * alike.
- */
+/** Sent along with DBSIZE to estimate the share of stray keys. SCAN samples all slots evenly. */
 const SAMPLE = encodeCommand(['SCAN', '0', 'COUNT', '1000']);
 const INVALID_CURSOR = errorReply('ERR invalid cursor');
 
 /**
- * Runs a command whose keys are in different slots, in parts. 'whole': the command, or this client's commands, cannot
- * be split. `rerun`: see `holdIfPaused`.
+ * Runs a cross-slot command in parts.
+ * @param rerun Dispatches the command again after a CLIENT PAUSE.
+ * @returns `unsplit` if the command cannot be split, or splitting is disabled for this client.
  */
 export function runSplit(
   client: Client,
   { scanner, span, id, hopsMax = null }: SplitCommand,
   rerun: Rerun,
-): 'whole' | Progress {
+): 'unsplit' | Progress {
   const { context } = client;
-  const inTurn = context.isPlain ? inTurnOf(id) : null;
-  if (inTurn !== null) {
-    const args = argumentsOf(scanner, span.bytes);
-    if (holdIfPaused(client, id, span, rerun)) return 'paused';
-    inTurn(client, id, args);
+  const sequentialHandler = context.isStandalone ? findSequentialHandler(id) : null;
+  if (sequentialHandler !== null) {
+    const args = copyArgs(scanner, span.bytes);
+    if (deferIfPaused(client, id, span, rerun)) return 'paused';
+    sequentialHandler(client, id, args);
     return 'done';
   }
-  if (context.isPlain && isForOneServer(id)) {
-    if (areKeysHeld(context, scanner, span.bytes)) {
+  if (context.isStandalone && canEmulateAcross(id)) {
+    if (areKeysBlocked(context, scanner, span.bytes)) {
       context.park(client);
       return 'parked';
     }
-    const args = argumentsOf(scanner, span.bytes);
-    const places = [...context.keys.indexes.subarray(0, context.keys.count)];
-    if (holdIfPaused(client, id, span, rerun)) return 'paused';
-    return runAcross(client, id, args, places) ? 'done' : 'whole';
+    const args = copyArgs(scanner, span.bytes);
+    const keyIndexes = [...context.keys.indexes.subarray(0, context.keys.count)];
+    if (deferIfPaused(client, id, span, rerun)) return 'paused';
+    return runAcross(client, id, args, keyIndexes) ? 'done' : 'unsplit';
   }
-  if (splitOf(id) === null) return 'whole';
-  // While slots are held it is not known whether the command may be split.
-  if (areKeysHeld(context, scanner, span.bytes)) {
+  if (getSplitRule(id) === null) return 'unsplit';
+  // Whether the command can be split is unknown while any of its slots is blocked.
+  if (areKeysBlocked(context, scanner, span.bytes)) {
     context.park(client);
     return 'parked';
   }
-  const splitting = splittingOf(client, id);
-  if (splitting === null) return 'whole';
-  if (holdIfPaused(client, id, span, rerun)) return 'paused';
+  const splitting = findSplitting(client, id);
+  if (splitting === null) return 'unsplit';
+  if (deferIfPaused(client, id, span, rerun)) return 'paused';
   runParts(client, scanner, span, { ...splitting, hopsMax });
   return 'done';
 }
 
-/** Runs a command by several others, each for one server. Null: this command has no such way. */
-function inTurnOf(
+/**
+ * Returns the handler that emulates the command with a series of single-server commands, or `null` if there is
+ * none.
+ */
+function findSequentialHandler(
   id: number,
 ): ((client: Client, id: number, args: readonly Buffer[]) => void) | null {
-  if (isPop(id)) return popOfKeys;
+  if (isPop(id)) return runPopCommand;
   if (isStreamRead(id)) return readStreams;
   return id === COMMAND_ID.SORT ? sortAcross : null;
 }
 
-/** Whether a command cannot be split, and yet has a way to run with keys at several servers. */
-function isForOneServer(id: number): boolean {
-  return GATHERS.has(id) || MOVES.has(id) || id === COMMAND_ID.MSETNX;
+/** Checks whether a command cannot be split but can be emulated across servers. */
+function canEmulateAcross(id: number): boolean {
+  return MULTI_SOURCE_COMMANDS.has(id) || MOVE_COMMANDS.has(id) || id === COMMAND_ID.MSETNX;
 }
 
-/** Runs such a command. `places`: which words are keys. False: it cannot be done. */
+/** Emulates a command whose keys are on several servers. Returns `false` if that is not possible. */
 function runAcross(
   client: Client,
   id: number,
-  words: readonly Buffer[],
-  places: readonly number[],
+  args: readonly Buffer[],
+  keyIndexes: readonly number[],
 ): boolean {
-  if (MOVES.has(id)) return moveAcross(client, id, words);
-  // Values would have to be compressed, or read as they are.
-  if (concernsValues(id) && client.context.compression !== null) return false;
-  if (GATHERS.has(id)) return gatherAcross(client, id, words, places);
-  if (words.length % 2 === 0) client.reply(arityReply('msetnx'));
-  else setIfNone(client, words);
+  if (MOVE_COMMANDS.has(id)) return moveAcross(client, id, args);
+  // The emulation does not compress or decompress values.
+  if (usesStringValues(id) && client.context.compression !== null) return false;
+  if (MULTI_SOURCE_COMMANDS.has(id)) return combineAcross(client, id, args, keyIndexes);
+  if (args.length % 2 === 0) client.reply(arityReply('msetnx'));
+  else setIfNone(client, args);
   return true;
 }
 
@@ -130,23 +131,23 @@ interface SplitCommand {
   readonly scanner: RequestScanner;
   readonly span: Span;
   readonly id: number;
-  /** Through how many more proxies its parts may go, if another proxy sent it. Null: a client did. */
+  /** Remaining forwarding hops if the command came from another proxy, or `null` if it came from a client. */
   readonly hopsMax?: number | null;
 }
 
-/** How a command is split, and by which routing table. */
-interface Splitting extends Split {
+/** A split strategy, with the context whose routing table it uses. */
+interface Splitting extends SplitRule {
   readonly id: number;
   readonly by: ProxyContext;
 }
 
-/** Null: commands like this, or those of this client, are not split. */
-function splittingOf({ context: { splitBy } }: Client, id: number): Splitting | null {
-  const split = splitOf(id);
+/** Returns `null` if the command cannot be split, or splitting is disabled for this client. */
+function findSplitting({ context: { splitBy } }: Client, id: number): Splitting | null {
+  const split = getSplitRule(id);
   return split === null || splitBy === null ? null : { ...split, id, by: splitBy };
 }
 
-/** Sends the parts of a command, after it is known that it may run now. */
+/** Splits a command and sends its parts. The caller has checked for blocked slots and CLIENT PAUSE. */
 function runParts(
   client: Client,
   scanner: RequestScanner,
@@ -160,10 +161,10 @@ function runParts(
   }
   const { slots, groups } = by;
   const { peerStart } = by.table;
-  const compression = concernsValues(id) ? context.compression : null;
-  const refusal = compression === null ? null : valueRefusal(compression, id);
-  if (refusal !== null) {
-    client.reply(refusal);
+  const compression = usesStringValues(id) ? context.compression : null;
+  const error = compression === null ? null : checkCompressionSupport(compression, id);
+  if (error !== null) {
+    client.reply(error);
     return;
   }
   const codec = compression?.codec ?? null;
@@ -174,19 +175,20 @@ function runParts(
     client.reply(REPLY_TOO_MANY_HOPS);
     return;
   }
-  const merged = codec === null ? merge : decoding(client, { codec, peerStart }, merge);
-  const sent = hopsMax === null ? parts : parts.map((part) => passedPart(part, peerStart, hopsMax));
-  sendParts(client, sent, merged, connectionsTo(client, groups, sent));
+  const merged = codec === null ? merge : withDecoding(client, { codec, peerStart }, merge);
+  const sent =
+    hopsMax === null ? parts : parts.map((part) => wrapForPeer(part, peerStart, hopsMax));
+  sendParts(client, sent, merged, getPartConnections(client, groups, sent));
 }
 
-/** Each other proxy may pass its part on one time less. */
-function passedPart(part: FanOutPart, peerStart: number, hopsMax: number): FanOutPart {
+/** Wraps a part bound for another proxy with a decremented hop limit. */
+function wrapForPeer(part: FanOutPart, peerStart: number, hopsMax: number): FanOutPart {
   if (part.target < peerStart) return part;
-  return { ...part, command: passedCommand(part.command, hopsMax - 1), isPassedOn: true };
+  return { ...part, command: encodeUmforward(part.command, hopsMax - 1), isPassedOn: true };
 }
 
-/** The same merge for replies with compressed values in them. Other proxies have decompressed theirs already. */
-function decoding(
+/** Wraps `merge` to decompress the replies of local servers first. Other proxies decompress their own. */
+function withDecoding(
   { context }: Client,
   { codec, peerStart }: { readonly codec: ValueCodec; readonly peerStart: number },
   merge: Merge,
@@ -201,9 +203,9 @@ function decoding(
   });
 }
 
-/** What each server gets of a command, and how one reply is made of theirs. */
+/** The parts of a command, and the function that merges their replies. */
 export interface Plan {
-  /** A part's target is an index into the servers of the port. */
+  /** Each target is an index into the servers of the client's port. */
   readonly parts: readonly FanOutPart[];
   readonly merge: Merge;
 }
@@ -214,12 +216,15 @@ export function runOnAll(client: Client, id: number, args: readonly Buffer[]): v
   else sendParts(client, plan.parts, plan.merge);
 }
 
-/** Encodes a command for all servers. All keys of clients are in database 0, and FLUSHALL would also delete the migration record. */
+/**
+ * Encodes a command for all servers. FLUSHALL becomes FLUSHDB: all client keys are in database 0, and FLUSHALL
+ * would also delete the migration record.
+ */
 export function encodeForServers(id: number, args: readonly Buffer[]): Buffer {
   return encodeCommand(id === COMMAND_ID.FLUSHALL ? ['FLUSHDB', ...args.slice(1)] : args);
 }
 
-/** Divides a command for all servers. A buffer: the reply, if no server has to be asked. */
+/** Plans a command that runs on all servers. Returns the reply itself if no server needs to be queried. */
 export function planOnAll(client: Client, id: number, args: readonly Buffer[]): Plan | Buffer {
   const { servers } = client.context;
   if (servers.length === 0) return REPLY_SLOT_DOWN;
@@ -227,13 +232,16 @@ export function planOnAll(client: Client, id: number, args: readonly Buffer[]): 
   const command = encodeForServers(id, args);
   const parts = servers.map((_, target): FanOutPart => ({ target, command, keys: [] }));
   return {
-    parts: client.context.table.hasStrayKeys ? partsAmongStrays(client, id, parts) : parts,
-    merge: id === COMMAND_ID.DEBUG ? debugAnswer : unlessError(mergeOf(client, id)),
+    parts: client.context.table.hasStrayKeys ? addStrayKeyProbes(client, id, parts) : parts,
+    merge: id === COMMAND_ID.DEBUG ? mergeDebugReplies : unlessError(getMerge(client, id)),
   };
 }
 
-/** Adds questions for servers that have keys which must not be seen. */
-function partsAmongStrays(
+/**
+ * Adds the extra commands needed to hide stray keys, which a server stores during a slot migration but does not
+ * serve.
+ */
+function addStrayKeyProbes(
   { context }: Client,
   id: number,
   parts: readonly FanOutPart[],
@@ -245,36 +253,36 @@ function partsAmongStrays(
   );
 }
 
-function mergeOf(client: Client, id: number): Merge {
+function getMerge(client: Client, id: number): Merge {
   switch (id) {
     case COMMAND_ID.DBSIZE:
-      return (parts, replies) => sum(parts, servedCounts(client, parts, replies));
+      return (parts, replies) => sum(parts, countServedKeys(client, parts, replies));
     case COMMAND_ID.KEYS:
       return (parts, replies) =>
-        concatenated(
+        concatReplies(
           parts,
-          replies.map((reply, i) => ownKeys(client, parts[i]?.target ?? 0, reply)),
+          replies.map((reply, i) => filterServedKeys(client, parts[i]?.target ?? 0, reply)),
         );
     case COMMAND_ID.LASTSAVE:
-      return (_, replies) => Buffer.from(minimumOf(replies.map(String)));
+      return (_, replies) => Buffer.from(mergeByMinimum(replies.map(String)));
     case COMMAND_ID.LATENCY_HISTOGRAM:
-      return (parts, replies) => histograms(client, parts, replies);
+      return (parts, replies) => mergeHistogramReplies(client, parts, replies);
     case COMMAND_ID.RANDOMKEY:
       return (parts, replies) =>
-        anyKey(
+        pickKey(
           client,
-          replies.filter((reply, i) => isOwnKey(client, parts[i]?.target ?? 0, reply)),
+          replies.filter((reply, i) => isServedKey(client, parts[i]?.target ?? 0, reply)),
         );
     default:
-      return firstOf;
+      return pickFirstReply;
   }
 }
 
 /**
- * The replies to DBSIZE without keys that are at a server only because slots move. This is exact for few keys, and an
- * estimate for many.
+ * Subtracts stray keys from the DBSIZE replies. The result is exact for small databases and an estimate for large
+ * ones.
  */
-function servedCounts(
+function countServedKeys(
   client: Client,
   parts: readonly FanOutPart[],
   replies: readonly Buffer[],
@@ -282,104 +290,105 @@ function servedCounts(
   return replies.flatMap((reply, i) => {
     if (parts[i]?.command === SAMPLE) return [];
     const page = parts[i + 1]?.command === SAMPLE ? replies[i + 1] : undefined;
-    const keys = page === undefined ? [] : elementsOf(elementsOf(page)[1] ?? page);
+    const keys = page === undefined ? [] : splitElements(splitElements(page)[1] ?? page);
     if (keys.length === 0) return [reply];
-    const own = keys.filter((key) => isOwnKey(client, parts[i]?.target ?? 0, key)).length;
+    const own = keys.filter((key) => isServedKey(client, parts[i]?.target ?? 0, key)).length;
     const count = Number(reply.toString('latin1', 1)) * (own / keys.length);
     return [Buffer.from(`:${Math.round(count)}\r\n`)];
   });
 }
 
-/** The reply of a single server is passed on unchanged. */
-function histograms(
+/** Merges LATENCY HISTOGRAM replies. A single reply passes through unchanged. */
+function mergeHistogramReplies(
   client: Client,
   parts: readonly FanOutPart[],
   replies: readonly Buffer[],
 ): Buffer {
-  if (replies.length === 1) return firstOf(parts, replies);
-  return written(client, (writer) => writeHistograms(writer, replies));
+  if (replies.length === 1) return pickFirstReply(parts, replies);
+  return encodeClientReply(client, (writer) => writeHistograms(writer, replies));
 }
 
-/** A key of any server that has one. Each call begins with the next server. */
-function anyKey(client: Client, replies: readonly Buffer[]): Buffer {
+/** Picks one non-null RANDOMKEY reply, round-robin. */
+function pickKey(client: Client, replies: readonly Buffer[]): Buffer {
   const found = replies.filter((reply) => !isNull(reply));
   const turn = client.context.loop.nextTurn();
-  return found[turn % found.length] ?? written(client, (writer) => writer.null());
+  return found[turn % found.length] ?? encodeClientReply(client, (writer) => writer.null());
 }
 
 function isNull(reply: Buffer): boolean {
   return /^(\$-1|_)\r\n$/.test(reply.toString('latin1', 0, 6));
 }
 
-/** Removes the keys that are at the server only because slots move. */
-function ownKeys(client: Client, target: number, reply: Buffer): Buffer {
+/** Removes the stray keys of a slot migration from an array reply. */
+function filterServedKeys(client: Client, target: number, reply: Buffer): Buffer {
   if (!client.context.table.hasStrayKeys) return reply;
-  const keys = elementsOf(reply).filter((key) => isOwnKey(client, target, key));
+  const keys = splitElements(reply).filter((key) => isServedKey(client, target, key));
   return Buffer.concat([Buffer.from(`*${keys.length}\r\n`), ...keys]);
 }
 
 /**
- * Whether this server serves the slot of a key, which is given as a reply. Other proxies only return keys of their
- * own.
+ * Checks whether server `target` serves the slot of `key`, an encoded bulk string. Other proxies filter their own
+ * replies.
  */
-function isOwnKey(client: Client, target: number, key: Buffer): boolean {
+function isServedKey(client: Client, target: number, key: Buffer): boolean {
   const { table } = client.context;
   if (!table.hasStrayKeys || target >= table.peerStart || isNull(key)) return true;
   const slot = keySlot(key, key.indexOf(LINE_END) + 1, key.length - 2);
-  return scannedSlots(client)[slot] === target;
+  return getScannedSlots(client)[slot] === target;
 }
 
-/** A single server gets the client's cursor, so that cursors are those of Redis. */
+/** Plans one SCAN step. With a single server on a cluster port, cursors pass through unchanged. */
 function planScan(client: Client, args: readonly Buffer[]): Plan | Buffer {
-  const { servers, isPlain } = client.context;
-  if (servers.length === 1 && !isPlain) {
+  const { servers, isStandalone } = client.context;
+  if (servers.length === 1 && !isStandalone) {
     const parts = [{ target: 0, command: encodeCommand(args), keys: [] }];
     return {
       parts,
-      merge: unlessError((_, [reply = INVALID_CURSOR]) => ownPage(client, 0, reply)),
+      merge: unlessError((_, [reply = INVALID_CURSOR]) => filterScanPage(client, 0, reply)),
     };
   }
-  const slots = scannedSlots(client);
+  const slots = getScannedSlots(client);
   const given = parseCursor(String(args[1]));
   if (given === null) return INVALID_CURSOR;
-  const isBegin = given.inner === 0n && given.slot === 0;
-  const slot = isBegin ? (nextScanSlot(slots, 0) ?? 0) : given.slot;
+  const isStart = given.inner === 0n && given.slot === 0;
+  const slot = isStart ? (nextScanSlot(slots, 0) ?? 0) : given.slot;
   const target = slots[slot] ?? -1;
   const [name = Buffer.from('SCAN'), , ...rest] = args;
   const command = encodeCommand([name, String(given.inner), ...rest]);
   const merge: Merge = (_, [reply = INVALID_CURSOR]) =>
-    scanReplyFor(client, { inner: given.inner, slot }, ownPage(client, target, reply));
+    rewriteScanCursor(client, { inner: given.inner, slot }, filterScanPage(client, target, reply));
   return { parts: [{ target, command, keys: [] }], merge: unlessError(merge) };
 }
 
-/** A reply to SCAN without the keys that are at the server only because slots move. */
-function ownPage(client: Client, target: number, reply: Buffer): Buffer {
-  const [cursor, keys] = elementsOf(reply);
+/** Removes stray keys from a SCAN reply. */
+function filterScanPage(client: Client, target: number, reply: Buffer): Buffer {
+  const [cursor, keys] = splitElements(reply);
   if (!client.context.table.hasStrayKeys || cursor === undefined || keys === undefined)
     return reply;
-  return Buffer.concat([Buffer.from('*2\r\n'), cursor, ownKeys(client, target, keys)]);
+  return Buffer.concat([Buffer.from('*2\r\n'), cursor, filterServedKeys(client, target, keys)]);
 }
 
-/** The server's reply, with the cursor that the client has to send next. */
-function scanReplyFor(client: Client, asked: ScanCursor, reply: Buffer): Buffer {
-  const [cursor, keys] = elementsOf(reply);
+/** Replaces the server's cursor in a SCAN reply with the combined cursor for the client. */
+function rewriteScanCursor(client: Client, current: ScanCursor, reply: Buffer): Buffer {
+  const [cursor, keys] = splitElements(reply);
   if (cursor === undefined || keys === undefined) return reply;
   const inner = BigInt(cursor.toString('latin1').split('\r\n')[1] ?? '0');
-  const next = inner === 0n ? nextServer(client, asked.slot) : { inner, slot: asked.slot };
-  const head = written(client, (writer) => writer.array(2).bulk(cursorText(next)));
+  const next =
+    inner === 0n ? getNextServerCursor(client, current.slot) : { inner, slot: current.slot };
+  const head = encodeClientReply(client, (writer) => writer.array(2).bulk(formatCursor(next)));
   return Buffer.concat([head, keys]);
 }
 
-/** The slots that SCAN covers. Copies are scanned only if the proxy has no masters. */
-function scannedSlots({ context }: Client): Int16Array {
-  const { servers, groups, table, owners, isPlain } = context;
+/** Returns the slot map that SCAN iterates over. Replicas are scanned only if the proxy has no masters. */
+function getScannedSlots({ context }: Client): Int16Array {
+  const { servers, groups, table, owners, isStandalone } = context;
   if (isReplicaNode(context) && table.replicas !== null) return table.replicas.slots;
-  if (isPlain && servers.length < groups.length) {
+  if (isStandalone && servers.length < groups.length) {
     return withValues(table.slots, (target) => (target < servers.length ? target : SLOT_UNCOVERED));
   }
   return (servers.length === groups.length ? table : owners).slots;
 }
 
-function nextServer(client: Client, slot: number): ScanCursor {
-  return { inner: 0n, slot: nextScanSlot(scannedSlots(client), slot + 1) ?? 0 };
+function getNextServerCursor(client: Client, slot: number): ScanCursor {
+  return { inner: 0n, slot: nextScanSlot(getScannedSlots(client), slot + 1) ?? 0 };
 }

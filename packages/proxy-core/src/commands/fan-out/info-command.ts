@@ -5,8 +5,8 @@ import { mergeInfo } from './server-info.ts';
 import { FanOutCall, type PartConnections } from './fan-out-call.ts';
 import type { Client, Span } from '../../request/proxy-context.ts';
 
-/** The sections that only the servers know. */
-const OF_SERVERS: readonly string[] = [
+/** Sections that need data from the servers. */
+const SERVER_SECTIONS: readonly string[] = [
   'KEYSPACE',
   'MEMORY',
   'PERSISTENCE',
@@ -17,67 +17,79 @@ const OF_SERVERS: readonly string[] = [
   'LATENCYSTATS',
 ];
 const ALL = encodeCommand(['INFO', 'all']);
-const USUAL = encodeCommand(['INFO']);
-/** INFO without sections is how clients of a cluster see whether a node is alive, so it hardly waits for servers. */
-const USUAL_WAIT_MS = 500;
-/** Words that stand for all sections. */
-const WHOLE: readonly string[] = ['ALL', 'EVERYTHING'];
-/** This word means the same as no section at all. */
+const DEFAULT_INFO = encodeCommand(['INFO']);
+/** Cluster clients use a bare INFO as a health check, so it waits only this long for the servers. */
+const DEFAULT_INFO_TIMEOUT_MS = 500;
+/** Arguments that select all sections. */
+const ALL_SECTIONS: readonly string[] = ['ALL', 'EVERYTHING'];
+/** Equivalent to passing no section. */
 const DEFAULT = 'DEFAULT';
 
-/** Figures that would be wrong if those of all event loops were added up. */
-const COUNTED_ONCE = [
+/** Counts of distinct names, which cannot be summed across event loops. */
+const DISTINCT_COUNTS = [
   { name: 'pubsub_channels', of: 'channel' },
   { name: 'pubsub_patterns', of: 'pattern' },
   { name: 'pubsubshard_channels', of: 'shard' },
 ] as const;
-const NAMES: readonly string[] = [...OF_SERVERS, ...WHOLE, DEFAULT];
+const NAMES: readonly string[] = [...SERVER_SECTIONS, ...ALL_SECTIONS, DEFAULT];
 
-/** INFO. The proxy adds what its servers say where that is asked for. */
-export function takeInfo(client: Client, scanner: RequestScanner, span: Span): void {
+/** Handles INFO, merging in the servers' data where the requested sections need it. */
+export function handleInfo(client: Client, scanner: RequestScanner, span: Span): void {
   const { admin, servers, options } = client.context;
-  const asked = sectionsOf(scanner, span.bytes);
-  const command = questionOf(client, asked);
-  const isCounting = options.threads > 1 && (isDefault(asked) || isAsked(asked, 'STATS'));
+  const requested = parseSections(scanner, span.bytes);
+  const command = buildServerCommand(client, requested);
+  const isCounting =
+    options.threads > 1 && (isDefault(requested) || isRequested(requested, 'STATS'));
   if ((servers.length === 0 || command === null) && !isCounting) {
-    admin.take(client, scanner, span);
+    admin.handle(client, scanner, span);
     return;
   }
   const frame = Buffer.from(span.bytes.subarray(span.start, span.end));
   const parts = command === null ? [] : servers.map((_, target) => ({ target, command, keys: [] }));
-  const isPatient = client.context.isPlain || !isDefault(asked);
-  const callOf = (counts: Fields): FanOutCall => {
-    const answer = (replies: readonly Buffer[]): void =>
-      admin.answerDeferred(client, frame, [...mergeInfo(replies), ...counts]);
-    const isInTime = isPatient ? always : shortWait(client, () => answer([]));
+  const waitsForServers = client.context.isStandalone || !isDefault(requested);
+  const createCall = (counts: Fields): FanOutCall => {
+    const sendReply = (replies: readonly Buffer[]): void =>
+      admin.handleDeferred(client, frame, [...mergeInfo(replies), ...counts]);
+    const isInTime = waitsForServers ? always : startTimeout(client, () => sendReply([]));
     const finish = {
       atOnce: () => {
-        if (isInTime()) admin.take(client, scanner, span);
+        if (isInTime()) admin.handle(client, scanner, span);
       },
       later: (replies: readonly Buffer[]) => {
-        if (isInTime()) answer(replies);
+        if (isInTime()) sendReply(replies);
       },
     };
-    return new FanOutCall(client, parts, finish, isPatient ? null : controlOf(client));
+    return new FanOutCall(
+      client,
+      parts,
+      finish,
+      waitsForServers ? null : getControlConnections(client),
+    );
   };
-  if (!isCounting) callOf([]).start();
+  if (!isCounting) createCall([]).start();
   else {
     client.deferReply();
-    countOnce(client, (counts) => {
-      if (!client.isClosed) callOf(counts).start(true);
+    countDistinctTopics(client, (counts) => {
+      if (!client.isClosed) createCall(counts).start(true);
     });
   }
 }
 
-/** A question that nobody waits for any more must not take the place of a client's command at a silent server. */
-function controlOf({ context }: Client): PartConnections {
+/**
+ * Returns the control connections, so that an abandoned INFO does not queue ahead of client commands on an
+ * unresponsive server.
+ */
+function getControlConnections({ context }: Client): PartConnections {
   return context.servers.map(({ address }) => context.dedicated.control(address));
 }
 
-/** Calls `onLate` if the wait is not ended in time. The result ends it; false: `onLate` was called. */
-function shortWait({ context }: Client, onLate: () => void): () => boolean {
+/**
+ * Starts a timer that calls `onLate`. The returned function cancels it, and returns `false` if it has already
+ * fired.
+ */
+function startTimeout({ context }: Client, onLate: () => void): () => boolean {
   let isLate = false;
-  const cancel = context.clock.after(USUAL_WAIT_MS, () => {
+  const cancel = context.clock.after(DEFAULT_INFO_TIMEOUT_MS, () => {
     isLate = true;
     onLate();
   });
@@ -91,44 +103,44 @@ function always(): boolean {
   return true;
 }
 
-/** What clients subscribed to, with each channel counted once even if clients of several event loops want it. */
-function countOnce({ context }: Client, take: (counts: Fields) => void): void {
+/** Counts the distinct channels and patterns across all event loops. */
+function countDistinctTopics({ context }: Client, callback: (counts: Fields) => void): void {
   const counts: (readonly [string, number])[] = [];
-  for (const { name, of } of COUNTED_ONCE) {
-    context.loops.ask(
+  for (const { name, of } of DISTINCT_COUNTS) {
+    context.loops.query(
       { kind: 'topics', of, pattern: null, port: context.ownPort },
       ({ topics }) => {
         counts.push([name, topics.length]);
-        if (counts.length === COUNTED_ONCE.length) take(counts);
+        if (counts.length === DISTINCT_COUNTS.length) callback(counts);
       },
     );
   }
 }
 
-/** The sections that are asked for; empty: no section was named. */
-function sectionsOf(scanner: RequestScanner, bytes: Buffer): ReadonlySet<string> {
-  const asked = new Set<string>();
+/** Returns the requested sections. The set is empty for a bare INFO. */
+function parseSections(scanner: RequestScanner, bytes: Buffer): ReadonlySet<string> {
+  const requested = new Set<string>();
   for (let i = 1; i < scanner.argc; i++) {
-    const name = NAMES.find((known) => argumentIs(known, bytes, scanner, i));
-    asked.add(name ?? '');
+    const name = NAMES.find((section) => argumentIs(section, bytes, scanner, i));
+    requested.add(name ?? '');
   }
-  return asked;
+  return requested;
 }
 
-function isDefault(asked: ReadonlySet<string>): boolean {
-  return asked.size === 0 || asked.has(DEFAULT);
+function isDefault(requested: ReadonlySet<string>): boolean {
+  return requested.size === 0 || requested.has(DEFAULT);
 }
 
-function isAsked(asked: ReadonlySet<string>, name: string): boolean {
-  return asked.has(name) || WHOLE.some((whole) => asked.has(whole));
+function isRequested(requested: ReadonlySet<string>, name: string): boolean {
+  return requested.has(name) || ALL_SECTIONS.some((alias) => requested.has(alias));
 }
 
-/** The question for each server; null: none. */
-function questionOf({ context }: Client, asked: ReadonlySet<string>): Buffer | null {
-  if (isDefault(asked)) return context.isPlain ? ALL : USUAL;
-  const names = OF_SERVERS.filter((name) => isAsked(asked, name));
+/** Returns the INFO command to send to each server, or `null` if none is needed. */
+function buildServerCommand({ context }: Client, requested: ReadonlySet<string>): Buffer | null {
+  if (isDefault(requested)) return context.isStandalone ? ALL : DEFAULT_INFO;
+  const names = SERVER_SECTIONS.filter((name) => isRequested(requested, name));
   const [only] = names;
   if (only === undefined) return null;
-  // Servers before version 7 accept only one section.
+  // Redis before 7.0 accepts only one section.
   return names.length === 1 ? encodeCommand(['INFO', only]) : ALL;
 }

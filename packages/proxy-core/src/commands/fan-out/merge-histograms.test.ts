@@ -2,10 +2,10 @@ import { type RespValue, RespWriter, ValueDecoder } from '@undermoon/resp';
 import { expect, test } from 'vitest';
 import { writeHistograms } from './merge-histograms.ts';
 
-type Shown = readonly (readonly [name: string, calls: number, buckets: readonly number[]])[];
+type Histograms = readonly (readonly [name: string, calls: number, buckets: readonly number[]])[];
 
-/** A server's reply. */
-function replyOf(protocol: 2 | 3, histograms: Shown): Buffer {
+/** Encodes a server's reply to LATENCY HISTOGRAM. */
+function encodeReply(protocol: 2 | 3, histograms: Histograms): Buffer {
   const writer = new RespWriter(protocol);
   writer.map(histograms.length);
   for (const [name, calls, buckets] of histograms) {
@@ -16,40 +16,43 @@ function replyOf(protocol: 2 | 3, histograms: Shown): Buffer {
   return writer.take();
 }
 
-function merged(protocol: 2 | 3, replies: readonly Shown[]): Buffer {
+function merged(protocol: 2 | 3, replies: readonly Histograms[]): Buffer {
   const writer = new RespWriter(protocol);
   writeHistograms(
     writer,
-    replies.map((reply) => replyOf(protocol, reply)),
+    replies.map((reply) => encodeReply(protocol, reply)),
   );
   return writer.take();
 }
 
-test.each([2, 3] as const)('sums of sums with gaps, in RESP%i', (protocol) => {
-  const one: Shown = [
-    ['get', 10, [1, 4, 8, 10]],
-    ['config|get', 1, [33, 1]],
-  ];
-  const other: Shown = [
-    ['set', 2, [2, 2]],
-    ['get', 7, [2, 3, 8, 5, 16, 7]],
-  ];
-  expect(merged(protocol, [one, other])).toEqual(
-    replyOf(protocol, [
-      ['get', 17, [1, 4, 2, 7, 8, 15, 16, 17]],
+test.each([2, 3] as const)(
+  'merges cumulative counts with missing buckets in RESP%i',
+  (protocol) => {
+    const one: Histograms = [
+      ['get', 10, [1, 4, 8, 10]],
       ['config|get', 1, [33, 1]],
+    ];
+    const other: Histograms = [
       ['set', 2, [2, 2]],
-    ]),
-  );
+      ['get', 7, [2, 3, 8, 5, 16, 7]],
+    ];
+    expect(merged(protocol, [one, other])).toEqual(
+      encodeReply(protocol, [
+        ['get', 17, [1, 4, 2, 7, 8, 15, 16, 17]],
+        ['config|get', 1, [33, 1]],
+        ['set', 2, [2, 2]],
+      ]),
+    );
+  },
+);
+
+test.each([2, 3] as const)('leaves a single reply unchanged in RESP%i', (protocol) => {
+  const shown: Histograms = [['get', 10, [1, 4, 8, 10]]];
+  expect(merged(protocol, [shown])).toEqual(encodeReply(protocol, shown));
+  expect(merged(protocol, [])).toEqual(encodeReply(protocol, []));
 });
 
-test.each([2, 3] as const)('one reply stays as it was, in RESP%i', (protocol) => {
-  const shown: Shown = [['get', 10, [1, 4, 8, 10]]];
-  expect(merged(protocol, [shown])).toEqual(replyOf(protocol, shown));
-  expect(merged(protocol, [])).toEqual(replyOf(protocol, []));
-});
-
-test('a reply of another shape adds nothing, and the result can be read', () => {
+test('ignores a malformed reply and still produces valid RESP', () => {
   const decoder = new ValueDecoder();
   const writer = new RespWriter(2);
   writeHistograms(writer, [Buffer.from('*2\r\n$1\r\na\r\n:1\r\n'), Buffer.from(':1\r\n')]);

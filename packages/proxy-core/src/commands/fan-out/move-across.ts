@@ -1,24 +1,24 @@
-// Commands that move something between keys at different servers. The element, or value, first moves to a second key
-// in the same slot, whose name begins with "undermoon:moving:". It is deleted there only after the other server has
-// it. So two clients never get the same element, and if a proxy or server fails in between, nothing is lost: it stays
-// at that second key.
+// Emulates commands that move data between keys on different servers. The element or value first moves to a
+// temporary key in the source slot, prefixed "undermoon:moving:", which is deleted only after the destination has
+// stored it. Two clients therefore never get the same element, and after a crash the data remains in the temporary
+// key.
 import { COMMAND_ID } from '@undermoon/commands';
-import { textIn } from '../../protocol/split-command.ts';
+import { getBulkPayload } from '../../protocol/split-command.ts';
 import { randomBytes } from 'node:crypto';
 import { encodeCommand } from '@undermoon/resp';
-import { keyInSlotOf } from './key-in-slot.ts';
+import { createKeyInSameSlot } from './key-in-slot.ts';
 import { REPLY_OK, REPLY_SYNTAX, isError } from '../../protocol/replies.ts';
 import type { Client } from '../../request/proxy-context.ts';
-import { written } from '../../request/encode-reply.ts';
-import { answerWith, ask, restoreFrom } from './ask-server.ts';
-import { popAcross, type Taking } from './pop-across.ts';
+import { encodeClientReply } from '../../request/encode-reply.ts';
+import { replyAsync, sendByKey, restoreFrom } from './send-by-key.ts';
+import { popAcross, type PopStrategy } from './pop-across.ts';
 
 const COLON = 0x3a;
 const ONE = Buffer.from(':1\r\n');
 const ZERO = Buffer.from(':0\r\n');
 
-/** Commands that move or copy something from their first key to their second. */
-export const MOVES: ReadonlySet<number> = new Set([
+/** Commands that move or copy data from their first key to their second. */
+export const MOVE_COMMANDS: ReadonlySet<number> = new Set([
   COMMAND_ID.LMOVE,
   COMMAND_ID.BLMOVE,
   COMMAND_ID.RPOPLPUSH,
@@ -29,10 +29,13 @@ export const MOVES: ReadonlySet<number> = new Set([
   COMMAND_ID.COPY,
 ]);
 
-/** Runs a command on two keys at different servers. False: this command cannot do that. */
+/** Runs a command whose two keys are on different servers. Returns `false` if it cannot be emulated. */
 export function moveAcross(client: Client, id: number, args: readonly Buffer[]): boolean {
   const [, source = Buffer.alloc(0), destination = source, ...rest] = args;
-  const temporary = keyInSlotOf(source, `undermoon:moving:${randomBytes(8).toString('hex')}`);
+  const temporary = createKeyInSameSlot(
+    source,
+    `undermoon:moving:${randomBytes(8).toString('hex')}`,
+  );
   if (temporary === null) return false;
   const keys = { source, destination, temporary };
   switch (id) {
@@ -45,16 +48,16 @@ export function moveAcross(client: Client, id: number, args: readonly Buffer[]):
       moveElement(client, keys, { from: RIGHT, to: LEFT, timeout: rest[0] });
       return true;
     case COMMAND_ID.SMOVE:
-      answerWith(client, moveMember(client, keys, rest[0] ?? Buffer.alloc(0)));
+      replyAsync(client, moveMember(client, keys, rest[0] ?? Buffer.alloc(0)));
       return true;
     case COMMAND_ID.RENAME:
     case COMMAND_ID.RENAMENX:
-      answerWith(client, rename(client, keys, id === COMMAND_ID.RENAME));
+      replyAsync(client, rename(client, keys, id === COMMAND_ID.RENAME));
       return true;
     case COMMAND_ID.COPY: {
       const isReplacing = String(rest[0]).toUpperCase() === 'REPLACE';
       if (rest.length > (isReplacing ? 1 : 0)) return false;
-      answerWith(client, copy(client, keys, isReplacing));
+      replyAsync(client, copy(client, keys, isReplacing));
       return true;
     }
     default:
@@ -65,14 +68,14 @@ export function moveAcross(client: Client, id: number, args: readonly Buffer[]):
 interface MovedKeys {
   readonly source: Buffer;
   readonly destination: Buffer;
-  /** The second key in the slot of `source`, which keeps the element or value meanwhile. */
+  /** A key in the slot of `source` that stores the element or value in transit. */
   readonly temporary: Buffer;
 }
 
 const LEFT = Buffer.from('LEFT');
 const RIGHT = Buffer.from('RIGHT');
 
-/** LMOVE and its like. `timeout`: null for commands that do not wait. */
+/** Emulates LMOVE and its variants. `timeout` is undefined for the non-blocking ones. */
 function moveElement(
   client: Client,
   { source, destination, temporary }: MovedKeys,
@@ -85,53 +88,54 @@ function moveElement(
     return;
   }
   const restore = ['LMOVE', temporary, source, 'LEFT', from];
-  const taking: Taking = {
+  const strategy: PopStrategy = {
     command: () => encodeCommand(['LMOVE', source, temporary, from, 'RIGHT']),
     restore: () => restore,
-    nothing: () => written(client, (writer) => writer.null()),
+    timeoutReply: () => encodeClientReply(client, (writer) => writer.null()),
     deliver: async (_, reply) => {
-      const push = [end === 'LEFT' ? 'LPUSH' : 'RPUSH', destination, textIn(reply)];
-      const pushed = await ask(client, destination, push);
-      if (pushed[0] === COLON) await ask(client, temporary, ['UNLINK', temporary]);
-      else if (!isUnsure(pushed)) await ask(client, source, restore);
+      const push = [end === 'LEFT' ? 'LPUSH' : 'RPUSH', destination, getBulkPayload(reply)];
+      const pushed = await sendByKey(client, destination, push);
+      if (pushed[0] === COLON) await sendByKey(client, temporary, ['UNLINK', temporary]);
+      else if (!isOutcomeUnknown(pushed)) await sendByKey(client, source, restore);
       return pushed[0] === COLON ? reply : pushed;
     },
   };
-  popAcross(client, taking, [source], given.timeout ?? null);
+  popAcross(client, strategy, [source], given.timeout ?? null);
 }
 
-/** SMOVE. The member is in both sets for a moment. Whoever removes it from the source has moved it. */
+/** Emulates SMOVE. The member is briefly in both sets. If clients race, the one whose SREM succeeds has moved it. */
 async function moveMember(
   client: Client,
   { source, destination }: MovedKeys,
   member: Buffer,
 ): Promise<Buffer> {
-  const isThere = await ask(client, source, ['SISMEMBER', source, member]);
-  if (!isSame(isThere, ONE)) return isThere;
-  const added = await ask(client, destination, ['SADD', destination, member]);
+  const isMember = await sendByKey(client, source, ['SISMEMBER', source, member]);
+  if (!isSame(isMember, ONE)) return isMember;
+  const added = await sendByKey(client, destination, ['SADD', destination, member]);
   if (added[0] !== COLON) return added;
-  const removed = await ask(client, source, ['SREM', source, member]);
+  const removed = await sendByKey(client, source, ['SREM', source, member]);
   if (isSame(removed, ZERO) && isSame(added, ONE)) {
-    await ask(client, destination, ['SREM', destination, member]);
+    await sendByKey(client, destination, ['SREM', destination, member]);
   }
   return removed;
 }
 
-/** RENAME and RENAMENX. */
+/** Emulates RENAME and RENAMENX. */
 async function rename(
   client: Client,
   { source, destination, temporary }: MovedKeys,
   isReplacing: boolean,
 ): Promise<Buffer> {
-  const taken = await ask(client, source, ['RENAME', source, temporary]);
-  if (isError(taken)) return taken;
+  const renamed = await sendByKey(client, source, ['RENAME', source, temporary]);
+  if (isError(renamed)) return renamed;
   const stored = await restoreFrom(client, temporary, destination, { isReplacing });
   if (isSame(stored, REPLY_OK)) {
-    await ask(client, temporary, ['UNLINK', temporary]);
+    await sendByKey(client, temporary, ['UNLINK', temporary]);
     return isReplacing ? REPLY_OK : ONE;
   }
-  // If another client wrote to the source meanwhile, that value stays, and the old one stays at the second key.
-  await ask(client, source, ['RENAMENX', temporary, source]);
+  // Roll back. If another client has written to the source meanwhile, its value wins and the old one stays in the
+  // temporary key.
+  await sendByKey(client, source, ['RENAMENX', temporary, source]);
   return !isReplacing && isBusyKey(stored) ? ZERO : stored;
 }
 
@@ -153,7 +157,7 @@ function isBusyKey(reply: Buffer): boolean {
   return reply.toString('latin1', 0, 9) === '-BUSYKEY ';
 }
 
-/** Whether the command may have been executed although its reply is an error. */
-function isUnsure(reply: Buffer): boolean {
+/** Checks for an error reply that leaves the outcome of the command unknown. */
+function isOutcomeUnknown(reply: Buffer): boolean {
   return isError(reply) && reply.includes('may have been executed');
 }

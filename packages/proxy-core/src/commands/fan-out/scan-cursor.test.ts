@@ -1,21 +1,21 @@
 import { expect, test } from 'vitest';
-import { cursorText, nextScanSlot, parseCursor } from './scan-cursor.ts';
+import { formatCursor, nextScanSlot, parseCursor } from './scan-cursor.ts';
 
-test('a cursor carries the cursor of a server and a slot of that server', () => {
+test('encodes a server cursor together with a slot of that server', () => {
   const cursor = { inner: (1n << 49n) + 5n, slot: 16_383 };
-  expect(parseCursor(cursorText(cursor))).toEqual(cursor);
+  expect(parseCursor(formatCursor(cursor))).toEqual(cursor);
   expect(parseCursor('0')).toEqual({ inner: 0n, slot: 0 });
-  expect(cursorText({ inner: 0n, slot: 0 })).toBe('0');
+  expect(formatCursor({ inner: 0n, slot: 0 })).toBe('0');
 });
 
 test.each(['', '-1', '1.0', 'x', '18446744073709551616', '123456789012345678901'])(
-  '%j is no cursor',
+  'rejects %j as a cursor',
   (text) => {
     expect(parseCursor(text)).toBeNull();
   },
 );
 
-test('servers are scanned in the order of their lowest slots, each once', () => {
+test('visits each server once, ordered by lowest slot', () => {
   const slots = Int16Array.from([-1, 1, 1, 0, 1, -2, -1, 2, 0, 2]);
   const order: number[] = [];
   for (let at = nextScanSlot(slots, 0); at !== null; at = nextScanSlot(slots, at + 1))

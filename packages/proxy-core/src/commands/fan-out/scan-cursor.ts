@@ -1,8 +1,8 @@
 import { SLOT_UNCOVERED } from '../../routing/routing-table.ts';
 
 /**
- * A SCAN cursor over several servers: the server's own cursor, and a slot that tells which server it is for.
- * Servers are scanned in the order of their lowest slots, so a cursor stays good when others come or go.
+ * A SCAN cursor that spans servers: one server's own cursor, plus a slot that identifies that server.
+ * Servers are scanned in the order of their lowest slots, so cursors survive the addition or removal of other servers.
  *
  * ```text
  *   bit 63 … 14: cursor of the server       bit 13 … 0: its lowest slot when its scan began
@@ -17,7 +17,7 @@ const SLOT_BITS = 14n;
 const SLOT_MASK = (1n << SLOT_BITS) - 1n;
 const CURSOR_MAX = (1n << 64n) - 1n;
 
-/** Reads a cursor that a client sent; null: it is not valid. */
+/** Parses a cursor sent by a client. Returns `null` if it is invalid. */
 export function parseCursor(text: string): ScanCursor | null {
   if (!/^\d{1,20}$/.test(text)) return null;
   const value = BigInt(text);
@@ -25,15 +25,12 @@ export function parseCursor(text: string): ScanCursor | null {
   return { inner: value >> SLOT_BITS, slot: Number(value & SLOT_MASK) };
 }
 
-/** The cursor that the client gets. */
-export function cursorText({ inner, slot }: ScanCursor): string {
+/** Formats a cursor for the client. */
+export function formatCursor({ inner, slot }: ScanCursor): string {
   return String((inner << SLOT_BITS) | BigInt(slot));
 }
 
-/**
- * The lowest slot from `slot` on that belongs to one of the servers, if that server has no lower slot. Null: there is
- * none.
- */
+/** Returns the first slot at or after `slot` that is the lowest slot of a server, or `null` if there is none. */
 export function nextScanSlot(slots: Int16Array, slot: number): number | null {
   const seen = new Set<number>();
   for (let i = 0; i < slots.length; i++) {

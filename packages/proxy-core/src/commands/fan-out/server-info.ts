@@ -1,20 +1,22 @@
 import type { Buffer } from 'node:buffer';
-import { type Fields, mebibytes } from '../../stats/info.ts';
+import { type Fields, formatMebibytes } from '../../stats/info.ts';
 
-/** What each server said about one field. */
+/** The values of one field, one per server. */
 type Values = readonly string[];
 
 const NUMBER = /^-?\d{1,18}(\.\d+)?$/;
-/** Fields that cannot be added up, such as shares, times, flags, and what all servers have alike. The worst value counts. */
-const NOT_ADDED =
+/**
+ * Fields that cannot be summed, such as ratios, times, flags and per-host constants. The maximum is reported
+ * instead.
+ */
+const NON_ADDITIVE =
   /(_ratio|_perc|_time|_sec|_age|_version|_in_progress|_enabled|_scheduled|^loading|^async_loading|^total_system_memory|^hz|^configured_hz|^arch_bits|^lru_clock|^process_id|^tcp_port|^uptime_in_\w+|^number_of_\w+|^tracking_total_prefixes)$/;
 const PERCENTILE = /^p[\d.]+$/;
 const NO_EVICTION = 'noeviction';
 
 /**
- * Joins the answers of several servers to INFO. The result has `Section.field` and a value for each field. Counts are
- * added up; for other fields the value that needs the most attention counts, such as the largest share or a failed
- * save. Errors are left out.
+ * Merges the INFO replies of several servers into `Section.field` and value pairs. Counters are summed; other
+ * fields report the worst value, such as the highest ratio or a failed save. Error replies are ignored.
  */
 export function mergeInfo(replies: readonly Buffer[]): Fields {
   const found = new Map<string, string[]>();
@@ -36,12 +38,12 @@ export function mergeInfo(replies: readonly Buffer[]): Fields {
     const numbers = isReadable ? found.get(name.slice(0, -'_human'.length)) : undefined;
     const field = name.slice(name.indexOf('.') + 1);
     if (numbers === undefined) return [name, mergeValues(field, values)];
-    return [name, humanBytes(Number(mergeValues(field.slice(0, -'_human'.length), numbers)))];
+    return [name, formatBytes(Number(mergeValues(field.slice(0, -'_human'.length), numbers)))];
   });
 }
 
-function humanBytes(bytes: number): string {
-  return bytes === 0 ? '0B' : mebibytes(bytes);
+function formatBytes(bytes: number): string {
+  return bytes === 0 ? '0B' : formatMebibytes(bytes);
 }
 
 function mergeValues(name: string, values: Values): string {
@@ -56,22 +58,22 @@ function mergeValues(name: string, values: Values): string {
 
 function mergeNumbers(name: string, values: Values): string {
   const numbers = values.map(Number);
-  const isWorst = NOT_ADDED.test(name) || PERCENTILE.test(name);
+  const isWorst = NON_ADDITIVE.test(name) || PERCENTILE.test(name);
   const merged = isWorst ? Math.max(...numbers) : numbers.reduce((sum, value) => sum + value, 0);
   return Number.isInteger(merged) ? String(merged) : merged.toFixed(2);
 }
 
-/** Joins values such as `keys=3,expires=1,avg_ttl=1000`. */
+/** Merges values such as `keys=3,expires=1,avg_ttl=1000`. */
 function mergeLists(values: Values): string {
   const lists = values.map(
     (value) =>
       new Map(value.split(',').map((part) => [part.split('=')[0] ?? '', part.split('=')[1] ?? ''])),
   );
-  const numbersOf = (name: string) => lists.map((list) => Number(list.get(name) ?? 0));
+  const getNumbers = (name: string) => lists.map((list) => Number(list.get(name) ?? 0));
   const average = (name: string, weight: string): number => {
-    const weights = numbersOf(weight);
+    const weights = getNumbers(weight);
     const count = weights.reduce((sum, value) => sum + value, 0);
-    const total = numbersOf(name).reduce((sum, value, i) => sum + value * (weights[i] ?? 0), 0);
+    const total = getNumbers(name).reduce((sum, value, i) => sum + value * (weights[i] ?? 0), 0);
     return count === 0 ? 0 : total / count;
   };
   return [...(lists[0]?.keys() ?? [])]

@@ -1,24 +1,24 @@
-// SORT with BY and GET patterns, which may lead to keys at any server. The elements and what the patterns lead to are
-// read one after the other, so the result need not be as of one moment.
+// Emulates SORT with BY and GET patterns, which can refer to keys on any server. The elements and the referenced
+// keys are read separately, so the result is not a consistent snapshot.
 import { randomBytes } from 'node:crypto';
 import { COMMAND_ID } from '@undermoon/commands';
-import { elementsOf, textIn } from '../../protocol/split-command.ts';
-import { keyInSlotOf } from './key-in-slot.ts';
-import { parseSort, placeOf, sortElements, type SortRequest } from './sort-elements.ts';
+import { splitElements, getBulkPayload } from '../../protocol/split-command.ts';
+import { createKeyInSameSlot } from './key-in-slot.ts';
+import { parseSort, expandPattern, sortElements, type SortRequest } from './sort-elements.ts';
 import { errorReply, REPLY_OK, REPLY_SYNTAX, isError } from '../../protocol/replies.ts';
 import { isReservedKey } from '../../protocol/reserved-names.ts';
 import type { Client } from '../../request/proxy-context.ts';
-import { written } from '../../request/encode-reply.ts';
-import { answerWith, ask } from './ask-server.ts';
+import { encodeClientReply } from '../../request/encode-reply.ts';
+import { replyAsync, sendByKey } from './send-by-key.ts';
 
-/** Each of them costs a question for each pattern. */
+/** Each element costs one lookup per pattern. */
 const ELEMENTS_MAX = 50_000;
 const TOO_MANY = errorReply(
-  `ERR SORT with patterns is for up to ${ELEMENTS_MAX} elements here, as they may lead to other servers`,
+  `ERR SORT with BY or GET patterns is limited to ${ELEMENTS_MAX} elements, because patterns may refer to keys on other servers`,
 );
 const SELF = Buffer.from('#');
 
-/** A reply that ends the command. */
+/** An error reply that aborts the command. */
 class Failure {
   readonly reply: Buffer;
 
@@ -27,17 +27,17 @@ class Failure {
   }
 }
 
-/** Runs SORT or SORT_RO. `words`: the whole command. */
-export function sortAcross(client: Client, id: number, words: readonly Buffer[]): void {
-  const [, key = SELF, ...options] = words;
+/** Runs SORT or SORT_RO. `args` is the complete command. */
+export function sortAcross(client: Client, id: number, args: readonly Buffer[]): void {
+  const [, key = SELF, ...options] = args;
   const request = parseSort(options);
   if (!request.ok) client.reply(errorReply(`ERR ${request.message}`));
   else if (id === COMMAND_ID.SORT_RO && request.value.store !== null) client.reply(REPLY_SYNTAX);
-  else answerWith(client, sort(client, key, request.value));
+  else replyAsync(client, sort(client, key, request.value));
 }
 
 async function sort(client: Client, key: Buffer, request: SortRequest): Promise<Buffer> {
-  const sorted = await sortedElements(client, key, request);
+  const sorted = await fetchSortedElements(client, key, request);
   if (sorted instanceof Failure) return sorted.reply;
   const { gets, store } = request;
   const patterns = gets.length === 0 ? [SELF] : gets;
@@ -47,7 +47,7 @@ async function sort(client: Client, key: Buffer, request: SortRequest): Promise<
   );
   if (found instanceof Failure) return found.reply;
   if (store !== null) return storeList(client, store, found);
-  return written(client, (writer) => {
+  return encodeClientReply(client, (writer) => {
     writer.array(found.length);
     for (const value of found) {
       if (value === null) writer.null();
@@ -56,21 +56,25 @@ async function sort(client: Client, key: Buffer, request: SortRequest): Promise<
   });
 }
 
-async function sortedElements(
+async function fetchSortedElements(
   client: Client,
   key: Buffer,
   request: SortRequest,
 ): Promise<readonly Buffer[] | Failure> {
   const { by, offset, count, isDescending, store } = request;
   const isSorted = by === null || by.includes('*');
-  // A set has no order, so that a list made of it would be another one each time.
-  if (!isSorted && store !== null && String(await ask(client, key, ['TYPE', key])) === '+set\r\n')
-    return sortedElements(client, key, { ...request, by: null, isByText: true });
+  // Sets are unordered, so sort them anyway to make the stored list deterministic.
+  if (
+    !isSorted &&
+    store !== null &&
+    String(await sendByKey(client, key, ['TYPE', key])) === '+set\r\n'
+  )
+    return fetchSortedElements(client, key, { ...request, by: null, isAlpha: true });
   const limit = isSorted ? [] : ['LIMIT', `${offset}`, `${count}`];
   const order = isSorted || !isDescending ? [] : ['DESC'];
-  const reply = await ask(client, key, ['SORT', key, 'BY', 'nosort', ...limit, ...order]);
+  const reply = await sendByKey(client, key, ['SORT', key, 'BY', 'nosort', ...limit, ...order]);
   if (isError(reply)) return new Failure(reply);
-  const elements = elementsOf(reply).map(textIn);
+  const elements = splitElements(reply).map(getBulkPayload);
   if (elements.length > ELEMENTS_MAX) return new Failure(TOO_MANY);
   if (!isSorted) return elements;
   const pattern = by ?? SELF;
@@ -84,21 +88,26 @@ async function sortedElements(
   return sorted.value.slice(offset, count < 0 ? undefined : offset + count);
 }
 
-/** What patterns lead to; null: nothing. */
+/** Resolves each pattern for its element. Missing values are `null`. */
 async function lookUp(
   client: Client,
-  asked: readonly { readonly pattern: Buffer; readonly element: Buffer }[],
+  lookups: readonly { readonly pattern: Buffer; readonly element: Buffer }[],
 ): Promise<readonly (Buffer | null)[] | Failure> {
   const values = await Promise.all(
-    asked.map(async ({ pattern, element }) => {
+    lookups.map(async ({ pattern, element }) => {
       if (pattern.equals(SELF)) return element;
-      const place = placeOf(pattern, element);
-      if (place === null) return null;
-      const { key, field } = place;
-      // In other databases the pattern has their prefix, which an element cannot escape.
+      const target = expandPattern(pattern, element);
+      if (target === null) return null;
+      const { key, field } = target;
+      // Hide reserved keys. In other databases the pattern starts with the namespace prefix, which an element
+      // cannot escape.
       if (client.session.database === 0 && isReservedKey(key, 0, key.length)) return null;
-      const reply = await ask(client, key, field === null ? ['GET', key] : ['HGET', key, field]);
-      if (!isError(reply)) return isNull(reply) ? null : textIn(reply);
+      const reply = await sendByKey(
+        client,
+        key,
+        field === null ? ['GET', key] : ['HGET', key, field],
+      );
+      if (!isError(reply)) return isNull(reply) ? null : getBulkPayload(reply);
       return reply.toString('latin1', 0, 11) === '-WRONGTYPE ' ? null : new Failure(reply);
     }),
   );
@@ -107,21 +116,25 @@ async function lookUp(
   return values.flatMap((value) => (value instanceof Failure ? [] : [value]));
 }
 
-/** Replaces a key with a list in one step. */
+/** Replaces `key` with a list, atomically where a temporary key can be used. */
 async function storeList(
   client: Client,
   key: Buffer,
   values: readonly (Buffer | null)[],
 ): Promise<Buffer> {
-  const temporary = keyInSlotOf(key, `undermoon:storing:${randomBytes(8).toString('hex')}`);
+  const temporary = createKeyInSameSlot(key, `undermoon:storing:${randomBytes(8).toString('hex')}`);
   if (values.length === 0 || temporary === null) {
-    const deleted = await ask(client, key, ['DEL', key]);
+    const deleted = await sendByKey(client, key, ['DEL', key]);
     if (values.length === 0) return isError(deleted) ? deleted : Buffer.from(':0\r\n');
   }
-  const made = temporary ?? key;
-  const pushed = await ask(client, made, ['RPUSH', made, ...values.map((value) => value ?? '')]);
+  const listKey = temporary ?? key;
+  const pushed = await sendByKey(client, listKey, [
+    'RPUSH',
+    listKey,
+    ...values.map((value) => value ?? ''),
+  ]);
   if (isError(pushed) || temporary === null) return pushed;
-  const renamed = await ask(client, key, ['RENAME', temporary, key]);
+  const renamed = await sendByKey(client, key, ['RENAME', temporary, key]);
   return renamed.equals(REPLY_OK) ? pushed : renamed;
 }
 

@@ -1,21 +1,21 @@
 import { Buffer } from 'node:buffer';
-import { accept, type Outcome, refuse } from '@undermoon/runtime';
+import { ok, type Outcome, err } from '@undermoon/runtime';
 
-/** What SORT is asked for, besides its key. */
+/** The options of a SORT command. */
 export interface SortRequest {
-  /** Null: by the elements themselves. */
+  /** The BY pattern, or `null` to sort by the elements themselves. */
   readonly by: Buffer | null;
   readonly gets: readonly Buffer[];
   readonly offset: number;
-  /** Negative: all that follow. */
+  /** A negative count selects all remaining elements. */
   readonly count: number;
   readonly isDescending: boolean;
-  readonly isByText: boolean;
+  readonly isAlpha: boolean;
   readonly store: Buffer | null;
 }
 
-/** A key that a pattern leads to, and the field of a hash; null: the key is a string. */
-export interface PatternPlace {
+/** The key and hash field that a pattern refers to. `field` is `null` for a string key. */
+export interface PatternTarget {
   readonly key: Buffer;
   readonly field: Buffer | null;
 }
@@ -24,38 +24,38 @@ const NUMBER = /^\s*[+-]?(?:\d+\.?\d*|\.\d+)(?:e[+-]?\d+)?$/i;
 const INFINITE = /^\s*([+-]?)inf(?:inity)?$/i;
 const INTEGER = /^-?\d{1,15}$/;
 const STAR = 0x2a;
-const SYNTAX_FAULT = refuse('ERR', 'syntax error');
-const NO_INTEGER = refuse('ERR', 'value is not an integer or out of range');
+const SYNTAX_ERROR = err('ERR', 'syntax error');
+const NOT_AN_INTEGER = err('ERR', 'value is not an integer or out of range');
 
-/** Reads the words of SORT behind its key. */
-export function parseSort(words: readonly Buffer[]): Outcome<SortRequest, 'ERR'> {
+/** Parses the arguments of SORT that follow the key. */
+export function parseSort(args: readonly Buffer[]): Outcome<SortRequest, 'ERR'> {
   const gets: Buffer[] = [];
   let by: Buffer | null = null;
   let store: Buffer | null = null;
-  let [offset, count, isDescending, isByText] = [0, -1, false, false];
-  for (let i = 0; i < words.length; i++) {
-    const name = String(words[i]).toUpperCase();
-    const [first, second] = words.slice(i + 1, i + 3);
+  let [offset, count, isDescending, isAlpha] = [0, -1, false, false];
+  for (let i = 0; i < args.length; i++) {
+    const name = String(args[i]).toUpperCase();
+    const [first, second] = args.slice(i + 1, i + 3);
     if (name === 'ASC' || name === 'DESC') isDescending = name === 'DESC';
-    else if (name === 'ALPHA') isByText = true;
-    else if (first === undefined) return SYNTAX_FAULT;
+    else if (name === 'ALPHA') isAlpha = true;
+    else if (first === undefined) return SYNTAX_ERROR;
     else if (name === 'LIMIT' && second !== undefined) {
-      if (!INTEGER.test(String(first)) || !INTEGER.test(String(second))) return NO_INTEGER;
+      if (!INTEGER.test(String(first)) || !INTEGER.test(String(second))) return NOT_AN_INTEGER;
       [offset, count] = [Math.max(0, Number(first)), Number(second)];
       i += 2;
     } else {
       if (name === 'BY') by = first;
       else if (name === 'GET') gets.push(first);
       else if (name === 'STORE') store = first;
-      else return SYNTAX_FAULT;
+      else return SYNTAX_ERROR;
       i++;
     }
   }
-  return accept({ by, gets, offset, count, isDescending, isByText, store });
+  return ok({ by, gets, offset, count, isDescending, isAlpha, store });
 }
 
-/** Where a pattern such as `weight_*` or `user:*->age` leads for an element. Null: nowhere, as it has no asterisk. */
-export function placeOf(pattern: Buffer, element: Buffer): PatternPlace | null {
+/** Expands a pattern such as `weight_*` or `user:*->age` for an element. Returns `null` if it has no asterisk. */
+export function expandPattern(pattern: Buffer, element: Buffer): PatternTarget | null {
   const star = pattern.indexOf(STAR);
   if (star < 0) return null;
   const arrow = pattern.indexOf('->', star);
@@ -65,26 +65,26 @@ export function placeOf(pattern: Buffer, element: Buffer): PatternPlace | null {
   return { key: Buffer.concat(parts), field: hasField ? pattern.subarray(arrow + 2) : null };
 }
 
-/** Sorts as Redis does. `weights`: what each element is sorted by; null: there is nothing. */
+/** Sorts like Redis. `weights` has the sort key of each element, or `null` where it is missing. */
 export function sortElements(
   elements: readonly Buffer[],
   weights: readonly (Buffer | null)[],
-  { isDescending, isByText }: SortRequest,
+  { isDescending, isAlpha }: SortRequest,
 ): Outcome<Buffer[], 'ERR'> {
   const rows = elements.map((element, i) => {
     const weight = weights[i] ?? null;
-    return { element, weight, score: isByText || weight === null ? 0 : scoreOf(weight) };
+    return { element, weight, score: isAlpha || weight === null ? 0 : parseScore(weight) };
   });
   if (rows.some(({ score }) => Number.isNaN(score))) {
-    return refuse('ERR', "One or more scores can't be converted into double");
+    return err('ERR', "One or more scores can't be converted into double");
   }
   rows.sort((one, other) => {
-    const order = isByText
+    const order = isAlpha
       ? compareTexts(one.weight, other.weight)
       : Math.sign(one.score - other.score) || Buffer.compare(one.element, other.element);
     return isDescending ? -order : order;
   });
-  return accept(rows.map(({ element }) => element));
+  return ok(rows.map(({ element }) => element));
 }
 
 function compareTexts(one: Buffer | null, other: Buffer | null): number {
@@ -92,7 +92,7 @@ function compareTexts(one: Buffer | null, other: Buffer | null): number {
   return Buffer.compare(one, other);
 }
 
-function scoreOf(weight: Buffer): number {
+function parseScore(weight: Buffer): number {
   const text = weight.toString('latin1');
   const [, sign] = INFINITE.exec(text) ?? [];
   if (sign !== undefined) return sign === '-' ? -Number.MAX_VALUE : Number.MAX_VALUE;

@@ -1,35 +1,35 @@
-import { integerOf } from '@undermoon/commands';
+import { parseRedisInteger } from '@undermoon/commands';
 import { renderClient } from '../../session/client-line.ts';
 import type { DeniedLogin } from '../../auth/denied-logins.ts';
 import { errorReply, quotedBytes, REPLY_OK } from '../../protocol/replies.ts';
-import { askLoops } from '../../request/ask-loops.ts';
-import { factsOf } from './client-directory.ts';
+import { queryLoops } from '../../request/query-loops.ts';
+import { getClientInfo } from './client-directory.ts';
 import { LOGINS_DENIED } from '../../stats/loop-counters.ts';
-import type { AnsweredClient } from '../../request/proxy-context.ts';
-import { written } from '../../request/encode-reply.ts';
+import type { LocalClient } from '../../request/proxy-context.ts';
+import { encodeClientReply } from '../../request/encode-reply.ts';
 
 const DEFAULT_COUNT = 10;
 const COMMAND_BYTES_MAX = 16;
 const NOT_AN_INTEGER = errorReply('ERR value is not an integer or out of range');
 
-/** ACL LOG [count | RESET], for all event loops. The number of words was checked before. */
-export function aclLog(client: AnsweredClient, given: Buffer | undefined): void {
+/** Handles ACL LOG [count | RESET] across all event loops. The caller has checked the arity. */
+export function aclLog(client: LocalClient, given: Buffer | undefined): void {
   if (given !== undefined && String(given).toLowerCase() === 'reset') {
-    askLoops(client, { kind: 'denied-clear' }, () => REPLY_OK);
+    queryLoops(client, { kind: 'denied-clear' }, () => REPLY_OK);
     return;
   }
-  const count = given === undefined ? DEFAULT_COUNT : integerOf(given);
+  const count = given === undefined ? DEFAULT_COUNT : parseRedisInteger(given);
   if (Number.isNaN(count)) client.reply(NOT_AN_INTEGER);
   else {
-    askLoops(client, { kind: 'denied' }, ({ denied }) =>
-      logReply(client, denied.slice(0, Math.max(0, count))),
+    queryLoops(client, { kind: 'denied' }, ({ denied }) =>
+      encodeLogReply(client, denied.slice(0, Math.max(0, count))),
     );
   }
 }
 
-/** Records a failed login. `command`: as the client typed it. */
-export function noteDenied(
-  client: AnsweredClient,
+/** Records a failed login. `command` is the command name as the client spelled it. */
+export function recordDeniedLogin(
+  client: LocalClient,
   command: Buffer | undefined,
   username: Buffer,
 ): void {
@@ -40,14 +40,14 @@ export function noteDenied(
     context: session.transaction === null ? ('toplevel' as const) : ('multi' as const),
     object,
     username,
-    client: renderClient(factsOf(client.whole)),
+    client: renderClient(getClientInfo(client.underlying)),
   };
-  context.deniedLogins.note(attempt, context.clock.now());
+  context.deniedLogins.record(attempt, context.clock.now());
 }
 
-function logReply(client: AnsweredClient, entries: readonly DeniedLogin[]): Buffer {
+function encodeLogReply(client: LocalClient, entries: readonly DeniedLogin[]): Buffer {
   const nowMs = client.context.clock.now();
-  return written(client, (writer) => {
+  return encodeClientReply(client, (writer) => {
     writer.array(entries.length);
     for (const entry of entries) {
       writer.map(10).bulk('count').integer(entry.count);

@@ -9,14 +9,14 @@ import {
   lookupSubcommand,
 } from '@undermoon/commands';
 import type { RespWriter } from '@undermoon/resp';
-import { learnedCategories, learnedNames } from '../../protocol/command-names.ts';
-import type { LearnedByName } from '../../protocol/learned-command.ts';
+import { listDiscoveredCategories, listDiscoveredNames } from '../../protocol/command-names.ts';
+import type { DiscoveredByName } from '../../protocol/discovered-command.ts';
 import { byteErrorReply, quotedBytes } from '../../protocol/replies.ts';
 
 export const USER = 'default';
 const RULES = '~* &* +@all';
 
-/** The passwords as SHA-256 in hexadecimal; null: none is needed. */
+/** Hex-encoded SHA-256 hashes of the passwords, or `null` if no password is required. */
 export type PasswordHashes = readonly string[] | null;
 
 export function writeAclList(writer: RespWriter, hashes: PasswordHashes): void {
@@ -36,13 +36,13 @@ export function writeAclUser(writer: RespWriter, hashes: PasswordHashes): void {
   writer.bulk('selectors').array(0);
 }
 
-/** Writes the answer to ACL CAT: all categories, or the commands of one that this proxy and its servers have. */
+/** Writes the reply to ACL CAT: all categories, or the built-in and discovered commands in one category. */
 export function writeAclCategories(
   writer: RespWriter,
   category: string | null,
-  learned: LearnedByName,
+  discovered: DiscoveredByName,
 ): void {
-  const categories = [...new Set([...ACL_CATEGORY_NAMES, ...learnedCategories(learned)])];
+  const categories = [...new Set([...ACL_CATEGORY_NAMES, ...listDiscoveredCategories(discovered)])];
   const isKnown = category !== null && categories.includes(category.toLowerCase());
   if (category !== null && !isKnown) {
     writer.raw(byteErrorReply(`ERR Unknown category '${category}'`));
@@ -55,25 +55,25 @@ export function writeAclCategories(
           .flatMap((id) => [id, ...listedSubcommands(id)])
           .filter((id) => isInCategory(id, category))
           .map(commandName)
-          .concat(learnedNames(learned, category));
+          .concat(listDiscoveredNames(discovered, category));
   writer.array(names.length);
   for (const name of names) writer.bulk(name);
 }
 
-/** Writes the answer to ACL DRYRUN. The only user may run every command. */
+/** Writes the reply to ACL DRYRUN. The default user may run every command. */
 export function writeAclDryRun(
   writer: RespWriter,
   user: string,
-  words: readonly Uint8Array[],
+  args: readonly Uint8Array[],
 ): void {
-  const [name = new Uint8Array(), second] = words;
+  const [name = new Uint8Array(), second] = args;
   const container = lookupCommand(name, 0, name.length);
   const sub = second === undefined ? -1 : lookupSubcommand(container, second, 0, second.length);
   const id = sub < 0 ? container : sub;
   if (user !== USER) writer.raw(byteErrorReply(`ERR User '${user}' not found`));
   else if (container < 0) {
     writer.raw(byteErrorReply(`ERR Command '${quotedBytes(name)}' not found`));
-  } else if (!isArityOk(id, words.length)) {
+  } else if (!isArityOk(id, args.length)) {
     writer.error(`ERR wrong number of arguments for '${commandName(id)}' command`);
   } else writer.simple('OK');
 }

@@ -1,5 +1,5 @@
-import { integerOf } from '@undermoon/commands';
-import { accept, type Outcome, refuse } from '@undermoon/runtime';
+import { parseRedisInteger } from '@undermoon/commands';
+import { ok, type Outcome, err } from '@undermoon/runtime';
 import { REDIS_VERSION } from '../../stats/info.ts';
 import {
   byteErrorReply,
@@ -9,11 +9,11 @@ import {
   REPLY_SYNTAX,
 } from '../../protocol/replies.ts';
 import { authenticate, DEFAULT_USER } from '../../auth/principal.ts';
-import { noteDenied } from './acl-log.ts';
-import { BAD_CLIENT_NAME, isPrintableWord } from './client-command.ts';
-import type { AnsweredClient } from '../../request/proxy-context.ts';
+import { recordDeniedLogin } from './acl-log.ts';
+import { BAD_CLIENT_NAME, isPrintableToken } from './client-command.ts';
+import type { LocalClient } from '../../request/proxy-context.ts';
 import { isInCluster } from '../../request/routes.ts';
-import { written } from '../../request/encode-reply.ts';
+import { encodeClientReply } from '../../request/encode-reply.ts';
 
 const NO_PASSWORD =
   'ERR AUTH <password> called without any password configured for the default user. ' +
@@ -38,21 +38,21 @@ interface HelloRequest {
   readonly name: string | null;
 }
 
-/** AUTH [user] password. */
-export function auth(client: AnsweredClient, args: readonly Buffer[]): void {
+/** Handles AUTH [user] password. */
+export function auth(client: LocalClient, args: readonly Buffer[]): void {
   const [, first, second] = args;
   if (first === undefined || args.length > 3) client.reply(REPLY_SYNTAX);
   else if (second === undefined && client.context.options.passwords.all === null) {
     client.reply(errorReply(NO_PASSWORD));
   } else {
     const user = second === undefined ? Buffer.from(DEFAULT_USER) : first;
-    const isKnown = logIn(client, args[0], { user, password: second ?? first });
-    client.reply(isKnown ? REPLY_OK : errorReply(WRONG_PASSWORD));
+    const isAuthenticated = logIn(client, args[0], { user, password: second ?? first });
+    client.reply(isAuthenticated ? REPLY_OK : errorReply(WRONG_PASSWORD));
   }
 }
 
-/** HELLO [version [AUTH user password] [SETNAME name]]. */
-export function hello(client: AnsweredClient, args: readonly Buffer[]): void {
+/** Handles HELLO [version [AUTH user password] [SETNAME name]]. */
+export function hello(client: LocalClient, args: readonly Buffer[]): void {
   const { session } = client;
   const parsed = parseHello(session.protocol, args);
   if (!parsed.ok) {
@@ -63,35 +63,34 @@ export function hello(client: AnsweredClient, args: readonly Buffer[]): void {
   if (request.credentials !== null && !logIn(client, args[0], request.credentials)) {
     client.reply(errorReply(WRONG_PASSWORD));
   } else if (!session.isAuthenticated) client.reply(errorReply(HELLO_NOAUTH));
-  // Replies to requests before HELLO are in the old protocol, over a connection that speaks it, so they have to come
-  // first.
-  else if (request.protocol === session.protocol) greet(client, request);
-  else client.whenQuiet(() => greet(client, request));
+  // Pending replies are still in the old protocol, so wait for them before switching.
+  else if (request.protocol === session.protocol) completeHello(client, request);
+  else client.afterReplies(() => completeHello(client, request));
 }
 
-/** `command`: the command that asks for the login. */
+/** Authenticates the client. On failure, records `command` (AUTH or HELLO) in the ACL log. */
 function logIn(
-  client: AnsweredClient,
+  client: LocalClient,
   command: Buffer | undefined,
   credentials: Credentials,
 ): boolean {
   const { context, session } = client;
   const user = credentials.user.toString('latin1', 0, USER_BYTES_MAX);
   const principal = authenticate(context.options, session.principal, user, credentials.password);
-  if (principal === null) noteDenied(client, command, credentials.user);
+  if (principal === null) recordDeniedLogin(client, command, credentials.user);
   else session.logIn(principal);
   return principal !== null;
 }
 
-function greet(client: AnsweredClient, request: HelloRequest): void {
+function completeHello(client: LocalClient, request: HelloRequest): void {
   const { session } = client;
   if (session.protocol !== request.protocol) {
-    (client.tracking ?? client.watching)?.speak(request.protocol);
+    (client.tracking ?? client.watching)?.setProtocol(request.protocol);
   }
   session.protocol = request.protocol;
-  session.noteSubscriptions();
+  session.onSubscriptionsChanged();
   if (request.name !== null) session.name = request.name;
-  const reply = written(client, (writer) => {
+  const reply = encodeClientReply(client, (writer) => {
     writer.map(7);
     writer.bulk('server').bulk('redis').bulk('version').bulk(REDIS_VERSION);
     writer.bulk('proto').integer(session.protocol).bulk('id').integer(session.id);
@@ -110,13 +109,13 @@ function parseHello(
   protocol: 2 | 3,
   args: readonly Buffer[],
 ): Outcome<HelloRequest, 'ERR' | 'NOPROTO'> {
-  // Each byte becomes one character, so that bytes outside of ASCII are quoted as they were.
+  // Decode as latin1, so that errors quote non-ASCII bytes unchanged.
   const [, version, ...options] = args.map((arg) => arg.toString('latin1'));
-  if (version === undefined) return accept({ protocol, credentials: null, name: null });
-  if (Number.isNaN(integerOf(args[1] ?? EMPTY))) {
-    return refuse('ERR', 'Protocol version is not an integer or out of range');
+  if (version === undefined) return ok({ protocol, credentials: null, name: null });
+  if (Number.isNaN(parseRedisInteger(args[1] ?? EMPTY))) {
+    return err('ERR', 'Protocol version is not an integer or out of range');
   }
-  if (version !== '2' && version !== '3') return refuse('NOPROTO', 'unsupported protocol version');
+  if (version !== '2' && version !== '3') return err('NOPROTO', 'unsupported protocol version');
   let credentials: Credentials | null = null;
   let name: string | null = null;
   for (let i = 0; i < options.length;) {
@@ -126,10 +125,10 @@ function parseHello(
       credentials = { user: args[i + 3] ?? EMPTY, password: args[i + 4] ?? EMPTY };
       i += 3;
     } else if (option === 'setname' && first !== undefined) {
-      if (!isPrintableWord(first)) return refuse('ERR', BAD_CLIENT_NAME);
+      if (!isPrintableToken(first)) return err('ERR', BAD_CLIENT_NAME);
       name = first;
       i += 2;
-    } else return refuse('ERR', `Syntax error in HELLO option '${quotedBytes(args[i + 2])}'`);
+    } else return err('ERR', `Syntax error in HELLO option '${quotedBytes(args[i + 2])}'`);
   }
-  return accept({ protocol: version === '2' ? 2 : 3, credentials, name });
+  return ok({ protocol: version === '2' ? 2 : 3, credentials, name });
 }

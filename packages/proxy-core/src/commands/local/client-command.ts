@@ -1,13 +1,13 @@
-import { integerOf } from '@undermoon/commands';
+import { parseRedisInteger } from '@undermoon/commands';
 import type { Outcome } from '@undermoon/runtime';
 import {
-  clientAt,
+  createAddressFilter,
   type ClientFilter,
   parseKillFilter,
   parseListFilter,
 } from '../../session/client-filter.ts';
 import { renderClient } from '../../session/client-line.ts';
-import { clientListOf, type LoopAnswer } from '../../session/loop-question.ts';
+import { formatClientList, type LoopResponse } from '../../session/loop-request.ts';
 import {
   byteErrorReply,
   clientSyntaxReply,
@@ -16,29 +16,29 @@ import {
   REPLY_OK,
   REPLY_SYNTAX,
 } from '../../protocol/replies.ts';
-import { portAddressOf } from '../../routing/port-addresses.ts';
+import { getPortAddress } from '../../routing/port-addresses.ts';
 import { queryClients } from '../../peers/client-queries.ts';
 import type { PortKind } from '../../routing/connection-label.ts';
-import { factsOf } from './client-directory.ts';
-import type { AnsweredClient } from '../../request/proxy-context.ts';
+import { getClientInfo } from './client-directory.ts';
+import type { LocalClient } from '../../request/proxy-context.ts';
 import { caching, getRedirection, trackingInfo } from '../tracking/tracking-commands.ts';
-import { written } from '../../request/encode-reply.ts';
+import { encodeClientReply } from '../../request/encode-reply.ts';
 
-/** The error of Redis for a bad client name, without "ERR ". */
+/** Redis' error message for an invalid client name, without the "ERR " prefix. */
 export const BAD_CLIENT_NAME =
   'Client names cannot contain spaces, newlines or special characters.';
 
 const NO_SUCH_CLIENT = errorReply('ERR No such client');
 
 /**
- * `words`: those after the subcommand `given`. `args`: the same as bytes. Their number was checked against the
- * command table.
+ * Handles one CLIENT subcommand, whose arity has already been checked. `args` are the arguments after `subcommand`,
+ * and `rawArgs` are the same as bytes.
  */
 type Handler = (
-  client: AnsweredClient,
-  words: readonly string[],
-  given: string,
-  args: readonly Buffer[],
+  client: LocalClient,
+  args: readonly string[],
+  subcommand: string,
+  rawArgs: readonly Buffer[],
 ) => void;
 
 const HANDLERS: ReadonlyMap<string, Handler> = new Map<string, Handler>([
@@ -60,29 +60,31 @@ const HANDLERS: ReadonlyMap<string, Handler> = new Map<string, Handler>([
   ['maint_notifications', maintenanceNotifications],
 ]);
 
-export function clientCommand(client: AnsweredClient, args: readonly Buffer[]): void {
-  const [, given = '', ...words] = args.map(String);
-  const handler = HANDLERS.get(given.toLowerCase());
-  if (handler !== undefined) handler(client, words, given, args.slice(2));
-  else client.reply(errorReply(`ERR unknown subcommand '${given}'. Try CLIENT HELP.`));
+export function clientCommand(client: LocalClient, argv: readonly Buffer[]): void {
+  const [, subcommand = '', ...args] = argv.map(String);
+  const handler = HANDLERS.get(subcommand.toLowerCase());
+  if (handler !== undefined) handler(client, args, subcommand, argv.slice(2));
+  else client.reply(errorReply(`ERR unknown subcommand '${subcommand}'. Try CLIENT HELP.`));
 }
 
-/** Whether a text may be the name of a client: as in Redis, only visible ASCII. */
-export function isPrintableWord(text: string): boolean {
+/** Checks for a valid client name. As in Redis, only printable ASCII without spaces is allowed. */
+export function isPrintableToken(text: string): boolean {
   return /^[!-~]*$/.test(text);
 }
 
-function integerReply(client: AnsweredClient, value: number): Buffer {
-  return written(client, (writer) => writer.integer(value));
+function integerReply(client: LocalClient, value: number): Buffer {
+  return encodeClientReply(client, (writer) => writer.integer(value));
 }
 
-function getName(client: AnsweredClient): void {
+function getName(client: LocalClient): void {
   const { name } = client.session;
-  client.reply(written(client, (writer) => (name === '' ? writer.null() : writer.bulk(name))));
+  client.reply(
+    encodeClientReply(client, (writer) => (name === '' ? writer.null() : writer.bulk(name))),
+  );
 }
 
-function setName(client: AnsweredClient, [name = '']: readonly string[]): void {
-  if (!isPrintableWord(name)) {
+function setName(client: LocalClient, [name = '']: readonly string[]): void {
+  if (!isPrintableToken(name)) {
     client.reply(errorReply(`ERR ${BAD_CLIENT_NAME}`));
     return;
   }
@@ -91,15 +93,15 @@ function setName(client: AnsweredClient, [name = '']: readonly string[]): void {
 }
 
 function setInfo(
-  client: AnsweredClient,
+  client: LocalClient,
   [option = '', value = '']: readonly string[],
-  _given: string,
+  _subcommand: string,
   [name]: readonly Buffer[],
 ): void {
   const attribute = option.toLowerCase();
   if (attribute !== 'lib-name' && attribute !== 'lib-ver') {
     client.reply(byteErrorReply(`ERR Unrecognized option '${quotedBytes(name)}'`));
-  } else if (!isPrintableWord(value)) {
+  } else if (!isPrintableToken(value)) {
     const text = `${attribute} cannot contain spaces, newlines or special characters.`;
     client.reply(errorReply(`ERR ${text}`));
   } else {
@@ -109,14 +111,14 @@ function setInfo(
   }
 }
 
-function info(client: AnsweredClient): void {
-  const line = `${renderClient(factsOf(client.whole))}\n`;
-  client.reply(written(client, (writer) => writer.verbatim('txt', line)));
+function info(client: LocalClient): void {
+  const line = `${renderClient(getClientInfo(client.underlying))}\n`;
+  client.reply(encodeClientReply(client, (writer) => writer.verbatim('txt', line)));
 }
 
-/** Null: the client got an error. */
-function filterOf(
-  client: AnsweredClient,
+/** Returns the parsed filter, or replies with the parse error and returns `null`. */
+function unwrapFilter(
+  client: LocalClient,
   outcome: Outcome<ClientFilter, 'REFUSED'>,
 ): ClientFilter | null {
   if (outcome.ok) return outcome.value;
@@ -128,48 +130,50 @@ function filterOf(
  * Clients of the standalone port see only each other. The other ports also carry the connections between proxies, and
  * their client ids are not unique in the cluster.
  */
-function getVisiblePort({ session }: AnsweredClient): PortKind | null {
-  return session.port === 'plain' ? 'plain' : null;
+function getVisiblePort({ session }: LocalClient): PortKind | null {
+  return session.port === 'standalone' ? 'standalone' : null;
 }
 
-function list(client: AnsweredClient, words: readonly string[]): void {
-  const asked = filterOf(client, parseListFilter(words));
-  if (asked === null) return;
+function list(client: LocalClient, args: readonly string[]): void {
+  const requested = unwrapFilter(client, parseListFilter(args));
+  if (requested === null) return;
   const { ownPort, addresses } = client.context;
-  const localAddress = ownPort === null ? null : portAddressOf(addresses, ownPort);
-  const filter = { ...asked, localAddress, port: getVisiblePort(client) };
+  const localAddress = ownPort === null ? null : getPortAddress(addresses, ownPort);
+  const filter = { ...requested, localAddress, port: getVisiblePort(client) };
   queryClients(client, { kind: 'list', filter }, ({ lines }) => {
-    const text = clientListOf(lines, filter.ids);
-    return written(client, (writer) => writer.verbatim('txt', text));
+    const text = formatClientList(lines, filter.ids);
+    return encodeClientReply(client, (writer) => writer.verbatim('txt', text));
   });
 }
 
-function kill(client: AnsweredClient, words: readonly string[]): void {
-  const [address = ''] = words;
-  if (words.length === 1) {
-    killAll(client, clientAt(address), ({ count }) => (count > 0 ? REPLY_OK : NO_SUCH_CLIENT));
+function kill(client: LocalClient, args: readonly string[]): void {
+  const [address = ''] = args;
+  if (args.length === 1) {
+    killAll(client, createAddressFilter(address), ({ count }) =>
+      count > 0 ? REPLY_OK : NO_SUCH_CLIENT,
+    );
     return;
   }
-  const filter = filterOf(client, parseKillFilter(words));
+  const filter = unwrapFilter(client, parseKillFilter(args));
   if (filter !== null) killAll(client, filter, ({ count }) => integerReply(client, count));
 }
 
 function killAll(
-  client: AnsweredClient,
+  client: LocalClient,
   filter: ClientFilter,
-  replyOf: (answer: LoopAnswer) => Buffer,
+  buildReply: (response: LoopResponse) => Buffer,
 ): void {
   const visible = { ...filter, port: getVisiblePort(client) };
-  queryClients(client, { kind: 'kill', filter: visible, asker: client.session.id }, replyOf);
+  queryClients(client, { kind: 'kill', filter: visible, callerId: client.session.id }, buildReply);
 }
 
-function unblock(client: AnsweredClient, words: readonly string[], given: string): void {
-  const [id = '', wanted = 'timeout', ...more] = words;
-  const reason = wanted.toUpperCase();
-  if (more.length > 0) client.reply(clientSyntaxReply(given));
+function unblock(client: LocalClient, args: readonly string[], subcommand: string): void {
+  const [id = '', mode = 'timeout', ...more] = args;
+  const reason = mode.toUpperCase();
+  if (more.length > 0) client.reply(clientSyntaxReply(subcommand));
   else if (reason !== 'TIMEOUT' && reason !== 'ERROR') {
     client.reply(errorReply('ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR'));
-  } else if (Number.isNaN(integerOf(Buffer.from(id)))) {
+  } else if (Number.isNaN(parseRedisInteger(Buffer.from(id)))) {
     client.reply(errorReply('ERR value is not an integer or out of range'));
   } else {
     queryClients(
@@ -180,13 +184,13 @@ function unblock(client: AnsweredClient, words: readonly string[], given: string
   }
 }
 
-function pause(client: AnsweredClient, words: readonly string[], given: string): void {
-  const [time = '', mode = 'all', ...more] = words;
+function pause(client: LocalClient, args: readonly string[], subcommand: string): void {
+  const [time = '', mode = 'all', ...more] = args;
   const isForAll = mode.toLowerCase() === 'all';
-  if (more.length > 0) client.reply(clientSyntaxReply(given));
+  if (more.length > 0) client.reply(clientSyntaxReply(subcommand));
   else if (!isForAll && mode.toLowerCase() !== 'write') {
     client.reply(errorReply('ERR CLIENT PAUSE mode must be WRITE or ALL'));
-  } else if (Number.isNaN(integerOf(Buffer.from(time)))) {
+  } else if (Number.isNaN(parseRedisInteger(Buffer.from(time)))) {
     client.reply(errorReply('ERR timeout is not an integer or out of range'));
   } else if (time.startsWith('-')) client.reply(errorReply('ERR timeout is negative'));
   else {
@@ -194,37 +198,37 @@ function pause(client: AnsweredClient, words: readonly string[], given: string):
   }
 }
 
-function unpause(client: AnsweredClient): void {
+function unpause(client: LocalClient): void {
   queryClients(client, { kind: 'unpause' }, () => REPLY_OK);
 }
 
-function noEvict(client: AnsweredClient, [mode = '']: readonly string[]): void {
-  const isOn = switchOf(client, mode);
+function noEvict(client: LocalClient, [mode = '']: readonly string[]): void {
+  const isOn = handleOnOff(client, mode);
   if (isOn !== null) client.session.isNoEvict = isOn;
 }
 
-function noTouch(client: AnsweredClient, [mode = '']: readonly string[]): void {
-  const isOn = switchOf(client, mode);
+function noTouch(client: LocalClient, [mode = '']: readonly string[]): void {
+  const isOn = handleOnOff(client, mode);
   if (isOn !== null) client.session.isNoTouch = isOn;
 }
 
 /**
- * Redis Enterprise has this command, and clients such as node-redis send it on their own. They also say which kind of
- * address they want; here each proxy has one.
+ * A Redis Enterprise command that clients such as node-redis send automatically. The requested endpoint type is
+ * ignored, because each proxy has one address.
  */
-function maintenanceNotifications(client: AnsweredClient, [mode = '']: readonly string[]): void {
+function maintenanceNotifications(client: LocalClient, [mode = '']: readonly string[]): void {
   if (client.session.protocol === 2) {
     client.reply(errorReply('ERR CLIENT MAINT_NOTIFICATIONS needs RESP3: send HELLO 3 first'));
     return;
   }
-  const isOn = switchOf(client, mode);
-  if (isOn !== null) client.session.isToldMoves = isOn;
+  const isOn = handleOnOff(client, mode);
+  if (isOn !== null) client.session.wantsMigrationNotifications = isOn;
 }
 
-/** Reads ON or OFF; null: it was neither, and the client got an error. */
-function switchOf(client: AnsweredClient, mode: string): boolean | null {
+/** Parses ON or OFF and replies OK. For anything else, replies with a syntax error and returns `null`. */
+function handleOnOff(client: LocalClient, mode: string): boolean | null {
   const name = mode.toLowerCase();
-  const isKnown = name === 'on' || name === 'off';
-  client.reply(isKnown ? REPLY_OK : REPLY_SYNTAX);
-  return isKnown ? name === 'on' : null;
+  const isValid = name === 'on' || name === 'off';
+  client.reply(isValid ? REPLY_OK : REPLY_SYNTAX);
+  return isValid ? name === 'on' : null;
 }

@@ -1,7 +1,7 @@
-import { type ClientFilter, isWanted } from '../../session/client-filter.ts';
-import { type ClientFacts, renderClient } from '../../session/client-line.ts';
-import { portAddressOf } from '../../routing/port-addresses.ts';
-import type { ClientLine } from '../../session/loop-question.ts';
+import { type ClientFilter, matchesClientFilter } from '../../session/client-filter.ts';
+import { type ClientInfo, renderClient } from '../../session/client-line.ts';
+import { getPortAddress } from '../../routing/port-addresses.ts';
+import type { ClientLine } from '../../session/loop-request.ts';
 import { SLOW_PATH } from '../../session/session.ts';
 import type {
   Client,
@@ -11,32 +11,32 @@ import type {
 } from '../../request/proxy-context.ts';
 
 interface ClientPause {
-  /** False: only commands that write have to wait. */
+  /** If false, only write commands are paused. */
   readonly isForAll: boolean;
-  /** By the monotonic clock. */
+  /** The end of the pause, on the monotonic clock. */
   readonly untilMs: number;
 }
 
-/** When a client is closed because it was silent or slow for too long. */
+/** Limits after which idle or slow clients are disconnected. */
 export interface ClientLimits {
-  /** 0: a client may be silent for ever. */
+  /** The idle timeout. 0 disables it. */
   readonly sessionTimeoutMs: number;
   readonly outputSoftBytes: number;
   readonly outputSoftMs: number;
   onSlow(client: OutputReader): void;
 }
 
-/** The clients of one event loop. Commands about other clients, such as CLIENT LIST, find them here. */
+/** The registry of one event loop's clients, used by commands such as CLIENT LIST and CLIENT KILL. */
 export class LoopClients implements ClientDirectory {
   /**
-   * They have no order. This is no Map, because a Map that grows and shrinks all the time leaves its old tables in
-   * memory, each with references to clients that are gone.
+   * Unordered. A Map is avoided on purpose: under constant churn it leaves old hash tables in memory, which retain
+   * disconnected clients.
    */
   readonly #clients: Client[] = [];
-  /** Clients whose next command waits for the end of the pause. */
-  readonly #held = new Set<Client>();
+  /** Clients whose next command is blocked by CLIENT PAUSE. */
+  readonly #blocked = new Set<Client>();
   #pause: ClientPause | null = null;
-  /** Since when each client has had more waiting output than the soft limit allows. */
+  /** The time at which each client's output buffer exceeded the soft limit. */
   readonly #slow = new Map<OutputReader, number>();
   readonly #paused = new Set<PausedClient>();
   readonly #limits: ClientLimits;
@@ -53,30 +53,30 @@ export class LoopClients implements ClientDirectory {
   }
 
   get heldCount(): number {
-    return this.#held.size;
+    return this.#blocked.size;
   }
 
   add(client: Client): void {
-    client.place = this.#clients.push(client) - 1;
+    client.listIndex = this.#clients.push(client) - 1;
     if (this.#pause !== null) client.session.slowPath |= SLOW_PATH.PAUSE;
   }
 
   delete(client: Client): void {
     this.#remove(client);
-    this.#held.delete(client);
+    this.#blocked.delete(client);
     this.#slow.delete(client);
   }
 
-  /** All clients, in no order. Each may be deleted while the caller looks at it. */
+  /** Iterates over all clients in no particular order. The caller may delete the current client. */
   *all(): Generator<Client, void> {
-    // It runs backwards, because the last client takes the place of one that is deleted.
-    for (let place = this.#clients.length - 1; place >= 0; place--) {
-      const client = this.#clients[place];
+    // Iterate backwards, because deletion moves the last client into the freed index.
+    for (let index = this.#clients.length - 1; index >= 0; index--) {
+      const client = this.#clients[index];
       if (client !== undefined) yield client;
     }
   }
 
-  // Cold path: it looks at all clients, but only when somebody asks for one of them.
+  // Cold path: a linear search, used only by commands that address a client by ID.
   find(id: number): Client | undefined {
     return this.#clients.find(({ session }) => session.id === id);
   }
@@ -87,30 +87,33 @@ export class LoopClients implements ClientDirectory {
     for (const client of this.#clients) {
       const { id } = client.session;
       if (ids?.has(id) === false) continue;
-      const facts = factsOf(client);
-      if (isWanted(filter, facts)) lines.push({ id, line: renderClient(facts) });
+      const info = getClientInfo(client);
+      if (matchesClientFilter(filter, info)) lines.push({ id, line: renderClient(info) });
     }
     return lines;
   }
 
-  /** Closes clients, except for the one that asks. Returns how many matched, with that one if it matched too. */
-  kill(filter: ClientFilter, asker: number): { count: number; isAskerIn: boolean } {
+  /**
+   * Disconnects the matching clients, except the calling one. The count includes the caller if it matches and is
+   * not skipped.
+   */
+  kill(filter: ClientFilter, callerId: number): { count: number; includesCaller: boolean } {
     let count = 0;
-    let isAskerIn = false;
+    let includesCaller = false;
     for (const client of this.all()) {
-      if (!isWanted(filter, factsOf(client))) continue;
-      if (client.session.id === asker) {
-        if (filter.skipsAsker) continue;
-        isAskerIn = true;
+      if (!matchesClientFilter(filter, getClientInfo(client))) continue;
+      if (client.session.id === callerId) {
+        if (filter.skipsCaller) continue;
+        includesCaller = true;
       } else client.destroy();
       count++;
     }
-    return { count, isAskerIn };
+    return { count, includesCaller };
   }
 
   pause(pause: ClientPause): void {
     const before = this.#pause;
-    // As in Redis, another CLIENT PAUSE makes a pause neither shorter nor weaker.
+    // As in Redis, a second CLIENT PAUSE never shortens or weakens the current one.
     this.#pause = {
       isForAll: pause.isForAll || before?.isForAll === true,
       untilMs: Math.max(pause.untilMs, before?.untilMs ?? 0),
@@ -121,20 +124,20 @@ export class LoopClients implements ClientDirectory {
   unpause(): void {
     this.#pause = null;
     for (const { session } of this.#clients) session.slowPath &= ~SLOW_PATH.PAUSE;
-    const held = [...this.#held];
-    for (const client of held) this.release(client);
+    const blocked = [...this.#blocked];
+    for (const client of blocked) this.release(client);
   }
 
   release(client: Client): void {
-    if (!this.#held.delete(client)) return;
+    if (!this.#blocked.delete(client)) return;
     client.release();
     client.context.loop.output.flush();
   }
 
-  holdIfPaused(client: Client, isWrite: boolean, action: () => void): boolean {
+  deferIfPaused(client: Client, isWrite: boolean, action: () => void): boolean {
     if (this.#pause === null || (!isWrite && !this.#pause.isForAll)) return false;
-    this.#held.add(client);
-    client.hold(action);
+    this.#blocked.add(client);
+    client.pause(action);
     return true;
   }
 
@@ -147,12 +150,12 @@ export class LoopClients implements ClientDirectory {
   }
 
   #remove(client: Client): void {
-    const { place } = client;
-    if (this.#clients[place] !== client) return;
+    const { listIndex: index } = client;
+    if (this.#clients[index] !== client) return;
     const last = this.#clients.pop();
     if (last === undefined || last === client) return;
-    this.#clients[place] = last;
-    last.place = place;
+    this.#clients[index] = last;
+    last.listIndex = index;
   }
 
   tick(nowMs: number): void {
@@ -166,16 +169,16 @@ export class LoopClients implements ClientDirectory {
   }
 }
 
-export function factsOf(client: Client): ClientFacts {
+export function getClientInfo(client: Client): ClientInfo {
   const { session, context, tracking, inputBytes, outputBytes } = client;
   const nowMs = context.clock.monotonicMs();
   return {
     session,
     address: client.peer,
-    localAddress: portAddressOf(context.addresses, session.port),
+    localAddress: getPortAddress(context.addresses, session.port),
     ageSeconds: Math.floor((nowMs - session.createdMs) / 1000),
-    idleSeconds: Math.floor((context.loop.watchedMs - client.activeMs) / 1000),
-    isBlocked: client.blocked !== null || client.isHeld,
+    idleSeconds: Math.floor((context.loop.runningMs - client.activeMs) / 1000),
+    isBlocked: client.blocked !== null || client.isPaused,
     tracking: tracking && { ...tracking.options, isRedirectBroken: tracking.isRedirectBroken },
     isWatchBroken: client.watching?.isBroken === true,
     inputBytes,

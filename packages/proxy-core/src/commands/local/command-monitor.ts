@@ -1,30 +1,30 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import type { RequestScanner } from '@undermoon/resp';
 import { REPLY_OK } from '../../protocol/replies.ts';
-import { isMonitored, monitorLine } from './monitor-line.ts';
+import { isMonitored, formatMonitorLine } from './monitor-line.ts';
 import type { AllLoops, Client, Monitoring, ProxyContext } from '../../request/proxy-context.ts';
 import type { TurnEnd, TurnFlush } from '../../event-loop/turn-flush.ts';
-import { ScriptCalls } from './script-calls.ts';
+import { ScriptMonitor } from './script-calls.ts';
 
-/** Lines are sent before the end of a turn when there are more bytes of them than this. */
-const GATHERED_BYTES_MAX = 262_144;
+/** Buffered lines are flushed before the end of the event loop turn once they reach this size. */
+const BATCH_BYTES_MAX = 262_144;
 
 interface MonitorStart {
-  /** When the client sent its command. */
+  /** The time at which the client sent MONITOR. */
   readonly sinceMs: number;
-  /** Whether all event loops show their commands by now. */
-  isKnown: boolean;
+  /** True once all event loops have started to report their commands. */
+  isAnnounced: boolean;
 }
 
-/** MONITOR for the commands of one event loop. Clients that monitor may be on any event loop. */
+/** Feeds the commands of one event loop to MONITOR clients, which may be on any event loop. */
 export class CommandMonitor implements Monitoring, TurnFlush {
   readonly #loop: TurnEnd;
-  /** Those that are on this loop. */
+  /** The MONITOR clients on this event loop. */
   readonly #clients = new Set<Client>();
-  /** Clients that will monitor when the servers are ready and all loops know. */
+  /** Clients whose MONITOR starts once the servers and all event loops are ready. */
   readonly #starting = new Map<Client, MonitorStart>();
-  readonly #servers = new Map<NodeAddress, ScriptCalls>();
-  /** How many clients of all loops monitor. */
+  readonly #servers = new Map<NodeAddress, ScriptMonitor>();
+  /** The number of MONITOR clients across all event loops. */
   #count = 0;
   #lines: Buffer[] = [];
   #bytes = 0;
@@ -41,29 +41,29 @@ export class CommandMonitor implements Monitoring, TurnFlush {
   add(client: Client): void {
     client.deferReply();
     const { loop, loops } = client.context;
-    const start = { sinceMs: loop.nowMs, isKnown: this.#clients.has(client) };
+    const start = { sinceMs: loop.nowMs, isAnnounced: this.#clients.has(client) };
     this.#starting.set(client, start);
-    if (start.isKnown) return;
-    // A command that is sent after the answer to this one may come to any loop, and has to be shown.
-    loops.ask({ kind: 'monitors', change: 1 }, () => (start.isKnown = true));
+    if (start.isAnnounced) return;
+    // Any command sent after the OK must be reported, whichever event loop receives it.
+    loops.query({ kind: 'monitors', change: 1 }, () => (start.isAnnounced = true));
   }
 
   delete(client: Client): void {
     const isStarting = this.#starting.delete(client);
     if (!this.#clients.delete(client) && !isStarting) return;
-    client.context.loops.ask({ kind: 'monitors', change: -1 }, () => undefined);
+    client.context.loops.query({ kind: 'monitors', change: -1 }, () => undefined);
   }
 
   tick(context: ProxyContext): void {
     if (this.#clients.size + this.#starting.size + this.#servers.size === 0) return;
-    this.#useServers(context);
+    this.#reconcileServers(context);
     const { loop, options } = context;
     const isReady = [...this.#servers.values()].every(
       ({ isOn, lostMs }) => isOn || lostMs !== null,
     );
-    for (const [client, { sinceMs, isKnown }] of this.#starting) {
+    for (const [client, { sinceMs, isAnnounced }] of this.#starting) {
       const isLate = loop.nowMs - sinceMs > options.backendConnectTimeoutMs;
-      if (isKnown && (isReady || isLate)) this.#begin(client);
+      if (isAnnounced && (isReady || isLate)) this.#begin(client);
     }
   }
 
@@ -79,11 +79,11 @@ export class CommandMonitor implements Monitoring, TurnFlush {
     for (const client of this.#clients) client.push(lines);
   }
 
-  lineOf(client: Client, scanner: RequestScanner, bytes: Buffer): Buffer | null {
+  formatLine(client: Client, scanner: RequestScanner, bytes: Buffer): Buffer | null {
     if (!isMonitored(bytes, scanner, client.session.isAuthenticated)) return null;
     const atMs = client.context.clock.now();
     const { database } = client.session;
-    return monitorLine(bytes, scanner, { atMs, peer: client.peer, database });
+    return formatMonitorLine(bytes, scanner, { atMs, peer: client.peer, database });
   }
 
   show(client: Client, line: Buffer): void {
@@ -91,32 +91,32 @@ export class CommandMonitor implements Monitoring, TurnFlush {
     this.#loops = client.context.loops;
     this.#lines.push(line);
     this.#bytes += line.length;
-    if (this.#bytes >= GATHERED_BYTES_MAX) this.flushTurn();
+    if (this.#bytes >= BATCH_BYTES_MAX) this.flushTurn();
   }
 
   flushTurn(): void {
     if (this.#lines.length === 0) return;
-    // It has memory of its own, because it may go to other threads.
+    // Copy out of Node's buffer pool, because the lines may be sent to other threads.
     const lines = new Uint8Array(Buffer.concat(this.#lines));
     this.#lines = [];
     this.#bytes = 0;
-    this.#loops?.ask({ kind: 'monitored', lines }, () => undefined);
+    this.#loops?.query({ kind: 'monitored', lines }, () => undefined);
   }
 
-  /** Has a connection to each server while any client monitors. */
-  #useServers({ servers, loop, options }: ProxyContext): void {
+  /** Keeps one MONITOR connection per server open while any client is monitoring. */
+  #reconcileServers({ servers, loop, options }: ProxyContext): void {
     const isOn = this.#clients.size + this.#starting.size > 0;
-    const wanted = new Map(isOn ? servers.map((server) => [server.address, server]) : []);
+    const desired = new Map(isOn ? servers.map((server) => [server.address, server]) : []);
     for (const [address, server] of this.#servers) {
-      const isOver =
+      const isRetryDue =
         server.lostMs !== null && loop.nowMs - server.lostMs > options.backendRetryDelayMs;
-      if (wanted.has(address) && !isOver) continue;
+      if (desired.has(address) && !isRetryDue) continue;
       server.end();
       this.#servers.delete(address);
     }
-    for (const [address, group] of wanted) {
+    for (const [address, group] of desired) {
       if (this.#servers.has(address)) continue;
-      const calls = new ScriptCalls(loop, {
+      const calls = new ScriptMonitor(loop, {
         server: group.connection(2, 0).options,
         lineBytesMax: options.outputBytesMax,
         onLine: (line) => this.onLines(line),

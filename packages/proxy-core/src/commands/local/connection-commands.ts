@@ -1,4 +1,4 @@
-import { argumentsOf, COMMAND_ID } from '@undermoon/commands';
+import { copyArgs, COMMAND_ID } from '@undermoon/commands';
 import type { RequestScanner } from '@undermoon/resp';
 import { REPLY_OK, REPLY_RESET, REPLY_SYNTAX } from '../../protocol/replies.ts';
 import { setReadonly } from '../../forwarding/readonly-mode.ts';
@@ -8,8 +8,8 @@ import { endWatch } from '../blocking/watch-commands.ts';
 import { endTracking, tracking } from '../tracking/tracking-commands.ts';
 
 /**
- * Commands that change how later commands on the same connection are treated. None of them is simply queued in a
- * transaction.
+ * Handles commands that change how later commands on the connection are processed. Each needs special handling
+ * inside a transaction.
  */
 export function connectionCommand(
   client: Client,
@@ -17,7 +17,7 @@ export function connectionCommand(
   { bytes }: Span,
   id: number,
 ): void {
-  const args = argumentsOf(scanner, bytes);
+  const args = copyArgs(scanner, bytes);
   switch (id) {
     case COMMAND_ID.CLIENT_REPLY:
       replyMode(client, String(args[2]));
@@ -26,7 +26,7 @@ export function connectionCommand(
       tracking(client, args.slice(2));
       break;
     case COMMAND_ID.MONITOR:
-      client.whenQuiet(() => client.context.monitor.add(client));
+      client.afterReplies(() => client.context.monitor.add(client));
       break;
     case COMMAND_ID.SYNC:
       sendSnapshot(client);
@@ -42,16 +42,16 @@ export function connectionCommand(
 function replyMode(client: Client, mode: string): void {
   switch (mode.toLowerCase()) {
     case 'on':
-      client.whenQuiet(() => {
+      client.afterReplies(() => {
         client.setReplies('on');
         client.reply(REPLY_OK);
       });
       break;
     case 'off':
-      client.whenQuiet(() => client.setReplies('off'));
+      client.afterReplies(() => client.setReplies('off'));
       break;
     case 'skip':
-      client.whenQuiet(() => client.skipNextReply());
+      client.afterReplies(() => client.skipNextReply());
       break;
     default:
       client.reply(REPLY_SYNTAX);
@@ -59,12 +59,12 @@ function replyMode(client: Client, mode: string): void {
 }
 
 function unwatch(client: Client): void {
-  if (client.watching !== null) client.whenQuiet(() => endWatch(client, false));
+  if (client.watching !== null) client.afterReplies(() => endWatch(client, false));
   client.reply(REPLY_OK);
 }
 
 function reset(client: Client): void {
-  client.whenQuiet(() => {
+  client.afterReplies(() => {
     endWatch(client, false);
     endTracking(client);
     setReadonly(client, false);

@@ -1,58 +1,62 @@
 import {
-  forgetLatency,
-  historyOfServers,
+  resetLatency,
+  parseLatencyHistory,
   type LatencyEvent,
-  latestOfServers,
+  parseLatencyLatest,
   mergeLatency,
 } from '../../stats/latency-events.ts';
-import type { AnsweredClient } from '../../request/proxy-context.ts';
-import { written } from '../../request/encode-reply.ts';
-import { askEverybody } from '../fan-out/ask-everybody.ts';
+import type { LocalClient } from '../../request/proxy-context.ts';
+import { encodeClientReply } from '../../request/encode-reply.ts';
+import { queryServersAndLoops } from '../fan-out/query-servers-and-loops.ts';
 
 const LATEST = ['LATENCY', 'LATEST'];
 
-/** LATENCY LATEST, HISTORY and RESET, for all event loops and for the servers. */
-export function latencyCommand(client: AnsweredClient, args: readonly Buffer[]): void {
+/** Handles LATENCY LATEST, HISTORY and RESET across all event loops and servers. */
+export function latencyCommand(client: LocalClient, args: readonly Buffer[]): void {
   const [, subcommand, name = Buffer.alloc(0)] = args;
   switch (String(subcommand).toLowerCase()) {
     case 'history': {
       const servers = [['LATENCY', 'HISTORY', name]];
-      askEverybody(client, { servers, loops: { kind: 'latency' } }, ({ latency }, replies) => {
-        const wanted = latency.filter((event) => event.name === String(name));
-        return history(
-          client,
-          mergeLatency([...wanted, ...historyOfServers(String(name), replies)]),
-        );
-      });
+      queryServersAndLoops(
+        client,
+        { servers, loops: { kind: 'latency' } },
+        ({ latency }, replies) => {
+          const matching = latency.filter((event) => event.name === String(name));
+          return history(
+            client,
+            mergeLatency([...matching, ...parseLatencyHistory(String(name), replies)]),
+          );
+        },
+      );
       break;
     }
     case 'reset':
       reset(client, args.slice(2));
       break;
     default:
-      askEverybody(
+      queryServersAndLoops(
         client,
         { servers: [LATEST], loops: { kind: 'latency' } },
         ({ latency }, replies) =>
-          latest(client, mergeLatency([...latency, ...latestOfServers(replies)])),
+          latest(client, mergeLatency([...latency, ...parseLatencyLatest(replies)])),
       );
   }
 }
 
-/** Each server is first asked what it is about to forget, so that an event that several have counts once. */
-function reset(client: AnsweredClient, given: readonly Buffer[]): void {
+/** Reads each server's events before resetting them, so that an event recorded in several places is counted once. */
+function reset(client: LocalClient, given: readonly Buffer[]): void {
   const names = given.length === 0 ? null : given.map(String);
   const servers = [LATEST, ['LATENCY', 'RESET', ...given]];
   const loops = { kind: 'latency-reset', names } as const;
-  askEverybody(client, { servers, loops }, ({ latency }, replies) => {
-    const theirs = latestOfServers(replies.filter((_, i) => i % servers.length === 0));
-    const { forgotten } = forgetLatency(mergeLatency([...latency, ...theirs]), names);
-    return written(client, (writer) => writer.integer(forgotten.length));
+  queryServersAndLoops(client, { servers, loops }, ({ latency }, replies) => {
+    const serverEvents = parseLatencyLatest(replies.filter((_, i) => i % servers.length === 0));
+    const { forgotten } = resetLatency(mergeLatency([...latency, ...serverEvents]), names);
+    return encodeClientReply(client, (writer) => writer.integer(forgotten.length));
   });
 }
 
-function latest(client: AnsweredClient, events: readonly LatencyEvent[]): Buffer {
-  return written(client, (writer) => {
+function latest(client: LocalClient, events: readonly LatencyEvent[]): Buffer {
+  return encodeClientReply(client, (writer) => {
     writer.array(events.length);
     for (const { name, worstMs, samples } of events) {
       const last = samples.at(-1) ?? { atSeconds: 0, ms: 0 };
@@ -61,9 +65,9 @@ function latest(client: AnsweredClient, events: readonly LatencyEvent[]): Buffer
   });
 }
 
-function history(client: AnsweredClient, [event]: readonly LatencyEvent[]): Buffer {
+function history(client: LocalClient, [event]: readonly LatencyEvent[]): Buffer {
   const samples = event?.samples ?? [];
-  return written(client, (writer) => {
+  return encodeClientReply(client, (writer) => {
     writer.array(samples.length);
     for (const { atSeconds, ms } of samples) writer.array(2).integer(atSeconds).integer(ms);
   });

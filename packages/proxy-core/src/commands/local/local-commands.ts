@@ -1,6 +1,6 @@
-import { COMMAND_NAMES, integerOf } from '@undermoon/commands';
+import { COMMAND_NAMES, parseRedisInteger } from '@undermoon/commands';
 import { writeHelpReply } from '../../protocol/command-reply.ts';
-import { isDatabase, prefixOf } from '../../protocol/key-space.ts';
+import { isDatabase, getDatabasePrefix } from '../../protocol/key-namespace.ts';
 import { errorReply, REPLY_NO_TRACKING, REPLY_OK } from '../../protocol/replies.ts';
 import { isInCluster } from '../../request/routes.ts';
 import { aclCommand } from './acl-commands.ts';
@@ -9,20 +9,23 @@ import { clientCommand } from './client-command.ts';
 import { commandCommand } from '../fan-out/command-command.ts';
 import { latencyCommand } from './latency-commands.ts';
 import { ping } from './ping-command.ts';
-import type { AnsweredClient } from '../../request/proxy-context.ts';
+import type { LocalClient } from '../../request/proxy-context.ts';
 import { pubsubCommand } from '../pubsub/pubsub-state-command.ts';
 import { setReadonly } from '../../forwarding/readonly-mode.ts';
 import { clusterCommand } from '../fan-out/cluster-slot-commands.ts';
 import { slowLogCommand } from './slow-log-commands.ts';
 import { replconf } from './snapshot-command.ts';
-import { written } from '../../request/encode-reply.ts';
+import { encodeClientReply } from '../../request/encode-reply.ts';
 
-type Handler = (client: AnsweredClient, args: readonly Buffer[]) => void;
+type Handler = (client: LocalClient, args: readonly Buffer[]) => void;
 
 const BEYOND_INT32 = 'ERR value is out of range, value must between -2147483648 and 2147483647';
 const EMPTY = Buffer.alloc(0);
 
-/** What these answer is made of the command table. For PUBSUB it is the text of Redis, because nothing is left out. */
+/**
+ * HELP subcommands whose text is generated from the command table. PUBSUB is fully supported, so it uses Redis' own
+ * text.
+ */
 const HELPS: ReadonlySet<string> = new Set(
   COMMAND_NAMES.filter((name) => name.endsWith('|help') && name !== 'pubsub|help'),
 );
@@ -38,7 +41,7 @@ const HANDLERS: ReadonlyMap<string, Handler> = new Map<string, Handler>([
   ['pubsub', pubsubCommand],
   ['readonly', (client) => mode(client, true)],
   ['readwrite', (client) => mode(client, false)],
-  // It only comes here in a transaction, and the end of a transaction ends the watch anyway.
+  // UNWATCH only gets here inside a transaction, where EXEC ends the watch anyway.
   ['unwatch', (client) => client.reply(REPLY_OK)],
   ['asking', (client) => client.reply(REPLY_OK)],
   ['command', commandCommand],
@@ -50,56 +53,60 @@ const HANDLERS: ReadonlyMap<string, Handler> = new Map<string, Handler>([
   ['replconf', replconf],
 ]);
 
-/**
- * Answers a command that never goes to a Redis server. `name` is in lower case, and the number of words was checked.
- */
-export function answerCommand(client: AnsweredClient, name: string, args: readonly Buffer[]): void {
+/** Handles a command that the proxy executes itself. `name` must be lowercase, and the arity must have been checked. */
+export function handleLocalCommand(
+  client: LocalClient,
+  name: string,
+  args: readonly Buffer[],
+): void {
   const isHelp = args.length === 2 && HELPS.has(`${name}|${String(args[1]).toLowerCase()}`);
   const handler = isHelp ? help : HANDLERS.get(name);
   if (handler !== undefined) handler(client, args);
-  else client.context.admin.answer(client, args);
+  else client.context.admin.handleSync(client, args);
 }
 
-function help(client: AnsweredClient, args: readonly Buffer[]): void {
-  client.reply(written(client, (writer) => writeHelpReply(writer, args[0] ?? EMPTY)));
+function help(client: LocalClient, args: readonly Buffer[]): void {
+  client.reply(encodeClientReply(client, (writer) => writeHelpReply(writer, args[0] ?? EMPTY)));
 }
 
-function echo(client: AnsweredClient, args: readonly Buffer[]): void {
+function echo(client: LocalClient, args: readonly Buffer[]): void {
   const [, message = EMPTY] = args;
-  client.reply(written(client, (writer) => writer.bulk(message)));
+  client.reply(encodeClientReply(client, (writer) => writer.bulk(message)));
 }
 
-function select(client: AnsweredClient, args: readonly Buffer[]): void {
+function select(client: LocalClient, args: readonly Buffer[]): void {
   const { context, session } = client;
-  const index = integerOf(args[1] ?? EMPTY);
-  const isOther = index !== 0;
+  const index = parseRedisInteger(args[1] ?? EMPTY);
+  const isNonDefault = index !== 0;
   if (Number.isNaN(index)) client.reply(errorReply('ERR value is not an integer or out of range'));
   else if (index < -(2 ** 31) || index >= 2 ** 31) client.reply(errorReply(BEYOND_INT32));
-  else if (isOther && !context.isPlain) {
+  else if (isNonDefault && !context.isStandalone) {
     client.reply(errorReply('ERR SELECT is not allowed in cluster mode'));
-  } else if (isOther && (isInCluster(client) || !isDatabase(index, context.options))) {
+  } else if (isNonDefault && (isInCluster(client) || !isDatabase(index, context.options))) {
     client.reply(errorReply('ERR DB index is out of range'));
-  } else if (isOther && client.tracking !== null) client.reply(REPLY_NO_TRACKING);
+  } else if (isNonDefault && client.tracking !== null) client.reply(REPLY_NO_TRACKING);
   else {
-    session.select(index, prefixOf(index, context.options));
+    session.select(index, getDatabasePrefix(index, context.options));
     client.reply(REPLY_OK);
   }
 }
 
-/** TIME, by the clock of the proxy. */
-function time(client: AnsweredClient): void {
+/** Replies to TIME from the proxy's clock. */
+function time(client: LocalClient): void {
   const nowMs = client.context.clock.now();
   const seconds = Math.floor(nowMs / 1000);
   const micros = Math.floor((nowMs - seconds * 1000) * 1000);
-  client.reply(written(client, (writer) => writer.array(2).bulk(`${seconds}`).bulk(`${micros}`)));
+  client.reply(
+    encodeClientReply(client, (writer) => writer.array(2).bulk(`${seconds}`).bulk(`${micros}`)),
+  );
 }
 
-function quit(client: AnsweredClient): void {
+function quit(client: LocalClient): void {
   client.reply(REPLY_OK);
   client.endAfterReplies();
 }
 
-function mode(client: AnsweredClient, isReadonly: boolean): void {
+function mode(client: LocalClient, isReadonly: boolean): void {
   setReadonly(client, isReadonly);
   client.reply(REPLY_OK);
 }

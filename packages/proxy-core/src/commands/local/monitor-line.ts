@@ -5,23 +5,23 @@ import {
   hasFlag,
   isArityOk,
   lookupCommand,
-  refusalOf,
+  getUnsupportedError,
   resolveSubcommand,
 } from '@undermoon/commands';
 import { redactArguments } from '../../auth/redaction.ts';
 
-/** Whether MONITOR shows a command. As in Redis, administrative and refused commands are left out. */
+/** Checks whether MONITOR reports a command. As in Redis, admin commands and rejected commands are omitted. */
 export function isMonitored(bytes: Uint8Array, frame: CommandFrame, isLoggedIn: boolean): boolean {
   if (frame.argc === 0) return false;
   const container = lookupCommand(bytes, frame.argStart[0] ?? 0, frame.argEnd[0] ?? 0);
   const id = resolveSubcommand(container, bytes, frame);
-  if (id < 0 || !isArityOk(id, frame.argc) || refusalOf(id) !== '') return false;
+  if (id < 0 || !isArityOk(id, frame.argc) || getUnsupportedError(id) !== '') return false;
   if (!isLoggedIn && !hasFlag(id, COMMAND_FLAG.NO_AUTH)) return false;
   return !hasFlag(id, COMMAND_FLAG.ADMIN);
 }
 
-/** The line that clients with MONITOR get for a command. Passwords and user names are left out. */
-export function monitorLine(
+/** Formats a command as a MONITOR line, with passwords and user names redacted. */
+export function formatMonitorLine(
   bytes: Uint8Array,
   frame: CommandFrame,
   from: { readonly atMs: number; readonly peer: string; readonly database: number },
@@ -29,11 +29,14 @@ export function monitorLine(
   const args = Array.from({ length: frame.argc }, (_, i) =>
     bytes.subarray(frame.argStart[i], frame.argEnd[i]),
   );
-  const words = redactArguments(args).map((arg) => quotedText(arg, 0, arg.length));
+  const quotedArgs = redactArguments(args).map((arg) => quoteBytes(arg, 0, arg.length));
   const seconds = Math.floor(from.atMs / 1000);
   const micros = Math.floor((from.atMs - seconds * 1000) * 1000);
   const time = `${seconds}.${String(micros).padStart(6, '0')}`;
-  return Buffer.from(`+${time} [${from.database} ${from.peer}] ${words.join(' ')}\r\n`, 'latin1');
+  return Buffer.from(
+    `+${time} [${from.database} ${from.peer}] ${quotedArgs.join(' ')}\r\n`,
+    'latin1',
+  );
 }
 
 const ESCAPES: ReadonlyMap<number, string> = new Map([
@@ -46,8 +49,8 @@ const ESCAPES: ReadonlyMap<number, string> = new Map([
   [0x08, '\\b'],
 ]);
 
-/** `bytes[start, end)` in quotes. As in Redis, everything but visible ASCII is escaped. */
-function quotedText(bytes: Uint8Array, start: number, end: number): string {
+/** Quotes `bytes[start, end)`, escaping everything except printable ASCII, as Redis does. */
+function quoteBytes(bytes: Uint8Array, start: number, end: number): string {
   let text = '"';
   for (let i = start; i < end; i++) {
     const byte = bytes[i] ?? 0;

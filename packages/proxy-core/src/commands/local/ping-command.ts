@@ -1,68 +1,75 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
-import { askOver } from '../../backend/reply-text.ts';
+import { sendTextCommand } from '../../backend/reply-text.ts';
 import { arityReply, REPLY_PONG } from '../../protocol/replies.ts';
-import { answerLater } from '../../request/answer-later.ts';
-import { written } from '../../request/encode-reply.ts';
-import type { AnsweredClient } from '../../request/proxy-context.ts';
+import { replyWhenDone } from '../../request/reply-when-done.ts';
+import { encodeClientReply } from '../../request/encode-reply.ts';
+import type { LocalClient } from '../../request/proxy-context.ts';
 
 const EMPTY = Buffer.alloc(0);
-/** A server that runs a script says so at once. One that says nothing must not make the proxy look dead, too. */
-const PATIENCE_MS = 500;
+/**
+ * A server that is running a script replies BUSY immediately. One that does not reply must not make the proxy look
+ * dead as well.
+ */
+const BUSY_CHECK_TIMEOUT_MS = 500;
 
 /**
- * PING. The proxy answers it, unless a server is silent because of a long script: then the answer is that server's
- * BUSY, as in Redis.
+ * Handles PING. The proxy replies itself, unless a server is stuck in a long script; then it returns that server's
+ * BUSY error, as Redis would.
  */
-export function ping(client: AnsweredClient, args: readonly Buffer[]): void {
+export function ping(client: LocalClient, args: readonly Buffer[]): void {
   if (args.length > 2) {
     client.reply(arityReply('ping'));
     return;
   }
-  const silent = client.context.servers.filter(({ isSilent }) => isSilent);
-  // Behind commands of the same client it would only run when the script has ended.
-  if (silent.length === 0 || client.whole.owed > 0) client.reply(pongFor(client, args));
+  const unresponsive = client.context.servers.filter(({ isUnresponsive: isSilent }) => isSilent);
+  // With replies pending, this PING would only run on Redis after the script has finished.
+  if (unresponsive.length === 0 || client.underlying.pendingReplies > 0)
+    client.reply(encodePong(client, args));
   else {
-    answerLater(client, (done) => {
-      busyOf(
+    replyWhenDone(client, (done) => {
+      checkBusy(
         client,
-        silent.map(({ address }) => address),
-        (busy) => done(busy ?? pongFor(client, args)),
+        unresponsive.map(({ address }) => address),
+        (busy) => done(busy ?? encodePong(client, args)),
       );
     });
   }
 }
 
-function pongFor(client: AnsweredClient, [, message]: readonly Buffer[]): Buffer {
+function encodePong(client: LocalClient, [, message]: readonly Buffer[]): Buffer {
   if (client.session.isSubscriberOnly) {
-    return written(client, (writer) =>
+    return encodeClientReply(client, (writer) =>
       writer
         .array(2)
         .bulk('pong')
         .bulk(message ?? EMPTY),
     );
   }
-  return message === undefined ? REPLY_PONG : written(client, (writer) => writer.bulk(message));
+  return message === undefined
+    ? REPLY_PONG
+    : encodeClientReply(client, (writer) => writer.bulk(message));
 }
 
-/** Asks servers whether they run a long script. `take` gets the error of one that does; null: none says so. */
-function busyOf(
-  { context }: AnsweredClient,
+/** Pings the servers, and calls `callback` with the first BUSY error, or with `null` if none arrives in time. */
+function checkBusy(
+  { context }: LocalClient,
   addresses: readonly NodeAddress[],
-  take: (busy: Buffer | null) => void,
+  callback: (busy: Buffer | null) => void,
 ): void {
-  let left = addresses.length;
+  let remaining = addresses.length;
   const end = (busy: Buffer | null): void => {
-    if (left === 0) return;
-    left = 0;
+    if (remaining === 0) return;
+    remaining = 0;
     cancel();
-    take(busy);
+    callback(busy);
   };
-  const cancel = context.clock.after(PATIENCE_MS, () => end(null));
+  const cancel = context.clock.after(BUSY_CHECK_TIMEOUT_MS, () => end(null));
   const onText = (text: string | null): void => {
-    if (left === 0) return;
+    if (remaining === 0) return;
     if (text?.startsWith('-BUSY ') === true) end(Buffer.from(`${text}\r\n`, 'latin1'));
-    else if (left === 1) end(null);
-    else left--;
+    else if (remaining === 1) end(null);
+    else remaining--;
   };
-  for (const address of addresses) askOver(context.dedicated.control(address), ['PING'], onText);
+  for (const address of addresses)
+    sendTextCommand(context.dedicated.control(address), ['PING'], onText);
 }

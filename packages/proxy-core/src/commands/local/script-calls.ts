@@ -1,43 +1,43 @@
 import type { Buffer } from 'node:buffer';
 import { encodeCommand, MALFORMED } from '@undermoon/resp';
 import { PushFrames } from '../../backend/push-frames.ts';
-import { BackendGreeting } from '../../backend/backend-greeting.ts';
-import { type BackendOptions, connectTargetOf } from '../../backend/backend-connection.ts';
+import { BackendHandshake } from '../../backend/backend-handshake.ts';
+import { type BackendOptions, getConnectTarget } from '../../backend/backend-connection.ts';
 import type { DataLoop } from '../../event-loop/data-loop.ts';
 import type { ConnectHandler, Transport } from '../../sockets/transport.ts';
 
 const MONITOR = encodeCommand(['MONITOR']);
-const NAMED = ['CLIENT', 'SETNAME', 'undermoon-monitor'];
-/** How a line about a call begins: with the time and the database. */
-const OF_SCRIPT = /^\+[\d.]+ \[\d+ lua\] /;
+const SET_NAME = ['CLIENT', 'SETNAME', 'undermoon-monitor'];
+/** Matches the start of a MONITOR line for a command called by a script. */
+const SCRIPT_LINE = /^\+[\d.]+ \[\d+ lua\] /;
 const HEAD_BYTES = 48;
 
-export interface ScriptCallsOptions {
+export interface ScriptMonitorOptions {
   readonly server: BackendOptions;
-  /** No line may be longer. */
+  /** Maximum length of a line. */
   readonly lineBytesMax: number;
-  /** Gets a line of MONITOR for each command that a script calls. */
+  /** Called with the MONITOR line of each command that a script calls. */
   readonly onLine: (line: Buffer) => void;
 }
 
-/** What scripts call at one server, from its MONITOR: the proxy only sees the scripts themselves. */
-export class ScriptCalls implements ConnectHandler {
-  /** Whether the server has answered MONITOR. */
+/** Runs MONITOR on one server to capture the commands that scripts call, which never pass through the proxy. */
+export class ScriptMonitor implements ConnectHandler {
+  /** True once the server has acknowledged MONITOR. */
   isOn = false;
-  /** When the connection was lost, by the clock of the event loop. Null: it was not. */
+  /** The event loop time at which the connection was lost, or `null` if it has not been. */
   lostMs: number | null = null;
-  readonly #options: ScriptCallsOptions;
+  readonly #options: ScriptMonitorOptions;
   readonly #loop: DataLoop;
   readonly #transport: Transport;
-  readonly #greeting: BackendGreeting;
+  readonly #handshake: BackendHandshake;
   readonly #lines: PushFrames;
 
-  constructor(loop: DataLoop, options: ScriptCallsOptions) {
+  constructor(loop: DataLoop, options: ScriptMonitorOptions) {
     this.#options = options;
     this.#loop = loop;
-    this.#greeting = new BackendGreeting(2, options.server.logins(), NAMED, true);
+    this.#handshake = new BackendHandshake(2, options.server.logins(), SET_NAME, true);
     this.#lines = new PushFrames(options.lineBytesMax, (line) => this.#onLine(line));
-    this.#transport = loop.transports.connect(connectTargetOf(options.server), this);
+    this.#transport = loop.transports.connect(getConnectTarget(options.server), this);
   }
 
   end(): void {
@@ -45,14 +45,14 @@ export class ScriptCalls implements ConnectHandler {
   }
 
   onConnect(transport: Transport): void {
-    transport.write(this.#greeting.bytes);
+    transport.write(this.#handshake.bytes);
   }
 
   onBytes(buffer: Buffer, length: number): void {
-    if (!this.#greeting.isDone) {
-      const isAccepted = this.#greeting.accept(buffer.subarray(0, length));
+    if (!this.#handshake.isDone) {
+      const isAccepted = this.#handshake.accept(buffer.subarray(0, length));
       if (!isAccepted) this.#fail();
-      else if (this.#greeting.isDone) this.#transport.write(MONITOR);
+      else if (this.#handshake.isDone) this.#transport.write(MONITOR);
       return;
     }
     for (let at = 0; at < length && at !== MALFORMED;) {
@@ -62,7 +62,7 @@ export class ScriptCalls implements ConnectHandler {
   }
 
   onDrain(): void {
-    // Only small commands are written.
+    // Nothing to resume: only small commands are written.
   }
 
   onEnd(): void {
@@ -79,7 +79,7 @@ export class ScriptCalls implements ConnectHandler {
   }
 
   #onLine(line: Buffer): void {
-    if (this.isOn && OF_SCRIPT.test(line.toString('latin1', 0, HEAD_BYTES))) {
+    if (this.isOn && SCRIPT_LINE.test(line.toString('latin1', 0, HEAD_BYTES))) {
       this.#options.onLine(line);
     }
     this.isOn = true;

@@ -11,13 +11,13 @@ function collector(bytesMax: number): {
   const frames: Buffer[] = [];
   let count = 0;
   const splitter = new FrameSplitter(bytesMax, {
-    take: (bytes, start, end) => frames.push(Buffer.from(bytes.subarray(start, end))),
-    dropped: () => count++,
+    onFrame: (bytes, start, end) => frames.push(Buffer.from(bytes.subarray(start, end))),
+    onDropped: () => count++,
   });
   return { splitter, frames, dropped: () => count };
 }
 
-test('frames come out whole, however they are cut', () => {
+test('reassembles frames at any chunk size', () => {
   const payloads = fc.array(fc.uint8Array({ maxLength: 300 }), { minLength: 1, maxLength: 20 });
   fc.assert(
     fc.property(
@@ -41,7 +41,7 @@ test('frames come out whole, however they are cut', () => {
   );
 });
 
-test('a frame beyond the limit is dropped, the next one is not', () => {
+test('drops an oversized frame and delivers the next one', () => {
   const { splitter, frames, dropped } = collector(100);
   const long = encodeCommand(['message', 'a', 'x'.repeat(5000)]);
   const short = encodeCommand(['message', 'a', 'y']);
@@ -53,7 +53,7 @@ test('a frame beyond the limit is dropped, the next one is not', () => {
   expect([frames, dropped()]).toEqual([[short], 1]);
 });
 
-test('what is no RESP is told', () => {
+test('reports malformed RESP', () => {
   const { splitter } = collector(100);
   expect(splitter.push(Buffer.from('hello'), 5)).toBe(false);
   const later = collector(100).splitter;

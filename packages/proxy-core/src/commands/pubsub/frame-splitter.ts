@@ -3,59 +3,59 @@ import { MALFORMED, ReplyStream, scanReply } from '@undermoon/resp';
 
 const PARTIAL_BYTES = 4096;
 
-export interface FrameTaker {
-  /** Takes a whole frame, `bytes[start, end)`, which is only valid during the call. */
-  take(bytes: Buffer, start: number, end: number): void;
-  /** A frame was longer than the limit. */
-  dropped(): void;
+export interface FrameHandler {
+  /** Receives a complete frame. `bytes[start, end)` is only valid during the call. */
+  onFrame(bytes: Buffer, start: number, end: number): void;
+  /** Called when a frame exceeded the size limit and was dropped. */
+  onDropped(): void;
 }
 
-/** Splits the bytes of a server into frames. A frame that comes in pieces is kept up to a limit. */
+/** Splits a server's byte stream into RESP frames. Partial frames are buffered up to a size limit. */
 export class FrameSplitter {
   readonly #bytesMax: number;
-  readonly #taker: FrameTaker;
+  readonly #handler: FrameHandler;
   readonly #stream = new ReplyStream();
   #partial: Buffer | null = null;
   #length = 0;
 
-  constructor(bytesMax: number, taker: FrameTaker) {
+  constructor(bytesMax: number, handler: FrameHandler) {
     this.#bytesMax = bytesMax;
-    this.#taker = taker;
+    this.#handler = handler;
   }
 
-  /** Takes `buffer[0, length)`. False: these bytes break the protocol. */
+  /** Consumes `buffer[0, length)`. Returns `false` on a protocol error. */
   push(buffer: Buffer, length: number): boolean {
     let pos = 0;
     if (this.#stream.isActive) {
       pos = this.#stream.feed(buffer, 0, length);
       if (pos === MALFORMED) return false;
-      this.#keep(buffer, 0, pos);
+      this.#append(buffer, 0, pos);
       if (this.#stream.isActive) return true;
-      this.#passPartial();
+      this.#flushPartial();
     }
     while (pos < length) {
       const end = scanReply(buffer, pos, length);
       if (end === MALFORMED) return false;
       if (end < 0) {
-        this.#keep(buffer, pos, length);
+        this.#append(buffer, pos, length);
         return this.#stream.feed(buffer, pos, length) !== MALFORMED;
       }
-      this.#taker.take(buffer, pos, end);
+      this.#handler.onFrame(buffer, pos, end);
       pos = end;
     }
     return true;
   }
 
-  #passPartial(): void {
+  #flushPartial(): void {
     const partial = this.#partial;
     const length = this.#length;
     this.#partial = null;
     this.#length = 0;
-    if (partial !== null && length <= this.#bytesMax) this.#taker.take(partial, 0, length);
-    else this.#taker.dropped();
+    if (partial !== null && length <= this.#bytesMax) this.#handler.onFrame(partial, 0, length);
+    else this.#handler.onDropped();
   }
 
-  #keep(from: Buffer, start: number, end: number): void {
+  #append(from: Buffer, start: number, end: number): void {
     const total = this.#length + end - start;
     if (total > this.#bytesMax) this.#partial = null;
     else {

@@ -1,23 +1,24 @@
 import { encodeCommand } from '@undermoon/resp';
-import { redirectionOf } from '../../routing/read-redirection.ts';
+import { parseRedirection } from '../../routing/read-redirection.ts';
 import { REPLY_SLOT_DOWN } from '../../protocol/replies.ts';
 import type { BackendConnection, ReplySink } from '../../backend/backend-connection.ts';
 import type { BackendGroup } from '../../backend/backend-pool.ts';
 import type { BackendLoss, CommandOwner } from '../../backend/lost-replies.ts';
 import { NOT_KEPT } from '../../peers/followed-replies.ts';
-import type { Client, KeepingSink, Span } from '../../request/proxy-context.ts';
+import type { Client, RetainingSink, Span } from '../../request/proxy-context.ts';
 import { connectionFor } from '../../forwarding/server-connection.ts';
 import { lossReply } from '../../backend/loss-reply.ts';
 import { isInCluster } from '../../request/routes.ts';
 import { countReceivers, type ReceiverCount } from './receiver-count.ts';
 
 const ERROR_MARKER = 0x2d;
-const INTEGERS_KEPT = 256;
-const KEPT: readonly Buffer[] = Array.from({ length: INTEGERS_KEPT }, (_, value) =>
-  Buffer.from(`:${value}\r\n`),
+const CACHED_INTEGER_COUNT = 256;
+const CACHED_INTEGERS: readonly Buffer[] = Array.from(
+  { length: CACHED_INTEGER_COUNT },
+  (_, value) => Buffer.from(`:${value}\r\n`),
 );
 
-/** PUBLISH. One server of the proxy gets the message, and every proxy of the cluster listens to that server. */
+/** Handles PUBLISH. The message goes to one server, to which every proxy with subscribers is subscribed. */
 export function publish(client: Client, span: Span, channel: Buffer, message: Buffer): void {
   const { pubsub } = client.context;
   const route = pubsub.publishRoute(channel);
@@ -33,7 +34,7 @@ export function publish(client: Client, span: Span, channel: Buffer, message: Bu
   }
 }
 
-/** SPUBLISH, to the server of the channel's slot. */
+/** Handles SPUBLISH by sending it to the owner of the channel's slot. */
 export function publishSharded(client: Client, span: Span, channel: Buffer, slot: number): void {
   const { context } = client;
   const target = context.owners.slots[slot] ?? -1;
@@ -43,16 +44,16 @@ export function publishSharded(client: Client, span: Span, channel: Buffer, slot
     return;
   }
   const isPeer = target >= context.owners.peerStart;
-  const kept = isPeer ? KeptCommand.of(client, span) : null;
+  const retained = isPeer ? RetainedCommand.create(client, span) : null;
   const count = countReceivers(client, { channel, isSharded: true });
-  send(client, group, span, new PublishReply(client, count, true, kept));
+  send(client, group, span, new PublishReply(client, count, true, retained));
 }
 
-/** Publishes a message for another proxy that has no server itself. */
+/** Publishes a message on behalf of a proxy that has no servers of its own. */
 export function publishForPeer(client: Client, channel: Buffer, message: Buffer): void {
   const { pubsub } = client.context;
   const route = pubsub.publishRoute(channel);
-  // The message is not passed on once more, because two proxies could take each other for the owner.
+  // Never forward a second time: two proxies that each consider the other the owner would loop.
   if (route === null || route.isPeer) {
     client.reply(REPLY_SLOT_DOWN);
     return;
@@ -63,29 +64,30 @@ export function publishForPeer(client: Client, channel: Buffer, message: Buffer)
 }
 
 export function encodeReceiverCount(count: ReceiverCount): Buffer {
-  return typeof count === 'number' ? integerBytes(count) : count;
+  return typeof count === 'number' ? encodeIntegerReply(count) : count;
 }
 
-export function integerBytes(value: number): Buffer {
-  return KEPT[value] ?? Buffer.from(`:${value}\r\n`);
+export function encodeIntegerReply(value: number): Buffer {
+  return CACHED_INTEGERS[value] ?? Buffer.from(`:${value}\r\n`);
 }
 
 function send(client: Client, group: BackendGroup, span: Span, reply: PublishReply): void {
   const backend = connectionFor(client, group);
-  if (backend.request(reply, 1, false, span.bytes, span.start, span.end)) client.owe(backend);
+  if (backend.request(reply, 1, false, span.bytes, span.start, span.end))
+    client.expectReplies(backend);
   else client.reply(lossReply(backend, 'unreachable'));
 }
 
-/** A copy of a command, kept until its reply shows that it need not be sent again. */
-class KeptCommand {
+/** A copy of a command, retained in case the reply is a redirect. */
+class RetainedCommand {
   readonly bytes: Buffer;
   readonly #client: Client;
 
-  /** Null: there is no room for it. */
-  static of(client: Client, { bytes, start, end }: Span): KeptCommand | null {
+  /** Returns `null` if the copy would exceed the memory budget for redirects. */
+  static create(client: Client, { bytes, start, end }: Span): RetainedCommand | null {
     const { redirects, options } = client.context;
     if (redirects.keptBytes + end - start > options.redirectBytesMax) return null;
-    return new KeptCommand(client, Buffer.from(bytes.subarray(start, end)));
+    return new RetainedCommand(client, Buffer.from(bytes.subarray(start, end)));
   }
 
   private constructor(client: Client, bytes: Buffer) {
@@ -100,8 +102,8 @@ class KeptCommand {
 }
 
 /**
- * Reads the reply to a published message. The server counts proxies, so that number is replaced by the number of
- * clients.
+ * Handles the reply to PUBLISH or SPUBLISH. The server counts subscribed proxies, so its count is replaced with the
+ * number of subscribed clients.
  */
 class PublishReply implements ReplySink {
   readonly owner: CommandOwner<BackendConnection, ReplySink>;
@@ -109,23 +111,23 @@ class PublishReply implements ReplySink {
   readonly #client: Client;
   readonly #count: ReceiverCount;
   readonly #isSharded: boolean;
-  #kept: KeptCommand | null;
+  #retained: RetainedCommand | null;
   #isError: boolean | null = null;
-  /** The part of another proxy's reply that has come so far. */
-  #pieces: Buffer[] = [];
+  /** The chunks of a peer's reply received so far. */
+  #chunks: Buffer[] = [];
 
-  /** `kept`: the command, to be sent on if another proxy redirects it. Only for the plain port. */
+  /** @param retained The command to resend if another proxy redirects it. Only used on the standalone port. */
   constructor(
     client: Client,
     count: ReceiverCount,
     isSharded = false,
-    kept: KeptCommand | null = null,
+    retained: RetainedCommand | null = null,
   ) {
     this.owner = client.owner;
     this.#client = client;
     this.#count = count;
     this.#isSharded = isSharded;
-    this.#kept = kept;
+    this.#retained = retained;
   }
 
   onReplyBytes(
@@ -136,8 +138,8 @@ class PublishReply implements ReplySink {
     completed: number,
   ): void {
     if (source.options.isPeer) {
-      this.#pieces.push(Buffer.from(bytes.subarray(start, end)));
-      if (completed > 0) this.#takeFromPeer(source);
+      this.#chunks.push(Buffer.from(bytes.subarray(start, end)));
+      if (completed > 0) this.#handlePeerReply(source);
       return;
     }
     this.#isError ??= bytes[start] === ERROR_MARKER;
@@ -149,46 +151,46 @@ class PublishReply implements ReplySink {
 
   onReplyLoss(source: BackendConnection, count: number, loss: BackendLoss, isCut: boolean): void {
     this.#release();
-    this.#pieces = [];
-    if (source.options.isPeer) this.#repliesOf(source).lose(source, loss);
+    this.#chunks = [];
+    if (source.options.isPeer) this.#getPeerSink(source).lose(source, loss);
     else this.#client.onReplyLoss(source, count, loss, isCut && this.#isError === true);
   }
 
   /**
-   * Takes the reply of another proxy in its turn: an earlier reply of that proxy may still wait for a redirected
+   * Queues a peer's reply in order, since an earlier reply from that peer may still be waiting for a redirected
    * command.
    */
-  #takeFromPeer(source: BackendConnection): void {
-    const reply = Buffer.concat(this.#pieces);
-    const command = this.#kept?.bytes ?? null;
-    this.#pieces = [];
+  #handlePeerReply(source: BackendConnection): void {
+    const reply = Buffer.concat(this.#chunks);
+    const command = this.#retained?.bytes ?? null;
+    this.#chunks = [];
     this.#release();
-    this.#repliesOf(source).take(source, { reply, command }, (last, isFromPeer) =>
-      this.#finished(last, isFromPeer),
+    this.#getPeerSink(source).take(source, { reply, command }, (last, isFromPeer) =>
+      this.#buildClientReply(last, isFromPeer),
     );
   }
 
-  #finished(reply: Buffer, isFromPeer: boolean): Buffer {
+  #buildClientReply(reply: Buffer, isFromPeer: boolean): Buffer {
     if (reply[0] === ERROR_MARKER) return this.#isSharded && isMoved(reply) ? NOT_KEPT : reply;
     if (typeof this.#count !== 'number' || !isInCluster(this.#client)) {
       return encodeReceiverCount(this.#count);
     }
-    // The owner counts clients that subscribed there, but not those of this proxy.
+    // The slot owner counts its own subscribers, but not those of this proxy.
     const added = isFromPeer && this.#isSharded ? Number(reply.toString('latin1', 1)) : 0;
-    return integerBytes(this.#count + (Number.isNaN(added) ? 0 : added));
+    return encodeIntegerReply(this.#count + (Number.isNaN(added) ? 0 : added));
   }
 
-  #repliesOf(source: BackendConnection): KeepingSink {
-    return this.#client.context.redirects.repliesOf(this.#client, source);
+  #getPeerSink(source: BackendConnection): RetainingSink {
+    return this.#client.context.redirects.getSink(this.#client, source);
   }
 
   #release(): void {
-    this.#kept?.release();
-    this.#kept = null;
+    this.#retained?.release();
+    this.#retained = null;
   }
 }
 
 function isMoved(reply: Buffer): boolean {
-  const redirection = redirectionOf(reply);
-  return redirection !== null && redirection.named !== null;
+  const redirection = parseRedirection(reply);
+  return redirection !== null && redirection.target !== null;
 }

@@ -3,9 +3,9 @@ import {
   COMMAND_ID,
   commandName,
   locateKeys,
-  refusalText,
+  formatUnsupportedError,
   SLOT_NONE,
-  slotOfKeys,
+  findCommonSlot,
   SLOTS_DIFFER,
 } from '@undermoon/commands';
 import type { RequestScanner } from '@undermoon/resp';
@@ -14,15 +14,15 @@ import type { TopicKind } from '../../session/subscriptions.ts';
 import type { Client, Span } from '../../request/proxy-context.ts';
 import { publish, publishForPeer, publishSharded } from './publish-command.ts';
 import { waitsForReceivers } from './receiver-count.ts';
-import { shardRefusal } from '../../forwarding/shard-slots.ts';
-import { slotRefusal } from '../../forwarding/moved-reply.ts';
-import { isCopiedHere } from '../../request/routes.ts';
+import { checkSameShard } from '../../forwarding/shard-slots.ts';
+import { checkSlotServed } from '../../forwarding/moved-reply.ts';
+import { isReplicatedHere } from '../../request/routes.ts';
 
 const NOT_ONE_REPLY =
-  'EXEC has one reply for it, and a subscription is confirmed by messages; send it before MULTI or after EXEC';
-const LINK_IN_USE = errorReply('ERR the connection is in use already');
+  'subscription confirmations cannot be part of the EXEC reply; send it before MULTI or after EXEC';
+const LINK_IN_USE = errorReply('ERR the connection already has subscriptions');
 
-/** Commands that begin or end subscriptions. */
+/** Commands that subscribe or unsubscribe. */
 export const SUBSCRIPTIONS: ReadonlyMap<number, readonly [kind: TopicKind, isOn: boolean]> =
   new Map([
     [COMMAND_ID.SUBSCRIBE, ['channel', true]],
@@ -33,55 +33,62 @@ export const SUBSCRIPTIONS: ReadonlyMap<number, readonly [kind: TopicKind, isOn:
     [COMMAND_ID.SUNSUBSCRIBE, ['shard', false]],
   ]);
 
-/** In protocol 2 these are the only other commands that a client with subscriptions may send. */
+/** The only other commands that a subscribed RESP2 client may send. */
 const ALWAYS_ALLOWED: ReadonlySet<number> = new Set([
   COMMAND_ID.PING,
   COMMAND_ID.QUIT,
   COMMAND_ID.RESET,
 ]);
 
-/** The error for a command that a client with subscriptions may not send; null: it may. */
-export function subscriberRefusal({ session }: Client, id: number): Buffer | null {
+/** Returns the error for a command that is not allowed in subscriber mode, or `null` if it is allowed. */
+export function checkSubscriberMode({ session }: Client, id: number): Buffer | null {
   if (!session.isSubscriberOnly || SUBSCRIPTIONS.has(id) || ALWAYS_ALLOWED.has(id)) return null;
   const allowed = '(P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET';
   const text = `only ${allowed} are allowed in this context`;
   return errorReply(`ERR Can't execute '${commandName(id)}': ${text}`);
 }
 
-/** The slot that decides which proxy the command belongs to; SLOT_NONE: any proxy; SLOTS_DIFFER: there are several. */
-export function channelSlot(
+/**
+ * Returns the slot that routes a Pub/Sub command: `SLOT_NONE` if any proxy can run it, or `SLOTS_DIFFER` if it
+ * spans slots.
+ */
+export function getChannelSlot(
   client: Client,
   scanner: RequestScanner,
   span: Span,
   id: number,
 ): number {
   const { keys } = client.context;
-  const isOfSlot =
-    id === COMMAND_ID.SPUBLISH || (SUBSCRIPTIONS.get(id)?.[0] === 'shard' && !isFree(client));
-  if (!isOfSlot || locateKeys(id, span.bytes, scanner, keys) <= 0) return SLOT_NONE;
-  return slotOfKeys(span.bytes, scanner, keys);
+  const isSlotBound =
+    id === COMMAND_ID.SPUBLISH ||
+    (SUBSCRIPTIONS.get(id)?.[0] === 'shard' && !allowsCrossSlot(client));
+  if (!isSlotBound || locateKeys(id, span.bytes, scanner, keys) <= 0) return SLOT_NONE;
+  return findCommonSlot(span.bytes, scanner, keys);
 }
 
-/** The error for such a command; null: it may run, or be queued. */
-export function pubsubRefusal(client: Client, id: number, slot: number): Buffer | null {
+/** Returns the error for a Pub/Sub command, or `null` if it may be run or queued. */
+export function checkPubsubCommand(client: Client, id: number, slot: number): Buffer | null {
   const { context, session } = client;
   if (slot === SLOTS_DIFFER) return REPLY_CROSSSLOT;
   if (slot !== SLOT_NONE) {
-    // As in Redis, clients can subscribe at a replica to what is published at its master.
-    const isHeard = SUBSCRIPTIONS.has(id) && !session.isPeerLink && isCopiedHere(context, slot);
-    const refusal = isHeard
+    // As in Redis, clients can subscribe on a replica to the shard channels of its master.
+    const isOnReplica =
+      SUBSCRIPTIONS.has(id) && !session.isPeerLink && isReplicatedHere(context, slot);
+    const error = isOnReplica
       ? null
-      : (slotRefusal(context, slot, true) ?? shardRefusal(client, id, slot));
-    if (refusal !== null) return refusal;
-    // Another proxy that asks is not sent on to a third one.
+      : (checkSlotServed(context, slot, true) ?? checkSameShard(client, id, slot));
+    if (error !== null) return error;
+    // Never forward a peer's request to a third proxy.
     const isElsewhere = (context.owners.slots[slot] ?? -1) >= context.owners.peerStart;
     if (session.isPeerLink && isElsewhere) return REPLY_SLOT_DOWN;
   }
-  const refusal = subscriberRefusal(client, id);
-  if (refusal !== null) return refusal;
-  const isBegun = id === COMMAND_ID.SUBSCRIBE || id === COMMAND_ID.PSUBSCRIBE;
-  if (session.transaction === null || !isBegun) return null;
-  return errorReply(refusalText(`${commandName(id).toUpperCase()} in MULTI`, NOT_ONE_REPLY));
+  const error = checkSubscriberMode(client, id);
+  if (error !== null) return error;
+  const isSubscribe = id === COMMAND_ID.SUBSCRIBE || id === COMMAND_ID.PSUBSCRIBE;
+  if (session.transaction === null || !isSubscribe) return null;
+  return errorReply(
+    formatUnsupportedError(`${commandName(id).toUpperCase()} in MULTI`, NOT_ONE_REPLY),
+  );
 }
 
 /** Parks the client until the receivers of PUBLISH or SPUBLISH are counted. Returns false if the command can run now. */
@@ -97,7 +104,7 @@ export function waitsToPublish(
   return waitsForReceivers(client, [{ channel, isSharded }], isPublishedHere);
 }
 
-/** Runs such a command after all checks. */
+/** Runs a Pub/Sub command that has passed all checks. */
 export function runPubsub(
   client: Client,
   id: number,
@@ -110,8 +117,8 @@ export function runPubsub(
   if (subscription !== undefined) {
     const [kind, isOn] = subscription;
     const names = args.slice(1).map((name) => name.toString('latin1'));
-    // Messages must come after the confirmation, which is a reply like others.
-    client.whenQuiet(() => {
+    // Wait for pending replies: the confirmation must follow them and precede any message.
+    client.afterReplies(() => {
       if (isOn) pubsub.subscribe(client, kind, names);
       else pubsub.unsubscribe(client, kind, names);
     });
@@ -121,15 +128,19 @@ export function runPubsub(
   }
 }
 
-/** UMCTL PUBSUB, which other proxies send. False: this is another command. */
-export function takePeerCommand(client: Client, scanner: RequestScanner, { bytes }: Span): boolean {
+/** Handles UMCTL PUBSUB from other proxies. Returns `false` for any other command. */
+export function handlePeerPubsub(
+  client: Client,
+  scanner: RequestScanner,
+  { bytes }: Span,
+): boolean {
   if (!argumentIs('PUBSUB', bytes, scanner, 1)) return false;
   const isLink = scanner.argc === 3 && argumentIs('LINK', bytes, scanner, 2);
   const isPublish = scanner.argc === 5 && argumentIs('PUBLISH', bytes, scanner, 2);
   if (!isLink && !isPublish) return false;
-  const wordAt = (index: number): Buffer =>
+  const copyArg = (index: number): Buffer =>
     Buffer.from(bytes.subarray(scanner.argStart[index], scanner.argEnd[index]));
-  if (isPublish) publishForPeer(client, wordAt(3), wordAt(4));
+  if (isPublish) publishForPeer(client, copyArg(3), copyArg(4));
   else if (client.session.subscriptions !== null) client.reply(LINK_IN_USE);
   else {
     client.session.isPeerLink = true;
@@ -138,7 +149,7 @@ export function takePeerCommand(client: Client, scanner: RequestScanner, { bytes
   return true;
 }
 
-/** Whether one command may subscribe to shard channels of different slots. */
-function isFree({ context, session }: Client): boolean {
-  return context.isPlain && !session.isPeerLink;
+/** Checks whether the client may subscribe to shard channels of several slots in one command. */
+function allowsCrossSlot({ context, session }: Client): boolean {
+  return context.isStandalone && !session.isPeerLink;
 }

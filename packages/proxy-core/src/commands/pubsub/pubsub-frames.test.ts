@@ -5,7 +5,7 @@ import { asPush, MessageParts, readMessage } from './pubsub-frames.ts';
 
 const part = fc.uint8Array({ maxLength: 2000 }).map((bytes) => Buffer.from(bytes));
 
-test('messages are read whatever their bytes', () => {
+test('parses messages with arbitrary bytes', () => {
   const parts = new MessageParts();
   const slice = (bytes: Buffer, start: number, end: number): Buffer => bytes.subarray(start, end);
   fc.assert(
@@ -15,8 +15,8 @@ test('messages are read whatever their bytes', () => {
         ['pattern', pattern, ['pmessage', pattern, channel, message]],
         ['shard', channel, ['smessage', channel, message]],
       ] as const;
-      for (const [kind, name, words] of cases) {
-        const bytes = Buffer.concat([Buffer.alloc(offset), encodeCommand(words)]);
+      for (const [kind, name, args] of cases) {
+        const bytes = Buffer.concat([Buffer.alloc(offset), encodeCommand(args)]);
         expect(readMessage(bytes, offset, parts)).toBe(true);
         expect(parts.kind).toBe(kind);
         expect(slice(bytes, parts.nameStart, parts.nameEnd)).toEqual(name);
@@ -33,11 +33,11 @@ test.each([
   '*2\r\n$4\r\npong\r\n$0\r\n\r\n',
   '+PONG\r\n',
   '-ERR no\r\n',
-])('%j is no message', (text) => {
+])('does not parse %j as a message', (text) => {
   expect(readMessage(Buffer.from(text), 0, new MessageParts())).toBe(false);
 });
 
-test('a push differs in the first byte only', () => {
+test('converts a frame to a push by changing only its first byte', () => {
   const frame = encodeCommand(['message', 'a', 'b']);
   expect(asPush(frame).toString()).toBe(`>${frame.toString().slice(1)}`);
   expect(frame.toString('latin1', 0, 1)).toBe('*');

@@ -2,10 +2,10 @@ import { Buffer } from 'node:buffer';
 import type { RespWriter } from '@undermoon/resp';
 import type { TopicKind } from '../../session/subscriptions.ts';
 
-/** Where the parts of a message are. `readMessage` fills it, and it is reused for every message. */
+/** Offsets into a message frame. `readMessage` fills in one reused instance to avoid allocations. */
 export class MessageParts {
   kind: TopicKind = 'channel';
-  /** Where the pattern begins, or the channel if there is no pattern. */
+  /** The start of the pattern, or of the channel if there is no pattern. */
   nameStart = 0;
   nameEnd = 0;
   channelStart = 0;
@@ -22,42 +22,42 @@ const SEVEN = 0x37;
 const EIGHT = 0x38;
 const LETTER_P = 0x70;
 const LETTER_S = 0x73;
-/** The lengths of "*3\r\n$", and of the same with "7\r\nmessage\r\n" and "8\r\npmessage\r\n". */
+/** Offsets in a RESP2 message frame: the length digit of its type, the type itself, and the element after "message". */
 const LENGTH_AT = 5;
-const WORD_AT = 8;
+const TYPE_AT = 8;
 const MESSAGE_NAME_AT = 17;
 
-const WORDS = {
+const COMMANDS = {
   channel: { on: 'subscribe', off: 'unsubscribe' },
   pattern: { on: 'psubscribe', off: 'punsubscribe' },
   shard: { on: 'ssubscribe', off: 'sunsubscribe' },
 } as const;
 
-/** The command that begins or ends such a subscription. Confirmations begin with the same word. */
-export function subscriptionWord(kind: TopicKind, isOn: boolean): string {
-  return isOn ? WORDS[kind].on : WORDS[kind].off;
+/** Returns the name of the subscribe or unsubscribe command, which is also the first element of its confirmation. */
+export function getSubscriptionCommand(kind: TopicKind, isOn: boolean): string {
+  return isOn ? COMMANDS[kind].on : COMMANDS[kind].off;
 }
 
-/** The meaning of such a word; null: it is another one. */
-export function parseSubscriptionWord(
-  word: string,
+/** Parses the name of a subscribe or unsubscribe command. Returns `null` for any other name. */
+export function parseSubscriptionCommand(
+  command: string,
 ): { readonly kind: TopicKind; readonly isOn: boolean } | null {
   for (const kind of ['channel', 'pattern', 'shard'] as const) {
-    if (word === WORDS[kind].on) return { kind, isOn: true };
-    if (word === WORDS[kind].off) return { kind, isOn: false };
+    if (command === COMMANDS[kind].on) return { kind, isOn: true };
+    if (command === COMMANDS[kind].off) return { kind, isOn: false };
   }
   return null;
 }
 
 /**
- * Reads a whole frame that a server sent to a subscriber in protocol 2. False: it is a confirmation or the answer to
- * PING, not a message.
+ * Parses a complete RESP2 frame received by a subscriber into `out`. Returns `false` if it is not a message, such
+ * as a confirmation or a reply to PING.
  */
 export function readMessage(bytes: Buffer, start: number, out: MessageParts): boolean {
   const size = bytes[start + 1];
   const length = bytes[start + LENGTH_AT];
   if (bytes[start] !== ARRAY || bytes[start + LENGTH_AT + 1] !== CR) return false;
-  const letter = bytes[start + WORD_AT];
+  const letter = bytes[start + TYPE_AT];
   let at = start + MESSAGE_NAME_AT;
   if (size === THREE && length === SEVEN) out.kind = 'channel';
   else if (length !== EIGHT) return false;
@@ -82,37 +82,37 @@ export function readMessage(bytes: Buffer, start: number, out: MessageParts): bo
   return true;
 }
 
-/** What a message says that was read into `parts` and ends at `end`, with one character for each byte. */
-export function messageText(bytes: Buffer, parts: MessageParts, end: number): string {
+/** Returns the payload of a parsed message that ends at `end`, as a latin1 string. */
+export function readMessagePayload(bytes: Buffer, parts: MessageParts, end: number): string {
   return bytes.toString('latin1', headerEnd(bytes, parts.channelEnd + 2), end - 2);
 }
 
-/** Turns a frame of protocol 2 into a push of protocol 3. Only the first byte differs. */
+/** Converts a RESP2 frame to a RESP3 push. Only the first byte differs. */
 export function asPush(frame: Buffer): Buffer {
   const push = Buffer.from(frame);
   push[0] = PUSH;
   return push;
 }
 
-/** Writes the confirmation that a subscription began or ended. `name`: null if there was none to end. */
+/** Writes a subscribe or unsubscribe confirmation. `name` is `null` if there was nothing to unsubscribe from. */
 export function writeConfirmation(
   writer: RespWriter,
-  word: string,
+  command: string,
   name: string | null,
   count: number,
 ): void {
-  writer.push(3).bulk(word);
+  writer.push(3).bulk(command);
   if (name === null) writer.null();
   else writer.bulk(Buffer.from(name, 'latin1'));
   writer.integer(count);
 }
 
-/** The offset behind the complete header "$<length>\r\n" at `at`. */
+/** Returns the offset just past the bulk string header that starts at `at`. */
 function headerEnd(bytes: Buffer, at: number): number {
   return bytes.indexOf(CR, at) + 2;
 }
 
-/** The number in the header that ends at `end`. */
+/** Parses the length in the bulk string header that ends at `end`. */
 function lengthBefore(bytes: Buffer, end: number): number {
   let value = 0;
   let scale = 1;

@@ -1,7 +1,12 @@
 import { MARK_CHANNEL_PREFIX } from '@undermoon/migration';
 import { RespWriter } from '@undermoon/resp';
-import { keySlot, slotOfName } from '@undermoon/slots';
-import { asPush, messageText, subscriptionWord, writeConfirmation } from './pubsub-frames.ts';
+import { keySlot, latin1KeySlot } from '@undermoon/slots';
+import {
+  asPush,
+  readMessagePayload,
+  getSubscriptionCommand,
+  writeConfirmation,
+} from './pubsub-frames.ts';
 import { isAboutServedKey, isClusterWide, isKeyspaceChannel } from './pubsub-scope.ts';
 import { errorReply } from '../../protocol/replies.ts';
 import { EMPTY_TABLE, type RoutingTable } from '../../routing/routing-table.ts';
@@ -12,26 +17,26 @@ import type { BackendGroup } from '../../backend/backend-pool.ts';
 import type { DataLoop } from '../../event-loop/data-loop.ts';
 import { PUBSUB_LINKS_LOST, PUBSUB_MESSAGES_DROPPED } from '../../stats/loop-counters.ts';
 import type { Client, PublishRoute, Pubsub } from '../../request/proxy-context.ts';
-import { isCopiedHere } from '../../request/routes.ts';
-import { slotRefusal } from '../../forwarding/moved-reply.ts';
+import { isReplicatedHere } from '../../request/routes.ts';
+import { checkSlotServed } from '../../forwarding/moved-reply.ts';
 import type { MessageSpan, UpstreamLink } from './upstream-link.ts';
 import { Upstreams, type UpstreamsListener, type UpstreamsOptions } from './upstreams.ts';
 import type { PubsubStats } from '../../stats/proxy-stats.ts';
 
 const EMPTY = Buffer.alloc(0);
 const IN_NO_CLUSTER = errorReply(
-  'CLUSTERDOWN this proxy is in no cluster: subscribe at another one',
+  'CLUSTERDOWN this proxy is not part of a cluster: subscribe on another proxy',
 );
 const TOO_MANY = errorReply('ERR max number of subscriptions reached');
-const TOO_MANY_OF_CLIENT = errorReply('ERR max number of subscriptions of this client reached');
+const TOO_MANY_OF_CLIENT = errorReply('ERR max number of subscriptions per client reached');
 
 export interface PubsubHubOptions extends UpstreamsOptions {
   readonly perClientMax: number;
-  /** The limit for all clients of the loop together. */
+  /** Maximum number of subscriptions across all clients of the event loop. */
   readonly subscriptionsMax: number;
 }
 
-export function pubsubOptionsOf(
+export function getPubsubOptions(
   options: ProxyOptions,
 ): Pick<PubsubHubOptions, 'perClientMax' | 'subscriptionsMax' | 'messageBytesMax' | 'idleMs'> {
   return {
@@ -42,13 +47,13 @@ export function pubsubOptionsOf(
   };
 }
 
-/** PUBLISH and SUBSCRIBE for the clients of one event loop. */
+/** Pub/Sub state and message delivery for the clients of one event loop. */
 export class PubsubHub implements Pubsub, UpstreamsListener {
   readonly #options: PubsubHubOptions;
   readonly #counters: Float64Array;
   readonly book: TopicRegistry<Client> = new TopicRegistry<Client>();
   readonly #upstreams: Upstreams<Client>;
-  /** How many subscriptions there are, and how many clients have one. */
+  /** The total number of subscriptions, and the number of clients that have any. */
   #subscriptionCount = 0;
   #clientCount = 0;
   #table: RoutingTable = EMPTY_TABLE;
@@ -64,9 +69,9 @@ export class PubsubHub implements Pubsub, UpstreamsListener {
 
   stats(): PubsubStats {
     return {
-      channelCount: this.book.shownCount('channel'),
-      patternCount: this.book.shownCount('pattern'),
-      shardChannelCount: this.book.shownCount('shard'),
+      channelCount: this.book.countActive('channel'),
+      patternCount: this.book.countActive('pattern'),
+      shardChannelCount: this.book.countActive('shard'),
       clientCount: this.#clientCount,
       linkCount: this.#upstreams.linkCount,
       readyLinkCount: this.#upstreams.readyCount,
@@ -83,24 +88,24 @@ export class PubsubHub implements Pubsub, UpstreamsListener {
   }
 
   /**
-   * The routing table has changed. `routes` and `groups`: where messages are published. If the proxy has no servers,
-   * other proxies are among them.
+   * Applies a new routing table. `routes` and `groups` determine where messages are published; they include other
+   * proxies if this one has no servers.
    */
   useTable(table: RoutingTable, routes: RoutingTable, groups: readonly BackendGroup[]): void {
     this.#table = table;
     this.#routes = routes;
     this.#groups = groups;
     this.#upstreams.useTable(table);
-    if (isFree(table)) this.#closeSubscribers();
+    if (isUnassigned(table)) this.#closeSubscribers();
     for (const topic of this.book.all('shard')) {
-      const slot = slotOfName(topic.name);
+      const slot = latin1KeySlot(topic.name);
       if ((table.slots[slot] ?? -1) < 0) this.#evict(topic);
-      this.#upstreams.see(topic);
+      this.#upstreams.reconcile(topic);
     }
   }
 
   subscribe(client: Client, kind: TopicKind, names: readonly string[]): void {
-    if (isFree(this.#table)) {
+    if (isUnassigned(this.#table)) {
       client.reply(IN_NO_CLUSTER);
       client.endAfterReplies();
       return;
@@ -108,18 +113,18 @@ export class PubsubHub implements Pubsub, UpstreamsListener {
     const added = [...new Set(names)].filter(
       (name) => client.session.subscriptions?.[kind].has(name) !== true,
     );
-    const refusal = this.#limitRefusal(client, added.length);
-    if (refusal !== null) {
-      client.reply(refusal);
+    const error = this.#checkLimits(client, added.length);
+    if (error !== null) {
+      client.reply(error);
       return;
     }
     this.#subscriptionCount += added.length;
     const topics = added.map((name) => {
-      const topic = this.book.enter(kind, name, isWide(client, kind, name));
-      this.#upstreams.see(topic);
+      const topic = this.book.retain(kind, name, needsClusterScope(client, kind, name));
+      this.#upstreams.reconcile(topic);
       return topic;
     });
-    const isWaiting = this.#upstreams.awaitAnswers(topics, () => {
+    const isWaiting = this.#upstreams.awaitConfirmations(topics, () => {
       this.#confirm(client, kind, names, topics);
       client.replyDeferred(EMPTY);
     });
@@ -137,15 +142,15 @@ export class PubsubHub implements Pubsub, UpstreamsListener {
     const subscribed = session.subscriptions;
     const all = names.length > 0 ? names : [...(subscribed?.[kind] ?? [])];
     const writer = new RespWriter(session.protocol);
-    const word = subscriptionWord(kind, false);
+    const command = getSubscriptionCommand(kind, false);
     for (const name of all) {
       if (subscribed?.[kind].has(name) === true) this.#end(client, subscribed, kind, name);
-      writeConfirmation(writer, word, name, subscribed?.shownCount(kind) ?? 0);
+      writeConfirmation(writer, command, name, subscribed?.shownCount(kind) ?? 0);
     }
     if (all.length === 0) {
-      writeConfirmation(writer, word, null, subscribed?.shownCount(kind) ?? 0);
+      writeConfirmation(writer, command, null, subscribed?.shownCount(kind) ?? 0);
     }
-    this.#noteChange(client, subscribed);
+    this.#updateClientCount(client, subscribed);
     return writer.take();
   }
 
@@ -155,7 +160,7 @@ export class PubsubHub implements Pubsub, UpstreamsListener {
     for (const kind of ['channel', 'pattern', 'shard'] as const) {
       for (const name of subscriptions[kind]) this.#end(client, subscriptions, kind, name);
     }
-    this.#noteChange(client, subscriptions);
+    this.#updateClientCount(client, subscriptions);
   }
 
   tick(): void {
@@ -176,16 +181,16 @@ export class PubsubHub implements Pubsub, UpstreamsListener {
     const { isPeer, address } = link.options;
     const isEvent = kind !== 'shard' && isKeyspaceChannel(channel);
     if (isEvent && !isPeer) {
-      const text = messageText(bytes, parts, end);
+      const text = readMessagePayload(bytes, parts, end);
       if (!isAboutServedKey({ channel, text }, address, this.#table)) return;
     }
     const frames = new SharedFrame(bytes, start, end);
     const isForeignEvent = isEvent && isPeer;
     for (const client of topic.members) {
-      if (!isForeignEvent || client.context.isPlain) client.push(frames.of(client));
+      if (!isForeignEvent || client.context.isStandalone) client.push(frames.encodeFor(client));
     }
     if (isPeer) return;
-    for (const client of topic.links) client.push(frames.of(client));
+    for (const client of topic.links) client.push(frames.encodeFor(client));
   }
 
   onDropped(): void {
@@ -196,7 +201,10 @@ export class PubsubHub implements Pubsub, UpstreamsListener {
     this.#count(PUBSUB_LINKS_LOST);
   }
 
-  /** Nothing is published here any more. Only a closed connection makes clients subscribe at another node. */
+  /**
+   * Disconnects all subscribers after the proxy has left its cluster. Clients only resubscribe elsewhere when their
+   * connection closes.
+   */
   #closeSubscribers(): void {
     const topics = [...this.book.all('channel'), ...this.book.all('pattern')];
     for (const client of new Set(topics.flatMap(({ members }) => [...members]))) client.destroy();
@@ -206,16 +214,16 @@ export class PubsubHub implements Pubsub, UpstreamsListener {
     this.#counters[counter] = (this.#counters[counter] ?? 0) + 1;
   }
 
-  #limitRefusal({ session }: Client, added: number): Buffer | null {
+  #checkLimits({ session }: Client, added: number): Buffer | null {
     const { perClientMax, subscriptionsMax } = this.#options;
     const ofClient = (session.subscriptions?.count ?? 0) + added;
-    // Another proxy asks for all of its clients together, so the limit for one client does not count.
+    // A peer subscribes on behalf of all its clients, so the per-client limit does not apply.
     if (session.isPeerLink) return ofClient > subscriptionsMax ? TOO_MANY : null;
     if (ofClient > perClientMax) return TOO_MANY_OF_CLIENT;
     return this.#subscriptionCount + added > subscriptionsMax ? TOO_MANY : null;
   }
 
-  /** The subscription is confirmed, so the client gets messages from now on. */
+  /** Confirms the subscriptions to the client, which receives messages from then on. */
   #confirm(
     client: Client,
     kind: TopicKind,
@@ -223,24 +231,24 @@ export class PubsubHub implements Pubsub, UpstreamsListener {
     topics: readonly Topic<Client>[],
   ): void {
     const { session } = client;
-    const refusal = client.isClosed ? EMPTY : shardRefusal(client, kind, names);
-    if (refusal !== null) {
+    const error = client.isClosed ? EMPTY : checkShardOwner(client, kind, names);
+    if (error !== null) {
       for (const topic of topics) this.#leave(client, topic);
-      if (refusal.length > 0) client.push(refusal);
+      if (error.length > 0) client.push(error);
       client.flushPushes();
       return;
     }
     const subscriptions = session.subscriptions ?? new Subscriptions();
     if (session.subscriptions === null && !session.isPeerLink) this.#clientCount++;
     session.subscriptions = subscriptions;
-    for (const topic of topics) this.book.join(topic, client, session.isPeerLink);
+    for (const topic of topics) this.book.addSubscriber(topic, client, session.isPeerLink);
     const writer = new RespWriter(session.protocol);
     for (const name of names) {
       subscriptions[kind].add(name);
       const count = subscriptions.shownCount(kind);
-      writeConfirmation(writer, subscriptionWord(kind, true), name, count);
+      writeConfirmation(writer, getSubscriptionCommand(kind, true), name, count);
     }
-    session.noteSubscriptions();
+    session.onSubscriptionsChanged();
     client.push(writer.take());
     client.flushPushes();
   }
@@ -249,41 +257,45 @@ export class PubsubHub implements Pubsub, UpstreamsListener {
     subscriptions[kind].delete(name);
     const topic = this.book.find(kind, name);
     if (topic === undefined) return;
-    this.book.part(topic, client);
+    this.book.removeSubscriber(topic, client);
     this.#leave(client, topic);
   }
 
   #leave(client: Client, topic: Topic<Client>): void {
     this.#subscriptionCount--;
-    this.book.leave(topic, isWide(client, topic.kind, topic.name));
-    this.#upstreams.see(topic);
+    this.book.release(topic, needsClusterScope(client, topic.kind, topic.name));
+    this.#upstreams.reconcile(topic);
   }
 
-  #noteChange({ session }: Client, before: Subscriptions | null): void {
-    session.noteSubscriptions();
+  #updateClientCount({ session }: Client, before: Subscriptions | null): void {
+    session.onSubscriptionsChanged();
     if (before !== null && session.subscriptions === null && !session.isPeerLink) {
       this.#clientCount--;
     }
   }
 
-  /** The slot of a shard channel is served elsewhere now, so clients that know the cluster have to subscribe there. */
+  /**
+   * Unsubscribes cluster clients from a shard channel whose slot has migrated, so that they resubscribe on the new
+   * owner.
+   */
   #evict(topic: Topic<Client>): void {
     const { name } = topic;
     for (const client of [...topic.members, ...topic.links]) {
       const { subscriptions } = client.session;
-      const isHeard = client.context.isPlain || isCopiedHere(client.context, slotOfName(name));
-      if ((isHeard && !client.session.isPeerLink) || subscriptions === null) continue;
+      const staysSubscribed =
+        client.context.isStandalone || isReplicatedHere(client.context, latin1KeySlot(name));
+      if ((staysSubscribed && !client.session.isPeerLink) || subscriptions === null) continue;
       this.#end(client, subscriptions, 'shard', name);
       const writer = new RespWriter(client.session.protocol);
-      const word = subscriptionWord('shard', false);
-      writeConfirmation(writer, word, name, subscriptions.shownCount('shard'));
-      this.#noteChange(client, subscriptions);
+      const command = getSubscriptionCommand('shard', false);
+      writeConfirmation(writer, command, name, subscriptions.shownCount('shard'));
+      this.#updateClientCount(client, subscriptions);
       client.push(writer.take());
     }
   }
 }
 
-/** One message in the form of each protocol. A form is made when the first client needs it, and shared by all. */
+/** A message shared by all its recipients. The RESP3 encoding is created on first use. */
 class SharedFrame {
   readonly #frame: Buffer;
   #push: Buffer | null = null;
@@ -293,28 +305,34 @@ class SharedFrame {
     bytes.copy(this.#frame, 0, start, end);
   }
 
-  of({ session }: Client): Buffer {
+  encodeFor({ session }: Client): Buffer {
     return session.protocol === 2 ? this.#frame : (this.#push ??= asPush(this.#frame));
   }
 }
 
-/** Whether the proxy was told that it is in no cluster. One that has just been started is still to be told where it is. */
-function isFree({ epoch, clusterName, localNodes }: RoutingTable): boolean {
+/**
+ * Checks whether the metadata says that the proxy is in no cluster. Epoch 0 means that it has not received any
+ * metadata yet.
+ */
+function isUnassigned({ epoch, clusterName, localNodes }: RoutingTable): boolean {
   return epoch > 0 && clusterName === null && localNodes.length === 0;
 }
 
-function isWide({ context, session }: Client, kind: TopicKind, name: string): boolean {
-  return isClusterWide(kind, name, { isPlain: context.isPlain, isPeerLink: session.isPeerLink });
+function needsClusterScope({ context, session }: Client, kind: TopicKind, name: string): boolean {
+  return isClusterWide(kind, name, {
+    isStandalone: context.isStandalone,
+    isPeerLink: session.isPeerLink,
+  });
 }
 
-/** The slot may have moved away while the server confirmed the subscription. */
-function shardRefusal(
+/** Checks slot ownership again, since the slot may have migrated while the server was confirming the subscription. */
+function checkShardOwner(
   { context }: Client,
   kind: TopicKind,
   names: readonly string[],
 ): Buffer | null {
   const [name] = names;
-  if (kind !== 'shard' || name === undefined || isCopiedHere(context, slotOfName(name)))
+  if (kind !== 'shard' || name === undefined || isReplicatedHere(context, latin1KeySlot(name)))
     return null;
-  return slotRefusal(context, slotOfName(name), true);
+  return checkSlotServed(context, latin1KeySlot(name), true);
 }

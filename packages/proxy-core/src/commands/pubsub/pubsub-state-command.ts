@@ -2,9 +2,9 @@ import type { RespWriter } from '@undermoon/resp';
 import { errorReply } from '../../protocol/replies.ts';
 import type { TopicKind } from '../../session/subscriptions.ts';
 import { queryClients } from '../../peers/client-queries.ts';
-import { integerBytes } from './publish-command.ts';
-import type { AnsweredClient } from '../../request/proxy-context.ts';
-import { written } from '../../request/encode-reply.ts';
+import { encodeIntegerReply } from './publish-command.ts';
+import type { LocalClient } from '../../request/proxy-context.ts';
+import { encodeClientReply } from '../../request/encode-reply.ts';
 
 const HELP: readonly string[] = [
   'PUBSUB <subcommand> [<arg> [value] [opt] ...]. Subcommands are:',
@@ -23,63 +23,63 @@ const HELP: readonly string[] = [
   '    Prints this help.',
 ];
 
-/** PUBSUB: the subscriptions at this proxy or, on the standalone port, in the whole cluster. */
-export function pubsubCommand(client: AnsweredClient, args: readonly Buffer[]): void {
-  const [, subcommand = Buffer.alloc(0), ...words] = args;
+/** Handles PUBSUB, which reports the subscriptions on this proxy or, on the standalone port, in the entire cluster. */
+export function pubsubCommand(client: LocalClient, args: readonly Buffer[]): void {
+  const [, subcommand = Buffer.alloc(0), ...params] = args;
   const given = String(subcommand);
   const port = client.context.ownPort;
   switch (given.toLowerCase()) {
     case 'channels':
-      return listTopics(client, 'channel', given, words);
+      return listTopics(client, 'channel', given, params);
     case 'shardchannels':
-      return listTopics(client, 'shard', given, words);
+      return listTopics(client, 'shard', given, params);
     case 'numsub':
-      return countSubscribers(client, 'channel', words);
+      return countSubscribers(client, 'channel', params);
     case 'shardnumsub':
-      return countSubscribers(client, 'shard', words);
+      return countSubscribers(client, 'shard', params);
     case 'numpat':
       return queryClients(
         client,
         { kind: 'topics', of: 'pattern', pattern: null, port },
-        ({ topics }) => integerBytes(topics.length),
+        ({ topics }) => encodeIntegerReply(topics.length),
       );
     default:
-      client.reply(written(client, writeHelp));
+      client.reply(encodeClientReply(client, writeHelp));
   }
 }
 
 function listTopics(
-  client: AnsweredClient,
+  client: LocalClient,
   kind: TopicKind,
   given: string,
-  words: readonly Buffer[],
+  params: readonly Buffer[],
 ): void {
-  if (words.length > 1) {
+  if (params.length > 1) {
     const text = `unknown subcommand or wrong number of arguments for '${given.slice(0, 128)}'`;
     client.reply(errorReply(`ERR ${text}. Try PUBSUB HELP.`));
     return;
   }
-  const pattern = words[0]?.toString('latin1') ?? null;
+  const pattern = params[0]?.toString('latin1') ?? null;
   queryClients(
     client,
     { kind: 'topics', of: kind, pattern, port: client.context.ownPort },
     ({ topics }) =>
-      written(client, (writer) => {
+      encodeClientReply(client, (writer) => {
         writer.array(topics.length);
         for (const name of topics) writer.bulk(Buffer.from(name, 'latin1'));
       }),
   );
 }
 
-function countSubscribers(client: AnsweredClient, kind: TopicKind, words: readonly Buffer[]): void {
-  const names = words.map((word) => word.toString('latin1'));
+function countSubscribers(client: LocalClient, kind: TopicKind, params: readonly Buffer[]): void {
+  const names = params.map((channel) => channel.toString('latin1'));
   queryClients(
     client,
     { kind: 'subscribers', of: kind, names, port: client.context.ownPort },
     ({ counts }) =>
-      written(client, (writer) => {
-        writer.array(2 * words.length);
-        words.forEach((word, i) => writer.bulk(word).integer(counts[i] ?? 0));
+      encodeClientReply(client, (writer) => {
+        writer.array(2 * params.length);
+        params.forEach((channel, i) => writer.bulk(channel).integer(counts[i] ?? 0));
       }),
   );
 }

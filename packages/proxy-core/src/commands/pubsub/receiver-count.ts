@@ -14,8 +14,9 @@ type Destination = Omit<QueuedPublish, 'index'>;
 export type ReceiverCount = number | Buffer;
 
 /**
- * The receivers on other event loops and proxies, by channel, while a client's buffered input is being run. A count
- * holds for every command that arrived before it was taken, so a pipeline needs one query for each channel.
+ * Per-channel receiver counts from other event loops and proxies, cached while a client's buffered input is
+ * dispatched. A count is valid for every command that arrived before it was taken, so a pipeline needs only one
+ * query per channel.
  */
 const remoteCounts = new WeakMap<Client, Map<string, ReceiverCount>>();
 
@@ -60,7 +61,7 @@ export function waitsForReceivers(
   };
   let isSynchronous = true;
   let isParked = true;
-  client.context.loops.ask(query, (own) => {
+  client.context.loops.query(query, (own) => {
     if (!isPublishedHere || own.count > 0) {
       // The input must not be resumed from within its own dispatch.
       queryPeers(client, query, own, (outcome) => queueMicrotask(() => resume(outcome)));
@@ -102,10 +103,10 @@ function getRemoteCount(
 function countOnThisLoop({ context }: Client, { channel, isSharded }: Destination): number {
   const { book } = context.pubsub;
   if (isSharded) {
-    if (book.shownCount('shard') === 0) return 0;
+    if (book.countActive('shard') === 0) return 0;
     return book.memberCount('shard', channel.toString('latin1'));
   }
-  if (book.shownCount('channel') + book.shownCount('pattern') === 0) return 0;
+  if (book.countActive('channel') + book.countActive('pattern') === 0) return 0;
   return book.receiverCount(channel.toString('latin1'));
 }
 

@@ -1,40 +1,43 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import type { Logger } from '@undermoon/runtime';
 import { encodeCommand, ValueDecoder } from '@undermoon/resp';
-import { AnswerQueue } from './answer-queue.ts';
+import { RequestQueue } from './request-queue.ts';
 import { FrameSplitter } from './frame-splitter.ts';
 import {
   MessageParts,
-  parseSubscriptionWord,
+  parseSubscriptionCommand,
   readMessage,
-  subscriptionWord,
+  getSubscriptionCommand,
 } from './pubsub-frames.ts';
 import type { TopicKind } from '../../session/subscriptions.ts';
-import { type BackendEndpoint, connectTargetOf } from '../../backend/backend-connection.ts';
-import { BackendGreeting, warnRefused } from '../../backend/backend-greeting.ts';
+import { type BackendEndpoint, getConnectTarget } from '../../backend/backend-connection.ts';
+import { BackendHandshake, logHandshakeFailure } from '../../backend/backend-handshake.ts';
 import type { DataLoop } from '../../event-loop/data-loop.ts';
-import { type ReplyTimeout, silenceMsOf } from '../../backend/reply-timeout.ts';
+import { type ReplyTimeout, getHardTimeoutMs } from '../../backend/reply-timeout.ts';
 import type { ConnectHandler, Transport } from '../../sockets/transport.ts';
 import type { TurnFlush } from '../../event-loop/turn-flush.ts';
 
-/** The first command to another proxy. It makes that proxy pass on only what its own servers publish. */
+/** The handshake command for another proxy. It restricts the link to messages published on that proxy's own servers. */
 const LINK_COMMAND: readonly string[] = ['UMCTL', 'PUBSUB', 'LINK'];
-/** The first command to a server. A replica repeats what its master publishes, and the master has a link of its own. */
+/**
+ * The handshake command for a server. Replicas are rejected: they repeat the messages of their master, which has
+ * its own link.
+ */
 const ROLE_COMMAND: readonly string[] = ['ROLE'];
 
 const PING = encodeCommand(['PING']);
-const RETRY_GROWS_MAX = 6;
-/** A connection that breaks sooner than this is not opened again at once. */
-const STEADY_MS = 1000;
+const BACKOFF_EXPONENT_MAX = 6;
+/** A connection that fails sooner than this is reopened with backoff rather than immediately. */
+const STABLE_AFTER_MS = 1000;
 
 export interface UpstreamOptions extends BackendEndpoint {
   readonly address: NodeAddress;
-  /** Whether it is another proxy, not a Redis server of this one. */
+  /** True for another proxy, false for a local server. */
   readonly isPeer: boolean;
   readonly connectTimeoutMs: number;
-  /** The connection is closed after such a silence. */
+  /** The link is checked with PING after this long without data. */
   readonly replyTimeout: ReplyTimeout;
-  /** How long to wait after a failed attempt. The time doubles with each further one, up to six times. */
+  /** The initial reconnect delay. It doubles after each failed attempt, at most six times. */
   readonly retryDelayMs: number;
   readonly messageBytesMax: number;
   readonly logger: Logger;
@@ -47,15 +50,15 @@ export interface TopicName {
 }
 
 export interface LinkOwner {
-  /** The link is connected. The owner has to call `ask` for everything that it wants. */
+  /** Called on every (re)connect. The owner must call `setSubscribed` for each topic that it needs. */
   onReady(link: UpstreamLink): void;
-  /** `bytes[start, end)` is a message, and `parts` tells where its parts are. */
+  /** Called for each message. `span` locates the message and its parts in `bytes`. */
   onMessage(link: UpstreamLink, bytes: Buffer, span: MessageSpan): void;
-  /** The server refused this subscription, or ended it. */
-  onRefused(link: UpstreamLink, topic: TopicName): void;
-  /** A message was dropped, because it was longer than the limit. */
+  /** Called when the server rejects or ends a subscription. */
+  onRejected(link: UpstreamLink, topic: TopicName): void;
+  /** Called when a message exceeded the size limit and was dropped. */
   onDropped(link: UpstreamLink): void;
-  /** A connection that was ready broke. */
+  /** Called when an established connection is lost. */
   onLost(link: UpstreamLink): void;
 }
 
@@ -65,42 +68,42 @@ export interface MessageSpan {
   readonly parts: MessageParts;
 }
 
-interface Asked extends TopicName {
+interface SubscriptionRequest extends TopicName {
   readonly isOn: boolean;
 }
 
 /**
- * | state      | on connect | on greeting | on loss                    | on tick                  |
- * |------------|------------|-------------|----------------------------|--------------------------|
- * | connecting | greeting   | -           | down                       | -                        |
- * | greeting   | -          | ready       | down                       | down, if it takes long   |
- * | ready      | -          | -           | connecting                 | PING; down, if unanswered |
- * | down       | -          | -           | -                          | connecting, after a while |
- * | closed     | -          | -           | -                          | -                        |
+ * | state      | on connect | on handshake | on loss    | on tick                   |
+ * |------------|------------|--------------|------------|---------------------------|
+ * | connecting | handshake  | -            | down       | -                         |
+ * | handshake  | -          | ready        | down       | down on timeout           |
+ * | ready      | -          | -            | connecting | PING; down if no reply    |
+ * | down       | -          | -            | -          | connecting after backoff  |
+ * | closed     | -          | -            | -          | -                         |
  */
-type State = 'connecting' | 'greeting' | 'ready' | 'down' | 'closed';
+type State = 'connecting' | 'handshake' | 'ready' | 'down' | 'closed';
 
-/** The connection over which one Redis server, or another proxy, sends what is published there. */
+/** A subscriber connection to one Redis server or to another proxy. */
 export class UpstreamLink implements ConnectHandler, TurnFlush {
   readonly options: UpstreamOptions;
-  /** How many channels and patterns are wanted from it, and since when there are none. */
-  wanted = 0;
+  /** The number of topics that need this link, and the time since which there have been none. */
+  topicCount = 0;
   idleSinceMs = 0;
   readonly #loop: DataLoop;
   readonly #owner: LinkOwner;
   readonly #parts = new MessageParts();
   #state: State = 'down';
   #transport: Transport | null = null;
-  #greeting: BackendGreeting | null = null;
+  #handshake: BackendHandshake | null = null;
   #splitter: FrameSplitter;
   #unsent: Buffer[] = [];
-  readonly #asked = new AnswerQueue<Asked>();
+  readonly #pending = new RequestQueue<SubscriptionRequest>();
   #hasFailed = false;
-  #isRefused = false;
+  #isRejected = false;
   #failures = 0;
   #retryAtMs = 0;
   #readySinceMs = 0;
-  #heardMs = 0;
+  #lastReadMs = 0;
   #isPinged = false;
 
   constructor(loop: DataLoop, options: UpstreamOptions, owner: LinkOwner) {
@@ -116,45 +119,45 @@ export class UpstreamLink implements ConnectHandler, TurnFlush {
   }
 
   /**
-   * Begins or ends a subscription at the server. Without a connection it does nothing, because `onReady` follows
-   * later.
+   * Subscribes or unsubscribes upstream. Does nothing while disconnected, because the owner resubscribes in
+   * `onReady`.
    */
-  ask(topic: TopicName, isOn: boolean): void {
+  setSubscribed(topic: TopicName, isOn: boolean): void {
     if (this.#state !== 'ready') return;
     const { kind, name } = topic;
-    this.#asked.add({ kind, name, isOn });
-    const word = subscriptionWord(kind, isOn).toUpperCase();
-    this.#write(encodeCommand([word, Buffer.from(name, 'latin1')]));
+    this.#pending.add({ kind, name, isOn });
+    const command = getSubscriptionCommand(kind, isOn).toUpperCase();
+    this.#write(encodeCommand([command, Buffer.from(name, 'latin1')]));
   }
 
   /**
-   * Calls `done` in a later turn, when the server has answered everything or turns out to be unreachable. False:
-   * there is nothing to wait for.
+   * Calls `done` asynchronously once the server has confirmed all pending requests or proved unreachable.
+   * @returns `false`, without calling `done`, if there is nothing to wait for.
    */
-  awaitAnswers(done: () => void): boolean {
+  awaitConfirmations(done: () => void): boolean {
     if (this.#state === 'ready') {
-      if (this.#asked.openCount === 0) return false;
-      this.#asked.awaitOpen(done);
+      if (this.#pending.pendingCount === 0) return false;
+      this.#pending.awaitPending(done);
       return true;
     }
-    const isConnecting = this.#state === 'connecting' || this.#state === 'greeting';
+    const isConnecting = this.#state === 'connecting' || this.#state === 'handshake';
     if (!isConnecting || this.#hasFailed) return false;
-    this.#asked.awaitBegin(done);
+    this.#pending.awaitBegin(done);
     return true;
   }
 
   tick(): void {
-    const { watchedMs } = this.#loop;
+    const { runningMs } = this.#loop;
     if (this.#state === 'down' && this.#loop.nowMs >= this.#retryAtMs) this.#connect();
-    if (this.#state !== 'greeting' && this.#state !== 'ready') return;
-    const silentMs = watchedMs - this.#heardMs;
-    if (silentMs < this.options.replyTimeout.ms) return;
-    if (this.#state === 'greeting' || this.#isPinged || this.#asked.openCount > 0) {
-      // A server may be silent because it is busy. Nothing is published there meanwhile, so nothing is missed.
-      if (this.options.isPeer || silentMs >= silenceMsOf(this.options)) this.#fail();
+    if (this.#state !== 'handshake' && this.#state !== 'ready') return;
+    const idleMs = runningMs - this.#lastReadMs;
+    if (idleMs < this.options.replyTimeout.ms) return;
+    if (this.#state === 'handshake' || this.#isPinged || this.#pending.pendingCount > 0) {
+      // A local server may just be busy. It publishes nothing in that state, so waiting longer loses no messages.
+      if (this.options.isPeer || idleMs >= getHardTimeoutMs(this.options)) this.#fail();
     } else {
       this.#isPinged = true;
-      this.#heardMs = watchedMs;
+      this.#lastReadMs = runningMs;
       this.#write(PING);
     }
   }
@@ -167,20 +170,20 @@ export class UpstreamLink implements ConnectHandler, TurnFlush {
   onConnect(transport: Transport): void {
     if (this.#transport !== transport) return;
     const { logins, isPeer } = this.options;
-    const greeting = new BackendGreeting(2, logins(), isPeer ? LINK_COMMAND : ROLE_COMMAND);
-    this.#heardMs = this.#loop.watchedMs;
-    this.#state = 'greeting';
-    this.#greeting = greeting;
-    transport.write(greeting.bytes);
+    const handshake = new BackendHandshake(2, logins(), isPeer ? LINK_COMMAND : ROLE_COMMAND);
+    this.#lastReadMs = this.#loop.runningMs;
+    this.#state = 'handshake';
+    this.#handshake = handshake;
+    transport.write(handshake.bytes);
   }
 
   onBytes(buffer: Buffer, length: number): void {
-    this.#heardMs = this.#loop.watchedMs;
-    const isSane =
-      this.#greeting === null
+    this.#lastReadMs = this.#loop.runningMs;
+    const isValid =
+      this.#handshake === null
         ? this.#splitter.push(buffer, length)
-        : this.#onGreetingBytes(this.#greeting, buffer.subarray(0, length));
-    if (!isSane) this.#fail();
+        : this.#onHandshakeBytes(this.#handshake, buffer.subarray(0, length));
+    if (!isValid) this.#fail();
   }
 
   onDrain(): void {}
@@ -201,8 +204,8 @@ export class UpstreamLink implements ConnectHandler, TurnFlush {
 
   #newSplitter(): FrameSplitter {
     return new FrameSplitter(this.options.messageBytesMax, {
-      take: (bytes, start, end) => this.#onFrame(bytes, start, end),
-      dropped: () => this.#owner.onDropped(this),
+      onFrame: (bytes, start, end) => this.#onFrame(bytes, start, end),
+      onDropped: () => this.#owner.onDropped(this),
     });
   }
 
@@ -213,73 +216,77 @@ export class UpstreamLink implements ConnectHandler, TurnFlush {
 
   #connect(): void {
     this.#state = 'connecting';
-    this.#transport = this.#loop.transports.connect(connectTargetOf(this.options), this);
+    this.#transport = this.#loop.transports.connect(getConnectTarget(this.options), this);
   }
 
-  #onGreetingBytes(greeting: BackendGreeting, bytes: Buffer): boolean {
-    if (!greeting.accept(bytes)) {
-      if (!this.#isRefused) warnRefused(this.options, greeting.refusal);
-      this.#isRefused = true;
+  #onHandshakeBytes(handshake: BackendHandshake, bytes: Buffer): boolean {
+    if (!handshake.accept(bytes)) {
+      if (!this.#isRejected) logHandshakeFailure(this.options, handshake.failureReason);
+      this.#isRejected = true;
       return false;
     }
-    if (greeting.isDone) this.#becomeReady();
+    if (handshake.isDone) this.#becomeReady();
     return true;
   }
 
   #becomeReady(): void {
-    this.#greeting = null;
-    this.#isRefused = false;
+    this.#handshake = null;
+    this.#isRejected = false;
     this.#hasFailed = false;
     this.#failures = 0;
     this.#readySinceMs = this.#loop.nowMs;
     this.#state = 'ready';
     this.#owner.onReady(this);
-    this.#asked.begin();
+    this.#pending.begin();
   }
 
   #onFrame(bytes: Buffer, start: number, end: number): void {
     if (this.#state !== 'ready') return;
     if (readMessage(bytes, start, this.#parts)) {
       this.#owner.onMessage(this, bytes, { start, end, parts: this.#parts });
-    } else if (!this.#onAnswer(Buffer.from(bytes.subarray(start, end)))) this.#fail();
+    } else if (!this.#onReply(Buffer.from(bytes.subarray(start, end)))) this.#fail();
   }
 
   // Cold path: once per subscription.
-  /** Reads a confirmation. False: nobody asked for it. */
-  #onAnswer(frame: Buffer): boolean {
+  /** Handles a frame that is not a message. Returns `false` if it is unexpected. */
+  #onReply(frame: Buffer): boolean {
     const decoder = new ValueDecoder();
     decoder.push(frame);
     const value = decoder.next();
     if (value?.type === 'error') return this.#onError(value.value);
-    const words = value?.type === 'array' ? value.items : [];
-    const [first, second] = words.map((word) => (word.type === 'bulk' ? word.value : null));
+    const items = value?.type === 'array' ? value.items : [];
+    const [first, second] = items.map((item) => (item.type === 'bulk' ? item.value : null));
     if (value?.type === 'simple' || first?.toString() === 'pong') {
       this.#isPinged = false;
       return true;
     }
-    const sort = parseSubscriptionWord(first?.toString() ?? '');
-    if (sort === null) return false;
+    const confirmation = parseSubscriptionCommand(first?.toString() ?? '');
+    if (confirmation === null) return false;
     const name = second?.toString('latin1') ?? '';
-    const asked = this.#asked.head;
-    if (asked?.kind === sort.kind && asked.isOn === sort.isOn && asked.name === name) {
-      this.#asked.answered();
+    const request = this.#pending.head;
+    if (
+      request?.kind === confirmation.kind &&
+      request.isOn === confirmation.isOn &&
+      request.name === name
+    ) {
+      this.#pending.shift();
       return true;
     }
-    // The server ends a subscription to a shard channel by itself when the slot moves away.
-    if (sort.kind !== 'shard' || sort.isOn) return false;
-    this.#owner.onRefused(this, { kind: 'shard', name });
+    // The server unsubscribes from a shard channel on its own when the slot migrates.
+    if (confirmation.kind !== 'shard' || confirmation.isOn) return false;
+    this.#owner.onRejected(this, { kind: 'shard', name });
     return true;
   }
 
   #onError(text: string): boolean {
-    const asked = this.#asked.head;
-    if (asked === undefined) return false;
+    const request = this.#pending.head;
+    if (request === undefined) return false;
     const { address, logger } = this.options;
-    if (asked.isOn) {
-      logger.warn({ address, reason: text }, 'a subscription is refused');
-      this.#owner.onRefused(this, asked);
+    if (request.isOn) {
+      logger.warn({ address, reason: text }, 'upstream rejected subscription');
+      this.#owner.onRejected(this, request);
     }
-    this.#asked.answered();
+    this.#pending.shift();
     return true;
   }
 
@@ -287,25 +294,25 @@ export class UpstreamLink implements ConnectHandler, TurnFlush {
     if (this.#state === 'closed') return;
     const { nowMs } = this.#loop;
     const wasReady = this.#state === 'ready';
-    const isSteady = wasReady && nowMs - this.#readySinceMs >= STEADY_MS;
+    const wasStable = wasReady && nowMs - this.#readySinceMs >= STABLE_AFTER_MS;
     this.#state = 'down';
     this.#hasFailed = true;
     this.#retryAtMs = nowMs + this.options.retryDelayMs * 2 ** this.#failures;
-    this.#failures = Math.min(this.#failures + 1, RETRY_GROWS_MAX);
+    this.#failures = Math.min(this.#failures + 1, BACKOFF_EXPONENT_MAX);
     this.#drop();
     if (wasReady) this.#owner.onLost(this);
-    // Messages that are published before it is connected again are missed.
-    if (isSteady) this.#connect();
+    // Reconnect immediately, because messages published in the meantime are lost.
+    if (wasStable) this.#connect();
   }
 
   #drop(): void {
     const transport = this.#transport;
     this.#transport = null;
-    this.#greeting = null;
+    this.#handshake = null;
     this.#splitter = this.#newSplitter();
     this.#unsent = [];
     this.#isPinged = false;
     transport?.destroy();
-    this.#asked.clear();
+    this.#pending.clear();
   }
 }

@@ -1,6 +1,6 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
-import { slotOfName } from '@undermoon/slots';
-import { peerIndexOf, type RoutingTable, SLOT_UNCOVERED } from '../../routing/routing-table.ts';
+import { latin1KeySlot } from '@undermoon/slots';
+import { toPeerIndex, type RoutingTable, SLOT_UNCOVERED } from '../../routing/routing-table.ts';
 import type { Topic, TopicRegistry } from '../../session/topic-registry.ts';
 import type { BackendEndpoint } from '../../backend/backend-connection.ts';
 import type { DataLoop } from '../../event-loop/data-loop.ts';
@@ -15,8 +15,8 @@ import {
 const SHARD_RETRY_MS = 500;
 
 export interface UpstreamsOptions extends Omit<UpstreamOptions, keyof BackendEndpoint | 'address'> {
-  readonly endpointOf: (address: NodeAddress) => BackendEndpoint;
-  /** How long a link that nobody needs stays open. */
+  readonly getEndpoint: (address: NodeAddress) => BackendEndpoint;
+  /** Idle time after which an unused link is closed. */
   readonly idleMs: number;
 }
 
@@ -27,26 +27,25 @@ export interface UpstreamsListener {
 }
 
 /**
- * The links of one event loop: one to each Redis server of the proxy while any client has a subscription, and one to
- * each other proxy while a client wants messages of the whole cluster. Shard channels are subscribed to where their
- * slot is served.
+ * Manages the upstream links of one event loop: one per local server while any client is subscribed, and one per
+ * peer proxy while any subscription is cluster-wide. Shard channels are subscribed only on the owner of their slot.
  */
 export class Upstreams<S> implements LinkOwner {
   readonly #loop: DataLoop;
   readonly #options: UpstreamsOptions;
-  readonly #book: TopicRegistry<S>;
+  readonly #registry: TopicRegistry<S>;
   readonly #listener: UpstreamsListener;
   readonly #links = new Map<NodeAddress, UpstreamLink>();
   #table: RoutingTable | null = null;
   /**
-   * How many channels and patterns are wanted from the proxy's own servers, and how many from other proxies. Shard
-   * channels are not among them.
+   * The number of channels and patterns subscribed on the local servers and on other proxies, excluding shard
+   * channels.
    */
   #ownCount = 0;
   #peerCount = 0;
-  /** Whether some shard channel has no server now. */
-  #hasUnplaced = false;
-  #placedMs = 0;
+  /** True if some shard channel currently has no owner. */
+  #hasUnassigned = false;
+  #assignedAtMs = 0;
 
   constructor(
     loop: DataLoop,
@@ -55,7 +54,7 @@ export class Upstreams<S> implements LinkOwner {
   ) {
     this.#loop = loop;
     this.#options = options;
-    this.#book = parts.book;
+    this.#registry = parts.book;
     this.#listener = parts.listener;
   }
 
@@ -69,75 +68,77 @@ export class Upstreams<S> implements LinkOwner {
     return count;
   }
 
-  /** The routing table has changed. Shard channels have to be placed again after this. */
+  /** Applies a new routing table. The caller must then reconcile all shard channels. */
   useTable(table: RoutingTable): void {
     this.#table = table;
     const own = this.#targets(false);
     const peers = this.#targets(true);
-    const known = new Set([...own, ...peers]);
+    const current = new Set([...own, ...peers]);
     for (const [address, link] of this.#links) {
-      if (!known.has(address)) this.#end(address, link);
+      if (!current.has(address)) this.#end(address, link);
     }
     if (this.#ownCount > 0) for (const address of own) this.#link(address, false);
     if (this.#peerCount > 0) for (const address of peers) this.#link(address, true);
   }
 
-  /** Subscribes to a channel or pattern, or ends that, as far as it is wanted now. */
-  see(topic: Topic<S>): void {
+  /** Subscribes or unsubscribes upstream to match the current interest in `topic`. */
+  reconcile(topic: Topic<S>): void {
     if (topic.kind === 'shard') {
-      this.#place(topic);
+      this.#assignShardChannel(topic);
       return;
     }
-    const isAtOwn = topic.interest > 0;
-    if (isAtOwn !== topic.isAtOwn) {
-      topic.isAtOwn = isAtOwn;
-      if (isAtOwn && this.#ownCount === 0) {
+    const isSubscribedLocally = topic.refCount > 0;
+    if (isSubscribedLocally !== topic.isSubscribedLocally) {
+      topic.isSubscribedLocally = isSubscribedLocally;
+      if (isSubscribedLocally && this.#ownCount === 0) {
         for (const address of this.#targets(false)) this.#link(address, false);
       }
-      this.#ownCount += isAtOwn ? 1 : -1;
-      this.#tell(topic, isAtOwn, false);
+      this.#ownCount += isSubscribedLocally ? 1 : -1;
+      this.#setSubscribedOnAll(topic, isSubscribedLocally, false);
     }
-    const isAtPeers = topic.wideInterest > 0;
-    if (isAtPeers === topic.isAtPeers) return;
-    topic.isAtPeers = isAtPeers;
-    if (isAtPeers && this.#peerCount === 0) {
+    const isSubscribedOnPeers = topic.clusterWideRefCount > 0;
+    if (isSubscribedOnPeers === topic.isSubscribedOnPeers) return;
+    topic.isSubscribedOnPeers = isSubscribedOnPeers;
+    if (isSubscribedOnPeers && this.#peerCount === 0) {
       for (const address of this.#targets(true)) this.#link(address, true);
     }
-    this.#peerCount += isAtPeers ? 1 : -1;
-    this.#tell(topic, isAtPeers, true);
+    this.#peerCount += isSubscribedOnPeers ? 1 : -1;
+    this.#setSubscribedOnAll(topic, isSubscribedOnPeers, true);
   }
 
   /**
-   * Calls `done` in a later turn, when all servers that can be reached have confirmed these subscriptions. False:
-   * they have already.
+   * Calls `done` asynchronously once all reachable servers have confirmed these subscriptions.
+   * @returns `false`, without calling `done`, if they already have.
    */
-  awaitAnswers(topics: readonly Topic<S>[], done: () => void): boolean {
-    const isAtOwn = topics.some((topic) => topic.isAtOwn);
-    const isAtPeers = topics.some((topic) => topic.isAtPeers);
+  awaitConfirmations(topics: readonly Topic<S>[], done: () => void): boolean {
+    const isSubscribedLocally = topics.some((topic) => topic.isSubscribedLocally);
+    const isSubscribedOnPeers = topics.some((topic) => topic.isSubscribedOnPeers);
     const owners = new Set(topics.map(({ owner }) => owner));
-    let left = 0;
-    const onAnswers = (): void => {
-      left--;
-      if (left === 0) done();
+    let remaining = 0;
+    const onConfirmed = (): void => {
+      remaining--;
+      if (remaining === 0) done();
     };
     for (const [address, link] of this.#links) {
-      const isAsked = owners.has(address) || (link.options.isPeer ? isAtPeers : isAtOwn);
-      if (isAsked && link.awaitAnswers(onAnswers)) left++;
+      const isInvolved =
+        owners.has(address) || (link.options.isPeer ? isSubscribedOnPeers : isSubscribedLocally);
+      if (isInvolved && link.awaitConfirmations(onConfirmed)) remaining++;
     }
-    return left > 0;
+    return remaining > 0;
   }
 
   tick(): void {
     const { nowMs } = this.#loop;
     for (const [address, link] of this.#links) {
       link.tick();
-      if (link.wanted > 0) link.idleSinceMs = nowMs;
+      if (link.topicCount > 0) link.idleSinceMs = nowMs;
       else if (nowMs - link.idleSinceMs >= this.#options.idleMs) this.#end(address, link);
     }
-    if (!this.#hasUnplaced || nowMs - this.#placedMs < SHARD_RETRY_MS) return;
-    this.#hasUnplaced = false;
-    this.#placedMs = nowMs;
-    for (const topic of this.#book.all('shard')) if (topic.owner === null) this.#place(topic);
+    if (!this.#hasUnassigned || nowMs - this.#assignedAtMs < SHARD_RETRY_MS) return;
+    this.#hasUnassigned = false;
+    this.#assignedAtMs = nowMs;
+    for (const topic of this.#registry.all('shard'))
+      if (topic.owner === null) this.#assignShardChannel(topic);
   }
 
   destroy(): void {
@@ -147,12 +148,13 @@ export class Upstreams<S> implements LinkOwner {
   onReady(link: UpstreamLink): void {
     const { address, isPeer } = link.options;
     for (const kind of ['channel', 'pattern'] as const) {
-      for (const topic of this.#book.all(kind)) {
-        if (isPeer ? topic.isAtPeers : topic.isAtOwn) link.ask(topic, true);
+      for (const topic of this.#registry.all(kind)) {
+        if (isPeer ? topic.isSubscribedOnPeers : topic.isSubscribedLocally)
+          link.setSubscribed(topic, true);
       }
     }
-    for (const topic of this.#book.all('shard')) {
-      if (topic.owner === address) link.ask(topic, true);
+    for (const topic of this.#registry.all('shard')) {
+      if (topic.owner === address) link.setSubscribed(topic, true);
     }
   }
 
@@ -160,24 +162,24 @@ export class Upstreams<S> implements LinkOwner {
     this.#listener.onMessage(link, bytes, span);
   }
 
-  onRefused(link: UpstreamLink, { kind, name }: TopicName): void {
-    const topic = kind === 'shard' ? this.#book.find(kind, name) : undefined;
+  onRejected(link: UpstreamLink, { kind, name }: TopicName): void {
+    const topic = kind === 'shard' ? this.#registry.find(kind, name) : undefined;
     if (topic === undefined || topic.owner !== link.options.address) return;
-    // Its slot is served elsewhere, and this proxy has not heard where.
+    // The slot has migrated, and the routing table does not show its new owner yet.
     topic.owner = null;
-    link.wanted--;
-    this.#hasUnplaced = true;
+    link.topicCount--;
+    this.#hasUnassigned = true;
   }
 
   onDropped(link: UpstreamLink): void {
     const { address } = link.options;
-    this.#options.logger.warn({ address }, 'a published message is too long and was dropped');
+    this.#options.logger.warn({ address }, 'dropped oversized Pub/Sub message');
     this.#listener.onDropped();
   }
 
   onLost(link: UpstreamLink): void {
     const { address } = link.options;
-    this.#options.logger.warn({ address }, 'the connection for subscriptions was lost');
+    this.#options.logger.warn({ address }, 'lost upstream Pub/Sub connection');
     this.#listener.onLost();
   }
 
@@ -187,47 +189,47 @@ export class Upstreams<S> implements LinkOwner {
     return isPeer ? table.peers.map(({ address }) => address) : table.localNodes;
   }
 
-  #tell(topic: Topic<S>, isOn: boolean, isPeer: boolean): void {
+  #setSubscribedOnAll(topic: Topic<S>, isOn: boolean, isPeer: boolean): void {
     for (const link of this.#links.values()) {
-      if (link.options.isPeer === isPeer) this.#want(link, topic, isOn);
+      if (link.options.isPeer === isPeer) this.#setSubscribed(link, topic, isOn);
     }
   }
 
-  #want(link: UpstreamLink, topic: Topic<S>, isOn: boolean): void {
-    link.wanted += isOn ? 1 : -1;
-    link.ask(topic, isOn);
+  #setSubscribed(link: UpstreamLink, topic: Topic<S>, isOn: boolean): void {
+    link.topicCount += isOn ? 1 : -1;
+    link.setSubscribed(topic, isOn);
   }
 
-  /** Subscribes to a shard channel where its slot is served, and ends the subscription where it was. */
-  #place(topic: Topic<S>): void {
-    const target = topic.interest > 0 ? this.#ownerOf(topic.name) : null;
-    if (target === null && topic.interest > 0) this.#hasUnplaced = true;
+  /** Moves the subscription to a shard channel to the current owner of its slot. */
+  #assignShardChannel(topic: Topic<S>): void {
+    const target = topic.refCount > 0 ? this.#findOwner(topic.name) : null;
+    if (target === null && topic.refCount > 0) this.#hasUnassigned = true;
     if (topic.owner === target) {
-      // The link may have been closed and opened again when the routing table changed.
+      // The link may have been closed by a routing table change.
       if (target === null || this.#links.has(target)) return;
     }
     const former = topic.owner === null ? undefined : this.#links.get(topic.owner);
-    if (former !== undefined) this.#want(former, topic, false);
+    if (former !== undefined) this.#setSubscribed(former, topic, false);
     topic.owner = target;
     if (target === null) return;
     const isPeer = !(this.#table?.localNodes.includes(target) ?? false);
-    this.#want(this.#link(target, isPeer), topic, true);
+    this.#setSubscribed(this.#link(target, isPeer), topic, true);
   }
 
-  #ownerOf(name: string): NodeAddress | null {
+  #findOwner(name: string): NodeAddress | null {
     const table = this.#table;
-    const value = table?.slots[slotOfName(name)] ?? SLOT_UNCOVERED;
+    const value = table?.slots[latin1KeySlot(name)] ?? SLOT_UNCOVERED;
     if (table === null || value === SLOT_UNCOVERED) return null;
     if (value >= 0) return table.localNodes[value] ?? null;
-    return table.peers[peerIndexOf(value)]?.address ?? null;
+    return table.peers[toPeerIndex(value)]?.address ?? null;
   }
 
   #link(address: NodeAddress, isPeer: boolean): UpstreamLink {
-    const known = this.#links.get(address);
-    if (known !== undefined) return known;
-    const options = { ...this.#options, ...this.#options.endpointOf(address), address, isPeer };
+    const existing = this.#links.get(address);
+    if (existing !== undefined) return existing;
+    const options = { ...this.#options, ...this.#options.getEndpoint(address), address, isPeer };
     const link = new UpstreamLink(this.#loop, options, this);
-    link.wanted = isPeer ? this.#peerCount : this.#ownCount;
+    link.topicCount = isPeer ? this.#peerCount : this.#ownCount;
     link.idleSinceMs = this.#loop.nowMs;
     this.#links.set(address, link);
     return link;

@@ -1,35 +1,35 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import type { CancelTimer } from '@undermoon/runtime';
-import { functionSources, joinedServers } from './function-sources.ts';
+import { listFunctionSources, findJoinedServers } from './function-sources.ts';
 import { EMPTY_TABLE, type RoutingTable } from '../../routing/routing-table.ts';
 import type { ProxyOptions } from '../../options/options.ts';
 import type { BackendConnection } from '../../backend/backend-connection.ts';
-import { askOver } from '../../backend/reply-text.ts';
+import { sendTextCommand } from '../../backend/reply-text.ts';
 
-/** The reply to FUNCTION DUMP is not longer than this if there are no functions. */
+/** Maximum length of a FUNCTION DUMP payload that contains no functions. */
 const EMPTY_DUMP_BYTES = 10;
-/** It takes several attempts, because a server that joins may still be starting, or be about to become a master. */
+/** Retries are needed because a new server may still be starting, or not yet be a master. */
 const ATTEMPTS_MAX = 30;
 
 /**
- * Copies the functions of the cluster to a server that joins it without any. Nothing else is done: clients have to
- * keep the functions of all servers alike themselves.
+ * Copies the cluster's functions to a new server that has none. This happens only once; after that, clients must
+ * keep the functions of all servers in sync.
  */
 export class FunctionCopy {
   readonly #options: ProxyOptions;
   readonly #connect: (address: NodeAddress) => BackendConnection;
   #table = EMPTY_TABLE;
-  /** Servers that functions are being copied to, and what cancels the next attempt. */
+  /** The servers with a copy in progress, each with a function that cancels its next attempt. */
   readonly #running = new Map<NodeAddress, CancelTimer>();
 
-  /** `connect` returns a connection for the proxy's own commands, to a server beside it or to another proxy. */
+  /** @param connect Returns a control connection to a local server or another proxy. */
   constructor(options: ProxyOptions, connect: (address: NodeAddress) => BackendConnection) {
     this.#options = options;
     this.#connect = connect;
   }
 
   onTable(table: RoutingTable): void {
-    const joined = joinedServers(this.#table, table);
+    const joined = findJoinedServers(this.#table, table);
     this.#table = table;
     for (const [address, cancel] of this.#running) {
       if (table.localNodes.includes(address)) continue;
@@ -46,40 +46,40 @@ export class FunctionCopy {
 
   async #copyTo(server: NodeAddress): Promise<void> {
     for (let attempt = 1; attempt <= ATTEMPTS_MAX; attempt++) {
-      // The server may have to become a master first.
+      // The server may need to be promoted first.
       await this.#pause(server);
-      const isOver = await this.#tryCopy(server);
+      const isDone = await this.#tryCopy(server);
       if (!this.#running.has(server)) return;
-      if (isOver) {
+      if (isDone) {
         this.#running.delete(server);
         return;
       }
     }
     this.#running.delete(server);
-    this.#options.logger.warn({ server }, 'functions could not be copied to a server that joined');
+    this.#options.logger.warn({ server }, 'failed to copy functions to new server');
   }
 
-  /** False: something did not answer, so it has to be tried again. */
+  /** Makes one attempt. Returns `false` if it failed and should be retried. */
   async #tryCopy(server: NodeAddress): Promise<boolean> {
-    const known = await this.#ask(server, ['FUNCTION', 'LIST']);
-    // The server may have functions already, or be too old for them.
-    if (known !== '*0') return known !== null;
+    const libraries = await this.#send(server, ['FUNCTION', 'LIST']);
+    // Skip a server that already has functions or does not support them.
+    if (libraries !== '*0') return libraries !== null;
     let dump: string | null = '';
-    for (const source of functionSources(this.#table, server, this.#running)) {
-      dump = await this.#ask(source, ['FUNCTION', 'DUMP']);
+    for (const source of listFunctionSources(this.#table, server, this.#running)) {
+      dump = await this.#send(source, ['FUNCTION', 'DUMP']);
       if (!this.#running.has(server)) return true;
-      const payload = dump === null ? null : payloadOf(dump);
+      const payload = dump === null ? null : parseDumpPayload(dump);
       if (payload === null) continue;
-      // APPEND replaces nothing. It fails if a library of the same name was loaded meanwhile.
-      const reply = await this.#ask(server, ['FUNCTION', 'RESTORE', payload, 'APPEND']);
+      // APPEND never overwrites: it fails if a library with the same name was loaded in the meantime.
+      const reply = await this.#send(server, ['FUNCTION', 'RESTORE', payload, 'APPEND']);
       if (reply !== '+OK') return false;
-      this.#options.logger.info({ server, source }, 'functions copied to a server that joined');
+      this.#options.logger.info({ server, source }, 'copied functions to new server');
       return true;
     }
     return dump !== null;
   }
 
-  /** It never ends if the server leaves meanwhile. */
+  /** Never resolves if the server is removed in the meantime. */
   #pause(server: NodeAddress): Promise<void> {
     const { clock, replicationCheckIntervalMs } = this.#options;
     return new Promise((resolve) => {
@@ -87,18 +87,21 @@ export class FunctionCopy {
     });
   }
 
-  /** Returns null if there is no answer. */
-  #ask(address: NodeAddress, words: readonly (string | Uint8Array)[]): Promise<string | null> {
+  /** Resolves to the reply, or to `null` if the connection fails. */
+  #send(address: NodeAddress, args: readonly (string | Uint8Array)[]): Promise<string | null> {
     return new Promise((resolve) => {
-      askOver(this.#connect(address), words, resolve);
+      sendTextCommand(this.#connect(address), args, resolve);
     });
   }
 }
 
-/** The payload in a reply to FUNCTION DUMP; null: there are no functions, or the reply is an error or was cut. */
-function payloadOf(reply: string): Buffer | null {
+/**
+ * Extracts the payload of a FUNCTION DUMP reply. Returns `null` if it has no functions, is an error or was
+ * truncated.
+ */
+function parseDumpPayload(reply: string): Buffer | null {
   const start = reply.indexOf('\r\n') + 2;
   const length = Number(reply.slice(1, start));
-  const isWhole = reply.startsWith('$') && reply.length - start === length;
-  return isWhole && length > EMPTY_DUMP_BYTES ? Buffer.from(reply.slice(start), 'latin1') : null;
+  const isComplete = reply.startsWith('$') && reply.length - start === length;
+  return isComplete && length > EMPTY_DUMP_BYTES ? Buffer.from(reply.slice(start), 'latin1') : null;
 }

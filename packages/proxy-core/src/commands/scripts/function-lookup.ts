@@ -1,65 +1,69 @@
 import { Buffer } from 'node:buffer';
-import { askOver } from '../../backend/reply-text.ts';
+import { sendTextCommand } from '../../backend/reply-text.ts';
 import type { BackendGroup } from '../../backend/backend-pool.ts';
-import { functionsIn, type KnownFunctions, scriptOfFunction } from './function-scripts.ts';
+import {
+  parseFunctionList,
+  type KnownFunctions,
+  convertFunctionToScript,
+} from './function-scripts.ts';
 import type { Client, FunctionFinder, ProxyContext } from '../../request/proxy-context.ts';
-import { digestOfScript } from './script-lookup.ts';
+import { hashScript } from './script-lookup.ts';
 
-/** After so long a server is asked again: functions may have been changed there, or at its master. */
-const FRESH_MS = 1000;
-/** The same after no answer. */
+/** Cache TTL. Functions can change directly on a server, or on its master. */
+const CACHE_TTL_MS = 1000;
+/** Cache TTL after a failed lookup. */
 const RETRY_MS = 100;
 
 const UNKNOWN = Buffer.from("return {err='ERR Function not found'}");
 const UNREADABLE = Buffer.from(
-  "return {err='ERR the functions of the server could not be read, so none was called'}",
+  "return {err='ERR failed to list the functions on the server; the function was not called'}",
 );
 
-/** What a server said about its functions. */
-interface Answer {
+/** The cached result of FUNCTION LIST for one server. */
+interface CacheEntry {
   readonly text: string | null;
   readonly untilMs: number;
-  /** Null: there was none, or it was too long. */
+  /** `null` if the lookup failed or the reply was truncated. */
   readonly functions: KnownFunctions | null;
-  /** The digests of the scripts that do the same as functions, by the names of these. */
+  /** The digest of the equivalent script for each function name. */
   readonly digests: Map<string, string>;
 }
 
-/** Asks a server for its functions when one is called, and keeps the answer for a while. */
+/** Fetches a server's functions on demand and caches them briefly. */
 export class FunctionLookup implements FunctionFinder {
-  #answers = new WeakMap<BackendGroup, Answer>();
-  /** The clients that wait for an answer. */
+  #cache = new WeakMap<BackendGroup, CacheEntry>();
+  /** The clients parked until each server's lookup completes. */
   #waiting = new Map<BackendGroup, Client[]>();
 
-  scriptOf(client: Client, group: BackendGroup, name: string): string | null {
+  getScriptDigest(client: Client, group: BackendGroup, name: string): string | null {
     const { loop, scripts } = client.context;
-    const answer = this.#answers.get(group);
-    if (answer === undefined || answer.untilMs <= loop.nowMs) {
+    const entry = this.#cache.get(group);
+    if (entry === undefined || entry.untilMs <= loop.nowMs) {
       this.#waitFor(client, group);
       return 'waits';
     }
-    const { functions, digests } = answer;
+    const { functions, digests } = entry;
     const found = functions?.get(name);
     if (found === null) return null;
-    const known = digests.get(name);
-    if (known !== undefined && scripts.has(known)) return known;
+    const cachedDigest = digests.get(name);
+    if (cachedDigest !== undefined && scripts.has(cachedDigest)) return cachedDigest;
     const missing = functions === null ? UNREADABLE : UNKNOWN;
-    const body = found === undefined ? missing : scriptOfFunction(found);
-    const digest = digestOfScript(body);
+    const body = found === undefined ? missing : convertFunctionToScript(found);
+    const digest = hashScript(body);
     if (found !== undefined) digests.set(name, digest);
     scripts.add(digest, body);
     return digest;
   }
 
   isDeclaring({ context }: Client, group: BackendGroup, name: string): boolean {
-    const answer = this.#answers.get(group);
-    const isFresh = answer !== undefined && answer.untilMs > context.loop.nowMs;
-    return isFresh && answer.functions?.get(name) === null;
+    const entry = this.#cache.get(group);
+    const isFresh = entry !== undefined && entry.untilMs > context.loop.nowMs;
+    return isFresh && entry.functions?.get(name) === null;
   }
 
   forget(): void {
-    this.#answers = new WeakMap();
-    // Answers that are on their way may be older than the change.
+    this.#cache = new WeakMap();
+    // Discard lookups in flight, which may predate the change.
     this.#waiting = new Map();
   }
 
@@ -74,20 +78,20 @@ export class FunctionLookup implements FunctionFinder {
     this.#waiting.set(group, waiting);
     const { context } = client;
     const command = ['FUNCTION', 'LIST', 'WITHCODE'];
-    askOver(context.dedicated.control(group.address), command, (text) => {
+    sendTextCommand(context.dedicated.control(group.address), command, (text) => {
       if (this.#waiting.get(group) === waiting) {
         this.#waiting.delete(group);
-        this.#keep(context, group, text);
+        this.#store(context, group, text);
       }
       for (const each of waiting) each.unpark();
     });
   }
 
-  #keep({ loop, scripts, options }: ProxyContext, group: BackendGroup, text: string | null): void {
-    const before = this.#answers.get(group);
-    // Somebody may have removed all scripts at the server itself, so they are loaded again.
+  #store({ loop, scripts, options }: ProxyContext, group: BackendGroup, text: string | null): void {
+    const before = this.#cache.get(group);
+    // Force the scripts to be reloaded, in case SCRIPT FLUSH was run directly on the server.
     for (const digest of before?.digests.values() ?? []) {
-      group.scripts.delete(scripts.guardedOf(digest, digestOfScript) ?? '');
+      group.scripts.delete(scripts.getGuardedDigest(digest, hashScript) ?? '');
     }
     // FCALL runs whatever code has the name by then, and a client can replace a library after it was analyzed. If clients
     // are not administrators, every function therefore runs as a guarded script.
@@ -96,10 +100,10 @@ export class FunctionLookup implements FunctionFinder {
     const { functions, digests } = isSame
       ? before
       : {
-          functions: functionsIn(Buffer.from(`${text}\r\n`, 'latin1'), guardsAll),
+          functions: parseFunctionList(Buffer.from(`${text}\r\n`, 'latin1'), guardsAll),
           digests: new Map(),
         };
-    const untilMs = loop.nowMs + (functions === null ? RETRY_MS : FRESH_MS);
-    this.#answers.set(group, { text, untilMs, functions, digests });
+    const untilMs = loop.nowMs + (functions === null ? RETRY_MS : CACHE_TTL_MS);
+    this.#cache.set(group, { text, untilMs, functions, digests });
   }
 }

@@ -1,42 +1,42 @@
 import { Buffer } from 'node:buffer';
 import { encodeCommand } from '@undermoon/resp';
 import { expect, test } from 'vitest';
-import { functionsIn, scriptOfFunction } from './function-scripts.ts';
+import { parseFunctionList, convertFunctionToScript } from './function-scripts.ts';
 
 /** A reply to FUNCTION LIST WITHCODE with one library. */
-function replyWith(code: string, ...names: string[]): Buffer {
+function encodeLibraryReply(code: string, ...names: string[]): Buffer {
   const list = (...elements: Buffer[]): Buffer =>
     Buffer.concat([Buffer.from(`*${elements.length}\r\n`), ...elements]);
-  const word = (text: string): Buffer => encodeCommand([text]).subarray(4);
+  const bulk = (text: string): Buffer => encodeCommand([text]).subarray(4);
   const functions = names.map((name) =>
     list(
-      word('name'),
-      word(name),
-      word('description'),
+      bulk('name'),
+      bulk(name),
+      bulk('description'),
       Buffer.from('$-1\r\n'),
-      word('flags'),
+      bulk('flags'),
       Buffer.from('*2\r\n+no-writes\r\n+allow-stale\r\n'),
     ),
   );
-  const head = ['library_name', 'lib', 'engine', 'LUA', 'functions'].map(word);
-  const text = word(`#!lua name=lib\n${code}`);
-  return list(list(...head, list(...functions), word('library_code'), text));
+  const head = ['library_name', 'lib', 'engine', 'LUA', 'functions'].map(bulk);
+  const text = bulk(`#!lua name=lib\n${code}`);
+  return list(list(...head, list(...functions), bulk('library_code'), text));
 }
 
-test('a function becomes a script with its flags, and with the lines of its library', () => {
+test('converts a function to a script, preserving flags and line numbers', () => {
   const code = "redis.register_function('Look', look)\n\nreturn redis -- that is all";
-  const found = functionsIn(replyWith(code, 'Look'))?.get('look') ?? null;
-  const lines = found === null ? [] : scriptOfFunction(found).toString().split('\n');
+  const found = parseFunctionList(encodeLibraryReply(code, 'Look'))?.get('look') ?? null;
+  const lines = found === null ? [] : convertFunctionToScript(found).toString().split('\n');
   expect(lines[0]).toBe('#!lua flags=no-writes,allow-stale');
   expect(lines[1]).toMatch(/ redis\.register_function\('Look', look\)$/);
   expect(lines.slice(2, 5)).toEqual(['', 'return redis -- that is all', 'end)()']);
   expect(lines.at(-1)).toBe("return functions_of_library['Look'](KEYS,ARGV)");
 });
 
-test('an error, and a reply that was cut, have no functions', () => {
-  expect(functionsIn(Buffer.from('-ERR no\r\n'))).toBeNull();
-  expect(functionsIn(replyWith('x', 'f').subarray(0, -9))).toBeNull();
-  expect(functionsIn(Buffer.from('*0\r\n'))?.size).toBe(0);
+test('returns null for an error or a truncated reply', () => {
+  expect(parseFunctionList(Buffer.from('-ERR no\r\n'))).toBeNull();
+  expect(parseFunctionList(encodeLibraryReply('x', 'f').subarray(0, -9))).toBeNull();
+  expect(parseFunctionList(Buffer.from('*0\r\n'))?.size).toBe(0);
 });
 
 test.each([
@@ -85,5 +85,5 @@ end)`,
     false,
   ],
 ])('%s', (code, isDeclaring) => {
-  expect(functionsIn(replyWith(code, 'f'))?.get('f') === null).toBe(isDeclaring);
+  expect(parseFunctionList(encodeLibraryReply(code, 'f'))?.get('f') === null).toBe(isDeclaring);
 });

@@ -1,5 +1,5 @@
 import { Buffer } from 'node:buffer';
-import { elementsOf, textIn } from '../../protocol/split-command.ts';
+import { splitElements, getBulkPayload } from '../../protocol/split-command.ts';
 import { ANALYZED_BYTES_MAX, usesDeclaredKeysOnly } from '../../session/script-guard.ts';
 import { stripCommentsAndStrings } from '../../session/script-sandbox.ts';
 
@@ -7,34 +7,35 @@ const LINE_END = 0x0a;
 const NONE = Buffer.alloc(0);
 const FLAG = /[a-z]+(?:-[a-z]+)+/g;
 
-/** A function that may use keys which it is not given. */
-interface FreeFunction {
+/** A function that may access undeclared keys. */
+interface GuardedFunction {
   readonly name: string;
   readonly flags: string;
-  /** The code of its library, without the first line. */
+  /** The source of its library, without the shebang line. */
   readonly code: Buffer;
 }
 
-/** The functions of a server by their names in lower case; null: the function uses only the keys that it is given. */
-export type KnownFunctions = ReadonlyMap<string, FreeFunction | null>;
+/** A server's functions by lowercase name. The value is `null` for a function that accesses only declared keys. */
+export type KnownFunctions = ReadonlyMap<string, GuardedFunction | null>;
 
 /**
- * Reads a server's reply to FUNCTION LIST WITHCODE. Null: it was cut, or is an error.
- * @param guardsAll Whether to treat every function as one that may use other keys.
+ * Parses a reply to FUNCTION LIST WITHCODE.
+ * @param guardsAll Treats every function as one that may access undeclared keys.
+ * @returns `null` if the reply is an error or was truncated.
  */
-export function functionsIn(reply: Buffer, guardsAll = false): KnownFunctions | null {
-  const libraries = elementsOf(reply);
+export function parseFunctionList(reply: Buffer, guardsAll = false): KnownFunctions | null {
+  const libraries = splitElements(reply);
   if (String(reply.subarray(0, reply.indexOf(LINE_END) - 1)) !== `*${libraries.length}`)
     return null;
-  const found = new Map<string, FreeFunction | null>();
+  const found = new Map<string, GuardedFunction | null>();
   for (const library of libraries) {
-    const [, , , , , functions = NONE, , text = NONE] = elementsOf(library);
-    const body = textIn(text);
+    const [, , , , , functions = NONE, , text = NONE] = splitElements(library);
+    const body = getBulkPayload(text);
     const code = body.subarray(body.indexOf(LINE_END) + 1);
     const isDeclaring = !guardsAll && isDeclaringLibrary(code);
-    for (const each of elementsOf(functions)) {
-      const [, ownName = NONE, , , , flagList = NONE] = elementsOf(each);
-      const name = textIn(ownName).toString('latin1');
+    for (const each of splitElements(functions)) {
+      const [, ownName = NONE, , , , flagList = NONE] = splitElements(each);
+      const name = getBulkPayload(ownName).toString('latin1');
       const flags = (flagList.toString().match(FLAG) ?? []).join(',');
       found.set(name.toLowerCase(), isDeclaring ? null : { name, flags, code });
     }
@@ -43,10 +44,10 @@ export function functionsIn(reply: Buffer, guardsAll = false): KnownFunctions | 
 }
 
 /**
- * A script that does what the function does, so that its keys can be checked as those of scripts. It runs the code of
- * the library, whose lines keep their numbers, and then the function.
+ * Converts a function to an equivalent script, so that the script guard can check its keys. The script runs the
+ * library's code, with line numbers preserved, and then calls the function.
  */
-export function scriptOfFunction({ name, flags, code }: FreeFunction): Buffer {
+export function convertFunctionToScript({ name, flags, code }: GuardedFunction): Buffer {
   return Buffer.concat([
     Buffer.from(`#!lua${flags === '' ? '' : ` flags=${flags}`}\n${LIBRARY_START}`),
     code,
@@ -81,9 +82,9 @@ return functions_of_library`;
 const REGISTER = /\b(?:redis|server)\s*\.\s*register_function\b/g;
 const REGISTRATION = String.raw`(?<![.:]\s*)\b(?:redis|server)\s*\.\s*register_function\s*`;
 const SIMPLE_FIELD = String.raw`\w+\s*=\s*(?:'[\w-]*'|"[\w-]*"|\{[\s,]*(?:(?:'[\w-]*'|"[\w-]*")[\s,]*)*\})\s*,\s*`;
-/** Where a function is written, or named, that the server calls with the keys of the client. */
+/** Matches a `register_function` call up to its callback, which the server invokes with the client's keys. */
 const CALLBACK = String.raw`${REGISTRATION}(?:\(\s*(?:'\w+'|"\w+")\s*,\s*|(?:\(\s*)?\{\s*(?:${SIMPLE_FIELD})*callback\s*=\s*)`;
-const WRITTEN = new RegExp(String.raw`(${CALLBACK})function\s*\(\s*(?:keys|KEYS)\b`, 'g');
+const INLINE_CALLBACK = new RegExp(String.raw`(${CALLBACK})function\s*\(\s*(?:keys|KEYS)\b`, 'g');
 const NAMED = new RegExp(
   String.raw`(?:${CALLBACK})\w+(?=\s*[,)}])|\bfunction_name\s*=\s*(?:'\w+'|"\w+")`,
   'g',
@@ -99,18 +100,18 @@ function isDeclaringLibrary(code: Buffer): boolean {
 }
 
 /**
- * The code of a library with the keys under the name that they have in scripts, wherever it is certain that they are
- * those which a client gives. In libraries they are usually called `keys`.
+ * Rewrites a library for the script analyzer: renames the conventional `keys` parameter to `KEYS` wherever it is
+ * certain to contain the client's keys.
  */
 function asScript(code: string): string {
-  const text = code.replace(WRITTEN, '$1function(');
+  const text = code.replace(INLINE_CALLBACK, '$1function(');
   const counts = new Map<string, number>();
-  for (const [word] of text.replace(NAMED, ' ').matchAll(/\w+/g)) {
-    counts.set(word, (counts.get(word) ?? 0) + 1);
+  for (const [identifier] of text.replace(NAMED, ' ').matchAll(/\w+/g)) {
+    counts.set(identifier, (counts.get(identifier) ?? 0) + 1);
   }
   return (
     text
-      // Named once means that nobody else calls it, with other keys.
+      // A function with no other references cannot be called with different keys.
       .replace(WITH_KEYS, (start, name: string) => (counts.get(name) === 1 ? 'function(' : start))
       .replace(REGISTER, ' ')
       .replaceAll(/\bkeys\b/g, 'KEYS')

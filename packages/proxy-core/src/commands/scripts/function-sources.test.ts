@@ -1,6 +1,6 @@
 import { parseNodeAddress, type NodeAddress } from '@undermoon/cluster-meta';
 import { expect, test } from 'vitest';
-import { functionSources, joinedServers } from './function-sources.ts';
+import { listFunctionSources, findJoinedServers } from './function-sources.ts';
 import { EMPTY_TABLE, type RoutingTable } from '../../routing/routing-table.ts';
 
 function address(port: number): NodeAddress {
@@ -9,7 +9,7 @@ function address(port: number): NodeAddress {
   return parsed;
 }
 
-function tableOf(local: readonly number[], peers: readonly number[]): RoutingTable {
+function createTable(local: readonly number[], peers: readonly number[]): RoutingTable {
   const targets = peers.map((port) => ({ address: address(port), movedSuffix: new Uint8Array() }));
   return {
     ...EMPTY_TABLE,
@@ -19,19 +19,19 @@ function tableOf(local: readonly number[], peers: readonly number[]): RoutingTab
   };
 }
 
-test('servers that were not there before have joined', () => {
-  expect(joinedServers(tableOf([1], []), tableOf([1, 2], [5]))).toEqual([address(2)]);
-  expect(joinedServers(tableOf([1, 2], []), tableOf([2], []))).toEqual([]);
-  expect(joinedServers(EMPTY_TABLE, tableOf([1, 2], []))).toEqual([address(1), address(2)]);
+test('detects newly added servers', () => {
+  expect(findJoinedServers(createTable([1], []), createTable([1, 2], [5]))).toEqual([address(2)]);
+  expect(findJoinedServers(createTable([1, 2], []), createTable([2], []))).toEqual([]);
+  expect(findJoinedServers(EMPTY_TABLE, createTable([1, 2], []))).toEqual([address(1), address(2)]);
 });
 
-test('the servers beside it are asked first, then three proxies at most', () => {
+test('prefers local servers, then at most three proxies', () => {
   const none = new Set<NodeAddress>();
-  const sources = functionSources(tableOf([1, 2, 3], [5, 6, 7, 8, 9]), address(3), none);
+  const sources = listFunctionSources(createTable([1, 2, 3], [5, 6, 7, 8, 9]), address(3), none);
   expect(sources).toEqual([1, 2, 8, 9, 5].map(address));
-  expect(functionSources(tableOf([1, 2, 3], []), address(3), new Set([address(1)]))).toEqual(
-    [2, 1].map(address),
-  );
-  expect(functionSources(tableOf([1], [5]), address(1), none)).toEqual([address(5)]);
-  expect(functionSources(tableOf([1], []), address(1), none)).toEqual([]);
+  expect(
+    listFunctionSources(createTable([1, 2, 3], []), address(3), new Set([address(1)])),
+  ).toEqual([2, 1].map(address));
+  expect(listFunctionSources(createTable([1], [5]), address(1), none)).toEqual([address(5)]);
+  expect(listFunctionSources(createTable([1], []), address(1), none)).toEqual([]);
 });

@@ -1,27 +1,30 @@
-import { type NodeAddress, portOf } from '@undermoon/cluster-meta';
-import { peerAddressesOf, type RoutingTable } from '../../routing/routing-table.ts';
+import { type NodeAddress, getAddressPort } from '@undermoon/cluster-meta';
+import { getPeerAddresses, type RoutingTable } from '../../routing/routing-table.ts';
 
-/** At most so many other proxies are asked for the functions of a server that has none. */
-const PEERS_ASKED = 3;
+/** Maximum number of other proxies to query for functions. */
+const PEER_SOURCES_MAX = 3;
 
-/** Servers that serve slots, or soon will, and were not beside this proxy before. */
-export function joinedServers(before: RoutingTable, after: RoutingTable): readonly NodeAddress[] {
+/** Returns the local servers that are in `after` but not in `before`. */
+export function findJoinedServers(
+  before: RoutingTable,
+  after: RoutingTable,
+): readonly NodeAddress[] {
   return after.localNodes.filter((address) => !before.localNodes.includes(address));
 }
 
 /**
- * Servers and proxies that may have the functions which a new server lacks, in the order in which to ask them. First
- * come the other servers of this proxy, then some of the other proxies. Each server asks different ones.
+ * Lists the nodes to copy functions from, in order of preference: the other local servers, then a few peer proxies.
+ * The choice of peers varies by server to spread the load.
  */
-export function functionSources(
+export function listFunctionSources(
   table: RoutingTable,
   server: NodeAddress,
   joining: { has(address: NodeAddress): boolean },
 ): readonly NodeAddress[] {
-  const peers = peerAddressesOf(table);
+  const peers = getPeerAddresses(table);
   const local = table.localNodes.filter((address) => address !== server);
-  const count = Math.min(PEERS_ASKED, peers.length);
-  const start = portOf(server) % Math.max(1, peers.length);
+  const count = Math.min(PEER_SOURCES_MAX, peers.length);
+  const start = getAddressPort(server) % Math.max(1, peers.length);
   return [
     ...local.filter((address) => !joining.has(address)),
     ...local.filter((address) => joining.has(address)),

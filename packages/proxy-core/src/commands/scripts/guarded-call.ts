@@ -1,155 +1,165 @@
 import {
-  argumentsOf,
+  copyArgs,
   COMMAND_ID,
   isFunctionCall,
   isScript,
   isScriptCall,
   isScriptText,
   SLOT_NONE,
-  wordAt,
+  readLowerCaseArg,
 } from '@undermoon/commands';
 import { encodeCommand, type RequestScanner } from '@undermoon/resp';
 import { hasSlot } from '@undermoon/slots';
-import { farSlotOf, guardedScript } from '../../session/script-guard.ts';
+import { parseNonLocalSlot, buildGuardedScript } from '../../session/script-guard.ts';
 import { errorReply } from '../../protocol/replies.ts';
-import { slotsOfKeys } from '../../forwarding/shard-slots.ts';
+import { getKeySlots } from '../../forwarding/shard-slots.ts';
 import { ownSlots } from '../../forwarding/own-slots.ts';
-import { loadInto } from '../../forwarding/script-loading.ts';
+import { ensureScriptLoaded } from '../../forwarding/script-loading.ts';
 import { connectionFor } from '../../forwarding/server-connection.ts';
 import { waitsForTable } from '../../forwarding/waits-for-table.ts';
 import type { Client, Progress, Span } from '../../request/proxy-context.ts';
-import { answerWith } from '../fan-out/ask-server.ts';
-import { repliesTo } from '../fan-out/fan-out-call.ts';
-import { digestOfScript } from './script-lookup.ts';
+import { replyAsync } from '../fan-out/send-by-key.ts';
+import { fetchReplies } from '../fan-out/fan-out-call.ts';
+import { hashScript } from './script-lookup.ts';
 
-/** No script has this digest, so a server answers as it does for an unknown script. */
+/** A digest that matches no script, so the server replies NOSCRIPT. */
 const NO_DIGEST = '0'.repeat(40);
-/** A script without keys is tried at so many servers, until one has the keys that it uses. */
+/** Maximum number of servers on which a keyless script is tried while looking for the owner of its keys. */
 const SERVERS_TRIED_MAX = 3;
-const KEYS_ARRIVE = errorReply(
-  'TRYAGAIN the script may use keys that it was not given, and its slot is still coming from a proxy of undermoon 0.6',
+const SLOT_IMPORTING = errorReply(
+  'TRYAGAIN the script may access undeclared keys, and its slot is still being migrated from an undermoon 0.6 proxy',
 );
 
-/** A command that was scanned last, and the index of its server. */
+/** The most recently scanned command, and the index of its server. */
 interface ScriptCall {
   readonly scanner: RequestScanner;
   readonly span: Span;
   readonly id: number;
   readonly target: number;
-  /** Whether it runs a script that was given no keys. */
+  /** True if the script was called without keys. */
   readonly isKeyless: boolean;
 }
 
 /**
- * Keeps a script from using keys of other servers than it was given: nobody would ever find what it writes there.
- * Returns the command to send in place of the client's, or how far the client's command came.
+ * Prevents a script from accessing keys that belong to other servers, since such writes would be unreachable.
+ * @returns The command to send instead of the client's, or the dispatch status if the command was parked or handled
+ * here.
  */
 export function guardScript(client: Client, call: ScriptCall): Span | Progress {
   const { scanner, span, id, target, isKeyless } = call;
   const { context, session } = client;
   if (!isScript(id) || isDeclaring(client, call)) return span;
   const isQueued = session.transaction !== null;
-  const own = isQueued && isKeyless ? slotsOfTransaction(client) : ownSlots(context, target);
+  const own = isQueued && isKeyless ? getTransactionSlots(client) : ownSlots(context, target);
   const isAnywhere = isKeyless && !isQueued;
   if (own === null && !(isAnywhere && context.servers.length > 1)) return span;
-  // The script may use other keys, whose slots may be moving now.
+  // The script may access undeclared keys, whose slots could be in a handover.
   if (waitsForTable(client)) return 'parked';
-  const digest = digestIn(client, call);
+  const digest = resolveDigest(client, call);
   if (digest === 'waits') return 'parked';
   if (digest === null) return span;
-  if (isArriving(client, call)) {
-    session.transaction?.abort(KEYS_ARRIVE);
-    if (session.transaction?.isWhole !== true) client.reply(KEYS_ARRIVE);
+  if (isImportingFromLegacy(client, call)) {
+    session.transaction?.abort(SLOT_IMPORTING);
+    if (session.transaction?.isPacked !== true) client.reply(SLOT_IMPORTING);
     return 'done';
   }
-  const words = { args: argumentsOf(scanner, span.bytes), id, digest, target };
+  const parsed = { args: copyArgs(scanner, span.bytes), id, digest, target };
   if (isAnywhere) {
-    answerWith(client, runKeyless(client, words));
+    replyAsync(client, runKeyless(client, parsed));
     return 'done';
   }
-  const bytes = guardedCommand(client, words, own ?? '');
+  const bytes = buildGuardedCommand(client, parsed, own ?? '');
   return { bytes, start: 0, end: bytes.length };
 }
 
-/** Whether a source of 0.6 may still have keys in the slots of those that the script was given. */
-function isArriving({ context }: Client, { scanner, span, id, isKeyless }: ScriptCall): boolean {
+/** Checks whether the slot of any declared key is still being migrated from an undermoon 0.6 proxy. */
+function isImportingFromLegacy(
+  { context }: Client,
+  { scanner, span, id, isKeyless }: ScriptCall,
+): boolean {
   const { shared } = context.table;
   if (shared.length === 0 || isKeyless) return false;
-  // The client has to hear that a script is unknown, or it never sends the text.
-  if (isScriptCall(id) && context.scripts.bodyOf(wordAt(span.bytes, scanner, 1)) === null)
+  // Let an unknown digest through: the client needs NOSCRIPT in order to send the source.
+  if (
+    isScriptCall(id) &&
+    context.scripts.getBody(readLowerCaseArg(span.bytes, scanner, 1)) === null
+  )
     return false;
-  const slots = [...slotsOfKeys(context, scanner, span.bytes)];
+  const slots = [...getKeySlots(context, scanner, span.bytes)];
   return shared.some(({ arriving }) => slots.some((slot) => hasSlot(arriving, slot)));
 }
 
-/** Whether the script is known to use only the keys that it is given. */
+/** Checks whether the script is known to access only declared keys. */
 function isDeclaring({ context }: Client, { scanner, span, id }: ScriptCall): boolean {
   if (isFunctionCall(id)) return false;
   const { bytes } = span;
   const [start = 0, end = 0] = [scanner.argStart[1], scanner.argEnd[1]];
-  if (isScriptText(id)) return context.scripts.isDeclaring(bytes, start, end);
-  return context.scripts.guardedOf(wordAt(bytes, scanner, 1), digestOfScript) === '';
+  if (isScriptText(id)) return context.scripts.usesOnlyDeclaredKeys(bytes, start, end);
+  return context.scripts.getGuardedDigest(readLowerCaseArg(bytes, scanner, 1), hashScript) === '';
 }
 
 /**
- * The digest of the script that the command runs, or of one that does the same as its function; '': it brings the text.
- * Null: its function uses only the keys that it is given. 'waits': the client was parked.
+ * Returns the digest of the script to run or, for FCALL, of the equivalent script. Returns an empty string if the
+ * command includes the source, `null` if the function needs no guard, or `waits` if the client was parked.
  */
-function digestIn(client: Client, { scanner, span, id, target }: ScriptCall): string | null {
+function resolveDigest(client: Client, { scanner, span, id, target }: ScriptCall): string | null {
   if (isScriptText(id)) return '';
-  const name = wordAt(span.bytes, scanner, 1);
+  const name = readLowerCaseArg(span.bytes, scanner, 1);
   const group = client.context.groups[target];
   if (!isFunctionCall(id) || group === undefined) return name;
-  return client.context.functions.scriptOf(client, group, name);
+  return client.context.functions.getScriptDigest(client, group, name);
 }
 
-/** The slots of the server that the transaction is for, as far as that is known. */
-function slotsOfTransaction({ context, session }: Client): string | null {
+/** Returns the slots owned by the transaction's server, if that server is known yet. */
+function getTransactionSlots({ context, session }: Client): string | null {
   const slot = session.transaction?.slot ?? SLOT_NONE;
   if (slot !== SLOT_NONE) return ownSlots(context, context.table.slots[slot] ?? 0);
   return context.servers.length === 1 ? ownSlots(context, 0) : '';
 }
 
-/** The words of such a command, and the index of its server. */
-interface WordsCall {
+/** A script command with copied arguments, and the index of its server. */
+interface ParsedScriptCall {
   readonly args: readonly Buffer[];
   readonly id: number;
-  /** See `digestIn`. */
+  /** See `resolveDigest`. */
   readonly digest: string;
   readonly target: number;
 }
 
 /**
- * Returns the command with the guarded script and the slots that it may use. If the command names the script by its
- * digest, the guarded one is loaded first.
+ * Builds the command that runs the guarded script, with the allowed slots appended. For a call by digest, the
+ * guarded script is loaded first.
  */
-function guardedCommand(client: Client, call: WordsCall, own: string): Buffer {
+function buildGuardedCommand(client: Client, call: ParsedScriptCall, own: string): Buffer {
   const { args, id, target } = call;
   const [name = '', script = Buffer.alloc(0), ...rest] = args;
-  if (isScriptText(id)) return encodeCommand([name, guardedScript(script), ...rest, own]);
+  if (isScriptText(id)) return encodeCommand([name, buildGuardedScript(script), ...rest, own]);
   const { scripts, groups } = client.context;
-  const guarded = scripts.guardedOf(call.digest, digestOfScript) ?? NO_DIGEST;
+  const guarded = scripts.getGuardedDigest(call.digest, hashScript) ?? NO_DIGEST;
   const digest = guarded === '' ? call.digest : guarded;
   const group = groups[target];
   const { transaction } = client.session;
   if (transaction !== null) transaction.scripts.push(digest);
-  else if (group !== undefined) loadInto(client, group, connectionFor(client, group), digest);
+  else if (group !== undefined)
+    ensureScriptLoaded(client, group, connectionFor(client, group), digest);
   const isReading = id === COMMAND_ID.EVALSHA_RO || id === COMMAND_ID.FCALL_RO;
   return encodeCommand([isReading ? 'EVALSHA_RO' : 'EVALSHA', digest, ...rest, own]);
 }
 
-/** Runs a script that was given no keys, at the server of the first key that it uses. */
-async function runKeyless(client: Client, call: WordsCall): Promise<Buffer> {
+/** Runs a keyless script on the server that owns the first key it accesses. */
+async function runKeyless(client: Client, call: ParsedScriptCall): Promise<Buffer> {
   let { target } = call;
   for (let tried = 1; ; tried++) {
     const own = ownSlots(client.context, target);
     const command =
-      own === null ? encodeCommand(call.args) : guardedCommand(client, { ...call, target }, own);
-    const [reply = Buffer.alloc(0)] = await repliesTo(client, [{ target, command, keys: [] }]);
-    const slot = farSlotOf(reply);
+      own === null
+        ? encodeCommand(call.args)
+        : buildGuardedCommand(client, { ...call, target }, own);
+    const [reply = Buffer.alloc(0)] = await fetchReplies(client, [{ target, command, keys: [] }]);
+    const slot = parseNonLocalSlot(reply);
     const next = slot === null ? -1 : (client.context.slots[slot] ?? -1);
-    const isOver = next < 0 || next === target || tried === SERVERS_TRIED_MAX;
-    if (isOver || client.isClosed) return reply;
+    const isDone = next < 0 || next === target || tried === SERVERS_TRIED_MAX;
+    if (isDone || client.isClosed) return reply;
     target = next;
   }
 }

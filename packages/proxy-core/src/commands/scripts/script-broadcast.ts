@@ -1,29 +1,33 @@
 import type { ProxyContext } from '../../request/proxy-context.ts';
 
-// Nobody waits until all event loops know of a change: the servers have the scripts already, whatever a loop knows.
+// These broadcasts are not awaited: the servers are already up to date, whatever an event loop has cached.
 
-/** Tells every event loop that all servers have this script. `digest`: in lower case. */
-export function noteLoadedEverywhere(context: ProxyContext, digest: string, body: Buffer): void {
-  noteLoaded(context, digest, body);
-  // A small Buffer is a part of a larger one, all of which would be copied to the other threads.
-  const question = { kind: 'script-loaded', digest, body: new Uint8Array(body) } as const;
-  context.loops.ask(question, () => undefined);
+/** Notifies every event loop that all servers have the script. `digest` must be lowercase. */
+export function broadcastScriptLoaded(context: ProxyContext, digest: string, body: Buffer): void {
+  recordScriptLoaded(context, digest, body);
+  // A small Buffer is a view into Node's pool, which would be copied in full to the other threads.
+  const request = { kind: 'script-loaded', digest, body: new Uint8Array(body) } as const;
+  context.loops.query(request, () => undefined);
 }
 
-/** Lets every event loop forget all scripts, because they were removed from every server. */
-export function forgetScriptsEverywhere(context: ProxyContext): void {
-  forgetScripts(context);
-  context.loops.ask({ kind: 'scripts-flushed' }, () => undefined);
+/** Clears the script cache of every event loop after a SCRIPT FLUSH. */
+export function broadcastScriptFlush(context: ProxyContext): void {
+  clearScriptCache(context);
+  context.loops.query({ kind: 'scripts-flushed' }, () => undefined);
 }
 
-/** Remembers on this event loop that all servers have the script. */
-export function noteLoaded({ scripts, servers }: ProxyContext, digest: string, body: Buffer): void {
+/** Records on this event loop that all servers have the script. */
+export function recordScriptLoaded(
+  { scripts, servers }: ProxyContext,
+  digest: string,
+  body: Buffer,
+): void {
   scripts.add(digest, body);
   for (const group of servers) scripts.markLoaded(group, digest);
 }
 
-/** Forgets all scripts on this event loop, so that none is loaded again for an EVALSHA. */
-export function forgetScripts({ scripts, groups }: ProxyContext): void {
+/** Clears this event loop's script cache, so that EVALSHA does not reload a flushed script. */
+export function clearScriptCache({ scripts, groups }: ProxyContext): void {
   scripts.clear();
   for (const group of groups) group.scripts.clear();
 }

@@ -3,21 +3,21 @@ import {
   isFunctionCall,
   isScriptCall,
   isScriptText,
-  wordAt,
+  readLowerCaseArg,
 } from '@undermoon/commands';
 import type { RequestScanner } from '@undermoon/resp';
 import type { Transaction } from '../../session/transaction.ts';
 import type { Client } from '../../request/proxy-context.ts';
-import { loadInto } from '../../forwarding/script-loading.ts';
-import { digestOfScript } from './script-lookup.ts';
+import { ensureScriptLoaded } from '../../forwarding/script-loading.ts';
+import { hashScript } from './script-lookup.ts';
 import { ownSlots } from '../../forwarding/own-slots.ts';
 import { connectionFor } from '../../forwarding/server-connection.ts';
 
 /**
- * For the fast path: whether the command needs no care because of a script. It runs none, or the server `target` has
- * it.
+ * Checks whether the fast path can forward a command as it is: it runs no script, or its script is known and needs
+ * no guard on server `target`.
  */
-export function isScriptThere(
+export function canForwardScript(
   client: Client,
   id: number,
   scanner: RequestScanner,
@@ -27,11 +27,12 @@ export function isScriptThere(
   const { scripts, groups } = client.context;
   if (isScriptText(id)) {
     const [start, end] = [scanner.argStart[1]!, scanner.argEnd[1]!];
-    if (ownSlots(client.context, target) !== null) return scripts.isDeclaring(bytes, start, end);
+    if (ownSlots(client.context, target) !== null)
+      return scripts.usesOnlyDeclaredKeys(bytes, start, end);
     return scripts.wasRun(bytes, start, end);
   }
   if (!isScriptCall(id) && !isFunctionCall(id)) return true;
-  const digest = wordAt(bytes, scanner, 1);
+  const digest = readLowerCaseArg(bytes, scanner, 1);
   if (isFunctionCall(id)) {
     const { functions } = client.context;
     if (ownSlots(client.context, target) === null) return true;
@@ -42,8 +43,8 @@ export function isScriptThere(
 }
 
 /**
- * Makes sure that the server `target` has the script of a command before the command, or its transaction, comes
- * there. False: the client waits until it is known whether there is such a script.
+ * Ensures that server `target` has a command's script before the command or its transaction is sent.
+ * @returns `false` if the client was parked while the script is looked up.
  */
 export function isScriptReady(
   client: Client,
@@ -52,19 +53,19 @@ export function isScriptReady(
   bytes: Buffer,
   target: number,
 ): boolean {
-  if (isScriptText(id)) noteText(client, scanner, bytes, 1);
+  if (isScriptText(id)) cacheScriptSource(client, scanner, bytes, 1);
   if (!isScriptCall(id)) return true;
   const { groups, scriptLookup } = client.context;
   const group = groups[target];
-  const digest = wordAt(bytes, scanner, 1);
+  const digest = readLowerCaseArg(bytes, scanner, 1);
   if (group === undefined) return true;
   if (scriptLookup.isAwaited(client, [digest], group)) return false;
-  if (client.session.transaction !== null) noteDigest(client, digest);
-  else loadInto(client, group, connectionFor(client, group), digest);
+  if (client.session.transaction !== null) requireScript(client, digest);
+  else ensureScriptLoaded(client, group, connectionFor(client, group), digest);
   return true;
 }
 
-/** Whether SCRIPT EXISTS has to wait until it is known which of its scripts exist. */
+/** Parks the client, and returns `true`, if SCRIPT EXISTS must first look up any of its scripts. */
 export function isWaitingForScripts(
   client: Client,
   id: number,
@@ -72,29 +73,29 @@ export function isWaitingForScripts(
   bytes: Buffer,
 ): boolean {
   if (id !== COMMAND_ID.SCRIPT_EXISTS) return false;
-  return client.context.scriptLookup.isAwaited(client, digestsOf(scanner, bytes), null);
+  return client.context.scriptLookup.isAwaited(client, readDigests(scanner, bytes), null);
 }
 
-/** Remembers the scripts of a queued SCRIPT command. */
-export function noteQueued(
+/** Records the scripts that a queued SCRIPT command refers to. */
+export function recordQueuedScripts(
   client: Client,
   id: number,
   scanner: RequestScanner,
   bytes: Buffer,
 ): void {
-  if (id === COMMAND_ID.SCRIPT_LOAD) noteText(client, scanner, bytes, 2);
+  if (id === COMMAND_ID.SCRIPT_LOAD) cacheScriptSource(client, scanner, bytes, 2);
   if (id !== COMMAND_ID.SCRIPT_EXISTS) return;
-  for (const digest of digestsOf(scanner, bytes)) noteDigest(client, digest);
+  for (const digest of readDigests(scanner, bytes)) requireScript(client, digest);
 }
 
-/** Adds a script that has to be loaded before EXEC. */
-function noteDigest(client: Client, digest: string): void {
+/** Records a script that must be loaded before EXEC. */
+function requireScript(client: Client, digest: string): void {
   const { transaction } = client.session;
   if (transaction !== null && client.context.scripts.has(digest)) transaction.scripts.push(digest);
 }
 
-/** Keeps the script that a command contains. */
-export function noteText(
+/** Caches the script source in argument `index`. In a transaction, this is deferred until EXEC. */
+export function cacheScriptSource(
   client: Client,
   scanner: RequestScanner,
   bytes: Buffer,
@@ -106,17 +107,17 @@ export function noteText(
   if (scripts.wasRun(bytes, start, end)) return;
   const body = Buffer.from(bytes.subarray(start, end));
   const { transaction } = client.session;
-  if (transaction === null) scripts.addRun(digestOfScript(body), body);
+  if (transaction === null) scripts.addRun(hashScript(body), body);
   else if (!transaction.isAborted) transaction.scriptTexts.push(body);
 }
 
-/** Keeps the scripts that the commands of a transaction contain, because it is executed now. */
-export function noteExecuted({ context }: Client, { scriptTexts }: Transaction): void {
-  for (const body of scriptTexts) context.scripts.addRun(digestOfScript(body), body);
+/** Caches the script sources of a transaction that is being executed. */
+export function cacheTransactionScripts({ context }: Client, { scriptTexts }: Transaction): void {
+  for (const body of scriptTexts) context.scripts.addRun(hashScript(body), body);
 }
 
-function digestsOf(scanner: RequestScanner, bytes: Buffer): string[] {
+function readDigests(scanner: RequestScanner, bytes: Buffer): string[] {
   const digests: string[] = [];
-  for (let i = 2; i < scanner.argc; i++) digests.push(wordAt(bytes, scanner, i));
+  for (let i = 2; i < scanner.argc; i++) digests.push(readLowerCaseArg(bytes, scanner, i));
   return digests;
 }

@@ -1,61 +1,62 @@
 import { createHash } from 'node:crypto';
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import type { CancelTimer } from '@undermoon/runtime';
-import { peerAddressesOf } from '../../routing/routing-table.ts';
+import { getPeerAddresses } from '../../routing/routing-table.ts';
 import type { BackendGroup } from '../../backend/backend-pool.ts';
 import type { Client, ProxyContext, ScriptFinder } from '../../request/proxy-context.ts';
-import { askOver } from '../../backend/reply-text.ts';
+import { sendTextCommand } from '../../backend/reply-text.ts';
 import { isAnyGuarded } from '../../forwarding/own-slots.ts';
 
-/** How many other proxies are asked for one script at the same time. */
-const ASKED_AT_ONCE = 16;
+/** Maximum number of peers queried concurrently for one script. */
+const PEER_CONCURRENCY = 16;
 const DIGEST = /^[0-9a-f]{40}$/;
 
 /**
- * Finds scripts that this event loop does not know: first at the server that is to run them, then at the other loops,
- * then at other proxies.
+ * Looks up scripts that this event loop has not cached: first on the target server, then on the other event loops,
+ * then on other proxies.
  */
 export class ScriptLookup implements ScriptFinder {
-  /** By digest. */
+  /** The searches in flight, by digest. */
   readonly #searches = new Map<string, PeerSearch>();
 
   isAwaited(client: Client, digests: readonly string[], group: BackendGroup | null): boolean {
     const { context } = client;
     const { scripts, loop, servers } = context;
     const hosts = group === null ? servers : [group];
-    // A script that might use keys of other servers or databases is changed before it runs, which takes its text.
+    // A script that may access keys of other servers or databases is rewritten before it runs, which requires its
+    // source.
     const isTextNeeded = isAnyGuarded(context) || client.session.database > 0;
-    const open = digests.filter(
+    const unresolved = digests.filter(
       (digest) =>
         DIGEST.test(digest) &&
         hosts.some((host) => !scripts.isSettled(isTextNeeded ? null : host, digest, loop.nowMs)),
     );
-    if (open.length === 0) return false;
-    let left = open.length;
+    if (unresolved.length === 0) return false;
+    let remaining = unresolved.length;
     let isParked = false;
     const done = (): void => {
-      left--;
-      if (left === 0 && isParked) client.unpark();
+      remaining--;
+      if (remaining === 0 && isParked) client.unpark();
     };
-    for (const digest of open) {
+    for (const digest of unresolved) {
       if (group === null || isTextNeeded) this.#search(context, digest, done);
       else this.#probe(client, group, digest, done);
     }
-    if (left === 0) return false;
+    if (remaining === 0) return false;
     isParked = true;
     client.park();
     return true;
   }
 
-  /** Asks the server itself first: if it has the script, nothing needs to be done. */
+  /** Checks the server first, and starts a search only if it lacks the script. */
   #probe(client: Client, group: BackendGroup, digest: string, done: () => void): void {
-    askOver(client.backendOf(group), ['SCRIPT', 'EXISTS', digest], (text, loss) => {
+    sendTextCommand(client.getBackend(group), ['SCRIPT', 'EXISTS', digest], (text, loss) => {
       const { context } = client;
       const { scripts, loop } = context;
       if (text?.endsWith(':1') === true) scripts.markLoaded(group, digest);
-      // The client will hear that the server cannot be reached when its command is sent.
+      // The client gets the connection error when its command is sent.
       else if (loss === 'unreachable') scripts.markMissing(digest, loop.nowMs);
-      // Another search may have ended meanwhile.
+      // Another search may have finished in the meantime.
       if (scripts.isSettled(group, digest, loop.nowMs)) done();
       else this.#search(context, digest, done);
     });
@@ -77,7 +78,7 @@ export class ScriptLookup implements ScriptFinder {
       this.#searches.delete(digest);
       if (body === null) scripts.markMissing(digest, loop.nowMs);
       else scripts.add(digest, body);
-      // The cache does not keep a script that is too large, so it counts as missing.
+      // A script that is too large for the cache counts as missing.
       if (body !== null && !scripts.has(digest)) scripts.markMissing(digest, loop.nowMs);
       for (const each of search.waiting) each();
     });
@@ -88,8 +89,8 @@ export class ScriptLookup implements ScriptFinder {
 }
 
 /**
- * Asks the other event loops, then the other proxies, for one script, until one has it, all were asked, or the time
- * is over.
+ * Searches the other event loops and then the other proxies for one script, until it is found, all have replied, or
+ * the timeout expires.
  */
 class PeerSearch {
   readonly waiting: (() => void)[] = [];
@@ -97,7 +98,7 @@ class PeerSearch {
   readonly #digest: string;
   readonly #onEnd: (body: Buffer | null) => void;
   #peers: NodeAddress[] = [];
-  #asked = 0;
+  #inFlight = 0;
   #isEnded = false;
   #cancelTimeout: CancelTimer = () => undefined;
 
@@ -109,41 +110,41 @@ class PeerSearch {
 
   start(): void {
     const { clock, options, loops, owners } = this.#context;
-    this.#peers = [...peerAddressesOf(owners)];
+    this.#peers = [...getPeerAddresses(owners)];
     this.#cancelTimeout = clock.after(options.scriptLookupMs, () => this.#end(null));
-    loops.ask({ kind: 'script-body', digest: this.#digest }, ({ body }) => {
-      if (body === null) this.#askMore();
+    loops.query({ kind: 'script-body', digest: this.#digest }, ({ body }) => {
+      if (body === null) this.#queryMorePeers();
       else this.#end(Buffer.from(body));
     });
   }
 
-  #askMore(): void {
-    while (!this.#isEnded && this.#asked < ASKED_AT_ONCE) {
+  #queryMorePeers(): void {
+    while (!this.#isEnded && this.#inFlight < PEER_CONCURRENCY) {
       const peer = this.#peers.pop();
       if (peer === undefined) break;
-      this.#asked++;
-      this.#ask(peer);
+      this.#inFlight++;
+      this.#queryPeer(peer);
     }
-    if (this.#asked === 0) this.#end(null);
+    if (this.#inFlight === 0) this.#end(null);
   }
 
-  #ask(peer: NodeAddress): void {
+  #queryPeer(peer: NodeAddress): void {
     const connection = this.#context.dedicated.control(peer);
-    askOver(connection, ['UMCTL', 'SCRIPT', 'GET', this.#digest], (text) => {
-      this.#asked--;
-      const body = text === null ? null : this.#bodyIn(text);
-      if (body === null) this.#askMore();
+    sendTextCommand(connection, ['UMCTL', 'SCRIPT', 'GET', this.#digest], (text) => {
+      this.#inFlight--;
+      const body = text === null ? null : this.#parseBody(text);
+      if (body === null) this.#queryMorePeers();
       else this.#end(body);
     });
   }
 
-  /** The script in a reply. Only a text with the right digest is accepted. */
-  #bodyIn(reply: string): Buffer | null {
+  /** Extracts the script from a reply. Returns `null` unless it matches the digest. */
+  #parseBody(reply: string): Buffer | null {
     if (!reply.startsWith('$')) return null;
     const start = reply.indexOf('\r\n') + 2;
     const length = Number(reply.slice(1, start));
     const body = Buffer.from(reply.slice(start, start + length), 'latin1');
-    return digestOfScript(body) === this.#digest ? body : null;
+    return hashScript(body) === this.#digest ? body : null;
   }
 
   #end(body: Buffer | null): void {
@@ -155,7 +156,7 @@ class PeerSearch {
   }
 }
 
-/** The SHA-1 that EVALSHA names a script by. */
-export function digestOfScript(body: Buffer): string {
+/** Returns the SHA-1 digest that identifies a script in EVALSHA. */
+export function hashScript(body: Buffer): string {
   return createHash('sha1').update(body).digest('hex');
 }

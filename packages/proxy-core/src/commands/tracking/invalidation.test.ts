@@ -1,22 +1,27 @@
 import { expect, test } from 'vitest';
-import { allKeys, invalidationFor, payloadOf, InvalidationBacklog } from './invalidation.ts';
+import {
+  encodeAllKeysPayload,
+  encodeInvalidation,
+  parseInvalidation,
+  InvalidationBacklog,
+} from './invalidation.ts';
 
 const PUSH = '>2\r\n$10\r\ninvalidate\r\n*1\r\n$1\r\nk\r\n';
 const PAYLOAD = '*1\r\n$1\r\nk\r\n';
 
-test('a push is passed on in the form of who gets it', () => {
-  const payload = payloadOf(Buffer.from(PUSH));
+test('encodes an invalidation for the protocol of its recipient', () => {
+  const payload = parseInvalidation(Buffer.from(PUSH));
   expect(String(payload)).toBe(PAYLOAD);
   const bytes = Buffer.from(PAYLOAD);
-  expect(String(invalidationFor(bytes, { protocol: 3, isSubscriber: false }))).toBe(PUSH);
-  expect(String(invalidationFor(bytes, { protocol: 2, isSubscriber: true }))).toBe(
+  expect(String(encodeInvalidation(bytes, { protocol: 3, isSubscriber: false }))).toBe(PUSH);
+  expect(String(encodeInvalidation(bytes, { protocol: 2, isSubscriber: true }))).toBe(
     `*3\r\n$7\r\nmessage\r\n$20\r\n__redis__:invalidate\r\n${PAYLOAD}`,
   );
-  expect(invalidationFor(bytes, { protocol: 2, isSubscriber: false })).toBeNull();
-  expect(payloadOf(Buffer.from('>2\r\n$3\r\nfoo\r\n:1\r\n'))).toBeNull();
+  expect(encodeInvalidation(bytes, { protocol: 2, isSubscriber: false })).toBeNull();
+  expect(parseInvalidation(Buffer.from('>2\r\n$3\r\nfoo\r\n:1\r\n'))).toBeNull();
 });
 
-test('a backlog that grows too large becomes a word about all keys', () => {
+test('collapses an oversized backlog into one invalidation of all keys', () => {
   const backlog = new InvalidationBacklog(30);
   const payload = Buffer.from(PAYLOAD);
   backlog.add(payload, 3);
@@ -25,5 +30,5 @@ test('a backlog that grows too large becomes a word about all keys', () => {
   expect(backlog.isEmpty).toBe(true);
   for (let i = 0; i < 3; i++) backlog.add(payload, 2);
   backlog.add(payload, 2);
-  expect(backlog.takeAll()).toEqual([allKeys(2), payload]);
+  expect(backlog.takeAll()).toEqual([encodeAllKeysPayload(2), payload]);
 });

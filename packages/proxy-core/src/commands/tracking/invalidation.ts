@@ -1,24 +1,24 @@
 import { Buffer } from 'node:buffer';
 
-/** The beginning of a push that names changed keys. The payload follows. */
+/** The prefix of an invalidation push. The payload follows it. */
 const HEAD = Buffer.from('>2\r\n$10\r\ninvalidate\r\n');
 const MESSAGE = Buffer.from('*3\r\n$7\r\nmessage\r\n$20\r\n__redis__:invalidate\r\n');
 const ARRAY_MARKER = 0x2a;
 
-/** A list of keys in RESP. A null, of RESP2 or RESP3, stands for all keys. */
+/** A RESP array of keys, or a RESP2 or RESP3 null to invalidate all keys. */
 export type InvalidationPayload = Uint8Array;
 
-/** The payload of a server's push; null: the push is about something else. */
-export function payloadOf(push: Buffer): InvalidationPayload | null {
+/** Returns the payload of an invalidation push, or `null` for any other push. */
+export function parseInvalidation(push: Buffer): InvalidationPayload | null {
   const isInvalidation = push.subarray(0, HEAD.length).equals(HEAD);
   return isInvalidation ? push.subarray(HEAD.length) : null;
 }
 
 /**
- * The payload for all keys. `protocol`: as in Redis, that of the client which tracks, not that of the one which is
- * told.
+ * Returns the payload that invalidates all keys.
+ * @param protocol As in Redis, the protocol of the tracking client, not that of the redirect target.
  */
-export function allKeys(protocol: 2 | 3): InvalidationPayload {
+export function encodeAllKeysPayload(protocol: 2 | 3): InvalidationPayload {
   return Buffer.from(protocol === 3 ? '_\r\n' : '$-1\r\n');
 }
 
@@ -26,8 +26,11 @@ export function isAllKeys(payload: InvalidationPayload): boolean {
   return payload[0] !== ARRAY_MARKER;
 }
 
-/** The frame for a client. Null: the client speaks RESP2 and has no subscription, so it cannot be told anything. */
-export function invalidationFor(
+/**
+ * Encodes an invalidation for a client. Returns `null` for a RESP2 client without subscriptions, which cannot
+ * receive one.
+ */
+export function encodeInvalidation(
   payload: InvalidationPayload,
   client: { readonly protocol: 2 | 3; readonly isSubscriber: boolean },
 ): Buffer | null {
@@ -35,14 +38,14 @@ export function invalidationFor(
   return client.isSubscriber ? Buffer.concat([MESSAGE, payload]) : null;
 }
 
-/** Tells a client with RESP3 that the client which gets its invalidations is gone. */
-export function redirectBroken(redirect: number): Buffer {
+/** Encodes the push that notifies a RESP3 client that its redirect target has disconnected. */
+export function encodeRedirectBroken(redirect: number): Buffer {
   return Buffer.from(`>2\r\n$21\r\ntracking-redir-broken\r\n:${redirect}\r\n`);
 }
 
 /**
- * Invalidations that a client of another event loop still has to get. If they take more than `bytesMax`, one for all
- * keys replaces them.
+ * A queue of undelivered invalidations. When they exceed `bytesMax`, they collapse into one invalidation of all
+ * keys.
  */
 export class InvalidationBacklog {
   #payloads: InvalidationPayload[] = [];
@@ -57,17 +60,17 @@ export class InvalidationBacklog {
     return this.#payloads.length === 0;
   }
 
-  /** `protocol`: that of the client which tracks. */
+  /** Queues an invalidation. `protocol` is that of the tracking client. */
   add(payload: InvalidationPayload, protocol: 2 | 3): void {
     this.#payloads.push(payload);
     this.#bytes += payload.length;
     if (this.#bytes <= this.#bytesMax) return;
-    const all = allKeys(protocol);
+    const all = encodeAllKeysPayload(protocol);
     this.#payloads = [all];
     this.#bytes = all.length;
   }
 
-  /** Removes and returns everything, oldest first. */
+  /** Drains the queue, oldest first. */
   takeAll(): readonly InvalidationPayload[] {
     const payloads = this.#payloads;
     this.#payloads = [];

@@ -1,40 +1,46 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { PushFrames } from '../../backend/push-frames.ts';
-import { type TrackingOptions, trackingCommands } from '../../session/tracking-options.ts';
+import { type TrackingOptions, buildTrackingCommands } from '../../session/tracking-options.ts';
 import type { BackendConnection } from '../../backend/backend-connection.ts';
-import type { Reservation, ReservationHolder } from '../../backend/dedicated-pool.ts';
+import type {
+  DedicatedConnection,
+  DedicatedConnectionHolder,
+} from '../../backend/dedicated-pool.ts';
 import type { Client } from '../../request/proxy-context.ts';
-import { askOver } from '../../backend/reply-text.ts';
+import { sendTextCommand } from '../../backend/reply-text.ts';
 
 export interface TrackedServerEvents {
   onPush(source: BackendConnection, frame: Buffer): void;
-  /** The client may have missed an invalidation. Null: the connection is gone. */
+  /** The client may have missed an invalidation. `source` is `null` if the connection was lost. */
   onGap(source: BackendConnection | null): void;
-  /** This server cannot tell the client any more what changes there. */
+  /** Tracking on this server has failed permanently. */
   onFailure(reason: string): void;
 }
 
-/** How an attempt ended. An error of the server comes as its text. */
-export type TrackingOutcome = 'on' | 'lost' | 'full' | { readonly refusal: string };
+/**
+ * The result of enabling tracking. `full` means that no dedicated connection was available; an object carries the
+ * server's error reply.
+ */
+export type TrackingOutcome = 'on' | 'lost' | 'full' | { readonly error: string };
 
 /**
- * The connections to one server that a client which tracks keys has for itself. Its commands go over `data`, so that
- * the server knows what the client has read. If another client gets the invalidations, the server sends them over a
- * second connection, `mailbox`, because `data` may speak the old protocol, which has no pushes.
+ * A tracking client's dedicated connections to one server. Commands use `data`, so that the server sees which keys
+ * the client reads. With REDIRECT, invalidations arrive on a second connection, `mailbox`, because `data` may use
+ * RESP2, which has no pushes.
  */
-export class TrackedServer implements ReservationHolder {
+export class TrackedServer implements DedicatedConnectionHolder {
   readonly address: NodeAddress;
   readonly #client: Client;
   readonly #events: TrackedServerEvents;
   #options: TrackingOptions;
-  #data: Reservation | null = null;
-  #mailbox: Reservation | null = null;
-  /** The present or the last `data` connection. */
+  #data: DedicatedConnection | null = null;
+  #mailbox: DedicatedConnection | null = null;
+  /** The current or most recent `data` connection. */
   #last: BackendConnection | null = null;
-  /** The prefixes that the server has noted for `data`. */
+  /** The BCAST prefixes already registered on `data`. */
   #prefixes: readonly string[] = [];
-  #borrower: ReservationHolder | null = null;
-  /** 'off': it is tried again; 'failed': whoever asked for tracking has to end it. */
+  #borrower: DedicatedConnectionHolder | null = null;
+  /** `off` is retried automatically. `failed` is final, and the caller must end tracking. */
   #state: 'off' | 'starting' | 'on' | 'failed' | 'retired' = 'off';
   #retryAtMs = 0;
 
@@ -50,7 +56,7 @@ export class TrackedServer implements ReservationHolder {
     this.#events = events;
   }
 
-  /** The connection may be lent to a command that waits on the server. */
+  /** True while the connection is lent to a blocking command. */
   get isBlocking(): boolean {
     return this.#borrower?.isBlocking === true;
   }
@@ -59,54 +65,57 @@ export class TrackedServer implements ReservationHolder {
     return this.#borrower?.timeoutMs ?? null;
   }
 
-  /** Makes the server track with these options. Calls `done` once, perhaps before it returns. */
+  /** Enables tracking on the server. Calls `done` exactly once, possibly synchronously. */
   start(options: TrackingOptions, done: (outcome: TrackingOutcome) => void): void {
     this.#options = options;
     this.#state = 'starting';
     const finish = (outcome: TrackingOutcome): void => {
-      if (this.#state === 'starting') this.#state = stateAfter(outcome);
+      if (this.#state === 'starting') this.#state = getNextState(outcome);
       done(outcome);
     };
-    const data = this.#takeData();
+    const data = this.#acquireData();
     if (data === null) finish('full');
     else if (options.redirect === 0) {
-      this.#announce(data, 0, (outcome) => {
+      this.#enableTracking(data, 0, (outcome) => {
         this.#dropMailbox();
         finish(outcome);
       });
-    } else this.#askMailbox(data, finish);
+    } else this.#enableWithMailbox(data, finish);
   }
 
-  /** The connection for commands. While the server cannot be reached it refuses them. Null: there is none. */
+  /**
+   * Returns the connection for commands, or `null` if there has never been one. It rejects commands while the
+   * server is unreachable.
+   */
   connection(): BackendConnection | null {
     if (this.#data === null && this.#client.context.clock.monotonicMs() >= this.#retryAtMs) {
-      this.#renew();
+      this.#reconnect();
     }
     return this.#data?.connection ?? this.#last;
   }
 
-  lend(holder: ReservationHolder): Reservation | null {
+  lend(holder: DedicatedConnectionHolder): DedicatedConnection | null {
     this.connection();
     if (this.#data !== null) this.#borrower = holder;
     return this.#data;
   }
 
-  takeBack(holder: ReservationHolder, isBroken: boolean): void {
+  takeBack(holder: DedicatedConnectionHolder, isBroken: boolean): void {
     if (this.#borrower !== holder) return;
     this.#borrower = null;
     if (!isBroken || this.#data === null) return;
     const data = this.#data;
-    this.#lose(data, this.#client.context.clock.monotonicMs());
+    this.#handleLoss(data, this.#client.context.clock.monotonicMs());
     this.#client.context.dedicated.drop(data);
   }
 
   speak(protocol: 2 | 3): void {
     if (this.#data === null) return;
     this.#data.protocol = protocol;
-    askOver(this.#data.connection, ['HELLO', String(protocol)]);
+    sendTextCommand(this.#data.connection, ['HELLO', String(protocol)]);
   }
 
-  /** The server serves no slots here any more, so the connections close when no reply is owed. */
+  /** Closes the connections once no replies are pending. Called when the server no longer serves any slots. */
   retire(): void {
     this.#state = 'retired';
     this.onTick();
@@ -123,26 +132,26 @@ export class TrackedServer implements ReservationHolder {
     this.#borrower?.onTableChange?.();
   }
 
-  /** The pool calls it for each connection. */
+  /** Called by the pool once for each connection. */
   onTick(): void {
     this.#borrower?.onTick?.();
     const isIdle = this.#borrower === null && (this.#data?.connection.pending ?? 0) === 0;
     if (this.#state === 'retired' && isIdle) this.end();
   }
 
-  /** Tries again what has failed. */
+  /** Re-enables tracking after a lost connection, once the retry delay has passed. */
   retry(nowMs: number): void {
-    if (this.#state === 'off' && nowMs >= this.#retryAtMs) this.#renew();
+    if (this.#state === 'off' && nowMs >= this.#retryAtMs) this.#reconnect();
   }
 
-  onLost(reservation: Reservation): void {
+  onLost(reservation: DedicatedConnection): void {
     const { options, clock } = this.#client.context;
     const wasReady = reservation.connection.state === 'ready';
     const nowMs = clock.monotonicMs();
-    this.#lose(reservation, wasReady ? nowMs : nowMs + options.backendRetryDelayMs);
+    this.#handleLoss(reservation, wasReady ? nowMs : nowMs + options.backendRetryDelayMs);
   }
 
-  #lose(reservation: Reservation, retryAtMs: number): void {
+  #handleLoss(reservation: DedicatedConnection, retryAtMs: number): void {
     if (reservation === this.#data) {
       this.#data = null;
       this.#prefixes = [];
@@ -154,58 +163,62 @@ export class TrackedServer implements ReservationHolder {
     if (wasOn) this.#events.onGap(null);
   }
 
-  #renew(): void {
+  #reconnect(): void {
     if (this.#state === 'retired' || this.#state === 'failed') return;
-    // The new connection turns tracking on before any read, so its own reads are safe. But keys that the client read
-    // over others may have changed meanwhile.
+    // The new connection enables tracking before its first read, so its own reads are safe. Keys that were read
+    // over other connections may have changed in the meantime.
     const hasGap = this.#options.isBroadcast || this.#options.redirect !== 0;
     this.start(this.#options, (outcome) => {
-      if (outcome === 'full') this.#events.onFailure('no connection is left');
-      else if (typeof outcome === 'object') this.#events.onFailure(outcome.refusal);
+      if (outcome === 'full') this.#events.onFailure('dedicated connection limit reached');
+      else if (typeof outcome === 'object') this.#events.onFailure(outcome.error);
       else if (outcome === 'on' && hasGap) this.#events.onGap(this.#data?.connection ?? null);
     });
   }
 
-  #takeData(): Reservation | null {
-    this.#data ??= this.#take(this.#client.session.protocol);
+  #acquireData(): DedicatedConnection | null {
+    this.#data ??= this.#acquire(this.#client.session.protocol);
     if (this.#data !== null) this.#last = this.#data.connection;
     return this.#data;
   }
 
-  #take(protocol: 2 | 3): Reservation | null {
+  #acquire(protocol: 2 | 3): DedicatedConnection | null {
     const { context } = this.#client;
-    const reservation = context.dedicated.take(this.address, protocol, this);
+    const reservation = context.dedicated.acquire(this.address, protocol, this);
     if (reservation === null) return null;
     const { connection } = reservation;
     const onFrame = (frame: Buffer): void => this.#events.onPush(connection, frame);
-    connection.takePushes(new PushFrames(context.options.outputBytesMax, onFrame));
+    connection.setPushHandler(new PushFrames(context.options.outputBytesMax, onFrame));
     return reservation;
   }
 
-  #askMailbox(data: Reservation, done: (outcome: TrackingOutcome) => void): void {
-    this.#mailbox ??= this.#take(3);
+  #enableWithMailbox(data: DedicatedConnection, done: (outcome: TrackingOutcome) => void): void {
+    this.#mailbox ??= this.#acquire(3);
     const mailbox = this.#mailbox;
     if (mailbox === null) {
       done('full');
       return;
     }
-    askOver(mailbox.connection, ['CLIENT', 'ID'], (text) => {
+    sendTextCommand(mailbox.connection, ['CLIENT', 'ID'], (text) => {
       if (text === null || data !== this.#data) done('lost');
-      else if (!text.startsWith(':')) done({ refusal: text });
-      else this.#announce(data, Number(text.slice(1)), done);
+      else if (!text.startsWith(':')) done({ error: text });
+      else this.#enableTracking(data, Number(text.slice(1)), done);
     });
   }
 
-  #announce(data: Reservation, redirect: number, done: (outcome: TrackingOutcome) => void): void {
+  #enableTracking(
+    data: DedicatedConnection,
+    redirect: number,
+    done: (outcome: TrackingOutcome) => void,
+  ): void {
     const options = this.#options;
-    const commands = trackingCommands(options, redirect, this.#prefixes);
-    let left = commands.length;
+    const commands = buildTrackingCommands(options, redirect, this.#prefixes);
+    let remaining = commands.length;
     let outcome: TrackingOutcome = 'on';
     for (const command of commands) {
-      askOver(data.connection, command, (text) => {
+      sendTextCommand(data.connection, command, (text) => {
         if (text === null) outcome = 'lost';
-        else if (!text.startsWith('+')) outcome = { refusal: text };
-        if (--left > 0) return;
+        else if (!text.startsWith('+')) outcome = { error: text };
+        if (--remaining > 0) return;
         if (outcome === 'on') this.#prefixes = options.prefixes;
         done(outcome);
       });
@@ -218,7 +231,7 @@ export class TrackedServer implements ReservationHolder {
   }
 }
 
-function stateAfter(outcome: TrackingOutcome): 'on' | 'off' | 'failed' {
+function getNextState(outcome: TrackingOutcome): 'on' | 'off' | 'failed' {
   if (outcome === 'on') return 'on';
   return outcome === 'lost' ? 'off' : 'failed';
 }

@@ -1,11 +1,11 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import {
-  allKeys,
+  encodeAllKeysPayload,
   type InvalidationPayload,
-  invalidationFor,
+  encodeInvalidation,
   isAllKeys,
-  payloadOf,
-  redirectBroken,
+  parseInvalidation,
+  encodeRedirectBroken,
   InvalidationBacklog,
 } from './invalidation.ts';
 import type { RoutingTable } from '../../routing/routing-table.ts';
@@ -13,16 +13,19 @@ import { SLOW_PATH } from '../../session/session.ts';
 import type { TrackingOptions } from '../../session/tracking-options.ts';
 import type { BackendConnection } from '../../backend/backend-connection.ts';
 import type { BackendGroup } from '../../backend/backend-pool.ts';
-import type { Reservation, ReservationHolder } from '../../backend/dedicated-pool.ts';
+import type {
+  DedicatedConnection,
+  DedicatedConnectionHolder,
+} from '../../backend/dedicated-pool.ts';
 import type { ClientTracking } from '../../request/client-tracking.ts';
 import type { Client } from '../../request/proxy-context.ts';
-import { askOver } from '../../backend/reply-text.ts';
+import { sendTextCommand } from '../../backend/reply-text.ts';
 import { TrackedServer, type TrackedServerEvents, type TrackingOutcome } from './tracked-server.ts';
 
 /**
- * Key tracking for one client. The servers do the work: the client has connections of its own to each, with its
- * options, and the proxy passes on what they push. After a lost connection, or when slots have moved, the client may
- * have missed something, so it is told to forget all keys.
+ * Client-side caching for one client. The servers track the keys: the client has dedicated connections to each of
+ * them, and the proxy forwards their pushes. A lost connection or a slot migration may drop invalidations, so
+ * either one invalidates all keys.
  */
 export class Tracking implements ClientTracking, TrackedServerEvents {
   isRedirectBroken = false;
@@ -30,17 +33,17 @@ export class Tracking implements ClientTracking, TrackedServerEvents {
   readonly #client: Client;
   #options: TrackingOptions;
   #table: RoutingTable;
-  /** The routing table for commands that are split; null: none are. */
+  /** The routing table for split commands, or `null` if commands are not split. */
   #splitTable: RoutingTable | null;
   readonly #servers = new Map<NodeAddress, TrackedServer>();
-  /** Invalidations that wait until the present reply is complete. */
-  readonly #held: InvalidationBacklog;
-  #isHolding = false;
-  /** Invalidations for another client, which wait until earlier ones have been sent. */
-  readonly #forOther: InvalidationBacklog;
-  #isAsking = false;
-  /** Whether the client was told to forget all keys, and has asked no server for anything since. */
-  #hasForgotten = false;
+  /** Invalidations buffered until the current reply is complete. */
+  readonly #buffered: InvalidationBacklog;
+  #isBuffering = false;
+  /** Invalidations for the redirect target, buffered while an earlier batch is in flight. */
+  readonly #redirectBacklog: InvalidationBacklog;
+  #isRedirectInFlight = false;
+  /** True if all keys were invalidated and the client has sent nothing to a server since. */
+  #isCacheFlushed = false;
   #isEnded = false;
 
   constructor(client: Client, options: TrackingOptions) {
@@ -49,8 +52,8 @@ export class Tracking implements ClientTracking, TrackedServerEvents {
     this.#options = options;
     this.#table = client.context.table;
     this.#splitTable = client.context.splitBy?.table ?? null;
-    this.#held = new InvalidationBacklog(outputPauseBytes);
-    this.#forOther = new InvalidationBacklog(outputPauseBytes);
+    this.#buffered = new InvalidationBacklog(outputPauseBytes);
+    this.#redirectBacklog = new InvalidationBacklog(outputPauseBytes);
   }
 
   get options(): TrackingOptions {
@@ -68,30 +71,30 @@ export class Tracking implements ClientTracking, TrackedServerEvents {
     else session.slowPath &= ~SLOW_PATH.CACHING;
   }
 
-  /** Makes every server track with these options. `done` gets 'on', or what went wrong, perhaps before this returns. */
+  /** Enables tracking on every server. Calls `done` with `on` or the failure, possibly synchronously. */
   start(options: TrackingOptions, done: (outcome: TrackingOutcome) => void): void {
     this.#options = options;
-    this.#hasForgotten = false;
+    this.#isCacheFlushed = false;
     this.isRedirectBroken = false;
     const { groups } = this.#client.context;
-    let left = groups.length;
+    let remaining = groups.length;
     let worst: TrackingOutcome = 'on';
-    if (left === 0) done('on');
+    if (remaining === 0) done('on');
     for (const { address } of groups) {
-      this.#serverAt(address).start(options, (outcome) => {
-        // A server that cannot be reached now is tried again later.
+      this.#getServer(address).start(options, (outcome) => {
+        // An unreachable server is not a failure; it is retried later.
         if (outcome !== 'lost' && worst !== 'full') worst = outcome === 'on' ? worst : outcome;
-        if (--left === 0) done(worst);
+        if (--remaining === 0) done(worst);
       });
     }
   }
 
-  connectionOf(group: BackendGroup): BackendConnection {
-    this.#hasForgotten = false;
+  getConnection(group: BackendGroup): BackendConnection {
+    this.#isCacheFlushed = false;
     const { session } = this.#client;
-    // A client in READONLY mode may use servers that were not there when tracking began.
-    const connection = this.#isEnded ? null : this.#serverAt(group.address).connection();
-    // There is no connection only if the client is being closed.
+    // A READONLY client may use servers that were not known when tracking started.
+    const connection = this.#isEnded ? null : this.#getServer(group.address).connection();
+    // The connection is only missing while the client is closing.
     if (connection === null) return group.connection(session.protocol, 0);
     this.announceCaching(connection);
     return connection;
@@ -99,29 +102,29 @@ export class Tracking implements ClientTracking, TrackedServerEvents {
 
   announceCaching(connection: BackendConnection): void {
     if (!this.#isCaching) return;
-    askOver(connection, ['CLIENT', 'CACHING', this.#options.isOptIn ? 'YES' : 'NO']);
+    sendTextCommand(connection, ['CLIENT', 'CACHING', this.#options.isOptIn ? 'YES' : 'NO']);
   }
 
-  lend(group: BackendGroup, holder: ReservationHolder): Reservation | null {
-    this.connectionOf(group);
+  lend(group: BackendGroup, holder: DedicatedConnectionHolder): DedicatedConnection | null {
+    this.getConnection(group);
     return this.#servers.get(group.address)?.lend(holder) ?? null;
   }
 
-  takeBack(holder: ReservationHolder, isBroken: boolean): void {
+  takeBack(holder: DedicatedConnectionHolder, isBroken: boolean): void {
     for (const server of this.#servers.values()) server.takeBack(holder, isBroken);
   }
 
-  speak(protocol: 2 | 3): void {
+  setProtocol(protocol: 2 | 3): void {
     for (const server of this.#servers.values()) server.speak(protocol);
   }
 
   hold(): void {
-    this.#isHolding = true;
+    this.#isBuffering = true;
   }
 
   release(): void {
-    this.#isHolding = false;
-    for (const payload of this.#held.takeAll()) this.#tell(null, payload);
+    this.#isBuffering = false;
+    for (const payload of this.#buffered.takeAll()) this.#notify(null, payload);
   }
 
   onTableChange(isLosing: (from: RoutingTable, to: RoutingTable) => boolean): void {
@@ -130,16 +133,16 @@ export class Tracking implements ClientTracking, TrackedServerEvents {
     const splitBefore = this.#splitTable;
     this.#table = table;
     this.#splitTable = splitBy?.table ?? null;
-    const wanted = new Set(groups.map(({ address }) => address));
-    // Other proxies have read keys for this client if parts of its commands went there.
-    const parted = new Set(splitBy?.groups.map(({ address }) => address));
+    const current = new Set(groups.map(({ address }) => address));
+    // Keep the connections to other proxies that received parts of split commands: they track keys for this client.
+    const splitTargets = new Set(splitBy?.groups.map(({ address }) => address));
     for (const [address, server] of this.#servers) {
-      if (wanted.has(address) || parted.has(address)) continue;
+      if (current.has(address) || splitTargets.has(address)) continue;
       this.#servers.delete(address);
       server.retire();
     }
-    for (const address of wanted) {
-      if (!this.#servers.has(address)) this.#serverAt(address).retry(Infinity);
+    for (const address of current) {
+      if (!this.#servers.has(address)) this.#getServer(address).retry(Infinity);
     }
     const isLosingParts =
       splitBefore !== null && (splitBy === null || isLosing(splitBefore, splitBy.table));
@@ -160,93 +163,96 @@ export class Tracking implements ClientTracking, TrackedServerEvents {
   }
 
   onPush(source: BackendConnection, frame: Buffer): void {
-    const payload = payloadOf(frame);
-    // A note about the redirection is about the proxy's own connections, so it is not for the client.
-    if (payload !== null) this.#tell(source, payload);
+    const payload = parseInvalidation(frame);
+    // Other pushes, such as tracking-redir-broken, concern the proxy's own connections and are dropped.
+    if (payload !== null) this.#notify(source, payload);
   }
 
   onGap(source: BackendConnection | null): void {
     const client = this.#client;
-    this.#tell(source, allKeys(client.session.protocol));
-    // Replies that are on their way may be older than what was missed, so the client has to be told after them.
-    if (source === null && client.owed > 0 && !client.isClosed) {
-      client.whenQuiet(() => this.#tell(null, allKeys(client.session.protocol)));
+    this.#notify(source, encodeAllKeysPayload(client.session.protocol));
+    // Replies still in flight may predate the missed invalidation, so invalidate again after them.
+    if (source === null && client.pendingReplies > 0 && !client.isClosed) {
+      client.afterReplies(() => this.#notify(null, encodeAllKeysPayload(client.session.protocol)));
     }
   }
 
   onFailure(reason: string): void {
     if (this.#isEnded) return;
     const { context, peer } = this.#client;
-    context.logger.warn({ client: peer, reason }, 'client closed: its keys cannot be tracked');
+    context.logger.warn({ client: peer, reason }, 'key tracking failed; closing client connection');
     this.#client.destroy();
   }
 
-  #serverAt(address: NodeAddress): TrackedServer {
-    const known = this.#servers.get(address);
-    if (known !== undefined) return known;
+  #getServer(address: NodeAddress): TrackedServer {
+    const existing = this.#servers.get(address);
+    if (existing !== undefined) return existing;
     const server = new TrackedServer(this.#client, address, this.#options, this);
     this.#servers.set(address, server);
     return server;
   }
 
-  #tell(source: BackendConnection | null, payload: InvalidationPayload): void {
+  #notify(source: BackendConnection | null, payload: InvalidationPayload): void {
     const { session } = this.#client;
     if (this.#isEnded) return;
     if (this.#options.redirect !== 0) {
-      this.#forOther.add(payload, session.protocol);
-      this.#tellOther();
-    } else if (session.protocol === 3) this.#tellClient(source, payload);
+      this.#redirectBacklog.add(payload, session.protocol);
+      this.#notifyRedirectTarget();
+    } else if (session.protocol === 3) this.#notifyClient(source, payload);
   }
 
-  #tellClient(source: BackendConnection | null, payload: InvalidationPayload): void {
+  #notifyClient(source: BackendConnection | null, payload: InvalidationPayload): void {
     const client = this.#client;
-    if (this.#isHolding) {
-      this.#held.add(payload, 3);
+    if (this.#isBuffering) {
+      this.#buffered.add(payload, 3);
       return;
     }
-    if (isAllKeys(payload) && this.#isToldAgain()) return;
-    const frame = invalidationFor(payload, { protocol: 3, isSubscriber: false });
+    if (isAllKeys(payload) && this.#isDuplicateFlush()) return;
+    const frame = encodeInvalidation(payload, { protocol: 3, isSubscriber: false });
     if (frame === null) return;
     if (source === null) client.push(frame);
     else client.pushBehind(source, frame);
   }
 
   /**
-   * Whether the client knows already that it has to forget all keys: each server tells of FLUSHALL, and Redis does so
-   * once. With BCAST it may keep what others have read.
+   * Deduplicates invalidations of all keys: every server reports a FLUSHALL, but the client expects one push. BCAST
+   * is exempt, because the client may cache keys read on other connections.
    */
-  #isToldAgain(): boolean {
-    const { owed, watching } = this.#client;
-    if (this.#hasForgotten) return true;
-    // While keys are watched, commands go to their server without this class.
-    this.#hasForgotten = owed === 0 && watching === null && !this.#options.isBroadcast;
+  #isDuplicateFlush(): boolean {
+    const { pendingReplies: pending, watching } = this.#client;
+    if (this.#isCacheFlushed) return true;
+    // During WATCH, commands bypass this class, so their reads would not reset the flag.
+    this.#isCacheFlushed = pending === 0 && watching === null && !this.#options.isBroadcast;
     return false;
   }
 
-  /** Sends one piece of news at a time. Everything that comes meanwhile waits here, within a limit. */
-  #tellOther(): void {
-    if (this.#isAsking) return;
-    this.#isAsking = true;
+  /**
+   * Sends invalidations to the redirect target, one batch at a time. New ones collect in a bounded backlog
+   * meanwhile.
+   */
+  #notifyRedirectTarget(): void {
+    if (this.#isRedirectInFlight) return;
+    this.#isRedirectInFlight = true;
     const { redirect } = this.#options;
-    let left = 0;
-    const note = (count: number): void => {
-      if (count === 0) this.#noteBroken(redirect);
-      if (--left === 0) this.#isAsking = false;
-      if (!this.#isAsking && !this.#forOther.isEmpty) this.#tellOther();
+    let remaining = 0;
+    const onDelivered = (count: number): void => {
+      if (count === 0) this.#markRedirectBroken(redirect);
+      if (--remaining === 0) this.#isRedirectInFlight = false;
+      if (!this.#isRedirectInFlight && !this.#redirectBacklog.isEmpty) this.#notifyRedirectTarget();
     };
-    const payloads = this.#forOther.takeAll();
-    left = payloads.length;
-    if (left === 0) this.#isAsking = false;
+    const payloads = this.#redirectBacklog.takeAll();
+    remaining = payloads.length;
+    if (remaining === 0) this.#isRedirectInFlight = false;
     for (const bytes of payloads) {
       const payload = new Uint8Array(bytes);
-      const question = { kind: 'invalidate', client: redirect, payload } as const;
-      this.#client.context.loops.ask(question, ({ count }) => note(count));
+      const request = { kind: 'invalidate', client: redirect, payload } as const;
+      this.#client.context.loops.query(request, ({ count }) => onDelivered(count));
     }
   }
 
-  #noteBroken(redirect: number): void {
+  #markRedirectBroken(redirect: number): void {
     if (this.#isEnded || redirect !== this.#options.redirect) return;
     this.isRedirectBroken = true;
-    if (this.#client.session.protocol === 3) this.#client.push(redirectBroken(redirect));
+    if (this.#client.session.protocol === 3) this.#client.push(encodeRedirectBroken(redirect));
   }
 }

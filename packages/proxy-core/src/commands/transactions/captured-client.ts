@@ -1,12 +1,9 @@
 import type { Session } from '../../session/session.ts';
 import type { ClientTracking } from '../../request/client-tracking.ts';
-import type { AnsweredClient, Client, ProxyContext } from '../../request/proxy-context.ts';
+import type { LocalClient, Client, ProxyContext } from '../../request/proxy-context.ts';
 
-/** Runs a command for a client and returns the reply instead of sending it. */
-export function capturedReply(
-  client: Client,
-  run: (client: AnsweredClient) => void,
-): Promise<Buffer> {
+/** Runs a command on behalf of a client, and resolves with the reply instead of sending it. */
+export function captureReply(client: Client, run: (client: LocalClient) => void): Promise<Buffer> {
   return new Promise((resolve) => {
     const captured = new CapturedClient(client, resolve);
     run(captured);
@@ -14,33 +11,33 @@ export function capturedReply(
   });
 }
 
-/** A client whose own commands take effect, but whose replies are kept. */
-class CapturedClient implements AnsweredClient {
-  readonly whole: Client;
+/** Wraps a client so that commands take effect as usual but their replies are captured. */
+class CapturedClient implements LocalClient {
+  readonly underlying: Client;
   readonly session: Session;
-  /** EXEC has ended the watch. */
+  /** EXEC has already ended the watch. */
   readonly watching = null;
   readonly replies: Buffer[] = [];
-  /** Whether the reply comes in a later turn. */
+  /** True if the reply will arrive asynchronously. */
   isDeferred = false;
   readonly replyDeferred: (reply: Buffer) => void;
 
   constructor(client: Client, onDeferred: (reply: Buffer) => void) {
-    this.whole = client;
+    this.underlying = client;
     this.session = client.session;
     this.replyDeferred = onDeferred;
   }
 
   get context(): ProxyContext {
-    return this.whole.context;
+    return this.underlying.context;
   }
 
   set context(context: ProxyContext) {
-    this.whole.context = context;
+    this.underlying.context = context;
   }
 
   get tracking(): ClientTracking | null {
-    return this.whole.tracking;
+    return this.underlying.tracking;
   }
 
   reply(bytes: Buffer): void {
@@ -51,12 +48,12 @@ class CapturedClient implements AnsweredClient {
     this.isDeferred = true;
   }
 
-  /** Only the reply to EXEC itself is owed, so there is nothing to wait for. */
-  whenQuiet(action: () => void): void {
+  /** Runs `action` immediately: the only pending reply is that of EXEC itself. */
+  afterReplies(action: () => void): void {
     action();
   }
 
   endAfterReplies(): void {
-    this.whole.endAfterReplies();
+    this.underlying.endAfterReplies();
   }
 }

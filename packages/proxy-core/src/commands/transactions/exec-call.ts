@@ -2,46 +2,48 @@ import { resolveCommand } from '@undermoon/commands';
 import { encodeCommand, scanReply } from '@undermoon/resp';
 import { findDenial, getRequiredPermissions } from '../../auth/authorize.ts';
 import { decodeReply } from '../../protocol/compressed-arguments.ts';
-import { parseSubscriptionWord } from '../pubsub/pubsub-frames.ts';
-import { type Redirection, redirectionOf } from '../../routing/read-redirection.ts';
+import { parseSubscriptionCommand } from '../pubsub/pubsub-frames.ts';
+import { type Redirection, parseRedirection } from '../../routing/read-redirection.ts';
 import { errorReply, execAbortReply, hasErrorCode } from '../../protocol/replies.ts';
 import type { Transaction } from '../../session/transaction.ts';
 import type { BackendConnection, ReplySink } from '../../backend/backend-connection.ts';
-import { capturedReply } from './captured-client.ts';
+import { captureReply } from './captured-client.ts';
 import type { BackendLoss, CommandOwner } from '../../backend/lost-replies.ts';
-import type { AnsweredClient, Client } from '../../request/proxy-context.ts';
+import type { LocalClient, Client } from '../../request/proxy-context.ts';
 import { encodeReceiverCount } from '../pubsub/publish-command.ts';
 import { countReceivers } from '../pubsub/receiver-count.ts';
-import { replyBytesMax } from '../../request/whole-reply-sink.ts';
-import { timedExec, type TimedCall } from '../../forwarding/timed-call.ts';
-import { answerCommand } from '../local/local-commands.ts';
+import { replyBytesMax } from '../../request/buffering-sink.ts';
+import { startExecTimer, type TimedCall } from '../../forwarding/timed-call.ts';
+import { handleLocalCommand } from '../local/local-commands.ts';
 
 const ARRAY_MARKER = 0x2a;
 const ERROR_MARKER = 0x2d;
 const INTEGER_MARKER = 0x3a;
 const LINE_END = 0x0a;
 const ERROR_BYTES_MAX = 1024;
-/** For plain clients whose transaction no proxy accepted, because their metadata did not agree for too long. */
-const REPLY_MOVING = errorReply('EXECABORT Transaction discarded because its slots are moving.');
+/** Sent on the standalone port when the proxies kept redirecting a transaction until its deadline. */
+const REPLY_MOVING = errorReply(
+  'EXECABORT Transaction discarded because its slots are being migrated.',
+);
 
 export interface ExecOwner {
-  /** The connection that owes the reply to the client. */
-  readonly owedBy: BackendConnection;
-  /** Another proxy has the keys. Nothing was executed. */
+  /** The connection on which the client expects the reply. */
+  readonly replyConnection: BackendConnection;
+  /** Called when another proxy owns the keys. Nothing was executed. */
   onRedirected(source: BackendConnection, redirection: Redirection): void;
-  /** Nothing was executed, because the server cannot be reached or the routing table has changed. */
+  /** Called when nothing was executed because the server is unreachable or the routing table has changed. */
   onUnsent(): void;
 }
 
 /**
- * How a transaction is sent: as MULTI, its commands and EXEC; or as one UMCTL TRANSACTION, if it goes to another
- * proxy and has keys in several slots.
+ * The wire format of a transaction: MULTI … EXEC, or a single UMCTL TRANSACTION for a multi-slot transaction that
+ * goes to another proxy.
  */
 export type ExecForm = 'multi' | 'packed';
 
 /**
- * Reads the replies to one transaction. Those to MULTI and to the queued commands are only checked for errors; the
- * client gets the reply to EXEC. The packed form has only one reply.
+ * Consumes the replies to one transaction. The replies to MULTI and to the queued commands are only checked for
+ * errors; the client gets the reply to EXEC. The packed form has a single reply.
  */
 export class ExecCall implements ReplySink {
   readonly owner: CommandOwner<BackendConnection, ReplySink>;
@@ -50,18 +52,18 @@ export class ExecCall implements ReplySink {
   readonly #transaction: Transaction;
   readonly #owner: ExecOwner | null;
   readonly #form: ExecForm;
-  /** How many replies are still to come before that to EXEC. */
+  /** The number of replies still expected before that of EXEC. */
   #queuedLeft: number;
-  /** The first error among them, without its '-'. */
+  /** The first error among those replies, without the leading '-'. */
   #error = '';
   #isInError = false;
   #isLineStart = true;
-  /** How many replies came before the error. */
+  /** The number of reply lines read so far. */
   #lines = 0;
   #errorLine = -1;
-  #isHeld = false;
+  #isBuffering = false;
   #isStarted = false;
-  readonly #held: Buffer[] = [];
+  readonly #buffered: Buffer[] = [];
   readonly #timed: TimedCall | null;
 
   constructor(
@@ -75,7 +77,7 @@ export class ExecCall implements ReplySink {
     this.owner = client.owner;
     this.#transaction = transaction;
     this.#owner = owner;
-    this.#timed = timedExec(client);
+    this.#timed = startExecTimer(client);
     this.#queuedLeft = form === 'packed' ? 0 : transaction.forwardedCount + 1;
     this.unitSize = this.#queuedLeft + 1;
   }
@@ -106,16 +108,22 @@ export class ExecCall implements ReplySink {
     if (!this.#isStarted) {
       this.#isStarted = true;
       const isError = bytes[start] === ERROR_MARKER;
-      const { locals, published, stored } = this.#transaction;
+      const { locals, published, compressedReplies: stored } = this.#transaction;
       const isComposed = locals.length + published.length + stored.size > 0;
       const isReadError = this.#errorLine >= 0 || this.#owner !== null || this.#form === 'packed';
-      this.#isHeld = isError ? isReadError : isComposed;
+      this.#isBuffering = isError ? isReadError : isComposed;
     }
-    if (!this.#isHeld) {
-      this.#client.onReplyBytes(this.#owner?.owedBy ?? source, bytes, start, end, completed);
+    if (!this.#isBuffering) {
+      this.#client.onReplyBytes(
+        this.#owner?.replyConnection ?? source,
+        bytes,
+        start,
+        end,
+        completed,
+      );
       if (completed > 0) this.#timed?.end();
     } else {
-      this.#held.push(Buffer.from(bytes.subarray(start, end)));
+      this.#buffered.push(Buffer.from(bytes.subarray(start, end)));
       if (completed > 0) this.#deliver(source);
     }
   }
@@ -124,12 +132,12 @@ export class ExecCall implements ReplySink {
     const queued = Math.min(this.#queuedLeft, count);
     this.#queuedLeft -= queued;
     if (queued === count) return;
-    const isPassedInPart = isCut && this.#isStarted && !this.#isHeld;
-    this.#client.onReplyLoss(this.#owner?.owedBy ?? source, 1, loss, isPassedInPart);
+    const isPartlyForwarded = isCut && this.#isStarted && !this.#isBuffering;
+    this.#client.onReplyLoss(this.#owner?.replyConnection ?? source, 1, loss, isPartlyForwarded);
     this.#timed?.end();
   }
 
-  /** Reads the replies before that to EXEC. Each is a line: +OK, +QUEUED or an error. */
+  /** Reads the replies that precede that of EXEC. Each is one line: +OK, +QUEUED or an error. */
   #readQueued(bytes: Buffer, start: number, end: number): void {
     for (let i = start; i < end; i++) {
       const byte = bytes[i] ?? 0;
@@ -147,51 +155,51 @@ export class ExecCall implements ReplySink {
   }
 
   #deliver(source: BackendConnection): void {
-    const reply = Buffer.concat(this.#held);
+    const reply = Buffer.concat(this.#buffered);
     if (reply[0] !== ARRAY_MARKER || reply[1] === ERROR_MARKER) {
-      const redirection = this.#redirectionIn(reply);
+      const redirection = this.#findRedirection(reply);
       if (redirection !== null) this.#owner?.onRedirected(source, redirection);
-      else if (this.#form === 'packed') this.#pass(source, packedRefusalOf(source, reply));
-      else this.#pass(source, this.#refusalOf(reply));
+      else if (this.#form === 'packed') this.#forward(source, translatePackedError(source, reply));
+      else this.#forward(source, this.#toClientError(reply));
       return;
     }
     const counted = withReceivers(this.#client, this.#transaction, reply);
-    // Without commands of the proxy the reply is ready at once, so it stays ahead of what the server sends next.
+    // Without local commands the reply is built synchronously, which keeps it ahead of the server's next reply.
     if (this.#transaction.locals.length > 0) void this.#compose(source, counted);
-    else this.#pass(source, assembled(this.#client, this.#transaction, counted, []));
+    else this.#forward(source, assembleReply(this.#client, this.#transaction, counted, []));
   }
 
   async #compose(source: BackendConnection, reply: Buffer): Promise<void> {
-    this.#pass(source, await composeReply(this.#client, this.#transaction, reply));
+    this.#forward(source, await composeReply(this.#client, this.#transaction, reply));
     this.#client.context.loop.output.flush();
   }
 
-  #pass(source: BackendConnection, answer: Buffer): void {
-    this.#client.onReplyBytes(this.#owner?.owedBy ?? source, answer, 0, answer.length, 1);
+  #forward(source: BackendConnection, reply: Buffer): void {
+    this.#client.onReplyBytes(this.#owner?.replyConnection ?? source, reply, 0, reply.length, 1);
     this.#timed?.end();
   }
 
-  /** The redirection in the reply to EXEC, or in the error that made EXEC fail. */
-  #redirectionIn(reply: Buffer): Redirection | null {
+  /** Finds a redirect in the reply to EXEC, or in the error that aborted the transaction. */
+  #findRedirection(reply: Buffer): Redirection | null {
     if (this.#owner === null) return null;
-    return redirectionOf(reply) ?? this.#errorRedirection();
+    return parseRedirection(reply) ?? this.#errorRedirection();
   }
 
-  #refusalOf(reply: Buffer): Buffer {
+  #toClientError(reply: Buffer): Buffer {
     if (this.#errorLine < 0) return reply;
     if (this.#errorLine === 0) return createMultiRejectedReply(this.#error);
     const error = Buffer.from(`-${this.#error}`);
-    const isMoved = this.#client.context.isPlain && this.#errorRedirection() !== null;
+    const isMoved = this.#client.context.isStandalone && this.#errorRedirection() !== null;
     return isMoved ? REPLY_MOVING : execAbortReply(error);
   }
 
-  /** The redirection in the error to a queued command. */
+  /** Parses the error of a queued command as a redirect. */
   #errorRedirection(): Redirection | null {
-    return redirectionOf(Buffer.from(`-${this.#error}`, 'latin1'));
+    return parseRedirection(Buffer.from(`-${this.#error}`, 'latin1'));
   }
 }
 
-/** Makes the client's reply to EXEC. `reply`: the array that the servers returned. */
+/** Builds the client's reply to EXEC from the array that the servers returned. */
 export function finishReply(
   client: Client,
   transaction: Transaction,
@@ -202,59 +210,56 @@ export function finishReply(
 
 /** The reply to EXEC if the server rejected MULTI. It is not EXECABORT, because the commands were sent regardless. */
 export function createMultiRejectedReply(cause: string): Buffer {
-  const text = 'the server refuses MULTI, the commands may have been executed one by one';
+  const text = 'the server rejected MULTI, the commands may have been executed individually';
   return errorReply(`ERR ${text}: ${cause}`);
 }
 
-/** What the client gets if another proxy did not return an array. */
-export function packedRefusalOf({ options }: BackendConnection, reply: Buffer): Buffer {
+/** Translates a peer's non-array reply to UMCTL TRANSACTION into the reply for the client. */
+export function translatePackedError({ options }: BackendConnection, reply: Buffer): Buffer {
   if (reply[0] !== ERROR_MARKER) return reply;
-  if (redirectionOf(reply) !== null) return REPLY_MOVING;
+  if (parseRedirection(reply) !== null) return REPLY_MOVING;
   if (hasErrorCode(reply)) return reply;
-  const what = `proxy ${options.address} takes keys of one slot only in a transaction`;
-  return errorReply(`EXECABORT Transaction discarded because of: CROSSSLOT ${what}`);
+  const reason = `proxy ${options.address} only supports single-slot transactions`;
+  return errorReply(`EXECABORT Transaction discarded because of: CROSSSLOT ${reason}`);
 }
 
-/** Replaces the number of proxies that got a message by the number of clients. */
+/** Replaces each PUBLISH result, which counts proxies, with the number of receiving clients. */
 function withReceivers(client: Client, transaction: Transaction, reply: Buffer): Buffer {
   const { locals, published } = transaction;
   if (published.length === 0) return reply;
-  const pieces: Buffer[] = [];
+  const chunks: Buffer[] = [];
   let pos = reply.indexOf(LINE_END) + 1;
   let copied = 0;
   let element = 0;
   for (const queued of published) {
     const { index } = queued;
-    // The server did not get the commands that the proxy runs itself, so they have no place in its array.
-    const place = index - locals.filter((local) => local.index < index).length;
-    for (; element < place; element++) pos = scanReply(reply, pos, reply.length);
+    // Local commands were not sent to the server, so they are missing from its array.
+    const position = index - locals.filter((local) => local.index < index).length;
+    for (; element < position; element++) pos = scanReply(reply, pos, reply.length);
     if (reply[pos] !== INTEGER_MARKER) continue;
-    pieces.push(reply.subarray(copied, pos), encodeReceiverCount(countReceivers(client, queued)));
+    chunks.push(reply.subarray(copied, pos), encodeReceiverCount(countReceivers(client, queued)));
     pos = scanReply(reply, pos, reply.length);
     copied = pos;
     element++;
   }
-  return Buffer.concat([...pieces, reply.subarray(copied)]);
+  return Buffer.concat([...chunks, reply.subarray(copied)]);
 }
 
-/**
- * Makes the array that EXEC returns. Runs the commands that the proxy answers itself, one after another, and puts
- * their replies between those of the server.
- */
+/** Builds the EXEC array: runs the local commands in order and interleaves their replies with the server's. */
 export async function composeReply(
   client: Client,
   transaction: Transaction,
   reply: Buffer,
 ): Promise<Buffer> {
-  const answers: Buffer[] = [];
-  for (const { args, refusal } of transaction.locals) {
+  const localReplies: Buffer[] = [];
+  for (const { args, error: rejection } of transaction.locals) {
     const name = String(args[0]).toLowerCase();
-    const run = (inner: AnsweredClient): void => {
-      if (!answerUnsubscribe(client, inner, name, args)) answerCommand(inner, name, args);
+    const run = (inner: LocalClient): void => {
+      if (!handleUnsubscribe(client, inner, name, args)) handleLocalCommand(inner, name, args);
     };
-    answers.push(refusal ?? reauthorize(client, args) ?? (await capturedReply(client, run)));
+    localReplies.push(rejection ?? reauthorize(client, args) ?? (await captureReply(client, run)));
   }
-  return assembled(client, transaction, reply, answers);
+  return assembleReply(client, transaction, reply, localReplies);
 }
 
 /** A queued AUTH changes the principal in the middle of EXEC, so each local command is authorized when it runs. */
@@ -267,30 +272,30 @@ function reauthorize({ context, session }: Client, args: readonly Buffer[]): Buf
 }
 
 /**
- * UNSUBSCRIBE and its like. As in Redis, all confirmations stand in the place of one reply. False: it is another
- * command.
+ * Handles UNSUBSCRIBE and its variants. As in Redis, all confirmations together take the place of one reply.
+ * Returns `false` for any other command.
  */
-function answerUnsubscribe(
+function handleUnsubscribe(
   client: Client,
-  inner: AnsweredClient,
+  inner: LocalClient,
   name: string,
   args: readonly Buffer[],
 ): boolean {
-  const word = parseSubscriptionWord(name);
-  if (word === null || word.isOn) return false;
+  const command = parseSubscriptionCommand(name);
+  if (command === null || command.isOn) return false;
   const names = args.slice(1).map((topic) => topic.toString('latin1'));
-  inner.reply(client.context.pubsub.endSubscriptions(client, word.kind, names));
+  inner.reply(client.context.pubsub.endSubscriptions(client, command.kind, names));
   return true;
 }
 
-/** `answers`: the replies to the proxy's own commands. */
-function assembled(
+/** Interleaves the server's array with `localReplies`, decompressing values where needed. */
+function assembleReply(
   client: Client,
   transaction: Transaction,
   reply: Buffer,
-  answers: readonly Buffer[],
+  localReplies: readonly Buffer[],
 ): Buffer {
-  const pieces: Buffer[] = [Buffer.from(`*${transaction.count}\r\n`)];
+  const chunks: Buffer[] = [Buffer.from(`*${transaction.count}\r\n`)];
   let pos = reply.indexOf(LINE_END) + 1;
   let nextIndex = 0;
   const passElements = (end: number): void => {
@@ -298,22 +303,24 @@ function assembled(
       const start = pos;
       pos = scanReply(reply, pos, reply.length);
       const element = reply.subarray(start, pos);
-      pieces.push(
-        transaction.stored.has(nextIndex) ? decoded(client, transaction, element) : element,
+      chunks.push(
+        transaction.compressedReplies.has(nextIndex)
+          ? decodeElement(client, transaction, element)
+          : element,
       );
     }
   };
   transaction.locals.forEach(({ index }, i) => {
     passElements(index);
     nextIndex = index + 1;
-    pieces.push(answers[i] ?? Buffer.alloc(0));
+    chunks.push(localReplies[i] ?? Buffer.alloc(0));
   });
   passElements(transaction.count);
-  return Buffer.concat(pieces);
+  return Buffer.concat(chunks);
 }
 
-/** Decompresses the values in one element. */
-function decoded(client: Client, { compression }: Transaction, element: Buffer): Buffer {
+/** Decompresses the values in one element of the EXEC array. */
+function decodeElement(client: Client, { compression }: Transaction, element: Buffer): Buffer {
   const codec = compression?.codec;
   if (codec === null || codec === undefined) return element;
   return decodeReply(element, codec, replyBytesMax(client.context));

@@ -5,20 +5,20 @@ import type { Transaction } from '../../session/transaction.ts';
 import type { BackendConnection } from '../../backend/backend-connection.ts';
 import type { BackendGroup } from '../../backend/backend-pool.ts';
 import { ExecCall, type ExecOwner } from './exec-call.ts';
-import type { Client, Patience, Redirected } from '../../request/proxy-context.ts';
-import { loadInto } from '../../forwarding/script-loading.ts';
-import { compressionOf } from '../../forwarding/compressed-values.ts';
-import { written } from '../../request/encode-reply.ts';
+import type { Client, RetryBudget, Redirected } from '../../request/proxy-context.ts';
+import { ensureScriptLoaded } from '../../forwarding/script-loading.ts';
+import { getCompression } from '../../forwarding/compressed-values.ts';
+import { encodeClientReply } from '../../request/encode-reply.ts';
 import { lossReply } from '../../backend/loss-reply.ts';
 
 const MULTI = encodeCommand(['MULTI']);
-/** The error for EXEC if values were queued while compression was switched on or off. */
+/** The reply to EXEC if compression was enabled or disabled after values were queued. */
 export const REPLY_OTHER_COMPRESSION: Buffer = errorReply(
-  'EXECABORT Transaction discarded because compression was switched on or off meanwhile.',
+  'EXECABORT Transaction discarded because compression was enabled or disabled before EXEC.',
 );
 const EXEC = encodeCommand(['EXEC']);
 
-/** Sends a transaction to the server of `group`. False: that server is known to be unreachable. */
+/** Sends a transaction to the server of `group`. Returns `false` if that server is known to be unreachable. */
 export function sendTransaction(
   client: Client,
   transaction: Transaction,
@@ -27,26 +27,26 @@ export function sendTransaction(
 ): boolean {
   const owner = backend.options.isPeer ? new PeerExec(client, transaction, backend) : null;
   if (!send(client, transaction, { group, backend, owner })) return false;
-  client.owe(backend);
+  client.expectReplies(backend);
   return true;
 }
 
-interface Way {
+interface Route {
   readonly group: BackendGroup;
   readonly backend: BackendConnection;
   readonly owner: ExecOwner | null;
 }
 
 /**
- * Whether the transaction is sent as one UMCTL TRANSACTION. Another proxy accepts single commands only for keys of
- * one slot.
+ * Checks whether the transaction must be sent as one UMCTL TRANSACTION. Other proxies accept MULTI … EXEC for a
+ * single slot only.
  */
 export function isPacked(transaction: Transaction, { options }: BackendConnection): boolean {
   return options.isPeer && transaction.hasSeveralSlots;
 }
 
-function send(client: Client, transaction: Transaction, { group, backend, owner }: Way): boolean {
-  for (const digest of transaction.scripts) loadInto(client, group, backend, digest);
+function send(client: Client, transaction: Transaction, { group, backend, owner }: Route): boolean {
+  for (const digest of transaction.scripts) ensureScriptLoaded(client, group, backend, digest);
   client.tracking?.announceCaching(backend);
   if (isPacked(transaction, backend)) {
     return request(
@@ -57,7 +57,7 @@ function send(client: Client, transaction: Transaction, { group, backend, owner 
     );
   }
   const call = new ExecCall(client, transaction, 'multi', owner);
-  // If the connection accepts the first command, it accepts the others too, because nothing comes between them.
+  // If the connection accepts MULTI it accepts the rest, because all are written synchronously.
   if (!request(backend, call, 1, MULTI)) return false;
   if (transaction.forwardedCount > 0) {
     request(backend, call, transaction.forwardedCount, transaction.body);
@@ -75,51 +75,55 @@ function request(
   return backend.request(call, count, false, bytes, 0, bytes.length);
 }
 
-/** A transaction that another proxy runs: either all of it or, if it redirects any command, nothing. */
+/**
+ * A transaction forwarded to another proxy, which runs either all of it or, if it redirects any command, none of
+ * it.
+ */
 class PeerExec implements Redirected, ExecOwner {
   readonly client: Client;
   readonly slots: Iterable<number>;
-  patience: Patience;
-  readonly owedBy: BackendConnection;
+  retryBudget: RetryBudget;
+  readonly replyConnection: BackendConnection;
   readonly #transaction: Transaction;
 
-  constructor(client: Client, transaction: Transaction, owedBy: BackendConnection) {
+  constructor(client: Client, transaction: Transaction, replyConnection: BackendConnection) {
     this.client = client;
     this.slots = transaction.slots;
-    this.patience = client.context.redirects.patienceOf(client);
-    this.owedBy = owedBy;
+    this.retryBudget = client.context.redirects.createRetryBudget(client);
+    this.replyConnection = replyConnection;
     this.#transaction = transaction;
   }
 
   onRedirected(source: BackendConnection, redirection: Redirection): void {
     const { client } = this;
-    // The slot moved away from the server that watched the keys.
-    if (client.watching !== null) this.refuse(written(client, (writer) => writer.nullArray()));
+    // The slot has migrated away from the server that watched the keys.
+    if (client.watching !== null)
+      this.reject(encodeClientReply(client, (writer) => writer.nullArray()));
     else if (!client.isClosed) client.context.redirects.follow(this, source.options, redirection);
   }
 
   onUnsent(): void {
     const { client } = this;
     const { redirects } = client.context;
-    // The time that it waited for a server does not count as time that proxies disagreed.
-    this.patience = redirects.patienceOf(client);
+    // Restart the redirect deadline: time spent waiting for a server does not count against it.
+    this.retryBudget = redirects.createRetryBudget(client);
     if (client.watching === null) redirects.again(this);
-    else this.refuse(written(client, (writer) => writer.nullArray()));
+    else this.reject(encodeClientReply(client, (writer) => writer.nullArray()));
   }
 
   retry(group: BackendGroup): void {
-    const backend = this.client.backendOf(group);
+    const backend = this.client.getBackend(group);
     const { compression, slot } = this.#transaction;
-    const isStored = !backend.options.isPeer && compressionOf(this.client.context, slot) !== null;
-    // The values were compressed, or not, as the first proxy needs them.
-    if (isStored && compression !== undefined) this.refuse(REPLY_OTHER_COMPRESSION);
+    const isStored = !backend.options.isPeer && getCompression(this.client.context, slot) !== null;
+    // The values were queued for a peer, uncompressed, but this local server stores compressed values.
+    if (isStored && compression !== undefined) this.reject(REPLY_OTHER_COMPRESSION);
     else if (!send(this.client, this.#transaction, { group, backend, owner: this })) {
-      this.refuse(lossReply(backend, 'unreachable'));
+      this.reject(lossReply(backend, 'unreachable'));
     }
   }
 
-  refuse(reply: Buffer): void {
-    this.client.onReplyBytes(this.owedBy, reply, 0, reply.length, 1);
+  reject(reply: Buffer): void {
+    this.client.onReplyBytes(this.replyConnection, reply, 0, reply.length, 1);
     this.client.context.loop.output.flush();
   }
 }

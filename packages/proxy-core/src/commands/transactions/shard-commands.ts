@@ -9,7 +9,10 @@ import type { Routes } from '../../request/routes.ts';
 export interface ShardCommand {
   readonly command: Buffer;
   readonly slots: readonly number[];
-  /** The server that has to run a share of a command for all servers, such as FLUSHALL. Null for other commands. */
+  /**
+   * For a command that runs on all servers, such as FLUSHALL, the server that must run this share. Otherwise
+   * `null`.
+   */
   readonly pinnedTo: NodeAddress | null;
   readonly onReply: (reply: Buffer) => void;
 }
@@ -20,10 +23,10 @@ export function collectReplies(
   onReply: (reply: Buffer) => void,
 ): (index: number, reply: Buffer) => void {
   const replies: Buffer[] = [];
-  let left = parts.length;
+  let remaining = parts.length;
   return (index, reply) => {
     replies[index] = reply;
-    if (--left === 0) onReply(merge(parts, replies));
+    if (--remaining === 0) onReply(merge(parts, replies));
   };
 }
 
@@ -50,9 +53,9 @@ export function splitMultiSlotCommands(commands: readonly ShardCommand[]): reado
 }
 
 /**
- * Groups commands by the index of their server in `routes`, in their original order. Commands without keys go with
+ * Groups commands by the index of their server in `routes`, preserving their order. Keyless commands go with
  * `defaultSlot`.
- * @returns Null if the keys of one command are on several servers, or on none.
+ * @returns `null` if the keys of any command are on several servers, or on none.
  */
 export function groupByServer(
   commands: readonly ShardCommand[],

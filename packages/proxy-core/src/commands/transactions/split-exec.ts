@@ -1,30 +1,30 @@
-import { argumentsOf, findKeys, isFannedOut, resolveCommand } from '@undermoon/commands';
+import { copyArgs, findKeys, isFannedOut, resolveCommand } from '@undermoon/commands';
 import { encodeCommand, scanReply } from '@undermoon/resp';
-import { splitByKeys, splitOf } from '../../protocol/split-command.ts';
+import { splitByKeys, getSplitRule } from '../../protocol/split-command.ts';
 import { packTransaction } from '../../session/packed-transaction.ts';
 import type { QueuedForwarded, Transaction } from '../../session/transaction.ts';
-import type { GatheringRoom } from '../../protocol/gathered-reply.ts';
-import { type Redirection, redirectionOf } from '../../routing/read-redirection.ts';
+import type { ReplyBudget } from '../../protocol/buffered-reply.ts';
+import { type Redirection, parseRedirection } from '../../routing/read-redirection.ts';
 import {
   errorReply,
   execAbortReply,
-  REPLY_TRANSACTION_APART,
+  REPLY_CROSS_SHARD_TRANSACTION,
   isError,
 } from '../../protocol/replies.ts';
 import type { BackendConnection } from '../../backend/backend-connection.ts';
 import type { BackendGroup } from '../../backend/backend-pool.ts';
 import type { BackendLoss } from '../../backend/lost-replies.ts';
 import { lossReply } from '../../backend/loss-reply.ts';
-import { loadInto } from '../../forwarding/script-loading.ts';
+import { ensureScriptLoaded } from '../../forwarding/script-loading.ts';
 import { areTogether } from '../../forwarding/shard-slots.ts';
-import { timedExec } from '../../forwarding/timed-call.ts';
-import { written } from '../../request/encode-reply.ts';
+import { startExecTimer } from '../../forwarding/timed-call.ts';
+import { encodeClientReply } from '../../request/encode-reply.ts';
 import { type Plan, planOnAll } from '../fan-out/fan-out-commands.ts';
 import { endWatch } from '../blocking/watch-commands.ts';
-import type { Client, Patience, Redirected, Watching } from '../../request/proxy-context.ts';
-import { GatheringSink, roomOf, tooLargeReply } from '../../request/whole-reply-sink.ts';
+import type { Client, RetryBudget, Redirected, Watching } from '../../request/proxy-context.ts';
+import { BufferingSink, createReplyBudget, tooLargeReply } from '../../request/buffering-sink.ts';
 import type { Routes } from '../../request/routes.ts';
-import { createMultiRejectedReply, finishReply, packedRefusalOf } from './exec-call.ts';
+import { createMultiRejectedReply, finishReply, translatePackedError } from './exec-call.ts';
 import {
   collectReplies,
   findFirstSlot,
@@ -41,26 +41,26 @@ const ARRAY_MARKER = 0x2a;
 const NULL_MARKER = 0x5f;
 const MINUS = 0x2d;
 const LINE_END = 0x0a;
-const APART = execAbortReply(REPLY_TRANSACTION_APART);
+const CROSS_SHARD_ABORT = execAbortReply(REPLY_CROSS_SHARD_TRANSACTION);
 const EXECABORT_PREFIX = /^-EXECABORT Transaction discarded because (?:of:? )?/;
 /** Errors that prove that a part was not executed. */
 const NOT_EXECUTED = /^-(?:EXECABORT|CLUSTERDOWN|MOVED) /;
 
 /**
- * Whether a transaction with keys of several servers can run: each command has its keys at one server, or can be
- * split.
+ * Checks whether a cross-shard transaction can run: each command must have its keys on one server, or be
+ * splittable.
  */
 export function canSplit(client: Client, transaction: Transaction): boolean {
   if (!transaction.canBeSplit && !transaction.isForAll) return false;
   return transaction.forwarded.every(
-    (queued) => areTogether(client.context, queued.slots) || partsOf(client, queued) !== null,
+    (queued) => areTogether(client.context, queued.slots) || planSplit(client, queued) !== null,
   );
 }
 
 /**
- * EXEC for keys of several servers. Each server, or other proxy, runs its commands as one piece. The pieces together
- * are not atomic: if one server fails, its commands return an error and the others have done their work. A piece
- * whose slots migrate to different servers before it runs is split again. EXECABORT always means that nothing ran.
+ * Executes a cross-shard transaction. Each server or peer proxy runs its part atomically, but the transaction as a
+ * whole is not atomic: if one server fails, its commands return errors while the others take effect. A part whose
+ * slots migrate to different servers before it runs is split again. EXECABORT always means that nothing ran.
  */
 export function execSplit(client: Client, transaction: Transaction): void {
   new SplitExec(client, transaction).start();
@@ -69,12 +69,12 @@ export function execSplit(client: Client, transaction: Transaction): void {
 class SplitExec {
   readonly client: Client;
   readonly transaction: Transaction;
-  readonly room: GatheringRoom;
-  /** The reply to each command for servers. */
+  readonly budget: ReplyBudget;
+  /** The reply to each forwarded command. */
   readonly #replies: Buffer[] = [];
   readonly #timed;
-  #left = 0;
-  /** What to do after the server of the watched keys has run its part. */
+  #remaining = 0;
+  /** Sends the remaining parts once the server with the watched keys has run its own. */
   #afterWatched: (() => void) | null = null;
   /** The reply to EXEC if every part fails. */
   #failure: Buffer | null = null;
@@ -84,25 +84,25 @@ class SplitExec {
   constructor(client: Client, transaction: Transaction) {
     this.client = client;
     this.transaction = transaction;
-    this.room = roomOf(client.context);
-    this.#timed = timedExec(client);
+    this.budget = createReplyBudget(client.context);
+    this.#timed = startExecTimer(client);
   }
 
   start(): void {
     const { client } = this;
     const byTarget = new Map<number, ShardCommand[]>();
-    this.transaction.forwarded.forEach((queued, of) => {
-      for (const [target, piece] of this.#piecesOf(queued, of)) {
-        const pieces = byTarget.get(target);
-        if (pieces === undefined) byTarget.set(target, [piece]);
-        else pieces.push(piece);
+    this.transaction.forwarded.forEach((queued, position) => {
+      for (const [target, shardCommand] of this.#splitByTarget(queued, position)) {
+        const shardCommands = byTarget.get(target);
+        if (shardCommands === undefined) byTarget.set(target, [shardCommand]);
+        else shardCommands.push(shardCommand);
       }
     });
-    // Invalidations that a server sends after its part must not overtake the reply.
+    // Invalidations that a server sends after its part must not overtake the reply to EXEC.
     client.tracking?.hold();
     client.deferReply();
     const { watching } = client;
-    // Each command may have its answer without a server, such as an error in a cursor.
+    // All commands may have been answered without a server, for example SCAN with an invalid cursor.
     if (watching === null && byTarget.size === 0) void this.#finish();
     else if (watching === null) this.#sendTo(byTarget);
     else this.#sendWatched(watching, byTarget);
@@ -115,14 +115,14 @@ class SplitExec {
   }
 
   #addParts(lists: readonly (readonly ShardCommand[])[]): readonly ServerPart[] {
-    this.#left += lists.length;
+    this.#remaining += lists.length;
     this.#sentCount += lists.length;
-    return lists.map((pieces) => new ServerPart(this, pieces));
+    return lists.map((shardCommands) => new ServerPart(this, shardCommands));
   }
 
   /**
-   * The server that watches keys goes first, even if no command is for it. The others follow only if its EXEC
-   * succeeds.
+   * Runs EXEC on the server with the watched keys first, even if it has no commands. The other parts are sent only
+   * if that succeeds.
    */
   #sendWatched(watching: Watching, byTarget: Map<number, ShardCommand[]>): void {
     const { groups } = this.client.context;
@@ -130,33 +130,33 @@ class SplitExec {
     const part = new ServerPart(this, byTarget.get(target) ?? []);
     const group = groups[target];
     byTarget.delete(target);
-    this.#left = 1;
+    this.#remaining = 1;
     this.#sentCount = 1;
     this.#afterWatched = () => {
       // The routing table may have changed in the meantime, and slots may be blocked for a handover.
       const { redirects } = this.client.context;
       for (const other of this.#addParts([...byTarget.values()])) redirects.again(other);
     };
-    if (group === undefined) part.refuse(APART);
+    if (group === undefined) part.reject(CROSS_SHARD_ABORT);
     else part.sendOver(group, watching.connection);
   }
 
-  /** A watched key was changed, so nothing runs. */
+  /** Aborts the transaction with a null reply because a watched key has changed. */
   abort(): void {
     const { client } = this;
     endWatch(client, true);
-    client.replyDeferred(written(client, (writer) => writer.nullArray()));
+    client.replyDeferred(encodeClientReply(client, (writer) => writer.nullArray()));
     this.#timed?.end();
   }
 
   /** Replaces one part that has not run by a part for each list of commands. The caller sends them. */
   replace(lists: readonly (readonly ShardCommand[])[]): readonly ServerPart[] {
-    this.#left--;
+    this.#remaining--;
     this.#sentCount--;
     return this.#addParts(lists);
   }
 
-  /** One part has passed on all its replies, or failed as a whole. */
+  /** Records that one part has delivered all its replies, or has failed. */
   settle(failure: Buffer | null = null): void {
     if (failure !== null) {
       // A part that may have run must not be hidden by the error of one that did not.
@@ -164,17 +164,17 @@ class SplitExec {
         this.#failure = failure;
       this.#failedCount++;
     }
-    this.#left--;
-    const goOn = this.#afterWatched;
-    if (this.#left === 0 && goOn !== null) {
+    this.#remaining--;
+    const sendRemaining = this.#afterWatched;
+    if (this.#remaining === 0 && sendRemaining !== null) {
       this.#afterWatched = null;
       endWatch(this.client, failure === null);
       // The extra count keeps parts that fail at once from finishing the transaction a second time.
-      this.#left++;
-      if (failure === null) goOn();
-      this.#left--;
+      this.#remaining++;
+      if (failure === null) sendRemaining();
+      this.#remaining--;
     }
-    if (this.#left === 0) void this.#finish();
+    if (this.#remaining === 0) void this.#finish();
   }
 
   async #finish(): Promise<void> {
@@ -193,16 +193,16 @@ class SplitExec {
     client.context.loop.output.flush();
   }
 
-  #piecesOf(queued: QueuedForwarded, of: number): (readonly [number, ShardCommand])[] {
+  #splitByTarget(queued: QueuedForwarded, position: number): (readonly [number, ShardCommand])[] {
     const { client, transaction } = this;
     const { table, groups, secondScanner } = client.context;
     const { command, slots } = queued;
     const [slot = transaction.slot] = slots;
     const onReply = (reply: Buffer): void => {
-      this.#replies[of] = reply;
+      this.#replies[position] = reply;
     };
     const split =
-      areTogether(client.context, slots) && slots.length > 0 ? null : partsOf(client, queued);
+      areTogether(client.context, slots) && slots.length > 0 ? null : planSplit(client, queued);
     if (Buffer.isBuffer(split)) {
       onReply(split);
       return [];
@@ -212,7 +212,7 @@ class SplitExec {
     const collect = collectReplies(split, onReply);
     return split.parts.map(({ target, command: share }, index) => {
       const isOneSlot = slots.length > 0 && target >= table.peerStart;
-      const piece: ShardCommand = {
+      const shardCommand: ShardCommand = {
         command: share,
         slots: isOneSlot
           ? [findFirstSlot(secondScanner, share)]
@@ -220,21 +220,21 @@ class SplitExec {
         pinnedTo: slots.length === 0 ? (groups[target]?.address ?? null) : null,
         onReply: (reply) => collect(index, reply),
       };
-      return [target, piece];
+      return [target, shardCommand];
     });
   }
 }
 
 /**
- * Splits a command for several servers. Null: it cannot be split. A buffer: its reply, for which no server has to be
- * asked.
+ * Splits a command by server.
+ * @returns The plan, the reply itself if no server is needed, or `null` if the command cannot be split.
  */
-function partsOf(client: Client, { command }: QueuedForwarded): Plan | Buffer | null {
+function planSplit(client: Client, { command }: QueuedForwarded): Plan | Buffer | null {
   const { keys, table, secondScanner: scanner } = client.context;
   scanner.scan(command, 0, command.length);
   const id = resolveCommand(command, scanner);
-  if (isFannedOut(id)) return planOnAll(client, id, argumentsOf(scanner, command));
-  const split = splitOf(id);
+  if (isFannedOut(id)) return planOnAll(client, id, copyArgs(scanner, command));
+  const split = getSplitRule(id);
   if (split === null || findKeys(id, command, scanner, keys) <= 0) return null;
   const { argumentsPerKey, merge } = split;
   if ((scanner.argc - 1) % argumentsPerKey !== 0) return null;
@@ -244,7 +244,7 @@ function partsOf(client: Client, { command }: QueuedForwarded): Plan | Buffer | 
   return { parts, merge };
 }
 
-/** The error in the place of each command of a failed part, in a transaction whose other parts ran. */
+/** Builds the error reported for each command of a failed part when other parts have run. */
 function describePartFailure(failure: Buffer): Buffer {
   const text = String(failure);
   if (!EXECABORT_PREFIX.test(text)) return failure;
@@ -254,42 +254,42 @@ function describePartFailure(failure: Buffer): Buffer {
   );
 }
 
-/** The commands that one server, or another proxy, runs as one piece. */
-class ServerPart extends GatheringSink implements Redirected {
+/** The commands that one server or peer proxy runs atomically. */
+class ServerPart extends BufferingSink implements Redirected {
   readonly isPart = true;
   readonly slots: readonly number[];
-  patience: Patience;
+  retryBudget: RetryBudget;
   unitSize = 1;
   readonly #exec: SplitExec;
-  readonly #pieces: readonly ShardCommand[];
+  readonly #shardCommands: readonly ShardCommand[];
   #awaited = 0;
   #group: BackendGroup | null = null;
   #isPacked = false;
   #isWatched = false;
 
-  constructor(exec: SplitExec, pieces: readonly ShardCommand[]) {
-    super(exec.client, exec.room);
+  constructor(exec: SplitExec, shardCommands: readonly ShardCommand[]) {
+    super(exec.client, exec.budget);
     this.#exec = exec;
-    this.#pieces = pieces;
-    this.slots = [...new Set(pieces.flatMap(({ slots }) => slots))];
-    this.patience = exec.client.context.redirects.patienceOf(exec.client);
+    this.#shardCommands = shardCommands;
+    this.slots = [...new Set(shardCommands.flatMap(({ slots }) => slots))];
+    this.retryBudget = exec.client.context.redirects.createRetryBudget(exec.client);
   }
 
   retry(group: BackendGroup): void {
-    // The slot moved away from the server that watched the keys.
+    // The slot has migrated away from the server that watched the keys.
     if (this.#isWatched) this.#exec.abort();
-    else this.#send(group, this.client.backendOf(group));
+    else this.#send(group, this.client.getBackend(group));
   }
 
   sendTo(group: BackendGroup | undefined): void {
-    if (group === undefined) this.refuse(APART);
+    if (group === undefined) this.reject(CROSS_SHARD_ABORT);
     else this.retry(group);
   }
 
   splitAgain(routes: Routes): boolean {
     if (this.#isWatched || (areTogether(routes, this.slots) && !this.#isPinned)) return false;
-    const pieces = splitMultiSlotCommands(this.#pieces);
-    const byTarget = groupByServer(pieces, routes, this.slots[0] ?? 0);
+    const shardCommands = splitMultiSlotCommands(this.#shardCommands);
+    const byTarget = groupByServer(shardCommands, routes, this.slots[0] ?? 0);
     if (byTarget === null) return false;
     const parts = this.#replaceBy([...byTarget.values()]);
     [...byTarget.keys()].forEach((target, i) => parts[i]?.sendTo(routes.groups[target]));
@@ -297,17 +297,17 @@ class ServerPart extends GatheringSink implements Redirected {
   }
 
   get #isPinned(): boolean {
-    return this.#pieces.some(({ pinnedTo }) => pinnedTo !== null);
+    return this.#shardCommands.some(({ pinnedTo }) => pinnedTo !== null);
   }
 
   #replaceBy(lists: readonly (readonly ShardCommand[])[]): readonly ServerPart[] {
     const parts = this.#exec.replace(lists);
     // Splitting does not extend the deadline.
-    for (const part of parts) part.patience = { untilMs: this.patience.untilMs, hops: 0 };
+    for (const part of parts) part.retryBudget = { untilMs: this.retryBudget.untilMs, hops: 0 };
     return parts;
   }
 
-  /** Sends it over the connection that watches the keys. */
+  /** Sends the part on the connection that watches the keys. */
   sendOver(group: BackendGroup, backend: BackendConnection): void {
     this.#isWatched = true;
     this.#send(group, backend);
@@ -315,36 +315,39 @@ class ServerPart extends GatheringSink implements Redirected {
 
   #send(group: BackendGroup, backend: BackendConnection): void {
     const { client } = this;
-    const commands = this.#pieces.map(({ command }) => command);
+    const commands = this.#shardCommands.map(({ command }) => command);
     this.#group = group;
     this.#isPacked = backend.options.isPeer && commands.length > 0;
     this.#awaited = this.#isPacked ? 1 : commands.length + 2;
     this.unitSize = this.#awaited;
-    const bytes = this.#isPacked ? packed(commands) : Buffer.concat([MULTI, ...commands, EXEC]);
-    for (const digest of this.#exec.transaction.scripts) loadInto(client, group, backend, digest);
+    const bytes = this.#isPacked
+      ? packCommands(commands)
+      : Buffer.concat([MULTI, ...commands, EXEC]);
+    for (const digest of this.#exec.transaction.scripts)
+      ensureScriptLoaded(client, group, backend, digest);
     client.tracking?.announceCaching(backend);
     if (!backend.request(this, this.#awaited, false, bytes, 0, bytes.length)) {
-      this.refuse(lossReply(backend, 'unreachable'));
+      this.reject(lossReply(backend, 'unreachable'));
     }
   }
 
-  /** The routing table has changed, and nothing of it has run. */
+  /** Routes the part again after a routing table change. None of it has run. */
   replan(): boolean {
     const { redirects } = this.client.context;
-    this.patience = redirects.patienceOf(this.client);
-    this.gathered.forget();
+    this.retryBudget = redirects.createRetryBudget(this.client);
+    this.buffered.discard();
     redirects.again(this);
     return true;
   }
 
-  refuse(reply: Buffer): void {
+  reject(reply: Buffer): void {
     const element = describePartFailure(reply);
-    for (const { onReply } of this.#pieces) onReply(element);
+    for (const { onReply } of this.#shardCommands) onReply(element);
     this.#exec.settle(reply);
   }
 
   protected onLoss(source: BackendConnection, _: number, loss: BackendLoss): void {
-    this.refuse(lossReply(source, loss));
+    this.reject(lossReply(source, loss));
   }
 
   override onReplyBytes(
@@ -354,46 +357,49 @@ class ServerPart extends GatheringSink implements Redirected {
     end: number,
     completed: number,
   ): void {
-    this.gathered.add(bytes, start, end);
+    this.buffered.add(bytes, start, end);
     this.#awaited -= completed;
-    if (this.#awaited === 0) this.onWhole(source);
+    if (this.#awaited === 0) this.onComplete(source);
   }
 
-  protected onWhole(source: BackendConnection): void {
-    const whole = this.gathered.whole();
-    this.gathered.forget();
-    if (whole === null) {
-      this.refuse(tooLargeReply(this.client.context, 'executed, but the replies are'));
-    } else if (this.#isPacked) this.#takePeer(source, whole);
-    else this.#takeReplies(whole);
+  protected onComplete(source: BackendConnection): void {
+    const replies = this.buffered.toBuffer();
+    this.buffered.discard();
+    if (replies === null) {
+      this.reject(tooLargeReply(this.client.context, 'executed, but the replies are'));
+    } else if (this.#isPacked) this.#handlePeerReply(source, replies);
+    else this.#handleServerReplies(replies);
   }
 
-  /** Reads the replies to MULTI and to the queued commands, then that to EXEC. */
-  #takeReplies(whole: Buffer): void {
+  /** Parses the replies to MULTI, to the queued commands and to EXEC. */
+  #handleServerReplies(replies: Buffer): void {
     let pos = 0;
     let error: Buffer | null = null;
-    for (let i = 0; i <= this.#pieces.length; i++) {
-      const end = scanReply(whole, pos, whole.length);
-      if (whole[pos] === ERROR_MARKER) error ??= whole.subarray(pos, end);
+    for (let i = 0; i <= this.#shardCommands.length; i++) {
+      const end = scanReply(replies, pos, replies.length);
+      if (replies[pos] === ERROR_MARKER) error ??= replies.subarray(pos, end);
       pos = end;
     }
-    const reply = whole.subarray(pos);
-    if (reply[0] === ARRAY_MARKER) this.#takeElements(reply);
+    const reply = replies.subarray(pos);
+    if (reply[0] === ARRAY_MARKER) this.#handleExecArray(reply);
     else if (reply[0] === NULL_MARKER) this.#exec.abort();
-    else if (error !== null && isError(whole))
-      this.refuse(createMultiRejectedReply(error.toString('utf8', 1)));
-    else this.refuse(error === null ? reply : execAbortReply(error));
+    else if (error !== null && isError(replies))
+      this.reject(createMultiRejectedReply(error.toString('utf8', 1)));
+    else this.reject(error === null ? reply : execAbortReply(error));
   }
 
-  #takePeer(source: BackendConnection, reply: Buffer): void {
-    const redirection = isError(reply) ? redirectionOf(reply) : null;
+  #handlePeerReply(source: BackendConnection, reply: Buffer): void {
+    const redirection = isError(reply) ? parseRedirection(reply) : null;
     if (redirection !== null) {
       if (!this.client.isClosed) this.#follow(source, redirection);
-    } else if (reply[0] === ARRAY_MARKER) this.#takeElements(reply);
+    } else if (reply[0] === ARRAY_MARKER) this.#handleExecArray(reply);
     else if (reply[0] === NULL_MARKER) this.#exec.abort();
-    // Only that proxy knows which of its servers has which slot, so it gets one part for each slot.
-    else if (!reply.equals(APART) || !this.#resendBySlot(splitMultiSlotCommands(this.#pieces))) {
-      this.refuse(packedRefusalOf(source, reply));
+    // Only the peer knows how its slots are distributed over its servers, so send it one part per slot.
+    else if (
+      !reply.equals(CROSS_SHARD_ABORT) ||
+      !this.#resendBySlot(splitMultiSlotCommands(this.#shardCommands))
+    ) {
+      this.reject(translatePackedError(source, reply));
     }
   }
 
@@ -401,35 +407,39 @@ class ServerPart extends GatheringSink implements Redirected {
     const { redirects } = this.client.context;
     if (this.#isPinned) {
       // Commands for all servers cannot follow the keys. Wait for the local routing table to show how to split.
-      redirects.follow(this, source.options, { ...redirection, named: null });
+      redirects.follow(this, source.options, { ...redirection, target: null });
       return;
     }
-    // A proxy names the first slot that it does not serve. If that is not the first of the part, no proxy has them all,
-    // and the local routing table may not show that until the migration is committed.
+    // A proxy redirects to the first slot that it does not serve. If that is not the part's first slot, no proxy
+    // owns all of them, and the local routing table may not show this until the migration is committed.
     const isDivided = redirection.slot !== null && redirection.slot !== this.slots[0];
     if (isDivided) {
-      const pieces = splitMultiSlotCommands(this.#pieces);
-      if (pieces.every(({ slots }) => slots.length <= 1) && this.#resendBySlot(pieces)) return;
+      const shardCommands = splitMultiSlotCommands(this.#shardCommands);
+      if (
+        shardCommands.every(({ slots }) => slots.length <= 1) &&
+        this.#resendBySlot(shardCommands)
+      )
+        return;
     }
     redirects.follow(this, source.options, redirection);
   }
 
   /** Sends one part for each slot to the same proxy. Returns false if the commands have to stay together. */
-  #resendBySlot(pieces: readonly ShardCommand[]): boolean {
+  #resendBySlot(shardCommands: readonly ShardCommand[]): boolean {
     const group = this.#group;
-    const lists = groupBySlot(pieces, this.slots[0] ?? 0);
+    const lists = groupBySlot(shardCommands, this.slots[0] ?? 0);
     if (this.#isWatched || group === null || lists.length < 2) return false;
     for (const part of this.#replaceBy(lists)) part.retry(group);
     return true;
   }
 
-  #takeElements(reply: Buffer): void {
+  #handleExecArray(reply: Buffer): void {
     if (reply[1] === MINUS) {
       this.#exec.abort();
       return;
     }
     let pos = reply.indexOf(LINE_END) + 1;
-    for (const { onReply } of this.#pieces) {
+    for (const { onReply } of this.#shardCommands) {
       const start = pos;
       pos = scanReply(reply, pos, reply.length);
       onReply(reply.subarray(start, pos));
@@ -438,7 +448,7 @@ class ServerPart extends GatheringSink implements Redirected {
   }
 }
 
-function packed(commands: readonly Buffer[]): Buffer {
+function packCommands(commands: readonly Buffer[]): Buffer {
   let end = 0;
   const ends = commands.map((command) => (end += command.length));
   return packTransaction(Buffer.concat(commands), ends);

@@ -6,7 +6,7 @@ import {
   REPLY_EXECABORT,
   REPLY_OK,
   REPLY_SLOT_DOWN,
-  REPLY_TRANSACTION_APART,
+  REPLY_CROSS_SHARD_TRANSACTION,
 } from '../../protocol/replies.ts';
 import { Transaction, type TransactionLimits } from '../../session/transaction.ts';
 import type { BackendConnection } from '../../backend/backend-connection.ts';
@@ -16,12 +16,12 @@ import type { Client, ProxyContext, Watching } from '../../request/proxy-context
 import { flushEverywhere } from '../scripts/script-commands.ts';
 import { canSplit, execSplit } from './split-exec.ts';
 import { isPacked, REPLY_OTHER_COMPRESSION, sendTransaction } from './send-transaction.ts';
-import { noteExecuted } from '../scripts/script-calls.ts';
-import { areTogether, isAnyHeld } from '../../forwarding/shard-slots.ts';
-import { slotRefusal } from '../../forwarding/moved-reply.ts';
-import { compressionOf } from '../../forwarding/compressed-values.ts';
+import { cacheTransactionScripts } from '../scripts/script-calls.ts';
+import { areTogether, isAnySlotBlocked } from '../../forwarding/shard-slots.ts';
+import { checkSlotServed } from '../../forwarding/moved-reply.ts';
+import { getCompression } from '../../forwarding/compressed-values.ts';
 import { endWatch } from '../blocking/watch-commands.ts';
-import { written } from '../../request/encode-reply.ts';
+import { encodeClientReply } from '../../request/encode-reply.ts';
 import { lossReply } from '../../backend/loss-reply.ts';
 
 const EXEC_BEFORE_MULTI = errorReply('ERR EXEC without MULTI');
@@ -35,7 +35,7 @@ const RUN_AT_ONCE: ReadonlySet<number> = new Set([
   COMMAND_ID.RESET,
 ]);
 
-/** Whether a command that the proxy answers runs at once between MULTI and EXEC, instead of being queued. */
+/** Checks whether a local command runs immediately inside MULTI instead of being queued. */
 export function isRunAtOnce(id: number): boolean {
   return RUN_AT_ONCE.has(id);
 }
@@ -46,19 +46,22 @@ export function multi(client: Client): void {
     client.reply(MULTI_IN_MULTI);
     return;
   }
-  const transaction = new Transaction(limitsOf(client), context.isPlain ? 'shard' : 'slot');
-  transaction.canBeSplit = context.isPlain && maySplit(context);
+  const transaction = new Transaction(
+    getTransactionLimits(client),
+    context.isStandalone ? 'shard' : 'slot',
+  );
+  transaction.canBeSplit = context.isStandalone && maySplit(context);
   session.beginTransaction(transaction);
   client.reply(REPLY_OK);
 }
 
-/** Whether several servers may run one transaction, each its part. */
+/** Checks whether cross-shard transactions are enabled. They are incompatible with compression. */
 export function maySplit({ options, compression }: ProxyContext): boolean {
   return options.splitTransactions && compression === null;
 }
 
-/** How much a client may queue. */
-export function limitsOf({ context }: Client): TransactionLimits {
+/** Returns the size limits for a client's transaction. */
+export function getTransactionLimits({ context }: Client): TransactionLimits {
   const { transactionBytesMax, transactionCommandsMax } = context.options;
   return { bytesMax: transactionBytesMax, commandsMax: transactionCommandsMax };
 }
@@ -72,13 +75,13 @@ export function discard(client: Client): void {
   client.reply(REPLY_OK);
 }
 
-/** Forgets the queued commands and the watched keys. */
+/** Discards the queued commands and unwatches all keys. */
 export function abandon(client: Client): void {
   client.session.endTransaction();
-  if (client.watching !== null) client.whenQuiet(() => endWatch(client, false));
+  if (client.watching !== null) client.afterReplies(() => endWatch(client, false));
 }
 
-/** EXEC: the server gets everything that was queued as one piece between MULTI and EXEC, or nothing. */
+/** Handles EXEC. The server receives either the entire MULTI … EXEC block at once or none of it. */
 export function exec(client: Client): void {
   const { session } = client;
   const { transaction } = session;
@@ -87,37 +90,37 @@ export function exec(client: Client): void {
     return;
   }
   session.endTransaction();
-  const refusal = execRefusal(client, transaction);
-  if (refusal !== null) refuseExec(client, refusal);
+  const error = checkExec(client, transaction);
+  if (error !== null) rejectExec(client, error);
   else if (transaction.forwardedCount > 0 || client.watching !== null) {
-    // An earlier reply of another proxy may still wait for a redirected command.
+    // An earlier reply from another proxy may still be waiting for a redirected command.
     const isLate =
       isForPeer(client, transaction) ||
-      isForSeveral(client, transaction) ||
+      isCrossShard(client, transaction) ||
       (transaction.canBeSplit && client.watching !== null);
-    if (isLate) client.whenQuiet(() => execLate(client, transaction));
+    if (isLate) client.afterReplies(() => execLate(client, transaction));
     else execOn(client, transaction);
   }
-  // The proxy's own answers may depend on replies that are still to come.
-  else client.whenQuiet(() => execHere(client, transaction));
+  // Local commands may depend on the effects of earlier commands that are still in flight.
+  else client.afterReplies(() => execLocally(client, transaction));
 }
 
-/** The routing table may have changed while earlier replies came. */
+/** Runs a delayed EXEC, checking it again because the routing table may have changed in the meantime. */
 function execLate(client: Client, transaction: Transaction): void {
   const { context } = client;
-  if (isAnyHeld(context, transaction.slots)) {
+  if (isAnySlotBlocked(context, transaction.slots)) {
     context.park(client);
     client.whenUnparked(() => execLate(client, transaction));
     return;
   }
-  const refusal = execRefusal(client, transaction);
-  if (refusal === null) execOn(client, transaction);
-  else refuseExec(client, refusal);
+  const error = checkExec(client, transaction);
+  if (error === null) execOn(client, transaction);
+  else rejectExec(client, error);
 }
 
-function refuseExec(client: Client, refusal: Buffer): void {
-  client.reply(refusal);
-  if (client.watching !== null) client.whenQuiet(() => endWatch(client, false));
+function rejectExec(client: Client, error: Buffer): void {
+  client.reply(error);
+  if (client.watching !== null) client.afterReplies(() => endWatch(client, false));
 }
 
 function isForPeer({ context, watching }: Client, { slot }: Transaction): boolean {
@@ -127,129 +130,137 @@ function isForPeer({ context, watching }: Client, { slot }: Transaction): boolea
   return index < 0 || index >= peerStart;
 }
 
-function isApart({ context }: Client, { slots }: Transaction): boolean {
+function spansServers({ context }: Client, { slots }: Transaction): boolean {
   return !areTogether(context, slots);
 }
 
-/** Whether several servers have to run it. One server behind the plain port does not know that port's cursors. */
-function isForSeveral(client: Client, transaction: Transaction): boolean {
-  const { servers, isPlain } = client.context;
+/**
+ * Checks whether the transaction needs the cross-shard path. On the standalone port this can apply even to a single
+ * server, which cannot interpret that port's SCAN cursors.
+ */
+function isCrossShard(client: Client, transaction: Transaction): boolean {
+  const { servers, isStandalone } = client.context;
   const isForAll =
-    transaction.isForAll && (servers.length > 1 || (isPlain && maySplit(client.context)));
-  return isForAll || isApart(client, transaction);
+    transaction.isForAll && (servers.length > 1 || (isStandalone && maySplit(client.context)));
+  return isForAll || spansServers(client, transaction);
 }
 
 function execOn(client: Client, transaction: Transaction): void {
   const { watching } = client;
-  // Another proxy may have the keys at several servers.
-  const isOpen =
+  // The peer may have the keys on several of its servers.
+  const maySpanPeerServers =
     transaction.canBeSplit && transaction.hasSeveralSlots && isForPeer(client, transaction);
-  if (watching === null && (isOpen || isForSeveral(client, transaction))) {
+  if (watching === null && (maySpanPeerServers || isCrossShard(client, transaction))) {
     runSplitExec(client, transaction);
   } else if (watching === null) execOnServer(client, transaction);
   else execWatched(client, transaction, watching);
 }
 
-/** Runs a transaction for several servers. */
+/** Runs a cross-shard transaction. */
 function runSplitExec(client: Client, transaction: Transaction): void {
-  noteExecuted(client, transaction);
+  cacheTransactionScripts(client, transaction);
   if (transaction.isFlushingScripts) flushEverywhere(client.context);
   execSplit(client, transaction);
 }
 
-/** Runs a transaction without a command for a server. */
-function execHere(client: Client, transaction: Transaction): void {
+/** Runs a transaction that contains only local commands. */
+function execLocally(client: Client, transaction: Transaction): void {
   client.deferReply();
   void composeReply(client, transaction, Buffer.alloc(0)).then((reply) =>
     client.replyDeferred(reply),
   );
 }
 
-function execRefusal(client: Client, transaction: Transaction): Buffer | null {
+function checkExec(client: Client, transaction: Transaction): Buffer | null {
   if (transaction.scope === 'slot' && transaction.hasSeveralSlots) return REPLY_CROSSSLOT;
   const { slot, slots, needsMaster } = transaction;
   for (const one of slots) {
-    const refusal = slotRefusal(client.context, one, needsMaster);
-    if (refusal !== null) return refusal;
+    const error = checkSlotServed(client.context, one, needsMaster);
+    if (error !== null) return error;
   }
-  // The keys were at one server when the commands were queued, or the commands could be split.
-  if (isForSeveral(client, transaction) && !canSplit(client, transaction)) {
-    return execAbortReply(REPLY_TRANSACTION_APART);
+  // The keys may have migrated to different servers since the commands were queued.
+  if (isCrossShard(client, transaction) && !canSplit(client, transaction)) {
+    return execAbortReply(REPLY_CROSS_SHARD_TRANSACTION);
   }
-  if (transaction.isAborted) return abortOf(client, transaction);
+  if (transaction.isAborted) return getAbortReply(client, transaction);
   const { compression, isMixed } = transaction;
-  const isSame = compression === undefined || compression === compressionOf(client.context, slot);
+  const isSame = compression === undefined || compression === getCompression(client.context, slot);
   return isSame && !isMixed ? null : REPLY_OTHER_COMPRESSION;
 }
 
-/** As in Redis, EXEC tells of a script only as long as that runs. */
-function abortOf({ context }: Client, { refusal }: Transaction): Buffer {
-  const isBusy = refusal?.toString('latin1').startsWith('-BUSY ') === true;
-  const isRunning = isBusy && context.servers.some(({ isSilent }) => isSilent);
-  return refusal !== null && isRunning ? execAbortReply(refusal) : REPLY_EXECABORT;
+/**
+ * Returns the error for an aborted transaction. As in Redis, it mentions BUSY only while the script is still
+ * running.
+ */
+function getAbortReply({ context }: Client, { error }: Transaction): Buffer {
+  const isBusy = error?.toString('latin1').startsWith('-BUSY ') === true;
+  const isRunning = isBusy && context.servers.some(({ isUnresponsive: isSilent }) => isSilent);
+  return error !== null && isRunning ? execAbortReply(error) : REPLY_EXECABORT;
 }
 
-/** The connection that watches the keys decides whether anything runs, even if no command is for its server. */
+/** Runs EXEC after WATCH. The watching connection decides whether anything runs, even if its server has no commands. */
 function execWatched(client: Client, transaction: Transaction, watching: Watching): void {
-  const group = groupOf(client, transaction);
+  const group = getTargetGroup(client, transaction);
   const isElsewhere =
     transaction.forwardedCount > 0 && group !== undefined && group.address !== watching.address;
-  const isSplit = isForSeveral(client, transaction) || (isElsewhere && transaction.canBeSplit);
+  const isSplit = isCrossShard(client, transaction) || (isElsewhere && transaction.canBeSplit);
   if (isSplit && !watching.isBroken) {
     runSplitExec(client, transaction);
     return;
   }
   if (isElsewhere || watching.isBroken) {
-    // A server cannot compare the watched keys of another one.
+    // A server cannot check keys that are watched on another server.
     const isChanged = watching.isBroken;
-    client.reply(isChanged ? written(client, (writer) => writer.nullArray()) : REPLY_CROSSSLOT);
-    client.whenQuiet(() => endWatch(client, false));
+    client.reply(
+      isChanged ? encodeClientReply(client, (writer) => writer.nullArray()) : REPLY_CROSSSLOT,
+    );
+    client.afterReplies(() => endWatch(client, false));
     return;
   }
   const { connection } = watching;
-  if (sendOrRefuse(client, transaction, connection)) {
-    // A proxy of an older version, which does not know this form, goes on watching.
+  if (sendOrReject(client, transaction, connection)) {
+    // An older proxy that does not support UMCTL TRANSACTION keeps watching, so it needs an UNWATCH.
     const isClean = !isPacked(transaction, connection);
-    client.whenQuiet(() => endWatch(client, isClean));
+    client.afterReplies(() => endWatch(client, isClean));
   }
 }
 
 function execOnServer(client: Client, transaction: Transaction): void {
-  const group = groupOf(client, transaction);
+  const group = getTargetGroup(client, transaction);
   if (group === undefined) {
     client.reply(REPLY_SLOT_DOWN);
     return;
   }
-  const backend = client.backendOf(group);
-  const isSent = sendOrRefuse(client, transaction, backend);
-  if (isSent && isStalling(transaction, backend)) client.whenQuiet(doNothing);
+  const backend = client.getBackend(group);
+  const isSent = sendOrReject(client, transaction, backend);
+  if (isSent && mayReplyLate(transaction, backend)) client.afterReplies(doNothing);
 }
 
-/** Whether the reply may come later than the server's own. */
-function isStalling(transaction: Transaction, backend: BackendConnection): boolean {
+/** Checks whether the client's reply can lag behind the server's, because of local commands or redirects. */
+function mayReplyLate(transaction: Transaction, backend: BackendConnection): boolean {
   return transaction.locals.length > 0 || backend.options.isPeer;
 }
 
-/** The server of the transaction's keys; the first server if there are none. */
-function groupOf({ context }: Client, { slot }: Transaction): BackendGroup | undefined {
+/** Returns the server that owns the transaction's keys, or the first server if it has no keys. */
+function getTargetGroup({ context }: Client, { slot }: Transaction): BackendGroup | undefined {
   return context.groups[slot === SLOT_NONE ? 0 : (context.table.slots[slot] ?? 0)];
 }
 
-/** False: the client was told that the server cannot be reached. */
-function sendOrRefuse(
+/** Sends the transaction. If the server is unreachable, replies with an error and returns `false`. */
+function sendOrReject(
   client: Client,
   transaction: Transaction,
   backend: BackendConnection,
 ): boolean {
-  const group = groupOf(client, transaction);
-  noteExecuted(client, transaction);
+  const group = getTargetGroup(client, transaction);
+  cacheTransactionScripts(client, transaction);
   if (transaction.isFlushingScripts) flushEverywhere(client.context);
   const isSent = group !== undefined && sendTransaction(client, transaction, group, backend);
   if (!isSent) client.reply(lossReply(backend, 'unreachable'));
   // Invalidations that the server sends after the reply must not overtake it.
-  else if (isStalling(transaction, backend)) client.tracking?.hold();
+  else if (mayReplyLate(transaction, backend)) client.tracking?.hold();
   return isSent;
 }
 
-/** As the action of `whenQuiet` it only makes later commands wait until EXEC is answered. */
+/** Used as a barrier: waiting to run it delays later commands until EXEC has been answered. */
 function doNothing(): void {}

@@ -1,18 +1,18 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import type { CancelTimer, Clock } from '@undermoon/runtime';
-import { withoutMasters } from '../../routing/held-slots.ts';
+import { withoutMasters } from '../../routing/blocked-slots.ts';
 import type { RoutingTable } from '../../routing/routing-table.ts';
 
 export interface AwaitedMastersOptions {
   readonly clock: Clock;
   readonly limitMs: () => number;
-  /** Commands for a master have waited too long, so the routing table has to be made again. */
+  /** Called when the wait for a master has timed out and the routing table must be rebuilt. */
   readonly onLate: () => void;
 }
 
 /**
- * Lets commands wait for masters that are moving from one proxy to another. The time is limited. After that they are
- * refused, as for a slot without an owner.
+ * Blocks commands for masters that are being handed over between proxies. After a timeout the commands are
+ * rejected, as for an unassigned slot.
  */
 export class AwaitedMasters {
   readonly #options: AwaitedMastersOptions;
@@ -23,7 +23,7 @@ export class AwaitedMasters {
     this.#options = options;
   }
 
-  /** The routing table while exactly these masters are moving. */
+  /** Returns the routing table to use while exactly these masters are being handed over. */
   tableOf(table: RoutingTable, masters: ReadonlySet<NodeAddress>): RoutingTable {
     const { clock, limitMs, onLate } = this.#options;
     const now = clock.monotonicMs();
@@ -39,7 +39,7 @@ export class AwaitedMasters {
     }
     this.#cancelTimer();
     if (nextMs < Infinity) this.#cancelTimer = clock.after(nextMs, onLate);
-    return { ...withoutMasters(table, late), awaited };
+    return { ...withoutMasters(table, late), awaitedMasters: awaited };
   }
 
   stop(): void {

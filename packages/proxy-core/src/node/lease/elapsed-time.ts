@@ -1,14 +1,14 @@
-// How much time has passed for a lease. It is measured by the monotonic clock. If the wall clock ran ahead of that,
-// its time counts, because the monotonic clock may stand still while a machine is suspended.
+// Measures elapsed time for leases. It uses the monotonic clock plus any forward jumps of the wall clock, because
+// the monotonic clock may stop while the machine is suspended.
 
-/** Ordinary corrections of the wall clock are smaller than this between two looks, so anything larger is a jump. */
+/** Normal wall clock adjustments between two readings are smaller than this. Anything larger is a jump. */
 const JUMP_MS_MIN = 50;
 
-/** Both clocks at the last look. */
+/** The last reading of both clocks. */
 export interface ElapsedTime {
   readonly monotonicMs: number;
   readonly wallMs: number;
-  /** By how much the wall clock has jumped ahead in all. */
+  /** The sum of all forward jumps of the wall clock. */
   readonly jumpedMs: number;
 }
 
@@ -16,14 +16,14 @@ export function startElapsed(monotonicMs: number, wallMs: number): ElapsedTime {
   return { monotonicMs, wallMs, jumpedMs: 0 };
 }
 
-/** Takes the next look at the clocks. A wall clock that was set back adds nothing. */
+/** Records a new reading of both clocks. Backward jumps of the wall clock are ignored. */
 export function passTime(before: ElapsedTime, monotonicMs: number, wallMs: number): ElapsedTime {
   const aheadMs = wallMs - before.wallMs - (monotonicMs - before.monotonicMs);
   const jumpedMs = before.jumpedMs + (aheadMs >= JUMP_MS_MIN ? aheadMs : 0);
   return { monotonicMs, wallMs, jumpedMs };
 }
 
-/** Milliseconds since an arbitrary moment. They never go back. */
+/** Returns monotonically increasing milliseconds since an arbitrary origin. */
 export function elapsedMs({ monotonicMs, jumpedMs }: ElapsedTime): number {
   return monotonicMs + jumpedMs;
 }

@@ -6,30 +6,30 @@ import type { Fields } from '../../stats/info.ts';
 import { elapsedMs, type ElapsedTime, passTime, startElapsed } from './elapsed-time.ts';
 import { isPermitted, type LeaseEvent, type LeaseState, stepLease, UNARMED } from './lease.ts';
 import {
-  downSlotsOf,
+  getDownSlots,
   NO_SLOTS_DOWN,
-  parseLeaseWords,
-  type ToldSlots,
-  tookSlots,
-} from './lease-words.ts';
+  parseLeaseArgs,
+  type DownSlotReports,
+  recordDownSlots,
+} from './lease-args.ts';
 import {
-  othersOf,
-  partnersOf,
-  verdictOfOthers,
-  verdictOfPartners,
+  listOtherProxies,
+  listPartners,
+  evaluateOthers,
+  evaluatePartners,
   type Witness,
-  witnessOf,
+  parseWitness,
 } from '../replication/witness.ts';
 import { EMPTY_TABLE, type RoutingTable } from '../../routing/routing-table.ts';
 import { ProxyCalls } from '../replication/proxy-calls.ts';
 import type { TakeoverView } from '../replication/takeover-runner.ts';
 import type { ReplicationStatus } from '../replication/replication-runner.ts';
 
-/** In this time the Redis servers of a host end that is stopped in order. */
+/** Time within which the Redis servers of a host exit during an orderly shutdown. */
 const LEAVING_MS = 10_000;
 
 const NOT_PERMITTED =
-  'may not serve its slots: neither a coordinator nor the other proxies say that it still owns them';
+  'lease expired; not serving slots until a coordinator or the other proxies confirm ownership';
 
 export interface LeaseKeeperOptions {
   readonly clock: Clock;
@@ -41,12 +41,12 @@ export interface LeaseKeeperOptions {
 }
 
 /**
- * Keeps the lease of this proxy. It reads what coordinators send, asks other proxies if no coordinator does, and
- * tells the event loops until when they may serve. `core/lease/` decides.
+ * Maintains this proxy's lease. It processes renewals from coordinators, asks other proxies as a fallback, and
+ * publishes the expiry to the event loops. The decisions are made in lease.ts.
  */
 export class LeaseKeeper {
   readonly #options: LeaseKeeperOptions;
-  /** It is added to tokens, so that they go on rising after a restart of the process. */
+  /** Added to tokens so that they keep increasing across process restarts. */
   readonly #originMs: number;
   #time: ElapsedTime;
   #state: LeaseState = UNARMED;
@@ -55,10 +55,10 @@ export class LeaseKeeper {
   #isAsking = false;
   #isStopped = false;
   #cancelTimer: CancelTimer | null = null;
-  /** When a coordinator last sent a lease; null: none ever has. */
-  #spokenAt: number | null = null;
-  #toldSlots: ToldSlots = NO_SLOTS_DOWN;
-  /** Since when there is no lease; null: there is one. */
+  /** Time of the last UMCTL LEASE, or `null` if there has been none. */
+  #lastLeaseAt: number | null = null;
+  #reportedDownSlots: DownSlotReports = NO_SLOTS_DOWN;
+  /** Time at which the lease expired, or `null` while it is valid. */
   #fencedAt: number | null = null;
 
   constructor(options: LeaseKeeperOptions) {
@@ -69,65 +69,65 @@ export class LeaseKeeper {
     this.#time = startElapsed(clock.monotonicMs(), clock.now());
   }
 
-  /** Whether coordinators have begun with leases. Then they also support everything else that belongs to them. */
+  /** True once coordinators use leases, which implies that they support the related features too. */
   get isArmed(): boolean {
     return this.#state.leaseMs > 0;
   }
 
-  /** How long a lease lasts; 0: none is needed. */
+  /** The lease duration, or 0 if no lease is required. */
   get leaseMs(): number {
     return this.#state.leaseMs;
   }
 
-  /** The facts that a takeover by metadata of this epoch depends on. */
+  /** Returns the inputs for a takeover at this metadata epoch. */
   viewAt(epoch: Epoch): TakeoverView {
-    const others = othersOf(this.#table, [this.#options.announceAddress]);
+    const others = listOtherProxies(this.#table, [this.#options.announceAddress]);
     return { leaseMs: this.leaseMs, epoch, others };
   }
 
-  /** Whether nobody could take over, as far as the broker knows. */
+  /** True if the broker knows of no proxy that could take over. */
   get isAlone(): boolean {
     return this.#state.isAlone;
   }
 
-  /** Whether this proxy must not serve its own slots now. */
+  /** True if this proxy must not serve its own slots right now. */
   get isFenced(): boolean {
     return !isPermitted(this.#state, this.#now());
   }
 
-  /** How many slots of other proxies nobody serves, as far as coordinators see. */
+  /** The number of other proxies' slots that coordinators report as down. */
   get downSlots(): number {
-    return downSlotsOf(this.#toldSlots);
+    return getDownSlots(this.#reportedDownSlots);
   }
 
-  /** UMCTL LEASE. Returns the new token; null: the words are wrong. */
-  onLease(words: readonly string[]): number | null {
-    const parsed = parseLeaseWords(words);
+  /** Handles UMCTL LEASE. Returns the new token, or `null` if the arguments are invalid. */
+  onLease(args: readonly string[]): number | null {
+    const parsed = parseLeaseArgs(args);
     if (parsed === null) return null;
     const { token, leaseMs, epoch, isAlone, downSlots } = parsed;
     const at = this.#now();
-    this.#spokenAt = at;
-    this.#toldSlots = tookSlots(this.#toldSlots, downSlots, at);
+    this.#lastLeaseAt = at;
+    this.#reportedDownSlots = recordDownSlots(this.#reportedDownSlots, downSlots, at);
     const tokenAt = token === 0 ? 0 : token - this.#originMs;
-    this.#take({ kind: 'leased', at, token: tokenAt, leaseMs, epoch, isAlone });
+    this.#dispatch({ kind: 'leased', at, token: tokenAt, leaseMs, epoch, isAlone });
     this.#schedule();
     return Math.floor(at + this.#originMs);
   }
 
-  /** The proxy beside the replicas stops, and maybe they do. */
+  /** Records that the partner proxy is shutting down, and its replicas possibly with it. */
   onLeave(): void {
     const { permitUntil, clock } = this.#options;
     permitUntil[1] = clock.now() + LEAVING_MS;
   }
 
-  /** The routing metadata has changed. */
+  /** Applies new routing metadata. */
   onTable(table: RoutingTable): void {
     this.#table = table;
-    this.#take({ kind: 'metadata', at: this.#now(), epoch: table.epoch });
+    this.#dispatch({ kind: 'metadata', at: this.#now(), epoch: table.epoch });
   }
 
-  /** The lines for INFO. */
-  facts(): Fields {
+  /** Returns the lease fields for INFO. */
+  infoFields(): Fields {
     const { leaseMs, until, giver } = this.#state;
     const at = this.#now();
     const fencedMs = this.#fencedAt === null ? 0 : Math.max(1, Math.round(at - this.#fencedAt));
@@ -136,7 +136,7 @@ export class LeaseKeeper {
       ['lease_remaining_ms', leaseMs === 0 ? 0 : Math.max(0, Math.round(until - at))],
       ['lease_from', giver],
       ['fenced_ms', fencedMs],
-      ['coordinator_seen_ms', this.#spokenAt === null ? -1 : Math.round(at - this.#spokenAt)],
+      ['coordinator_seen_ms', this.#lastLeaseAt === null ? -1 : Math.round(at - this.#lastLeaseAt)],
     ];
   }
 
@@ -153,40 +153,37 @@ export class LeaseKeeper {
     return elapsedMs(this.#time);
   }
 
-  #take(event: LeaseEvent): void {
+  #dispatch(event: LeaseEvent): void {
     const before = this.#state;
     this.#state = stepLease(before, event);
-    this.#tellLoops(event.at);
+    this.#publishExpiry(event.at);
     if (before.leaseMs !== this.#state.leaseMs) {
       const { leaseMs } = this.#state;
-      this.#options.logger.info(
-        { leaseMs },
-        leaseMs > 0 ? 'serves by lease' : 'serves without a lease',
-      );
+      this.#options.logger.info({ leaseMs }, leaseMs > 0 ? 'lease enabled' : 'lease disabled');
       this.#calls?.retain([]);
       this.#calls = null;
     }
-    this.#note(event.at);
+    this.#logTransition(event.at);
   }
 
-  #tellLoops(at: number): void {
+  #publishExpiry(at: number): void {
     const { permitUntil, clock } = this.#options;
     const { leaseMs, until } = this.#state;
     permitUntil[0] = leaseMs === 0 ? Infinity : clock.now() + (until - at);
   }
 
-  /** Logs when the lease is lost, and when there is one again. */
-  #note(at: number): void {
+  /** Logs the loss and the recovery of the lease. */
+  #logTransition(at: number): void {
     const { logger, statuses } = this.#options;
     const { until, giver } = this.#state;
     if (isPermitted(this.#state, at)) {
       if (this.#fencedAt === null) return;
       const forMs = Math.round(at - this.#fencedAt);
       this.#fencedAt = null;
-      logger.warn({ forMs, from: giver }, 'may serve its slots again');
+      logger.warn({ forMs, from: giver }, 'lease restored; serving slots again');
     } else if (this.#fencedAt === null) {
       this.#fencedAt = until > 0 ? until : at;
-      const masters = mastersOf(statuses()).length;
+      const masters = filterMasters(statuses()).length;
       if (masters > 0) logger.warn({ masters, lastFrom: giver }, NOT_PERMITTED);
     }
   }
@@ -196,28 +193,28 @@ export class LeaseKeeper {
     if (this.#cancelTimer !== null || this.#isStopped || leaseMs === 0) return;
     this.#cancelTimer = this.#options.clock.after(Math.max(leaseMs / 4, 10), () => {
       this.#cancelTimer = null;
-      this.#look();
+      this.#poll();
       this.#schedule();
     });
   }
 
-  #look(): void {
-    const masters = mastersOf(this.#options.statuses());
+  #poll(): void {
+    const masters = filterMasters(this.#options.statuses());
     const hasReplica = masters.some(
       ({ observed }) => observed.kind === 'master' && observed.replicas.length > 0,
     );
-    this.#take({ kind: 'looked', at: this.#now(), hasReplica });
-    const wanted = masters.map((master) => master.wanted);
-    // The promise never rejects, because failures of other proxies count as answers.
-    if (!this.#isAsking && wanted.length > 0) void this.#askAround(wanted);
+    this.#dispatch({ kind: 'looked', at: this.#now(), hasReplica });
+    const desired = masters.map((master) => master.desired);
+    // Never rejects: failures of other proxies are treated as results.
+    if (!this.#isAsking && desired.length > 0) void this.#queryWitnesses(desired);
   }
 
   /**
-   * Asks the proxies with the replicas. The other proxies are only asked if those are silent and the lease is about
-   * to end.
+   * Asks the partner proxies to confirm the lease. The other proxies are asked only if the partners are
+   * unresponsive and the lease is about to expire.
    */
-  async #askAround(masters: readonly ReplEntry[]): Promise<void> {
-    const partners = partnersOf(masters);
+  async #queryWitnesses(masters: readonly ReplEntry[]): Promise<void> {
+    const partners = listPartners(masters);
     this.#isAsking = true;
     const witnesses = await this.#ask('partner', partners);
     const { leaseMs, until } = this.#state;
@@ -226,7 +223,7 @@ export class LeaseKeeper {
     else if (until - this.#now() < leaseMs / 2) {
       await this.#ask(
         'others',
-        othersOf(this.#table, [...partners, this.#options.announceAddress]),
+        listOtherProxies(this.#table, [...partners, this.#options.announceAddress]),
       );
     }
     this.#isAsking = false;
@@ -244,18 +241,18 @@ export class LeaseKeeper {
       this.#options.controlCredentials,
     );
     const calls = this.#calls;
-    const words = ['UMCTL', 'WITNESS', this.#table.clusterName ?? '', `${epoch}`];
-    const askedAt = this.#now();
-    const answers = await Promise.all(proxies.map((proxy) => calls.call(proxy, words)));
-    const witnesses = answers.map(witnessOf);
+    const args = ['UMCTL', 'WITNESS', this.#table.clusterName ?? '', `${epoch}`];
+    const requestedAt = this.#now();
+    const replies = await Promise.all(proxies.map((proxy) => calls.call(proxy, args)));
+    const witnesses = replies.map(parseWitness);
     if (this.#isStopped) return [];
-    const verdictOf = by === 'partner' ? verdictOfPartners : verdictOfOthers;
+    const verdictOf = by === 'partner' ? evaluatePartners : evaluateOthers;
     const verdict = verdictOf(witnesses, this.#state.epoch);
-    this.#take({ kind: 'witnessed', at: this.#now(), askedAt, by, verdict });
+    this.#dispatch({ kind: 'witnessed', at: this.#now(), requestedAt, by, verdict });
     return witnesses;
   }
 }
 
-function mastersOf(statuses: readonly ReplicationStatus[]): readonly ReplicationStatus[] {
-  return statuses.filter(({ wanted }) => wanted.role === 'master');
+function filterMasters(statuses: readonly ReplicationStatus[]): readonly ReplicationStatus[] {
+  return statuses.filter(({ desired }) => desired.role === 'master');
 }

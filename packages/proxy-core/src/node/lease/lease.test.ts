@@ -20,33 +20,33 @@ const looked = (at: number, hasReplica = false): LeaseEvent => ({ kind: 'looked'
 const witnessed = (
   at: number,
   verdict: 'grants' | 'extends' | 'nothing',
-  askedAt = at,
+  requestedAt = at,
 ): LeaseEvent => {
-  return { kind: 'witnessed', at, askedAt, by: 'partner', verdict };
+  return { kind: 'witnessed', at, requestedAt, by: 'partner', verdict };
 };
 
 function after(...events: readonly LeaseEvent[]): LeaseState {
   return events.reduce(stepLease, UNARMED);
 }
 
-/** Up to when such a proxy serves. */
+/** Returns the time until which the proxy may serve after these events. */
 function endOf(...events: readonly LeaseEvent[]): number {
   const state = after(...events);
   return state.leaseMs === 0 ? Infinity : state.until;
 }
 
 describe('a lease', () => {
-  test('is no matter until a coordinator speaks of one, whatever else happens', () => {
+  test('is not required until a coordinator enables it', () => {
     const state = after(metadata(0, 1), witnessed(10, 'nothing'), looked(20));
     expect(isPermitted(state, 1e9)).toBe(true);
   });
 
-  test('begins with a permission, so that nobody stands still', () => {
+  test('is valid as soon as it is enabled, so that serving is not interrupted', () => {
     const state = after(metadata(0, 1), leased(10, 0));
     expect([isPermitted(state, 2009), isPermitted(state, 2010)]).toEqual([true, false]);
   });
 
-  test('goes on from the token, not from when the permission came', () => {
+  test('runs from the time of the token, not from the arrival of the renewal', () => {
     expect(endOf(metadata(0, 1), leased(10, 0), leased(900, 650))).toBe(2650);
   });
 
@@ -59,7 +59,7 @@ describe('a lease', () => {
   });
 });
 
-describe('a permission is worth nothing', () => {
+describe('a renewal is ignored', () => {
   const start = [metadata(0, 1), leased(10, 0)];
   test.each([
     ['that lay in a socket while the process was frozen', leased(90_000, 1500)],
@@ -69,7 +69,7 @@ describe('a permission is worth nothing', () => {
     expect(endOf(...start, event)).toBe(2010);
   });
 
-  test('for newer metadata than the proxy has, until that comes', () => {
+  test('for metadata newer than the proxy has, until that metadata arrives', () => {
     const late = [...start, leased(1000, 900, { epoch: epoch(2) })];
     expect(endOf(...late)).toBe(2010);
     expect(endOf(...late, metadata(1100, 2))).toBe(2900);
@@ -80,12 +80,12 @@ describe('a permission is worth nothing', () => {
 
 describe('other proxies', () => {
   const start = [metadata(0, 1), leased(10, 0)];
-  test('give a permission from when they were asked', () => {
+  test('renew the lease from the time of the request', () => {
     expect(endOf(...start, witnessed(1000, 'grants', 700))).toBe(2700);
     expect(endOf(...start, witnessed(9000, 'grants', 8700))).toBe(10_700);
   });
 
-  test('that are gone only let one go on that is still there', () => {
+  test('that are down can only extend a lease that is still valid', () => {
     expect(endOf(...start, witnessed(1000, 'extends', 700))).toBe(2700);
     expect(endOf(...start, witnessed(2010, 'extends', 2000))).toBe(2010);
   });
@@ -101,12 +101,12 @@ describe('a proxy whose partner has failed', () => {
     ['a replica follows one of its masters', [looked(1100, true), looked(1600)], 2600],
     ['a coordinator says so', [leased(700, 0), looked(1100)], 2600],
     ['it did not run for a lease', [looked(90_000), looked(90_500)], 2600],
-  ])('no longer when %s', (_, events, end) => {
+  ])('stops renewing its own lease when %s', (_, events, end) => {
     expect(endOf(...alone, ...events)).toBe(end);
   });
 });
 
-describe('time that has passed', () => {
+describe('elapsed time', () => {
   const start = startElapsed(1000, 50_000);
   test.each([
     ['both clocks', 1500, 50_500, 1500],
@@ -117,7 +117,7 @@ describe('time that has passed', () => {
     expect(elapsedMs(passTime(start, monotonicMs, wallMs))).toBe(elapsed);
   });
 
-  test('never goes back', () => {
+  test('never decreases', () => {
     const jumped = passTime(start, 1100, 90_100);
     expect(elapsedMs(passTime(jumped, 1200, 50_200))).toBe(elapsedMs(jumped) + 100);
   });

@@ -1,14 +1,17 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import type { RespValue } from '@undermoon/resp';
 import { RedisControlClient, type RedisControlClientOptions } from '@undermoon/resp/node';
-import { accept, type Outcome, refuse } from '@undermoon/runtime';
+import { ok, type Outcome, err } from '@undermoon/runtime';
 
-/** `UNREACHABLE`: there was no reply. `REFUSED`: the reply was an error, and the message is its text. */
+/** `UNREACHABLE` means that there was no reply. `REFUSED` means an error reply, whose text is the message. */
 export type CheckedFailure = 'UNREACHABLE' | 'REFUSED';
 
 export type CheckedReply = Outcome<Exclude<RespValue, { readonly type: 'error' }>, CheckedFailure>;
 
-/** A `RedisControlClient` for which an error reply is a failure, so that no caller can take it for an empty result. */
+/**
+ * Wraps `RedisControlClient` and turns error replies into failures, so that callers cannot mistake them for empty
+ * results.
+ */
 export class CheckedClient {
   readonly address: NodeAddress;
   readonly #client: RedisControlClient;
@@ -20,15 +23,15 @@ export class CheckedClient {
 
   async connect(): Promise<Outcome<null, 'UNREACHABLE'>> {
     const opened = await this.#client.connect();
-    return opened.ok ? opened : refuse('UNREACHABLE', opened.message);
+    return opened.ok ? opened : err('UNREACHABLE', opened.message);
   }
 
   /** Sends one command over the current connection, and fails if there is none. */
   async request(args: readonly (string | Uint8Array)[]): Promise<CheckedReply> {
     const reply = await this.#client.request(args);
-    if (!reply.ok) return refuse('UNREACHABLE', reply.message);
+    if (!reply.ok) return err('UNREACHABLE', reply.message);
     const { value } = reply;
-    return value.type === 'error' ? refuse('REFUSED', value.value) : accept(value);
+    return value.type === 'error' ? err('REFUSED', value.value) : ok(value);
   }
 
   /** Connects if necessary, and sends one command. */

@@ -12,26 +12,29 @@ import type { RoutingTable } from '../../routing/routing-table.ts';
 import type { MigrationContext } from './migration-context.ts';
 
 const RETRY_MS = 1000;
-/** After this time every proxy has the new metadata, even one that lets clients read from a replica of this server. */
-const REST_MS = 2000;
+/**
+ * Grace period before keys are deleted. By then every proxy has the new metadata, including one that serves reads
+ * from this server's replica.
+ */
+const GRACE_MS = 2000;
 
 /**
- * Deletes keys that migrations have left in a server: those of copies that were given up, and those of slots that
- * moved away. It only deletes slots that the server's record names, and only when the metadata has no migration of
- * them and another owner.
+ * Deletes keys that migrations left on a server: those of aborted transfers and those of slots that were migrated
+ * away. A slot is cleaned only if the server's migration record lists it, and the metadata shows another owner and
+ * no migration for it.
  */
 export class Leftovers {
   readonly #server: NodeAddress;
   readonly #context: MigrationContext;
-  /** Slots that the server owns according to the metadata, and slots that are being moved. */
+  /** The slots that the metadata assigns to this server. */
   #own: SlotRanges = [];
   #moving: SlotRanges = [];
   #isBusy = false;
   #isStale = false;
   #isStopped = false;
   #hasStrayKeys = false;
-  /** Since when slots have belonged to other servers. The key is their ranges as text. */
-  #restingSince = new Map<string, number>();
+  /** Start of the grace period for slots that now belong to other servers, keyed by their serialized ranges. */
+  #graceSince = new Map<string, number>();
   #cancelTimer: CancelTimer = () => undefined;
 
   constructor(server: NodeAddress, context: MigrationContext) {
@@ -39,22 +42,22 @@ export class Leftovers {
     this.#context = context;
   }
 
-  /** Whether the server has keys that are served elsewhere. */
+  /** True if the server has keys of slots that are served elsewhere. */
   get hasStrayKeys(): boolean {
     return this.#hasStrayKeys;
   }
 
-  /** The metadata has changed. `hasStrayKeys`: whether slots were just given away. */
-  look(table: RoutingTable, moving: SlotRanges, hasStrayKeys: boolean): void {
+  /** Applies new metadata. `hasStrayKeys` is true if slots have just been handed over. */
+  update(table: RoutingTable, moving: SlotRanges, hasStrayKeys: boolean): void {
     this.#hasStrayKeys ||= hasStrayKeys;
-    this.#own = slotsOf(table, this.#server);
+    this.#own = findServerSlots(table, this.#server);
     this.#moving = moving;
     this.#cancelTimer();
-    this.lookAgain();
+    this.recheck();
   }
 
-  /** The record may have changed. */
-  lookAgain(): void {
+  /** Schedules another cleanup pass, because the record may have changed. */
+  recheck(): void {
     this.#isStale = true;
     if (!this.#isBusy && !this.#isStopped) void this.#run();
   }
@@ -64,7 +67,7 @@ export class Leftovers {
     this.#cancelTimer();
   }
 
-  /** The promise never rejects, because failures of the server are values. */
+  /** Never rejects: server failures are returned as results. */
   async #run(): Promise<void> {
     this.#isBusy = true;
     let isDone = true;
@@ -76,28 +79,28 @@ export class Leftovers {
     if (this.#isStopped) return;
     if (isDone) this.#setStrayKeys(false);
     if (isDone) return;
-    this.#cancelTimer = this.#context.clock.after(RETRY_MS, () => this.lookAgain());
+    this.#cancelTimer = this.#context.clock.after(RETRY_MS, () => this.recheck());
   }
 
   async #pass(): Promise<boolean> {
-    const store = this.#context.storeOf(this.#server);
-    const isThere = await store.isThere();
-    if (isThere !== true) return isThere === false;
+    const store = this.#context.getStore(this.#server);
+    const hasRecord = await store.mayExist();
+    if (hasRecord !== true) return hasRecord === false;
     const record = await store.read();
     if (!record.ok) return false;
     let isDone = true;
-    const resting = new Map<string, number>();
+    const graceSince = new Map<string, number>();
     for (const { state, ranges } of record.value) {
       const settled = subtractRanges(ranges, this.#moving);
       const kept = intersectRanges(settled, this.#own);
       const left = subtractRanges(settled, this.#own);
-      // The record says that the server owns these slots, but the metadata names another owner. One of them is wrong,
-      // so the data is kept.
-      const isDoubtful = state !== 'staged' && state !== 'given' && left.length > 0;
-      const swept = isDoubtful ? [] : left;
+      // The record says that this server owns the slots, but the metadata names another owner. One of them is
+      // wrong, so keep the data.
+      const isConflicting = state !== 'staged' && state !== 'given' && left.length > 0;
+      const swept = isConflicting ? [] : left;
       if (kept.length === 0 && swept.length === 0) continue;
       if (swept.length > 0) this.#setStrayKeys(true);
-      if (swept.length > 0 && this.#isResting(swept, resting)) {
+      if (swept.length > 0 && this.#isInGracePeriod(swept, graceSince)) {
         isDone = false;
         continue;
       }
@@ -109,16 +112,16 @@ export class Leftovers {
       );
       if (!changed.ok) return false;
     }
-    this.#restingSince = resting;
+    this.#graceSince = graceSince;
     return isDone;
   }
 
-  #isResting(ranges: SlotRanges, resting: Map<string, number>): boolean {
+  #isInGracePeriod(ranges: SlotRanges, graceSince: Map<string, number>): boolean {
     const key = JSON.stringify(ranges);
     const now = this.#context.clock.monotonicMs();
-    const since = this.#restingSince.get(key) ?? now;
-    resting.set(key, since);
-    return now - since < REST_MS;
+    const since = this.#graceSince.get(key) ?? now;
+    graceSince.set(key, since);
+    return now - since < GRACE_MS;
   }
 
   #setStrayKeys(hasStrayKeys: boolean): void {
@@ -130,17 +133,16 @@ export class Leftovers {
   async #sweep(ranges: SlotRanges): Promise<boolean> {
     const { logger } = this.#context;
     const server = this.#server;
-    const isWanted = (): boolean => !this.#isStale && !this.#isStopped;
-    const isAlone = await this.#context.endCopies(server);
-    const wanted = { ranges, isWanted, busyShare: 0.1, ticket: null };
-    const isDone = isAlone && (await this.#context.sweep(server, wanted));
-    if (isDone)
-      logger.info({ node: server, ranges }, 'deleted the keys of slots that were moved away');
+    const isNeeded = (): boolean => !this.#isStale && !this.#isStopped;
+    const areTransfersEnded = await this.#context.endTransfers(server);
+    const sweep = { ranges, isNeeded, busyShare: 0.1, ticket: null };
+    const isDone = areTransfersEnded && (await this.#context.sweep(server, sweep));
+    if (isDone) logger.info({ node: server, ranges }, 'deleted the keys of migrated slots');
     return isDone;
   }
 }
 
-function slotsOf({ slots, localNodes }: RoutingTable, server: NodeAddress): SlotRanges {
+function findServerSlots({ slots, localNodes }: RoutingTable, server: NodeAddress): SlotRanges {
   const index = localNodes.indexOf(server);
   const ranges: SlotRange[] = [];
   let start = -1;

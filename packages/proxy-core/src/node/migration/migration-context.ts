@@ -7,61 +7,72 @@ import type { SlotRanges } from '@undermoon/slots';
 import type { TaskEnd } from './task-end.ts';
 import type { RecordStore, ServerAccess } from './record-store.ts';
 
-/** How long clients wait to learn who owns slots. After that they get errors until it is known. */
-export const DOUBT_MS_MAX = 5000;
+/**
+ * Maximum time that clients are blocked while the slot owner is unknown. After that they get errors until it is
+ * known.
+ */
+export const OWNER_WAIT_MS_MAX = 5000;
 
-/** Describes which keys to delete: those of these slots, as long as `isWanted` returns true. */
+/** A request to delete the keys in some slots. It is abandoned once `isNeeded` returns false. */
 export interface Sweep {
   readonly ranges: SlotRanges;
-  readonly isWanted: () => boolean;
-  /** For which share of the time the server may be busy with this, up to 1. */
+  readonly isNeeded: () => boolean;
+  /** Maximum fraction of the server's time to use, from 0 to 1. */
   readonly busyShare: number;
-  /** The ticket of the copy that this prepares; null: there is none, and any later copy ends it. */
+  /**
+   * The ticket of the transfer that this sweep prepares, or `null` if there is none. In that case any later
+   * transfer ends the sweep.
+   */
   readonly ticket: string | null;
 }
 
-/** What all migrations of a proxy share. */
+/** The services shared by all migrations of a proxy. */
 export interface MigrationContext extends ServerAccess {
   readonly logger: Logger;
-  /** The login for other proxies that have to take slots. */
+  /** Credentials for the destination proxies. */
   readonly controlCredentials?: ControlCredentials | null;
-  /** Whether this server should have a replica. */
+  /** Checks whether this server is configured to have a replica. */
   hasReplica(server: NodeAddress): boolean;
-  /** The proxies beside the replicas of this server. */
-  partnersOf(server: NodeAddress): readonly NodeAddress[];
-  /** Turns the reply of a destination into the one that counts: see `OldDestination`. Null: there is none. */
+  /** Lists the proxies of this server's replicas. */
+  getPartners(server: NodeAddress): readonly NodeAddress[];
+  /** Translates a destination's reply into the effective reply, or `null` if there is none. See `LegacyDestination`. */
   relay(
     end: TaskEnd,
     verb: 'claim' | 'prepare' | 'take',
-    word: string,
+    arg: string,
     reply: RespValue | null,
   ): Promise<RespValue | null>;
-  /** The process of this server whose data counts, see `ServerRuns`; undefined: any. */
-  runOf(server: NodeAddress): string | null | undefined;
-  storeOf(server: NodeAddress): RecordStore;
-  sharedOf(source: NodeAddress): SharedSource;
   /**
-   * Resolves when no event loop uses an earlier routing table any more, and this server has answered everything that
-   * clients sent before. False: that is not sure.
+   * Returns the run ID of the server process whose data is trusted, `null` if none is, or `undefined` if any is.
+   * See `ServerRuns`.
+   */
+  getRunId(server: NodeAddress): string | null | undefined;
+  getStore(server: NodeAddress): RecordStore;
+  getSharedSource(source: NodeAddress): SharedSource;
+  /**
+   * Waits until no event loop uses an older routing table and the server has replied to all commands sent before.
+   * Resolves to false if that could not be confirmed.
    */
   settle(server: NodeAddress | null): Promise<boolean>;
-  /** The slots that are served here have changed. */
+  /** Called when the set of locally served slots has changed. */
   onRoutes(): void;
   /**
-   * Closes the connections through which earlier copies write to a server, and through which others delete what is left
-   * of slots. Even if the server answers late, nothing of them is executed any more. False: that is not sure.
-   * `spared`: finds the tickets of copies that go on, besides those to this proxy; null: they are not known.
+   * Kills the server's connections from earlier transfers and sweeps, so that none of their commands can execute
+   * late.
+   * @param spared Finds the tickets of transfers to keep besides those to this proxy. Resolves to `null` if they
+   * are unknown.
+   * @returns False if that could not be confirmed.
    */
-  endCopies(
+  endTransfers(
     server: NodeAddress,
     spared?: () => Promise<readonly string[] | null>,
   ): Promise<boolean>;
-  /** Deletes keys. False: some may be left. */
+  /** Deletes keys. Resolves to false if some may remain. */
   sweep(server: NodeAddress, sweep: Sweep): Promise<boolean>;
-  /** A migration was given up that may just have written to the record of this server. */
-  onGivenUp(server: NodeAddress): void;
-  /** Logs why a migration does not go on, once for each reason. */
-  complain(end: TaskEnd, reason: string): void;
+  /** Called when a migration was aborted that may just have written to this server's record. */
+  onAborted(server: NodeAddress): void;
+  /** Logs why a migration is stalled, unless the reason is unchanged. */
+  reportStall(end: TaskEnd, reason: string): void;
 }
 
 export function pause({ clock }: ServerAccess, ms: number): Promise<void> {

@@ -1,33 +1,33 @@
 import { randomBytes } from 'node:crypto';
 import type { CancelTimer, Logger } from '@undermoon/runtime';
-import { keySlotOf, type SlotRanges } from '@undermoon/slots';
+import { stringKeySlot, type SlotRanges } from '@undermoon/slots';
 import type { MovedSlots } from './task-routes.ts';
 import type { TaskEnd } from './task-end.ts';
 import {
-  entryOf,
-  isPromised,
+  findEntry,
+  isLegacyInProgress,
   isTaken,
-  type MoveRecord,
-  takenOver,
+  type MigrationRecord,
+  withHandover,
   withoutAttempt,
   withRecordEntry,
   WITNESS_PREFIX,
 } from './task-record.ts';
-import { DOUBT_MS_MAX, type MigrationContext, pause } from './migration-context.ts';
+import { OWNER_WAIT_MS_MAX, type MigrationContext, pause } from './migration-context.ts';
 import type { RecordStore } from './record-store.ts';
 
-/** The questions of the source. */
-export type MoveVerb = 'claim' | 'prepare' | 'take';
+/** The requests that a source sends to the destination. */
+export type MigrationVerb = 'claim' | 'prepare' | 'take';
 
-/** An answer for the source: see `PeerAnswer`. */
-export type MoveAnswer = 'FREE' | 'TAKEN' | `READY ${string}` | 'LATER';
+/** A reply to the source. See `PeerStatus`. */
+export type MigrationReply = 'FREE' | 'TAKEN' | `READY ${string}` | 'LATER';
 
 interface Prepared {
-  /** The name that the source has given to it. */
+  /** The source's name for this attempt. */
   readonly attempt: string;
   /**
-   * The source has to show it at the hand-over. Each ticket is given out only once, so an old question that is read
-   * late cannot prepare for any copy.
+   * The source must present this ticket at the handover. Each ticket is issued once, so a delayed request cannot
+   * validate a different transfer.
    */
   readonly ticket: string;
   readonly isClean: boolean;
@@ -35,62 +35,62 @@ interface Prepared {
 
 const RETRY_MS = 100;
 /**
- * If a server has no replica, so much time is allowed to get one, before the copy begins and again after the hand-over.
- * After that the copy begins anyway, and the source may delete its keys.
+ * Time to wait for a missing replica, both before the transfer and after the handover. After that the transfer
+ * starts anyway, or the source is allowed to delete its keys.
  */
 const REPLICA_WAIT_MS = 10_000;
 /** A server that uses this share of its `maxmemory` counts as full. */
 const FULL_SHARE = 0.95;
-/** After so long a copy that had no room is tried again, because the source may have less by then. */
+/** Delay before retrying a transfer that ran out of memory. The source may have less data by then. */
 const FULL_WAIT_MS = 60_000;
 
 /**
- * The destination of a migration. Whether it owns the slots is written in its server, see `MoveRecord`. This object
- * is what the proxy knows about that.
+ * The destination side of a slot migration. Ownership is persisted on the destination server (see
+ * `MigrationRecord`); this object caches it.
  */
 export class MigrationDestination {
   readonly end: TaskEnd;
   #ownership: 'unknown' | 'guest' | 'owner' = 'unknown';
-  /** The process of the server that is known to own the slots. */
+  /** The run ID of the server process that is known to own the slots. */
   #run: string | null | undefined = undefined;
-  /** Whether a replica has everything, or there is none. Then the source may delete its keys. */
+  /** True once a replica has caught up, or if there is none. The source may then delete its keys. */
   #isSafe = false;
   readonly #context: MigrationContext;
   readonly #store: RecordStore;
   readonly #logger: Logger;
   readonly #createdAt: number;
-  /** See `witnessOf`. It takes milliseconds to find, and at the hand-over clients wait. */
+  /** See `findWitnessKey`. Precomputed, because that takes milliseconds and clients are blocked during the handover. */
   readonly #witness: string;
-  /** The last attempt for which the server was prepared, or is being prepared. */
+  /** The latest attempt for which the server is prepared or being prepared. */
   #prepared: Prepared | null = null;
-  /** Whether a copy may have written to the server. */
-  #hasPlanted = false;
+  /** True if a transfer may have written to the server. */
+  #hasWrittenWitness = false;
   #cancelTimer: CancelTimer = () => undefined;
   #isStopped = false;
-  /** Whether clients have waited long enough for an answer of the server. */
+  /** True once clients have been blocked for the maximum time without a reply from the server. */
   #isWaitOver = false;
 
-  /** `isOwner`: whether the server is already known to own the slots. */
+  /** `isOwner` is true if the server is already known to own the slots. */
   constructor(end: TaskEnd, context: MigrationContext, isOwner: boolean) {
     this.end = end;
     this.#context = context;
     this.#logger = context.logger;
     this.#createdAt = context.clock.monotonicMs();
-    this.#witness = witnessOf(end.ranges);
-    this.#store = context.storeOf(end.meta.dstNodeAddress);
-    if (isOwner) this.#own();
-    // The promise never rejects, because failures of the server are values.
-    else void this.#remember(context.clock.monotonicMs());
+    this.#witness = findWitnessKey(end.ranges);
+    this.#store = context.getStore(end.meta.dstNodeAddress);
+    if (isOwner) this.#becomeOwner();
+    // Never rejects: server failures are returned as results.
+    else void this.#loadOwnership(context.clock.monotonicMs());
   }
 
-  /** Who serves the slots; null: whoever the metadata says. */
+  /** Overrides the owner of the slots, or `null` to follow the metadata. */
   get owner(): MovedSlots['owner'] | null {
     if (this.#ownership === 'unknown') return { kind: this.#isWaitOver ? 'unknown' : 'open' };
     const { dstNodeAddress: address } = this.end.meta;
     return this.#ownership === 'owner' ? { kind: 'server', address } : null;
   }
 
-  /** Whether its server has keys that clients must not see yet. */
+  /** True if the server has keys that clients must not see yet. */
   get hasStrayKeys(): boolean {
     return this.#ownership !== 'owner' && this.#prepared !== null;
   }
@@ -99,28 +99,29 @@ export class MigrationDestination {
     return this.#ownership === 'owner';
   }
 
-  /** Whether the broker can complete the migration. */
+  /** True if the broker can commit the migration. */
   get isFinished(): boolean {
     return this.#ownership === 'owner' && this.#isSafe;
   }
 
-  /** The ticket of the copy that may be running. */
+  /** The ticket of the transfer that may be running. */
   get ticket(): string | null {
     return this.#prepared?.ticket ?? null;
   }
 
-  /** `word`: for `prepare` it names the source's attempt, for `take` it is the ticket. */
-  async answer(verb: MoveVerb, word: string): Promise<MoveAnswer> {
+  /** Handles a request from the source. `arg` is the attempt name for `prepare`, and the ticket for `take`. */
+  async handle(verb: MigrationVerb, arg: string): Promise<MigrationReply> {
     const { ranges, meta } = this.end;
     if (this.#ownership === 'owner') return 'TAKEN';
-    // The server may have lost its data. Then only its replica knows who owns the slots.
-    if (this.#context.runOf(meta.dstNodeAddress) === null) return 'LATER';
-    if (verb === 'prepare') return this.#prepare(word);
+    // The server may have lost its data, in which case only its replica knows who owns the slots.
+    if (this.#context.getRunId(meta.dstNodeAddress) === null) return 'LATER';
+    if (verb === 'prepare') return this.#prepare(arg);
     if (verb === 'claim') this.#prepared = null;
     const edit =
       verb === 'claim'
-        ? (record: MoveRecord) => withoutAttempt(record, ranges)
-        : (record: MoveRecord, run: string) => takenOver(record, ranges, { attempt: word, run });
+        ? (record: MigrationRecord) => withoutAttempt(record, ranges)
+        : (record: MigrationRecord, run: string) =>
+            withHandover(record, ranges, { attempt: arg, run });
     const witness = verb === 'take' ? this.#witness : null;
     const changed = await this.#store.change(edit, witness);
     if (!changed.ok || this.#isStopped) return 'LATER';
@@ -128,21 +129,21 @@ export class MigrationDestination {
       this.#setOwnership('guest');
       return 'FREE';
     }
-    this.#own();
-    // After this no event loop sends clients back to the source.
+    this.#becomeOwner();
+    // After this, no event loop redirects clients back to the source.
     await this.#context.settle(null);
     return 'TAKEN';
   }
 
-  /** Another process of the server may count than before: one that came back without its memory owns nothing. */
-  lookAtRun(): void {
-    const run = this.#context.runOf(this.end.meta.dstNodeAddress);
+  /** Rereads ownership if the server's run ID has changed, because a server that restarted empty owns nothing. */
+  checkRunId(): void {
+    const run = this.#context.getRunId(this.end.meta.dstNodeAddress);
     if (this.#ownership !== 'owner' || run === null || run === this.#run) return;
     this.#cancelTimer();
     this.#isSafe = false;
     this.#isWaitOver = false;
     this.#ownership = 'unknown';
-    void this.#remember(this.#context.clock.monotonicMs());
+    void this.#loadOwnership(this.#context.clock.monotonicMs());
   }
 
   stop(): void {
@@ -150,28 +151,31 @@ export class MigrationDestination {
     this.#cancelTimer();
   }
 
-  async #remember(since: number): Promise<void> {
+  async #loadOwnership(since: number): Promise<void> {
     const record = await this.#store.read();
     if (this.#isStopped || this.#ownership !== 'unknown') return;
     if (!record.ok) {
-      this.#context.complain(this.end, record.message);
-      if (!this.#isWaitOver && this.#context.clock.monotonicMs() - since >= DOUBT_MS_MAX) {
+      this.#context.reportStall(this.end, record.message);
+      if (!this.#isWaitOver && this.#context.clock.monotonicMs() - since >= OWNER_WAIT_MS_MAX) {
         this.#isWaitOver = true;
         this.#context.onRoutes();
       }
-      this.#cancelTimer = this.#context.clock.after(RETRY_MS, () => void this.#remember(since));
-    } else if (isTaken(record.value, this.end.ranges)) this.#own();
+      this.#cancelTimer = this.#context.clock.after(
+        RETRY_MS,
+        () => void this.#loadOwnership(since),
+      );
+    } else if (isTaken(record.value, this.end.ranges)) this.#becomeOwner();
     else this.#setOwnership('guest');
   }
 
-  /** Prepares the server for a copy. The source asks again until that is done, and once more before the hand-over. */
-  async #prepare(attempt: string): Promise<MoveAnswer> {
+  /** Prepares the server for a transfer. The source polls until that is done, and checks again before the handover. */
+  async #prepare(attempt: string): Promise<MigrationReply> {
     if (this.#ownership !== 'guest' || attempt === '') return 'LATER';
-    const known = this.#prepared;
-    if (known?.attempt === attempt) {
-      if (!known.isClean) return 'LATER';
-      await this.#rehearse(known.ticket);
-      return this.#prepared === known ? `READY ${known.ticket}` : 'LATER';
+    const existing = this.#prepared;
+    if (existing?.attempt === attempt) {
+      if (!existing.isClean) return 'LATER';
+      await this.#warmUp(existing.ticket);
+      return this.#prepared === existing ? `READY ${existing.ticket}` : 'LATER';
     }
     const next = { attempt, ticket: randomBytes(8).toString('hex'), isClean: false };
     this.#prepared = next;
@@ -180,10 +184,10 @@ export class MigrationDestination {
     return 'LATER';
   }
 
-  /** Does what the hand-over does, except that nothing is written: see `MigrationSource`. */
-  async #rehearse(ticket: string): Promise<void> {
+  /** Dry-runs the handover without writing, to warm up the JIT. See `MigrationSource`. */
+  async #warmUp(ticket: string): Promise<void> {
     await this.#store.change((record, run) => {
-      takenOver(record, this.end.ranges, { attempt: ticket, run });
+      withHandover(record, this.end.ranges, { attempt: ticket, run });
       return null;
     });
     this.#context.onRoutes();
@@ -191,17 +195,17 @@ export class MigrationDestination {
   }
 
   async #makeReady(prepared: Prepared): Promise<void> {
-    await this.#untilReplicated(prepared);
-    const isClean = await this.#empty(prepared);
-    if (this.#isStopped) this.#context.onGivenUp(this.end.meta.dstNodeAddress);
+    await this.#waitForReplica(prepared);
+    const isClean = await this.#clearSlots(prepared);
+    if (this.#isStopped) this.#context.onAborted(this.end.meta.dstNodeAddress);
     if (this.#prepared === prepared) this.#prepared = isClean ? { ...prepared, isClean } : null;
   }
 
   /**
-   * After the hand-over, only this server has what clients write. If it joined a moment ago, its replica is not in step yet,
-   * and all of that would be lost with this server.
+   * Waits for the server's replica to connect. After the handover only this server has new writes, and if it joined
+   * recently, they would be lost with it until its replica is in sync.
    */
-  async #untilReplicated(prepared: Prepared): Promise<void> {
+  async #waitForReplica(prepared: Prepared): Promise<void> {
     const { clock } = this.#context;
     const until = this.#createdAt + REPLICA_WAIT_MS;
     while (this.#context.hasReplica(this.end.meta.dstNodeAddress) && clock.monotonicMs() < until) {
@@ -212,69 +216,72 @@ export class MigrationDestination {
     }
   }
 
-  /** Ends earlier copies, and deletes the keys that they have left. */
-  async #empty(prepared: Prepared): Promise<boolean> {
+  /** Ends earlier transfers and deletes the keys that they left. */
+  async #clearSlots(prepared: Prepared): Promise<boolean> {
     const { ranges, meta } = this.end;
     const server = meta.dstNodeAddress;
-    const isAlone = await this.#context.endCopies(server);
-    if (!isAlone || this.#isStopped) return false;
+    const areTransfersEnded = await this.#context.endTransfers(server);
+    if (!areTransfersEnded || this.#isStopped) return false;
     const memory = await this.#store.memory();
     if (!memory.ok) {
-      this.#context.complain(this.end, memory.message);
+      this.#context.reportStall(this.end, memory.message);
       return false;
     }
     const { used, max } = memory.value;
-    const isFilled = this.#hasPlanted && used >= FULL_SHARE * max;
+    const isFilled = this.#hasWrittenWitness && used >= FULL_SHARE * max;
     if (this.#isStopped) return false;
     const staged = await this.#store.change((record, run) =>
-      isTaken(record, ranges) || isPromised(record, ranges)
+      isTaken(record, ranges) || isLegacyInProgress(record, ranges)
         ? null
         : withRecordEntry(record, { ranges, state: 'staged', attempt: prepared.ticket, run }),
     );
-    if (!staged.ok) this.#context.complain(this.end, staged.message);
-    const isStaged = staged.ok && entryOf(staged.value, ranges)?.state === 'staged';
+    if (!staged.ok) this.#context.reportStall(this.end, staged.message);
+    const isStaged = staged.ok && findEntry(staged.value, ranges)?.state === 'staged';
     if (!isStaged || this.#isStopped) return false;
-    const isWanted = (): boolean => !this.#isStopped && this.#prepared === prepared;
+    const isNeeded = (): boolean => !this.#isStopped && this.#prepared === prepared;
     const { ticket } = prepared;
-    const isSwept = await this.#context.sweep(server, { ranges, isWanted, busyShare: 0.5, ticket });
-    if (isSwept && isFilled) await this.#untilMoreRoom(max, isWanted);
-    return isSwept && this.#plant(isWanted);
+    const isSwept = await this.#context.sweep(server, { ranges, isNeeded, busyShare: 0.5, ticket });
+    if (isSwept && isFilled) await this.#waitForFreeMemory(max, isNeeded);
+    return isSwept && this.#writeWitness(isNeeded);
   }
 
-  /** The last copy has filled the server, whose own clients were refused then. With the same room the next one would do that again. */
-  async #untilMoreRoom(max: number, isWanted: () => boolean): Promise<void> {
+  /**
+   * Waits for more free memory. The last transfer filled the server and caused errors for its own clients, and a
+   * retry with the same headroom would do so again.
+   */
+  async #waitForFreeMemory(max: number, isNeeded: () => boolean): Promise<void> {
     const { clock } = this.#context;
     const until = clock.monotonicMs() + FULL_WAIT_MS;
-    let lacking: number | null = null;
-    while (isWanted() && clock.monotonicMs() < until) {
+    let initialFree: number | null = null;
+    while (isNeeded() && clock.monotonicMs() < until) {
       const now = await this.#store.memory();
       if (now.ok) {
-        lacking ??= max - now.value.used;
-        if (now.value.max - now.value.used > lacking + (1 - FULL_SHARE) * max) return;
+        initialFree ??= max - now.value.used;
+        if (now.value.max - now.value.used > initialFree + (1 - FULL_SHARE) * max) return;
       }
       await pause(this.#context, RETRY_MS);
     }
   }
 
-  /** Waits for as long as the server takes no writes. */
-  async #plant(isWanted: () => boolean): Promise<boolean> {
-    while (isWanted()) {
-      const planted = await this.#store.plant(this.#witness);
-      this.#hasPlanted ||= planted.ok;
-      if (planted.ok || planted.code !== 'REFUSED') return planted.ok;
-      this.#context.complain(this.end, planted.message);
+  /** Writes the witness key, retrying for as long as the server rejects writes. */
+  async #writeWitness(isNeeded: () => boolean): Promise<boolean> {
+    while (isNeeded()) {
+      const written = await this.#store.writeWitness(this.#witness);
+      this.#hasWrittenWitness ||= written.ok;
+      if (written.ok || written.code !== 'REFUSED') return written.ok;
+      this.#context.reportStall(this.end, written.message);
       await pause(this.#context, RETRY_MS);
     }
     return false;
   }
 
-  #own(): void {
+  #becomeOwner(): void {
     if (this.#ownership === 'owner' || this.#isStopped) return;
-    this.#run = this.#context.runOf(this.end.meta.dstNodeAddress);
+    this.#run = this.#context.getRunId(this.end.meta.dstNodeAddress);
     this.#setOwnership('owner');
-    // Clients of the source wait for the answer, which is sent first.
+    // Deferred so that the reply goes out first: the source's clients are blocked until it arrives.
     setImmediate(() => {
-      this.#logger.info({ task: this.end.id }, 'took over slots that were moved here');
+      this.#logger.info({ task: this.end.id }, 'took ownership of migrated slots');
       void this.#watchReplicas(null, this.#context.clock.monotonicMs());
     });
   }
@@ -285,7 +292,7 @@ export class MigrationDestination {
     this.#context.onRoutes();
   }
 
-  /** `offset`: how far a replica has to be; null: it is not known yet. */
+  /** Polls until a replica reaches `offset`. If `offset` is `null`, the master's current offset is used. */
   async #watchReplicas(offset: number | null, since: number): Promise<void> {
     const run = this.#run;
     const role = await this.#store.role();
@@ -294,11 +301,11 @@ export class MigrationDestination {
     const target = offset ?? (role.kind === 'master' ? role.offset : null);
     if (role.kind === 'master' && target !== null) {
       const { replicas } = role;
-      const isCopied = replicas.some((replica) => replica.offset >= target);
+      const isReplicated = replicas.some((replica) => replica.offset >= target);
       const isWaitOver =
         !this.#context.hasReplica(this.end.meta.dstNodeAddress) ||
         clock.monotonicMs() - since >= REPLICA_WAIT_MS;
-      if (isCopied || (replicas.length === 0 && isWaitOver)) {
+      if (isReplicated || (replicas.length === 0 && isWaitOver)) {
         this.#isSafe = true;
         return;
       }
@@ -308,13 +315,13 @@ export class MigrationDestination {
 }
 
 /**
- * A key in one of the slots, beside the copied ones, until the hand-over. If somebody deletes all keys of the server,
- * it is gone, too, which shows that the copy is not complete.
+ * Returns the name of a canary key in one of the slots, which is stored with the transferred keys until the
+ * handover. If the server is flushed, the key disappears too, which reveals that the transfer is incomplete.
  */
-export function witnessOf(ranges: SlotRanges): string {
+export function findWitnessKey(ranges: SlotRanges): string {
   const [first] = ranges;
   for (let number = 0; ; number++) {
     const key = `${WITNESS_PREFIX}{${number}}`;
-    if (keySlotOf(key) === first?.[0]) return key;
+    if (stringKeySlot(key) === first?.[0]) return key;
   }
 }

@@ -1,8 +1,13 @@
 import { encodeMigrationTask } from '@undermoon/cluster-meta';
-import { type CopyFault, type CopySpeed, type SlotCopy, startSlotCopy } from '@undermoon/migration';
+import {
+  type TransferErrorCode,
+  type TransferSpeed,
+  type SlotTransfer,
+  startSlotTransfer,
+} from '@undermoon/migration';
 import type { RespValue } from '@undermoon/resp';
 import { RedisControlClient } from '@undermoon/resp/node';
-import { type CancelTimer, type Outcome, refuse } from '@undermoon/runtime';
+import { type CancelTimer, type Outcome, err } from '@undermoon/runtime';
 import { SLOT_COUNT } from '@undermoon/slots';
 import type { MovedSlots } from './task-routes.ts';
 import type { TaskEnd } from './task-end.ts';
@@ -10,48 +15,48 @@ import { withRecordEntry } from './task-record.ts';
 import {
   beginSource,
   cancelSource,
-  isHolding,
-  type PeerAnswer,
+  isBlocking,
+  type PeerStatus,
   type SourceEffect,
   type SourceEvent,
   type SourceTask,
   stepSource,
 } from './task-source.ts';
-import { DOUBT_MS_MAX, type MigrationContext } from './migration-context.ts';
-import type { MoveVerb } from './migration-destination.ts';
+import { OWNER_WAIT_MS_MAX, type MigrationContext } from './migration-context.ts';
+import type { MigrationVerb } from './migration-destination.ts';
 
-/** The commands are those of the original undermoon, but with a version of their own. */
-export const MOVE_VERSION = 'mgr-1.0';
+/** The protocol reuses the UMCTL subcommands of undermoon 0.6, with its own version string. */
+export const MIGRATION_VERSION = 'mgr-1.0';
 export const SUBCOMMANDS = {
   claim: 'PRECHECK',
   prepare: 'PRESWITCH',
   take: 'FINALSWITCH',
 } as const;
-/** By then the code is as quick as it gets. */
-const REHEARSALS = 10;
-/** While clients go on writing, the copy may never catch up. */
-const REHEARSAL_MS = 10;
-/** Closing the connections of a copy takes milliseconds. */
+/** Dry runs that warm up the JIT, so that the real handover blocks clients for less time. */
+const WARMUP_ROUNDS = 10;
+/** Timeout of one dry run. Clients keep writing, so the transfer may never catch up. */
+const WARMUP_TIMEOUT_MS = 10;
+/** Closing a transfer's connections takes milliseconds, so it is delayed until clients have resumed. */
 const STOP_DELAY_MS = 100;
 
-/** The source of a migration. `core/migration/task-source.ts` decides what it does. */
+/** The source side of a slot migration. Performs the effects of the state machine in task-source.ts. */
 export class MigrationSource {
   readonly end: TaskEnd;
   readonly #context: MigrationContext;
-  /** It makes the names of attempts different from those of an earlier process. */
+  /** Keeps attempt names distinct from those of an earlier process. */
   readonly #prefix: string;
   readonly #peer: RedisControlClient;
   #state: SourceTask;
-  #copy: SlotCopy | null = null;
-  #speed: CopySpeed = {};
-  /** The destination wants to see it at the hand-over. */
+  #transfer: SlotTransfer | null = null;
+  #speed: TransferSpeed = {};
+  /** Issued by the destination, and presented to it at the handover. */
   #ticket = '';
   #cancelTimer: CancelTimer = () => undefined;
   #isStopped = false;
-  /** Whether clients have waited long enough for an answer of the destination. */
+  /** True once clients have been blocked for the maximum time without a reply from the destination. */
   #isWaitOver = false;
-  #heldSince = 0;
-  /** Steps that nobody was told of yet. */
+  #blockedSince = 0;
+  /** Phase changes that have not been logged yet. */
   readonly #unreported: { readonly task: string; readonly from: string; readonly to: string }[] =
     [];
   #cancelWait: CancelTimer = () => undefined;
@@ -69,29 +74,29 @@ export class MigrationSource {
     });
     const { state, effects } = beginSource(isOwner);
     this.#state = state;
-    this.#heldSince = context.clock.monotonicMs();
+    this.#blockedSince = context.clock.monotonicMs();
     this.#limitWait();
-    // The caller first asks for the routes of this object.
+    // Deferred so that the caller can read this object's routes first.
     setImmediate(() => {
       for (const effect of effects) this.#perform(effect);
     });
   }
 
-  /** Who serves the slots; null: whoever the metadata says. */
+  /** Overrides the owner of the slots, or `null` to follow the metadata. */
   get owner(): MovedSlots['owner'] | null {
-    if (isHolding(this.#state)) return { kind: this.#isWaitOver ? 'unknown' : 'open' };
+    if (isBlocking(this.#state)) return { kind: this.#isWaitOver ? 'unknown' : 'open' };
     const { dstProxyAddress: address, epoch } = this.end.meta;
     const id = epoch * SLOT_COUNT + (this.end.ranges[0]?.[0] ?? 0);
     return this.#state.phase === 'given' ? { kind: 'proxy', address, id } : null;
   }
 
-  /** The state of the migration as one line of `name=value`. */
+  /** The migration status as one line of `name=value` pairs. */
   get line(): string {
     const { srcNodeAddress, dstNodeAddress } = this.end.meta;
     const slots = this.end.ranges.map(([start, to]) => `${start}-${to}`).join(',');
-    const progress = this.#copy?.progress;
+    const progress = this.#transfer?.progress;
     const { phase, isPaused } = this.#state;
-    const facts = {
+    const fields = {
       from: srcNodeAddress,
       to: dstNodeAddress,
       slots,
@@ -105,48 +110,48 @@ export class MigrationSource {
       follows: progress?.follows ?? 'writes',
       large: progress?.largeBytesLeft ?? 0,
     };
-    return Object.entries(facts)
+    return Object.entries(fields)
       .map(([name, value]) => `${name}=${value}`)
       .join(' ');
   }
 
-  /** Why it does not get on at this moment; null: it does, or nobody knows. */
-  get obstacle(): string | null {
-    const silent = this.#copy?.progress.silent ?? null;
-    if (silent === null) return null;
-    return `${silent.address} has not answered for ${Math.floor(silent.ms / 1000)} s`;
+  /** The reason why the transfer is currently stalled, or `null` if none is known. */
+  get stallReason(): string | null {
+    const unresponsive = this.#transfer?.progress.unresponsive ?? null;
+    if (unresponsive === null) return null;
+    return `${unresponsive.address} has not responded for ${Math.floor(unresponsive.ms / 1000)} s`;
   }
 
-  /** Whether its server has keys that are served elsewhere. */
+  /** True if the server has keys of slots that are served elsewhere. */
   get hasStrayKeys(): boolean {
     return this.#state.phase === 'given';
   }
 
-  setSpeed(speed: CopySpeed): void {
+  setSpeed(speed: TransferSpeed): void {
     this.#speed = speed;
-    this.#copy?.setSpeed(speed);
+    this.#transfer?.setSpeed(speed);
   }
 
-  /** While it is paused no values are copied and nothing is handed over; what clients write is still passed on. */
+  /** While paused, no values are transferred and no handover starts. Client writes are still forwarded. */
   setPaused(isPaused: boolean): void {
     if (this.#state.isPaused === isPaused) return;
-    if (isPaused) this.#copy?.pause();
-    // From the hand-over on the copy must not write any more. One that fails lets it go on by itself.
-    else if (this.#state.phase === 'copying') this.#copy?.resume();
-    this.#on({ kind: isPaused ? 'paused' : 'resumed' });
+    if (isPaused) this.#transfer?.pause();
+    // The transfer must not write once the handover has begun. A failed handover resumes it by itself.
+    else if (this.#state.phase === 'copying') this.#transfer?.resume();
+    this.#dispatch({ kind: isPaused ? 'paused' : 'resumed' });
   }
 
-  /** Whether surely nobody else has taken the slots. */
-  get isSureOwner(): boolean {
+  /** True if the destination cannot have taken the slots. */
+  get isConfirmedOwner(): boolean {
     const { phase } = this.#state;
     return phase !== 'asking' && phase !== 'handing' && phase !== 'given';
   }
 
-  /** Null: it is not known yet. */
+  /** Returns `null` if the slot owner is not known yet. */
   cancel(): 'cancelled' | 'committed' | null {
     const step = cancelSource(this.#state);
     if (step === null) return null;
-    this.#take(step);
+    this.#applyStep(step);
     return step.isCancelled ? 'cancelled' : 'committed';
   }
 
@@ -155,14 +160,14 @@ export class MigrationSource {
     this.#cancelTimer();
     this.#cancelWait();
     this.#peer.destroy();
-    void this.#copy?.stop();
+    void this.#transfer?.stop();
   }
 
-  #on(event: SourceEvent): void {
-    if (!this.#isStopped) this.#take(stepSource(this.#state, event));
+  #dispatch(event: SourceEvent): void {
+    if (!this.#isStopped) this.#applyStep(stepSource(this.#state, event));
   }
 
-  #take({ state, effects }: ReturnType<typeof stepSource>): void {
+  #applyStep({ state, effects }: ReturnType<typeof stepSource>): void {
     const before = this.#state;
     this.#state = state;
     if (before.phase !== state.phase) this.#onPhase(before);
@@ -172,34 +177,37 @@ export class MigrationSource {
 
   #onPhase(before: SourceTask): void {
     const isGiven = this.#state.phase === 'given';
-    const isHeld = isHolding(this.#state);
+    const isBlocked = isBlocking(this.#state);
     this.#cancelTimer();
-    if (isHeld !== isHolding(before)) this.#limitWait();
-    if (isHeld && !isHolding(before)) this.#heldSince = this.#context.clock.monotonicMs();
-    const isOtherRoute = isHeld !== isHolding(before) || isGiven !== (before.phase === 'given');
+    if (isBlocked !== isBlocking(before)) this.#limitWait();
+    if (isBlocked && !isBlocking(before)) this.#blockedSince = this.#context.clock.monotonicMs();
+    const isOtherRoute = isBlocked !== isBlocking(before) || isGiven !== (before.phase === 'given');
     if (isOtherRoute) this.#context.onRoutes();
   }
 
-  /** Says what has happened, but only when no client waits: writing a line can take milliseconds on busy processors. */
+  /**
+   * Logs phase changes once clients are no longer blocked, because writing a log line can take milliseconds on a
+   * busy CPU.
+   */
   #report(before: SourceTask): void {
     const { clock, logger } = this.#context;
     const { phase } = this.#state;
     const task = this.end.id;
     this.#unreported.push({ task, from: before.phase, to: phase });
-    if (isHolding(this.#state)) return;
-    const heldMs = Math.round(clock.monotonicMs() - this.#heldSince);
+    if (isBlocking(this.#state)) return;
+    const blockedMs = Math.round(clock.monotonicMs() - this.#blockedSince);
     const steps = this.#unreported.splice(0);
     setImmediate(() => {
-      if (isHolding(before))
-        logger.info({ task, phase, heldMs }, 'commands for slots that move go on');
-      for (const step of steps) logger.info(step, 'a move of slots goes on');
+      if (isBlocking(before))
+        logger.info({ task, phase, blockedMs }, 'unblocked commands for migrating slots');
+      for (const step of steps) logger.info(step, 'slot migration changed phase');
     });
-    // The destination has executed everything before, so this can wait until clients have gone on.
-    const copy = this.#copy;
-    if (before.phase === 'handing') clock.after(STOP_DELAY_MS, () => void copy?.stop());
+    // The destination has already executed everything, so stopping can wait until clients have resumed.
+    const transfer = this.#transfer;
+    if (before.phase === 'handing') clock.after(STOP_DELAY_MS, () => void transfer?.stop());
   }
 
-  /** Nothing here rejects, because failures of others are values. */
+  /** None of these promises reject: remote failures are returned as results. */
   #perform(effect: SourceEffect): void {
     if (this.#isStopped) return;
     switch (effect.kind) {
@@ -208,18 +216,21 @@ export class MigrationSource {
         break;
       case 'pause':
         this.#cancelTimer();
-        this.#cancelTimer = this.#context.clock.after(effect.ms, () => this.#on({ kind: 'due' }));
+        this.#cancelTimer = this.#context.clock.after(effect.ms, () =>
+          this.#dispatch({ kind: 'due' }),
+        );
         break;
       case 'copy':
-        void this.#startCopy();
+        void this.#startTransfer();
         break;
       case 'stop-copy':
-        void this.#copy?.stop();
-        this.#copy = null;
+        void this.#transfer?.stop();
+        this.#transfer = null;
         break;
       case 'finish':
-        if (this.#copy === null) this.#on({ kind: 'copy-failed', attempt: this.#state.attempt });
-        else void this.#finish(this.#copy, effect.ms);
+        if (this.#transfer === null)
+          this.#dispatch({ kind: 'copy-failed', attempt: this.#state.attempt });
+        else void this.#finish(this.#transfer, effect.ms);
         break;
     }
   }
@@ -227,110 +238,111 @@ export class MigrationSource {
   #limitWait(): void {
     this.#cancelWait();
     this.#isWaitOver = false;
-    if (!isHolding(this.#state)) return;
-    this.#cancelWait = this.#context.clock.after(DOUBT_MS_MAX, () => {
+    if (!isBlocking(this.#state)) return;
+    this.#cancelWait = this.#context.clock.after(OWNER_WAIT_MS_MAX, () => {
       this.#isWaitOver = true;
-      this.#context.complain(this.end, 'the destination does not say whether it has the slots');
+      this.#context.reportStall(
+        this.end,
+        'the destination has not confirmed whether it owns the slots',
+      );
       this.#context.onRoutes();
     });
   }
 
-  async #call(verb: MoveVerb): Promise<void> {
-    const asked = this.#state;
-    const isNoted = verb !== 'prepare' || (await this.#noteGiving());
-    const { answer, ticket, refusal } = isNoted ? await this.#ask(verb) : LATER;
-    if (refusal !== '') this.#context.complain(this.end, `the destination's proxy: ${refusal}`);
-    const isAwaited = this.#state.phase === asked.phase && this.#state.attempt === asked.attempt;
-    // Something else has happened meanwhile, so this answer is useless.
+  async #call(verb: MigrationVerb): Promise<void> {
+    const stateAtCall = this.#state;
+    const isRecorded = verb !== 'prepare' || (await this.#recordHandover());
+    const { answer, ticket, error } = isRecorded ? await this.#request(verb) : LATER;
+    if (error !== '') this.#context.reportStall(this.end, `destination proxy: ${error}`);
+    const isAwaited =
+      this.#state.phase === stateAtCall.phase && this.#state.attempt === stateAtCall.attempt;
+    // The state has changed in the meantime, so this reply is stale.
     if (!isAwaited) return;
     if (answer === 'ready') this.#ticket = ticket;
-    this.#on({ kind: 'answered', answer });
+    this.#dispatch({ kind: 'answered', answer });
   }
 
-  async #ask(verb: MoveVerb): Promise<PeerReply> {
-    const words = encodeMigrationTask(this.end.task).split(' ');
-    const word = verb === 'take' ? this.#ticket : `${this.#prefix}-${this.#state.attempt}`;
-    const command = ['UMCTL', SUBCOMMANDS[verb], MOVE_VERSION, ...words, word];
-    const said = await this.#peer.callRaw(command);
-    const reply = await this.#context.relay(this.end, verb, word, said.ok ? said.value : null);
-    return reply === null ? SILENT : peerReplyOf(reply);
+  async #request(verb: MigrationVerb): Promise<PeerReply> {
+    const taskArgs = encodeMigrationTask(this.end.task).split(' ');
+    const arg = verb === 'take' ? this.#ticket : `${this.#prefix}-${this.#state.attempt}`;
+    const command = ['UMCTL', SUBCOMMANDS[verb], MIGRATION_VERSION, ...taskArgs, arg];
+    const result = await this.#peer.callRaw(command);
+    const reply = await this.#context.relay(this.end, verb, arg, result.ok ? result.value : null);
+    return reply === null ? NO_REPLY : parsePeerReply(reply);
   }
 
   /**
-   * Writes into the server's record that the slots are being given away. So the keys that are left will be deleted,
-   * whoever has this server then.
+   * Records on the source server that the slots are being handed over, so that whichever proxy manages it later
+   * deletes the leftover keys.
    */
-  async #noteGiving(): Promise<boolean> {
+  async #recordHandover(): Promise<boolean> {
     const { ranges, meta } = this.end;
-    if (this.#context.runOf(meta.srcNodeAddress) === null) return false;
+    if (this.#context.getRunId(meta.srcNodeAddress) === null) return false;
     const entry = { ranges, state: 'given', attempt: '', run: '' } as const;
-    const store = this.#context.storeOf(meta.srcNodeAddress);
-    const noted = await store.change((record) => withRecordEntry(record, entry));
-    if (!noted.ok) this.#context.complain(this.end, noted.message);
-    return noted.ok;
+    const store = this.#context.getStore(meta.srcNodeAddress);
+    const written = await store.change((record) => withRecordEntry(record, entry));
+    if (!written.ok) this.#context.reportStall(this.end, written.message);
+    return written.ok;
   }
 
-  async #startCopy(): Promise<void> {
+  async #startTransfer(): Promise<void> {
     const { clock, logger, credentials } = this.#context;
     const { meta, ranges: slots } = this.end;
     const { attempt } = this.#state;
     const taskId = this.#ticket;
-    const copy = startSlotCopy({
+    const transfer = startSlotTransfer({
       // The proxy rejects SWAPDB from clients, but sends `SWAPDB 0 0` itself to await the replica.
       detectSwapDb: false,
       // A server that was restarted without its data has nothing to copy.
       source: {
         address: meta.srcNodeAddress,
         credentials,
-        run: this.#context.runOf(meta.srcNodeAddress),
+        runId: this.#context.getRunId(meta.srcNodeAddress),
       },
-      shared: this.#context.sharedOf(meta.srcNodeAddress),
+      shared: this.#context.getSharedSource(meta.srcNodeAddress),
       destination: { address: meta.dstNodeAddress, credentials },
       slots,
       taskId,
       clock,
       logger,
       isDestinationSwept: true,
-      // A new beginning would delete the keys at the destination, which may own the slots by then.
+      // A restart would delete the keys on the destination, which may own the slots by then.
       limits: { restartsMax: 0 },
-      isAllowed: async () => (await this.#ask('prepare')).ticket === taskId,
+      isAllowed: async () => (await this.#request('prepare')).ticket === taskId,
     });
-    this.#copy = copy;
-    copy.setSpeed(this.#speed);
-    if (this.#state.isPaused) copy.pause();
-    const ready = await copy.ready;
-    if (ready.ok) await this.#rehearse(copy);
-    else if (!this.#isStopped) this.#context.complain(this.end, ready.message);
-    this.#on({ kind: ready.ok ? 'copied' : 'copy-failed', attempt });
+    this.#transfer = transfer;
+    transfer.setSpeed(this.#speed);
+    if (this.#state.isPaused) transfer.pause();
+    const ready = await transfer.ready;
+    if (ready.ok) await this.#warmUp(transfer);
+    else if (!this.#isStopped) this.#context.reportStall(this.end, ready.message);
+    this.#dispatch({ kind: ready.ok ? 'copied' : 'copy-failed', attempt });
   }
 
-  /**
-   * Goes through the steps of the hand-over before anybody has to wait for them. Code that was not used for a while takes several times as
-   * long.
-   */
-  async #rehearse(copy: SlotCopy): Promise<void> {
-    for (let count = 0; count < REHEARSALS; count++) {
+  /** Dry-runs the handover before clients are blocked, because cold code takes several times as long. */
+  async #warmUp(transfer: SlotTransfer): Promise<void> {
+    for (let count = 0; count < WARMUP_ROUNDS; count++) {
       this.#context.onRoutes();
-      await this.#catchUp(copy, REHEARSAL_MS);
-      this.#goOn(copy);
-      if (this.#isStopped || this.#copy !== copy) return;
-      const { answer } = await this.#ask('prepare');
-      // The hand-over will find out what is wrong.
+      await this.#catchUp(transfer, WARMUP_TIMEOUT_MS);
+      this.#resumeTransfer(transfer);
+      if (this.#isStopped || this.#transfer !== transfer) return;
+      const { answer } = await this.#request('prepare');
+      // The real handover will detect and handle the problem.
       if (this.#isStopped || answer !== 'ready') return;
     }
   }
 
-  async #finish(copy: SlotCopy, ms: number): Promise<void> {
+  async #finish(transfer: SlotTransfer, ms: number): Promise<void> {
     const { attempt } = this.#state;
-    const finished = await this.#catchUp(copy, ms);
+    const finished = await this.#catchUp(transfer, ms);
     const isLate = !finished.ok && finished.code === 'TIMED_OUT';
-    if (isLate) this.#goOn(copy);
-    else if (!finished.ok) this.#context.complain(this.end, finished.message);
-    this.#on({ kind: finished.ok ? 'finished' : isLate ? 'late' : 'copy-failed', attempt });
+    if (isLate) this.#resumeTransfer(transfer);
+    else if (!finished.ok) this.#context.reportStall(this.end, finished.message);
+    this.#dispatch({ kind: finished.ok ? 'finished' : isLate ? 'late' : 'copy-failed', attempt });
   }
 
-  /** Lets the destination get the writes of all commands that were sent to the source so far. After that the copy stands still. */
-  async #catchUp(copy: SlotCopy, ms: number): Promise<Outcome<void, CopyFault>> {
+  /** Flushes the writes of all commands sent to the source so far to the destination, then suspends the transfer. */
+  async #catchUp(transfer: SlotTransfer, ms: number): Promise<Outcome<void, TransferErrorCode>> {
     const { clock } = this.#context;
     const until = clock.monotonicMs() + ms;
     const isSettled = await new Promise<boolean>((resolve) => {
@@ -338,35 +350,35 @@ export class MigrationSource {
       void this.#context.settle(this.end.meta.srcNodeAddress).then(resolve);
     });
     const timeoutMs = until - clock.monotonicMs();
-    if (isSettled && timeoutMs > 0) return copy.finish({ timeoutMs });
-    return refuse('TIMED_OUT', 'the source has not answered all commands');
+    if (isSettled && timeoutMs > 0) return transfer.finish({ timeoutMs });
+    return err('TIMED_OUT', 'the source still has commands in flight');
   }
 
-  #goOn(copy: SlotCopy): void {
-    copy.resume();
-    if (this.#state.isPaused) copy.pause();
+  #resumeTransfer(transfer: SlotTransfer): void {
+    transfer.resume();
+    if (this.#state.isPaused) transfer.pause();
   }
 }
 
 interface PeerReply {
-  readonly answer: PeerAnswer;
-  /** The ticket of an attempt that is ready; otherwise empty. */
+  readonly answer: PeerStatus;
+  /** The ticket if the attempt is ready, otherwise empty. */
   readonly ticket: string;
-  /** The error of a proxy that cannot take slots; otherwise empty. */
-  readonly refusal: string;
+  /** The error reply of a proxy that cannot accept slots, otherwise empty. */
+  readonly error: string;
 }
 
-const NOTHING = { ticket: '', refusal: '' } as const;
-const SILENT: PeerReply = { ...NOTHING, answer: 'silent' };
+const NOTHING = { ticket: '', error: '' } as const;
+const NO_REPLY: PeerReply = { ...NOTHING, answer: 'silent' };
 const LATER: PeerReply = { ...NOTHING, answer: 'later' };
 
-function peerReplyOf(reply: RespValue): PeerReply {
+function parsePeerReply(reply: RespValue): PeerReply {
   if (reply.type === 'error') {
     const isLater = reply.value.startsWith('NOT_READY_FOR_SWITCHING');
-    return isLater ? LATER : { answer: 'unable', ticket: '', refusal: reply.value };
+    return isLater ? LATER : { answer: 'unable', ticket: '', error: reply.value };
   }
-  const [word, ticket = ''] = reply.type === 'simple' ? reply.value.split(' ') : [];
-  if (word === 'READY' && ticket !== '') return { answer: 'ready', ticket, refusal: '' };
-  if (word === 'FREE') return { ...NOTHING, answer: 'free' };
-  return word === 'TAKEN' ? { ...NOTHING, answer: 'taken' } : LATER;
+  const [status, ticket = ''] = reply.type === 'simple' ? reply.value.split(' ') : [];
+  if (status === 'READY' && ticket !== '') return { answer: 'ready', ticket, error: '' };
+  if (status === 'FREE') return { ...NOTHING, answer: 'free' };
+  return status === 'TAKEN' ? { ...NOTHING, answer: 'taken' } : LATER;
 }

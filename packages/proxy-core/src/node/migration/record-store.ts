@@ -1,18 +1,18 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
-import { textOf } from '@undermoon/resp';
+import { getReplyText } from '@undermoon/resp';
 import type { RedisCredentials } from '@undermoon/resp/node';
-import { accept, type Clock, type Outcome, refuse } from '@undermoon/runtime';
-import { type MoveRecord, parseRecord, recordText } from './task-record.ts';
+import { ok, type Clock, type Outcome, err } from '@undermoon/runtime';
+import { type MigrationRecord, parseRecord, formatRecord } from './task-record.ts';
 import { type ObservedRole, parseRoleReply } from '../replication/replication.ts';
 import { CheckedClient, type CheckedFailure } from './checked-client.ts';
-import { runOf as processOf } from '../replication/server-facts.ts';
+import { readServerRun as processOf } from '../replication/server-queries.ts';
 
-/** Clients of a cluster only have database 0, so none of them sees the record, and FLUSHDB does not delete it. */
+/** Clients only use database 0, so they cannot see the record, and FLUSHDB does not delete it. */
 const DATABASE = '1';
 const KEY = 'undermoon:moves';
 /**
- * A full cache evicts the record and the witness like any other key. Then what the proxy remembers counts, and a count of
- * FLUSHALL and FLUSHDB does what the witness is for.
+ * A full cache can evict the record and the witness key like any other key. The proxy's cached record then applies,
+ * and a count of FLUSHALL and FLUSHDB calls replaces the witness check.
  */
 const FUNCTIONS = `
   local function evicts()
@@ -28,8 +28,8 @@ const FUNCTIONS = `
   end`;
 const EVICTS = `${FUNCTIONS} return evicts() and 1 or 0`;
 /**
- * Writes the record only if it is still as the proxy knows it, so that a late command of an earlier proxy cannot get
- * in between. A script that has begun with DEL may go on writing in a server that is full.
+ * Compare-and-set of the record, so that a delayed command from an earlier proxy cannot interfere. The script
+ * writes with DEL first, because Redis then lets it keep writing even when out of memory.
  */
 const REPLACE = `${FUNCTIONS}
   if (redis.call('GET', KEYS[1]) or evicts() and ARGV[1] or '') ~= ARGV[1] then return 0 end
@@ -42,9 +42,9 @@ const REPLACE = `${FUNCTIONS}
   redis.call('DEL', KEYS[1])
   redis.call('SET', KEYS[1], ARGV[2])
   return 1`;
-const PLANT = `${FUNCTIONS} redis.call('SELECT', '0') redis.call('SET', KEYS[1], '') return flushes()`;
+const WRITE_WITNESS = `${FUNCTIONS} redis.call('SELECT', '0') redis.call('SET', KEYS[1], '') return flushes()`;
 
-/** How a proxy reaches the servers beside it. */
+/** Connection settings for the local servers. */
 export interface ServerAccess {
   readonly clock: Clock;
   readonly connectTimeoutMs: number;
@@ -52,83 +52,95 @@ export interface ServerAccess {
   readonly credentials: RedisCredentials | null;
 }
 
-export type RecordFault =
+export type RecordErrorCode =
   | CheckedFailure
-  /** Somebody else has written to the record. */
+  /** The record was modified concurrently. */
   | 'CHANGED';
 
-/** The record of migrations in one Redis server: see `MoveRecord`. */
+/** Reads and writes the migration record of one Redis server. See `MigrationRecord`. */
 export class RecordStore {
   readonly #client: CheckedClient;
-  readonly #runOf: () => string | null | undefined;
-  /** The process that the connection is to; empty: there is none that is ready. */
+  readonly #getRunId: () => string | null | undefined;
+  /** The run ID of the connected server, or empty if no connection is ready. */
   #run = '';
-  /** The last connection that was ready, by the server's process and its number there. */
+  /** The server's run ID and the client ID of the last connection that was ready. */
   #connection: { readonly run: string; readonly id: string } | null = null;
-  /** The record as this proxy has last seen it over that connection. Null: not at all. */
-  #known: string | null = null;
-  /** For each witness, how often the server had been emptied when it was planted over that connection. */
-  readonly #planted = new Map<string, string>();
-  /** Changes run one after another, because each builds on the one before. */
+  /** The record as last seen on the current connection, or `null` if it has not been read. */
+  #cached: string | null = null;
+  /** For each witness key written on the current connection, the server's flush count at that time. */
+  readonly #flushCounts = new Map<string, string>();
+  /** Serializes changes, because each builds on the previous one. */
   #tail: Promise<unknown> = Promise.resolve();
 
-  /** `runOf`: the process whose record counts, see `ServerRuns`; undefined: any. */
-  constructor(address: NodeAddress, access: ServerAccess, runOf: () => string | null | undefined) {
-    this.#runOf = runOf;
+  /**
+   * `getRunId` returns the run ID of the process whose record is trusted, or `undefined` if any is. See
+   * `ServerRuns`.
+   */
+  constructor(
+    address: NodeAddress,
+    access: ServerAccess,
+    getRunId: () => string | null | undefined,
+  ) {
+    this.#getRunId = getRunId;
     const onDown = (): void => {
       this.#run = '';
-      this.#known = null;
-      this.#planted.clear();
+      this.#cached = null;
+      this.#flushCounts.clear();
     };
     this.#client = new CheckedClient({ ...access, address, onDown });
   }
 
-  /** Whether the server may have a record. Most servers have none. Null: the server does not tell. */
-  async isThere(): Promise<boolean | null> {
-    if (this.#known !== null && this.#known !== '') return true;
+  /** Checks whether the server may have a record; most have none. Resolves to `null` if the check fails. */
+  async mayExist(): Promise<boolean | null> {
+    if (this.#cached !== null && this.#cached !== '') return true;
     const reply = await this.#client.call(['INFO', 'keyspace']);
     if (!reply.ok) return null;
-    return (textOf(reply.value) ?? '').includes(`db${DATABASE}:`);
+    return (getReplyText(reply.value) ?? '').includes(`db${DATABASE}:`);
   }
 
-  read(): Promise<Outcome<MoveRecord, RecordFault>> {
+  read(): Promise<Outcome<MigrationRecord, RecordErrorCode>> {
     return this.change((record) => record);
   }
 
   /**
-   * Changes the record. `edit` gets the record and the server's process, and returns the new record; null: nothing is
-   * written. Nothing is written either if the key `witness` is missing. That key is removed.
+   * Updates the record. `edit` receives the record and the server's run ID, and returns the new record, or `null`
+   * to write nothing. If `witness` is given, the write requires that key to exist and deletes it.
    */
   change(
-    edit: (record: MoveRecord, run: string) => MoveRecord | null,
+    edit: (record: MigrationRecord, run: string) => MigrationRecord | null,
     witness: string | null = null,
-  ): Promise<Outcome<MoveRecord, RecordFault>> {
+  ): Promise<Outcome<MigrationRecord, RecordErrorCode>> {
     const changed = this.#tail.then(() => this.#change(edit, witness));
     this.#tail = changed;
     return changed;
   }
 
-  /** Writes a key among those of clients. If all keys are deleted, it is gone, too. A full server refuses that. */
-  async plant(witness: string): Promise<Outcome<null, RecordFault>> {
-    const reply = await this.#client.request(['EVAL', PLANT, '1', witness]);
+  /**
+   * Writes a witness key in the clients' database, where a flush deletes it too. Fails if the server is out of
+   * memory.
+   */
+  async writeWitness(witness: string): Promise<Outcome<null, RecordErrorCode>> {
+    const reply = await this.#client.request(['EVAL', WRITE_WITNESS, '1', witness]);
     if (!reply.ok) return reply;
-    this.#planted.set(witness, textOf(reply.value) ?? '');
-    return accept(null);
+    this.#flushCounts.set(witness, getReplyText(reply.value) ?? '');
+    return ok(null);
   }
 
-  /** The server's memory in bytes. `max` is Infinity if it has no limit. */
-  async memory(): Promise<Outcome<{ readonly used: number; readonly max: number }, RecordFault>> {
+  /** Reads the server's memory usage in bytes. `max` is `Infinity` if there is no limit. */
+  async memory(): Promise<
+    Outcome<{ readonly used: number; readonly max: number }, RecordErrorCode>
+  > {
     const reply = await this.#client.call(['INFO', 'memory']);
     if (!reply.ok) return reply;
-    const info = textOf(reply.value) ?? '';
-    const numberOf = (field: RegExp): number => Number(field.exec(info)?.[1] ?? 0);
-    return accept({
-      used: numberOf(/^used_memory:(\d+)/m),
-      max: numberOf(/^maxmemory:(\d+)/m) || Infinity,
+    const info = getReplyText(reply.value) ?? '';
+    const readNumber = (field: RegExp): number => Number(field.exec(info)?.[1] ?? 0);
+    return ok({
+      used: readNumber(/^used_memory:(\d+)/m),
+      max: readNumber(/^maxmemory:(\d+)/m) || Infinity,
     });
   }
 
-  /** The server's role, with the offsets of its replicas. */
+  /** Reads the server's role and the offsets of its replicas. */
   async role(): Promise<ObservedRole> {
     const reply = await this.#client.request(['ROLE']);
     return reply.ok ? parseRoleReply(reply.value) : { kind: 'unreachable', reason: reply.message };
@@ -139,81 +151,91 @@ export class RecordStore {
   }
 
   async #change(
-    edit: (record: MoveRecord, run: string) => MoveRecord | null,
+    edit: (record: MigrationRecord, run: string) => MigrationRecord | null,
     witness: string | null,
-  ): Promise<Outcome<MoveRecord, RecordFault>> {
+  ): Promise<Outcome<MigrationRecord, RecordErrorCode>> {
     const opened = await this.#open();
     if (!opened.ok) return opened;
-    // Clients wait for a hand-over. So it is first tried with the record that is known, which is mostly the present one.
-    if (witness !== null && this.#known !== null) {
-      const guessed = await this.#replace(this.#known, edit, witness);
-      if (!guessed.ok && guessed.code !== 'CHANGED') return guessed;
-      if (guessed.ok && guessed.value.isWritten) return accept(guessed.value.record);
+    // Clients are blocked during a handover, so save a round trip by trying the cached record first. It is usually
+    // current.
+    if (witness !== null && this.#cached !== null) {
+      const optimistic = await this.#replace(this.#cached, edit, witness);
+      if (!optimistic.ok && optimistic.code !== 'CHANGED') return optimistic;
+      if (optimistic.ok && optimistic.value.isWritten) return ok(optimistic.value.record);
     }
     const reply = await this.#client.request(['GET', KEY]);
     if (!reply.ok) return reply;
-    const text = textOf(reply.value) ?? (await this.#evictedText());
-    if (text === null) return refuse('UNREACHABLE', 'the server does not tell whether it evicts');
-    this.#known = text;
+    const text = getReplyText(reply.value) ?? (await this.#evictedText());
+    if (text === null) return err('UNREACHABLE', 'cannot determine whether the server evicts keys');
+    this.#cached = text;
     const replaced = await this.#replace(text, edit, witness);
-    return replaced.ok ? accept(replaced.value.record) : replaced;
+    return replaced.ok ? ok(replaced.value.record) : replaced;
   }
 
-  /** What counts in a server that has no record. Null: that is not known. */
+  /**
+   * Returns the cached record if the server may have evicted it, an empty string if not, or `null` if the check
+   * fails.
+   */
   async #evictedText(): Promise<string | null> {
-    const known = this.#known ?? '';
-    if (known === '') return '';
+    const cached = this.#cached ?? '';
+    if (cached === '') return '';
     const evicts = await this.#client.request(['EVAL', EVICTS, '0']);
     if (!evicts.ok) return null;
-    return textOf(evicts.value) === '1' ? known : '';
+    return getReplyText(evicts.value) === '1' ? cached : '';
   }
 
-  /** Writes what `edit` makes of the record, if that is still `text` in the server. */
+  /** Writes the result of `edit`, provided that the stored record still equals `text`. */
   async #replace(
     text: string,
-    edit: (record: MoveRecord, run: string) => MoveRecord | null,
+    edit: (record: MigrationRecord, run: string) => MigrationRecord | null,
     witness: string | null,
-  ): Promise<Outcome<{ readonly record: MoveRecord; readonly isWritten: boolean }, RecordFault>> {
+  ): Promise<
+    Outcome<{ readonly record: MigrationRecord; readonly isWritten: boolean }, RecordErrorCode>
+  > {
     const record = parseRecord(text);
-    if (record === null) return refuse('REFUSED', `${KEY} is not a record of moves`);
-    const run = this.#runOf();
+    if (record === null) return err('REFUSED', `${KEY} is not a valid migration record`);
+    const run = this.#getRunId();
     if (run !== undefined && run !== this.#run) {
-      return refuse('UNREACHABLE', 'it is not known yet whether the server still has its data');
+      return err('UNREACHABLE', 'the server has not yet been checked for data loss');
     }
     const next = edit(record, this.#run);
-    if (next === null || next === record) return accept({ record, isWritten: false });
+    if (next === null || next === record) return ok({ record, isWritten: false });
     const keys = witness === null ? ['1', KEY] : ['2', KEY, witness];
-    const nextText = recordText(next);
-    const flushes = this.#planted.get(witness ?? '') ?? '';
+    const nextText = formatRecord(next);
+    const flushes = this.#flushCounts.get(witness ?? '') ?? '';
     const written = await this.#client.request(['EVAL', REPLACE, ...keys, text, nextText, flushes]);
     if (!written.ok) return written;
-    if (textOf(written.value) !== '1') return refuse('CHANGED', 'the record was changed meanwhile');
-    this.#known = nextText;
-    if (witness !== null) this.#planted.delete(witness);
-    return accept({ record: next, isWritten: true });
+    if (getReplyText(written.value) !== '1')
+      return err('CHANGED', 'the migration record was modified concurrently');
+    this.#cached = nextText;
+    if (witness !== null) this.#flushCounts.delete(witness);
+    return ok({ record: next, isWritten: true });
   }
 
-  async #open(): Promise<Outcome<null, RecordFault>> {
-    if (this.#run !== '') return accept(null);
+  async #open(): Promise<Outcome<null, RecordErrorCode>> {
+    if (this.#run !== '') return ok(null);
     const opened = await this.#client.connect();
     if (!opened.ok) return opened;
     const selected = await this.#client.request(['SELECT', DATABASE]);
     if (!selected.ok) {
-      return refuse(
+      return err(
         selected.code,
         `cannot select database ${DATABASE}, which slot migration needs: ${selected.message}`,
       );
     }
     const run = await processOf(this.#client);
-    if (run === null) return refuse('UNREACHABLE', 'the server does not tell its process');
+    if (run === null) return err('UNREACHABLE', 'cannot read the run ID of the server');
     const ended = await this.#endPrevious(run.id);
     if (!ended.ok) return ended;
     this.#run = run.id;
-    return accept(null);
+    return ok(null);
   }
 
-  /** A change may still be on its way over the last connection, and an evicted record would not stand in its way. */
-  async #endPrevious(run: string): Promise<Outcome<null, RecordFault>> {
+  /**
+   * Kills the previous connection. A change may still be in flight on it, and would pass the compare-and-set if the
+   * record was evicted.
+   */
+  async #endPrevious(run: string): Promise<Outcome<null, RecordErrorCode>> {
     const previous = this.#connection;
     if (previous?.run === run) {
       const killed = await this.#client.request(['CLIENT', 'KILL', 'ID', previous.id]);
@@ -221,7 +243,7 @@ export class RecordStore {
     }
     const id = await this.#client.request(['CLIENT', 'ID']);
     if (!id.ok) return id;
-    this.#connection = { run, id: textOf(id.value) ?? '' };
-    return accept(null);
+    this.#connection = { run, id: getReplyText(id.value) ?? '' };
+    return ok(null);
   }
 }

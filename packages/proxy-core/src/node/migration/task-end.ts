@@ -6,10 +6,10 @@ import {
 import type { SlotRanges } from '@undermoon/slots';
 import type { RoutingTable } from '../../routing/routing-table.ts';
 
-/** One side of a migration, at a Redis server beside this proxy. */
+/** The source or destination side of a migration, on a local server. */
 export interface TaskEnd {
   readonly side: 'source' | 'destination';
-  /** Both sides have the same id. It changes when the broker plans the migration again. */
+  /** The same on both sides. It changes when the broker replans the migration. */
   readonly id: string;
   readonly ranges: SlotRanges;
   readonly meta: MigrationMeta;
@@ -17,16 +17,16 @@ export interface TaskEnd {
   readonly task: MigrationTask;
 }
 
-/** The migrations in the metadata that this proxy takes part in. */
-export function taskEndsOf({ clusterName, meta }: RoutingTable): readonly TaskEnd[] {
+/** Lists the migrations in the metadata that this proxy takes part in. */
+export function listTaskEnds({ clusterName, meta }: RoutingTable): readonly TaskEnd[] {
   if (clusterName === null || meta === null) return [];
   return meta.local
     .flatMap(({ slots }) => slots)
-    .flatMap((slots) => taskEndOf({ clusterName, slots }) ?? []);
+    .flatMap((slots) => toTaskEnd({ clusterName, slots }) ?? []);
 }
 
-/** Null: the task is not one of a migration. */
-export function taskEndOf(task: MigrationTask): TaskEnd | null {
+/** Returns `null` if the task's slots are not tagged as migrating or importing. */
+export function toTaskEnd(task: MigrationTask): TaskEnd | null {
   const { ranges, tag } = task.slots;
   if (tag.kind === 'none') return null;
   const { meta } = tag;

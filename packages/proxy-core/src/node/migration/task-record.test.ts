@@ -1,34 +1,34 @@
 import { describe, expect, test } from 'vitest';
 import {
-  entryOf,
+  findEntry,
   isTaken,
-  type MoveRecord,
+  type MigrationRecord,
   parseRecord,
   type RecordEntry,
-  recordText,
-  takenOver,
+  formatRecord,
+  withHandover,
   withoutAttempt,
   withRecordEntry,
 } from './task-record.ts';
 
 const STAGED: RecordEntry = { ranges: [[0, 99]], state: 'staged', attempt: 'a-1', run: 'r1' };
 
-describe('a hand-over', () => {
-  test('needs the attempt that was prepared, and the process that it was written to', () => {
+describe('handover', () => {
+  test('requires the prepared attempt and the run ID that it was written to', () => {
     const record = withRecordEntry([], STAGED);
-    const taken = takenOver(record, [[0, 99]], { attempt: 'a-1', run: 'r1' });
+    const taken = withHandover(record, [[0, 99]], { attempt: 'a-1', run: 'r1' });
     expect(taken !== null && isTaken(taken, [[0, 99]])).toBe(true);
-    expect(takenOver(record, [[0, 99]], { attempt: 'a-2', run: 'r1' })).toBeNull();
-    expect(takenOver(record, [[0, 99]], { attempt: 'a-1', run: 'r2' })).toBeNull();
-    expect(takenOver(record, [[0, 98]], { attempt: 'a-1', run: 'r1' })).toBeNull();
+    expect(withHandover(record, [[0, 99]], { attempt: 'a-2', run: 'r1' })).toBeNull();
+    expect(withHandover(record, [[0, 99]], { attempt: 'a-1', run: 'r2' })).toBeNull();
+    expect(withHandover(record, [[0, 98]], { attempt: 'a-1', run: 'r1' })).toBeNull();
     const struckOut = withoutAttempt(record, [[0, 99]]);
-    expect(takenOver(struckOut, [[0, 99]], { attempt: 'a-1', run: 'r1' })).toBeNull();
-    expect(takenOver(struckOut, [[0, 99]], { attempt: '', run: 'r1' })).toBeNull();
+    expect(withHandover(struckOut, [[0, 99]], { attempt: 'a-1', run: 'r1' })).toBeNull();
+    expect(withHandover(struckOut, [[0, 99]], { attempt: '', run: 'r1' })).toBeNull();
   });
 });
 
-test('a newer entry takes its slots out of the others', () => {
-  const taken: MoveRecord = [{ ranges: [[0, 99]], state: 'taken', attempt: '', run: '' }];
+test('a new entry removes its slots from the other entries', () => {
+  const taken: MigrationRecord = [{ ranges: [[0, 99]], state: 'taken', attempt: '', run: '' }];
   const given = withRecordEntry(taken, {
     ranges: [[50, 60]],
     state: 'given',
@@ -37,8 +37,8 @@ test('a newer entry takes its slots out of the others', () => {
   });
   expect(isTaken(given, [[0, 99]])).toBe(false);
   expect(isTaken(given, [[0, 49]])).toBe(true);
-  expect(entryOf(given, [[50, 60]])?.state).toBe('given');
-  expect(parseRecord(recordText(given))).toEqual(given);
+  expect(findEntry(given, [[50, 60]])?.state).toBe('given');
+  expect(parseRecord(formatRecord(given))).toEqual(given);
 });
 
 test.each([
@@ -49,6 +49,6 @@ test.each([
   'owned - - 0-1',
   'taken - - 0-1 more',
   'taken - - 0-1\n',
-])('%j is no record', (text) => {
+])('rejects %j as a record', (text) => {
   expect(parseRecord(text)).toBeNull();
 });

@@ -7,89 +7,92 @@ import {
 } from '@undermoon/slots';
 
 /**
- * What a Redis server remembers about migrations. The record is a key in the server itself, so it is exactly as old
- * as the server's data. A replica with the entry `taken` has everything that was copied before it. A replica without
- * that entry also lacks every later write, and the source never had those either. So the server that is the master
- * now decides who owns the slots, and nobody else has to remember it.
+ * An entry in a server's migration record. The record is a key on the server itself, so it is always consistent
+ * with the server's data. A replica with a `taken` entry has everything transferred before it. A replica without
+ * that entry also lacks all later writes, which the source never had either. The current master therefore decides
+ * who owns the slots, and no other component has to persist that.
  */
 export interface RecordEntry {
   readonly ranges: SlotRanges;
   readonly state:
-    /** There may be keys of an unfinished copy. */
+    /** The server may have keys from an unfinished transfer. */
     | 'staged'
-    /** A source of undermoon 0.6 may move keys here, and deletes them at its own server. */
+    /** An undermoon 0.6 source may migrate keys here and delete them from its own server. */
     | 'invited'
-    /** The server owns the slots, but such a source may still have some of their keys. */
+    /** The server owns the slots, but an undermoon 0.6 source may still have some of their keys. */
     | 'arriving'
     /** The server owns the slots, even if the metadata does not say so yet. */
     | 'taken'
-    /** The server gave the slots away, and may still have their keys. */
+    /** The server has handed over the slots, and may still have their keys. */
     | 'given';
-  /** The copy that may become the owner's data; empty: there is none. */
+  /** The ticket of the transfer that may be handed over, or empty if there is none. */
   readonly attempt: string;
-  /** The process (`run_id`) that the copy was written to. Another process may have lost the end of it. */
+  /** The `run_id` of the process that the transfer wrote to. A later process may have lost the last writes. */
   readonly run: string;
 }
 
 /** Each slot is in at most one entry. */
-export type MoveRecord = readonly RecordEntry[];
+export type MigrationRecord = readonly RecordEntry[];
 
-/** The name of the one key that proxies put among those of clients begins with this: see `witnessOf`. */
+/** Prefix of the witness key, the only key that proxies store among client keys. See `findWitnessKey`. */
 export const WITNESS_PREFIX = 'undermoon:staged:';
 
-/** A server never takes part in so many migrations, because each has slots of its own. */
+/** A sanity limit for parsing. Entries have disjoint slots, and a server never takes part in this many migrations. */
 const ENTRIES_MAX = 1024;
 const STATES = ['staged', 'invited', 'arriving', 'taken', 'given'] as const;
 
-/** The entry for exactly these ranges. */
-export function entryOf(record: MoveRecord, ranges: SlotRanges): RecordEntry | null {
+/** Finds the entry for exactly these ranges. */
+export function findEntry(record: MigrationRecord, ranges: SlotRanges): RecordEntry | null {
   return record.find((entry) => equalRanges(entry.ranges, ranges)) ?? null;
 }
 
-/** Whether this server owns all of these slots, according to its record. */
-export function isTaken(record: MoveRecord, ranges: SlotRanges): boolean {
+/** Checks whether the record shows that this server owns all of these slots. */
+export function isTaken(record: MigrationRecord, ranges: SlotRanges): boolean {
   const taken = record.filter(({ state }) => state === 'taken');
   return taken.reduce((left, entry) => subtractRanges(left, entry.ranges), ranges).length === 0;
 }
 
-/** Whether a source of undermoon 0.6 may have moved some keys of these slots here, and not all. */
-export function isPromised(record: MoveRecord, ranges: SlotRanges): boolean {
-  const state = entryOf(record, ranges)?.state;
+/** Checks whether an undermoon 0.6 source may have migrated some, but not all, keys of these slots here. */
+export function isLegacyInProgress(record: MigrationRecord, ranges: SlotRanges): boolean {
+  const state = findEntry(record, ranges)?.state;
   return state === 'invited' || state === 'arriving';
 }
 
-/** Returns the record with this entry in the place of everything that it said about these slots. */
-export function withRecordEntry(record: MoveRecord, entry: RecordEntry): MoveRecord {
+/** Returns the record with this entry replacing all earlier state for its slots. */
+export function withRecordEntry(record: MigrationRecord, entry: RecordEntry): MigrationRecord {
   return [...withoutSlots(record, entry.ranges), entry];
 }
 
-export function withoutSlots(record: MoveRecord, ranges: SlotRanges): MoveRecord {
+export function withoutSlots(record: MigrationRecord, ranges: SlotRanges): MigrationRecord {
   return record
     .map((entry) => ({ ...entry, ranges: subtractRanges(entry.ranges, ranges) }))
     .filter((entry) => entry.ranges.length > 0);
 }
 
-/** Returns the record without the name of any copy, so that none of the earlier ones can be taken over. */
-export function withoutAttempt(record: MoveRecord, ranges: SlotRanges): MoveRecord {
-  const entry = entryOf(record, ranges);
+/** Returns the record with the staged ticket cleared, so that no earlier transfer can be handed over. */
+export function withoutAttempt(record: MigrationRecord, ranges: SlotRanges): MigrationRecord {
+  const entry = findEntry(record, ranges);
   if (entry?.state !== 'staged' || entry.attempt === '') return record;
   return withRecordEntry(record, { ...entry, attempt: '' });
 }
 
-/** Returns the record after this copy has become the owner's data. Null: the copy is not there, or not complete. */
-export function takenOver(
-  record: MoveRecord,
+/**
+ * Returns the record after the handover of this transfer, or `null` if the transfer is missing or may be
+ * incomplete.
+ */
+export function withHandover(
+  record: MigrationRecord,
   ranges: SlotRanges,
-  copy: Pick<RecordEntry, 'attempt' | 'run'>,
-): MoveRecord | null {
-  const entry = entryOf(record, ranges);
-  if (entry?.state !== 'staged' || copy.attempt === '') return null;
-  if (entry.attempt !== copy.attempt || entry.run !== copy.run) return null;
+  transfer: Pick<RecordEntry, 'attempt' | 'run'>,
+): MigrationRecord | null {
+  const entry = findEntry(record, ranges);
+  if (entry?.state !== 'staged' || transfer.attempt === '') return null;
+  if (entry.attempt !== transfer.attempt || entry.run !== transfer.run) return null;
   return withRecordEntry(record, { ...entry, state: 'taken', attempt: '' });
 }
 
-/** One line for each entry: state, attempt, process, ranges. */
-export function recordText(record: MoveRecord): string {
+/** Serializes the record with one line per entry: state, attempt, run ID, ranges. */
+export function formatRecord(record: MigrationRecord): string {
   return record
     .map(({ state, attempt, run, ranges }) => {
       const list = ranges.map(([start, end]) => `${start}-${end}`).join(',');
@@ -98,8 +101,8 @@ export function recordText(record: MoveRecord): string {
     .join('\n');
 }
 
-/** Null: this is not a record. */
-export function parseRecord(text: string): MoveRecord | null {
+/** Returns `null` if the text is not a valid record. */
+export function parseRecord(text: string): MigrationRecord | null {
   if (text === '') return [];
   const lines = text.split('\n', ENTRIES_MAX + 1);
   const entries = lines.map(parseEntry).filter((entry) => entry !== null);
@@ -107,8 +110,8 @@ export function parseRecord(text: string): MoveRecord | null {
 }
 
 function parseEntry(line: string): RecordEntry | null {
-  const [word, attempt = '', run = '', list = '', ...rest] = line.split(' ');
-  const state = STATES.find((known) => known === word);
+  const [stateName, attempt = '', run = '', list = '', ...rest] = line.split(' ');
+  const state = STATES.find((candidate) => candidate === stateName);
   if (state === undefined) return null;
   const ranges = list
     .split(',')

@@ -1,23 +1,27 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { SLOT_COUNT, type SlotRanges } from '@undermoon/slots';
 import type { Departure } from '../../routing/departures.ts';
-import { peerTargetOf, type RoutingTable, SLOT_UNCOVERED } from '../../routing/routing-table.ts';
+import {
+  createPeerTarget,
+  type RoutingTable,
+  SLOT_UNCOVERED,
+} from '../../routing/routing-table.ts';
 import { type SlotRun, withRuns } from '../../routing/slot-runs.ts';
 
-/** Slots of a migration whose owner is not the one in the metadata. */
+/** Migrating slots whose current owner differs from the one in the metadata. */
 export interface MovedSlots {
   readonly ranges: SlotRanges;
   readonly owner:
     | { readonly kind: 'server'; readonly address: NodeAddress }
-    /** `id`: see `Departure`. */
+    /** See `Departure` for `id`. */
     | { readonly kind: 'proxy'; readonly address: NodeAddress; readonly id: number }
-    /** The owner is changing at this moment, so commands wait. */
+    /** A handover is in progress, so commands are blocked. */
     | { readonly kind: 'open' }
-    /** The owner has not been known for too long, so commands are refused. */
+    /** The owner has been unknown for too long, so commands are rejected. */
     | { readonly kind: 'unknown' };
 }
 
-/** Returns the routing table with these changes, until the metadata has them. */
+/** Returns the routing table with these ownership changes applied ahead of the metadata. */
 export function withMovedSlots(table: RoutingTable, moved: readonly MovedSlots[]): RoutingTable {
   if (moved.length === 0) return table;
   const changes: SlotRun[] = [];
@@ -33,11 +37,11 @@ export function withMovedSlots(table: RoutingTable, moved: readonly MovedSlots[]
       handedOver ??= new Uint8Array(SLOT_COUNT);
       for (const [start, end] of ranges) handedOver.fill(1, start, end + 1);
     } else if (owner.kind === 'unknown') route(ranges, SLOT_UNCOVERED);
-    else if (owner.kind === 'server') route(ranges, indexIn(localNodes, owner.address));
+    else if (owner.kind === 'server') route(ranges, findOrAppend(localNodes, owner.address));
     else {
       departures.push({ id: owner.id, ranges, to: owner.address });
       let index = peers.findIndex(({ address }) => address === owner.address);
-      if (index < 0) index = peers.push(peerTargetOf(owner.address)) - 1;
+      if (index < 0) index = peers.push(createPeerTarget(owner.address)) - 1;
       route(ranges, -2 - index);
     }
   }
@@ -47,12 +51,12 @@ export function withMovedSlots(table: RoutingTable, moved: readonly MovedSlots[]
     localNodes,
     peerStart: localNodes.length,
     peers,
-    handedOver,
+    handoverSlots: handedOver,
     departures,
   };
 }
 
-function indexIn(addresses: NodeAddress[], address: NodeAddress): number {
+function findOrAppend(addresses: NodeAddress[], address: NodeAddress): number {
   const index = addresses.indexOf(address);
   return index < 0 ? addresses.push(address) - 1 : index;
 }

@@ -1,17 +1,17 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import {
-  type MoveRecord,
+  type MigrationRecord,
   isTaken,
-  takenOver,
+  withHandover,
   withoutAttempt,
   withRecordEntry,
 } from './task-record.ts';
 import {
   beginSource,
   cancelSource,
-  isHolding,
-  type PeerAnswer,
+  isBlocking,
+  type PeerStatus,
   type SourceEffect,
   type SourceEvent,
   type SourceTask,
@@ -20,13 +20,13 @@ import {
 
 const SLOTS = [[0, 99]] as const;
 
-/** A source and the record of a destination, between which words are lost, late, and come in any order. */
-class Move {
+/** Simulates a source and a destination's record over a network that drops, delays and reorders messages. */
+class MigrationModel {
   state: SourceTask;
-  record: MoveRecord = [];
+  record: MigrationRecord = [];
   #process = 0;
-  /** Questions that the destination has not read yet, of any process of the source. */
-  readonly #questions: {
+  /** Requests that the destination has not processed yet, from any incarnation of the source. */
+  readonly #requests: {
     verb: string;
     word: string;
     attempt: string;
@@ -34,7 +34,7 @@ class Move {
     phase: string;
   }[] = [];
   readonly #answers: {
-    answer: PeerAnswer;
+    answer: PeerStatus;
     ticket: string;
     process: number;
     phase: string;
@@ -51,15 +51,15 @@ class Move {
   }
 
   get isServedBySource(): boolean {
-    return !isHolding(this.state) && this.state.phase !== 'given';
+    return !isBlocking(this.state) && this.state.phase !== 'given';
   }
 
-  /** One thing that can happen, chosen by a number. */
+  /** Performs one possible action, selected by `choice`. */
   go(choice: number): void {
     const kind = choice % 8;
     const index = choice >> 3;
     if (kind <= 1) this.#read(index);
-    else if (kind <= 3) this.#hear(index);
+    else if (kind <= 3) this.#deliver(index);
     else if (kind === 4) this.#on({ kind: 'answered', answer: 'silent' });
     else if (kind === 5) this.#goOn(index);
     else if (kind === 6 && index % 5 === 1) this.#on({ kind: 'paused' });
@@ -84,7 +84,7 @@ class Move {
       const attempt = this.#attempt;
       const word = effect.verb === 'take' ? this.#ticket : attempt;
       const asked = { verb: effect.verb, word, attempt, process: this.#process, phase };
-      this.#questions.push(asked);
+      this.#requests.push(asked);
     }
   }
 
@@ -92,15 +92,15 @@ class Move {
     return `${this.#process}-${this.state.attempt}`;
   }
 
-  /** The destination reads a question, as late as it likes. */
+  /** The destination processes a request, after an arbitrary delay. */
   #read(index: number): void {
-    const [question] = this.#questions.splice(index % Math.max(1, this.#questions.length), 1);
+    const [question] = this.#requests.splice(index % Math.max(1, this.#requests.length), 1);
     if (question === undefined) return;
     const answer = this.#answerTo(question.verb, question.word);
     this.#answers.push({ ...question, answer, ticket: `${this.#ticketCount}` });
   }
 
-  #answerTo(verb: string, word: string): PeerAnswer {
+  #answerTo(verb: string, word: string): PeerStatus {
     if (isTaken(this.record, SLOTS)) return 'taken';
     if (verb === 'claim') this.record = withoutAttempt(this.record, SLOTS);
     if (verb === 'prepare') {
@@ -113,13 +113,13 @@ class Move {
       return 'ready';
     }
     if (verb === 'take') {
-      this.record = takenOver(this.record, SLOTS, { attempt: word, run: 'r' }) ?? this.record;
+      this.record = withHandover(this.record, SLOTS, { attempt: word, run: 'r' }) ?? this.record;
     }
     return isTaken(this.record, SLOTS) ? 'taken' : 'free';
   }
 
-  /** An answer reaches the source, if it still waits for it. */
-  #hear(index: number): void {
+  /** Delivers a reply to the source, if it is still waiting for it. */
+  #deliver(index: number): void {
     const [heard] = this.#answers.splice(index % Math.max(1, this.#answers.length), 1);
     if (heard === undefined || heard.process !== this.#process) return;
     if (heard.phase !== this.state.phase || heard.attempt !== this.#attempt) return;
@@ -141,11 +141,11 @@ class Move {
   }
 }
 
-test('whatever is lost, late or started again, there are never two owners, and it ends', () => {
+test('never has two owners and terminates despite lost messages, delays and restarts', () => {
   let moved = 0;
   fc.assert(
     fc.property(fc.array(fc.nat(10_000), { minLength: 200, maxLength: 200 }), (choices) => {
-      const move = new Move();
+      const move = new MigrationModel();
       for (const choice of choices) {
         move.go(choice);
         if (isTaken(move.record, SLOTS)) expect(move.isServedBySource).toBe(false);
@@ -157,7 +157,7 @@ test('whatever is lost, late or started again, there are never two owners, and i
   expect(moved).toBeGreaterThan(20);
 });
 
-test('a destination that lost its memory gives the slots back', () => {
+test('returns the slots to the source if the destination restarts empty', () => {
   const given: SourceTask = { ...beginSource(true).state, phase: 'given' };
   const asks = stepSource(given, { kind: 'due' });
   expect(asks.effects).toEqual([{ kind: 'call', verb: 'claim' }]);
@@ -170,7 +170,7 @@ test('a destination that lost its memory gives the slots back', () => {
   expect(back.state.phase).toBe('preparing');
 });
 
-test('a copy that is complete is handed over only when moves are no longer paused', () => {
+test('delays the handover of a complete transfer until migrations are resumed', () => {
   const copying: SourceTask = { ...beginSource(true).state, phase: 'copying' };
   const paused = stepSource(copying, { kind: 'paused' }).state;
   const copied = stepSource(paused, { kind: 'copied', attempt: paused.attempt });
@@ -179,7 +179,7 @@ test('a copy that is complete is handed over only when moves are no longer pause
   expect(resumed).toMatchObject({ state: { phase: 'holding' }, effects: [{ kind: 'finish' }] });
 });
 
-test('clients are held for a short time at first, and longer only if that is never enough', () => {
+test('blocks clients briefly at first, and longer only after repeated timeouts', () => {
   const copying: SourceTask = { ...beginSource(true).state, phase: 'copying' };
   const { attempt } = copying;
   let step = stepSource(copying, { kind: 'copied', attempt });
@@ -191,7 +191,7 @@ test('clients are held for a short time at first, and longer only if that is nev
   }
 });
 
-test('a promise to the broker is given only by who knows that it owns the slots', () => {
+test('confirms a cancellation only if the source knows that it owns the slots', () => {
   const { state } = beginSource(true);
   expect(cancelSource(state)).toMatchObject({ isCancelled: true, state: { phase: 'cancelled' } });
   expect(cancelSource(beginSource(false).state)).toBeNull();

@@ -1,29 +1,29 @@
 import type { Step } from '@undermoon/runtime';
 
 /**
- * What the source of a move does, step by step. It owns the slots until the destination has taken them, and it asks the
- * destination before it serves them when it cannot know that.
+ * The state machine of a migration source. The source owns the slots until the destination has taken them. When it
+ * cannot know whether that has happened, it asks the destination before serving them.
  *
  * | phase     | event                          | next                                                                |
  * |-----------|--------------------------------|---------------------------------------------------------------------|
  * | asking    | free                           | preparing: no earlier attempt can succeed any more                  |
  * | asking    | taken                          | given                                                               |
- * | asking    | later, silent                  | asking, again after a pause                                         |
+ * | asking    | later, silent                  | asking, retried after a delay                                       |
  * | preparing | ready                          | copying: the destination has no keys of these slots                 |
- * | preparing | later, silent, unable          | preparing, again after a pause                                      |
- * | copying   | copied                         | holding: new commands for the slots wait                            |
+ * | preparing | later, silent, unable          | preparing, retried after a delay                                    |
+ * | copying   | copied                         | holding: new commands for the slots are blocked                     |
  * | copying   | failed                         | preparing, after a pause                                            |
- * | holding   | finished                       | handing: the destination has everything, and the copy has stopped   |
- * | holding   | late                           | copying: the commands go on, and another try is made after a pause  |
+ * | holding   | finished                       | handing: the destination has caught up and the transfer has stopped |
+ * | holding   | late                           | copying: commands resume; the handover is retried after a delay     |
  * | holding   | failed                         | preparing, after a pause                                            |
  * | handing   | taken                          | given                                                               |
  * | handing   | free, ready                    | preparing: the destination refused                                  |
  * | handing   | later, silent, unable          | asking: it may have taken them                                      |
- * | given     | taken, later, silent, unable   | given, and asks again after a pause, until the move is out of the metadata |
- * | given     | free                           | preparing: the destination's server lost its memory, and no replica had it |
+ * | given     | taken, later, silent, unable   | given, polling until the migration leaves the metadata              |
+ * | given     | free                           | preparing: the destination restarted empty, with no synced replica  |
  *
- * `unable` in phase `asking`: that proxy cannot take part, so it never took anything. While moves are paused, `copying` lasts;
- * a hand-over that has begun comes to its end.
+ * `unable` in phase `asking`: the destination lacks the protocol, so it cannot have taken the slots. While migrations
+ * are paused the phase stays `copying`, but a handover that has already started completes.
  */
 export interface SourceTask {
   readonly phase:
@@ -33,37 +33,37 @@ export interface SourceTask {
     | 'holding'
     | 'handing'
     | 'given'
-    /** This proxy has promised the broker to keep the slots. */
+    /** This proxy has confirmed to the broker that it keeps the slots. */
     | 'cancelled';
-  /** The number of the present copy. News about earlier copies is ignored. */
+  /** The number of the current transfer. Events from earlier transfers are ignored. */
   readonly attempt: number;
-  /** How many pauses there were in a row. Each is longer than the last. */
+  /** Consecutive failures, which determine the backoff. */
   readonly failures: number;
-  /** Somebody wants moves to rest: nothing is handed over meanwhile. */
+  /** True while migrations are paused. No handover starts in that time. */
   readonly isPaused: boolean;
-  /** In phase `copying`: every key was copied, so that only the pause is in the way. */
+  /** In phase `copying`: all keys have been transferred, and only the pause delays the handover. */
   readonly isCopied: boolean;
 }
 
-/** The answers of the destination's proxy. */
-export type PeerAnswer =
-  /** It does not have the slots, and cannot take them by an earlier attempt any more. */
+/** A reply from the destination proxy. */
+export type PeerStatus =
+  /** The destination does not own the slots, and no earlier attempt can still succeed. */
   | 'free'
-  /** It owns the slots. */
+  /** The destination owns the slots. */
   | 'taken'
-  /** Its server has no keys of these slots. */
+  /** The destination server has no keys in these slots. */
   | 'ready'
-  /** It does not know yet. */
+  /** The destination does not know yet. */
   | 'later'
-  /** It cannot take part: it does not know this protocol. */
+  /** The destination does not support this protocol. */
   | 'unable'
   | 'silent';
 
 export type SourceEvent =
-  | { readonly kind: 'answered'; readonly answer: PeerAnswer }
-  /** All keys were copied and few writes are left; or the copy failed. */
+  | { readonly kind: 'answered'; readonly answer: PeerStatus }
+  /** All keys have been transferred and few writes are pending, or the transfer failed. */
   | { readonly kind: 'copied' | 'copy-failed'; readonly attempt: number }
-  /** While commands wait: the destination has everything; or it took too long. */
+  /** While commands are blocked: the destination has caught up, or the wait timed out. */
   | { readonly kind: 'finished' | 'late'; readonly attempt: number }
   | { readonly kind: 'due' | 'paused' | 'resumed' };
 
@@ -72,27 +72,30 @@ export type SourceEffect =
   | { readonly kind: 'pause'; readonly ms: number }
   | { readonly kind: 'copy' | 'stop-copy' }
   /**
-   * Waits for the commands that clients sent before, lets the destination get all of their writes, and ends the copy.
-   * After `ms` it is late.
+   * Waits for in-flight commands, flushes their writes to the destination and ends the transfer. Times out after
+   * `ms`.
    */
   | { readonly kind: 'finish'; readonly ms: number };
 
 type SourceStep = Step<SourceTask, SourceEffect>;
 
 /**
- * How long clients wait for the end of the copy at each try. It mostly takes 2 or 3 ms. If it takes longer, some process is probably
- * busy for a moment, and it is better to let clients go on than to have them wait for that.
+ * Maximum time that each successive handover attempt blocks clients. A handover usually takes 2 to 3 ms. If it
+ * takes longer, a process is probably busy for a moment, and it is better to unblock clients and retry.
  */
-const HOLDS_MS: readonly number[] = [6, 6, 6, 12, 50];
-const HOLD_MS_MAX = 250;
+const BLOCK_TIMEOUTS_MS: readonly number[] = [6, 6, 6, 12, 50];
+const BLOCK_MS_MAX = 250;
 const PAUSE_MS_MIN = 10;
 const PAUSE_MS_MAX = 2000;
 const PREPARING_PAUSE_MS = 50;
 const GIVEN_PAUSE_MS = 500;
-/** It is short, because clients wait for the answer. */
+/** Short, because clients are blocked until the destination replies. */
 const ASKING_PAUSE_MS_MAX = 100;
 
-/** `isOwner`: this proxy has served the slots all the time, so nobody can have taken them. */
+/**
+ * `isOwner` means that this proxy has served the slots without interruption, so the destination cannot have taken
+ * them.
+ */
 export function beginSource(isOwner: boolean): SourceStep {
   const state: SourceTask = {
     phase: 'asking',
@@ -104,7 +107,7 @@ export function beginSource(isOwner: boolean): SourceStep {
   return isOwner ? prepare(state) : { state, effects: [{ kind: 'call', verb: 'claim' }] };
 }
 
-export function isHolding({ phase }: SourceTask): boolean {
+export function isBlocking({ phase }: SourceTask): boolean {
   return phase === 'asking' || phase === 'holding' || phase === 'handing';
 }
 
@@ -112,12 +115,12 @@ export function stepSource(state: SourceTask, event: SourceEvent): SourceStep {
   if ('attempt' in event && event.attempt !== state.attempt) return { state, effects: [] };
   switch (event.kind) {
     case 'answered':
-      return answered(state, event.answer);
+      return onReply(state, event.answer);
     case 'copied':
-      return state.phase === 'copying' ? hold(state) : { state, effects: [] };
+      return state.phase === 'copying' ? startHandover(state) : { state, effects: [] };
     case 'copy-failed':
       if (state.phase !== 'copying' && state.phase !== 'holding') return { state, effects: [] };
-      return again({ ...state, phase: 'preparing', attempt: state.attempt + 1, isCopied: false }, [
+      return retry({ ...state, phase: 'preparing', attempt: state.attempt + 1, isCopied: false }, [
         { kind: 'stop-copy' },
       ]);
     case 'finished':
@@ -125,32 +128,32 @@ export function stepSource(state: SourceTask, event: SourceEvent): SourceStep {
       return { state: { ...state, phase: 'handing' }, effects: [{ kind: 'call', verb: 'take' }] };
     case 'late':
       return state.phase === 'holding'
-        ? again({ ...state, phase: 'copying' })
+        ? retry({ ...state, phase: 'copying' })
         : { state, effects: [] };
     case 'due':
-      return due(state);
+      return onTimer(state);
     case 'paused':
       return { state: { ...state, isPaused: true }, effects: [] };
     case 'resumed': {
       const resumed = { ...state, isPaused: false };
       return state.phase === 'copying' && state.isCopied
-        ? hold(resumed)
+        ? startHandover(resumed)
         : { state: resumed, effects: [] };
     }
   }
 }
 
-/** The broker wants to give the migration up. Null: it is not known yet whether that is possible. */
+/** Cancels the migration at the broker's request. Returns `null` if the slot owner is not known yet. */
 export function cancelSource(
   state: SourceTask,
 ): (SourceStep & { readonly isCancelled: boolean }) | null {
-  if (isHolding(state)) return null;
+  if (isBlocking(state)) return null;
   if (state.phase === 'given') return { state, effects: [], isCancelled: false };
   const effects: readonly SourceEffect[] = state.phase === 'copying' ? [{ kind: 'stop-copy' }] : [];
   return { state: { ...state, phase: 'cancelled' }, effects, isCancelled: true };
 }
 
-function answered(state: SourceTask, answer: PeerAnswer): SourceStep {
+function onReply(state: SourceTask, answer: PeerStatus): SourceStep {
   const { phase } = state;
   if (phase === 'copying' || phase === 'holding' || phase === 'cancelled') {
     return { state, effects: [] };
@@ -160,30 +163,30 @@ function answered(state: SourceTask, answer: PeerAnswer): SourceStep {
     return { state: next, effects: [{ kind: 'pause', ms: GIVEN_PAUSE_MS }] };
   }
   if (phase === 'preparing') {
-    // It deletes the keys of earlier copies, which may take long.
+    // The destination is deleting the keys of earlier transfers, which can take a long time.
     if (answer === 'later') return { state, effects: [{ kind: 'pause', ms: PREPARING_PAUSE_MS }] };
-    if (answer !== 'ready') return again(state);
+    if (answer !== 'ready') return retry(state);
     const next: SourceTask = { ...state, phase: 'copying', failures: 0 };
     return { state: next, effects: [{ kind: 'copy' }] };
   }
   if (answer === 'free' || answer === 'ready') return prepare(state);
-  if (phase === 'asking' && answer === 'unable') return again({ ...state, phase: 'preparing' });
-  return again({ ...state, phase: 'asking' });
+  if (phase === 'asking' && answer === 'unable') return retry({ ...state, phase: 'preparing' });
+  return retry({ ...state, phase: 'asking' });
 }
 
-function due(state: SourceTask): SourceStep {
+function onTimer(state: SourceTask): SourceStep {
   if (state.phase === 'asking' || state.phase === 'given')
     return { state, effects: [{ kind: 'call', verb: 'claim' }] };
   if (state.phase === 'preparing') return { state, effects: [{ kind: 'call', verb: 'prepare' }] };
-  return state.phase === 'copying' ? hold(state) : { state, effects: [] };
+  return state.phase === 'copying' ? startHandover(state) : { state, effects: [] };
 }
 
-function hold(state: SourceTask): SourceStep {
+function startHandover(state: SourceTask): SourceStep {
   if (state.isPaused) return { state: { ...state, isCopied: true }, effects: [] };
   const next: SourceTask = { ...state, phase: 'holding', isCopied: false };
   return {
     state: next,
-    effects: [{ kind: 'finish', ms: HOLDS_MS[state.failures] ?? HOLD_MS_MAX }],
+    effects: [{ kind: 'finish', ms: BLOCK_TIMEOUTS_MS[state.failures] ?? BLOCK_MS_MAX }],
   };
 }
 
@@ -192,8 +195,8 @@ function prepare(state: SourceTask): SourceStep {
   return { state: next, effects: [{ kind: 'call', verb: 'prepare' }] };
 }
 
-/** Tries the same again after a pause. */
-function again(state: SourceTask, effects: readonly SourceEffect[] = []): SourceStep {
+/** Schedules a retry with exponential backoff. */
+function retry(state: SourceTask, effects: readonly SourceEffect[] = []): SourceStep {
   const longest = state.phase === 'asking' ? ASKING_PAUSE_MS_MAX : PAUSE_MS_MAX;
   const ms = Math.min(PAUSE_MS_MIN * 2 ** state.failures, longest);
   const next = { ...state, failures: Math.min(state.failures + 1, 16) };

@@ -1,11 +1,11 @@
 import type { ReplicationHistory } from '@undermoon/cluster-meta';
-import { type RespValue, textOf } from '@undermoon/resp';
+import { type RespValue, getReplyText } from '@undermoon/resp';
 
-/** What one look at a server has shown. */
+/** A sample of a server's data set. */
 export interface ServerContents {
-  /** Null: the server does not tell, for instance while it is loading them. */
+  /** `null` if the server does not report it, for example while loading. */
   readonly keyCount: number | null;
-  /** Whether it is still reading its keys from its disk. */
+  /** True while the server is loading its data set from disk. */
   readonly isLoading: boolean;
   readonly history: ReplicationHistory | null;
 }
@@ -14,28 +14,28 @@ export const UNKNOWN_CONTENTS: ServerContents = { keyCount: null, isLoading: fal
 
 const ID = '[0-9a-f]{40}';
 
-/** Reads the reply to INFO replication. Null: it has no history. */
-export function historyOf(reply: RespValue): ReplicationHistory | null {
-  const text = textOf(reply) ?? '';
-  const numberOf = (name: string): string | undefined =>
+/** Parses the reply to INFO replication. Returns `null` if it has no replication ID and offset. */
+export function parseHistory(reply: RespValue): ReplicationHistory | null {
+  const text = getReplyText(reply) ?? '';
+  const readNumber = (name: string): string | undefined =>
     new RegExp(String.raw`^${name}:(\d{1,16})\r?$`, 'm').exec(text)?.[1];
-  const idOf = (name: string): string | undefined =>
+  const readId = (name: string): string | undefined =>
     new RegExp(String.raw`^${name}:(${ID})\r?$`, 'm').exec(text)?.[1];
-  const [id, offset] = [idOf('master_replid'), numberOf('master_repl_offset')];
+  const [id, offset] = [readId('master_replid'), readNumber('master_repl_offset')];
   if (id === undefined || offset === undefined) return null;
-  const [olderId, end] = [idOf('master_replid2'), numberOf('second_repl_offset')];
-  // Redis tells the first offset that is not in the older history.
+  const [olderId, end] = [readId('master_replid2'), readNumber('second_repl_offset')];
+  // `second_repl_offset` is the first offset that is not part of the older history.
   const older =
     olderId === undefined || end === undefined ? null : { id: olderId, offset: Number(end) - 1 };
   return { id, offset: Number(offset), older };
 }
 
 /**
- * Whether a server has everything that a restarted master began with, and more. Null: their histories do not tell,
- * for instance because the master had none on its disk.
+ * Checks whether a server is ahead of the position at which a restarted master began. Returns `null` if the
+ * histories are unrelated, for example because the master had none on disk.
  */
-export function hasMore(server: ReplicationHistory, started: ReplicationHistory): boolean | null {
-  // A master that was started from a snapshot goes on with a new id.
+export function isAheadOf(server: ReplicationHistory, started: ReplicationHistory): boolean | null {
+  // A master that starts from a snapshot continues under a new replication ID.
   const begun = started.older ?? started;
   const isCommon =
     begun.id === server.id ||

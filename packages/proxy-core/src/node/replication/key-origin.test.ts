@@ -6,25 +6,25 @@ import {
   type ReplEntry,
 } from '@undermoon/cluster-meta';
 import { expect, test } from 'vitest';
-import { masterUse, originAfter, originIn, type KeyOrigin } from './key-origin.ts';
+import { getMasterUse, updateOrigin, resolveOrigin, type KeyOrigin } from './key-origin.ts';
 
-function wanted(role: string, cluster: string): ReplEntry {
+function createEntry(role: string, cluster: string): ReplEntry {
   const parsed = parseSetRepl(['1', 'NOFLAG', role, cluster, '10.0.0.1:7001', '0']);
   if (!parsed.ok) throw new Error(parsed.message);
   return parsed.value.entries[0]!;
 }
 
-function epochOf(value: number): Epoch {
+function toEpoch(value: number): Epoch {
   const epoch = parseEpoch(value);
   if (epoch === null) throw new RangeError(`${value} is no epoch`);
   return epoch;
 }
 
 const CLEAN = { mustEmpty: false, freeUntil: null };
-const FREE = wanted('master', '');
-const MASTER = wanted('master', 'db');
-const REPLICA = wanted('replica', 'db');
-const OTHER = wanted('master', 'other');
+const FREE = createEntry('master', '');
+const MASTER = createEntry('master', 'db');
+const REPLICA = createEntry('replica', 'db');
+const OTHER = createEntry('master', 'other');
 
 test.each([
   ['a free server becomes a master', [FREE, MASTER], true],
@@ -40,7 +40,7 @@ test.each([
   let from: ReplEntry = first;
   let origin: KeyOrigin = { cluster: first.clusterName, mustEmpty: false, freeUntil: null };
   for (const to of others) {
-    origin = originIn(originAfter(origin, from, to, epochOf(1)), 'owner');
+    origin = resolveOrigin(updateOrigin(origin, from, to, toEpoch(1)), 'owner');
     from = to;
   }
   expect(origin).toMatchObject({ mustEmpty, freeUntil: null });
@@ -55,14 +55,14 @@ test.each([
   ['whose slots come from elsewhere', 6, `${NODE} IMPORTING 1 0-99 6 ${MOVE} ${NODE}`, 'new'],
   ['that may have taken slots before', 6, `${NODE} IMPORTING 1 0-99 4 ${MOVE} ${NODE}`, 'owner'],
   ['whose slots are not known yet', 5, '', 'unknown'],
-] as const)('a master that is back in its cluster, %s', (_, epoch, slots, use) => {
+] as const)('a master that rejoins its cluster, %s', (_, epoch, slots, use) => {
   const words = ['v2', `${epoch}`, 'NOFLAG', 'db', ...slots.split(' ').filter(Boolean)];
   const parsed = parseSetCluster(words);
   if (!parsed.ok) throw new Error(parsed.message);
-  const metadata = { epoch: epochOf(epoch), meta: parsed.value };
-  const known = { metadata, replicationEpoch: epochOf(6) };
-  expect(masterUse(known, NODE, epochOf(4))).toBe(use);
-  const back = originAfter({ cluster: MASTER.clusterName, ...CLEAN }, FREE, MASTER, epochOf(4));
-  const origin = { mustEmpty: use === 'new', freeUntil: use === 'unknown' ? epochOf(4) : null };
-  expect(originIn(back, use)).toMatchObject(origin);
+  const metadata = { epoch: toEpoch(epoch), meta: parsed.value };
+  const known = { metadata, replicationEpoch: toEpoch(6) };
+  expect(getMasterUse(known, NODE, toEpoch(4))).toBe(use);
+  const back = updateOrigin({ cluster: MASTER.clusterName, ...CLEAN }, FREE, MASTER, toEpoch(4));
+  const origin = { mustEmpty: use === 'new', freeUntil: use === 'unknown' ? toEpoch(4) : null };
+  expect(resolveOrigin(back, use)).toMatchObject(origin);
 });

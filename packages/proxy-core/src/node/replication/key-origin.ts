@@ -6,36 +6,34 @@ import type {
   SetCluster,
 } from '@undermoon/cluster-meta';
 
-/** To whom the keys of a server belong, as far as the proxy beside it has seen. */
+/** The cluster that a server's keys belong to, as observed by its proxy. */
 export interface KeyOrigin {
-  /** Null: the cluster is not known. */
+  /** `null` if the cluster is unknown. */
   readonly cluster: ClusterName | null;
-  /**
-   * Whether the keys belong to an earlier use of the server, so that they have to be deleted before it is used again.
-   */
+  /** True if the keys are left over from an earlier use of the server and must be deleted before it is used again. */
   readonly mustEmpty: boolean;
   /**
-   * If it is a master again of the cluster that it had left, the last epoch in which it was free. Its slots tell
-   * whether it had left by mistake or has a new part there. Null: that is known.
+   * For a master that has rejoined its former cluster, the last epoch in which it was free. Its slots then show
+   * whether it was removed by mistake or has joined as a new node. `null` once that is resolved.
    */
   readonly freeUntil: Epoch | null;
 }
 
-/** What the proxy was told about slots, and in which epoch about roles. */
+/** The proxy's current routing metadata and replication epoch. */
 export interface KnownMetadata {
   readonly metadata: { readonly epoch: Epoch; readonly meta: SetCluster | null };
   readonly replicationEpoch: Epoch;
 }
 
-/** What a master has to do with slots: see `masterUse`. */
+/** A master's relation to slots. See `getMasterUse`. */
 export type MasterUse = 'owner' | 'new' | 'unknown';
 
 /**
- * What happens to the keys of a server that gets another role. They are only deleted if the server was free and
- * becomes a master of another cluster, or one that is new to its old cluster: see `originIn`. `lastEpoch`: of the
- * metadata before.
+ * Updates the key origin when a server's role changes. Keys are deleted only if a free server becomes a master in
+ * another cluster, or a new master in its former one (see `resolveOrigin`). `lastEpoch` is the epoch of the
+ * previous metadata.
  */
-export function originAfter(
+export function updateOrigin(
   before: KeyOrigin,
   from: ReplEntry,
   to: ReplEntry,
@@ -52,17 +50,18 @@ export function originAfter(
   return { cluster: to.clusterName, mustEmpty: false, freeUntil: null };
 }
 
-/** The same once the slots are known. */
-export function originIn(before: KeyOrigin, use: MasterUse): KeyOrigin {
+/** Resolves the origin of a rejoined master once its slots are known. */
+export function resolveOrigin(before: KeyOrigin, use: MasterUse): KeyOrigin {
   if (before.freeUntil === null || use === 'unknown') return before;
   return { ...before, mustEmpty: use === 'new', freeUntil: null };
 }
 
 /**
- * Whether a master owns slots, or may have taken some that the metadata still gives to their source. `new`: there are
- * none, because all that move to it began to do so after `freeUntil`. `unknown`: the table is older than the roles.
+ * Classifies a master by its slots.
+ * @returns `owner` if it owns slots or may have taken some that the metadata still assigns to their source, `new`
+ * if it only has imports that began after `freeUntil`, or `unknown` if the routing table is older than the roles.
  */
-export function masterUse(
+export function getMasterUse(
   { metadata: { epoch, meta }, replicationEpoch }: KnownMetadata,
   master: NodeAddress,
   freeUntil: Epoch,

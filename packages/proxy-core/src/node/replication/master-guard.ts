@@ -1,27 +1,35 @@
 import { randomBytes } from 'node:crypto';
-import { type NodeAddress, portOf, type ReplEntry } from '@undermoon/cluster-meta';
-import { type RespValue, textOf } from '@undermoon/resp';
+import { type NodeAddress, getAddressPort, type ReplEntry } from '@undermoon/cluster-meta';
+import { type RespValue, getReplyText } from '@undermoon/resp';
 import type { RedisControlClient } from '@undermoon/resp/node';
 import type { Clock, Logger } from '@undermoon/runtime';
-import { type MemoryVerdict, ownVerdict, replicaSightOf, verdictBy } from './restarted-master.ts';
-import { replicaAt } from '../../stats/proxy-role.ts';
+import {
+  type RestartDecision,
+  decideLocally,
+  classifyReplica,
+  decideByReplica,
+} from './restarted-master.ts';
+import { findObservedReplica } from '../../stats/proxy-role.ts';
 import type { ServerContents } from './history.ts';
 import type { ObservedRole } from './replication.ts';
 import type { PartnerLink, ReplicationUser } from './partner-link.ts';
 
-/** A server that ran for so long before this proxy was not started together with it. */
+/** A server that started at least this long before the proxy was not restarted together with it. */
 const OLDER_MS_MIN = 60_000;
 /** The commands that a replica sends to its master. */
-const RIGHTS = ['+psync', '+replconf', '+ping'] as const;
+const REPLICA_PERMISSIONS = ['+psync', '+replconf', '+ping'] as const;
 
 export interface MasterGuardOptions {
   readonly clock: Clock;
   readonly logger: Logger;
-  /** Whether somebody would fail over a master that is not served. */
+  /** Checks whether a coordinator would fail over a master that is not being served. */
   readonly isWatched: () => boolean;
-  /** Whether the broker thinks that the proxy with the replica has failed. */
+  /** Checks whether the broker considers the partner proxy failed. */
   readonly isAlone: () => boolean;
-  /** After how long writes are acknowledged without the replica; null: none waits for it. */
+  /**
+   * Returns the time after which writes are acknowledged without the replica, or `null` if writes never wait for
+   * it.
+   */
   readonly ackWaitMs: () => number | null;
 }
 
@@ -30,47 +38,47 @@ export interface ServerRun {
   readonly uptimeMs: number;
 }
 
-/** A process that is being checked. */
+/** A server process that is being checked for data loss. */
 interface JudgedRun {
   readonly run: string;
   readonly since: number;
-  /** Whether its replica surely has every write that was acknowledged before it. */
+  /** True if the replica is guaranteed to have every write acknowledged before this process started. */
   readonly isCopied: boolean;
 }
 
-/** The facts about a master for one check. */
+/** The state of a master, as input to one check. */
 export interface GuardedMaster {
   readonly client: RedisControlClient;
-  /** Null: the server does not tell. */
+  /** `null` if the server does not report its run ID. */
   readonly run: ServerRun | null;
   readonly observed: ObservedRole;
   readonly contents: ServerContents;
   readonly partner: PartnerLink | null;
-  /** How long before its connection was lost its replica surely had everything; null: that is not known. */
+  /** Time between the replica last being in sync and the loss of the connection to the master, or `null` if unknown. */
   readonly uncopiedMs: number | null;
 }
 
 /**
- * Protects the data of a replica from a master that was restarted without its data: the replica must not copy the
- * empty master. The replica logs in as a user that exists only in the memory of the master. A restarted master does
- * not know this user and refuses the replica, which keeps its data. The user also marks the process whose data
- * counts, because its name contains the id of the process. It has a password only until the replica has logged in, so
- * a saved copy of the users is useless. Clients are only served by the marked process.
+ * Prevents a replica from syncing from a master that restarted without its data. The replica authenticates as an
+ * ACL user that exists only in the master's memory. A restarted master does not have that user and rejects the
+ * replica, which therefore keeps its data. The user name contains the run ID, so it also marks the process whose
+ * data is trusted; only that process serves clients. The user has a password only until the replica has connected,
+ * so a saved ACL file is useless.
  */
 export class MasterGuard {
   readonly #options: MasterGuardOptions;
   readonly #startedAt: number;
-  /** The process whose data counts; null: none is known. */
+  /** The run ID of the trusted process, or `null` if none is known. */
   #accepted: string | null = null;
   #isMarked = false;
   #isForced = false;
-  /** Whether the server has no users, or does not let the proxy create any. */
-  #isUnable = false;
-  #verdict: MemoryVerdict = 'serve';
-  #isOutdone = false;
+  /** True if the server has no ACL support or does not let the proxy create users. */
+  #isUnsupported = false;
+  #verdict: RestartDecision = 'serve';
+  #isBehindReplica = false;
   #user: ReplicationUser | null = null;
   #judged: JudgedRun | null = null;
-  /** Whether the user may have a password that this proxy does not know. */
+  /** True once the user's password has been removed, so that no unknown password can be valid. */
   #isClosed = false;
   #isAwaited = false;
 
@@ -79,28 +87,28 @@ export class MasterGuard {
     this.#startedAt = options.clock.monotonicMs();
   }
 
-  /** The process that clients may use; null: none; undefined: any. */
+  /** The run ID that clients may use: `null` if none, `undefined` if any. */
   get run(): string | null | undefined {
-    return this.#isUnable ? undefined : this.#accepted;
+    return this.#isUnsupported ? undefined : this.#accepted;
   }
 
-  /** Whether it was restarted without the data of its replica. */
+  /** True if the master restarted without data that its replica may have. */
   get isLost(): boolean {
     return this.#verdict !== 'serve';
   }
 
-  /** Whether its replica surely has more data. */
-  get isOutdone(): boolean {
-    return this.isLost && this.#isOutdone;
+  /** True if the replica is confirmed to have more data. */
+  get isBehindReplica(): boolean {
+    return this.isLost && this.#isBehindReplica;
   }
 
-  /** How its replica logs in; null: as it would without this proxy; undefined: not known yet. */
+  /** The replica's credentials: `null` if it should use its own configuration, `undefined` if not known yet. */
   get user(): ReplicationUser | null | undefined {
-    if (this.#isUnable) return null;
+    if (this.#isUnsupported) return null;
     return this.#user ?? undefined;
   }
 
-  /** The data of this process counts, according to somebody who knows more than the proxy. */
+  /** Trusts the data of this process without further checks. */
   accept(runId: string): void {
     if (this.#accepted === runId) return;
     this.#accepted = runId;
@@ -111,139 +119,142 @@ export class MasterGuard {
   }
 
   /**
-   * The replica wants to log in. So a replica that is connected now is another one, such as that of a proxy that was
-   * replaced, or its connection is dead.
+   * Records that the replica has requested credentials. Any replica connection that exists now is therefore dead or
+   * from another replica, such as that of a replaced proxy.
    */
   awaitReplica(): void {
     this.#isAwaited = true;
   }
 
-  /** There will be another replica, so the login of the old one is no longer valid. */
+  /** Invalidates the current credentials because the replica is being replaced. */
   expectOther(): void {
     this.#user = null;
     this.#isClosed = false;
   }
 
-  /** A person has decided that the master goes on with its present data. */
+  /** Accepts the master's current data on an administrator's request. */
   force(): void {
     this.#isForced = true;
   }
 
-  /** The server has another role, or another replica. */
+  /** Resets the state after the server's role has changed. */
   forget(): void {
     this.#accepted = null;
     this.#verdict = 'serve';
     this.#user = null;
   }
 
-  /** Whether the data of this process counts, by the mark that it has; null: it has none yet. */
+  /**
+   * Checks the marker user to see whether this process is trusted. Resolves to `null` if it has not been marked
+   * yet.
+   */
   async isCounted(client: RedisControlClient, run: ServerRun | null): Promise<boolean | null> {
-    if (run === null || this.#isUnable) return true;
-    const known = await client.request(['ACL', 'GETUSER', `undermoon-${run.id}`]);
-    if (!known.ok) return null;
-    if (known.value.type === 'error') return true;
-    const mark = markOf(known.value);
+    if (run === null || this.#isUnsupported) return true;
+    const userReply = await client.request(['ACL', 'GETUSER', `undermoon-${run.id}`]);
+    if (!userReply.ok) return null;
+    if (userReply.value.type === 'error') return true;
+    const mark = parseUserState(userReply.value);
     return mark === null ? null : mark === 'on';
   }
 
   /**
-   * Lets the successor of a master that was given up log in again. It must not follow another process than the one
-   * whose data counted.
+   * Issues new credentials to the successor of a yielded master, provided that the process is still the trusted
+   * one.
    */
   async letSuccessorIn(
-    wanted: ReplEntry,
+    desired: ReplEntry,
     client: RedisControlClient,
     run: ServerRun,
   ): Promise<void> {
     const name = `undermoon-${run.id}`;
     if (this.#user?.username === name) return;
     this.#user = null;
-    const known = await client.request(['ACL', 'GETUSER', name]);
-    if (!known.ok) return;
-    if (known.value.type === 'error') this.#giveUp(wanted, known.value.value);
-    else if (markOf(known.value) === 'on') await this.#letIn(client, name, false);
+    const reply = await client.request(['ACL', 'GETUSER', name]);
+    if (!reply.ok) return;
+    if (reply.value.type === 'error') this.#disableGuard(desired, reply.value.value);
+    else if (parseUserState(reply.value) === 'on') await this.#updatePassword(client, name, false);
   }
 
-  /** Checks an unknown process, and lets the replica log in. */
-  async look(wanted: ReplEntry, master: GuardedMaster): Promise<void> {
+  /** Checks a new process for data loss, and issues credentials for the replica. */
+  async check(desired: ReplEntry, master: GuardedMaster): Promise<void> {
     const { client, run, observed } = master;
-    const [peer] = wanted.peers;
+    const [peer] = desired.peers;
     if (run === null) {
-      this.#isUnable = true;
+      this.#isUnsupported = true;
       return;
     }
     if (peer === undefined) {
-      // There is no copy that could be lost.
+      // Without a replica there is no data to protect.
       this.accept(run.id);
       return;
     }
     const name = `undermoon-${run.id}`;
-    if (this.#accepted !== run.id) await this.#judge(wanted, name, { ...master, run });
-    if (this.#accepted !== run.id || this.#isUnable) return;
+    if (this.#accepted !== run.id) await this.#judge(desired, name, { ...master, run });
+    if (this.#accepted !== run.id || this.#isUnsupported) return;
     if (!this.#isMarked) {
-      const marked = await client.request(['ACL', 'SETUSER', name, 'on', ...RIGHTS]);
+      const marked = await client.request(['ACL', 'SETUSER', name, 'on', ...REPLICA_PERMISSIONS]);
       if (!marked.ok) return;
       this.#isMarked = marked.value.type !== 'error';
-      if (marked.value.type === 'error') this.#giveUp(wanted, marked.value.value);
+      if (marked.value.type === 'error') this.#disableGuard(desired, marked.value.value);
     }
-    let isIn = isAttached(wanted, peer.nodeAddress, observed);
-    if (isIn && this.#isAwaited) {
-      // The password of that connection is no longer valid, so it cannot come back.
+    let isConnected = isAttached(desired, peer.nodeAddress, observed);
+    if (isConnected && this.#isAwaited) {
+      // That connection's password has been revoked, so it cannot reconnect.
       const dropped = await client.request(['CLIENT', 'KILL', 'TYPE', 'replica', 'USER', name]);
       if (!dropped.ok) return;
-      isIn = false;
+      isConnected = false;
     }
-    await this.#letIn(client, name, isIn);
+    await this.#updatePassword(client, name, isConnected);
   }
 
   async #judge(
-    wanted: ReplEntry,
+    desired: ReplEntry,
     name: string,
     master: GuardedMaster & { readonly run: ServerRun },
   ): Promise<void> {
     const { client, run, observed } = master;
-    const known = await client.request(['ACL', 'GETUSER', name]);
-    if (!known.ok) return;
-    if (known.value.type === 'error') {
-      this.#giveUp(wanted, known.value.value);
+    const userReply = await client.request(['ACL', 'GETUSER', name]);
+    if (!userReply.ok) return;
+    if (userReply.value.type === 'error') {
+      this.#disableGuard(desired, userReply.value.value);
       return;
     }
-    this.#isUnable = false;
-    const mark = markOf(known.value);
+    this.#isUnsupported = false;
+    const mark = parseUserState(userReply.value);
     if (mark === 'on') {
       this.accept(run.id);
       this.#isMarked = true;
       return;
     }
-    const verdict = await this.#verdictOn(wanted, master, mark === 'off');
+    const verdict = await this.#verdictOn(desired, master, mark === 'off');
     if (verdict === null) return;
-    const { nodeAddress: node } = wanted;
+    const { nodeAddress: node } = desired;
     const { logger } = this.#options;
     if (verdict === 'serve') {
       const wasLost = this.isLost;
       this.accept(run.id);
-      if (wasLost) logger.warn({ node }, 'a master without its earlier data is served again');
+      if (wasLost) logger.warn({ node }, 'serving master again despite its data loss');
       return;
     }
-    // This tells the next proxy that the process was checked, however long it has been running by then.
+    // The disabled user tells a later proxy that this process was rejected, regardless of its uptime by then.
     if (mark === null) await client.request(['ACL', 'SETUSER', name, 'off']);
     if (verdict !== this.#verdict) {
-      const fields = { node, role: observed.kind, partner: wanted.peers[0]?.proxyAddress };
-      logger.warn(fields, verdict === 'lost' ? LOST : UNSURE);
+      const fields = { node, role: observed.kind, partner: desired.peers[0]?.proxyAddress };
+      logger.warn(fields, verdict === 'lost' ? DATA_LOSS_MESSAGE : POSSIBLE_DATA_LOSS_MESSAGE);
     }
     this.#verdict = verdict;
   }
 
-  /** Null: it has to be asked again. */
+  /** Resolves to `null` if the check must be repeated. */
   async #verdictOn(
-    wanted: ReplEntry,
+    desired: ReplEntry,
     master: GuardedMaster & { readonly run: ServerRun },
     wasRefused: boolean,
-  ): Promise<MemoryVerdict | null> {
+  ): Promise<RestartDecision | null> {
     const { client, run, observed, contents, partner } = master;
     const judged = this.#judged?.run === run.id ? this.#judged : this.#beginWith(master);
     this.#judged = judged;
-    const [peer] = wanted.peers;
+    const [peer] = desired.peers;
     if (this.#isForced || peer === undefined) {
       this.#isForced = false;
       return 'serve';
@@ -253,24 +264,24 @@ export class MasterGuard {
     if (!persistence.ok) return null;
     const { clock, isWatched, isAlone } = this.#options;
     const ranBeforeMs = run.uptimeMs - (clock.monotonicMs() - this.#startedAt);
-    const own = ownVerdict({
+    const own = decideLocally({
       isWatched: isWatched(),
       isPromoted: observed.kind === 'replica',
-      isFollowed: isSurelyAttached(wanted, peer.nodeAddress, observed),
+      isFollowed: isExpectedReplicaAttached(desired, peer.nodeAddress, observed),
       isOld: !wasRefused && this.#accepted === null && ranBeforeMs >= OLDER_MS_MIN,
       isPersistent: isPersistent(persistence.value, judged.isCopied),
       keyCount: contents.keyCount,
     });
     if (own !== null) return own;
-    const reply = (await partner?.sights()) ?? null;
+    const reply = (await partner?.fetchStatuses()) ?? null;
     const seenMs = clock.monotonicMs() - judged.since;
-    const pair = { master: wanted.nodeAddress, replica: peer.nodeAddress, contents, seenMs };
-    const sight = replicaSightOf(reply, pair);
-    this.#isOutdone = sight === 'ahead';
-    return verdictBy(sight, { isAlone: isAlone(), keyCount: contents.keyCount });
+    const pair = { master: desired.nodeAddress, replica: peer.nodeAddress, contents, seenMs };
+    const replicaState = classifyReplica(reply, pair);
+    this.#isBehindReplica = replicaState === 'ahead';
+    return decideByReplica(replicaState, { isAlone: isAlone(), keyCount: contents.keyCount });
   }
 
-  /** Only the first look at a new process knows how the last one ended. */
+  /** Only the first check of a new process knows the state in which the previous one ended. */
   #beginWith({ run, uncopiedMs }: GuardedMaster & { readonly run: ServerRun }): JudgedRun {
     const { clock, ackWaitMs } = this.#options;
     const waitMs = ackWaitMs();
@@ -278,14 +289,19 @@ export class MasterGuard {
     return { run: run.id, since: clock.monotonicMs(), isCopied };
   }
 
-  /** Gives the user a password until the replica is connected, and removes it after that. */
-  async #letIn(client: RedisControlClient, name: string, isIn: boolean): Promise<void> {
-    if (isIn && !this.#isClosed) {
+  /** Gives the user a password until the replica has connected, then removes it. */
+  async #updatePassword(
+    client: RedisControlClient,
+    name: string,
+    isConnected: boolean,
+  ): Promise<void> {
+    if (isConnected && !this.#isClosed) {
       const closed = await client.request(['ACL', 'SETUSER', name, 'resetpass']);
       this.#isClosed = closed.ok;
       if (closed.ok) this.#user = null;
-    } else if (!isIn && this.#user === null) {
-      // There is only one, so the copy for it need not wait for others. Whoever forbids this waits for five seconds.
+    } else if (!isConnected && this.#user === null) {
+      // There is only one replica, so a full sync need not wait for others. If CONFIG SET is denied, the default
+      // delay of five seconds applies.
       await client.request(['CONFIG', 'SET', 'repl-diskless-sync-delay', '0']);
       const password = randomBytes(24).toString('hex');
       const opened = await client.request(['ACL', 'SETUSER', name, 'resetpass', `>${password}`]);
@@ -296,51 +312,52 @@ export class MasterGuard {
     }
   }
 
-  #giveUp({ nodeAddress: node }: ReplEntry, reason: string): void {
-    if (!this.#isUnable) this.#options.logger.warn({ node, reason }, UNABLE);
-    this.#isUnable = true;
+  #disableGuard({ nodeAddress: node }: ReplEntry, reason: string): void {
+    if (!this.#isUnsupported) this.#options.logger.warn({ node, reason }, UNSUPPORTED_MESSAGE);
+    this.#isUnsupported = true;
     this.#verdict = 'serve';
   }
 }
 
-const LOST = 'a master came back without all of its data, which its replica has: it is not served';
-const UNSURE =
-  'a master came back without all of its data, and its partner does not say whether the replica has them: it is not served';
-const UNABLE =
-  'a master makes no users for replication: if it starts again without its data, its replica loses them, too';
+const DATA_LOSS_MESSAGE =
+  'master restarted with less data than its replica; refusing traffic until failover';
+const POSSIBLE_DATA_LOSS_MESSAGE =
+  'master restarted with possible data loss and the state of its replica is unknown; refusing traffic';
+const UNSUPPORTED_MESSAGE =
+  'cannot create a replication user on the master; if it restarts empty, its replica will lose its data too';
 
-function isAttached(wanted: ReplEntry, replica: NodeAddress, observed: ObservedRole): boolean {
+function isAttached(desired: ReplEntry, replica: NodeAddress, observed: ObservedRole): boolean {
   if (observed.kind !== 'master') return false;
-  return replicaAt(observed.replicas, replica, wanted.peers.length) !== undefined;
+  return findObservedReplica(observed.replicas, replica, desired.peers.length) !== undefined;
 }
 
 /**
- * Whether the expected replica is connected. Others may follow the server, too, such as a program that reads its
- * changes.
+ * Checks that the expected replica is connected. Other clients, such as change data capture tools, may replicate
+ * from the server too.
  */
-function isSurelyAttached(
-  wanted: ReplEntry,
+function isExpectedReplicaAttached(
+  desired: ReplEntry,
   replica: NodeAddress,
   observed: ObservedRole,
 ): boolean {
-  if (observed.kind !== 'master' || !isAttached(wanted, replica, observed)) return false;
-  return observed.replicas.some(({ port }) => port === portOf(replica));
+  if (observed.kind !== 'master' || !isAttached(desired, replica, observed)) return false;
+  return observed.replicas.some(({ port }) => port === getAddressPort(replica));
 }
 
-/** Reads the reply to ACL GETUSER: whether there is such a user, and whether it may log in. Null: there is none. */
-function markOf(reply: RespValue): 'on' | 'off' | null {
+/** Parses the reply to ACL GETUSER. Returns whether the user is enabled, or `null` if it does not exist. */
+function parseUserState(reply: RespValue): 'on' | 'off' | null {
   const [, flags] = reply.type === 'array' ? reply.items : [];
   if (flags?.type !== 'array') return null;
-  return flags.items.some((flag) => textOf(flag) === 'on') ? 'on' : 'off';
+  return flags.items.some((flag) => getReplyText(flag) === 'on') ? 'on' : 'off';
 }
 
 /**
- * Whether a restarted master surely has all that it should have, by the answer to CONFIG GET. Unless it waits for its disk with
- * each write, Redis puts writes off while the disk is busy. So it may lack some that were acknowledged because its replica has
- * them, too: `isCopied`.
+ * Checks from the CONFIG GET reply whether the AOF of a restarted master can be trusted. Unless `appendfsync` is
+ * `always`, Redis delays AOF writes while the disk is busy, so it may lack writes that were acknowledged as
+ * replicated (`isCopied`).
  */
 function isPersistent(reply: RespValue, isCopied: boolean): boolean {
-  const words = reply.type === 'array' ? reply.items.map(textOf) : [];
-  const valueOf = (name: string): string | null | undefined => words[words.indexOf(name) + 1];
-  return valueOf('appendonly') === 'yes' && (!isCopied || valueOf('appendfsync') === 'always');
+  const items = reply.type === 'array' ? reply.items.map(getReplyText) : [];
+  const readValue = (name: string): string | null | undefined => items[items.indexOf(name) + 1];
+  return readValue('appendonly') === 'yes' && (!isCopied || readValue('appendfsync') === 'always');
 }

@@ -1,12 +1,12 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
-import { type RespValue, textOf } from '@undermoon/resp';
+import { type RespValue, getReplyText } from '@undermoon/resp';
 import {
   RedisControlClient,
   type ControlCredentials,
   type RedisControlClientOptions,
 } from '@undermoon/resp/node';
 import type { CancelTimer, Clock } from '@undermoon/runtime';
-import { copyReportOf, type CopyReport } from './replication-info.ts';
+import { parseSyncReport, type SyncReport } from './replication-info.ts';
 
 export interface PartnerLinkOptions extends Pick<
   RedisControlClientOptions,
@@ -17,27 +17,24 @@ export interface PartnerLinkOptions extends Pick<
   readonly controlCredentials?: ControlCredentials | null;
 }
 
-/** How often to ask while no complete copy is known. */
-export const UNSURE_MS = 100;
+/** Poll interval while the replica is not known to have been in sync. */
+export const FAST_POLL_MS = 100;
 
-/** The login of a replica at its master. */
+/** The credentials with which a replica authenticates to its master. */
 export interface ReplicationUser {
   readonly username: string;
   readonly password: string;
 }
 
-/** What the proxy of a master says about this login. */
-export type UserWord =
+/** The reply of the master's proxy to UMCTL REPLUSER. */
+export type UserReply =
   | ({ readonly kind: 'user' } & ReplicationUser)
-  /**
-   * The master has no such user, or its proxy does not know of any, so the replica logs in as it would without this
-   * proxy.
-   */
+  /** The master has no such user, or its proxy does not support them, so the replica uses its own configuration. */
   | { readonly kind: 'none'; readonly reason: string }
-  /** The master may not be followed yet, or its proxy is silent. */
+  /** The master must not be replicated yet, or its proxy is unresponsive. */
   | { readonly kind: 'later' };
 
-/** The connection to the proxy with the other half of a master and its replica. */
+/** The connection to the partner proxy, which has the other server of a master-replica pair. */
 export class PartnerLink {
   readonly proxy: NodeAddress;
   readonly #options: PartnerLinkOptions;
@@ -54,35 +51,35 @@ export class PartnerLink {
   }
 
   /**
-   * Keeps asking how complete the copy at a replica is. The replica cannot tell by itself: a connection that loses
-   * everything looks like one without news. `onWord` gets each answer and the time of its question, but nothing if
-   * the other proxy is silent. It returns whether the copy was ever complete. Until then the next question comes
-   * soon, because nobody could take over.
+   * Polls the master's proxy for the replica's sync state. The replica cannot know it, because a connection that
+   * drops all packets looks like an idle one. `onReport` receives each reply with the time of its request, and
+   * returns whether the replica has ever been in sync. Until it has, no failover is possible, so polling is faster.
    */
-  watchCopy(
+  watchReplica(
     { master, replica }: { readonly master: NodeAddress; readonly replica: NodeAddress },
-    onWord: (word: CopyReport, askedAt: number) => boolean,
+    onReport: (report: SyncReport, requestedAt: number) => boolean,
   ): void {
     const { clock, checkIntervalMs } = this.#options;
-    const ask = async (): Promise<void> => {
-      const askedAt = clock.monotonicMs();
-      const reply = await this.sights();
+    const poll = async (): Promise<void> => {
+      const requestedAt = clock.monotonicMs();
+      const reply = await this.fetchStatuses();
       if (this.#isStopped) return;
-      const isSure = reply === null || onWord(copyReportOf(reply, master, replica), askedAt);
-      const delayMs = isSure ? checkIntervalMs : Math.min(UNSURE_MS, checkIntervalMs);
-      this.#cancelTimer = clock.after(delayMs, () => void ask());
+      const wasInSync =
+        reply === null || onReport(parseSyncReport(reply, master, replica), requestedAt);
+      const delayMs = wasInSync ? checkIntervalMs : Math.min(FAST_POLL_MS, checkIntervalMs);
+      this.#cancelTimer = clock.after(delayMs, () => void poll());
     };
-    // The promise never rejects, because failures of the proxy are values.
-    void ask();
+    // Never rejects: failures of the proxy are returned as results.
+    void poll();
   }
 
-  /** Asks with UMCTL INFOREPL; null: there is no answer. */
-  sights(): Promise<RespValue | null> {
+  /** Sends UMCTL INFOREPL. Resolves to `null` if there is no reply. */
+  fetchStatuses(): Promise<RespValue | null> {
     return this.#request(['UMCTL', 'INFOREPL']);
   }
 
-  /** Asks with UMCTL REPLUSER how this replica logs in to its master. */
-  async userFor(master: NodeAddress, replica: NodeAddress): Promise<UserWord> {
+  /** Requests this replica's credentials for its master with UMCTL REPLUSER. */
+  async fetchUser(master: NodeAddress, replica: NodeAddress): Promise<UserReply> {
     const reply = await this.#request(['UMCTL', 'REPLUSER', master, replica]);
     if (reply === null) return { kind: 'later' };
     if (reply.type === 'error') {
@@ -90,7 +87,7 @@ export class PartnerLink {
         ? { kind: 'later' }
         : { kind: 'none', reason: reply.value };
     }
-    const [username, password] = reply.type === 'array' ? reply.items.map(textOf) : [];
+    const [username, password] = reply.type === 'array' ? reply.items.map(getReplyText) : [];
     if (typeof username === 'string' && typeof password === 'string') {
       return { kind: 'user', username, password };
     }
@@ -103,8 +100,8 @@ export class PartnerLink {
     this.#client.destroy();
   }
 
-  async #request(words: readonly string[]): Promise<RespValue | null> {
-    const reply = await this.#client.callRaw(words);
+  async #request(args: readonly string[]): Promise<RespValue | null> {
+    const reply = await this.#client.callRaw(args);
     return reply.ok ? reply.value : null;
   }
 }

@@ -1,33 +1,33 @@
 import { randomBytes } from 'node:crypto';
 import type { NodeAddress } from '@undermoon/cluster-meta';
-import { textOf } from '@undermoon/resp';
+import { getReplyText } from '@undermoon/resp';
 import type { RedisControlClient, RedisCredentials } from '@undermoon/resp/node';
 import type { Clock, Logger } from '@undermoon/runtime';
 import type { PartnerLink, ReplicationUser } from './partner-link.ts';
 
 const OWN_PREFIX = 'undermoon-';
 /** No master has a user of this name. */
-const NOBODY = `${OWN_PREFIX}nobody`;
-/** How often a master that has just got its role is asked, and how long to wait in between. */
+const INVALID_USER = `${OWN_PREFIX}nobody`;
+/** Attempts to get credentials from a newly assigned master, and the delay between them. */
 const ATTEMPTS = 5;
 const ATTEMPT_PAUSE_MS = 20;
 
 export interface ReplicaLoginOptions {
   readonly clock: Clock;
   readonly logger: Logger;
-  /** The login for replicas if there is no better one. */
+  /** Fallback credentials for replicas. */
   readonly credentials: RedisCredentials | null;
 }
 
 /**
- * Gives a replica its login for its master: a user that only the present process of the master knows. As long as
- * there is none, the replica keeps its data and waits.
+ * Configures a replica with credentials that only the current process of its master accepts. Until they are
+ * available, the replica keeps its data and waits.
  */
 export class ReplicaLogin {
   readonly #options: ReplicaLoginOptions;
-  /** The login that the server had before; null: it is not known. */
-  #before: ReplicationUser | null = null;
-  #given = '';
+  /** The server's original credentials, or `null` if unknown. */
+  #original: ReplicationUser | null = null;
+  #applied = '';
   #lastReason = '';
 
   constructor(options: ReplicaLoginOptions) {
@@ -35,40 +35,44 @@ export class ReplicaLogin {
   }
 
   /**
-   * Prepares the server for its master. `isNew`: it had another master or none. It must not use its old login then:
-   * the new master may have lost its data, and the copy here would be lost, too.
+   * Sets the server's credentials for its master. `isNew` means that it had another master or none. It must not use
+   * its old credentials then, because the new master may have lost its data and a sync would wipe the replica too.
    */
   async prepare(
     client: RedisControlClient,
     { master, replica }: { readonly master: NodeAddress; readonly replica: NodeAddress },
     { partner, isNew }: { readonly partner: PartnerLink; readonly isNew: boolean },
   ): Promise<void> {
-    let word = await partner.userFor(master, replica);
+    let reply = await partner.fetchUser(master, replica);
     const attempts = isNew ? ATTEMPTS : 1;
-    for (let n = 1; word.kind === 'later' && n < attempts; n++) {
+    for (let n = 1; reply.kind === 'later' && n < attempts; n++) {
       await new Promise<void>((resolve) => {
         this.#options.clock.after(ATTEMPT_PAUSE_MS, resolve);
       });
-      word = await partner.userFor(master, replica);
+      reply = await partner.fetchUser(master, replica);
     }
-    if (word.kind === 'user') await this.#give(client, word);
-    else if (word.kind === 'none') await this.#restore(client);
+    if (reply.kind === 'user') await this.#setCredentials(client, reply);
+    else if (reply.kind === 'none') await this.#restore(client);
     else if (isNew) {
-      await this.#give(client, { username: NOBODY, password: randomBytes(24).toString('hex') });
+      await this.#setCredentials(client, {
+        username: INVALID_USER,
+        password: randomBytes(24).toString('hex'),
+      });
     }
   }
 
-  /** The server was restarted, so it has the login from its configuration. */
+  /** Clears the cached credentials, since a restarted server uses those in its configuration. */
   forget(): void {
-    this.#given = '';
+    this.#applied = '';
   }
 
-  async #give(client: RedisControlClient, user: ReplicationUser): Promise<void> {
+  async #setCredentials(client: RedisControlClient, user: ReplicationUser): Promise<void> {
     const { username, password } = user;
-    const given = `${username} ${password}`;
-    if (given === this.#given) return;
-    if (!(await this.#keepBefore(client))) return;
-    // Older servers need two commands. In between the login is wrong, but the server tries again.
+    const applied = `${username} ${password}`;
+    if (applied === this.#applied) return;
+    if (!(await this.#saveOriginal(client))) return;
+    // Older servers accept one parameter per CONFIG SET. The credentials are briefly inconsistent, but the server
+    // retries.
     for (const [name, value] of [
       ['masterauth', password],
       ['masteruser', username],
@@ -76,51 +80,51 @@ export class ReplicaLogin {
       const reply = await client.request(['CONFIG', 'SET', name, value]);
       if (!reply.ok) return;
       if (reply.value.type === 'error') {
-        this.#complain(client, reply.value.value);
+        this.#warnOnce(client, reply.value.value);
         return;
       }
     }
-    this.#given = given;
+    this.#applied = applied;
   }
 
-  /** Restores the login that the server had before. */
+  /** Restores the server's original credentials. */
   async #restore(client: RedisControlClient): Promise<void> {
-    const current = await userOf(client);
+    const current = await readCredentials(client);
     if (current === null || !current.username.startsWith(OWN_PREFIX)) return;
     const { credentials } = this.#options;
-    const username = this.#before?.username ?? credentials?.username ?? '';
-    const password = this.#before?.password ?? credentials?.password ?? '';
+    const username = this.#original?.username ?? credentials?.username ?? '';
+    const password = this.#original?.password ?? credentials?.password ?? '';
     await client.request(['CONFIG', 'SET', 'masteruser', username]);
     await client.request(['CONFIG', 'SET', 'masterauth', password]);
-    this.#given = '';
+    this.#applied = '';
   }
 
-  /** False: the server has no user names. */
-  async #keepBefore(client: RedisControlClient): Promise<boolean> {
-    const current = await userOf(client);
+  /** Saves the original credentials. Resolves to false if the server does not support `masteruser`. */
+  async #saveOriginal(client: RedisControlClient): Promise<boolean> {
+    const current = await readCredentials(client);
     if (current === null) return false;
-    if (!current.username.startsWith(OWN_PREFIX)) this.#before = current;
+    if (!current.username.startsWith(OWN_PREFIX)) this.#original = current;
     return true;
   }
 
-  /** Logs each reason once. The replica follows its master as it would without this proxy. */
-  #complain(client: RedisControlClient, reason: string): void {
+  /** Warns once per reason. The replica then uses its own configuration. */
+  #warnOnce(client: RedisControlClient, reason: string): void {
     if (reason === this.#lastReason) return;
     this.#lastReason = reason;
     this.#options.logger.warn(
       { node: client.address, reason },
-      'a replica cannot be told how to log in',
+      'cannot set replication credentials on the replica',
     );
   }
 }
 
-/** The present login of the server at its master; null: the server does not tell. */
-async function userOf(client: RedisControlClient): Promise<ReplicationUser | null> {
+/** Reads the server's current credentials for its master, or `null` if that fails. */
+async function readCredentials(client: RedisControlClient): Promise<ReplicationUser | null> {
   const values: string[] = [];
   for (const name of ['masteruser', 'masterauth']) {
     const reply = await client.request(['CONFIG', 'GET', name]);
     const item = reply.ok && reply.value.type === 'array' ? reply.value.items[1] : undefined;
-    const value = item === undefined ? null : textOf(item);
+    const value = item === undefined ? null : getReplyText(item);
     if (value === null) return null;
     values.push(value);
   }

@@ -2,46 +2,43 @@ import type { Epoch, NodeAddress, ReplEntry } from '@undermoon/cluster-meta';
 import { RedisControlClient, type ControlCredentials } from '@undermoon/resp/node';
 import type { CancelTimer, Clock } from '@undermoon/runtime';
 import {
-  renewedAnswer,
+  carryOverNodeSlots,
   isSameReplicas,
   type LocalReplica,
   type NodeSlots,
   parseNodeSlots,
-  replicaSlotsOf,
+  findReplicaSlots,
 } from '../../routing/replica-slots.ts';
-import { masterOf } from './replication.ts';
+import { getMaster } from './replication.ts';
 import { EMPTY_TABLE, type ReplicaSlots, type RoutingTable } from '../../routing/routing-table.ts';
 
-const ASK = ['UMCTL', 'NODESLOTS'] as const;
+const NODESLOTS_COMMAND = ['UMCTL', 'NODESLOTS'] as const;
 
 export interface ReplicaRoutesOptions {
   readonly clock: Clock;
   readonly connectTimeoutMs: number;
   readonly commandTimeoutMs: number;
-  /**
-   * How long to wait before a proxy with other metadata, or a silent one, is asked again. The time doubles with each
-   * attempt.
-   */
+  /** Initial delay before retrying a proxy that is unresponsive or has older metadata. It doubles with each attempt. */
   readonly retryMinMs: number;
   readonly checkIntervalMs: number;
   readonly controlCredentials?: ControlCredentials | null;
-  /** Gets the routing table with the copies that can be read. */
+  /** Receives the routing table, extended with the slots that are readable from local replicas. */
   readonly onTable: (table: RoutingTable) => void;
 }
 
 /**
- * Finds out of which slots the replicas beside this proxy have copies. That depends on their roles, and on which
- * server has which slot beside the proxies of their masters. Those proxies are asked. A copy is only read if the
- * answer was given for the present metadata.
+ * Determines which slots can be read from the local replicas. That depends on their roles and on the slots of their
+ * masters, which are requested from the masters' proxies. A replica is read only if that reply matches the current
+ * metadata.
  */
 export class ReplicaRoutes {
   readonly #options: ReplicaRoutesOptions;
-  readonly #askers = new Map<NodeAddress, SlotsAsker>();
-  #known = new Map<NodeAddress, NodeSlots>();
+  readonly #pollers = new Map<NodeAddress, SlotsPoller>();
+  #slotsByProxy = new Map<NodeAddress, NodeSlots>();
   #following = new Map<NodeAddress, LocalReplica>();
-  /** Servers that are about to become masters. They may be read as copies until there is another routing table. */
+  /** Replicas that are being promoted. They remain readable until the next routing table. */
   #promoted: ReadonlySet<NodeAddress> = new Set();
-  #copies: readonly NodeAddress[] = [];
+  #syncedReplicas: readonly NodeAddress[] = [];
   #table: RoutingTable = EMPTY_TABLE;
   #replicas: ReplicaSlots | null = null;
   #isRunning = false;
@@ -50,30 +47,30 @@ export class ReplicaRoutes {
     this.#options = options;
   }
 
-  /** Takes a new routing table, and passes it on with the copies. */
+  /** Accepts a new routing table and publishes it with the replica slots. */
   setTable(table: RoutingTable): void {
     const known = new Map<NodeAddress, NodeSlots>();
-    for (const [proxy, said] of this.#known) {
-      const isOfNow = said.epoch === table.epoch && said.epoch !== this.#table.epoch;
-      const kept = isOfNow ? said : renewedAnswer(said, proxy, this.#table, table);
+    for (const [proxy, reported] of this.#slotsByProxy) {
+      const isCurrent = reported.epoch === table.epoch && reported.epoch !== this.#table.epoch;
+      const kept = isCurrent ? reported : carryOverNodeSlots(reported, proxy, this.#table, table);
       if (kept !== null) known.set(proxy, kept);
     }
-    this.#known = known;
+    this.#slotsByProxy = known;
     this.#table = table;
     for (const node of this.#promoted) this.#following.delete(node);
     this.#promoted = new Set();
-    this.#replicas = this.#found();
+    this.#replicas = this.#computeReplicaSlots();
     this.#options.onTable({ ...table, replicas: this.#replicas });
-    this.#askAll();
+    this.#pollAll();
   }
 
-  /** Takes the roles that the servers beside this proxy should have. */
+  /** Sets the desired roles of the local servers. */
   setRoles(entries: readonly ReplEntry[]): void {
     const following = new Map<NodeAddress, LocalReplica>();
     const promoted = new Set<NodeAddress>();
     for (const entry of entries) {
       const { nodeAddress: node, role } = entry;
-      const peer = masterOf(entry);
+      const peer = getMaster(entry);
       const before = this.#following.get(node);
       if (peer !== null) {
         following.set(node, { node, master: peer.nodeAddress, masterProxy: peer.proxyAddress });
@@ -85,71 +82,74 @@ export class ReplicaRoutes {
     this.#following = following;
     this.#promoted = promoted;
     this.#update();
-    this.#askAll();
+    this.#pollAll();
   }
 
-  /** Takes the servers whose copies were up to date when they were last reached. */
-  setCopies(nodes: readonly NodeAddress[]): void {
-    this.#copies = nodes;
+  /** Sets the replicas that were in sync when last reached. */
+  setSyncedReplicas(nodes: readonly NodeAddress[]): void {
+    this.#syncedReplicas = nodes;
     this.#update();
   }
 
   start(): void {
     this.#isRunning = true;
-    this.#askAll();
+    this.#pollAll();
   }
 
   stop(): void {
     this.#isRunning = false;
-    for (const asker of this.#askers.values()) asker.stop();
-    this.#askers.clear();
+    for (const poller of this.#pollers.values()) poller.stop();
+    this.#pollers.clear();
   }
 
-  #found(): ReplicaSlots | null {
-    const copies = [...this.#following.values()].filter(({ node }) => this.#copies.includes(node));
-    return replicaSlotsOf(this.#table, copies, this.#known);
+  #computeReplicaSlots(): ReplicaSlots | null {
+    const synced = [...this.#following.values()].filter(({ node }) =>
+      this.#syncedReplicas.includes(node),
+    );
+    return findReplicaSlots(this.#table, synced, this.#slotsByProxy);
   }
 
   #update(): void {
-    const replicas = this.#found();
+    const replicas = this.#computeReplicaSlots();
     if (isSameReplicas(replicas, this.#replicas)) return;
     this.#replicas = replicas;
     this.#options.onTable({ ...this.#table, replicas });
   }
 
-  #askAll(): void {
+  #pollAll(): void {
     const isMember = this.#table.clusterName !== null && this.#isRunning;
     const followed = isMember ? [...this.#following.values()] : [];
     const proxies = new Set(followed.map(({ masterProxy }) => masterProxy));
-    for (const [proxy, asker] of this.#askers) {
+    for (const [proxy, poller] of this.#pollers) {
       if (proxies.has(proxy)) continue;
-      asker.stop();
-      this.#askers.delete(proxy);
-      this.#known.delete(proxy);
+      poller.stop();
+      this.#pollers.delete(proxy);
+      this.#slotsByProxy.delete(proxy);
     }
     for (const proxy of proxies) {
-      const known = this.#askers.get(proxy);
-      const asker =
-        known ?? new SlotsAsker(proxy, this.#options, (said) => this.#note(proxy, said));
-      this.#askers.set(proxy, asker);
-      asker.want(this.#table.epoch);
+      const known = this.#pollers.get(proxy);
+      const poller =
+        known ??
+        new SlotsPoller(proxy, this.#options, (reported) => this.#onReported(proxy, reported));
+      this.#pollers.set(proxy, poller);
+      poller.want(this.#table.epoch);
     }
   }
 
-  #note(proxy: NodeAddress, said: NodeSlots): void {
-    // This answer is older than what is known already.
-    if (said.epoch < this.#table.epoch) return;
-    this.#known.set(proxy, said);
+  #onReported(proxy: NodeAddress, reported: NodeSlots): void {
+    // Ignore a reply for older metadata.
+    if (reported.epoch < this.#table.epoch) return;
+    this.#slotsByProxy.set(proxy, reported);
     this.#update();
   }
 }
 
-/** Asks one proxy until it answers for the metadata that is wanted. */
-class SlotsAsker {
+/** Polls one proxy until it reports its slots for the requested epoch. */
+class SlotsPoller {
   readonly #options: ReplicaRoutesOptions;
   readonly #client: RedisControlClient;
-  readonly #onSaid: (said: NodeSlots) => void;
-  #wanted: Epoch | null = null;
+  readonly #onSlots: (reported: NodeSlots) => void;
+  #requestedEpoch: Epoch | null = null;
   #isBusy = false;
   #isStopped = false;
   #retryMs: number;
@@ -158,22 +158,22 @@ class SlotsAsker {
   constructor(
     proxy: NodeAddress,
     options: ReplicaRoutesOptions,
-    onSaid: (said: NodeSlots) => void,
+    onSlots: (reported: NodeSlots) => void,
   ) {
     const { clock, connectTimeoutMs, commandTimeoutMs, controlCredentials: logins } = options;
     this.#options = options;
-    this.#onSaid = onSaid;
+    this.#onSlots = onSlots;
     this.#retryMs = options.retryMinMs;
     const timeouts = { connectTimeoutMs, commandTimeoutMs };
     this.#client = new RedisControlClient({ address: proxy, clock, logins, ...timeouts });
   }
 
-  /** The metadata or the roles have changed, so the proxy has to be asked again. */
+  /** Restarts polling after the metadata or the roles have changed. */
   want(epoch: Epoch): void {
-    this.#wanted = epoch;
+    this.#requestedEpoch = epoch;
     this.#retryMs = this.#options.retryMinMs;
     this.#cancelTimer();
-    // The promise never rejects, because failures of the proxy are values.
+    // Never rejects: failures of the proxy are returned as results.
     if (!this.#isBusy) void this.#run();
   }
 
@@ -185,12 +185,17 @@ class SlotsAsker {
 
   async #run(): Promise<void> {
     this.#isBusy = true;
-    const said = await this.#ask();
+    const reported = await this.#fetchSlots();
     this.#isBusy = false;
     if (this.#isStopped) return;
-    if (said !== null) this.#onSaid(said);
-    // A proxy with newer metadata will say the same again when this proxy has it, so there is no need to ask more.
-    if (said !== null && this.#wanted !== null && said.epoch >= this.#wanted) return;
+    if (reported !== null) this.#onSlots(reported);
+    // A reply for newer metadata stays valid when this proxy catches up, so stop polling.
+    if (
+      reported !== null &&
+      this.#requestedEpoch !== null &&
+      reported.epoch >= this.#requestedEpoch
+    )
+      return;
     const { clock, checkIntervalMs } = this.#options;
     const delayMs = Math.min(this.#retryMs, checkIntervalMs);
     this.#retryMs = Math.min(this.#retryMs * 2, checkIntervalMs);
@@ -199,8 +204,8 @@ class SlotsAsker {
     });
   }
 
-  async #ask(): Promise<NodeSlots | null> {
-    const reply = await this.#client.call(ASK);
+  async #fetchSlots(): Promise<NodeSlots | null> {
+    const reply = await this.#client.call(NODESLOTS_COMMAND);
     return reply.ok ? parseNodeSlots(reply.value) : null;
   }
 }

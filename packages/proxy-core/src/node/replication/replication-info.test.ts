@@ -1,7 +1,7 @@
 import { parseNodeAddress } from '@undermoon/cluster-meta';
 import type { RespValue } from '@undermoon/resp';
 import { expect, test } from 'vitest';
-import { copyReportOf } from './replication-info.ts';
+import { parseSyncReport } from './replication-info.ts';
 
 const MASTER = parseNodeAddress('10.0.0.1:7001')!;
 const REPLICA = parseNodeAddress('10.0.0.2:7004')!;
@@ -49,6 +49,6 @@ test.each([
   ],
   ['nonsense', reply([...PAIR, 'down_for_ms:0', 'last_in_sync_ago_ms:soon']), { kind: 'unsure' }],
   ['an error', { type: 'error', value: 'ERR no' }, { kind: 'unsure' }],
-] as [string, RespValue, object][])('%s', (_, told, word) => {
-  expect(copyReportOf(told, MASTER, REPLICA)).toEqual(word);
+] as [string, RespValue, object][])('%s', (_, infoReply, report) => {
+  expect(parseSyncReport(infoReply, MASTER, REPLICA)).toEqual(report);
 });

@@ -1,22 +1,22 @@
 import { findBackendInfo, type NodeAddress } from '@undermoon/cluster-meta';
 import type { RespValue } from '@undermoon/resp';
 
-/** What the proxy of a master says about the copy at a replica. */
-export type CopyReport =
-  /** So many milliseconds ago, the replica had everything that the master had. */
+/** A replica's sync state, as reported by its master's proxy. */
+export type SyncReport =
+  /** The replica was in sync with the master `copiedMs` milliseconds ago. */
   | { readonly kind: 'copied'; readonly copiedMs: number }
-  /** There is no such moment, or the proxy does not know this pair. */
+  /** The replica has never been in sync, or the proxy does not know this pair. */
   | { readonly kind: 'unsure' }
-  /** The proxy does not tell, because it runs undermoon 0.6.2. */
+  /** The proxy runs undermoon 0.6.2, which does not report it. */
   | { readonly kind: 'untold' };
 
-export function copyReportOf(
+export function parseSyncReport(
   reply: RespValue,
   master: NodeAddress,
   replica: NodeAddress,
-): CopyReport {
+): SyncReport {
   const info = findBackendInfo(reply, master);
-  // If a master has several replicas, its proxy tells about the first.
+  // If a master has several replicas, its proxy reports on the first.
   if (info?.role !== 'master' || info.peers[0]?.nodeAddress !== replica) return { kind: 'unsure' };
   if (info.status === null) return { kind: 'untold' };
   const copiedMs = info.status.lastInSyncAgoMs;
@@ -24,10 +24,10 @@ export function copyReportOf(
 }
 
 /**
- * Whether a server has become a master, according to the proxy beside it. A proxy of undermoon 0.6.2 does not tell,
- * and counts as a yes.
+ * Checks whether a server's proxy reports it as a master. An undermoon 0.6.2 proxy does not report observed roles,
+ * which counts as true.
  */
-export function isMasterBy(reply: RespValue, node: NodeAddress): boolean {
+export function isReportedMaster(reply: RespValue, node: NodeAddress): boolean {
   if (reply.type === 'error') return true;
   const info = findBackendInfo(reply, node);
   return info?.role === 'master' && (info.status === null || info.status.observedRole === 'master');

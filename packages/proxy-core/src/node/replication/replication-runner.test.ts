@@ -4,7 +4,7 @@ import { EPOCH_ZERO, parseSetRepl, type ReplEntry } from '@undermoon/cluster-met
 import { systemClock } from '@undermoon/runtime/node';
 import { startRedis, type RedisServer, type RedisServerOptions } from '@undermoon/testkit';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
-import { WatchedLogger } from '../../../test/control/control-fixture.ts';
+import { RecordingLogger } from '../../../test/control/control-fixture.ts';
 import { RedisProbe } from '../../../test/control/redis-probe.ts';
 import { ReplicationRunner, type ReplicationRunnerOptions } from './replication-runner.ts';
 
@@ -20,17 +20,17 @@ async function redis(options: RedisServerOptions = {}): Promise<RedisServer> {
   return server;
 }
 
-async function probeOf(server: RedisServer): Promise<RedisProbe> {
+async function connectProbe(server: RedisServer): Promise<RedisProbe> {
   const probe = await RedisProbe.open(server.port);
   CLEANUPS.push(() => probe.close());
   return probe;
 }
 
-function runnerWith(options: Partial<ReplicationRunnerOptions> = {}): {
+function createRunner(options: Partial<ReplicationRunnerOptions> = {}): {
   runner: ReplicationRunner;
-  logger: WatchedLogger;
+  logger: RecordingLogger;
 } {
-  const logger = new WatchedLogger();
+  const logger = new RecordingLogger();
   const runner = new ReplicationRunner({
     clock: systemClock,
     logger,
@@ -50,7 +50,7 @@ function runnerWith(options: Partial<ReplicationRunnerOptions> = {}): {
   return { runner, logger };
 }
 
-/** Knows none of the newer commands, as a proxy of undermoon 0.6.2. */
+/** Rejects all newer commands, like an undermoon 0.6.2 proxy. */
 const olderProxy = createServer((socket) => {
   socket.on('error', () => undefined);
   socket.on('data', () => socket.write('-Invalid sub command\r\n'));
@@ -75,8 +75,8 @@ function replica(server: RedisServer, of: RedisServer): ReplEntry {
   return entry(`replica db ${server.address} 1 ${of.address} ${partner}`);
 }
 
-function entry(words: string): ReplEntry {
-  const parsed = parseSetRepl(['1', 'NOFLAG', ...words.split(' ')]);
+function entry(line: string): ReplEntry {
+  const parsed = parseSetRepl(['1', 'NOFLAG', ...line.split(' ')]);
   if (!parsed.ok) throw new Error(parsed.message);
   return parsed.value.entries[0]!;
 }
@@ -88,17 +88,17 @@ const healths = (runner: ReplicationRunner): string =>
     .join(' ');
 
 describe('roles of real servers', () => {
-  test('a replica follows, syncs, is promoted at once, and the old master follows it', async () => {
+  test('syncs a replica, promotes it immediately and demotes the old master', async () => {
     const [a, b] = await Promise.all([redis(), redis()]);
-    const [toA, toB] = [await probeOf(a), await probeOf(b)];
-    // With this interval nothing but SETREPL itself can bring the promotion about in time.
-    const { runner, logger } = runnerWith({ checkIntervalMs: 600_000, retryMinMs: 20 });
-    await toA.ask(['SET', 'k', '1']);
+    const [toA, toB] = [await connectProbe(a), await connectProbe(b)];
+    // With this interval, only SETREPL itself can trigger the promotion in time.
+    const { runner, logger } = createRunner({ checkIntervalMs: 600_000, retryMinMs: 20 });
+    await toA.query(['SET', 'k', '1']);
     runner.start();
     runner.apply([master(a), replica(b, a)]);
     await logger.until(() => healths(runner) === 'ok ok');
-    expect(await toA.ask(['WAIT', '1', '5000'])).toBe(':1\r\n');
-    expect(await toB.ask(['GET', 'k'])).toBe('$1\r\n1\r\n');
+    expect(await toA.query(['WAIT', '1', '5000'])).toBe(':1\r\n');
+    expect(await toB.query(['GET', 'k'])).toBe('$1\r\n1\r\n');
 
     const changes = logger.lines.length;
     const started = performance.now();
@@ -111,17 +111,17 @@ describe('roles of real servers', () => {
         ),
     );
     expect(performance.now() - started).toBeLessThan(5000);
-    expect(await toB.ask(['SET', 'k', '2'])).toBe('+OK\r\n');
+    expect(await toB.query(['SET', 'k', '2'])).toBe('+OK\r\n');
     await logger.until(() => healths(runner) === 'ok ok');
-    expect(await toB.ask(['WAIT', '1', '5000'])).toBe(':1\r\n');
-    expect(await toA.ask(['GET', 'k'])).toBe('$1\r\n2\r\n');
-    expect(await toA.ask(['SET', 'k', '3'])).toMatch(/^-READONLY/);
+    expect(await toB.query(['WAIT', '1', '5000'])).toBe(':1\r\n');
+    expect(await toA.query(['GET', 'k'])).toBe('$1\r\n2\r\n');
+    expect(await toA.query(['SET', 'k', '3'])).toMatch(/^-READONLY/);
     expect(runner.statuses()[0]?.observed).toMatchObject({ kind: 'master' });
   });
 
   test('a replica that restarts as a master is made a replica again', async () => {
     const [a, b] = await Promise.all([redis(), redis()]);
-    const { runner, logger } = runnerWith();
+    const { runner, logger } = createRunner();
     runner.apply([master(a), replica(b, a)]);
     runner.start();
     await logger.until(() => healths(runner) === 'ok ok');
@@ -129,37 +129,37 @@ describe('roles of real servers', () => {
     await logger.until(() => healths(runner) === 'ok unreachable');
     await b.restart();
     await logger.until(() => healths(runner) === 'ok ok');
-    expect(await (await probeOf(b)).ask(['ROLE'])).toContain('slave');
+    expect(await (await connectProbe(b)).query(['ROLE'])).toContain('slave');
   });
 
-  test('roles changed behind its back are repaired', async () => {
+  test('repairs roles that were changed externally', async () => {
     const [a, b] = await Promise.all([redis(), redis()]);
-    const { runner, logger } = runnerWith();
+    const { runner, logger } = createRunner();
     runner.apply([master(a), replica(b, a)]);
     runner.start();
     await logger.until(() => healths(runner) === 'ok ok');
     const changesSoFar = (): number =>
       logger.lines.filter(({ message }) => message.startsWith('changed')).length;
     const before = changesSoFar();
-    await (await probeOf(b)).ask(['REPLICAOF', 'NO', 'ONE']);
+    await (await connectProbe(b)).query(['REPLICAOF', 'NO', 'ONE']);
     await logger.until(() => changesSoFar() > before && healths(runner) === 'ok ok');
-    await (await probeOf(a)).ask(['REPLICAOF', '127.0.0.1', String(b.port)]);
+    await (await connectProbe(a)).query(['REPLICAOF', '127.0.0.1', String(b.port)]);
     await logger.until(() => changesSoFar() > before + 1 && healths(runner) === 'ok ok');
-    expect(await (await probeOf(a)).ask(['ROLE'])).toContain('master');
+    expect(await (await connectProbe(a)).query(['ROLE'])).toContain('master');
   });
 
-  test('tells since when a master is missed, and until when its replica had all', async () => {
+  test('reports how long a master has been down and when its replica was last in sync', async () => {
     const [a, b] = await Promise.all([redis(), redis()]);
-    const { runner, logger } = runnerWith();
+    const { runner, logger } = createRunner();
     const copiedMs = (): readonly number[] =>
       runner.statuses().map((status) => status.lastInSyncAgoMs ?? -1);
     runner.apply([master(a, b), replica(b, a)]);
     runner.start();
     await logger.until(() => healths(runner) === 'ok ok');
-    const toA = await probeOf(a);
-    expect(await toA.ask(['SET', 'k', '1'])).toBe('+OK\r\n');
-    // WAIT makes the replica acknowledge at once. Looks at servers that are in order log nothing.
-    do expect(await toA.ask(['WAIT', '1', '5000'])).toBe(':1\r\n');
+    const toA = await connectProbe(a);
+    expect(await toA.query(['SET', 'k', '1'])).toBe('+OK\r\n');
+    // WAIT makes the replica acknowledge immediately. Checks of healthy servers log nothing.
+    do expect(await toA.query(['WAIT', '1', '5000'])).toBe(':1\r\n');
     while ((copiedMs()[0] ?? -1) < 0);
     expect(runner.statuses().map(({ downForMs }) => downForMs)).toEqual([0, 0]);
     const killedAt = performance.now();
@@ -174,21 +174,21 @@ describe('roles of real servers', () => {
     expect(runner.statuses()[0]?.downForMs).toBe(0);
   });
 
-  test('follows another master', async () => {
+  test('points a replica at a new master', async () => {
     const [a, b, c] = await Promise.all([redis(), redis(), redis()]);
-    await (await probeOf(c)).ask(['SET', 'from', 'c']);
-    const { runner, logger } = runnerWith();
+    await (await connectProbe(c)).query(['SET', 'from', 'c']);
+    const { runner, logger } = createRunner();
     runner.start();
     runner.apply([replica(b, a)]);
     await logger.until(() => healths(runner) === 'ok');
     runner.apply([replica(b, c)]);
     await logger.until(() => healths(runner) === 'ok');
-    expect(await (await probeOf(b)).ask(['GET', 'from'])).toBe('$1\r\nc\r\n');
+    expect(await (await connectProbe(b)).query(['GET', 'from'])).toBe('$1\r\nc\r\n');
   });
 
-  test('a dead master shows as a link that is down', async () => {
+  test('reports the link as down when the master is dead', async () => {
     const [a, b] = await Promise.all([redis(), redis()]);
-    const { runner, logger } = runnerWith();
+    const { runner, logger } = createRunner();
     runner.start();
     runner.apply([replica(b, a)]);
     await logger.until(() => healths(runner) === 'ok');
@@ -199,9 +199,9 @@ describe('roles of real servers', () => {
     expect(healths(runner)).toBe('ok');
   });
 
-  test('a server that hangs is unreachable until it goes on, and then gets its newest role', async () => {
+  test('reports a hung server as unreachable, and applies its latest role once it resumes', async () => {
     const [a, b] = await Promise.all([redis(), redis()]);
-    const { runner, logger } = runnerWith({ commandTimeoutMs: 100, connectTimeoutMs: 100 });
+    const { runner, logger } = createRunner({ commandTimeoutMs: 100, connectTimeoutMs: 100 });
     runner.start();
     runner.apply([replica(b, a)]);
     await logger.until(() => healths(runner) === 'ok');
@@ -211,18 +211,20 @@ describe('roles of real servers', () => {
     runner.apply([master(b)]);
     await b.kill('SIGCONT');
     await logger.until(() => healths(runner) === 'ok');
-    expect(await (await probeOf(b)).ask(['ROLE'])).toContain('master');
+    expect(await (await connectProbe(b)).query(['ROLE'])).toContain('master');
   });
 
-  test('logs in where a password is set, and says when it is wrong', async () => {
+  test('authenticates with a password, and reports a wrong one', async () => {
     const options = { requirepass: 'secret', masterauth: 'secret' };
     const [a, b] = await Promise.all([redis(options), redis(options)]);
-    const { runner, logger } = runnerWith({ credentials: { username: null, password: 'secret' } });
+    const { runner, logger } = createRunner({
+      credentials: { username: null, password: 'secret' },
+    });
     runner.start();
     runner.apply([master(a), replica(b, a)]);
     await logger.until(() => healths(runner) === 'ok ok');
 
-    const wrong = runnerWith({ credentials: { username: 'default', password: 'wrong-one' } });
+    const wrong = createRunner({ credentials: { username: 'default', password: 'wrong-one' } });
     wrong.runner.start();
     wrong.runner.apply([master(a)]);
     await wrong.logger.until(
@@ -230,7 +232,7 @@ describe('roles of real servers', () => {
     );
     expect(wrong.runner.statuses()[0]?.downForMs).toBe(0);
     expect(JSON.stringify(wrong.runner.statuses())).toContain('"reason":"WRONGPASS');
-    const none = runnerWith();
+    const none = createRunner();
     none.runner.start();
     none.runner.apply([master(a)]);
     await none.logger.until(
@@ -242,22 +244,22 @@ describe('roles of real servers', () => {
     expect(lines).not.toContain('wrong-one');
   });
 
-  test('uses SLAVEOF where REPLICAOF is not known', async () => {
+  test('falls back to SLAVEOF if REPLICAOF is unknown', async () => {
     const a = await redis();
     const b = await redis({ args: ['--rename-command', 'REPLICAOF', ''] });
-    const { runner, logger } = runnerWith();
+    const { runner, logger } = createRunner();
     runner.start();
     runner.apply([replica(b, a)]);
     await logger.until(() => healths(runner) === 'ok');
     runner.apply([master(b)]);
     await logger.until(() => healths(runner) === 'ok');
-    expect(await (await probeOf(b)).ask(['ROLE'])).toContain('master');
+    expect(await (await connectProbe(b)).query(['ROLE'])).toContain('master');
   });
 
-  test('waits for a server that is not there yet', async () => {
+  test('waits for a server that has not started yet', async () => {
     const b = await redis();
     await b.kill('SIGKILL');
-    const { runner, logger } = runnerWith();
+    const { runner, logger } = createRunner();
     runner.start();
     runner.apply([master(b)]);
     await logger.until(() => healths(runner) === 'unreachable');
@@ -270,36 +272,36 @@ describe('roles of real servers', () => {
 describe('lifecycle', () => {
   test('sends nothing before start and leaves no connection after stop', async () => {
     const b = await redis();
-    const toB = await probeOf(b);
-    const { runner, logger } = runnerWith();
+    const toB = await connectProbe(b);
+    const { runner, logger } = createRunner();
     runner.apply([master(b)]);
-    expect(await toB.ask(['INFO', 'clients'])).toContain('connected_clients:1\r\n');
+    expect(await toB.query(['INFO', 'clients'])).toContain('connected_clients:1\r\n');
     runner.start();
     await logger.until(() => healths(runner) === 'ok');
-    expect(await toB.ask(['INFO', 'clients'])).toContain('connected_clients:2\r\n');
+    expect(await toB.query(['INFO', 'clients'])).toContain('connected_clients:2\r\n');
     runner.stop();
     runner.stop();
-    let clients = await toB.ask(['INFO', 'clients']);
+    let clients = await toB.query(['INFO', 'clients']);
     while (!clients.includes('connected_clients:1\r\n'))
-      clients = await toB.ask(['INFO', 'clients']);
+      clients = await toB.query(['INFO', 'clients']);
     const lineCount = logger.lines.length;
     await b.kill('SIGKILL');
     expect(logger.lines).toHaveLength(lineCount);
   });
 
-  test('a server no longer named is let go and keeps its role', async () => {
+  test('disconnects from a server that left the metadata, without changing its role', async () => {
     const [a, b] = await Promise.all([redis(), redis()]);
-    const { runner, logger } = runnerWith();
+    const { runner, logger } = createRunner();
     runner.start();
     runner.apply([master(a), replica(b, a)]);
     await logger.until(() => healths(runner) === 'ok ok');
     runner.apply([master(a)]);
-    const toB = await probeOf(b);
-    let clients = await toB.ask(['CLIENT', 'LIST', 'TYPE', 'normal']);
+    const toB = await connectProbe(b);
+    let clients = await toB.query(['CLIENT', 'LIST', 'TYPE', 'normal']);
     while (clients.match(/\bid=/g)?.length !== 1) {
-      clients = await toB.ask(['CLIENT', 'LIST', 'TYPE', 'normal']);
+      clients = await toB.query(['CLIENT', 'LIST', 'TYPE', 'normal']);
     }
-    expect(await toB.ask(['ROLE'])).toContain('slave');
+    expect(await toB.query(['ROLE'])).toContain('slave');
     expect(runner.statuses()).toHaveLength(1);
   });
 });

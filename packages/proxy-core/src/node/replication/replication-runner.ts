@@ -1,5 +1,5 @@
 import type { BackendStatus, NodeAddress, ReplEntry } from '@undermoon/cluster-meta';
-import { textOf } from '@undermoon/resp';
+import { getReplyText } from '@undermoon/resp';
 import {
   RedisControlClient,
   type ControlResult,
@@ -7,9 +7,9 @@ import {
 } from '@undermoon/resp/node';
 import type { CancelTimer } from '@undermoon/runtime';
 import {
-  actionWords,
-  healthOf,
-  masterOf,
+  buildRoleCommand,
+  getHealth,
+  getMaster,
   nextAction,
   NOT_OBSERVED,
   parseRoleReply,
@@ -19,45 +19,45 @@ import {
 } from './replication.ts';
 import {
   NO_RECORD,
-  recordLook,
-  recordWanted,
-  recordWord,
+  recordObservation,
+  recordRoleChange,
+  recordSyncReport,
   type ServerRecord,
 } from './server-record.ts';
-import { type Position, positionOf } from './takeover.ts';
-import { PartnerLink, type ReplicationUser, UNSURE_MS } from './partner-link.ts';
+import { type Position, parsePosition } from './takeover.ts';
+import { PartnerLink, type ReplicationUser, FAST_POLL_MS } from './partner-link.ts';
 import { type ServerContents, UNKNOWN_CONTENTS } from './history.ts';
-import { contentsOf } from './server-facts.ts';
-import { ServerMemory, type ServerMemoryOptions } from './server-memory.ts';
+import { readContents } from './server-queries.ts';
+import { DataGuard, type DataGuardOptions } from './data-guard.ts';
 import { RoleHandover, type RoleHandoverOptions } from './role-handover.ts';
 
-export interface ReplicationRunnerOptions extends ServerMemoryOptions, RoleHandoverOptions {
-  /** How often a server with the right role is asked for its role again. */
+export interface ReplicationRunnerOptions extends DataGuardOptions, RoleHandoverOptions {
+  /** Interval between role checks of a healthy server. */
   readonly checkIntervalMs: number;
   readonly connectTimeoutMs: number;
   readonly commandTimeoutMs: number;
-  /** How long to wait after the first failure. The time doubles up to `checkIntervalMs`. */
+  /** Delay after the first failure. It doubles up to `checkIntervalMs`. */
   readonly retryMinMs: number;
   readonly credentials: RedisCredentials | null;
-  /** The result of `replicas` has changed. */
+  /** Called when the result of `replicas` has changed. */
   readonly onReplicas?: () => void;
 }
 
-/** How far a master is; null: it is dead, or not a master; `busy`: it does not answer in time. */
+/** A master's replication position: `null` if it is down or not a master, `busy` if it did not reply in time. */
 export type MasterPosition = Position | null | 'busy';
 
-/** One Redis server beside the proxy, with the role that it should have and its last answer. */
+/** A local server with its desired role and its last observed role. */
 export interface ReplicationStatus extends BackendStatus {
-  readonly wanted: ReplEntry;
+  readonly desired: ReplEntry;
   readonly observed: ObservedRole;
 }
 
 /**
- * Keeps the Redis servers beside the proxy in the roles that the metadata gives them. It has one connection to each.
- * It asks for the role after every change of the metadata and then regularly, and sends REPLICAOF if the role is
- * wrong. A replica is promoted when the old master was given up and the replica has all of its data (`RoleHandover`).
- * With leases, a master is only demoted when its successor is the master, because it would lose data that only it
- * has. Without them that happens at once. `ServerRecord` remembers what coordinators need to decide about failovers.
+ * Reconciles the roles of the local servers with the metadata, over one connection per server. It checks the role
+ * after each metadata change and periodically, and sends REPLICAOF if it is wrong. A replica is promoted once the
+ * old master has been yielded and the replica has caught up (`RoleHandover`). With leases, a master is demoted only
+ * after its successor has been promoted, because it would otherwise lose writes that only it has; without leases it
+ * is demoted immediately. `ServerRecord` tracks what coordinators need for failover decisions.
  */
 export class ReplicationRunner {
   readonly #options: ReplicationRunnerOptions;
@@ -69,13 +69,13 @@ export class ReplicationRunner {
     this.#options = options;
   }
 
-  /** Sets the roles of all servers, and acts at once. A server that is no longer named is left as it is. */
+  /** Sets the desired roles and applies them immediately. Servers that are no longer listed are left unchanged. */
   apply(entries: readonly ReplEntry[]): void {
     this.#entries = entries;
     if (this.#isRunning) this.#syncWorkers();
   }
 
-  /** Starts to connect. Nothing is sent before. */
+  /** Starts connecting. Nothing is sent before this call. */
   start(): void {
     this.#isRunning = true;
     this.#syncWorkers();
@@ -87,48 +87,48 @@ export class ReplicationRunner {
     this.#workers.clear();
   }
 
-  /** Masters come before replicas, each in the order of the metadata. */
+  /** Lists masters before replicas, each in metadata order. */
   statuses(): readonly ReplicationStatus[] {
     const masters = this.#entries.filter((entry) => entry.role === 'master');
     const replicas = this.#entries.filter((entry) => entry.role === 'replica');
     const now = this.#options.clock.monotonicMs();
-    return [...masters, ...replicas].map((wanted) => {
-      const worker = this.#workers.get(wanted.nodeAddress);
-      const lookedAt = worker?.lookedAt ?? null;
-      const heardAt = worker?.heardAt ?? null;
+    return [...masters, ...replicas].map((desired) => {
+      const worker = this.#workers.get(desired.nodeAddress);
+      const sampledAt = worker?.sampledAt ?? null;
+      const lastContactAt = worker?.lastContactAt ?? null;
       const observed = worker?.observed ?? NOT_OBSERVED;
-      const { missedAt, copiedAt } = worker?.record ?? NO_RECORD;
+      const { downSince, inSyncAt } = worker?.record ?? NO_RECORD;
       return {
-        wanted,
+        desired,
         observed,
         ...(worker?.contents ?? UNKNOWN_CONTENTS),
         observedRole: observed.kind,
         link: observed.kind === 'replica' ? observed.link : 'none',
         offset: 'offset' in observed ? observed.offset : null,
-        state: worker?.health ?? healthOf(wanted, observed),
-        downForMs: missedAt === null ? 0 : Math.max(1, Math.round(now - missedAt)),
-        // It is rounded up, because a copy must never seem to be newer than it is.
-        lastInSyncAgoMs: copiedAt === null ? null : Math.ceil(now - copiedAt),
-        lastContactAgoMs: heardAt === null ? null : Math.round(now - heardAt),
-        sampledAgoMs: lookedAt === null ? null : Math.round(now - lookedAt),
+        state: worker?.health ?? getHealth(desired, observed),
+        downForMs: downSince === null ? 0 : Math.max(1, Math.round(now - downSince)),
+        // Round up, so that a replica never looks more current than it is.
+        lastInSyncAgoMs: inSyncAt === null ? null : Math.ceil(now - inSyncAt),
+        lastContactAgoMs: lastContactAt === null ? null : Math.round(now - lastContactAt),
+        sampledAgoMs: sampledAt === null ? null : Math.round(now - sampledAt),
         hasDataLoss: worker?.isLost ?? false,
-        isBehindReplica: worker?.memory.isOutdone ?? false,
+        isBehindReplica: worker?.memory.isBehindReplica ?? false,
         isUnresponsive: observed.kind === 'unreachable' && worker?.isAccepting === true,
       };
     });
   }
 
   /**
-   * The replicas whose data was up to date since they were last reached. An empty server that is still being filled
-   * does not count. One that is to become a master still counts until the next change of roles.
+   * Lists the replicas that have been in sync and have stayed reachable since. A replica in its initial sync is
+   * excluded. One that is being promoted stays listed until the next role change.
    */
   replicas(): readonly NodeAddress[] {
-    return [...this.#workers].filter(([, worker]) => worker.isCopy).map(([address]) => address);
+    return [...this.#workers].filter(([, worker]) => worker.isSynced).map(([address]) => address);
   }
 
   /**
-   * For each master, the server process that clients may use; null: there is none at the moment. Masters that are not
-   * listed may be used in any case.
+   * Maps each master to the run ID that clients may use, or to `null` if there is none right now. Masters that are
+   * not listed are unrestricted.
    */
   runs(): ReadonlyMap<NodeAddress, string | null> {
     const runs = new Map<NodeAddress, string | null>();
@@ -138,23 +138,23 @@ export class ReplicationRunner {
     return runs;
   }
 
-  /** Servers that should be masters but are still replicas, while the old master may still serve clients. */
+  /** Lists the replicas that are waiting for promotion while the old master may still serve clients. */
   awaited(): readonly NodeAddress[] {
     const awaited = [...this.#workers].filter(([, { handover }]) => handover.isAwaited);
     return awaited.map(([address]) => address);
   }
 
-  /** How far this master is. Its successor has to copy up to there. */
-  async positionOf(master: NodeAddress): Promise<MasterPosition> {
+  /** Reads the replication position that this master's successor must reach. */
+  async readPosition(master: NodeAddress): Promise<MasterPosition> {
     return (await this.#workers.get(master)?.position()) ?? null;
   }
 
   /**
-   * How this replica of a master logs in; null: as it would without this proxy; undefined: it is not known yet, or
-   * the metadata names another replica. `isYielded`: another proxy has taken the master over, whose replica is still
-   * missing something. The metadata may name none any more.
+   * Returns a replica's credentials for its master: `null` if it should use its own configuration, or `undefined`
+   * if they are not known yet or the metadata names another replica. `isYielded` means that another proxy has taken
+   * over the master and its replica is still catching up, in which case the metadata may no longer name a replica.
    */
-  userOf(
+  getReplicationUser(
     master: NodeAddress,
     replica: NodeAddress,
     isYielded: boolean,
@@ -171,7 +171,7 @@ export class ReplicationRunner {
     return memory.user;
   }
 
-  /** A person has decided that this master goes on with its present data. False: there is no such server. */
+  /** Accepts this master's current data on an administrator's request. Returns false if there is no such server. */
   serveAnyway(master: NodeAddress): boolean {
     const worker = this.#workers.get(master);
     worker?.memory.force();
@@ -193,58 +193,58 @@ export class ReplicationRunner {
         this.#workers.set(entry.nodeAddress, created);
         created.check();
       } else {
-        worker.want(entry);
+        worker.setDesired(entry);
       }
     }
   }
 }
 
-/** A reply may take so many times as long as one that is in time. */
-const BUSY_PATIENCE = 5;
+/** Multiple of the command timeout after which the connection is closed. */
+const BUSY_TIMEOUT_FACTOR = 5;
 
-/** Takes care of one server. Checks run one after another, and each uses the newest role. */
+/** Reconciles one server. Checks run one at a time, each with the latest desired role. */
 class NodeWorker {
-  /** Whether its data was up to date, and it was not out of reach since. */
-  isCopy = false;
+  /** True if the replica has been in sync and has stayed reachable since. */
+  isSynced = false;
   contents: ServerContents = UNKNOWN_CONTENTS;
-  /** When its contents were last read; null: never. */
-  lookedAt: number | null = null;
-  /** When the proxy of its master was last asked something that it answered; null: never. */
-  heardAt: number | null = null;
-  /** As of the last check: see `ReplicationStatus`. */
+  /** Time at which `contents` was last sampled, or `null` if never. */
+  sampledAt: number | null = null;
+  /** Time of the last request that the master's proxy replied to, or `null` if there was none. */
+  lastContactAt: number | null = null;
+  /** True if the last check found data loss. */
   isLost = false;
-  /** Whether the last attempt to connect succeeded. */
+  /** True if the last connection attempt succeeded. */
   isAccepting = false;
-  /** Whether its host refuses connections. */
+  /** True if the last connection attempt was refused. */
   #isGone = false;
   #observed: ObservedRole = NOT_OBSERVED;
   #record: ServerRecord = NO_RECORD;
   readonly #options: ReplicationRunnerOptions;
   readonly #client: RedisControlClient;
-  #wanted: ReplEntry;
+  #desired: ReplEntry;
   #command: 'REPLICAOF' | 'SLAVEOF' = 'REPLICAOF';
   #isBusy = false;
   #isStale = false;
   #isStopped = false;
   #retryMs: number;
-  #lastComplaint = '';
+  #lastWarning = '';
   #lastHealth: ReplicationHealth | null = null;
   #cancelTimer: CancelTimer = () => undefined;
   #partner: PartnerLink | null = null;
   #partnerKey = '';
-  readonly #memory: ServerMemory;
+  readonly #memory: DataGuard;
   readonly handover: RoleHandover;
 
-  constructor(wanted: ReplEntry, options: ReplicationRunnerOptions) {
-    this.#wanted = wanted;
+  constructor(desired: ReplEntry, options: ReplicationRunnerOptions) {
+    this.#desired = desired;
     this.#options = options;
     this.#retryMs = options.retryMinMs;
     this.#client = new RedisControlClient({
-      address: wanted.nodeAddress,
+      address: desired.nodeAddress,
       clock: options.clock,
       connectTimeoutMs: options.connectTimeoutMs,
-      // If the connection was given up earlier, a busy server's late answers would never be seen.
-      commandTimeoutMs: BUSY_PATIENCE * options.commandTimeoutMs,
+      // Closing the connection sooner would discard the late replies of a busy server.
+      commandTimeoutMs: BUSY_TIMEOUT_FACTOR * options.commandTimeoutMs,
       slow: {
         afterMs: options.commandTimeoutMs,
         onSlow: () => this.#setObserved({ kind: 'unreachable', reason: 'no reply yet' }),
@@ -252,8 +252,8 @@ class NodeWorker {
       credentials: options.credentials,
       onDown: () => this.#onDown(),
     });
-    this.#memory = new ServerMemory(wanted, this.#client, options);
-    this.handover = new RoleHandover(wanted, this.#client, options, () => this.check());
+    this.#memory = new DataGuard(desired, this.#client, options);
+    this.handover = new RoleHandover(desired, this.#client, options, () => this.check());
     this.#linkPartner();
   }
 
@@ -266,43 +266,46 @@ class NodeWorker {
   }
 
   get health(): ReplicationHealth {
-    return this.isLost ? 'data-loss' : healthOf(this.#wanted, this.#observed);
+    return this.isLost ? 'data-loss' : getHealth(this.#desired, this.#observed);
   }
 
-  /** The server with the other half of the pair. */
+  /** The other server of the master-replica pair. */
   get partner(): NodeAddress | undefined {
-    return this.#wanted.peers[0]?.nodeAddress;
+    return this.#desired.peers[0]?.nodeAddress;
   }
 
-  get memory(): ServerMemory {
+  get memory(): DataGuard {
     return this.#memory;
   }
 
-  want(entry: ReplEntry): void {
-    const before = this.#wanted;
-    const isOtherMaster = masterOf(entry)?.nodeAddress !== masterOf(before)?.nodeAddress;
-    this.#record = recordWanted(this.#record, before, entry);
-    this.#wanted = entry;
-    this.handover.want(entry, this.#observed);
-    this.#memory.want(entry, this.#observed);
+  setDesired(entry: ReplEntry): void {
+    const before = this.#desired;
+    const isOtherMaster = getMaster(entry)?.nodeAddress !== getMaster(before)?.nodeAddress;
+    this.#record = recordRoleChange(this.#record, before, entry);
+    this.#desired = entry;
+    this.handover.setDesired(entry, this.#observed);
+    this.#memory.setDesired(entry, this.#observed);
     this.#linkPartner();
-    if (entry.role === 'replica' && isOtherMaster) this.#setCopy(false);
+    if (entry.role === 'replica' && isOtherMaster) this.#setSynced(false);
     this.#retryMs = this.#options.retryMinMs;
     this.check();
   }
 
-  /** How far its successor has to copy; null: it is dead, or not a master with data. */
+  /**
+   * Reads the position that a successor must reach, or `null` if the server is down or not a master with trusted
+   * data.
+   */
   async position(): Promise<MasterPosition> {
     if (this.#memory.isLost || this.#isGone) return null;
     const reply = await this.#client.request(['INFO', 'replication']);
     if (!reply.ok) return this.#isGone ? null : 'busy';
-    if (textOf(reply.value)?.includes('role:master') !== true) return null;
+    if (getReplyText(reply.value)?.includes('role:master') !== true) return null;
     const isCounted = await this.#memory.isCounted();
     if (isCounted === null) return 'busy';
-    return isCounted ? positionOf(reply.value) : null;
+    return isCounted ? parsePosition(reply.value) : null;
   }
 
-  /** Runs a check now; or, if one is running, another one after it. */
+  /** Runs a check now, or after the one in progress. */
   check(): void {
     this.#cancelTimer();
     if (this.#isStopped) return;
@@ -311,7 +314,7 @@ class NodeWorker {
       return;
     }
     this.#isBusy = true;
-    // The promise never rejects, because failures of the server are values.
+    // Never rejects: server failures are returned as results.
     void this.#runPasses();
   }
 
@@ -324,19 +327,19 @@ class NodeWorker {
   }
 
   #linkPartner(): void {
-    const { nodeAddress: replica, role, peers } = this.#wanted;
+    const { nodeAddress: replica, role, peers } = this.#desired;
     const [peer] = peers;
     const key = `${role} ${peer?.nodeAddress} ${peer?.proxyAddress}`;
     if (key === this.#partnerKey) return;
     this.#partnerKey = key;
     this.#partner?.stop();
-    this.heardAt = null;
+    this.lastContactAt = null;
     this.#partner = peer === undefined ? null : new PartnerLink(peer.proxyAddress, this.#options);
     if (peer === undefined || role === 'master') return;
-    this.#partner?.watchCopy({ master: peer.nodeAddress, replica }, (word, askedAt) => {
-      this.heardAt = askedAt;
-      this.#record = recordWord(this.#record, word, askedAt);
-      return this.#record.copiedAt !== null;
+    this.#partner?.watchReplica({ master: peer.nodeAddress, replica }, (report, requestedAt) => {
+      this.lastContactAt = requestedAt;
+      this.#record = recordSyncReport(this.#record, report, requestedAt);
+      return this.#record.inSyncAt !== null;
     });
   }
 
@@ -355,76 +358,79 @@ class NodeWorker {
     this.isAccepting = opened.ok;
     this.#isGone = !opened.ok && opened.code === 'CONNECT_REFUSED';
     if (!opened.ok) {
-      // A server that refuses the password is alive, so nobody must fail it over as a dead one.
+      // A server that rejects the password is alive, and must not be failed over as dead.
       const kind = opened.code === 'AUTH_REFUSED' ? 'unknown' : 'unreachable';
       this.#setObserved({ kind, reason: opened.message });
-      this.#complain(opened.message);
+      this.#warnOnce(opened.message);
       return;
     }
     if (!wasConnected) await this.#memory.onConnected();
     await this.#observe();
-    const action = nextAction(this.#wanted, this.#observed);
+    const action = nextAction(this.#desired, this.#observed);
     if (action.kind === 'promote' && !this.handover.mayPromote(this.#observed)) {
       await this.#keepSource();
       return;
     }
     if (action.kind === 'follow' && !(await this.handover.mayFollow(this.#observed, this.#partner)))
       return;
-    const look = { observed: this.#observed, partner: this.#partner };
-    const master = masterOf(this.#wanted)?.nodeAddress ?? null;
-    await this.#memory.logIn(look, { master, isNew: action.kind === 'follow' });
-    // The server may have got another role meanwhile.
+    const context = { observed: this.#observed, partner: this.#partner };
+    const master = getMaster(this.#desired)?.nodeAddress ?? null;
+    await this.#memory.logIn(context, { master, isNew: action.kind === 'follow' });
+    // The desired role may have changed in the meantime.
     if (action.kind === 'none' || this.#isStopped || this.#isStale) return;
     const from = this.#observed;
     const reply = await this.#act(action);
-    const { nodeAddress: node } = this.#wanted;
+    const { nodeAddress: node } = this.#desired;
     if (reply.ok && reply.value.type !== 'error') {
       this.#options.logger.info({ node, from, action }, 'changed the role of a Redis server');
-      this.#lastComplaint = '';
+      this.#lastWarning = '';
       await this.#observe();
     } else {
-      this.#complain(reply.ok && reply.value.type === 'error' ? reply.value.value : 'no reply');
+      this.#warnOnce(reply.ok && reply.value.type === 'error' ? reply.value.value : 'no reply');
     }
   }
 
-  /** A replica that takes over may lose its connection before it has everything. Its login was for that one only. */
+  /**
+   * Renews the credentials of a replica that is taking over. They are valid for one connection, which may break
+   * before it has caught up.
+   */
   async #keepSource(): Promise<void> {
     const { source } = this.handover;
     if (source === null) return;
-    // This need not be the proxy that has the other half of the pair by now.
+    // The old master's proxy may no longer be the current partner.
     const partner = new PartnerLink(source.proxyAddress, this.#options);
-    const look = { observed: this.#observed, partner };
-    await this.#memory.logIn(look, { master: source.nodeAddress, isNew: false });
+    const context = { observed: this.#observed, partner };
+    await this.#memory.logIn(context, { master: source.nodeAddress, isNew: false });
     partner.stop();
   }
 
   async #observe(): Promise<void> {
-    const askedAt = this.#options.clock.monotonicMs();
+    const requestedAt = this.#options.clock.monotonicMs();
     const [reply, contents] = await Promise.all([
       this.#client.request(['ROLE']),
-      contentsOf(this.#client),
+      readContents(this.#client),
     ]);
     this.contents = contents;
-    this.lookedAt = contents.keyCount === null ? null : askedAt;
+    this.sampledAt = contents.keyCount === null ? null : requestedAt;
     const observed: ObservedRole = reply.ok
       ? parseRoleReply(reply.value)
       : { kind: 'unreachable', reason: reply.message };
-    this.handover.see(observed);
+    this.handover.observe(observed);
     if (observed.kind !== 'unreachable') {
-      const { missedAt, copiedAt } = this.#record;
-      const uncopiedMs = missedAt === null || copiedAt === null ? null : missedAt - copiedAt;
-      await this.#memory.look({ observed, contents, partner: this.#partner, uncopiedMs });
+      const { downSince, inSyncAt } = this.#record;
+      const uncopiedMs = downSince === null || inSyncAt === null ? null : downSince - inSyncAt;
+      await this.#memory.check({ observed, contents, partner: this.#partner, uncopiedMs });
     }
     this.#setObserved(observed);
   }
 
   async #act(action: Exclude<ReplicationAction, { kind: 'none' }>): Promise<ControlResult> {
-    const reply = await this.#client.request(actionWords(action, this.#command));
+    const reply = await this.#client.request(buildRoleCommand(action, this.#command));
     const isUnknown =
       reply.ok && reply.value.type === 'error' && /^ERR unknown command/i.test(reply.value.value);
     if (!isUnknown || this.#command === 'SLAVEOF') return reply;
     this.#command = 'SLAVEOF';
-    return this.#client.request(actionWords(action, this.#command));
+    return this.#client.request(buildRoleCommand(action, this.#command));
   }
 
   #onDown(): void {
@@ -435,27 +441,26 @@ class NodeWorker {
   #setObserved(observed: ObservedRole): void {
     this.#observed = observed;
     // A spare server needs no data.
-    this.isLost = this.#memory.isLost && this.#wanted.clusterName !== null;
+    this.isLost = this.#memory.isLost && this.#desired.clusterName !== null;
     const now = this.#options.clock.monotonicMs();
     const { health } = this;
-    // To everybody else, a master without its data is the same as one that has been dead since before its present
-    // process was started.
+    // Report a master with data loss as having been down since its current process started.
     const seen: ObservedRole = this.isLost ? { kind: 'unreachable', reason: health } : observed;
     const seenAt = this.isLost ? Math.min(now, this.#memory.startedAt ?? now) : now;
-    this.#record = recordLook(this.#record, this.#wanted, seen, seenAt);
-    if (observed.kind === 'unreachable') this.#setCopy(false);
-    else if (health === 'ok' && this.#wanted.role === 'replica') this.#setCopy(true);
+    this.#record = recordObservation(this.#record, this.#desired, seen, seenAt);
+    if (observed.kind === 'unreachable') this.#setSynced(false);
+    else if (health === 'ok' && this.#desired.role === 'replica') this.#setSynced(true);
     if (this.#isStopped || health === this.#lastHealth) return;
     this.#lastHealth = health;
-    const { nodeAddress: node, role } = this.#wanted;
+    const { nodeAddress: node, role } = this.#desired;
     const fields = { node, role, health, observed };
-    if (health === 'ok') this.#options.logger.info(fields, 'a Redis server is in its wanted role');
-    else this.#options.logger.warn(fields, 'a Redis server is not in its wanted role');
+    if (health === 'ok') this.#options.logger.info(fields, 'Redis server is in its assigned role');
+    else this.#options.logger.warn(fields, 'Redis server is not healthy in its assigned role');
   }
 
-  #setCopy(isCopy: boolean): void {
-    if (this.isCopy === isCopy || this.#isStopped) return;
-    this.isCopy = isCopy;
+  #setSynced(isCopy: boolean): void {
+    if (this.isSynced === isCopy || this.#isStopped) return;
+    this.isSynced = isCopy;
     this.#options.onReplicas?.();
   }
 
@@ -466,14 +471,14 @@ class NodeWorker {
     let delayMs = checkIntervalMs;
     if (this.health === 'ok') {
       this.#retryMs = retryMinMs;
-      this.#lastComplaint = '';
+      this.#lastWarning = '';
       const observed = this.#observed;
       const hasReplica = observed.kind === 'master' && observed.replicas.length > 0;
-      const isUnsure = hasReplica && this.#record.copiedAt === null;
-      if (isUnsure) delayMs = Math.min(UNSURE_MS, checkIntervalMs);
+      const isNeverSynced = hasReplica && this.#record.inSyncAt === null;
+      if (isNeverSynced) delayMs = Math.min(FAST_POLL_MS, checkIntervalMs);
     } else if (this.handover.source !== null) {
-      // Clients wait for it.
-      delayMs = Math.min(UNSURE_MS, checkIntervalMs);
+      // Clients are blocked until the takeover completes.
+      delayMs = Math.min(FAST_POLL_MS, checkIntervalMs);
     } else {
       delayMs = Math.min(this.#retryMs, checkIntervalMs);
       this.#retryMs = Math.min(this.#retryMs * 2, checkIntervalMs);
@@ -481,11 +486,11 @@ class NodeWorker {
     this.#cancelTimer = clock.after(delayMs, () => this.check());
   }
 
-  /** Logs each reason once, not for every attempt. */
-  #complain(reason: string): void {
-    if (this.#isStopped || reason === this.#lastComplaint) return;
-    this.#lastComplaint = reason;
-    const { nodeAddress: node, role } = this.#wanted;
+  /** Warns once per reason rather than on every attempt. */
+  #warnOnce(reason: string): void {
+    if (this.#isStopped || reason === this.#lastWarning) return;
+    this.#lastWarning = reason;
+    const { nodeAddress: node, role } = this.#desired;
     this.#options.logger.warn({ node, role, reason }, 'cannot set the role of a Redis server');
   }
 }

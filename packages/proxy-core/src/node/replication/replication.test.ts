@@ -2,25 +2,25 @@ import { parseSetRepl, type ReplEntry } from '@undermoon/cluster-meta';
 import type { RespValue } from '@undermoon/resp';
 import { describe, expect, test } from 'vitest';
 import {
-  actionWords,
-  healthOf,
+  buildRoleCommand,
+  getHealth,
   nextAction,
   NOT_OBSERVED,
   parseRoleReply,
   type ObservedRole,
 } from './replication.ts';
 
-function wanted(line: string): ReplEntry {
+function createEntry(line: string): ReplEntry {
   const words = line.split(' ').map((word) => (word === '""' ? '' : word));
   const parsed = parseSetRepl(['1', 'NOFLAG', ...words]);
   if (!parsed.ok) throw new Error(parsed.message);
   return parsed.value.entries[0]!;
 }
 
-const MASTER = wanted('master db 10.0.0.1:7001 1 10.0.0.2:7004 10.0.0.2:5299');
-const REPLICA = wanted('replica db 10.0.0.1:7002 1 10.0.0.2:7003 10.0.0.2:5299');
-const REPLICA_V6 = wanted('replica db [::1]:7002 1 [::2]:7003 [::2]:5299');
-const ORPHAN = wanted('replica db 10.0.0.1:7002 0');
+const MASTER = createEntry('master db 10.0.0.1:7001 1 10.0.0.2:7004 10.0.0.2:5299');
+const REPLICA = createEntry('replica db 10.0.0.1:7002 1 10.0.0.2:7003 10.0.0.2:5299');
+const REPLICA_V6 = createEntry('replica db [::1]:7002 1 [::2]:7003 [::2]:5299');
+const ORPHAN = createEntry('replica db 10.0.0.1:7002 0');
 
 const seen = { host: 'h', port: 1, offset: 5 };
 const master: ObservedRole = { kind: 'master', offset: 10, replicas: [seen] };
@@ -32,7 +32,7 @@ const NONE = { kind: 'none' };
 const PROMOTE = { kind: 'promote' };
 const FOLLOW = { kind: 'follow', host: '10.0.0.2', port: 7003 };
 
-describe('wanted × observed', () => {
+describe('desired × observed role', () => {
   test.each([
     ['master', MASTER, master, 'ok', NONE],
     ['master', MASTER, follows('10.0.0.2', 7004, 'connected'), 'wrong-role', PROMOTE],
@@ -51,11 +51,11 @@ describe('wanted × observed', () => {
     ['replica of IPv6', REPLICA_V6, master, 'wrong-role', { ...FOLLOW, host: '::2' }],
     ['replica of nobody', ORPHAN, master, 'no-master-named', NONE],
   ] as const)('%s %#', (_, entry, observed, health, action) => {
-    expect(healthOf(entry, observed)).toBe(health);
+    expect(getHealth(entry, observed)).toBe(health);
     expect(nextAction(entry, observed)).toEqual(action);
   });
 
-  test('an action brings the server to where no further action is due', () => {
+  test('no further action is needed after an action has been applied', () => {
     for (const entry of [MASTER, REPLICA]) {
       const action = nextAction(entry, follows('elsewhere', 1, 'connected'));
       const after: ObservedRole =
@@ -71,7 +71,7 @@ const integer = (value: number): RespValue => ({ type: 'integer', value });
 
 test.each([
   [array(bulk('master'), integer(123), array()), { kind: 'master', offset: 123, replicas: [] }],
-  // Whoever copies slots follows the server, too, and is no replica.
+  // A slot transfer also replicates from the server, but is not a replica.
   [
     array(bulk('master'), integer(5), array(array(bulk('10.0.0.9'), bulk('0'), bulk('0')))),
     { kind: 'master', offset: 5, replicas: [] },
@@ -99,9 +99,9 @@ test.each([
   expect(parseRoleReply(reply)).toMatchObject(expected);
 });
 
-test('the words of actions', () => {
-  expect(actionWords({ kind: 'promote' }, 'REPLICAOF')).toEqual(['REPLICAOF', 'NO', 'ONE']);
-  expect(actionWords({ kind: 'follow', host: '::2', port: 7003 }, 'SLAVEOF')).toEqual([
+test('builds the command for each action', () => {
+  expect(buildRoleCommand({ kind: 'promote' }, 'REPLICAOF')).toEqual(['REPLICAOF', 'NO', 'ONE']);
+  expect(buildRoleCommand({ kind: 'follow', host: '::2', port: 7003 }, 'SLAVEOF')).toEqual([
     'SLAVEOF',
     '::2',
     '7003',

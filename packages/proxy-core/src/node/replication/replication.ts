@@ -1,23 +1,23 @@
 import {
-  hostOf,
-  portOf,
+  getAddressHost,
+  getAddressPort,
   type NodeAddress,
   type ReplEntry,
   type ReplPeer,
 } from '@undermoon/cluster-meta';
-import { textOf, type RespValue } from '@undermoon/resp';
+import { getReplyText, type RespValue } from '@undermoon/resp';
 import { unreachable } from '@undermoon/runtime';
-import type { ObservedRole, ReplicaLink, SeenReplica } from '../../stats/observed-role.ts';
+import type { ObservedRole, ReplicaLink, ObservedReplica } from '../../stats/observed-role.ts';
 
 export type { ObservedRole, ReplicaLink };
 
-/** What a Redis server has to be told now. */
+/** The command needed to bring a server into its desired role. */
 export type ReplicationAction =
   | { readonly kind: 'none' }
   | { readonly kind: 'promote' }
   | { readonly kind: 'follow'; readonly host: string; readonly port: number };
 
-/** How the role of a Redis server compares with the role that it should have. */
+/** The result of comparing a server's observed role with its desired role. */
 export type ReplicationHealth =
   | 'ok'
   | 'unreachable'
@@ -27,12 +27,12 @@ export type ReplicationHealth =
   | 'link-down'
   | 'no-master-named'
   /**
-   * The master was restarted without the data of its replica. `healthOf` never returns this, because ROLE does not
-   * show it.
+   * The master restarted without its replica's data. `getHealth` never returns this, because ROLE does not reveal
+   * it.
    */
   | 'data-loss';
 
-export const NOT_OBSERVED: ObservedRole = { kind: 'unknown', reason: 'not asked yet' };
+export const NOT_OBSERVED: ObservedRole = { kind: 'unknown', reason: 'not checked yet' };
 
 export function parseRoleReply(reply: RespValue): ObservedRole {
   if (reply.type === 'error') return { kind: 'unknown', reason: reply.value };
@@ -41,7 +41,7 @@ export function parseRoleReply(reply: RespValue): ObservedRole {
   const kindText = textAt(kind);
   if (kindText === 'master') {
     const followers = third?.type === 'array' ? third.items.map(parseReplica) : [];
-    // A copy of slots also follows the server. It listens on no port, and does not count as a replica.
+    // A slot transfer also replicates from the server. It reports no listening port and is not a replica.
     const replicas = followers.filter(({ port }) => port > 0);
     return { kind: 'master', offset: numberAt(second), replicas };
   }
@@ -57,13 +57,13 @@ export function parseRoleReply(reply: RespValue): ObservedRole {
   return { kind: 'unknown', reason: 'ROLE named neither a master nor a replica' };
 }
 
-function parseReplica(reply: RespValue): SeenReplica {
+function parseReplica(reply: RespValue): ObservedReplica {
   const [host, port, offset] = reply.type === 'array' ? reply.items : [];
   return { host: textAt(host) ?? '', port: numberAt(port), offset: numberAt(offset) };
 }
 
 function textAt(value: RespValue | undefined): string | null {
-  return value === undefined ? null : textOf(value);
+  return value === undefined ? null : getReplyText(value);
 }
 
 function numberAt(value: RespValue | undefined): number {
@@ -73,22 +73,22 @@ function numberAt(value: RespValue | undefined): number {
 
 const LINKS: readonly ReplicaLink[] = ['connected', 'connect', 'connecting', 'sync', 'handshake'];
 
-/** If a future version of Redis reports another state, that does not count as connected. */
+/** An unknown state from a future Redis version counts as not connected. */
 function parseLink(text: string | null): ReplicaLink {
   return LINKS.find((link) => link === text) ?? 'none';
 }
 
-/** The master that a replica has to follow. As in the original undermoon, it is the first peer. */
-export function masterOf(wanted: ReplEntry): ReplPeer | null {
-  return wanted.role === 'replica' ? (wanted.peers[0] ?? null) : null;
+/** Returns the master that a replica must follow. As in undermoon 0.6, that is its first peer. */
+export function getMaster(desired: ReplEntry): ReplPeer | null {
+  return desired.role === 'replica' ? (desired.peers[0] ?? null) : null;
 }
 
 /**
- * Returns what gives a server the role that it should have. If a server cannot tell its role, the command is sent
- * each time. It has no effect on a server that has this role already.
+ * Returns the action that brings a server into its desired role. If the server does not report its role, the
+ * command is sent every time; it is idempotent.
  */
-export function nextAction(wanted: ReplEntry, observed: ObservedRole): ReplicationAction {
-  const health = healthOf(wanted, observed);
+export function nextAction(desired: ReplEntry, observed: ObservedRole): ReplicationAction {
+  const health = getHealth(desired, observed);
   switch (health) {
     case 'ok':
     case 'link-down':
@@ -99,25 +99,29 @@ export function nextAction(wanted: ReplEntry, observed: ObservedRole): Replicati
     case 'unknown':
     case 'wrong-role':
     case 'wrong-master':
-      return demandedAction(wanted);
+      return getRoleAction(desired);
     default:
       return unreachable(health);
   }
 }
 
-function demandedAction(wanted: ReplEntry): ReplicationAction {
-  if (wanted.role === 'master') return { kind: 'promote' };
-  const master = masterOf(wanted);
+function getRoleAction(desired: ReplEntry): ReplicationAction {
+  if (desired.role === 'master') return { kind: 'promote' };
+  const master = getMaster(desired);
   if (master === null) return { kind: 'none' };
-  return { kind: 'follow', host: hostOf(master.nodeAddress), port: portOf(master.nodeAddress) };
+  return {
+    kind: 'follow',
+    host: getAddressHost(master.nodeAddress),
+    port: getAddressPort(master.nodeAddress),
+  };
 }
 
-export function healthOf(wanted: ReplEntry, observed: ObservedRole): ReplicationHealth {
+export function getHealth(desired: ReplEntry, observed: ObservedRole): ReplicationHealth {
   if (observed.kind === 'unreachable') return 'unreachable';
-  const master = masterOf(wanted);
-  if (wanted.role === 'replica' && master === null) return 'no-master-named';
+  const master = getMaster(desired);
+  if (desired.role === 'replica' && master === null) return 'no-master-named';
   if (observed.kind === 'unknown') return 'unknown';
-  if (observed.kind !== wanted.role) return 'wrong-role';
+  if (observed.kind !== desired.role) return 'wrong-role';
   if (observed.kind === 'master' || master === null) return 'ok';
   if (!isFollowing(observed, master.nodeAddress)) return 'wrong-master';
   return observed.link === 'connected' ? 'ok' : 'link-down';
@@ -127,11 +131,14 @@ export function isFollowing(
   observed: Extract<ObservedRole, { kind: 'replica' }>,
   address: NodeAddress,
 ): boolean {
-  return observed.masterHost === hostOf(address) && observed.masterPort === portOf(address);
+  return (
+    observed.masterHost === getAddressHost(address) &&
+    observed.masterPort === getAddressPort(address)
+  );
 }
 
-/** The words of the command. Servers that do not know REPLICAOF get `SLAVEOF`. */
-export function actionWords(
+/** Builds the command for an action. Servers without REPLICAOF get SLAVEOF. */
+export function buildRoleCommand(
   action: Exclude<ReplicationAction, { kind: 'none' }>,
   command: 'REPLICAOF' | 'SLAVEOF',
 ): readonly string[] {

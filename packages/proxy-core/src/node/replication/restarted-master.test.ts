@@ -2,8 +2,8 @@ import { Buffer } from 'node:buffer';
 import { parseNodeAddress } from '@undermoon/cluster-meta';
 import type { RespValue } from '@undermoon/resp';
 import { expect, test } from 'vitest';
-import { historyOf, type ServerContents } from './history.ts';
-import { type ReplicaSight, replicaSightOf } from './restarted-master.ts';
+import { parseHistory, type ServerContents } from './history.ts';
+import { type ReplicaState, classifyReplica } from './restarted-master.ts';
 
 const [master, replica] = ['10.0.0.1:7001', '10.0.0.2:7002'].map((text) => {
   const address = parseNodeAddress(text);
@@ -11,7 +11,7 @@ const [master, replica] = ['10.0.0.1:7001', '10.0.0.2:7002'].map((text) => {
   return address;
 });
 
-function saysOfReplica(...lines: readonly string[]): RespValue {
+function createReplicaReply(...lines: readonly string[]): RespValue {
   const all = [
     'role:replica',
     `node_address:${replica}`,
@@ -23,14 +23,14 @@ function saysOfReplica(...lines: readonly string[]): RespValue {
 }
 
 const [OLD, NEW, OTHER] = ['a', 'b', 'c'].map((letter) => letter.repeat(40));
-/** It was started from a snapshot of the old history, and has a new one since. */
+/** Started from a snapshot of the old history, and has had a new replication ID since. */
 const SNAPSHOT = { id: NEW!, offset: 500, older: { id: OLD!, offset: 500 } };
 
 test.each([
   ['copy', ['down_for_ms:0', 'last_in_sync_ago_ms:120', 'keys:5', 'sampled_ago_ms:900']],
   ['no-copy', ['down_for_ms:0', 'last_in_sync_ago_ms:-1', 'keys:5', 'sampled_ago_ms:900']],
   ['no-copy', ['down_for_ms:0', 'last_in_sync_ago_ms:120', 'keys:0', 'sampled_ago_ms:50']],
-  // It had none before the master ended, and may have got some since.
+  // It had no keys before the master stopped, and may have received some since.
   ['stale', ['down_for_ms:0', 'last_in_sync_ago_ms:120', 'keys:0', 'sampled_ago_ms:900']],
   ['silent', ['down_for_ms:12', 'last_in_sync_ago_ms:120', 'keys:5', 'sampled_ago_ms:900']],
   [
@@ -43,7 +43,7 @@ test.each([
       `history:${OLD}:501`,
     ],
   ],
-  // It was the master until lately.
+  // It was the master until recently.
   ['ahead', ['down_for_ms:0', 'keys:5', 'sampled_ago_ms:900', `history:${OTHER}:800:${OLD}:600`]],
   [
     'no-copy',
@@ -59,41 +59,41 @@ test.each([
       `history:${OLD}:500`,
     ],
   ],
-  // It left that history before the snapshot: each has what the other one lacks.
+  // It diverged before the snapshot, so each has writes that the other lacks.
   ['copy', ['down_for_ms:0', 'last_in_sync_ago_ms:1', 'keys:5', `history:${OTHER}:800:${OLD}:400`]],
   ['stale', ['down_for_ms:0', 'last_in_sync_ago_ms:-1', 'keys:-1', 'loading:1']],
-  // It was started from a snapshot, too, of a history that the master's does not know.
+  // It also started from a snapshot, of a history unrelated to the master's.
   [
     'rival',
     ['down_for_ms:0', 'last_in_sync_ago_ms:-1', 'keys:5', `history:${OTHER}:800:${NEW}:800`],
   ],
   ['untold', []],
-])('the replica of a master that was seen for 100 ms: %s, by %s', (sight, lines) => {
+])('classifies the replica of a master first seen 100 ms ago as %s given %s', (expected, lines) => {
   const contents = { keyCount: 3, isLoading: false, history: SNAPSHOT };
-  expect(sightOf(lines, contents)).toBe(sight);
+  expect(classify(lines, contents)).toBe(expected);
 });
 
-test('a replica that was never seen complete has more than a master that has nothing', () => {
+test('a replica that was never in sync is ahead of an empty master', () => {
   const lines = ['down_for_ms:0', 'last_in_sync_ago_ms:-1', 'keys:5', 'sampled_ago_ms:900'];
-  expect(sightOf(lines, { keyCount: 0, isLoading: false, history: null })).toBe('ahead');
+  expect(classify(lines, { keyCount: 0, isLoading: false, history: null })).toBe('ahead');
 });
 
-test('the history of a server is read from INFO', () => {
+test('parses the replication history from INFO', () => {
   const told = (lines: readonly string[]): RespValue => ({
     type: 'bulk',
     value: Buffer.from(['# Replication', ...lines, ''].join('\r\n')),
   });
   const own = [`master_replid:${NEW}`, 'master_repl_offset:500'];
-  const begun = historyOf(told([...own, `master_replid2:${OLD}`, 'second_repl_offset:501']));
+  const begun = parseHistory(told([...own, `master_replid2:${OLD}`, 'second_repl_offset:501']));
   expect(begun).toEqual(SNAPSHOT);
-  const first = historyOf(
+  const first = parseHistory(
     told([...own, `master_replid2:${'0'.repeat(40)}`, 'second_repl_offset:-1']),
   );
   expect(first).toEqual({ id: NEW, offset: 500, older: null });
-  expect(historyOf({ type: 'error', value: 'LOADING' })).toBe(null);
+  expect(parseHistory({ type: 'error', value: 'LOADING' })).toBe(null);
 });
 
-function sightOf(lines: readonly string[], contents: ServerContents): ReplicaSight {
+function classify(lines: readonly string[], contents: ServerContents): ReplicaState {
   if (master === undefined || replica === undefined) throw new Error('no addresses');
-  return replicaSightOf(saysOfReplica(...lines), { master, replica, contents, seenMs: 100 });
+  return classifyReplica(createReplicaReply(...lines), { master, replica, contents, seenMs: 100 });
 }

@@ -1,90 +1,90 @@
 import type { RespValue } from '@undermoon/resp';
 import { findBackendInfo, type NodeAddress } from '@undermoon/cluster-meta';
-import { hasMore, type ServerContents } from './history.ts';
+import { isAheadOf, type ServerContents } from './history.ts';
 
-/** The facts about a master that was restarted, or that this proxy sees for the first time. */
+/** The state of a master that has restarted, or that this proxy sees for the first time. */
 export interface StartedMaster {
-  /** Whether somebody would fail it over if it is not served. */
+  /** True if a coordinator would fail it over when it is not served. */
   readonly isWatched: boolean;
-  /** Whether it is still a replica and is about to be promoted. Whoever decided that knew about its copy. */
+  /** True if it is a replica that is being promoted. That decision already took its data into account. */
   readonly isPromoted: boolean;
-  /** Whether its replica follows it already, and therefore has the same data. */
+  /** True if its replica is already connected, and therefore has the same data. */
   readonly isFollowed: boolean;
-  /** Whether it had been running long before this proxy was started. */
+  /** True if it was running long before this proxy started. */
   readonly isOld: boolean;
-  /** Whether it writes each command to its disk. */
+  /** True if it persists every write to an AOF. */
   readonly isPersistent: boolean;
-  /** Null: it is still loading them. */
+  /** `null` while the server is loading. */
   readonly keyCount: number | null;
 }
 
-/** What the proxy of the replica says about it. */
-export type ReplicaSight =
+/** The state of the replica, according to its proxy. */
+export type ReplicaState =
   /** The replica has everything that the master has, and more. */
   | 'ahead'
-  /** The replica has keys and was complete at some time. Nobody knows whether it has more than the master. */
+  /** The replica has keys and was once in sync. It is unknown whether it has more than the master. */
   | 'copy'
-  /** The replica has no more than the master, or nobody knows of any copy. */
+  /** The replica has no more than the master, or is not known to have been in sync. */
   | 'no-copy'
   /**
-   * The replica had no more when it was last looked at. But that was before the master ended, or the replica is still
-   * loading its data.
+   * The replica had no more data when last sampled, but that was before the master stopped, or the replica is still
+   * loading.
    */
   | 'stale'
-  /** Both were started from snapshots with different histories, so either may have more. */
+  /** Both started from snapshots with different histories, so either may have more data. */
   | 'rival'
-  /** The proxy does not answer, has other roles, or cannot reach the replica. */
+  /** The proxy is unresponsive, has different roles, or cannot reach the replica. */
   | 'silent'
-  /** The proxy does not tell, because it runs undermoon 0.6.2. */
+  /** The proxy runs undermoon 0.6.2, which does not report it. */
   | 'untold';
 
-/** Whether clients may use a restarted master. */
-export type MemoryVerdict =
+/** The decision on whether clients may use a restarted master. */
+export type RestartDecision =
   | 'serve'
   /** Its replica has more data. */
   | 'lost'
-  /** Nobody knows without the proxy of the replica. */
+  /** It cannot be determined which of the two has more data. */
   | 'unsure';
 
-/** What is certain without asking the proxy of the replica; null: it has to be asked. */
-export function ownVerdict(master: StartedMaster): 'serve' | null {
+/** Decides from local information alone. Returns `null` if the replica's proxy must be asked. */
+export function decideLocally(master: StartedMaster): 'serve' | null {
   const { isWatched, isPromoted, isFollowed, isOld, isPersistent, keyCount } = master;
   if (!isWatched || isPromoted || isFollowed || isOld) return 'serve';
-  // A master that writes to its disk and has no keys has probably lost the disk.
+  // A persistent master without keys has probably lost its disk.
   return isPersistent && keyCount !== 0 ? 'serve' : null;
 }
 
 /**
- * Decides with the answer about the replica. Null: it has to be asked again. `isAlone`: the broker thinks that the
- * proxy of the replica has failed, so nobody can take over. Then a master with older data goes on. One without any
- * data waits, because the replica may come back with everything.
+ * Decides from the replica's state. Returns `null` if it must be sampled again. `isAlone` means that the broker
+ * considers the replica's proxy failed, so no takeover is possible. A master with older data is then served, but an
+ * empty one waits, because the replica may return with all the data.
  */
-export function verdictBy(
-  replica: ReplicaSight,
+export function decideByReplica(
+  replica: ReplicaState,
   { isAlone, keyCount }: { readonly isAlone: boolean; readonly keyCount: number | null },
-): MemoryVerdict | null {
+): RestartDecision | null {
   if (replica === 'stale') return null;
   if (replica === 'copy' || replica === 'ahead') return 'lost';
   if (replica === 'rival') return 'unsure';
-  const canGoOn = isAlone && keyCount !== null && keyCount > 0;
-  return replica === 'silent' && !canGoOn ? 'unsure' : 'serve';
+  const canServe = isAlone && keyCount !== null && keyCount > 0;
+  return replica === 'silent' && !canServe ? 'unsure' : 'serve';
 }
 
-/** A restarted master, and the replica that may have its keys. */
+/** A restarted master and the replica that may have its data. */
 export interface RestartedPair {
   readonly master: NodeAddress;
   readonly replica: NodeAddress;
-  /** Those of the master. */
+  /** The master's data set. */
   readonly contents: ServerContents;
-  /** How long ago the new process of the master was first seen. */
+  /** Time since the master's new process was first seen. */
   readonly seenMs: number;
 }
 
-/** Reads the reply of the replica's proxy to UMCTL INFOREPL. */
-export function replicaSightOf(
+/** Classifies the replica from its proxy's reply to UMCTL INFOREPL. */
+export function classifyReplica(
   reply: RespValue | null,
   { master, replica, contents: { keyCount, history }, seenMs }: RestartedPair,
-): ReplicaSight {
+): ReplicaState {
   if (reply?.type === 'error') return 'untold';
   const info = findBackendInfo(reply, replica);
   const follows = info?.peers.some(({ nodeAddress }) => nodeAddress === master);
@@ -93,14 +93,15 @@ export function replicaSightOf(
   if (status === null) return 'untold';
   if (status.downForMs > 0) return 'silent';
   if (status.isLoading) return 'stale';
-  const known = status.history;
+  const replicaHistory = status.history;
   const isEmpty = status.keyCount === 0;
-  const isAhead = known === null || history === null ? null : hasMore(known, history);
+  const isAhead =
+    replicaHistory === null || history === null ? null : isAheadOf(replicaHistory, history);
   if (!isEmpty && (keyCount === 0 || isAhead === true)) return 'ahead';
   if (isEmpty || isAhead === false) {
     return (status.sampledAgoMs ?? Infinity) < seenMs ? 'no-copy' : 'stale';
   }
   if (status.lastInSyncAgoMs !== null) return 'copy';
-  // Servers before Redis 7 do not name the history of their snapshots, so the master goes on.
-  return known?.older && history?.older ? 'rival' : 'no-copy';
+  // Before Redis 7, snapshots do not record their replication history, so the master is served.
+  return replicaHistory?.older && history?.older ? 'rival' : 'no-copy';
 }

@@ -1,83 +1,85 @@
 import type { ReplEntry, ReplPeer } from '@undermoon/cluster-meta';
 import type { RedisControlClient, ControlCredentials } from '@undermoon/resp/node';
 import type { Clock, Logger } from '@undermoon/runtime';
-import { isMasterBy } from './replication-info.ts';
-import { isFollowing, masterOf, type ObservedRole } from './replication.ts';
+import { isReportedMaster } from './replication-info.ts';
+import { isFollowing, getMaster, type ObservedRole } from './replication.ts';
 import type { PartnerLink } from './partner-link.ts';
 import { TakeoverRunner, type TakeoverView } from './takeover-runner.ts';
 
 export interface RoleHandoverOptions {
   readonly clock: Clock;
   readonly logger: Logger;
-  /** The login for other proxies that have to give up a master. */
+  /** Credentials for the proxies that must yield a master. */
   readonly controlCredentials?: ControlCredentials | null;
-  /** The facts that a takeover depends on. */
+  /** Returns the current inputs for a takeover. */
   readonly view: () => TakeoverView;
-  /** `isAwaited` has changed. */
+  /** Called when `isAwaited` has changed. */
   readonly onAwaited?: () => void;
 }
 
 /** Decides when a server may change its role. */
 export class RoleHandover {
   /**
-   * Whether clients wait for it: it should be a master but is still a replica, while the old master may still serve
-   * others.
+   * True while clients are blocked on this server: it should be a master but is still a replica, and the old master
+   * may still be serving.
    */
   isAwaited = false;
   readonly #options: RoleHandoverOptions;
   readonly #client: RedisControlClient;
   readonly #onDone: () => void;
-  #wanted: ReplEntry;
-  /** The master that it last had to follow. */
+  #desired: ReplEntry;
+  /** The master that it was last assigned to. */
   #followed: ReplPeer | null;
   #takeover: TakeoverRunner | null = null;
   #source: ReplPeer | null = null;
 
-  /** `onDone`: called when a replica may be promoted. */
+  /** `onDone` is called when the replica may be promoted. */
   constructor(
-    wanted: ReplEntry,
+    desired: ReplEntry,
     client: RedisControlClient,
     options: RoleHandoverOptions,
     onDone: () => void,
   ) {
-    this.#wanted = wanted;
-    this.#followed = masterOf(wanted);
+    this.#desired = desired;
+    this.#followed = getMaster(desired);
     this.#client = client;
     this.#options = options;
     this.#onDone = onDone;
   }
 
-  /** The old master from which a replica that is to be promoted still needs something; null: there is none. */
+  /** The old master that this replica must catch up with before promotion, or `null` if there is none. */
   get source(): ReplPeer | null {
     return this.isAwaited ? this.#source : null;
   }
 
-  /** `observed`: the role that the server last had. */
-  want(entry: ReplEntry, observed: ObservedRole): void {
-    this.#wanted = entry;
-    this.#followed = masterOf(entry) ?? this.#followed;
-    this.see(observed);
+  /** Sets the desired role. `observed` is the last observed role. */
+  setDesired(entry: ReplEntry, observed: ObservedRole): void {
+    this.#desired = entry;
+    this.#followed = getMaster(entry) ?? this.#followed;
+    this.observe(observed);
   }
 
-  /** A server that is out of reach still has its last role. */
-  see(observed: ObservedRole): void {
-    const { role, peers } = this.#wanted;
-    const isWanted = role === 'master' && peers.length > 0;
+  /** Records the observed role. An unreachable server is assumed to keep its last role. */
+  observe(observed: ObservedRole): void {
+    const { role, peers } = this.#desired;
+    const isNeeded = role === 'master' && peers.length > 0;
     const isReplica = observed.kind === 'replica' || (this.isAwaited && observed.kind !== 'master');
-    const isAwaited = isWanted && isReplica;
+    const isAwaited = isNeeded && isReplica;
     if (isAwaited === this.isAwaited) return;
     this.isAwaited = isAwaited;
     this.#options.onAwaited?.();
   }
 
-  /** Whether the old master was given up and the replica has all of its data. If not, this starts to bring it about. */
+  /** Checks whether the old master has been yielded and the replica has caught up. Starts the takeover if necessary. */
   mayPromote(observed: ObservedRole): boolean {
     if (!this.isAwaited || observed.kind !== 'replica') return true;
-    if (this.#takeover?.isOfNow !== true) {
+    if (this.#takeover?.isCurrent !== true) {
       this.#takeover?.stop();
-      // The new metadata may name another proxy than the one with the old master.
-      const known = [this.#followed, this.#wanted.peers[0] ?? null];
-      const owner = known.find((peer) => peer !== null && isFollowing(observed, peer.nodeAddress));
+      // The new metadata may name a proxy other than the old master's.
+      const candidates = [this.#followed, this.#desired.peers[0] ?? null];
+      const owner = candidates.find(
+        (peer) => peer !== null && isFollowing(observed, peer.nodeAddress),
+      );
       this.#source = owner ?? null;
       this.#takeover = new TakeoverRunner({
         ...this.#options,
@@ -90,15 +92,15 @@ export class RoleHandover {
   }
 
   /**
-   * Whether the successor of a master has become one, so that the data of the old master is not lost when it follows.
-   * Without leases nobody waits for that.
+   * Checks whether a master's successor has been promoted, so that demoting it loses no data. Always true without
+   * leases.
    */
   async mayFollow(observed: ObservedRole, partner: PartnerLink | null): Promise<boolean> {
-    const master = masterOf(this.#wanted);
+    const master = getMaster(this.#desired);
     const isServing = observed.kind === 'master' && this.#options.view().leaseMs > 0;
     if (!isServing || master === null || partner === null) return true;
-    const reply = await partner.sights();
-    return reply !== null && isMasterBy(reply, master.nodeAddress);
+    const reply = await partner.fetchStatuses();
+    return reply !== null && isReportedMaster(reply, master.nodeAddress);
   }
 
   stop(): void {

@@ -1,27 +1,27 @@
 import { parseSetRepl, type ReplEntry } from '@undermoon/cluster-meta';
 import { describe, expect, test } from 'vitest';
-import type { CopyReport } from './replication-info.ts';
+import type { SyncReport } from './replication-info.ts';
 import type { ObservedRole, ReplicaLink } from './replication.ts';
 import {
   NO_RECORD,
-  recordLook,
-  recordWanted,
-  recordWord,
+  recordObservation,
+  recordRoleChange,
+  recordSyncReport,
   type ServerRecord,
 } from './server-record.ts';
 
-function wanted(line: string): ReplEntry {
+function createEntry(line: string): ReplEntry {
   const parsed = parseSetRepl(['1', 'NOFLAG', ...line.split(' ')]);
   if (!parsed.ok) throw new Error(parsed.message);
   return parsed.value.entries[0]!;
 }
 
-const MASTER = wanted('master db 10.0.0.1:7001 1 10.0.0.2:7004 10.0.0.2:5299');
-const REPLICA = wanted('replica db 10.0.0.1:7002 1 10.0.0.2:7003 10.0.0.2:5299');
+const MASTER = createEntry('master db 10.0.0.1:7001 1 10.0.0.2:7004 10.0.0.2:5299');
+const REPLICA = createEntry('replica db 10.0.0.1:7002 1 10.0.0.2:7003 10.0.0.2:5299');
 const DOWN: ObservedRole = { kind: 'unreachable', reason: 'refused' };
 const UNTOLD: ObservedRole = { kind: 'unknown', reason: 'WRONGPASS' };
 
-/** A master at this offset; its replica has acknowledged so much, or is not there. */
+/** A master at this offset. `acknowledged` is its replica's offset, or `null` if it has none. */
 function master(offset: number, acknowledged: number | null): ObservedRole {
   const copy = { host: '10.0.0.2', port: 7004, offset: acknowledged ?? 0 };
   return { kind: 'master', offset, replicas: acknowledged === null ? [] : [copy] };
@@ -31,24 +31,24 @@ function replica(link: ReplicaLink, masterPort = 7003): ObservedRole {
   return { kind: 'replica', masterHost: '10.0.0.2', masterPort, link, offset: 10 };
 }
 
-/** One look a second, from second 1 on. */
-function after(entry: ReplEntry, ...looks: readonly ObservedRole[]): ServerRecord {
-  return looks.reduce(
-    (record, observed, index) => recordLook(record, entry, observed, (index + 1) * 1000),
+/** Applies one observation per second, starting at second 1. */
+function after(entry: ReplEntry, ...observations: readonly ObservedRole[]): ServerRecord {
+  return observations.reduce(
+    (record, observed, index) => recordObservation(record, entry, observed, (index + 1) * 1000),
     NO_RECORD,
   );
 }
 
-describe('a server is missed', () => {
-  test('from the first look that did not reach it, until it says anything', () => {
-    expect(after(MASTER, master(5, 5), DOWN, DOWN).missedAt).toBe(2000);
-    expect(after(MASTER, DOWN, DOWN, UNTOLD).missedAt).toBeNull();
-    expect(after(MASTER, DOWN, master(5, null), DOWN).missedAt).toBe(3000);
-    expect(after(REPLICA, DOWN, replica('connect')).missedAt).toBeNull();
+describe('a server is down', () => {
+  test('from the first failed check until any reply', () => {
+    expect(after(MASTER, master(5, 5), DOWN, DOWN).downSince).toBe(2000);
+    expect(after(MASTER, DOWN, DOWN, UNTOLD).downSince).toBeNull();
+    expect(after(MASTER, DOWN, master(5, null), DOWN).downSince).toBe(3000);
+    expect(after(REPLICA, DOWN, replica('connect')).downSince).toBeNull();
   });
 });
 
-describe('a master was copied', () => {
+describe('time at which a master was last in sync', () => {
   test.each([
     ['now, when all is acknowledged', [master(5, 5)], 1000],
     ['at an earlier look whose offset was acknowledged since', [master(5, 1), master(9, 5)], 1000],
@@ -72,24 +72,26 @@ describe('a master was copied', () => {
     ],
     ['never, while it is no master', [master(5, 5), replica('connected', 7004)], null],
     ['never, while it does not tell', [master(5, 5), UNTOLD], null],
-  ])('%s', (_, looks, copiedAt) => {
-    expect(after(MASTER, ...looks).copiedAt).toBe(copiedAt);
+  ])('%s', (_, observations, copiedAt) => {
+    expect(after(MASTER, ...observations).inSyncAt).toBe(copiedAt);
   });
 });
 
-describe('a replica is a copy by the word of its master’s proxy', () => {
-  const copied = (copiedMs: number): CopyReport => ({ kind: 'copied', copiedMs });
-  const UNSURE: CopyReport = { kind: 'unsure' };
-  const UNTOLD_WORD: CopyReport = { kind: 'untold' };
+describe('a replica is in sync according to its master’s proxy', () => {
+  const copied = (copiedMs: number): SyncReport => ({ kind: 'copied', copiedMs });
+  const UNSURE: SyncReport = { kind: 'unsure' };
+  const UNTOLD_WORD: SyncReport = { kind: 'untold' };
 
-  /** One event a second, from second 1 on; words are answers to questions of that moment. */
-  function told(...events: readonly (ObservedRole | CopyReport)[]): number | null {
-    const isWord = (event: ObservedRole | CopyReport): event is CopyReport =>
+  /** Applies one event per second, starting at second 1. Reports answer requests sent at that time. */
+  function replay(...events: readonly (ObservedRole | SyncReport)[]): number | null {
+    const isWord = (event: ObservedRole | SyncReport): event is SyncReport =>
       ['copied', 'unsure', 'untold'].includes(event.kind);
     return events.reduce((record, event, index) => {
       const at = (index + 1) * 1000;
-      return isWord(event) ? recordWord(record, event, at) : recordLook(record, REPLICA, event, at);
-    }, NO_RECORD).copiedAt;
+      return isWord(event)
+        ? recordSyncReport(record, event, at)
+        : recordObservation(record, REPLICA, event, at);
+    }, NO_RECORD).inSyncAt;
   }
   const up = replica('connected');
   const cut = replica('connect');
@@ -112,17 +114,17 @@ describe('a replica is a copy by the word of its master’s proxy', () => {
     ['when it had a link last, if the other proxy does not tell', [up, up, UNTOLD_WORD], 2000],
     ['then, when such a proxy is silent', [up, UNTOLD_WORD, up, up], 1000],
   ])('%s', (_, events, copiedAt) => {
-    expect(told(...events)).toBe(copiedAt);
+    expect(replay(...events)).toBe(copiedAt);
   });
 });
 
 describe('other roles', () => {
-  test('the same role with the same partner keeps the record, another begins anew', () => {
+  test('keeps the record for the same role and partner, and resets it otherwise', () => {
     const record = after(MASTER, master(5, 5), DOWN);
-    expect(recordWanted(record, MASTER, { ...MASTER })).toEqual(record);
-    const moved = wanted('master db 10.0.0.1:7001 1 10.0.0.3:7004 10.0.0.3:5299');
+    expect(recordRoleChange(record, MASTER, { ...MASTER })).toEqual(record);
+    const moved = createEntry('master db 10.0.0.1:7001 1 10.0.0.3:7004 10.0.0.3:5299');
     for (const to of [REPLICA, moved]) {
-      expect(recordWanted(record, MASTER, to)).toEqual({ ...NO_RECORD, missedAt: 2000 });
+      expect(recordRoleChange(record, MASTER, to)).toEqual({ ...NO_RECORD, downSince: 2000 });
     }
   });
 });

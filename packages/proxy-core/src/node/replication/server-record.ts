@@ -1,110 +1,118 @@
-// What is remembered about a Redis server besides its last answer: since when it has been out of reach, and when
-// there was last a complete copy of it. A coordinator only fails over a proxy with a dead server if it knows both.
+// Tracks how long a Redis server has been down and when its replica was last in sync. A coordinator needs both to
+// fail over a proxy whose server has died.
 
 import type { NodeAddress, ReplEntry } from '@undermoon/cluster-meta';
-import type { CopyReport } from './replication-info.ts';
-import { replicaAt } from '../../stats/proxy-role.ts';
-import { healthOf, masterOf, type ObservedRole } from './replication.ts';
+import type { SyncReport } from './replication-info.ts';
+import { findObservedReplica } from '../../stats/proxy-role.ts';
+import { getHealth, getMaster, type ObservedRole } from './replication.ts';
 
 type ObservedMaster = Extract<ObservedRole, { kind: 'master' }>;
 
-/** All times are those of the monotonic clock. */
+/** All times are from the monotonic clock. */
 export interface ServerRecord {
-  /** When the server was first found to be out of reach; null: it answers. */
-  readonly missedAt: number | null;
+  /** Time at which the server became unreachable, or `null` if it is reachable. */
+  readonly downSince: number | null;
   /**
-   * For a master: at this time its first replica had everything that the master had. This stays true after the master
-   * has died. For a replica it means the same, according to the proxy of its master. Null: there was no such time
-   * since the server was reached, or got this role.
+   * For a master, the last time at which its first replica had all of its data; this is kept after the master dies.
+   * For a replica, the same as reported by its master's proxy. `null` if that has not happened since the server
+   * became reachable or got this role.
    */
-  readonly copiedAt: number | null;
+  readonly inSyncAt: number | null;
   /**
-   * When a replica last had a connection to its master. Null: never since the server was reached, or since its data
-   * began to be copied again. A connection proves little: one that loses everything still looks connected for a
-   * minute.
+   * The last time at which a replica was connected to its master, or `null` if not since it became reachable or
+   * began a full resync. This is weak evidence: a connection that drops all packets looks connected for a minute.
    */
   readonly linkedAt: number | null;
-  /** Writes that the replica of a master still has to acknowledge, and when the master had them. */
+  /** The offset that a master's replica has yet to acknowledge, and the time at which the master had reached it. */
   readonly awaited: { readonly offset: number; readonly at: number } | null;
 }
 
 export const NO_RECORD: ServerRecord = {
-  missedAt: null,
-  copiedAt: null,
+  downSince: null,
+  inSyncAt: null,
   linkedAt: null,
   awaited: null,
 };
 
-/** The record after another look at the server. */
-export function recordLook(
+/** Returns the record updated with a new observation. */
+export function recordObservation(
   before: ServerRecord,
-  wanted: ReplEntry,
+  desired: ReplEntry,
   observed: ObservedRole,
   at: number,
 ): ServerRecord {
   if (observed.kind === 'unreachable') {
-    const copiedAt = wanted.role === 'master' ? before.copiedAt : null;
-    return { ...NO_RECORD, missedAt: before.missedAt ?? at, copiedAt };
+    const inSyncAt = desired.role === 'master' ? before.inSyncAt : null;
+    return { ...NO_RECORD, downSince: before.downSince ?? at, inSyncAt };
   }
-  if (wanted.role === 'replica') {
-    const linkedAt = linkedAtOf(before, wanted, observed, at);
-    return { ...NO_RECORD, copiedAt: linkedAt === null ? null : before.copiedAt, linkedAt };
+  if (desired.role === 'replica') {
+    const linkedAt = computeLinkedAt(before, desired, observed, at);
+    return { ...NO_RECORD, inSyncAt: linkedAt === null ? null : before.inSyncAt, linkedAt };
   }
   if (observed.kind !== 'master') return NO_RECORD;
-  // The server may have been restarted, with other data and new offsets.
-  return acknowledged(before.missedAt === null ? before : NO_RECORD, wanted, observed, at);
+  // After an outage the server may have restarted, with different data and offsets.
+  return acknowledged(before.downSince === null ? before : NO_RECORD, desired, observed, at);
 }
 
-/** The record after the server's role may have changed. A copy only counts for the same role and the same replica. */
-export function recordWanted(before: ServerRecord, from: ReplEntry, to: ReplEntry): ServerRecord {
-  const isSame = from.role === to.role && partnerOf(from) === partnerOf(to);
-  return isSame ? before : { ...NO_RECORD, missedAt: before.missedAt };
-}
-
-/**
- * The record of a replica after the proxy of its master was asked about the copy at `askedAt`. If the master had seen
- * that the replica acknowledged everything, the replica still has that, as long as it has followed this master all
- * the time. It does not matter what happened to the connection, the master or its proxy.
- */
-export function recordWord(before: ServerRecord, word: CopyReport, askedAt: number): ServerRecord {
-  const { linkedAt } = before;
-  if (linkedAt === null || word.kind === 'unsure') return before;
-  const copiedAt = word.kind === 'copied' ? askedAt - word.copiedMs : linkedAt;
-  return { ...before, copiedAt: Math.max(before.copiedAt ?? copiedAt, copiedAt) };
-}
-
-function partnerOf(wanted: ReplEntry): NodeAddress | null {
-  return wanted.peers[0]?.nodeAddress ?? null;
-}
-
-/**
- * A replica without a connection keeps its data, as long as it follows the same master. While its data is being
- * copied again, it may have only a part.
- */
-function linkedAtOf(
+/** Returns the record for a new desired role. The sync state is kept only if the role and the partner are unchanged. */
+export function recordRoleChange(
   before: ServerRecord,
-  wanted: ReplEntry,
+  from: ReplEntry,
+  to: ReplEntry,
+): ServerRecord {
+  const isSame = from.role === to.role && getPartner(from) === getPartner(to);
+  return isSame ? before : { ...NO_RECORD, downSince: before.downSince };
+}
+
+/**
+ * Returns a replica's record updated with a report that was requested from its master's proxy at `requestedAt`. Data
+ * that the replica has acknowledged is still there as long as it has kept following this master, whatever has since
+ * happened to the connection, the master or its proxy.
+ */
+export function recordSyncReport(
+  before: ServerRecord,
+  report: SyncReport,
+  requestedAt: number,
+): ServerRecord {
+  const { linkedAt } = before;
+  if (linkedAt === null || report.kind === 'unsure') return before;
+  const inSyncAt = report.kind === 'copied' ? requestedAt - report.copiedMs : linkedAt;
+  return { ...before, inSyncAt: Math.max(before.inSyncAt ?? inSyncAt, inSyncAt) };
+}
+
+function getPartner(desired: ReplEntry): NodeAddress | null {
+  return desired.peers[0]?.nodeAddress ?? null;
+}
+
+/**
+ * A disconnected replica keeps its data as long as it follows the same master. During a full resync it may have
+ * only part of it.
+ */
+function computeLinkedAt(
+  before: ServerRecord,
+  desired: ReplEntry,
   observed: ObservedRole,
   at: number,
 ): number | null {
-  const health = healthOf(wanted, observed);
-  if (health === 'ok' && masterOf(wanted) !== null) return at;
-  const isCopiedAnew = observed.kind === 'replica' && observed.link === 'sync';
-  return health === 'link-down' && !isCopiedAnew ? before.linkedAt : null;
+  const health = getHealth(desired, observed);
+  if (health === 'ok' && getMaster(desired) !== null) return at;
+  const isResyncing = observed.kind === 'replica' && observed.link === 'sync';
+  return health === 'link-down' && !isResyncing ? before.linkedAt : null;
 }
 
 function acknowledged(
   before: ServerRecord,
-  wanted: ReplEntry,
+  desired: ReplEntry,
   { offset, replicas }: ObservedMaster,
   at: number,
 ): ServerRecord {
-  const partner = partnerOf(wanted);
-  const copy = partner === null ? undefined : replicaAt(replicas, partner, wanted.peers.length);
-  const { copiedAt } = before;
+  const partner = getPartner(desired);
+  const replica =
+    partner === null ? undefined : findObservedReplica(replicas, partner, desired.peers.length);
+  const { inSyncAt } = before;
   const awaited = before.awaited ?? { offset, at };
-  if (copy === undefined) return { ...NO_RECORD, copiedAt, awaited };
-  if (copy.offset >= offset) return { ...NO_RECORD, copiedAt: at };
-  if (copy.offset < awaited.offset) return { ...NO_RECORD, copiedAt, awaited };
-  return { ...NO_RECORD, copiedAt: awaited.at, awaited: { offset, at } };
+  if (replica === undefined) return { ...NO_RECORD, inSyncAt, awaited };
+  if (replica.offset >= offset) return { ...NO_RECORD, inSyncAt: at };
+  if (replica.offset < awaited.offset) return { ...NO_RECORD, inSyncAt, awaited };
+  return { ...NO_RECORD, inSyncAt: awaited.at, awaited: { offset, at } };
 }

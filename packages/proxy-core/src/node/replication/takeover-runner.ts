@@ -3,20 +3,20 @@ import type { RedisControlClient, ControlCredentials } from '@undermoon/resp/nod
 import type { Clock, Logger } from '@undermoon/runtime';
 import {
   beginTakeover,
-  progressOf,
+  parseProgress,
   stepTakeover,
   type Takeover,
   type TakeoverEvent,
-  yieldingOf,
+  parseYieldReply,
 } from './takeover.ts';
-import { isKnownToHalf, witnessOf } from './witness.ts';
+import { isKnownToHalf, parseWitness } from './witness.ts';
 import { ProxyCalls } from './proxy-calls.ts';
 
-/** What a takeover has to know about the cluster. */
+/** The cluster state that a takeover depends on. */
 export interface TakeoverView {
-  /** How long a lease lasts; 0: this proxy knows of no leases. */
+  /** The lease duration, or 0 if leases are disabled. */
   readonly leaseMs: number;
-  /** That of the newest metadata. */
+  /** The epoch of the newest metadata. */
   readonly epoch: Epoch;
   /** The other proxies of the cluster. They could renew the lease of the old owner. */
   readonly others: readonly NodeAddress[];
@@ -29,26 +29,26 @@ export interface TakeoverParts {
   readonly view: () => TakeoverView;
   /** The connection to the replica that is to become the master. */
   readonly client: RedisControlClient;
-  /** The proxy with the old master; null: it is not known. */
+  /** The old master and its proxy, or `null` if unknown. */
   readonly owner: ReplPeer | null;
   readonly onDone: () => void;
 }
 
-/** How long to wait between two questions to other proxies. */
-const ASK_MS = 50;
-/** How long another proxy may take to answer. It may have to wait for its own servers. */
-const ANSWER_MS = 1000;
+/** Delay between requests to other proxies. */
+const REQUEST_INTERVAL_MS = 50;
+/** Reply timeout for other proxies, which may have to wait for their own servers. */
+const REPLY_TIMEOUT_MS = 1000;
 /**
- * Without leases a silent proxy might serve for ever, so it makes no sense to wait longer. This proxy may also have
- * been started just now.
+ * Time to wait for an unresponsive owner without leases. It might serve forever, so waiting longer gains nothing.
+ * This also applies if this proxy has just started.
  */
 const SILENCE_MS = 500;
-/** How long to wait between two looks at the replica. Usually it has everything already. */
-const LOOK_MS = 5;
-/** After so many looks the proxy of the old master is asked again. */
-const LOOKS_PER_QUESTION = 50;
+/** Interval between polls of the replica. It has usually caught up already. */
+const POLL_INTERVAL_MS = 5;
+/** Number of replica polls between requests to the old master's proxy. */
+const POLLS_PER_REQUEST = 50;
 
-/** Takes one master over from another proxy. `core/lease/takeover.ts` decides. */
+/** Takes over one master from another proxy, driven by the state machine in takeover.ts. */
 export class TakeoverRunner {
   readonly #parts: TakeoverParts;
   readonly #calls: ProxyCalls;
@@ -61,11 +61,11 @@ export class TakeoverRunner {
     const { clock, view } = parts;
     const { epoch, leaseMs } = view();
     this.#parts = parts;
-    this.#calls = new ProxyCalls(clock, ANSWER_MS, parts.controlCredentials);
+    this.#calls = new ProxyCalls(clock, REPLY_TIMEOUT_MS, parts.controlCredentials);
     this.#epoch = epoch;
     this.#isByLease = leaseMs > 0;
     this.#state = beginTakeover(clock.monotonicMs(), this.#isByLease ? leaseMs : SILENCE_MS);
-    // These promises never reject, because failures of proxies and servers are values.
+    // These never reject: failures of proxies and servers are returned as results.
     void this.#askOwner();
     void this.#askOthers();
   }
@@ -74,8 +74,8 @@ export class TakeoverRunner {
     return this.#state.phase === 'done';
   }
 
-  /** Whether it belongs to the newest metadata. */
-  get isOfNow(): boolean {
+  /** True if this takeover is for the newest metadata. */
+  get isCurrent(): boolean {
     return this.#epoch === this.#parts.view().epoch;
   }
 
@@ -88,40 +88,40 @@ export class TakeoverRunner {
     const { owner } = this.#parts;
     if (owner === null) return;
     while (this.#isIn('asking')) {
-      await this.#demand(owner);
-      if (this.#isIn('asking')) await this.#pause(ASK_MS);
+      await this.#requestYield(owner);
+      if (this.#isIn('asking')) await this.#pause(REQUEST_INTERVAL_MS);
     }
-    for (let looks = 1; this.#isIn('copying'); looks++) {
-      await this.#look();
-      if (this.#isIn('copying')) await this.#pause(LOOK_MS);
-      // The old master may have died before the replica got everything.
-      if (looks % LOOKS_PER_QUESTION === 0) await this.#demand(owner);
+    for (let polls = 1; this.#isIn('copying'); polls++) {
+      await this.#pollReplica();
+      if (this.#isIn('copying')) await this.#pause(POLL_INTERVAL_MS);
+      // The old master may have died before the replica caught up.
+      if (polls % POLLS_PER_REQUEST === 0) await this.#requestYield(owner);
     }
   }
 
-  async #demand({ proxyAddress, nodeAddress }: ReplPeer): Promise<void> {
-    const words = ['UMCTL', 'YIELD', `${this.#epoch}`, nodeAddress];
-    const called = await this.#calls.call(proxyAddress, words);
-    const answer = typeof called === 'string' ? { kind: called } : yieldingOf(called);
-    this.#take({ kind: 'answered', at: this.#now(), answer });
+  async #requestYield({ proxyAddress, nodeAddress }: ReplPeer): Promise<void> {
+    const args = ['UMCTL', 'YIELD', `${this.#epoch}`, nodeAddress];
+    const called = await this.#calls.call(proxyAddress, args);
+    const answer = typeof called === 'string' ? { kind: called } : parseYieldReply(called);
+    this.#dispatch({ kind: 'answered', at: this.#now(), answer });
   }
 
-  async #look(): Promise<void> {
+  async #pollReplica(): Promise<void> {
     const reply = await this.#parts.client.request(['INFO', 'replication']);
-    const progress = reply.ok ? progressOf(reply.value) : { position: null, isRefilling: false };
-    this.#take({ kind: 'looked', at: this.#now(), ...progress });
+    const progress = reply.ok ? parseProgress(reply.value) : { position: null, isRefilling: false };
+    this.#dispatch({ kind: 'looked', at: this.#now(), ...progress });
   }
 
-  /** Makes sure that none of them renews the lease of the old owner. */
+  /** Waits until the other proxies can no longer renew the old owner's lease. */
   async #askOthers(): Promise<void> {
     while (this.#isIn('asking')) {
       const others = this.#isByLease ? this.#parts.view().others : [];
       const asked = others.filter((address) => address !== this.#parts.owner?.proxyAddress);
-      const words = ['UMCTL', 'WITNESS', '', `${this.#epoch}`];
-      const answers = await Promise.all(asked.map((proxy) => this.#calls.call(proxy, words)));
-      const isKnown = isKnownToHalf(answers.map(witnessOf), this.#epoch);
-      this.#take({ kind: 'known', at: this.#now(), isKnown });
-      if (this.#isIn('asking')) await this.#pause(ASK_MS);
+      const args = ['UMCTL', 'WITNESS', '', `${this.#epoch}`];
+      const replies = await Promise.all(asked.map((proxy) => this.#calls.call(proxy, args)));
+      const isKnown = isKnownToHalf(replies.map(parseWitness), this.#epoch);
+      this.#dispatch({ kind: 'known', at: this.#now(), isKnown });
+      if (this.#isIn('asking')) await this.#pause(REQUEST_INTERVAL_MS);
     }
   }
 
@@ -139,16 +139,16 @@ export class TakeoverRunner {
     });
   }
 
-  #take(event: TakeoverEvent): void {
+  #dispatch(event: TakeoverEvent): void {
     if (this.#isStopped || this.isDone) return;
     this.#state = stepTakeover(this.#state, event);
     if (!this.isDone) return;
     const { logger, client, owner, onDone } = this.#parts;
     const { outcome, since } = this.#state;
     const fields = { node: client.address, from: owner?.nodeAddress, outcome };
-    const isSure = outcome === 'copied' || outcome === 'no-master';
+    const isComplete = outcome === 'copied' || outcome === 'no-master';
     const tookMs = Math.round(event.at - since);
-    logger[isSure ? 'info' : 'warn']({ ...fields, tookMs }, 'a replica takes over');
+    logger[isComplete ? 'info' : 'warn']({ ...fields, tookMs }, 'promoting replica');
     this.#calls.retain([]);
     onDone();
   }

@@ -1,10 +1,10 @@
 import type { RespValue } from '@undermoon/resp';
-import { textOf } from '@undermoon/resp';
-import { historyOf } from './history.ts';
+import { getReplyText } from '@undermoon/resp';
+import { parseHistory } from './history.ts';
 
 /**
- * How a replica becomes the master. First the proxy of the old master stops serving it, then the replica copies what
- * it is missing. So no write is lost, and there are never two owners.
+ * The state machine for promoting a replica. First the old master's proxy stops serving it, then the replica catches
+ * up. This avoids lost writes and split-brain.
  *
  * | phase      | event                              | next                                                      |
  * |------------|------------------------------------|-----------------------------------------------------------|
@@ -12,27 +12,28 @@ import { historyOf } from './history.ts';
  * | asking     | yielded, without one               | done: the master is dead, or never was one                |
  * | asking     | gone, unable                       | done: the process is dead, or knows nothing of this       |
  * | asking     | newer                              | asking: that proxy has newer metadata, which will come    |
- * | asking     | silent                             | asking, until nobody can have permitted it to serve for a lease; then done |
+ * | asking     | silent                             | asking, until the old owner's lease must have expired; then done |
  * | copying    | the replica has it                 | done                                                      |
  * | copying    | yielded, without an offset         | done: the master died with what is missing                |
  * | copying    | the old master is silent, or the replica gets nothing more from it | copying, for a while; then done |
  */
 export interface Takeover {
   readonly phase: 'asking' | 'copying' | 'done';
-  /** When the metadata came. */
+  /** Time at which the metadata arrived. */
   readonly since: number;
   readonly leaseMs: number;
   /**
-   * Since when half of the other proxies have this metadata. From then on they no longer renew the old owner's lease.
+   * Time since which half of the other proxies have had this metadata. From then on they no longer renew the old
+   * owner's lease.
    */
   readonly knownAt: number | null;
-  /** Up to where the replica has to copy, by the last answer. */
+  /** The position that the replica must reach, from the last reply. */
   readonly target: Position | null;
-  /** How far the replica was at the last look; null: not known. */
+  /** The replica's position at the last poll, or `null` if unknown. */
   readonly reached: Position | null;
-  /** When the replica last got further. */
+  /** Time at which the replica last made progress. */
   readonly gainedAt: number;
-  /** When the old master last showed that it lives, by its answers or by what the replica got from it. */
+  /** Time of the last sign of life from the old master: a reply, or progress of the replica. */
   readonly heardAt: number;
   readonly outcome: 'copied' | 'without-answer' | 'incomplete' | 'no-master' | null;
 }
@@ -43,28 +44,28 @@ export interface Position {
   readonly offset: number;
 }
 
-/** The answer to UMCTL YIELD. */
-export type Yielding =
+/** The reply to UMCTL YIELD. */
+export type YieldReply =
   | { readonly kind: 'yielded'; readonly position: Position | null }
   | { readonly kind: 'gone' | 'unable' | 'newer' | 'busy' | 'silent' };
 
 export type TakeoverEvent =
-  | { readonly kind: 'answered'; readonly at: number; readonly answer: Yielding }
-  /** Whether half of the other proxies have this metadata. */
+  | { readonly kind: 'answered'; readonly at: number; readonly answer: YieldReply }
+  /** `isKnown` is true if half of the other proxies have this metadata. */
   | { readonly kind: 'known'; readonly at: number; readonly isKnown: boolean }
   | ({ readonly kind: 'looked'; readonly at: number } & ReplicaProgress);
 
-/** What a look at the replica shows. */
+/** The result of polling the replica. */
 export interface ReplicaProgress {
-  /** How far it is; null: it does not tell. */
+  /** `null` if the replica does not report its position. */
   readonly position: Position | null;
-  /** Whether it is getting a whole new copy. Until it has all of that, its position stays the same. */
+  /** True during a full resync. The position does not advance until it completes. */
   readonly isRefilling: boolean;
 }
 
-/** Clients wait no longer than this for an old master that is silent. */
+/** Maximum time that clients wait for an unresponsive old master. */
 const SILENCE_MS_MAX = 5000;
-/** As long as the old master lives, its replica may need so long for a new connection. */
+/** Maximum time without progress while the old master is alive, which allows the replica to reconnect. */
 const STANDSTILL_MS_MAX = 30_000;
 
 export function beginTakeover(since: number, leaseMs: number): Takeover {
@@ -99,7 +100,7 @@ function looked(state: Takeover, { position, isRefilling }: ReplicaProgress, at:
   return { ...next, reached: position ?? reached };
 }
 
-function answered(state: Takeover, answer: Yielding, at: number): Takeover {
+function answered(state: Takeover, answer: YieldReply, at: number): Takeover {
   if (state.phase === 'copying') {
     if (answer.kind === 'yielded' && answer.position === null) return done(state, 'incomplete');
     const isAlive = answer.kind === 'yielded' || answer.kind === 'newer';
@@ -129,21 +130,22 @@ function hasAll(position: Position, { history, offset }: Position): boolean {
   return position.history === history && position.offset >= offset;
 }
 
-/** Reads the reply of a replica to INFO replication. */
-export function progressOf(reply: RespValue): ReplicaProgress {
-  // Redis has this line only then. A master that is dead leaves it there for a minute.
-  const isRefilling = /^master_sync_last_io_seconds_ago:[0-3]\r?$/m.test(textOf(reply) ?? '');
-  return { position: positionOf(reply), isRefilling };
+/** Parses a replica's reply to INFO replication. */
+export function parseProgress(reply: RespValue): ReplicaProgress {
+  // Redis reports this field only during a full sync. If the master dies it remains for a minute, so require recent
+  // I/O.
+  const isRefilling = /^master_sync_last_io_seconds_ago:[0-3]\r?$/m.test(getReplyText(reply) ?? '');
+  return { position: parsePosition(reply), isRefilling };
 }
 
-/** Reads the reply to INFO replication. Null: it tells no position. */
-export function positionOf(reply: RespValue): Position | null {
-  const known = historyOf(reply);
-  return known === null ? null : { history: known.id, offset: known.offset };
+/** Parses the reply to INFO replication. Returns `null` if it contains no position. */
+export function parsePosition(reply: RespValue): Position | null {
+  const history = parseHistory(reply);
+  return history === null ? null : { history: history.id, offset: history.offset };
 }
 
-/** Reads the answer to UMCTL YIELD about one master: a list with its history and its offset, or an empty list. */
-export function yieldingOf(reply: RespValue): Yielding {
+/** Parses the reply to UMCTL YIELD: an array of replication ID and offset, or an empty array. */
+export function parseYieldReply(reply: RespValue): YieldReply {
   if (reply.type === 'error') {
     if (reply.value.startsWith('OLD_EPOCH')) return { kind: 'newer' };
     return { kind: reply.value.startsWith('TRYAGAIN') ? 'busy' : 'unable' };
@@ -154,6 +156,6 @@ export function yieldingOf(reply: RespValue): Yielding {
   if (!isThere) return { kind: 'yielded', position: null };
   return {
     kind: 'yielded',
-    position: { history: textOf(history) ?? '', offset: Number(offset.value) },
+    position: { history: getReplyText(history) ?? '', offset: Number(offset.value) },
   };
 }

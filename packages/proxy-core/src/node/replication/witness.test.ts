@@ -1,10 +1,10 @@
 import { parseEpoch } from '@undermoon/cluster-meta';
 import { describe, expect, test } from 'vitest';
-import { isKnownToHalf, verdictOfOthers, verdictOfPartners, type Witness } from './witness.ts';
+import { isKnownToHalf, evaluateOthers, evaluatePartners, type Witness } from './witness.ts';
 
 const OWN = parseEpoch(5)!;
 
-/** Epochs, or what stands for no answer. */
+/** Builds witnesses from epochs or failure markers. */
 const say = (...said: readonly (number | 'gone' | 'silent')[]): readonly Witness[] =>
   said.map((word) => (typeof word === 'number' ? { epoch: parseEpoch(word)! } : word));
 
@@ -19,7 +19,7 @@ describe('partners', () => {
     ['is one of two, and the other one is silent', say(5, 'silent'), 'nothing'],
     ['does not exist', say(), 'extends'],
   ])('when the partner %s', (_, witnesses, verdict) => {
-    expect(verdictOfPartners(witnesses, OWN)).toBe(verdict);
+    expect(evaluatePartners(witnesses, OWN)).toBe(verdict);
   });
 });
 
@@ -30,11 +30,11 @@ describe('the other proxies', () => {
     ['one that has none since it started does not count', say(5, 0, 'gone'), 'nothing'],
     ['there are none', say(), 'nothing'],
   ])('%s', (_, witnesses, verdict) => {
-    expect(verdictOfOthers(witnesses, OWN)).toBe(verdict);
+    expect(evaluateOthers(witnesses, OWN)).toBe(verdict);
   });
 });
 
-test('who takes over and who goes on never both find enough proxies', () => {
+test('the old and the new owner never both reach a quorum', () => {
   const words = [4, 5, 'gone', 'silent'] as const;
   const older = parseEpoch(4)!;
   for (let count = 0; count <= 5; count++) {
@@ -42,7 +42,7 @@ test('who takes over and who goes on never both find enough proxies', () => {
       const said = Array.from({ length: count }, (_, i) => {
         return words[Math.floor(number / words.length ** i) % words.length]!;
       });
-      const goesOn = verdictOfOthers(say(...said), older) === 'grants';
+      const goesOn = evaluateOthers(say(...said), older) === 'grants';
       expect(goesOn && isKnownToHalf(say(...said), OWN)).toBe(false);
     }
   }

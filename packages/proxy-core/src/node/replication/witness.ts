@@ -1,48 +1,47 @@
-// What other proxies answer to UMCTL WITNESS, and how their answers count. Each answers the highest epoch of its own
-// metadata.
+// Evaluates replies to UMCTL WITNESS. Each proxy replies with the highest epoch of its metadata.
 
 import { type Epoch, type NodeAddress, parseEpoch, type ReplEntry } from '@undermoon/cluster-meta';
 import type { RespValue } from '@undermoon/resp';
-import { peerAddressesOf, type RoutingTable } from '../../routing/routing-table.ts';
+import { getPeerAddresses, type RoutingTable } from '../../routing/routing-table.ts';
 
 /** How the reply of another proxy affects the lease. */
 export type Verdict = 'grants' | 'extends' | 'nothing';
 
-/** In a larger cluster only so many proxies are asked. All proxies choose the same ones. */
+/** Maximum number of proxies to ask in a large cluster. All proxies choose the same ones. */
 const OTHERS_MAX = 31;
 
-/** `gone`: the host refuses connections, so the process is dead. `silent`: there is no usable answer. */
+/** `gone` means that the connection was refused, and `silent` that there was no usable reply. */
 export type Witness = { readonly epoch: Epoch } | 'gone' | 'silent';
 
-/** Reads an answer. A proxy of undermoon 0.6.2 returns an error, which counts as silence. */
-export function witnessOf(answer: RespValue | 'gone' | 'silent'): Witness {
-  if (typeof answer === 'string') return answer;
-  const epoch = answer.type === 'integer' ? parseEpoch(answer.value) : null;
+/** Parses a reply. The error from an undermoon 0.6.2 proxy counts as no reply. */
+export function parseWitness(reply: RespValue | 'gone' | 'silent'): Witness {
+  if (typeof reply === 'string') return reply;
+  const epoch = reply.type === 'integer' ? parseEpoch(reply.value) : null;
   return epoch === null ? 'silent' : { epoch };
 }
 
 /**
- * Only the proxies with the replicas can take over. As long as none of them has newer metadata, nobody has taken
- * over. A proxy that is dead, or has no metadata since its start, has to ask before it can take over. But it may have
- * taken over before it was restarted, so its answer only counts for a proxy whose lease has not ended since.
+ * Only the partner proxies can take over, so there has been no takeover while none of them has newer metadata. A
+ * partner that is down, or has had no metadata since it started, must ask before taking over. It may have taken
+ * over before it went down, though, so it can only extend a lease that has not expired.
  */
-export function verdictOfPartners(witnesses: readonly Witness[], own: Epoch): Verdict {
+export function evaluatePartners(witnesses: readonly Witness[], own: Epoch): Verdict {
   if (witnesses.some((witness) => witness === 'silent' || isNewer(witness, own))) return 'nothing';
-  const isEachThere = witnesses.every((witness) => isOfNow(witness, own));
+  const isEachThere = witnesses.every((witness) => isCurrent(witness, own));
   return isEachThere && witnesses.length > 0 ? 'grants' : 'extends';
 }
 
 /**
- * For the case that the proxy with the replicas is silent. If more than half of the other proxies have no newer
- * metadata, only the coordinators are lost. A proxy that was cut off does not reach so many, and one that takes over
- * waits until half of them have the newer metadata.
+ * The fallback when the partner is unresponsive. If a majority of the other proxies have no newer metadata, only
+ * the coordinators are unreachable. A partitioned proxy cannot reach a majority, and a proxy that takes over waits
+ * until half of them have the newer metadata.
  */
-export function verdictOfOthers(witnesses: readonly Witness[], own: Epoch): Verdict {
-  const count = witnesses.filter((witness) => isOfNow(witness, own)).length;
+export function evaluateOthers(witnesses: readonly Witness[], own: Epoch): Verdict {
+  const count = witnesses.filter((witness) => isCurrent(witness, own)).length;
   return count * 2 > witnesses.length ? 'grants' : 'nothing';
 }
 
-/** Whether enough proxies have the metadata `own`, so that no proxy with older metadata can still find a majority. */
+/** Checks whether enough proxies have epoch `own` that no proxy with older metadata can still reach a majority. */
 export function isKnownToHalf(witnesses: readonly Witness[], own: Epoch): boolean {
   const count = witnesses.filter(
     (witness) => witness === 'gone' || (witness !== 'silent' && witness.epoch >= own),
@@ -50,17 +49,17 @@ export function isKnownToHalf(witnesses: readonly Witness[], own: Epoch): boolea
   return count * 2 >= witnesses.length;
 }
 
-export function partnersOf(masters: readonly ReplEntry[]): readonly NodeAddress[] {
+export function listPartners(masters: readonly ReplEntry[]): readonly NodeAddress[] {
   const proxies = masters.flatMap(({ peers }) => peers.map(({ proxyAddress }) => proxyAddress));
   return [...new Set(proxies)];
 }
 
-/** The proxies of the cluster, except for these. */
-export function othersOf(
+/** Lists the proxies of the cluster, except for the given ones. */
+export function listOtherProxies(
   table: RoutingTable,
-  besides: readonly NodeAddress[],
+  excluded: readonly NodeAddress[],
 ): readonly NodeAddress[] {
-  const others = peerAddressesOf(table).filter((address) => !besides.includes(address));
+  const others = getPeerAddresses(table).filter((address) => !excluded.includes(address));
   return others.toSorted().slice(0, OTHERS_MAX);
 }
 
@@ -68,6 +67,6 @@ function isNewer(witness: Witness, own: Epoch): boolean {
   return typeof witness === 'object' && witness.epoch > own;
 }
 
-function isOfNow(witness: Witness, own: Epoch): boolean {
+function isCurrent(witness: Witness, own: Epoch): boolean {
   return typeof witness === 'object' && witness.epoch > 0 && witness.epoch <= own;
 }

@@ -12,7 +12,7 @@ PATIENCE = 60
 
 app = Celery("checks", broker=URL, backend=URL)
 if checks.IS_SPREAD:
-    # Scripts of Celery have several keys, which have to be at one server.
+    # Celery's scripts use several keys, which must be on the same server.
     app.conf.broker_transport_options = {"global_keyprefix": "{celery}"}
     app.conf.result_backend_transport_options = {"global_keyprefix": "{celery}"}
 

@@ -4,12 +4,12 @@ import os
 import sys
 import traceback
 
-# Whether the keys of the database are at several servers. All others are at one.
+# True if the database is sharded across several servers.
 IS_SPREAD = os.environ["REDIS_URL"].endswith("/0")
 
 
 def run(checks):
-    """`checks`: functions, whose names tell what they check. Ends the process with 1 if one of them fails."""
+    """Runs each function and reports it by name. Exits with code 1 if any fails."""
     failed = 0
     for check in checks:
         name = check.__name__.replace("_", " ")

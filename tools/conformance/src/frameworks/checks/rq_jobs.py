@@ -1,4 +1,4 @@
-"""Jobs of RQ, worked off in this process."""
+"""RQ jobs, with the worker running in this process."""
 
 import os
 from datetime import timedelta
@@ -60,7 +60,7 @@ def an_emptied_queue_has_no_jobs():
     assert not any(Job.exists(job.id, connection=redis) for job in jobs)
 
 
-# These run scripts on keys that may be at several servers.
+# These run scripts on keys that may be on different servers.
 TOGETHER = [] if checks.IS_SPREAD else [a_job_waits_for_another, an_emptied_queue_has_no_jobs]
 
 checks.run(

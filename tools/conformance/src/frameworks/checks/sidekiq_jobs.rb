@@ -1,9 +1,9 @@
-# Jobs of Sidekiq, fetched and worked off in this process.
+# Sidekiq jobs, fetched and executed in this process.
 require 'sidekiq'
 require 'sidekiq/api'
 require 'sidekiq/fetch'
 
-# Sidekiq's own calls are of an older style.
+# Sidekiq itself uses deprecated client calls.
 Redis.silence_deprecations = true
 
 url = ENV.fetch('REDIS_URL')

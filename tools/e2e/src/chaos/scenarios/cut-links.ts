@@ -1,39 +1,39 @@
-// Parts that live and cannot reach each other.
+// Network partitions between running processes.
 import { setTimeout as wait } from 'node:timers/promises';
-import { COPY_IS_OLD, OWNER_IS_CUT_OFF, OWNER_LIVES, type Scenario } from '../scenario.ts';
+import { REPLICA_IS_STALE, OWNER_IS_CUT_OFF, OWNER_SURVIVES, type Scenario } from '../scenario.ts';
 import { untilSteady } from '../steady.ts';
 
 const CUT_OFF_MS = 12_000;
-/** Longer than `redis_copy_gap`. */
+/** Longer than the maximum lag of a replica that may be promoted. */
 const LINK_DOWN_MS = 14_000;
 const PROXY_AWAY_MS = 3000;
 const ONE_WAY_MS = 8000;
 
-/** The old owner goes on for its clients while another one is made. */
+/** Split-brain: the old owner still has clients while its replica is promoted. */
 export const cutOffOwner: Scenario = {
   name: 'cut-off-owner',
   title:
-    'a proxy is cut off from coordinators, broker and the other proxies for 12 s, but not from clients',
+    'a proxy is partitioned from the coordinators, the broker and the other proxies for 12 s, but not from clients',
   allowance: OWNER_IS_CUT_OFF,
   outageMsMax: 12_000,
-  async strike({ cluster, fault }) {
+  async inject({ cluster, fault }) {
     const { owner } = await cluster.pair();
     fault();
-    const mend = cluster.network.isolate([owner.host], [cluster.network.client]);
+    const heal = cluster.network.isolate([owner.host], [cluster.network.client]);
     await wait(CUT_OFF_MS);
-    mend();
+    heal();
   },
 };
 
-/** The replica is old, and the one that could tell restarts. */
+/** The replica is stale, and the proxy that could report this restarts. */
 export const linkDown: Scenario = {
   name: 'link-down',
   title:
-    "the link to the replica was down for 14 s, then the master's proxy restarts in 3 s; its Redis servers run on",
-  allowance: OWNER_LIVES,
-  pairAllowance: COPY_IS_OLD,
+    "replication is down for 14 s, then the master's proxy is down for 3 s while its Redis servers keep running",
+  allowance: OWNER_SURVIVES,
+  pairAllowance: REPLICA_IS_STALE,
   outageMsMax: 12_000,
-  async strike({ cluster, fault }) {
+  async inject({ cluster, fault }) {
     const { owner, partner } = await cluster.pair();
     fault();
     cluster.network.cut(owner.host, partner.host);
@@ -46,13 +46,13 @@ export const linkDown: Scenario = {
   },
 };
 
-/** One observer is wrong. */
+/** A single coordinator sees a false failure. */
 export const oneWayCut: Scenario = {
   name: 'one-way-cut',
-  title: 'one of two coordinators cannot reach a proxy, or has no answers from it, for 8 s',
-  allowance: OWNER_LIVES,
+  title: 'traffic between one of two coordinators and a proxy is dropped in one direction for 8 s',
+  allowance: OWNER_SURVIVES,
   outageMsMax: 1500,
-  async strike(stage) {
+  async inject(stage) {
     const { cluster, random } = stage;
     const { owner } = await cluster.pair();
     const [coordinator] = cluster.coordinators;

@@ -1,23 +1,23 @@
 #!/bin/bash
-# Nodes of a real Kubernetes on this machine: each is a containerd, kubelet, kube-proxy and CoreDNS in namespaces of
-# their own, so that the machine keeps its firewall, its settings and its mounts. Needs root, and Debian's containerd,
+# Runs Kubernetes nodes on this machine. Each node has containerd, kubelet, kube-proxy and CoreDNS in separate Linux
+# namespaces, so the machine's firewall, settings and mounts are unaffected. Requires root and Debian's containerd,
 # runc, containernetworking-plugins, nftables, iproute2 and podman.
 #
 #   nodes.sh up N           start node N; returns when it is ready
-#   nodes.sh crash N        end it at once, as a power cut would; "up" boots it again with its disk
-#   nodes.sh load IMAGE...  give podman's images to all nodes
-#   nodes.sh exec N CMD...  run a command inside of node N
-#   nodes.sh down           end all nodes, and delete what they have
+#   nodes.sh crash N        kill node N, as in a power failure; "up" restarts it with its disk intact
+#   nodes.sh load IMAGE...  load podman images into all nodes
+#   nodes.sh exec N CMD...  run a command inside node N
+#   nodes.sh down           stop all nodes and delete their data
 #
-# KUBECONFIG belongs to an API server on loopback whose advertised address is 10.245.0.1, KUBEBUILDER_ASSETS has the
-# programs, and NODES_DIR gets the disks of the nodes. Pods have addresses in 10.244.N.0/24, services in 10.96.0.0/16.
+# KUBECONFIG must point to an API server on loopback whose advertised address is 10.245.0.1. KUBEBUILDER_ASSETS has the
+# binaries, and NODES_DIR stores the node disks. Pods have addresses in 10.244.N.0/24, services in 10.96.0.0/16.
 set -euo pipefail
 : "${KUBECONFIG:?}" "${KUBEBUILDER_ASSETS:?}" "${NODES_DIR:?}"
 BIN=$KUBEBUILDER_ASSETS SELF=$(realpath "$0")
 PORT=$(grep -om 1 '127.0.0.1:[0-9]*' "$KUBECONFIG" | cut -d : -f 2)
-API_IP=10.245.0.1 # what the API server calls itself; connect() sends it on to the machine's loopback
+API_IP=10.245.0.1 # advertised by the API server; connect() forwards it to the machine's loopback
 
-node() { # names of node $1
+node() { # set the variables for node $1
   NODE=node$1 RUN=$NODES_DIR/node$1 LINK=kube-node$1 PODS=10.244.$1.0/24 HOST_IP=10.245.$1.1 NODE_IP=10.245.$1.2
 }
 
@@ -52,7 +52,7 @@ version = 2
 [plugins."io.containerd.grpc.v1.cri"]
   sandbox_image = "localhost/pause:latest"
   restrict_oom_score_adj = true # root in a sandbox may not lower it
-  enable_unprivileged_ports = true # the default of newer ones
+  enable_unprivileged_ports = true # the default in newer containerd versions
   [plugins."io.containerd.grpc.v1.cri".cni]
     bin_dir = "/usr/lib/cni"
     conf_dir = "$RUN/etc/cni"
@@ -89,9 +89,9 @@ EOF
 EOF
 }
 
-own_cgroups() { # move this shell to cgroups of the node's own, below those that it is in
+own_cgroups() { # move this shell into per-node child cgroups
   local cgroups controllers path folder
-  cgroups=$(cat /proc/self/cgroup) # which changes with every move
+  cgroups=$(cat /proc/self/cgroup) # read once, because every move changes the file
   while IFS=: read -r _ controllers path; do
     folder=/sys/fs/cgroup/${controllers#name=}
     [ "$controllers" ] || folder+=unified
@@ -101,7 +101,7 @@ own_cgroups() { # move this shell to cgroups of the node's own, below those that
       cat "$folder/../cpuset.cpus" >"$folder/cpuset.cpus"
       cat "$folder/../cpuset.mems" >"$folder/cpuset.mems"
     fi
-    # On a busy machine a node would get as much time as one process of others.
+    # On a busy machine a whole node would otherwise get the CPU share of a single process.
     [ ! -e "$folder/cpu.shares" ] || echo 8192 >"$folder/cpu.shares"
     [ ! -e "$folder/cpu.weight" ] || echo 800 >"$folder/cpu.weight"
     echo "$BASHPID" >"$folder/cgroup.procs"
@@ -113,7 +113,7 @@ connect() { # link the machine to the node whose first process is $1
   ip addr add "$HOST_IP/30" dev "$LINK"
   ip link set "$LINK" up
   ip route add "$PODS" via "$NODE_IP"
-  # Once the link is gone, what is sent there is lost, and does not go to whoever answers beyond this machine.
+  # Once the link is gone, drop its traffic instead of routing it off this machine.
   ip route replace blackhole "$PODS" metric 1000
   ip route append 10.96.0.0/16 via "$NODE_IP"
   echo 1 >"/proc/sys/net/ipv4/conf/$LINK/forwarding" # to the other nodes
@@ -128,12 +128,12 @@ table ip $LINK {
 EOF
 }
 
-inside() { # what the node's first process does
+inside() { # runs as the node's init process
   node "$1"
   # All state of the daemons lands in $RUN.
   mount --bind "$RUN/var" /var
   mount -t tmpfs run /run
-  # Let them see only the node's cgroups.
+  # Expose only the node's own cgroups.
   mount -t tmpfs cgroup /sys/fs/cgroup
   local controllers folder
   while IFS=: read -r _ controllers _; do
@@ -142,7 +142,7 @@ inside() { # what the node's first process does
     mkdir "$folder"
     if [ "$controllers" ]; then mount -t cgroup -o "$controllers" cgroup "$folder"; else mount -t cgroup2 cgroup "$folder"; fi
   done </proc/self/cgroup
-  # The kubelet sets these for the whole machine, unless they have the values that it wants.
+  # The kubelet sets these for the whole machine, unless they already have the expected values.
   local setting file
   for setting in vm/overcommit_memory=1 vm/panic_on_oom=0 kernel/panic=10 kernel/panic_on_oops=1 \
     kernel/keys/root_maxkeys=1000000 kernel/keys/root_maxbytes=25000000; do
@@ -211,7 +211,7 @@ load() {
 crash() {
   local pid
   node "$1"
-  if pid=$(first_process 2>/dev/null); then # the kernel ends the others with it
+  if pid=$(first_process 2>/dev/null); then # the kernel kills the rest of the PID namespace
     kill -9 "$pid"
     while kill -0 "$pid" 2>/dev/null; do sleep 0.1; done
   fi
@@ -234,7 +234,7 @@ first_process() { pgrep -P "$(cat "$RUN/pid")"; }
 
 kubectl() { "$BIN/kubectl" --kubeconfig "$KUBECONFIG" "$@"; }
 
-wait_for() { # wait_for COMMAND...: until it succeeds
+wait_for() { # wait_for COMMAND...: retry until it succeeds
   local i
   for ((i = 0; i < 600; i++)); do
     ! "$@" >/dev/null 2>&1 || return 0

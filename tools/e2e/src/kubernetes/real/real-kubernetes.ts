@@ -19,35 +19,35 @@ const PACKAGES = [
   'coredns',
   'etcd',
 ];
-/** What Debian has of it. */
+/** Programs that must be installed. Debian packages all of them. */
 const PROGRAMS = ['containerd', 'runc', 'nft', 'ip', 'nsenter', 'podman'];
 const NODES = [1, 2, 3];
 
-/** A real Kubernetes with nodes, all on this machine. */
+/** A real multi-node Kubernetes cluster on this machine. */
 export interface RealKubernetes {
   readonly kubeconfig: string;
   readonly nodeSwitch: NodeSwitch;
-  /** Another image of undermoon than clusters have. */
+  /** A second undermoon image, for upgrade scenarios. */
   readonly otherImage: string;
   close(): Promise<void>;
 }
 
 const UNDERMOON = 'docker.io/undermoon/undermoon';
-/** Of clusters that ask for no other. */
+/** The operator's default Redis image. */
 const REDIS_IMAGE = 'docker.io/valkey/valkey:8';
-/** Of the release that operators in scenarios are of, and the same as another one. */
+/** The operator's release tag, and a second tag for the same image. */
 const TAGS = ['0.1', 'next'];
 
-/** What is missing on this machine for `startRealKubernetes`; null: nothing. */
-export function obstacleToNodes(): string | null {
-  if (process.platform !== 'linux' || process.getuid?.() !== 0) return 'it takes root on Linux';
+/** Returns the reason why `startRealKubernetes` cannot run on this machine, or `null` if it can. */
+export function findNodesBlocker(): string | null {
+  if (process.platform !== 'linux' || process.getuid?.() !== 0) return 'requires root on Linux';
   const missing = PROGRAMS.filter((name) => spawnSync('which', [name]).status !== 0);
   return missing.length === 0 ? null : `these programs are missing: ${missing.join(', ')}`;
 }
 
 /**
- * Starts a control plane and three nodes, which have an image of this checkout. The programs of Kubernetes are those that
- * KUBEBUILDER_ASSETS names, or come from conda-forge.
+ * Starts a control plane and three nodes, preloaded with an image of this checkout. The Kubernetes binaries come
+ * from KUBEBUILDER_ASSETS or are fetched from conda-forge.
  */
 export async function startRealKubernetes(): Promise<RealKubernetes> {
   findPrograms();
@@ -55,11 +55,11 @@ export async function startRealKubernetes(): Promise<RealKubernetes> {
   const plane = await startControlPlane({ hasScheduler: true });
   const folder = await mkdtemp(path.join(tmpdir(), 'undermoon-nodes-'));
   const env = { ...process.env, KUBECONFIG: plane.kubeconfig, NODES_DIR: folder };
-  // The way from the API server to etcd is in this process, so it may not wait.
-  const nodes = async (...words: readonly string[]): Promise<void> => {
-    await promisify(execFile)(NODES_PROGRAM, words, { env });
+  // Must not block: the relay between the API server and etcd runs in this process.
+  const nodes = async (...args: readonly string[]): Promise<void> => {
+    await promisify(execFile)(NODES_PROGRAM, args, { env });
   };
-  // They would outlive this process.
+  // Otherwise the nodes would outlive this process.
   const forget = onProcessExit(() => void spawnSync(NODES_PROGRAM, ['down'], { env }));
   const close = async (): Promise<void> => {
     await nodes('down');
@@ -74,10 +74,10 @@ export async function startRealKubernetes(): Promise<RealKubernetes> {
     await close();
     throw error;
   }
-  const numberOf = (node: string): string => /\d+$/.exec(node)?.[0] ?? node;
+  const getNodeNumber = (node: string): string => /\d+$/.exec(node)?.[0] ?? node;
   const nodeSwitch = {
-    off: (node: string) => nodes('crash', numberOf(node)),
-    on: (node: string) => nodes('up', numberOf(node)),
+    off: (node: string) => nodes('crash', getNodeNumber(node)),
+    on: (node: string) => nodes('up', getNodeNumber(node)),
   };
   return { kubeconfig: plane.kubeconfig, nodeSwitch, otherImage: `${UNDERMOON}:next`, close };
 }
@@ -91,8 +91,8 @@ function findPrograms(): void {
   if (!existsSync(FETCHED)) {
     console.info('fetching Kubernetes from conda-forge');
     const partial = `${FETCHED}.partial-${process.pid}`;
-    const words = ['create', '--yes', '--quiet', '--prefix', partial, '--override-channels'];
-    execFileSync('micromamba', [...words, '--channel', 'conda-forge', ...PACKAGES], {
+    const args = ['create', '--yes', '--quiet', '--prefix', partial, '--override-channels'];
+    execFileSync('micromamba', [...args, '--channel', 'conda-forge', ...PACKAGES], {
       stdio: ['ignore', 'ignore', 'inherit'],
     });
     renameSync(partial, FETCHED);
@@ -102,8 +102,8 @@ function findPrograms(): void {
 }
 
 function makeImages(): readonly string[] {
-  const podman = (...words: readonly string[]): void => {
-    execFileSync('podman', words, { stdio: ['ignore', 'ignore', 'inherit'] });
+  const podman = (...args: readonly string[]): void => {
+    execFileSync('podman', args, { stdio: ['ignore', 'ignore', 'inherit'] });
   };
   console.info('building the image of undermoon');
   const built = buildImage('podman');
@@ -112,7 +112,7 @@ function makeImages(): readonly string[] {
   if (spawnSync('podman', ['image', 'exists', REDIS_IMAGE]).status !== 0) {
     podman('pull', REDIS_IMAGE);
   }
-  // Of the container that holds the addresses of a pod: it does nothing.
+  // The pause image for pod sandboxes.
   execFileSync('podman', ['build', '--quiet', '--tag', 'localhost/pause', '-'], {
     input: `FROM ${built}\nENTRYPOINT ["sleep", "infinity"]\n`,
     stdio: ['pipe', 'ignore', 'inherit'],

@@ -10,17 +10,17 @@ const CHARTS = fileURLToPath(
   new URL('../../../../../apps/undermoon-operator/charts/', import.meta.url),
 );
 
-/** What people do who install undermoon. */
+/** Installation with Helm. */
 export const INSTALLED: readonly Scenario[] = [
   {
-    name: 'the charts make an operator and a cluster, whose test passes',
-    needs: ['pods that run', 'two nodes', 'helm'],
+    name: 'the charts install an operator and a cluster that passes helm test',
+    needs: ['running pods', 'two nodes', 'helm'],
     run: async (scene) => {
       const { target } = scene;
       const namespace = `${scene.namespace}-charts`;
-      const helm = async (...words: readonly string[]): Promise<void> => {
+      const helm = async (...args: readonly string[]): Promise<void> => {
         const flags = ['--kubeconfig', target.kubeconfig ?? '', '--namespace', namespace];
-        await promisify(execFile)(findHelm() ?? 'helm', [...words, ...flags]);
+        await promisify(execFile)(findHelm() ?? 'helm', [...args, ...flags]);
       };
       const cluster = new TestedCluster(target, namespace, 'demo', {});
       await scene.makeNamespace(namespace);

@@ -8,7 +8,7 @@ import {
   type KubernetesObject,
 } from '@undermoon/kubernetes-client';
 import type { UndermoonStatus } from '@undermoon/operator-core';
-import { type KubernetesStub, startProgram, StubRefusal, until } from '@undermoon/testkit';
+import { type KubernetesStub, startProgram, StubApiError, until } from '@undermoon/testkit';
 import { programFile } from '../../programs.ts';
 import type { TestedCluster } from '../cluster.ts';
 import type { Scenario, Scene } from '../scenario.ts';
@@ -17,12 +17,12 @@ const STEP_MS = 60_000;
 const QUIET_MS = 3000;
 const CLUSTERS = 50;
 const MANY_MS = 180_000;
-/** In this time the operator looks at every cluster. */
+/** The operator reconciles every cluster at least once in this time. */
 const ROUND_MS = 31_000;
 const MEGABYTES_MAX = 100;
-const STUB: Scenario['needs'] = ['a stub to make faults with'];
+const STUB: Scenario['needs'] = ['the Kubernetes stub'];
 
-/** What belongs to one cluster, or would be left of it. */
+/** The kinds of objects that a cluster owns. */
 const KINDS_OF_CLUSTERS: readonly Kind[] = [
   KINDS.statefulSet,
   KINDS.deployment,
@@ -35,13 +35,13 @@ const KINDS_OF_CLUSTERS: readonly Kind[] = [
   KINDS.networkPolicy,
 ];
 
-/** What the operator does to objects, whatever pods and the API server do. */
+/** Scenarios for the operator's handling of Kubernetes objects. They need no running pods. */
 export const OBJECTS: readonly Scenario[] = [
   {
-    name: 'what cannot work is refused, and says what to do',
+    name: 'invalid specs are rejected with a helpful message',
     needs: [],
     run: async (scene) => {
-      for (const [spec, says] of [
+      for (const [spec, field] of [
         [{ chunkNumber: 0 }, 'chunkNumber'],
         [{ clusterName: 'not a name' }, 'clusterName'],
         [{ clusterName: 'n'.repeat(32) }, 'clusterName'],
@@ -54,7 +54,7 @@ export const OBJECTS: readonly Scenario[] = [
             () => 'nothing',
             (error: unknown) => String(error),
           );
-        if (!outcome.includes(says)) throw new Error(`${says}: ${outcome}`);
+        if (!outcome.includes(field)) throw new Error(`${field}: ${outcome}`);
       }
       const fixed = scene.cluster('fixed', { paused: true });
       await fixed.apply();
@@ -85,19 +85,20 @@ export const OBJECTS: readonly Scenario[] = [
     },
   },
   {
-    name: 'a size that is too small for the data is not taken, until there is more memory',
+    name: 'a size too small for the data is rejected until maxMemory is raised',
     needs: STUB,
     run: async (scene) => {
-      // Of 10 MB for each pod.
+      // The stub reports 10 MB of data per master.
       const cluster = scene.cluster('full', { chunkNumber: 3, maxMemory: 16 });
       await cluster.apply();
       await cluster.untilReady(STEP_MS);
       for (const change of [{ chunkNumber: 1 }, { maxMemory: 8 }]) {
         await cluster.apply({ chunkNumber: 3, maxMemory: 16, ...change });
         const isRefused = ({ phase, message }: UndermoonStatus): boolean =>
-          phase === 'TooSmall' && message.includes('raise chunkNumber or maxMemory');
-        await cluster.untilStatus('it is refused', STEP_MS, isRefused);
-        if ((await cluster.pods('storage')).length !== 6) throw new Error('pods went all the same');
+          phase === 'TooSmall' && message.includes('increase chunkNumber or maxMemory');
+        await cluster.untilStatus('the change is rejected', STEP_MS, isRefused);
+        if ((await cluster.pods('storage')).length !== 6)
+          throw new Error('pods were removed although the change was rejected');
       }
       await cluster.apply({ chunkNumber: 1, maxMemory: 64 });
       await cluster.untilReady(STEP_MS);
@@ -105,7 +106,7 @@ export const OBJECTS: readonly Scenario[] = [
     },
   },
   {
-    name: 'a change of the template replaces every pod, one after the other',
+    name: 'a template change replaces the pods one at a time',
     needs: STUB,
     run: async (scene) => {
       const cluster = scene.cluster('upgraded');
@@ -126,7 +127,7 @@ export const OBJECTS: readonly Scenario[] = [
     },
   },
   {
-    name: 'the metadata are there again after their ConfigMap was deleted',
+    name: 'metadata is restored after its ConfigMap is deleted',
     needs: STUB,
     run: async (scene) => {
       const cluster = scene.cluster('forgotten');
@@ -139,34 +140,36 @@ export const OBJECTS: readonly Scenario[] = [
         const found = await kubernetes.get(KINDS.configMap, name, scene.namespace);
         return found?.['data'] !== undefined || found?.['binaryData'] !== undefined;
       };
-      await until('it is there again', isBack, { timeoutMs: STEP_MS });
+      await until('the ConfigMap is restored', isBack, { timeoutMs: STEP_MS });
       await cluster.untilReady(STEP_MS);
       if ((await cluster.status())?.chunkNumber !== 1)
-        throw new Error('the cluster is another one');
+        throw new Error('the restored cluster has a different size');
       await removeAll(scene, cluster);
     },
   },
   {
-    name: 'an API server that refuses every third request, and ends all watches',
+    name: 'the API server fails every third write and drops watches',
     needs: STUB,
     run: async (scene) => {
       const { stub } = scene.target;
       if (stub === null) return;
-      const refusals = [
-        new StubRefusal(409, 'Conflict', 'it was changed'),
-        new StubRefusal(429, 'TooManyRequests', 'slow down'),
-        new StubRefusal(500, 'InternalError', 'etcd is not there'),
+      const apiErrors = [
+        new StubApiError(409, 'Conflict', 'it was changed'),
+        new StubApiError(429, 'TooManyRequests', 'slow down'),
+        new StubApiError(500, 'InternalError', 'etcd is not there'),
       ];
       let requests = 0;
       stub.onRequest = (method) => {
         requests += 1;
         if (requests % 20 === 0) stub.dropWatches();
         const isFaulty = method !== 'GET' && requests % 3 === 0;
-        return isFaulty ? (refusals[requests % refusals.length] ?? null) : null;
+        return isFaulty ? (apiErrors[requests % apiErrors.length] ?? null) : null;
       };
       const cluster = scene.cluster('refusals');
       try {
-        await until('it is wanted', () => cluster.apply().then(() => true), { timeoutMs: STEP_MS });
+        await until('the resource is applied', () => cluster.apply().then(() => true), {
+          timeoutMs: STEP_MS,
+        });
         await cluster.untilReady(STEP_MS);
       } finally {
         stub.onRequest = () => null;
@@ -175,7 +178,7 @@ export const OBJECTS: readonly Scenario[] = [
     },
   },
   {
-    name: 'an operator that ends after each of its writes; the next one goes on',
+    name: 'the operator is restarted after each of its writes',
     needs: STUB,
     run: async (scene) => {
       const { stub } = scene.target;
@@ -184,12 +187,12 @@ export const OBJECTS: readonly Scenario[] = [
       await scene.operator.stop();
       await cluster.apply();
       let starts = 0;
-      const giveUpAt = performance.now() + 5 * STEP_MS;
-      for (let isReady = false; !isReady && performance.now() < giveUpAt;) {
+      const deadline = performance.now() + 5 * STEP_MS;
+      for (let isReady = false; !isReady && performance.now() < deadline;) {
         starts += 1;
         const ended = new AbortController();
         await scene.operator.start((kubernetes) => endingAfterWrite(kubernetes, ended));
-        while (!ended.signal.aborted && !isReady && performance.now() < giveUpAt) {
+        while (!ended.signal.aborted && !isReady && performance.now() < deadline) {
           await wait(20);
           isReady = (await cluster.status())?.phase === 'Ready';
         }
@@ -202,7 +205,7 @@ export const OBJECTS: readonly Scenario[] = [
     },
   },
   {
-    name: 'a resource that is deleted in every phase leaves nothing',
+    name: 'deleting a resource in any phase leaves no objects behind',
     needs: STUB,
     run: async (scene) => {
       for (const [index, phase] of [null, 'Starting', 'Ready', 'Scaling'].entries()) {
@@ -218,7 +221,7 @@ export const OBJECTS: readonly Scenario[] = [
     },
   },
   {
-    name: 'nothing is written while nothing changes',
+    name: 'the operator makes no writes in steady state',
     needs: STUB,
     run: async (scene) => {
       const { stub } = scene.target;
@@ -231,7 +234,7 @@ export const OBJECTS: readonly Scenario[] = [
     },
   },
   {
-    name: `${CLUSTERS} clusters of one operator, one of which cannot start`,
+    name: `one operator manages ${CLUSTERS} clusters, one of which cannot start`,
     needs: STUB,
     run: async (scene) => {
       const { stub } = scene.target;
@@ -246,7 +249,7 @@ export const OBJECTS: readonly Scenario[] = [
   },
 ];
 
-/** With an operator that is a program by itself, whose memory is its own. */
+/** Runs the operator as a separate process, so that its memory use can be measured. */
 async function withManyClusters(scene: Scene, stub: KubernetesStub): Promise<string> {
   const flags = {
     address: '127.0.0.1:0',
@@ -254,8 +257,8 @@ async function withManyClusters(scene: Scene, stub: KubernetesStub): Promise<str
     namespace: scene.namespace,
     'lease-namespace': scene.namespace,
   };
-  const words = Object.entries(flags).flatMap(([flag, value]) => [`--${flag}`, value]);
-  await using operator = startProgram(programFile('undermoon-operator'), words);
+  const args = Object.entries(flags).flatMap(([flag, value]) => [`--${flag}`, value]);
+  await using operator = startProgram(programFile('undermoon-operator'), args);
   const stuck = scene.cluster('stuck', { image: 'undermoon.invalid/undermoon:none' });
   const clusters = Array.from({ length: CLUSTERS - 1 }, (_, n) =>
     scene.cluster(`many-${n}`, { brokers: 1 }),
@@ -267,14 +270,14 @@ async function withManyClusters(scene: Scene, stub: KubernetesStub): Promise<str
   const status = await stuck.status();
   if (status?.message.includes('ErrImagePull') !== true) throw new Error(status?.message);
   await untilQuiet(stub, ROUND_MS);
-  const megabytes = megabytesOf(operator.pid, 'VmRSS');
-  if (megabytes > MEGABYTES_MAX) throw new Error(`the operator takes ${megabytes} MB`);
-  const most = megabytesOf(operator.pid, 'VmHWM');
+  const megabytes = readMemoryMegabytes(operator.pid, 'VmRSS');
+  if (megabytes > MEGABYTES_MAX) throw new Error(`the operator uses ${megabytes} MB`);
+  const most = readMemoryMegabytes(operator.pid, 'VmHWM');
   await removeAll(scene, stuck, ...clusters);
-  return `ready after ${seconds} s, the operator takes ${megabytes} MB, ${most} at most`;
+  return `ready after ${seconds} s, the operator uses ${megabytes} MB, peak ${most} MB`;
 }
 
-/** Removes resources with their data, and waits until nothing of them is left. */
+/** Deletes clusters with their data, and waits until all their objects are gone. */
 async function removeAll(scene: Scene, ...clusters: readonly TestedCluster[]): Promise<void> {
   await Promise.all(
     clusters.map(async (cluster) => {
@@ -284,7 +287,7 @@ async function removeAll(scene: Scene, ...clusters: readonly TestedCluster[]): P
     }),
   );
   const names = new Set(clusters.map(({ name }) => name));
-  const isOfThem = ({ metadata }: KubernetesObject): boolean =>
+  const isOwned = ({ metadata }: KubernetesObject): boolean =>
     names.has(metadata.labels?.['app.kubernetes.io/instance'] ?? '');
   const isClean = async (): Promise<boolean> => {
     const lists = await Promise.all(
@@ -293,7 +296,7 @@ async function removeAll(scene: Scene, ...clusters: readonly TestedCluster[]): P
       ),
     );
     const left = lists.flatMap(({ items }) =>
-      items.filter(isOfThem).map(({ kind, metadata }) => `${kind} ${metadata.name}`),
+      items.filter(isOwned).map(({ kind, metadata }) => `${kind} ${metadata.name}`),
     );
     if (left.length > 0) throw new Error(`left: ${left.join(', ')}`);
     return true;
@@ -301,7 +304,7 @@ async function removeAll(scene: Scene, ...clusters: readonly TestedCluster[]): P
   await until('nothing is left', isClean, { timeoutMs: STEP_MS });
 }
 
-/** Waits until nothing was written for so long. */
+/** Waits until there has been no write to the API server for `quietMs`. */
 async function untilQuiet(stub: KubernetesStub, quietMs: number): Promise<void> {
   const isQuiet = async (): Promise<boolean> => {
     const before = stub.writes;
@@ -311,18 +314,19 @@ async function untilQuiet(stub: KubernetesStub, quietMs: number): Promise<void> 
   await until('nothing is written', isQuiet, { timeoutMs: STEP_MS + 2 * quietMs });
 }
 
-/** What a process takes of the machine's memory, now or at most. */
-function megabytesOf(pid: number, name: 'VmRSS' | 'VmHWM'): number {
+/** Reads the current (VmRSS) or peak (VmHWM) resident memory of a process. */
+function readMemoryMegabytes(pid: number, name: 'VmRSS' | 'VmHWM'): number {
   const status = readFileSync(`/proc/${pid}/status`, 'utf8');
   const kilobytes = new RegExp(String.raw`${name}:\s+(\d+)`).exec(status)?.[1];
   return Math.round(Number(kilobytes) / 1024);
 }
 
-/** Lets one write through, and then says that its operator is to end. */
+/** Wraps a client to simulate a crash: after one write it aborts `ended` and rejects further writes. */
 function endingAfterWrite(kubernetes: KubernetesClient, ended: AbortController): KubernetesClient {
   const once = async <T>(kind: Kind, write: () => Promise<T>): Promise<T> => {
     if (kind === KINDS.lease) return write();
-    if (ended.signal.aborted) throw new KubernetesError(0, 'Unreachable', 'it has ended');
+    if (ended.signal.aborted)
+      throw new KubernetesError(0, 'Unreachable', 'the operator has stopped');
     const result = await write();
     if (kind !== KINDS.customResourceDefinition) ended.abort();
     return result;

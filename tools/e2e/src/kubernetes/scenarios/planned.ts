@@ -6,12 +6,12 @@ import type { Scenario } from '../scenario.ts';
 
 const STEP_MS = 300_000;
 const READY_MS = 60_000;
-/** Pods of a cluster that is deleted wait for nobody. */
+/** The pods of a deleted cluster terminate without waiting for a drain. */
 const GONE_MS = 60_000;
 
-const NEEDS: Scenario['needs'] = ['pods that run', 'two nodes'];
+const NEEDS: Scenario['needs'] = ['running pods', 'two nodes'];
 
-/** What people do to a cluster: clients notice nothing. */
+/** Planned changes. Unless the cluster is deleted, clients must see no errors. */
 export const PLANNED: readonly Scenario[] = [
   {
     name: 'a cluster is ready within 60 s',
@@ -48,7 +48,7 @@ export const PLANNED: readonly Scenario[] = [
       return underLoad(cluster, 'no errors', async () => {
         await cluster.apply({ maxMemory: 80 });
         await cluster.untilReady(STEP_MS);
-        // Coordinators give masters back once the copies have been complete for a while.
+        // Coordinators rebalance the masters once the replicas have been in sync for a while.
         for (const pod of ['shared-a-0', 'shared-b-0']) {
           const hasOne = async (): Promise<boolean> => (await cluster.mastersIn(pod)) === 1;
           await until(`${pod} has one master`, hasOne, { timeoutMs: STEP_MS, intervalMs: 500 });
@@ -86,13 +86,17 @@ export const PLANNED: readonly Scenario[] = [
     },
   },
   {
-    name: 'the resource is edited while slots move, and upgraded and scaled at once',
+    name: 'an upgrade and a scale-in are requested during a slot migration',
     needs: NEEDS,
     run: async (scene) => {
       const cluster = await scene.shared();
       return underLoad(cluster, 'no errors', async () => {
         await cluster.apply({ chunkNumber: 2 });
-        await cluster.untilStatus('slots move', STEP_MS, ({ phase }) => phase === 'Scaling');
+        await cluster.untilStatus(
+          'slot migration starts',
+          STEP_MS,
+          ({ phase }) => phase === 'Scaling',
+        );
         await cluster.apply({ maxMemory: 72, chunkNumber: 1 });
         await cluster.untilReady(STEP_MS);
         const pods = await cluster.pods('storage');
@@ -101,7 +105,7 @@ export const PLANNED: readonly Scenario[] = [
     },
   },
   {
-    name: 'an image that does not exist gets no further than the brokers, and is corrected',
+    name: 'a rollout of a nonexistent image stops before the storage pods and can be reverted',
     needs: NEEDS,
     run: async (scene) => {
       const cluster = await scene.shared();
@@ -122,7 +126,7 @@ export const PLANNED: readonly Scenario[] = [
     },
   },
   {
-    name: 'a Redis image that does not exist stops at one pod, and is corrected',
+    name: 'a rollout of a nonexistent Redis image stops at one pod and can be reverted',
     needs: NEEDS,
     run: async (scene) => {
       const cluster = await scene.shared();
@@ -139,7 +143,7 @@ export const PLANNED: readonly Scenario[] = [
     },
   },
   {
-    name: 'a deleted resource that is made again goes on with its data',
+    name: 'a deleted and recreated resource keeps its data',
     needs: NEEDS,
     run: async (scene) => {
       const cluster = await scene.shared();

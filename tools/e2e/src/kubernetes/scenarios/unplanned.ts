@@ -6,7 +6,7 @@ import type { Scenario, Scene } from '../scenario.ts';
 
 const STEP_MS = 300_000;
 
-const NEEDS: Scenario['needs'] = ['pods that run', 'two nodes'];
+const NEEDS: Scenario['needs'] = ['running pods', 'two nodes'];
 
 const removePod = (
   { target }: Scene,
@@ -21,7 +21,7 @@ const removePod = (
     graceSeconds === undefined ? {} : { graceSeconds },
   );
 
-/** What happens to a cluster: no write that was acknowledged is lost. */
+/** Unplanned failures. No acknowledged write may be lost. */
 export const UNPLANNED: readonly Scenario[] = [
   {
     name: 'a deleted pod',
@@ -37,7 +37,7 @@ export const UNPLANNED: readonly Scenario[] = [
     },
   },
   {
-    name: 'a pod that is deleted without grace',
+    name: 'a force-deleted pod',
     needs: NEEDS,
     run: async (scene) => {
       const cluster = await scene.shared();
@@ -50,15 +50,17 @@ export const UNPLANNED: readonly Scenario[] = [
     },
   },
   {
-    name: 'an evicted pod, whose partner may not be evicted meanwhile',
+    name: 'an evicted pod blocks the eviction of its partner',
     needs: NEEDS,
     run: async (scene) => {
       const cluster = await scene.shared();
       const pod = await cluster.pod('shared-b-0');
       return underLoad(cluster, 'no errors', async () => {
         await evict(scene, cluster, pod.name);
-        const refusal = await evict(scene, cluster, 'shared-a-0').catch((error: unknown) => error);
-        if (!(refusal instanceof KubernetesError && refusal.status === 429)) {
+        const rejection = await evict(scene, cluster, 'shared-a-0').catch(
+          (error: unknown) => error,
+        );
+        if (!(rejection instanceof KubernetesError && rejection.status === 429)) {
           throw new Error('both pods of a chunk were evicted');
         }
         await cluster.untilReplaced(pod, STEP_MS);
@@ -67,7 +69,7 @@ export const UNPLANNED: readonly Scenario[] = [
     },
   },
   {
-    name: 'a Redis server with masters that ends, and comes back empty: its copy takes over',
+    name: 'a master restarts empty and its replica is promoted',
     needs: NEEDS,
     run: async (scene) => {
       const cluster = scene.cluster('memory', { persistence: { enabled: false } });
@@ -78,7 +80,7 @@ export const UNPLANNED: readonly Scenario[] = [
           for (const port of [7001, 7002]) await cluster.killRedis('memory-a-0', port);
           const hasNone = async (): Promise<boolean> =>
             (await cluster.mastersIn('memory-a-0')) === 0;
-          await until('its copy has taken over', hasNone, { timeoutMs: STEP_MS });
+          await until('the replica is promoted', hasNone, { timeoutMs: STEP_MS });
           await cluster.untilReady(STEP_MS);
         });
       } finally {
@@ -103,7 +105,7 @@ export const UNPLANNED: readonly Scenario[] = [
     },
   },
   {
-    name: 'a deleted coordinator, then a pod that its partner has to take over from',
+    name: 'a deleted coordinator, then a pod failure that requires a failover',
     needs: NEEDS,
     run: async (scene) => {
       const cluster = await scene.shared();
@@ -118,13 +120,15 @@ export const UNPLANNED: readonly Scenario[] = [
     },
   },
   {
-    name: 'a pod that is lost while slots move',
+    name: 'a pod is lost during a slot migration',
     needs: NEEDS,
     run: async (scene) => {
       const cluster = await scene.shared();
       return underLoad(cluster, 'an outage', async () => {
         await cluster.apply({ chunkNumber: 2 });
-        await cluster.untilStatus('slots move', STEP_MS, ({ message }) => /moved/.test(message));
+        await cluster.untilStatus('slot migration starts', STEP_MS, ({ message }) =>
+          /slot migration in progress/.test(message),
+        );
         await removePod(scene, cluster, 'shared-a-0', 0);
         await cluster.untilReady(STEP_MS);
       });
@@ -143,13 +147,13 @@ export const UNPLANNED: readonly Scenario[] = [
           const found = await kubernetes.get(KINDS.configMap, 'shared-metadata', namespace);
           return found?.['data'] !== undefined || found?.['binaryData'] !== undefined;
         };
-        await until('the metadata is there again', isBack, { timeoutMs: STEP_MS });
+        await until('the metadata is restored', isBack, { timeoutMs: STEP_MS });
         await kubernetes.remove(KINDS.configMap, 'shared-metadata', namespace);
         for (const { name } of await cluster.pods('broker')) {
           await removePod(scene, cluster, name, 0);
         }
         await cluster.untilStatus(
-          'the loss is noticed',
+          'the cluster is degraded',
           STEP_MS,
           ({ phase }) => phase === 'Degraded',
         );
@@ -158,13 +162,17 @@ export const UNPLANNED: readonly Scenario[] = [
     },
   },
   {
-    name: 'an operator that ends while slots move; the next one goes on',
+    name: 'the operator restarts during a slot migration',
     needs: NEEDS,
     run: async (scene) => {
       const cluster = await scene.shared();
       return underLoad(cluster, 'no errors', async () => {
         await cluster.apply({ chunkNumber: 2 });
-        await cluster.untilStatus('slots move', STEP_MS, ({ phase }) => phase === 'Scaling');
+        await cluster.untilStatus(
+          'slot migration starts',
+          STEP_MS,
+          ({ phase }) => phase === 'Scaling',
+        );
         await scene.operator.stop();
         await scene.operator.start();
         await cluster.untilReady(STEP_MS);
@@ -172,8 +180,8 @@ export const UNPLANNED: readonly Scenario[] = [
     },
   },
   {
-    name: 'a lost node, and its return',
-    needs: [...NEEDS, 'three nodes', 'a switch for nodes'],
+    name: 'a node fails and returns',
+    needs: [...NEEDS, 'three nodes', 'node power control'],
     run: async (scene) => {
       const cluster = await scene.shared();
       const { node } = await cluster.pod('shared-a-0');
@@ -182,7 +190,7 @@ export const UNPLANNED: readonly Scenario[] = [
       return underLoad(cluster, 'an outage', async () => {
         await nodeSwitch.off(node);
         await cluster.untilStatus(
-          'the loss is noticed',
+          'the cluster is degraded',
           STEP_MS,
           ({ phase }) => phase === 'Degraded',
         );

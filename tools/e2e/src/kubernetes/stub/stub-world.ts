@@ -6,14 +6,14 @@ import {
   type KubernetesObject,
 } from '@undermoon/kubernetes-client';
 import { UNDERMOON } from '@undermoon/operator-core';
-import { type KubernetesStub, type Place, startKubernetesStub } from '@undermoon/testkit';
+import { type KubernetesStub, type ObjectRef, startKubernetesStub } from '@undermoon/testkit';
 import { isDeepStrictEqual } from 'node:util';
 import { z } from 'zod';
 import type { Target } from '../target.ts';
-import { ImaginaryCluster } from './imaginary-cluster.ts';
-import { type Workload, workloadOf } from './workloads.ts';
+import { SimulatedCluster } from './simulated-cluster.ts';
+import { type Workload, expandWorkload } from './workloads.ts';
 
-const podOf = once(
+const parsePod = once(
   z.object({
     spec: z.object({
       containers: z.array(z.object({ name: z.string(), image: z.string() })),
@@ -23,7 +23,7 @@ const podOf = once(
   }),
 );
 
-const objectOf = once(
+const parseObject = once(
   z.looseObject({
     apiVersion: z.string(),
     kind: z.string(),
@@ -48,8 +48,8 @@ const READY = [
   { type: 'Ready', status: 'True' },
 ];
 
-/** A turn looks at everything, so there are not too many of them. */
-const TURN_MS = 50;
+/** Debounce interval. Each reconcile pass reads all objects. */
+const DEBOUNCE_MS = 50;
 
 /** Kinds that are deleted with their owners. */
 const OWNED: readonly Kind[] = [
@@ -64,20 +64,23 @@ const OWNED: readonly Kind[] = [
   KINDS.networkPolicy,
 ];
 
-/** Reads each object once: a change makes another one. */
+/** Memoizes parsing by object identity, which is safe because every change creates a new object. */
 function once<T>(schema: z.ZodType<T>): (object: object) => T {
-  const known = new WeakMap<object, T>();
+  const cache = new WeakMap<object, T>();
   return (object) => {
-    const parsed = known.get(object) ?? schema.parse(object);
-    known.set(object, parsed);
+    const parsed = cache.get(object) ?? schema.parse(object);
+    cache.set(object, parsed);
     return parsed;
   };
 }
 
-/** Stands for the controllers and nodes of Kubernetes: pods exist and say that they are ready; of their programs only brokers run. */
+/**
+ * Simulates the Kubernetes controllers and kubelets. Pods are created and report ready, but only brokers actually
+ * run.
+ */
 class StubWorld {
   readonly stub: KubernetesStub;
-  readonly #brokers = new Map<string, ImaginaryCluster>();
+  readonly #brokers = new Map<string, SimulatedCluster>();
   readonly #stopListening: () => void;
   #isWaiting = false;
   #timer: NodeJS.Timeout | null = null;
@@ -96,19 +99,19 @@ class StubWorld {
     await Promise.all([...this.#brokers.values()].map((broker) => broker.stop()));
   }
 
-  /** Many changes are one turn. */
+  /** Schedules one reconcile pass for a burst of changes. */
   #onChange(): void {
     if (this.#isWaiting) return;
     this.#isWaiting = true;
     this.#timer = setTimeout(() => {
       this.#turn = this.#turn.then(() => {
         this.#isWaiting = false;
-        return this.#act();
+        return this.#reconcile();
       });
-    }, TURN_MS);
+    }, DEBOUNCE_MS);
   }
 
-  async #act(): Promise<void> {
+  async #reconcile(): Promise<void> {
     this.#collect();
     const pods = new Map<string, KubernetesObject[]>();
     for (const pod of this.#list(KINDS.pod)) {
@@ -124,10 +127,10 @@ class StubWorld {
   }
 
   #list({ plural }: Kind): readonly KubernetesObject[] {
-    return this.stub.store.list(plural).map(objectOf);
+    return this.stub.store.list(plural).map(parseObject);
   }
 
-  /** Removes what belongs to something that is gone. */
+  /** Garbage-collects objects whose owners were deleted. */
   #collect(): void {
     const present = new Set(
       [...OWNED, UNDERMOON].flatMap((kind) => this.#list(kind).map(({ metadata }) => metadata.uid)),
@@ -141,31 +144,31 @@ class StubWorld {
     }
   }
 
-  /** Makes and removes pods as a StatefulSet or a Deployment wants them. */
+  /** Creates and deletes pods to match a StatefulSet or Deployment. */
   #fill(kind: Kind, object: KubernetesObject, all: readonly KubernetesObject[]): void {
-    const workload = workloadOf(object);
+    const workload = expandWorkload(object);
     for (const claim of workload.claims) this.#make(KINDS.persistentVolumeClaim, claim);
     for (const pod of workload.pods) this.#make(KINDS.pod, pod);
-    const wanted = new Set(workload.pods.map(({ metadata }) => metadata.name));
+    const desired = new Set(workload.pods.map(({ metadata }) => metadata.name));
     for (const pod of all) {
-      const isOld = workload.isReplacing && revisionOf(pod) !== workload.revision;
+      const isOld = workload.isReplacing && getRevision(pod) !== workload.revision;
       const isEnding = pod.metadata.deletionTimestamp !== undefined;
-      if ((!wanted.has(pod.metadata.name) || isOld) && !isEnding) this.#remove(KINDS.pod, pod);
+      if ((!desired.has(pod.metadata.name) || isOld) && !isEnding) this.#remove(KINDS.pod, pod);
     }
-    this.#setStatus(kind, object, statusOf(object, workload, all));
+    this.#setStatus(kind, object, buildStatus(object, workload, all));
   }
 
-  /** What a node does with a pod. */
+  /** Simulates the kubelet for one pod. */
   async #run(pod: KubernetesObject): Promise<void> {
     const { name, namespace = '', deletionTimestamp, labels = {} } = pod.metadata;
     const key = `${namespace}/${name}`;
     if (deletionTimestamp !== undefined) {
       await this.#brokers.get(key)?.stop();
       this.#brokers.delete(key);
-      this.stub.store.remove(placeOf(KINDS.pod, pod), { graceSeconds: 0 });
+      this.stub.store.remove(toRef(KINDS.pod, pod), { graceSeconds: 0 });
       return;
     }
-    const { spec, status } = podOf(pod);
+    const { spec, status } = parsePod(pod);
     if (status['containerStatuses'] !== undefined) return;
     const missing = [...spec.initContainers, ...spec.containers].find(({ image }) =>
       image.includes('.invalid/'),
@@ -184,7 +187,7 @@ class StubWorld {
     const podIP = `127.${Math.floor(this.#addresses / 250) + 10}.0.${(this.#addresses % 250) + 1}`;
     const isBroker = labels['app.kubernetes.io/component'] === 'broker';
     if (isBroker && !(await this.#startBroker(pod, podIP))) {
-      // A node starts a container again when it has ended.
+      // Retry, as the kubelet restarts a container that exits.
       this.#onChange();
       return;
     }
@@ -201,7 +204,7 @@ class StubWorld {
     });
   }
 
-  /** False: it ended with an error. */
+  /** Returns false if the broker fails to start. */
   async #startBroker(pod: KubernetesObject, ip: string): Promise<boolean> {
     const { name, namespace = '', labels = {} } = pod.metadata;
     const cluster = labels['app.kubernetes.io/instance'] ?? '';
@@ -211,7 +214,7 @@ class StubWorld {
       name: `${cluster}-passwords`,
     });
     const { data } = z.object({ data: z.record(z.string(), z.string()) }).parse(secret);
-    const broker = new ImaginaryCluster({
+    const broker = new SimulatedCluster({
       address: `${ip}:7799`,
       token: Buffer.from(data['broker-token'] ?? '', 'base64').toString(),
       configMap: `${cluster}-metadata`,
@@ -221,7 +224,7 @@ class StubWorld {
     try {
       await broker.start();
     } catch (error) {
-      console.error(`${name} ended:`, error);
+      console.error(`${name} failed to start:`, error);
       await broker.stop();
       return false;
     }
@@ -230,12 +233,12 @@ class StubWorld {
   }
 
   #make(kind: Kind, object: KubernetesObject): void {
-    const place = placeOf(kind, object);
-    if (this.stub.store.get(place) === null) this.stub.store.create(place, object);
+    const ref = toRef(kind, object);
+    if (this.stub.store.get(ref) === null) this.stub.store.create(ref, object);
   }
 
   #remove(kind: Kind, object: KubernetesObject): void {
-    this.stub.store.remove(placeOf(kind, object), {});
+    this.stub.store.remove(toRef(kind, object), {});
   }
 
   #setStatus(
@@ -243,29 +246,29 @@ class StubWorld {
     object: KubernetesObject,
     status: Readonly<Record<string, unknown>>,
   ): void {
-    const place = placeOf(kind, object);
-    const found = this.stub.store.get(place);
+    const ref = toRef(kind, object);
+    const found = this.stub.store.get(ref);
     if (found === null || isDeepStrictEqual(found['status'], status)) return;
-    this.stub.store.patch(place, { fields: { status }, isStatus: true });
+    this.stub.store.patch(ref, { fields: { status }, isStatus: true });
   }
 }
 
-const placeOf = ({ plural }: Kind, { metadata }: KubernetesObject): Place => ({
+const toRef = ({ plural }: Kind, { metadata }: KubernetesObject): ObjectRef => ({
   plural,
   namespace: metadata.namespace ?? '',
   name: metadata.name,
 });
 
-const revisionOf = ({ metadata }: KubernetesObject): string | undefined =>
+const getRevision = ({ metadata }: KubernetesObject): string | undefined =>
   metadata.labels?.['controller-revision-hash'];
 
-function statusOf(
+function buildStatus(
   { metadata }: KubernetesObject,
   { revision }: Workload,
   pods: readonly KubernetesObject[],
 ): Readonly<Record<string, unknown>> {
-  const ready = pods.filter((pod) => podOf(pod).status.podIP !== undefined);
-  const updated = pods.filter((pod) => revisionOf(pod) === revision);
+  const ready = pods.filter((pod) => parsePod(pod).status.podIP !== undefined);
+  const updated = pods.filter((pod) => getRevision(pod) === revision);
   return {
     observedGeneration: metadata.generation,
     replicas: pods.length,
@@ -276,7 +279,7 @@ function statusOf(
   };
 }
 
-/** Starts a stub of Kubernetes in this process. */
+/** Starts an in-process Kubernetes stub. */
 export async function stubTarget(): Promise<Target> {
   const stub = await startKubernetesStub();
   const world = new StubWorld(stub);
@@ -284,7 +287,7 @@ export async function stubTarget(): Promise<Target> {
     createKubernetesClient({ server: stub.server, token: null, ca: null });
   const kubernetes = connect();
   return {
-    name: 'a stub in this process',
+    name: 'in-process stub',
     stub,
     kubernetes,
     connect,

@@ -20,18 +20,18 @@ const workloadSchema = z.object({
   }),
 });
 
-/** A StatefulSet or a Deployment, and the pods that it wants. */
+/** A StatefulSet or Deployment and its desired pods. */
 export interface Workload {
   readonly name: string;
   readonly isReplacing: boolean;
-  /** Another one for each template. */
+  /** Changes whenever the pod template changes. */
   readonly revision: string;
   readonly pods: readonly KubernetesObject[];
   readonly claims: readonly KubernetesObject[];
 }
 
-/** What the controllers of Kubernetes make of a StatefulSet or a Deployment. */
-export function workloadOf(object: KubernetesObject): Workload {
+/** Derives the pods and volume claims that Kubernetes would create for a StatefulSet or Deployment. */
+export function expandWorkload(object: KubernetesObject): Workload {
   const { spec } = workloadSchema.parse(object);
   const { metadata, kind, apiVersion } = object;
   const { name, uid = '', namespace } = metadata;
@@ -41,14 +41,14 @@ export function workloadOf(object: KubernetesObject): Workload {
   const revision = `${name}-${hash}`;
   const owner = { apiVersion, kind, name, uid, controller: true };
   const numbers = Array.from({ length: spec.replicas }, (_, number) => number);
-  const nameOf = (number: number): string =>
+  const getPodName = (number: number): string =>
     isStateful ? `${name}-${number}` : `${revision}-${number}`;
   const inNamespace = namespace === undefined ? {} : { namespace };
   const pods = numbers.map((number) => ({
     apiVersion: 'v1',
     kind: 'Pod',
     metadata: {
-      name: nameOf(number),
+      name: getPodName(number),
       ...inNamespace,
       labels: {
         ...spec.template.metadata.labels,

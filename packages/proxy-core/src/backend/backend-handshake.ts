@@ -1,0 +1,192 @@
+import type { NodeAddress } from '@undermoon/cluster-meta';
+import {
+  encodeCommand,
+  RespProtocolError,
+  type RespValue,
+  getReplyText,
+  ValueDecoder,
+} from '@undermoon/resp';
+import type { Logger } from '@undermoon/runtime';
+
+/** Credentials for a password-protected Redis server. */
+export interface BackendCredentials {
+  /** The ACL user, or `null` for the default user. */
+  readonly username: string | null;
+  readonly password: string;
+  /** If all credentials are optional, the connection is used even when all of them are rejected. */
+  readonly isOptional?: boolean;
+}
+
+/** The commands sent on a new backend connection before any client command: AUTH, HELLO and others as needed. */
+export class BackendHandshake {
+  /** The encoded commands. Empty if no handshake is needed. */
+  readonly bytes: Buffer;
+  /** The reason for the failure, set when `accept` returns `false`. */
+  failureReason = '';
+  readonly #decoder = new ValueDecoder();
+  #pendingReplies: number;
+  readonly #checksRole: boolean;
+  readonly #expectedRunId: string | null | undefined;
+  /** Number of AUTH replies still expected. */
+  #loginsLeft: number;
+  #isLoggedIn: boolean;
+  readonly #isLastOptional: boolean;
+
+  /**
+   * @param logins Credentials to try. At least one must be accepted.
+   * @param last An additional command. If it is ROLE, only a master is accepted.
+   * @param isLastOptional Tolerates an error reply to `last`.
+   * @param run The `run_id` that the server must report. See `ServerRuns`.
+   */
+  constructor(
+    protocol: 2 | 3,
+    logins: readonly BackendCredentials[],
+    last: readonly string[] | null = null,
+    isLastOptional = false,
+    run?: string | null,
+  ) {
+    const commands: (readonly string[])[] = logins.map(({ username, password }) =>
+      username === null ? ['AUTH', password] : ['AUTH', username, password],
+    );
+    this.#loginsLeft = logins.length;
+    this.#isLoggedIn = logins.every(({ isOptional }) => isOptional === true);
+    if (protocol === 3) commands.push(['HELLO', '3']);
+    if (last !== null) commands.push(last);
+    if (run !== undefined) commands.push(['INFO', 'server']);
+    this.bytes = Buffer.concat(commands.map((command) => encodeCommand(command)));
+    this.#pendingReplies = commands.length;
+    this.#checksRole = last?.[0] === 'ROLE';
+    this.#isLastOptional = isLastOptional;
+    this.#expectedRunId = run;
+  }
+
+  get isDone(): boolean {
+    return this.#pendingReplies === 0;
+  }
+
+  /** Consumes handshake replies. Returns `false` if the handshake failed or the server violated the protocol. */
+  accept(bytes: Buffer): boolean {
+    try {
+      this.#decoder.push(bytes);
+      for (let reply = this.#decoder.next(); reply !== undefined; reply = this.#decoder.next()) {
+        const isLogin = this.#loginsLeft > 0;
+        if (isLogin) this.#recordLogin(reply.type !== 'error');
+        if (reply.type === 'error' && !(isLogin ? this.#mayLogIn : this.#isAllowed(reply.value))) {
+          return this.#fail(reply.value);
+        }
+        if (isReplica(reply)) return this.#fail('server is a replica');
+        if (this.#pendingReplies === 0) return this.#fail('more replies than requests');
+        this.#pendingReplies--;
+        if (this.#pendingReplies === 0 && !this.#isExpected(reply)) {
+          return this.#fail('unexpected run_id; the server may have restarted without its data');
+        }
+      }
+      return true;
+    } catch (error) {
+      if (error instanceof RespProtocolError) return this.#fail(error.message);
+      throw error;
+    }
+  }
+
+  #recordLogin(isDone: boolean): void {
+    this.#loginsLeft--;
+    if (isDone) this.#isLoggedIn = true;
+  }
+
+  get #mayLogIn(): boolean {
+    return this.#isLoggedIn || this.#loginsLeft > 0;
+  }
+
+  /** A user without permission to run ROLE may still use the server. */
+  #isAllowed(error: string): boolean {
+    if (this.#pendingReplies !== 1) return false;
+    return this.#isLastOptional || (this.#checksRole && error.startsWith('NOPERM'));
+  }
+
+  #isExpected(reply: RespValue): boolean {
+    if (this.#expectedRunId === undefined) return true;
+    return (
+      this.#expectedRunId !== null &&
+      getReplyText(reply)?.includes(`run_id:${this.#expectedRunId}`) === true
+    );
+  }
+
+  #fail(reason: string): false {
+    this.failureReason = reason;
+    return false;
+  }
+}
+
+export interface HandshakeOptions {
+  readonly address: NodeAddress;
+  readonly protocol: 2 | 3;
+  readonly logins: () => readonly BackendCredentials[];
+  readonly request: readonly string[] | null;
+  readonly getExpectedRunId: ((address: NodeAddress) => string | null | undefined) | null;
+  readonly logger: Logger;
+}
+
+/** Runs the handshake each time a `BackendConnection` connects. */
+export class HandshakeRunner {
+  readonly #options: HandshakeOptions;
+  #handshake: BackendHandshake | null = null;
+  #hasLoggedFailure = false;
+
+  constructor(options: HandshakeOptions) {
+    this.#options = options;
+  }
+
+  /** True while a handshake is in progress, so that incoming bytes belong to it. */
+  get isOn(): boolean {
+    return this.#handshake !== null;
+  }
+
+  /** Starts a handshake. Returns the bytes to send, or `null` if none is needed. */
+  begin(): Buffer | null {
+    const { address, protocol, logins, request, getExpectedRunId } = this.#options;
+    const isOptional = request !== null;
+    const run = getExpectedRunId?.(address);
+    const handshake = new BackendHandshake(protocol, logins(), request, isOptional, run);
+    if (handshake.isDone) return null;
+    this.#handshake = handshake;
+    return handshake.bytes;
+  }
+
+  /** Abandons the handshake after the connection was closed. */
+  end(): void {
+    this.#handshake = null;
+  }
+
+  /**
+   * Consumes handshake replies. Client commands wait until the handshake is complete.
+   * @returns `false` if the handshake failed.
+   */
+  accept(bytes: Buffer): boolean {
+    const handshake = this.#handshake;
+    if (handshake === null) return false;
+    if (!handshake.accept(bytes)) {
+      // Log only the first failure: a busy proxy retries thousands of times.
+      if (!this.#hasLoggedFailure) logHandshakeFailure(this.#options, handshake.failureReason);
+      this.#hasLoggedFailure = true;
+      return false;
+    }
+    if (handshake.isDone) {
+      this.#handshake = null;
+      this.#hasLoggedFailure = false;
+    }
+    return true;
+  }
+}
+
+export function logHandshakeFailure(
+  { address, logger }: { readonly address: NodeAddress; readonly logger: Logger },
+  reason: string,
+): void {
+  logger.warn({ address, reason }, 'backend handshake failed');
+}
+
+/** Checks whether `reply` is a replica's reply to ROLE. */
+function isReplica(reply: RespValue): boolean {
+  const role = reply.type === 'array' ? reply.items[0] : undefined;
+  return role?.type === 'bulk' && role.value.toString() === 'slave';
+}

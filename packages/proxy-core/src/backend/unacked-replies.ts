@@ -1,0 +1,132 @@
+import { COMMAND_FLAG, hasFlag, resolveCommand } from '@undermoon/commands';
+import { PASS_THROUGH_LIMITS, RequestScanner } from '@undermoon/resp';
+
+const INITIAL_BYTES = 16_384;
+/** Buffers larger than this are not reused. */
+const MAX_REUSED_BYTES = 1_048_576;
+/** Above this many buffered bytes, reading pauses until the replica acknowledges. */
+const MAX_BUFFERED_BYTES = 8_388_608;
+
+/** Confirms that the replica has received writes. See `replica-acks.ts`. */
+export interface AckSource {
+  /** True if replies to new writes must wait for the replica. */
+  readonly isOn: boolean;
+  /** Includes these replies in the next WAIT. */
+  cover(replies: UnackedReplies): void;
+}
+
+interface HoldingConnection {
+  readonly pending: number;
+  deliver(buffer: Buffer, length: number): void;
+  abort(loss: 'lost' | 'timeout'): void;
+  pauseReading(isPaused: boolean): void;
+}
+
+/** Buffers the replies of one connection until the replica has acknowledged the corresponding writes. */
+export class UnackedReplies {
+  readonly #acks: AckSource;
+  readonly #connection: HoldingConnection;
+  readonly #scanner = new RequestScanner(PASS_THROUGH_LIMITS);
+  /** Number of commands sent so far, and the sequence number of the last one that may write. */
+  #sentCount = 0;
+  #lastWrite = 0;
+  #bytes: Buffer = Buffer.allocUnsafe(INITIAL_BYTES);
+  #length = 0;
+  #sealed: Buffer = Buffer.allocUnsafe(INITIAL_BYTES);
+  #sealedLength = 0;
+  #isPaused = false;
+  #isCovered = false;
+
+  constructor(acks: AckSource, connection: HoldingConnection) {
+    this.#acks = acks;
+    this.#connection = connection;
+  }
+
+  get isEmpty(): boolean {
+    return this.#length + this.#sealedLength === 0;
+  }
+
+  /** Records `count` commands that were sent. */
+  recordSent(bytes: Buffer, start: number, end: number, count: number): void {
+    this.#sentCount += count;
+    if (this.#acks.isOn && this.#mayWrite(bytes, start, end)) this.#lastWrite = this.#sentCount;
+  }
+
+  /**
+   * Buffers the replies if they may acknowledge a write or follow one that does.
+   * @returns `false` if they can be delivered immediately.
+   */
+  buffer(buffer: Buffer, length: number): boolean {
+    if (this.isEmpty) {
+      const isLastWriteDelivered = this.#lastWrite <= this.#sentCount - this.#connection.pending;
+      if (isLastWriteDelivered || !this.#acks.isOn) return false;
+    }
+    if (!this.#isCovered) {
+      this.#isCovered = true;
+      this.#acks.cover(this);
+    }
+    const needed = this.#length + length;
+    if (needed > this.#bytes.length) {
+      const larger = Buffer.allocUnsafe(Math.max(needed, this.#bytes.length * 2));
+      this.#bytes.copy(larger, 0, 0, this.#length);
+      this.#bytes = larger;
+    }
+    buffer.copy(this.#bytes, this.#length, 0, length);
+    this.#length = needed;
+    if (needed > MAX_BUFFERED_BYTES && !this.#isPaused) this.#pause(true);
+    return true;
+  }
+
+  /** Marks the replies buffered so far as covered by the WAIT that is about to be sent. */
+  seal(): void {
+    this.#isCovered = false;
+    const spare = this.#sealed;
+    this.#sealed = this.#bytes;
+    this.#sealedLength = this.#length;
+    this.#bytes = spare;
+    this.#length = 0;
+  }
+
+  /** Delivers the sealed replies, after the replica has acknowledged their writes. */
+  release(): void {
+    const bytes = this.#sealed;
+    const length = this.#sealedLength;
+    this.#sealedLength = 0;
+    if (bytes.length > MAX_REUSED_BYTES) this.#sealed = Buffer.allocUnsafe(INITIAL_BYTES);
+    if (this.#isPaused) this.#pause(false);
+    if (length > 0) this.#connection.deliver(bytes, length);
+  }
+
+  /**
+   * Fails the connection because replication of the sealed writes cannot be confirmed. Clients are told that their
+   * commands may have been executed.
+   */
+  abort(loss: 'lost' | 'timeout'): void {
+    if (this.#sealedLength > 0) this.#connection.abort(loss);
+  }
+
+  // Cold path: once per lost connection.
+  /** Discards all buffered replies. */
+  clear(): void {
+    this.#length = 0;
+    this.#sealedLength = 0;
+    this.#isPaused = false;
+  }
+
+  #pause(isPaused: boolean): void {
+    this.#isPaused = isPaused;
+    this.#connection.pauseReading(isPaused);
+  }
+
+  #mayWrite(bytes: Buffer, start: number, end: number): boolean {
+    let position = start;
+    while (position < end) {
+      const next = this.#scanner.scan(bytes, position, end);
+      if (next < 0) return true;
+      const id = resolveCommand(bytes, this.#scanner);
+      if (id < 0 || !hasFlag(id, COMMAND_FLAG.READONLY)) return true;
+      position = next;
+    }
+    return false;
+  }
+}

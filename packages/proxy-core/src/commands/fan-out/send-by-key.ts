@@ -1,0 +1,75 @@
+import { getBulkPayload } from '../../protocol/split-command.ts';
+import { encodeCommand } from '@undermoon/resp';
+import { keySlot } from '@undermoon/slots';
+import { REPLY_SLOT_DOWN } from '../../protocol/replies.ts';
+import { isAnySlotBlocked } from '../../forwarding/shard-slots.ts';
+import type { LocalClient, Client } from '../../request/proxy-context.ts';
+import { fetchReplies } from './fan-out-call.ts';
+
+const BLOCKED_RETRY_MS = 5;
+const DOLLAR = 0x24;
+const NULL_BULK = Buffer.from('$-1\r\n');
+
+/** Defers the reply to the client's current command until `reply` resolves. */
+export function replyAsync(client: LocalClient, reply: Promise<Buffer>): void {
+  client.deferReply();
+  void reply.then((bytes) => client.replyDeferred(bytes));
+}
+
+export function pause({ context }: LocalClient, ms: number): Promise<void> {
+  return new Promise((resolve) => {
+    context.clock.after(ms, resolve);
+  });
+}
+
+/** Sends a command to the current owner of `key`, waiting first if its slot is blocked. */
+export async function sendByKey(
+  client: Client,
+  key: Buffer,
+  args: readonly (string | Buffer)[],
+): Promise<Buffer> {
+  for (;;) {
+    const replies = await sendEachByKey(client, [key], [encodeCommand(args)]);
+    if (replies !== 'blocked') return replies[0] ?? REPLY_SLOT_DOWN;
+    await pause(client, BLOCKED_RETRY_MS);
+  }
+}
+
+/**
+ * Sends `commands[i]` to the owner of `keys[i]`. Returns `blocked`, without sending anything, if any of the slots
+ * is blocked.
+ */
+export async function sendEachByKey(
+  client: Client,
+  keys: readonly Buffer[],
+  commands: readonly Buffer[],
+): Promise<readonly Buffer[] | 'blocked'> {
+  const { context } = client;
+  const slots = keys.map((key) => keySlot(key, 0, key.length));
+  if (isAnySlotBlocked(context, slots)) return 'blocked';
+  const targets = slots.map((slot) => context.table.slots[slot] ?? -1);
+  return fetchReplies(
+    client,
+    commands.map((command, i) => ({ target: targets[i] ?? -1, command, keys: [] })),
+  );
+}
+
+/**
+ * Copies a value with DUMP and RESTORE. The copy keeps the TTL of the source unless `ttlMs` is given.
+ * @returns The reply to RESTORE, or the reply to DUMP if that returned no value.
+ */
+export async function restoreFrom(
+  client: Client,
+  source: Buffer,
+  destination: Buffer,
+  { isReplacing, ttlMs }: { readonly isReplacing: boolean; readonly ttlMs?: number },
+): Promise<Buffer> {
+  const [dump, ttl] = await Promise.all([
+    sendByKey(client, source, ['DUMP', source]),
+    ttlMs === undefined ? sendByKey(client, source, ['PTTL', source]) : Buffer.from(`:${ttlMs}`),
+  ]);
+  if (dump[0] !== DOLLAR || dump.equals(NULL_BULK)) return dump;
+  const remainingMs = Math.max(0, Number(ttl.toString('latin1', 1)) || 0);
+  const restore = ['RESTORE', destination, String(remainingMs), getBulkPayload(dump)];
+  return sendByKey(client, destination, isReplacing ? [...restore, 'REPLACE'] : restore);
+}

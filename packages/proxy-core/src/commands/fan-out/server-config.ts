@@ -1,0 +1,179 @@
+import { COMMAND_ID } from '@undermoon/commands';
+import { encodeCommand, type RequestScanner } from '@undermoon/resp';
+import {
+  type FanOutPart,
+  pickFirstReply,
+  type Merge,
+  unlessError,
+} from '../../protocol/split-command.ts';
+import { REPLY_SLOT_DOWN } from '../../protocol/replies.ts';
+import {
+  findReadableName,
+  findWritableName,
+  patternsForServers,
+  findSharedName,
+  parseServerValues,
+} from '../../control/server-parameters.ts';
+import type { BackendGroup } from '../../backend/backend-pool.ts';
+import { getPartConnections, FanOutCall, sendParts } from './fan-out-call.ts';
+import type { Client, Span } from '../../request/proxy-context.ts';
+
+/** Patterns are truncated to this length. All parameter names are shorter. */
+const PATTERN_BYTES_MAX = 512;
+/** Matches text that is neither a glob pattern nor a valid parameter name. */
+const NO_PARAMETER = /^(?![a-z][\w-]*$)[^*?[\\]*$/i;
+
+/**
+ * Handles CONFIG GET, SET and RESETSTAT where they involve the Redis servers. Returns `false` if the command
+ * concerns only the proxy.
+ */
+export function handleServerConfig(
+  client: Client,
+  scanner: RequestScanner,
+  span: Span,
+  id: number,
+): boolean {
+  if (id === COMMAND_ID.CONFIG_GET) return getFromServer(client, scanner, span);
+  if (id === COMMAND_ID.CONFIG_RESETSTAT) return resetStats(client, scanner, span);
+  if (id !== COMMAND_ID.CONFIG_SET) return false;
+  const command = buildServerConfigSet(scanner, span, findWritableName);
+  if (command !== null) {
+    setOnServers(client, command);
+    return true;
+  }
+  // The proxy has its own slow log and latency monitor, whose thresholds must match those of the servers.
+  const shared = buildServerConfigSet(scanner, span, findSharedName);
+  const groups = getConfigTargets(client);
+  if (shared === null || groups.length === 0) return false;
+  const parts = groups.map((_, target) => ({ target, command: shared, keys: [] }));
+  queryServersFirst(client, scanner, span, { groups, parts });
+  return true;
+}
+
+/**
+ * Builds the CONFIG GET to send to a server inside a transaction. That reply is not filtered, so the command names
+ * only allowlisted parameters.
+ * @returns `null` unless the command is a CONFIG GET for server parameters only.
+ */
+export function buildServerConfigGet(scanner: RequestScanner, span: Span, id: number): Span | null {
+  if (id !== COMMAND_ID.CONFIG_GET) return null;
+  const names: string[] = [];
+  for (let i = 2; i < scanner.argc; i++) {
+    const given = getArgText(scanner, span, i);
+    const name = findReadableName(given);
+    if (name !== null) names.push(given.toLowerCase() === name ? given : name);
+    else if (!NO_PARAMETER.test(given)) return null;
+  }
+  if (names.length === 0) return null;
+  const bytes = encodeCommand(['CONFIG', 'GET', ...names]);
+  return { bytes, start: 0, end: bytes.length };
+}
+
+/**
+ * Builds the CONFIG SET to send to the servers.
+ * @param resolveName Maps a parameter to its name on the servers, or to `null` if it does not apply.
+ * @returns `null` if the arguments are malformed or any parameter does not apply.
+ */
+function buildServerConfigSet(
+  scanner: RequestScanner,
+  span: Span,
+  resolveName: (name: string) => string | null,
+): Buffer | null {
+  const args: (string | Buffer)[] = ['CONFIG', 'SET'];
+  if (scanner.argc < 4 || scanner.argc % 2 !== 0) return null;
+  for (let i = 2; i < scanner.argc; i += 2) {
+    const given = getArgText(scanner, span, i);
+    const name = resolveName(given);
+    if (name === null) return null;
+    // Server errors quote the name, so keep the client's spelling where the server accepts it.
+    args.push(given.toLowerCase() === name ? given : name, getArgBytes(scanner, span, i + 1));
+  }
+  return encodeCommand(args);
+}
+
+function setOnServers(client: Client, command: Buffer): void {
+  const groups = getConfigTargets(client);
+  if (groups.length === 0) {
+    client.reply(REPLY_SLOT_DOWN);
+    return;
+  }
+  const parts = groups.map((_, target) => ({ target, command, keys: [] }));
+  const merge: Merge = (sent, replies) => {
+    // The command may have changed maxmemory, so recent successful writes no longer prove that there is free
+    // memory.
+    for (const group of groups) group.acceptedWritesAtMs = -1;
+    return unlessError(pickFirstReply)(sent, replies);
+  };
+  sendParts(client, parts, merge, getPartConnections(client, groups, parts));
+}
+
+/** Replies to CONFIG GET with the values of the proxy and of its first server. */
+function getFromServer(client: Client, scanner: RequestScanner, span: Span): boolean {
+  const patterns: string[] = [];
+  for (let i = 2; i < scanner.argc; i++) patterns.push(getArgText(scanner, span, i));
+  const serverPatterns = patternsForServers(patterns);
+  const [group] = getConfigTargets(client);
+  if (serverPatterns.length === 0 || group === undefined) return false;
+  const parts = serverPatterns.map((pattern) => {
+    return { target: 0, command: encodeCommand(['CONFIG', 'GET', pattern]), keys: [] };
+  });
+  queryServersFirst(client, scanner, span, { groups: [group], parts });
+  return true;
+}
+
+/** Runs CONFIG RESETSTAT on the servers and on the proxy. */
+function resetStats(client: Client, scanner: RequestScanner, span: Span): boolean {
+  const groups = getConfigTargets(client);
+  if (scanner.argc !== 2 || groups.length === 0) return false;
+  const command = encodeCommand(['CONFIG', 'RESETSTAT']);
+  const parts = groups.map((_, target) => ({ target, command, keys: [] }));
+  queryServersFirst(client, scanner, span, { groups, parts });
+  return true;
+}
+
+/** Sends `parts` to the servers, then passes the command and their replies to the admin handler. */
+function queryServersFirst(
+  client: Client,
+  scanner: RequestScanner,
+  span: Span,
+  { groups, parts }: { groups: readonly BackendGroup[]; parts: readonly FanOutPart[] },
+): void {
+  const { admin } = client.context;
+  const frame = Buffer.from(span.bytes.subarray(span.start, span.end));
+  const finish = {
+    atOnce: () => admin.handle(client, scanner, span),
+    later: (replies: readonly Buffer[]) =>
+      admin.handleDeferred(client, frame, parseServerValues(replies)),
+  };
+  new FanOutCall(client, parts, finish, getPartConnections(client, groups, parts)).start();
+}
+
+const CLUSTER_PORT = {
+  port: 'cluster',
+  isRedirected: false,
+  wantsMigrationNotifications: false,
+} as const;
+
+/**
+ * Returns the local masters and replicas and, on the standalone port, the other proxies. The cluster port excludes
+ * proxies, because with active redirection they would forward the command again.
+ */
+function getConfigTargets({ context }: Client): readonly BackendGroup[] {
+  const cluster = context.getContext({ ...CLUSTER_PORT, isReadonly: false });
+  const replica = context.getContext({ ...CLUSTER_PORT, isReadonly: true });
+  // The replica port has only replicas behind it.
+  if (context.ownPort !== null) return context.groups;
+  const isClusterPort =
+    context !== context.getContext({ ...CLUSTER_PORT, port: 'standalone', isReadonly: false });
+  const { groups } = isClusterPort ? cluster : context;
+  const masters = isClusterPort ? groups.slice(0, cluster.table.peerStart) : groups;
+  return [...masters, ...replica.groups.slice(cluster.table.localNodes.length)];
+}
+
+function getArgText(scanner: RequestScanner, span: Span, index: number): string {
+  return getArgBytes(scanner, span, index).toString('latin1', 0, PATTERN_BYTES_MAX);
+}
+
+function getArgBytes(scanner: RequestScanner, { bytes }: Span, index: number): Buffer {
+  return bytes.subarray(scanner.argStart[index], scanner.argEnd[index]);
+}

@@ -1,0 +1,182 @@
+import type { NodeAddress } from '@undermoon/cluster-meta';
+import { lookupCommand } from '@undermoon/commands';
+import { encodeCommand, RespProtocolError, type RespValue, ValueDecoder } from '@undermoon/resp';
+import type { Logger } from '@undermoon/runtime';
+import { renderCommandList } from '../protocol/command-reply.ts';
+import {
+  isCommandName,
+  type DiscoveredByName,
+  type DiscoveredCommand,
+  parseCommandInfo,
+  withCommandName,
+} from '../protocol/discovered-command.ts';
+import type { BackendConnection } from '../backend/backend-connection.ts';
+import type { BackendGroup } from '../backend/backend-pool.ts';
+import type { Client, ProxyContext, ServerCommands } from '../request/proxy-context.ts';
+import type { Routes } from '../request/routes.ts';
+import { ReplyText } from '../backend/reply-text.ts';
+
+/** How long an unknown name stays cached. A server may load a module that provides it later. */
+const UNKNOWN_TTL_MS = 10_000;
+const LIST = encodeCommand(['COMMAND', 'LIST']);
+
+/**
+ * Caches commands that only the Redis servers know, such as those of modules and newer versions. A name is looked
+ * up on first use, and all names when a client lists the commands. The cache is cleared when the connection is
+ * lost, because the server may restart with another version.
+ */
+export class DiscoveredCommands implements ServerCommands {
+  readonly #max: number;
+  readonly #logger: Logger;
+  readonly #known = new Map<string, DiscoveredCommand>();
+  /** Names that no server knows, with the expiry time of each entry. */
+  readonly #unknown = new Map<string, number>();
+  readonly #lists: (Buffer | null)[] = [null, null];
+  /** The reply that a parked client is waiting for, kept until its command is dispatched again. */
+  readonly #replies = new WeakMap<Client, { request: Buffer; reply: RespValue | null }>();
+  #isComplete = false;
+  #hasLoggedFull = false;
+
+  constructor(max: number, logger: Logger) {
+    this.#max = max;
+    this.#logger = logger;
+  }
+
+  get byName(): DiscoveredByName {
+    return this.#known;
+  }
+
+  /** Returns the command, `null` if no server knows it, or `undefined` if it has to be looked up. */
+  find(name: string, nowMs: number): DiscoveredCommand | null | undefined {
+    const cached = this.#known.get(name);
+    if (cached !== undefined) return cached;
+    if (this.#max === 0 || !isCommandName(name)) return null;
+    return (this.#unknown.get(name) ?? 0) > nowMs ? null : undefined;
+  }
+
+  /**
+   * Looks up `names` on the servers and calls `done` asynchronously. Returns `false`, without calling `done`, if
+   * nothing was sent.
+   */
+  discover(context: ProxyContext, names: readonly string[], done: () => void): boolean {
+    const missing = names.filter((name) => this.find(name, context.loop.nowMs) === undefined);
+    if (missing.length === 0) return false;
+    const command = encodeCommand(['COMMAND', 'INFO', ...missing]);
+    return this.#queryServers(context, command, done, (reply) => {
+      const found = parseCommandInfo(reply);
+      missing.forEach((name, i) => this.#store(name, found[i] ?? null, context.loop.nowMs));
+    });
+  }
+
+  /** Looks up all commands that the servers know and the proxy does not. */
+  discoverAll(context: ProxyContext, done: () => void): boolean {
+    if (this.#isComplete || this.#max === 0) return false;
+    const names = new Set<string>();
+    const discoverNames = (): void => {
+      if (!this.discover(context, [...names], done)) done();
+    };
+    return this.#queryServers(context, LIST, discoverNames, (reply) => {
+      this.#isComplete = true;
+      for (const item of reply.type === 'array' ? reply.items : []) {
+        const name = item.type === 'bulk' ? item.value.toString('latin1').toLowerCase() : '';
+        const isKnown = name.includes('|') || lookupCommand(Buffer.from(name), 0, name.length) >= 0;
+        if (!isKnown && names.size < this.#max) names.add(name);
+      }
+    });
+  }
+
+  takeReply(client: Client, request: Buffer): RespValue | null | undefined {
+    const cached = this.#replies.get(client);
+    this.#replies.delete(client);
+    return cached?.request.equals(request) === true ? cached.reply : undefined;
+  }
+
+  query(client: Client, request: Buffer): boolean {
+    let best: RespValue | null = null;
+    const done = (): void => {
+      this.#replies.set(client, { request, reply: best });
+      client.unpark();
+    };
+    return this.#queryServers(client.context, request, done, (reply) => {
+      // Prefer the reply of a server that knows the command to an error from one that does not.
+      if (best === null || best.type === 'error') best = reply;
+    });
+  }
+
+  /** Returns the cached reply to COMMAND, which must not be modified. */
+  commandList({ loop }: ProxyContext, protocol: 2 | 3): Buffer {
+    if (this.#known.size === 0) return loop.commandList(protocol);
+    return (this.#lists[protocol - 2] ??= renderCommandList(protocol, this.#known));
+  }
+
+  #store(name: string, command: DiscoveredCommand | null, nowMs: number): void {
+    this.#lists.fill(null);
+    if (command !== null && this.#known.size < this.#max) {
+      this.#unknown.delete(name);
+      this.#known.set(name, withCommandName(command, name));
+      return;
+    }
+    if (command !== null && !this.#hasLoggedFull) {
+      this.#hasLoggedFull = true;
+      this.#logger.warn(
+        { name, max: this.#max },
+        'too many discovered commands; treating command as unknown',
+      );
+    }
+    if (this.#known.has(name)) return;
+    if (this.#unknown.size >= this.#max) this.#unknown.clear();
+    this.#unknown.set(name, nowMs + UNKNOWN_TTL_MS);
+  }
+
+  #queryServers(
+    context: ProxyContext,
+    command: Buffer,
+    done: () => void,
+    onReply: (reply: RespValue) => void,
+  ): boolean {
+    let left = 0;
+    const settle = (reply: RespValue | null): void => {
+      if (reply !== null) onReply(reply);
+      left--;
+      if (left === 0) done();
+    };
+    for (const { address } of getServersToQuery(context)) {
+      const control = this.#getControlConnection(context, address);
+      const sink = new ReplyText((text) => settle(text === null ? null : decodeReply(text)));
+      if (control.request(sink, 1, false, command, 0, command.length)) left++;
+    }
+    return left > 0;
+  }
+
+  #getControlConnection({ dedicated }: ProxyContext, address: NodeAddress): BackendConnection {
+    const control = dedicated.control(address);
+    control.onLost = () => this.#clear();
+    return control;
+  }
+
+  #clear(): void {
+    this.#known.clear();
+    this.#unknown.clear();
+    this.#lists.fill(null);
+    this.#isComplete = false;
+    this.#hasLoggedFull = false;
+  }
+}
+
+/** Returns the local servers or, if there are none, another proxy, which queries its own. */
+function getServersToQuery({ servers, table }: Routes): readonly BackendGroup[] {
+  const own = servers.slice(0, table.peerStart);
+  return own.length > 0 ? own : servers.slice(0, 1);
+}
+
+/** Decodes a reply. Returns `null` if it is malformed or was truncated. */
+function decodeReply(text: string): RespValue | null {
+  try {
+    const decoder = new ValueDecoder();
+    decoder.push(Buffer.from(`${text}\r\n`, 'latin1'));
+    return decoder.next() ?? null;
+  } catch (error) {
+    if (error instanceof RespProtocolError) return null;
+    throw error;
+  }
+}

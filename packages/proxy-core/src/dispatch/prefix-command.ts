@@ -1,0 +1,127 @@
+import { Buffer } from 'node:buffer';
+import {
+  argumentIs,
+  getArgViews,
+  COMMAND_FAMILY,
+  COMMAND_ID,
+  type CommandFrame,
+  commandName,
+  FAMILY,
+  integerArgument,
+  isArityOk,
+  type KeyPositions,
+  locateKeys,
+} from '@undermoon/commands';
+import { encodeCommand } from '@undermoon/resp';
+import { type DatabaseOptions, isDatabase, getDatabasePrefix } from '../protocol/key-namespace.ts';
+
+/** The key namespace of a command's database. `keys` is scratch space. */
+interface Namespace {
+  readonly prefix: string;
+  readonly options: DatabaseOptions;
+  readonly keys: KeyPositions;
+  /**
+   * A script to run instead of the command's own, with the prefix as its last argument, or `null` to keep the
+   * original.
+   */
+  readonly script: Buffer | null;
+}
+
+/** Adds the database's prefix to the keys and patterns of a command. Returns `null` if no change is needed. */
+export function prefixCommand(
+  id: number,
+  bytes: Buffer,
+  frame: CommandFrame,
+  namespace: Namespace,
+): Buffer | null {
+  const { prefix, options, keys, script } = namespace;
+  if (prefix === '' && id !== COMMAND_ID.COPY) return null;
+  if (id === COMMAND_ID.SCAN) return prefixScan(bytes, frame, prefix);
+  const isPattern = id === COMMAND_ID.KEYS && isArityOk(id, frame.argc);
+  if (!isPattern && COMMAND_FAMILY[id] !== FAMILY.KEYS) return null;
+  const keyCount = isPattern ? 1 : locateKeys(id, bytes, frame, keys);
+  if (keyCount < 0 || (keyCount === 0 && script === null)) return null;
+  const indexes = isPattern ? [1] : [...keys.indexes.subarray(0, keyCount)];
+  const args = getArgViews(frame, bytes);
+  if (id === COMMAND_ID.COPY)
+    return prefixCopy(args, parseCopyDatabase(bytes, frame, options), namespace);
+  if (id === COMMAND_ID.SORT || id === COMMAND_ID.SORT_RO) {
+    const patterns = findOptionValues(['BY', 'GET'], ['STORE'], bytes, frame);
+    // Patterns without '*' name no key; '#' stands for the element itself.
+    indexes.push(...patterns.filter((index) => args[index]?.includes('*') === true));
+  }
+  for (const index of indexes) args[index] = withPrefix(prefix, args[index]);
+  if (script === null) return encodeCommand(args);
+  const isReading = commandName(id).endsWith('_ro');
+  return encodeCommand([isReading ? 'EVAL_RO' : 'EVAL', script, ...args.slice(2), prefix]);
+}
+
+/** Restricts SCAN to the keys of one database. */
+function prefixScan(bytes: Buffer, frame: CommandFrame, prefix: string): Buffer | null {
+  if (!isArityOk(COMMAND_ID.SCAN, frame.argc)) return null;
+  const args = getArgViews(frame, bytes);
+  const patterns = findOptionValues(['MATCH'], ['COUNT', 'TYPE'], bytes, frame);
+  for (const index of patterns) args[index] = withPrefix(prefix, args[index]);
+  // If MATCH is given more than once, the last one wins.
+  return encodeCommand([...args.slice(0, 2), 'MATCH', `${prefix}*`, ...args.slice(2)]);
+}
+
+/** Rewrites COPY for the destination `database`, or for the client's own if that is `null`. */
+function prefixCopy(
+  args: readonly Buffer[],
+  database: number | null,
+  { prefix, options }: Namespace,
+): Buffer {
+  const [name = '', source, destination, ...rest] = args;
+  const target = database === null ? prefix : getDatabasePrefix(database, options);
+  const isReplacing = rest.some((arg) => /^replace$/i.test(arg.toString('latin1')));
+  return encodeCommand([
+    name,
+    withPrefix(prefix, source),
+    withPrefix(target, destination),
+    // Drop the DB option, since the servers have no such database.
+    ...(database === null ? rest : isReplacing ? ['REPLACE'] : []),
+  ]);
+}
+
+/** Returns the DB option of COPY, or `null` if it is absent or the arguments are invalid, which is reported later. */
+function parseCopyDatabase(
+  bytes: Buffer,
+  frame: CommandFrame,
+  options: DatabaseOptions,
+): number | null {
+  let database: number | null = null;
+  for (let i = 3; i < frame.argc; i++) {
+    if (argumentIs('REPLACE', bytes, frame, i)) continue;
+    if (!argumentIs('DB', bytes, frame, i) || i + 1 === frame.argc) return null;
+    i++;
+    database = integerArgument(bytes, frame, i);
+    if (!isDatabase(database, options)) return null;
+  }
+  return database;
+}
+
+/**
+ * Returns the argument indexes of the values of the options `names`. `others` lists the other options that take a
+ * value.
+ */
+function findOptionValues(
+  names: readonly string[],
+  others: readonly string[],
+  bytes: Buffer,
+  frame: CommandFrame,
+): number[] {
+  const found: number[] = [];
+  for (let i = 2; i + 1 < frame.argc; i++) {
+    const isOneOf = (list: readonly string[]): boolean =>
+      list.some((name) => argumentIs(name, bytes, frame, i));
+    if (isOneOf(names)) found.push(++i);
+    else if (isOneOf(others)) i++;
+    else if (argumentIs('LIMIT', bytes, frame, i)) i += 2;
+  }
+  return found;
+}
+
+function withPrefix(prefix: string, arg: Buffer = Buffer.alloc(0)): Buffer {
+  return Buffer.concat([Buffer.from(prefix), arg]);
+}

@@ -1,0 +1,84 @@
+import {
+  copyArgs,
+  COMMAND_FLAG,
+  COMMAND_ID,
+  commandName,
+  hasFlag,
+  isArityOk,
+  isFannedOut,
+  getUnsupportedError,
+  formatUnsupportedError,
+  UNKNOWN_SUBCOMMAND,
+} from '@undermoon/commands';
+import type { RequestScanner } from '@undermoon/resp';
+import {
+  arityReply,
+  errorReply,
+  execAbortReply,
+  REPLY_NOT_IN_MULTI,
+  REPLY_SLOT_DOWN,
+  unknownCommandReply,
+  unknownSubcommandReply,
+} from '../protocol/replies.ts';
+import { isUnservedName } from '../forwarding/discovered-lookup.ts';
+import type { Client } from '../request/proxy-context.ts';
+import { isInCluster } from '../request/routes.ts';
+import { abandon, maySplit } from '../commands/transactions/transaction-commands.ts';
+
+/** Commands that Redis rejects when cluster mode is disabled. */
+const IN_CLUSTERS_ONLY: ReadonlySet<number> = new Set([
+  COMMAND_ID.CLUSTER,
+  COMMAND_ID.READONLY,
+  COMMAND_ID.READWRITE,
+  COMMAND_ID.ASKING,
+]);
+export const NO_CLUSTER: Buffer = errorReply('ERR This instance has cluster support disabled');
+
+/** Starts like the corresponding Redis error. */
+const DEBUG_DENIED = errorReply(
+  'ERR DEBUG command not allowed. The proxy needs enable_debug_command, the Redis servers enable-debug-command: set both and restart them.',
+);
+
+/** Runs the checks that do not depend on a command's keys. Returns the error reply, or `null` if they pass. */
+export function validateCommand(
+  client: Client,
+  scanner: RequestScanner,
+  bytes: Buffer,
+  container: number,
+  id: number,
+): Buffer | null {
+  if (id < 0) {
+    if (isUnservedName(client, scanner, bytes, container)) return REPLY_SLOT_DOWN;
+    const args = copyArgs(scanner, bytes);
+    return id === UNKNOWN_SUBCOMMAND ? unknownSubcommandReply(args) : unknownCommandReply(args);
+  }
+  if (!isArityOk(id, scanner.argc)) return arityReply(commandName(id));
+  const { transaction } = client.session;
+  if (transaction !== null && hasFlag(id, COMMAND_FLAG.NO_MULTI)) return REPLY_NOT_IN_MULTI;
+  if (IN_CLUSTERS_ONLY.has(container) && !isInCluster(client)) return NO_CLUSTER;
+  if (id === COMMAND_ID.DEBUG && !client.context.options.enableDebugCommand) return DEBUG_DENIED;
+  const { context } = client;
+  const isForAll = transaction !== null && isFannedOut(id) && context.servers.length > 1;
+  if (isForAll && !maySplit(context)) {
+    return errorReply(
+      formatUnsupportedError(`${commandName(id)} in MULTI`, 'it runs on all servers'),
+    );
+  }
+  const reason = getUnsupportedError(id);
+  return reason === '' ? null : errorReply(reason);
+}
+
+/**
+ * Rejects a command with an error. As in Redis, an error inside MULTI makes EXEC fail, and a rejected EXEC discards
+ * the transaction.
+ */
+export function rejectCommand(client: Client, id: number, error: Buffer): void {
+  if (id === COMMAND_ID.EXEC) {
+    abandon(client);
+    client.reply(execAbortReply(error));
+    return;
+  }
+  const { transaction } = client.session;
+  transaction?.abort(error);
+  if (transaction?.isPacked !== true) client.reply(error);
+}

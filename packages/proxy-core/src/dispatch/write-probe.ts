@@ -1,0 +1,76 @@
+import { COMMAND_FLAG, hasFlag } from '@undermoon/commands';
+import { type RequestScanner } from '@undermoon/resp';
+import { keySlot } from '@undermoon/slots';
+import type { Transaction } from '../session/transaction.ts';
+import type { BackendGroup } from '../backend/backend-pool.ts';
+import { sendTextCommand } from '../backend/reply-text.ts';
+import type { Client, Progress, Span } from '../request/proxy-context.ts';
+import { rejectCommand } from './validate-command.ts';
+
+/** Errors that a server returns for every write while it accepts none. */
+const WRITES_REJECTED = /^-(OOM|MISCONF|NOREPLICAS|BUSY) /;
+/** The probe is abandoned after this long: the server may be down and get replaced before EXEC. */
+const PROBE_TIMEOUT_MS = 500;
+
+/**
+ * Rejects a write inside MULTI that its server would refuse to queue (for example with OOM), so that EXEC aborts on
+ * all servers, as in Redis. The proxy queues the commands itself, so it probes the server, once per tick.
+ * @returns `null` if the command may be queued.
+ */
+export function checkServerAcceptsWrites(
+  client: Client,
+  scanner: RequestScanner,
+  { bytes }: Span,
+  id: number,
+): Progress | null {
+  const { context, session } = client;
+  const { transaction } = session;
+  if (transaction === null || transaction.isPacked || !hasFlag(id, COMMAND_FLAG.DENYOOM)) {
+    return null;
+  }
+  const error = transaction.takeServerError();
+  if (error !== null) {
+    rejectCommand(client, id, error);
+    return 'done';
+  }
+  const { keys, groups, table, loop } = context;
+  for (let i = 0; i < keys.count; i++) {
+    const argIndex = keys.indexes[i] ?? 0;
+    const [start = 0, end = 0] = [scanner.argStart[argIndex], scanner.argEnd[argIndex]];
+    const group = groups[table.slots[keySlot(bytes, start, end)] ?? -1];
+    if (group === undefined || group.acceptedWritesAtMs === loop.nowMs) continue;
+    if (probeWrites(client, transaction, group, bytes.subarray(start, end))) return 'parked';
+  }
+  return null;
+}
+
+/**
+ * Probes the server with a no-op write and parks the client. Its command is dispatched again after the reply.
+ * @returns `false` if the probe could not be sent.
+ */
+function probeWrites(
+  client: Client,
+  transaction: Transaction,
+  group: BackendGroup,
+  key: Buffer,
+): boolean {
+  const { dedicated, loop, clock } = client.context;
+  let isProbing = false;
+  const resume = (text: string | null): void => {
+    if (!isProbing) return;
+    isProbing = false;
+    cancelTimer();
+    if (text !== null && WRITES_REJECTED.test(text)) {
+      transaction.serverError = Buffer.from(`${text}\r\n`, 'latin1');
+    }
+    // Timeouts and other errors are left for EXEC to report.
+    else group.acceptedWritesAtMs = loop.nowMs;
+    client.unpark();
+    loop.output.flush();
+  };
+  const cancelTimer = clock.after(PROBE_TIMEOUT_MS, () => resume(null));
+  isProbing = sendTextCommand(dedicated.control(group.address), ['SETRANGE', key, '0', ''], resume);
+  if (isProbing) client.park();
+  else cancelTimer();
+  return isProbing;
+}

@@ -1,0 +1,37 @@
+import type { Buffer } from 'node:buffer';
+import { RESERVED_KEY_PREFIX } from './reserved-names.ts';
+
+// Clients use only database 0 of the servers. Other databases are emulated as namespaces within it: a prefix is
+// added to the keys of each command and stripped from the keys in its reply.
+
+/** The common prefix of all keys in databases other than 0. */
+export const NAMESPACE_PREFIX: string = `${RESERVED_KEY_PREFIX}db:`;
+
+/** The options that configure the emulated databases. */
+export interface DatabaseOptions {
+  readonly databases: number;
+  /** A comma-separated list of databases whose keys all hash to one slot, such as "1, 2". `null` or empty for none. */
+  readonly databasesInOneSlot: string | null;
+}
+
+export function isDatabase(index: number, { databases }: DatabaseOptions): boolean {
+  return index >= 0 && index < databases;
+}
+
+/** Returns the key prefix of a database. For a single-slot database, the prefix contains a hash tag. */
+export function getDatabasePrefix(database: number, options: DatabaseOptions): string {
+  if (database === 0) return '';
+  const isInOneSlot = parseDatabaseList(options.databasesInOneSlot ?? '').includes(database);
+  return `${NAMESPACE_PREFIX}${isInOneSlot ? `{${database}}` : database}:`;
+}
+
+/** Parses a comma-separated list of database numbers, such as "1, 2". */
+export function parseDatabaseList(list: string): readonly number[] {
+  return list.trim() === '' ? [] : list.split(',').map((item) => Number(item.trim() || Number.NaN));
+}
+
+/** Checks whether a stored key belongs to the database with this prefix. */
+export function isInNamespace(key: Buffer, prefix: string): boolean {
+  const isInOtherDatabase = prefix === '' && key.indexOf(NAMESPACE_PREFIX, 0, 'latin1') === 0;
+  return !isInOtherDatabase && key.toString('latin1', 0, prefix.length) === prefix;
+}

@@ -1,0 +1,59 @@
+import { unionSlots, type SlotMarks } from '../routing/blocked-slots.ts';
+import type { Waiting } from '../request/waiting.ts';
+
+/**
+ * The clients of an event loop whose next command is blocked, either by a paused slot or by something that is still
+ * loading.
+ */
+export class ParkedClients {
+  readonly #routeBy: (blocked: SlotMarks | null) => void;
+  readonly #flush: () => void;
+  /** Slots that are blocked until the next routing table, or `null` if there are none. */
+  #blocked: SlotMarks | null = null;
+  /** Slots that the current routing table blocks. */
+  #awaited: SlotMarks | null = null;
+  #parked: Waiting[] = [];
+
+  /**
+   * @param routeBy Blocks all commands for the given slots.
+   * @param flush Writes pending replies to the clients.
+   */
+  constructor(routeBy: (blocked: SlotMarks | null) => void, flush: () => void) {
+    this.#routeBy = routeBy;
+    this.#flush = flush;
+  }
+
+  /** Blocks additional slots until the next routing table. */
+  holdSlots(slots: SlotMarks): void {
+    this.#blocked = unionSlots(this.#blocked, slots);
+    this.#route();
+  }
+
+  /**
+   * Ends all holds for a new routing table, which itself blocks the `awaited` slots. Clients resume only in
+   * `retry`, because resuming one may already deliver the hold for the next table, and that hold must not be
+   * cleared here.
+   */
+  useTable(awaited: SlotMarks | null): void {
+    this.#blocked = null;
+    this.#awaited = awaited;
+    this.#route();
+  }
+
+  park(client: Waiting): void {
+    client.park();
+    this.#parked.push(client);
+  }
+
+  /** Resumes parked clients in FIFO order. Those that are still blocked park again. */
+  retry(): void {
+    const parked = this.#parked;
+    this.#parked = [];
+    for (const client of parked) client.unpark();
+    this.#flush();
+  }
+
+  #route(): void {
+    this.#routeBy(unionSlots(this.#blocked, this.#awaited));
+  }
+}

@@ -1,0 +1,100 @@
+import type { Buffer } from 'node:buffer';
+import {
+  COMMAND_FAMILY,
+  COMMAND_FLAG,
+  COMMAND_ID,
+  COMMAND_KEY_FINDER,
+  COMMAND_NAMES,
+  FAMILY,
+  FIRST_KEY,
+  hasFlag,
+  KEY_FINDER,
+  KEY_STEP,
+  LAST_KEY,
+} from '@undermoon/commands';
+import { NAMESPACE_PREFIX } from '../protocol/key-namespace.ts';
+import { prependCode, buildSandbox, startsWithCode } from './script-sandbox.ts';
+
+/** Commands that return key names, operate on all keys, or select a database themselves. */
+const FIRST_DATABASE_ONLY: ReadonlySet<number> = new Set([
+  COMMAND_ID.SCAN,
+  COMMAND_ID.KEYS,
+  COMMAND_ID.RANDOMKEY,
+  COMMAND_ID.DBSIZE,
+  COMMAND_ID.FLUSHDB,
+  COMMAND_ID.SELECT,
+  COMMAND_ID.SWAPDB,
+  COMMAND_ID.COPY,
+  COMMAND_ID.SORT_RO,
+  COMMAND_ID.BLPOP,
+  COMMAND_ID.BRPOP,
+  COMMAND_ID.BZPOPMIN,
+  COMMAND_ID.BZPOPMAX,
+]);
+
+/** Commands with a `numkeys` argument, each with the position of the first key that follows it. */
+const COUNTED = ' sintercard:2+1 zdiff:2+1 zinter:2+1 zunion:2+1';
+/** Commands with a `numkeys` argument and a destination key as their first argument. */
+const COUNTED_AND_STORED = ' zdiffstore:3+1 zinterstore:3+1 zunionstore:3+1';
+const KEY_SUBCOMMANDS = ' memory:221 object:221 xgroup:221 xinfo:221';
+
+/**
+ * The commands that a script may call, each with three digits: first key, last key and step. A first key of 0 means
+ * no keys, and a last key of 0 means the last argument. This is a string because a Lua table would be rebuilt on
+ * every call.
+ */
+const KEY_POSITIONS = `${COMMAND_NAMES.map(formatKeyPositions).join('')}${COUNTED}${COUNTED_AND_STORED}${KEY_SUBCOMMANDS} `;
+
+function formatKeyPositions(name: string, id: number): string {
+  if (name.includes('|') || FIRST_DATABASE_ONLY.has(id)) return '';
+  const finder = COMMAND_KEY_FINDER[id];
+  // The server itself rejects commands that are not allowed in scripts.
+  const isNoScript = hasFlag(id, COMMAND_FLAG.NOSCRIPT);
+  if (finder === KEY_FINDER.NONE || isNoScript || id === COMMAND_ID.SPUBLISH) return ` ${name}:001`;
+  const isListed = finder === KEY_FINDER.FIXED || finder === KEY_FINDER.RANGE;
+  if (!isListed || COMMAND_FAMILY[id] !== FAMILY.KEYS) return '';
+  return ` ${name}:${FIRST_KEY[id]}${Math.max(0, LAST_KEY[id] ?? 0)}${KEY_STEP[id]}`;
+}
+
+/**
+ * Lua code that is prepended to scripts in databases other than 0. The last argument, which is hidden from the
+ * script, is the key prefix of the database. The script sees and uses key names without the prefix.
+ */
+const NAMESPACE_WRAPPER: Buffer = buildSandbox(`
+local p=A[#A]
+A[#A]=nil
+if not string.find(p,'^${NAMESPACE_PREFIX}{?%d+}?:$') then error('invalid database',0) end
+for i=1,#K do K[i]=string.sub(K[i],#p+1) end
+local all='${KEY_POSITIONS}'
+local function full(c,...)
+if type(c)~='string' then return c,... end
+local n,a,_,at=select('#',...),{...},string.find(all,' '..string.lower(c)..':',1,true)
+if not at then error("'"..c.."' in a script is available in database 0 only",0) end
+local first,last,step=string.match(all,'^(%d)(.)(%d)',at+1)
+first=tonumber(first)
+if last=='+' then last=first-1+(tonumber(a[first-1]) or 0) else last=tonumber(last) end
+if last==0 then last=n end
+local function put(i)
+if type(a[i])=='number' then a[i]=string.format('%.17g',a[i]) end
+if type(a[i])=='string' then a[i]=p..a[i] end
+end
+if first==3 then put(1) end
+if first>0 then for i=first,math.min(last,n),tonumber(step) do put(i) end end
+return c,unpack(a,1,n)
+end
+return function(...) return R.call(full(...)) end,
+function(...)
+local isKnown,fault=pcall(full,...)
+if not isKnown then return {err='ERR '..fault} end
+return R.pcall(full(...))
+end`);
+
+/** Wraps a script for a database other than 0. The result expects the key prefix as its last argument. */
+export function buildNamespacedScript(body: Buffer): Buffer {
+  return prependCode(NAMESPACE_WRAPPER, body);
+}
+
+/** Checks whether a script was wrapped by `buildNamespacedScript`, possibly on another proxy. */
+export function isNamespacedScript(body: Buffer): boolean {
+  return startsWithCode(NAMESPACE_WRAPPER, body);
+}

@@ -1,0 +1,80 @@
+import { type LoopResponse, type LoopRequest, mergeResponses } from '../session/loop-request.ts';
+import type { LoopThread } from './loop-thread.ts';
+import type { AllLoops } from '../request/proxy-context.ts';
+
+interface Pending {
+  /** Number of event loops that have not responded yet. */
+  remaining: number;
+  readonly responses: LoopResponse[];
+  readonly callback: (response: LoopResponse) => void;
+}
+
+/**
+ * Broadcasts requests to all event loops of a multi-threaded proxy. Every request passes through the control loop,
+ * where this runs. The request goes to all loops in the same tick, so a client that is moving between loops is
+ * found exactly once: either it has not left yet, or its new loop was notified of it before the request.
+ */
+export class LoopBroadcaster implements AllLoops {
+  readonly #threads: readonly LoopThread[];
+  #own: AllLoops | null = null;
+  /**
+   * Bounded, because each client waits for at most one response. The remaining entries announce newly loaded
+   * scripts.
+   */
+  readonly #pending = new Map<number, Pending>();
+  #lastId = 0;
+
+  constructor(threads: readonly LoopThread[]) {
+    this.#threads = threads;
+  }
+
+  /** Registers the control loop's own handler. Must be called once, before the first request. */
+  setLocalHandler(own: AllLoops): void {
+    this.#own = own;
+  }
+
+  query(request: LoopRequest, callback: (response: LoopResponse) => void): void {
+    const number = ++this.#lastId;
+    this.#pending.set(number, { remaining: this.#threads.length + 1, responses: [], callback });
+    for (const thread of this.#threads) thread.send({ kind: 'broadcast', number, request });
+    this.#own?.query(request, (response) => this.onResponse(number, response));
+  }
+
+  onBroadcast(thread: LoopThread, requestId: number, request: LoopRequest): void {
+    this.query(request, (response) =>
+      thread.send({ kind: 'broadcast-result', requestId, response }),
+    );
+  }
+
+  onResponse(number: number, response: LoopResponse): void {
+    const pending = this.#pending.get(number);
+    if (pending === undefined) return;
+    pending.responses.push(response);
+    if (--pending.remaining > 0) return;
+    this.#pending.delete(number);
+    pending.callback(mergeResponses(pending.responses));
+  }
+}
+
+/** Broadcasts requests from a worker thread by relaying them through the control loop. */
+export class RemoteBroadcaster implements AllLoops {
+  readonly #send: (requestId: number, request: LoopRequest) => void;
+  readonly #waiting = new Map<number, (response: LoopResponse) => void>();
+  #nextId = 1;
+
+  constructor(send: (requestId: number, request: LoopRequest) => void) {
+    this.#send = send;
+  }
+
+  query(request: LoopRequest, callback: (response: LoopResponse) => void): void {
+    const requestId = this.#nextId++;
+    this.#waiting.set(requestId, callback);
+    this.#send(requestId, request);
+  }
+
+  onResult(requestId: number, response: LoopResponse): void {
+    const callback = this.#waiting.get(requestId);
+    this.#waiting.delete(requestId);
+    callback?.(response);
+  }
+}

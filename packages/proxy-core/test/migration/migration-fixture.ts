@@ -1,0 +1,173 @@
+import type { RespValue } from '@undermoon/resp';
+import {
+  type LegacyProxy,
+  type LegacyProxyOptions,
+  RawClient,
+  type RedisServer,
+  startLegacyProxy,
+  startRedis,
+} from '@undermoon/testkit';
+import type { ProxyServer, ProxyServerOptions } from '../../src/index.ts';
+import { createProxyServer } from '../program-proxy.ts';
+import { RELAXED_TIMEOUTS } from '../fixture.ts';
+
+/** A slot migration from one proxy to another. */
+export interface PlannedMigration {
+  readonly range: string;
+  readonly from: number;
+  readonly to: number;
+  /** The epoch in which the migration was planned. */
+  readonly epoch: number;
+}
+
+/** Proxies with one Redis server each. The test supplies the metadata in place of a broker. */
+export class MigrationFixture {
+  readonly redis: readonly RedisServer[];
+  readonly proxies: ProxyServer[];
+  readonly #options: ProxyServerOptions;
+  /** Test doubles of undermoon 0.6 that replace proxies, by index. */
+  readonly #legacyProxies = new Map<number, LegacyProxy>();
+  epoch = 0;
+  /** Cluster configuration as alternating names and values. */
+  config: readonly string[] = [];
+
+  static async start(count: number, options: ProxyServerOptions = {}): Promise<MigrationFixture> {
+    const redis = await Promise.all(Array.from({ length: count }, () => startRedis()));
+    const fixture = new MigrationFixture(redis, options);
+    for (const _ of redis) fixture.proxies.push(await fixture.#startProxy('127.0.0.1:0'));
+    return fixture;
+  }
+
+  private constructor(redis: readonly RedisServer[], options: ProxyServerOptions) {
+    this.redis = redis;
+    this.proxies = [];
+    this.#options = options;
+  }
+
+  /** Destroys a proxy and starts a new one without metadata at the same address. */
+  async restart(index: number): Promise<void> {
+    const { address } = this.#proxy(index);
+    this.#proxy(index).destroy();
+    this.#legacyProxies.get(index)?.destroy();
+    this.proxies[index] = await this.#startProxy(address);
+  }
+
+  /** Like `restart`, but starts a test double of undermoon 0.6. */
+  async restartAsLegacy(index: number, options: LegacyProxyOptions = {}): Promise<LegacyProxy> {
+    const { address } = this.#proxy(index);
+    this.#proxy(index).destroy();
+    this.#legacyProxies.get(index)?.destroy();
+    const proxy = await startLegacyProxy({ ...options, address });
+    this.#legacyProxies.set(index, proxy);
+    return proxy;
+  }
+
+  /** Sends new metadata to the proxies in `to` (default: all). `owners[i]` lists the stable slots of proxy i. */
+  async sendMetadata(
+    owners: readonly (string | readonly string[] | null)[],
+    migrations: readonly PlannedMigration[] = [],
+    to: readonly number[] = this.proxies.map((_, index) => index),
+  ): Promise<void> {
+    const epoch = String(++this.epoch);
+    for (const index of to) await this.#sendMetadataTo(index, epoch, owners, migrations);
+  }
+
+  /** Returns the migrations that a proxy reports as ready to commit. */
+  async finished(index: number): Promise<readonly string[]> {
+    const reply = await this.query(index, 'UMCTL', 'INFOMGR');
+    return reply.type === 'array' ? reply.items.map((item) => String(getReplyValue(item))) : [];
+  }
+
+  async query(index: number, ...args: string[]): Promise<RespValue> {
+    const client = await this.connect(index);
+    const reply = await client.command(...args);
+    await client.close();
+    return reply;
+  }
+
+  connect(index: number): Promise<RawClient> {
+    return RawClient.connect(this.#proxy(index).address);
+  }
+
+  async stop(): Promise<void> {
+    for (const proxy of [...this.proxies, ...this.#legacyProxies.values()]) proxy.destroy();
+    await Promise.all(this.redis.map((server) => server.stop()));
+  }
+
+  async #startProxy(address: string): Promise<ProxyServer> {
+    const proxy = createProxyServer({
+      ...RELAXED_TIMEOUTS,
+      balanceClients: 'at-once',
+      ...this.#options,
+      address,
+    });
+    await proxy.listen();
+    return proxy;
+  }
+
+  #proxy(index: number): ProxyServer {
+    const proxy = this.proxies[index];
+    if (proxy === undefined) throw new RangeError(`there is no proxy ${index}`);
+    return proxy;
+  }
+
+  async #sendMetadataTo(
+    index: number,
+    epoch: string,
+    owners: readonly (string | readonly string[] | null)[],
+    migrations: readonly PlannedMigration[],
+  ): Promise<void> {
+    const server = this.redis[index]?.address ?? '';
+    const buildNodeArgs = (proxy: number, address: string): string[] => {
+      const ranges = [owners[proxy] ?? []].flat();
+      const stable = ranges.flatMap((range) => [address, '1', range]);
+      const ends = migrations.flatMap((migration) => {
+        if (migration.from !== proxy && migration.to !== proxy) return [];
+        const tag = migration.from === proxy ? 'MIGRATING' : 'IMPORTING';
+        return [address, tag, '1', migration.range, ...this.buildMigrationArgs(migration)];
+      });
+      return [...stable, ...ends];
+    };
+    const peers = this.proxies.flatMap(({ address }, other) =>
+      other === index ? [] : buildNodeArgs(other, address),
+    );
+    const roles = ['master', 'test', server, '0'];
+    const first = await this.query(index, 'UMCTL', 'SETREPL', epoch, 'NOFLAG', ...roles);
+    const second = await this.query(
+      index,
+      'UMCTL',
+      'SETCLUSTER',
+      'v2',
+      epoch,
+      'NOFLAG',
+      'test',
+      ...buildNodeArgs(index, server),
+      ...(peers.length > 0 ? ['PEER', ...peers] : []),
+      ...(this.config.length > 0 ? ['CONFIG', ...this.config] : []),
+    );
+    for (const reply of [first, second]) {
+      if (reply.type !== 'simple') throw new Error(`refused: ${JSON.stringify(reply)}`);
+    }
+  }
+
+  /** Returns the metadata arguments that follow a migration's slot ranges. */
+  buildMigrationArgs({ from, to, epoch }: PlannedMigration): string[] {
+    const getEndpoint = (index: number): string[] => [
+      this.#proxy(index).address,
+      this.redis[index]?.address ?? '',
+    ];
+    return [String(epoch), ...getEndpoint(from), ...getEndpoint(to)];
+  }
+}
+
+/** Returns the string or number in a reply. */
+export function getReplyValue(reply: RespValue): unknown {
+  if (reply.type === 'bulk') return reply.value.toString();
+  return 'value' in reply ? reply.value : null;
+}
+
+/** Polls until `condition` is true. */
+export async function pollUntil(condition: () => Promise<boolean>): Promise<void> {
+  let isMet = await condition();
+  while (!isMet) isMet = await condition();
+}

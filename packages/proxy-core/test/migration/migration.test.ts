@@ -1,0 +1,37 @@
+import { stringKeySlot } from '@undermoon/slots';
+import { RawClient } from '@undermoon/testkit';
+import { afterEach, expect, test } from 'vitest';
+import { MigrationFixture, pollUntil, getReplyValue } from './migration-fixture.ts';
+
+let fixture: MigrationFixture;
+afterEach(() => fixture.stop());
+
+const keys = Array.from({ length: 200 }, (_, i) => `key:${i}`);
+const moved = keys.filter((key) => stringKeySlot(key) > 8191);
+
+test.each([1, 3])('migrates slots to another proxy with %i event loops', async (threads) => {
+  fixture = await MigrationFixture.start(2, { threads });
+  await fixture.sendMetadata(['0-16383', null]);
+  const client = await fixture.connect(0);
+  for (const key of keys) await client.command('SET', key, `value of ${key}`);
+  const move = { range: '8192-16383', from: 0, to: 1, epoch: 2 };
+  await fixture.sendMetadata(['0-8191', null], [move]);
+  await pollUntil(async () => (await fixture.finished(1)).length > 0);
+  const [key = ''] = moved;
+  expect(await client.command('GET', key)).toMatchObject({
+    type: 'error',
+    value: `MOVED ${stringKeySlot(key)} ${fixture.proxies[1]?.address}`,
+  });
+  const other = await fixture.connect(1);
+  for (const each of moved) {
+    expect(getReplyValue(await other.command('GET', each))).toBe(`value of ${each}`);
+  }
+  await fixture.sendMetadata(['0-8191', '8192-16383']);
+  expect(await fixture.finished(1)).toEqual([]);
+  // The migrated keys are deleted from the source.
+  const source = await RawClient.connect(fixture.redis[0]?.address ?? '');
+  await pollUntil(
+    async () =>
+      Number(getReplyValue(await source.command('DBSIZE'))) === keys.length - moved.length,
+  );
+});

@@ -1,0 +1,158 @@
+// Commands that move data between keys on different servers, compared with a single Redis server.
+import { RawClient, type RedisServer, startRedis } from '@undermoon/testkit';
+import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from 'vitest';
+import { replyToString, replyToStrings } from './standalone-fixture.ts';
+import { TextClient, keysIn, Shards, TWO_EACH } from './shards.ts';
+
+const [[a = ''] = [], [b = ''] = [], [c = ''] = [], [d = ''] = []] = TWO_EACH.map(([range]) =>
+  keysIn(range, 1),
+);
+
+let redis: RedisServer;
+let shards: Shards;
+let client: TextClient;
+let direct: TextClient;
+
+beforeAll(async () => {
+  redis = await startRedis();
+  shards = await Shards.start(4);
+  await shards.sendMetadata(TWO_EACH);
+});
+
+beforeEach(async () => {
+  client = await shards.connect();
+  direct = new TextClient(await RawClient.connect(redis.address));
+  await direct.query('FLUSHALL');
+});
+
+afterEach(async () => {
+  await direct.client.close();
+  await shards.closeClients();
+  await shards.flush();
+});
+
+afterAll(async () => {
+  await shards.stop();
+  await redis.stop();
+});
+
+const all = [a, b, c, d];
+const SETS = [`SADD ${a} 1 2 3`, `SADD ${c} 3`] as const;
+
+test.each([
+  ['LMOVE', [`RPUSH ${a} 1 2 3`, `LMOVE ${a} ${c} LEFT RIGHT`, `LMOVE ${a} ${c} RIGHT LEFT`]],
+  ['RPOPLPUSH', [`RPUSH ${c} 1 2 3`, `RPOPLPUSH ${c} ${a}`, `RPOPLPUSH ${b} ${a}`]],
+  ['blocking moves', [`RPUSH ${b} 1 2`, `BLMOVE ${b} ${d} LEFT LEFT 1`, `BRPOPLPUSH ${b} ${d} 0`]],
+  ['timeouts', [`BLMOVE ${b} ${d} LEFT LEFT 0.05`, `BRPOPLPUSH ${a} ${c} x`]],
+  [
+    'a destination that is not a list',
+    [`RPUSH ${a} 1 2`, `SET ${c} x`, `LMOVE ${a} ${c} LEFT LEFT`],
+  ],
+  [
+    'a source that is not a list',
+    [`SET ${a} x`, `LMOVE ${a} ${c} LEFT LEFT`, `LMOVE ${b} ${c} UP LEFT`],
+  ],
+  ['SMOVE', [`SADD ${a} 1 2`, `SMOVE ${a} ${c} 1`, `SMOVE ${a} ${c} 7`, `SMOVE ${b} ${c} 1`]],
+  ['RENAME', [`HSET ${a} f v`, `EXPIRE ${a} 100`, `SET ${c} old`, `RENAME ${a} ${c}`, `TTL ${c}`]],
+  ['RENAMENX', [`SET ${a} 1`, `SET ${c} 2`, `RENAMENX ${a} ${c}`, `RENAMENX ${a} ${d}`]],
+  ['a missing source key', [`RENAME ${a} ${c}`, `RENAMENX ${a} ${c}`, `COPY ${a} ${c}`]],
+  [
+    'COPY',
+    [`SET ${a} 1`, `COPY ${a} ${c}`, `APPEND ${a} 2`, `COPY ${a} ${c}`, `COPY ${a} ${c} REPLACE`],
+  ],
+  ['SINTER', [...SETS, `SINTER ${a} ${c}`, `SINTER ${b} ${d}`, `SINTERCARD 2 ${a} ${c} LIMIT 1`]],
+  ['SUNION', [...SETS, `SUNION ${a} ${c}`, `SDIFF ${c} ${a}`, `SUNION ${b} ${d}`]],
+  [
+    'SUNIONSTORE',
+    [...SETS, `SET ${d} old`, `SUNIONSTORE ${d} ${a} ${c}`, `SUNIONSTORE ${a} ${b} ${b}1`],
+  ],
+  ['SDIFFSTORE', [...SETS, `SDIFFSTORE ${b} ${a} ${c}`, `SINTERSTORE ${c} ${c} ${a}`]],
+  [
+    'a key that is not a set',
+    [...SETS, `SET ${b} x`, `SUNION ${a} ${b}`, `SINTERSTORE ${d} ${b} ${c}`],
+  ],
+  [
+    'ZUNIONSTORE',
+    [
+      `ZADD ${a} 1 x 2 y`,
+      `ZADD ${c} 3 y 4 z`,
+      `ZUNIONSTORE ${b} 2 ${a} ${c} WEIGHTS 2 3 AGGREGATE MAX`,
+      `ZRANGE ${b} 0 -1 WITHSCORES`,
+      `ZINTER 2 ${a} ${c} WITHSCORES`,
+      `ZDIFFSTORE ${d} 2 ${c} ${a}`,
+      `ZRANGESTORE ${a} ${c} 0 0`,
+      `ZRANGE ${a} 0 -1 WITHSCORES`,
+    ],
+  ],
+  [
+    'PFMERGE',
+    [`PFADD ${a} 1 2`, `PFADD ${c} 2 3`, `PFCOUNT ${a} ${c} ${b}`, `PFMERGE ${d} ${a} ${c}`],
+  ],
+  ['BITOP', [`SET ${a} abc`, `SET ${c} ABCD`, `BITOP XOR ${b} ${a} ${c}`, `BITOP NOT ${d} ${c}`]],
+  ['LCS', [`SET ${a} ohmytext`, `SET ${c} mynewtext`, `LCS ${a} ${c}`, `LCS ${a} ${c} LEN`]],
+  [
+    'GEOSEARCHSTORE',
+    [`GEOADD ${a} 13 38 x 15 37 y`, `GEOSEARCHSTORE ${c} ${a} FROMMEMBER x BYRADIUS 90 km ASC`],
+  ],
+  [
+    'GEORADIUS … STORE',
+    [
+      `GEOADD ${a} 13 38 x 15 37 y`,
+      `GEORADIUS ${a} 13 38 90 km STORE ${c}`,
+      `GEORADIUS ${a} 13 38 300 km STORE ${b} STOREDIST ${d}`,
+      `GEORADIUS ${a} 13 38 300 km STOREDIST ${d} STORE ${c}`,
+      `GEORADIUSBYMEMBER ${a} y 1 km STOREDIST ${c}`,
+      ...[b, c, d].map((key) => `ZRANGE ${key} 0 -1 WITHSCORES`),
+    ],
+  ],
+  ['MSETNX', [`MSETNX ${a} 1 ${c} 2 ${a} 3`, `MSETNX ${b} 1 ${c} 4 ${d} 5`, `MSETNX ${b} 1 ${d}`]],
+])('replies like a single Redis server: %s', async (_, lines) => {
+  const inspection = [
+    ...all.map((key) => `TYPE ${key}`),
+    ...all.map((key) => `LRANGE ${key} 0 -1`),
+    ...all.map((key) => `SMEMBERS ${key}`),
+    ...all.map((key) => `GET ${key}`),
+    'DBSIZE',
+  ];
+  for (const line of [...lines, ...inspection]) {
+    expect(`${line} ${JSON.stringify(await client.query(line))}`).toBe(
+      `${line} ${JSON.stringify(await direct.query(line))}`,
+    );
+  }
+});
+
+test('lets exactly one of several concurrent MSETNX calls on the same keys succeed', async () => {
+  const callers = await Promise.all([0, 1, 0, 1].map((index) => shards.connect(index)));
+  for (let round = 0; round < 50; round++) {
+    const replies = await Promise.all(
+      callers.map((caller, i) =>
+        caller.query(`MSETNX ${all.map((key) => `${key}:${round} ${i}`).join(' ')}`),
+      ),
+    );
+    const winner = replies.findIndex(([reply]) => reply === '1');
+    expect(replies.flat().toSorted()).toEqual(['0', '0', '0', '1']);
+    const keys = all.map((key) => `${key}:${round}`).join(' ');
+    expect(await client.query(`MGET ${keys}`)).toEqual([`[${all.map(() => winner).join(' ')}]`]);
+  }
+});
+
+test('gives each element to exactly one worker and leaves no temporary keys', async () => {
+  const jobs = Array.from({ length: 200 }, (_, i) => `${i}`);
+  await client.client.command('RPUSH', a, ...jobs);
+  const workers = await Promise.all([0, 1, 0, 1].map((index) => shards.connect(index)));
+  const taken = await Promise.all(
+    workers.map(async (worker) => {
+      const own: string[] = [];
+      for (;;) {
+        const reply = await worker.client.command('BLMOVE', a, c, 'LEFT', 'RIGHT', '0.2');
+        if (reply.type === 'null') return own;
+        own.push(replyToString(reply));
+      }
+    }),
+  );
+  const sorted = (list: readonly string[]): string[] =>
+    list.toSorted((x, y) => Number(x) - Number(y));
+  expect(sorted(taken.flat())).toEqual(jobs);
+  expect(sorted(replyToStrings(await client.client.command('LRANGE', c, '0', '-1')))).toEqual(jobs);
+  expect(replyToStrings(await client.client.command('KEYS', '*'))).toEqual([c]);
+});

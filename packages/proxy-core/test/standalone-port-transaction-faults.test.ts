@@ -1,0 +1,295 @@
+// Multi-slot transactions must stay atomic while slots migrate and connections break.
+import { RawClient } from '@undermoon/testkit';
+import { afterEach, beforeEach, expect, test } from 'vitest';
+import { type TextClient, keysIn, type SlotAssignment, Shards } from './shards.ts';
+
+const HIGH_LOW = '8192-12000';
+const HIGH_HIGH = '12001-16383';
+const [x = ''] = keysIn(HIGH_LOW, 1);
+const [y = ''] = keysIn(HIGH_HIGH, 1);
+
+// The upper half stays on one server, whichever proxy serves it, so no data has to move.
+const AT_FIRST: readonly SlotAssignment[] = [['0-16383', 0, 0]];
+const AT_SECOND: readonly SlotAssignment[] = [
+  ['0-8191', 0, 1],
+  ['8192-16383', 1, 0],
+];
+const APART: readonly SlotAssignment[] = [
+  ['0-12000', 0, 0],
+  [HIGH_HIGH, 1, 0],
+];
+const LAYOUTS = [AT_FIRST, AT_SECOND, APART, AT_SECOND, AT_FIRST, APART] as const;
+
+let shards: Shards;
+
+beforeEach(async () => {
+  shards = await Shards.start(2, { backendRetryDelayMs: 20, splitTransactions: false });
+  await shards.sendMetadata(AT_SECOND);
+  return () => shards.stop();
+});
+
+afterEach(() => shards.closeClients());
+
+/** Counts one client's transactions by outcome: executed, not executed or unknown. */
+interface Outcome {
+  readonly done: number;
+  readonly refused: number;
+  readonly unknown: number;
+  readonly texts: ReadonlySet<string>;
+}
+
+/** Increments both keys in transactions until `isOver` returns true. */
+async function add(client: TextClient, isOver: () => boolean, watch: string[]): Promise<Outcome> {
+  const texts = new Set<string>();
+  const counts = { done: 0, refused: 0, unknown: 0 };
+  while (!isOver()) {
+    const replies = await client.query(...watch, 'MULTI', `INCR ${x}`, `INCR ${y}`, 'EXEC');
+    const reply = replies.at(-1) ?? '';
+    if (reply.startsWith('[')) {
+      const [, first, second] = /^\[(\d+) (\d+)\]$/.exec(reply) ?? [];
+      expect(first, reply).toBe(second);
+      counts.done++;
+    } else if (/^ERR .*may have been executed$/.test(reply)) counts.unknown++;
+    else {
+      expect(reply).toMatch(/^(?:EXECABORT|CLUSTERDOWN|\(nil\))/);
+      counts.refused++;
+    }
+    if (!reply.startsWith('[')) texts.add(reply.replaceAll(/\d+/g, 'n'));
+  }
+  return { ...counts, texts };
+}
+
+/** Reads both keys in transactions until `isOver` returns true, and checks that they are equal. */
+async function compare(client: TextClient, isOver: () => boolean): Promise<number> {
+  let count = 0;
+  while (!isOver()) {
+    const reply = (await client.query('MULTI', `MGET ${x} ${y}`, 'EXEC')).at(-1) ?? '';
+    const [, first, second] = /^\[\[(\S+) (\S+)\]\]$/.exec(reply) ?? [];
+    expect(first, reply).toBe(second);
+    if (first !== undefined) count++;
+  }
+  return count;
+}
+
+/** Runs clients on both proxies while `disturb` runs and returns their totals. */
+async function runLoad(disturb: () => Promise<void>): Promise<{ sum: Outcome; compared: number }> {
+  let isOver = false;
+  const over = (): boolean => isOver;
+  const adding: Promise<Outcome>[] = [];
+  const comparing: Promise<number>[] = [];
+  for (const proxy of [0, 1]) {
+    adding.push(add(await shards.connect(proxy), over, []));
+    adding.push(add(await shards.connect(proxy), over, [`WATCH ${x} ${y}`]));
+    comparing.push(compare(await shards.connect(proxy), over));
+  }
+  await disturb();
+  isOver = true;
+  const outcomes = await Promise.all(adding);
+  const total = (of: (outcome: Outcome) => number): number =>
+    outcomes.reduce((sum, outcome) => sum + of(outcome), 0);
+  const compared = (await Promise.all(comparing)).reduce((sum, count) => sum + count, 0);
+  return {
+    compared,
+    sum: {
+      done: total(({ done }) => done),
+      refused: total(({ refused }) => refused),
+      unknown: total(({ unknown }) => unknown),
+      texts: new Set(outcomes.flatMap(({ texts }) => [...texts])),
+    },
+  };
+}
+
+/** Reads both keys directly from the server. */
+async function values(): Promise<number[]> {
+  await using direct = await RawClient.connect(shards.redis[0]?.address ?? '');
+  const replies = [await direct.command('GET', x), await direct.command('GET', y)];
+  return replies.map((reply) => Number('value' in reply ? String(reply.value) : '0'));
+}
+
+test('stays atomic while one or both slots migrate and the proxies disagree', async () => {
+  const { sum, compared } = await runLoad(async () => {
+    for (let turn = 0; turn < 24; turn++) {
+      const layout = LAYOUTS[turn % LAYOUTS.length] ?? AT_SECOND;
+      const order = turn % 2 === 0 ? [0, 1] : [1, 0];
+      for (const proxy of order) {
+        await shards.sendMetadata(layout, { to: [proxy] });
+        await waitRoundTrips(3);
+      }
+    }
+    await shards.sendMetadata(AT_SECOND);
+    await waitRoundTrips(3);
+  });
+  expect(sum.unknown).toBe(0);
+  expect(await values()).toEqual([sum.done, sum.done]);
+  expect(sum.done).toBeGreaterThan(20);
+  expect(compared).toBeGreaterThan(20);
+  expect([...sum.texts].join('\n')).not.toMatch(/MOVED/);
+});
+
+test('executes each acknowledged cross-server transaction once while slots migrate', async () => {
+  await shards.stop();
+  shards = await Shards.start(2, { backendRetryDelayMs: 20 });
+  await shards.sendMetadata(AT_SECOND);
+  const end = { isOver: false };
+  const count = async (client: TextClient): Promise<number[]> => {
+    const done = [0, 0];
+    while (!end.isOver) {
+      const replies = await client.query('MULTI', `INCR ${x}`, 'ECHO e', `INCR ${y}`, 'EXEC');
+      const reply = replies.at(-1) ?? '';
+      expect(reply).toMatch(/^\[\d+ e \d+\]$/);
+      const [, first = '', second = ''] = /^\[(.*) e (.*)\]$/.exec(reply) ?? [];
+      [first, second].forEach(
+        (value, i) => (done[i] = (done[i] ?? 0) + (/^\d+$/.test(value) ? 1 : 0)),
+      );
+    }
+    return done;
+  };
+  const clients = await Promise.all([0, 1, 0, 1].map((proxy) => shards.connect(proxy)));
+  const counting = clients.map(count);
+  for (let turn = 0; turn < 24; turn++) {
+    const order = turn % 2 === 0 ? [0, 1] : [1, 0];
+    for (const proxy of order) {
+      await shards.sendMetadata(LAYOUTS[turn % LAYOUTS.length] ?? AT_SECOND, { to: [proxy] });
+      await waitRoundTrips(3);
+    }
+  }
+  await shards.sendMetadata(AT_SECOND);
+  await waitRoundTrips(3);
+  end.isOver = true;
+  const counts = await Promise.all(counting);
+  const sums = [0, 1].map((key) => counts.reduce((sum, done) => sum + (done[key] ?? 0), 0));
+  expect(await values()).toEqual(sums);
+  expect(Math.min(...sums)).toBeGreaterThan(20);
+});
+
+test('stays atomic while connections between proxies are closed', async () => {
+  const { sum, compared } = await runLoad(async () => {
+    await using killer = await RawClient.connect(shards.proxies[1]?.address ?? '');
+    for (let turn = 0; turn < 30; turn++) {
+      await killer.command(
+        'CLIENT',
+        'KILL',
+        'TYPE',
+        'normal',
+        'LADDR',
+        shards.proxies[1]?.address ?? '',
+      );
+      await waitRoundTrips(2);
+    }
+  });
+  const [first = 0, second = 0] = await values();
+  expect(first).toBe(second);
+  expect(first).toBeGreaterThanOrEqual(sum.done);
+  expect(first).toBeLessThanOrEqual(sum.done + sum.unknown);
+  expect(sum.done).toBeGreaterThan(20);
+  expect(compared).toBeGreaterThan(20);
+});
+
+/** Waits a few round trips so that the other clients make progress. */
+async function waitRoundTrips(count: number): Promise<void> {
+  await using client = await RawClient.connect(shards.proxies[0]?.standaloneAddress ?? '');
+  for (let i = 0; i < count; i++) await client.command('GET', `{${x}}other`);
+}
+
+test('reroutes a queued transaction as a unit to the proxy that now owns its slots', async () => {
+  await shards.stop();
+  shards = await Shards.start(2, { backendWaitMs: 60_000, backendRetryDelayMs: 20 });
+  await shards.sendMetadata(AT_FIRST);
+  const client = await shards.connect();
+  const transaction = ['MULTI', `INCR ${x}`, 'ECHO e', `INCR ${y}`, 'EXEC', 'PING'];
+  const executed = ['OK', 'QUEUED', 'QUEUED', 'QUEUED'];
+  expect(await client.query(...transaction)).toEqual([...executed, '[1 e 1]', 'PONG']);
+  await shards.redis[0]?.kill('SIGKILL');
+  const toPeer = client.query(...transaction, `GET ${y}`);
+  await waitUntilDispatched(0);
+  for (const proxy of [1, 0]) await shards.sendMetadata([['0-16383', 1, 1]], { to: [proxy] });
+  expect(await toPeer).toEqual([...executed, '[1 e 1]', 'PONG', '1']);
+});
+
+test('rejects a rerouted transaction as a unit when the target proxy has stale metadata', async () => {
+  await shards.stop();
+  shards = await Shards.start(2, { backendWaitMs: 60_000, backendRetryDelayMs: 20 });
+  await shards.sendMetadata(AT_FIRST);
+  const client = await shards.connect();
+  await client.query('PING');
+  await shards.redis[0]?.kill('SIGKILL');
+  const waiting = client.query('MULTI', `INCR ${x}`, `INCR ${y}`, 'EXEC', `GET ${x}`);
+  await waitUntilDispatched(0);
+  await shards.sendMetadata([['0-16383', 1, 1]], { to: [0] });
+  const other = await shards.connect();
+  const late = other.query(`GET ${x}`);
+  await waitUntilDispatched(0);
+  await shards.sendMetadata([['0-16383', 1, 1]], { to: [1] });
+  expect((await waiting).slice(3)).toEqual([
+    'EXECABORT Transaction discarded because its slots are being migrated.',
+    '(nil)',
+  ]);
+  expect(await late).toEqual(['(nil)']);
+});
+
+test.each([
+  ['another proxy', [['0-16383', 1, 1]]],
+  [
+    'another server and another proxy',
+    [
+      ['0-12000', 0, 1],
+      [HIGH_HIGH, 1, 1],
+    ],
+  ],
+] as const)(
+  'reroutes queued multi-key commands to the new owners of their slots: %s',
+  async (_, owners) => {
+    await shards.stop();
+    shards = await Shards.start(2, { backendWaitMs: 60_000, backendRetryDelayMs: 20 });
+    await shards.sendMetadata([['0-16383', 0, 0]]);
+    const client = await shards.connect();
+    await client.query(`MGET ${x} ${y}`);
+    await shards.redis[0]?.kill('SIGKILL');
+    const commands = [`MSET ${x} 1 ${y} 2`, `MGET ${y} none ${x}`, `DEL ${y} ${x}`, `GET ${x}`];
+    const waiting = client.query(...commands);
+    const union = (await shards.connect()).query(`SUNIONSTORE {${x}}set {${y}}set`);
+    await waitUntilDispatched(0);
+    for (const proxy of [1, 0]) await shards.sendMetadata(owners, { to: [proxy] });
+    expect(await waiting).toEqual(['OK', '[2 (nil) 1]', '2', '(nil)']);
+    expect(await union).toEqual(['0']);
+  },
+);
+
+/** Resolves once the proxy has dispatched everything that its clients sent. */
+async function waitUntilDispatched(proxy: number): Promise<void> {
+  await using other = await RawClient.connect(shards.proxies[proxy]?.standaloneAddress ?? '');
+  await other.command('PING');
+}
+
+test('reroutes a transaction queued for another proxy to the server that now owns its slots', async () => {
+  await shards.stop();
+  shards = await Shards.start(2, { backendWaitMs: 60_000, backendRetryDelayMs: 20 });
+  await shards.sendMetadata(AT_SECOND);
+  const client = await shards.connect();
+  shards.proxies[1]?.destroy();
+  const transaction = ['MULTI', `INCR ${x}`, 'ECHO e', `INCR ${y}`, 'EXEC', 'PING'];
+  const waiting = client.query(...transaction);
+  await waitUntilDispatched(0);
+  await shards.sendMetadata(AT_FIRST, { to: [0] });
+  expect((await waiting).slice(4)).toEqual(['[1 e 1]', 'PONG']);
+  const apart = client.query(...transaction);
+  expect((await apart).slice(4)).toEqual(['[2 e 2]', 'PONG']);
+});
+
+test('rejects a queued transaction whose slots end up on different servers', async () => {
+  await shards.stop();
+  shards = await Shards.start(2, { backendWaitMs: 60_000, backendRetryDelayMs: 20 });
+  await shards.sendMetadata([['0-16383', 0, 0]]);
+  const client = await shards.connect();
+  await client.query('PING');
+  await shards.redis[0]?.kill('SIGKILL');
+  const waiting = client.query('MULTI', `INCR ${x}`, `INCR ${y}`, 'EXEC', `GET ${y}`);
+  await waitUntilDispatched(0);
+  await shards.sendMetadata([
+    ['0-12000', 0, 0],
+    [HIGH_HIGH, 1, 1],
+  ]);
+  const replies = await waiting;
+  expect(replies[3]).toMatch(/^EXECABORT .* CROSSSLOT Keys in transaction/);
+  expect(replies[4]).toBe('(nil)');
+});

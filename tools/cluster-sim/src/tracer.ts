@@ -1,0 +1,20 @@
+/** A timestamped event log. Messages are built only if there is a listener. */
+export class Tracer {
+  readonly #onLine: ((line: string) => void) | null;
+  clock: () => number = () => 0;
+
+  constructor(onLine: ((line: string) => void) | null) {
+    this.#onLine = onLine;
+  }
+
+  trace(text: () => string): void {
+    this.#onLine?.(`${formatTime(this.clock())}  ${text()}`);
+  }
+}
+
+/** Formats milliseconds as `hh:mm:ss.mmm`. */
+export function formatTime(ms: number): string {
+  const pad = (value: number, width = 2): string => String(Math.floor(value)).padStart(width, '0');
+  const minutes = pad((ms / 60_000) % 60);
+  return `${pad(ms / 3_600_000)}:${minutes}:${pad((ms / 1000) % 60)}.${pad(ms % 1000, 3)}`;
+}

@@ -1,0 +1,90 @@
+import { type BrokerClient, createBrokerClient } from '@undermoon/broker-api/client';
+import { type Broker, createBroker, type BackendStatus } from '@undermoon/broker-core';
+import type { KubernetesConnection } from '@undermoon/kubernetes-client';
+
+/** The address of a broker and the location of its metadata. */
+export interface BrokerLocation {
+  readonly address: string;
+  readonly token: string;
+  readonly configMap: string;
+  readonly namespace: string;
+  readonly connection: KubernetesConnection;
+}
+
+const COMMIT_INTERVAL_MS = 100;
+/** Memory use reported for each master. */
+const DATA_BYTES = 10 * 1024 * 1024;
+
+/**
+ * A real broker with simulated proxies, which are always healthy and up to date, and a simulated coordinator, which
+ * commits every migration immediately.
+ */
+export class SimulatedCluster {
+  readonly #broker: Broker;
+  readonly #client: BrokerClient;
+  #timer: NodeJS.Timeout | null = null;
+
+  constructor({ address, token, configMap, namespace, connection }: BrokerLocation) {
+    this.#client = createBrokerClient({ brokers: [address], token });
+    this.#broker = createBroker({
+      address,
+      token,
+      enableOrderedProxy: true,
+      storage: { kind: 'kubernetes', name: configMap, namespace, connection },
+      fetchEpoch: async () => this.#broker.state().globalEpoch,
+      fetchStatus: async (proxy) => getBackendStatuses(this.#broker, proxy),
+      fetchRoles: async () => null,
+      fetchMemory: async () => ({ usedBytes: DATA_BYTES, maxBytes: null, isEvicting: false }),
+    });
+  }
+
+  async start(): Promise<void> {
+    await this.#broker.listen();
+    this.#timer = setInterval(() => void this.#commitMigrations(), COMMIT_INTERVAL_MS);
+  }
+
+  async stop(): Promise<void> {
+    clearInterval(this.#timer ?? undefined);
+    await this.#broker.destroy();
+    await this.#client.close();
+  }
+
+  async #commitMigrations(): Promise<void> {
+    for (const { name } of this.#broker.state().clusters.values()) {
+      const { migrations } = await this.#client.migrations(name).catch(() => ({ migrations: [] }));
+      for (const { task, isRunning } of migrations) {
+        // Another broker's coordinator may have committed it first.
+        if (isRunning) await this.#client.commitMigration(task).catch(() => undefined);
+      }
+    }
+  }
+}
+
+/** Reports the backends of a proxy, with every replica in sync. */
+function getBackendStatuses(broker: Broker, proxy: string): readonly BackendStatus[] {
+  const chunks = [...broker.state().clusters.values()].flatMap((cluster) => cluster.chunks);
+  return chunks.flatMap(({ proxyAddresses, nodeAddresses, rolePosition }) => {
+    const [a, b, c, d] = nodeAddresses;
+    const masters = { Normal: [a, c], FirstChunkMaster: [a, b], SecondChunkMaster: [c, d] };
+    const pairs = new Map([
+      [a, d],
+      [b, c],
+      [c, b],
+      [d, a],
+    ]);
+    const half = proxyAddresses.findIndex((address) => address === proxy);
+    const own = half === 0 ? [a, b] : half === 1 ? [c, d] : [];
+    return own.map((node) => ({
+      node,
+      master: masters[rolePosition].includes(node) ? null : (pairs.get(node) ?? null),
+      reportsHealth: true,
+      downForMs: 0,
+      lastInSyncAgoMs: 0,
+      isFollowing: true,
+      lastContactAgoMs: null,
+      keyCount: null,
+      restartedEmpty: false,
+      isBehindReplica: false,
+    }));
+  });
+}

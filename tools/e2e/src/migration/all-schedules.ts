@@ -1,0 +1,17 @@
+import type { Schedule } from './schedule.ts';
+import { CRASHES } from './schedules/crashes.ts';
+import { DELETION_SCHEDULES } from './schedules/deletions.ts';
+import { LATENCIES } from './schedules/latencies.ts';
+import { LINKS } from './schedules/links.ts';
+import { ORDINARY } from './schedules/ordinary.ts';
+
+const getNumber = ({ name }: Schedule): number => Number(name.slice(1));
+
+/** All migration schedules, sorted by number. */
+export const SCHEDULES: readonly Schedule[] = [
+  ...ORDINARY,
+  ...CRASHES,
+  ...LINKS,
+  ...DELETION_SCHEDULES,
+  ...LATENCIES,
+].toSorted((a, b) => getNumber(a) - getNumber(b));

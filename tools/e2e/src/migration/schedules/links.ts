@@ -1,0 +1,257 @@
+import { setTimeout as wait } from 'node:timers/promises';
+import { type CheckedWriter, findValkey, RawClient, until } from '@undermoon/testkit';
+import { fetchDigests, assertUnchanged } from '../key-digests.ts';
+import {
+  type MigrationTestbed,
+  newName,
+  type PlannedMigration,
+  textOfReply,
+} from '../migration-testbed.ts';
+import { RetryingClient, underLoad } from '../retrying-client.ts';
+import {
+  startPausedMigration,
+  ensure,
+  isInLastQuarter,
+  LAST_QUARTER,
+  type Schedule,
+} from '../schedule.ts';
+
+const OUTAGE_MS = 2000;
+const LATE_MS = 30_000;
+const QUEUED_CLIENTS = 40;
+const QUEUED_COMMANDS = 500;
+const valkey = findValkey();
+
+/** Schedules with slow, unresponsive or broken links, and with a destination that rejects writes. */
+export const LINKS: readonly Schedule[] = [
+  {
+    name: 'T7',
+    title: 'the destination proxy is unreachable at the handover',
+    run: async (testbed) => {
+      await underLoad(testbed, async () => {
+        const { resume } = await startPausedMigration(testbed);
+        const { relay } = testbed.node(1);
+        relay.refuse(true);
+        relay.cut();
+        resume();
+        await wait(OUTAGE_MS);
+        ensure(
+          !(await testbed.fetchRecord(1)).startsWith('taken'),
+          'the destination took the slots without a handover request',
+        );
+        relay.refuse(false);
+        await testbed.settle();
+      });
+    },
+  },
+  {
+    name: 'T8',
+    title: 'the destination takes the slots, but its reply is lost',
+    run: async (testbed) => {
+      await underLoad(testbed, async () => {
+        const { resume } = await startPausedMigration(testbed);
+        const { relay } = testbed.node(1);
+        relay.freeze(['down']);
+        resume();
+        await until('taken', async () => (await testbed.fetchRecord(1)).startsWith('taken'), {
+          timeoutMs: LATE_MS,
+        });
+        relay.cut();
+        relay.thaw();
+        await testbed.settle();
+      });
+    },
+  },
+  {
+    name: 'T9',
+    title: 'the transfer stalls, and the migration does not finish early',
+    run: async (testbed) => {
+      await underLoad(testbed, async (writers) => {
+        const { resume, digests, migration } = await startPausedMigration(testbed);
+        await assertServedBySource(testbed, migration, writers);
+        resume();
+        await testbed.settle();
+        assertUnchanged(digests, await fetchDigests(testbed, 1, isInLastQuarter));
+      });
+    },
+  },
+  {
+    name: 'T10',
+    title: 'the destination is unreachable for a while, then recovers',
+    run: async (testbed) => {
+      await underLoad(testbed, async (writers) => {
+        const { relay, redisRelay } = testbed.node(1);
+        for (const one of [relay, redisRelay]) {
+          one.refuse(true);
+          one.cut();
+        }
+        const migration = await testbed.plan(LAST_QUARTER, 1);
+        await assertServedBySource(testbed, migration, writers);
+        for (const one of [relay, redisRelay]) one.refuse(false);
+        await testbed.settle();
+      });
+    },
+  },
+  {
+    name: 'T17',
+    title: "the destination's memory is full",
+    run: async (testbed) => {
+      await underLoad(testbed, async (writers) => {
+        await testbed.queryServer(1, 'CONFIG', 'SET', 'maxmemory', '1');
+        const migration = await testbed.plan(LAST_QUARTER, 1);
+        await assertServedBySource(testbed, migration, writers);
+        await testbed.queryServer(1, 'CONFIG', 'SET', 'maxmemory', '0');
+        await testbed.settle();
+      });
+    },
+  },
+  {
+    name: 'T18',
+    title: "the destination cannot load the source's RDB version",
+    ...(valkey === null ? {} : { testbed: { engines: { 0: valkey } } }),
+    run:
+      valkey === null
+        ? 'requires a Valkey server'
+        : async (testbed) => {
+            await underLoad(testbed, async (writers) => {
+              const tag = `{${newName()}}`;
+              const client = new RetryingClient(testbed.addresses);
+              // At least one of these keys must be in a migrating slot.
+              for (let i = 0; i < 50; i++)
+                await client.sendWithRetry('HSET', `${tag}${i}{${i}}`, 'a', 'b');
+              for (let i = 0; i < 50; i++)
+                await client.sendWithRetry('HSET', `hash:${i}`, 'a', 'b');
+              const migration = await testbed.plan(LAST_QUARTER, 1);
+              await assertServedBySource(testbed, migration, writers);
+              await until('cancelled', () => testbed.cancel(migration), { timeoutMs: LATE_MS });
+              await testbed.pushMetadata();
+              for (let i = 0; i < 50; i++) {
+                const reply = await client.sendWithRetry('HGET', `hash:${i}`, 'a');
+                ensure(textOfReply(reply) === 'b', 'a value is missing');
+              }
+              await client.close();
+            });
+          },
+  },
+  {
+    name: 'T20',
+    title: 'keys expire while they are in transit',
+    run: async (testbed) => {
+      const client = new RetryingClient(testbed.addresses);
+      const keys = Array.from({ length: 200 }, (_, i) => `short:${newName()}:${i}`);
+      const { resume } = await startPausedMigration(testbed);
+      for (const key of keys) await client.sendWithRetry('SET', key, 'x', 'PX', '1000');
+      await wait(1500);
+      resume();
+      await testbed.settle();
+      for (const key of keys) {
+        ensure((await client.sendWithRetry('GET', key)).type === 'null', `${key} reappeared`);
+      }
+      await client.close();
+    },
+  },
+  {
+    name: 'T29',
+    title: 'a key is deleted in transit and arrives after the source proxy has restarted',
+    run: async (testbed) => {
+      const { resume, digests } = await startPausedMigration(testbed);
+      const client = new RetryingClient(testbed.addresses);
+      const keys = [...digests.keys()].slice(0, 100);
+      for (const key of keys) await client.sendWithRetry('DEL', key);
+      await testbed.restart(0);
+      await testbed.pushMetadata([0]);
+      resume();
+      await testbed.settle();
+      for (const key of keys) {
+        ensure((await client.sendWithRetry('EXISTS', key)).type === 'integer', 'EXISTS failed');
+        ensure(textOfReply(await client.sendWithRetry('EXISTS', key)) === '0', `${key} reappeared`);
+      }
+      await client.close();
+    },
+  },
+  {
+    name: 'T34',
+    title: 'migration requests are duplicated, late or for an unknown migration',
+    run: async (testbed) => {
+      await underLoad(testbed, async () => {
+        const migration = await testbed.plan(LAST_QUARTER, 1);
+        const [cluster = '', ...task] = testbed.buildTaskArgs(migration);
+        const ask = async (verb: string, version = 'mgr-1.0', args = task): Promise<string> =>
+          textOfReply(await testbed.queryProxy(1, 'UMCTL', verb, version, cluster, ...args, 'old'));
+        await until('handed over', () => testbed.isFinished(migration), { timeoutMs: LATE_MS });
+        for (const verb of ['PRECHECK', 'PRESWITCH', 'FINALSWITCH', 'PRECHECK']) {
+          const reply = await ask(verb);
+          ensure(reply.startsWith('TAKEN'), `${verb} after the handover: ${reply}`);
+          const other = await ask(
+            verb,
+            'mgr-1.0',
+            testbed.buildTaskArgs({ ...migration, epoch: 99 }).slice(1),
+          );
+          ensure(other.startsWith('NOT_READY'), `${verb} for an unknown migration: ${other}`);
+          const old = await ask(verb, 'mgr-9.9');
+          ensure(!/^(OK|TAKEN|READY|FREE)/.test(old), `${verb} with an unknown version: ${old}`);
+        }
+        await testbed.settle();
+      });
+    },
+  },
+  {
+    name: 'T36',
+    title: 'many commands are blocked by the handover, and half of the clients disconnect',
+    run: async (testbed) => {
+      const { resume } = await startPausedMigration(testbed);
+      const { relay } = testbed.node(1);
+      relay.freeze();
+      resume();
+      const migration = testbed.migrations[0];
+      ensure(migration !== undefined, 'no migration is running');
+      await until(
+        'commands are blocked',
+        async () => {
+          const phase = (await testbed.progress(migration)).get('phase');
+          return phase === 'handing' || phase === 'asking';
+        },
+        { timeoutMs: LATE_MS, intervalMs: 5 },
+      );
+      const { address } = testbed.node(0).relay;
+      const clients = await Promise.all(
+        Array.from({ length: QUEUED_CLIENTS }, () => RawClient.connect(address)),
+      );
+      for (const client of clients) {
+        const commands = Array.from(
+          { length: QUEUED_COMMANDS },
+          (_, i) => `ECHO ${i}\r\nGET foo\r\n`,
+        );
+        await client.send(commands.join(''));
+      }
+      const [leaving, staying] = [
+        clients.slice(0, QUEUED_CLIENTS / 2),
+        clients.slice(QUEUED_CLIENTS / 2),
+      ];
+      for (const client of leaving) await client.close();
+      relay.thaw();
+      for (const client of staying) {
+        const replies = await client.replies(2 * QUEUED_COMMANDS);
+        const echoes = replies.filter((_, i) => i % 2 === 0).map(textOfReply);
+        ensure(
+          echoes.every((text, i) => text === `${i}`),
+          'replies are out of order',
+        );
+        await client.close();
+      }
+      await testbed.settle();
+    },
+  },
+];
+
+/** Checks that, for a while, the migration does not finish and clients keep writing. */
+async function assertServedBySource(
+  testbed: MigrationTestbed,
+  migration: PlannedMigration,
+  writers: CheckedWriter,
+): Promise<void> {
+  const before = writers.acknowledged;
+  await wait(OUTAGE_MS);
+  ensure(!(await testbed.isFinished(migration)), 'the migration finished without the data');
+  ensure(writers.acknowledged > before, 'clients were blocked');
+}
