@@ -1,6 +1,6 @@
 // Assigns every test file to exactly one tier. See "Tests" in CONTRIBUTING.md.
 //
-//   unit    src/**/*.test.ts: no servers, no child processes   pnpm test:unit, npm test
+//   unit    src/**/*.test.ts: no Redis server                  pnpm test:unit, npm test
 //   smoke   the files in SMOKE_TESTS                           npm test
 //   full    every other file in test/                          npm run test:full
 //   long    the files in LONG_TESTS                            npm run test:long

@@ -11,6 +11,7 @@ import {
 } from '../src/index.ts';
 
 const PASSWORD = '0123';
+const CONTROL_PASSWORD = 'control-secret';
 
 async function send(address: string, ...args: string[]): Promise<unknown> {
   await using client = await RawClient.connect(address);
@@ -28,9 +29,13 @@ describe('a cluster with passwords', () => {
       coordinators: 1,
       standalonePorts: true,
       settings: {
-        broker: { token: 'a-token-for-the-broker' },
-        coordinator: { broker_token: 'a-token-for-the-broker' },
-        proxy: { password: PASSWORD, backend_password: PASSWORD },
+        broker: { token: 'a-token-for-the-broker', control_password: CONTROL_PASSWORD },
+        coordinator: { broker_token: 'a-token-for-the-broker', control_password: CONTROL_PASSWORD },
+        proxy: {
+          password: PASSWORD,
+          backend_password: PASSWORD,
+          control_password: CONTROL_PASSWORD,
+        },
         redis: { requirepass: PASSWORD, masterauth: PASSWORD, 'lazyfree-lazy-expire': true },
       },
       onExit: ({ name }, { signal }) => exits.push(`${name} ${signal}`),

@@ -93,7 +93,7 @@ describe('judge', () => {
       row('nutcracker', costs(7.5, 7.5, 7.5, 7.5, 7.5), 2),
     ];
     expect(judge([COST], rows, 3)).toMatchObject([
-      { outcome: 'inconclusive', reason: 'both were undisturbed in 1 rounds only' },
+      { outcome: 'inconclusive', reason: 'both were undisturbed in only 1 rounds' },
     ]);
   });
 

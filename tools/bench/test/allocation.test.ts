@@ -29,7 +29,7 @@ async function measure(program: string, names: readonly string[]): Promise<Alloc
  * Matches the start of the proxy's per-command loop. Injecting into a function it calls would not work, because
  * fast paths skip some of them, such as the command name lookup.
  */
-const EACH_COMMAND = /^( *while \(pos < length && isAccepting\) \{)$/gm;
+const EACH_COMMAND = /^( *while \(pos < length\d* && isAccepting\) \{)$/gm;
 
 /** Builds a copy of the proxy that runs an extra statement for every command. */
 async function withStatement(
@@ -80,7 +80,7 @@ describe.runIf(process.platform === 'linux')('proxy allocations', { timeout: 120
   });
 
   it('exceed the limit if every command allocates one small object', async () => {
-    await withStatement('globalThis.wasted = { pos, length };', async (program) => {
+    await withStatement('globalThis.wasted = { pos, isAccepting };', async (program) => {
       const [verdict] = await measure(program, ['get-64-p16']);
       expect(verdict?.violations).toEqual([expect.stringMatching(/^allocates/)]);
     });
@@ -88,7 +88,7 @@ describe.runIf(process.platform === 'linux')('proxy allocations', { timeout: 120
 
   it('exceed the limit if one command in ten leaks one small object', async () => {
     const leak = 'if ((globalThis.calls = (globalThis.calls ?? 0) + 1) % 10 === 0) ';
-    const statement = `${leak} (globalThis.kept ??= []).push({ pos, length });`;
+    const statement = `${leak} (globalThis.kept ??= []).push({ pos, isAccepting });`;
     await withStatement(statement, async (program) => {
       const [verdict] = await measure(program, ['get-64-p32']);
       expect(verdict?.violations).toContainEqual(expect.stringMatching(/^retains/));

@@ -1,5 +1,4 @@
 import { encodeCommand } from '@undermoon/resp';
-import { chooseSeed } from '@undermoon/testkit';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { type DiffResult, runDiff, formatDifference } from '../src/diff/diff-run.ts';
 import { findKnownDifference, getKnownDifferences } from '../src/diff/known-differences.ts';
@@ -9,7 +8,8 @@ import { createSingleUnit, createRequest } from '../src/diff/program.ts';
 import { Runner } from '../src/diff/runner.ts';
 import { type Servers, startServers } from '../src/diff/servers.ts';
 
-const RANDOM_SEED = chooseSeed(process.env['DIFF_SEED']);
+/** The long tier runs `pnpm diff-test` with a new seed every time. */
+const SEED = Number(process.env['DIFF_SEED'] ?? 1);
 const RUN_MS = 30_000;
 const COVERED_MIN = 0.95;
 
@@ -32,15 +32,11 @@ describe.each([
   ] as const,
 ])('%s', (_title, port) => {
   // A failing run takes longer, because it shrinks the program.
-  test.each([['a fixed seed', 1] as const, ['a random seed', RANDOM_SEED] as const])(
-    '%s: %i',
-    { timeout: 240_000 },
-    async (_, seed) => {
-      const { differences, coverage } = await run(seed, port);
-      expect(differences.map(formatDifference).join('\n')).toBe('');
-      expect(coverage.covered / coverage.supported).toBeGreaterThan(COVERED_MIN);
-    },
-  );
+  test(`random commands, seed ${SEED}`, { timeout: 240_000 }, async () => {
+    const { differences, coverage } = await run(SEED, port);
+    expect(differences.map(formatDifference).join('\n')).toBe('');
+    expect(coverage.covered / coverage.supported).toBeGreaterThan(COVERED_MIN);
+  });
 });
 
 describe.each(['cluster', 'standalone'] as const)('on the %s port', (port) => {

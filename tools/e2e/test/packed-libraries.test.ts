@@ -5,6 +5,7 @@ import path from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 
+import { startLocalCluster } from '@undermoon/local-cluster';
 import { installTarballs, startRedis } from '@undermoon/testkit';
 import { expect, it } from 'vitest';
 
@@ -28,7 +29,12 @@ const TSCONFIG = {
 
 it('examples of all READMEs compile and run with the packed libraries', async () => {
   const names = await readdir(PACKAGES);
-  const folders = names.map((name) => path.join(PACKAGES, name));
+  // @undermoon/local-cluster depends on the server commands.
+  const commands = ['undermoon-broker', 'undermoon-coordinator', 'undermoon-proxy'];
+  const folders = [
+    ...names.map((name) => path.join(PACKAGES, name)),
+    ...commands.map((name) => path.join(ROOT, 'apps', name)),
+  ];
   await using installed = await installTarballs(folders, [
     path.dirname(createRequire(import.meta.url).resolve('ioredis/package.json')),
     path.join(ROOT, 'node_modules/@types/node'),
@@ -50,11 +56,16 @@ it('examples of all READMEs compile and run with the packed libraries', async ()
   const { stdout } = await run(process.execPath, [compiler, '-p', '.'], { cwd: directory });
   expect(stdout).toBe('');
 
-  const redis = await startRedis();
+  await using redis = await startRedis();
+  await using destination = await startRedis();
+  await using cluster = await startLocalCluster({ spareProxies: 2, coordinators: 1 });
   const env = {
     ...process.env,
     REDIS_ADDRESS: redis.address,
     REDIS_PORT: redis.address.split(':')[1],
+    SOURCE: redis.address,
+    DESTINATION: destination.address,
+    UNDERMOON_BROKER: cluster.brokerUrl,
   };
   for (const example of examples) {
     await run(process.execPath, [path.join('out', `${example}.js`)], {
@@ -64,5 +75,4 @@ it('examples of all READMEs compile and run with the packed libraries', async ()
       ...(example.startsWith('replication-stream') && { timeout: 5000, killSignal: 'SIGINT' }),
     });
   }
-  await redis.stop();
 }, 240_000);

@@ -17,6 +17,8 @@ const RARE_NAMES: ReadonlySet<string> = new Set([
   'function|flush',
 ]);
 
+const DIGEST_COMMANDS: ReadonlySet<string> = new Set(['evalsha', 'evalsha_ro', 'script|exists']);
+
 /** Generates an endless random program, determined by the seed and the command list. */
 export class ProgramGenerator {
   readonly #random: SeededRandom;
@@ -34,8 +36,7 @@ export class ProgramGenerator {
     const connection = random.int(CONNECTIONS);
     const count = random.chance(0.3) ? 1 : 1 + random.int(UNITS_MAX);
     const units: Unit[] = [];
-    // End the batch at a unit that closes the connection.
-    while (units.length < count && (units.at(-1)?.closes ?? null) === null) {
+    while (units.length < count && !units.some(endsBatch)) {
       units.push(
         random.chance(SCENE_CHANCE) ? this.#scene(connection) : this.#singleCommand(connection),
       );
@@ -66,4 +67,12 @@ export function commandsWithoutGenerator(list: CommandList): string[] {
     made.add(name);
   }
   return list.supported.map(({ name }) => name).filter((name) => !made.has(name));
+}
+
+/**
+ * A batch ends when a connection closes. It also ends after a command that refers to a script by its digest: proxies
+ * search the whole cluster for an unknown script, so they may find one that the same pipeline only sends later.
+ */
+function endsBatch({ closes, names }: Unit): boolean {
+  return closes !== null || names.some((name) => DIGEST_COMMANDS.has(name));
 }

@@ -5,11 +5,11 @@ import { fileURLToPath } from 'node:url';
 
 import { afterAll, expect, it } from 'vitest';
 
-import { startProgram } from './program.ts';
+import { startProgram } from '../src/program.ts';
 
 const directory = mkdtempSync(path.join(tmpdir(), 'tool-arguments-'));
 const tool = path.join(directory, 'tool.ts');
-const source = fileURLToPath(new URL('tool-arguments.ts', import.meta.url));
+const source = fileURLToPath(new URL('../src/tool-arguments.ts', import.meta.url));
 writeFileSync(path.join(directory, 'package.json'), '{ "type": "module" }');
 writeFileSync(
   tool,

@@ -4,9 +4,12 @@ import { EPOCH_ZERO, parseSetRepl, type ReplEntry } from '@undermoon/cluster-met
 import { systemClock } from '@undermoon/runtime/node';
 import { startRedis, type RedisServer, type RedisServerOptions } from '@undermoon/testkit';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
-import { RecordingLogger } from '../../../test/control/control-fixture.ts';
-import { RedisProbe } from '../../../test/control/redis-probe.ts';
-import { ReplicationRunner, type ReplicationRunnerOptions } from './replication-runner.ts';
+import { RecordingLogger } from './control/control-fixture.ts';
+import { RedisProbe } from './control/redis-probe.ts';
+import {
+  ReplicationRunner,
+  type ReplicationRunnerOptions,
+} from '../src/node/replication/replication-runner.ts';
 
 const CLEANUPS: (() => Promise<void> | void)[] = [];
 

@@ -1,8 +1,8 @@
 import { getReplyText } from '@undermoon/resp';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { startFaultRelay } from './fault-relay.ts';
-import { RawClient } from './raw-client.ts';
-import { startRedis, type RedisServer } from './redis-server.ts';
+import { startFaultRelay } from '../src/fault-relay.ts';
+import { RawClient } from '../src/raw-client.ts';
+import { startRedis, type RedisServer } from '../src/redis-server.ts';
 
 let redis: RedisServer;
 

@@ -11,7 +11,7 @@ import {
   type ScriptStep,
 } from '@undermoon/testkit';
 import { expect, it } from 'vitest';
-import { openReplicationStream } from './replication-stream.ts';
+import { openReplicationStream } from '../src/shell/replication-stream.ts';
 
 const ID = 'a'.repeat(40);
 const FROM = { id: ID, offset: 0 };

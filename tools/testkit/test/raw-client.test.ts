@@ -1,8 +1,8 @@
 import { getReplyText } from '@undermoon/resp';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { RawClient } from './raw-client.ts';
-import { startRedis, type RedisServer } from './redis-server.ts';
-import { startScriptedPeer } from './scripted-peer.ts';
+import { RawClient } from '../src/raw-client.ts';
+import { startRedis, type RedisServer } from '../src/redis-server.ts';
+import { startScriptedPeer } from '../src/scripted-peer.ts';
 
 let redis: RedisServer;
 

@@ -5,9 +5,9 @@ import { connect, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { afterEach, describe, expect, it } from 'vitest';
-import { engineAt, findEngine } from './engine.ts';
-import { freeClusterPort, freePort, freePorts, getPort } from './free-port.ts';
-import { startRedis, type RedisServer, type RedisServerOptions } from './redis-server.ts';
+import { engineAt, findEngine } from '../src/engine.ts';
+import { freeClusterPort, freePort, freePorts, getPort } from '../src/free-port.ts';
+import { startRedis, type RedisServer, type RedisServerOptions } from '../src/redis-server.ts';
 
 const started: RedisServer[] = [];
 
@@ -108,7 +108,7 @@ describe('startRedis', () => {
   it.each(['SIGTERM', 'process.exit'])(
     'stops the server when its parent exits: %s',
     async (how) => {
-      const source = `import { startRedis } from ${JSON.stringify(path.join(import.meta.dirname, 'redis-server.ts'))};
+      const source = `import { startRedis } from ${JSON.stringify(path.join(import.meta.dirname, '../src/redis-server.ts'))};
       const server = await startRedis();
       console.log(JSON.stringify({ port: server.port, dataDir: server.dataDir }));
       ${how === 'SIGTERM' ? 'setInterval(() => undefined, 1000);' : 'process.exit(3);'}`;
