@@ -56,7 +56,7 @@ class Peer {
   }
 }
 
-const HEAD = 'Host: x\r\n';
+const HEAD = 'Host: localhost\r\n';
 const POST = `POST /api/v3/proxies/meta HTTP/1.1\r\n${HEAD}Content-Type: application/json\r\n`;
 
 describe('slow clients', () => {

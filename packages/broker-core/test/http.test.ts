@@ -222,10 +222,10 @@ describe('compression', () => {
 
   // The headers have the order and case that the HTTP clients of undermoon 0.6.2 use.
   test.each([
-    ['coordinator', 'accept: */*\r\naccept-encoding: gzip\r\nhost: broker:7799\r\n'],
+    ['coordinator', 'accept: */*\r\naccept-encoding: gzip\r\nhost: localhost:7799\r\n'],
     [
       'operator',
-      'Host: broker:7799\r\nUser-Agent: Go-http-client/1.1\r\nAccept-Encoding: gzip\r\n',
+      'Host: localhost:7799\r\nUser-Agent: Go-http-client/1.1\r\nAccept-Encoding: gzip\r\n',
     ],
   ])('is used for the 0.6.2 %s', async (_, headers) => {
     const { ask, broker } = await startBroker();
@@ -256,7 +256,7 @@ describe('compression', () => {
     path: string,
     headers: string,
   ): Promise<{ head: string; body: Buffer }> {
-    return partsOf(await exchange(at, `GET ${path} HTTP/1.0\r\nHost: x\r\n${headers}\r\n`));
+    return partsOf(await exchange(at, `GET ${path} HTTP/1.0\r\nHost: localhost\r\n${headers}\r\n`));
   }
 
   function partsOf(bytes: Buffer): { head: string; body: Buffer } {
@@ -585,7 +585,7 @@ describe('invalid HTTP', () => {
     const { broker } = await startBroker({ requestTimeoutMs: 100 });
     const answer = await exchange(
       broker.address,
-      'POST /api/v3/proxies/meta HTTP/1.1\r\nHost: x\r\n',
+      'POST /api/v3/proxies/meta HTTP/1.1\r\nHost: localhost\r\n',
     );
     expect(answer.toString()).not.toMatch(/ 200 /);
   });

@@ -25,7 +25,7 @@ class Listener {
     this.socket = connect({ host: host ?? '', port: Number(port) });
     this.socket.on('error', () => undefined);
     this.socket.write(
-      `GET /api/v3/watch${query} HTTP/1.1\r\nHost: x\r\nAccept: text/event-stream\r\nAccept-Encoding: gzip\r\n${headers}\r\n`,
+      `GET /api/v3/watch${query} HTTP/1.1\r\nHost: localhost\r\nAccept: text/event-stream\r\nAccept-Encoding: gzip\r\n${headers}\r\n`,
     );
     this.socket.on('data', (bytes) => {
       this.#text += bytes.toString();

@@ -278,23 +278,23 @@ function begin(
   state: ControlState,
   args: readonly Buffer[],
   session: ControlSession,
-  callback: ReplyCallback,
+  onReply: ReplyCallback,
 ): Buffer | null {
   const name = decodeArg(args, 0)?.toUpperCase();
   const cached = name === 'CLUSTER' ? getCachedReply(state, { args, session }) : null;
   if (cached !== null && cached.length < DEFERRED_REPLY_BYTES_MIN) return cached;
   if (cached !== null) {
-    setImmediate(callback, cached);
+    setImmediate(onReply, cached);
     return null;
   }
   if (name === 'UMCTL') {
-    if (decodeArg(args, 1)?.toUpperCase() === 'YIELD') return yieldMaster(state, args, callback);
+    if (decodeArg(args, 1)?.toUpperCase() === 'YIELD') return yieldMaster(state, args, onReply);
     if (decodeArg(args, 1) === 'FETCH') {
-      void handleFetch(state, args).then(callback);
+      void handleFetch(state, args).then(onReply);
       return null;
     }
     if (isMigrationCommand(args)) {
-      void handleMigrationCommand(state, args).then(callback);
+      void handleMigrationCommand(state, args).then(onReply);
       return null;
     }
   }

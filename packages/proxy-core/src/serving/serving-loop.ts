@@ -97,26 +97,7 @@ export class ServingLoop {
       outputSoftMs,
       onSlow: (client) => this.#closeSlow(client),
     });
-    const replyTimeout = { ms: options.backendTimeoutMs };
-    const getExpectedRunId = (address: NodeAddress) =>
-      this.#contexts.cluster.owners.runs.get(address);
-    const backend = {
-      getEndpoint: (address: NodeAddress) =>
-        this.#contexts.peers.has(address)
-          ? createPeerEndpoint(options)
-          : { ...createServerEndpoint(options, loop, address), getExpectedRunId },
-      connectTimeoutMs: options.backendConnectTimeoutMs,
-      replyTimeout,
-      retryDelayMs: options.backendRetryDelayMs,
-      waitMs: options.backendWaitMs,
-      resendBytesMax: options.backendResendBytesMax,
-      queuedBytesMax: options.backendQueuedBytesMax,
-      readerWaitMs: options.outputWaitMs,
-      pendingMax: options.backendPendingMax,
-      ackTimeoutMs: options.replicaAckTimeoutMs,
-      counters: parts.counters,
-      logger: parts.logger,
-    };
+    const backend = this.#createBackendOptions(parts);
     const lanes = {
       usual: divideAmongLoops(options.backendConnNum, parts.loopCount),
       large: divideAmongLoops(options.backendConnNumLarge, parts.loopCount),
@@ -156,11 +137,33 @@ export class ServingLoop {
       directory: this.#clients,
       loops: parts.loops ?? this.requestHandler,
       sharedConnectionCount: lanes.usual,
-      replyTimeout,
+      replyTimeout: backend.replyTimeout,
     });
     const hasStandaloneClients = options.standaloneAddress !== null || options.activeRedirection;
     this.#contexts = new PortContexts(cluster, hasStandaloneClients);
     this.#timer = setInterval(() => this.#tick(), TICK_MS);
+  }
+
+  #createBackendOptions({ options, loop, counters, logger }: ServingLoopParts) {
+    const getExpectedRunId = (address: NodeAddress) =>
+      this.#contexts.cluster.owners.runs.get(address);
+    return {
+      getEndpoint: (address: NodeAddress) =>
+        this.#contexts.peers.has(address)
+          ? createPeerEndpoint(options)
+          : { ...createServerEndpoint(options, loop, address), getExpectedRunId },
+      connectTimeoutMs: options.backendConnectTimeoutMs,
+      replyTimeout: { ms: options.backendTimeoutMs },
+      retryDelayMs: options.backendRetryDelayMs,
+      waitMs: options.backendWaitMs,
+      resendBytesMax: options.backendResendBytesMax,
+      queuedBytesMax: options.backendQueuedBytesMax,
+      readerWaitMs: options.outputWaitMs,
+      pendingMax: options.backendPendingMax,
+      ackTimeoutMs: options.replicaAckTimeoutMs,
+      counters,
+      logger,
+    };
   }
 
   /** Sets the listening addresses once the ports are bound. */

@@ -17,22 +17,22 @@ export function findPodsByName(kubernetes: KubernetesClient): () => void {
   const find = (
     name: string,
     options: { readonly all?: boolean | undefined },
-    callback: (...results: readonly unknown[]) => void,
+    onResolved: (...results: readonly unknown[]) => void,
   ): void => {
     if (!/\.svc(\.|$)/.test(name)) {
-      Reflect.apply(lookup, dns, [name, options, callback]);
+      Reflect.apply(lookup, dns, [name, options, onResolved]);
       return;
     }
     const missing = Object.assign(new Error(`cannot resolve ${name}`), { code: 'ENOTFOUND' });
     resolveName(kubernetes, name).then(
       (address) => {
-        if (address === null) return callback(missing);
+        if (address === null) return onResolved(missing);
         const family = isIP(address);
         return options.all === true
-          ? callback(null, [{ address, family }])
-          : callback(null, address, family);
+          ? onResolved(null, [{ address, family }])
+          : onResolved(null, address, family);
       },
-      () => callback(missing),
+      () => onResolved(missing),
     );
   };
   Object.assign(dns, { lookup: find });
