@@ -53,7 +53,7 @@ describe('time at which a master was last in sync', () => {
     ['now, when all is acknowledged', [master(5, 5)], 1000],
     ['at an earlier look whose offset was acknowledged since', [master(5, 1), master(9, 5)], 1000],
     [
-      'then, while its replica goes on with every look',
+      'then, while its replica advances with every poll',
       [master(5, 1), master(9, 5), master(12, 10)],
       2000,
     ],
@@ -105,7 +105,7 @@ describe('a replica is in sync according to its master’s proxy', () => {
     ['then, though an older word comes later', [up, copied(0), up, copied(3000)], 2000],
     ['then, while its master is gone', [up, copied(0), cut, cut], 2000],
     ['by what the master saw acknowledged before it was gone', [up, cut, copied(1500)], 1500],
-    ['never, while it is copied anew', [up, copied(0), replica('sync'), copied(0)], null],
+    ['never, during a full resync', [up, copied(0), replica('sync'), copied(0)], null],
     ['again, once that is done', [up, replica('sync'), up, copied(100)], 3900],
     ['never, when it may have been started again', [up, copied(0), DOWN, copied(0)], null],
     ['never, after that, without a link', [up, copied(0), DOWN, cut, copied(0)], null],
