@@ -106,7 +106,7 @@ describe('a server with renamed commands', () => {
     ['my.set', "ERR wrong number of arguments for 'my.set' command"],
     ['my.dbsize', /^\d+$/],
     ['my.flushall', /^ERR 'my.flushall' is not available .* it names no key/],
-    ['my.subscribe x', /^ERR 'my.subscribe' is not available .* state of its connection/],
+    ['my.subscribe x', /^ERR 'my.subscribe' is not available .* changes connection state/],
     ['my.debug jmap', /^ERR 'my.debug' is not available .* it manages one Redis server/],
     ['my.config get save', /^ERR 'my.config get' is not available .* it manages one Redis server/],
     ['my.nosuch x', /^ERR unknown command 'my.nosuch', with args beginning with: 'x'/],

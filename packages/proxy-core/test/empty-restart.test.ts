@@ -93,7 +93,7 @@ async function direct(server: RedisServer): Promise<RawClient> {
 
 /** Returns the status that a proxy reports for its only local server. */
 async function fetchStatus(proxy: ProxyServer): Promise<BackendStatus> {
-  await using client = await RawClient.connect(proxy.address);
+  await using client = await connectClient(proxy);
   const backends = parseInfoRepl(await client.command('UMCTL', 'INFOREPL'));
   if (!backends.ok) throw new Error(backends.message);
   return backends.value[0]!.status!;
@@ -323,12 +323,12 @@ describe('operator-managed ACLs', () => {
       await expect.poll(() => isLost(pair), POLL).toBe(true);
       expect(await size(pair.replica)).toBe(KEYS);
       await using client = await connectClient(pair.proxy);
-      const formatReply = [
+      const outputs = [
         logger.lines.slice(from),
         await query(client, 'INFO'),
         await query(client, 'UMCTL INFO'),
       ];
-      const text = JSON.stringify(formatReply);
+      const text = JSON.stringify(outputs);
       expect(text).not.toContain(password.slice(12, -1));
       expect(text).not.toContain(SECRET);
     },

@@ -58,7 +58,7 @@ test('allows only password changes, and only for the default user', async () => 
   const setUser = async (...args: string[]) =>
     replyToString(await client.command('ACL', 'SETUSER', ...args));
   expect(await setUser('other', 'on')).toMatch(/cannot create users/);
-  expect(await setUser('default', '-get')).toMatch(/only its passwords can be changed/);
+  expect(await setUser('default', '-get')).toMatch(/Only password rules are supported/);
   expect(await setUser('default', `#${'0'.repeat(64)}`)).toMatch(
     /Password hashes are not supported/,
   );

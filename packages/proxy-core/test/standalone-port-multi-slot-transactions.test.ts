@@ -461,7 +461,9 @@ describe('UMCTL TRANSACTION', () => {
         /^EXECABORT .* argument 2 of UMCTL TRANSACTION is not exactly one complete command$/,
       );
     }
-    expect((await peer.query(bad(Buffer.concat([get, get]))))[0]).toMatch(/^EXECABORT .* word 2 /);
+    expect((await peer.query(bad(Buffer.concat([get, get]))))[0]).toMatch(
+      /^EXECABORT .* argument 2 /,
+    );
     for (const line of [
       'PING',
       'MULTI',

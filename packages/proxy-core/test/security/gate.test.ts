@@ -69,7 +69,7 @@ const ROUTES: readonly Route[] = [
     name: 'UMFORWARD',
     wrap: (args) => encodeAll(['UMFORWARD', '1', ...args]),
     requires: 'data',
-    unsupported: /UMFORWARD is for commands on keys/,
+    unsupported: /UMFORWARD supports only key commands/,
   },
   {
     name: 'a peer transaction',

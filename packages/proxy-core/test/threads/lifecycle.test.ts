@@ -269,7 +269,8 @@ test('swaps the routing table without a late event loop and logs it', async () =
   const next = await startRedis();
   const first = await fixture.connect();
   const busy = await fixture.connect();
-  const isLate = (): boolean => logger.lines.some(({ message }) => message.includes('are late'));
+  const isLate = (): boolean =>
+    logger.lines.some(({ message }) => message.includes('timed out waiting for event loops'));
   // Parsing such a long line takes milliseconds, and a read is never interrupted.
   const lines = `PING${' x'.repeat(30_000)}\r\n`.repeat(20);
   for (let epoch = 2; !isLate(); epoch++) {
