@@ -87,7 +87,11 @@ export const MAINTENANCE_COMMANDS: readonly Command[] = [
       'If its metadata is lost or outdated, the broker adopts the members, roles and slots that the proxies report.\n' +
       'With file storage, this happens automatically at startup. If there are conflicts, they are listed and nothing is changed.\n' +
       'With --force, conflicts are resolved in favor of the broker and everything else is adopted.',
-    flags: [FORCE, YES, ...BROKER_FLAGS],
+    flags: [
+      { ...FORCE, doc: 'Resolve conflicts in favor of the broker (can lose data)' },
+      YES,
+      ...BROKER_FLAGS,
+    ],
     examples: ['undermoon recover'],
     run: (invocation) => runWithBroker(invocation, recover),
   },

@@ -54,7 +54,7 @@ function toStatusJson(url: string, status: Status): unknown {
 
 function formatStatus(url: string, status: Status, invocation: Invocation): string {
   const { snapshot, brokerVersion, brokerProblem, coordinatorProblem } = status;
-  const lines = [`broker   ${url} (version ${brokerVersion})`, `epoch    ${snapshot.epoch}`];
+  const lines = [`broker   ${url} (API version ${brokerVersion})`, `epoch    ${snapshot.epoch}`];
   if (brokerProblem !== null) lines.push(`         ${brokerProblem}`);
   if (coordinatorProblem !== null) lines.push(`failover ${coordinatorProblem}`);
   for (const problem of status.massFailureProblems) lines.push(`failover ${problem}`);

@@ -129,7 +129,7 @@ async function resolveTarget(context: Context, name: ClusterName): Promise<Impor
   const reason =
     keys === null
       ? 'cannot verify this because a Redis server is unreachable'
-      : `it has ${keys} keys. To delete them, run FLUSHALL on each of its proxies`;
+      : `it has ${keys} ${keys === 1 ? 'key' : 'keys'}. To delete them, run FLUSHALL on each of its proxies`;
   throw new AdminError('IMPORT', `cluster ${name} must be empty: ${reason}`);
 }
 

@@ -262,11 +262,8 @@ export class StoreRunner {
 
   #log(events: readonly StoreEvent[]): void {
     for (const { kind, ...fields } of events) {
-      if (kind === 'failover-blocked' || kind === 'replacement-pending') {
-        this.#options.logger.warn({ event: kind, ...fields }, 'store event');
-      } else {
-        this.#options.logger.info({ event: kind, ...fields }, 'store event');
-      }
+      const level = kind === 'failover-blocked' || kind === 'replacement-pending' ? 'warn' : 'info';
+      this.#options.logger[level]({ event: kind, ...fields }, kind.replaceAll('-', ' '));
     }
   }
 }
