@@ -10,6 +10,7 @@ import {
   locateKeys,
   readLowerCaseArg,
 } from '@undermoon/commands';
+import { hasNamespaceArgument } from '../protocol/key-namespace.ts';
 import { errorReply } from '../protocol/replies.ts';
 import {
   isReservedChannel,
@@ -74,7 +75,8 @@ export function getRequiredPermissions(id: number, bytes: Buffer, frame: Command
   if (id === COMMAND_ID.PUBLISH || id === COMMAND_ID.SPUBLISH) {
     return DATA | getChannelPermissions(bytes, frame, 1);
   }
-  return usesReservedKey(id, bytes, frame) ? DATA | INTERNAL : DATA;
+  const isInternal = usesReservedKey(id, bytes, frame) || hasNamespaceArgument(id, bytes, frame);
+  return isInternal ? DATA | INTERNAL : DATA;
 }
 
 /** Returns the error reply for a principal that lacks one of the `required` permissions, or `null` if it has all. */

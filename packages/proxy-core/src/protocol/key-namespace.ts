@@ -1,5 +1,6 @@
 import type { Buffer } from 'node:buffer';
-import { RESERVED_KEY_PREFIX } from './reserved-names.ts';
+import { type CommandFrame, isScript } from '@undermoon/commands';
+import { RESERVED_KEY_PREFIX, startsWith } from './reserved-names.ts';
 
 // Clients use only database 0 of the servers. Other databases are emulated as namespaces within it: a prefix is
 // added to the keys of each command and stripped from the keys in its reply.
@@ -28,6 +29,16 @@ export function getDatabasePrefix(database: number, options: DatabaseOptions): s
 /** Parses a comma-separated list of database numbers, such as "1, 2". */
 export function parseDatabaseList(list: string): readonly number[] {
   return list.trim() === '' ? [] : list.split(',').map((item) => Number(item.trim() || Number.NaN));
+}
+
+/**
+ * Checks whether a command passes a database prefix as the last argument of a script. That argument gives a wrapped
+ * script access to the database, whether it is called by source or by digest, here or on another proxy.
+ */
+export function hasNamespaceArgument(id: number, bytes: Buffer, frame: CommandFrame): boolean {
+  if (id < 0 || !isScript(id)) return false;
+  const last = frame.argc - 1;
+  return startsWith(NAMESPACE_PREFIX, bytes, frame.argStart[last] ?? 0, frame.argEnd[last] ?? 0);
 }
 
 /** Checks whether a stored key belongs to the database with this prefix. */

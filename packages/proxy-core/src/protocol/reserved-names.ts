@@ -15,7 +15,8 @@ export function isReservedChannel(bytes: Uint8Array, start: number, end: number)
   return startsWith(RESERVED_CHANNEL_PREFIX, bytes, start, end);
 }
 
-function startsWith(prefix: string, bytes: Uint8Array, start: number, end: number): boolean {
+/** Checks whether `bytes[start, end)` starts with an ASCII prefix. */
+export function startsWith(prefix: string, bytes: Uint8Array, start: number, end: number): boolean {
   if (end - start < prefix.length) return false;
   for (let i = 0; i < prefix.length; i++) {
     if (bytes[start + i] !== prefix.charCodeAt(i)) return false;

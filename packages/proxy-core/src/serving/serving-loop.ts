@@ -374,7 +374,9 @@ function createInitialContext(
       bytesMax: options.scriptCacheBytesMax,
       digestsMax: options.scriptDigestsMax,
       missingMs: options.scriptLookupMs,
-    }),
+    },
+    // Static analysis of Lua is not a security boundary, so it is trusted only if clients are administrators.
+    options.controlPassword !== null),
     scriptLookup: new ScriptLookup(),
     functions: new FunctionLookup(),
     redirects: new Redirects(),

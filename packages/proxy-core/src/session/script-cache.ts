@@ -26,6 +26,7 @@ export interface ScriptCacheLimits {
  */
 export class ScriptCache {
   readonly #limits: ScriptCacheLimits;
+  readonly #guardsAll: boolean;
   #bytes = 0;
   readonly #run = new Map<string, Buffer>();
   readonly #loaded = new Map<string, Buffer>();
@@ -37,8 +38,10 @@ export class ScriptCache {
   /** Maps a digest to the digest of the guarded script, or to '' if the script needs no guard. */
   readonly #guarded = new Map<string, string>();
 
-  constructor(limits: ScriptCacheLimits) {
+  /** @param guardsAll Treats every script as one that may access undeclared keys. */
+  constructor(limits: ScriptCacheLimits, guardsAll = false) {
     this.#limits = limits;
+    this.#guardsAll = guardsAll;
   }
 
   get count(): number {
@@ -71,7 +74,7 @@ export class ScriptCache {
   addRun(digest: string, body: Buffer): void {
     if (body.length <= SEEN_BYTES_MAX && !this.#seen.has(body, 0, body.length)) {
       this.#seen.add(body);
-      if (usesDeclaredKeysOnly(body)) this.#declaring.add(body);
+      if (!this.#needsGuard(body)) this.#declaring.add(body);
     }
     if (!this.has(digest)) this.#keep(this.#run, digest, body);
   }
@@ -100,7 +103,7 @@ export class ScriptCache {
     if (cached === '' || (cached !== undefined && this.has(cached))) return cached;
     const body = this.getBody(digest);
     if (body === null) return null;
-    const text = usesDeclaredKeysOnly(body) ? null : buildGuardedScript(body);
+    const text = this.#needsGuard(body) ? buildGuardedScript(body) : null;
     const guarded = text === null ? '' : computeDigest(text);
     if (text !== null) this.add(guarded, text);
     if (this.#guarded.size >= this.#limits.digestsMax) this.#guarded.clear();
@@ -155,6 +158,10 @@ export class ScriptCache {
   isSettled(host: ScriptHost | null, digest: string, nowMs: number): boolean {
     if (host?.scripts.has(digest) === true || this.has(digest)) return true;
     return (this.#missing.get(digest) ?? 0) > nowMs;
+  }
+
+  #needsGuard(body: Buffer): boolean {
+    return this.#guardsAll || !usesDeclaredKeysOnly(body);
   }
 
   #keep(store: Map<string, Buffer>, digest: string, body: Buffer): void {

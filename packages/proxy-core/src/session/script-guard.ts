@@ -10,7 +10,7 @@ import { SLOT_COUNT } from '@undermoon/slots';
 import { NAMESPACE_PREFIX } from '../protocol/key-namespace.ts';
 import { RESERVED_CHANNEL_PREFIX, RESERVED_KEY_PREFIX } from '../protocol/reserved-names.ts';
 import { isNamespacedScript } from './namespaced-script.ts';
-import { prependCode, buildSandbox, stripCommentsAndStrings } from './script-sandbox.ts';
+import { prependCode, buildSandbox, findCodeStart, stripCommentsAndStrings } from './script-sandbox.ts';
 
 /** The last argument of a guarded script on a server that owns every slot. */
 export const ALL_SLOTS: string = `0-${SLOT_COUNT - 1}`;
@@ -26,6 +26,9 @@ const FIRST_KEY_ONLY = ` ${COMMAND_NAMES.filter((name, id) => singleKeyIndex(id)
 
 /** Commands that the proxy does not support, such as MOVE and SWAPDB. */
 const UNAVAILABLE = ` ${COMMAND_NAMES.filter((name, id) => getUnsupportedError(id) !== '' && !name.includes('|')).join(' ')} `;
+
+/** Commands that show the arguments of other commands, including writes to reserved keys. */
+const COMMAND_LOGS = 'slowlog commandlog ';
 
 const OTHER_DATABASE = 'Script attempted to access another database';
 const RESERVED_NAME = 'Script attempted to access a reserved key or channel';
@@ -50,7 +53,7 @@ return starts(k,'${RESERVED_KEY_PREFIX}')${isNamespaced ? ` and not starts(k,'${
 end
 local function deny(name,...)
 local a={...}
-if string.find(name,'%z') or string.find('${UNAVAILABLE}',' '..name..' ',1,true) then
+if string.find(name,'%z') or string.find('${UNAVAILABLE}${COMMAND_LOGS}',' '..name..' ',1,true) then
 return 'This Redis command is not allowed from script'
 end
 if name=='select' and tostring(a[1])~='0' then return '${OTHER_DATABASE}' end
@@ -124,6 +127,10 @@ const FIRST_KEYS: ReadonlySet<number> = new Set([
   COMMAND_ID.UNLINK,
 ]);
 
+/**
+ * Prepends the guard to a script. Anyone can send the text of the namespace wrapper, but it aborts unless its last
+ * argument is a database prefix, which only proxies may pass (see `hasNamespaceArgument`).
+ */
 export function buildGuardedScript(body: Buffer): Buffer {
   return prependCode(isNamespacedScript(body) ? NAMESPACED_GUARD : GUARD, body);
 }
@@ -147,12 +154,18 @@ const HARMLESS =
 /** Any other identifier through which a script could access keys. */
 const SUSPECT = /\b(?:redis|server|KEYS|_G|load\w*|[gs]etfenv|rawset|rawget|debug)\b/;
 
-/** Checks, conservatively and without parsing, whether a script uses only its declared keys. Most scripts pass. */
+/** Parameters that Lua declares implicitly, in methods and vararg functions. They can shadow an alias. */
+const IMPLICIT_PARAMETERS = ['self', 'arg'];
+
+/**
+ * Checks, conservatively and without parsing, whether a script uses only its declared keys. Most scripts pass. This
+ * catches mistakes; it is not a security boundary.
+ */
 export function usesDeclaredKeysOnly(body: Buffer): boolean {
   if (body.length > ANALYZED_BYTES_MAX) return false;
   const used = new Set<string>();
   const named = new Set<string>();
-  const rest = stripCommentsAndStrings(body.toString('latin1'))
+  const rest = stripCommentsAndStrings(body.toString('latin1', findCodeStart(body)))
     .replace(CALL, (call, _quote, name: string, key: string | undefined, end: string) => {
       const id = lookupCommand(Buffer.from(name), 0, name.length);
       const isKnown = id >= 0 && (singleKeyIndex(id) === 1 || (end === ')' && FIRST_KEYS.has(id)));
@@ -164,7 +177,7 @@ export function usesDeclaredKeysOnly(body: Buffer): boolean {
       return ' ';
     });
   // Any other use of an alias could reassign it.
-  const others = new Set(rest.match(/\w+/g));
+  const others = new Set([...IMPLICIT_PARAMETERS, ...(rest.match(/\w+/g) ?? [])]);
   const isDeclared =
     [...used].every((name) => named.has(name)) && [...named].every((name) => !others.has(name));
   return isDeclared && !SUSPECT.test(rest.replace(HARMLESS, ' '));

@@ -53,7 +53,7 @@ export function startsWithCode(code: Buffer, body: Buffer): boolean {
 }
 
 /** Returns the offset after the shebang line, or 0 if there is none. */
-function findCodeStart(body: Buffer): number {
+export function findCodeStart(body: Buffer): number {
   return body[0] === SHEBANG ? body.indexOf(LINE_END) + 1 : 0;
 }
 

@@ -3,6 +3,8 @@ import { createHash } from 'node:crypto';
 import { findValkey, RawClient, type RedisServer, startRedis } from '@undermoon/testkit';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import type { ProxyServer } from '../../src/index.ts';
+import { buildNamespacedScript } from '../../src/session/namespaced-script.ts';
+import { usesDeclaredKeysOnly } from '../../src/session/script-guard.ts';
 import { ALL_SLOTS, setCluster } from '../fixture.ts';
 import { createProxyServer } from '../program-proxy.ts';
 import { formatReply } from '../use-replicated.ts';
@@ -49,6 +51,8 @@ const DISGUISED = [
   `--local _G = KEYS[1];\nlocal g = --redis.call('get',\n_G, 1\nreturn g['re' .. 'dis'].call('get', '${OTHER_KEY}')`,
   `local t = --#\nKEYS\nt[1] = '${OTHER_KEY}' return redis.call('get', KEYS[1])`,
   `and server return server.call('get', '${OTHER_KEY}')`,
+  `#!lua"\\x00"[[\nreturn redis.call('get', '${OTHER_KEY}')`,
+  `local self = KEYS[1] local t = {} function t:m() return redis.call('get', self) end return t.m('${OTHER_KEY}')`,
 ];
 const DISGUISED_FUNCTIONS = [
   `local t = {callback = function(keys) return redis.call('get', keys[1]) end}
@@ -58,6 +62,10 @@ const DISGUISED_FUNCTIONS = [
 ];
 
 const valkey = findValkey();
+
+test.each([...DISGUISED, "local arg = KEYS[1] local function f(...) return redis.call('get', arg) end"])('static analysis does not accept %j', (script) => {
+  expect(usesDeclaredKeysOnly(Buffer.from(script))).toBe(false);
+});
 
 describe.each([
   { name: 'Redis', options: {}, isMissing: false },
@@ -158,6 +166,50 @@ describe.each([
       await load(`return redis.call('get', '${OTHER_KEY}')`);
       await send('FCALL', 'f', '1', 'a');
       expect(await send('EXEC')).not.toContain(SECRET);
+    });
+
+    test('a script that passes static analysis is still guarded', async () => {
+      const script = "return redis.call('get', KEYS[1])";
+      const digest = createHash('sha1').update(script).digest('hex');
+      await send('SELECT', '0');
+      await send('SET', 'a', 'value');
+      await server.command('SCRIPT', 'FLUSH');
+      await send('SCRIPT', 'FLUSH');
+      // The second call finds the script in the proxy's cache.
+      expect(await send('EVAL', script, '1', 'a')).toBe('value');
+      expect(await send('EVAL', script, '1', 'a')).toBe('value');
+      expect(formatReply(await server.command('SCRIPT', 'EXISTS', digest))).toBe('[0]');
+      expect(await send('EVALSHA', digest, '1', 'a')).toBe('value');
+    });
+
+    test('a client cannot use the namespace wrapper to enter a database', async () => {
+      const script = String(buildNamespacedScript(Buffer.from("return redis.call('get', 'k')")));
+      const clusterClient = await RawClient.connect(proxy.address);
+      await send('SELECT', '0');
+      const digest = await send('SCRIPT', 'LOAD', script);
+      for (const each of [client, clusterClient]) {
+        for (const call of [['EVAL', script], ['EVAL_RO', script], ['EVALSHA', digest]]) {
+          for (const keys of [['0'], ['1', 'a']]) {
+            const reply = await each.command(...call, ...keys, 'undermoon:db:2:');
+            expect(formatReply(reply)).toMatch(/^NOPERM/);
+          }
+        }
+      }
+      await clusterClient.close();
+    });
+
+    test('the slow log does not reveal writes to reserved keys', async () => {
+      await server.command('CONFIG', 'SET', 'slowlog-log-slower-than', '0');
+      await server.command('SET', RECORD, SECRET);
+      await server.command('ECHO', 'visible');
+      await server.command('CONFIG', 'SET', 'slowlog-log-slower-than', '10000');
+      const log = await send('SLOWLOG', 'GET', '-1');
+      expect(log).toContain('visible');
+      expect(log).not.toContain(SECRET);
+      expect(await send('COMMANDLOG', 'GET', '-1', 'slow')).not.toContain(SECRET);
+      for (const args of ["'slowlog', 'get', -1", "'COMMANDLOG', 'get', -1, 'slow'"]) {
+        expect(await send('EVAL', `return redis.call(${args})`, '0')).toMatch(/not allowed/);
+      }
     });
 
     test('a script cannot publish to a reserved channel', async () => {

@@ -1,5 +1,6 @@
 import { Buffer } from 'node:buffer';
 import { encodeCommand, scanReply } from '@undermoon/resp';
+import { RESERVED_CHANNEL_PREFIX, RESERVED_KEY_PREFIX } from '../../protocol/reserved-names.ts';
 import { splitElements } from '../../protocol/split-command.ts';
 import { selectNewest, type SlowCommand } from '../../stats/slow-log.ts';
 
@@ -11,6 +12,8 @@ const HEAD = /^\*\d+\r\n:(\d+)\r\n:(\d+)\r\n:\d+\r\n/;
 const HEAD_BYTES_MAX = 80;
 /** Matches the SLOWLOG commands that proxies send to servers. Those from clients appear in the proxy's own log. */
 const PROXY_QUERY = /^\*\d+\r\n\$7\r\nSLOWLOG\r\n/i;
+/** Matches an encoded argument that is a reserved name. */
+const RESERVED_NAME = new RegExp(`\\r\\n(?:${RESERVED_KEY_PREFIX}|${RESERVED_CHANNEL_PREFIX})`);
 /** Maximum difference between the proxy's and a server's timestamps for the same command. */
 const MATCH_TOLERANCE_SECONDS = 1;
 
@@ -25,7 +28,7 @@ interface Entry {
 
 /**
  * Merges the slow logs of the proxy and its servers, newest first, with unique IDs. A command that both have logged
- * appears once, with the proxy's timing and client address.
+ * appears once, with the proxy's timing and client address. Server entries with reserved names are omitted.
  * @param replies The servers' replies to SLOWLOG GET.
  */
 export function mergeSlowLogs(
@@ -51,7 +54,7 @@ export function mergeSlowLogs(
       const second = Number(time);
       const argsEnd = scanReply(element, text.length, element.length);
       const encodedArgs = element.toString('latin1', text.length, argsEnd);
-      if (PROXY_QUERY.test(encodedArgs)) continue;
+      if (PROXY_QUERY.test(encodedArgs) || RESERVED_NAME.test(encodedArgs)) continue;
       const seconds = proxySeconds.get(encodedArgs) ?? [];
       let position = positions.get(encodedArgs) ?? 0;
       while ((seconds[position] ?? 0) > second + MATCH_TOLERANCE_SECONDS) position++;
