@@ -370,13 +370,15 @@ function createInitialContext(
     isStandalone: options.activeRedirection,
     clock: options.clock,
     balancer: null,
-    scripts: new ScriptCache({
-      bytesMax: options.scriptCacheBytesMax,
-      digestsMax: options.scriptDigestsMax,
-      missingMs: options.scriptLookupMs,
-    },
-    // Static analysis of Lua is not a security boundary, so it is trusted only if clients are administrators.
-    options.controlPassword !== null),
+    scripts: new ScriptCache(
+      {
+        bytesMax: options.scriptCacheBytesMax,
+        digestsMax: options.scriptDigestsMax,
+        missingMs: options.scriptLookupMs,
+      },
+      // Static analysis of Lua is not a security boundary, so it is trusted only if clients are administrators.
+      options.controlPassword !== null,
+    ),
     scriptLookup: new ScriptLookup(),
     functions: new FunctionLookup(),
     redirects: new Redirects(),

@@ -10,7 +10,12 @@ import { SLOT_COUNT } from '@undermoon/slots';
 import { NAMESPACE_PREFIX } from '../protocol/key-namespace.ts';
 import { RESERVED_CHANNEL_PREFIX, RESERVED_KEY_PREFIX } from '../protocol/reserved-names.ts';
 import { isNamespacedScript } from './namespaced-script.ts';
-import { prependCode, buildSandbox, findCodeStart, stripCommentsAndStrings } from './script-sandbox.ts';
+import {
+  prependCode,
+  buildSandbox,
+  findCodeStart,
+  stripCommentsAndStrings,
+} from './script-sandbox.ts';
 
 /** The last argument of a guarded script on a server that owns every slot. */
 export const ALL_SLOTS: string = `0-${SLOT_COUNT - 1}`;

@@ -63,7 +63,10 @@ const DISGUISED_FUNCTIONS = [
 
 const valkey = findValkey();
 
-test.each([...DISGUISED, "local arg = KEYS[1] local function f(...) return redis.call('get', arg) end"])('static analysis does not accept %j', (script) => {
+test.each([
+  ...DISGUISED,
+  "local arg = KEYS[1] local function f(...) return redis.call('get', arg) end",
+])('static analysis does not accept %j', (script) => {
   expect(usesDeclaredKeysOnly(Buffer.from(script))).toBe(false);
 });
 
@@ -188,7 +191,11 @@ describe.each([
       await send('SELECT', '0');
       const digest = await send('SCRIPT', 'LOAD', script);
       for (const each of [client, clusterClient]) {
-        for (const call of [['EVAL', script], ['EVAL_RO', script], ['EVALSHA', digest]]) {
+        for (const call of [
+          ['EVAL', script],
+          ['EVAL_RO', script],
+          ['EVALSHA', digest],
+        ]) {
           for (const keys of [['0'], ['1', 'a']]) {
             const reply = await each.command(...call, ...keys, 'undermoon:db:2:');
             expect(formatReply(reply)).toMatch(/^NOPERM/);
