@@ -8,10 +8,52 @@ import { existsSync } from 'node:fs';
 import path from 'node:path';
 
 /** Must pass without root and with nothing installed but a Redis server. */
-const SMOKE_TESTS = ['packages/proxy-core/test/data-plane.test.ts'];
+const SMOKE_TESTS = [
+  'packages/broker-core/test/client.test.ts',
+  'packages/broker-core/test/custom-routes.test.ts',
+  'packages/broker-core/test/http.test.ts',
+  'packages/broker-core/test/operations.test.ts',
+  'packages/broker-core/test/recovery.test.ts',
+  'packages/broker-core/test/scaling.test.ts',
+  'packages/broker-core/test/token.test.ts',
+  'packages/broker-core/test/watch.test.ts',
+  'packages/cluster-meta/test/json-forms.test.ts',
+  'packages/failover/test/coordinator.test.ts',
+  'packages/kubernetes-client/test/client.test.ts',
+  'packages/proxy-core/test/blocking.test.ts',
+  'packages/proxy-core/test/client-commands.test.ts',
+  'packages/proxy-core/test/cluster-compatibility.test.ts',
+  'packages/proxy-core/test/control/control-password.test.ts',
+  'packages/proxy-core/test/control/redis-compatibility.test.ts',
+  'packages/proxy-core/test/data-plane.test.ts',
+  'packages/proxy-core/test/databases.test.ts',
+  'packages/proxy-core/test/discovered-commands.test.ts',
+  'packages/proxy-core/test/migration/clients.test.ts',
+  'packages/proxy-core/test/passwords.test.ts',
+  'packages/proxy-core/test/pubsub/cluster.test.ts',
+  'packages/proxy-core/test/standalone-port-cross-server-commands.test.ts',
+  'packages/proxy-core/test/standalone-port-cross-server-transactions.test.ts',
+  'packages/proxy-core/test/threads/blocked-slots.test.ts',
+  'packages/proxy-core/test/tracking.test.ts',
+  'packages/proxy-core/test/transactions.test.ts',
+  'packages/proxy-core/test/umforward.test.ts',
+  'packages/resp/test/limits.test.ts',
+  'packages/resp/test/replies.test.ts',
+  'packages/resp/test/requests.test.ts',
+  'packages/resp/test/round-trip.test.ts',
+  // End to end: start, failover and scaling with the built commands.
+  'tools/e2e/test/commands.test.ts',
+  'tools/e2e/test/failover-ioredis.test.ts',
+  'tools/e2e/test/live-scaling.test.ts',
+];
 
-/** Short forms of the long jobs, and anything else that does not fit the full tier's budget. */
-const LONG_TESTS = ['tools/bench/test/smoke.test.ts'];
+/** Benchmarks and randomized fault injection. */
+const LONG_TESTS = [
+  'tools/bench/test/smoke.test.ts',
+  'tools/e2e/test/broker-faults.test.ts',
+  'tools/e2e/test/chaos.test.ts',
+  'tools/e2e/test/soak.test.ts',
+];
 
 const TIERS = ['unit', 'smoke', 'full', 'long'];
 

@@ -84,12 +84,12 @@ describe('ioredis', () => {
       box.note(channel.length, message.length),
     );
     subscriber.on('smessage', box.note);
-    await subscriber.subscribe('standalone');
+    await subscriber.subscribe('basic');
     await subscriber.ssubscribe('sharded:1', 'sharded:2');
-    await publisher.publish('standalone', 'x');
+    await publisher.publish('basic', 'x');
     await publisher.spublish('sharded:1', 'x');
     await publisher.spublish('sharded:2', 'y');
-    expect(await box.waitFor(4)).toEqual(['5 1', 'standalone x', 'sharded:1 x', 'sharded:2 y']);
+    expect(await box.waitFor(4)).toEqual(['5 1', 'basic x', 'sharded:1 x', 'sharded:2 y']);
     await subscriber.unsubscribe();
     await subscriber.sunsubscribe();
     expect(await subscriber.set('key', 'value')).toBe('OK');
