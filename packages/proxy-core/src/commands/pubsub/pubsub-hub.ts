@@ -59,6 +59,8 @@ export class PubsubHub implements Pubsub, UpstreamsListener {
   #table: RoutingTable = EMPTY_TABLE;
   #routes: RoutingTable | null = null;
   #groups: readonly BackendGroup[] = [];
+  /** Index of the local server on which messages are published. */
+  #publishIndex = 0;
 
   constructor(loop: DataLoop, options: PubsubHubOptions, counters: Float64Array) {
     this.#options = options;
@@ -82,7 +84,9 @@ export class PubsubHub implements Pubsub, UpstreamsListener {
     const routes = this.#routes;
     if (routes === null) return null;
     const isPeer = routes.peerStart === 0;
-    const index = isPeer ? (routes.slots[keySlot(channel, 0, channel.length)] ?? -1) : 0;
+    const index = isPeer
+      ? (routes.slots[keySlot(channel, 0, channel.length)] ?? -1)
+      : this.#publishIndex;
     const group = this.#groups[index];
     return group === undefined ? null : { group, isPeer };
   }
@@ -92,6 +96,11 @@ export class PubsubHub implements Pubsub, UpstreamsListener {
    * proxies if this one has no servers.
    */
   useTable(table: RoutingTable, routes: RoutingTable, groups: readonly BackendGroup[]): void {
+    // Keep publishing on the same server while it is local. A server that was just added, such as a promoted
+    // replica, has no upstream subscriptions yet, so messages published there would be lost.
+    const publisher = this.#routes?.localNodes[this.#publishIndex];
+    const index = publisher === undefined ? -1 : routes.localNodes.indexOf(publisher);
+    this.#publishIndex = index >= 0 && index < routes.peerStart ? index : 0;
     this.#table = table;
     this.#routes = routes;
     this.#groups = groups;
