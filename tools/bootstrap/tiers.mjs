@@ -16,7 +16,7 @@ const vitestStep = (tier) => ({ title: `${tier} tests`, args: ['exec', 'vitest',
 /** `npm test`: at most 5 minutes on two cores, set-up included. @type {Step[]} */
 export const QUICK_STEPS = [vitestStep('unit'), vitestStep('smoke')];
 
-/** `npm run test:full`: at most 20 minutes on two cores. @type {Step[]} */
+/** `npm run test:full`: the target is 20 minutes on two cores. @type {Step[]} */
 export const FULL_STEPS = [
   { title: 'type check', args: ['run', 'typecheck'] },
   { title: 'lint, import rules and repository checks', args: ['run', 'lint'] },
