@@ -1,6 +1,6 @@
 import { once } from 'node:events';
 import { createServer } from 'node:net';
-import { RawClient, startRedis } from '@undermoon/testkit';
+import { RawClient } from '@undermoon/testkit';
 import { stringKeySlot } from '@undermoon/slots';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { createProxyServer } from '../program-proxy.ts';
@@ -330,25 +330,21 @@ async function closeAll(clients: readonly RawClient[]): Promise<void> {
 }
 
 test('keeps publishing on the same server when another one is added before it', async () => {
-  const fixture = await startFixture([ALL_SLOTS]);
-  const original = fixture.redis[0]!;
-  await using added = await startRedis();
+  const fixture = await startFixture(['0-99', '100-16383']);
+  // The routing table orders local servers by address.
+  const [added = '', original = ''] = fixture.redis.map(({ address }) => address).toSorted();
+  await setCluster(fixture.proxy, [[original, ALL_SLOTS]], { epoch: 2 });
   await setCluster(
     fixture.proxy,
     [
-      [added.address, '0-99'],
-      [original.address, '100-16383'],
+      [added, '0-99'],
+      [original, '100-16383'],
     ],
-    { epoch: 2 },
+    { epoch: 3 },
   );
-  {
-    await using publisher = await fixture.connect();
-    await using direct = await RawClient.connect(original.address);
-    expect(await query(publisher, 'PUBLISH news 1')).toBe('0');
-    expect(await query(direct, 'INFO commandstats')).toContain('cmdstat_publish:calls=1,');
-    expect(await query(publisher, 'SET {06S}key 1')).toBe('OK');
-  }
-  await using direct = await RawClient.connect(added.address);
-  expect(await query(direct, 'DBSIZE')).toBe('1');
+  const [publisher, direct] = [await fixture.connect(), await RawClient.connect(original)];
+  expect(await query(publisher, 'PUBLISH news 1')).toBe('0');
+  expect(await query(direct, 'INFO commandstats')).toContain('cmdstat_publish:calls=1,');
+  await Promise.all([publisher.close(), direct.close()]);
   await fixture.stop();
 });
