@@ -62,6 +62,7 @@ export const BROKER_ROUTES = {
   failover: { method: 'POST', path: '/api/v3/proxies/failover/:address' },
   failoverV2: { method: 'POST', path: '/api/v2/proxies/failover/:address' },
   failovers: { method: 'GET', path: '/api/v3/failovers' },
+  syncShards: { method: 'POST', path: '/api/v3/shards/sync' },
   failures: { method: 'GET', path: '/api/v3/failures' },
   reportFailure: { method: 'POST', path: '/api/v3/failures/:address/:reporterId' },
   withdrawReport: { method: 'DELETE', path: '/api/v3/failures/:address/:reporterId' },

@@ -30,9 +30,24 @@ export type { MigrationMeta, MigrationTag, MigrationTask, TaggedSlots } from './
 export { getAddressHost, parseNodeAddress, getAddressPort } from './node-address.ts';
 export type { NodeAddress } from './node-address.ts';
 export type { NodeMeta, ReplPeer, Role } from './node.ts';
+export { UNTRACKED } from './shard-sync.ts';
+export type { ShardSync, SyncRequest, SyncState } from './shard-sync.ts';
+export {
+  parseShardSyncJson,
+  parseSyncRequestJson,
+  shardSyncToJson,
+  syncRequestToJson,
+} from './json/shard-sync.ts';
+export { encodeHeartbeat, parseHeartbeat } from './umctl/heartbeat.ts';
+export type { Heartbeat, ServerHealth } from './umctl/heartbeat.ts';
 export type { AddressSlots, ReplEntry, SetCluster, SetRepl } from './umctl/commands.ts';
 export { findBackendInfo, parseInfoRepl, writeInfoRepl } from './umctl/info-repl.ts';
-export type { BackendInfo, BackendStatus, ReplicationHistory } from './umctl/info-repl.ts';
+export type {
+  BackendInfo,
+  BackendStatus,
+  ReplicationHistory,
+  ServingMode,
+} from './umctl/info-repl.ts';
 export { DEFAULT_UMCTL_LIMITS } from './umctl/limits.ts';
 export type { UmctlLimits } from './umctl/limits.ts';
 export { encodeMigrationTask, parseMigrationTask } from './umctl/migration-task.ts';

@@ -1,5 +1,6 @@
 import type { TaggedSlots } from './migration.ts';
 import type { NodeAddress } from './node-address.ts';
+import type { ShardSync } from './shard-sync.ts';
 
 /** The replication role of a Redis server. */
 export type Role = 'master' | 'replica';
@@ -17,4 +18,6 @@ export interface NodeMeta {
   readonly slots: readonly TaggedSlots[];
   readonly role: Role;
   readonly peers: readonly ReplPeer[];
+  /** The record of this node's shard, the same for master and replica. Absent means `UNTRACKED`. */
+  readonly sync?: ShardSync | undefined;
 }

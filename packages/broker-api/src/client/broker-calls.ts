@@ -6,6 +6,7 @@ import type {
   NodeAddress,
   NodeMeta,
   ProxyMeta,
+  SyncRequest,
 } from '@undermoon/cluster-meta';
 import type { BrokerConfig } from '../payloads/broker-config.ts';
 import type { ClusterInfo, ConfigChanges } from '../payloads/cluster.ts';
@@ -146,7 +147,12 @@ export interface ProxyCalls {
    * Fails a proxy over and returns its replacement, or `null` if there is none. Unless `isForced` is set, rejects
    * with FAILOVER_BLOCKED and changes nothing if the partner's replicas are not known to be in sync.
    */
-  failover(address: NodeAddress, options?: ForceOptions): Promise<ProxyMeta | null>;
+  failover(address: NodeAddress, options?: FailoverOptions): Promise<ProxyMeta | null>;
+  /**
+   * Relays shrink and expand requests from masters, and returns the clusters that changed. Outdated requests are
+   * ignored. A 0.6 broker responds with ROUTE_NOT_FOUND or METHOD_NOT_ALLOWED.
+   */
+  syncShards(requests: readonly SyncRequest[]): Promise<readonly ClusterName[]>;
   /**
    * Lists blocked failovers and coordinators that have suspended reporting. A 0.6 broker responds with
    * METHOD_NOT_ALLOWED.
@@ -157,6 +163,12 @@ export interface ProxyCalls {
 /** Set `isForced` to skip the safety checks and accept possible data loss. */
 export interface ForceOptions {
   readonly isForced?: boolean;
+}
+
+/** Options for `BrokerClient.failover`. */
+export interface FailoverOptions extends ForceOptions {
+  /** Fails over only the shard of this Redis master, and keeps the proxy in service. A 0.6 broker ignores it. */
+  readonly node?: NodeAddress;
 }
 
 /** Options for `BrokerClient.watch`. `waitMs` defaults to 10,000; 0 returns immediately. */

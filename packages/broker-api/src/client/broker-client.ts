@@ -10,7 +10,8 @@ import { clusterMigrationsSchema } from '../payloads/migration.ts';
 import { parsePayloadText } from '../payloads/parse-payload.ts';
 import { addProxyToJson, proxySchema } from '../payloads/proxy.ts';
 import { watchChangesSchema } from '../payloads/watch.ts';
-import { failoversSchema } from '../payloads/failovers.ts';
+import { syncRequestToJson } from '@undermoon/cluster-meta';
+import { failoversSchema, syncResultSchema } from '../payloads/failovers.ts';
 import { resourceCheckSchema } from '../payloads/resource-check.ts';
 import { addNodesToJson, clusterPlanSchema, nodesSchema } from '../payloads/scale.ts';
 import { BROKER_ROUTES, PAGE_SIZE, routePath, type BrokerRouteName } from '../routes.ts';
@@ -165,8 +166,13 @@ function proxyCalls(api: Requests): ProxyCalls {
       api.execute('withdrawReport', { params: { address, reporterId } }),
     checkResources: () => api.read('checkResources', resourceCheckSchema),
     failover: async (address, options) => {
-      const input = { params: { address }, query: forceQuery(options) };
+      const node = options?.node === undefined ? {} : { node: options.node };
+      const input = { params: { address }, query: { ...forceQuery(options), ...node } };
       return (await api.read('failover', proxySchema, input)).proxy;
+    },
+    syncShards: async (requests) => {
+      const body = { requests: requests.map(syncRequestToJson) };
+      return (await api.read('syncShards', syncResultSchema, { body })).clusters;
     },
     failovers: () => api.read('failovers', failoversSchema),
   };

@@ -119,3 +119,8 @@ export function parseMassFailure(header: string): MassFailure | null {
   const what = FAILURE_KINDS.find((kind) => kind === name);
   return what === undefined ? null : { what, failing: Number(failing), targets: Number(targets) };
 }
+
+/** Parses the response of `POST /shards/sync`: the clusters that changed. */
+export const syncResultSchema: z.ZodType<{ readonly clusters: readonly ClusterName[] }> = z.object({
+  clusters: z.array(clusterNameSchema),
+});

@@ -24,6 +24,7 @@ import {
   type JsonCodec,
   type JsonOutcome,
 } from './form.ts';
+import { SHARD_SYNC } from './shard-sync.ts';
 import { TAGGED_SLOTS } from './tagged-slots.ts';
 
 export const LISTED_REPLICA: JsonCodec<ListedReplica> = objectOf<ListedReplica>({
@@ -43,7 +44,7 @@ const ROLE = scalar((value): Role | null => {
   return role === 'master' || role === 'replica' ? role : null;
 }, '"master" or "replica"');
 
-type Replication = Pick<NodeMeta, 'role' | 'peers'>;
+type Replication = Pick<NodeMeta, 'role' | 'peers' | 'sync'>;
 
 const NODE_WITH_REPL = objectOf<Omit<NodeMeta, keyof Replication> & { readonly repl: Replication }>(
   {
@@ -63,6 +64,13 @@ const NODE_WITH_REPL = objectOf<Omit<NodeMeta, keyof Replication> & { readonly r
             }),
           ),
         ],
+        sync: [
+          'sync',
+          {
+            read: (value) => nullable(SHARD_SYNC).read(value) ?? undefined,
+            write: (sync) => sync && SHARD_SYNC.write(sync),
+          },
+        ],
       }),
     ],
   },
@@ -71,7 +79,8 @@ const NODE_WITH_REPL = objectOf<Omit<NodeMeta, keyof Replication> & { readonly r
 const NODE: JsonCodec<NodeMeta> = {
   read: (value) => {
     const { repl, ...node } = NODE_WITH_REPL.read(value);
-    return { ...node, ...repl };
+    const { sync, ...role } = repl;
+    return sync === undefined ? { ...node, ...role } : { ...node, ...repl };
   },
   write: (node) => NODE_WITH_REPL.write({ ...node, repl: node }),
 };

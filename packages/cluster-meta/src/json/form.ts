@@ -155,3 +155,33 @@ export const CLUSTER_NAME: JsonCodec<ClusterName> = scalar(
   parseClusterName,
   'a cluster name (1 to 31 of A-Z a-z 0-9 @ - _)',
 );
+
+/** A run ID, boot ID or request ID. */
+export const ID: JsonCodec<string> = scalar(
+  (value) => (typeof value === 'string' && /^[\w-]{1,128}$/.test(value) ? value : null),
+  'an ID (1 to 128 of A-Z a-z 0-9 - _)',
+);
+
+export const BOOLEAN: JsonCodec<boolean> = scalar(
+  (value) => (typeof value === 'boolean' ? value : null),
+  'a boolean',
+);
+
+/** A codec for one of the given strings. */
+export function oneOf<const T extends string>(values: readonly T[]): JsonCodec<T> {
+  return scalar(
+    (value) => values.find((allowed) => allowed === value) ?? null,
+    `one of ${values.join(', ')}`,
+  );
+}
+
+/** Parses JSON text and then its value. */
+export function readJsonText<T>(codec: JsonCodec<T>, text: string): JsonOutcome<T> {
+  let value: unknown;
+  try {
+    value = JSON.parse(text);
+  } catch {
+    return err('INVALID_JSON_FIELD', 'not JSON');
+  }
+  return readJson(codec, value, '');
+}

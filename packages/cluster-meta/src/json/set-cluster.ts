@@ -17,7 +17,7 @@ import {
 import { TAGGED_SLOTS } from './tagged-slots.ts';
 
 /** The content of a SETCLUSTER command after its epoch and flags. */
-export type SetClusterPayload = Omit<SetCluster, 'epoch' | 'force' | 'recipient'>;
+export type SetClusterPayload = Omit<SetCluster, 'epoch' | 'force' | 'recipient' | 'bootId'>;
 
 interface PayloadMembers extends Omit<SetClusterPayload, 'config' | 'configWarning'> {
   readonly config: LenientConfig;

@@ -2,12 +2,16 @@ import { DEFAULT_CLUSTER_CONFIG } from '../cluster-config.ts';
 import type { ProxyMeta } from '../cluster.ts';
 import { getAddressHost, type NodeAddress } from '../node-address.ts';
 import type { NodeMeta } from '../node.ts';
+import { UNTRACKED } from '../shard-sync.ts';
 import type { ReplEntry, SetCluster, SetRepl } from './commands.ts';
 
 /** Options of `buildSetCluster` and `buildSetRepl`. */
 export interface CommandOptions {
   /** Makes the proxy accept metadata that is not newer than its own. Default: false. */
   readonly force?: boolean;
+  /** See `SetRepl`. Neither may be sent to a proxy of undermoon 0.6.2. */
+  readonly bootId?: string | undefined;
+  readonly leaseMs?: number | undefined;
 }
 
 /** Builds the routing metadata to push to a proxy: its masters and the other proxies, with their slots. */
@@ -16,6 +20,7 @@ export function buildSetCluster(meta: ProxyMeta, options: CommandOptions = {}): 
     epoch: meta.epoch,
     force: options.force ?? false,
     recipient: getRecipient(meta),
+    bootId: options.bootId,
     clusterName: meta.clusterName,
     local: meta.nodes
       .filter(({ role }) => role === 'master')
@@ -34,11 +39,16 @@ export function buildSetRepl(meta: ProxyMeta, options: CommandOptions = {}): Set
     clusterName === null
       ? { role: 'master', clusterName, nodeAddress: node.address, peers: [] }
       : { role: node.role, clusterName, nodeAddress: node.address, peers: node.peers };
-  const entries = meta.nodes.map(entry);
+  const { bootId, leaseMs } = options;
+  const entries = meta.nodes.map((node) =>
+    leaseMs === undefined ? entry(node) : { ...entry(node), sync: node.sync ?? UNTRACKED },
+  );
   return {
     epoch: meta.epoch,
     force: options.force ?? false,
     recipient: getRecipient(meta),
+    bootId,
+    leaseMs,
     entries: [
       ...entries.filter(({ role }) => role === 'master'),
       ...entries.filter(({ role }) => role === 'replica'),

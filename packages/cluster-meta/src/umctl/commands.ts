@@ -5,6 +5,7 @@ import type { Epoch } from '../epoch.ts';
 import type { TaggedSlots } from '../migration.ts';
 import type { NodeAddress } from '../node-address.ts';
 import type { ReplPeer, Role } from '../node.ts';
+import type { ShardSync } from '../shard-sync.ts';
 
 /** The slots of one address: a local Redis, or another proxy. */
 export interface AddressSlots {
@@ -22,6 +23,8 @@ export interface SetCluster {
    * of undermoon 0.6.2 never send it.
    */
   readonly recipient?: NodeAddress | undefined;
+  /** See `SetRepl`. */
+  readonly bootId?: string | undefined;
   /** `null` if the proxy is not in a cluster. */
   readonly clusterName: ClusterName | null;
   /** The local masters of this proxy. */
@@ -42,6 +45,8 @@ export interface ReplEntry {
   readonly clusterName: ClusterName | null;
   readonly nodeAddress: NodeAddress;
   readonly peers: readonly ReplPeer[];
+  /** The record of the server's shard. Present if and only if the command has `leaseMs`. */
+  readonly sync?: ShardSync | undefined;
 }
 
 /** `UMCTL SETREPL`: the desired roles of all local Redis servers of a proxy. */
@@ -50,5 +55,12 @@ export interface SetRepl {
   readonly force: boolean;
   /** See `SetCluster`. */
   readonly recipient?: NodeAddress | undefined;
+  /**
+   * The proxy process that may accept the command. A coordinator names a process only after it has read the metadata
+   * from the broker since that process started, so a restarted proxy never goes back to older metadata.
+   */
+  readonly bootId?: string | undefined;
+  /** The lease duration. If absent, masters serve without a lease, as in undermoon 0.6.2. */
+  readonly leaseMs?: number | undefined;
   readonly entries: readonly ReplEntry[];
 }

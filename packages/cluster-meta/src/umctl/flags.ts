@@ -6,14 +6,20 @@ export interface CommandFlags {
   readonly compress: boolean;
   /** See `SetCluster`. */
   readonly recipient?: NodeAddress | undefined;
+  /** See `SetRepl`. */
+  readonly bootId?: string | undefined;
+  readonly leaseMs?: number | undefined;
 }
 
-/** `NOFLAG`, or a list of `FORCE`, `COMPRESS` and `TO=<address>`. */
-export function encodeFlags({ force, compress, recipient }: CommandFlags): string {
+/** `NOFLAG`, or a list of `FORCE`, `COMPRESS`, `TO=<address>`, `BOOT=<id>` and `LEASE=<ms>`. */
+export function encodeFlags(command: CommandFlags): string {
+  const { force, compress, recipient, bootId, leaseMs } = command;
   const flags = [
     ...(force ? ['FORCE'] : []),
     ...(compress ? ['COMPRESS'] : []),
     ...(recipient === undefined ? [] : [`TO=${recipient}`]),
+    ...(bootId === undefined ? [] : [`BOOT=${bootId}`]),
+    ...(leaseMs === undefined ? [] : [`LEASE=${leaseMs}`]),
   ];
   return flags.length === 0 ? 'NOFLAG' : flags.join(',');
 }
@@ -22,9 +28,12 @@ export function encodeFlags({ force, compress, recipient }: CommandFlags): strin
 export function parseFlags(arg: string): CommandFlags {
   // Search instead of splitting: the argument could be a megabyte of commas.
   const address = /(?:^|,)to=([^,]+)/i.exec(arg)?.[1];
+  const leaseMs = /(?:^|,)lease=([1-9]\d{0,8})(?:,|$)/i.exec(arg)?.[1];
   return {
     force: /(?:^|,)force(?:,|$)/i.test(arg),
     compress: /(?:^|,)compress(?:,|$)/i.test(arg),
     recipient: parseNodeAddress(address) ?? undefined,
+    bootId: /(?:^|,)boot=([^,]+)/i.exec(arg)?.[1],
+    leaseMs: leaseMs === undefined ? undefined : Number(leaseMs),
   };
 }

@@ -23,10 +23,20 @@ export interface BackendStatus {
   readonly state: string;
   /** How long the server has been unreachable, or running after data loss; 0 if it is up. */
   readonly downForMs: number;
-  /** How long ago the replica of the pair was last confirmed to have all writes of its master. */
-  readonly lastInSyncAgoMs: number | null;
-  /** For a replica: how long ago the proxy of its master last responded. */
-  readonly lastContactAgoMs: number | null;
+  /** The `run_id` of the Redis process, or `null` while it is unreachable. */
+  readonly runId: string | null;
+  /**
+   * The replica has completed a sync from its assigned master and has stayed reachable since. This says nothing
+   * about its lag, and is used only where the broker does not track the shard.
+   */
+  readonly hasSynced: boolean;
+  /**
+   * - `lease`, `solo`: the master is serving, with a lease from its replica's proxy or without its replica.
+   * - `waiting`: the master has neither, so its clients wait.
+   * - `replica`: the server is a replica.
+   * - `unmanaged`: the roles came without a lease duration, so there is no protection against split brain.
+   */
+  readonly mode: ServingMode;
   readonly keyCount: number | null;
   /** How long ago `keyCount` and `history` were read. */
   readonly sampledAgoMs: number | null;
@@ -35,11 +45,14 @@ export interface BackendStatus {
   readonly isLoading: boolean;
   /** The master restarted with less data than its replica may have, and gets no traffic. */
   readonly hasDataLoss: boolean;
-  /** The replica is confirmed to have all data of this restarted master, and more. */
-  readonly isBehindReplica: boolean;
   /** The server accepts connections but does not reply. */
   readonly isUnresponsive: boolean;
 }
+
+const SERVING_MODES = ['lease', 'solo', 'waiting', 'replica', 'unmanaged'] as const;
+
+/** See `BackendStatus.mode`. */
+export type ServingMode = (typeof SERVING_MODES)[number];
 
 /** A server's replication ID and offset. `older` is its previous ID and the offset at which that ended. */
 export interface ReplicationHistory {
@@ -62,7 +75,7 @@ export function writeInfoRepl(writer: RespWriter, backends: readonly BackendInfo
       `role:${role}`,
       `node_address:${nodeAddress}`,
       ...peers.map((peer) => `${PEER_FIELD[role]}:${peer.nodeAddress}@${peer.proxyAddress}`),
-      ...(status === null ? [] : formatStatus(status, role === 'replica')),
+      ...(status === null ? [] : formatStatus(status)),
     ];
     writer.array(lines.length);
     for (const line of lines) writer.bulk(`${line}\n`);
@@ -93,7 +106,7 @@ export function findBackendInfo(reply: RespValue | null, node: NodeAddress): Bac
 
 class InvalidReply extends Error {}
 
-function formatStatus(status: BackendStatus, isReplica: boolean): string[] {
+function formatStatus(status: BackendStatus): string[] {
   const { history } = status;
   const older = history?.older ? `:${history.older.id}:${history.older.offset}` : '';
   return [
@@ -102,14 +115,14 @@ function formatStatus(status: BackendStatus, isReplica: boolean): string[] {
     `offset:${status.offset ?? -1}`,
     `state:${status.state}`,
     `down_for_ms:${status.downForMs}`,
-    `last_in_sync_ago_ms:${status.lastInSyncAgoMs ?? -1}`,
-    isReplica && `last_contact_ago_ms:${status.lastContactAgoMs ?? -1}`,
+    `mode:${status.mode}`,
+    status.runId !== null && `run_id:${status.runId}`,
+    status.hasSynced && 'has_synced:1',
     `keys:${status.keyCount ?? -1}`,
     `sampled_ago_ms:${status.sampledAgoMs ?? -1}`,
     history !== null && `history:${history.id}:${history.offset}${older}`,
     status.isLoading && 'loading:1',
     status.hasDataLoss && 'data_loss:1',
-    status.isBehindReplica && 'behind_replica:1',
     status.isUnresponsive && 'unresponsive:1',
   ].filter((line) => line !== false);
 }
@@ -148,14 +161,14 @@ function parseStatus(get: (name: string) => string | undefined): BackendStatus {
     offset: getNumber('offset'),
     state: get('state') ?? 'unknown',
     downForMs: getNumber('down_for_ms') ?? invalid('down_for_ms', '-1'),
-    lastInSyncAgoMs: getNumber('last_in_sync_ago_ms'),
-    lastContactAgoMs: getNumber('last_contact_ago_ms'),
+    runId: get('run_id') ?? null,
+    hasSynced: get('has_synced') === '1',
+    mode: SERVING_MODES.find((mode) => mode === get('mode')) ?? 'unmanaged',
     keyCount: getNumber('keys'),
     sampledAgoMs: getNumber('sampled_ago_ms'),
     history: history === undefined ? null : parseHistory(history),
     isLoading: get('loading') === '1',
     hasDataLoss: get('data_loss') === '1',
-    isBehindReplica: get('behind_replica') === '1',
     isUnresponsive: get('unresponsive') === '1',
   };
 }

@@ -27,9 +27,13 @@ export function encodeSetCluster(
   command: SetCluster,
   options: { readonly compress: boolean },
 ): string[] {
-  const { force, recipient } = command;
+  const { force, recipient, bootId } = command;
   const { compress } = options;
-  const args = [VERSION, String(command.epoch), encodeFlags({ force, compress, recipient })];
+  const args = [
+    VERSION,
+    String(command.epoch),
+    encodeFlags({ force, compress, recipient, bootId }),
+  ];
   if (compress) {
     args.push(compressJson(setClusterToJson(command)));
     return args;
@@ -63,11 +67,11 @@ export function parseSetCluster(
       throw new ArgsError(`version ${quote(version)}: not ${VERSION}`, 'InvalidVersion');
     }
     const epoch = cursor.epoch();
-    const { force, compress, recipient } = parseFlags(cursor.required('flags'));
+    const { force, compress, recipient, bootId } = parseFlags(cursor.required('flags'));
     const payload = compress
       ? readCompressed(cursor, inflatedBytesMax, nodesMax)
       : readUncompressed(cursor, nodesMax);
-    return { epoch, force, recipient, ...payload };
+    return { epoch, force, recipient, bootId, ...payload };
   });
 }
 

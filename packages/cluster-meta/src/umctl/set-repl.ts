@@ -1,19 +1,22 @@
 import type { Outcome } from '@undermoon/runtime';
+import { readJsonText } from '../json/form.ts';
+import { SHARD_SYNC } from '../json/shard-sync.ts';
 import type { NodeAddress } from '../node-address.ts';
 import type { Role } from '../node.ts';
 import { quote } from '../quote.ts';
+import { type ShardSync, UNTRACKED } from '../shard-sync.ts';
 import type { ReplEntry, SetRepl } from './commands.ts';
 import { encodeFlags, parseFlags } from './flags.ts';
 import { DEFAULT_UMCTL_LIMITS, type UmctlLimits } from './limits.ts';
 import { catchArgsError, within, ArgCursor, ArgsError, type UmctlErrorCode } from './arg-cursor.ts';
 
-/** Encodes the arguments after `UMCTL SETREPL`, preserving the order of entries. */
+/** Encodes the arguments after `UMCTL SETREPL`, preserving the order of entries. With a lease, each entry ends with its shard's record as JSON. */
 export function encodeSetRepl(command: SetRepl): string[] {
-  const { force, recipient } = command;
-  const args = [String(command.epoch), encodeFlags({ force, recipient, compress: false })];
-  for (const { role, clusterName, nodeAddress, peers } of command.entries) {
+  const args = [String(command.epoch), encodeFlags({ ...command, compress: false })];
+  for (const { role, clusterName, nodeAddress, peers, sync = UNTRACKED } of command.entries) {
     args.push(role, clusterName ?? '', nodeAddress, String(peers.length));
     for (const peer of peers) args.push(peer.nodeAddress, peer.proxyAddress);
+    if (command.leaseMs !== undefined) args.push(JSON.stringify(SHARD_SYNC.write(sync)));
   }
   return args;
 }
@@ -30,12 +33,13 @@ export function parseSetRepl(
   return catchArgsError(() => {
     const cursor = new ArgCursor(args, argsMax);
     const epoch = cursor.epoch();
-    const { force, recipient } = parseFlags(cursor.required('flags'));
-    return { epoch, force, recipient, entries: readEntries(cursor, nodesMax) };
+    const { force, recipient, bootId, leaseMs } = parseFlags(cursor.required('flags'));
+    const entries = readEntries(cursor, nodesMax, leaseMs !== undefined);
+    return { epoch, force, recipient, bootId, leaseMs, entries };
   });
 }
 
-function readEntries(cursor: ArgCursor, nodesMax: number): readonly ReplEntry[] {
+function readEntries(cursor: ArgCursor, nodesMax: number, hasSync: boolean): readonly ReplEntry[] {
   const entries = new Map<NodeAddress, ReplEntry>();
   let peersLeft = nodesMax;
   while (cursor.remaining > 0) {
@@ -43,7 +47,7 @@ function readEntries(cursor: ArgCursor, nodesMax: number): readonly ReplEntry[] 
       const entry = readEntry(cursor, peersLeft);
       const { nodeAddress, peers } = entry;
       if (entries.has(nodeAddress)) throw new ArgsError(`node ${nodeAddress} is listed twice`);
-      entries.set(nodeAddress, entry);
+      entries.set(nodeAddress, hasSync ? { ...entry, sync: readSync(cursor) } : entry);
       peersLeft -= peers.length;
     });
   }
@@ -61,6 +65,12 @@ function readEntry(cursor: ArgCursor, peersMax: number): ReplEntry {
     proxyAddress: cursor.address(`peers[${i}]: proxy address`),
   }));
   return { role, clusterName, nodeAddress, peers };
+}
+
+function readSync(cursor: ArgCursor): ShardSync {
+  const sync = readJsonText(SHARD_SYNC, cursor.required('sync'));
+  if (!sync.ok) throw new ArgsError(`sync: ${sync.message}`);
+  return sync.value;
 }
 
 function readRole(cursor: ArgCursor): Role {

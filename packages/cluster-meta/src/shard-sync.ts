@@ -1,0 +1,49 @@
+import { type Epoch, EPOCH_ZERO } from './epoch.ts';
+import type { NodeAddress } from './node-address.ts';
+
+/**
+ * Whether the replica of a shard may be promoted.
+ * - `in-sync`: yes. The master serves only while it holds a lease from the replica's proxy.
+ * - `promoting`: the roles were just swapped and the new master has not reported yet. The old master still has
+ *   every acknowledged write, so the promotion can be reversed.
+ * - `out-of-sync`: no. The master may be serving solo.
+ * - `untracked`: no master has reported yet. Shards of undermoon 0.6.2 proxies and coordinators stay in this state.
+ */
+export type SyncState = 'in-sync' | 'promoting' | 'out-of-sync' | 'untracked';
+
+/** The broker's record of one shard, which is a master and its replica. It is modelled on Kafka's in-sync replica set. */
+export interface ShardSync {
+  readonly state: SyncState;
+  /** The epoch of the last change. A `SyncRequest` takes effect only if it names the current version. */
+  readonly version: Epoch;
+  /** The ID of the request that led to this state, or `null`. It is how a master recognizes the broker's confirmation. */
+  readonly requestId: string | null;
+  /** The `run_id` of the Redis processes that have every acknowledged write, or `null` if unknown. */
+  readonly masterRunId: string | null;
+  readonly replicaRunId: string | null;
+}
+
+/** The record of a new shard. It is omitted from JSON documents. */
+export const UNTRACKED: ShardSync = {
+  state: 'untracked',
+  version: EPOCH_ZERO,
+  requestId: null,
+  masterRunId: null,
+  replicaRunId: null,
+};
+
+/** A master's request to change the record of its shard. Coordinators relay it to the broker unchanged. */
+export interface SyncRequest {
+  /** Unique across all proxies and their restarts. */
+  readonly id: string;
+  /** `shrink` marks the replica as out of sync, and `expand` as in sync. */
+  readonly kind: 'shrink' | 'expand';
+  readonly proxy: NodeAddress;
+  readonly master: NodeAddress;
+  readonly replica: NodeAddress;
+  /** The version of the record that the request is based on. */
+  readonly version: Epoch;
+  /** For `expand`, the run IDs to record. `masterRunId` is `null` if the master has less data than its replica. */
+  readonly masterRunId: string | null;
+  readonly replicaRunId: string | null;
+}

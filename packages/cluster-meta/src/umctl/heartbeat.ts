@@ -1,0 +1,77 @@
+import type { Epoch } from '../epoch.ts';
+import {
+  ADDRESS,
+  arrayOf,
+  BOOLEAN,
+  EPOCH,
+  ID,
+  nullable,
+  objectOf,
+  oneOf,
+  readJsonText,
+  scalar,
+  type JsonOutcome,
+} from '../json/form.ts';
+import { SYNC_REQUEST } from '../json/shard-sync.ts';
+import type { NodeAddress } from '../node-address.ts';
+import type { SyncRequest } from '../shard-sync.ts';
+
+/** A proxy's reply to `UMCTL HEARTBEAT`, the probe that coordinators send several times per second. */
+export interface Heartbeat {
+  /** Identifies the proxy process. See `SetRepl.bootId`. */
+  readonly bootId: string;
+  /** The epoch of the current roles if they came with a lease duration, otherwise 0. */
+  readonly leaseEpoch: Epoch;
+  /** True while a takeover blocks clients. A request is about to follow, so the next probe should be sent soon. */
+  readonly isTakingOver: boolean;
+  /** Requests for the broker. Each is repeated until new metadata confirms or supersedes it. */
+  readonly requests: readonly SyncRequest[];
+  readonly servers: readonly ServerHealth[];
+}
+
+/** The health of one Redis server, as seen by its proxy. */
+export interface ServerHealth {
+  readonly node: NodeAddress;
+  /**
+   * - `down`: the server does not accept connections, or is a master that is still loading its data set.
+   * - `unresponsive`: it accepts connections but does not reply.
+   * - `data-loss`: it is a master that restarted without data that its replica may have.
+   */
+  readonly problem: 'down' | 'unresponsive' | 'data-loss' | null;
+  /** How long the problem has lasted, or 0 if there is none. */
+  readonly downForMs: number;
+  /** See `BackendStatus.hasSynced`. */
+  readonly hasSynced: boolean;
+}
+
+const SERVERS_MAX = 64;
+
+const MILLISECONDS = scalar(
+  (value) => (typeof value === 'number' && Number.isFinite(value) && value >= 0 ? value : null),
+  'a duration in milliseconds',
+);
+
+const SERVER_HEALTH = objectOf<ServerHealth>({
+  node: ['node', ADDRESS],
+  problem: ['problem', nullable(oneOf(['down', 'unresponsive', 'data-loss']))],
+  downForMs: ['down_for_ms', MILLISECONDS],
+  hasSynced: ['has_synced', BOOLEAN],
+});
+
+const HEARTBEAT = objectOf<Heartbeat>({
+  bootId: ['boot_id', ID],
+  leaseEpoch: ['lease_epoch', EPOCH],
+  isTakingOver: ['taking_over', BOOLEAN],
+  requests: ['requests', arrayOf(SYNC_REQUEST, SERVERS_MAX)],
+  servers: ['servers', arrayOf(SERVER_HEALTH, SERVERS_MAX)],
+});
+
+/** Encodes the reply to `UMCTL HEARTBEAT`, which is JSON in a bulk string. */
+export function encodeHeartbeat(heartbeat: Heartbeat): string {
+  return JSON.stringify(HEARTBEAT.write(heartbeat));
+}
+
+/** Parses the reply to `UMCTL HEARTBEAT`. Unknown fields are ignored. */
+export function parseHeartbeat(text: string): JsonOutcome<Heartbeat> {
+  return readJsonText(HEARTBEAT, text);
+}

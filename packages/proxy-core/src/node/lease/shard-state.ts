@@ -1,0 +1,154 @@
+// The state of one local Redis server in the failover protocol, and what follows from it. See shard.ts for the rules.
+
+import type {
+  Durability,
+  NodeAddress,
+  ReplPeer,
+  Role,
+  ServingMode,
+  ShardSync,
+  SyncRequest,
+} from '@undermoon/cluster-meta';
+import type { Position } from './position.ts';
+import type { Backlog } from './replica-lag.ts';
+import type { Takeover } from './takeover.ts';
+
+/** What the metadata says about the server. */
+export interface ShardAssignment {
+  readonly role: Role;
+  /** The other server of the shard. */
+  readonly peer: ReplPeer;
+  /** The lease duration, or `null` if the roles came without one. Masters then serve unconditionally. */
+  readonly leaseMs: number | null;
+  readonly sync: ShardSync;
+  readonly durability: Durability;
+}
+
+/** The state of the Redis server at one instant. */
+export interface ServerSample {
+  readonly runId: string;
+  /** The server that it is configured to replicate, or `null` if it is a master. */
+  readonly following: NodeAddress | null;
+  /** True for a replica whose link is up and whose sync is complete. */
+  readonly isLinked: boolean;
+  /** True for a replica that is receiving a snapshot. */
+  readonly isResyncing: boolean;
+  readonly position: Position;
+  /** False for a master that restarted and may have less data than its replica. See `MasterGuard`. */
+  readonly isTrusted: boolean;
+  /** For such a master, the run ID of its replica if that is confirmed to have more data. */
+  readonly aheadReplicaRunId: string | null;
+}
+
+/** The reply of the replica's proxy to UMCTL LEASE. */
+export interface LeaseGrant {
+  readonly leaseMs: number;
+  readonly runId: string;
+  readonly position: Position;
+}
+
+/** A recurring request, of which at most one is in flight. */
+export interface Call {
+  /** `null` if none is in flight. Results with another ID are ignored. */
+  readonly id: number | null;
+  readonly sentAt: number;
+}
+
+export const IDLE: Call = { id: null, sentAt: -Infinity };
+
+/** What a master knows about its current replica. It is reset when either Redis process or the assignment changes. */
+export interface ReplicaProgress {
+  readonly backlog: Backlog;
+  /** The first position sampled after solo mode ended. It covers every write that was acknowledged solo. */
+  readonly barrier: Position | null;
+  /** The run ID of the replica, once it has reached the barrier. */
+  readonly caughtUpRunId: string | null;
+  /** When the first lease request since the last grant was sent, or `null` if there has been none. */
+  readonly unansweredSince: number | null;
+}
+
+export const NO_PROGRESS: ReplicaProgress = {
+  backlog: [],
+  barrier: null,
+  caughtUpRunId: null,
+  unansweredSince: null,
+};
+
+/** All times are milliseconds on one monotonic clock that keeps running while the machine is suspended. */
+export interface ShardState {
+  readonly node: NodeAddress;
+  readonly proxy: NodeAddress;
+  /** Unique to this instance of the state machine. Request IDs start with it. */
+  readonly instanceId: string;
+  readonly nextId: number;
+  readonly assignment: ShardAssignment;
+  /** The last master that the server was assigned to. After a promotion, the peer may already be its replacement. */
+  readonly formerMaster: ReplPeer | null;
+  /** The last successful sample in the current role. */
+  readonly server: ServerSample | null;
+  /** When that sample was requested, or `-Infinity` if a later one failed. */
+  readonly sampledAt: number;
+  /** A process that may serve although it is not the one that the broker promoted. */
+  readonly acceptedRunId: string | null;
+  /** Until this time the peer may hold a lease from this proxy, or from its previous process. */
+  readonly grantedUntil: number;
+  /** The expiry of the lease that this server holds. */
+  readonly leaseUntil: number;
+  readonly isSolo: boolean;
+  readonly replica: ReplicaProgress;
+  /** The last takeover. It is kept until the broker has heard from the new master. */
+  readonly takeover: Takeover | null;
+  /** The request that coordinators are to relay to the broker. */
+  readonly request: SyncRequest | null;
+  readonly calls: Readonly<Record<'sample' | 'lease' | 'yield', Call>>;
+}
+
+/** What the data path may do with a server. */
+export interface Permit {
+  /** Clients may use the server as a master until this time. Afterwards their commands and replies wait. */
+  readonly until: number;
+  /** True if `replicated` writes are acknowledged without the replica. */
+  readonly isSolo: boolean;
+}
+
+/** Paces the checks of the replica if the roles came without a lease duration. */
+const UNMANAGED_LEASE_MS = 1000;
+
+export function getLeaseMs({ assignment }: ShardState): number {
+  return assignment.leaseMs ?? UNMANAGED_LEASE_MS;
+}
+
+/** Returns the permit at this time. It must reach the data path before the effects of the same step are started. */
+export function getPermit(state: ShardState, at: number): Permit {
+  const { assignment, leaseUntil, grantedUntil } = state;
+  if (assignment.leaseMs === null) return { until: Infinity, isSolo: at >= leaseUntil };
+  const isSolo = state.isSolo && isReadyMaster(state) && at >= grantedUntil;
+  return { until: isSolo ? Infinity : leaseUntil, isSolo };
+}
+
+export function getServingMode(state: ShardState, at: number): ServingMode {
+  if (state.assignment.leaseMs === null) return 'unmanaged';
+  if (state.assignment.role === 'replica') return 'replica';
+  const { until, isSolo } = getPermit(state, at);
+  if (isSolo) return 'solo';
+  return at < until ? 'lease' : 'waiting';
+}
+
+/** Checks whether the server is the assigned master, has been promoted, and has the right data. */
+export function isReadyMaster(state: ShardState): boolean {
+  const { assignment, server } = state;
+  if (assignment.role !== 'master' || server === null) return false;
+  return server.following === null && server.isTrusted && !isWrongRun(state);
+}
+
+/** Checks whether the server restarted after the broker chose it for promotion, so that it may lack writes. */
+export function isWrongRun({ assignment, server, acceptedRunId }: ShardState): boolean {
+  const { role, sync } = assignment;
+  if (role !== 'master' || sync.state !== 'promoting' || server === null) return false;
+  return server.runId !== sync.masterRunId && server.runId !== acceptedRunId;
+}
+
+/** Checks whether REPLICAOF NO ONE may be sent. */
+export function mayPromote(state: ShardState): boolean {
+  return state.takeover?.phase === 'done' && !isWrongRun(state);
+}

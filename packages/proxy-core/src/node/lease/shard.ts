@@ -1,0 +1,364 @@
+// The proxy's side of the failover protocol: one state machine per local Redis server. It combines the lease between
+// primary and secondary of PacificA (Lin et al., 2008) with Kafka's in-sync replica set (KIP-903, KIP-966).
+//
+// Serving   A master serves while it holds a lease from its replica's proxy, or while it is solo.
+// Lease     It counts from when the master sent the request, but for the grantor from when it replied, so it always
+//           expires at the master first. The master accepts it only while the replication lag is below one lease.
+// Shrink    A master that gets no lease asks the broker to mark the replica out of sync. It is solo once metadata
+//           arrives with the ID of that very request, and never because of a timeout.
+// Expand    The master leaves solo mode, waits for the replica to catch up, and only then asks the broker to mark it
+//           in sync.
+// Fencing   A promoted server grants no more leases, and serves only after the last one has expired or the old master
+//           has confirmed that it stopped. It then needs a lease or a shrink, like any other master.
+//
+// Invariant: while the broker may consider the replica in sync, the master is not solo. Since the broker promotes
+// only such a replica, the old master is then bound by a lease, and every `replicated` write is on both servers.
+
+import type { NodeAddress, ReplPeer, SyncRequest } from '@undermoon/cluster-meta';
+import { type Step, unreachable, type Variants } from '@undermoon/runtime';
+import { hasReached } from './position.ts';
+import { addPosition, dropReached, getLagMs } from './replica-lag.ts';
+import {
+  getLeaseMs,
+  IDLE,
+  isReadyMaster,
+  type LeaseGrant,
+  NO_PROGRESS,
+  type ServerSample,
+  type ShardAssignment,
+  type ShardState,
+} from './shard-state.ts';
+import {
+  applyDeadline,
+  applyProgress,
+  applyYieldReply,
+  beginTakeover,
+  getDeadline,
+  type YieldReply,
+} from './takeover.ts';
+
+/** Each effect must be answered by exactly one event with its ID, also if it fails or times out. */
+export type ShardEffect = Variants<{
+  sample: { id: number };
+  lease: { id: number; peer: ReplPeer; leaseMs: number };
+  yield: { id: number; source: ReplPeer };
+}>;
+
+export type ShardEvent = Variants<{
+  assigned: { assignment: ShardAssignment };
+  /** `null` if the server did not reply or is loading. */
+  sampled: { id: number; sample: ServerSample | null };
+  /** `null` if the lease was not granted, for whatever reason. */
+  'lease-replied': { id: number; grant: LeaseGrant | null };
+  'yield-replied': { id: number; reply: YieldReply };
+  /** The server's role, process or trust has changed, so it should be sampled now. */
+  'server-changed': object;
+  /** This process may serve although it restarted: its replica has no more data, or an administrator said so. */
+  'run-accepted': { runId: string };
+  /** Due at `getNextTickAt`. */
+  tick: object;
+}>;
+
+export type ShardStep = Step<ShardState, ShardEffect>;
+
+type CallKind = ShardEffect['kind'];
+type Change = Pick<SyncRequest, 'kind' | 'masterRunId' | 'replicaRunId'>;
+
+/** Fractions of the lease. Renewal and grace add up to one half, which leaves the other half for the broker. */
+const RENEWAL_FRACTION = 0.2;
+const GRACE_FRACTION = 0.3;
+/** Solo mode ends only well below the lag limit, so that a slow replica does not flap. */
+const REJOIN_LAG_FRACTION = 0.5;
+/** The grantor waits this much longer than the lease, which covers clocks that run at different rates. */
+const DRIFT_FACTOR = 1.05;
+/** Intervals while clients are waiting for a takeover. */
+const TAKEOVER_POLL_MS = { sample: 5, lease: 20, yield: 50 } as const;
+const CALL_KINDS = ['sample', 'lease', 'yield'] as const;
+
+/**
+ * Creates the state for a server that has joined a shard. Follow it with a `tick`.
+ * @param processStartedAt Start of the proxy process. Its predecessor may have granted a lease until then.
+ */
+export function createShard(
+  identity: Pick<ShardState, 'node' | 'proxy' | 'instanceId'>,
+  assignment: ShardAssignment,
+  processStartedAt: number,
+): ShardState {
+  return {
+    ...identity,
+    nextId: 1,
+    assignment,
+    formerMaster: assignment.role === 'replica' ? assignment.peer : null,
+    server: null,
+    sampledAt: -Infinity,
+    acceptedRunId: null,
+    grantedUntil: processStartedAt + (assignment.leaseMs ?? 0) * DRIFT_FACTOR,
+    leaseUntil: -Infinity,
+    isSolo: false,
+    replica: NO_PROGRESS,
+    takeover: null,
+    request: null,
+    calls: { sample: IDLE, lease: IDLE, yield: IDLE },
+  };
+}
+
+/** Handles one event. Publish `getPermit` of the new state, then start the effects. */
+export function stepShard(state: ShardState, event: ShardEvent, at: number): ShardStep {
+  let next = applyEvent(state, event, at);
+  const takeover = next.takeover && applyDeadline(next.takeover, next.grantedUntil, at);
+  if (takeover !== next.takeover) next = { ...next, takeover };
+  return startCalls(updateRequest(next, at), at);
+}
+
+/** Returns the time of the next `tick`, or `Infinity` if only another event can change anything. */
+export function getNextTickAt(state: ShardState, at: number): number {
+  const { takeover, grantedUntil, leaseUntil, assignment } = state;
+  let tickAt = takeover === null ? Infinity : getDeadline(takeover, grantedUntil);
+  for (const kind of CALL_KINDS) tickAt = Math.min(tickAt, getDueAt(state, kind, at));
+  // The permit changes at these times.
+  if (state.isSolo && at < grantedUntil) tickAt = Math.min(tickAt, grantedUntil);
+  if (assignment.leaseMs === null && at < leaseUntil) tickAt = Math.min(tickAt, leaseUntil);
+  return tickAt;
+}
+
+/**
+ * Handles UMCTL LEASE on the replica's proxy. `sample` must have been taken after the request arrived.
+ * @returns The state to continue with, and the reply, or `null` if the lease is denied.
+ */
+export function grantLease(
+  state: ShardState,
+  request: { readonly master: NodeAddress; readonly leaseMs: number },
+  sample: Pick<ServerSample, 'runId' | 'following' | 'isLinked' | 'position'>,
+  at: number,
+): { readonly state: ShardState; readonly grant: LeaseGrant } | null {
+  const { role, peer } = state.assignment;
+  if (role !== 'replica' || peer.nodeAddress !== request.master) return null;
+  if (sample.following !== request.master || !sample.isLinked) return null;
+  // After a restart, this proxy waits only for its own lease duration.
+  const leaseMs = Math.min(request.leaseMs, getLeaseMs(state));
+  const grantedUntil = Math.max(state.grantedUntil, at + leaseMs * DRIFT_FACTOR);
+  const { runId, position } = sample;
+  return { state: { ...state, grantedUntil }, grant: { leaseMs, runId, position } };
+}
+
+/** Checks whether clients are waiting for a takeover that has only just begun or is making progress. */
+export function isTakingOver(state: ShardState, at: number): boolean {
+  const { takeover } = state;
+  if (takeover === null || state.isSolo || at < state.leaseUntil) return false;
+  return takeover.phase !== 'done' || at < takeover.startedAt + 3 * getLeaseMs(state);
+}
+
+function applyEvent(state: ShardState, event: ShardEvent, at: number): ShardState {
+  switch (event.kind) {
+    case 'assigned':
+      return onAssigned(state, event.assignment);
+    case 'sampled':
+      if (event.id !== state.calls.sample.id) return state;
+      return onSample(endCall(state, 'sample'), event.sample, at);
+    case 'lease-replied':
+      if (event.id !== state.calls.lease.id) return state;
+      return onGrant(endCall(state, 'lease'), event.grant);
+    case 'yield-replied': {
+      if (event.id !== state.calls.yield.id || state.takeover === null) return state;
+      const takeover = applyYieldReply(state.takeover, event.reply, at);
+      const grantedUntil = event.reply.kind === 'yielded' ? -Infinity : state.grantedUntil;
+      return { ...endCall(state, 'yield'), takeover, grantedUntil };
+    }
+    case 'server-changed':
+      return { ...state, sampledAt: -Infinity, calls: { ...state.calls, sample: IDLE } };
+    case 'run-accepted':
+      return { ...state, acceptedRunId: event.runId };
+    case 'tick':
+      return state;
+    default:
+      return unreachable(event);
+  }
+}
+
+function onAssigned(state: ShardState, assignment: ShardAssignment): ShardState {
+  const { role, peer, sync } = assignment;
+  const before = state.assignment;
+  const formerMaster = role === 'replica' ? peer : state.formerMaster;
+  if (role !== before.role) {
+    return {
+      ...state,
+      assignment,
+      formerMaster,
+      server: null,
+      sampledAt: -Infinity,
+      acceptedRunId: null,
+      // A demoted master may deliver the replies that are in flight, since its successor waits for the lease.
+      leaseUntil: role === 'replica' ? state.leaseUntil : -Infinity,
+      isSolo: false,
+      replica: NO_PROGRESS,
+      takeover: null,
+      calls: { sample: IDLE, lease: IDLE, yield: IDLE },
+    };
+  }
+  const { request } = state;
+  const isConfirmed = request?.kind === 'shrink' && request.id === sync.requestId;
+  const isSolo = (state.isSolo || isConfirmed) && sync.state === 'out-of-sync';
+  const isReported = sync.state !== 'promoting' && isReadyMaster(state);
+  const takeover = isReported ? null : state.takeover;
+  const next = { ...state, assignment, formerMaster, isSolo, takeover };
+  if (isSamePeer(peer, before.peer)) return next;
+  // The old lease stays valid. A new replica starts out of sync, and expanding it requires a lease from its own proxy.
+  return { ...next, replica: NO_PROGRESS, calls: { ...state.calls, lease: IDLE } };
+}
+
+function onSample(state: ShardState, sample: ServerSample | null, at: number): ShardState {
+  if (sample === null) return { ...state, sampledAt: -Infinity };
+  const sampledAt = state.calls.sample.sentAt;
+  const isSameRun = sample.runId === state.server?.runId;
+  const next = { ...state, server: sample, sampledAt };
+  if (sample.following !== null) {
+    const running = state.server?.following === null ? null : state.takeover;
+    const takeover = running ?? beginTakeover(findSource(state, sample), at);
+    return { ...next, takeover: applyProgress(takeover, sample, at), replica: NO_PROGRESS };
+  }
+  // A replica that restarts comes up as a master, so there is nothing left to catch up with.
+  const takeover = state.takeover?.phase === 'done' ? state.takeover : null;
+  if (!isReadyMaster(next)) {
+    const calls = { ...state.calls, lease: IDLE };
+    return { ...next, takeover, calls, leaseUntil: -Infinity, replica: NO_PROGRESS };
+  }
+  const replica = isSameRun ? state.replica : NO_PROGRESS;
+  const { position } = sample;
+  const barrier = replica.barrier?.history === position.history ? replica.barrier : position;
+  const backlog = addPosition(replica.backlog, position, sampledAt);
+  return { ...next, takeover, replica: { ...replica, backlog, barrier } };
+}
+
+function onGrant(state: ShardState, grant: LeaseGrant | null): ShardState {
+  if (grant === null || grant.position.history !== state.server?.position.history) return state;
+  const { sentAt } = state.calls.lease;
+  const backlog = dropReached(state.replica.backlog, grant.position);
+  const maxLagMs = getLeaseMs(state) * (state.isSolo ? REJOIN_LAG_FRACTION : 1);
+  if (getLagMs(backlog, sentAt) > maxLagMs) {
+    return { ...state, replica: { ...state.replica, backlog } };
+  }
+  const leaseUntil = sentAt + grant.leaseMs;
+  if (state.isSolo) {
+    // A sample that is in flight may predate writes that were acknowledged solo, so it cannot be the barrier.
+    const calls = { ...state.calls, sample: IDLE };
+    return { ...state, leaseUntil, isSolo: false, replica: { ...NO_PROGRESS, backlog }, calls };
+  }
+  const { barrier } = state.replica;
+  const caughtUpRunId =
+    barrier !== null && hasReached(grant.position, barrier) ? grant.runId : null;
+  const replica = { backlog, barrier, caughtUpRunId, unansweredSince: null };
+  return { ...state, leaseUntil, replica };
+}
+
+/** Keeps the current request while it is still the right one, so that its confirmation can be recognized. */
+function updateRequest(state: ShardState, at: number): ShardState {
+  const { request, assignment, nextId } = state;
+  const change = chooseChange(state, at);
+  if (change === null) return request === null ? state : { ...state, request: null };
+  const { version } = assignment.sync;
+  const isSame =
+    request?.version === version &&
+    request.kind === change.kind &&
+    request.masterRunId === change.masterRunId &&
+    request.replicaRunId === change.replicaRunId;
+  if (isSame) return state;
+  const shard = { proxy: state.proxy, master: state.node, replica: assignment.peer.nodeAddress };
+  return {
+    ...state,
+    nextId: nextId + 1,
+    isSolo: false,
+    request: { id: `${state.instanceId}-${nextId}`, ...change, ...shard, version },
+  };
+}
+
+function chooseChange(state: ShardState, at: number): Change | null {
+  const { assignment, server } = state;
+  const { role, leaseMs, sync } = assignment;
+  if (role !== 'master' || leaseMs === null || server === null) return null;
+  if (server.aheadReplicaRunId !== null) {
+    // This master restarted with less data, so its replica has everything that is left.
+    if (sync.replicaRunId === server.aheadReplicaRunId) return null;
+    return { kind: 'expand', masterRunId: null, replicaRunId: server.aheadReplicaRunId };
+  }
+  if (state.isSolo || !isReadyMaster(state)) return null;
+  if (hasLostReplica(state, at)) return { kind: 'shrink', masterRunId: null, replicaRunId: null };
+  const { caughtUpRunId } = state.replica;
+  const isRecorded =
+    sync.state === 'in-sync' &&
+    sync.masterRunId === server.runId &&
+    sync.replicaRunId === caughtUpRunId;
+  if (caughtUpRunId === null || isRecorded) return null;
+  return { kind: 'expand', masterRunId: server.runId, replicaRunId: caughtUpRunId };
+}
+
+/**
+ * Checks whether the replica is at fault for the missing lease. That requires a later reply from the master's own
+ * Redis: if that one has died, a shrink would block the failover.
+ */
+function hasLostReplica(state: ShardState, at: number): boolean {
+  const { assignment, takeover, sampledAt } = state;
+  const { unansweredSince } = state.replica;
+  // After a planned switchover the old master is about to follow, which avoids acknowledging writes on one server.
+  const isSwitchover = takeover?.phase === 'done' && takeover.outcome === 'caught-up';
+  const expectsLease =
+    state.leaseUntil > at ||
+    assignment.sync.state === 'in-sync' ||
+    (isSwitchover && assignment.durability !== 'async');
+  if (!expectsLease) return sampledAt > -Infinity;
+  return (
+    unansweredSince !== null && sampledAt >= unansweredSince + getLeaseMs(state) * GRACE_FRACTION
+  );
+}
+
+/** Returns the time at which a call is due, or `Infinity` if it is in flight or not needed. */
+function getDueAt(state: ShardState, kind: CallKind, at: number): number {
+  const { assignment, takeover, calls, replica } = state;
+  const { id, sentAt } = calls[kind];
+  if (id !== null || assignment.role !== 'master') return Infinity;
+  const isFencing = takeover !== null && takeover.phase !== 'done';
+  if (kind === 'yield') {
+    return isFencing && takeover.source !== null ? sentAt + TAKEOVER_POLL_MS.yield : Infinity;
+  }
+  const needsReplica = assignment.leaseMs !== null || assignment.durability !== 'async';
+  if (kind === 'lease' && !(needsReplica && isReadyMaster(state))) return Infinity;
+  if (isTakingOver(state, at) && (isFencing || needsReplica))
+    return sentAt + TAKEOVER_POLL_MS[kind];
+  if (!needsReplica && sentAt > -Infinity) return Infinity;
+  const leaseMs = getLeaseMs(state);
+  const dueAt = sentAt + leaseMs * RENEWAL_FRACTION;
+  // Sample as soon as the grace period ends, because the shrink waits for that.
+  const graceEndsAt = (replica.unansweredSince ?? Infinity) + leaseMs * GRACE_FRACTION;
+  return kind === 'sample' && sentAt < graceEndsAt ? Math.min(dueAt, graceEndsAt) : dueAt;
+}
+
+function startCalls(before: ShardState, at: number): ShardStep {
+  let state = before;
+  const effects: ShardEffect[] = [];
+  for (const kind of CALL_KINDS) {
+    if (getDueAt(state, kind, at) > at) continue;
+    const { nextId: id, assignment, takeover, replica } = state;
+    state = { ...state, nextId: id + 1, calls: { ...state.calls, [kind]: { id, sentAt: at } } };
+    if (kind === 'sample') effects.push({ kind, id });
+    if (kind === 'yield' && takeover?.source) effects.push({ kind, id, source: takeover.source });
+    if (kind === 'lease') {
+      effects.push({ kind, id, peer: assignment.peer, leaseMs: getLeaseMs(state) });
+      state = { ...state, replica: { ...replica, unansweredSince: replica.unansweredSince ?? at } };
+    }
+  }
+  return { state, effects };
+}
+
+function endCall(state: ShardState, kind: CallKind): ShardState {
+  const call = { id: null, sentAt: state.calls[kind].sentAt };
+  return { ...state, calls: { ...state.calls, [kind]: call } };
+}
+
+/** Finds the proxy of the master that the server replicates. */
+function findSource(state: ShardState, { following }: ServerSample): ReplPeer | null {
+  const candidates = [state.formerMaster, state.assignment.peer];
+  return candidates.find((peer) => peer?.nodeAddress === following) ?? null;
+}
+
+function isSamePeer(left: ReplPeer, right: ReplPeer): boolean {
+  return left.nodeAddress === right.nodeAddress && left.proxyAddress === right.proxyAddress;
+}
