@@ -30,7 +30,7 @@ import { LoopGroup } from './threads/loop-group.ts';
 import { LoopBroadcaster } from './threads/loop-broadcaster.ts';
 import type { LoopThread } from './threads/loop-thread.ts';
 import { applyOpenFileLimit } from './control/open-files.ts';
-import { ServingPermit } from './event-loop/serving-permit.ts';
+import type { ServerPermits } from './event-loop/server-permits.ts';
 import { Ports } from './sockets/ports.ts';
 import { ReadyPort } from './sockets/ready-port.ts';
 import { getBackendCredentials, ServingLoop } from './serving/serving-loop.ts';
@@ -218,8 +218,8 @@ class Proxy implements ProxyServer {
     const { threads, counters } = extra;
     const { logger, clock, loopHoldTimeoutMs } = this.#options;
     const { addresses } = this.#ports;
-    dataLoop.permit = new ServingPermit(clock, extra.permitUntil);
-    const control = this.#createControl(extra.permitUntil);
+    dataLoop.permits = extra.permits;
+    const control = this.#createControl(extra.permits);
     const broadcaster = new LoopBroadcaster(threads);
     const mainLoop = new ServingLoop({
       options: this.#options,
@@ -273,7 +273,7 @@ class Proxy implements ProxyServer {
     onFailure?.(error);
   }
 
-  #createControl(permitUntil: Float64Array): ProxyControl {
+  #createControl(permits: ServerPermits): ProxyControl {
     const options = this.#options;
     const listening = this.#ports.addresses;
     const announceAddress = options.announceAddress ?? listening.address;
@@ -294,7 +294,7 @@ class Proxy implements ProxyServer {
       logger: options.logger,
       clock: options.clock,
       version: manifest.version,
-      permitUntil,
+      permits,
       onShutdown: () => this.#onShutdown(),
       stats: () => this.#stats(),
       queryLoops: (request, callback) => this.#running?.loops.query(request, callback),

@@ -13,6 +13,7 @@ import type {
   ReplicationRunner,
   ReplicationRunnerOptions,
 } from '../node/replication/replication-runner.ts';
+import type { ServerPermits } from '../event-loop/server-permits.ts';
 import type { ProxyStats } from '../stats/proxy-stats.ts';
 
 export interface ProxyControlOptions {
@@ -33,8 +34,8 @@ export interface ProxyControlOptions {
   /** Sets all counters to zero, for CONFIG RESETSTAT. */
   readonly resetStats: () => void;
   readonly replication?: Partial<ReplicationSettings>;
-  /** Shared memory from which the event loops read the lease expiry. See `ServingPermit`. */
-  readonly permitUntil?: Float64Array;
+  /** Where the event loops read what they may do with each local server. */
+  readonly permits?: ServerPermits;
   /** Sends a request to every event loop. Omitted if there are no event loops. */
   readonly queryLoops?: (request: LoopRequest, callback: (response: LoopResponse) => void) => void;
 }

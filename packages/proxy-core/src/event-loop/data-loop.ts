@@ -7,6 +7,7 @@ import { ClientOutput } from './output-batch.ts';
 import { LatencyMonitor } from './latency-monitor.ts';
 import { LargeReplies } from './large-replies.ts';
 import { RequestBatcher } from './request-batching.ts';
+import { ServerPermits } from './server-permits.ts';
 import { ServingPermit } from './serving-permit.ts';
 import { FlushList, type TurnEnd, type TurnFlush } from './turn-flush.ts';
 import { Arena } from '../sockets/slab.ts';
@@ -32,8 +33,9 @@ export class DataLoop implements TurnEnd {
   readonly output: ClientOutput = new ClientOutput(this.arena);
   readonly largeReplies: LargeReplies = new LargeReplies(this);
   readonly clock: Clock;
-  /** Replaced once, before any socket is opened, with the permit that the control plane updates. */
-  permit: ServingPermit;
+  /** Replaced once, before any socket is opened, with the permits that the control plane updates. */
+  permits: ServerPermits = new ServerPermits();
+  readonly permit: ServingPermit;
   /** Set only while slots migrate from or to an undermoon 0.6 proxy. */
   arriving: ArrivingKeys | null = null;
   readonly latency: LatencyMonitor;

@@ -21,8 +21,8 @@ export interface LoopBoot {
   readonly connectionsFd: number;
   /** Shared memory behind `ControlSignal`. */
   readonly signalWord: Int32Array;
-  /** Shared memory behind `ServingPermit`. */
-  readonly permitUntil: Float64Array;
+  /** Shared memory behind `ServerPermits`. */
+  readonly permitMemory: Float64Array;
   /** The port that carries `SignalMessage`s. */
   readonly signalPort: MessagePort;
   /** Shared memory behind this loop's counters. See `loop-counters.ts`. */

@@ -5,7 +5,7 @@ import type { ConnectionLabel } from '../routing/connection-label.ts';
 import type { ProxyOptions } from '../options/options.ts';
 import { chooseTransports } from '../sockets/choose-transports.ts';
 import { DataLoop } from '../event-loop/data-loop.ts';
-import { ServingPermit } from '../event-loop/serving-permit.ts';
+import { ServerPermits } from '../event-loop/server-permits.ts';
 import { ControlSignal } from '../event-loop/control-signal.ts';
 import { receiveHandles } from '../sockets/handle-channel.ts';
 import type {
@@ -38,7 +38,7 @@ export async function serveInThread(port: MessagePort, boot: LoopBoot): Promise<
     onFailure: null,
   };
   const loop = new DataLoop(options);
-  loop.permit = new ServingPermit(systemClock, boot.permitUntil);
+  loop.permits = new ServerPermits(boot.permitMemory);
   warmUp(loop);
   loop.transports = await chooseTransports('raw-handle', loop.arena);
   if (loop.transports.kind !== 'raw-handle') {

@@ -1,4 +1,5 @@
 import { isMainThread } from 'node:worker_threads';
+import { ServerPermits } from '../event-loop/server-permits.ts';
 import type { ProxyOptions } from '../options/options.ts';
 import { LoopCounters } from '../stats/loop-counters.ts';
 import type { LoopOptions } from './loop-messages.ts';
@@ -10,7 +11,7 @@ export interface WorkerLoops {
   readonly threads: readonly LoopThread[];
   readonly counters: LoopCounters;
   readonly signalWord: Int32Array;
-  readonly permitUntil: Float64Array;
+  readonly permits: ServerPermits;
 }
 
 /**
@@ -26,9 +27,8 @@ export async function startThreads(
   const { threads: loopCount, logger } = options;
   const counters = new LoopCounters(loopCount);
   const signalWord = new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT));
-  const permitUntil = new Float64Array(new SharedArrayBuffer(2 * Float64Array.BYTES_PER_ELEMENT));
-  permitUntil[0] = Infinity;
-  const shared = { counters, signalWord, permitUntil };
+  const permits = new ServerPermits();
+  const shared = { counters, signalWord, permits };
   if (loopCount === 1) return { threads: [], ...shared };
   // Otherwise a terminating thread could close a file descriptor that it does not own. See docs/decisions/0009.
   if (transports.kind !== 'raw-handle' || !isMainThread) {
@@ -45,7 +45,7 @@ export async function startThreads(
         options: toLoopOptions(options),
         loopIndex,
         signalWord,
-        permitUntil,
+        permitMemory: permits.memory,
         counters: counters.of(loopIndex),
       };
       return LoopThread.start({ index: loopIndex, file, boot, transports, events, logger });
