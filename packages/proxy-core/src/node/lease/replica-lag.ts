@@ -1,26 +1,32 @@
+// Measures replication lag in time, like Kafka's `lastCaughtUpTimeMs`: the master samples its position, and the lag is
+// the age of the newest sample that the replica has reached. Missing samples can only overestimate it.
+
 import { hasReached, type Position } from './position.ts';
 
-/** Positions of a master that its replica has not reached yet, oldest first, each with the time it was sampled. */
-export type Backlog = readonly { readonly at: number; readonly position: Position }[];
+export interface Backlog {
+  /** The replica has every write from before this time. */
+  readonly reachedAt: number;
+  /** Positions that it has not reached yet, oldest first, each with the time at which it was requested. */
+  readonly pending: readonly { readonly at: number; readonly position: Position }[];
+}
 
-const ENTRIES_MAX = 16;
+export const EMPTY_BACKLOG: Backlog = { reachedAt: -Infinity, pending: [] };
 
-/** Appends a position. A full backlog keeps the older time for it, so the lag is never underestimated. */
+const PENDING_MAX = 16;
+
+/** Appends a position of the master. If the backlog is full, it replaces the last one. */
 export function addPosition(backlog: Backlog, position: Position, at: number): Backlog {
-  const last = backlog.at(-1);
-  if (last === undefined) return [{ at, position }];
-  // Offsets from different histories are not comparable.
-  if (last.position.history !== position.history) return [{ at: backlog[0]?.at ?? at, position }];
-  if (last.position.offset === position.offset) return backlog;
-  if (backlog.length < ENTRIES_MAX) return [...backlog, { at, position }];
-  return backlog.with(-1, { at: last.at, position });
+  const older = backlog.pending.filter(
+    (entry) =>
+      entry.position.history === position.history && entry.position.offset < position.offset,
+  );
+  return { ...backlog, pending: [...older.slice(0, PENDING_MAX - 1), { at, position }] };
 }
 
+/** Records a position of the replica. */
 export function dropReached(backlog: Backlog, replica: Position): Backlog {
-  return backlog.filter(({ position }) => !hasReached(replica, position));
-}
-
-/** Returns the age of the oldest sampled position that the replica lacks, or 0 if there is none. */
-export function getLagMs(backlog: Backlog, at: number): number {
-  return Math.max(0, at - (backlog[0]?.at ?? at));
+  const index = backlog.pending.findLastIndex(({ position }) => hasReached(replica, position));
+  const reached = backlog.pending[index];
+  if (reached === undefined) return backlog;
+  return { reachedAt: reached.at, pending: backlog.pending.slice(index + 1) };
 }

@@ -10,7 +10,7 @@ import type {
   SyncRequest,
 } from '@undermoon/cluster-meta';
 import type { Position } from './position.ts';
-import type { Backlog } from './replica-lag.ts';
+import { type Backlog, EMPTY_BACKLOG } from './replica-lag.ts';
 import type { Takeover } from './takeover.ts';
 
 /** What the metadata says about the server. */
@@ -59,7 +59,12 @@ export const IDLE: Call = { id: null, sentAt: -Infinity };
 /** What a master knows about its current replica. It is reset when either Redis process or the assignment changes. */
 export interface ReplicaProgress {
   readonly backlog: Backlog;
-  /** The first position sampled after solo mode ended. It covers every write that was acknowledged solo. */
+  /** The replica process of the last accepted lease. */
+  readonly runId: string | null;
+  /**
+   * The first position sampled since solo mode ended and that process appeared. It covers every write that was
+   * acknowledged without it.
+   */
   readonly barrier: Position | null;
   /** The run ID of the replica, once it has reached the barrier. */
   readonly caughtUpRunId: string | null;
@@ -68,7 +73,8 @@ export interface ReplicaProgress {
 }
 
 export const NO_PROGRESS: ReplicaProgress = {
-  backlog: [],
+  backlog: EMPTY_BACKLOG,
+  runId: null,
   barrier: null,
   caughtUpRunId: null,
   unansweredSince: null,

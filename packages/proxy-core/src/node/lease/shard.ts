@@ -17,7 +17,7 @@
 import type { NodeAddress, ReplPeer, SyncRequest } from '@undermoon/cluster-meta';
 import { type Step, unreachable, type Variants } from '@undermoon/runtime';
 import { hasReached } from './position.ts';
-import { addPosition, dropReached, getLagMs } from './replica-lag.ts';
+import { addPosition, dropReached } from './replica-lag.ts';
 import {
   getLeaseMs,
   IDLE,
@@ -105,6 +105,7 @@ export function createShard(
 /** Handles one event. Publish `getPermit` of the new state, then start the effects. */
 export function stepShard(state: ShardState, event: ShardEvent, at: number): ShardStep {
   let next = applyEvent(state, event, at);
+  if (mayWriteSolo(state) && !mayWriteSolo(next)) next = resetBarrier(next);
   const takeover = next.takeover && applyDeadline(next.takeover, next.grantedUntil, at);
   if (takeover !== next.takeover) next = { ...next, takeover };
   return startCalls(updateRequest(next, at), at);
@@ -179,7 +180,11 @@ function onAssigned(state: ShardState, assignment: ShardAssignment): ShardState 
   const { role, peer, sync } = assignment;
   const before = state.assignment;
   const formerMaster = role === 'replica' ? peer : state.formerMaster;
-  if (role !== before.role) {
+  // Pushes can be skipped, so a master may see its promotion reversed without having seen the demotion. It may have
+  // yielded in between, which voids its lease.
+  const isPromotedAgain =
+    role === 'master' && sync.state === 'promoting' && sync.version !== before.sync.version;
+  if (role !== before.role || isPromotedAgain) {
     return {
       ...state,
       assignment,
@@ -232,22 +237,29 @@ function onSample(state: ShardState, sample: ServerSample | null, at: number): S
 function onGrant(state: ShardState, grant: LeaseGrant | null): ShardState {
   if (grant === null || grant.position.history !== state.server?.position.history) return state;
   const { sentAt } = state.calls.lease;
+  const { runId, barrier, unansweredSince } = state.replica;
   const backlog = dropReached(state.replica.backlog, grant.position);
   const maxLagMs = getLeaseMs(state) * (state.isSolo ? REJOIN_LAG_FRACTION : 1);
-  if (getLagMs(backlog, sentAt) > maxLagMs) {
-    return { ...state, replica: { ...state.replica, backlog } };
+  if (sentAt - backlog.reachedAt > maxLagMs) {
+    // If the replica has reached every sample, it is the master's own Redis that is late.
+    const since = backlog.pending.length === 0 ? null : unansweredSince;
+    return { ...state, replica: { ...state.replica, backlog, unansweredSince: since } };
   }
-  const leaseUntil = sentAt + grant.leaseMs;
-  if (state.isSolo) {
-    // A sample that is in flight may predate writes that were acknowledged solo, so it cannot be the barrier.
-    const calls = { ...state.calls, sample: IDLE };
-    return { ...state, leaseUntil, isSolo: false, replica: { ...NO_PROGRESS, backlog }, calls };
-  }
-  const { barrier } = state.replica;
   const caughtUpRunId =
     barrier !== null && hasReached(grant.position, barrier) ? grant.runId : null;
-  const replica = { backlog, barrier, caughtUpRunId, unansweredSince: null };
-  return { ...state, leaseUntil, replica };
+  const replica = { backlog, runId: grant.runId, barrier, caughtUpRunId, unansweredSince: null };
+  const next = { ...state, leaseUntil: sentAt + grant.leaseMs, isSolo: false, replica };
+  return grant.runId === runId ? next : resetBarrier(next);
+}
+
+function mayWriteSolo({ isSolo, assignment }: ShardState): boolean {
+  return isSolo || assignment.leaseMs === null;
+}
+
+/** Makes the replica catch up again. A sample that is in flight may predate writes that it lacks, so it is dropped. */
+function resetBarrier(state: ShardState): ShardState {
+  const replica = { ...state.replica, barrier: null, caughtUpRunId: null };
+  return { ...state, replica, calls: { ...state.calls, sample: IDLE } };
 }
 
 /** Keeps the current request while it is still the right one, so that its confirmation can be recognized. */

@@ -1,0 +1,263 @@
+import {
+  type Epoch,
+  type NodeAddress,
+  type ShardSync,
+  type SyncRequest,
+  type SyncState,
+} from '@undermoon/cluster-meta';
+import { describe, expect, it } from 'vitest';
+import {
+  getPermit,
+  getServingMode,
+  mayPromote,
+  type ServerSample,
+  type ShardAssignment,
+  type ShardState,
+} from './shard-state.ts';
+import { createShard, getNextTickAt, grantLease, type ShardEvent, stepShard } from './shard.ts';
+import type { YieldReply } from './takeover.ts';
+
+const NODE = 'a:6000' as NodeAddress;
+const PEER = { nodeAddress: 'b:6000' as NodeAddress, proxyAddress: 'b:5299' as NodeAddress };
+const LEASE_MS = 1000;
+
+/** Drives one state machine in virtual time. Its Redis and its peer reply at once, as the public fields dictate. */
+class Shard {
+  at = 0;
+  state: ShardState;
+  /** `null` while the local Redis is down. */
+  server: ServerSample | null;
+  /** `null` while the peer grants no leases. */
+  replica: { runId: string; offset: number } | null = { runId: 'b1', offset: 0 };
+  yieldReply: YieldReply = { kind: 'unavailable' };
+
+  constructor(role: ShardAssignment['role']) {
+    const isReplica = role === 'replica';
+    this.server = {
+      runId: 'a1',
+      following: isReplica ? PEER.nodeAddress : null,
+      isLinked: isReplica,
+      isResyncing: false,
+      position: { history: 'h', offset: 0 },
+      isTrusted: true,
+      aheadReplicaRunId: null,
+    };
+    const sync = createRecord('in-sync', 1);
+    this.state = createShard(
+      { node: NODE, proxy: 'a:5299' as NodeAddress, instanceId: 'boot' },
+      { role, peer: PEER, leaseMs: LEASE_MS, sync, durability: 'replicated' },
+      0,
+    );
+    this.send({ kind: 'tick' });
+  }
+
+  get mode(): string {
+    return getServingMode(this.state, this.at);
+  }
+
+  get request(): SyncRequest | null {
+    return this.state.request;
+  }
+
+  send(event: ShardEvent): void {
+    const { state, effects } = stepShard(this.state, event, this.at);
+    this.state = state;
+    for (const { kind, id } of effects) {
+      if (kind === 'sample') this.send({ kind: 'sampled', id, sample: this.server });
+      if (kind === 'yield') this.send({ kind: 'yield-replied', id, reply: this.yieldReply });
+      if (kind !== 'lease') continue;
+      const grant = this.replica && {
+        leaseMs: LEASE_MS,
+        runId: this.replica.runId,
+        position: { history: 'h', offset: this.replica.offset },
+      };
+      this.send({ kind: 'lease-replied', id, grant });
+    }
+  }
+
+  wait(durationMs: number): this {
+    const end = this.at + durationMs;
+    while (getNextTickAt(this.state, this.at) <= end) {
+      this.at = getNextTickAt(this.state, this.at);
+      this.send({ kind: 'tick' });
+    }
+    this.at = end;
+    return this;
+  }
+
+  assign(role: ShardAssignment['role'], sync: ShardSync): void {
+    this.send({ kind: 'assigned', assignment: { ...this.state.assignment, role, sync } });
+  }
+
+  change(fields: Partial<ServerSample>): void {
+    if (this.server !== null) this.server = { ...this.server, ...fields };
+  }
+
+  advanceTo(offset: number): void {
+    this.change({ position: { history: 'h', offset } });
+  }
+
+  /** Handles UMCTL LEASE from the peer. */
+  grant(): boolean {
+    const request = { master: PEER.nodeAddress, leaseMs: LEASE_MS };
+    const granted = this.server && grantLease(this.state, request, this.server, this.at);
+    this.state = granted?.state ?? this.state;
+    return granted !== null;
+  }
+
+  confirmShrink(): void {
+    const version = this.state.assignment.sync.version + 1;
+    this.assign('master', createRecord('out-of-sync', version, this.request?.id));
+  }
+}
+
+function createRecord(state: SyncState, version: number, requestId?: string): ShardSync {
+  const isKnown = state !== 'out-of-sync';
+  return {
+    state,
+    version: version as Epoch,
+    requestId: requestId ?? null,
+    masterRunId: isKnown ? 'a1' : null,
+    replicaRunId: isKnown ? 'b1' : null,
+  };
+}
+
+function startMaster(): Shard {
+  return new Shard('master').wait(2000);
+}
+
+function startSoloMaster(): Shard {
+  const master = startMaster();
+  master.replica = null;
+  master.wait(500).confirmShrink();
+  return master;
+}
+
+describe('a master', () => {
+  it('serves under a lease and sends no requests while its replica keeps up', () => {
+    expect(startMaster().wait(60_000)).toMatchObject({ mode: 'lease', request: null });
+  });
+
+  it('requests a shrink after half a lease, and stops when the lease expires', () => {
+    const master = startMaster();
+    master.replica = null;
+    expect(master.wait(499).request).toBeNull();
+    expect(master.wait(1)).toMatchObject({ mode: 'lease', request: { kind: 'shrink' } });
+    expect(master.wait(500).mode).toBe('waiting');
+    expect(master.wait(60_000).mode).toBe('waiting');
+  });
+
+  it('goes solo only on the confirmation of its own request', () => {
+    const master = startMaster();
+    master.replica = null;
+    master.wait(1000).assign('master', createRecord('out-of-sync', 2, 'previous-process'));
+    expect(master).toMatchObject({ mode: 'waiting', request: { kind: 'shrink', version: 2 } });
+    master.confirmShrink();
+    expect(master).toMatchObject({ mode: 'solo', request: null });
+  });
+
+  it('does not block the failover with a shrink when its own Redis has died', () => {
+    const master = startMaster();
+    master.server = null;
+    master.replica = null;
+    expect(master.wait(5000).request).toBeNull();
+  });
+
+  it('leaves solo mode first, and expands once the replica has every solo write', () => {
+    const master = startSoloMaster();
+    master.wait(250).advanceTo(10);
+    master.replica = { runId: 'b1', offset: 0 };
+    expect(master.wait(250)).toMatchObject({ mode: 'lease', request: null });
+    master.replica.offset = 10;
+    expect(master.wait(200).request).toMatchObject({ kind: 'expand', replicaRunId: 'b1' });
+  });
+
+  it('does not vouch for a restarted replica until it has what its predecessor acknowledged', () => {
+    const master = startMaster();
+    master.advanceTo(10);
+    master.replica = { runId: 'b1', offset: 10 };
+    master.wait(200).replica = { runId: 'b2', offset: 5 };
+    expect(master.wait(400).request).toBeNull();
+    master.replica.offset = 10;
+    expect(master.wait(200).request).toMatchObject({ kind: 'expand', replicaRunId: 'b2' });
+  });
+
+  it('rejects leases from a replica that lags by more than one lease', () => {
+    const master = startMaster();
+    master.advanceTo(10);
+    expect(master.wait(2 * LEASE_MS)).toMatchObject({
+      mode: 'waiting',
+      request: { kind: 'shrink' },
+    });
+  });
+
+  it('rejects leases while it cannot measure the lag', () => {
+    const master = startMaster();
+    master.server = null;
+    expect(master.wait(2 * LEASE_MS)).toMatchObject({ mode: 'waiting', request: null });
+  });
+
+  it('hands over to a replica that is ahead after a restart with data loss', () => {
+    const master = startSoloMaster();
+    master.change({ runId: 'a2', isTrusted: false, aheadReplicaRunId: 'b1' });
+    expect(master.wait(200)).toMatchObject({
+      mode: 'waiting',
+      request: { kind: 'expand', masterRunId: null, replicaRunId: 'b1' },
+    });
+  });
+
+  it('drops its lease when it learns of a promotion and its reversal at once', () => {
+    const master = startMaster();
+    master.replica = null;
+    master.assign('master', createRecord('promoting', 3));
+    expect(master).toMatchObject({ mode: 'waiting', request: { kind: 'shrink', version: 3 } });
+  });
+});
+
+describe('a promoted replica', () => {
+  function promote(prepare: (replica: Shard) => void = () => undefined): Shard {
+    const replica = new Shard('replica').wait(5000);
+    replica.replica = null;
+    expect(replica.grant()).toBe(true);
+    prepare(replica);
+    replica.assign('master', createRecord('promoting', 2));
+    return replica;
+  }
+
+  it('grants no more leases, and waits for the last one even if connections are refused', () => {
+    const shard = promote();
+    expect(shard.grant()).toBe(false);
+    expect(mayPromote(shard.wait(LEASE_MS).state)).toBe(false);
+    expect(mayPromote(shard.wait(50).state)).toBe(true);
+  });
+
+  it('waits for a full lease after a restart of its proxy', () => {
+    const shard = new Shard('replica');
+    shard.assign('master', createRecord('promoting', 2));
+    expect(mayPromote(shard.wait(LEASE_MS).state)).toBe(false);
+    expect(mayPromote(shard.wait(50).state)).toBe(true);
+  });
+
+  it('takes over as soon as it has caught up with a master that yielded', () => {
+    const shard = promote((replica) => {
+      replica.yieldReply = { kind: 'yielded', position: { history: 'h', offset: 10 } };
+    });
+    expect(mayPromote(shard.wait(2000).state)).toBe(false);
+    shard.advanceTo(10);
+    expect(mayPromote(shard.wait(5).state)).toBe(true);
+  });
+
+  it('needs its own shrink before it serves alone', () => {
+    const shard = promote().wait(1050);
+    shard.change({ following: null, isLinked: false });
+    expect(shard.wait(5)).toMatchObject({ mode: 'waiting', request: { kind: 'shrink' } });
+    shard.confirmShrink();
+    expect(getPermit(shard.state, shard.at)).toEqual({ until: Infinity, isSolo: true });
+  });
+
+  it('neither serves nor reports if its Redis has restarted, so the promotion can be reversed', () => {
+    const shard = promote();
+    shard.change({ runId: 'a2', following: null, isLinked: false });
+    expect(shard.wait(60_000)).toMatchObject({ mode: 'waiting', request: null });
+  });
+});
