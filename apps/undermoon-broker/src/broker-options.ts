@@ -17,7 +17,6 @@ export function toBrokerOptions(values: BrokerSettings): BrokerOptions {
     ...toStorageOptions(values),
     failureTtl: values.failure_ttl,
     failureQuorum: values.failure_quorum,
-    redisCopyGap: values.redis_copy_gap,
     enableOrderedProxy: values.enable_ordered_proxy,
     migrationLimit: values.migration_limit,
     hostMigrationLimit: values.host_migration_limit,

@@ -270,15 +270,6 @@ export const BROKER_SETTINGS = {
     unit: 'reporters',
     doc: 'Number of coordinators that must report a proxy before it is considered failed. A coordinator is active if it was seen in the last 3 seconds.',
   },
-  redis_copy_gap: {
-    type: 'int',
-    group: 'Failures',
-    default: 10_000,
-    min: 1,
-    max: 86_400_000,
-    unit: 'milliseconds',
-    doc: 'Maximum replication lag for automatic failover. If the lag exceeds 4 seconds, the failover first waits one minute for the old master to return.',
-  },
   enable_ordered_proxy: {
     type: 'bool',
     group: 'Clusters',

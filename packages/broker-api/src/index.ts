@@ -32,12 +32,7 @@ export { epochPayloadSchema, epochRecoverySchema, epochRecoveryToJson } from './
 export type { EpochRecovery } from './payloads/epoch.ts';
 export { errorBodySchema } from './payloads/error-body.ts';
 export type { ErrorBody } from './payloads/error-body.ts';
-export {
-  addressesSchema,
-  clusterNamesSchema,
-  pageSchema,
-  reportQuerySchema,
-} from './payloads/listing.ts';
+export { addressesSchema, clusterNamesSchema, pageSchema } from './payloads/listing.ts';
 export type { AddressesPayload, ClusterNamesPayload, Page } from './payloads/listing.ts';
 export {
   DEFAULT_WEIGHT,
@@ -45,11 +40,11 @@ export {
   metaStoreSchema,
   metaStoreToJson,
   getMetaStoreVersion,
+  UNTRACKED_SHARDS,
 } from './payloads/meta-store.ts';
 export type {
   Chunk,
   ChunkPart,
-  FailureReport,
   MetaStore,
   ReportedFailure,
   RolePosition,
@@ -57,6 +52,7 @@ export type {
   StoredMigration,
   StoredMigrationMeta,
   StoredProxy,
+  StoredShard,
 } from './payloads/meta-store.ts';
 export {
   clusterMigrationsSchema,
@@ -74,6 +70,7 @@ export {
 } from './payloads/proxy.ts';
 export type { AddProxyRequest, ProxyPayload } from './payloads/proxy.ts';
 export {
+  failoverQuerySchema,
   failoversSchema,
   failoversToJson,
   parseMassFailure,
@@ -86,7 +83,10 @@ export type {
   BlockedFailover,
   BlockedReason,
   BlockedReasonCode,
+  BlockedShard,
+  FailoverQuery,
 } from './payloads/failovers.ts';
+export { syncRequestsSchema, syncResultSchema } from './payloads/shard-sync.ts';
 export { watchChangesSchema, watchChangesToJson, watchQuerySchema } from './payloads/watch.ts';
 export type { WatchChanges, WatchCursor, WatchQuery } from './payloads/watch.ts';
 export {

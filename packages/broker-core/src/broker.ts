@@ -289,7 +289,6 @@ function createApplyContext(
     failureTtlSeconds: options.failureTtl,
     failureQuorum: failureQuorum ?? Math.floor(reporters.length / 2) + 1,
     reporters: failureQuorum === null ? reporters : null,
-    copyGapMs: options.redisCopyGap,
     defaultClusterConfig: options.clusterConfig,
     migrationLimit: options.migrationLimit,
     hostMigrationLimit: options.hostMigrationLimit,

@@ -7,6 +7,7 @@ export type {
   StoredMigration,
   StoredMigrationMeta,
   StoredProxy,
+  StoredShard,
 } from '@undermoon/broker-api';
 export { apply, APPLY_VERSION } from './core/operations/apply.ts';
 export type {
@@ -37,7 +38,8 @@ export type {
 } from './custom-route.ts';
 export type { RequestCancel, BrokerOptions, FetchEpoch } from './options.ts';
 export type { CancelResult } from './proxies/request-cancel.ts';
-export type { BackendStatus } from './core/state/proxy-status.ts';
+export { toBackendStatus } from './core/state/proxy-status.ts';
+export type { BackendStatus, ProxyStatus } from './core/state/proxy-status.ts';
 export type { ReportedRoles, ReportedServer } from './core/state/reported-roles.ts';
 export type { FetchMemory } from './proxies/fetch-memory.ts';
 export type { FetchRoles } from './proxies/fetch-roles.ts';

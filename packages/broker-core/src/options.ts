@@ -44,11 +44,6 @@ export interface BrokerOptions {
    * that were active in the last three seconds, in which case reports from others are ignored.
    */
   readonly failureQuorum?: number | null;
-  /**
-   * Maximum time between a replica's last confirmed sync and its master's failure for automatic promotion, in
-   * milliseconds. Defaults to 10,000.
-   */
-  readonly redisCopyGap?: number;
   /** Maximum number of concurrent migrations per cluster, or 0 for no limit. Defaults to 1. */
   readonly migrationLimit?: number;
   /**
@@ -205,7 +200,6 @@ export function resolveOptions(options: BrokerOptions): ResolvedBrokerOptions {
       (options.failureQuorum ?? null) === null
         ? null
         : requireInteger('failureQuorum', options.failureQuorum ?? 1, 0),
-    redisCopyGap: requireInteger('redisCopyGap', options.redisCopyGap ?? 10_000, 1),
     migrationLimit: requireInteger('migrationLimit', options.migrationLimit ?? 1, 0),
     hostMigrationLimit: requireInteger('hostMigrationLimit', options.hostMigrationLimit ?? 0, 0),
     token: options.token ?? null,

@@ -133,19 +133,18 @@ export interface ProxyCalls {
   failedProxies(): Promise<NodeAddress[]>;
   /** Lists the proxies whose failure reports have reached the quorum. */
   failures(): Promise<NodeAddress[]>;
-  /** Reports a proxy as down. `downMs` is the time it has already been unreachable. */
-  reportFailure(
-    address: NodeAddress,
-    reporterId: string,
-    options?: { readonly downMs?: number },
-  ): Promise<void>;
+  /** Reports that a proxy or one of its Redis servers is down. */
+  reportFailure(address: NodeAddress, reporterId: string): Promise<void>;
   /** Withdraws a failure report. Older brokers respond with ROUTE_NOT_FOUND or METHOD_NOT_ALLOWED. */
   withdrawReport(address: NodeAddress, reporterId: string): Promise<void>;
   /** Lists the hosts whose failure could not currently be tolerated. */
   checkResources(): Promise<ResourceCheck>;
   /**
-   * Fails a proxy over and returns its replacement, or `null` if there is none. Unless `isForced` is set, rejects
-   * with FAILOVER_BLOCKED and changes nothing if the partner's replicas are not known to be in sync.
+   * Promotes the replicas of a proxy's masters. Once it has no masters, a further call replaces it with a free proxy.
+   * A forced call, or one for untracked shards, does both. Returns the replacement, or `null` if there was none.
+   *
+   * Rejects with FAILOVER_BLOCKED if a replica may lack writes; the other shard is still failed over.
+   * NO_AVAILABLE_RESOURCE means that the proxy has no masters any more and only its replacement is pending.
    */
   failover(address: NodeAddress, options?: FailoverOptions): Promise<ProxyMeta | null>;
   /**

@@ -11,7 +11,8 @@ import { parsePayloadText } from '../payloads/parse-payload.ts';
 import { addProxyToJson, proxySchema } from '../payloads/proxy.ts';
 import { watchChangesSchema } from '../payloads/watch.ts';
 import { syncRequestToJson } from '@undermoon/cluster-meta';
-import { failoversSchema, syncResultSchema } from '../payloads/failovers.ts';
+import { failoversSchema } from '../payloads/failovers.ts';
+import { syncResultSchema } from '../payloads/shard-sync.ts';
 import { resourceCheckSchema } from '../payloads/resource-check.ts';
 import { addNodesToJson, clusterPlanSchema, nodesSchema } from '../payloads/scale.ts';
 import { BROKER_ROUTES, PAGE_SIZE, routePath, type BrokerRouteName } from '../routes.ts';
@@ -158,10 +159,8 @@ function proxyCalls(api: Requests): ProxyCalls {
     drainedProxies: async () => [...(await api.read('drainedProxies', addressesSchema)).addresses],
     failedProxies: async () => [...(await api.read('failedProxies', addressesSchema)).addresses],
     failures: async () => [...(await api.read('failures', addressesSchema)).addresses],
-    reportFailure: (address, reporterId, { downMs } = {}) => {
-      const query = downMs === undefined ? {} : { down_ms: Math.round(downMs) };
-      return api.execute('reportFailure', { params: { address, reporterId }, query });
-    },
+    reportFailure: (address, reporterId) =>
+      api.execute('reportFailure', { params: { address, reporterId } }),
     withdrawReport: (address, reporterId) =>
       api.execute('withdrawReport', { params: { address, reporterId } }),
     checkResources: () => api.read('checkResources', resourceCheckSchema),

@@ -4,12 +4,7 @@ import { auditPayloadSchema, auditQuerySchema } from '../payloads/audit.ts';
 import { brokerConfigSchema } from '../payloads/broker-config.ts';
 import { clusterInfoSchema, clusterSchema, configChangesSchema } from '../payloads/cluster.ts';
 import { epochPayloadSchema, epochRecoverySchema } from '../payloads/epoch.ts';
-import {
-  addressesSchema,
-  clusterNamesSchema,
-  pageSchema,
-  reportQuerySchema,
-} from '../payloads/listing.ts';
+import { addressesSchema, clusterNamesSchema, pageSchema } from '../payloads/listing.ts';
 import { META_STORE_VERSION, metaStoreSchema } from '../payloads/meta-store.ts';
 import { clusterMigrationsSchema, migrationTaskSchema } from '../payloads/migration.ts';
 import { addProxySchema, proxySchema } from '../payloads/proxy.ts';
@@ -24,7 +19,8 @@ import {
   nodesSchema,
 } from '../payloads/scale.ts';
 import { watchChangesSchema, watchQuerySchema } from '../payloads/watch.ts';
-import { failoversSchema } from '../payloads/failovers.ts';
+import { failoverQuerySchema, failoversSchema } from '../payloads/failovers.ts';
+import { syncRequestsSchema, syncResultSchema } from '../payloads/shard-sync.ts';
 import type { BrokerRouteName } from '../routes.ts';
 
 /** Describes the body of a 200 response. */
@@ -76,6 +72,7 @@ const ALLOCATION_CODES = [
   'PROXY_RESOURCE_OUT_OF_ORDER',
 ] as const;
 const FAILOVER_CODES = [
+  'INVALID_REQUEST',
   'PROXY_NOT_FOUND',
   'CLUSTER_NOT_FOUND',
   'FAILOVER_BLOCKED',
@@ -304,15 +301,16 @@ export const ROUTE_DOCS: Readonly<Record<BrokerRouteName, RouteDoc>> = {
   },
   failover: {
     tag: 'failures',
-    summary: 'Fails a proxy over and returns its replacement, or null if there is none.',
-    query: forceSchema,
+    summary:
+      'Fails over the masters of a proxy, or only the given node, or replaces a proxy without masters. Returns the replacement or null.',
+    query: failoverQuerySchema,
     response: json(proxySchema),
     codes: FAILOVER_CODES,
   },
   failoverV2: {
     tag: 'failures',
     summary: 'Alias of the failover route under the v2 path.',
-    query: forceSchema,
+    query: failoverQuerySchema,
     response: json(proxySchema),
     codes: FAILOVER_CODES,
   },
@@ -321,6 +319,13 @@ export const ROUTE_DOCS: Readonly<Record<BrokerRouteName, RouteDoc>> = {
     summary:
       'Lists blocked failovers, and coordinators that have suspended reporting because most proxies appear to be down.',
     response: json(failoversSchema),
+  },
+  syncShards: {
+    tag: 'failures',
+    summary:
+      'Marks replicas as out of sync (shrink) or in sync (expand) at the request of their masters. Outdated requests are ignored.',
+    body: syncRequestsSchema,
+    response: json(syncResultSchema),
   },
   failures: {
     tag: 'failures',
@@ -332,7 +337,6 @@ export const ROUTE_DOCS: Readonly<Record<BrokerRouteName, RouteDoc>> = {
   reportFailure: {
     tag: 'failures',
     summary: 'Reports that a proxy or one of its Redis servers is unreachable.',
-    query: reportQuerySchema,
     codes: ['PROXY_NOT_FOUND'],
   },
   withdrawReport: {

@@ -1,24 +1,24 @@
-import type { ClusterName, NodeAddress } from '@undermoon/cluster-meta';
+import type { ClusterName, Epoch, NodeAddress } from '@undermoon/cluster-meta';
 import { z } from 'zod';
-import { clusterNameSchema, countSchema, nodeAddressSchema } from './primitives.ts';
+import { clusterNameSchema, countSchema, epochSchema, nodeAddressSchema } from './primitives.ts';
 import { toWire } from './wire-names.ts';
 
 /**
- * Reasons why a replica cannot be promoted:
- * - `PARTNER_DOWN`: the replica's proxy is unreachable.
- * - `REPLICA_DOWN`: that proxy cannot reach the replica.
- * - `COPY_UNKNOWN`: the replica has not been seen in sync with this master.
- * - `COPY_OLD`: the replica was last in sync too long before the master failed.
+ * Reasons why a replica is not promoted:
+ * - `PARTNER_DOWN`: the replica's proxy is unreachable or has not received its roles yet.
+ * - `REPLICA_DOWN`: that proxy cannot reach the replica, or the replica is loading its data set.
+ * - `REPLICA_OUT_OF_SYNC`: the master may have acknowledged writes without the replica.
+ * - `REPLICA_RESTARTED`: the replica is no longer the process that was recorded as in sync.
  *
  * Reasons why a proxy without masters is not replaced, which `GET /failovers` does not list:
  * - `DRAINED`: the proxy was drained for maintenance.
- * - `ONLY_COPY`: a master on its partner is down, and this proxy has the only copy of that data.
+ * - `ONLY_COPY`: a master on its partner is not known to be up, so this proxy may have the only copy of that data.
  */
 export const BLOCKED_REASONS = [
   'PARTNER_DOWN',
   'REPLICA_DOWN',
-  'COPY_UNKNOWN',
-  'COPY_OLD',
+  'REPLICA_OUT_OF_SYNC',
+  'REPLICA_RESTARTED',
   'DRAINED',
   'ONLY_COPY',
 ] as const;
@@ -26,21 +26,39 @@ export const BLOCKED_REASONS = [
 /** A reason code for a blocked failover. */
 export type BlockedReasonCode = (typeof BLOCKED_REASONS)[number];
 
-/** The reason a failover is blocked. */
+/** The explanation of why the replica of one shard was not promoted. */
 export interface BlockedReason {
+  /** The Redis master that is down. */
+  readonly node: NodeAddress;
   readonly reason: BlockedReasonCode;
-  /** Human-readable explanation, including the data that a forced failover would lose. */
+  /** The reason in words. */
   readonly message: string;
-  /** Time at which the failover was first blocked, in Unix seconds. */
+  /** What a forced failover would lose, as a noun phrase such as "the writes acknowledged since …". */
+  readonly loss: string;
+  /** The CLI command that forces the failover. Shards of a proxy that is down as a whole have the same one. */
+  readonly command: string;
+  /** Time at which the failover was first blocked for this reason, in Unix seconds. */
   readonly since: number;
 }
 
-/** A proxy that is down but keeps its slots, because no replica is known to be in sync. */
+/** The stored form of a `BlockedReason`. It applies only while the shard's record has this version. */
+export interface BlockedShard extends BlockedReason {
+  readonly version: Epoch;
+}
+
+/** A shard whose master is down but keeps its slots. */
 export interface BlockedFailover extends BlockedReason {
+  /** The master's proxy. */
   readonly address: NodeAddress;
   readonly cluster: ClusterName;
-  /** The proxy that would take over. */
+  /** The replica's proxy, which would take over. */
   readonly survivor: NodeAddress;
+}
+
+/** The query parameters of the failover route. */
+export interface FailoverQuery {
+  readonly isForced: boolean;
+  readonly node: NodeAddress | null;
 }
 
 const FAILURE_KINDS = ['proxies', 'masters'] as const;
@@ -67,12 +85,29 @@ export interface FailoversPayload {
 }
 
 const reasonShape = {
+  node: nodeAddressSchema,
   reason: z.enum(BLOCKED_REASONS),
   message: z.string(),
+  loss: z.string().meta({ description: 'What a forced failover would lose.' }),
+  command: z.string().meta({ description: 'The CLI command that forces the failover.' }),
   since: countSchema.meta({ description: 'Unix seconds.' }),
 };
 
-export const blockedReasonSchema: z.ZodType<BlockedReason> = z.object(reasonShape);
+export const blockedShardSchema: z.ZodType<BlockedShard> = z.object({
+  ...reasonShape,
+  version: epochSchema,
+});
+
+/** Parses the `force` and `node` query parameters of the failover route. */
+export const failoverQuerySchema: z.ZodType<FailoverQuery> = z
+  .object({
+    force: z.enum(['true', '1', 'false', '0']).optional(),
+    node: nodeAddressSchema.optional(),
+  })
+  .transform(({ force, node }) => ({
+    isForced: force === 'true' || force === '1',
+    node: node ?? null,
+  }));
 
 const suspendedReporterSchema: z.ZodType<SuspendedReporter> = z.object({
   reporter: z.string().meta({ description: 'The coordinator.' }),
@@ -101,10 +136,6 @@ export const failoversSchema: z.ZodType<FailoversPayload> = z
     differences,
   }));
 
-export function blockedReasonToJson({ reason, message, since }: BlockedReason): unknown {
-  return { reason, message, since };
-}
-
 /** Converts a `FailoversPayload` to its JSON form. */
 export const failoversToJson: (payload: FailoversPayload) => unknown = toWire;
 
@@ -119,8 +150,3 @@ export function parseMassFailure(header: string): MassFailure | null {
   const what = FAILURE_KINDS.find((kind) => kind === name);
   return what === undefined ? null : { what, failing: Number(failing), targets: Number(targets) };
 }
-
-/** Parses the response of `POST /shards/sync`: the clusters that changed. */
-export const syncResultSchema: z.ZodType<{ readonly clusters: readonly ClusterName[] }> = z.object({
-  clusters: z.array(clusterNameSchema),
-});

@@ -32,8 +32,3 @@ export const addressesSchema: z.ZodType<AddressesPayload> = z.object({
 export const pageSchema: z.ZodType<Page> = z
   .object({ offset: countTextSchema.optional(), limit: countTextSchema.optional() })
   .transform(({ offset, limit }) => ({ offset: offset ?? 0, limit: limit ?? null }));
-
-/** Parses the `down_ms` query parameter of a failure report: the time the proxy has already been down. */
-export const reportQuerySchema: z.ZodType<{ readonly downMs: number | null }> = z
-  .object({ down_ms: countTextSchema.optional() })
-  .transform(({ down_ms }) => ({ downMs: down_ms ?? null }));

@@ -3,6 +3,11 @@ import {
   parseClusterConfigJson,
   parseClusterName,
   parseNodeAddress,
+  parseShardSyncJson,
+  shardSyncToJson,
+  UNTRACKED,
+  EPOCH_ZERO,
+  type ShardSync,
   type ClusterConfig,
   type ClusterName,
   type Epoch,
@@ -11,7 +16,7 @@ import {
 import { normalizeRanges, SLOT_COUNT, type SlotRange, type SlotRanges } from '@undermoon/slots';
 import { z } from 'zod';
 import { fromDocumentParser, createMapSchema } from './parse-payload.ts';
-import { blockedReasonSchema, blockedReasonToJson, type BlockedReason } from './failovers.ts';
+import { blockedShardSchema, type BlockedShard } from './failovers.ts';
 import {
   clusterNameSchema,
   countSchema,
@@ -21,13 +26,29 @@ import {
   zoneSchema,
 } from './primitives.ts';
 import { orNull, toWire, wireObject } from './wire-names.ts';
-import { clusterConfigShape } from './wire-shapes.ts';
+import { clusterConfigShape, shardSyncShape } from './wire-shapes.ts';
 
 /** The only supported dump format version. */
 export const META_STORE_VERSION = 'mem-broker-0.2';
 
-/** Location of a chunk's two masters. `Normal` means one in each half. */
-export type RolePosition = 'Normal' | 'FirstChunkMaster' | 'SecondChunkMaster';
+/**
+ * Location of a chunk's two masters. `Normal` means one in each half. So does `Swapped`, after both shards have failed
+ * over in opposite directions; a 0.6.2 broker cannot load a dump with that value.
+ */
+export type RolePosition = 'Normal' | 'FirstChunkMaster' | 'SecondChunkMaster' | 'Swapped';
+
+/** The stored record of a shard. */
+export interface StoredShard {
+  readonly sync: ShardSync;
+  /** When the replica was last marked out of sync, in Unix seconds, or `null` if unknown. Used only in messages. */
+  readonly shrunkAt: number | null;
+}
+
+/** The records of a new chunk. */
+export const UNTRACKED_SHARDS: readonly [StoredShard, StoredShard] = [
+  { sync: UNTRACKED, shrunkAt: null },
+  { sync: UNTRACKED, shrunkAt: null },
+];
 
 /** Index of a chunk half, which is also the index of its set of slots. */
 export type ChunkPart = 0 | 1;
@@ -53,6 +74,8 @@ export interface StoredMigration {
 /** Two proxies with two nodes each. Nodes 0 and 1 belong to proxy 0. The replication pairs are 0-3 and 1-2. */
 export interface Chunk {
   readonly rolePosition: RolePosition;
+  /** One record per part. Not in the 0.6.2 dump; written only once a master has reported. */
+  readonly shards: readonly [StoredShard, StoredShard];
   readonly stableSlots: readonly [SlotRanges | null, SlotRanges | null];
   readonly migratingSlots: readonly [readonly StoredMigration[], readonly StoredMigration[]];
   readonly proxyAddresses: readonly [NodeAddress, NodeAddress];
@@ -93,19 +116,12 @@ export interface StoredProxy {
   readonly needsRecovery: boolean;
 }
 
-/** One coordinator's report that a proxy is down. Times are Unix seconds. */
-export interface FailureReport {
-  /** Time of the most recent report. */
-  readonly at: number;
-  /** Time at which the reporter first saw the failure. Not in the 0.6.2 dump; written only if it differs from `at`. */
-  readonly since: number;
-}
-
-/** The failure reports for one proxy, by reporter ID. */
+/** The failure reports for one proxy. */
 export interface ReportedFailure {
-  readonly reports: ReadonlyMap<string, FailureReport>;
-  /** The reason a requested failover was blocked, or `null`. Not in the 0.6.2 dump; written only if set. */
-  readonly blocked: BlockedReason | null;
+  /** The time of each reporter's most recent report, in Unix seconds. */
+  readonly reports: ReadonlyMap<string, number>;
+  /** The proxy's shards whose failover was blocked. Not in the 0.6.2 dump; written only if there are any. */
+  readonly blocked: readonly BlockedShard[];
 }
 
 /** The weight of a proxy that was registered without one. */
@@ -160,8 +176,17 @@ const migrationSchema: z.ZodType<StoredMigration> = z
 
 const migrationsSchema = z.array(migrationSchema).max(SLOT_COUNT);
 
+const shardSchema: z.ZodType<StoredShard> = wireObject({
+  sync: fromDocumentParser(parseShardSyncJson, shardSyncShape),
+  shrunk_at: z.nullable(countSchema),
+});
+
 const chunkSchema: z.ZodType<Chunk> = wireObject({
-  role_position: z.enum(['Normal', 'FirstChunkMaster', 'SecondChunkMaster']),
+  role_position: z.enum(['Normal', 'FirstChunkMaster', 'SecondChunkMaster', 'Swapped']),
+  shards: z
+    .tuple([shardSchema, shardSchema])
+    .optional()
+    .transform((shards) => shards ?? UNTRACKED_SHARDS),
   stable_slots: z.tuple([stableSlotsSchema, stableSlotsSchema]),
   migrating_slots: z.tuple([migrationsSchema, migrationsSchema]),
   proxy_addresses: z.tuple([nodeAddressSchema, nodeAddressSchema]),
@@ -219,11 +244,10 @@ export const metaStoreSchema: z.ZodType<MetaStore> = z
     all_proxies: createMapSchema(parseNodeAddress, 'a proxy address', storedProxySchema),
     failed_proxies: z.array(nodeAddressSchema),
     failures: timesSchema,
-    down_since: timesSchema.optional(),
     blocked_failovers: createMapSchema(
       parseNodeAddress,
       'a proxy address',
-      blockedReasonSchema,
+      z.array(blockedShardSchema).max(2),
     ).optional(),
     enable_ordered_proxy: z.boolean(),
   })
@@ -233,16 +257,10 @@ export const metaStoreSchema: z.ZodType<MetaStore> = z
     proxies: dump.all_proxies,
     failedProxies: new Set(dump.failed_proxies),
     failures: new Map(
-      [...dump.failures].map(([address, times]) => {
-        const since = dump.down_since?.get(address);
-        const reports = new Map(
-          [...times].map(([id, at]) => [id, { at, since: since?.get(id) ?? at }] as const),
-        );
-        return [
-          address,
-          { reports, blocked: dump.blocked_failovers?.get(address) ?? null },
-        ] as const;
-      }),
+      [...dump.failures].map(([address, reports]) => [
+        address,
+        { reports, blocked: dump.blocked_failovers?.get(address) ?? [] },
+      ]),
     ),
     enableOrderedProxy: dump.enable_ordered_proxy,
   }));
@@ -255,37 +273,18 @@ export function getMetaStoreVersion(dump: unknown): string | null {
 
 /** Serializes a store for `GET /metadata`, files and standby brokers. Map keys are sorted. */
 export function metaStoreToJson(store: MetaStore): unknown {
+  const blocked = new Map([...store.failures].filter(([, each]) => each.blocked.length > 0));
   return {
     version: META_STORE_VERSION,
     global_epoch: store.globalEpoch,
     clusters: sortedObject(store.clusters, storedClusterToJson),
     all_proxies: sortedObject(store.proxies, storedProxyToJson),
     failed_proxies: [...store.failedProxies].toSorted(),
-    failures: sortedObject(store.failures, ({ reports }) => sortedObject(reports, ({ at }) => at)),
-    ...failureAdditions(store),
-    enable_ordered_proxy: store.enableOrderedProxy,
-  };
-}
-
-function failureAdditions({ failures }: MetaStore): Record<string, unknown> {
-  const since = new Map<NodeAddress, ReadonlyMap<string, FailureReport>>();
-  const blocked = new Map<NodeAddress, BlockedReason>();
-  for (const [address, failure] of failures) {
-    const older = [...failure.reports].filter(([, report]) => report.since !== report.at);
-    if (older.length > 0) since.set(address, new Map(older));
-    if (failure.blocked !== null) blocked.set(address, failure.blocked);
-  }
-  return {
-    ...(since.size === 0
-      ? {}
-      : {
-          down_since: sortedObject(since, (reports) =>
-            sortedObject(reports, (report) => report.since),
-          ),
-        }),
+    failures: sortedObject(store.failures, ({ reports }) => sortedObject(reports, (at) => at)),
     ...(blocked.size === 0
       ? {}
-      : { blocked_failovers: sortedObject(blocked, blockedReasonToJson) }),
+      : { blocked_failovers: sortedObject(blocked, (each) => each.blocked) }),
+    enable_ordered_proxy: store.enableOrderedProxy,
   };
 }
 
@@ -317,9 +316,20 @@ function storedClusterToJson(cluster: StoredCluster): unknown {
       proxy_addresses: chunk.proxyAddresses,
       hosts: chunk.hosts,
       node_addresses: chunk.nodeAddresses,
+      ...shardsToJson(chunk),
     })),
     config: clusterConfigToJson(cluster.config),
     ...(cluster.isPaused ? { migrations_paused: true } : {}),
+  };
+}
+
+function shardsToJson({ shards }: Chunk): object {
+  if (shards.every(({ sync }) => sync.version === EPOCH_ZERO)) return {};
+  return {
+    shards: shards.map(({ sync, shrunkAt }) => ({
+      sync: shardSyncToJson(sync),
+      shrunk_at: shrunkAt,
+    })),
   };
 }
 

@@ -61,6 +61,31 @@ export const clusterConfigShape: z.ZodType = z
   })
   .meta({ id: 'ClusterConfig' });
 
+const id = z.string().regex(/^[\w-]{1,128}$/);
+
+export const shardSyncShape: z.ZodType = z
+  .object({
+    state: z.enum(['in-sync', 'promoting', 'out-of-sync', 'untracked']),
+    version: epochSchema,
+    request_id: z.nullable(id),
+    master_run_id: z.nullable(id),
+    replica_run_id: z.nullable(id),
+  })
+  .meta({ id: 'ShardSync' });
+
+export const syncRequestShape: z.ZodType = z
+  .object({
+    id,
+    kind: z.enum(['shrink', 'expand']),
+    proxy_address: nodeAddressSchema,
+    master: nodeAddressSchema,
+    replica: nodeAddressSchema,
+    version: epochSchema,
+    master_run_id: z.nullable(id),
+    replica_run_id: z.nullable(id),
+  })
+  .meta({ id: 'SyncRequest' });
+
 export const nodeShape: z.ZodType = z
   .object({
     address: nodeAddressSchema,
@@ -71,6 +96,7 @@ export const nodeShape: z.ZodType = z
       peers: z.array(
         z.object({ node_address: nodeAddressSchema, proxy_address: nodeAddressSchema }),
       ),
+      sync: shardSyncShape.optional(),
     }),
   })
   .meta({ id: 'Node' });

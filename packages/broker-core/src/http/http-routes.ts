@@ -7,6 +7,7 @@ import {
   clusterMemoryToJson,
   configChangesSchema,
   epochRecoveryToJson,
+  failoverQuerySchema,
   failoversToJson,
   forceSchema,
   metaStoreToJson,
@@ -14,22 +15,21 @@ import {
   pageSchema,
   parsePayload,
   proxyPayloadToJson,
-  reportQuerySchema,
   resourceCheckToJson,
+  syncRequestsSchema,
 } from '@undermoon/broker-api';
 import {
   getAddressHost,
-  type NodeAddress,
   parseClusterName,
   parseEpoch,
   parseNodeAddress,
 } from '@undermoon/cluster-meta';
-import type { ProxyStatus } from '../core/state/proxy-status.ts';
-import { setTimeout as wait } from 'node:timers/promises';
-import { promotedInCluster } from '../core/placement/promotion.ts';
-import { drainedProxies, listProxiesToCheckForDrain } from '../core/operations/drain-ops.ts';
 import {
-  needsOwnerStatus,
+  drainedProxies,
+  listProxiesToCheckForBalance,
+  listProxiesToCheckForDrain,
+} from '../core/operations/drain-ops.ts';
+import {
   listProxiesToCheckForFailover,
   listBlockedFailovers,
 } from '../core/operations/failover-ops.ts';
@@ -94,6 +94,7 @@ export const ROUTES: readonly RouteDefinition[] = [
   { route: 'failover', handle: failover },
   { route: 'failoverV2', handle: failover },
   { route: 'failovers', handle: failovers },
+  { route: 'syncShards', body: 'json', handle: syncShards },
   { route: 'failures', handle: failures },
   { route: 'reportFailure', handle: createReportHandler('report-failure') },
   { route: 'withdrawReport', handle: createReportHandler('withdraw-report') },
@@ -156,14 +157,10 @@ function changeConfig(context: RouteContext, call: RouteCall): Promise<RouteRepl
 
 async function balanceCluster(context: RouteContext, call: RouteCall): Promise<RouteReply> {
   const name = parseNameParam(call);
-  if (parseQuery(call, forceSchema).isForced)
-    return mutate(context, { kind: 'balance', name, statuses: null });
-  const proxies = promotedInCluster(context.runner.state, name).flatMap((promotion) => [
-    promotion.proxyAddress,
-    promotion.masterProxyAddress,
-  ]);
+  const { isForced } = parseQuery(call, forceSchema);
+  const proxies = listProxiesToCheckForBalance(context.runner.state, name);
   const statuses = await collectStatuses(proxies, context.options.fetchStatus);
-  return mutate(context, { kind: 'balance', name, statuses });
+  return mutate(context, { kind: 'balance', name, statuses, isForced });
 }
 
 function commitMigration(context: RouteContext, call: RouteCall): RouteReply | Promise<RouteReply> {
@@ -240,10 +237,11 @@ function failedProxies({ runner }: RouteContext): RouteReply {
 
 async function failover(context: RouteContext, call: RouteCall): Promise<RouteReply> {
   const address = parseAddressParam(call);
-  const { isForced } = parseQuery(call, forceSchema);
+  const { isForced, node } = parseQuery(call, failoverQuerySchema);
   const { runner, options } = context;
-  const statuses = isForced ? null : await fetchFailoverStatuses(context, address);
-  const command = { kind: 'failover', address, statuses } as const;
+  const proxies = listProxiesToCheckForFailover(runner.state, address);
+  const statuses = await collectStatuses(proxies, options.fetchStatus);
+  const command = { kind: 'failover', address, node, statuses, isForced } as const;
   const { state, outcome } = await runner.run(command, context.origin);
   if (!outcome.ok) return outcome;
   const view =
@@ -251,37 +249,13 @@ async function failover(context: RouteContext, call: RouteCall): Promise<RouteRe
   return json(proxyPayloadToJson({ proxy: view }));
 }
 
-/** Time to wait for the reported proxy's own status. A live proxy responds much faster than this. */
-const OWNER_GRACE_MS = 100;
-
-/**
- * Fetches the current status of the partner for a failover decision. The reported proxy is queried too, because it
- * may have come back with writes that its partner does not have.
- */
-async function fetchFailoverStatuses(
-  context: RouteContext,
-  address: NodeAddress,
-): Promise<readonly ProxyStatus[]> {
-  const { runner, options } = context;
-  const ownerRequest = collectStatuses([address], options.fetchStatus);
-  const statuses = await collectStatuses(
-    listProxiesToCheckForFailover(runner.state, address),
-    options.fetchStatus,
-  );
-  const own = await Promise.race([ownerRequest, wait(OWNER_GRACE_MS, [], { ref: false })]);
-  // A coordinator that reports nothing can reach the proxy, unless it has announced a mass failure.
-  const partners = context.reporters.hasReportingCoordinator
-    ? statuses.map(withoutLastContact)
-    : statuses;
-  const needsOwner =
-    own.length === 0 && needsOwnerStatus(runner.state, address, partners, context.applyContext());
-  return [...partners, ...(needsOwner ? await ownerRequest : own)];
-}
-
-/** Drops the partner's last-contact times, for when the coordinators are the better source. */
-function withoutLastContact(status: ProxyStatus): ProxyStatus {
-  const servers = status.servers?.map((server) => ({ ...server, lastContactAgoMs: null })) ?? null;
-  return { ...status, servers };
+async function syncShards({ runner, origin }: RouteContext, call: RouteCall): Promise<RouteReply> {
+  const { requests } = parseBody(call, syncRequestsSchema);
+  // Coordinators send an empty batch to find out whether the broker tracks shards.
+  if (requests.length === 0) return json({ clusters: [] });
+  const { events } = await runner.run({ kind: 'sync-shards', requests }, origin);
+  const names = events.flatMap((event) => ('name' in event ? [event.name] : []));
+  return json({ clusters: [...new Set(names)] });
 }
 
 function failovers({ runner, reporters, recovery }: RouteContext): RouteReply {
@@ -311,9 +285,7 @@ function createReportHandler(
       throw new BrokerError('INVALID_REQUEST', message, { field: 'reporterId' });
     }
     context.reporters.markActive(reporterId);
-    if (kind === 'withdraw-report') return mutate(context, { kind, address, reporterId });
-    const { downMs } = parseQuery(call, reportQuerySchema);
-    return mutate(context, { kind, address, reporterId, ...(downMs === null ? {} : { downMs }) });
+    return mutate(context, { kind, address, reporterId });
   };
 }
 

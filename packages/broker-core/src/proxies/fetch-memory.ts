@@ -2,6 +2,7 @@ import type { ClusterMemory, StoredCluster } from '@undermoon/broker-api';
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { getReplyText } from '@undermoon/resp';
 import { isFree } from '../core/operations/scale-ops.ts';
+import { listShards } from '../core/state/shard.ts';
 import { mapInBatches, sendProxyCommand } from './proxy-command.ts';
 
 /** Fetches the total memory of a proxy's masters. Resolves to `null` if the proxy does not report it. */
@@ -39,10 +40,9 @@ export async function fetchClusterMemory(
 ): Promise<ClusterMemory | null> {
   // Skip proxies that serve no slots, because they would report their own process memory.
   const used = chunks.filter((chunk) => !isFree(chunk));
-  const proxies = used.flatMap(({ proxyAddresses: [first, second], rolePosition }) => {
-    if (rolePosition === 'Normal') return [first, second];
-    return [rolePosition === 'FirstChunkMaster' ? first : second];
-  });
+  const proxies = used.flatMap((chunk) => [
+    ...new Set(listShards(chunk).map(({ masterProxy }) => masterProxy)),
+  ]);
   const results = await mapInBatches(proxies, fetchOne);
   return results.reduce((sum, one) => {
     if (sum === null || one === null) return null;

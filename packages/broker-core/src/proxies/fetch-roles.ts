@@ -66,11 +66,12 @@ interface ServedSlots {
 }
 
 function toReportedServer(
-  { nodeAddress: node, role, peers: [first] }: BackendInfo,
+  { nodeAddress: node, role, peers: [first], status }: BackendInfo,
   served: ServedSlots['nodes'] | null,
 ): ReportedServer {
   const peer = first === undefined ? null : { node: first.nodeAddress, proxy: first.proxyAddress };
-  return { node, role, peer, slots: served === null ? null : (served.get(node) ?? []) };
+  const isManaged = status !== null && status.mode !== 'unmanaged';
+  return { node, role, isManaged, peer, slots: served === null ? null : (served.get(node) ?? []) };
 }
 
 /** Parses a `UMCTL NODESLOTS` reply: the epoch, the slots of each server, the migrations and the configuration. */

@@ -42,11 +42,6 @@ export class ReporterRegistry {
     else if (this.#lastSeenAt.has(reporterId)) this.#suspended.set(reporterId, massFailure);
   }
 
-  /** True if at least one active reporter would report a failure. */
-  get hasReportingCoordinator(): boolean {
-    return this.listActive().some((reporterId) => !this.#suspended.has(reporterId));
-  }
-
   /** Lists the active reporters that have suspended reporting. */
   listSuspended(): SuspendedReporter[] {
     return this.listActive().flatMap((reporter) => {

@@ -163,7 +163,8 @@ function parseStatus(get: (name: string) => string | undefined): BackendStatus {
     downForMs: getNumber('down_for_ms') ?? invalid('down_for_ms', '-1'),
     runId: get('run_id') ?? null,
     hasSynced: get('has_synced') === '1',
-    mode: SERVING_MODES.find((mode) => mode === get('mode')) ?? 'unmanaged',
+    // Not `unmanaged`, which would make the broker ignore the shard's record.
+    mode: SERVING_MODES.find((mode) => mode === get('mode')) ?? 'waiting',
     keyCount: getNumber('keys'),
     sampledAgoMs: getNumber('sampled_ago_ms'),
     history: history === undefined ? null : parseHistory(history),

@@ -8,10 +8,10 @@
 //   adopts only the roles that match them.
 //
 // Finally all epochs are raised above the highest proxy epoch, so that the proxies accept the broker's metadata
-// again. This is skipped while a proxy is unreachable and no other has newer metadata, because raising the epoch
+// again, and all tracked shards become out of sync until their masters expand them. This is skipped while a proxy is unreachable and no other has newer metadata, because raising the epoch
 // could let stale roles overwrite that proxy's newer ones.
 
-import type { StoredCluster } from '@undermoon/broker-api';
+import type { Chunk, StoredCluster } from '@undermoon/broker-api';
 import {
   applyConfigField,
   DEFAULT_CLUSTER_CONFIG,
@@ -32,6 +32,7 @@ import {
 import { recoverEpoch } from '../state/epoch.ts';
 import { storeViolations } from '../state/invariants.ts';
 import { withCluster, withMembership, type StoreState } from '../state/model.ts';
+import { createOutOfSync } from '../state/shard.ts';
 import { listProxies } from '../placement/allocate.ts';
 import { findReportedPairs, isAhead, type ReportedPair } from '../placement/reported-pairs.ts';
 import { rebuildChunks, applyReportedRoles } from '../placement/rebuild-chunks.ts';
@@ -66,7 +67,7 @@ export function adoptRoles(
   );
   if (differences.length > 0 && (!isForced || isUnknown))
     return rejectWithConflicts(state, differences);
-  const raised = recoverEpoch(next, highestEpoch(reports));
+  const raised = recoverEpoch(trackManagedShards(next, reports), highestEpoch(reports));
   if (!raised.outcome.ok) return { ...raised, state };
   const violations = storeViolations(raised.state);
   if (violations.length > 0) return rejectWithConflicts(state, [...differences, ...violations]);
@@ -192,6 +193,25 @@ function updateFailedMarks(
     else if (is === null && was !== null && metadata === null) failed.add(proxy);
   }
   return { ...after, failedProxies: failed };
+}
+
+/** A managed master may be serving solo although the stale state has no record of its shard. */
+function trackManagedShards(state: StoreState, reports: readonly RoleReport[]): StoreState {
+  const managed = new Set(
+    reports
+      .filter(({ metadata }) => metadata?.servers.some(({ isManaged }) => isManaged))
+      .map(({ proxy }) => proxy),
+  );
+  // The version is set when the epochs are raised.
+  const record = createOutOfSync(EPOCH_ZERO);
+  const track = (chunk: Chunk): Chunk =>
+    chunk.proxyAddresses.some((address) => managed.has(address))
+      ? { ...chunk, shards: [record, record] }
+      : chunk;
+  const clusters = [...state.clusters].map(
+    ([name, cluster]) => [name, { ...cluster, chunks: cluster.chunks.map(track) }] as const,
+  );
+  return { ...state, clusters: new Map(clusters) };
 }
 
 /** Clears the recovery flag of all proxies, since no lost cluster remains to be recovered. */

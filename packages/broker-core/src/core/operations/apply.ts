@@ -3,8 +3,8 @@ import { changeConfig, createCluster, deleteCluster } from './cluster-ops.ts';
 import { done, type ApplyContext, type StoreCommand, type StoreStep } from '../state/command.ts';
 import { recoverEpoch, setEpoch } from '../state/epoch.ts';
 import { adoptRoles } from './adopt-roles.ts';
-import { drain, undrain } from './drain-ops.ts';
-import { balance, failover, retryReplacements } from './failover-ops.ts';
+import { balance, drain, undrain } from './drain-ops.ts';
+import { failover, retryReplacements } from './failover-ops.ts';
 import { purgeFailures, reportFailure, withdrawReport } from '../state/failure-reports.ts';
 import {
   cancelMigrations,
@@ -26,12 +26,13 @@ import {
   scale,
   shrink,
 } from './scale-ops.ts';
+import { syncShards } from './sync-ops.ts';
 
 /**
  * Version of the state machine. Bump it whenever the same command, state and context can produce a different
  * result. A command log is replayed only by the version that wrote it.
  */
-export const APPLY_VERSION = 4;
+export const APPLY_VERSION = 5;
 
 /**
  * Applies one command and returns the next state, without modifying `state`. This is the only way a state changes.
@@ -98,6 +99,8 @@ function applyCommand(state: StoreState, command: StoreCommand, context: ApplyCo
       return done(state, []);
     case 'failover':
       return failover(state, command, context);
+    case 'sync-shards':
+      return syncShards(state, command.requests, context);
     case 'drain':
       return drain(state, command);
     case 'undrain':

@@ -1,5 +1,8 @@
-import type { NodeAddress } from '@undermoon/cluster-meta';
-import { canHostMasters, isInSync, promotionsAwayFrom } from '../placement/promotion.ts';
+// Planned switchovers: draining a proxy and balancing a cluster.
+
+import type { Chunk } from '@undermoon/broker-api';
+import { nextEpoch, type ClusterName, type NodeAddress } from '@undermoon/cluster-meta';
+import { canHostMasters, canSwitchOver, promote } from '../placement/promotion.ts';
 import {
   done,
   rejected,
@@ -10,12 +13,15 @@ import {
 import { bumpGlobal } from '../state/epoch.ts';
 import {
   findMember,
-  positionAwayFrom,
+  getPartner,
+  hostsMaster,
   withChunk,
   withKey,
   type StoreState,
 } from '../state/model.ts';
-import { hostsMaster, storeRoleChange, getPartner } from './failover-ops.ts';
+import { listMasterShards, listShards, type Shard } from '../state/shard.ts';
+import { clusterNotFound } from './cluster-ops.ts';
+import { storeRoleChange } from './migration-ops.ts';
 
 /**
  * Drains a proxy so that it can be stopped: moves its masters to its partner and excludes it from new chunks.
@@ -28,24 +34,65 @@ export function drain(
   if (!state.proxies.has(address)) return unknownProxy(state, address);
   const member = findMember(state, address);
   if (member === null || !hostsMaster(member)) return setDrained(state, address, true);
-  const { cluster, chunk, chunkIndex, half } = member;
+  const { cluster, chunk, chunkIndex } = member;
   const partner = getPartner(member);
   if (!canHostMasters(state, partner)) {
     const message = `partner proxy ${partner} is drained or down`;
     return rejected(state, 'NO_AVAILABLE_RESOURCE', message);
   }
-  const behind = promotionsAwayFrom(chunk, half).find(
-    (promotion) => !isInSync(promotion, statuses),
-  );
+  const shards = listMasterShards(member);
+  const behind = shards.find((shard) => !canSwitchOver(shard, statuses));
   if (behind !== undefined) {
-    const message = `the replica ${behind.nodeAddress} is not in sync with ${behind.masterAddress}`;
+    const message = `the replica ${behind.replica} is not in sync with ${behind.master}`;
     return rejected(state, 'PROXY_NOT_SYNC', message);
   }
-  const changed = { ...chunk, rolePosition: positionAwayFrom(half) };
+  const changed = promote(chunk, shards, statuses, nextEpoch(state.globalEpoch));
   const moved = storeRoleChange(state, cluster, withChunk(cluster, chunkIndex, changed));
-  return setDrained(moved, address, true, [
-    { kind: 'roles-flipped', name: cluster.name, from: address },
-  ]);
+  const events = shards.map(({ master, replica }): StoreEvent => {
+    return { kind: 'replica-promoted', name: cluster.name, address, master, replica };
+  });
+  return setDrained(moved, address, true, events);
+}
+
+/**
+ * Moves the masters of every healthy chunk back to their original nodes. Chunks with a replica that is not in sync are
+ * skipped and named in the returned error; the others are still balanced.
+ */
+export function balance(
+  state: StoreState,
+  { name, statuses, isForced }: Extract<StoreCommand, { kind: 'balance' }>,
+): StoreStep {
+  const cluster = state.clusters.get(name);
+  if (cluster === undefined) return clusterNotFound(state, name);
+  const behind: NodeAddress[] = [];
+  const chunks = cluster.chunks.map((chunk): Chunk => {
+    const shards = listShardsToBalance(state, chunk);
+    const blocked = isForced ? [] : shards.filter((shard) => !canSwitchOver(shard, statuses));
+    behind.push(...blocked.map(({ replica }) => replica));
+    // Moving only one of two swapped masters would put both on the same host.
+    if (shards.length === 0 || blocked.length > 0) return chunk;
+    return promote(chunk, shards, statuses, nextEpoch(state.globalEpoch));
+  });
+  const isSame = chunks.every((chunk, index) => chunk === cluster.chunks[index]);
+  const next = isSame ? state : storeRoleChange(state, cluster, { ...cluster, chunks });
+  const events: StoreEvent[] = isSame ? [] : [{ kind: 'cluster-balanced', name }];
+  if (behind.length === 0) return done(next, events);
+  const message = `replicas not promoted because they are not in sync: ${behind.slice(0, 5).join(', ')}`;
+  return rejected(next, 'PROXY_NOT_SYNC', message, events);
+}
+
+/** Returns the proxies whose status must be fetched before a cluster is balanced. */
+export function listProxiesToCheckForBalance(state: StoreState, name: ClusterName): NodeAddress[] {
+  const chunks = state.clusters.get(name)?.chunks ?? [];
+  const shards = chunks.flatMap((chunk) => listShardsToBalance(state, chunk));
+  return shards.map(({ replicaProxy }) => replicaProxy);
+}
+
+function listShardsToBalance(state: StoreState, chunk: Chunk): Shard[] {
+  if (!chunk.proxyAddresses.every((address) => canHostMasters(state, address))) return [];
+  return listShards(chunk).filter(
+    ({ part, masterProxy }) => masterProxy !== chunk.proxyAddresses[part],
+  );
 }
 
 /** Returns the proxies whose status must be fetched before `address` is drained. */
@@ -54,7 +101,7 @@ export function listProxiesToCheckForDrain(
   address: NodeAddress,
 ): readonly NodeAddress[] {
   const member = findMember(state, address);
-  return member !== null && hostsMaster(member) ? member.chunk.proxyAddresses : [];
+  return member !== null && hostsMaster(member) ? [getPartner(member)] : [];
 }
 
 /** Allows a proxy to host masters again. It gets them back when its cluster is balanced. */

@@ -1,14 +1,10 @@
-// Failover of the chunk half h, whose proxy is down. The proxy of the other half is its partner.
+// Failover has two steps. Coordinators repeat the call for as long as the proxy is down.
 //
-// If h hosts masters:
-// - The partner reports an in-sync replica of each, or the failover is forced: the replicas are promoted, and h is
-//   marked as failed and replaced.
-// - Otherwise: h keeps its slots and the reason is stored with its reports (FAILOVER_BLOCKED).
-//
-// If h hosts no masters, it is marked as failed and replaced, unless:
-// - The partner cannot reach one of its masters, so h has the only copy (FAILOVER_BLOCKED).
-// - h is drained and the failover is not forced (FAILOVER_BLOCKED).
-// - The partner is reported or failed, so h may have the only copy (NO_AVAILABLE_RESOURCE).
+// 1. Promotion. Each of the proxy's masters is replaced by its replica if the promotion rule allows it. Otherwise the
+//    shard keeps its master, and the reason is stored with the proxy's failure reports (FAILOVER_BLOCKED).
+// 2. Replacement. A proxy without masters is marked as failed and replaced by a free one, unless it is drained or may
+//    have the only copy of a shard. That is the case until the new master has reported, so only a forced call or one
+//    for untracked shards performs both steps.
 //
 // If no free proxy is available, the member stays in `failedProxies` and its replacement is retried after every
 // mutation. A retry never switches roles, so a failed member has no masters. In ordered mode, proxies are neither
@@ -16,77 +12,81 @@
 
 import {
   DEFAULT_WEIGHT,
-  type Chunk,
-  type StoredCluster,
   type BlockedFailover,
+  type BlockedReasonCode,
+  type BlockedShard,
+  type Chunk,
 } from '@undermoon/broker-api';
-import type { NodeAddress } from '@undermoon/cluster-meta';
+import { nextEpoch, type NodeAddress } from '@undermoon/cluster-meta';
 import { isAllocatable } from '../placement/allocate.ts';
-import { clusterNotFound } from './cluster-ops.ts';
+import { findPromotionBlocker, promote } from '../placement/promotion.ts';
+import { chooseReplacement } from '../placement/replacement.ts';
 import {
   done,
   rejected,
   type ApplyContext,
-  type PromotionEvidence,
   type StoreCommand,
   type StoreEvent,
   type StoreStep,
 } from '../state/command.ts';
 import { bumpCluster } from '../state/epoch.ts';
 import {
-  findPromotionBlocker,
-  describeKeysAtRisk,
-  isInSync,
-  promotedByBalance,
-  promotionsAwayFrom,
-  type PromotionBlocker,
-} from '../placement/promotion.ts';
-import {
-  downSince,
   dropReports,
   isDown,
   isReported,
-  markFailed,
   markBlocked,
+  markFailed,
 } from '../state/failure-reports.ts';
-import { renewMigrations } from './migration-ops.ts';
-import type { ProxyStatus } from '../state/proxy-status.ts';
 import {
-  CHUNK_PARTS,
   compareText,
   findMember,
-  getHalf,
-  getMasterIndex,
+  getPartner,
+  hostsMaster,
   otherHalf,
-  positionAwayFrom,
   withChunk,
   withEntry,
   withMembership,
   type MemberPosition,
   type StoreState,
 } from '../state/model.ts';
-import { chooseReplacement } from '../placement/replacement.ts';
-import { isFree } from './scale-ops.ts';
+import { findBackendStatus } from '../state/proxy-status.ts';
+import {
+  createOutOfSync,
+  listMasterShards,
+  listShards,
+  mapTrackedShards,
+  type Shard,
+} from '../state/shard.ts';
+import { clusterNotFound } from './cluster-ops.ts';
+import { storeRoleChange } from './migration-ops.ts';
 
-/** Fails a proxy over: promotes its partner's replicas if they are in sync, and replaces it with a free proxy. */
-export function failover(
-  state: StoreState,
-  { address, statuses }: Extract<StoreCommand, { kind: 'failover' }>,
-  context: ApplyContext,
-): StoreStep {
+type Failover = Extract<StoreCommand, { kind: 'failover' }>;
+
+/** Fails over the masters of a proxy, or only `command.node`, or replaces a proxy that has no masters. */
+export function failover(state: StoreState, command: Failover, context: ApplyContext): StoreStep {
+  const { address, node } = command;
   const proxy = state.proxies.get(address);
   if (proxy === undefined) {
     return rejected(state, 'PROXY_NOT_FOUND', `proxy ${address} is not registered`);
   }
-  if (proxy.cluster === null) return failFreeProxy(state, address, context);
+  if (node !== null && !proxy.nodeAddresses.includes(node)) {
+    return rejected(state, 'INVALID_REQUEST', `node: ${node} is not a server of proxy ${address}`);
+  }
+  if (proxy.cluster === null) {
+    return node === null ? failFreeProxy(state, address, context) : done(state, []);
+  }
   const member = findMember(state, address);
   if (member === null) return clusterNotFound(state, proxy.cluster);
-  return hostsMaster(member)
-    ? takeOver(state, member, statuses, context)
-    : failMember(state, member, statuses, context);
+  if (node === null && !hostsMaster(member)) return failMember(state, member, command, context);
+  const step = promoteReplicas(state, member, command, context);
+  if (!step.outcome.ok || node !== null || state.enableOrderedProxy) return step;
+  const { chunk } = findMember(step.state, address) ?? member;
+  const isNeeded = isPromoting(chunk) || findUnavailableMaster(chunk, command) !== undefined;
+  if (isNeeded && !command.isForced) return step;
+  return markFailedAndReplace(step.state, address, step.events);
 }
 
-/** Returns the proxies whose status must be fetched before `address` is failed over. */
+/** Returns the proxies whose status must be fetched before `address` is failed over. That is only its partner. */
 export function listProxiesToCheckForFailover(
   state: StoreState,
   address: NodeAddress,
@@ -96,32 +96,22 @@ export function listProxiesToCheckForFailover(
 }
 
 /**
- * Checks whether a failover would be blocked by a lagging or unconfirmed replica. If so, the reported proxy's own
- * status matters: its master may have restarted with less data than the replica.
+ * Lists the blocked failovers, sorted by master. A reason is outdated once the shard's record or roles have changed.
+ * Shards without slots are omitted, as they need no manual action.
  */
-export function needsOwnerStatus(
-  state: StoreState,
-  address: NodeAddress,
-  statuses: readonly ProxyStatus[],
-  context: ApplyContext,
-): boolean {
-  const member = findMember(state, address);
-  if (member === null || !hostsMaster(member)) return false;
-  const reason = findFailoverBlocker(state, member, statuses, context)?.reason;
-  return reason === 'COPY_UNKNOWN' || reason === 'COPY_OLD';
-}
-
-/** Lists the blocked failovers, sorted by address. Chunks without slots are omitted, as they need no manual action. */
 export function listBlockedFailovers(state: StoreState): BlockedFailover[] {
   const failovers: BlockedFailover[] = [];
   for (const [address, { blocked }] of state.failures) {
-    const member = blocked === null ? null : findMember(state, address);
-    if (blocked === null || member === null || !hostsMaster(member) || isFree(member.chunk))
-      continue;
-    const cluster = member.cluster.name;
-    failovers.push({ address, cluster, survivor: getPartner(member), ...blocked });
+    const member = blocked.length === 0 ? null : findMember(state, address);
+    if (member === null) continue;
+    for (const { version, ...reason } of blocked) {
+      const shard = listMasterShards(member).find(({ master }) => master === reason.node);
+      if (shard?.sync.version !== version || !shard.hasSlots) continue;
+      const cluster = member.cluster.name;
+      failovers.push({ address, cluster, survivor: shard.replicaProxy, ...reason });
+    }
   }
-  return failovers.toSorted((left, right) => compareText(left.address, right.address));
+  return failovers.toSorted((left, right) => compareText(left.node, right.node));
 }
 
 /** Retries the replacement of members that were failed over while no free proxy was available. */
@@ -136,39 +126,12 @@ export function retryReplacements(state: StoreState, context: ApplyContext): Sto
     if (member === null || hostsMaster(member)) continue;
     // This runs after every mutation, so skip halves that cannot be replaced as cheaply as possible.
     if (!hasFree || isDown(next, getPartner(member), context)) continue;
-    const step = failMember(next, member, null, context);
+    if (isPromoting(member.chunk)) continue;
+    const step = replace(next, address, []);
     next = step.state;
     events.push(...step.events);
   }
   return done(next, events);
-}
-
-/**
- * Restores one master per half in every healthy chunk. Chunks whose replica is not in sync are skipped and named in
- * the returned error; the others are still balanced.
- */
-export function balance(
-  state: StoreState,
-  { name, statuses }: Extract<StoreCommand, { kind: 'balance' }>,
-): StoreStep {
-  const cluster = state.clusters.get(name);
-  if (cluster === undefined) return clusterNotFound(state, name);
-  const behind: NodeAddress[] = [];
-  const chunks = cluster.chunks.map((chunk): Chunk => {
-    const promoted = promotedByBalance(state, chunk);
-    if (promoted === null) return chunk;
-    if (statuses === null || isInSync(promoted, statuses)) {
-      return { ...chunk, rolePosition: 'Normal' };
-    }
-    behind.push(promoted.nodeAddress);
-    return chunk;
-  });
-  const isSame = chunks.every((chunk, index) => chunk === cluster.chunks[index]);
-  const next = isSame ? state : storeRoleChange(state, cluster, { ...cluster, chunks });
-  const events: StoreEvent[] = isSame ? [] : [{ kind: 'cluster-balanced', name }];
-  if (behind.length === 0) return done(next, events);
-  const message = `replicas not promoted because they are not in sync: ${behind.slice(0, 5).join(', ')}`;
-  return rejected(next, 'PROXY_NOT_SYNC', message, events);
 }
 
 // A coordinator may be acting on a list it read before the proxy registered again, so a free proxy is marked as
@@ -180,125 +143,113 @@ function failFreeProxy(state: StoreState, address: NodeAddress, context: ApplyCo
   return done(failed, wasFailed ? [] : [{ kind: 'proxy-failed', address }]);
 }
 
-function takeOver(
+function promoteReplicas(
   state: StoreState,
   member: MemberPosition,
-  statuses: PromotionEvidence,
+  command: Failover,
   context: ApplyContext,
 ): StoreStep {
-  const { cluster, chunk, chunkIndex, half } = member;
-  const address = chunk.proxyAddresses[half];
-  const blocker = statuses === null ? null : findFailoverBlocker(state, member, statuses, context);
-  if (blocker !== null) return blockFailover(state, member, blocker, context);
-  const rolePosition = positionAwayFrom(half);
-  const changed = withChunk(cluster, chunkIndex, { ...chunk, rolePosition });
-  const moved = storeRoleChange(markBlocked(state, address, null), cluster, changed);
-  // The survivor has just responded and now hosts the masters, so it must not be replaced.
-  const flipped = markFailed(moved, getPartner(member), false);
-  const events: StoreEvent[] = [{ kind: 'roles-flipped', name: cluster.name, from: address }];
-  // Leave the proxy unmarked, so that it is not replaced. Coordinators retry for as long as it is down.
-  if (state.enableOrderedProxy || findUnavailableMaster(member, statuses) !== null)
-    return done(flipped, events);
-  events.push({ kind: 'proxy-failed', address }, { kind: 'replacement-pending', address });
-  return replace(markFailed(flipped, address, true), address, events);
-}
-
-/**
- * Finds a master on the surviving proxy that is unreachable or restarted with less data. The failed half may then
- * have the only copy of that data.
- */
-function findUnavailableMaster(
-  member: MemberPosition,
-  statuses: PromotionEvidence,
-): NodeAddress | null {
-  const servers = statuses?.find(({ proxy }) => proxy === getPartner(member))?.servers ?? [];
-  const unavailable = servers.find(
-    ({ master, downForMs, isBehindReplica }) =>
-      master === null && (downForMs > 0 || isBehindReplica),
-  );
-  return unavailable?.node ?? null;
-}
-
-function findFailoverBlocker(
-  state: StoreState,
-  { chunk, half }: MemberPosition,
-  statuses: NonNullable<PromotionEvidence>,
-  context: ApplyContext,
-): PromotionBlocker | null {
-  const since = downSince(state, chunk.proxyAddresses[half], context) ?? context.nowSeconds;
-  const downMs = Math.max(0, context.nowSeconds - since) * 1000;
-  const limits = { downMs, copyGapMs: context.copyGapMs };
-  const blockers = promotionsAwayFrom(chunk, half).flatMap((promotion) => {
-    const blocker = findPromotionBlocker(promotion, statuses, limits);
-    const { masterAddress: master } = promotion;
-    return blocker === null
-      ? []
-      : [{ ...blocker, master, keys: describeKeysAtRisk(promotion, statuses) }];
-  });
-  const [first] = blockers;
-  if (first === undefined) return null;
-  const reasons = [...new Set(blockers.map(({ message }) => message))].join(', and ');
-  if (isFree(chunk)) {
-    return {
-      reason: first.reason,
-      message: `${reasons}; forcing the failover loses nothing, because these nodes have no slots`,
-    };
+  const { address, node, statuses, isForced } = command;
+  const { cluster, chunk, chunkIndex } = member;
+  const { name } = cluster;
+  const promoted: Shard[] = [];
+  const blocked: BlockedShard[] = [];
+  const events: StoreEvent[] = [];
+  let next = state;
+  for (const shard of listMasterShards(member)) {
+    const { master, replica, sync } = shard;
+    if (node !== null && master !== node) continue;
+    const blocker = isForced ? null : findPromotionBlocker(shard, statuses);
+    if (blocker === null) {
+      promoted.push(shard);
+      events.push({ kind: 'replica-promoted', name, address, master, replica });
+      next = markBlocked(next, address, master, null);
+      continue;
+    }
+    const explanation = { ...blocker, node: master, command: formatForceCommand(command) };
+    const entry = { ...explanation, since: context.nowSeconds, version: sync.version };
+    blocked.push(entry);
+    const marked = markBlocked(next, address, master, entry);
+    // Coordinators keep retrying, so emit the event only when the reason changes.
+    if (marked !== next || !state.failures.has(address)) {
+      events.push({ kind: 'failover-blocked', name, address, ...explanation });
+    }
+    next = marked;
   }
-  const masters = blockers.map(({ master }) => master).join(' and ');
-  const lost = `forcing the failover would lose the writes that exist only on ${masters}`;
-  const keyInfo = blockers.flatMap(({ keys }) => (keys === '' ? [] : [keys])).join(', ');
-  const details = keyInfo === '' ? '' : ` (${keyInfo})`;
-  return { reason: first.reason, message: `${reasons}; ${lost}${details}` };
-}
-
-function blockFailover(
-  state: StoreState,
-  member: MemberPosition,
-  { reason, message }: PromotionBlocker,
-  context: ApplyContext,
-): StoreStep {
-  const address = member.chunk.proxyAddresses[member.half];
-  const next = markBlocked(state, address, { reason, message, since: context.nowSeconds });
-  const { name } = member.cluster;
-  const survivor = getPartner(member);
-  const event = { kind: 'failover-blocked', name, address, survivor, reason, message } as const;
-  // Coordinators keep retrying, so emit the event only when the reason changes.
-  const events: StoreEvent[] = next === state && state.failures.has(address) ? [] : [event];
-  const outcome = { ok: false, code: 'FAILOVER_BLOCKED', message, reason } as const;
-  return { state: next, events, outcome };
+  if (promoted.length > 0) {
+    const changed = promote(chunk, promoted, statuses, nextEpoch(next.globalEpoch));
+    next = storeRoleChange(next, cluster, withChunk(cluster, chunkIndex, changed));
+    // The partner now hosts masters, so it must not be replaced.
+    next = markFailed(next, getPartner(member), false);
+  }
+  const [first] = blocked;
+  if (first === undefined) return done(next, events);
+  const reasons = [...new Set(blocked.map(({ message }) => message))].join(', and ');
+  const loss = blocked.map((each) => each.loss).join(', and ');
+  const message = `${reasons}; "${first.command}" would lose ${loss}`;
+  return { ...block(next, first.reason, message), events };
 }
 
 // Marks a half without masters as failed and replaces it.
 function failMember(
   state: StoreState,
   member: MemberPosition,
-  statuses: PromotionEvidence,
+  command: Failover,
   context: ApplyContext,
 ): StoreStep {
   if (state.enableOrderedProxy) return done(state, []);
-  const address = member.chunk.proxyAddresses[member.half];
-  const isFailed = state.failedProxies.has(address);
-  if (statuses !== null && !isFailed && state.proxies.get(address)?.isDrained === true) {
-    const message = `${address} is drained and expected to return; force the failover to replace it`;
-    const outcome = { ok: false, code: 'FAILOVER_BLOCKED', message, reason: 'DRAINED' } as const;
-    return { state, events: [], outcome };
+  const { address, isForced } = command;
+  const force = formatForceCommand(command);
+  const isDrained = state.proxies.get(address)?.isDrained === true;
+  if (isDrained && !isForced && !state.failedProxies.has(address)) {
+    const message = `${address} is drained and expected to return; "${force}" replaces it`;
+    return block(state, 'DRAINED', message);
   }
   const survivor = getPartner(member);
   if (isDown(state, survivor, context)) {
     const message = `the other half of the chunk, ${survivor}, is down too`;
     return rejected(state, 'NO_AVAILABLE_RESOURCE', message);
   }
-  const unavailable = findUnavailableMaster(member, statuses);
-  if (unavailable !== null) {
-    const message = `${survivor} cannot reach its master ${unavailable}, and ${address} has the only copy; forcing the failover would lose that data`;
-    const outcome = { ok: false, code: 'FAILOVER_BLOCKED', message, reason: 'ONLY_COPY' } as const;
-    return { state, events: [], outcome };
+  if (isForced) return markFailedAndReplace(state, address, []);
+  const unavailable = findUnavailableMaster(member.chunk, command);
+  if (unavailable !== undefined) {
+    const message = `the master ${unavailable.master} is not known to be up, so ${address} may have the only copy of its data; "${force}" would discard that copy`;
+    return block(state, 'ONLY_COPY', message);
   }
-  const events: StoreEvent[] = [];
-  if (!isFailed) {
-    events.push({ kind: 'proxy-failed', address }, { kind: 'replacement-pending', address });
-  }
-  return replace(markFailed(state, address, true), address, events);
+  return isPromoting(member.chunk) ? done(state, []) : markFailedAndReplace(state, address, []);
+}
+
+/** Until a new master has reported, the old one may have the only copy, and the promotion can be reversed. */
+function isPromoting(chunk: Chunk): boolean {
+  return listShards(chunk).some(({ sync, hasSlots }) => hasSlots && sync.state === 'promoting');
+}
+
+function findUnavailableMaster(chunk: Chunk, { statuses }: Failover): Shard | undefined {
+  return listShards(chunk).find(
+    ({ master, masterProxy, hasSlots }) =>
+      hasSlots && findBackendStatus(statuses, masterProxy, master)?.isUp !== true,
+  );
+}
+
+function formatForceCommand({ address, node }: Failover): string {
+  return `undermoon proxy failover ${address}${node === null ? '' : ` --node ${node}`} --force`;
+}
+
+function block(state: StoreState, reason: BlockedReasonCode, message: string): StoreStep {
+  return { state, events: [], outcome: { ok: false, code: 'FAILOVER_BLOCKED', message, reason } };
+}
+
+function markFailedAndReplace(
+  state: StoreState,
+  address: NodeAddress,
+  events: readonly StoreEvent[],
+): StoreStep {
+  if (state.failedProxies.has(address)) return replace(state, address, events);
+  return replace(markFailed(state, address, true), address, [
+    ...events,
+    { kind: 'proxy-failed', address },
+    { kind: 'replacement-pending', address },
+  ]);
 }
 
 function replace(
@@ -322,8 +273,14 @@ function replace(
   }
   const nodes = chunk.nodeAddresses;
   const [first, second] = replacement.nodeAddresses;
+  const version = nextEpoch(state.globalEpoch);
   const changed: Chunk = {
-    ...chunk,
+    // The master may not have seen the confirmation of its shrink yet, so that request ID is kept.
+    ...mapTrackedShards(chunk, ({ sync }) =>
+      sync.state === 'out-of-sync'
+        ? { sync: { ...sync, version }, shrunkAt: null }
+        : createOutOfSync(version),
+    ),
     hosts: withEntry(chunk.hosts, half, replacement.host),
     proxyAddresses: withEntry(chunk.proxyAddresses, half, replacement.proxyAddress),
     nodeAddresses:
@@ -341,27 +298,4 @@ function replace(
   };
   const remaining = events.filter((event) => event.kind !== 'replacement-pending');
   return done(next, [...remaining, replaced], by);
-}
-
-/** Stores a cluster whose masters have changed, and gives the affected migrations a new epoch. */
-export function storeRoleChange(
-  state: StoreState,
-  before: StoredCluster,
-  after: StoredCluster,
-): StoreState {
-  const bumped = bumpCluster(state, after);
-  const renewed = renewMigrations(before, after, bumped.globalEpoch);
-  const clusters = new Map(bumped.clusters);
-  clusters.set(after.name, { ...renewed, epoch: bumped.globalEpoch });
-  return { ...bumped, clusters };
-}
-
-/** Checks whether the member hosts at least one master. */
-export function hostsMaster({ chunk, half }: MemberPosition): boolean {
-  return CHUNK_PARTS.some((part) => getHalf(getMasterIndex(chunk.rolePosition, part)) === half);
-}
-
-/** Returns the proxy of the other chunk half. */
-export function getPartner({ chunk, half }: MemberPosition): NodeAddress {
-  return chunk.proxyAddresses[otherHalf(half)];
 }

@@ -1,5 +1,5 @@
 import type { Chunk, RolePosition, StoredCluster, StoredMigration } from '@undermoon/broker-api';
-import type { Epoch, MigrationTask } from '@undermoon/cluster-meta';
+import { nextEpoch, type Epoch, type MigrationTask } from '@undermoon/cluster-meta';
 import { equalRanges, unionRanges } from '@undermoon/slots';
 import { clusterNotFound } from './cluster-ops.ts';
 import { done, rejected, type StoreStep } from '../state/command.ts';
@@ -53,15 +53,20 @@ export function commitMigration(state: StoreState, task: MigrationTask): StoreSt
   return done(next, [{ kind: 'migration-committed', name: cluster.name }]);
 }
 
+/** Stores a cluster whose masters have changed with the next epoch, and restarts the affected migrations. */
+export function storeRoleChange(
+  state: StoreState,
+  before: StoredCluster,
+  after: StoredCluster,
+): StoreState {
+  return bumpCluster(state, renewMigrations(before, after, nextEpoch(state.globalEpoch)));
+}
+
 /**
  * Gives a new epoch to the migrations whose masters changed, and to those that share a source or destination with
  * them. Proxies then restart these migrations, and commits for the old addresses no longer match.
  */
-export function renewMigrations(
-  before: StoredCluster,
-  after: StoredCluster,
-  epoch: Epoch,
-): StoredCluster {
+function renewMigrations(before: StoredCluster, after: StoredCluster, epoch: Epoch): StoredCluster {
   const touched = new Set<string>();
   for (const [index, chunk] of before.chunks.entries()) {
     const position = after.chunks[index]?.rolePosition ?? chunk.rolePosition;

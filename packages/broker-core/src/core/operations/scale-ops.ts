@@ -24,6 +24,7 @@ import {
 import { bumpCluster } from '../state/epoch.ts';
 import {
   CHUNK_PARTS,
+  isIdle,
   isMigrating,
   MASTERS_PER_CHUNK,
   NODES_PER_CHUNK,
@@ -163,10 +164,6 @@ export function isFree(chunk: Chunk): boolean {
 /** Checks whether either master has no slots and no incoming migrations, as can happen after a cancelled plan. */
 export function hasIdleMaster(chunk: Chunk): boolean {
   return CHUNK_PARTS.some((part) => isIdle(chunk, part));
-}
-
-function isIdle({ stableSlots, migratingSlots }: Chunk, part: ChunkPart): boolean {
-  return stableSlots[part] === null && migratingSlots[part].length === 0;
 }
 
 interface NodeTarget {

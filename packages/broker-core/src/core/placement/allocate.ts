@@ -12,7 +12,12 @@
 // all chunks. The first half comes from the host with the most proxies left. The second comes from the host that
 // shares the fewest chunks with it, so that the load of a failed host is spread over many others.
 
-import type { Chunk, StoredCluster, StoredProxy } from '@undermoon/broker-api';
+import {
+  UNTRACKED_SHARDS,
+  type Chunk,
+  type StoredCluster,
+  type StoredProxy,
+} from '@undermoon/broker-api';
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import type { StoreError } from '../state/command.ts';
 import { HostPool, isInZones, type FreeHost } from './host-pool.ts';
@@ -89,6 +94,7 @@ export function allocateOrdered(
 export function createChunk([first, second]: ProxyPair): Chunk {
   return {
     rolePosition: 'Normal',
+    shards: UNTRACKED_SHARDS,
     stableSlots: [null, null],
     migratingSlots: [[], []],
     proxyAddresses: [first.proxyAddress, second.proxyAddress],

@@ -1,183 +1,123 @@
-// Promotion rules. A replica is promoted only if its proxy reports right now that it is reachable, replicates this
-// master, and was in sync when the master failed. A replica that lags by at most `copyGapMs` is promoted after a
-// minute, in case the old master returns with all its data. In every other case the old master keeps its slots
-// until an administrator forces the failover.
+// The promotion rule, for failover, drain and balance alike. It is that of Kafka's in-sync replica set (KIP-903): a
+// replica is promoted only if the shard's record says that it is in sync, and it is still the recorded Redis process.
+// No timestamps are involved. The statuses are fetched before the command is applied, but the record is the one that
+// the command meets, so of a shrink and a promotion exactly one wins.
+//
+// The record means nothing if no master has reported or the replica's proxy grants no leases. Any replica that has
+// completed a sync is promoted then, without protection against split brain.
 
-import type { Chunk, ChunkPart, BlockedReasonCode } from '@undermoon/broker-api';
-import type { ClusterName, NodeAddress } from '@undermoon/cluster-meta';
+import type { BlockedReason, Chunk, StoredShard } from '@undermoon/broker-api';
+import { UNTRACKED, type Epoch, type NodeAddress } from '@undermoon/cluster-meta';
 import {
-  CHUNK_PARTS,
-  getHalf,
-  getMasterIndex,
-  getPeerIndex,
-  type NodeIndex,
+  getMasterHalves,
+  otherHalf,
+  toRolePosition,
+  withEntry,
+  type StoreState,
 } from '../state/model.ts';
-import type { StoreState } from '../state/model.ts';
-import type { ProxyStatus, BackendStatus } from '../state/proxy-status.ts';
+import { findBackendStatus, type BackendStatus, type ProxyStatus } from '../state/proxy-status.ts';
+import { createOutOfSync, type Shard } from '../state/shard.ts';
 
-/** A replica that is a candidate for promotion. */
-export interface Promotion {
-  readonly nodeAddress: NodeAddress;
-  /** The replica's proxy. */
-  readonly proxyAddress: NodeAddress;
-  /** The current master and its proxy. */
-  readonly masterAddress: NodeAddress;
-  readonly masterProxyAddress: NodeAddress;
+/** The reason a replica cannot be promoted, and what forcing it would lose. */
+export type PromotionBlocker = Pick<BlockedReason, 'reason' | 'message' | 'loss'>;
+
+/** Returns the reason a replica must not replace its master, or `null` if it may. */
+export function findPromotionBlocker(
+  shard: Shard,
+  statuses: readonly ProxyStatus[],
+): PromotionBlocker | null {
+  const { master, replica, replicaProxy, sync } = shard;
+  const status = findBackendStatus(statuses, replicaProxy, replica);
+  if (status === undefined) {
+    const message = `the replica's proxy ${replicaProxy} is unreachable or has no roles yet`;
+    return { reason: 'PARTNER_DOWN', message, loss: describeUnknownLoss(shard) };
+  }
+  const isTracked = isRecordValid(shard, status);
+  if (!status.isUp || (isTracked && status.runId === null)) {
+    const message = `the replica ${replica} is down or still loading its data`;
+    return { reason: 'REPLICA_DOWN', message, loss: describeUnknownLoss(shard) };
+  }
+  if (!shard.hasSlots) return null;
+  const keys = status.keyCount === null ? '' : ` (it has ${status.keyCount} keys)`;
+  const isInSync = isTracked
+    ? sync.state !== 'out-of-sync'
+    : status.master === master && status.hasSynced;
+  if (!isInSync) {
+    const message = `the replica ${replica} is not in sync with ${master}${keys}`;
+    return { reason: 'REPLICA_OUT_OF_SYNC', message, loss: describeMissedWrites(shard) };
+  }
+  if (isTracked && status.runId !== sync.replicaRunId) {
+    const message = `the replica ${replica} has restarted since it was last in sync${keys}`;
+    return { reason: 'REPLICA_RESTARTED', message, loss: describeMissedWrites(shard) };
+  }
+  return null;
 }
 
-/** The reason a replica cannot be promoted. */
-export interface PromotionBlocker {
-  readonly reason: BlockedReasonCode;
-  readonly message: string;
+/** Checks whether a replica can take over from a live master: it must also be replicating that master right now. */
+export function canSwitchOver(shard: Shard, statuses: readonly ProxyStatus[]): boolean {
+  const status = findBackendStatus(statuses, shard.replicaProxy, shard.replica);
+  if (status === undefined || findPromotionBlocker(shard, statuses) !== null) return false;
+  if (!shard.hasSlots) return true;
+  if (isRecordValid(shard, status) && shard.sync.state !== 'in-sync') return false;
+  return status.master === shard.master && status.isLinked;
 }
 
-/** Inputs for judging a replica's lag. */
-export interface LagLimits {
-  /** Time for which the master has been down. */
-  readonly downMs: number;
-  readonly copyGapMs: number;
-}
-
-/** Lists the replicas to promote when a chunk half is demoted. Empty if the half hosts no masters. */
-export function promotionsAwayFrom(chunk: Chunk, half: ChunkPart): Promotion[] {
-  return CHUNK_PARTS.map((part) => getMasterIndex(chunk.rolePosition, part))
-    .filter((master) => getHalf(master) === half)
-    .map((master) => createPromotion(chunk, getPeerIndex(master)));
-}
-
-/** Checks whether a proxy can receive masters in a planned switch: it must not be failed, reported or drained. */
+/** Checks whether a proxy can receive masters in a planned switchover: it must not be failed, reported or drained. */
 export function canHostMasters(state: StoreState, address: NodeAddress): boolean {
   const isDrained = state.proxies.get(address)?.isDrained ?? false;
   return !isDrained && !state.failedProxies.has(address) && !state.failures.has(address);
 }
 
-/** Returns the replica that balancing would promote, or `null` if the chunk is balanced or a half is unavailable. */
-export function promotedByBalance(state: StoreState, chunk: Chunk): Promotion | null {
-  const { rolePosition } = chunk;
-  if (rolePosition === 'Normal') return null;
-  if (!chunk.proxyAddresses.every((address) => canHostMasters(state, address))) return null;
-  return createPromotion(
-    chunk,
-    getMasterIndex('Normal', rolePosition === 'FirstChunkMaster' ? 1 : 0),
-  );
-}
-
-/** Lists the replicas that balancing a cluster would promote. */
-export function promotedInCluster(state: StoreState, name: ClusterName): Promotion[] {
-  const chunks = state.clusters.get(name)?.chunks ?? [];
-  return chunks.flatMap((chunk) => promotedByBalance(state, chunk) ?? []);
-}
-
 /**
- * Proxies check their replicas every second. A replica of a live master is only considered current if it was
- * confirmed in sync more recently than this.
+ * Swaps the roles of the given shards of a chunk, whether or not the rule allows it.
+ * @param version The epoch with which the chunk will be stored.
  */
-const FRESH_MS = 2500;
-
-/**
- * Sync is checked once per second, so on a healthy link the last confirmation can be up to 3 s older than the
- * failure. A replica with more lag than this is missing writes.
- */
-const IN_SYNC_LAG_MS = 4000;
-
-/** Time that a lagging replica waits for the old master, whose host or network may only be restarting. */
-const MASTER_RETURN_WAIT_MS = 60_000;
-
-/**
- * Checks whether a replica can replace a failed master.
- * @returns The reason promotion is blocked, or `null` if it is allowed.
- */
-export function findPromotionBlocker(
-  promotion: Promotion,
+export function promote(
+  chunk: Chunk,
+  promoted: readonly Shard[],
   statuses: readonly ProxyStatus[],
-  { downMs, copyGapMs }: LagLimits,
-): PromotionBlocker | null {
-  const { nodeAddress: node, proxyAddress: proxy, masterAddress: master } = promotion;
-  const servers = statuses.find((status) => status.proxy === proxy)?.servers ?? null;
-  if (servers === null) {
-    return { reason: 'PARTNER_DOWN', message: `the replica's proxy ${proxy} is unreachable` };
+  version: Epoch,
+): Chunk {
+  let halves = getMasterHalves(chunk);
+  let { shards } = chunk;
+  for (const shard of promoted) {
+    const { part } = shard;
+    halves = withEntry(halves, part, otherHalf(halves[part]));
+    if (shard.sync.state === 'untracked') continue;
+    shards = withEntry(shards, part, createPromotedRecord(shard, statuses, version));
   }
-  const status = servers.find((server) => server.node === node);
-  if (status?.master !== master) {
-    return { reason: 'COPY_UNKNOWN', message: `${node} is not replicating ${master} yet` };
-  }
-  if (!status.reportsHealth) return null;
-  if (status.downForMs > 0) {
-    return { reason: 'REPLICA_DOWN', message: `${proxy} cannot reach the replica ${node}` };
-  }
-  const masterStatus = findMasterStatus(promotion, statuses);
-  // The master restarted with less data than its replica, so waiting for it gains nothing.
-  if (masterStatus?.isBehindReplica === true) return null;
-  if (status.lastInSyncAgoMs === null) {
-    const message = `the replica ${node} has not been seen in sync`;
-    return { reason: 'COPY_UNKNOWN', message };
-  }
-  if (masterStatus?.downForMs === 0 && status.lastInSyncAgoMs > FRESH_MS) {
-    const message = `${master} is reachable again, and the replica ${node} is missing its latest writes`;
-    return { reason: 'COPY_OLD', message };
-  }
-  // Without a report, take the down time from the master's proxy, or else from the replica's proxy.
-  const unreachableMs =
-    masterStatus === undefined ? status.lastContactAgoMs : masterStatus.downForMs;
-  const goneMs = Math.max(downMs, unreachableMs ?? 0);
-  const behindMs = status.lastInSyncAgoMs - goneMs;
-  const isAllowed = behindMs <= copyGapMs;
-  if (isAllowed && (behindMs <= IN_SYNC_LAG_MS || goneMs >= MASTER_RETURN_WAIT_MS)) return null;
-  const seconds = Math.round(behindMs / 1000);
-  const lack = `the replica ${node} may be missing the last ${seconds} s of writes before the failure was detected`;
-  const until = `, and will be promoted once ${master} has been down for ${MASTER_RETURN_WAIT_MS / 1000} s`;
-  return { reason: 'COPY_OLD', message: isAllowed ? `${lack}${until}` : lack };
+  return { ...chunk, rolePosition: toRolePosition(halves), shards };
 }
 
-/** Describes the last known key counts of a master and its replica. Returns an empty string if none are known. */
-export function describeKeysAtRisk(promotion: Promotion, statuses: readonly ProxyStatus[]): string {
-  const { masterAddress, nodeAddress } = promotion;
-  const master = findMasterStatus(promotion, statuses);
-  const replica = statuses
-    .flatMap(({ servers }) => servers ?? [])
-    .find(({ node }) => node === nodeAddress);
-  const parts: string[] = [];
-  if (master?.restartedEmpty === true) {
-    parts.push(`${masterAddress} restarted without its data`);
-  }
-  for (const status of [master, replica]) {
-    if (status === undefined || status.keyCount === null) continue;
-    const verb = status.downForMs > 0 && !status.restartedEmpty ? 'had' : 'has';
-    parts.push(`${status.node} ${verb} ${status.keyCount} keys`);
-  }
-  return parts.join(', ');
-}
-
-/** Returns the master's status, or `undefined` if its proxy was unreachable or not queried. */
-function findMasterStatus(
-  { masterAddress, masterProxyAddress }: Promotion,
+function createPromotedRecord(
+  shard: Shard,
   statuses: readonly ProxyStatus[],
-): BackendStatus | undefined {
-  const own = statuses.find(({ proxy }) => proxy === masterProxyAddress)?.servers;
-  return own?.find(({ node }) => node === masterAddress);
-}
-
-/** Checks whether a replica is in sync right now, so that it can take over from a live master. */
-export function isInSync(promotion: Promotion, statuses: readonly ProxyStatus[]): boolean {
-  const { nodeAddress, proxyAddress, masterAddress } = promotion;
-  const replica = statuses
-    .find(({ proxy }) => proxy === proxyAddress)
-    ?.servers?.find(({ node }) => node === nodeAddress);
-  const master = findMasterStatus(promotion, statuses);
-  if (replica === undefined || master === undefined) return false;
-  const isSynced =
-    !replica.reportsHealth || (replica.downForMs === 0 && replica.lastInSyncAgoMs !== null);
-  return (
-    replica.master === masterAddress && isSynced && replica.isFollowing && master.downForMs === 0
-  );
-}
-
-function createPromotion({ nodeAddresses, proxyAddresses }: Chunk, node: NodeIndex): Promotion {
-  const master = getPeerIndex(node);
+  version: Epoch,
+): StoredShard {
+  const status = findBackendStatus(statuses, shard.replicaProxy, shard.replica);
+  if (status?.isManaged === false) return { sync: { ...UNTRACKED, version }, shrunkAt: null };
+  // A shard without slots is promoted in any state, so check the rule as if it had some.
+  if (findPromotionBlocker({ ...shard, hasSlots: true }, statuses) !== null) {
+    return createOutOfSync(version);
+  }
+  const { masterRunId: replicaRunId, replicaRunId: masterRunId } = shard.sync;
   return {
-    nodeAddress: nodeAddresses[node],
-    proxyAddress: proxyAddresses[getHalf(node)],
-    masterAddress: nodeAddresses[master],
-    masterProxyAddress: proxyAddresses[getHalf(master)],
+    sync: { state: 'promoting', version, requestId: null, masterRunId, replicaRunId },
+    shrunkAt: null,
   };
+}
+
+function isRecordValid({ sync }: Shard, replica: BackendStatus): boolean {
+  return sync.state !== 'untracked' && replica.isManaged;
+}
+
+function describeMissedWrites({ master, replica, shrunkAt }: Shard): string {
+  if (shrunkAt === null) return `all data of ${master} that ${replica} does not have`;
+  const time = new Date(shrunkAt * 1000).toISOString().replace('.000', '');
+  return `the writes that ${master} has acknowledged since about ${time}`;
+}
+
+function describeUnknownLoss(shard: Shard): string {
+  const all = `all data of ${shard.master} if ${shard.replica} comes back empty`;
+  return shard.shrunkAt === null ? all : `${describeMissedWrites(shard)}, or ${all}`;
 }

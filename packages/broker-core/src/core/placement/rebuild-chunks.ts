@@ -2,12 +2,13 @@
 // proxy, and the slots are those that the proxies serve. A master whose slots are not reported (its proxy is
 // unreachable or runs 0.6.2) keeps the slots from the broker's state, unless another master claims them.
 
-import type {
-  Chunk,
-  ChunkPart,
-  RolePosition,
-  StoredCluster,
-  StoredMigration,
+import {
+  UNTRACKED_SHARDS,
+  type Chunk,
+  type ChunkPart,
+  type RolePosition,
+  type StoredCluster,
+  type StoredMigration,
 } from '@undermoon/broker-api';
 import type { MigrationTask, NodeAddress } from '@undermoon/cluster-meta';
 import {
@@ -21,10 +22,10 @@ import {
   CHUNK_PARTS,
   getMasterIndex,
   NODE_INDEXES,
+  NODES_PER_CHUNK,
   otherHalf,
   getPeerIndex,
-  positionAwayFrom,
-  PROXIES_PER_CHUNK,
+  toRolePosition,
   withEntry,
   type StoreState,
 } from '../state/model.ts';
@@ -76,8 +77,7 @@ export function applyReportedRoles(
     const pair = pairs.find(({ proxies }) =>
       chunk.proxyAddresses.every((address) => proxies.includes(address)),
     );
-    const position = pair === undefined ? null : deriveRolePosition(pair, chunk);
-    return position === null ? chunk : { ...chunk, rolePosition: position };
+    return pair === undefined ? chunk : { ...chunk, rolePosition: deriveRolePosition(pair, chunk) };
   });
 }
 
@@ -164,7 +164,7 @@ function buildChunk(state: StoreState, pair: ReportedPair, old: Chunk | null): C
     const index = NODE_INDEXES.find((each) => nodeAddresses[each] === node);
     return index !== undefined && nodeAddresses[getPeerIndex(index)] === peer?.node;
   });
-  if (rolePosition === null || !isPaired) {
+  if (!isPaired || pair.servers.length !== NODES_PER_CHUNK / 2) {
     return `${reporter} and ${partner} report Redis servers or roles that do not form a valid chunk`;
   }
   const served = new Map(
@@ -176,6 +176,7 @@ function buildChunk(state: StoreState, pair: ReportedPair, old: Chunk | null): C
   });
   return {
     rolePosition,
+    shards: old?.shards ?? UNTRACKED_SHARDS,
     stableSlots: [slots0 ?? null, slots1 ?? null],
     migratingSlots: [[], []],
     proxyAddresses,
@@ -184,19 +185,19 @@ function buildChunk(state: StoreState, pair: ReportedPair, old: Chunk | null): C
   };
 }
 
-/**
- * Derives the role position from the responding proxy's report. Returns `null` if the roles are invalid for a
- * chunk.
- */
+/** Derives the role position from the responding proxy's report. */
 function deriveRolePosition(
   { proxies: [reporter], servers }: ReportedPair,
   { proxyAddresses, nodeAddresses }: Pick<Chunk, 'proxyAddresses' | 'nodeAddresses'>,
-): RolePosition | null {
+): RolePosition {
   const half = proxyAddresses[0] === reporter ? 0 : 1;
   const masters = servers.filter(({ role }) => role === 'master').map(({ node }) => node);
-  if (masters.length === 0) return positionAwayFrom(half);
-  if (masters.length === PROXIES_PER_CHUNK) return positionAwayFrom(otherHalf(half));
-  return masters[0] === nodeAddresses[getMasterIndex('Normal', half)] ? 'Normal' : null;
+  const findMasterHalf = (part: ChunkPart): ChunkPart => {
+    const first = getMasterIndex('Normal', part);
+    const nodes = [nodeAddresses[first], nodeAddresses[getPeerIndex(first)]];
+    return nodes.some((node) => masters.includes(node)) ? half : otherHalf(half);
+  };
+  return toRolePosition([findMasterHalf(0), findMasterHalf(1)]);
 }
 
 function describeUnregistered(

@@ -7,6 +7,7 @@ import {
   migrationTaskSchema,
   nodeAddressSchema,
   parsePayload,
+  syncRequestsSchema,
   weightSchema,
   zoneSchema,
   type PayloadOutcome,
@@ -15,10 +16,11 @@ import {
   clusterConfigToJson,
   migrationTaskToJson,
   parseClusterConfigJson,
+  syncRequestToJson,
   type ClusterConfig,
 } from '@undermoon/cluster-meta';
 import { z } from 'zod';
-import type { ApplyContext, PromotionEvidence, StoreCommand } from './command.ts';
+import type { ApplyContext, StoreCommand } from './command.ts';
 import type { ReportedRoles, RoleReport } from './reported-roles.ts';
 import type { ProxyStatus } from './proxy-status.ts';
 
@@ -32,15 +34,12 @@ const statusesSchema: z.ZodType<readonly ProxyStatus[]> = z.array(
         z.object({
           node: nodeAddressSchema,
           master: z.nullable(nodeAddressSchema),
-          reportsHealth: z.boolean(),
-          downForMs: z.number(),
-          lastInSyncAgoMs: z.nullable(z.number()),
-          // Missing from logs written by earlier versions.
-          lastContactAgoMs: z.nullable(z.number()).default(null),
-          keyCount: z.nullable(z.number()).default(null),
-          restartedEmpty: z.boolean().default(false),
-          isFollowing: z.boolean(),
-          isBehindReplica: z.boolean(),
+          isManaged: z.boolean(),
+          isUp: z.boolean(),
+          runId: z.nullable(z.string()),
+          hasSynced: z.boolean(),
+          isLinked: z.boolean(),
+          keyCount: z.nullable(z.number()),
         }),
       ),
     ),
@@ -55,15 +54,15 @@ const reportedRolesSchema: z.ZodType<ReportedRoles> = z.object({
     z.object({
       node: nodeAddressSchema,
       role: z.enum(['master', 'replica']),
+      isManaged: z.boolean(),
       peer: z.nullable(z.object({ node: nodeAddressSchema, proxy: nodeAddressSchema })),
       slots: z.nullable(z.array(z.tuple([z.number(), z.number()]))),
     }),
   ),
-  // Missing from logs written by earlier versions.
-  config: z.nullable(z.array(z.tuple([z.string(), z.string()]))).default(null),
+  config: z.nullable(z.array(z.tuple([z.string(), z.string()]))),
 });
 
-const evidenceSchema: z.ZodType<PromotionEvidence> = z.nullable(statusesSchema);
+const promotionShape = { statuses: statusesSchema, isForced: z.boolean() };
 
 // Base schemas for commands that take a cluster, a cluster and a node count, or a proxy.
 const named = <K extends string>(kind: K) =>
@@ -80,8 +79,7 @@ const SCHEMAS: { readonly [K in StoreCommand['kind']]: z.ZodType<CommandOf<K>> }
     index: z.nullable(countSchema),
     zone: z.nullable(zoneSchema),
     weight: z.nullable(weightSchema),
-    // Missing from logs written by earlier versions.
-    replicaAddress: z.nullable(nodeAddressSchema).default(null),
+    replicaAddress: z.nullable(nodeAddressSchema),
     needsRecovery: z.boolean().optional(),
   }),
   'remove-proxy': addressed('remove-proxy'),
@@ -90,7 +88,7 @@ const SCHEMAS: { readonly [K in StoreCommand['kind']]: z.ZodType<CommandOf<K>> }
   'change-config': named('change-config').extend({
     changes: z.array(z.tuple([z.string(), z.string()])),
   }),
-  balance: named('balance').extend({ statuses: evidenceSchema }),
+  balance: named('balance').extend(promotionShape),
   'add-nodes': sized('add-nodes'),
   'add-nodes-up-to': sized('add-nodes-up-to'),
   'delete-free-nodes': named('delete-free-nodes'),
@@ -109,11 +107,17 @@ const SCHEMAS: { readonly [K in StoreCommand['kind']]: z.ZodType<CommandOf<K>> }
   }),
   'report-failure': addressed('report-failure').extend({
     reporterId: z.string(),
-    downMs: z.number().optional(),
   }),
   'withdraw-report': addressed('withdraw-report').extend({ reporterId: z.string() }),
   'purge-failures': z.object({ kind: z.literal('purge-failures') }),
-  failover: addressed('failover').extend({ statuses: evidenceSchema }),
+  failover: addressed('failover').extend({
+    node: z.nullable(nodeAddressSchema),
+    ...promotionShape,
+  }),
+  'sync-shards': syncRequestsSchema.transform((body) => ({
+    kind: 'sync-shards' as const,
+    ...body,
+  })),
   drain: addressed('drain').extend({ statuses: statusesSchema }),
   undrain: addressed('undrain'),
   'set-epoch': z.object({ kind: z.literal('set-epoch'), epoch: epochSchema }),
@@ -146,7 +150,6 @@ const contextSchema: z.ZodType<ApplyContext> = z.object({
   failureTtlSeconds: z.number(),
   failureQuorum: z.number(),
   reporters: z.nullable(z.array(z.string())),
-  copyGapMs: z.number(),
   defaultClusterConfig: clusterConfigSchema,
   migrationLimit: z.number(),
   hostMigrationLimit: z.number(),
@@ -161,6 +164,8 @@ export function commandToJson(command: StoreCommand): unknown {
       return command.agreed === undefined
         ? command
         : { ...command, agreed: command.agreed.map(migrationTaskToJson) };
+    case 'sync-shards':
+      return { ...command, requests: command.requests.map(syncRequestToJson) };
     case 'adopt-roles':
       return { ...command, reports: command.reports.map(roleReportToJson) };
     case 'restore':

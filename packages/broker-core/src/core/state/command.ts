@@ -1,10 +1,16 @@
-import type { BrokerErrorCode, ConfigChanges, BlockedReasonCode } from '@undermoon/broker-api';
+import type {
+  BrokerErrorCode,
+  ConfigChanges,
+  BlockedReason,
+  BlockedReasonCode,
+} from '@undermoon/broker-api';
 import type {
   ClusterConfig,
   ClusterName,
   Epoch,
   MigrationTask,
   NodeAddress,
+  SyncRequest,
 } from '@undermoon/cluster-meta';
 import type { Variants } from '@undermoon/runtime';
 import type { ProxyStatus } from './proxy-status.ts';
@@ -32,7 +38,7 @@ interface Commands {
   'create-cluster': { name: ClusterName; nodeNumber: number };
   'delete-cluster': { name: ClusterName };
   'change-config': { name: ClusterName; changes: ConfigChanges };
-  balance: { name: ClusterName; statuses: PromotionEvidence };
+  balance: { name: ClusterName } & PromotionInput;
   /** Adds `nodeNumber` nodes without slots. */
   'add-nodes': { name: ClusterName; nodeNumber: number };
   /** Adds nodes without slots until there are `nodeNumber` in total. */
@@ -51,21 +57,15 @@ interface Commands {
     agreed?: readonly MigrationTask[] | undefined;
   };
   'commit-migration': { task: MigrationTask };
-  'report-failure': {
-    address: NodeAddress;
-    reporterId: string;
-    /** Time for which the reporter has seen the proxy as down, if it said so. */
-    downMs?: number | undefined;
-  };
+  'report-failure': { address: NodeAddress; reporterId: string };
   /** Sent when the reporter can reach the proxy again. */
   'withdraw-report': { address: NodeAddress; reporterId: string };
   'purge-failures': object;
-  failover: { address: NodeAddress; statuses: PromotionEvidence };
-  drain: {
-    address: NodeAddress;
-    /** The status of both proxies of the chunk, fetched for this command. */
-    statuses: readonly ProxyStatus[];
-  };
+  /** If `node` is set, only the shard of that master is failed over, and the proxy stays in service. */
+  failover: { address: NodeAddress; node: NodeAddress | null } & PromotionInput;
+  /** Shrink and expand requests of masters. They are unrelated to the scaling commands of the same names. */
+  'sync-shards': { requests: readonly SyncRequest[] };
+  drain: { address: NodeAddress } & Pick<PromotionInput, 'statuses'>;
   undrain: { address: NodeAddress };
   'set-epoch': { epoch: Epoch };
   'recover-epoch': { proxyEpochMax: Epoch };
@@ -78,11 +78,12 @@ interface Commands {
   restore: { store: StoreState };
 }
 
-/**
- * The freshly fetched status of the proxies involved in a promotion, or `null` if an administrator forces it
- * despite possible data loss.
- */
-export type PromotionEvidence = readonly ProxyStatus[] | null;
+interface PromotionInput {
+  /** The status of the replicas' proxies, fetched for this command. */
+  statuses: readonly ProxyStatus[];
+  /** True if an administrator accepts data loss. */
+  isForced: boolean;
+}
 
 /** The inputs of a mutation other than the state and the command. */
 export interface ApplyContext {
@@ -93,8 +94,6 @@ export interface ApplyContext {
   readonly failureQuorum: number;
   /** The recently active reporters, whose reports are the only ones counted, or `null` to count all reports. */
   readonly reporters: readonly string[] | null;
-  /** Maximum time between a replica's last confirmed sync and its master's failure for automatic promotion. */
-  readonly copyGapMs: number;
   readonly defaultClusterConfig: ClusterConfig;
   /** Maximum number of concurrent migrations per cluster, or 0 for no limit. */
   readonly migrationLimit: number;
@@ -126,19 +125,23 @@ interface Events {
   'migrations-cancelled': { name: ClusterName; taskCount: number };
   'migrations-released': { name: ClusterName; taskCount: number };
   'migration-committed': { name: ClusterName };
-  'roles-flipped': { name: ClusterName; from: NodeAddress };
-  'failover-blocked': {
-    name: ClusterName;
-    address: NodeAddress;
-    survivor: NodeAddress;
-    reason: BlockedReasonCode;
-    message: string;
-  };
+  'replica-promoted': ShardEvent;
+  'replica-in-sync': ShardEvent;
+  'replica-out-of-sync': ShardEvent;
+  'failover-blocked': { name: ClusterName; address: NodeAddress } & Omit<BlockedReason, 'since'>;
   'proxy-replaced': { name: ClusterName; address: NodeAddress; replacement: NodeAddress };
   'replacement-pending': { address: NodeAddress };
   'roles-adopted': { name: ClusterName };
   'epoch-set': { epoch: Epoch };
   'store-restored': { epoch: Epoch };
+}
+
+/** Identifies a shard by its roles before the event. `address` is the master's proxy. */
+interface ShardEvent {
+  name: ClusterName;
+  address: NodeAddress;
+  master: NodeAddress;
+  replica: NodeAddress;
 }
 
 /** The error result of a rejected mutation. */

@@ -2,6 +2,7 @@ import type { StoredCluster } from '@undermoon/broker-api';
 import { nextEpoch, parseEpoch, type Epoch } from '@undermoon/cluster-meta';
 import { done, rejected, type StoreStep } from './command.ts';
 import { withCluster, type StoreState } from './model.ts';
+import { createOutOfSync, mapTrackedShards } from './shard.ts';
 
 /** Upper limit for forced epochs, which leaves ample headroom below `Number.MAX_SAFE_INTEGER`. */
 export const FORCED_EPOCH_MAX: number = 2 ** 52;
@@ -46,9 +47,13 @@ export function recoverEpoch(state: StoreState, proxyEpochMax: Epoch): StoreStep
   return done(withAllEpochs(state, epoch), [{ kind: 'epoch-set', epoch }]);
 }
 
+// Epochs are raised because the state may be stale. A master may have shrunk since, so no replica counts as in sync
+// until its master has expanded again.
 function withAllEpochs(state: StoreState, epoch: Epoch): StoreState {
-  const clusters = [...state.clusters].map(
-    ([name, cluster]) => [name, { ...cluster, epoch }] as const,
-  );
+  const record = createOutOfSync(epoch);
+  const clusters = [...state.clusters].map(([name, cluster]) => {
+    const chunks = cluster.chunks.map((chunk) => mapTrackedShards(chunk, () => record));
+    return [name, { ...cluster, epoch, chunks }] as const;
+  });
   return { ...state, globalEpoch: epoch, clusters: new Map(clusters) };
 }

@@ -1,4 +1,4 @@
-import type { FailureReport, ReportedFailure, BlockedReason } from '@undermoon/broker-api';
+import type { BlockedShard, ReportedFailure } from '@undermoon/broker-api';
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { done, rejected, type ApplyContext, type StoreCommand, type StoreStep } from './command.ts';
 import { bumpGlobal } from './epoch.ts';
@@ -7,10 +7,7 @@ import { withKey, type StoreState } from './model.ts';
 /** Maximum number of reporters stored per proxy. The least recently active one is evicted first. */
 export const REPORTERS_MAX = 64;
 
-// Reports are repeated every few seconds, so a report after a longer gap starts a new failure.
-const MAX_REPORT_GAP_SECONDS = 15;
-
-const NEVER_REPORTED: ReportedFailure = { reports: new Map(), blocked: null };
+const NEVER_REPORTED: ReportedFailure = { reports: new Map(), blocked: [] };
 
 /**
  * Records a failure report. The first report from a reporter bumps the epoch. Repeated ones only renew the
@@ -18,7 +15,7 @@ const NEVER_REPORTED: ReportedFailure = { reports: new Map(), blocked: null };
  */
 export function reportFailure(
   state: StoreState,
-  { address, reporterId, downMs }: Extract<StoreCommand, { kind: 'report-failure' }>,
+  { address, reporterId }: Extract<StoreCommand, { kind: 'report-failure' }>,
   context: ApplyContext,
 ): StoreStep {
   if (!state.proxies.has(address)) {
@@ -28,12 +25,10 @@ export function reportFailure(
   const { reports } = failure;
   const before = reports.get(reporterId);
   const at = context.nowSeconds;
-  const claimed = downMs === undefined ? null : at - Math.floor(downMs / 1000);
-  const since = claimed ?? getFailureStart(before, at);
-  if (before?.at === at) return done(state, []);
+  if (before === at) return done(state, []);
   const isNew = before === undefined;
   const kept = isNew && reports.size >= REPORTERS_MAX ? withoutOldest(reports) : reports;
-  const updated = { ...failure, reports: withKey(kept, reporterId, { at, since }) };
+  const updated = { ...failure, reports: withKey(kept, reporterId, at) };
   const next = { ...state, failures: withKey(state.failures, address, updated) };
   return done(isNew ? bumpGlobal(next) : next, []);
 }
@@ -59,7 +54,7 @@ export function purgeFailures(state: StoreState, context: ApplyContext): StoreSt
   let failures: Map<NodeAddress, ReportedFailure> | null = null;
   for (const [address, failure] of state.failures) {
     const { reports } = failure;
-    const live = new Map([...reports].filter(([, { at }]) => !isExpired(at, context)));
+    const live = new Map([...reports].filter(([, at]) => !isExpired(at, context)));
     if (live.size === reports.size && live.size > 0) continue;
     failures ??= new Map(state.failures);
     if (live.size === 0) failures.delete(address);
@@ -85,24 +80,11 @@ export function isReported(
   address: NodeAddress,
   context: ApplyContext,
 ): boolean {
-  return downSince(state, address, context) !== null;
-}
-
-/** Returns the time since which a quorum has seen the proxy as down, in Unix seconds, or `null` without a quorum. */
-export function downSince(
-  state: StoreState,
-  address: NodeAddress,
-  context: ApplyContext,
-): number | null {
-  const reports = state.failures.get(address)?.reports ?? new Map<string, FailureReport>();
-  const times: number[] = [];
-  for (const [reporterId, { at, since }] of reports) {
-    const isActive = context.reporters === null || context.reporters.includes(reporterId);
-    if (isActive && !isExpired(at, context)) times.push(since);
-  }
-  // Fewer reporters than the quorum may have had problems of their own, so their earlier times do not count.
-  const last = Math.max(context.failureQuorum, 1) - 1;
-  return times.toSorted((left, right) => left - right)[last] ?? null;
+  const counted = [...(state.failures.get(address)?.reports ?? [])].filter(
+    ([reporterId, at]) =>
+      (context.reporters?.includes(reporterId) ?? true) && !isExpired(at, context),
+  );
+  return counted.length >= Math.max(context.failureQuorum, 1);
 }
 
 /** Checks whether a proxy is marked as failed or reported by a quorum. */
@@ -116,15 +98,21 @@ export function dropReports(state: StoreState, address: NodeAddress): StoreState
   return { ...state, failures: withKey(state.failures, address, null) };
 }
 
-/** Records the reason a reported proxy's failover is blocked. `null` clears it. */
+/** Records why the failover of a master on a reported proxy is blocked. `null` clears it. */
 export function markBlocked(
   state: StoreState,
   address: NodeAddress,
-  blocked: BlockedReason | null,
+  node: NodeAddress,
+  entry: BlockedShard | null,
 ): StoreState {
   const failure = state.failures.get(address);
-  // Skip the write if only the message changed, for example a rounded duration in it.
-  if (failure === undefined || failure.blocked?.reason === blocked?.reason) return state;
+  if (failure === undefined) return state;
+  const before = failure.blocked.find((each) => each.node === node);
+  // Skip the write if only the message changed, for example the key count in it.
+  const keys = ['reason', 'version', 'command'] as const;
+  if (keys.every((key) => before?.[key] === entry?.[key])) return state;
+  const others = failure.blocked.filter((each) => each !== before);
+  const blocked = entry === null ? others : [...others, entry];
   return { ...state, failures: withKey(state.failures, address, { ...failure, blocked }) };
 }
 
@@ -137,18 +125,12 @@ export function markFailed(state: StoreState, address: NodeAddress, isFailed: bo
   return { ...state, failedProxies };
 }
 
-function getFailureStart(before: FailureReport | undefined, at: number): number {
-  return before !== undefined && at - before.at <= MAX_REPORT_GAP_SECONDS ? before.since : at;
-}
-
 // A timestamp far in the future came from a different clock and would otherwise never expire.
 function isExpired(time: number, context: ApplyContext): boolean {
   return Math.abs(context.nowSeconds - time) >= context.failureTtlSeconds;
 }
 
-function withoutOldest(
-  reports: ReadonlyMap<string, FailureReport>,
-): ReadonlyMap<string, FailureReport> {
-  const byAge = [...reports].toSorted(([, left], [, right]) => left.at - right.at);
+function withoutOldest(reports: ReadonlyMap<string, number>): ReadonlyMap<string, number> {
+  const byAge = [...reports].toSorted(([, left], [, right]) => left - right);
   return new Map(byAge.slice(1));
 }

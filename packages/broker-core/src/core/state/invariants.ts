@@ -1,8 +1,9 @@
 import type { Chunk, ChunkPart, StoredCluster, StoredMigration } from '@undermoon/broker-api';
-import { proxyToJson, type NodeAddress } from '@undermoon/cluster-meta';
+import { EPOCH_ZERO, proxyToJson, type NodeAddress } from '@undermoon/cluster-meta';
 import { countSlots, equalRanges, SLOT_COUNT, type SlotRange } from '@undermoon/slots';
 import { CHUNK_PARTS, type StoreState } from './model.ts';
 import { findProxyCluster, proxyView } from './query.ts';
+import { listShards } from './shard.ts';
 
 /**
  * Returns the invariants that a state violates, as sentences. Such a state is never loaded, because proxies would
@@ -15,6 +16,7 @@ export function storeViolations(state: StoreState): string[] {
     ...[...state.clusters.values()].flatMap((cluster) => [
       ...slotViolations(cluster),
       ...migrationViolations(cluster),
+      ...shardViolations(cluster),
     ]),
   ];
 }
@@ -138,6 +140,15 @@ function slotViolations(cluster: StoredCluster): string[] {
   if (next < SLOT_COUNT) return [`${cluster.name}: slot ${next} has no owner`];
   const total = countSlots(owned);
   return total > SLOT_COUNT ? [`${cluster.name}: ${total - SLOT_COUNT} slots have two owners`] : [];
+}
+
+function shardViolations({ name, epoch, chunks }: StoredCluster): string[] {
+  return chunks.flatMap(listShards).flatMap(({ master, sync }) => {
+    const where = `${name}: the shard of ${master}`;
+    if (sync.version > epoch) return [`${where} has a version above the cluster's epoch`];
+    const isValid = sync.state === 'untracked' || sync.version > EPOCH_ZERO;
+    return isValid ? [] : [`${where} is ${sync.state} but has no version`];
+  });
 }
 
 function migrationViolations(cluster: StoredCluster): string[] {

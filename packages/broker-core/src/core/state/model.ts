@@ -48,6 +48,7 @@ const MASTERS: Readonly<Record<RolePosition, readonly [NodeIndex, NodeIndex]>> =
   Normal: [0, 2],
   FirstChunkMaster: [0, 1],
   SecondChunkMaster: [3, 2],
+  Swapped: [3, 1],
 };
 
 /** Returns the index of the node that is master of a part. */
@@ -76,9 +77,31 @@ export function otherHalf(half: ChunkPart): ChunkPart {
   return half === 0 ? 1 : 0;
 }
 
-/** Returns the role position in which the given half hosts no masters. */
-export function positionAwayFrom(half: ChunkPart): RolePosition {
-  return half === 0 ? 'SecondChunkMaster' : 'FirstChunkMaster';
+/** Returns the role position in which the masters of parts 0 and 1 are on the given halves. */
+export function toRolePosition([first, second]: readonly [ChunkPart, ChunkPart]): RolePosition {
+  if (first === second) return first === 0 ? 'FirstChunkMaster' : 'SecondChunkMaster';
+  return first === 0 ? 'Normal' : 'Swapped';
+}
+
+/** Returns the halves that host the masters of parts 0 and 1. */
+export function getMasterHalves({ rolePosition }: Chunk): readonly [ChunkPart, ChunkPart] {
+  const [first, second] = MASTERS[rolePosition];
+  return [getHalf(first), getHalf(second)];
+}
+
+/** Checks whether a chunk half hosts at least one master. */
+export function hostsMaster({ chunk, half }: Pick<MemberPosition, 'chunk' | 'half'>): boolean {
+  return getMasterHalves(chunk).includes(half);
+}
+
+/** Returns the proxy of the other chunk half. */
+export function getPartner({ chunk, half }: MemberPosition): NodeAddress {
+  return chunk.proxyAddresses[otherHalf(half)];
+}
+
+/** Checks whether a part has no slots and no incoming migrations. */
+export function isIdle(chunk: Chunk, part: ChunkPart): boolean {
+  return chunk.stableSlots[part] === null && chunk.migratingSlots[part].length === 0;
 }
 
 /** Returns a copy of the pair with one entry replaced. */

@@ -6,14 +6,15 @@ import type {
   StoredCluster,
   StoredMigration,
 } from '@undermoon/broker-api';
-import type {
-  ClusterMeta,
-  MigrationMeta,
-  NodeAddress,
-  NodeMeta,
-  PeerMeta,
-  ProxyMeta,
-  TaggedSlots,
+import {
+  EPOCH_ZERO,
+  type ClusterMeta,
+  type MigrationMeta,
+  type NodeAddress,
+  type NodeMeta,
+  type PeerMeta,
+  type ProxyMeta,
+  type TaggedSlots,
 } from '@undermoon/cluster-meta';
 import { unionRanges } from '@undermoon/slots';
 import {
@@ -211,6 +212,7 @@ export function clusterMigrations(cluster: StoredCluster, limit: number): Cluste
 function nodeView(chunks: readonly Chunk[], chunk: Chunk, node: NodeIndex): NodeMeta {
   const part = partMasteredBy(chunk.rolePosition, node);
   const peer = getPeerIndex(node);
+  const { sync } = chunk.shards[node === 0 || peer === 0 ? 0 : 1];
   const slots: TaggedSlots[] = [];
   if (part !== null) {
     const stable = chunk.stableSlots[part];
@@ -228,6 +230,7 @@ function nodeView(chunks: readonly Chunk[], chunk: Chunk, node: NodeIndex): Node
         proxyAddress: chunk.proxyAddresses[getHalf(peer)],
       },
     ],
+    ...(sync.version === EPOCH_ZERO ? {} : { sync }),
   };
 }
 

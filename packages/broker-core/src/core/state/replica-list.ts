@@ -1,8 +1,8 @@
-import type { Chunk, ChunkPart, StoredCluster } from '@undermoon/broker-api';
+import type { StoredCluster } from '@undermoon/broker-api';
 import type { ListedReplica, ReplicaAddress } from '@undermoon/cluster-meta';
 import { diffStates } from './changes.ts';
 import { bumpCluster } from './epoch.ts';
-import { CHUNK_PARTS, getHalf, getMasterIndex, otherHalf, type StoreState } from './model.ts';
+import { CHUNK_PARTS, hostsMaster, otherHalf, type StoreState } from './model.ts';
 
 /**
  * Lists the addresses announced to clients as replicas: for each half with masters, the partner proxy unless it has
@@ -16,8 +16,8 @@ export function listedReplicas(
   return chunks.flatMap((chunk) =>
     CHUNK_PARTS.flatMap((half) => {
       const partner = chunk.proxyAddresses[otherHalf(half)];
-      if (!hostsMaster(chunk, half) || state.failedProxies.has(partner)) return [];
-      const address = hostsMaster(chunk, otherHalf(half))
+      if (!hostsMaster({ chunk, half }) || state.failedProxies.has(partner)) return [];
+      const address = hostsMaster({ chunk, half: otherHalf(half) })
         ? (state.proxies.get(partner)?.replicaAddress ?? null)
         : partner;
       return address === null ? [] : [{ master: chunk.proxyAddresses[half], address }];
@@ -66,8 +66,4 @@ function hasSameLists(before: StoreState, after: StoreState, cluster: StoredClus
     JSON.stringify(listedReplicas(before, cluster)) ===
       JSON.stringify(listedReplicas(after, cluster))
   );
-}
-
-function hostsMaster(chunk: Chunk, half: ChunkPart): boolean {
-  return CHUNK_PARTS.some((part) => getHalf(getMasterIndex(chunk.rolePosition, part)) === half);
 }

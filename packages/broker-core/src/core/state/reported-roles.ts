@@ -5,6 +5,8 @@ import type { SlotRanges } from '@undermoon/slots';
 export interface ReportedServer {
   readonly node: NodeAddress;
   readonly role: Role;
+  /** See `BackendStatus.isManaged`. */
+  readonly isManaged: boolean;
   /** The other server of the replication pair, and that server's proxy. */
   readonly peer: { readonly node: NodeAddress; readonly proxy: NodeAddress } | null;
   /** The slots it serves, or `null` if the proxy runs undermoon 0.6.2 and does not report them. */

@@ -9,6 +9,7 @@ import { done, rejected, type StoreError, type StoreStep } from './command.ts';
 import { FORCED_EPOCH_MAX } from './epoch.ts';
 import { storeViolations } from './invariants.ts';
 import type { StoreState } from './model.ts';
+import { createOutOfSync, mapTrackedShards } from './shard.ts';
 
 /** A state parsed from a dump, or the validation error. */
 export type LoadedDump = { readonly ok: true; readonly value: StoreState } | StoreError;
@@ -44,16 +45,35 @@ export function parseDump(dump: unknown): LoadedDump {
   return { ok: true, value: withoutUnknown(parsed.value) };
 }
 
-/** Replaces the entire state, unless the new one has a lower epoch. */
+/**
+ * Replaces the entire state, unless the new one has a lower epoch. A master may have shrunk since the dump was taken,
+ * so no replica counts as in sync. Epochs and versions stay as they are: only by them can the recovery that follows
+ * tell which proxies have newer roles.
+ */
 export function restore(state: StoreState, store: StoreState): StoreStep {
   const epoch = store.globalEpoch;
   if (epoch < state.globalEpoch) {
     const message = `global_epoch: ${epoch} is below the current ${state.globalEpoch}`;
     return rejected(state, 'EPOCH_SMALLER_THAN_CURRENT', message);
   }
+  const restored = withoutInSyncReplicas(store);
   // A standby broker receives the same state repeatedly and does not need to persist it again.
-  if (epoch === state.globalEpoch && isSame(state, store)) return done(state, []);
-  return done(store, [{ kind: 'store-restored', epoch }]);
+  if (epoch === state.globalEpoch && (isSame(state, restored) || isSame(state, store))) {
+    return done(state, []);
+  }
+  return done(restored, [{ kind: 'store-restored', epoch }]);
+}
+
+function withoutInSyncReplicas(state: StoreState): StoreState {
+  const clusters = [...state.clusters].map(([name, cluster]) => {
+    const chunks = cluster.chunks.map((chunk) =>
+      mapTrackedShards(chunk, (shard) =>
+        shard.sync.state === 'out-of-sync' ? shard : createOutOfSync(shard.sync.version),
+      ),
+    );
+    return [name, { ...cluster, chunks }] as const;
+  });
+  return { ...state, clusters: new Map(clusters) };
 }
 
 function isSame(left: StoreState, right: StoreState): boolean {

@@ -65,7 +65,12 @@ function getBackendStatuses(broker: Broker, proxy: string): readonly BackendStat
   const chunks = [...broker.state().clusters.values()].flatMap((cluster) => cluster.chunks);
   return chunks.flatMap(({ proxyAddresses, nodeAddresses, rolePosition }) => {
     const [a, b, c, d] = nodeAddresses;
-    const masters = { Normal: [a, c], FirstChunkMaster: [a, b], SecondChunkMaster: [c, d] };
+    const masters = {
+      Normal: [a, c],
+      FirstChunkMaster: [a, b],
+      SecondChunkMaster: [c, d],
+      Swapped: [b, d],
+    };
     const pairs = new Map([
       [a, d],
       [b, c],
@@ -77,14 +82,12 @@ function getBackendStatuses(broker: Broker, proxy: string): readonly BackendStat
     return own.map((node) => ({
       node,
       master: masters[rolePosition].includes(node) ? null : (pairs.get(node) ?? null),
-      reportsHealth: true,
-      downForMs: 0,
-      lastInSyncAgoMs: 0,
-      isFollowing: true,
-      lastContactAgoMs: null,
+      isManaged: false,
+      isUp: true,
+      runId: null,
+      hasSynced: true,
+      isLinked: true,
       keyCount: null,
-      restartedEmpty: false,
-      isBehindReplica: false,
     }));
   });
 }

@@ -1,0 +1,62 @@
+import type { StoredShard } from '@undermoon/broker-api';
+import { nextEpoch, type Epoch, type SyncRequest } from '@undermoon/cluster-meta';
+import { done, type ApplyContext, type StoreEvent, type StoreStep } from '../state/command.ts';
+import { bumpCluster } from '../state/epoch.ts';
+import { findMember, withChunk, withCluster, withEntry, type StoreState } from '../state/model.ts';
+import { listMasterShards, type Shard } from '../state/shard.ts';
+
+/**
+ * Applies shrink and expand requests, each as a compare-and-swap on the record of its shard. Outdated requests are
+ * ignored. Each changed cluster gets one new epoch, which is also the new version of its changed records.
+ */
+export function syncShards(
+  state: StoreState,
+  requests: readonly SyncRequest[],
+  context: ApplyContext,
+): StoreStep {
+  const events: StoreEvent[] = [];
+  let next = state;
+  for (const request of requests) {
+    const member = findMember(next, request.proxy);
+    if (member === null) continue;
+    const shard = listMasterShards(member).find((each) => matches(each, request));
+    // A version from this very batch cannot have reached the master.
+    if (shard === undefined || request.version > state.globalEpoch) continue;
+    const { cluster, chunk, chunkIndex } = member;
+    const isBumped = cluster.epoch > state.globalEpoch;
+    const version = isBumped ? cluster.epoch : nextEpoch(next.globalEpoch);
+    const record = createRecord(shard, request, version, context.nowSeconds);
+    const shards = withEntry(chunk.shards, shard.part, record);
+    const changed = withChunk(cluster, chunkIndex, { ...chunk, shards });
+    next = isBumped ? withCluster(next, cluster.name, changed) : bumpCluster(next, changed);
+    const kind = request.kind === 'shrink' ? 'replica-out-of-sync' : 'replica-in-sync';
+    const { proxy: address, master, replica } = request;
+    events.push({ kind, name: cluster.name, address, master, replica });
+  }
+  return done(next, events);
+}
+
+function matches({ master, replica, sync }: Shard, request: SyncRequest): boolean {
+  return (
+    master === request.master && replica === request.replica && sync.version === request.version
+  );
+}
+
+function createRecord(
+  { sync, shrunkAt }: Shard,
+  { kind, id: requestId, masterRunId, replicaRunId }: SyncRequest,
+  version: Epoch,
+  nowSeconds: number,
+): StoredShard {
+  if (kind === 'expand') {
+    return {
+      sync: { state: 'in-sync', version, requestId, masterRunId, replicaRunId },
+      shrunkAt: null,
+    };
+  }
+  const wasInSync = sync.state === 'in-sync' || sync.state === 'promoting';
+  return {
+    sync: { state: 'out-of-sync', version, requestId, masterRunId: null, replicaRunId: null },
+    shrunkAt: wasInSync ? nowSeconds : shrunkAt,
+  };
+}

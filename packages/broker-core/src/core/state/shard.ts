@@ -1,0 +1,55 @@
+import type { Chunk, ChunkPart, StoredShard } from '@undermoon/broker-api';
+import { UNTRACKED, type Epoch, type NodeAddress } from '@undermoon/cluster-meta';
+import {
+  CHUNK_PARTS,
+  getHalf,
+  getMasterIndex,
+  getPeerIndex,
+  isIdle,
+  type MemberPosition,
+} from './model.ts';
+
+/** A master and its replica, which serve one part of a chunk, together with their record. */
+export interface Shard extends StoredShard {
+  readonly part: ChunkPart;
+  readonly master: NodeAddress;
+  readonly masterProxy: NodeAddress;
+  readonly replica: NodeAddress;
+  readonly replicaProxy: NodeAddress;
+  /** False if the shard has no slots and no incoming migrations, and therefore no data to lose. */
+  readonly hasSlots: boolean;
+}
+
+export function listShards(chunk: Chunk): Shard[] {
+  const { rolePosition, nodeAddresses, proxyAddresses } = chunk;
+  return CHUNK_PARTS.map((part) => {
+    const master = getMasterIndex(rolePosition, part);
+    const replica = getPeerIndex(master);
+    return {
+      ...chunk.shards[part],
+      part,
+      master: nodeAddresses[master],
+      masterProxy: proxyAddresses[getHalf(master)],
+      replica: nodeAddresses[replica],
+      replicaProxy: proxyAddresses[getHalf(replica)],
+      hasSlots: !isIdle(chunk, part),
+    };
+  });
+}
+
+/** Lists the shards whose master is on the given member. */
+export function listMasterShards({ chunk, half }: MemberPosition): Shard[] {
+  return listShards(chunk).filter(({ masterProxy }) => masterProxy === chunk.proxyAddresses[half]);
+}
+
+/** Creates the record of a shard whose replica may lack any amount of data. */
+export function createOutOfSync(version: Epoch): StoredShard {
+  return { sync: { ...UNTRACKED, state: 'out-of-sync', version }, shrunkAt: null };
+}
+
+/** Returns the chunk with the record of each tracked shard replaced. */
+export function mapTrackedShards(chunk: Chunk, change: (shard: StoredShard) => StoredShard): Chunk {
+  const changeTracked = (shard: StoredShard): StoredShard =>
+    shard.sync.state === 'untracked' ? shard : change(shard);
+  return { ...chunk, shards: [changeTracked(chunk.shards[0]), changeTracked(chunk.shards[1])] };
+}
