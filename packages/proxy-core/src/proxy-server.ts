@@ -360,7 +360,6 @@ class Proxy implements ProxyServer {
       };
       check();
     });
-    await this.#running?.control.close();
     this.destroy();
     await this.#ended;
   }
@@ -374,7 +373,6 @@ function buildReplicationSettings(options: ProxyOptions): Partial<ReplicationSet
     credentials: getBackendCredentials(options),
     controlCredentials: () => getControlLogins(options),
     waitMs: options.backendWaitMs,
-    ackTimeoutMs: options.replicaAckTimeoutMs,
   };
 }
 

@@ -3,6 +3,7 @@ import { keySlot } from '@undermoon/slots';
 import { formatNodeLine } from './cluster-rendering.ts';
 import type { ClusterMember, ClusterView } from './cluster-view.ts';
 import { byteErrorReply, quotedBytes } from '../protocol/replies.ts';
+import { getDownSlots } from '../node/lease/down-slots.ts';
 import type { ControlCall, ControlState } from './control-state.ts';
 import { decodeArg, writeError } from './command-args.ts';
 
@@ -83,19 +84,21 @@ function executeUncached(state: ControlState, call: ControlCall): void {
  * Counts the assigned slots that are not being served. Remote slots are reported by the coordinators; local slots
  * are judged from this proxy's own checks.
  */
-export function countDownSlots({ table, lease, replication }: ControlState): number {
-  const { isFenced } = lease;
+export function countDownSlots({ table, downSlots, replication }: ControlState): number {
   const down = new Set(
     replication
       .statuses()
-      .filter(({ downForMs, hasDataLoss }) => isFenced || hasDataLoss || downForMs > OUTAGE_MS)
+      .filter(
+        ({ mode, downForMs, hasDataLoss }) =>
+          mode === 'waiting' || hasDataLoss || downForMs > OUTAGE_MS,
+      )
       .map(({ desired }) => table.localNodes.indexOf(desired.nodeAddress)),
   );
   const localCount = table.slots.reduce(
     (count, value) => count + (value >= 0 && down.has(value) ? 1 : 0),
     0,
   );
-  return localCount + lease.downSlots;
+  return localCount + getDownSlots(downSlots);
 }
 
 function readNodeId(args: readonly Buffer[]): string {

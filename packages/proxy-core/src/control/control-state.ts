@@ -5,7 +5,7 @@ import type { ConfigSource } from './config-table.ts';
 import type { Fields } from '../stats/info.ts';
 import type { RoutingTable } from '../routing/routing-table.ts';
 import type { ClusterReplies } from './cluster-replies.ts';
-import type { LeaseKeeper } from '../node/lease/lease-keeper.ts';
+import type { DownSlotReports } from '../node/lease/down-slots.ts';
 import type { YieldedMasters } from '../node/lease/yielded-masters.ts';
 import type { LoopResponse, LoopRequest } from '../session/loop-request.ts';
 import type { SlotMigrator } from '../node/slot-migrator.ts';
@@ -51,8 +51,6 @@ export interface ReplicationSettings extends Pick<
 > {
   /** Maximum time that clients wait for a master during a handover. */
   readonly waitMs: number;
-  /** With durability `replicated`, the time that a write waits for the replica before it is acknowledged anyway. */
-  readonly ackTimeoutMs: number;
   /** Maximum number of local servers in one SETREPL, and of local masters in one SETCLUSTER. */
   readonly localNodesMax: number;
 }
@@ -62,7 +60,8 @@ export interface ControlState {
   readonly config: ConfigSource;
   readonly localNodesMax: number;
   readonly replication: ReplicationRunner;
-  readonly lease: LeaseKeeper;
+  /** Identifies this process to coordinators. See `SetRepl.bootId`. */
+  readonly bootId: string;
   readonly migrator: SlotMigrator;
   readonly yielded: YieldedMasters;
   readonly clusterReplies: ClusterReplies;
@@ -71,9 +70,12 @@ export interface ControlState {
   /** `metadata` plus the slot migrations that have finished but that the broker has not yet committed. */
   table: RoutingTable;
   replicationEpoch: Epoch;
+  /** Monotonic time of the last UMCTL HEARTBEAT, or `null` if there has been none. */
+  heartbeatAt: number | null;
+  downSlots: DownSlotReports;
   isShuttingDown: boolean;
   setTable(table: RoutingTable): void;
-  setRoles(entries: readonly ReplEntry[]): void;
+  setRoles(entries: readonly ReplEntry[], leaseMs: number | null): void;
 }
 
 /** The client state that affects the reply to a control command. */

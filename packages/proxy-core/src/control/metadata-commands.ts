@@ -22,7 +22,7 @@ export function setCluster(state: ControlState, { args, writer }: ControlCall): 
 
 function installCluster(state: ControlState, command: SetCluster, writer: RespWriter): void {
   const { announceAddress, logger } = state.options;
-  const { epoch, force, recipient, clusterName, local } = command;
+  const { epoch, force, recipient, bootId, clusterName, local } = command;
   if (local.length > state.localNodesMax) {
     return writeError(
       writer,
@@ -30,8 +30,8 @@ function installCluster(state: ControlState, command: SetCluster, writer: RespWr
     );
   }
   const error = checkMetadata(
-    { epoch, force, recipient, localAddresses: local.map(({ address }) => address) },
-    { epoch: state.table.epoch, announceAddress },
+    { epoch, force, recipient, bootId, localAddresses: local.map(({ address }) => address) },
+    { epoch: state.table.epoch, announceAddress, bootId: state.bootId },
   );
   if (error !== null) return rejectMetadata(state, error, writer);
   state.setTable(buildRoutingTable(command, announceAddress));
@@ -53,17 +53,22 @@ export function setRepl(state: ControlState, { args, writer }: ControlCall): voi
 }
 
 function installRoles(state: ControlState, command: SetRepl, writer: RespWriter): void {
-  const { epoch, force, recipient, entries } = command;
+  const { epoch, force, recipient, bootId, leaseMs = null, entries } = command;
   if (entries.length > state.localNodesMax) {
     return writeError(writer, formatSetReplError(formatNodeLimitError(state, entries.length)));
   }
+  // A coordinator of undermoon 0.6.2 may have sent the same roles first, without a lease.
+  const addsLease =
+    epoch === state.replicationEpoch && leaseMs !== null && state.replication.leaseMs === null;
+  const localAddresses = entries.map(({ nodeAddress }) => nodeAddress);
+  const { announceAddress } = state.options;
   const error = checkMetadata(
-    { epoch, force, recipient, localAddresses: entries.map(({ nodeAddress }) => nodeAddress) },
-    { epoch: state.replicationEpoch, announceAddress: state.options.announceAddress },
+    { epoch, force: force || addsLease, recipient, bootId, localAddresses },
+    { epoch: state.replicationEpoch, announceAddress, bootId: state.bootId },
   );
   if (error !== null) return rejectMetadata(state, error, writer);
   state.replicationEpoch = epoch;
-  state.setRoles(entries);
+  state.setRoles(entries, leaseMs);
   state.options.logger.info({ epoch, force }, 'accepted replication metadata');
   writer.simple('OK');
 }

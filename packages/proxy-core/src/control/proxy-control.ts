@@ -1,11 +1,6 @@
 import type { Buffer } from 'node:buffer';
-import { hash } from 'node:crypto';
-import {
-  type Durability,
-  EPOCH_ZERO,
-  type NodeAddress,
-  type ReplEntry,
-} from '@undermoon/cluster-meta';
+import { hash, randomBytes } from 'node:crypto';
+import { EPOCH_ZERO, type NodeAddress, type ReplEntry } from '@undermoon/cluster-meta';
 import { RespWriter } from '@undermoon/resp';
 import { EMPTY_TABLE, type RoutingTable } from '../routing/routing-table.ts';
 import { getCachedReply, executeCluster } from './cluster-command.ts';
@@ -14,7 +9,9 @@ import { FormerCluster } from './former-cluster.ts';
 import { executeInfo } from './proxy-info.ts';
 import { isHealthy } from './readiness.ts';
 import { executeRole } from './role-command.ts';
-import { executeUmctl, getNewestEpoch, yieldMaster } from './umctl-command.ts';
+import { executeUmctl } from './umctl-command.ts';
+import { getNewestEpoch, handleLease, handleYield } from './failover-commands.ts';
+import { ServerPermits } from '../event-loop/server-permits.ts';
 import { writeError, decodeArg } from './command-args.ts';
 import { handleFetch, handleMigrationCommand, isMigrationCommand } from './migration-commands.ts';
 import { getMasterUse } from '../node/replication/key-origin.ts';
@@ -31,9 +28,8 @@ import { EMPTY_RESPONSE, type LoopResponse, type LoopRequest } from '../session/
 import { SlotMigrator } from '../node/slot-migrator.ts';
 import { AwaitedMasters, type AwaitedMastersOptions } from '../node/lease/awaited-masters.ts';
 import { YieldedMasters, type YieldedMastersOptions } from '../node/lease/yielded-masters.ts';
-import { LeaseKeeper } from '../node/lease/lease-keeper.ts';
-import { listPartners } from '../node/replication/witness.ts';
-import { ProxyCalls } from '../node/replication/proxy-calls.ts';
+import { NO_SLOTS_DOWN } from '../node/lease/down-slots.ts';
+import { listPartners } from '../node/replication/replication.ts';
 import { ReplicaRoutes } from '../node/replication/replica-routes.ts';
 import { ReplicationRunner } from '../node/replication/replication-runner.ts';
 
@@ -44,7 +40,6 @@ const DEFAULT_REPLICATION: ReplicationSettings = {
   retryMinMs: 50,
   credentials: null,
   waitMs: 1500,
-  ackTimeoutMs: 3000,
   localNodesMax: 64,
 };
 
@@ -53,9 +48,6 @@ const DEFAULT_REPLICATION: ReplicationSettings = {
  * all clients may request them at once.
  */
 const DEFERRED_REPLY_BYTES_MIN = 32_768;
-
-/** Time that a stopping proxy waits for the reply to UMCTL LEAVE. */
-const LEAVE_TIMEOUT_MS = 300;
 
 /**
  * The control plane of a proxy: its metadata, the roles of its Redis servers, and the commands that read or change
@@ -71,8 +63,7 @@ export interface ProxyControl {
   /** True if the proxy is ready and each local server is a master or a connected replica. */
   readonly isHealthy: boolean;
   start(): void;
-  /** Notifies the proxies of the local replicas' masters, then stops monitoring. The servers keep their roles. */
-  close(): Promise<void>;
+  /** Stops monitoring. The servers keep their roles. */
   destroy(): void;
   /**
    * Starts UMCTL, CLUSTER, CONFIG or INFO; `args[0]` is the command name. Reply buffers are shared and must not be
@@ -91,9 +82,9 @@ export function createProxyControl(options: ProxyControlOptions): ProxyControl {
   const { state, routes, watchers } = createState(options, (table) => {
     for (const listener of listeners) listener(table);
   });
-  const { replication, lease, migrator } = state;
+  const { replication, migrator } = state;
   const stop = (): void => {
-    for (const part of [lease, migrator, routes, replication, ...watchers]) part.stop();
+    for (const part of [migrator, routes, replication, ...watchers]) part.stop();
   };
   return {
     get table() {
@@ -108,10 +99,6 @@ export function createProxyControl(options: ProxyControlOptions): ProxyControl {
     start() {
       replication.start();
       routes.start();
-    },
-    async close() {
-      await announceLeave(state);
-      stop();
     },
     destroy: stop,
     begin(args, session, callback) {
@@ -131,14 +118,11 @@ function createState(
   const { clock } = options;
   const replication = new ReplicationRunner({
     ...settings,
-    isWatched: () => lease.isArmed,
-    isAlone: () => lease.isAlone,
-    ackWaitMs: () => getAckWaitMs(state.metadata.config.durability, settings.ackTimeoutMs),
+    permits: options.permits ?? new ServerPermits(),
     onReplicas: () => routes.setSyncedReplicas(replication.replicas()),
-    onRuns: () => republish(),
+    onRoutes: () => republish(),
     useOf: (master, freeUntil) => getMasterUse(state, master, freeUntil),
-    onAwaited: () => republish(),
-    view: () => lease.viewAt(getNewestEpoch(state)),
+    getEpoch: () => getNewestEpoch(state),
   });
   let latest = EMPTY_TABLE;
   const publish = (table: RoutingTable): void => {
@@ -147,7 +131,9 @@ function createState(
     const served = { ...awaited.tableOf(table, masters), runs: replication.runs() };
     onTable(migrator.buildRoutes({ ...served, formerPeer: former.member }));
   };
-  const migrator = createMigrator(settings, replication, () => {
+  const isYielded = (master: NodeAddress): boolean =>
+    yielded.under(state.table.epoch).includes(master);
+  const migrator = createMigrator(settings, replication, isYielded, () => {
     state.table = migrator.applyProgress(state.metadata);
     publish(latest);
   });
@@ -156,36 +142,37 @@ function createState(
     if (state.table !== EMPTY_TABLE) publish(latest);
   };
   const { awaited, yielded } = createHandoverTrackers(options, {
-    limitMs: () => settings.waitMs + lease.leaseMs,
+    limitMs: () => settings.waitMs + 2 * (replication.leaseMs ?? 0),
     fetchPosition: (master) => replication.readPosition(master),
     onChange: republish,
   });
   const routes = new ReplicaRoutes({ ...settings, clock, onTable: publish });
   const former = new FormerCluster(clock, settings.controlCredentials ?? null, republish);
-  const lease = createLeaseKeeper(options, replication);
   const state: ControlState = {
     options,
     config: options.config,
     localNodesMax: settings.localNodesMax,
     replication,
-    lease,
+    bootId: randomBytes(16).toString('hex'),
     migrator,
     yielded,
     clusterReplies: createClusterReplies(options),
     table: EMPTY_TABLE,
     metadata: EMPTY_TABLE,
     replicationEpoch: EPOCH_ZERO,
+    heartbeatAt: null,
+    downSlots: NO_SLOTS_DOWN,
     isShuttingDown: false,
     setTable(table) {
       state.metadata = table;
-      lease.onTable(table);
+      replication.onTable(table.config.durability, table.epoch >= state.replicationEpoch);
       migrator.onTable(table);
       former.onTable(table, listPartners(replication.statuses().map(({ desired }) => desired)));
       state.table = migrator.applyProgress(table);
       routes.setTable(table);
     },
-    setRoles(entries) {
-      replication.apply(entries);
+    setRoles(entries, leaseMs) {
+      replication.apply(entries, leaseMs);
       state.clusterReplies.setRoles(entries);
       routes.setRoles(entries);
       routes.setSyncedReplicas(replication.replicas());
@@ -194,40 +181,14 @@ function createState(
   return { state, routes, watchers: [awaited, former] };
 }
 
-/**
- * Sends UMCTL LEAVE to the proxies of the local replicas' masters. The local servers may be stopped next, and a
- * proxy that expects this makes writes wait less long than for an unresponsive replica.
- */
-async function announceLeave({ options, replication, table }: ControlState): Promise<void> {
-  if (table.config.durability === 'async') return;
-  const replicas = replication.statuses().filter(({ desired }) => desired.role === 'replica');
-  const proxies = listPartners(replicas.map(({ desired }) => desired));
-  const credentials = options.replication?.controlCredentials ?? null;
-  const calls = new ProxyCalls(options.clock, LEAVE_TIMEOUT_MS, credentials);
-  await Promise.all(proxies.map((proxy) => calls.call(proxy, ['UMCTL', 'LEAVE'])));
-  calls.retain([]);
-}
-
 function createClusterReplies(options: ProxyControlOptions): ClusterReplies {
   const { announceAddress: address, announceReplicaAddress: replicaAddress, clientHost } = options;
   return new ClusterReplies({ address, replicaAddress, clientHost }, sha1Hex);
 }
 
-function createLeaseKeeper(
-  options: ProxyControlOptions,
-  replication: ReplicationRunner,
-): LeaseKeeper {
-  return new LeaseKeeper({
-    controlCredentials: options.replication?.controlCredentials ?? null,
-    ...options,
-    permitUntil: options.permitUntil ?? new Float64Array(2),
-    statuses: () => replication.statuses(),
-  });
-}
-
 /**
  * Creates the trackers for masters that are being handed over between proxies. Their clients wait as long as for an
- * unreachable server, plus the time until no other proxy can still hold a lease for that master.
+ * unreachable server, plus two leases: one for the old master's to expire, and one for the new master to get a permit.
  */
 function createHandoverTrackers(
   { clock, logger, queryLoops = replyImmediately }: ProxyControlOptions,
@@ -241,12 +202,6 @@ function createHandoverTrackers(
   };
 }
 
-/** Returns the time after which writes are acknowledged without the replica, or `null` if writes never wait for it. */
-function getAckWaitMs(durability: Durability, timeoutMs: number): number | null {
-  if (durability === 'async') return null;
-  return durability === 'replicated' ? timeoutMs : Infinity;
-}
-
 /** Stands in for the event loops when the control plane runs without any. */
 function replyImmediately(_request: LoopRequest, callback: (response: LoopResponse) => void): void {
   callback(EMPTY_RESPONSE);
@@ -255,6 +210,7 @@ function replyImmediately(_request: LoopRequest, callback: (response: LoopRespon
 function createMigrator(
   options: ProxyControlOptions & ReplicationSettings,
   replication: ReplicationRunner,
+  isYielded: (master: NodeAddress) => boolean,
   onRoutes: () => void,
 ): SlotMigrator {
   const findDesiredRole = (server: NodeAddress): ReplEntry | undefined =>
@@ -268,6 +224,8 @@ function createMigrator(
         .filter(({ desired }) => desired.role === 'master')
         .map(({ desired }) => desired.nodeAddress),
     hasReplica: (server) => (findDesiredRole(server)?.peers.length ?? 0) > 0,
+    isServing: (server) => replication.getPermit(server).isServing && !isYielded(server),
+    isSolo: (server) => replication.getPermit(server).isSolo,
     getPartners: (server) =>
       findDesiredRole(server)?.peers.map(({ proxyAddress }) => proxyAddress) ?? [],
     onRoutes,
@@ -288,19 +246,24 @@ function begin(
     return null;
   }
   if (name === 'UMCTL') {
-    if (decodeArg(args, 1)?.toUpperCase() === 'YIELD') return yieldMaster(state, args, onReply);
-    if (decodeArg(args, 1) === 'FETCH') {
-      void handleFetch(state, args).then(onReply);
-      return null;
-    }
-    if (isMigrationCommand(args)) {
-      void handleMigrationCommand(state, args).then(onReply);
+    const reply = startUmctl(state, args);
+    if (reply !== null) {
+      void reply.then(onReply);
       return null;
     }
   }
   const writer = new RespWriter(session.protocol);
   execute(state, { args, session, writer });
   return writer.take();
+}
+
+/** Starts a UMCTL subcommand that needs I/O. Returns `null` for all others. */
+function startUmctl(state: ControlState, args: readonly Buffer[]): Promise<Buffer> | null {
+  const name = decodeArg(args, 1)?.toUpperCase();
+  if (name === 'LEASE') return handleLease(state, args);
+  if (name === 'YIELD') return handleYield(state, args);
+  if (name === 'FETCH') return handleFetch(state, args);
+  return isMigrationCommand(args) ? handleMigrationCommand(state, args) : null;
 }
 
 function execute(state: ControlState, call: ControlCall): void {

@@ -9,7 +9,7 @@ import type { ControlCall, ControlState } from './control-state.ts';
 import { decodeArg } from './command-args.ts';
 
 export function executeInfo(state: ControlState, { args, writer, session }: ControlCall): void {
-  const { options, table } = state;
+  const { options, table, heartbeatAt } = state;
   const sections = args.slice(1).map((_, i) => decodeArg(args, i + 1) ?? '');
   const statuses = state.replication.statuses();
   const text = renderInfo(
@@ -25,7 +25,13 @@ export function executeInfo(state: ControlState, { args, writer, session }: Cont
       isStandalone: session.isStandalone,
       collected: session.fromServers,
       role: getProxyRole(statuses, session),
-      lease: state.lease.infoFields(),
+      lease: [
+        ['lease_ms', state.replication.leaseMs ?? 0],
+        [
+          'coordinator_seen_ms',
+          heartbeatAt === null ? -1 : Math.round(options.clock.monotonicMs() - heartbeatAt),
+        ],
+      ],
       stats: options.stats(),
       process: readProcessInfo(),
       localNodes: statuses,

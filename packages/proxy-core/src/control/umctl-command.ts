@@ -1,18 +1,13 @@
-import type { Buffer } from 'node:buffer';
 import {
   encodeMigrationTask,
-  type Epoch,
-  type NodeAddress,
-  parseEpoch,
   parseMigrationTask,
   parseNodeAddress,
   writeInfoRepl,
 } from '@undermoon/cluster-meta';
-import { RespWriter } from '@undermoon/resp';
-import { errorReply } from '../protocol/replies.ts';
+import type { RespWriter } from '@undermoon/resp';
 import { writeNodeSlots } from '../routing/replica-slots.ts';
-import type { MasterPosition } from '../node/replication/replication-runner.ts';
-import type { ControlCall, ControlState, ReplyCallback } from './control-state.ts';
+import type { ControlCall, ControlState } from './control-state.ts';
+import { getAssignmentEpoch, handleHeartbeat } from './failover-commands.ts';
 import { isReady } from './readiness.ts';
 import { setCluster, setRepl } from './metadata-commands.ts';
 import { decodeArg, decodeArgs, writeError } from './command-args.ts';
@@ -67,15 +62,8 @@ export function executeUmctl(state: ControlState, call: ControlCall): void {
       return writeReplicationUser(state, call);
     case 'SERVE':
       return serveAnyway(state, call);
-    case 'LEASE':
-      return renewLease(state, call);
-    case 'LEAVE':
-      state.lease.onLeave();
-      writer.simple('OK');
-      return;
-    case 'WITNESS':
-      writer.integer(getNewestEpoch(state));
-      return;
+    case 'HEARTBEAT':
+      return handleHeartbeat(state, call);
     case 'INFOMGR':
       return writeFinished(state, writer);
     case 'MIGRATIONS':
@@ -99,74 +87,6 @@ export function executeUmctl(state: ControlState, call: ControlCall): void {
     default:
       writeError(writer, 'Invalid sub command');
   }
-}
-
-/**
- * Handles a coordinator's ping, which also renews the lease. The reply is a token that the coordinator returns with
- * its next ping, so that both sides measure the lease from the same instant.
- */
-function renewLease({ lease }: ControlState, { args, writer }: ControlCall): void {
-  const decoded = decodeArgs(args, 2);
-  const token = typeof decoded === 'number' ? null : lease.onLease(decoded);
-  if (token === null)
-    writeError(
-      writer,
-      'ERR syntax error, expected UMCTL LEASE <token> <ms> [<epoch>] [ALONE] [DOWN <slots>]',
-    );
-  else writer.integer(token);
-}
-
-/**
- * Returns the highest epoch that this proxy has seen. Roles arrive before routing, and a takeover may start as soon
- * as they do.
- */
-export function getNewestEpoch({ table, replicationEpoch }: ControlState): Epoch {
-  return replicationEpoch > table.epoch ? replicationEpoch : table.epoch;
-}
-
-/**
- * Returns the epoch of the newest metadata that assigns a server to a cluster, or `null` if the server is free.
- * Metadata that frees a server has a later epoch than its former cluster, whose proxies may still need the server.
- */
-function getAssignmentEpoch(state: ControlState, node: NodeAddress): Epoch | null {
-  const status = state.replication.statuses().find(({ desired }) => desired.nodeAddress === node);
-  return status?.desired.clusterName === null ? null : getNewestEpoch(state);
-}
-
-/**
- * Handles UMCTL YIELD: permanently stops serving a master that another proxy has taken over at the given epoch.
- * `callback` receives the replication position that the successor must reach, or an empty array if there is nothing
- * to replicate.
- */
-export function yieldMaster(
-  state: ControlState,
-  args: readonly Buffer[],
-  callback: ReplyCallback,
-): Buffer | null {
-  const [, , epochArg = '', masterArg = '', ...more] = args.map(String);
-  const [epoch, master] = [parseEpoch(epochArg), parseNodeAddress(masterArg)];
-  if (epoch === null || master === null || more.length > 0) {
-    return errorReply('ERR syntax error, expected UMCTL YIELD <epoch> <master>');
-  }
-  const assignmentEpoch = getAssignmentEpoch(state, master);
-  if (assignmentEpoch !== null && assignmentEpoch > epoch) return errorReply('OLD_EPOCH');
-  const nodes = state.replication.statuses().map(({ desired }) => desired.nodeAddress);
-  if (!nodes.includes(master)) return new RespWriter().array(0).take();
-  // Never rejects: an unresponsive master is reported as a result.
-  void replyToYield(state.yielded.yield(master, epoch), callback);
-  return null;
-}
-
-async function replyToYield(
-  yielding: Promise<MasterPosition>,
-  callback: ReplyCallback,
-): Promise<void> {
-  const position = await yielding;
-  const writer = new RespWriter();
-  if (position === 'busy') writer.error('TRYAGAIN the master is not responding yet');
-  else if (position === null) writer.array(0);
-  else writer.array(2).bulk(position.history).integer(position.offset);
-  callback(writer.take());
 }
 
 function writeInfo(state: ControlState, { session, writer }: ControlCall): void {

@@ -31,6 +31,8 @@ export interface SlotMigratorOptions extends ServerAccess {
   readonly masters: () => readonly NodeAddress[];
   /** Checks whether this server is configured to have a replica. */
   readonly hasReplica: (server: NodeAddress) => boolean;
+  readonly isServing: MigrationContext['isServing'];
+  readonly isSolo: MigrationContext['isSolo'];
   readonly getPartners: MigrationContext['getPartners'];
   /** Called when the routing that results from migrations has changed. */
   readonly onRoutes: () => void;

@@ -1,7 +1,7 @@
 import { getAddressHost, type Epoch, type NodeAddress } from '@undermoon/cluster-meta';
 
 /** The reason why metadata is rejected. Each value is the exact error text, which coordinators and proxies compare. */
-export type MetadataRejection = 'OLD_EPOCH' | 'ERR_NOT_MY_META';
+export type MetadataRejection = 'OLD_EPOCH' | 'ERR_NOT_MY_META' | 'WRONG_BOOT_ID';
 
 /** The fields of a metadata command that decide whether it is accepted. SETCLUSTER and SETREPL have separate epochs. */
 export interface ReceivedMetadata {
@@ -9,6 +9,8 @@ export interface ReceivedMetadata {
   readonly force: boolean;
   /** The proxy that the metadata is addressed to, or `undefined` if the command does not name one. */
   readonly recipient?: NodeAddress | undefined;
+  /** The proxy process that the metadata is addressed to, or `undefined` if the command does not name one. */
+  readonly bootId?: string | undefined;
   /** The Redis servers that the command lists as local to this proxy. */
   readonly localAddresses: readonly NodeAddress[];
 }
@@ -18,6 +20,7 @@ export interface CurrentMetadata {
   /** The epoch of the last accepted command of the same kind. */
   readonly epoch: Epoch;
   readonly announceAddress: NodeAddress;
+  readonly bootId: string;
 }
 
 /**
@@ -31,6 +34,8 @@ export function checkMetadata(
   state: CurrentMetadata,
 ): MetadataRejection | null {
   if (!isAddressedTo(state.announceAddress, request)) return 'ERR_NOT_MY_META';
+  // Metadata for an earlier process may be older than what that process had accepted.
+  if (request.bootId !== undefined && request.bootId !== state.bootId) return 'WRONG_BOOT_ID';
   return request.force || request.epoch > state.epoch ? null : 'OLD_EPOCH';
 }
 

@@ -288,10 +288,10 @@ function undermoonFields(info: InfoSnapshot): Fields {
 }
 
 function localNodeField(node: LocalNodeInfo, index: number): readonly [string, string] {
-  const { desired, observedRole, link, offset, state } = node;
+  const { desired, observedRole, link, offset, state, mode } = node;
   return [
     `node${index}`,
-    `address=${desired.nodeAddress},role=${desired.role},observed_role=${observedRole},link=${link},offset=${offset ?? -1},state=${state}`,
+    `address=${desired.nodeAddress},role=${desired.role},observed_role=${observedRole},link=${link},offset=${offset ?? -1},state=${state},mode=${mode},sync=${desired.sync?.state ?? 'untracked'}`,
   ];
 }
 

@@ -1,18 +1,17 @@
-import type { Epoch, NodeAddress, ReplEntry } from '@undermoon/cluster-meta';
+import type { Epoch, NodeAddress } from '@undermoon/cluster-meta';
 import type { RedisControlClient } from '@undermoon/resp/node';
+import type { ServerSample } from '../lease/shard-state.ts';
 import type { ServerContents } from './history.ts';
 import { type KeyOrigin, type MasterUse, updateOrigin, resolveOrigin } from './key-origin.ts';
-import type { ObservedRole } from './replication.ts';
+import type { NodeAssignment, ObservedRole } from './replication.ts';
 import { MasterGuard, type MasterGuardOptions, type ServerRun } from './master-guard.ts';
 import type { PartnerLink, ReplicationUser } from './partner-link.ts';
 import { ReplicaLogin, type ReplicaLoginOptions } from './replica-login.ts';
-import type { RoleHandoverOptions } from './role-handover.ts';
 import { emptyServer, readServerRun } from './server-queries.ts';
 
-export interface DataGuardOptions
-  extends MasterGuardOptions, ReplicaLoginOptions, Pick<RoleHandoverOptions, 'view'> {
-  /** Called when `run` has changed. */
-  readonly onRuns?: () => void;
+export interface DataGuardOptions extends MasterGuardOptions, ReplicaLoginOptions {
+  /** Returns the epoch of the newest metadata. */
+  readonly getEpoch: () => Epoch;
   /** Classifies a master that was free until `freeUntil` by its slots. */
   readonly useOf: (master: NodeAddress, freeUntil: Epoch) => MasterUse;
 }
@@ -22,7 +21,6 @@ interface CheckInput {
   readonly observed: ObservedRole;
   readonly contents: ServerContents;
   readonly partner: PartnerLink | null;
-  readonly uncopiedMs: number | null;
 }
 
 /** Verifies that a server has the right data before clients use it as a master, and before a replica syncs from it. */
@@ -31,25 +29,32 @@ export class DataGuard {
   readonly #client: RedisControlClient;
   readonly #guard: MasterGuard;
   readonly #login: ReplicaLogin;
-  #desired: ReplEntry;
+  readonly #onChange: () => void;
+  #desired: NodeAssignment;
   #origin: KeyOrigin;
   #epoch: Epoch;
   /** The connected server process, or `null` if it does not report its run ID. */
   #process: ServerRun | null = null;
-  #startedAt: number | null = null;
-  #lastRun: string | null | undefined;
+  #lastTrust: string;
   /** True if another proxy has taken over this master and its replica has requested credentials since. */
   #hasSuccessor = false;
 
-  constructor(desired: ReplEntry, client: RedisControlClient, options: DataGuardOptions) {
+  /** `onChange` is called when `run` or the result of `getTrust` has changed. */
+  constructor(
+    desired: NodeAssignment,
+    client: RedisControlClient,
+    options: DataGuardOptions,
+    onChange: () => void,
+  ) {
+    this.#onChange = onChange;
     this.#desired = desired;
     this.#client = client;
     this.#options = options;
     this.#guard = new MasterGuard(options);
     this.#login = new ReplicaLogin(options);
     this.#origin = { cluster: desired.clusterName, mustEmpty: false, freeUntil: null };
-    this.#epoch = options.view().epoch;
-    this.#lastRun = this.run;
+    this.#epoch = options.getEpoch();
+    this.#lastTrust = this.#describeTrust();
   }
 
   /**
@@ -60,14 +65,16 @@ export class DataGuard {
     return this.#desired.role === 'master' && this.#guard.isLost;
   }
 
-  /** True if the master has lost data and its replica is confirmed to have more. */
-  get isBehindReplica(): boolean {
-    return this.isLost && this.#guard.isBehindReplica;
+  /** The run ID of the process that was last connected, or `null` if it is unknown. */
+  get processId(): string | null {
+    return this.#process?.id ?? null;
   }
 
-  /** Monotonic start time of the server process, or `null` if unknown. */
-  get startedAt(): number | null {
-    return this.#startedAt;
+  /** Returns what is known about the data of this process. Trust in one process never extends to the next. */
+  getTrust(runId: string): Pick<ServerSample, 'isTrusted' | 'aheadReplicaRunId'> {
+    const { run } = this;
+    const aheadReplicaRunId = this.isLost ? this.#guard.findAheadReplica(runId) : null;
+    return { isTrusted: run === undefined || run === runId, aheadReplicaRunId };
   }
 
   /** The run ID that clients may use: `null` if none, `undefined` if any. See `ServerRuns`. */
@@ -107,17 +114,19 @@ export class DataGuard {
   }
 
   /** Sets the desired role. `observed` is the last observed role. */
-  setDesired(entry: ReplEntry, observed: ObservedRole): void {
+  setDesired(entry: NodeAssignment, observed: ObservedRole): void {
     const from = this.#desired;
     this.#desired = entry;
     this.#hasSuccessor = false;
     this.#origin = updateOrigin(this.#origin, from, entry, this.#epoch);
-    this.#epoch = this.#options.view().epoch;
+    this.#epoch = this.#options.getEpoch();
     if (from.role !== entry.role) {
       this.#guard.forget();
       // A promoted replica's data is trusted, unless it has restarted in the meantime and must be checked first.
       const isPromoted = entry.role === 'master' && observed.kind === 'replica';
-      if (isPromoted && this.#process !== null) this.#guard.accept(this.#process.id);
+      const id = this.processId;
+      const isChosen = entry.sync?.state !== 'promoting' || entry.sync.masterRunId === id;
+      if (isPromoted && isChosen && id !== null) this.#guard.accept(id);
     }
     if (from.peers[0]?.nodeAddress !== entry.peers[0]?.nodeAddress) this.#guard.expectOther();
     this.#noteRun();
@@ -126,8 +135,6 @@ export class DataGuard {
   /** Handles a new connection, which may lead to a different process. */
   async onConnected(): Promise<void> {
     this.#process = await readServerRun(this.#client);
-    const now = this.#options.clock.monotonicMs();
-    this.#startedAt = this.#process === null ? null : now - this.#process.uptimeMs;
     this.#login.forget();
   }
 
@@ -156,18 +163,22 @@ export class DataGuard {
 
   /**
    * Sets a replica's credentials for `master`, unless that is `null`. `isNew` means that it is about to follow that
-   * master.
+   * master. Resolves to false if it must not do so yet.
    */
   async logIn(
     { observed, partner }: Pick<CheckInput, 'observed' | 'partner'>,
     { master, isNew }: { readonly master: NodeAddress | null; readonly isNew: boolean },
-  ): Promise<void> {
+  ): Promise<boolean> {
     // Changing the credentials would interrupt a connection attempt.
     const isDisconnected =
       observed.kind === 'replica' && ['connect', 'none'].includes(observed.link);
-    if (master === null || partner === null || !(isNew || isDisconnected)) return;
+    if (master === null || partner === null || !(isNew || isDisconnected)) return true;
     const pair = { master, replica: this.#desired.nodeAddress };
-    await this.#login.prepare(this.#client, pair, { partner, isNew });
+    // Redis retries a rejected login only after a second, so a managed server waits for its credentials instead.
+    if (!isNew || this.#desired.leaseMs !== null)
+      return this.#login.prepare(this.#client, pair, partner);
+    await this.#login.prepareOrLockOut(this.#client, pair, partner);
+    return true;
   }
 
   #resolveOrigin(): KeyOrigin {
@@ -176,10 +187,14 @@ export class DataGuard {
     return resolveOrigin(this.#origin, this.#options.useOf(this.#desired.nodeAddress, freeUntil));
   }
 
+  #describeTrust(): string {
+    return `${this.run} ${this.getTrust(this.processId ?? '').aheadReplicaRunId}`;
+  }
+
   #noteRun(): void {
-    const { run } = this;
-    if (run === this.#lastRun) return;
-    this.#lastRun = run;
-    this.#options.onRuns?.();
+    const trust = this.#describeTrust();
+    if (trust === this.#lastTrust) return;
+    this.#lastTrust = trust;
+    this.#onChange();
   }
 }

@@ -1,5 +1,11 @@
 import { randomBytes } from 'node:crypto';
-import { type NodeAddress, getAddressPort, type ReplEntry } from '@undermoon/cluster-meta';
+import {
+  findBackendInfo,
+  getAddressPort,
+  type NodeAddress,
+  type ReplEntry,
+  UNTRACKED,
+} from '@undermoon/cluster-meta';
 import { type RespValue, getReplyText } from '@undermoon/resp';
 import type { RedisControlClient } from '@undermoon/resp/node';
 import type { Clock, Logger } from '@undermoon/runtime';
@@ -11,7 +17,7 @@ import {
 } from './restarted-master.ts';
 import { findObservedReplica } from '../../stats/proxy-role.ts';
 import type { ServerContents } from './history.ts';
-import type { ObservedRole } from './replication.ts';
+import type { NodeAssignment, ObservedRole } from './replication.ts';
 import type { PartnerLink, ReplicationUser } from './partner-link.ts';
 
 /** A server that started at least this long before the proxy was not restarted together with it. */
@@ -22,15 +28,6 @@ const REPLICA_PERMISSIONS = ['+psync', '+replconf', '+ping'] as const;
 export interface MasterGuardOptions {
   readonly clock: Clock;
   readonly logger: Logger;
-  /** Checks whether a coordinator would fail over a master that is not being served. */
-  readonly isWatched: () => boolean;
-  /** Checks whether the broker considers the partner proxy failed. */
-  readonly isAlone: () => boolean;
-  /**
-   * Returns the time after which writes are acknowledged without the replica, or `null` if writes never wait for
-   * it.
-   */
-  readonly ackWaitMs: () => number | null;
 }
 
 export interface ServerRun {
@@ -42,8 +39,6 @@ export interface ServerRun {
 interface JudgedRun {
   readonly run: string;
   readonly since: number;
-  /** True if the replica is guaranteed to have every write acknowledged before this process started. */
-  readonly isCopied: boolean;
 }
 
 /** The state of a master, as input to one check. */
@@ -54,8 +49,6 @@ export interface GuardedMaster {
   readonly observed: ObservedRole;
   readonly contents: ServerContents;
   readonly partner: PartnerLink | null;
-  /** Time between the replica last being in sync and the loss of the connection to the master, or `null` if unknown. */
-  readonly uncopiedMs: number | null;
 }
 
 /**
@@ -75,7 +68,8 @@ export class MasterGuard {
   /** True if the server has no ACL support or does not let the proxy create users. */
   #isUnsupported = false;
   #verdict: RestartDecision = 'serve';
-  #isBehindReplica = false;
+  /** The run ID of the replica in the last comparison. */
+  #replicaRunId: string | null = null;
   #user: ReplicationUser | null = null;
   #judged: JudgedRun | null = null;
   /** True once the user's password has been removed, so that no unknown password can be valid. */
@@ -97,9 +91,9 @@ export class MasterGuard {
     return this.#verdict !== 'serve';
   }
 
-  /** True if the replica is confirmed to have more data. */
-  get isBehindReplica(): boolean {
-    return this.isLost && this.#isBehindReplica;
+  /** Returns the run ID of the replica if it is confirmed to have more data than this process, otherwise `null`. */
+  findAheadReplica(runId: string): string | null {
+    return this.#verdict === 'lost' && this.#judged?.run === runId ? this.#replicaRunId : null;
   }
 
   /** The replica's credentials: `null` if it should use its own configuration, `undefined` if not known yet. */
@@ -126,10 +120,11 @@ export class MasterGuard {
     this.#isAwaited = true;
   }
 
-  /** Invalidates the current credentials because the replica is being replaced. */
+  /** Locks out the replica because it is being replaced. Its acknowledgements would otherwise satisfy WAIT. */
   expectOther(): void {
     this.#user = null;
     this.#isClosed = false;
+    this.#isAwaited = true;
   }
 
   /** Accepts the master's current data on an administrator's request. */
@@ -176,7 +171,7 @@ export class MasterGuard {
   }
 
   /** Checks a new process for data loss, and issues credentials for the replica. */
-  async check(desired: ReplEntry, master: GuardedMaster): Promise<void> {
+  async check(desired: NodeAssignment, master: GuardedMaster): Promise<void> {
     const { client, run, observed } = master;
     const [peer] = desired.peers;
     if (run === null) {
@@ -189,6 +184,8 @@ export class MasterGuard {
       return;
     }
     const name = `undermoon-${run.id}`;
+    // The broker has recorded this very process as having every acknowledged write.
+    if (run.id === desired.sync?.masterRunId) this.accept(run.id);
     if (this.#accepted !== run.id) await this.#judge(desired, name, { ...master, run });
     if (this.#accepted !== run.id || this.#isUnsupported) return;
     if (!this.#isMarked) {
@@ -197,22 +194,17 @@ export class MasterGuard {
       this.#isMarked = marked.value.type !== 'error';
       if (marked.value.type === 'error') this.#disableGuard(desired, marked.value.value);
     }
-    let isConnected = isAttached(desired, peer.nodeAddress, observed);
-    if (isConnected && this.#isAwaited) {
-      // That connection's password has been revoked, so it cannot reconnect.
-      const dropped = await client.request(['CLIENT', 'KILL', 'TYPE', 'replica', 'USER', name]);
-      if (!dropped.ok) return;
-      isConnected = false;
-    }
+    const isConnected = !this.#isAwaited && isAttached(desired, peer.nodeAddress, observed);
     await this.#updatePassword(client, name, isConnected);
   }
 
   async #judge(
-    desired: ReplEntry,
+    desired: NodeAssignment,
     name: string,
     master: GuardedMaster & { readonly run: ServerRun },
   ): Promise<void> {
     const { client, run, observed } = master;
+    this.#user = null;
     const userReply = await client.request(['ACL', 'GETUSER', name]);
     if (!userReply.ok) return;
     if (userReply.value.type === 'error') {
@@ -247,13 +239,17 @@ export class MasterGuard {
 
   /** Resolves to `null` if the check must be repeated. */
   async #verdictOn(
-    desired: ReplEntry,
+    desired: NodeAssignment,
     master: GuardedMaster & { readonly run: ServerRun },
     wasRefused: boolean,
   ): Promise<RestartDecision | null> {
     const { client, run, observed, contents, partner } = master;
-    const judged = this.#judged?.run === run.id ? this.#judged : this.#beginWith(master);
-    this.#judged = judged;
+    const { clock } = this.#options;
+    if (this.#judged?.run !== run.id) {
+      this.#judged = { run: run.id, since: clock.monotonicMs() };
+      this.#replicaRunId = null;
+    }
+    const { since } = this.#judged;
     const [peer] = desired.peers;
     if (this.#isForced || peer === undefined) {
       this.#isForced = false;
@@ -262,31 +258,33 @@ export class MasterGuard {
     if (contents.isLoading) return null;
     const persistence = await client.request(['CONFIG', 'GET', 'append*']);
     if (!persistence.ok) return null;
-    const { clock, isWatched, isAlone } = this.#options;
+    const { sync = UNTRACKED } = desired;
     const ranBeforeMs = run.uptimeMs - (clock.monotonicMs() - this.#startedAt);
+    const isFirstSeen = !wasRefused && this.#accepted === null && sync.masterRunId === null;
     const own = decideLocally({
-      isWatched: isWatched(),
+      isWatched: desired.leaseMs !== null,
+      isWrongRun: sync.state === 'promoting',
       isPromoted: observed.kind === 'replica',
       isFollowed: isExpectedReplicaAttached(desired, peer.nodeAddress, observed),
-      isOld: !wasRefused && this.#accepted === null && ranBeforeMs >= OLDER_MS_MIN,
-      isPersistent: isPersistent(persistence.value, judged.isCopied),
+      isOld: isFirstSeen && ranBeforeMs >= OLDER_MS_MIN,
+      isPersistent: isPersistent(
+        persistence.value,
+        sync.state === 'in-sync' && desired.durability !== 'async',
+      ),
       keyCount: contents.keyCount,
     });
     if (own !== null) return own;
-    const reply = (await partner?.fetchStatuses()) ?? null;
-    const seenMs = clock.monotonicMs() - judged.since;
-    const pair = { master: desired.nodeAddress, replica: peer.nodeAddress, contents, seenMs };
-    const replicaState = classifyReplica(reply, pair);
-    this.#isBehindReplica = replicaState === 'ahead';
-    return decideByReplica(replicaState, { isAlone: isAlone(), keyCount: contents.keyCount });
-  }
-
-  /** Only the first check of a new process knows the state in which the previous one ended. */
-  #beginWith({ run, uncopiedMs }: GuardedMaster & { readonly run: ServerRun }): JudgedRun {
-    const { clock, ackWaitMs } = this.#options;
-    const waitMs = ackWaitMs();
-    const isCopied = waitMs !== null && uncopiedMs !== null && uncopiedMs < waitMs;
-    return { run: run.id, since: clock.monotonicMs(), isCopied };
+    const info = findBackendInfo((await partner?.fetchStatuses()) ?? null, peer.nodeAddress);
+    const replicaState = classifyReplica(info, {
+      master: desired.nodeAddress,
+      syncedRunId: sync.replicaRunId,
+      contents,
+      seenMs: clock.monotonicMs() - since,
+    });
+    const isOutOfSync = sync.state === 'out-of-sync';
+    const verdict = decideByReplica(replicaState, { isOutOfSync, keyCount: contents.keyCount });
+    this.#replicaRunId = verdict === 'lost' ? (info?.status?.runId ?? null) : null;
+    return verdict;
   }
 
   /** Gives the user a password until the replica has connected, then removes it. */
@@ -295,6 +293,7 @@ export class MasterGuard {
     name: string,
     isConnected: boolean,
   ): Promise<void> {
+    if (!isConnected && this.#user !== null) this.#isAwaited = false;
     if (isConnected && !this.#isClosed) {
       const closed = await client.request(['ACL', 'SETUSER', name, 'resetpass']);
       this.#isClosed = closed.ok;
@@ -306,6 +305,9 @@ export class MasterGuard {
       const password = randomBytes(24).toString('hex');
       const opened = await client.request(['ACL', 'SETUSER', name, 'resetpass', `>${password}`]);
       if (!opened.ok || opened.value.type === 'error') return;
+      // Any connection that is left used a revoked password, so it cannot come back.
+      const dropped = await client.request(['CLIENT', 'KILL', 'TYPE', 'replica', 'USER', name]);
+      if (!dropped.ok) return;
       this.#isClosed = false;
       this.#isAwaited = false;
       this.#user = { username: name, password };
@@ -354,10 +356,12 @@ function parseUserState(reply: RespValue): 'on' | 'off' | null {
 /**
  * Checks from the CONFIG GET reply whether the AOF of a restarted master can be trusted. Unless `appendfsync` is
  * `always`, Redis delays AOF writes while the disk is busy, so it may lack writes that were acknowledged as
- * replicated (`isCopied`).
+ * replicated (`isReplicated`).
  */
-function isPersistent(reply: RespValue, isCopied: boolean): boolean {
+function isPersistent(reply: RespValue, isReplicated: boolean): boolean {
   const items = reply.type === 'array' ? reply.items.map(getReplyText) : [];
   const readValue = (name: string): string | null | undefined => items[items.indexOf(name) + 1];
-  return readValue('appendonly') === 'yes' && (!isCopied || readValue('appendfsync') === 'always');
+  return (
+    readValue('appendonly') === 'yes' && (!isReplicated || readValue('appendfsync') === 'always')
+  );
 }

@@ -34,29 +34,34 @@ export class ReplicaLogin {
     this.#options = options;
   }
 
-  /**
-   * Sets the server's credentials for its master. `isNew` means that it had another master or none. It must not use
-   * its old credentials then, because the new master may have lost its data and a sync would wipe the replica too.
-   */
+  /** Sets the server's credentials for its master. Resolves to false if the master has issued none yet. */
   async prepare(
     client: RedisControlClient,
     { master, replica }: { readonly master: NodeAddress; readonly replica: NodeAddress },
-    { partner, isNew }: { readonly partner: PartnerLink; readonly isNew: boolean },
-  ): Promise<void> {
-    let reply = await partner.fetchUser(master, replica);
-    const attempts = isNew ? ATTEMPTS : 1;
-    for (let n = 1; reply.kind === 'later' && n < attempts; n++) {
-      await new Promise<void>((resolve) => {
-        this.#options.clock.after(ATTEMPT_PAUSE_MS, resolve);
-      });
-      reply = await partner.fetchUser(master, replica);
-    }
+    partner: PartnerLink,
+  ): Promise<boolean> {
+    const reply = await partner.fetchUser(master, replica);
     if (reply.kind === 'user') await this.#setCredentials(client, reply);
     else if (reply.kind === 'none') await this.#restore(client);
-    else if (isNew) {
-      await this.#setCredentials(client, {
-        username: INVALID_USER,
-        password: randomBytes(24).toString('hex'),
+    return reply.kind !== 'later';
+  }
+
+  /**
+   * Like `prepare`, for a server that is about to follow a new master in any case. It must not use its old
+   * credentials, because the new master may have lost its data and a sync would wipe the replica too.
+   */
+  async prepareOrLockOut(
+    client: RedisControlClient,
+    pair: { readonly master: NodeAddress; readonly replica: NodeAddress },
+    partner: PartnerLink,
+  ): Promise<void> {
+    for (let attempt = 1; !(await this.prepare(client, pair, partner)); attempt++) {
+      if (attempt === ATTEMPTS) {
+        const password = randomBytes(24).toString('hex');
+        return this.#setCredentials(client, { username: INVALID_USER, password });
+      }
+      await new Promise<void>((resolve) => {
+        this.#options.clock.after(ATTEMPT_PAUSE_MS, resolve);
       });
     }
   }

@@ -1,4 +1,5 @@
 import {
+  type Durability,
   getAddressHost,
   getAddressPort,
   type NodeAddress,
@@ -10,6 +11,14 @@ import { unreachable } from '@undermoon/runtime';
 import type { ObservedRole, ReplicaLink, ObservedReplica } from '../../stats/observed-role.ts';
 
 export type { ObservedRole, ReplicaLink };
+
+/** What the metadata says about a local server. */
+export interface NodeAssignment extends ReplEntry {
+  /** The lease duration, or `null` if the roles are unmanaged. */
+  readonly leaseMs: number | null;
+  /** `null` until the first routing metadata has arrived. */
+  readonly durability: Durability | null;
+}
 
 /** The command needed to bring a server into its desired role. */
 export type ReplicationAction =
@@ -116,6 +125,12 @@ function getRoleAction(desired: ReplEntry): ReplicationAction {
   };
 }
 
+/** Lists the proxies of these servers' peers. */
+export function listPartners(entries: readonly ReplEntry[]): readonly NodeAddress[] {
+  const proxies = entries.flatMap(({ peers }) => peers.map(({ proxyAddress }) => proxyAddress));
+  return [...new Set(proxies)];
+}
+
 export function getHealth(desired: ReplEntry, observed: ObservedRole): ReplicationHealth {
   if (observed.kind === 'unreachable') return 'unreachable';
   const master = getMaster(desired);
@@ -127,7 +142,7 @@ export function getHealth(desired: ReplEntry, observed: ObservedRole): Replicati
   return observed.link === 'connected' ? 'ok' : 'link-down';
 }
 
-export function isFollowing(
+function isFollowing(
   observed: Extract<ObservedRole, { kind: 'replica' }>,
   address: NodeAddress,
 ): boolean {

@@ -1,11 +1,12 @@
-import type { RespValue } from '@undermoon/resp';
-import { findBackendInfo, type NodeAddress } from '@undermoon/cluster-meta';
+import type { BackendInfo, NodeAddress } from '@undermoon/cluster-meta';
 import { isAheadOf, type ServerContents } from './history.ts';
 
 /** The state of a master that has restarted, or that this proxy sees for the first time. */
 export interface StartedMaster {
   /** True if a coordinator would fail it over when it is not served. */
   readonly isWatched: boolean;
+  /** True if the broker promoted another process of this server, so that nothing is known about its data. */
+  readonly isWrongRun: boolean;
   /** True if it is a replica that is being promoted. That decision already took its data into account. */
   readonly isPromoted: boolean;
   /** True if its replica is already connected, and therefore has the same data. */
@@ -49,44 +50,44 @@ export type RestartDecision =
 /** Decides from local information alone. Returns `null` if the replica's proxy must be asked. */
 export function decideLocally(master: StartedMaster): 'serve' | null {
   const { isWatched, isPromoted, isFollowed, isOld, isPersistent, keyCount } = master;
+  if (master.isWrongRun) return null;
   if (!isWatched || isPromoted || isFollowed || isOld) return 'serve';
   // A persistent master without keys has probably lost its disk.
   return isPersistent && keyCount !== 0 ? 'serve' : null;
 }
 
 /**
- * Decides from the replica's state. Returns `null` if it must be sampled again. `isAlone` means that the broker
- * considers the replica's proxy failed, so no takeover is possible. A master with older data is then served, but an
+ * Decides from the replica's state. Returns `null` if it must be sampled again. `isOutOfSync` means that the
+ * broker would not promote the replica. A master with older data is then served, but an
  * empty one waits, because the replica may return with all the data.
  */
 export function decideByReplica(
   replica: ReplicaState,
-  { isAlone, keyCount }: { readonly isAlone: boolean; readonly keyCount: number | null },
+  { isOutOfSync, keyCount }: { readonly isOutOfSync: boolean; readonly keyCount: number | null },
 ): RestartDecision | null {
   if (replica === 'stale') return null;
   if (replica === 'copy' || replica === 'ahead') return 'lost';
   if (replica === 'rival') return 'unsure';
-  const canServe = isAlone && keyCount !== null && keyCount > 0;
+  const canServe = isOutOfSync && keyCount !== null && keyCount > 0;
   return replica === 'silent' && !canServe ? 'unsure' : 'serve';
 }
 
 /** A restarted master and the replica that may have its data. */
 export interface RestartedPair {
   readonly master: NodeAddress;
-  readonly replica: NodeAddress;
+  /** The replica's process that the broker has recorded as in sync, or `null`. */
+  readonly syncedRunId: string | null;
   /** The master's data set. */
   readonly contents: ServerContents;
   /** Time since the master's new process was first seen. */
   readonly seenMs: number;
 }
 
-/** Classifies the replica from its proxy's reply to UMCTL INFOREPL. */
+/** Classifies the replica from its entry in its proxy's reply to UMCTL INFOREPL, which is `null` without one. */
 export function classifyReplica(
-  reply: RespValue | null,
-  { master, replica, contents: { keyCount, history }, seenMs }: RestartedPair,
+  info: BackendInfo | null,
+  { master, syncedRunId, contents: { keyCount, history }, seenMs }: RestartedPair,
 ): ReplicaState {
-  if (reply?.type === 'error') return 'untold';
-  const info = findBackendInfo(reply, replica);
   const follows = info?.peers.some(({ nodeAddress }) => nodeAddress === master);
   if (info?.role !== 'replica' || follows !== true) return 'silent';
   const { status } = info;
@@ -101,7 +102,7 @@ export function classifyReplica(
   if (isEmpty || isAhead === false) {
     return (status.sampledAgoMs ?? Infinity) < seenMs ? 'no-copy' : 'stale';
   }
-  if (status.lastInSyncAgoMs !== null) return 'copy';
+  if (status.hasSynced || (syncedRunId !== null && status.runId === syncedRunId)) return 'copy';
   // Before Redis 7, snapshots do not record their replication history, so the master is served.
   return replicaHistory?.older && history?.older ? 'rival' : 'no-copy';
 }

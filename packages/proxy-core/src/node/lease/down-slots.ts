@@ -1,0 +1,30 @@
+/** Recent down-slot counts reported by coordinators. */
+export interface DownSlotReports {
+  readonly since: number;
+  /** The lowest count in the current round. */
+  readonly lowest: number;
+  /** The lowest count in the previous round. */
+  readonly before: number;
+}
+
+export const NO_SLOTS_DOWN: DownSlotReports = { since: -Infinity, lowest: 0, before: 0 };
+
+/** Every coordinator reports at least once in this interval. */
+const ROUND_MS = 1000;
+
+/**
+ * Records a report. The lowest count in a round wins, because one coordinator may be partitioned from an owner that
+ * others can reach.
+ */
+export function recordDownSlots(
+  reports: DownSlotReports,
+  count: number,
+  at: number,
+): DownSlotReports {
+  if (at - reports.since < ROUND_MS) return { ...reports, lowest: Math.min(reports.lowest, count) };
+  return { since: at, lowest: count, before: reports.lowest };
+}
+
+export function getDownSlots({ lowest, before }: DownSlotReports): number {
+  return Math.min(lowest, before);
+}

@@ -1,0 +1,60 @@
+import { randomBytes } from 'node:crypto';
+import { getReplyText } from '@undermoon/resp';
+import { RedisControlClient, type RedisControlClientOptions } from '@undermoon/resp/node';
+import { parseReading, type ServerReading } from './server-sample.ts';
+
+export interface ServerProbeOptions extends RedisControlClientOptions {
+  /** Called when the server does not accept a connection. */
+  readonly onUnreachable: (reason: string) => void;
+}
+
+const SECTIONS = ['server', 'replication', 'persistence'] as const;
+
+/** Samples a local server over a connection of its own, so that no other control traffic delays a lease. */
+export class ServerProbe {
+  readonly #client: RedisControlClient;
+  readonly #onUnreachable: (reason: string) => void;
+  /** Stands in for the run ID of a server that reports none, since any new connection may lead to a new process. */
+  #connectionId = randomBytes(20).toString('hex');
+  #runId: string | null = null;
+
+  constructor(options: ServerProbeOptions) {
+    this.#onUnreachable = options.onUnreachable;
+    const onDown = (): void => {
+      const wasSampled = this.#runId !== null;
+      this.#runId = null;
+      this.#connectionId = randomBytes(20).toString('hex');
+      // Otherwise a port that accepts connections and closes them would be sampled in a tight loop.
+      if (wasSampled) options.onDown?.();
+    };
+    this.#client = new RedisControlClient({ ...options, onDown });
+  }
+
+  /** The run ID in the last sample on the current connection, or `null` if there is none. */
+  get runId(): string | null {
+    return this.#runId;
+  }
+
+  /** Resolves to `null` if the server is unreachable, busy or a master that is loading. Never rejects. */
+  async read(): Promise<ServerReading | null> {
+    const client = this.#client;
+    const opened = await client.connect();
+    if (!opened.ok) {
+      if (opened.code !== 'AUTH_REFUSED') this.#onUnreachable(opened.message);
+      return null;
+    }
+    // Servers before Redis 7 accept only one section per command.
+    const replies = await Promise.all(SECTIONS.map((name) => client.request(['INFO', name])));
+    const texts = replies.map((reply) =>
+      reply.ok && reply.value.type !== 'error' ? getReplyText(reply.value) : null,
+    );
+    if (texts.includes(null) || !client.isConnected) return null;
+    const reading = parseReading(texts.join('\n'), this.#connectionId);
+    this.#runId = reading?.runId ?? this.#runId;
+    return reading;
+  }
+
+  stop(): void {
+    this.#client.destroy();
+  }
+}

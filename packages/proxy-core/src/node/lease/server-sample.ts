@@ -1,0 +1,30 @@
+import { parseNodeAddress } from '@undermoon/cluster-meta';
+import type { ServerSample } from './shard-state.ts';
+
+/** The part of a sample that Redis itself reports. */
+export type ServerReading = Omit<ServerSample, 'isTrusted' | 'aheadReplicaRunId'>;
+
+/**
+ * Parses the text of INFO. A server without replication IDs gets an empty history, so that only its offsets are
+ * compared. Returns `null` if the text names no role, or if the server is a master that is still loading.
+ */
+export function parseReading(text: string, fallbackRunId: string): ServerReading | null {
+  const get = (name: string): string | undefined =>
+    new RegExp(String.raw`^${name}:(\S+)`, 'm').exec(text)?.[1];
+  const runId = get('run_id') ?? fallbackRunId;
+  const isLoading = get('loading') === '1';
+  const offset = Number(get('slave_repl_offset') ?? get('master_repl_offset') ?? 0);
+  const position = { history: get('master_replid') ?? '', offset };
+  if (!Number.isSafeInteger(offset)) return null;
+  if (get('role') === 'master') {
+    if (isLoading) return null;
+    return { runId, following: null, isLinked: false, isResyncing: false, position };
+  }
+  const host = get('master_host') ?? '';
+  const port = get('master_port') ?? '';
+  const following = parseNodeAddress(host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`);
+  if (following === null) return null;
+  // If the master dies during a full sync, Redis reports the sync for another minute, so require recent I/O.
+  const isResyncing = isLoading || Number(get('master_sync_last_io_seconds_ago')) <= 3;
+  return { runId, following, isLinked: get('master_link_status') === 'up', isResyncing, position };
+}
