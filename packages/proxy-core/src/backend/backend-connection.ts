@@ -17,7 +17,8 @@ import {
 import { ReplyDemux, type ReplyReceiver } from './reply-demux.ts';
 import { Backpressure } from './backpressure.ts';
 import { type ReplyTimeout, getHardTimeoutMs } from './reply-timeout.ts';
-import { type AckSource, UnackedReplies } from './unacked-replies.ts';
+import type { GateWaiter, ServerGate } from './server-gate.ts';
+import { MAX_BUFFERED_BYTES, UnackedReplies } from './unacked-replies.ts';
 import { type DrainWaiter, DrainWaiters } from './drain-waiters.ts';
 import type { ConnectHandler, ConnectTarget, Transport } from '../sockets/transport.ts';
 import type { TurnFlush } from '../event-loop/turn-flush.ts';
@@ -73,8 +74,8 @@ export interface BackendOptions extends BackendEndpoint {
   readonly waitMs: number;
   /** Maximum bytes of in-flight commands to retain, so that reads can be resent after a connection loss. */
   readonly resendBytesMax: number;
-  /** True if clients may use this server only while the lease is valid. See `ServingPermit`. */
-  readonly needsPermit: boolean;
+  /** Enforces the server's permit, or `null` for other proxies and for the proxy's own commands. */
+  readonly gate: ServerGate | null;
   /** True for a dedicated connection. Its in-flight commands are never resent on a new connection. */
   readonly isDedicated: boolean;
   /** Reading from clients pauses while more than this many bytes are queued for the socket. */
@@ -104,7 +105,7 @@ type State = 'idle' | 'connecting' | 'ready' | 'closed';
 const UNRESPONSIVE_AFTER_MS = 150;
 
 /** One pipelined connection to a Redis server, shared by many clients. */
-export class BackendConnection implements ConnectHandler, TurnFlush {
+export class BackendConnection implements ConnectHandler, TurnFlush, GateWaiter {
   readonly options: BackendOptions;
   /** Called when an established connection breaks or connecting times out, before the sinks are notified. */
   onLost: (() => void) | null = null;
@@ -123,6 +124,12 @@ export class BackendConnection implements ConnectHandler, TurnFlush {
   readonly #handshake: HandshakeRunner;
   /** Replies awaiting the replica's acknowledgement, or `null` if replies are delivered immediately. */
   #unackedReplies: UnackedReplies | null = null;
+  /** True while commands or replies wait for the permit. Later ones queue behind them. */
+  #isHeld = false;
+  #heldReplies: Buffer[] = [];
+  #heldReplyBytes = 0;
+  /** True if the server has been a replica since the oldest pending command was queued. */
+  #isForReplica = false;
 
   constructor(loop: DataLoop, options: BackendOptions) {
     this.#loop = loop;
@@ -130,7 +137,7 @@ export class BackendConnection implements ConnectHandler, TurnFlush {
     this.#handshake = new HandshakeRunner(options);
     this.#outage = new Outage(options);
     this.reader = new Backpressure(loop.clock, options.readerWaitMs, () => this.#transport);
-    this.#output = new BackendOutput(loop, this, (size) => this.#checkLeaseBeforeFlush(size));
+    this.#output = new BackendOutput(loop, this);
   }
 
   get state(): State {
@@ -144,13 +151,18 @@ export class BackendConnection implements ConnectHandler, TurnFlush {
 
   /** True if a reply is pending and the server has sent nothing for `UNRESPONSIVE_AFTER_MS`. */
   get isUnresponsive(): boolean {
-    const isPending = this.#state === 'ready' && this.pending > this.#output.gatedCount;
+    const isPending = this.#state === 'ready' && !this.#isHeld && this.pending > this.#output.gatedCount;
     return isPending && this.#loop.runningMs - this.#progressMs >= UNRESPONSIVE_AFTER_MS;
   }
 
-  /** Delays replies to writes until `acks` confirms that the replica has them. Passing `null` has no effect. */
-  awaitReplica(acks: AckSource | null): void {
-    if (acks !== null) this.#unackedReplies ??= new UnackedReplies(acks, this);
+  /** Number of pending replies whose commands have been written to the socket. */
+  get sentCount(): number {
+    return this.#state === 'ready' ? this.pending - this.#output.unsentCount : 0;
+  }
+
+  /** True while commands or replies wait for the permit. */
+  get isHeld(): boolean {
+    return this.#isHeld;
   }
 
   /** Routes the server's push frames to `pushes`. */
@@ -163,17 +175,11 @@ export class BackendConnection implements ConnectHandler, TurnFlush {
     return this.#demux.isCut;
   }
 
-  /** True if the lease has expired, so that this server must not be used. Clients get an error. */
-  get isLeaseExpired(): boolean {
-    const { needsPermit, address } = this.options;
-    return needsPermit && this.#loop.permit.isExpiredFor(address);
-  }
-
   /** True if reading from this backend's clients should pause (backpressure). */
   get isFull(): boolean {
     const { queuedBytesMax, pendingMax } = this.options;
     const queued = this.#transport === null ? 0 : this.#transport.queuedBytes;
-    const kept = this.#waiting.bytes + this.#output.gatedBytes;
+    const kept = this.#waiting.bytes + this.#output.waitingBytes;
     return kept + queued > queuedBytesMax || this.#demux.queue.total > pendingMax;
   }
 
@@ -188,7 +194,7 @@ export class BackendConnection implements ConnectHandler, TurnFlush {
   /**
    * Copies and sends the `count` commands in `bytes[start, end)`. Their replies go to `sink`.
    * @param canMerge Allows the replies to be delivered together with those of the sink's previous request.
-   * @returns `false` if nothing was sent because the server has been unreachable for too long.
+   * @returns `false` if nothing was sent because the server has been unreachable or without a permit for too long.
    */
   request(
     sink: ReplySink,
@@ -198,14 +204,12 @@ export class BackendConnection implements ConnectHandler, TurnFlush {
     start: number,
     end: number,
   ): boolean {
-    this.#checkLeaseBeforeFlush(end - start);
-    if (this.#state !== 'ready' && !this.#canWait()) {
+    if (!this.#canAccept()) {
       if (sink.isInternal !== true) this.options.counters[COMMANDS_UNREACHABLE]! += count;
       return false;
     }
-    if (this.#demux.queue.total === 0) this.#progressMs = this.#loop.runningMs;
+    this.#recordRequest(bytes, start, end, count);
     this.#demux.queue.push(sink, count, canMerge);
-    if (this.#unackedReplies !== null) this.#unackedReplies.recordSent(bytes, start, end, count);
     if (this.#state === 'ready') this.#append(bytes, start, end, count, -1);
     else this.#waiting.add(bytes.subarray(start, end), count, this.#outage.deadlineMs);
     return true;
@@ -214,12 +218,9 @@ export class BackendConnection implements ConnectHandler, TurnFlush {
   /** Resends commands that were never executed or are read-only. Takes ownership of the bytes. */
   resend(unit: LostUnit<ReplySink>): boolean {
     const { sink, bytes, count, lostAtMs } = unit;
-    this.#checkLeaseBeforeFlush(bytes.length);
-    if (this.#state !== 'ready' && !this.#canWait()) return false;
-    if (this.#demux.queue.total === 0) this.#progressMs = this.#loop.runningMs;
+    if (!this.#canAccept()) return false;
+    this.#recordRequest(bytes, 0, bytes.length, count);
     for (const part of unit.parts) this.#demux.queue.push(sink, part, false);
-    if (this.#unackedReplies !== null)
-      this.#unackedReplies.recordSent(bytes, 0, bytes.length, count);
     if (this.#state !== 'ready') this.#waiting.push(unit, this.#outage.deadlineMs);
     else {
       countResent(this.options.counters, unit);
@@ -266,7 +267,11 @@ export class BackendConnection implements ConnectHandler, TurnFlush {
   checkDeadline(extraMs = 0): boolean {
     const isPending = this.#handshake.isOn || this.#state === 'ready';
     if (!isPending || this.pending === 0 || this.reader.checkPaused()) return false;
-    if (this.#unackedReplies !== null && !this.#unackedReplies.isEmpty) return false;
+    if (this.#isHeld || this.#unackedReplies?.isEmpty === false) {
+      // These waits have their own limit, and are not the server's fault.
+      this.noteBusy();
+      return false;
+    }
     if (this.pending === this.#output.gatedCount) this.noteBusy();
     const idleMs = this.#loop.runningMs - this.#progressMs;
     if (idleMs >= getHardTimeoutMs(this.options) + extraMs) this.#fail('timeout');
@@ -290,17 +295,50 @@ export class BackendConnection implements ConnectHandler, TurnFlush {
   onBytes(buffer: Buffer, length: number): void {
     this.#progressMs = this.#loop.runningMs;
     if (this.#handshake.isOn) this.#onHandshakeBytes(buffer, length);
-    else if (this.#unackedReplies === null || !this.#unackedReplies.buffer(buffer, length))
+    else if (this.#unackedReplies?.buffer(buffer, length, this.#checkReplica()) !== true)
       this.deliver(buffer, length);
   }
 
   /** Passes replies to their sinks. The buffer is only accessed during the call. */
   deliver(buffer: Buffer, length: number): void {
-    // After the lease has expired, a reply may be stale or acknowledge a write that the next master lacks.
-    if (this.isLeaseExpired) {
-      this.#fail('lost');
-      return;
+    // Without a permit, a reply may be stale or acknowledge a write that the next master lacks.
+    if (!this.waitsForPermit()) this.#dispatch(buffer, length);
+    else {
+      this.#heldReplies.push(Buffer.from(buffer.subarray(0, length)));
+      this.#heldReplyBytes += length;
+      if (this.#heldReplyBytes > MAX_BUFFERED_BYTES) this.pauseReading(true);
     }
+  }
+
+  /** Returns `true` if the server must not be used now. The gate then calls `resume` or `abort`. */
+  waitsForPermit(): boolean {
+    const { gate } = this.options;
+    if (this.#isHeld) return true;
+    if (gate === null || this.#checkReplica() || gate.isOpen) return false;
+    this.#isHeld = true;
+    gate.wait(this);
+    return true;
+  }
+
+  // Cold path: once per lapsed lease.
+  resume(): void {
+    const replies = Buffer.concat(this.#heldReplies);
+    if (replies.length > MAX_BUFFERED_BYTES) this.pauseReading(false);
+    this.#endHold();
+    this.noteBusy();
+    if (this.#transport !== null) this.#output.sendHeld(this.#transport);
+    if (replies.length > 0) this.#dispatch(replies, replies.length);
+    else this.#afterEvent();
+  }
+
+  #endHold(): void {
+    this.#isHeld = false;
+    this.#heldReplies = [];
+    this.#heldReplyBytes = 0;
+    this.options.gate?.stopWaiting(this);
+  }
+
+  #dispatch(buffer: Buffer, length: number): void {
     if (this.#demux.deliver(this, buffer, length)) {
       this.#outage.onReply();
       this.#output.settle(this.#demux.queue.total);
@@ -339,10 +377,7 @@ export class BackendConnection implements ConnectHandler, TurnFlush {
   }
 
   flushTurn(): void {
-    if (this.#transport !== null && this.#state === 'ready') {
-      if (this.isLeaseExpired) this.#fail('lost');
-      else this.#output.flush(this.#transport);
-    }
+    if (this.#transport !== null && this.#state === 'ready') this.#output.flush(this.#transport);
     if (!this.#drainWaiters.isEmpty && !this.isFull) this.#drainWaiters.wake(this.#loop, this);
   }
 
@@ -354,23 +389,35 @@ export class BackendConnection implements ConnectHandler, TurnFlush {
     return this.#handshake.isOn && !this.options.isPeer;
   }
 
+  #canAccept(): boolean {
+    if (this.options.gate?.isTimedOut === true) return false;
+    return this.#state === 'ready' || this.#canWait();
+  }
+
   #canWait(): boolean {
     if (this.#state === 'closed' || this.#isDraining) return false;
     const nowMs = this.#loop.runningMs;
-    this.#outage.setLeaseExpired(this.isLeaseExpired, nowMs);
     const mayWait = this.#outage.onRequest(nowMs) || this.#isAwaitingHandshake;
     this.#reconnect(nowMs);
     // Even with `waitMs` of 0, commands wait for a connection attempt that is in progress.
     return mayWait || (this.options.waitMs === 0 && this.#state === 'connecting');
   }
 
-  /**
-   * Checks the lease before a command that does not fit into the current batch, since appending it flushes the
-   * batch immediately.
-   */
-  #checkLeaseBeforeFlush(size: number): void {
-    if (this.#state === 'ready' && this.#output.isFullWith(size) && this.isLeaseExpired)
-      this.#fail('lost');
+  /** Must be called before the commands are added to the queue of pending replies. */
+  #recordRequest(bytes: Buffer, start: number, end: number, count: number): void {
+    const isFirst = this.#demux.queue.total === 0;
+    if (isFirst) this.#progressMs = this.#loop.runningMs;
+    const { gate } = this.options;
+    if (gate === null) return;
+    this.#isForReplica = (isFirst || this.#isForReplica) && gate.isReplica;
+    const isTracked = gate.durability !== 'async';
+    if (isTracked) this.#unackedReplies ??= new UnackedReplies(gate.acks, this);
+    this.#unackedReplies?.recordSent(bytes, start, end, count, isTracked);
+  }
+
+  /** Checks whether the pending commands need neither a permit nor the acknowledgement of a replica. */
+  #checkReplica(): boolean {
+    return (this.#isForReplica &&= this.options.gate?.isReplica === true);
   }
 
   #append(bytes: Buffer, start: number, end: number, count: number, lostAtMs: number): void {
@@ -380,7 +427,6 @@ export class BackendConnection implements ConnectHandler, TurnFlush {
 
   #reconnect(nowMs: number): void {
     if (this.#state !== 'idle' || this.#isDraining) return;
-    this.#outage.setLeaseExpired(this.isLeaseExpired, nowMs);
     if (!this.#outage.mayConnect(nowMs)) return;
     this.#state = 'connecting';
     this.#connectingSinceMs = this.#loop.clock.monotonicMs();
@@ -423,6 +469,7 @@ export class BackendConnection implements ConnectHandler, TurnFlush {
     this.#handshake.end();
     this.reader.onLost();
     this.#unackedReplies?.clear();
+    this.#endHold();
     this.#state = isFinal || this.#isDraining ? 'closed' : 'idle';
     transport?.destroy();
     const waitMs = isFinal || (wasReady && this.options.isDedicated) ? 0 : this.options.waitMs;

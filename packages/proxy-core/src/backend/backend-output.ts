@@ -11,17 +11,26 @@ import type { Transport } from '../sockets/transport.ts';
 interface Connection extends TurnFlush {
   readonly options: {
     readonly address: NodeAddress;
-    readonly needsPermit: boolean;
+    readonly gate: object | null;
     readonly waitMs: number;
     readonly resendBytesMax: number;
   };
+  /** Returns `true` if the server must not be used now. The connection calls `sendHeld` when that changes. */
+  waitsForPermit(): boolean;
+}
+
+/** Commands that were due to be written while the server had no permit. */
+interface HeldBatch {
+  readonly bytes: Buffer;
+  /** The sequence number of the last command. */
+  readonly end: number;
+  readonly lostAtMs: number;
 }
 
 /** Batches the commands for one backend connection, writes them, and retains them until their replies arrive. */
 export class BackendOutput {
   readonly #loop: DataLoop;
   readonly #connection: Connection;
-  readonly #check: (size: number) => void;
   /** Commands waiting for their keys to be migrated, or `null` if the server has all keys of its slots. */
   #gate: KeyGate | null = null;
   readonly #arena: Arena;
@@ -31,13 +40,15 @@ export class BackendOutput {
   #slabLostAtMs = -1;
   /** Number of commands appended since the connection was established. */
   #commandCount = 0;
+  /** How many of them have been written to the socket. */
+  #writtenCount = 0;
+  #held: HeldBatch[] = [];
+  #heldBytes = 0;
 
-  /** @param check Called before gated commands are sent. See `KeyGate`. */
-  constructor(loop: DataLoop, connection: Connection, check: (size: number) => void) {
+  constructor(loop: DataLoop, connection: Connection) {
     const { waitMs, resendBytesMax } = connection.options;
     this.#loop = loop;
     this.#connection = connection;
-    this.#check = check;
     this.#arena = loop.arena;
     this.#sent = new SentLog(loop.arena, waitMs === 0 ? 0 : resendBytesMax);
   }
@@ -47,8 +58,14 @@ export class BackendOutput {
     return this.#gate === null ? 0 : this.#gate.count;
   }
 
-  get gatedBytes(): number {
-    return this.#gate === null ? 0 : this.#gate.bytes;
+  /** Number of commands that have not been written to the socket. */
+  get unsentCount(): number {
+    return this.#commandCount - this.#writtenCount + this.gatedCount;
+  }
+
+  /** Size of the commands that wait for their keys or for the permit. */
+  get waitingBytes(): number {
+    return this.#heldBytes + (this.#gate === null ? 0 : this.#gate.bytes);
   }
 
   /** Copies `count` commands into the current batch. Returns `true` if they start a new batch. */
@@ -70,15 +87,12 @@ export class BackendOutput {
   /** Hands the commands to the key gate if one is needed, and returns whether it did. */
   #isGated(transport: Transport, bytes: Buffer, count: number, lostAtMs: number): boolean {
     const { arriving, requests } = this.#loop;
-    const { address, needsPermit: isForClients } = this.#connection.options;
-    const isShared = isForClients && arriving?.isShared(address) === true;
+    const { address, gate: serverGate } = this.#connection.options;
+    const isShared = serverGate !== null && arriving?.isShared(address) === true;
     if (isShared) {
-      this.#gate ??= new KeyGate(address, {
-        check: this.#check,
-        send: (sent, ...rest) => {
-          if (this.#addToBatch(transport, sent, 0, sent.length, ...rest))
-            requests.add(this.#connection);
-        },
+      this.#gate ??= new KeyGate(address, (sent, ...rest) => {
+        if (this.#addToBatch(transport, sent, 0, sent.length, ...rest))
+          requests.add(this.#connection);
       });
     } else if (this.gatedCount === 0) this.#gate = null;
     const gate = this.#gate;
@@ -99,8 +113,9 @@ export class BackendOutput {
     this.#commandCount += count;
     if (size > SLAB_BYTES) {
       const copy = Buffer.from(bytes.subarray(start, end));
-      transport.write(copy);
-      this.#sent.keepCopy(copy, this.#commandCount, lostAtMs, transport.queuedBytes);
+      const batch = { bytes: copy, end: this.#commandCount, lostAtMs };
+      if (this.#connection.waitsForPermit()) this.#hold(batch);
+      else this.#write(transport, batch);
       return false;
     }
     if (lostAtMs >= 0) this.#slabLostAtMs = lostAtMs;
@@ -113,11 +128,6 @@ export class BackendOutput {
     return true;
   }
 
-  /** Checks whether appending `size` bytes would overflow the batch and so flush it immediately. */
-  isFullWith(size: number): boolean {
-    return size > SLAB_BYTES - (this.#slab === null ? 0 : this.#slab.length);
-  }
-
   /** Writes the current batch to the socket. */
   flush(transport: Transport): void {
     const slab = this.#slab;
@@ -125,6 +135,12 @@ export class BackendOutput {
     const lostAtMs = this.#slabLostAtMs;
     this.#slab = null;
     this.#slabLostAtMs = -1;
+    if (this.#connection.waitsForPermit()) {
+      this.#hold({ bytes: Buffer.from(slab.view()), end: this.#commandCount, lostAtMs });
+      this.#arena.release(slab);
+      return;
+    }
+    this.#writtenCount = this.#commandCount;
     const isQueued = transport.queuedBytes > 0;
     if (!isQueued && transport.write(slab.view(), slab)) {
       this.#sent.keepSlab(slab, this.#commandCount, lostAtMs);
@@ -137,6 +153,24 @@ export class BackendOutput {
       this.#arena.release(slab);
     }
     this.#sent.keepCopy(copy, this.#commandCount, lostAtMs, transport.queuedBytes);
+  }
+
+  // Cold path: once per lapsed lease.
+  /** Writes the commands that were held while the server had no permit. */
+  sendHeld(transport: Transport): void {
+    for (const batch of this.#held.splice(0)) this.#write(transport, batch);
+    this.#heldBytes = 0;
+  }
+
+  #hold(batch: HeldBatch): void {
+    this.#held.push(batch);
+    this.#heldBytes += batch.bytes.length;
+  }
+
+  #write(transport: Transport, { bytes, end, lostAtMs }: HeldBatch): void {
+    this.#writtenCount = end;
+    transport.write(bytes);
+    this.#sent.keepCopy(bytes, end, lostAtMs, transport.queuedBytes);
   }
 
   /** Releases all commands except the last `pending`, which are still in flight. */
@@ -154,10 +188,11 @@ export class BackendOutput {
     const { batches, repliedCount } = this.#sent.remains(completed, unsentBytes);
     const gated = this.#gate?.takeAll() ?? [];
     const slab = this.#slab;
-    if (slab === null) return { batches: [...batches, ...gated], repliedCount };
-    const lostAtMs = this.#slabLostAtMs;
-    const last = { bytes: slab.view(), sentBytes: 0, lostAtMs, wasSent: lostAtMs >= 0 };
-    return { batches: [...batches, last, ...gated], repliedCount };
+    const last = slab === null ? [] : [{ bytes: slab.view(), lostAtMs: this.#slabLostAtMs }];
+    const unsent = [...this.#held, ...last].map(({ bytes, lostAtMs }) => {
+      return { bytes, sentBytes: 0, lostAtMs, wasSent: lostAtMs >= 0 };
+    });
+    return { batches: [...batches, ...unsent, ...gated], repliedCount };
   }
 
   /** Resets the output for the next connection. */
@@ -168,5 +203,8 @@ export class BackendOutput {
     this.#slab = null;
     this.#slabLostAtMs = -1;
     this.#commandCount = 0;
+    this.#writtenCount = 0;
+    this.#held = [];
+    this.#heldBytes = 0;
   }
 }

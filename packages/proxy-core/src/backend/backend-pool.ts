@@ -1,21 +1,20 @@
-import type { Durability, NodeAddress } from '@undermoon/cluster-meta';
+import type { NodeAddress } from '@undermoon/cluster-meta';
 import {
   BackendConnection,
   type BackendEndpoint,
   type BackendOptions,
 } from './backend-connection.ts';
 import type { DataLoop } from '../event-loop/data-loop.ts';
-import { ReplicaAcks } from './replica-acks.ts';
+import type { ServerGates } from './server-gate.ts';
 import type { BackendStats } from '../stats/proxy-stats.ts';
 
 export interface BackendPoolOptions extends Omit<
   BackendOptions,
-  keyof BackendEndpoint | 'address' | 'protocol' | 'isDedicated' | 'needsPermit'
+  keyof BackendEndpoint | 'address' | 'protocol' | 'isDedicated' | 'gate'
 > {
   readonly connectionsPerNode: number;
   readonly getEndpoint: (address: NodeAddress) => BackendEndpoint;
-  /** Maximum time for which the reply to a write waits for the replica's acknowledgement. */
-  readonly ackTimeoutMs: number;
+  readonly gates: ServerGates;
 }
 
 /** The shared connections to one Redis server: a fixed number per protocol version, each opened on first use. */
@@ -35,23 +34,19 @@ export class BackendGroup {
    */
   readonly #resp2: (BackendConnection | null)[];
   readonly #resp3: (BackendConnection | null)[];
-  /** Tracks the replica's acknowledgements. Created when writes to this server first have to wait for them. */
-  #acks: ReplicaAcks | null = null;
   readonly #loop: DataLoop;
-  readonly #options: BackendPoolOptions;
   readonly #shared: Omit<BackendOptions, 'protocol'>;
   #isDraining = false;
 
   constructor(loop: DataLoop, address: NodeAddress, options: BackendPoolOptions) {
     this.address = address;
     this.#loop = loop;
-    this.#options = options;
     const endpoint = options.getEndpoint(address);
     this.#shared = {
       ...options,
       ...endpoint,
       address,
-      needsPermit: !endpoint.isPeer,
+      gate: endpoint.isPeer ? null : options.gates.get(address),
       isDedicated: false,
     };
     this.#resp2 = Array.from({ length: options.connectionsPerNode }, () => null);
@@ -76,30 +71,6 @@ export class BackendGroup {
     return flowing < 0 ? index : flowing;
   }
 
-  get acks(): ReplicaAcks | null {
-    return this.#acks;
-  }
-
-  /** Sets whether replies to writes wait for the replica. Takes effect with the next reply. */
-  set durability(durability: Durability) {
-    if (this.#acks === null && durability !== 'async') {
-      const { address } = this;
-      const options = { ...this.#options, ...this.#options.getEndpoint(address), address };
-      const own = {
-        ...options,
-        isDedicated: true,
-        needsPermit: true,
-        waitMs: 0,
-        resendBytesMax: 0,
-        protocol: 2 as const,
-      };
-      const connect = (): BackendConnection => new BackendConnection(this.#loop, own);
-      this.#acks = new ReplicaAcks(this.#loop, { ...options, connect });
-      for (const connection of this.connections()) connection.awaitReplica(this.#acks);
-    }
-    if (this.#acks !== null) this.#acks.durability = durability;
-  }
-
   /** Returns the connections that have been created so far. */
   connections(): readonly BackendConnection[] {
     return [...this.#resp2, ...this.#resp3].filter((connection) => connection !== null);
@@ -119,7 +90,6 @@ export class BackendGroup {
     const connection = new BackendConnection(this.#loop, { ...this.#shared, protocol });
     // The server may have restarted, which clears its script cache.
     connection.onLost = () => this.scripts.clear();
-    connection.awaitReplica(this.#acks);
     connections[index] = connection;
     // Callers with a stale reference to this group get a connection that rejects requests.
     if (this.#isDraining) connection.drain();
@@ -155,19 +125,13 @@ export class BackendPool {
     return addresses.flatMap((address) => kept.get(address) ?? []);
   }
 
-  /** Sets which servers own slots, and whether writes to them wait for the replica. */
-  useMasters(addresses: ReadonlySet<NodeAddress>, durability: Durability): void {
+  /** Sets which servers own slots. */
+  useMasters(addresses: ReadonlySet<NodeAddress>): void {
     for (const [address, group] of this.#groups) {
-      group.durability = addresses.has(address) ? durability : 'async';
       group.isFormerMaster =
         !addresses.has(address) && (group.isFormerMaster || this.#masters.has(address));
     }
     this.#masters = addresses;
-  }
-
-  /** Returns the tracker of replica acknowledgements for a server, or `null` if its writes need none. */
-  getReplicaAcks(address: NodeAddress): ReplicaAcks | null {
-    return this.#groups.get(address)?.acks ?? null;
   }
 
   /** Returns all shared connections to a server, including those that are draining. */
@@ -191,7 +155,6 @@ export class BackendPool {
   tick(): Set<NodeAddress> {
     const late = new Set<NodeAddress>();
     for (const group of this.#groups.values()) {
-      group.acks?.tick();
       group.isUnresponsive = false;
       for (const connection of group.connections()) {
         connection.tick();
@@ -216,7 +179,6 @@ export class BackendPool {
 
   destroy(): void {
     for (const group of this.#groups.values()) {
-      group.acks?.destroy();
       for (const connection of group.connections()) connection.destroy();
     }
     for (const connection of this.#draining) connection.destroy();

@@ -6,7 +6,7 @@ import {
   type BackendOptions,
 } from './backend-connection.ts';
 import type { DataLoop } from '../event-loop/data-loop.ts';
-import type { AckSource } from './unacked-replies.ts';
+import type { ServerGates } from './server-gate.ts';
 import { sendTextCommand } from './reply-text.ts';
 import { LivenessCheck } from './liveness-check.ts';
 
@@ -16,17 +16,16 @@ export const REPLY_NO_CONNECTION: Buffer = errorReply(
 );
 
 interface SharedConnections {
-  /** Returns the tracker of replica acknowledgements for a server, or `null` if its writes need none. */
-  getReplicaAcks(address: NodeAddress): AckSource | null;
   connectionsTo(address: NodeAddress): readonly BackendConnection[];
 }
 
 export interface DedicatedPoolOptions extends Omit<
   BackendOptions,
-  keyof BackendEndpoint | 'address' | 'protocol' | 'resendBytesMax' | 'isDedicated' | 'needsPermit'
+  keyof BackendEndpoint | 'address' | 'protocol' | 'resendBytesMax' | 'isDedicated' | 'gate'
 > {
   readonly getEndpoint: (address: NodeAddress) => BackendEndpoint;
   readonly shared: SharedConnections;
+  readonly gates: ServerGates;
   /** Maximum number of open connections, counting both reserved and idle ones. */
   readonly connectionsMax: number;
   /** How long an idle connection stays open. */
@@ -206,9 +205,6 @@ export class DedicatedPool {
       this.#idle.delete(entry);
       entry.connection.destroy();
     }
-    for (const { connection, address } of [...this.#reserved, ...this.#idle]) {
-      connection.awaitReplica(this.#options.shared.getReplicaAcks(address));
-    }
     for (const { holder } of this.#reserved) holder.onTableChange?.();
   }
 
@@ -219,8 +215,8 @@ export class DedicatedPool {
     isForClients: boolean,
   ): BackendConnection {
     const fixed = { ...this.#options, ...this.#options.getEndpoint(address) };
-    const needsPermit = isForClients && !fixed.isPeer;
-    const own = { address, protocol, waitMs, needsPermit, resendBytesMax: 0, isDedicated: true };
+    const gate = isForClients && !fixed.isPeer ? fixed.gates.get(address) : null;
+    const own = { address, protocol, waitMs, gate, resendBytesMax: 0, isDedicated: true };
     const options = { ...fixed, ...own };
     return new BackendConnection(this.#loop, options);
   }
@@ -238,9 +234,7 @@ export class DedicatedPool {
     this.#liveness.tick(this.#getBlockedAddresses(), late);
     for (const entry of this.#idle) {
       entry.connection.checkDeadline();
-      const isKept = this.#loop.nowMs - entry.idleSinceMs < this.#options.idleMs;
-      // Without a lease, a reused connection would fail immediately, whereas a new one waits for the lease.
-      if (isKept && !entry.connection.isLeaseExpired) continue;
+      if (this.#loop.nowMs - entry.idleSinceMs < this.#options.idleMs) continue;
       this.#idle.delete(entry);
       entry.connection.destroy();
     }
@@ -312,7 +306,6 @@ export class DedicatedPool {
     holder: DedicatedConnectionHolder,
   ): DedicatedConnection {
     const connection = this.#createConnection(address, protocol, this.#options.waitMs, true);
-    connection.awaitReplica(this.#options.shared.getReplicaAcks(address));
     const entry = new DedicatedConnection(connection, holder);
     this.#reserved.add(entry);
     connection.onLost = () => {

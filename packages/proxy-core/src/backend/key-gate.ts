@@ -11,11 +11,7 @@ interface Gated {
   sent: Buffer | null;
 }
 
-interface Outlet {
-  /** Called before delayed commands are sent. It fails the connection if the lease has expired in the meantime. */
-  readonly check: (size: number) => void;
-  readonly send: (bytes: Buffer, count: number, lostAtMs: number) => void;
-}
+type Send = (bytes: Buffer, count: number, lostAtMs: number) => void;
 
 /**
  * Delays the commands of one connection, in order, until their keys have arrived from an undermoon 0.6 source. This
@@ -26,14 +22,14 @@ export class KeyGate {
   count = 0;
   bytes = 0;
   readonly #server: NodeAddress;
-  readonly #outlet: Outlet;
+  readonly #send: Send;
   readonly #needed = new NeededKeys();
   /** Oldest first. */
   readonly #waiting = new Set<Gated>();
 
-  constructor(server: NodeAddress, outlet: Outlet) {
+  constructor(server: NodeAddress, send: Send) {
     this.#server = server;
-    this.#outlet = outlet;
+    this.#send = send;
   }
 
   /** Copies and enqueues commands. If `arriving` is `null`, they wait only for the commands ahead of them. */
@@ -48,7 +44,6 @@ export class KeyGate {
     const missing = commands.flatMap(({ keys }) => keys);
     if (missing.length === 0) return this.#open(gated, encodeGatedCommands(commands, true));
     arriving.fetch(this.#server, missing, (haveArrived) => {
-      if (this.#waiting.has(gated)) this.#outlet.check(this.bytes);
       this.#open(gated, encodeGatedCommands(commands, haveArrived));
     });
   }
@@ -69,7 +64,7 @@ export class KeyGate {
       this.#waiting.delete(first);
       this.count -= first.count;
       this.bytes -= first.bytes.length;
-      this.#outlet.send(first.sent, first.count, first.lostAtMs);
+      this.#send(first.sent, first.count, first.lostAtMs);
     }
   }
 }

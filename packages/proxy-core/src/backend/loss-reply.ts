@@ -4,10 +4,10 @@ import type { BackendLoss } from './lost-replies.ts';
 
 /** Builds the error for a client whose command will get no reply from the backend. */
 export function lossReply(source: BackendConnection, loss: BackendLoss): Buffer {
-  const { address } = source.options;
+  const { address, gate } = source.options;
   switch (loss) {
     case 'unreachable':
-      return source.isLeaseExpired ? REPLY_NOT_PERMITTED : unreachableReply(address);
+      return gate?.isOpen === false && !gate.isReplica ? REPLY_NOT_PERMITTED : unreachableReply(address);
     case 'lost':
       return errorReply(
         `ERR connection to ${address} was lost, the command may have been executed`,

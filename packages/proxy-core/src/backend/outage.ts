@@ -28,7 +28,6 @@ export class Outage {
   #retryAtMs = 0;
   #failures = 0;
   #connectedAtMs = 0;
-  #isLeaseExpired = false;
 
   constructor(limits: OutageLimits) {
     this.#limits = limits;
@@ -61,20 +60,8 @@ export class Outage {
     return nowMs - this.#sinceMs < waitMs;
   }
 
-  /**
-   * Records whether the lease has expired, which forbids connecting. When the lease is renewed, the waiting period
-   * starts again.
-   */
-  setLeaseExpired(isLeaseExpired: boolean, nowMs: number): void {
-    if (this.#isLeaseExpired && !isLeaseExpired) {
-      this.#sinceMs = nowMs;
-      this.#failures = 0;
-    }
-    this.#isLeaseExpired = isLeaseExpired;
-  }
-
   mayConnect(nowMs: number): boolean {
-    return !this.#isLeaseExpired && nowMs >= this.#retryAtMs;
+    return nowMs >= this.#retryAtMs;
   }
 
   onConnected(nowMs: number): void {

@@ -1,100 +1,138 @@
-// Acknowledges writes only after the replica has them. A master's replies are buffered until a WAIT that was sent
-// after their arrival succeeds. One WAIT covers the replies of all connections to that server, so concurrent writers
-// share its cost:
+// Acknowledges writes only after the replica has them, or while the master is solo. A master's replies are buffered
+// until a probe that was sent after their arrival succeeds. One probe covers the replies of all connections to that
+// server, so concurrent writers share its cost:
 //
-//   connection 1   -- reply a --- reply b ------------------ reply d --
-//   connection 2   ------- reply c ------------------------------------
-//   probe                              [ SWAPDB 0 0, WAIT ]    [ next …
-//   to clients                                           a b c
+//   connection 1   -- reply a --- reply b ------------------------------ reply d --
+//   connection 2   ------- reply c ------------------------------------------------
+//   probe                              [ ROLE, SWAPDB 0 0, WAIT, ROLE ]    [ next …
+//   to clients                                                       a b c
 //
-// SWAPDB 0 0 changes nothing, but it is replicated, which gives WAIT on this connection an offset to wait for.
+// Only the offsets decide: the first ROLE gives the master's, and the second must show that the shard's replica has
+// reached it. The result of WAIT proves nothing, because it counts any replica, such as a change data capture tool.
+// WAIT merely blocks until it is worth looking. SWAPDB 0 0 changes nothing, but it is replicated, which gives WAIT
+// on this connection an offset to wait for.
 
 import type { Durability, NodeAddress } from '@undermoon/cluster-meta';
 import { NOOP_WRITE } from '@undermoon/migration';
 import { encodeCommand } from '@undermoon/resp';
 import type { Logger } from '@undermoon/runtime';
 import type { DataLoop } from '../event-loop/data-loop.ts';
-import { REPLICA_ACKS_MISSED } from '../stats/loop-counters.ts';
+import type { PermitView } from '../event-loop/server-permits.ts';
 import type { TurnFlush } from '../event-loop/turn-flush.ts';
+import { SOLO_WRITES } from '../stats/loop-counters.ts';
 import type { BackendConnection, ReplySink } from './backend-connection.ts';
-import type { AckSource, UnackedReplies } from './unacked-replies.ts';
 import type { BackendLoss } from './lost-replies.ts';
+import type { AckSource, UnackedReplies } from './unacked-replies.ts';
 
-/** Interval between probes of an unresponsive replica. */
-const PROBE_INTERVAL_MS = 1000;
-/** Timeout of the first WAIT for a replica that is about to shut down. */
-const LEAVING_WAIT_MS = 100;
+/** The timeout of one WAIT. It is short, because a WAIT whose replies were released solo delays the next probe. */
+const WAIT_MS = 100;
 const ROLE = encodeCommand(['ROLE']);
-/** Matches the reply to ROLE from a master with a connected replica. */
-const HAS_REPLICA = /master\r\n:\d+\r\n\*[1-9]/;
+const PROBE = [ROLE, NOOP_WRITE, encodeWait(1), ROLE];
+/** The start of a master's reply to ROLE, and one replica in it: host, port and acknowledged offset. */
+const MASTER_OFFSET = /^\*3\r\n\$6\r\nmaster\r\n:(\d+)\r\n/;
+const REPLICA = /\*3\r\n\$\d+\r\n(.*)\r\n\$\d+\r\n(\d+)\r\n\$\d+\r\n(\d+)\r\n/g;
+const IS_REPLICA = '*5\r\n$5\r\nslave\r\n';
 
 export interface ReplicaAcksOptions {
   readonly address: NodeAddress;
-  /**
-   * Maximum time for which the reply to a write waits for the replica. It exceeds the lease duration, so a
-   * partitioned proxy never acknowledges the write.
-   */
-  readonly ackTimeoutMs: number;
+  /** Maximum time for which a command waits for the permit, or a reply for the replica. */
+  readonly timeoutMs: number;
   readonly counters: Float64Array;
   readonly logger: Logger;
-  /** Opens a connection that is used only for WAIT. */
+  /** Opens a connection that is used only for probes. */
   connect(): BackendConnection;
 }
 
-/** Sends WAIT to one master on behalf of all of an event loop's connections to it. */
+/** The part of `ServerGate` that the acknowledgements need. */
+interface Gate {
+  readonly durability: Durability;
+  /** Calls `poll` every few milliseconds while `isWaiting` is true. */
+  startPolling(): void;
+}
+
+/** Buffered replies that are released together. */
+interface Round {
+  readonly replies: UnackedReplies[];
+  /** When the first of them arrived. */
+  sinceMs: number;
+}
+
+/** Confirms the replication of writes to one master, on behalf of all of an event loop's connections to it. */
 export class ReplicaAcks implements AckSource, TurnFlush, ReplySink {
   readonly owner = null;
   readonly isInternal = true;
-  durability: Durability = 'async';
   readonly #loop: DataLoop;
+  readonly #gate: Gate;
+  readonly #permit: PermitView;
   readonly #options: ReplicaAcksOptions;
-  readonly #waitRequest: Buffer;
   #connection: BackendConnection | null = null;
-  /** Replies that the next WAIT will cover. */
-  #next: UnackedReplies[] = [];
-  /** Replies that the in-flight WAIT covers. */
-  #covered: UnackedReplies[] = [];
-  #isInFlight = false;
-  #sentAtMs = 0;
+  /** The replies that the current probe covers, and those that arrived after it was sent. */
+  #covered: Round = { replies: [], sinceMs: 0 };
+  #next: Round = { replies: [], sinceMs: 0 };
+  /** The offset that the replica must reach for the covered replies, or `null` until the master has reported it. */
+  #offset: number | null = null;
   #isScheduled = false;
-  /** When to probe an unresponsive replica again. While it is nonzero, writes do not wait. */
-  #degradedUntilMs = 0;
-  #replyText = '';
+  /** The replies to the probe that is in flight: the last is ROLE, and the one before is WAIT. */
+  readonly #replies: string[] = [];
+  #partialReply = '';
   #pendingReplies = 0;
 
-  constructor(loop: DataLoop, options: ReplicaAcksOptions) {
+  constructor(loop: DataLoop, gate: Gate, permit: PermitView, options: ReplicaAcksOptions) {
     this.#loop = loop;
+    this.#gate = gate;
+    this.#permit = permit;
     this.#options = options;
-    this.#waitRequest = encodeWait(options.ackTimeoutMs);
   }
 
-  get isOn(): boolean {
-    return this.durability !== 'async' && this.#degradedUntilMs === 0;
+  get isRequired(): boolean {
+    const { durability } = this.#gate;
+    return durability === 'replicated' ? !this.#permit.isSolo : durability !== 'async';
   }
 
-  get #waitedMs(): number {
-    return this.#loop.nowMs - this.#sentAtMs;
+  get isWaiting(): boolean {
+    return this.#covered.replies.length + this.#next.replies.length > 0;
   }
 
   cover(unacked: UnackedReplies): void {
-    this.#next.push(unacked);
+    if (this.#next.replies.push(unacked) === 1) this.#next.sinceMs = this.#loop.runningMs;
+    this.#gate.startPolling();
     this.#schedule();
+  }
+
+  countUnreplicated(writeCount: number): void {
+    if (this.#gate.durability !== 'async') this.#options.counters[SOLO_WRITES]! += writeCount;
   }
 
   flushTurn(): void {
     this.#isScheduled = false;
-    if (!this.#isInFlight) this.#sendWait();
-    else if (this.#pendingReplies === 0) this.#sendShortWait();
+    if (this.#pendingReplies > 0 || this.#covered.replies.length > 0 || !this.isWaiting) return;
+    this.#beginRound();
+    this.#send(PROBE);
   }
 
-  tick(): void {
-    this.#connection?.checkDeadline(this.#options.ackTimeoutMs);
-    const isDue = this.#degradedUntilMs > 0 && this.#loop.nowMs >= this.#degradedUntilMs;
-    if (isDue && !this.#isInFlight) this.#sendWait();
+  /** Ends the wait for the reasons that the probe cannot see, and repeats a probe that the server rejected. */
+  poll(isDemoted: boolean): void {
+    if (!this.isWaiting) return;
+    const oldest = this.#covered.replies.length > 0 ? this.#covered : this.#next;
+    if (isDemoted) this.#endAll((unacked) => unacked.abort('lost'));
+    else if (!this.isRequired) this.#endAll((unacked) => unacked.release(false));
+    else if (this.#loop.runningMs - oldest.sinceMs >= this.#options.timeoutMs) {
+      const { address: node, logger } = this.#options;
+      logger.warn({ node }, 'replica did not acknowledge writes in time');
+      if (oldest === this.#next) this.#beginRound();
+      this.#endRound((unacked) => unacked.abort('timeout'));
+    } else if (oldest === this.#covered && this.#pendingReplies === 0) this.#send(PROBE);
+  }
+
+  tick(isMaster: boolean): void {
+    if (isMaster || this.isWaiting) this.#connection?.checkDeadline(this.#options.timeoutMs);
+    else this.destroy();
   }
 
   destroy(): void {
-    this.#connection?.destroy();
+    const connection = this.#connection;
+    this.#connection = null;
+    connection?.destroy();
   }
 
   onReplyBytes(
@@ -104,9 +142,11 @@ export class ReplicaAcks implements AckSource, TurnFlush, ReplySink {
     end: number,
     completed: number,
   ): void {
-    this.#replyText += bytes.toString('latin1', start, end);
-    this.#pendingReplies -= completed;
-    if (this.#pendingReplies === 0) this.#onReply(this.#replyText);
+    this.#partialReply += bytes.toString('latin1', start, end);
+    if (completed === 0) return;
+    this.#replies.push(this.#partialReply);
+    this.#partialReply = '';
+    if (--this.#pendingReplies === 0) this.#onProbeReply();
   }
 
   onReplyLoss(_source: BackendConnection, count: number, loss: BackendLoss): void {
@@ -115,110 +155,95 @@ export class ReplicaAcks implements AckSource, TurnFlush, ReplySink {
   }
 
   #schedule(): void {
-    if (this.#isInFlight || this.#isScheduled) return;
+    if (this.#pendingReplies > 0 || this.#isScheduled) return;
     this.#isScheduled = true;
     this.#loop.flushAtTurnEnd(this);
   }
 
-  #sendWait(): void {
-    const spare = this.#covered;
-    this.#covered = this.#next;
-    this.#next = spare;
-    for (const unacked of this.#covered) unacked.seal();
-    this.#isInFlight = true;
-    this.#sentAtMs = this.#loop.nowMs;
-    // In strict mode a delay is better than an error, since the replica may come back in time.
-    const isLeaving = this.#loop.permit.isReplicaLeaving && this.durability === 'replicated';
-    if (isLeaving) this.#sendShortWait();
-    else this.#send(this.#waitRequest, 2);
+  #send(commands: readonly Buffer[]): void {
+    this.#replies.length = 0;
+    this.#partialReply = '';
+    this.#pendingReplies = commands.length;
+    const connection = (this.#connection ??= this.#connect());
+    for (const command of commands) {
+      if (!connection.request(this, 1, false, command, 0, command.length))
+        this.onReplyLoss(connection, 1, 'unreachable');
+    }
+    connection.flushTurn();
+  }
+
+  #connect(): BackendConnection {
+    const connection = this.#options.connect();
+    connection.onLost = () => {
+      if (this.#pendingReplies === 0) this.#onMasterLost('lost');
+    };
+    return connection;
+  }
+
+  #onProbeReply(): void {
+    if (this.#covered.replies.length === 0) {
+      this.#schedule();
+      return;
+    }
+    const replies = this.#replies;
+    const [role = '', wait = ''] = [replies.at(-1), replies.at(-2)];
+    const offset = MASTER_OFFSET.exec(replies[0] ?? '')?.[1];
+    if (offset !== undefined) this.#offset ??= Number(offset);
+    if (role.startsWith(IS_REPLICA)) this.#endAll((unacked) => unacked.abort('lost'));
+    else if (this.#offset === null) return;
+    else if (this.#hasReplicaReached(role, this.#offset)) this.#endRound(releaseReplicated);
+    else if (wait.startsWith(':')) {
+      // Wait for one more than the replicas that have the offset already, since none of them is the right one.
+      this.#send([encodeWait(Number(wait.slice(1)) + 1), ROLE]);
+    }
   }
 
   /**
-   * Cold path: only while the replica may be shutting down. Sends a short WAIT, plus ROLE to check that the replica
-   * is still connected. The timeout doubles with each attempt, so a replica with constant lag succeeds eventually.
+   * Looks for the shard's replica in a reply to ROLE. A replica with a host name or behind NAT is listed under
+   * another host than in the metadata. In that case, every replica with the right port must have the offset.
    */
-  #sendShortWait(): void {
-    const waitMs = Math.max(LEAVING_WAIT_MS, Math.ceil(this.#waitedMs));
-    this.#send(Buffer.concat([encodeWait(waitMs), ROLE]), 3);
-  }
-
-  #send(request: Buffer, replies: number): void {
-    this.#replyText = '';
-    this.#pendingReplies = replies;
-    this.#connection ??= this.#options.connect();
-    if (this.#connection.request(this, replies, false, request, 0, request.length)) {
-      this.#connection.flushTurn();
-    } else this.#onMasterLost('unreachable');
-  }
-
-  #onReply(replyText: string): void {
-    const [mark = '', count = ''] = replyText.split('\r\n');
-    if (count.startsWith(':') && count !== ':0' && mark.startsWith('+')) {
-      this.#onReplicaAck();
-      this.#finish((unacked) => unacked.release());
-    } else if (mark.startsWith('-READONLY')) {
-      // The server has become a replica, so it has rejected the writes itself.
-      this.#finish((unacked) => unacked.release());
-    } else if (mark.startsWith('+') && this.#isWorthWaiting(replyText)) {
-      this.#loop.flushAtTurnEnd(this);
-    } else this.#onNoReplica(mark.startsWith('+') ? 'timeout' : mark);
-  }
-
-  /** Keeps waiting while the replica is connected, since it may not shut down after all. */
-  #isWorthWaiting(replyText: string): boolean {
-    return HAS_REPLICA.test(replyText) && this.#waitedMs < this.#options.ackTimeoutMs;
-  }
-
-  #onReplicaAck(): void {
-    if (this.#degradedUntilMs === 0) return;
-    this.#degradedUntilMs = 0;
-    this.#options.logger.info(
-      { node: this.#options.address },
-      'replica recovered; writes wait for its acknowledgement again',
-    );
-  }
-
-  /** Handles a WAIT that timed out or that the server rejected. */
-  #onNoReplica(reason: string): void {
-    if (this.durability === 'replicated_strict') {
-      this.#finish((unacked) => unacked.abort('timeout'));
-      return;
+  #hasReplicaReached(role: string, offset: number): boolean {
+    let [candidates, reached] = [0, 0];
+    for (const [, host = '', port, acknowledged] of role.matchAll(REPLICA)) {
+      const hasReached = Number(acknowledged) >= offset;
+      const match = this.#permit.matchReplica(host, Number(port));
+      if (match === 'exact' || (match === 'any' && hasReached)) return hasReached;
+      if (match !== 'port') continue;
+      candidates++;
+      if (hasReached) reached++;
     }
-    const { address: node, counters, logger } = this.#options;
-    if (this.#degradedUntilMs === 0) {
-      logger.warn(
-        { node, reason },
-        'replica not responding; acknowledging writes without replication',
-      );
-    }
-    this.#degradedUntilMs = this.#loop.nowMs + PROBE_INTERVAL_MS;
-    counters[REPLICA_ACKS_MISSED] = (counters[REPLICA_ACKS_MISSED] ?? 0) + 1;
-    // Also release the replies that arrived in the meantime, which would otherwise wait for another full timeout.
-    const later = this.#next;
-    this.#next = [];
-    this.#finish((unacked) => unacked.release());
-    for (const unacked of later) {
-      unacked.seal();
-      unacked.release();
-    }
+    return candidates > 0 && reached === candidates;
   }
 
-  /** Handles a lost reply from the master. Replication of the covered writes can no longer be confirmed. */
+  /** The next connection may reach a restarted server, whose offsets say nothing about the buffered replies. */
   #onMasterLost(loss: BackendLoss): void {
-    const { state } = this.#connection ?? { state: 'closed' };
-    if (state === 'closed') this.#connection = null;
-    this.#finish((unacked) => unacked.abort(loss === 'timeout' ? 'timeout' : 'lost'));
+    this.#endAll((unacked) => unacked.abort(loss === 'timeout' ? 'timeout' : 'lost'));
   }
 
-  #finish(end: (unacked: UnackedReplies) => void): void {
-    const covered = this.#covered;
-    this.#isInFlight = false;
-    for (const unacked of covered) end(unacked);
-    covered.length = 0;
-    if (this.#next.length > 0) this.#schedule();
+  #beginRound(): void {
+    [this.#covered, this.#next] = [this.#next, this.#covered];
+    this.#offset = null;
+    for (const unacked of this.#covered.replies) unacked.seal();
+  }
+
+  #endRound(end: (unacked: UnackedReplies) => void): void {
+    const { replies } = this.#covered;
+    for (const unacked of replies) end(unacked);
+    replies.length = 0;
+    if (this.isWaiting) this.#schedule();
+  }
+
+  #endAll(end: (unacked: UnackedReplies) => void): void {
+    this.#endRound(end);
+    this.#beginRound();
+    this.#endRound(end);
   }
 }
 
-function encodeWait(waitMs: number): Buffer {
-  return Buffer.concat([NOOP_WRITE, encodeCommand(['WAIT', '1', `${waitMs}`])]);
+function releaseReplicated(unacked: UnackedReplies): void {
+  unacked.release(true);
+}
+
+function encodeWait(replicaCount: number): Buffer {
+  return encodeCommand(['WAIT', `${replicaCount}`, `${WAIT_MS}`]);
 }

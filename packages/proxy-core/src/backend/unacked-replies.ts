@@ -1,18 +1,20 @@
-import { COMMAND_FLAG, hasFlag, resolveCommand } from '@undermoon/commands';
+import { COMMAND_FLAG, hasFlag, isScript, resolveCommand } from '@undermoon/commands';
 import { PASS_THROUGH_LIMITS, RequestScanner } from '@undermoon/resp';
 
 const INITIAL_BYTES = 16_384;
 /** Buffers larger than this are not reused. */
 const MAX_REUSED_BYTES = 1_048_576;
-/** Above this many buffered bytes, reading pauses until the replica acknowledges. */
-const MAX_BUFFERED_BYTES = 8_388_608;
+/** Above this many buffered bytes, reading pauses until the replies are released. */
+export const MAX_BUFFERED_BYTES = 8_388_608;
 
 /** Confirms that the replica has received writes. See `replica-acks.ts`. */
 export interface AckSource {
-  /** True if replies to new writes must wait for the replica. */
-  readonly isOn: boolean;
-  /** Includes these replies in the next WAIT. */
+  /** True if a reply to a write must wait for the replica. It must be read after the reply has arrived. */
+  readonly isRequired: boolean;
+  /** Includes these replies in the next probe. */
   cover(replies: UnackedReplies): void;
+  /** Records that writes were acknowledged without the replica. */
+  countUnreplicated(writeCount: number): void;
 }
 
 interface HoldingConnection {
@@ -30,6 +32,9 @@ export class UnackedReplies {
   /** Number of commands sent so far, and the sequence number of the last one that may write. */
   #sentCount = 0;
   #lastWrite = 0;
+  /** For the statistics only: the writes that were sent since the last `seal`, and those before it. */
+  #writeCount = 0;
+  #sealedWriteCount = 0;
   #bytes: Buffer = Buffer.allocUnsafe(INITIAL_BYTES);
   #length = 0;
   #sealed: Buffer = Buffer.allocUnsafe(INITIAL_BYTES);
@@ -47,19 +52,25 @@ export class UnackedReplies {
   }
 
   /** Records `count` commands that were sent. */
-  recordSent(bytes: Buffer, start: number, end: number, count: number): void {
+  recordSent(bytes: Buffer, start: number, end: number, count: number, isTracked: boolean): void {
     this.#sentCount += count;
-    if (this.#acks.isOn && this.#mayWrite(bytes, start, end)) this.#lastWrite = this.#sentCount;
+    if (isTracked && this.#scanForWrites(bytes, start, end)) this.#lastWrite = this.#sentCount;
   }
 
   /**
    * Buffers the replies if they may acknowledge a write or follow one that does.
+   * @param isFromReplica True if the server was a replica for all pending commands, so that it wrote nothing.
    * @returns `false` if they can be delivered immediately.
    */
-  buffer(buffer: Buffer, length: number): boolean {
+  buffer(buffer: Buffer, length: number, isFromReplica: boolean): boolean {
     if (this.isEmpty) {
       const isLastWriteDelivered = this.#lastWrite <= this.#sentCount - this.#connection.pending;
-      if (isLastWriteDelivered || !this.#acks.isOn) return false;
+      if (isLastWriteDelivered) return false;
+      if (isFromReplica || !this.#acks.isRequired) {
+        if (!isFromReplica) this.#acks.countUnreplicated(this.#writeCount);
+        this.#writeCount = 0;
+        return false;
+      }
     }
     if (!this.#isCovered) {
       this.#isCovered = true;
@@ -77,9 +88,11 @@ export class UnackedReplies {
     return true;
   }
 
-  /** Marks the replies buffered so far as covered by the WAIT that is about to be sent. */
+  /** Marks the replies buffered so far as covered by the probe that is about to be sent. */
   seal(): void {
     this.#isCovered = false;
+    this.#sealedWriteCount = this.#writeCount;
+    this.#writeCount = 0;
     const spare = this.#sealed;
     this.#sealed = this.#bytes;
     this.#sealedLength = this.#length;
@@ -87,8 +100,9 @@ export class UnackedReplies {
     this.#length = 0;
   }
 
-  /** Delivers the sealed replies, after the replica has acknowledged their writes. */
-  release(): void {
+  /** Delivers the sealed replies, because the replica has their writes or is no longer required. */
+  release(isReplicated: boolean): void {
+    if (!isReplicated) this.#acks.countUnreplicated(this.#sealedWriteCount);
     const bytes = this.#sealed;
     const length = this.#sealedLength;
     this.#sealedLength = 0;
@@ -110,6 +124,8 @@ export class UnackedReplies {
   clear(): void {
     this.#length = 0;
     this.#sealedLength = 0;
+    this.#writeCount = 0;
+    this.#sealedWriteCount = 0;
     this.#isPaused = false;
   }
 
@@ -118,15 +134,17 @@ export class UnackedReplies {
     this.#connection.pauseReading(isPaused);
   }
 
-  #mayWrite(bytes: Buffer, start: number, end: number): boolean {
-    let position = start;
-    while (position < end) {
-      const next = this.#scanner.scan(bytes, position, end);
-      if (next < 0) return true;
+  /** Counts the writes among the commands, and returns whether any command may write. */
+  #scanForWrites(bytes: Buffer, start: number, end: number): boolean {
+    let mayWrite = false;
+    for (let position = start; position < end; ) {
+      position = this.#scanner.scan(bytes, position, end);
+      if (position < 0) return true;
       const id = resolveCommand(bytes, this.#scanner);
-      if (id < 0 || !hasFlag(id, COMMAND_FLAG.READONLY)) return true;
-      position = next;
+      if (id >= 0 && hasFlag(id, COMMAND_FLAG.READONLY)) continue;
+      mayWrite = true;
+      if (id < 0 || hasFlag(id, COMMAND_FLAG.WRITE) || isScript(id)) this.#writeCount++;
     }
-    return false;
+    return mayWrite;
   }
 }

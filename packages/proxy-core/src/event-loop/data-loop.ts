@@ -8,7 +8,6 @@ import { LatencyMonitor } from './latency-monitor.ts';
 import { LargeReplies } from './large-replies.ts';
 import { RequestBatcher } from './request-batching.ts';
 import { ServerPermits } from './server-permits.ts';
-import { ServingPermit } from './serving-permit.ts';
 import { FlushList, type TurnEnd, type TurnFlush } from './turn-flush.ts';
 import { Arena } from '../sockets/slab.ts';
 import { DataEventTransports } from '../sockets/stream-transport.ts';
@@ -35,7 +34,6 @@ export class DataLoop implements TurnEnd {
   readonly clock: Clock;
   /** Replaced once, before any socket is opened, with the permits that the control plane updates. */
   permits: ServerPermits = new ServerPermits();
-  readonly permit: ServingPermit;
   /** Set only while slots migrate from or to an undermoon 0.6 proxy. */
   arriving: ArrivingKeys | null = null;
   readonly latency: LatencyMonitor;
@@ -64,7 +62,6 @@ export class DataLoop implements TurnEnd {
   }) {
     this.scanner = new RequestScanner(options.limits);
     this.clock = options.clock;
-    this.permit = new ServingPermit(options.clock);
     this.requests = new RequestBatcher(options.clock);
     this.latency = new LatencyMonitor(options.latencyMonitorThresholdMs ?? 0, options.clock);
     this.spareOutputBytes = options.outputSharedBytesMax ?? 0;

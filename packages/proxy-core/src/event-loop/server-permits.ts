@@ -1,5 +1,4 @@
-import { createHash } from 'node:crypto';
-import type { NodeAddress } from '@undermoon/cluster-meta';
+import { getAddressHost, getAddressPort, type NodeAddress } from '@undermoon/cluster-meta';
 
 /** What the data path may do with a local server. */
 export interface ServerPermit {
@@ -10,8 +9,10 @@ export interface ServerPermit {
   readonly until: number;
   /** True if `replicated` writes are acknowledged without the replica. */
   readonly isSolo: boolean;
-  /** True if the server's role is replica, so that replies which wait for its permit can be failed at once. */
+  /** True if the server's role is replica. It can then be read without a permit, and held replies fail at once. */
   readonly isReplica?: boolean;
+  /** The other server of the shard. If omitted, any replica can acknowledge writes. */
+  readonly peer?: NodeAddress;
 }
 
 /** The default limit of local servers, `localNodesMax`. */
@@ -24,7 +25,10 @@ const UNTIL = 1;
 const SOLO = 2;
 /** Incremented when the server becomes a replica and when it stops being one, so it is odd for a replica. */
 const TERM = 3;
-const RECORD_LENGTH = 4;
+const PEER_HOST = 4;
+/** 0 if the peer is unknown. */
+const PEER_PORT = 5;
+const RECORD_LENGTH = 6;
 /** The record of all servers that have no permit of their own. */
 const UNRESTRICTED = 1;
 const FREE = 0;
@@ -45,7 +49,7 @@ export class ServerPermits {
   }
 
   /** @throws RangeError if more than `LOCAL_NODES_MAX` servers would have a permit. */
-  set(node: NodeAddress, { until, isSolo, isReplica = false }: ServerPermit): void {
+  set(node: NodeAddress, { until, isSolo, isReplica = false, peer }: ServerPermit): void {
     const { memory } = this;
     const known = this.#records.get(node);
     const record = known ?? findRecord(memory, FREE);
@@ -53,17 +57,19 @@ export class ServerPermits {
     const term = known === undefined ? 0 : (memory[record + TERM] ?? 0);
     // A reader between two writes must never see more rights than before or after.
     if (!isSolo) memory[record + SOLO] = 0;
-    memory[record + UNTIL] = until;
+    memory[record + PEER_HOST] = peer === undefined ? 0 : hash(getAddressHost(peer));
+    memory[record + PEER_PORT] = peer === undefined ? 0 : getAddressPort(peer);
     memory[record + TERM] = term % 2 === Number(isReplica) ? term : term + 1;
+    memory[record + UNTIL] = until;
     memory[record + SOLO] = Number(isSolo);
     if (known === undefined) {
       this.#records.set(node, record);
-      this.#setKey(record, hashAddress(node));
+      this.#setKey(record, hash(node));
     }
     this.#flush();
   }
 
-  /** Makes the server unrestricted and solo, like every server that is in no shard. */
+  /** Makes the server unrestricted and solo, like every server that is in no shard. See `PermitView.acceptDeletion`. */
   delete(node: NodeAddress): void {
     const record = this.#records.get(node);
     if (record === undefined) return;
@@ -72,9 +78,9 @@ export class ServerPermits {
     this.#flush();
   }
 
-  /** Returns a live view of a server's permit. Create it once per connection; reading it allocates nothing. */
+  /** Returns a live view of a server's permit. Reading it allocates nothing. */
   watch(node: NodeAddress): PermitView {
-    return new PermitView(this.memory, hashAddress(node));
+    return new PermitView(this.memory, hash(node));
   }
 
   #setKey(record: number, key: number): void {
@@ -91,15 +97,20 @@ export class ServerPermits {
 }
 
 /** The current permit of one server. */
-export class PermitView implements ServerPermit {
+export class PermitView {
   readonly #memory: Float64Array;
   readonly #key: number;
+  /** A copy of the record, which outlives its deletion. */
+  readonly #copy = new Float64Array(RECORD_LENGTH);
   #version = -1;
   #record = UNRESTRICTED;
+  /** The host hash of a peer that the master has listed under its address in the metadata. */
+  #listedPeerHost = 0;
 
   constructor(memory: Float64Array, key: number) {
     this.#memory = memory;
     this.#key = key;
+    this.acceptDeletion();
   }
 
   get until(): number {
@@ -114,9 +125,37 @@ export class PermitView implements ServerPermit {
     return this.term % 2 === 1;
   }
 
-  /** Changes whenever the role does. A reply from an earlier term may describe data that has since been replaced. */
+  /** Incremented whenever the role changes. */
   get term(): number {
     return this.#read(TERM);
+  }
+
+  /**
+   * Compares a replica that the master lists with the server's peer.
+   * @returns `port` if only the port is equal and the peer has never been listed under its own host, and `any` if
+   * the peer is unknown.
+   */
+  matchReplica(host: string, port: number): 'exact' | 'port' | 'any' | 'other' {
+    const peerPort = this.#read(PEER_PORT);
+    if (peerPort !== port) return peerPort === 0 ? 'any' : 'other';
+    const peerHost = this.#read(PEER_HOST);
+    if (peerHost !== hash(host)) return peerHost === this.#listedPeerHost ? 'other' : 'port';
+    this.#listedPeerHost = peerHost;
+    return 'exact';
+  }
+
+  /** Updates the copy that applies if the permit is deleted. */
+  refresh(): void {
+    for (let field = 0; field < RECORD_LENGTH; field++) this.#read(field);
+  }
+
+  /**
+   * Makes the server unrestricted if its permit has been deleted. Until this call the last permit applies: the roles
+   * arrive before the routing table, so a master that was removed from the cluster may still have clients.
+   */
+  acceptDeletion(): void {
+    this.#copy.set(this.#memory.subarray(UNRESTRICTED, UNRESTRICTED + RECORD_LENGTH));
+    this.refresh();
   }
 
   #read(field: number): number {
@@ -126,7 +165,8 @@ export class PermitView implements ServerPermit {
       this.#version = version;
       this.#record = findRecord(memory, this.#key);
     }
-    return memory[this.#record + field] ?? 0;
+    if (this.#record !== UNRESTRICTED) this.#copy[field] = memory[this.#record + field] ?? 0;
+    return this.#copy[field] ?? 0;
   }
 }
 
@@ -145,7 +185,13 @@ function findRecord(memory: Float64Array, key: number): number {
   return UNRESTRICTED;
 }
 
-/** Returns a positive 48-bit hash, which stands for the address in shared memory. */
-function hashAddress(node: NodeAddress): number {
-  return createHash('sha256').update(node).digest().readUIntBE(0, 6) + 1;
+/** Returns a positive 52-bit hash (two variants of FNV-1a), which stands for a string in shared memory. */
+function hash(text: string): number {
+  let high = 0x81_1c_9d_c5;
+  let low = high;
+  for (let i = 0; i < text.length; i++) {
+    high = Math.imul(high ^ text.charCodeAt(i), 0x01_00_01_93);
+    low = Math.imul(low ^ text.charCodeAt(i), 0x5b_d1_e9_95);
+  }
+  return (high >>> 0) * 2 ** 20 + (low >>> 12) + 1;
 }

@@ -414,10 +414,10 @@ export const PROXY_OPTIONS = {
     option: 'replicaAckTimeoutMs',
     type: 'int',
     group: 'Redis servers',
-    default: 3000,
+    default: 5000,
     min: 1,
     unit: 'milliseconds',
-    doc: 'Maximum time that a write waits for the replica in clusters with durability `replicated`. Set it longer than the coordinator lease.',
+    doc: 'Maximum time that commands wait while their master has no lease, and that a write waits for the replica with durability `replicated` or `replicated_strict`. After that they fail. Set it to several times the coordinator lease.',
   },
   backend_connect_timeout: {
     option: 'backendConnectTimeoutMs',

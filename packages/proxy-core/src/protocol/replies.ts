@@ -38,7 +38,7 @@ export const REPLY_READONLY: Buffer = encodeLine(
   "-READONLY You can't write against a read only replica.",
 );
 export const REPLY_SLOT_DOWN: Buffer = encodeLine('-CLUSTERDOWN Hash slot not served');
-/** The reply for slots that this proxy may no longer own because its lease has expired. See `ServingPermit`. */
+/** The reply for slots that this proxy may no longer own because its lease has expired. See `ServerGate`. */
 export const REPLY_NOT_PERMITTED: Buffer = encodeLine(
   '-CLUSTERDOWN Hash slot not served: this proxy cannot confirm that it still owns the slot',
 );

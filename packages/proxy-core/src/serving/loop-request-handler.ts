@@ -1,6 +1,7 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import type { BackendConnection } from '../backend/backend-connection.ts';
 import { sendTextCommand } from '../backend/reply-text.ts';
+import type { ServerGate, ServerGates } from '../backend/server-gate.ts';
 import {
   EMPTY_RESPONSE,
   type LiveSettings,
@@ -16,6 +17,7 @@ import { COMMANDS_PROCESSED } from '../stats/loop-counters.ts';
 /** Handles broadcast requests on one event loop. If the proxy has a single event loop, commands call it directly. */
 export class LoopRequestHandler implements AllLoops {
   readonly #clients: LoopClients;
+  readonly #gates: ServerGates;
   readonly #getContext: () => ProxyContext;
   readonly #getConnections: (server: NodeAddress) => readonly BackendConnection[];
 
@@ -25,10 +27,12 @@ export class LoopRequestHandler implements AllLoops {
    */
   constructor(
     clients: LoopClients,
+    gates: ServerGates,
     getContext: () => ProxyContext,
     getConnections: (server: NodeAddress) => readonly BackendConnection[],
   ) {
     this.#clients = clients;
+    this.#gates = gates;
     this.#getContext = getContext;
     this.#getConnections = getConnections;
   }
@@ -51,7 +55,7 @@ export class LoopRequestHandler implements AllLoops {
       case 'leave':
         callback({
           ...EMPTY_RESPONSE,
-          count: releaseMaster(context, this.#getConnections(request.master), request),
+          count: releaseMaster(this.#gates.get(request.master), this.#getConnections(request.master), request),
         });
         break;
       default:
@@ -143,12 +147,15 @@ function applySettings(context: ProxyContext, clients: LoopClients, settings: Li
 
 /** Returns the number of replies pending from a master. With `isNow`, also abandons them and stops using the master. */
 function releaseMaster(
-  { loop, table }: ProxyContext,
+  gate: ServerGate,
   connections: readonly BackendConnection[],
-  { master, epoch, isNow }: Extract<LoopRequest, { kind: 'leave' }>,
+  { epoch, isNow }: Extract<LoopRequest, { kind: 'leave' }>,
 ): number {
-  if (isNow && epoch > table.epoch) loop.permit.leave(master, epoch);
-  const busy = connections.filter(({ state, pending }) => state === 'ready' && pending > 0);
+  if (isNow) gate.closeUntil(epoch);
+  // Commands that wait for the permit have not reached the master, and are redirected with the next table.
+  const busy = connections.filter(
+    ({ state, isHeld, sentCount, pending }) => state === 'ready' && (isHeld ? sentCount : pending) > 0,
+  );
   const count = busy.reduce((sum, { pending }) => sum + pending, 0);
   if (isNow) for (const connection of busy) connection.abort('lost');
   return count;

@@ -13,9 +13,10 @@ import { ScriptCache } from '../session/script-cache.ts';
 import { Session } from '../session/session.ts';
 import { SlowLog } from '../stats/slow-log.ts';
 import type { ProxyOptions } from '../options/options.ts';
-import type { BackendConnection, BackendEndpoint } from '../backend/backend-connection.ts';
+import { BackendConnection, type BackendEndpoint } from '../backend/backend-connection.ts';
 import type { BackendCredentials } from '../backend/backend-handshake.ts';
 import { BackendPool, getBackendStats } from '../backend/backend-pool.ts';
+import { ServerGates } from '../backend/server-gate.ts';
 import { ClientConnection } from '../client/client-connection.ts';
 import { type DataLoop, TICK_MS } from '../event-loop/data-loop.ts';
 import { ArrivingKeys } from '../event-loop/arriving-keys.ts';
@@ -71,6 +72,7 @@ export class ServingLoop {
   /** Handles requests that are broadcast to all event loops. */
   readonly requestHandler: AllLoops;
   readonly #options: ProxyOptions;
+  readonly #gates: ServerGates;
   readonly #pool: BackendPool;
   readonly #dedicated: DedicatedPool;
   readonly #pubsub: PubsubHub;
@@ -98,6 +100,7 @@ export class ServingLoop {
       onSlow: (client) => this.#closeSlow(client),
     });
     const backend = this.#createBackendOptions(parts);
+    this.#gates = backend.gates;
     const lanes = {
       usual: divideAmongLoops(options.backendConnNum, parts.loopCount),
       large: divideAmongLoops(options.backendConnNumLarge, parts.loopCount),
@@ -121,6 +124,7 @@ export class ServingLoop {
     );
     this.requestHandler = new LoopRequestHandler(
       this.#clients,
+      this.#gates,
       () => this.#contexts.standalone,
       (server) => [...this.#pool.connectionsTo(server), ...this.#dedicated.connectionsTo(server)],
     );
@@ -147,7 +151,7 @@ export class ServingLoop {
   #createBackendOptions({ options, loop, counters, logger }: ServingLoopParts) {
     const getExpectedRunId = (address: NodeAddress) =>
       this.#contexts.cluster.owners.runs.get(address);
-    return {
+    const backend = {
       getEndpoint: (address: NodeAddress) =>
         this.#contexts.peers.has(address)
           ? createPeerEndpoint(options)
@@ -160,10 +164,19 @@ export class ServingLoop {
       queuedBytesMax: options.backendQueuedBytesMax,
       readerWaitMs: options.outputWaitMs,
       pendingMax: options.backendPendingMax,
-      ackTimeoutMs: options.replicaAckTimeoutMs,
       counters,
       logger,
     };
+    const probe = { protocol: 2, gate: null, isDedicated: true, waitMs: 0, resendBytesMax: 0 } as const;
+    const gates = new ServerGates(loop, (address) => ({
+      address,
+      timeoutMs: options.replicaAckTimeoutMs,
+      counters,
+      logger,
+      connect: () =>
+        new BackendConnection(loop, { ...backend, ...backend.getEndpoint(address), ...probe, address }),
+    }));
+    return { ...backend, gates };
   }
 
   /** Sets the listening addresses once the ports are bound. */
@@ -213,13 +226,12 @@ export class ServingLoop {
       table.shared.length === 0
         ? null
         : new ArrivingKeys(table.shared, (args, callback) => admin.execute(args, callback));
-    loop.permit.replicas = new Set(table.replicas?.nodes);
-    loop.permit.onEpoch(table.epoch);
+    this.#gates.useTable(table);
     this.#migrationNotifier.prepare(table, loop.nowMs);
     const startMs = clock.monotonicMs();
     const retain = (addresses: readonly NodeAddress[]) => this.#pool.retain(addresses);
     const addresses = this.#contexts.useTable(table, retain);
-    this.#pool.useMasters(new Set(table.localNodes), table.config.durability);
+    this.#pool.useMasters(new Set(table.localNodes));
     this.#dedicated.retain(addresses);
     this.#compression.use(table.config.compressionStrategy);
     this.#contexts.compression = this.#compression.current;
@@ -272,6 +284,7 @@ export class ServingLoop {
     this.#rejected.destroy();
     this.#pool.destroy();
     this.#dedicated.destroy();
+    this.#gates.destroy();
     this.#pubsub.destroy();
     this.#contexts.cluster.monitor.destroy();
   }
@@ -326,6 +339,7 @@ export class ServingLoop {
     const { loop } = this.#contexts.cluster;
     loop.tick();
     this.#migrationNotifier.tick(loop.nowMs);
+    this.#gates.tick();
     this.#dedicated.tick(this.#pool.tick());
     this.#contexts.standalone.tracking.tick();
     this.#pubsub.tick();

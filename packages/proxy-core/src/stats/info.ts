@@ -12,7 +12,7 @@ import {
   NET_OUTPUT_BYTES,
   PUBSUB_LINKS_LOST,
   PUBSUB_MESSAGES_DROPPED,
-  REPLICA_ACKS_MISSED,
+  SOLO_WRITES,
   REQUEST_PAUSES,
 } from './loop-counters.ts';
 import {
@@ -277,7 +277,7 @@ function undermoonFields(info: InfoSnapshot): Fields {
     ['pubsub_links_lost', readCounter(PUBSUB_LINKS_LOST)],
     ['pubsub_messages_dropped', readCounter(PUBSUB_MESSAGES_DROPPED)],
     ['request_pauses', readCounter(REQUEST_PAUSES)],
-    ['replica_acks_missed', readCounter(REPLICA_ACKS_MISSED)],
+    ['solo_writes', readCounter(SOLO_WRITES)],
     ['backend_commands_retried', readCounter(COMMANDS_RETRIED)],
     ['backend_commands_resent', readCounter(COMMANDS_RESENT)],
     ['backend_commands_lost', readCounter(COMMANDS_LOST)],

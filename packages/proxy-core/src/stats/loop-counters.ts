@@ -36,8 +36,8 @@ export const CLIENTS_ACTIVE = 15;
 /** Times that the loop slept to batch requests. See `pause-policy.ts`. */
 export const REQUEST_PAUSES = 16;
 
-/** Times that replies were released although the replica had not acknowledged the writes in time. */
-export const REPLICA_ACKS_MISSED = 17;
+/** Writes with durability `replicated` that were acknowledged without the replica, because the master was solo. */
+export const SOLO_WRITES = 17;
 
 const COUNTER_COUNT = 18;
 

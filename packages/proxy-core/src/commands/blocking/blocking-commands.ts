@@ -201,6 +201,10 @@ class BlockedCall implements Blocking, DedicatedConnectionHolder, ReplySink, Red
       this.client.onReplyLoss(this.#replyConnection ?? source, count, loss, isPartlyForwarded);
       return;
     }
+    if (loss === 'unreachable' && this.#reservation === null) {
+      this.#handleError(source);
+      return;
+    }
     // A redirected client resends the command, which would pop a second element if the server had already popped
     // one.
     const mayHavePopped = loss !== 'unreachable' && !isReadOnly(this.client, this.#command);
@@ -224,7 +228,7 @@ class BlockedCall implements Blocking, DedicatedConnectionHolder, ReplySink, Red
   }
 
   /**
-   * Handles an error reply, which means that nothing was popped. Cluster clients are redirected; on the standalone
+   * Handles an error reply or a command that was never sent. Nothing was popped. Cluster clients are redirected; on the standalone
    * port the proxy retries on the new owner.
    */
   #handleError(source: BackendConnection): void {
@@ -257,10 +261,13 @@ class BlockedCall implements Blocking, DedicatedConnectionHolder, ReplySink, Red
 
   #endForRedirection(reservation: DedicatedConnection): void {
     const drop = (): void => {
-      if (reservation === this.#reservation) closeConnection(this.client, reservation, this);
+      if (reservation !== this.#reservation) return;
+      this.#reservation = null;
+      closeConnection(this.client, reservation, this);
     };
+    const { state, isHeld, sentCount } = reservation.connection;
     // The command has not reached the server yet.
-    if (reservation.connection.state !== 'ready') drop();
+    if (state !== 'ready' || (isHeld && sentCount === 0)) drop();
     else {
       const { dedicated } = this.client.context;
       unblockClient(dedicated, reservation, 'ERROR', (_, loss) => {

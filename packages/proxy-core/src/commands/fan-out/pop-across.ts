@@ -166,7 +166,7 @@ async function popOnce(
 /** Restores an element that was popped after the client disconnected. */
 function putBack({ context }: Client, key: Buffer, rest: readonly (string | Buffer)[]): void {
   const group = context.groups[context.table.slots[keySlot(key, 0, key.length)] ?? -1];
-  if (group !== undefined) sendTextCommand(context.dedicated.control(group.address), rest);
+  if (group !== undefined) sendTextCommand(group.connection(2, 0), rest);
 }
 
 /** Checks for a null or empty array reply. */

@@ -1,0 +1,170 @@
+import type { Durability, Epoch, NodeAddress } from '@undermoon/cluster-meta';
+import type { DataLoop } from '../event-loop/data-loop.ts';
+import type { PermitView } from '../event-loop/server-permits.ts';
+import type { RoutingTable } from '../routing/routing-table.ts';
+import { ReplicaAcks, type ReplicaAcksOptions } from './replica-acks.ts';
+
+/** How often the permit is read while something waits for it. Changes arrive through shared memory, without an event. */
+const POLL_MS = 4;
+
+/** What the routing table says about a server. */
+type Listing = 'master' | 'replica' | 'none';
+
+/** A connection whose commands or replies wait for the permit. */
+export interface GateWaiter {
+  /** Number of commands that have reached the server, and whose replies have not been delivered. */
+  readonly sentCount: number;
+  /** Sends the held commands and delivers the held replies. */
+  resume(): void;
+  /** Closes the connection. Commands that were never sent are routed again. */
+  abort(loss: 'lost' | 'timeout'): void;
+}
+
+/**
+ * Enforces the permit of one local server on one event loop. Every connection that carries client commands asks the
+ * gate before it writes a batch and before it delivers replies, and waits here while the gate is closed.
+ */
+export class ServerGate {
+  readonly acks: ReplicaAcks;
+  durability: Durability = 'async';
+  /** True once the wait has run out. Commands then fail immediately until the permit returns. */
+  isTimedOut = false;
+  readonly #loop: DataLoop;
+  readonly #permit: PermitView;
+  readonly #timeoutMs: number;
+  readonly #waiters = new Set<GateWaiter>();
+  #listing: Listing = 'none';
+  #epoch = 0;
+  /** The master was yielded to another proxy, and must not be used before the table has this epoch. */
+  #yieldedUntilEpoch = 0;
+  /** When the first connection began to wait, or -1 if the gate has been open since. */
+  #closedSinceMs = -1;
+  /** The permit's term at the previous poll. */
+  #term = 0;
+  #cancelPoll: (() => void) | null = null;
+
+  constructor(loop: DataLoop, options: ReplicaAcksOptions) {
+    this.#loop = loop;
+    this.#permit = loop.permits.watch(options.address);
+    this.#timeoutMs = options.timeoutMs;
+    this.acks = new ReplicaAcks(loop, this, this.#permit, options);
+  }
+
+  /** True if clients may use the server as a master. */
+  get isOpen(): boolean {
+    if (this.#epoch < this.#yieldedUntilEpoch) return false;
+    const { until } = this.#permit;
+    return until === Infinity || this.#loop.clock.now() < until;
+  }
+
+  /**
+   * True if the server can be used without a permit, because its data may be stale anyway. The roles change before
+   * the table does, so both must say that it is a replica.
+   */
+  get isReplica(): boolean {
+    return this.#listing === 'replica' && this.#permit.isReplica;
+  }
+
+  /** Resumes or aborts the connection when the permit returns, the master is demoted or the wait runs out. */
+  wait(waiter: GateWaiter): void {
+    if (this.#closedSinceMs < 0) this.#closedSinceMs = this.#loop.runningMs;
+    this.#waiters.add(waiter);
+    this.startPolling();
+  }
+
+  stopWaiting(waiter: GateWaiter): void {
+    this.#waiters.delete(waiter);
+  }
+
+  /** Keeps the gate closed until a table with this epoch arrives. */
+  closeUntil(epoch: Epoch): void {
+    if (epoch > this.#epoch) this.#yieldedUntilEpoch = epoch;
+  }
+
+  useTable({ epoch, config }: RoutingTable, listing: Listing): void {
+    // Replies from a server that has left the table remain subject to its last permit and durability.
+    if (listing !== 'none') {
+      this.durability = config.durability;
+      if (epoch !== this.#epoch) this.#permit.acceptDeletion();
+    }
+    if (epoch >= this.#yieldedUntilEpoch) this.#yieldedUntilEpoch = 0;
+    this.#epoch = epoch;
+    this.#listing = listing;
+  }
+
+  tick(): void {
+    this.#permit.refresh();
+    this.acks.tick(this.#listing === 'master');
+  }
+
+  /** Polls the permit until nothing waits for it or for the replica. */
+  startPolling(): void {
+    if (this.#cancelPoll !== null) return;
+    this.#term = this.#permit.term;
+    this.#cancelPoll = this.#loop.clock.after(POLL_MS, this.#poll);
+  }
+
+  destroy(): void {
+    this.acks.destroy();
+    this.#cancelPoll?.();
+  }
+
+  readonly #poll = (): void => {
+    const { isOpen } = this;
+    const { term, isReplica } = this.#permit;
+    // A server that was demoted and promoted again since the last poll may have replaced its data.
+    const isDemoted = term > this.#term + 1 || (!isOpen && (isReplica || this.#listing === 'none'));
+    this.acks.poll(isDemoted);
+    if (this.#closedSinceMs >= 0) this.#pollWaiters(isOpen, isDemoted);
+    this.#cancelPoll = null;
+    if (this.#closedSinceMs >= 0 || this.acks.isWaiting) this.startPolling();
+  };
+
+  #pollWaiters(isOpen: boolean, isDemoted: boolean): void {
+    const isRerouted = this.#listing === 'none' || this.isReplica;
+    if (isOpen || isRerouted) this.#closedSinceMs = -1;
+    this.isTimedOut =
+      this.#closedSinceMs >= 0 && this.#loop.runningMs - this.#closedSinceMs >= this.#timeoutMs;
+    for (const waiter of Array.from(this.#waiters)) {
+      if (!this.#waiters.has(waiter)) continue;
+      // Unsent commands for a demoted master keep waiting, until the table says where they should go.
+      if (isRerouted || (isDemoted && waiter.sentCount > 0)) waiter.abort('lost');
+      else if (this.isTimedOut) waiter.abort('timeout');
+      else if (isOpen) waiter.resume();
+    }
+  }
+}
+
+/** The gates of one event loop. They outlive routing tables, because connections to a former master do. */
+export class ServerGates {
+  readonly #loop: DataLoop;
+  readonly #getOptions: (address: NodeAddress) => ReplicaAcksOptions;
+  readonly #gates = new Map<NodeAddress, ServerGate>();
+
+  constructor(loop: DataLoop, getOptions: (address: NodeAddress) => ReplicaAcksOptions) {
+    this.#loop = loop;
+    this.#getOptions = getOptions;
+  }
+
+  get(address: NodeAddress): ServerGate {
+    const gate = this.#gates.get(address) ?? new ServerGate(this.#loop, this.#getOptions(address));
+    this.#gates.set(address, gate);
+    return gate;
+  }
+
+  useTable(table: RoutingTable): void {
+    const listings = new Map<NodeAddress, Listing>();
+    for (const address of this.#gates.keys()) listings.set(address, 'none');
+    for (const address of table.replicas?.nodes ?? []) listings.set(address, 'replica');
+    for (const address of table.localNodes) listings.set(address, 'master');
+    for (const [address, listing] of listings) this.get(address).useTable(table, listing);
+  }
+
+  tick(): void {
+    for (const gate of this.#gates.values()) gate.tick();
+  }
+
+  destroy(): void {
+    for (const gate of this.#gates.values()) gate.destroy();
+  }
+}
