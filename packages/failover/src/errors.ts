@@ -5,6 +5,8 @@
  * - `CLOSED`: the coordinator, or the connection, was closed meanwhile;
  * - `PROXY_UNREACHABLE`, `PROXY_TIMEOUT`, `PROXY_CONNECTION_LOST`: a proxy did not reply;
  * - `PROXY_NOT_MY_META`: the proxy announces another host than the metadata gives it;
+ * - `PROXY_AUTH_FAILED`: the proxy rejected `controlPassword`;
+ * - `PROXY_RESTARTED`: the metadata was meant for an earlier process of the proxy;
  * - `PROXY_TRY_AGAIN`, `PROXY_REFUSED`, `PROXY_BAD_REPLY`: the proxy rejected the command or sent an invalid reply;
  * - `EFFECT_TIMEOUT`: an operation timed out;
  * - `UNEXPECTED`: a bug; the log has the details.
@@ -17,6 +19,8 @@ export type FailoverErrorCode =
   | 'PROXY_TIMEOUT'
   | 'PROXY_CONNECTION_LOST'
   | 'PROXY_NOT_MY_META'
+  | 'PROXY_AUTH_FAILED'
+  | 'PROXY_RESTARTED'
   | 'PROXY_TRY_AGAIN'
   | 'PROXY_REFUSED'
   | 'PROXY_BAD_REPLY'

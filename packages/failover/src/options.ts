@@ -16,7 +16,7 @@ export interface CoordinatorOptions {
   readonly brokers?: readonly string[];
   /** Name in failure reports; every coordinator needs its own. Default: the address. */
   readonly reporterId?: string;
-  /** Timeout for connecting to a proxy and for each reply. Probes time out after `tickMs` at most. Default 2000. */
+  /** Timeout for connecting to a proxy and for each reply. Probes time out before `proxyDownMs`. Default 2000. */
   readonly proxyTimeoutMs?: number;
   /** Timeout for one broker request. Default 3000. */
   readonly brokerTimeoutMs?: number;
@@ -32,30 +32,31 @@ export interface CoordinatorOptions {
   readonly autoRecoverEpochs?: boolean;
   /** Long-poll the broker for changes and push them immediately, if it supports that. Default true. */
   readonly watchBroker?: boolean;
-  /** Polling interval; probes run at four times this rate. Default 1000. */
-  readonly tickMs?: number;
-  /** Consecutive failed probes after which a proxy is reported. Default 3. */
-  readonly missesToReport?: number;
   /**
-   * Reports are suspended while more than this fraction of proxies fails. 1 disables this circuit breaker. Default
-   * 0.5.
+   * Interval for polling the broker and inspecting proxies. Proxies are probed five times per interval, or per
+   * `leaseMs` or `proxyDownMs` if that is shorter. Default 1000.
+   */
+  readonly tickMs?: number;
+  /**
+   * How long a proxy may leave probes unanswered before it is reported. Half of this applies if it refuses
+   * connections. Default 1200.
+   */
+  readonly proxyDownMs?: number;
+  /**
+   * While more than this fraction of the proxies is unreachable, only those whose partner responds are reported. Dead
+   * spares do not count. 1 disables this circuit breaker. Default 0.5.
    */
   readonly massFailureRatio?: number;
-  /** With fewer failing proxies than this, reports are suspended only if no proxy responds. Default 4. */
+  /** With fewer failing proxies than this, the circuit breaker opens only if no proxy responds. Default 4. */
   readonly massFailureMin?: number;
   /**
-   * How long a Redis master may be unreachable before its proxy is reported as failed; 0 disables this. Default
-   * 5000.
+   * How long a Redis master may be down before it is failed over. Ten times this applies if it accepts connections
+   * but does not reply. 0 disables this. Default 1000.
    */
   readonly redisDownMs?: number;
   /**
-   * Blocks that report if the replica was last in sync more than this long before the master failed. Default
-   * 10,000.
-   */
-  readonly copyGapMs?: number;
-  /**
-   * How long a proxy may serve without confirmation that its metadata is current; 0 disables leases. Default 2000.
-   * Proxies of undermoon 0.6 do not support leases.
+   * The duration of the lease that a master gets from its replica's proxy. Use the same value for all coordinators. 0
+   * disables leases and with them the protection against split brain, as in undermoon 0.6. Default 1000.
    */
   readonly leaseMs?: number;
   /**
@@ -147,23 +148,24 @@ function resolveSettings(options: CoordinatorOptions): CoordinatorSettings {
     const value = options[name] ?? DEFAULT_SETTINGS[name];
     return allowsZero && value === 0 ? 0 : requirePositiveInteger(name, value);
   };
+  const proxyDownMs = number('proxyDownMs');
+  const leaseMs = number('leaseMs', true);
+  const probeIntervalMs = Math.min(tickMs, proxyDownMs, leaseMs === 0 ? Infinity : leaseMs) / 5;
   return {
     ...DEFAULT_SETTINGS,
     tickMs,
-    probeIntervalMs: tickMs / 4,
-    suspectIntervalMs: tickMs / 5,
-    missSpacingMs: (3 * tickMs) / 20,
+    proxyDownMs,
+    leaseMs,
+    probeIntervalMs,
+    retryMs: probeIntervalMs,
     reportIntervalMs: 5 * tickMs,
     stallMs: Math.max(tickMs, 1000),
     backoffMinMs: tickMs,
     backoffMaxMs: 15 * tickMs,
     pushOrderWaitMs: tickMs / 5,
     massFailureRatio,
-    missesToReport: number('missesToReport'),
     massFailureMin: number('massFailureMin'),
     redisDownMs: number('redisDownMs', true),
-    copyGapMs: number('copyGapMs'),
-    leaseMs: number('leaseMs', true),
     returnAfterMs: number('returnAfterMs', true),
     pushesMax: number('pushesMax'),
     isBalancing: options.balanceRoles ?? true,

@@ -20,6 +20,8 @@ import type { CoordinatorSettings } from './settings.ts';
 
 export interface BrokerView {
   readonly reach: 'unknown' | 'reachable' | 'unreachable';
+  /** True for a broker of undermoon 0.6.2, which does not track shards, or `null` until the first inventory. */
+  readonly isLegacy: boolean | null;
   readonly inventory: ReadSlot;
   readonly documents: ReadSlot;
   /** Epoch of the last inventory. */
@@ -69,6 +71,7 @@ export interface WatchedChanges {
 export function newBrokerView(): BrokerView {
   return {
     reach: 'unknown',
+    isLegacy: null,
     inventory: IDLE,
     documents: IDLE,
     epoch: null,
@@ -90,13 +93,14 @@ export function knownProxies(view: BrokerView): ReadonlySet<NodeAddress> {
   return new Set([...view.registered, ...view.clusterByProxy.keys()]);
 }
 
-/** Returns cluster members that are marked as failed and have not been replaced yet. */
-export function unreplacedProxies(view: BrokerView): readonly NodeAddress[] {
-  return [...view.failed].filter((address) => view.clusterByProxy.has(address));
+/** Returns the cluster of a proxy, or `null` if it is free. */
+export function findCluster(view: BrokerView, address: NodeAddress): ClusterMeta | null {
+  const name = view.clusterByProxy.get(address);
+  return name === undefined ? null : (view.clusters.get(name) ?? null);
 }
 
 /** Returns the epoch up to which the cache is complete. */
-export function coveredEpoch({ documentsEpoch, watched }: BrokerView): Epoch | null {
+function coveredEpoch({ documentsEpoch, watched }: BrokerView): Epoch | null {
   if (documentsEpoch === null || watched === null || documentsEpoch < watched.from) {
     return documentsEpoch;
   }
@@ -119,6 +123,8 @@ export function planReads(
       id,
       knownEpoch: covered ?? view.epoch,
       withFailures: !settings.isFailoverDisabled,
+      // An old broker may be upgraded at the same address.
+      withVersion: view.isLegacy !== false,
     });
     const nextAt = moment.at + jittered(settings.tickMs, moment.draw);
     next = {
@@ -168,6 +174,7 @@ export function applyInventory(
   const state: BrokerView = {
     ...base,
     reach: 'reachable',
+    isLegacy: event.isLegacy ?? view.isLegacy,
     epoch: event.epoch,
     staleSince: wasStale ? view.staleSince : event.at,
     failed: new Set(event.failed),
@@ -186,11 +193,15 @@ function withAddresses(view: BrokerView, { epoch, addresses }: Inventory): Broke
   return { ...view, registered: addresses, watched: { from: watched.to, to: watched.to } };
 }
 
-/** Marks the broker as unreachable after a failed inventory request. */
-export function handleInventoryFailure(view: BrokerView, code: string): ViewStep {
+/** Marks the broker as unreachable after a failed inventory request, and schedules a quick retry. */
+export function handleInventoryFailure(
+  view: BrokerView,
+  settings: CoordinatorSettings,
+  { code, at }: Moment & { readonly code: string },
+): ViewStep {
   const effects =
     view.reach === 'unreachable' ? [] : [notify({ kind: 'broker-unreachable', code })];
-  const inventory = { ...view.inventory, runningId: null };
+  const inventory = { ...view.inventory, runningId: null, nextAt: at + settings.retryMs };
   return { state: { ...view, reach: 'unreachable', inventory }, effects };
 }
 
@@ -288,7 +299,7 @@ export function forgetEpoch(view: BrokerView): BrokerView {
 
 /** Resets the view after the broker list changed. Responses in flight belong to the old broker and are dropped. */
 export function brokersChanged(view: BrokerView): BrokerView {
-  return { ...withoutDocuments(view), epoch: null, inventory: IDLE };
+  return { ...withoutDocuments(view), isLegacy: null, epoch: null, inventory: IDLE };
 }
 
 /** Clears the cached documents and abandons any read in flight. */

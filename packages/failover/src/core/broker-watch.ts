@@ -77,6 +77,11 @@ export function handleWatchFailure(
   return { state: { ...watch, runningId: null, isWatching: false, attempts, nextAt }, effects };
 }
 
+/** Cancels the backoff after the broker has recovered. */
+export function resumeWatch(watch: BrokerWatch): BrokerWatch {
+  return { ...watch, attempts: 0, nextAt: -Infinity };
+}
+
 /** Restarts the watch after the broker list changed, dropping any response in flight. */
 export function restartWatch(watch: BrokerWatch): BrokerWatch {
   return { ...newBrokerWatch(), nextId: watch.nextId };

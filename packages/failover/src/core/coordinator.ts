@@ -2,61 +2,81 @@
 // state slice and file; this file dispatches events and connects the slices:
 //
 //   inventory   -> watched proxies, epoch alarm, failovers
-//   documents   -> pushes            inspected -> restarts, pushes, commits, reports
+//   heartbeat   -> restarts, relayed requests -> cluster read -> pushes -> next probe
+//   documents   -> pushes            inspected -> pushes, commits
 //   watched     -> pushes, and everything read again after a resync
 //   report done -> failures read     failover, commit done -> cluster read ahead of the rest -> pushes
 
+import type { ReplPeer } from '@undermoon/cluster-meta';
 import { unreachable } from '@undermoon/runtime';
 import * as view from './broker-view.ts';
 import * as watching from './broker-watch.ts';
+import { describeClusterChange } from './change-notices.ts';
 import * as detector from './detector.ts';
-import { buildDocuments, findPartners } from './documents.ts';
+import { buildDocuments } from './documents.ts';
 import type { CoordinatorEffect } from './effect.ts';
 import { notify } from './effect.ts';
 import * as epochs from './epoch-recovery.ts';
 import type { CoordinatorEvent } from './event.ts';
 import * as failures from './failure-handler.ts';
+import { listUnhealthyServers } from './failures.ts';
 import * as sync from './meta-sync.ts';
-import * as leases from './lease.ts';
 import * as migrations from './migration-sync.ts';
 import { onHealing, planHealing } from './plan-healing.ts';
-import { reviewServers } from './plan-servers.ts';
 import {
   lift,
+  listPartners,
   planBrokerReads,
   planCommits,
   planFailovers,
   planInspections,
+  planProbes,
   planPushes,
   planWatch,
-  planWithdrawals,
   noEffects,
   retargetAll,
+  reviewProxies,
   andThen,
-  withDetector,
 } from './plan.ts';
 import type { CoordinatorStep } from './plan.ts';
 import { onInspection } from './on-inspection.ts';
-import { onEpoch, onProbe, planProbes } from './on-probe.ts';
-import { onReport, onWithdrawal } from './on-report.ts';
+import { onProbe } from './on-probe.ts';
 import * as returns from './proxy-return.ts';
-import { distrustPast } from './server-watch.ts';
+import { applyRelayResult } from './relay.ts';
 import type { CoordinatorState } from './state.ts';
 
 type EventOf<K extends CoordinatorEvent['kind']> = Extract<CoordinatorEvent, { kind: K }>;
 
 const RANK_FREE = 1;
+const TICKS_PER_PROBE = 4;
 
 /** Handles one event. Start the effects in order, without waiting for one to finish before the next. */
 export function step(state: CoordinatorState, event: CoordinatorEvent): CoordinatorStep {
+  return andThen(dispatch(state, event), (next) => ({
+    state: next,
+    effects: announceClusterChanges(state, next),
+  }));
+}
+
+/** Returns the time from one `tick` to the next: by default 50 ms, or 25 ms while a proxy is taking over. */
+export function getTickDelayMs({ settings, detector: { targets } }: CoordinatorState): number {
+  const delayMs = settings.probeIntervalMs / TICKS_PER_PROBE;
+  return [...targets.values()].some(detector.isTakingOver) ? delayMs / 2 : delayMs;
+}
+
+function dispatch(state: CoordinatorState, event: CoordinatorEvent): CoordinatorStep {
   switch (event.kind) {
     case 'tick':
       return onTick(state, event);
     case 'brokers-changed':
       return onBrokersChanged(state, event);
     case 'probe-succeeded':
+    case 'probe-rejected':
     case 'probe-failed':
       return onProbe(state, event);
+    case 'shards-synced':
+    case 'shard-sync-failed':
+      return lift(state, 'relay', applyRelayResult(state.relay, event));
     case 'inspected':
     case 'inspection-failed':
       return onInspection(state, event);
@@ -66,16 +86,10 @@ export function step(state: CoordinatorState, event: CoordinatorEvent): Coordina
     case 'inventory':
     case 'inventory-failed':
       return onInventory(state, event);
-    case 'epoch':
-      return onEpoch(state, event);
-    case 'failures':
-      return andThen(
-        noEffects({
-          ...state,
-          failures: failures.confirmFailures(state.failures, event.addresses),
-        }),
-        (next) => planFailovers(next, event.at),
-      );
+    case 'failures': {
+      const confirmed = failures.confirmFailures(state.failures, event.addresses);
+      return planFailovers({ ...state, failures: confirmed }, event.at);
+    }
     case 'documents':
     case 'documents-failed':
     case 'free-documents':
@@ -83,19 +97,17 @@ export function step(state: CoordinatorState, event: CoordinatorEvent): Coordina
     case 'cluster-document':
       return onCluster(state, event);
     case 'proxy-document':
-      return onProxyDocument(state, event);
+      return planPushes({ ...state, sync: sync.applyDocument(state.sync, state.settings, event) }, event.at);
     case 'watched':
     case 'watch-failed':
       return onWatch(state, event);
     case 'report-done':
     case 'report-failed':
-      return onReport(state, event);
     case 'withdrawal-done':
     case 'withdrawal-failed':
-      return onWithdrawal(state, event);
     case 'failover-done':
     case 'failover-failed':
-      return onFailover(state, event);
+      return onFailureResult(state, event);
     case 'registered':
     case 'register-failed':
     case 'balanced':
@@ -114,6 +126,19 @@ export function step(state: CoordinatorState, event: CoordinatorEvent): Coordina
   }
 }
 
+function announceClusterChanges(before: CoordinatorState, after: CoordinatorState): CoordinatorEffect[] {
+  if (before.broker.clusters === after.broker.clusters) return [];
+  const isFailing = ({ proxyAddress, nodeAddress }: ReplPeer): boolean =>
+    before.failures.cases.has(proxyAddress) ||
+    !detector.isResponding(before.detector, proxyAddress) ||
+    listUnhealthyServers(before, proxyAddress).some(({ node }) => node === nodeAddress);
+  return [...after.broker.clusters.values()].flatMap((cluster) => {
+    const old = before.broker.clusters.get(cluster.name);
+    if (old === undefined || old.epoch === cluster.epoch) return [];
+    return describeClusterChange(old, cluster, isFailing).map(notify);
+  });
+}
+
 function onBrokersChanged(
   state: CoordinatorState,
   event: EventOf<'brokers-changed'>,
@@ -122,7 +147,6 @@ function onBrokersChanged(
     ...state,
     broker: view.brokersChanged(state.broker),
     watch: watching.restartWatch(state.watch),
-    leases: leases.forgetExchanges(state.leases),
     sync: sync.clearDesired(state.sync),
     epochs: { ...state.epochs, lostEpoch: null },
   };
@@ -131,22 +155,16 @@ function onBrokersChanged(
 
 function onTick(state: CoordinatorState, event: EventOf<'tick'>): CoordinatorStep {
   const { settings } = state;
-  const lateMs = state.lastTickAt === null ? 0 : event.at - state.lastTickAt;
-  let next: CoordinatorState = { ...state, lastTickAt: event.at };
-  const effects: CoordinatorEffect[] = [];
-  if (lateMs > settings.stallMs) {
-    effects.push(notify({ kind: 'stalled', lateMs: Math.round(lateMs) }));
-    next = withDetector(next, detector.distrustRunningProbes(next.detector, event.at));
-    next = { ...next, servers: distrustPast(next.servers, event.at) };
-  }
+  const gapMs = event.at - (state.lastTickAt ?? event.at);
+  // Timers are never exact, so a tick may take twice its time before that counts as a stall.
+  const lateMs = Math.max(gapMs - (2 * settings.probeIntervalMs) / TICKS_PER_PROBE, 0);
+  const next: CoordinatorState = { ...state, lastTickAt: event.at };
+  const effects = lateMs > settings.stallMs ? [notify({ kind: 'stalled', lateMs: Math.round(gapMs) })] : [];
   return [
     (from: CoordinatorState) => planBrokerReads(from, event),
     (from: CoordinatorState) => planWatch(from, event.at),
-    (from: CoordinatorState) =>
-      lift(from, 'detector', detector.planReports(from.detector, settings, event.at)),
-    (from: CoordinatorState) => reviewServers(from, event.at),
+    (from: CoordinatorState) => reviewProxies(from, event.at, lateMs),
     (from: CoordinatorState) => planProbes(from, event),
-    (from: CoordinatorState) => planWithdrawals(from, event.at),
     (from: CoordinatorState) => planInspections(from, event),
     (from: CoordinatorState) => planFailovers(from, event.at),
     (from: CoordinatorState) => planHealing(from, event),
@@ -165,7 +183,13 @@ function onPush(
     event.kind === 'pushed'
       ? sync.pushDone(state.sync, event)
       : sync.pushFailed(state.sync, state.settings, event);
-  return andThen(lift(state, 'sync', done), (next) => planPushes(next, event.at));
+  const pushed = andThen(lift(state, 'sync', done), (next) => planPushes(next, event.at));
+  // New roles may lead to a request at once, and a new process has a new boot ID.
+  const hasNews = event.kind === 'pushed' ? event.repl !== null && event.repl.kind !== 'old' : event.code === 'PROXY_RESTARTED';
+  if (!hasNews) return pushed;
+  return andThen(pushed, (next) =>
+    planProbes({ ...next, detector: detector.hasten(next.detector, event.address) }, event),
+  );
 }
 
 function onInventory(
@@ -176,29 +200,23 @@ function onInventory(
   const slot = broker.inventory;
   if (slot.runningId !== event.id) return noEffects(state);
   if (event.kind === 'inventory-failed') {
-    const failed = lift(state, 'broker', view.handleInventoryFailure(state.broker, event.code));
-    return andThen(failed, (next) =>
-      noEffects(withDetector(next, detector.setBrokerUnreachable(next.detector, true, event.at))),
-    );
+    return lift(state, 'broker', view.handleInventoryFailure(broker, state.settings, event));
   }
   const applied = view.applyInventory(state.broker, event);
   const failureState =
     event.failures === null
       ? state.failures
       : failures.confirmFailures(state.failures, event.failures);
-  const exchange = { startedAt: slot.startedAt, epoch: event.epoch };
-  const trusted = applied.hasRegressed ? leases.forgetExchanges(state.leases) : state.leases;
   const next: CoordinatorState = {
     ...state,
     broker: applied.state,
-    leases: leases.recordExchange(trusted, state.settings, exchange, event.at),
+    watch: broker.reach === 'unreachable' ? watching.resumeWatch(state.watch) : state.watch,
     returns: returns.recordFailures(state.returns, broker.failed, applied.state.failed, event.at),
     failures: failureState,
     epochs:
       applied.hasRegressed && broker.epoch !== null
         ? epochs.recordRegression(state.epochs, broker.epoch)
         : state.epochs,
-    detector: detector.setBrokerUnreachable(state.detector, false, event.at),
   };
   const polled = { epoch: event.epoch, requestedAt: slot.startedAt };
   return [
@@ -252,16 +270,6 @@ function onCluster(state: CoordinatorState, event: EventOf<'cluster-document'>):
   });
 }
 
-function onProxyDocument(
-  state: CoordinatorState,
-  { document, at }: EventOf<'proxy-document'>,
-): CoordinatorStep {
-  // A cluster member gets its metadata from the cluster document.
-  if (document === null || document.clusterName !== null) return noEffects(state);
-  const desired = sync.setDesiredDocuments(state.sync, [{ meta: document, rank: RANK_FREE }], at);
-  return planPushes({ ...state, sync: desired }, at);
-}
-
 function onWatch(
   state: CoordinatorState,
   event: EventOf<'watched' | 'watch-failed'>,
@@ -286,6 +294,7 @@ function onWatch(
       const desired = sync.setDesiredDocuments(from.sync, [...members, ...free], event.at);
       return planPushes({ ...from, sync: desired }, event.at);
     },
+    (from: CoordinatorState) => planProbes(from, event),
     (from: CoordinatorState) => planInspections(from, event),
     (from: CoordinatorState) => planBrokerReads(from, event),
   ].reduce<CoordinatorStep>(andThen, applied);
@@ -295,42 +304,27 @@ function onReadFailed(
   state: CoordinatorState,
   { what, code }: EventOf<'read-failed'>,
 ): CoordinatorStep {
-  // A proxy document that is still needed is read again after the next inspection of that proxy.
-  const broker = what === 'read-proxy' ? state.broker : view.forgetEpoch(state.broker);
+  const broker = view.forgetEpoch(state.broker);
   const notice = notify({ kind: 'broker-read-failed', what, code });
   return { state: { ...state, broker }, effects: [notice] };
 }
 
-function onFailover(
-  state: CoordinatorState,
-  event: EventOf<'failover-done' | 'failover-failed'>,
-): CoordinatorStep {
-  const running = state.failures.cases.get(event.address)?.runningId ?? null;
-  if (running !== event.id) return noEffects(state);
-  const done =
-    event.kind === 'failover-done'
-      ? failures.failoverDone(state.failures, state.settings, event)
-      : failures.failoverFailed(state.failures, state.settings, event);
-  // Even a failed request may have changed roles: without a spare, the partner proxy is still promoted.
-  const lifted = lift(state, 'failures', done);
+function onFailureResult(state: CoordinatorState, event: failures.FailureResult): CoordinatorStep {
+  const applied = failures.applyResult(state.failures, state.settings, event);
+  if (applied === null) return noEffects(state);
+  const planned = andThen(lift(state, 'failures', applied), (next) => planFailovers(next, event.at));
+  // Even a rejected request may have promoted a replica, for example if there is no spare.
+  const isRejected = event.kind === 'failover-failed' && state.broker.reach === 'reachable';
+  if (event.kind !== 'failover-done' && !isRejected) return planned;
   const name = state.broker.clusterByProxy.get(event.address);
-  const cluster = name === undefined ? undefined : state.broker.clusters.get(name);
-  const { broker, watch } = lifted.state;
+  const first = listPartners(state, event.address);
+  const reads: CoordinatorEffect[] = name === undefined ? [] : [{ kind: 'read-cluster', name, first }];
+  const { broker, watch } = planned.state;
   const next = {
-    ...lifted.state,
+    ...planned.state,
     broker: watch.isWatching ? view.recheck(broker) : view.forgetEpoch(broker),
   };
-  const reads: CoordinatorEffect[] =
-    cluster === undefined
-      ? []
-      : [
-          {
-            kind: 'read-cluster',
-            name: cluster.name,
-            first: findPartners(cluster, event.address),
-          },
-        ];
-  const effects = [...lifted.effects, ...reads];
+  const effects = [...reads, ...planned.effects];
   return andThen({ state: next, effects }, (from) => planBrokerReads(from, event));
 }
 

@@ -1,405 +1,270 @@
-// Failure detector for proxies. A failed probe (a miss) counts only `missSpacingMs` after the previous one, so
-// that one lost connection with several probes in flight counts once. Any reply marks the proxy alive.
+// Failure detector for proxies. It only decides when to try a failover; safety does not depend on it. Each proxy has
+// at most one probe in flight, so heartbeats are applied in the order in which they were requested.
 //
-//   state     reply    miss                        breaker closes   marked failed    mark cleared
-//   unknown   alive    suspect (1)                 -                -                unknown
-//   alive     alive    suspect (1)                 -                -                -
-//   suspect   alive    suspect (n+1); at           suspect (0)      reported,        unknown
-//                      `missesToReport` (five                       without a
-//                      times as many if it never                    report
-//                      replied): reported
-//   reported  alive    reported; every             -                -                unknown
-//                      `reportIntervalMs` a
-//                      report
+//   unknown, alive -- a probe fails or is overdue --> suspect -- no reply for `proxyDownMs` --> down
+//   any state      -- heartbeat --> alive
+//   any state      -- error reply --> rejecting, which is never failed over
 //
-// The broker clears the mark when the proxy is registered again. Earlier probes say nothing about the
-// newly registered process, so it is treated as a new proxy.
-//
-// The transition to `reported` is suspended while the coordinator itself may be partitioned: when most targets fail at
-// once (the circuit breaker), or while the broker is unreachable. The miss counts are reset afterwards.
+// When most proxies fail at once, this coordinator may be the one that is cut off. The circuit breaker then limits it
+// to proxies whose partner it can reach.
 
-import type { NodeAddress } from '@undermoon/cluster-meta';
+import type { Heartbeat, NodeAddress } from '@undermoon/cluster-meta';
 import type { Step } from '@undermoon/runtime';
-import type { CoordinatorEffect, LeaseGrant } from './effect.ts';
+import type { CoordinatorEffect } from './effect.ts';
 import { notify } from './effect.ts';
-import type { Moment } from './event.ts';
+import type { CoordinatorEvent, Moment } from './event.ts';
 import { jittered, retarget, drawAt, withEntries } from './schedule.ts';
-import { type CoordinatorSettings, type FailingCount, isMassFailure } from './settings.ts';
-
-export type Health =
-  | { readonly kind: 'unknown' }
-  | { readonly kind: 'alive' }
-  | { readonly kind: 'suspect'; readonly misses: number; readonly lastMissAt: number }
-  | {
-      readonly kind: 'reported';
-      readonly nextReportAt: number;
-      readonly lastFailedAt: number;
-      /** A report has reached the broker. */
-      readonly isAcknowledged: boolean;
-    };
+import type { CoordinatorSettings } from './settings.ts';
 
 /** A monitored proxy. */
 export interface Target {
-  readonly health: Health;
-  readonly repliedAt: number;
-  readonly watchedSince: number;
+  readonly health: 'unknown' | 'alive' | 'rejecting' | 'suspect' | 'down';
+  /** The last heartbeat, or `null` if there is none. Proxies of undermoon 0.6.2 send none. */
+  readonly heartbeat: Heartbeat | null;
+  readonly hasReplied: boolean;
+  /** When the first probe since the last reply was sent, moved forward by this process's own stalls. */
+  readonly waitingSince: number | null;
+  /** True if the last probe could not connect and did not have to wait for that result. */
+  readonly isRefusing: boolean;
+  /** The last time at which its silence proved nothing. It must be down for the full time after that. */
+  readonly suspendedAt: number;
+  readonly probe: { readonly id: number; readonly sentAt: number } | null;
   readonly nextProbeAt: number;
-  /** Probes in flight. */
-  readonly probes: readonly { readonly id: number; readonly startedAt: number }[];
   /** True if the broker lists the proxy as failed. */
   readonly isMarkedFailed: boolean;
 }
 
+/** The number of failing proxies, and the total number considered. */
+export interface FailingCount {
+  readonly failing: number;
+  readonly targets: number;
+}
+
 export interface DetectorState {
   readonly targets: ReadonlyMap<NodeAddress, Target>;
-  /** The counts that keep the circuit breaker open, which suspends reports, or `null` while it is closed. */
+  /** The counts that keep the circuit breaker open, or `null` while it is closed. */
   readonly circuitBreaker: FailingCount | null;
-  readonly isBrokerLost: boolean;
   readonly nextId: number;
-  /** Failures of probes that started before this time are ignored. */
-  readonly distrustBefore: number;
 }
 
-/** Multiplies the miss threshold for a proxy that has never responded, since it may still be starting. */
-const STARTUP_GRACE_FACTOR = 5;
+/** Inputs from the other state slices. */
+export interface Topology {
+  readonly isMember: (address: NodeAddress) => boolean;
+  readonly getPartners: (address: NodeAddress) => readonly NodeAddress[];
+}
 
+export type ProbeResult = Extract<CoordinatorEvent, { kind: `probe-${string}` }>;
 type DetectorStep = Step<DetectorState, CoordinatorEffect>;
 
-/** A detector without targets. */
+/** Multiplies `proxyDownMs` for a proxy that has never replied, since it may still be starting. */
+const STARTUP_FACTOR = 2.5;
+/** Multiplies `proxyDownMs` for a proxy that refuses connections, since it cannot be merely busy. */
+const REFUSING_FACTOR = 0.5;
+
+const NEW_TARGET: Target = {
+  health: 'unknown',
+  heartbeat: null,
+  hasReplied: false,
+  waitingSince: null,
+  isRefusing: false,
+  suspendedAt: -Infinity,
+  probe: null,
+  nextProbeAt: -Infinity,
+  isMarkedFailed: false,
+};
+
+/** Creates a detector without targets. */
 export function newDetector(): DetectorState {
-  return {
-    targets: new Map(),
-    circuitBreaker: null,
-    isBrokerLost: false,
-    nextId: 1,
-    distrustBefore: -Infinity,
-  };
+  return { targets: new Map(), circuitBreaker: null, nextId: 1 };
 }
 
-/** Checks whether the proxy replied to its last probe. */
+/** Checks whether the proxy accepted its last probe and the next one is not overdue. */
 export function isAlive(state: DetectorState, address: NodeAddress): boolean {
-  return state.targets.get(address)?.health.kind === 'alive';
+  return state.targets.get(address)?.health === 'alive';
 }
 
-/** Checks whether this coordinator has reported the proxy, or has confirmed the broker's failure mark. */
-export function isReported(state: DetectorState, address: NodeAddress): boolean {
-  return state.targets.get(address)?.health.kind === 'reported';
-}
-
-/** Checks whether the last probe of the proxy failed. */
-export function isUnresponsive(state: DetectorState, address: NodeAddress): boolean {
-  const kind = state.targets.get(address)?.health.kind;
-  return kind === 'suspect' || kind === 'reported';
-}
-
-/** Returns the proxies that have reached the miss threshold, even while reports are suspended. */
-export function listDownProxies(
-  state: DetectorState,
-  { missesToReport }: CoordinatorSettings,
-): readonly NodeAddress[] {
-  const gone: NodeAddress[] = [];
-  for (const [address, { health }] of state.targets) {
-    const isGone = health.kind === 'suspect' && health.misses >= missesToReport;
-    if (isGone || health.kind === 'reported') gone.push(address);
-  }
-  return gone;
-}
-
-/** Returns the time since the last failed probe of a reported proxy, or `Infinity` for other proxies. */
-export function missAgeMs(state: DetectorState, address: NodeAddress, at: number): number {
+/** Checks whether the proxy replies to probes, even if only with errors. */
+export function isResponding(state: DetectorState, address: NodeAddress): boolean {
   const health = state.targets.get(address)?.health;
-  return health?.kind === 'reported' ? at - health.lastFailedAt : Infinity;
+  return health === 'alive' || health === 'rejecting';
 }
 
-/** Checks whether reports and failovers are suspended. */
-export function isSuspended(state: DetectorState): boolean {
-  return state.circuitBreaker !== null || state.isBrokerLost;
+/** Returns the last heartbeat of a live proxy, or `null` if there is none. */
+export function getHeartbeat(state: DetectorState, address: NodeAddress): Heartbeat | null {
+  const target = state.targets.get(address);
+  return target?.health === 'alive' ? target.heartbeat : null;
 }
 
-/** Sets the monitored proxies. New ones are probed immediately. */
+/** Checks whether the proxy is down and the circuit breaker allows acting on that. */
+export function hasFailed(target: Target, settings: CoordinatorSettings, at: number): boolean {
+  return target.health === 'down' && at - target.suspendedAt >= getDownMs(target, settings);
+}
+
+/**
+ * Sets the monitored proxies. The broker clears a failure mark when the proxy is registered again. Earlier probes
+ * say nothing about that process, so it is treated as new.
+ */
 export function watch(
   state: DetectorState,
   addresses: ReadonlySet<NodeAddress>,
   failed: ReadonlySet<NodeAddress>,
-  at: number,
 ): DetectorState {
-  const { map } = retarget(state.targets, addresses, () => newTarget(at));
+  const { map } = retarget(state.targets, addresses, () => NEW_TARGET);
   const changed: [NodeAddress, Target][] = [];
   for (const [address, target] of map) {
     const isMarkedFailed = failed.has(address);
     if (isMarkedFailed === target.isMarkedFailed) continue;
-    const isMarkCleared = !isMarkedFailed && target.health.kind !== 'alive';
-    changed.push([address, isMarkCleared ? newTarget(at) : { ...target, isMarkedFailed }]);
+    const isNew = !isMarkedFailed && isFailing(target);
+    changed.push([address, isNew ? NEW_TARGET : { ...target, isMarkedFailed }]);
   }
   return { ...state, targets: withEntries(map, changed) };
 }
 
-/** Starts the probes that are due. Live proxies have priority under the concurrency limit. */
+/** Makes the next probe of a proxy due. */
+export function hasten(state: DetectorState, address: NodeAddress): DetectorState {
+  const target = state.targets.get(address);
+  if (target === undefined) return state;
+  return withTargets(state, [[address, { ...target, nextProbeAt: -Infinity }]]);
+}
+
+/** Starts the probes that are due. A proxy that is taking over is probed on every tick. */
 export function planProbes(
   state: DetectorState,
   settings: CoordinatorSettings,
-  moment: Moment,
-  getGrant: (address: NodeAddress) => LeaseGrant,
+  moment: Moment & { readonly kind: string },
+  countDownSlots: (address: NodeAddress) => number,
 ): DetectorStep {
-  let running = 0;
-  const due: [NodeAddress, Target][] = [];
-  for (const [address, target] of state.targets) {
-    running += target.probes.length;
-    const max = target.health.kind === 'reported' ? 1 : settings.probesPerProxyMax;
-    if (target.nextProbeAt <= moment.at && target.probes.length < max) due.push([address, target]);
-  }
-  due.sort((a, b) => urgency(a[1]) - urgency(b[1]));
-  const chosen = due.slice(0, Math.max(settings.probesMax - running, 0));
-  let nextId = state.nextId;
+  const { at, draw } = moment;
+  let { nextId } = state;
   const effects: CoordinatorEffect[] = [];
-  const entries = chosen.map(([address, target], index): [NodeAddress, Target] => {
-    const id = nextId;
-    nextId += 1;
-    effects.push({ kind: 'probe', id, address, lease: getGrant(address) });
-    const pause = jittered(probePause(target.health, settings), drawAt(moment.draw, index));
-    return [
-      address,
-      {
-        ...target,
-        probes: [...target.probes, { id, startedAt: moment.at }],
-        nextProbeAt: moment.at + pause,
-      },
-    ];
-  });
-  return { state: { ...state, targets: withEntries(state.targets, entries), nextId }, effects };
-}
-
-/** Marks the proxy alive. A late reply counts as long as its probe is still tracked. */
-export function handleProbeReply(
-  state: DetectorState,
-  probe: { readonly id: number; readonly address: NodeAddress },
-  at: number,
-): DetectorStep {
-  const target = state.targets.get(probe.address);
-  if (target === undefined || !target.probes.some((entry) => entry.id === probe.id)) {
-    return { state, effects: [] };
-  }
-  const next: Target = {
-    ...target,
-    health: { kind: 'alive' },
-    repliedAt: at,
-    probes: target.probes.filter((entry) => entry.id !== probe.id),
-  };
-  const isReturn =
-    target.health.kind === 'reported' || (target.isMarkedFailed && target.health.kind !== 'alive');
-  const effects = isReturn
-    ? [
-        notify({
-          kind: 'proxy-returned',
-          address: probe.address,
-          isMarkedFailed: target.isMarkedFailed,
-        }),
-      ]
-    : [];
-  return { state: withTarget(state, probe.address, next), effects };
-}
-
-/** Counts a miss, unless the proxy has replied since the probe started or the probe is distrusted. */
-export function probeFailed(
-  state: DetectorState,
-  settings: CoordinatorSettings,
-  probe: { readonly id: number; readonly address: NodeAddress },
-  at: number,
-): DetectorState {
-  const target = state.targets.get(probe.address);
-  const started = target?.probes.find((entry) => entry.id === probe.id);
-  if (target === undefined || started === undefined) return state;
-  const probes = target.probes.filter((entry) => entry.id !== probe.id);
-  const isStale = started.startedAt < target.repliedAt || started.startedAt < state.distrustBefore;
-  if (isStale) return withTarget(state, probe.address, { ...target, probes });
-  const health = afterMiss(target.health, settings, at);
-  const nextProbeAt = Math.min(target.nextProbeAt, at + probePause(health, settings));
-  return withTarget(state, probe.address, { ...target, probes, health, nextProbeAt });
-}
-
-/** Ignores failures of the probes in flight. Called after this process stalled. */
-export function distrustRunningProbes(state: DetectorState, at: number): DetectorState {
-  return { ...state, distrustBefore: at };
-}
-
-/** Records whether the broker is reachable. Miss counts are reset when it recovers. */
-export function setBrokerUnreachable(
-  state: DetectorState,
-  isBrokerLost: boolean,
-  at: number,
-): DetectorState {
-  if (isBrokerLost === state.isBrokerLost) return state;
-  const next = { ...state, isBrokerLost };
-  return isBrokerLost ? next : resetMisses(next, at);
-}
-
-/** Updates the circuit breaker, then sends the reports that are due unless reporting is suspended. */
-export function planReports(
-  state: DetectorState,
-  settings: CoordinatorSettings,
-  at: number,
-): DetectorStep {
-  const reviewed = updateCircuitBreaker(state, settings, at);
-  const effects = [...reviewed.effects];
-  const changed: [NodeAddress, Target][] = [];
-  let capacity = settings.reportsMax;
-  for (const [address, target] of reviewed.state.targets) {
-    const decision = evaluateTarget(
-      target,
-      settings,
-      at,
-      isSuspended(reviewed.state) || capacity === 0,
-    );
-    if (decision === null) continue;
-    changed.push([address, { ...target, health: decision.health }]);
-    if (!decision.isReport) continue;
-    capacity -= 1;
-    const downMs = at - Math.max(target.repliedAt, target.watchedSince);
-    effects.push({ kind: 'report-failure', address, downMs });
-  }
-  return {
-    state: { ...reviewed.state, targets: withEntries(reviewed.state.targets, changed) },
-    effects,
-  };
-}
-
-/** Records that the broker acknowledged the report. */
-export function reportDone(state: DetectorState, address: NodeAddress): DetectorStep {
-  const target = state.targets.get(address);
-  if (target?.health.kind !== 'reported' || target.health.isAcknowledged) {
-    return { state, effects: [] };
-  }
-  const health = { ...target.health, isAcknowledged: true };
-  return {
-    state: withTarget(state, address, { ...target, health }),
-    effects: [notify({ kind: 'failure-reported', address })],
-  };
-}
-
-/** Schedules a retry of a failed report after one tick. */
-export function reportFailed(
-  state: DetectorState,
-  settings: CoordinatorSettings,
-  report: { readonly address: NodeAddress; readonly code: string },
-  at: number,
-): DetectorStep {
-  const { address, code } = report;
-  const target = state.targets.get(address);
-  if (target?.health.kind !== 'reported') return { state, effects: [] };
-  const health = { ...target.health, nextReportAt: at + settings.tickMs };
-  return {
-    state: withTarget(state, address, { ...target, health }),
-    effects: [notify({ kind: 'report-failed', address, code })],
-  };
-}
-
-/** Creates a target without history. Results of earlier probes are ignored. */
-function newTarget(at: number): Target {
-  return {
-    health: { kind: 'unknown' },
-    repliedAt: -Infinity,
-    watchedSince: at,
-    nextProbeAt: at,
-    probes: [],
-    isMarkedFailed: false,
-  };
-}
-
-function withTarget(state: DetectorState, address: NodeAddress, target: Target): DetectorState {
-  return { ...state, targets: withEntries(state.targets, [[address, target]]) };
-}
-
-function urgency(target: Target): number {
-  return target.health.kind === 'reported' ? 2 : target.health.kind === 'suspect' ? 1 : 0;
-}
-
-function probePause(health: Health, settings: CoordinatorSettings): number {
-  if (health.kind === 'reported') return settings.tickMs / 2;
-  return health.kind === 'suspect' ? settings.suspectIntervalMs : settings.probeIntervalMs;
-}
-
-function afterMiss(health: Health, settings: CoordinatorSettings, at: number): Health {
-  if (health.kind === 'reported') return { ...health, lastFailedAt: at };
-  if (health.kind !== 'suspect') return { kind: 'suspect', misses: 1, lastMissAt: at };
-  if (at - health.lastMissAt < settings.missSpacingMs) return health;
-  return { kind: 'suspect', misses: health.misses + 1, lastMissAt: at };
-}
-
-/** Discards the evidence from a suspension: the miss counts and the probes in flight. */
-function resetMisses(state: DetectorState, at: number): DetectorState {
   const changed: [NodeAddress, Target][] = [];
   for (const [address, target] of state.targets) {
-    if (target.health.kind === 'suspect') {
-      changed.push([address, { ...target, health: { ...target.health, misses: 0 } }]);
-    }
+    const isDue = target.nextProbeAt <= at || (moment.kind === 'tick' && isTakingOver(target));
+    if (target.probe !== null || !isDue) continue;
+    const probe = { id: nextId, sentAt: at };
+    nextId += 1;
+    effects.push({ kind: 'probe', id: probe.id, address, downSlots: countDownSlots(address) });
+    const nextProbeAt = at + jittered(settings.probeIntervalMs, drawAt(draw, changed.length));
+    const waitingSince = target.waitingSince ?? at;
+    changed.push([address, { ...target, probe, nextProbeAt, waitingSince }]);
   }
-  return { ...state, targets: withEntries(state.targets, changed), distrustBefore: at };
+  return { state: { ...withTargets(state, changed), nextId }, effects };
 }
 
-function updateCircuitBreaker(
+/** Checks whether the clients of a live proxy are waiting for its takeover. */
+export function isTakingOver(target: Target): boolean {
+  return target.health === 'alive' && target.heartbeat?.isTakingOver === true;
+}
+
+/** Applies the result of the probe that is in flight for `target`. */
+export function applyProbeResult(
+  state: DetectorState,
+  target: Target,
+  event: ProbeResult,
+): DetectorStep {
+  const { address } = event;
+  if (event.kind === 'probe-failed') {
+    const health = target.health === 'down' ? 'down' : 'suspect';
+    const isRefusing = event.code === 'PROXY_UNREACHABLE';
+    const failed: Target = { ...target, health, isRefusing, probe: null };
+    return { state: withTargets(state, [[address, failed]]), effects: [] };
+  }
+  const isAccepted = event.kind === 'probe-succeeded';
+  const replied: Target = {
+    ...target,
+    health: isAccepted ? 'alive' : 'rejecting',
+    heartbeat: isAccepted ? event.heartbeat : null,
+    hasReplied: true,
+    waitingSince: null,
+    isRefusing: false,
+    probe: null,
+  };
+  const { health, isMarkedFailed } = target;
+  const effects: CoordinatorEffect[] = [];
+  if (health === 'down') effects.push(notify({ kind: 'proxy-returned', address, isMarkedFailed }));
+  if (!isAccepted && health !== 'rejecting') {
+    effects.push(notify({ kind: 'probe-rejected', address, message: event.message }));
+  }
+  return { state: withTargets(state, [[address, replied]]), effects };
+}
+
+/**
+ * Updates the health of proxies that have not replied, and the circuit breaker. Called on every tick.
+ * @param lateMs How long this process was stalled since the last tick. That time does not count against a proxy.
+ */
+export function review(
   state: DetectorState,
   settings: CoordinatorSettings,
-  at: number,
+  topology: Topology,
+  { at, lateMs }: { readonly at: number; readonly lateMs: number },
 ): DetectorStep {
-  let targets = 0;
-  let missing = 0;
-  let failing = 0;
-  for (const target of state.targets.values()) {
-    // The broker has already handled marked proxies, so they do not indicate a sudden mass failure.
-    if (target.isMarkedFailed) continue;
-    targets += 1;
-    const isMissing = target.health.kind === 'suspect' || target.health.kind === 'reported';
-    if (isMissing) missing += 1;
-    if (isMissing || isOverdue(target, settings, at)) failing += 1;
+  const aged: [NodeAddress, Target][] = [];
+  for (const [address, target] of state.targets) {
+    if (target.waitingSince === null) continue;
+    const waitingSince = Math.min(target.waitingSince + lateMs, at);
+    const health = judgeSilence(target, settings, at - waitingSince);
+    // After a long stall, a proxy that was down may have recovered unnoticed.
+    const suspendedAt = lateMs > settings.stallMs ? at : target.suspendedAt;
+    aged.push([address, { ...target, waitingSince, health, suspendedAt }]);
   }
-  const isOpen = missing > 0 && isMassFailure({ failing, targets }, settings);
-  const next = { ...state, circuitBreaker: isOpen ? { failing, targets } : null };
-  if (isOpen === (state.circuitBreaker !== null))
-    return { state: isOpen ? next : state, effects: [] };
+  const next = withTargets(state, aged);
+  const count = countFailing(next, topology);
+  const isOpen = isMassFailure(count, settings);
+  const suspended = (isOpen ? aged : [])
+    .filter(([address]) => !topology.getPartners(address).some((one) => isResponding(next, one)))
+    .map(([address, target]): [NodeAddress, Target] => [address, { ...target, suspendedAt: at }]);
   const kind = isOpen ? 'circuit-breaker-opened' : 'circuit-breaker-closed';
   return {
-    state: isOpen ? next : resetMisses(next, at),
-    effects: [notify({ kind, failing, targets })],
+    state: { ...withTargets(next, suspended), circuitBreaker: isOpen ? count : null },
+    effects: isOpen === (state.circuitBreaker !== null) ? [] : [notify({ kind, ...count })],
   };
 }
 
-/** Checks for a probe pending for several probe intervals. It is not a miss yet, but counts for the circuit breaker. */
-function isOverdue(target: Target, settings: CoordinatorSettings, at: number): boolean {
-  const oldest = target.probes[0];
-  if (oldest === undefined) return false;
-  return at - Math.max(oldest.startedAt, target.repliedAt) > 3 * settings.probeIntervalMs;
-}
-
-function evaluateTarget(
+function judgeSilence(
   target: Target,
   settings: CoordinatorSettings,
-  at: number,
-  isBlocked: boolean,
-): { readonly health: Health; readonly isReport: boolean } | null {
-  const { health, isMarkedFailed } = target;
-  const needed =
-    settings.missesToReport * (target.repliedAt === -Infinity ? STARTUP_GRACE_FACTOR : 1);
-  const isDead = health.kind === 'suspect' && health.misses >= needed;
-  // Repeat a report only after a fresh miss, since the proxy may have recovered.
-  const isDueAgain =
-    health.kind === 'reported' &&
-    health.nextReportAt <= at &&
-    at - health.lastFailedAt < settings.missSpacingMs &&
-    !isMarkedFailed;
-  if (!isDead && !isDueAgain) return null;
-  if (isDead && isMarkedFailed) {
-    return {
-      health: { kind: 'reported', nextReportAt: at, lastFailedAt: at, isAcknowledged: true },
-      isReport: false,
-    };
+  silentMs: number,
+): Target['health'] {
+  if (target.health === 'down' || silentMs >= getDownMs(target, settings)) return 'down';
+  return silentMs >= 2 * settings.probeIntervalMs ? 'suspect' : target.health;
+}
+
+function getDownMs(target: Target, { proxyDownMs }: CoordinatorSettings): number {
+  if (!target.hasReplied) return proxyDownMs * STARTUP_FACTOR;
+  return target.isRefusing ? proxyDownMs * REFUSING_FACTOR : proxyDownMs;
+}
+
+function isFailing({ health }: Target): boolean {
+  return health === 'suspect' || health === 'down';
+}
+
+/** Leaves out proxies that the broker has already handled, and dead spares unless no proxy responds at all. */
+function countFailing(state: DetectorState, topology: Topology): FailingCount {
+  let others = 0;
+  let members = 0;
+  let spares = 0;
+  for (const [address, target] of state.targets) {
+    if (target.isMarkedFailed) continue;
+    if (!isFailing(target)) others += 1;
+    else if (topology.isMember(address)) members += 1;
+    else spares += 1;
   }
-  if (isBlocked) return null;
-  const nextReportAt = at + settings.reportIntervalMs;
-  const isRepeated = health.kind === 'reported';
-  const lastFailedAt = isRepeated ? health.lastFailedAt : at;
-  const isAcknowledged = isRepeated && health.isAcknowledged;
-  return {
-    health: { kind: 'reported', nextReportAt, lastFailedAt, isAcknowledged },
-    isReport: true,
-  };
+  const failing = others === 0 ? members + spares : members;
+  return { failing, targets: failing + others };
+}
+
+/** In a small deployment most proxies can really be down, so one responding proxy is enough to trust the results. */
+function isMassFailure(
+  { failing, targets }: FailingCount,
+  { massFailureMin, massFailureRatio }: CoordinatorSettings,
+): boolean {
+  const isMany = failing >= massFailureMin || (failing > 1 && failing === targets);
+  return isMany && failing > targets * massFailureRatio;
+}
+
+function withTargets(
+  state: DetectorState,
+  changed: readonly (readonly [NodeAddress, Target])[],
+): DetectorState {
+  return { ...state, targets: withEntries(state.targets, changed) };
 }

@@ -7,8 +7,6 @@ import type {
   TaggedSlots,
 } from '@undermoon/cluster-meta';
 
-import type { WatchedMaster } from './server-watch.ts';
-
 /** The metadata of one proxy with its push priority. Lower ranks are pushed first. */
 export interface RankedDocument {
   readonly meta: ProxyMeta;
@@ -18,7 +16,8 @@ export interface RankedDocument {
 /** The rank of a proxy that imports slots. */
 export const RANK_IMPORTING = 0;
 const RANK_WITHOUT_SLOTS = 1;
-const RANK_OTHER = 2;
+/** The rank of a proxy that no other has to wait for. */
+export const RANK_OTHER = 2;
 
 /**
  * Derives the per-proxy documents that the broker would serve for a cluster. Proxies in `first` rank highest, in
@@ -69,19 +68,6 @@ export function findPartners(cluster: ClusterMeta, address: NodeAddress): readon
   return [...new Set(own.flatMap((node) => node.peers.map((peer) => peer.proxyAddress)))];
 }
 
-/** Returns this proxy's masters that own slots, each with the replica that would replace it. */
-export function listServingMasters(
-  cluster: ClusterMeta,
-  address: NodeAddress,
-): readonly WatchedMaster[] {
-  return cluster.nodes
-    .filter((node) => node.proxyAddress === address && isServing(node))
-    .map(({ address: node, peers: [peer] }) => ({
-      node,
-      replica: peer === undefined ? null : { node: peer.nodeAddress, proxy: peer.proxyAddress },
-    }));
-}
-
 /** Counts the slots that a proxy serves from one master, or from all of its masters if `node` is `null`. */
 export function countServedSlots(
   cluster: ClusterMeta,
@@ -96,11 +82,6 @@ export function countServedSlots(
   const served = listMasterSlots(masters).filter(({ tag }) => tag.kind !== 'importing');
   const ranges = served.flatMap((entry) => entry.ranges);
   return ranges.reduce((sum, [start, end]) => sum + end - start + 1, 0);
-}
-
-/** Checks whether the node is a master with slots. */
-export function isServing(node: NodeMeta): boolean {
-  return node.role === 'master' && node.slots.length > 0;
 }
 
 function groupByProxy(cluster: ClusterMeta): ReadonlyMap<NodeAddress, readonly NodeMeta[]> {

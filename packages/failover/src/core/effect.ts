@@ -4,6 +4,7 @@ import type {
   MigrationTask,
   NodeAddress,
   ProxyMeta,
+  SyncRequest,
 } from '@undermoon/cluster-meta';
 import type { Variants } from '@undermoon/runtime';
 import type { BrokerCursor } from './broker-cursor.ts';
@@ -15,33 +16,40 @@ export interface PushParts {
   readonly cluster: boolean;
 }
 
-/** A lease to serve for `leaseMs`, counted from the token's time. A `leaseMs` of 0 never expires. */
-export interface LeaseGrant {
-  /** A timestamp on the proxy's clock, or 0 if this grant does not extend the lease. */
-  readonly token: number;
+/** Makes the proxy process with this boot ID follow the failover protocol. Other processes reject the push. */
+export interface PushLease {
+  readonly bootId: string;
   readonly leaseMs: number;
-  /** The epoch of the newest known metadata for the proxy. The lease is invalid with older metadata. */
-  readonly epoch: Epoch;
-  /** No other proxy could take over, so this one may serve until further notice. */
-  readonly isAlone: boolean;
-  /** The number of unserved slots on other proxies of the cluster, as seen by this coordinator. */
-  readonly downSlots: number;
 }
 
 /** A side effect for the shell to run. Unless noted, it produces exactly one event within its timeout. */
 export type CoordinatorEffect = Variants<Effects>;
 
 interface Effects {
-  probe: { id: number; address: NodeAddress; lease: LeaseGrant };
+  probe: {
+    id: number;
+    address: NodeAddress;
+    /** The number of unserved slots on other proxies of the cluster, as seen by this coordinator. */
+    downSlots: number;
+  };
   inspect: { id: number; address: NodeAddress };
-  push: { id: number; address: NodeAddress; meta: ProxyMeta; parts: PushParts };
+  push: {
+    id: number;
+    address: NodeAddress;
+    meta: ProxyMeta;
+    parts: PushParts;
+    /** `null` if leases are disabled, or if the proxy or the broker is of undermoon 0.6.2. */
+    lease: PushLease | null;
+  };
+  'sync-shards': { id: number; requests: readonly SyncRequest[] };
   'read-inventory': {
     id: number;
     /** Skips listing the addresses if the broker still has this epoch. */
     knownEpoch: Epoch | null;
     withFailures: boolean;
+    /** Also finds out whether the broker is of undermoon 0.6.2. */
+    withVersion: boolean;
   };
-  'read-epoch': { id: number };
   'read-failures': object;
   /** Waits for changes after `since` and reads the changed documents. With `null`, only fetches the starting cursor. */
   watch: { id: number; since: BrokerCursor | null };
@@ -52,16 +60,12 @@ interface Effects {
     /** Proxies to push to before the others, in this order. */
     first: readonly NodeAddress[];
   };
-  /** Reads the document of a free proxy. */
-  'read-proxy': { address: NodeAddress };
-  'report-failure': {
-    address: NodeAddress;
-    /** How long the proxy or its Redis server has been unreachable. */
-    downMs: number;
-  };
+  'read-proxy': { id: number; address: NodeAddress };
+  'report-failure': { id: number; address: NodeAddress };
   'withdraw-report': { id: number; address: NodeAddress };
-  failover: { id: number; address: NodeAddress };
-  /** Register a proxy again, as its document describes it. */
+  /** Fails over the shard of the master `node`, or with `null` the entire proxy. */
+  failover: { id: number; address: NodeAddress; node: NodeAddress | null };
+  /** Registers a proxy again, as its document describes it. */
   register: { id: number; address: NodeAddress; document: ProxyMeta };
   balance: { id: number; name: ClusterName };
   commit: { id: number; key: string; task: MigrationTask };

@@ -2,13 +2,13 @@ import type {
   ClusterMeta,
   ClusterName,
   Epoch,
+  Heartbeat,
   MigrationTask,
   NodeAddress,
   ProxyMeta,
 } from '@undermoon/cluster-meta';
 import type { Variants } from '@undermoon/runtime';
 import type { BrokerCursor } from './broker-cursor.ts';
-import type { ServerStatus } from './server-status.ts';
 
 /** The time and the random number that the reducer uses for one event. */
 export interface Moment {
@@ -24,6 +24,15 @@ export type PushReply =
   | { readonly kind: 'old' }
   | { readonly kind: 'warning'; readonly text: string };
 
+/** The broker's explanation of a rejected request. A field is `null` if it gave none. */
+export interface ErrorDetail {
+  /** The reason code of a blocked failover. */
+  readonly reason: string | null;
+  readonly message: string | null;
+  /** The CLI command that forces a blocked failover. */
+  readonly command: string | null;
+}
+
 /** An input to the reducer. `id` identifies the effect that produced it; results with an unknown `id` are dropped. */
 export type CoordinatorInput = Variants<Inputs>;
 
@@ -33,18 +42,19 @@ interface Inputs {
   'probe-succeeded': {
     id: number;
     address: NodeAddress;
-    /** A timestamp on the proxy's clock for the next lease, or `null` if it does not support leases. */
-    token: number | null;
+    /** `null` for a proxy of undermoon 0.6.2. */
+    heartbeat: Heartbeat | null;
   };
-  'probe-failed': { id: number; address: NodeAddress };
+  /** The proxy replied, but rejected the password or the command. */
+  'probe-rejected': { id: number; address: NodeAddress; message: string };
+  /** There was no reply. The code is `PROXY_UNREACHABLE` if the connection was refused. */
+  'probe-failed': { id: number; address: NodeAddress; code: string };
   inspected: {
     id: number;
     address: NodeAddress;
     /** `null` if the proxy did not report its epoch. */
     epoch: Epoch | null;
     tasks: readonly MigrationTask[];
-    /** The status of its Redis servers, or `null` if it did not report any. */
-    servers: readonly ServerStatus[] | null;
     /** The error code if a reply was unusable. */
     code: string | null;
   };
@@ -61,8 +71,11 @@ interface Inputs {
     address: NodeAddress;
     /** The reply to SETREPL when it is SETCLUSTER that failed. */
     repl: PushReply | null;
+    /** `PROXY_RESTARTED` if the proxy rejected the boot ID. */
     code: string;
   };
+  'shards-synced': { id: number; clusters: readonly ClusterName[] };
+  'shard-sync-failed': { id: number; code: string };
   inventory: {
     id: number;
     epoch: Epoch;
@@ -71,10 +84,10 @@ interface Inputs {
     failed: readonly NodeAddress[];
     /** `null` if the list was not requested. */
     failures: readonly NodeAddress[] | null;
+    /** True for a broker of undermoon 0.6.2, or `null` if this was not requested. */
+    isLegacy: boolean | null;
   };
   'inventory-failed': { id: number; code: string };
-  /** `epoch` is `null` if the request failed. */
-  epoch: { id: number; epoch: Epoch | null };
   failures: { addresses: readonly NodeAddress[] };
   documents: {
     id: number;
@@ -87,7 +100,8 @@ interface Inputs {
   'documents-failed': { id: number; code: string };
   'free-documents': { id: number; documents: readonly ProxyMeta[]; unread: readonly NodeAddress[] };
   'cluster-document': { cluster: ClusterMeta | null; first: readonly NodeAddress[] };
-  'proxy-document': { document: ProxyMeta | null };
+  /** `document` is `null` if the request failed or the proxy is not registered. */
+  'proxy-document': { id: number; address: NodeAddress; document: ProxyMeta | null };
   watched: {
     id: number;
     cursor: BrokerCursor;
@@ -102,18 +116,12 @@ interface Inputs {
     removedProxies: readonly NodeAddress[];
   };
   'watch-failed': { id: number; code: string };
-  'report-done': { address: NodeAddress };
-  'report-failed': { address: NodeAddress; code: string };
+  'report-done': { id: number; address: NodeAddress };
+  'report-failed': { id: number; address: NodeAddress; code: string };
   'withdrawal-done': { id: number; address: NodeAddress };
   'withdrawal-failed': { id: number; address: NodeAddress };
-  'failover-done': { id: number; address: NodeAddress; replacement: ProxyMeta | null };
-  'failover-failed': {
-    id: number;
-    address: NodeAddress;
-    code: string;
-    /** The reason the broker blocked the failover, if it gave one. */
-    reason: string | null;
-  };
+  'failover-done': { id: number; address: NodeAddress };
+  'failover-failed': { id: number; address: NodeAddress; code: string } & ErrorDetail;
   registered: { id: number; address: NodeAddress };
   'register-failed': { id: number; address: NodeAddress; code: string };
   /** A `code` means that balancing failed in part or entirely. */

@@ -1,19 +1,21 @@
 import { unreachable } from '@undermoon/runtime';
 import type { CoordinatorEffect } from './effect.ts';
-import type { CoordinatorInput } from './event.ts';
+import type { CoordinatorInput, ErrorDetail } from './event.ts';
 
 /** An effect that produces one result event. */
 export type RequestEffect = Exclude<CoordinatorEffect, { kind: 'notice' | 'forget' }>;
+
+const NO_DETAIL: ErrorDetail = { reason: null, message: null, command: null };
 
 /** Creates the result event for a failed effect. */
 export function createFailureEvent(
   effect: RequestEffect,
   code: string,
-  reason: string | null = null,
+  detail: ErrorDetail = NO_DETAIL,
 ): CoordinatorInput {
   switch (effect.kind) {
     case 'probe':
-      return { kind: 'probe-failed', id: effect.id, address: effect.address };
+      return { kind: 'probe-failed', id: effect.id, address: effect.address, code };
     case 'inspect':
       return { kind: 'inspection-failed', id: effect.id, address: effect.address, code };
     case 'push':
@@ -26,20 +28,21 @@ export function createFailureEvent(
       const { id, addresses } = effect;
       return { kind: 'free-documents', id, documents: [], unread: addresses };
     }
-    case 'read-epoch':
-      return { kind: 'epoch', id: effect.id, epoch: null };
+    case 'sync-shards':
+      return { kind: 'shard-sync-failed', id: effect.id, code };
+    case 'read-proxy':
+      return { kind: 'proxy-document', id: effect.id, address: effect.address, document: null };
     case 'read-failures':
     case 'read-cluster':
-    case 'read-proxy':
       return { kind: 'read-failed', what: effect.kind, code };
     case 'watch':
       return { kind: 'watch-failed', id: effect.id, code };
     case 'report-failure':
-      return { kind: 'report-failed', address: effect.address, code };
+      return { kind: 'report-failed', id: effect.id, address: effect.address, code };
     case 'withdraw-report':
       return { kind: 'withdrawal-failed', id: effect.id, address: effect.address };
     case 'failover':
-      return { kind: 'failover-failed', id: effect.id, address: effect.address, code, reason };
+      return { kind: 'failover-failed', id: effect.id, address: effect.address, code, ...detail };
     case 'register':
       return { kind: 'register-failed', id: effect.id, address: effect.address, code };
     case 'balance':

@@ -1,23 +1,39 @@
-// Decides which failovers to request. A proxy qualifies if a quorum has reported it to the broker, or if it is
-// marked as failed but not yet replaced; in both cases this coordinator must also see it as down. Requests are
-// retried with backoff while the proxy qualifies, each only after a fresh failed probe, since it may have
-// recovered.
+// Reports failures to the broker, requests failovers, and withdraws the reports after recovery. Each proxy has at most
+// one of these requests in flight, so a withdrawal does not overtake its report.
+//
+// A failover is requested once a quorum has reported the proxy, or if it is marked as failed but not yet replaced. In
+// both cases this coordinator must see the failure too, and it repeats the request for as long as it does.
 
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import type { Step } from '@undermoon/runtime';
 import type { CoordinatorEffect } from './effect.ts';
 import { notify } from './effect.ts';
 import type { CoordinatorEvent } from './event.ts';
-import { backoffMs, jittered, drawAt, withEntries } from './schedule.ts';
+import type { CoordinatorNotice } from './notice.ts';
+import { backoffMs, jittered, withEntries } from './schedule.ts';
 import type { CoordinatorSettings } from './settings.ts';
 
-/** One proxy that has to be failed over. */
-export interface FailureCase {
-  readonly runningId: number | null;
-  readonly attempts: number;
+/** What to fail over: the entire proxy, or only the shard of one of its masters. */
+export type FailoverScope = 'proxy' | NodeAddress;
+
+/** The requests so far for one scope. */
+export interface FailoverProgress {
   readonly nextAt: number;
-  /** The last reason the broker gave for blocking the failover. */
-  readonly blockedReason: string | null;
+  /** Requests that the broker has carried out as far as it could. Repeating them is not urgent. */
+  readonly completions: number;
+  /** The last error, which is not announced again. */
+  readonly error: { readonly code: string; readonly reason: string | null } | null;
+}
+
+/** A proxy that has failed, or whose report has not been withdrawn yet. */
+export interface FailureCase {
+  readonly running: { readonly id: number; readonly scope: FailoverScope | null } | null;
+
+  readonly nextReportAt: number;
+  readonly nextWithdrawalAt: number;
+  /** The result of the last report, which is not announced again. */
+  readonly report: 'none' | 'done' | 'failed';
+  readonly failovers: ReadonlyMap<FailoverScope, FailoverProgress>;
 }
 
 export interface FailureHandlerState {
@@ -29,17 +45,31 @@ export interface FailureHandlerState {
 
 /** Inputs from the other state slices. */
 export interface FailureConditions {
-  /** Members of clusters that are marked failed. */
-  readonly unreplaced: readonly NodeAddress[];
-  readonly isDown: (address: NodeAddress) => boolean;
-  /** Returns the time since the last failed probe of the proxy. */
-  readonly missAgeMs: (address: NodeAddress) => number;
+  readonly failures: ReadonlyMap<NodeAddress, readonly FailoverScope[]>;
+  readonly isKnown: (address: NodeAddress) => boolean;
+  readonly isResponding: (address: NodeAddress) => boolean;
+  readonly isMarkedFailed: (address: NodeAddress) => boolean;
+  readonly isMember: (address: NodeAddress) => boolean;
+  /** Checks whether failovers of the proxy are suspended. */
   readonly isBlocked: (address: NodeAddress) => boolean;
 }
 
+export type FailureResult = Extract<
+  CoordinatorEvent,
+  { kind: `${'report' | 'withdrawal' | 'failover'}-${string}` }
+>;
+type FailoverResult = Extract<FailureResult, { kind: `failover-${string}` }>;
 type FailureStep = Step<FailureHandlerState, CoordinatorEffect>;
-type FailoverDone = Extract<CoordinatorEvent, { kind: 'failover-done' }>;
-type FailoverFailed = Extract<CoordinatorEvent, { kind: 'failover-failed' }>;
+type CaseStep = Step<FailureCase, CoordinatorEffect>;
+
+const NEW_CASE: FailureCase = {
+  running: null,
+  nextReportAt: -Infinity,
+  nextWithdrawalAt: -Infinity,
+  report: 'none',
+  failovers: new Map(),
+};
+const NO_PROGRESS: FailoverProgress = { nextAt: -Infinity, completions: 0, error: null };
 
 /** Creates the initial state. */
 export function newFailureHandler(): FailureHandlerState {
@@ -54,119 +84,141 @@ export function confirmFailures(
   return { ...state, confirmed: new Set(addresses) };
 }
 
-/** Requests the failovers that are due, and drops cases that no longer qualify. */
-export function planFailovers(
+/** Starts the reports, failovers and withdrawals that are due. */
+export function planRequests(
   state: FailureHandlerState,
   settings: CoordinatorSettings,
   conditions: FailureConditions,
   at: number,
 ): FailureStep {
-  if (settings.isFailoverDisabled) return { state, effects: [] };
-  const qualified = new Set(
-    [...state.confirmed, ...conditions.unreplaced].filter(conditions.isDown),
-  );
-  const cases = new Map<NodeAddress, FailureCase>();
-  let capacity = settings.failoversMax;
-  for (const [address, entry] of state.cases) {
-    if (entry.runningId !== null) capacity -= 1;
-    if (entry.runningId !== null || qualified.has(address)) cases.set(address, entry);
+  const cases = new Map([...state.cases].filter(([address]) => conditions.isKnown(address)));
+  for (const address of conditions.failures.keys()) {
+    if (!cases.has(address)) cases.set(address, NEW_CASE);
   }
-  let nextId = state.nextId;
+  let capacity = settings.failureRequestsMax;
+  for (const { running } of cases.values()) if (running !== null) capacity -= 1;
+  let { nextId } = state;
   const effects: CoordinatorEffect[] = [];
-  for (const address of qualified) {
-    const entry = cases.get(address) ?? {
-      runningId: null,
-      attempts: 0,
-      nextAt: at,
-      blockedReason: null,
-    };
-    const isDue = entry.runningId === null && entry.nextAt <= at && capacity > 0;
-    // Allow for the round trip between the report that completes the quorum and the broker's list.
-    const ageMax = entry.attempts === 0 ? 2 * settings.missSpacingMs : 0;
-    if (!isDue || conditions.missAgeMs(address) > ageMax || conditions.isBlocked(address)) {
-      cases.set(address, entry);
-      continue;
-    }
-    capacity -= 1;
-    effects.push({ kind: 'failover', id: nextId, address });
-    cases.set(address, { ...entry, runningId: nextId, attempts: entry.attempts + 1 });
-    nextId += 1;
+  for (const [address, entry] of cases) {
+    if (entry.running !== null || effects.length >= capacity) continue;
+    const isConfirmed = state.confirmed.has(address);
+    const next = planCase(entry, conditions, { address, id: nextId, at, isConfirmed });
+    cases.set(address, next.state);
+    effects.push(...next.effects);
+    nextId += next.effects.length;
   }
   return { state: { ...state, cases, nextId }, effects };
 }
 
-/**
- * Handles a successful failover. The broker keeps listing the proxy until the next request clears its reports, so
- * the case stays open and that request follows after a backoff.
- */
-export function failoverDone(
+/** Applies the result of a request. Returns `null` if it is not the one in flight. */
+export function applyResult(
   state: FailureHandlerState,
   settings: CoordinatorSettings,
-  event: FailoverDone,
-): FailureStep {
+  event: FailureResult,
+): FailureStep | null {
   const entry = state.cases.get(event.address);
-  if (entry === undefined || entry.runningId !== event.id) return { state, effects: [] };
-  const nextAt = event.at + computeBackoff(entry, settings, event.draw);
-  const replacement = event.replacement?.address ?? null;
-  const shouldNotify = entry.attempts === 1 || replacement !== null;
-  return {
-    state: withCase(state, event.address, {
-      ...entry,
-      runningId: null,
-      nextAt,
-      blockedReason: null,
-    }),
-    effects: shouldNotify
-      ? [notify({ kind: 'failover-done', address: event.address, replacement })]
-      : [],
-  };
+  if (entry?.running?.id !== event.id) return null;
+  if (event.kind === 'withdrawal-done') {
+    const cases = new Map([...state.cases].filter(([address]) => address !== event.address));
+    const confirmed = new Set([...state.confirmed].filter((address) => address !== event.address));
+    return { state: { ...state, cases, confirmed }, effects: [] };
+  }
+  const { state: next, effects } = applyToCase(entry, settings, event);
+  const cases = withEntries(state.cases, [[event.address, { ...next, running: null }]]);
+  return { state: { ...state, cases }, effects };
 }
 
-/** Schedules a retry of a rejected or lost request with backoff. */
-export function failoverFailed(
-  state: FailureHandlerState,
-  settings: CoordinatorSettings,
-  event: FailoverFailed,
-): FailureStep {
-  const { address, code } = event;
-  const entry = state.cases.get(address);
-  if (entry === undefined || entry.runningId !== event.id) return { state, effects: [] };
-  if (code === 'FAILOVER_BLOCKED') return handleBlocked(state, settings, event, entry);
-  const retryInMs = computeBackoff(entry, settings, event.draw);
-  const next = { ...entry, runningId: null, nextAt: event.at + retryInMs, blockedReason: null };
-  return {
-    state: withCase(state, address, next),
-    effects: [notify({ kind: 'failover-failed', address, code, retryInMs })],
-  };
-}
-
-/** Retries after one tick, since the replica may catch up or its proxy may recover. Each reason is reported once. */
-function handleBlocked(
-  state: FailureHandlerState,
-  settings: CoordinatorSettings,
-  event: FailoverFailed,
+function planCase(
   entry: FailureCase,
-): FailureStep {
-  const { address, at, draw } = event;
-  const reason = event.reason ?? event.code;
-  const nextAt = at + jittered(settings.tickMs, draw);
-  const next = { ...entry, runningId: null, attempts: 1, nextAt, blockedReason: reason };
-  const shouldNotify = entry.blockedReason !== reason;
+  conditions: FailureConditions,
+  request: { address: NodeAddress; id: number; at: number; isConfirmed: boolean },
+): CaseStep {
+  const { address, id, at } = request;
+  const scopes = conditions.failures.get(address);
+  const running = { id, scope: null };
+  if (scopes === undefined) {
+    // The broker keeps a report for a minute, during which it counts towards the quorum and keeps a spare unused.
+    return conditions.isResponding(address) && entry.nextWithdrawalAt <= at
+      ? { state: { ...NEW_CASE, running }, effects: [{ kind: 'withdraw-report', id, address }] }
+      : { state: { ...entry, nextReportAt: -Infinity }, effects: [] };
+  }
+  const isMarkedFailed = conditions.isMarkedFailed(address);
+  if (!isMarkedFailed && entry.nextReportAt <= at) {
+    return { state: { ...entry, running }, effects: [{ kind: 'report-failure', id, address }] };
+  }
+  const isDue = isMarkedFailed ? conditions.isMember(address) : request.isConfirmed;
+  const scope = scopes.find((one) => (entry.failovers.get(one) ?? NO_PROGRESS).nextAt <= at);
+  if (!isDue || scope === undefined || conditions.isBlocked(address)) {
+    return { state: entry, effects: [] };
+  }
   return {
-    state: withCase(state, address, next),
-    effects: shouldNotify ? [notify({ kind: 'failover-blocked', address, reason })] : [],
+    state: { ...entry, running: { id, scope } },
+    effects: [{ kind: 'failover', id, address, node: toNode(scope) }],
   };
 }
 
-function computeBackoff(entry: FailureCase, settings: CoordinatorSettings, draw: number): number {
+function applyToCase(
+  entry: FailureCase,
+  settings: CoordinatorSettings,
+  event: Exclude<FailureResult, { kind: 'withdrawal-done' }>,
+): CaseStep {
+  const { address, at } = event;
+  if (event.kind === 'withdrawal-failed') {
+    return { state: { ...entry, nextWithdrawalAt: at + settings.tickMs }, effects: [] };
+  }
+  if (event.kind === 'report-failed') {
+    const notice = notify({ kind: 'report-failed', address, code: event.code });
+    return {
+      state: { ...entry, report: 'failed', nextReportAt: at + settings.retryMs },
+      effects: entry.report === 'failed' ? [] : [notice],
+    };
+  }
+  if (event.kind === 'report-done') {
+    const effects = entry.report === 'done' ? [] : [notify({ kind: 'failure-reported', address })];
+    // This report may complete the quorum.
+    if (!settings.isFailoverDisabled) effects.push({ kind: 'read-failures' });
+    const nextReportAt = at + settings.reportIntervalMs;
+    return { state: { ...entry, report: 'done', nextReportAt }, effects };
+  }
+  const scope = entry.running?.scope ?? 'proxy';
+  const before = entry.failovers.get(scope) ?? NO_PROGRESS;
+  const progress = advance(before, settings, event);
+  const { error } = progress;
+  const isRepeated = error?.code === before.error?.code && error?.reason === before.error?.reason;
+  return {
+    state: { ...entry, failovers: withEntries(entry.failovers, [[scope, progress]]) },
+    effects:
+      event.kind === 'failover-done' || isRepeated ? [] : [notify(describeError(event, scope))],
+  };
+}
+
+/** Backs off only if no client can be waiting: what is left after a promotion is the replacement with a spare. */
+function advance(
+  progress: FailoverProgress,
+  settings: CoordinatorSettings,
+  event: FailoverResult,
+): FailoverProgress {
+  const { at, draw } = event;
+  const error = event.kind === 'failover-done' ? null : { code: event.code, reason: event.reason };
+  if (error !== null && error.code !== 'NO_AVAILABLE_RESOURCE') {
+    const pauseMs = error.code === 'FAILOVER_BLOCKED' ? settings.tickMs / 2 : settings.retryMs;
+    return { ...progress, error, nextAt: at + jittered(pauseMs, draw) };
+  }
+  const completions = progress.completions + 1;
   const limits = { minMs: settings.backoffMinMs, maxMs: settings.backoffMaxMs };
-  return backoffMs(entry.attempts, limits, drawAt(draw, entry.attempts));
+  return { completions, error, nextAt: at + backoffMs(completions, limits, draw) };
 }
 
-function withCase(
-  state: FailureHandlerState,
-  address: NodeAddress,
-  entry: FailureCase,
-): FailureHandlerState {
-  return { ...state, cases: withEntries(state.cases, [[address, entry]]) };
+function describeError(
+  { address, code, reason, message, command }: Extract<FailoverResult, { kind: 'failover-failed' }>,
+  scope: FailoverScope,
+): CoordinatorNotice {
+  const node = toNode(scope);
+  if (code === 'NO_AVAILABLE_RESOURCE') return { kind: 'spare-missing', address, message };
+  if (code !== 'FAILOVER_BLOCKED') return { kind: 'failover-failed', address, node, code };
+  return { kind: 'failover-blocked', address, node, reason: reason ?? code, message, command };
+}
+
+function toNode(scope: FailoverScope): NodeAddress | null {
+  return scope === 'proxy' ? null : scope;
 }

@@ -1,18 +1,28 @@
 // Reconciles the desired metadata of each proxy with what it has acknowledged. A document is pushed when its epoch
-// is above the acknowledged one. A proxy whose epoch fell below that has restarted and gets the document again.
+// is above the acknowledged one.
+//
+// A restarted proxy has forgotten its epoch, so it would accept stale metadata and could demote the real master.
+// Invariant: a push names a boot ID only if the proxy's document was read from the broker after that ID was first seen.
 
-import type { ClusterName, Epoch, NodeAddress, ProxyMeta } from '@undermoon/cluster-meta';
+import type { ClusterName, Epoch, Heartbeat, NodeAddress, ProxyMeta } from '@undermoon/cluster-meta';
 import { EPOCH_ZERO } from '@undermoon/cluster-meta';
 import type { Step } from '@undermoon/runtime';
-import { isImporting, RANK_IMPORTING } from './documents.ts';
+import { isImporting, RANK_IMPORTING, RANK_OTHER } from './documents.ts';
 import type { RankedDocument } from './documents.ts';
 import type { CoordinatorEffect, PushParts } from './effect.ts';
 import { notify } from './effect.ts';
-import type { CoordinatorEvent, Moment, PushReply } from './event.ts';
+import type { CoordinatorEvent, PushReply } from './event.ts';
 import { backoffMs, retarget, drawAt, withEntries } from './schedule.ts';
 import type { CoordinatorSettings } from './settings.ts';
 
 export interface SyncEntry {
+  /** The process that replied to the last probe. Those of undermoon 0.6.2 have no boot ID. */
+  readonly process: { readonly bootId: string | null } | null;
+  /** True once `desired` is at least as new as the broker's document was when this process was first seen. */
+  readonly isFresh: boolean;
+  /** The read of the proxy's document that is in flight, and the earliest time for the next one. */
+  readonly readId: number | null;
+  readonly nextReadAt: number;
   readonly desired: ProxyMeta | null;
   readonly desiredAt: number;
   readonly rank: number;
@@ -45,13 +55,22 @@ export interface MetaSyncState {
 export interface PushConditions {
   readonly isAlive: (address: NodeAddress) => boolean;
   readonly isBlocked: (address: NodeAddress) => boolean;
+  /** Checks whether the proxy is waiting for the broker to confirm a request. It then waits for no other proxy. */
+  readonly isUrgent: (address: NodeAddress) => boolean;
+  /** The lease duration to push, or 0 for none. */
+  readonly leaseMs: number;
 }
 
 type SyncStep = Step<MetaSyncState, CoordinatorEffect>;
 type Pushed = Extract<CoordinatorEvent, { kind: 'pushed' }>;
 type PushFailed = Extract<CoordinatorEvent, { kind: 'push-failed' }>;
+type ProxyDocument = Extract<CoordinatorEvent, { kind: 'proxy-document' }>;
+
+const NOT_FRESH = { isFresh: false, readId: null, nextReadAt: -Infinity } as const;
 
 const NEW_ENTRY: SyncEntry = {
+  ...NOT_FRESH,
+  process: null,
   desired: null,
   desiredAt: 0,
   rank: 0,
@@ -133,19 +152,15 @@ function computeInheritedRank(entry: SyncEntry): number {
 /** Clears the desired metadata after the broker list changed. */
 export function clearDesired(state: MetaSyncState): MetaSyncState {
   const entries = new Map<NodeAddress, SyncEntry>();
-  for (const [address, entry] of state.entries) entries.set(address, { ...entry, desired: null });
+  for (const [address, entry] of state.entries) {
+ entries.set(address, { ...entry, ...NOT_FRESH, desired: null });
+}
   return { ...state, entries };
 }
 
 /** Returns the epoch of the desired metadata of a proxy, or 0 if there is none. */
 export function getDesiredEpoch(state: MetaSyncState, address: NodeAddress): Epoch {
   return state.entries.get(address)?.desired?.epoch ?? EPOCH_ZERO;
-}
-
-/** Checks whether a proxy has its desired metadata or a newer version. */
-export function isUpToDate(state: MetaSyncState, address: NodeAddress): boolean {
-  const entry = state.entries.get(address);
-  return entry !== undefined && entry.desired !== null && isSettled(entry, entry.desired);
 }
 
 /** Cancels the retry backoff of a proxy that has recovered. */
@@ -171,6 +186,64 @@ export function hasLeftoverMetadata(
   return entry.ackedCluster > desired.epoch && entry.appliedEpoch < desired.epoch;
 }
 
+/** Reads the document of a proxy, unless a read is in flight. */
+export function readDocument(state: MetaSyncState, address: NodeAddress): SyncStep {
+  const entry = state.entries.get(address);
+  if (entry?.readId !== null) return { state, effects: [] };
+  const id = state.nextId;
+  return {
+    state: { ...withEntry(state, address, { ...entry, readId: id }), nextId: id + 1 },
+    effects: [{ kind: 'read-proxy', id, address }],
+  };
+}
+
+/** Applies the result of `readDocument`. A newer cached document is kept, since the broker may have been restored. */
+export function applyDocument(
+  state: MetaSyncState,
+  settings: CoordinatorSettings,
+  { id, address, document, at }: ProxyDocument,
+): MetaSyncState {
+  const entry = state.entries.get(address);
+  if (entry?.readId !== id) return state;
+  if (document === null) {
+    return withEntry(state, address, { ...entry, readId: null, nextReadAt: at + settings.retryMs });
+  }
+  const read = withEntry(state, address, { ...entry, readId: null, isFresh: true });
+  return setDesiredDocuments(read, [{ meta: document, rank: RANK_OTHER }], at);
+}
+
+/** Detects a new process, and roles that came without a lease. `sentAt` is the time of the probe. */
+export function observeHeartbeat(
+  state: MetaSyncState,
+  seen: {
+    readonly address: NodeAddress;
+    readonly heartbeat: Heartbeat | null;
+    readonly sentAt: number;
+    readonly leaseMs: number;
+  },
+): SyncStep {
+  const { address, heartbeat } = seen;
+  const entry = state.entries.get(address);
+  if (entry === undefined) return { state, effects: [] };
+  const bootId = heartbeat?.bootId ?? null;
+  if (entry.process?.bootId !== bootId) {
+    const { desired, desiredAt, rank } = entry;
+    const next = { ...NEW_ENTRY, desired, desiredAt, rank, process: { bootId } };
+    const effects = entry.process === null ? [] : [notify({ kind: 'proxy-restarted', address })];
+    return { state: withEntry(state, address, next), effects };
+  }
+  // A coordinator that sends no leases delivered this epoch first.
+  const lacksLease =
+    heartbeat !== null &&
+    seen.leaseMs > 0 &&
+    seen.sentAt > entry.ackedAt &&
+    entry.ackedRepl === entry.desired?.epoch &&
+    heartbeat.leaseEpoch < entry.ackedRepl;
+  if (!lacksLease) return { state, effects: [] };
+  const next = { ...entry, ackedRepl: heartbeat.leaseEpoch };
+  return { state: withEntry(state, address, next), effects: [] };
+}
+
 /** Compares the epoch that a proxy reports with its acknowledged one. `startedAt` is the time of the request. */
 export function observeEpoch(
   state: MetaSyncState,
@@ -193,13 +266,36 @@ export function observeEpoch(
   if (startedAt <= entry.ackedAt) {
     return { state: withEntry(state, address, inspected), effects: [] };
   }
-  const restarted = { ...inspected, ackedRepl: EPOCH_ZERO, ackedCluster: epoch, retryAt: 0 };
+  const next = { ...inspected, ackedRepl: EPOCH_ZERO, ackedCluster: epoch, retryAt: 0 };
+  // With a boot ID, the next heartbeat announces the restart.
+  const isLegacy = entry.process?.bootId === null;
   return {
-    state: withEntry(state, address, { ...restarted, ackedAt: startedAt }),
-    effects: [
-      notify({ kind: 'proxy-restarted', address, fromEpoch: entry.ackedCluster, toEpoch: epoch }),
-    ],
+    state: withEntry(state, address, { ...next, ackedAt: startedAt }),
+    effects: isLegacy ? [notify({ kind: 'proxy-restarted', address })] : [],
   };
+}
+
+/** Reads the documents of new proxy processes, within the concurrency limit. */
+export function planReads(
+  state: MetaSyncState,
+  settings: CoordinatorSettings,
+  conditions: PushConditions,
+  at: number,
+): SyncStep {
+  let capacity = settings.pushesMax;
+  const due: NodeAddress[] = [];
+  for (const [address, entry] of state.entries) {
+    if (entry.readId !== null) capacity -= 1;
+    else if (!mayPush(entry, conditions) && entry.nextReadAt <= at) due.push(address);
+  }
+  let next = state;
+  const effects: CoordinatorEffect[] = [];
+  for (const address of due.filter(conditions.isAlive).slice(0, Math.max(capacity, 0))) {
+    const read = readDocument(next, address);
+    next = read.state;
+    effects.push(...read.effects);
+  }
+  return { state: next, effects };
 }
 
 /** Starts pushes to live proxies in rank order, one per proxy and within the concurrency limit. */
@@ -210,27 +306,27 @@ export function planPushes(
   at: number,
 ): SyncStep {
   let running = 0;
-  const ready: { address: NodeAddress; entry: SyncEntry; meta: ProxyMeta }[] = [];
-  const firstRanks = new Map<ClusterName, number>();
+  const ready: { address: NodeAddress; entry: SyncEntry; meta: ProxyMeta; rank: number }[] = [];
+  const firstRanks = new Map<ClusterName | null, number>();
   for (const [address, entry] of state.entries) {
+    // A push to a proxy that has stopped replying delays no other.
+    if (!conditions.isAlive(address)) continue;
     if (entry.push !== null) running += 1;
     const meta = entry.desired;
     if (meta === null || isSettled(entry, meta)) continue;
-    if (!entry.isInspected || !conditions.isAlive(address) || conditions.isBlocked(address))
-      continue;
+    if (!entry.isInspected || !mayPush(entry, conditions) || conditions.isBlocked(address)) continue;
     if (meta.clusterName !== null && at < entry.desiredAt + settings.pushOrderWaitMs) {
       const first = firstRanks.get(meta.clusterName) ?? entry.rank;
       firstRanks.set(meta.clusterName, Math.min(first, entry.rank));
     }
-    if (entry.push === null && entry.retryAt <= at) ready.push({ address, entry, meta });
+    const rank = conditions.isUrgent(address) ? Number.MIN_SAFE_INTEGER : entry.rank;
+    if (entry.push === null && entry.retryAt <= at) ready.push({ address, entry, meta, rank });
   }
-  const free = ready.filter(
-    ({ entry, meta }) =>
-      meta.clusterName === null || entry.rank <= (firstRanks.get(meta.clusterName) ?? entry.rank),
-  );
-  free.sort((a, b) => a.entry.rank - b.entry.rank);
-  const chosen = free.slice(0, Math.max(settings.pushesMax - running, 0));
-  return startPushes(state, chosen, at);
+  const chosen = ready
+    .filter(({ meta, rank }) => rank <= (firstRanks.get(meta.clusterName) ?? rank))
+    .toSorted((a, b) => a.rank - b.rank)
+    .slice(0, Math.max(settings.pushesMax - running, 0));
+  return startPushes(state, chosen, conditions.leaseMs, at);
 }
 
 /** Handles a push that the proxy accepted, or that was redundant because it had newer metadata. */
@@ -270,8 +366,13 @@ export function pushFailed(
 ): SyncStep {
   const { entry, push } = runningPush(state, event);
   if (entry === null || push === null) return { state, effects: [] };
+  if (event.code === 'PROXY_RESTARTED') {
+    // The next heartbeat has the new boot ID.
+    const waiting = { ...entry, push: null, retryAt: event.at + settings.retryMs };
+    return { state: withEntry(state, event.address, waiting), effects: [] };
+  }
   const attempts = entry.attempts + 1;
-  const limits = { minMs: settings.backoffMinMs, maxMs: settings.backoffMaxMs };
+  const limits = { minMs: settings.retryMs, maxMs: settings.backoffMaxMs };
   const retryInMs = backoffMs(attempts, limits, drawAt(event.draw, attempts));
   const next: SyncEntry = {
     ...entry,
@@ -289,7 +390,8 @@ export function pushFailed(
 function startPushes(
   state: MetaSyncState,
   chosen: readonly { address: NodeAddress; entry: SyncEntry; meta: ProxyMeta }[],
-  at: Moment['at'],
+  leaseMs: number,
+  at: number,
 ): SyncStep {
   let nextId = state.nextId;
   const effects: CoordinatorEffect[] = [];
@@ -300,10 +402,17 @@ function startPushes(
       repl: meta.epoch > entry.ackedRepl,
       cluster: meta.epoch > entry.ackedCluster,
     };
-    effects.push({ kind: 'push', id, address, meta, parts });
+    const bootId = entry.process?.bootId ?? null;
+    const lease = bootId === null || leaseMs === 0 ? null : { bootId, leaseMs };
+    effects.push({ kind: 'push', id, address, meta, parts, lease });
     return [address, { ...entry, push: { id, epoch: meta.epoch, startedAt: at } }];
   });
   return { state: { entries: withEntries(state.entries, entries), nextId }, effects };
+}
+
+/** Without leases, a restarted proxy gets the cached document even while the broker is down, as in undermoon 0.6.2. */
+function mayPush({ isFresh, process }: SyncEntry, { leaseMs }: PushConditions): boolean {
+  return isFresh || leaseMs === 0 || process?.bootId === null;
 }
 
 function isSettled(entry: SyncEntry, meta: ProxyMeta): boolean {

@@ -1,6 +1,5 @@
-import type { ClusterName, Epoch, NodeAddress } from '@undermoon/cluster-meta';
+import type { ClusterName, Epoch, NodeAddress, ServerHealth } from '@undermoon/cluster-meta';
 import type { Variants } from '@undermoon/runtime';
-import type { BlockedReason } from './blocked-reason.ts';
 
 /**
  * An event for operators. Each produces one log line and one call of the `onEvent` option. `code` fields contain
@@ -8,34 +7,54 @@ import type { BlockedReason } from './blocked-reason.ts';
  */
 export type CoordinatorNotice = Variants<Notices>;
 
+interface Shard {
+  clusterName: ClusterName;
+  master: NodeAddress;
+  replica: NodeAddress;
+}
+
+/** In every notice, `address` is a proxy and `node` is one of its Redis servers. */
 interface Notices {
+  /** The broker has accepted this coordinator's report that the proxy or one of its servers is down. */
   'failure-reported': { address: NodeAddress };
   'report-failed': { address: NodeAddress; code: string };
-  /** A live proxy cannot reach one of its Redis masters. */
-  'server-unreachable': { address: NodeAddress; node: NodeAddress };
-  /** The broker acknowledged the report of this proxy for its unreachable server. */
-  'server-reported': { address: NodeAddress; node: NodeAddress };
-  /** The master has been down long enough, but failover is blocked. Emitted once per reason. */
-  'server-failover-blocked': { address: NodeAddress; node: NodeAddress; reason: BlockedReason };
-  /** The proxy no longer has an unreachable master. */
-  'server-alert-cleared': {
+  /** The proxy is running but rejects probes, usually because of a wrong password. It is not failed over. */
+  'probe-rejected': { address: NodeAddress; message: string };
+  'server-unavailable': {
     address: NodeAddress;
     node: NodeAddress;
-    /** True if the server recovered; false if it is no longer a master or its status is unknown. */
-    isReachable: boolean;
+    problem: NonNullable<ServerHealth['problem']>;
   };
-  'server-circuit-breaker-opened': { failing: number; targets: number };
-  'server-circuit-breaker-closed': { failing: number; targets: number };
+  'server-recovered': { address: NodeAddress; node: NodeAddress };
+  /** The master continues without its replica, and cannot be failed over until that is back in sync. */
+  'replica-out-of-sync': Shard;
+  'replica-in-sync': Shard;
+  /** The broker did not accept the masters' shrink and expand requests. Emitted once per code. */
+  'relay-failed': { code: string };
   'proxy-returned': {
     address: NodeAddress;
     /** The broker still lists it as failed: it has to be registered again before it is used. */
     isMarkedFailed: boolean;
   };
-  'proxy-restarted': { address: NodeAddress; fromEpoch: Epoch; toEpoch: Epoch };
-  'failover-done': { address: NodeAddress; replacement: NodeAddress | null };
-  'failover-failed': { address: NodeAddress; code: string; retryInMs: number };
-  /** Failover is blocked because no replica is known to be in sync. Emitted once per reason. */
-  'failover-blocked': { address: NodeAddress; reason: string };
+  'proxy-restarted': { address: NodeAddress };
+  /** The replicas in `promoted` have replaced failed masters on `address`, whichever coordinator requested it. */
+  'failover-done': { clusterName: ClusterName; address: NodeAddress; promoted: readonly NodeAddress[] };
+  /** The request is retried. `node` is `null` if it is for the entire proxy. Emitted once per code. */
+  'failover-failed': { address: NodeAddress; node: NodeAddress | null; code: string };
+  /** The broker will not continue because data could be lost. Emitted once per reason. */
+  'failover-blocked': {
+    address: NodeAddress;
+    node: NodeAddress | null;
+    reason: string;
+    /** The broker's explanation, including what a forced failover would lose. */
+    message: string | null;
+    /** The CLI command that forces the failover. */
+    command: string | null;
+  };
+  /** A spare has taken the place of a failed proxy. */
+  'proxy-replaced': { clusterName: ClusterName; address: NodeAddress; replacement: NodeAddress };
+  /** A failed proxy cannot be replaced, so the masters on its partner have no replicas. Emitted once. */
+  'spare-missing': { address: NodeAddress; message: string | null };
   /** A failed proxy responds again but has been flapping, so it must stay healthy for longer than usual. */
   'rejoin-delayed': { address: NodeAddress; neededMs: number };
   /** A failed proxy has stayed healthy long enough and was registered again. */

@@ -1,4 +1,4 @@
-// Handles inspection results: a proxy's epoch, its finished migrations and the status of its Redis servers.
+// Handles inspection results: a proxy's epoch and its finished migrations.
 
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import * as detector from './detector.ts';
@@ -7,7 +7,6 @@ import * as epochs from './epoch-recovery.ts';
 import type { CoordinatorEvent } from './event.ts';
 import * as sync from './meta-sync.ts';
 import * as migrations from './migration-sync.ts';
-import { evaluateServers } from './plan-servers.ts';
 import { andThen, lift, planCommits, planInspections, planPushes, noEffects } from './plan.ts';
 import type { CoordinatorStep } from './plan.ts';
 import { withEntries } from './schedule.ts';
@@ -35,7 +34,7 @@ export function onInspection(
   const seen = sync.observeEpoch(next.sync, { address, epoch, startedAt: job.startedAt });
   // Do not report the first failure: the proxy may be down, which the detector reports.
   const shouldNotify = misses === 2 && detector.isAlive(state.detector, address);
-  const lifted = withReads(lift(next, 'sync', seen), address);
+  const lifted = andThen(lift(next, 'sync', seen), (from) => readIfAhead(from, address));
   const notified: CoordinatorStep =
     code === null || !shouldNotify
       ? lifted
@@ -43,9 +42,8 @@ export function onInspection(
           ...lifted,
           effects: [...lifted.effects, notify({ kind: 'inspection-failed', address, code })],
         };
-  const evaluated = andThen(notified, (from) => evaluateServers(from, event));
-  if (isFailed) return andThen(evaluated, replan);
-  return andThen(evaluated, (from) => {
+  if (isFailed) return andThen(notified, replan);
+  return andThen(notified, (from) => {
     const reported: CoordinatorState = {
       ...from,
       epochs:
@@ -64,10 +62,10 @@ export function onInspection(
 
 // A free proxy may have leftover metadata that is newer than its cached document, because the watch does not
 // deliver that document again when only the epoch rises. Fetch it explicitly.
-function withReads({ state, effects }: CoordinatorStep, address: NodeAddress): CoordinatorStep {
+function readIfAhead(state: CoordinatorState, address: NodeAddress): CoordinatorStep {
   const isFree = !state.broker.clusterByProxy.has(address);
   const { epoch } = state.broker;
-  const isBehind = epoch !== null && sync.hasLeftoverMetadata(state.sync, address, epoch);
-  if (!isFree || !isBehind) return { state, effects };
-  return { state, effects: [...effects, { kind: 'read-proxy', address }] };
+  const isAhead = epoch !== null && sync.hasLeftoverMetadata(state.sync, address, epoch);
+  if (!isFree || !isAhead) return noEffects(state);
+  return lift(state, 'sync', sync.readDocument(state.sync, address));
 }

@@ -1,16 +1,15 @@
 // Recovery after a failover: registers failed proxies again and rebalances masters.
 
-import type { ClusterName, NodeAddress } from '@undermoon/cluster-meta';
+import type { ClusterName, NodeAddress, NodeMeta } from '@undermoon/cluster-meta';
 import { unreachable } from '@undermoon/runtime';
 import { recheck } from './broker-view.ts';
 import * as detector from './detector.ts';
 import type { CoordinatorEvent } from './event.ts';
-import { andThen, isBlocked, isReported, lift, noEffects } from './plan.ts';
+import { hasSynced, listUnhealthyServers } from './failures.ts';
+import { andThen, isBlocked, lift, noEffects } from './plan.ts';
 import type { CoordinatorStep } from './plan.ts';
-import { getFailoverBlocker } from './plan-servers.ts';
 import * as returns from './proxy-return.ts';
 import * as balances from './role-balance.ts';
-import { reachesAll } from './server-watch.ts';
 import type { CoordinatorState } from './state.ts';
 
 /** Registers failed proxies again and balances masters, as far as that is due. */
@@ -18,16 +17,15 @@ export function planHealing(state: CoordinatorState, event: CoordinatorEvent): C
   const { settings, broker } = state;
   // Throttled, because it scans all clusters and is not urgent.
   if (event.at < state.nextHealingAt) return noEffects(state);
-  const isActive = !detector.isSuspended(state.detector);
   const conditions: returns.ReturnConditions = {
     failed: broker.failed,
-    isHealthy: (address) => isActive && isHealthy(state, address, event.at),
+    isHealthy: (address) => isHealthy(state, address),
     getDocument: (address) => state.sync.entries.get(address)?.desired ?? null,
   };
   const planned = returns.planReturns(state.returns, settings, conditions, event.at);
   const begun = { ...state, nextHealingAt: event.at + settings.tickMs / 2 };
   return andThen(lift(begun, 'returns', planned), (next) => {
-    const ready = findUnbalancedClusters(next, event.at);
+    const ready = findUnbalancedClusters(next);
     return lift(next, 'balances', balances.planBalances(next.balances, settings, ready, event));
   });
 }
@@ -52,30 +50,30 @@ export function onHealing(
   }
 }
 
-/** Finds clusters in which one proxy has both masters of a chunk although the other has in-sync replicas. */
-function findUnbalancedClusters(state: CoordinatorState, at: number): readonly ClusterName[] {
-  const { settings, broker, watch } = state;
-  // The undermoon 0.6.2 broker balances without checking the replicas, which can lose data. It is recognized by its
-  // lack of watch support.
-  if (!settings.isBalancing || !watch.isWatching || detector.isSuspended(state.detector)) return [];
+/** Finds clusters with a master that is out of place and can be moved back to its in-sync replica. */
+function findUnbalancedClusters(state: CoordinatorState): readonly ClusterName[] {
+  const { settings, broker } = state;
+  // The broker of undermoon 0.6.2 balances without checking the replicas, which can lose data.
+  if (!settings.isBalancing || broker.isLegacy !== false) return [];
   const isReady = (address: NodeAddress): boolean =>
-    !broker.failed.has(address) && !isReported(state, address) && isHealthy(state, address, at);
+    !broker.failed.has(address) && isHealthy(state, address);
+  const isMovable = ({ proxyAddress, peers: [replica], sync }: NodeMeta): boolean => {
+    if (replica === undefined || !isReady(proxyAddress) || !isReady(replica.proxyAddress)) {
+      return false;
+    }
+    return sync === undefined || sync.state === 'untracked'
+      ? hasSynced(state, replica.proxyAddress, replica.nodeAddress)
+      : sync.state === 'in-sync';
+  };
   return [...broker.clusters.values()]
-    .filter((cluster) =>
-      balances
-        .findUnbalancedPairs(cluster)
-        .some(
-          ({ holder, partner }) =>
-            isReady(holder) && isReady(partner) && getFailoverBlocker(state, holder, at) === null,
-        ),
-    )
+    .filter((cluster) => balances.findDisplacedMasters(cluster).some(isMovable))
     .map(({ name }) => name);
 }
 
-function isHealthy(state: CoordinatorState, address: NodeAddress, at: number): boolean {
+function isHealthy(state: CoordinatorState, address: NodeAddress): boolean {
   return (
     detector.isAlive(state.detector, address) &&
-    reachesAll(state.servers, state.settings, address, at) &&
+    listUnhealthyServers(state, address).length === 0 &&
     !isBlocked(state, address)
   );
 }

@@ -5,16 +5,15 @@ import type { Step } from '@undermoon/runtime';
 import * as view from './broker-view.ts';
 import * as watching from './broker-watch.ts';
 import * as detector from './detector.ts';
+import { findPartners } from './documents.ts';
 import type { CoordinatorEffect } from './effect.ts';
 import * as epochs from './epoch-recovery.ts';
 import type { CoordinatorEvent } from './event.ts';
 import * as failures from './failure-handler.ts';
-import * as leases from './lease.ts';
+import { createDownSlotCounter, findFailures } from './failures.ts';
 import * as sync from './meta-sync.ts';
 import * as migrations from './migration-sync.ts';
-import * as withdrawals from './report-withdrawal.ts';
 import { dueJobs, jittered, newJob, retarget, drawAt, withEntries } from './schedule.ts';
-import * as servers from './server-watch.ts';
 import type { CoordinatorState } from './state.ts';
 
 export type CoordinatorStep = Step<CoordinatorState, CoordinatorEffect>;
@@ -54,46 +53,43 @@ export function planInspections(state: CoordinatorState, event: CoordinatorEvent
   };
 }
 
-/** Starts the report withdrawals that are due. */
-export function planWithdrawals(state: CoordinatorState, at: number): CoordinatorStep {
-  const proxies = {
-    isAlive: (address: NodeAddress) => detector.isAlive(state.detector, address),
-    isReported: (address: NodeAddress) => isReported(state, address),
+/** Starts the probes that are due. */
+export function planProbes(state: CoordinatorState, event: CoordinatorEvent): CoordinatorStep {
+  let count: ((address: NodeAddress) => number) | undefined;
+  const countDownSlots = (address: NodeAddress): number =>
+    (count ??= createDownSlotCounter(state))(address);
+  const planned = detector.planProbes(state.detector, state.settings, event, countDownSlots);
+  return lift(state, 'detector', planned);
+}
+
+/** Updates the health of the proxies. `lateMs` is how long this process was stalled since the last tick. */
+export function reviewProxies(state: CoordinatorState, at: number, lateMs: number): CoordinatorStep {
+  const topology: detector.Topology = {
+    isMember: (address) => state.broker.clusterByProxy.has(address),
+    getPartners: (address) => listPartners(state, address),
   };
-  return lift(
-    state,
-    'withdrawals',
-    withdrawals.planWithdrawals(state.withdrawals, state.settings, proxies, at),
-  );
+  const reviewed = detector.review(state.detector, state.settings, topology, { at, lateMs });
+  return lift(state, 'detector', reviewed);
 }
 
-/** Checks whether this coordinator has reported the proxy, because it or one of its Redis masters is down. */
-export function isReported(state: CoordinatorState, address: NodeAddress): boolean {
-  return detector.isReported(state.detector, address) || servers.isReported(state.servers, address);
+/** Returns the proxies that share a shard with this one. */
+export function listPartners(state: CoordinatorState, address: NodeAddress): readonly NodeAddress[] {
+  const cluster = view.findCluster(state.broker, address);
+  return cluster === null ? [] : findPartners(cluster, address);
 }
 
-export function reportedProxies(state: CoordinatorState): readonly NodeAddress[] {
-  return [...state.detector.targets.keys()].filter((address) => isReported(state, address));
-}
-
+/** Starts the reports, failovers and withdrawals that are due. */
 export function planFailovers(state: CoordinatorState, at: number): CoordinatorStep {
-  // No failover is requested while the detector is suspended.
-  const isActive = !detector.isSuspended(state.detector);
+  const { broker, settings } = state;
   const conditions: failures.FailureConditions = {
-    unreplaced: view.unreplacedProxies(state.broker),
-    isDown: (address) => isActive && isReported(state, address),
-    missAgeMs: (address) =>
-      Math.min(
-        detector.missAgeMs(state.detector, address, at),
-        servers.getStatusAgeMs(state.servers, address, at),
-      ),
-    isBlocked: (address) => isBlocked(state, address),
+    failures: findFailures(state, at),
+    isKnown: (address) => state.detector.targets.has(address),
+    isResponding: (address) => detector.isResponding(state.detector, address),
+    isMarkedFailed: (address) => broker.failed.has(address),
+    isMember: (address) => broker.clusterByProxy.has(address),
+    isBlocked: (address) => settings.isFailoverDisabled || isBlocked(state, address),
   };
-  return lift(
-    state,
-    'failures',
-    failures.planFailovers(state.failures, state.settings, conditions, at),
-  );
+  return lift(state, 'failures', failures.planRequests(state.failures, settings, conditions, at));
 }
 
 export function planCommits(state: CoordinatorState, at: number): CoordinatorStep {
@@ -106,12 +102,25 @@ export function planCommits(state: CoordinatorState, at: number): CoordinatorSte
   return lift(state, 'migrations', planned);
 }
 
+/** Starts the pushes that are due, and the reads that must precede them. */
 export function planPushes(state: CoordinatorState, at: number): CoordinatorStep {
+  const { settings } = state;
+  // Roles without a lease would switch off the protection against split brain, so do not guess.
+  if (state.broker.isLegacy === null) return noEffects(state);
   const conditions: sync.PushConditions = {
     isAlive: (address) => detector.isAlive(state.detector, address),
     isBlocked: (address) => isBlocked(state, address) && !predatesRegression(state, address),
+    isUrgent: (address) => (detector.getHeartbeat(state.detector, address)?.requests.length ?? 0) > 0,
+    leaseMs: getLeaseMs(state),
   };
-  return lift(state, 'sync', sync.planPushes(state.sync, state.settings, conditions, at));
+  return andThen(lift(state, 'sync', sync.planReads(state.sync, settings, conditions, at)), (next) =>
+    lift(next, 'sync', sync.planPushes(next.sync, settings, conditions, at)),
+  );
+}
+
+/** Returns the lease duration for proxies, or 0 if leases are disabled or the broker does not track shards. */
+export function getLeaseMs({ broker, settings }: CoordinatorState): number {
+  return broker.isLegacy === false ? settings.leaseMs : 0;
 }
 
 /**
@@ -144,10 +153,7 @@ export function retargetAll(state: CoordinatorState, at: number): CoordinatorSte
       sync: kept.state,
       inspections: inspections.map,
       inspectionMisses: retarget(state.inspectionMisses, addresses, () => 0).map,
-      servers: servers.keepServers(state.servers, addresses),
-      leases: leases.keepLeases(state.leases, addresses),
-      withdrawals: withdrawals.keepWithdrawals(state.withdrawals, addresses),
-      detector: detector.watch(state.detector, addresses, state.broker.failed, at),
+      detector: detector.watch(state.detector, addresses, state.broker.failed),
       epochs: epochs.watchEpochs(state.epochs, addresses),
     },
     effects: kept.gone.map((address) => ({ kind: 'forget', address })),
@@ -158,22 +164,13 @@ export function noEffects(state: CoordinatorState): CoordinatorStep {
   return { state, effects: [] };
 }
 
-export function withDetector(
-  state: CoordinatorState,
-  next: detector.DetectorState,
-): CoordinatorState {
-  return { ...state, detector: next };
-}
-
 type Slice =
   | 'broker'
   | 'watch'
   | 'detector'
-  | 'servers'
-  | 'leases'
+  | 'relay'
   | 'returns'
   | 'balances'
-  | 'withdrawals'
   | 'sync'
   | 'migrations'
   | 'failures'

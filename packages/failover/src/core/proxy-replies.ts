@@ -1,11 +1,11 @@
-import type { Epoch, MigrationTask } from '@undermoon/cluster-meta';
-import { parseEpoch, parseMigrationTask } from '@undermoon/cluster-meta';
+import type { Epoch, Heartbeat, MigrationTask } from '@undermoon/cluster-meta';
+import { parseEpoch, parseHeartbeat, parseMigrationTask } from '@undermoon/cluster-meta';
 import type { Outcome } from '@undermoon/runtime';
 import { ok, err } from '@undermoon/runtime';
 import type { PushReply } from './event.ts';
 
 /** The reason a proxy rejected metadata. */
-export type PushErrorCode = 'PROXY_NOT_MY_META' | 'PROXY_TRY_AGAIN' | 'PROXY_REFUSED';
+export type PushErrorCode = 'PROXY_RESTARTED' | 'PROXY_NOT_MY_META' | 'PROXY_TRY_AGAIN' | 'PROXY_REFUSED';
 
 const INFOMGR_TASKS_MAX = 16_384;
 
@@ -20,6 +20,7 @@ export function parsePushReply(value: unknown): PushReply {
 export function parsePushError(text: string): Outcome<PushReply, PushErrorCode> {
   const prefix = text.split(' ', 1)[0];
   if (prefix === 'OLD_EPOCH') return ok({ kind: 'old' });
+  if (prefix === 'WRONG_BOOT_ID') return err('PROXY_RESTARTED', text);
   if (prefix === 'ERR_NOT_MY_META') return err('PROXY_NOT_MY_META', text);
   return err(prefix === 'TRY_AGAIN' ? 'PROXY_TRY_AGAIN' : 'PROXY_REFUSED', text);
 }
@@ -29,10 +30,14 @@ export function parseEpochReply(value: unknown): Epoch | null {
   return parseEpoch(value);
 }
 
-/** Parses the reply to LEASE. Returns `null` if it is not a token. */
-export function parseLeaseToken(value: unknown): number | null {
-  const token = typeof value === 'string' && /^\d{1,15}$/.test(value) ? Number(value) : 0;
-  return token === 0 ? null : token;
+/** Parses the reply to HEARTBEAT. The value is `null` for a proxy of undermoon 0.6.2, which lacks the command. */
+export function parseProbeReply(
+  text: string,
+  isError: boolean,
+): Outcome<Heartbeat | null, 'PROXY_REFUSED' | 'PROXY_BAD_REPLY'> {
+  if (isError) return text === 'Invalid sub command' ? ok(null) : err('PROXY_REFUSED', text);
+  const heartbeat = parseHeartbeat(text);
+  return heartbeat.ok ? heartbeat : err('PROXY_BAD_REPLY', `invalid heartbeat: ${heartbeat.message}`);
 }
 
 /** Parses the reply to INFOMGR. One invalid element invalidates the entire reply. */

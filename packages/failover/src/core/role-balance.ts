@@ -1,8 +1,8 @@
-// Restores one master per proxy after a failover left both masters of a chunk on one, once both proxies have been
-// healthy with in-sync replicas for a while. The broker decides what moves. If it changes nothing, for example
-// because a proxy is drained, the request is retried with backoff.
+// Moves masters back after a failover, once both proxies of the chunk have been healthy with in-sync replicas for a
+// while. The broker decides what moves. If it changes nothing, for example because a proxy is drained, the request is
+// retried with backoff.
 
-import type { ClusterMeta, ClusterName, NodeAddress } from '@undermoon/cluster-meta';
+import type { ClusterMeta, ClusterName, NodeMeta } from '@undermoon/cluster-meta';
 import type { Step } from '@undermoon/runtime';
 import type { CoordinatorEffect } from './effect.ts';
 import { notify } from './effect.ts';
@@ -32,22 +32,12 @@ export function newBalances(): BalanceState {
   return { uneven: new Map(), nextId: 1 };
 }
 
-/** Finds proxies that have slots and both masters of their chunk, each with its partner proxy. */
-export function findUnbalancedPairs(
-  cluster: ClusterMeta,
-): readonly { readonly holder: NodeAddress; readonly partner: NodeAddress }[] {
-  const masters = new Set<NodeAddress>();
-  const holders = new Map<NodeAddress, NodeAddress>();
-  for (const { role, slots, proxyAddress, peers } of cluster.nodes) {
-    if (role === 'master') masters.add(proxyAddress);
-    const [peer] = peers;
-    if (role === 'master' && slots.length > 0 && peer !== undefined) {
-      holders.set(proxyAddress, peer.proxyAddress);
-    }
-  }
-  return [...holders]
-    .filter(([, partner]) => !masters.has(partner))
-    .map(([holder, partner]) => ({ holder, partner }));
+/** Finds masters with slots that are the second server of their proxy. In a balanced chunk, both are the first. */
+export function findDisplacedMasters({ nodes }: ClusterMeta): readonly NodeMeta[] {
+  return nodes.filter(
+    ({ role, slots, proxyAddress }, index) =>
+      role === 'master' && slots.length > 0 && nodes[index - 1]?.proxyAddress === proxyAddress,
+  );
 }
 
 /** Asks the broker to balance clusters that have been ready for long enough. */

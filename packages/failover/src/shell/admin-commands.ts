@@ -6,7 +6,7 @@ import { createHash, timingSafeEqual } from 'node:crypto';
 import { parseNodeAddress } from '@undermoon/cluster-meta';
 import type { RespWriter } from '@undermoon/resp';
 import type { Millis } from '@undermoon/runtime';
-import type { CoordinatorStatus, BlockedProxy } from '../core/state.ts';
+import type { CoordinatorStatus, BlockedProxy } from '../core/status.ts';
 
 /** The coordinator state that the commands read and change. */
 export interface AdminContext {
@@ -205,7 +205,8 @@ function infoText(context: AdminContext): string {
         proxies: status.proxies,
         proxies_alive: status.alive,
         proxies_suspect: status.suspect,
-        proxies_reported: status.reported,
+        proxies_down: status.down,
+        proxies_rejecting: status.rejecting,
         proxies_missing_masters: status.missingMasters,
         proxies_behind: status.behind,
         proxies_ahead: status.ahead,

@@ -5,6 +5,7 @@ import type {
   MigrationTask,
   NodeAddress,
   ProxyMeta,
+  SyncRequest,
 } from '@undermoon/cluster-meta';
 import type { BrokerClient } from '@undermoon/broker-api/client';
 import { BrokerClientError } from '@undermoon/broker-api/client';
@@ -17,12 +18,13 @@ export interface DocumentListing {
   readonly unread: readonly ClusterName[];
 }
 
-/** The broker's epoch and proxy lists. A list is `null` if it was not requested. */
+/** The broker's epoch and proxy lists. A field is `null` if it was not requested. */
 export interface InventoryListing {
   readonly epoch: Epoch;
   readonly addresses: readonly NodeAddress[] | null;
   readonly failed: readonly NodeAddress[];
   readonly failures: readonly NodeAddress[] | null;
+  readonly isLegacy: boolean | null;
 }
 
 /** A set of changes, with the current documents of the changed clusters and proxies. */
@@ -61,18 +63,20 @@ export class BrokerGateway {
   async inventory(known: {
     readonly knownEpoch: Epoch | null;
     readonly withFailures: boolean;
+    readonly withVersion: boolean;
   }): Promise<InventoryListing> {
     const epoch = await this.#client.epoch();
-    const [addresses, failed, failures] = await Promise.all([
+    const [addresses, failed, failures, isLegacy] = await Promise.all([
       epoch === known.knownEpoch ? null : this.#client.proxyAddresses(),
       this.#client.failedProxies(),
       known.withFailures ? this.#client.failures() : null,
+      known.withVersion ? this.#isLegacy() : null,
     ]);
-    return { epoch, addresses, failed, failures };
+    return { epoch, addresses, failed, failures, isLegacy };
   }
 
-  epoch(): Promise<Epoch> {
-    return this.#client.epoch();
+  syncShards(requests: readonly SyncRequest[]): Promise<readonly ClusterName[]> {
+    return this.#client.syncShards(requests);
   }
 
   failures(): Promise<readonly NodeAddress[]> {
@@ -133,8 +137,8 @@ export class BrokerGateway {
     this.#watching.abort();
   }
 
-  report(address: NodeAddress, downMs: number): Promise<void> {
-    return this.#client.reportFailure(address, this.#reporterId(), { downMs });
+  report(address: NodeAddress): Promise<void> {
+    return this.#client.reportFailure(address, this.#reporterId());
   }
 
   /** Withdraws a report. If the broker does not support this, as in undermoon 0.6, the report expires on its own. */
@@ -147,8 +151,8 @@ export class BrokerGateway {
     }
   }
 
-  failover(address: NodeAddress): Promise<ProxyMeta | null> {
-    return this.#client.failover(address);
+  async failover(address: NodeAddress, node: NodeAddress | null): Promise<void> {
+    await this.#client.failover(address, node === null ? {} : { node });
   }
 
   /** Registers a failed proxy again. The broker responds with ALREADY_EXISTED but still clears its failure marks. */
@@ -180,6 +184,21 @@ export class BrokerGateway {
 
   async recoverEpochs(): Promise<void> {
     await this.#client.recoverEpochs();
+  }
+
+  /**
+   * Looks for a route that undermoon 0.6.2 lacks. The result counts only if the rest of the inventory succeeds, so a
+   * load balancer that responds with 404 during an outage is not mistaken for such a broker.
+   */
+  async #isLegacy(): Promise<boolean> {
+    try {
+      await this.#client.failovers();
+      return false;
+    } catch (error) {
+      const code = error instanceof BrokerClientError ? error.code : null;
+      if (code === 'ROUTE_NOT_FOUND' || code === 'METHOD_NOT_ALLOWED') return true;
+      throw error;
+    }
   }
 }
 

@@ -1,9 +1,8 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { createBrokerClient } from '@undermoon/broker-api/client';
 import type { BrokerClient } from '@undermoon/broker-api/client';
-import { reportedProxies } from '../core/plan.ts';
-import { getMassFailure, getStatus } from '../core/state.ts';
-import type { CoordinatorStatus } from '../core/state.ts';
+import { getMassFailure, getStatus } from '../core/status.ts';
+import type { CoordinatorStatus } from '../core/status.ts';
 import { FailoverError } from '../errors.ts';
 import type { CoordinatorOptions, ResolvedOptions } from '../options.ts';
 import { resolveOptions } from '../options.ts';
@@ -40,6 +39,8 @@ export function createCoordinator(options: CoordinatorOptions = {}): Coordinator
   return new CoordinatorServer(resolveOptions(options));
 }
 
+/** Leaves time for a second probe on a new connection before the proxy is reported. */
+const PROBE_TIMEOUT_FRACTION = 0.75;
 const REQUEST_BYTES_MAX = 64 * 1024;
 const OUTPUT_BYTES_MAX = 1024 * 1024;
 
@@ -71,9 +72,8 @@ class CoordinatorServer implements Coordinator {
       clock,
       timeoutMs: proxyTimeoutMs,
       controlPassword: options.controlPassword,
-      probeTimeoutMs: Math.min(proxyTimeoutMs, options.settings.tickMs),
+      probeTimeoutMs: Math.min(proxyTimeoutMs, options.settings.proxyDownMs * PROBE_TIMEOUT_FRACTION),
       compress: enableCompression,
-      leaseMs: options.settings.leaseMs,
     });
     this.#runner = new Runner({
       ...options,
@@ -155,7 +155,7 @@ class CoordinatorServer implements Coordinator {
    */
   async #withdrawReports(): Promise<void> {
     await this.#runner.idle();
-    const reported = reportedProxies(this.#runner.state);
+    const reported = [...this.#runner.state.failures.cases.keys()];
     const withdraw = (address: NodeAddress): Promise<void> =>
       this.#client.withdrawReport(address, this.reporterId);
     await Promise.allSettled(reported.map(withdraw));

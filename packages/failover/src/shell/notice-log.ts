@@ -4,25 +4,21 @@ import type { CoordinatorNotice } from '../core/notice.ts';
 type Line = readonly [level: keyof Logger, message: string];
 
 const LINES: Readonly<Record<CoordinatorNotice['kind'], Line>> = {
-  'failure-reported': ['warn', 'proxy unreachable; reported to the broker'],
+  'failure-reported': ['warn', 'proxy or its Redis server is down; reported to the broker'],
   'report-failed': ['warn', 'failed to send failure report to the broker'],
-  'server-unreachable': ['warn', 'proxy cannot reach a Redis master'],
-  'server-reported': ['warn', 'Redis master still unreachable; reported its proxy to the broker'],
-  'server-failover-blocked': ['error', 'Redis master still unreachable, but failover is blocked'],
-  'server-alert-cleared': ['info', 'proxy no longer has an unreachable Redis master'],
-  'server-circuit-breaker-opened': [
-    'error',
-    'Redis masters of most proxies are unreachable; suspending their failure reports',
-  ],
-  'server-circuit-breaker-closed': [
-    'warn',
-    'enough Redis masters recovered; resuming failure reports',
-  ],
+  'probe-rejected': ['error', 'proxy rejects heartbeats; check control_password'],
+  'server-unavailable': ['warn', 'Redis server is unavailable'],
+  'server-recovered': ['info', 'Redis server is available again'],
+  'replica-out-of-sync': ['warn', 'replica is out of sync; its master cannot be failed over'],
+  'replica-in-sync': ['info', 'replica is in sync'],
+  'relay-failed': ['warn', 'failed to relay replica status to the broker; retrying'],
   'proxy-returned': ['info', 'proxy is reachable again'],
   'proxy-restarted': ['info', 'proxy restarted; resending metadata'],
   'failover-done': ['warn', 'failover completed'],
   'failover-failed': ['error', 'failover request failed; retrying'],
-  'failover-blocked': ['error', 'failover blocked: no replica is known to be in sync'],
+  'failover-blocked': ['error', 'failover blocked to avoid data loss'],
+  'proxy-replaced': ['info', 'failed proxy replaced with a spare'],
+  'spare-missing': ['warn', 'no spare can replace the failed proxy'],
   'rejoin-delayed': ['warn', 'proxy is flapping; delaying its registration'],
   'proxy-registered': ['info', 'proxy recovered; registered it again'],
   'register-failed': ['warn', 'failed to register recovered proxy; retrying'],
@@ -35,13 +31,13 @@ const LINES: Readonly<Record<CoordinatorNotice['kind'], Line>> = {
   'inspection-failed': ['warn', 'failed to read the epoch or finished migrations of a proxy'],
   'circuit-breaker-opened': [
     'error',
-    'most proxies are unreachable; suspending failure reports and failovers',
+    'most proxies are unreachable; failing over only those whose partner responds',
   ],
   'circuit-breaker-closed': [
     'warn',
     'enough proxies recovered; resuming failure reports and failovers',
   ],
-  'broker-unreachable': ['error', 'broker unreachable; suspending failure reports'],
+  'broker-unreachable': ['error', 'broker unreachable; failovers must wait'],
   'broker-reachable': ['info', 'broker is reachable again'],
   'broker-watched': ['info', 'watching the broker for changes'],
   'broker-watch-lost': ['warn', 'broker watch failed; falling back to polling'],
@@ -50,7 +46,7 @@ const LINES: Readonly<Record<CoordinatorNotice['kind'], Line>> = {
   'epoch-ahead': ['error', 'proxy has newer metadata than the broker; run an epoch recovery'],
   'epoch-caught-up': ['info', 'broker has caught up with the epoch of the proxy'],
   'epoch-recovery': ['warn', 'requested an epoch recovery'],
-  stalled: ['warn', 'event loop stalled; ignoring probes in flight'],
+  stalled: ['warn', 'event loop stalled; restarting failure detection'],
 };
 
 /** Writes one line for a notice. */

@@ -1,7 +1,7 @@
 import { BrokerClientError } from '@undermoon/broker-api/client';
 import { unreachable } from '@undermoon/runtime';
 import type { RequestEffect } from '../core/failed-effect.ts';
-import type { CoordinatorInput } from '../core/event.ts';
+import type { CoordinatorInput, ErrorDetail } from '../core/event.ts';
 import { FailoverError } from '../errors.ts';
 import type { BrokerGateway } from './broker-gateway.ts';
 import type { ProxyGateway } from './proxy-gateway.ts';
@@ -18,28 +18,28 @@ export async function perform(
   { proxies, broker }: Gateways,
 ): Promise<CoordinatorInput> {
   switch (effect.kind) {
-    case 'probe':
-      return {
-        kind: 'probe-succeeded',
-        id: effect.id,
-        address: effect.address,
-        token: await proxies.probe(effect.address, effect.lease),
-      };
+    case 'probe': {
+      const { id, address } = effect;
+      const reply = await proxies.probe(address, effect.downSlots);
+      return reply.ok
+        ? { kind: 'probe-succeeded', id, address, heartbeat: reply.value }
+        : { kind: 'probe-rejected', id, address, message: reply.message };
+    }
     case 'inspect': {
       const inspection = await proxies.inspect(effect.address);
       return { kind: 'inspected', id: effect.id, address: effect.address, ...inspection };
     }
     case 'push': {
       const { id, address } = effect;
-      const { repl, cluster, code } = await proxies.push(address, effect.meta, effect.parts);
+      const { repl, cluster, code } = await proxies.push(address, effect.meta, effect.parts, effect.lease);
       return code === null
         ? { kind: 'pushed', id, address, repl, cluster }
         : { kind: 'push-failed', id, address, repl, code };
     }
     case 'read-inventory':
       return { kind: 'inventory', id: effect.id, ...(await broker.inventory(effect)) };
-    case 'read-epoch':
-      return { kind: 'epoch', id: effect.id, epoch: await broker.epoch() };
+    case 'sync-shards':
+      return { kind: 'shards-synced', id: effect.id, clusters: await broker.syncShards(effect.requests) };
     case 'read-failures':
       return { kind: 'failures', addresses: await broker.failures() };
     case 'read-documents':
@@ -52,20 +52,21 @@ export async function perform(
       const cluster = await broker.cluster(effect.name);
       return { kind: 'cluster-document', cluster, first: effect.first };
     }
-    case 'read-proxy':
-      return { kind: 'proxy-document', document: await broker.proxy(effect.address) };
+    case 'read-proxy': {
+      const { id, address } = effect;
+      return { kind: 'proxy-document', id, address, document: await broker.proxy(address) };
+    }
     case 'watch':
       return { kind: 'watched', id: effect.id, ...(await broker.watch(effect.since)) };
     case 'report-failure':
-      await broker.report(effect.address, effect.downMs);
-      return { kind: 'report-done', address: effect.address };
+      await broker.report(effect.address);
+      return { kind: 'report-done', id: effect.id, address: effect.address };
     case 'withdraw-report':
       await broker.withdrawReport(effect.address);
       return { kind: 'withdrawal-done', id: effect.id, address: effect.address };
-    case 'failover': {
-      const replacement = await broker.failover(effect.address);
-      return { kind: 'failover-done', id: effect.id, address: effect.address, replacement };
-    }
+    case 'failover':
+      await broker.failover(effect.address, effect.node);
+      return { kind: 'failover-done', id: effect.id, address: effect.address };
     case 'register':
       await broker.register(effect.document);
       return { kind: 'registered', id: effect.id, address: effect.address };
@@ -81,6 +82,12 @@ export async function perform(
     default:
       return unreachable(effect);
   }
+}
+
+/** Returns the broker's explanation of an error, if it is one from the broker. */
+export function getErrorDetail(error: unknown): ErrorDetail | undefined {
+  if (!(error instanceof BrokerClientError)) return undefined;
+  return { reason: error.reason, message: error.explanation, command: error.command };
 }
 
 /** Returns the code of an expected error, or `null` for any other error, which indicates a bug. */

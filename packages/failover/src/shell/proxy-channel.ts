@@ -16,7 +16,7 @@ const REPLY_BYTES_MAX = 16 * 1024 * 1024;
 const ERROR_CODES: Partial<Record<ControlFailure, FailoverError['code']>> = {
   CONNECT_REFUSED: 'PROXY_UNREACHABLE',
   CONNECT_FAILED: 'PROXY_UNREACHABLE',
-  AUTH_REFUSED: 'PROXY_UNREACHABLE',
+  AUTH_REFUSED: 'PROXY_AUTH_FAILED',
   CONNECT_TIMEOUT: 'PROXY_TIMEOUT',
   // An earlier command timed out waiting for the same connection.
   CONNECT_ABORTED: 'PROXY_TIMEOUT',

@@ -1,24 +1,21 @@
-import type { MigrationTask, NodeAddress, ProxyMeta, Epoch } from '@undermoon/cluster-meta';
+import type { Heartbeat, MigrationTask, NodeAddress, ProxyMeta, Epoch } from '@undermoon/cluster-meta';
 import {
   encodeSetCluster,
   encodeSetRepl,
-  parseInfoRepl,
   buildSetCluster,
   buildSetRepl,
 } from '@undermoon/cluster-meta';
 import { getReplyText, type RespValue } from '@undermoon/resp';
-import type { Clock } from '@undermoon/runtime';
-import type { LeaseGrant, PushParts } from '../core/effect.ts';
+import { type Clock, err, type Outcome } from '@undermoon/runtime';
+import type { PushLease, PushParts } from '../core/effect.ts';
 import type { PushReply } from '../core/event.ts';
 import {
   parseEpochReply,
   parseFinishedTasks,
   parsePushError,
   parsePushReply,
-  parseLeaseToken,
+  parseProbeReply,
 } from '../core/proxy-replies.ts';
-import type { ServerStatus } from '../core/server-status.ts';
-import { toServerStatuses } from '../core/server-status.ts';
 import { FailoverError } from '../errors.ts';
 import { ProxyChannel } from './proxy-channel.ts';
 
@@ -26,8 +23,6 @@ import { ProxyChannel } from './proxy-channel.ts';
 export interface Inspection {
   readonly epoch: Epoch | null;
   readonly tasks: readonly MigrationTask[];
-  /** `null` if the proxy did not report the status of its Redis servers. */
-  readonly servers: readonly ServerStatus[] | null;
   /** The error code if a reply was unusable. */
   readonly code: string | null;
 }
@@ -49,8 +44,6 @@ export interface ProxyGatewayOptions {
   readonly compress: boolean;
   /** The password for admin commands, if the proxies require one. */
   readonly controlPassword?: string | null;
-  /** Lease duration; 0 disables leases. */
-  readonly leaseMs: number;
 }
 
 /**
@@ -79,68 +72,52 @@ export class ProxyGateway {
   }
 
   /**
-   * Resolves on any reply within the timeout, with the token for the next lease. Proxies without lease support send
-   * an error reply, which resolves with `null`.
+   * Resolves on any reply within the timeout: with the heartbeat, with `null` for a proxy of undermoon 0.6.2, or with
+   * an error if the proxy rejected the password or the command.
    */
-  async probe(address: NodeAddress, lease: LeaseGrant): Promise<number | null> {
-    const { clock, probeTimeoutMs } = this.#options;
+  async probe(address: NodeAddress, downSlots: number): Promise<Outcome<Heartbeat | null, string>> {
     const channel = this.#getChannels(address).probe;
-    const expiresAt = clock.monotonicMs() + probeTimeoutMs;
-    for (;;) {
-      try {
-        const reply = await channel.callWithin(
-          buildProbeArgs(lease),
-          expiresAt - clock.monotonicMs(),
-        );
-        return parseLeaseToken(getReplyText(reply));
-      } catch (error) {
-        // A connection attempt started by an earlier probe can time out before this probe does.
-        const isEarlier =
-          hasErrorCode(error, 'PROXY_TIMEOUT') && clock.monotonicMs() < expiresAt - 1;
-        if (!isEarlier || this.#isDestroyed) throw error;
-      }
+    const args = ['UMCTL', 'HEARTBEAT', ...(downSlots > 0 ? ['DOWN', String(downSlots)] : [])];
+    try {
+      const reply = await channel.callWithin(args, this.#options.probeTimeoutMs);
+      if (reply.type === 'error') return parseProbeReply(reply.value, true);
+      return parseProbeReply(getReplyText(reply) ?? '', false);
+    } catch (error) {
+      if (!(error instanceof FailoverError) || error.code !== 'PROXY_AUTH_FAILED') throw error;
+      return err(error.code, error.message);
     }
   }
 
-  /** Fetches the proxy's epoch, its finished migrations and the status of its Redis servers. */
+  /** Fetches the proxy's epoch and its finished migrations. */
   async inspect(address: NodeAddress): Promise<Inspection> {
-    const requests = [
-      this.#umctl(address, ['GETEPOCH']),
-      this.#umctl(address, ['INFOMGR']),
-      this.#umctl(address, ['INFOREPL']),
-    ] as const;
+    const requests = [this.#umctl(address, ['GETEPOCH']), this.#umctl(address, ['INFOMGR'])] as const;
     // Leave nothing in flight when one of them fails.
     await Promise.allSettled(requests);
-    const [epochReply, tasksReply, serversReply] = await Promise.all(requests);
+    const [epochReply, tasksReply] = await Promise.all(requests);
     const epoch = parseEpochReply(getReplyText(epochReply));
     const taskTexts = tasksReply.type === 'array' ? tasksReply.items.map(getReplyText) : null;
     const tasks = tasksReply.type === 'error' ? null : parseFinishedTasks(taskTexts);
-    // Server status is optional: without it, the proxy's servers are just not monitored.
-    const servers = serversReply.type === 'error' ? null : parseInfoRepl(serversReply);
     const errorCode = epoch === null || tasks === null ? 'PROXY_REFUSED' : null;
     return {
       epoch,
       tasks: tasks?.ok === true ? tasks.value : [],
-      servers: servers?.ok === true ? toServerStatuses(servers.value) : null,
-      code: tasks?.ok === false || servers?.ok === false ? 'PROXY_BAD_REPLY' : errorCode,
+      code: tasks?.ok === false ? 'PROXY_BAD_REPLY' : errorCode,
     };
   }
 
   /** Sends SETREPL and, if that succeeds, SETCLUSTER. Failures are returned in the result. */
-  async push(address: NodeAddress, meta: ProxyMeta, parts: PushParts): Promise<PushResult> {
-    const channel = this.#getChannels(address).work;
+  async push(address: NodeAddress, meta: ProxyMeta, parts: PushParts, lease: PushLease | null): Promise<PushResult> {
     let repl: PushReply | null = null;
     let cluster: PushReply | null = null;
     try {
       if (parts.repl) {
-        this.#announceLease(address);
-        const args = encodeSetRepl(buildSetRepl(meta));
-        repl = await this.#send(channel, address, ['SETREPL', ...args]);
+        const args = encodeSetRepl(buildSetRepl(meta, { ...lease }));
+        repl = await this.#send(address, ['SETREPL', ...args]);
       }
       if (parts.cluster) {
         const { compress } = this.#options;
-        const args = encodeSetCluster(buildSetCluster(meta), { compress });
-        cluster = await this.#send(channel, address, ['SETCLUSTER', ...args]);
+        const args = encodeSetCluster(buildSetCluster(meta, { ...lease }), { compress });
+        cluster = await this.#send(address, ['SETCLUSTER', ...args]);
       }
       return { repl, cluster, code: null };
     } catch (error) {
@@ -163,18 +140,7 @@ export class ProxyGateway {
     for (const address of this.#channels.keys()) this.forget(address);
   }
 
-  /**
-   * A newly started proxy may get its roles before its first probe, and must already know that a master it does not
-   * serve will be failed over. The reply is ignored, because undermoon 0.6.2 does not support the command.
-   */
-  #announceLease(address: NodeAddress): void {
-    const { leaseMs } = this.#options;
-    if (leaseMs === 0) return;
-    this.#umctl(address, ['LEASE', '0', String(leaseMs)]).catch(() => undefined);
-  }
-
   async #send(
-    channel: ProxyChannel,
     address: NodeAddress,
     args: readonly string[],
   ): Promise<PushReply> {
@@ -182,7 +148,12 @@ export class ProxyGateway {
     if (reply.type !== 'error') return parsePushReply(getReplyText(reply));
     const outcome = parsePushError(reply.value);
     if (outcome.ok) return outcome.value;
-    if (outcome.code === 'PROXY_NOT_MY_META') channel.renew();
+    if (outcome.code === 'PROXY_NOT_MY_META' || outcome.code === 'PROXY_RESTARTED') {
+      // Either connection may lead to a process that no longer has this address.
+      const { probe, work } = this.#getChannels(address);
+      probe.renew();
+      work.renew();
+    }
     throw new FailoverError(outcome.code, `${address}: ${outcome.message}`);
   }
 
@@ -205,15 +176,4 @@ export class ProxyGateway {
     this.#channels.set(address, channels);
     return channels;
   }
-}
-
-function buildProbeArgs(lease: LeaseGrant): readonly string[] {
-  const { token, leaseMs, epoch, isAlone, downSlots } = lease;
-  const numbers = [token, leaseMs, epoch].map(String);
-  const down = downSlots > 0 ? ['DOWN', String(downSlots)] : [];
-  return ['UMCTL', 'LEASE', ...numbers, ...(isAlone ? ['ALONE'] : []), ...down];
-}
-
-function hasErrorCode(error: unknown, code: FailoverError['code']): boolean {
-  return error instanceof FailoverError && error.code === code;
 }

@@ -1,6 +1,5 @@
-import { BrokerClientError } from '@undermoon/broker-api/client';
 import type { Clock, Logger, Random } from '@undermoon/runtime';
-import { step } from '../core/coordinator.ts';
+import { getTickDelayMs, step } from '../core/coordinator.ts';
 import type { CoordinatorEffect } from '../core/effect.ts';
 import type { CoordinatorInput } from '../core/event.ts';
 import { createFailureEvent, type RequestEffect } from '../core/failed-effect.ts';
@@ -12,7 +11,7 @@ import { FailoverError } from '../errors.ts';
 import { withDeadline } from './deadline.ts';
 import { WATCH_WAIT_MS } from './broker-gateway.ts';
 import { logNotice } from './notice-log.ts';
-import { expectedCode, perform } from './perform.ts';
+import { expectedCode, getErrorDetail, perform } from './perform.ts';
 import type { Gateways } from './perform.ts';
 
 export interface RunnerOptions extends Gateways {
@@ -25,8 +24,6 @@ export interface RunnerOptions extends Gateways {
   readonly onEvent: (notice: CoordinatorNotice) => void;
 }
 
-/** Reducer ticks per `tickMs`. This is the resolution of all scheduling. */
-const TICKS_PER_ROUND = 20;
 /** The timeout of a multi-request read, as a multiple of the timeout of one request. */
 const BROKER_CALLS_PER_READ = 20;
 
@@ -87,9 +84,7 @@ export class Runner {
   }
 
   #tick(): void {
-    const { clock, settings } = this.#options;
-    const periodMs = settings.tickMs / TICKS_PER_ROUND;
-    this.#cancelTick = clock.after(periodMs, () => this.#tick());
+    this.#cancelTick = this.#options.clock.after(getTickDelayMs(this.#state), () => this.#tick());
     this.dispatch({ kind: 'tick' });
   }
 
@@ -126,8 +121,7 @@ export class Runner {
       const code = expectedCode(error);
       if (code === null) logger.error({ effect: effect.kind, error }, 'unexpected failure');
       else logger.debug({ effect: effect.kind, code, error }, 'effect failed');
-      const reason = error instanceof BrokerClientError ? error.reason : null;
-      this.dispatch(createFailureEvent(effect, code ?? 'UNEXPECTED', reason));
+      this.dispatch(createFailureEvent(effect, code ?? 'UNEXPECTED', getErrorDetail(error)));
     }
   }
 

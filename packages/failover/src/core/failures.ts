@@ -1,0 +1,105 @@
+// Derives from the probes what has failed. Whether a replica may be promoted is the broker's decision.
+
+import type { ClusterName, NodeAddress, NodeMeta, ServerHealth } from '@undermoon/cluster-meta';
+import { findCluster } from './broker-view.ts';
+import { getHeartbeat, hasFailed } from './detector.ts';
+import { countServedSlots } from './documents.ts';
+import type { FailoverScope } from './failure-handler.ts';
+import type { CoordinatorState } from './state.ts';
+
+/** Multiplies `redisDownMs` for a server that accepts connections, since it is probably busy rather than dead. */
+const UNRESPONSIVE_FACTOR = 10;
+/** Multiplies `redisDownMs` for a server on a proxy without masters, since no client is waiting for it. */
+const IDLE_FACTOR = 5;
+
+/** Lists the proxies that need a failover, each with what is to be failed over. */
+export function findFailures(
+  state: CoordinatorState,
+  at: number,
+): ReadonlyMap<NodeAddress, readonly FailoverScope[]> {
+  const failures = new Map<NodeAddress, readonly FailoverScope[]>();
+  for (const [address, target] of state.detector.targets) {
+    const isDown = hasFailed(target, state.settings, at);
+    const scopes = isDown ? ['proxy' as const] : findServerFailures(state, address);
+    if (scopes.length > 0) failures.set(address, scopes);
+  }
+  return failures;
+}
+
+/** Returns the servers of a live proxy that have a problem, however recent. */
+export function listUnhealthyServers(
+  state: CoordinatorState,
+  address: NodeAddress,
+): readonly ServerHealth[] {
+  const servers = getHeartbeat(state.detector, address)?.servers ?? [];
+  return servers.filter(({ problem }) => problem !== null);
+}
+
+/** Returns the masters of a live proxy that have been down for long enough to be failed over. */
+export function listDownMasters(
+  state: CoordinatorState,
+  address: NodeAddress,
+): readonly NodeAddress[] {
+  return listUnhealthyServers(state, address)
+    .filter((server) => server.problem === 'data-loss' || hasLasted(state, server, 1))
+    .map(({ node }) => node)
+    .filter((node) => listMasters(state, address).some((master) => master.address === node));
+}
+
+/** Checks whether a live proxy reports that this replica has completed a sync. */
+export function hasSynced(state: CoordinatorState, proxy: NodeAddress, node: NodeAddress): boolean {
+  const servers = getHeartbeat(state.detector, proxy)?.servers ?? [];
+  return servers.some((server) => server.node === node && server.hasSynced);
+}
+
+/**
+ * Returns a function that counts the unserved slots on the other proxies of a proxy's cluster. This includes slots
+ * whose failover is blocked.
+ */
+export function createDownSlotCounter(state: CoordinatorState): (address: NodeAddress) => number {
+  const own = new Map<NodeAddress, number>();
+  const all = new Map<ClusterName | undefined, number>();
+  for (const [address, { health }] of state.detector.targets) {
+    const nodes = health === 'down' ? [null] : listDownMasters(state, address);
+    const cluster = nodes.length === 0 ? null : findCluster(state.broker, address);
+    if (cluster === null) continue;
+    const count = nodes.reduce((sum, node) => sum + countServedSlots(cluster, address, node), 0);
+    own.set(address, count);
+    all.set(cluster.name, (all.get(cluster.name) ?? 0) + count);
+  }
+  return (address) =>
+    (all.get(state.broker.clusterByProxy.get(address)) ?? 0) - (own.get(address) ?? 0);
+}
+
+function findServerFailures(
+  state: CoordinatorState,
+  address: NodeAddress,
+): readonly FailoverScope[] {
+  const unhealthy = listUnhealthyServers(state, address);
+  // Before the first read of the documents, every proxy would look like a spare.
+  const document = state.sync.entries.get(address)?.desired ?? null;
+  if (state.settings.redisDownMs === 0 || unhealthy.length === 0 || document === null) return [];
+  const masters = listMasters(state, address);
+  if (masters.length === 0) {
+    return unhealthy.some((server) => hasLasted(state, server, IDLE_FACTOR)) ? ['proxy'] : [];
+  }
+  const down = listDownMasters(state, address);
+  if (state.broker.isLegacy === false || down.length === 0) return down;
+  // The broker of undermoon 0.6.2 moves all masters of the proxy, and checks nothing.
+  const isReplaceable = ({ peers: [peer] }: NodeMeta): boolean =>
+    peer !== undefined &&
+    !state.broker.failed.has(peer.proxyAddress) &&
+    listUnhealthyServers(state, peer.proxyAddress).length === 0 &&
+    hasSynced(state, peer.proxyAddress, peer.nodeAddress);
+  return masters.every(isReplaceable) ? ['proxy'] : [];
+}
+
+function hasLasted({ settings }: CoordinatorState, server: ServerHealth, factor: number): boolean {
+  const isBusy = server.problem === 'unresponsive';
+  return server.downForMs >= settings.redisDownMs * (isBusy ? UNRESPONSIVE_FACTOR : factor);
+}
+
+function listMasters({ broker }: CoordinatorState, address: NodeAddress): readonly NodeMeta[] {
+  const nodes = findCluster(broker, address)?.nodes ?? [];
+  return nodes.filter(({ proxyAddress, role }) => proxyAddress === address && role === 'master');
+}
