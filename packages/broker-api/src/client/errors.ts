@@ -18,6 +18,7 @@ export interface BrokerClientErrorDetail {
   readonly status?: number;
   readonly field?: string;
   readonly reason?: string;
+  readonly command?: string;
   readonly explanation?: string;
   readonly differences?: readonly string[];
   readonly cause?: unknown;
@@ -32,6 +33,8 @@ export class BrokerClientError extends Error {
   readonly field: string | null;
   /** For FAILOVER_BLOCKED, the reason code (see `BlockedReasonCode`). */
   readonly reason: string | null;
+  /** For FAILOVER_BLOCKED, the CLI command that forces the failover. */
+  readonly command: string | null;
   /** The broker's human-readable message, without the request context that `message` adds. */
   readonly explanation: string | null;
   /** For ROLES_DIFFER, one sentence per conflict. */
@@ -46,6 +49,7 @@ export class BrokerClientError extends Error {
     this.status = detail.status ?? null;
     this.field = detail.field ?? null;
     this.reason = detail.reason ?? null;
+    this.command = detail.command ?? null;
     this.differences = detail.differences ?? [];
     this.explanation = detail.explanation ?? null;
     this.broker = detail.broker ?? null;

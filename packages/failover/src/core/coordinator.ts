@@ -97,7 +97,10 @@ function dispatch(state: CoordinatorState, event: CoordinatorEvent): Coordinator
     case 'cluster-document':
       return onCluster(state, event);
     case 'proxy-document':
-      return planPushes({ ...state, sync: sync.applyDocument(state.sync, state.settings, event) }, event.at);
+      return planPushes(
+        { ...state, sync: sync.applyDocument(state.sync, state.settings, event) },
+        event.at,
+      );
     case 'watched':
     case 'watch-failed':
       return onWatch(state, event);
@@ -126,7 +129,10 @@ function dispatch(state: CoordinatorState, event: CoordinatorEvent): Coordinator
   }
 }
 
-function announceClusterChanges(before: CoordinatorState, after: CoordinatorState): CoordinatorEffect[] {
+function announceClusterChanges(
+  before: CoordinatorState,
+  after: CoordinatorState,
+): CoordinatorEffect[] {
   if (before.broker.clusters === after.broker.clusters) return [];
   const isFailing = ({ proxyAddress, nodeAddress }: ReplPeer): boolean =>
     before.failures.cases.has(proxyAddress) ||
@@ -159,7 +165,8 @@ function onTick(state: CoordinatorState, event: EventOf<'tick'>): CoordinatorSte
   // Timers are never exact, so a tick may take twice its time before that counts as a stall.
   const lateMs = Math.max(gapMs - (2 * settings.probeIntervalMs) / TICKS_PER_PROBE, 0);
   const next: CoordinatorState = { ...state, lastTickAt: event.at };
-  const effects = lateMs > settings.stallMs ? [notify({ kind: 'stalled', lateMs: Math.round(gapMs) })] : [];
+  const effects =
+    lateMs > settings.stallMs ? [notify({ kind: 'stalled', lateMs: Math.round(gapMs) })] : [];
   return [
     (from: CoordinatorState) => planBrokerReads(from, event),
     (from: CoordinatorState) => planWatch(from, event.at),
@@ -185,7 +192,10 @@ function onPush(
       : sync.pushFailed(state.sync, state.settings, event);
   const pushed = andThen(lift(state, 'sync', done), (next) => planPushes(next, event.at));
   // New roles may lead to a request at once, and a new process has a new boot ID.
-  const hasNews = event.kind === 'pushed' ? event.repl !== null && event.repl.kind !== 'old' : event.code === 'PROXY_RESTARTED';
+  const hasNews =
+    event.kind === 'pushed'
+      ? event.repl !== null && event.repl.kind !== 'old'
+      : event.code === 'PROXY_RESTARTED';
   if (!hasNews) return pushed;
   return andThen(pushed, (next) =>
     planProbes({ ...next, detector: detector.hasten(next.detector, event.address) }, event),
@@ -312,13 +322,16 @@ function onReadFailed(
 function onFailureResult(state: CoordinatorState, event: failures.FailureResult): CoordinatorStep {
   const applied = failures.applyResult(state.failures, state.settings, event);
   if (applied === null) return noEffects(state);
-  const planned = andThen(lift(state, 'failures', applied), (next) => planFailovers(next, event.at));
+  const planned = andThen(lift(state, 'failures', applied), (next) =>
+    planFailovers(next, event.at),
+  );
   // Even a rejected request may have promoted a replica, for example if there is no spare.
   const isRejected = event.kind === 'failover-failed' && state.broker.reach === 'reachable';
   if (event.kind !== 'failover-done' && !isRejected) return planned;
   const name = state.broker.clusterByProxy.get(event.address);
   const first = listPartners(state, event.address);
-  const reads: CoordinatorEffect[] = name === undefined ? [] : [{ kind: 'read-cluster', name, first }];
+  const reads: CoordinatorEffect[] =
+    name === undefined ? [] : [{ kind: 'read-cluster', name, first }];
   const { broker, watch } = planned.state;
   const next = {
     ...planned.state,

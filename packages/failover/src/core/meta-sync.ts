@@ -4,7 +4,13 @@
 // A restarted proxy has forgotten its epoch, so it would accept stale metadata and could demote the real master.
 // Invariant: a push names a boot ID only if the proxy's document was read from the broker after that ID was first seen.
 
-import type { ClusterName, Epoch, Heartbeat, NodeAddress, ProxyMeta } from '@undermoon/cluster-meta';
+import type {
+  ClusterName,
+  Epoch,
+  Heartbeat,
+  NodeAddress,
+  ProxyMeta,
+} from '@undermoon/cluster-meta';
 import { EPOCH_ZERO } from '@undermoon/cluster-meta';
 import type { Step } from '@undermoon/runtime';
 import { isImporting, RANK_IMPORTING, RANK_OTHER } from './documents.ts';
@@ -153,8 +159,8 @@ function computeInheritedRank(entry: SyncEntry): number {
 export function clearDesired(state: MetaSyncState): MetaSyncState {
   const entries = new Map<NodeAddress, SyncEntry>();
   for (const [address, entry] of state.entries) {
- entries.set(address, { ...entry, ...NOT_FRESH, desired: null });
-}
+    entries.set(address, { ...entry, ...NOT_FRESH, desired: null });
+  }
   return { ...state, entries };
 }
 
@@ -314,7 +320,8 @@ export function planPushes(
     if (entry.push !== null) running += 1;
     const meta = entry.desired;
     if (meta === null || isSettled(entry, meta)) continue;
-    if (!entry.isInspected || !mayPush(entry, conditions) || conditions.isBlocked(address)) continue;
+    if (!entry.isInspected || !mayPush(entry, conditions) || conditions.isBlocked(address))
+      continue;
     if (meta.clusterName !== null && at < entry.desiredAt + settings.pushOrderWaitMs) {
       const first = firstRanks.get(meta.clusterName) ?? entry.rank;
       firstRanks.set(meta.clusterName, Math.min(first, entry.rank));

@@ -38,7 +38,11 @@ interface Notices {
   };
   'proxy-restarted': { address: NodeAddress };
   /** The replicas in `promoted` have replaced failed masters on `address`, whichever coordinator requested it. */
-  'failover-done': { clusterName: ClusterName; address: NodeAddress; promoted: readonly NodeAddress[] };
+  'failover-done': {
+    clusterName: ClusterName;
+    address: NodeAddress;
+    promoted: readonly NodeAddress[];
+  };
   /** The request is retried. `node` is `null` if it is for the entire proxy. Emitted once per code. */
   'failover-failed': { address: NodeAddress; node: NodeAddress | null; code: string };
   /** The broker will not continue because data could be lost. Emitted once per reason. */

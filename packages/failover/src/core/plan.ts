@@ -63,7 +63,11 @@ export function planProbes(state: CoordinatorState, event: CoordinatorEvent): Co
 }
 
 /** Updates the health of the proxies. `lateMs` is how long this process was stalled since the last tick. */
-export function reviewProxies(state: CoordinatorState, at: number, lateMs: number): CoordinatorStep {
+export function reviewProxies(
+  state: CoordinatorState,
+  at: number,
+  lateMs: number,
+): CoordinatorStep {
   const topology: detector.Topology = {
     isMember: (address) => state.broker.clusterByProxy.has(address),
     getPartners: (address) => listPartners(state, address),
@@ -73,7 +77,10 @@ export function reviewProxies(state: CoordinatorState, at: number, lateMs: numbe
 }
 
 /** Returns the proxies that share a shard with this one. */
-export function listPartners(state: CoordinatorState, address: NodeAddress): readonly NodeAddress[] {
+export function listPartners(
+  state: CoordinatorState,
+  address: NodeAddress,
+): readonly NodeAddress[] {
   const cluster = view.findCluster(state.broker, address);
   return cluster === null ? [] : findPartners(cluster, address);
 }
@@ -110,11 +117,13 @@ export function planPushes(state: CoordinatorState, at: number): CoordinatorStep
   const conditions: sync.PushConditions = {
     isAlive: (address) => detector.isAlive(state.detector, address),
     isBlocked: (address) => isBlocked(state, address) && !predatesRegression(state, address),
-    isUrgent: (address) => (detector.getHeartbeat(state.detector, address)?.requests.length ?? 0) > 0,
+    isUrgent: (address) =>
+      (detector.getHeartbeat(state.detector, address)?.requests.length ?? 0) > 0,
     leaseMs: getLeaseMs(state),
   };
-  return andThen(lift(state, 'sync', sync.planReads(state.sync, settings, conditions, at)), (next) =>
-    lift(next, 'sync', sync.planPushes(next.sync, settings, conditions, at)),
+  return andThen(
+    lift(state, 'sync', sync.planReads(state.sync, settings, conditions, at)),
+    (next) => lift(next, 'sync', sync.planPushes(next.sync, settings, conditions, at)),
   );
 }
 

@@ -5,7 +5,11 @@ import { ok, err } from '@undermoon/runtime';
 import type { PushReply } from './event.ts';
 
 /** The reason a proxy rejected metadata. */
-export type PushErrorCode = 'PROXY_RESTARTED' | 'PROXY_NOT_MY_META' | 'PROXY_TRY_AGAIN' | 'PROXY_REFUSED';
+export type PushErrorCode =
+  | 'PROXY_RESTARTED'
+  | 'PROXY_NOT_MY_META'
+  | 'PROXY_TRY_AGAIN'
+  | 'PROXY_REFUSED';
 
 const INFOMGR_TASKS_MAX = 16_384;
 
@@ -37,7 +41,9 @@ export function parseProbeReply(
 ): Outcome<Heartbeat | null, 'PROXY_REFUSED' | 'PROXY_BAD_REPLY'> {
   if (isError) return text === 'Invalid sub command' ? ok(null) : err('PROXY_REFUSED', text);
   const heartbeat = parseHeartbeat(text);
-  return heartbeat.ok ? heartbeat : err('PROXY_BAD_REPLY', `invalid heartbeat: ${heartbeat.message}`);
+  return heartbeat.ok
+    ? heartbeat
+    : err('PROXY_BAD_REPLY', `invalid heartbeat: ${heartbeat.message}`);
 }
 
 /** Parses the reply to INFOMGR. One invalid element invalidates the entire reply. */

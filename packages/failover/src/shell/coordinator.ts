@@ -72,7 +72,10 @@ class CoordinatorServer implements Coordinator {
       clock,
       timeoutMs: proxyTimeoutMs,
       controlPassword: options.controlPassword,
-      probeTimeoutMs: Math.min(proxyTimeoutMs, options.settings.proxyDownMs * PROBE_TIMEOUT_FRACTION),
+      probeTimeoutMs: Math.min(
+        proxyTimeoutMs,
+        options.settings.proxyDownMs * PROBE_TIMEOUT_FRACTION,
+      ),
       compress: enableCompression,
     });
     this.#runner = new Runner({

@@ -31,7 +31,12 @@ export async function perform(
     }
     case 'push': {
       const { id, address } = effect;
-      const { repl, cluster, code } = await proxies.push(address, effect.meta, effect.parts, effect.lease);
+      const { repl, cluster, code } = await proxies.push(
+        address,
+        effect.meta,
+        effect.parts,
+        effect.lease,
+      );
       return code === null
         ? { kind: 'pushed', id, address, repl, cluster }
         : { kind: 'push-failed', id, address, repl, code };
@@ -39,7 +44,11 @@ export async function perform(
     case 'read-inventory':
       return { kind: 'inventory', id: effect.id, ...(await broker.inventory(effect)) };
     case 'sync-shards':
-      return { kind: 'shards-synced', id: effect.id, clusters: await broker.syncShards(effect.requests) };
+      return {
+        kind: 'shards-synced',
+        id: effect.id,
+        clusters: await broker.syncShards(effect.requests),
+      };
     case 'read-failures':
       return { kind: 'failures', addresses: await broker.failures() };
     case 'read-documents':

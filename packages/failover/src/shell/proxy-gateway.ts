@@ -1,4 +1,10 @@
-import type { Heartbeat, MigrationTask, NodeAddress, ProxyMeta, Epoch } from '@undermoon/cluster-meta';
+import type {
+  Heartbeat,
+  MigrationTask,
+  NodeAddress,
+  ProxyMeta,
+  Epoch,
+} from '@undermoon/cluster-meta';
 import {
   encodeSetCluster,
   encodeSetRepl,
@@ -90,7 +96,10 @@ export class ProxyGateway {
 
   /** Fetches the proxy's epoch and its finished migrations. */
   async inspect(address: NodeAddress): Promise<Inspection> {
-    const requests = [this.#umctl(address, ['GETEPOCH']), this.#umctl(address, ['INFOMGR'])] as const;
+    const requests = [
+      this.#umctl(address, ['GETEPOCH']),
+      this.#umctl(address, ['INFOMGR']),
+    ] as const;
     // Leave nothing in flight when one of them fails.
     await Promise.allSettled(requests);
     const [epochReply, tasksReply] = await Promise.all(requests);
@@ -106,7 +115,12 @@ export class ProxyGateway {
   }
 
   /** Sends SETREPL and, if that succeeds, SETCLUSTER. Failures are returned in the result. */
-  async push(address: NodeAddress, meta: ProxyMeta, parts: PushParts, lease: PushLease | null): Promise<PushResult> {
+  async push(
+    address: NodeAddress,
+    meta: ProxyMeta,
+    parts: PushParts,
+    lease: PushLease | null,
+  ): Promise<PushResult> {
     let repl: PushReply | null = null;
     let cluster: PushReply | null = null;
     try {
@@ -140,10 +154,7 @@ export class ProxyGateway {
     for (const address of this.#channels.keys()) this.forget(address);
   }
 
-  async #send(
-    address: NodeAddress,
-    args: readonly string[],
-  ): Promise<PushReply> {
+  async #send(address: NodeAddress, args: readonly string[]): Promise<PushReply> {
     const reply = await this.#umctl(address, args);
     if (reply.type !== 'error') return parsePushReply(getReplyText(reply));
     const outcome = parsePushError(reply.value);
