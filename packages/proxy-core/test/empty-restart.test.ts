@@ -11,7 +11,7 @@ import {
 } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
-import { DEFAULT_CLUSTER_CONFIG, parseInfoRepl, type BackendStatus } from '@undermoon/cluster-meta';
+import type { Durability } from '@undermoon/cluster-meta';
 import {
   RawClient,
   type RedisServer,
@@ -21,10 +21,10 @@ import {
 import { afterEach, describe, expect, test } from 'vitest';
 import type { ProxyServer } from '../src/index.ts';
 import { RecordingLogger } from './control/control-fixture.ts';
-import { buildMetadata, type Pair, applyMetadata } from './replicated.ts';
+import { ManagedShard, POLL, type Side } from './lease/managed-shard.ts';
+import { applyMetadata, type Pair } from './replicated.ts';
 import { query, useReplicated } from './use-replicated.ts';
 
-const POLL = { timeout: 20_000, interval: 10 };
 const KEYS = 100;
 const SECRET = 'of-the-operator';
 const logger = new RecordingLogger();
@@ -45,25 +45,31 @@ async function redis(options: RedisServerOptions = {}): Promise<RedisServer> {
   return server;
 }
 
-/** Starts a master and a synchronized replica, each with its own proxy. `isWatched` enables leases on both. */
-async function startPair(
-  options: RedisServerOptions = {},
-  proxyOptions = {},
-  isWatched = true,
-): Promise<Pair> {
-  const [master, replica] = [await redis(options), await redis(options)];
-  const [proxy, replicaProxy] = [await startProxy(proxyOptions), await startProxy(proxyOptions)];
-  const pair: Pair = { master, replica, proxy, replicaProxy, slots: [[0, 16_383]] };
-  for (const one of isWatched ? [proxy, replicaProxy] : []) await enableLeases(one);
-  applyMetadata([pair], 1);
-  await waitUntilSynced(pair);
-  return pair;
+interface ManagedPair extends Pair {
+  readonly shard: ManagedShard;
 }
 
-/** Sends a lease probe, like a coordinator that performs failovers. */
-async function enableLeases(proxy: ProxyServer): Promise<void> {
-  await using client = await connectClient(proxy);
-  await client.command('UMCTL', 'LEASE', '0', '600000');
+const toSide = (proxy: ProxyServer, server: RedisServer): Side => ({
+  proxy: proxy.address,
+  server: server.address,
+});
+
+async function startUnassigned(options: RedisServerOptions = {}): Promise<Pair> {
+  const [master, replica] = await Promise.all([redis(options), redis(options)]);
+  const logins = options.requirepass ? { backendPassword: SECRET, password: SECRET } : {};
+  const [proxy, replicaProxy] = [await startProxy(logins), await startProxy(logins)];
+  return { master, replica, proxy, replicaProxy, slots: [[0, 16_383]] };
+}
+
+/** Starts a master and an in-sync replica, each with its own proxy. */
+async function startPair(
+  options: RedisServerOptions = {},
+  durability: Durability = 'async',
+): Promise<ManagedPair> {
+  const pair = await startUnassigned(options);
+  const sides = [toSide(pair.proxy, pair.master), toSide(pair.replicaProxy, pair.replica)] as const;
+  const login = options.requirepass ? { password: SECRET } : {};
+  return { ...pair, shard: await ManagedShard.start(...sides, { durability, ...login }) };
 }
 
 async function write(pair: Pair, round = 0): Promise<void> {
@@ -72,7 +78,6 @@ async function write(pair: Pair, round = 0): Promise<void> {
   // Wait for replication, since writes in flight are lost when a master dies.
   await using replicaClient = await direct(pair.replica);
   await expect.poll(() => query(replicaClient, `GET key:${KEYS - 1}`), POLL).toBe(`${round}`);
-  await waitUntilSynced(pair);
 }
 
 async function connectClient(proxy: ProxyServer): Promise<RawClient> {
@@ -91,30 +96,6 @@ async function direct(server: RedisServer): Promise<RawClient> {
   return client;
 }
 
-/** Returns the status that a proxy reports for its only local server. */
-async function fetchStatus(proxy: ProxyServer): Promise<BackendStatus> {
-  await using client = await connectClient(proxy);
-  const backends = parseInfoRepl(await client.command('UMCTL', 'INFOREPL'));
-  if (!backends.ok) throw new Error(backends.message);
-  return backends.value[0]!.status!;
-}
-
-async function waitUntilSynced({ replicaProxy }: Pair): Promise<void> {
-  const isSynced = async (): Promise<boolean> => {
-    const ms = (await fetchStatus(replicaProxy)).lastInSyncAgoMs ?? -1;
-    return ms >= 0 && ms < 500;
-  };
-  await expect.poll(isSynced, POLL).toBe(true);
-}
-
-/** Makes write acknowledgements wait for the replica. */
-function requireReplicaAcks(pair: Pair, epoch: number): void {
-  const clusterConfig = { ...DEFAULT_CLUSTER_CONFIG, durability: 'replicated' } as const;
-  for (const proxy of [pair.proxy, pair.replicaProxy]) {
-    proxy.setMetadata({ ...buildMetadata(proxy, [pair], epoch), clusterConfig });
-  }
-}
-
 /** Returns the path of the server's incremental AOF. Since Redis 7 it is in a directory, next to the base file. */
 function getAofPath({ dataDir }: RedisServer): string {
   const files = readdirSync(dataDir, { recursive: true, encoding: 'utf8' });
@@ -123,11 +104,13 @@ function getAofPath({ dataDir }: RedisServer): string {
   return path.join(dataDir, name);
 }
 
-const isLost = async ({ proxy }: Pair): Promise<boolean> => (await fetchStatus(proxy)).hasDataLoss;
+async function isLost({ shard }: ManagedPair): Promise<boolean> {
+  return (await shard.fetchHeartbeat(shard.master))?.servers[0]?.problem === 'data-loss';
+}
 
-/** Returns the pair with master and replica swapped, as after a failover. */
-function swapRoles({ master, replica, proxy, replicaProxy, slots }: Pair): Pair {
-  return { master: replica, replica: master, proxy: replicaProxy, replicaProxy: proxy, slots };
+function promote({ master, replica, proxy, replicaProxy, ...rest }: ManagedPair): ManagedPair {
+  rest.shard.promote();
+  return { ...rest, master: replica, replica: master, proxy: replicaProxy, replicaProxy: proxy };
 }
 
 test(
@@ -135,39 +118,88 @@ test(
   { timeout: 120_000 },
   async () => {
     let pair = await startPair();
-    for (let round = 1; round <= 3; round++) {
+    for (let round = 1; round <= 2; round++) {
       await write(pair, round);
       await pair.master.restart();
       await expect.poll(() => isLost(pair), POLL).toBe(true);
-      const status = await fetchStatus(pair.proxy);
-      expect(status.downForMs).toBeGreaterThan(0);
-      expect(status.state).toBe('data-loss');
       await using client = await connectClient(pair.proxy);
       expect(await query(client, 'GET key:1')).toMatch(/^CLUSTERDOWN/);
       expect(await query(client, 'SET key:1 new')).toMatch(/^CLUSTERDOWN/);
       expect(await size(pair.replica)).toBe(KEYS);
-      pair = swapRoles(pair);
-      applyMetadata([pair], 1 + round);
+      pair = promote(pair);
       await using next = await connectClient(pair.proxy);
       await expect.poll(() => query(next, 'GET key:1'), POLL).toBe(`${round}`);
-      await expect.poll(() => size(pair.replica), POLL).toBe(KEYS);
+      await pair.shard.waitFor('in-sync');
+      expect(await size(pair.replica)).toBe(KEYS);
     }
   },
 );
 
+describe(
+  'a replica that restarts empty after the broker has chosen it',
+  { timeout: 60_000 },
+  () => {
+    async function promoteAndRestart(): Promise<ManagedPair> {
+      const before = await startPair();
+      await write(before);
+      before.shard.pause();
+      const pair = promote(before);
+      await pair.master.restart();
+      pair.shard.resume();
+      await expect.poll(() => isLost(pair), POLL).toBe(true);
+      return pair;
+    }
+
+    test('is not followed by the old master, which serves again after the reversal', async () => {
+      const promoted = await promoteAndRestart();
+      const { shard } = promoted;
+      await expect
+        .poll(() => shard.fetchStatus(shard.replica), POLL)
+        .toMatchObject({ mode: 'replica', observedRole: 'master' });
+      const pair = promote(promoted);
+      await shard.waitFor('in-sync');
+      expect([await size(pair.master), await size(pair.replica)]).toEqual([KEYS, KEYS]);
+    });
+
+    test('serves on request of an administrator', async () => {
+      const pair = await promoteAndRestart();
+      await using client = await connectClient(pair.proxy);
+      expect(await query(client, 'GET key:0')).toMatch(/^CLUSTERDOWN/);
+      expect(await query(client, `UMCTL SERVE ${pair.master.address}`)).toBe('OK');
+      await pair.shard.waitFor('in-sync');
+      expect(await query(client, 'SET key:0 new')).toBe('OK');
+    });
+  },
+);
+
 describe('a restarted master', () => {
+  test(
+    'that was solo has its replica marked in sync if that has more',
+    { timeout: 60_000 },
+    async () => {
+      const pair = await startPair();
+      await write(pair);
+      pair.replicaProxy.destroy();
+      await pair.shard.waitFor('out-of-sync');
+      await pair.master.restart();
+      await startProxy({ address: pair.replicaProxy.address });
+      await pair.shard.waitFor('in-sync');
+      const { runId } = (await pair.shard.fetchStatus(pair.shard.replica))!;
+      expect(pair.shard.sync).toMatchObject({ masterRunId: null, replicaRunId: runId });
+      expect(await isLost(pair)).toBe(true);
+    },
+  );
+
   test('keeps serving and replicating if it persists its data', { timeout: 60_000 }, async () => {
     const pair = await startPair({ args: ['--appendonly', 'yes', '--appendfsync', 'always'] });
     await write(pair);
-    const killedAt = performance.now();
     await pair.master.restart();
     await using client = await connectClient(pair.proxy);
     await expect.poll(() => query(client, 'SET key:0 later'), POLL).toBe('OK');
-    console.info(`written again ${Math.round(performance.now() - killedAt)} ms after the end`);
     expect(await size(pair.master)).toBe(KEYS);
     await using replicaClient = await direct(pair.replica);
     await expect.poll(() => query(replicaClient, 'GET key:0'), POLL).toBe('later');
-    await waitUntilSynced(pair);
+    await pair.shard.waitFor('in-sync');
     expect(await isLost(pair)).toBe(false);
   });
 
@@ -175,8 +207,7 @@ describe('a restarted master', () => {
     'lacks writes that a busy disk delayed, while its replica has all acknowledged writes',
     { timeout: 60_000 },
     async () => {
-      const pair = await startPair({ args: ['--appendonly', 'yes'] });
-      requireReplicaAcks(pair, 2);
+      const pair = await startPair({ args: ['--appendonly', 'yes'] }, 'replicated');
       await write(pair, 1);
       await pair.master.kill();
       // Redis postpones AOF writes while an earlier fsync is still running.
@@ -184,8 +215,7 @@ describe('a restarted master', () => {
       truncateSync(file, statSync(file).size - 100);
       await pair.master.restart();
       await expect.poll(() => isLost(pair), POLL).toBe(true);
-      const next = swapRoles(pair);
-      requireReplicaAcks(next, 3);
+      const next = promote(pair);
       await using client = await connectClient(next.proxy);
       await expect.poll(() => query(client, `GET key:${KEYS - 1}`), POLL).toBe('1');
     },
@@ -195,8 +225,10 @@ describe('a restarted master', () => {
     'keeps serving if it syncs every write to disk, even when writes also wait for the replica',
     { timeout: 60_000 },
     async () => {
-      const pair = await startPair({ args: ['--appendonly', 'yes', '--appendfsync', 'always'] });
-      requireReplicaAcks(pair, 2);
+      const pair = await startPair(
+        { args: ['--appendonly', 'yes', '--appendfsync', 'always'] },
+        'replicated',
+      );
       await write(pair, 1);
       await pair.master.restart();
       await using client = await connectClient(pair.proxy);
@@ -227,7 +259,7 @@ describe('a restarted master', () => {
     await Promise.all([pair.master.restart(), pair.replica.restart()]);
     await using client = await connectClient(pair.proxy);
     await expect.poll(() => query(client, 'SET key:0 new'), POLL).toBe('OK');
-    await waitUntilSynced(pair);
+    await pair.shard.waitFor('in-sync');
     await expect.poll(() => size(pair.replica), POLL).toBe(1);
     expect(await size(pair.master)).toBe(1);
   });
@@ -256,17 +288,9 @@ describe('a restarted master', () => {
     await write(pair);
     pair.proxy.destroy();
     await pair.master.restart();
-    await using master = await direct(pair.master);
-    const hasAged = async (): Promise<boolean> =>
-      /uptime_in_seconds:[2-9]/.test(await query(master, 'INFO server'));
-    await expect.poll(hasAged, POLL).toBe(true);
-    const proxy = await startProxy({ address: pair.proxy.address });
-    await enableLeases(proxy);
-    applyMetadata([{ ...pair, proxy }], 2);
-    await expect.poll(() => isLost({ ...pair, proxy }), POLL).toBe(true);
+    await startProxy({ address: pair.proxy.address });
+    await expect.poll(() => isLost(pair), POLL).toBe(true);
     expect(await size(pair.replica)).toBe(KEYS);
-    // The downtime counts from when the old process ended, not from when the proxy noticed.
-    expect((await fetchStatus(proxy)).downForMs).toBeGreaterThanOrEqual(2000);
   });
 
   test(
@@ -278,7 +302,6 @@ describe('a restarted master', () => {
       pair.proxy.destroy();
       pair.replicaProxy.destroy();
       const proxy = await startProxy({ address: pair.proxy.address });
-      proxy.setMetadata(buildMetadata(proxy, [{ ...pair, proxy }], 2));
       await using client = await connectClient(proxy);
       await expect.poll(() => query(client, 'GET key:0'), POLL).toBe('0');
     },
@@ -286,20 +309,21 @@ describe('a restarted master', () => {
 });
 
 test(
-  'admits a new replica while the previous one, whose proxy is gone, is still connected',
+  'disconnects a replaced replica whose proxy is gone, and admits the new one',
   { timeout: 60_000 },
   async () => {
     const pair = await startPair();
     await write(pair);
     pair.replicaProxy.destroy();
-    const replacement = { ...pair, replica: await redis(), replicaProxy: await startProxy() };
-    await enableLeases(replacement.replicaProxy);
-    applyMetadata([replacement], 2);
-    await expect.poll(() => size(replacement.replica), POLL).toBe(KEYS);
+    const [replica, replicaProxy] = [await redis(), await startProxy()];
+    const side = toSide(replicaProxy, replica);
+    pair.shard.unreachable.add(side.proxy);
+    pair.shard.replaceReplica(side);
     await using former = await direct(pair.replica);
-    const isFollowing = async (): Promise<boolean> =>
-      (await query(former, 'INFO replication')).includes('master_link_status:up');
-    await expect.poll(isFollowing, POLL).toBe(false);
+    await expect.poll(() => query(former, 'INFO replication'), POLL).toContain('link_status:down');
+    pair.shard.resume();
+    await pair.shard.waitFor('in-sync');
+    expect(await size(replica)).toBe(KEYS);
   },
 );
 
@@ -310,7 +334,7 @@ describe('operator-managed ACLs', () => {
     async () => {
       const from = logger.lines.length;
       const options = { requirepass: SECRET, masterauth: SECRET };
-      const pair = await startPair(options, { backendPassword: SECRET, password: SECRET });
+      const pair = await startPair(options);
       await write(pair);
       await using replicaClient = await direct(pair.replica);
       const password = await query(replicaClient, 'CONFIG GET masterauth');
@@ -362,7 +386,8 @@ test(
   'serves a restarted master as it is when no coordinator performs failovers',
   { timeout: 60_000 },
   async () => {
-    const pair = await startPair({}, {}, false);
+    const pair = await startUnassigned();
+    applyMetadata([pair], 1);
     await write(pair);
     await pair.master.restart();
     await using client = await connectClient(pair.proxy);

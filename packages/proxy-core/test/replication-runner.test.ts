@@ -1,9 +1,15 @@
 import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
-import { EPOCH_ZERO, parseSetRepl, type ReplEntry } from '@undermoon/cluster-meta';
+import {
+  EPOCH_ZERO,
+  parseNodeAddress,
+  parseSetRepl,
+  type ReplEntry,
+} from '@undermoon/cluster-meta';
 import { systemClock } from '@undermoon/runtime/node';
 import { startRedis, type RedisServer, type RedisServerOptions } from '@undermoon/testkit';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
+import { ServerPermits } from '../src/event-loop/server-permits.ts';
 import { RecordingLogger } from './control/control-fixture.ts';
 import { RedisProbe } from './control/redis-probe.ts';
 import {
@@ -42,11 +48,10 @@ function createRunner(options: Partial<ReplicationRunnerOptions> = {}): {
     commandTimeoutMs: 1000,
     retryMinMs: 10,
     credentials: null,
-    isWatched: () => true,
-    isAlone: () => false,
-    ackWaitMs: () => null,
+    announceAddress: parseNodeAddress('127.0.0.1:5299')!,
+    permits: new ServerPermits(),
     useOf: () => 'owner',
-    view: () => ({ leaseMs: 0, epoch: EPOCH_ZERO, others: [] }),
+    getEpoch: () => EPOCH_ZERO,
     ...options,
   });
   CLEANUPS.push(() => runner.stop());
@@ -151,27 +156,20 @@ describe('roles of real servers', () => {
     expect(await (await connectProbe(a)).query(['ROLE'])).toContain('master');
   });
 
-  test('reports how long a master has been down and when its replica was last in sync', async () => {
+  test('reports how long a master has been down, and that its replica had synced', async () => {
     const [a, b] = await Promise.all([redis(), redis()]);
     const { runner, logger } = createRunner();
-    const copiedMs = (): readonly number[] =>
-      runner.statuses().map((status) => status.lastInSyncAgoMs ?? -1);
     runner.apply([master(a, b), replica(b, a)]);
     runner.start();
     await logger.until(() => healths(runner) === 'ok ok');
-    const toA = await connectProbe(a);
-    expect(await toA.query(['SET', 'k', '1'])).toBe('+OK\r\n');
-    // WAIT makes the replica acknowledge immediately. Checks of healthy servers log nothing.
-    do expect(await toA.query(['WAIT', '1', '5000'])).toBe(':1\r\n');
-    while ((copiedMs()[0] ?? -1) < 0);
     expect(runner.statuses().map(({ downForMs }) => downForMs)).toEqual([0, 0]);
     const killedAt = performance.now();
     await a.kill('SIGKILL');
     await logger.until(() => healths(runner) === 'unreachable link-down');
-    const [gone] = runner.statuses();
+    const [gone, survivor] = runner.statuses();
     expect(gone?.downForMs).toBeGreaterThan(0);
     expect(gone?.downForMs).toBeLessThanOrEqual(performance.now() - killedAt + 1);
-    expect(gone?.lastInSyncAgoMs).toBeGreaterThanOrEqual((gone?.downForMs ?? 0) - 1);
+    expect(survivor?.hasSynced).toBe(true);
     await a.restart();
     await logger.until(() => healths(runner).startsWith('ok'));
     expect(runner.statuses()[0]?.downForMs).toBe(0);

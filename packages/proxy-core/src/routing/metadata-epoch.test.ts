@@ -25,18 +25,22 @@ test.each([
     rejection: 'ERR_NOT_MY_META',
   },
   { epoch: 5, current: 4, to: '10.0.0.2:5299', addresses: [HERE], rejection: 'ERR_NOT_MY_META' },
+  { epoch: 5, current: 4, bootId: 'this', addresses: [HERE], rejection: null },
+  { epoch: 5, current: 4, bootId: 'old', force: true, addresses: [], rejection: 'WRONG_BOOT_ID' },
   { epoch: 2, current: 1, announce: '[::1]:5299', addresses: ['[::1]:7001'], rejection: null },
-])('%o', ({ epoch, current, force = false, announce, to, addresses, rejection }) => {
+])('%o', ({ epoch, current, force = false, announce, to, bootId, addresses, rejection }) => {
   const localAddresses = addresses.map((address) => parseNodeAddress(address)!);
   const outcome = checkMetadata(
     {
       epoch: parseEpoch(epoch)!,
       force,
+      bootId,
       recipient: parseNodeAddress(to) ?? undefined,
       localAddresses,
     },
     {
       epoch: parseEpoch(current)!,
+      bootId: 'this',
       announceAddress: parseNodeAddress(announce ?? '10.0.0.1:5299')!,
     },
   );

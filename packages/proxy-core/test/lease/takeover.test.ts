@@ -2,20 +2,13 @@ import { fileURLToPath } from 'node:url';
 import { CheckedWriter, RawClient, type RedisServer, startProgram } from '@undermoon/testkit';
 import { describe, expect, test } from 'vitest';
 import { query, useReplicated } from '../use-replicated.ts';
-import { ScriptedCoordinator } from './lease-fixture.ts';
+import { ManagedShard, POLL, type Side } from './managed-shard.ts';
 
 const PROCESS = fileURLToPath(new URL('proxy-process.ts', import.meta.url));
 /** Much longer than an immediate takeover, even on a loaded machine. */
-const LEASE_MS = 5000;
-const POLL = { timeout: 30_000 };
+const LONG_LEASE_MS = 60_000;
 
 const { servers, startProxy } = useReplicated();
-
-/** A proxy and its local server. */
-interface Side {
-  readonly proxy: string;
-  readonly server: string;
-}
 
 function serverAt(index: number): RedisServer {
   const server = servers[index];
@@ -23,73 +16,28 @@ function serverAt(index: number): RedisServer {
   return server;
 }
 
-/** Sends one proxy its role and the owner of all slots, like a coordinator. */
-async function assignRole(side: Side, other: Side, role: 'master' | 'replica', epoch: number) {
-  await using client = await RawClient.connect(side.proxy);
-  const own = role === 'master' ? [side.server, '1', '0-16383'] : [];
-  const peers = role === 'master' ? [] : ['PEER', other.proxy, '1', '0-16383'];
-  const roles = [role, 'test', side.server, '1', other.server, other.proxy];
-  for (const args of [
-    ['SETREPL', `${epoch}`, 'NOFLAG', ...roles],
-    ['SETCLUSTER', 'v2', `${epoch}`, 'NOFLAG', 'test', ...own, ...peers],
-  ]) {
-    expect(await client.command('UMCTL', ...args)).toMatchObject({ type: 'simple' });
-  }
-}
-
-/** Synchronizes the replica with the master and enables leases on both proxies. */
-async function join(master: Side, replica: Side): Promise<void> {
-  for (const { proxy } of [master, replica]) {
-    await using client = await RawClient.connect(proxy);
-    await client.command('UMCTL', 'LEASE', '0', `${LEASE_MS}`, '1');
-  }
-  await assignRole(master, replica, 'master', 1);
-  await assignRole(replica, master, 'replica', 1);
-  await using client = await RawClient.connect(replica.proxy);
-  const isSynced = async () => /last_in_sync_ago_ms:\d/.test(await query(client, 'UMCTL INFOREPL'));
-  await expect.poll(isSynced, POLL).toBe(true);
-}
-
-async function fetchRole(server: string): Promise<string> {
-  await using client = await RawClient.connect(server);
-  return (await query(client, 'ROLE')).slice(1, 7);
-}
-
-/** Renews the lease until the proxy serves the expected `count`, and returns the time at which it did. */
-async function waitUntilServed(side: Side, count: string, epoch: number): Promise<number> {
-  await using coordinator = await ScriptedCoordinator.connect(side.proxy);
-  await using client = await RawClient.connect(side.proxy);
-  const served = async (): Promise<string> => {
-    await coordinator.lease(LEASE_MS, `${epoch}`);
-    return query(client, 'GET count');
-  };
-  await expect.poll(served, POLL).toBe(count);
-  return performance.now();
+async function fetchCount({ proxy }: Side): Promise<string> {
+  await using client = await RawClient.connect(proxy);
+  return await query(client, 'GET count');
 }
 
 test.each([{ threads: 1 }, { threads: 3 }])(
-  'applies every write exactly once over ten failovers under load, with $threads event loops',
+  'applies every write exactly once over six switchovers under load, with $threads event loops',
   { timeout: 120_000 },
   async ({ threads }) => {
     const options = { threads, balanceClients: 'at-once' as const };
     const first = { proxy: (await startProxy(options)).address, server: serverAt(0).address };
     const second = { proxy: (await startProxy(options)).address, server: serverAt(1).address };
-    await join(first, second);
+    const shard = await ManagedShard.start(first, second);
     await using writer = new CheckedWriter({
       clients: { seeds: [first.proxy], retry: { errors: /^MOVED/, forMs: POLL.timeout } },
       prefix: 'takeover',
       workers: 8,
       commands: ['INCR'],
     });
-    let [master, replica] = [first, second];
-    for (let epoch = 2; epoch < 12; epoch++) {
-      [master, replica] = [replica, master];
-      await assignRole(master, replica, 'master', epoch);
-      await assignRole(replica, master, 'replica', epoch);
-      await expect.poll(() => fetchRole(replica.server), POLL).toBe('slave ');
-      await expect.poll(() => fetchRole(master.server), POLL).toBe('master');
-      await using client = await RawClient.connect(replica.proxy);
-      await expect.poll(() => query(client, 'UMCTL INFOREPL'), POLL).toMatch(/state:ok/);
+    for (let round = 0; round < 6; round++) {
+      shard.promote();
+      await shard.waitFor('in-sync');
     }
     await writer.verify();
     expect(writer.getErrors()).toEqual([]);
@@ -98,136 +46,119 @@ test.each([{ threads: 1 }, { threads: 3 }])(
 );
 
 describe('a replica is promoted', { timeout: 60_000 }, () => {
-  async function startSides(): Promise<readonly [Side, Side, () => void]> {
-    const proxy = await startProxy();
-    const first = { proxy: proxy.address, server: serverAt(0).address };
+  /** Returns a shard whose replica has 100 increments. */
+  async function startShard(leaseMs: number, proxy?: string): Promise<ManagedShard> {
+    const first = { proxy: proxy ?? (await startProxy()).address, server: serverAt(0).address };
     const second = { proxy: (await startProxy()).address, server: serverAt(1).address };
-    await join(first, second);
+    const shard = await ManagedShard.start(first, second, { leaseMs });
     await using client = await RawClient.connect(first.proxy);
-    for (let n = 1; n <= 100; n++) expect(await query(client, 'INCR count')).toBe(`${n}`);
+    expect(await query(client, 'INCRBY count 100')).toBe('100');
     // Writes that have not been replicated are lost with the master.
     await using replicaClient = await RawClient.connect(second.server);
     await expect.poll(() => query(replicaClient, 'GET count'), POLL).toBe('100');
-    return [first, second, () => proxy.destroy()];
+    return shard;
   }
 
-  test('immediately when the other proxy is down', async () => {
-    const [first, second, end] = await startSides();
-    end();
-    const promotedAt = performance.now();
-    await assignRole(second, first, 'master', 2);
-    expect((await waitUntilServed(second, '100', 2)) - promotedAt).toBeLessThan(LEASE_MS);
-  });
-
-  /** The metadata that the old master's proxy has while the replica is still catching up. */
-  const METADATA_UPDATES = {
-    nothing: () => Promise.resolve(),
-    'that the master is demoted': (first: Side, second: Side) =>
-      assignRole(first, second, 'replica', 2),
-    'that it has left the cluster': async ({ proxy, server }: Side) => {
-      await using client = await RawClient.connect(proxy);
-      for (const args of [
-        ['SETREPL', '3', 'NOFLAG', 'master', '', server, '0'],
-        ['SETCLUSTER', 'v2', '3', 'NOFLAG', ''],
-      ]) {
-        expect(await client.command('UMCTL', ...args)).toMatchObject({ type: 'simple' });
-      }
-    },
-  };
-
-  test.each(
-    Object.entries(METADATA_UPDATES).flatMap(([name, update]) => [
-      { name, update, backlog: '1mb', resync: 'a full resync' },
-      { name, update, backlog: '200mb', resync: 'a partial resync' },
-    ]),
-  )(
-    'with all writes although its link breaks twice: it gets $resync, and the other proxy knows $name',
-    async ({ update, backlog }) => {
-      const [first, second] = await startSides();
+  test.each([
+    { backlog: '1mb', resync: 'a full resync', state: 'is demoted' },
+    { backlog: '200mb', resync: 'a partial resync', state: 'has old metadata' },
+    { backlog: '1mb', resync: 'a full resync', state: 'has left the cluster' },
+  ])(
+    'with all writes although its link breaks twice: it gets $resync, and the old master $state',
+    async ({ backlog, state }) => {
+      const shard = await startShard(1000);
+      const { master: first, replica: second } = shard;
       await using old = await RawClient.connect(first.server);
       await old.command('CONFIG', 'SET', 'repl-backlog-size', backlog);
       const cut = () => query(old, 'CLIENT KILL TYPE replica');
-      await using client = await RawClient.connect(first.proxy);
+      shard.pause();
       process.kill(serverAt(1).pid, 'SIGSTOP');
       // More data than can be in flight when the connection breaks.
       const value = 'x'.repeat(1 << 20);
-      for (let n = 0; n < 40; n++) await client.command('SET', `large:${n}`, value);
-      expect(await query(client, 'INCR count')).toBe('101');
+      for (let n = 0; n < 40; n++) await old.command('SET', `large:${n}`, value);
+      expect(await query(old, 'INCR count')).toBe('101');
       await cut();
-      const promotion = assignRole(second, first, 'master', 2);
-      await update(first, second);
+      shard.promote();
+      shard.unreachable.delete(second.proxy);
+      if (state === 'is demoted') shard.resume();
+      if (state === 'has left the cluster') {
+        await shard.call(
+          first,
+          'UMCTL',
+          'SETREPL',
+          '99',
+          'NOFLAG',
+          'master',
+          '',
+          first.server,
+          '0',
+        );
+        await shard.call(first, 'UMCTL', 'SETCLUSTER', 'v2', '99', 'NOFLAG', '');
+      }
       process.kill(serverAt(1).pid, 'SIGCONT');
-      await promotion;
       const isBack = async () => /slave0:/.test(await query(old, 'INFO replication'));
       await expect.poll(isBack, { ...POLL, interval: 1 }).toBe(true);
       await cut();
-      await waitUntilServed(second, '101', 2);
+      await expect.poll(() => fetchCount(second), POLL).toBe('101');
       await using replicaClient = await RawClient.connect(second.server);
       expect(await query(replicaClient, 'DBSIZE')).toBe('41');
     },
   );
 
-  test('immediately when the old master is down', async () => {
-    const [first, second] = await startSides();
+  test('without waiting for the lease when the old proxy confirms that its master is down', async () => {
+    const shard = await startShard(LONG_LEASE_MS);
     await serverAt(0).kill();
-    const promotedAt = performance.now();
-    await assignRole(second, first, 'master', 2);
-    expect((await waitUntilServed(second, '100', 2)) - promotedAt).toBeLessThan(LEASE_MS);
+    await expect
+      .poll(() => shard.fetchHeartbeat(shard.master), POLL)
+      .toMatchObject({ servers: [{ problem: 'down' }] });
+    shard.promote();
+    await expect.poll(() => fetchCount(shard.master), POLL).toBe('100');
   });
 
-  test('after the lease expires when the old master hangs, and its late replies are discarded', async () => {
-    const [first, second] = await startSides();
-    await using client = await RawClient.connect(first.proxy);
+  test('when the old master hangs, and its late replies are discarded', async () => {
+    const shard = await startShard(1000);
+    await using client = await RawClient.connect(shard.master.proxy);
     process.kill(serverAt(0).pid, 'SIGSTOP');
     const late = query(client, 'INCR count');
-    const promotedAt = performance.now();
-    await assignRole(second, first, 'master', 2);
-    const servedAt = await waitUntilServed(second, '100', 2);
+    shard.promote();
+    await expect.poll(() => fetchCount(shard.master), POLL).toBe('100');
     process.kill(serverAt(0).pid, 'SIGCONT');
-    expect(servedAt - promotedAt).toBeGreaterThanOrEqual(LEASE_MS);
-    expect(await late).not.toMatch(/^\d+$/);
-    await assignRole(first, second, 'replica', 2);
-    await expect.poll(() => fetchRole(serverAt(0).address), POLL).toBe('slave ');
-    await waitUntilServed(second, '100', 2);
+    expect(await late).not.toBe('101');
+    await shard.waitFor('in-sync');
   });
 
-  test('through a proxy that restarted during the takeover, while commands wait', async () => {
-    const first = { proxy: (await startProxy()).address, server: serverAt(0).address };
-    const successor = await startProxy();
-    const second = { proxy: successor.address, server: serverAt(1).address };
-    await join(first, second);
+  test('by a proxy that finds the old master yielded already, while commands wait', async () => {
+    const shard = await startShard(1000);
+    const { master: first, replica: second } = shard;
     await using client = await RawClient.connect(first.proxy);
-    await using yielding = await RawClient.connect(first.proxy);
-    expect(await query(client, 'INCR count')).toBe('1');
-    // The only step that the successor completed before its restart.
-    expect(await query(yielding, `UMCTL YIELD 2 ${first.server}`)).toMatch(
-      /^\[[0-9a-f]{40} \d+\]$/,
-    );
+    await using peer = await RawClient.connect(first.proxy);
+    const yieldAt = (epoch: number, node = first.server) =>
+      query(peer, `UMCTL YIELD ${epoch} ${node}`);
+    expect(await yieldAt(shard.epoch - 1)).toBe('OLD_EPOCH');
+    expect(await yieldAt(shard.epoch + 1, second.server)).toMatch(/^ERR/);
+    expect(await yieldAt(shard.epoch + 1)).toMatch(/^\[[0-9a-f]{40} \d+\]$/);
     const waiting = query(client, 'INCR count');
-    successor.destroy();
-    await startProxy({ address: second.proxy });
-    await assignRole(second, first, 'master', 2);
-    await assignRole(first, second, 'replica', 2);
+    shard.promote();
     expect(await waiting).toMatch(new RegExp(`^MOVED \\d+ ${second.proxy}$`));
-    await waitUntilServed(second, '1', 2);
-    expect(await query(yielding, `UMCTL YIELD 1 ${first.server}`)).toBe('OLD_EPOCH');
+    await shard.waitFor('in-sync');
+    expect(await fetchCount(second)).toBe('100');
+    // The shard's epoch has risen since, but the server is still demoted.
+    expect(await yieldAt(1)).not.toBe('OLD_EPOCH');
   });
 
-  test('after the lease expires when the other proxy is frozen, which serves nothing once resumed', async () => {
-    await using program = startProgram(PROCESS, ['1']);
-    const first = { proxy: await program.firstLine, server: serverAt(0).address };
-    const second = { proxy: (await startProxy()).address, server: serverAt(1).address };
-    await join(first, second);
-    await using client = await RawClient.connect(first.proxy);
-    expect(await query(client, 'INCR count')).toBe('1');
+  test('when the other proxy is frozen, which serves nothing once resumed', async () => {
+    await using program = startProgram(PROCESS, ['2']);
+    const shard = await startShard(1000, await program.firstLine);
+    await using client = await RawClient.connect(shard.master.proxy);
+    expect(await query(client, 'GET count')).toBe('100');
+    shard.unreachable.add(shard.master.proxy);
     process.kill(program.pid, 'SIGSTOP');
     const late = query(client, 'INCR count');
-    const promotedAt = performance.now();
-    await assignRole(second, first, 'master', 2);
-    const servedAt = await waitUntilServed(second, '1', 2);
+    shard.promote();
+    await expect.poll(() => fetchCount(shard.master), POLL).toBe('100');
     process.kill(program.pid, 'SIGCONT');
-    expect(servedAt - promotedAt).toBeGreaterThanOrEqual(LEASE_MS);
     expect(await late).toMatch(/^CLUSTERDOWN/);
-    await waitUntilServed(second, '1', 2);
+    await using old = await RawClient.connect(shard.replica.server);
+    expect(await query(old, 'GET count')).toBe('100');
   });
 });

@@ -34,10 +34,7 @@ interface Prepared {
 }
 
 const RETRY_MS = 100;
-/**
- * Time to wait for a missing replica, both before the transfer and after the handover. After that the transfer
- * starts anyway, or the source is allowed to delete its keys.
- */
+/** Time by which a transfer is delayed while the destination's replica is missing. */
 const REPLICA_WAIT_MS = 10_000;
 /** A server that uses this share of its `maxmemory` counts as full. */
 const FULL_SHARE = 0.95;
@@ -53,7 +50,7 @@ export class MigrationDestination {
   #ownership: 'unknown' | 'guest' | 'owner' = 'unknown';
   /** The run ID of the server process that is known to own the slots. */
   #run: string | null | undefined = undefined;
-  /** True once a replica has caught up, or if there is none. The source may then delete its keys. */
+  /** True once a replica has caught up, or if the master is solo. The source may then delete its keys. */
   #isSafe = false;
   readonly #context: MigrationContext;
   readonly #store: RecordStore;
@@ -115,6 +112,7 @@ export class MigrationDestination {
     if (this.#ownership === 'owner') return 'TAKEN';
     // The server may have lost its data, in which case only its replica knows who owns the slots.
     if (this.#context.getRunId(meta.dstNodeAddress) === null) return 'LATER';
+    if (!this.#context.isServing(meta.dstNodeAddress)) return 'LATER';
     if (verb === 'prepare') return this.#prepare(arg);
     if (verb === 'claim') this.#prepared = null;
     const edit =
@@ -127,7 +125,8 @@ export class MigrationDestination {
     if (!changed.ok || this.#isStopped) return 'LATER';
     if (!isTaken(changed.value, ranges)) {
       this.#setOwnership('guest');
-      return 'FREE';
+      // If the permit has expired in the meantime, a successor may have taken the slots.
+      return this.#context.isServing(meta.dstNodeAddress) ? 'FREE' : 'LATER';
     }
     this.#becomeOwner();
     // After this, no event loop redirects clients back to the source.
@@ -282,7 +281,7 @@ export class MigrationDestination {
     // Deferred so that the reply goes out first: the source's clients are blocked until it arrives.
     setImmediate(() => {
       this.#logger.info({ task: this.end.id }, 'took ownership of migrated slots');
-      void this.#watchReplicas(null, this.#context.clock.monotonicMs());
+      void this.#watchReplicas(null);
     });
   }
 
@@ -293,7 +292,7 @@ export class MigrationDestination {
   }
 
   /** Polls until a replica reaches `offset`. If `offset` is `null`, the master's current offset is used. */
-  async #watchReplicas(offset: number | null, since: number): Promise<void> {
+  async #watchReplicas(offset: number | null): Promise<void> {
     const run = this.#run;
     const role = await this.#store.role();
     if (this.#isStopped || this.#ownership !== 'owner' || run !== this.#run) return;
@@ -302,15 +301,13 @@ export class MigrationDestination {
     if (role.kind === 'master' && target !== null) {
       const { replicas } = role;
       const isReplicated = replicas.some((replica) => replica.offset >= target);
-      const isWaitOver =
-        !this.#context.hasReplica(this.end.meta.dstNodeAddress) ||
-        clock.monotonicMs() - since >= REPLICA_WAIT_MS;
-      if (isReplicated || (replicas.length === 0 && isWaitOver)) {
+      const isSolo = replicas.length === 0 && this.#context.isSolo(this.end.meta.dstNodeAddress);
+      if (isReplicated || isSolo) {
         this.#isSafe = true;
         return;
       }
     }
-    this.#cancelTimer = clock.after(RETRY_MS, () => void this.#watchReplicas(target, since));
+    this.#cancelTimer = clock.after(RETRY_MS, () => void this.#watchReplicas(target));
   }
 }
 

@@ -278,6 +278,7 @@ export class MigrationSource {
   async #recordHandover(): Promise<boolean> {
     const { ranges, meta } = this.end;
     if (this.#context.getRunId(meta.srcNodeAddress) === null) return false;
+    if (!this.#context.isServing(meta.srcNodeAddress)) return false;
     const entry = { ranges, state: 'given', attempt: '', run: '' } as const;
     const store = this.#context.getStore(meta.srcNodeAddress);
     const written = await store.change((record) => withRecordEntry(record, entry));
@@ -335,10 +336,13 @@ export class MigrationSource {
   async #finish(transfer: SlotTransfer, ms: number): Promise<void> {
     const { attempt } = this.#state;
     const finished = await this.#catchUp(transfer, ms);
-    const isLate = !finished.ok && finished.code === 'TIMED_OUT';
+    // A master without a permit may have a successor with newer writes, so it must not hand over.
+    const isLate = finished.ok
+      ? !this.#context.isServing(this.end.meta.srcNodeAddress)
+      : finished.code === 'TIMED_OUT';
     if (isLate) this.#resumeTransfer(transfer);
     else if (!finished.ok) this.#context.reportStall(this.end, finished.message);
-    this.#dispatch({ kind: finished.ok ? 'finished' : isLate ? 'late' : 'copy-failed', attempt });
+    this.#dispatch({ kind: isLate ? 'late' : finished.ok ? 'finished' : 'copy-failed', attempt });
   }
 
   /** Flushes the writes of all commands sent to the source so far to the destination, then suspends the transfer. */

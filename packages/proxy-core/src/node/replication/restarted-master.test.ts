@@ -1,5 +1,5 @@
 import { Buffer } from 'node:buffer';
-import { parseNodeAddress } from '@undermoon/cluster-meta';
+import { findBackendInfo, parseNodeAddress } from '@undermoon/cluster-meta';
 import type { RespValue } from '@undermoon/resp';
 import { expect, test } from 'vitest';
 import { parseHistory, type ServerContents } from './history.ts';
@@ -27,46 +27,30 @@ const [OLD, NEW, OTHER] = ['a', 'b', 'c'].map((letter) => letter.repeat(40));
 const SNAPSHOT = { id: NEW!, offset: 500, older: { id: OLD!, offset: 500 } };
 
 test.each([
-  ['copy', ['down_for_ms:0', 'last_in_sync_ago_ms:120', 'keys:5', 'sampled_ago_ms:900']],
-  ['no-copy', ['down_for_ms:0', 'last_in_sync_ago_ms:-1', 'keys:5', 'sampled_ago_ms:900']],
-  ['no-copy', ['down_for_ms:0', 'last_in_sync_ago_ms:120', 'keys:0', 'sampled_ago_ms:50']],
+  ['copy', ['down_for_ms:0', 'has_synced:1', 'keys:5', 'sampled_ago_ms:900']],
+  ['no-copy', ['down_for_ms:0', 'keys:5', 'sampled_ago_ms:900']],
+  ['no-copy', ['down_for_ms:0', 'has_synced:1', 'keys:0', 'sampled_ago_ms:50']],
   // It had no keys before the master stopped, and may have received some since.
-  ['stale', ['down_for_ms:0', 'last_in_sync_ago_ms:120', 'keys:0', 'sampled_ago_ms:900']],
-  ['silent', ['down_for_ms:12', 'last_in_sync_ago_ms:120', 'keys:5', 'sampled_ago_ms:900']],
-  [
-    'ahead',
-    [
-      'down_for_ms:0',
-      'last_in_sync_ago_ms:-1',
-      'keys:5',
-      'sampled_ago_ms:900',
-      `history:${OLD}:501`,
-    ],
-  ],
+  ['stale', ['down_for_ms:0', 'has_synced:1', 'keys:0', 'sampled_ago_ms:900']],
+  ['silent', ['down_for_ms:12', 'has_synced:1', 'keys:5', 'sampled_ago_ms:900']],
+  ['ahead', ['down_for_ms:0', 'keys:5', 'sampled_ago_ms:900', `history:${OLD}:501`]],
   // It was the master until recently.
   ['ahead', ['down_for_ms:0', 'keys:5', 'sampled_ago_ms:900', `history:${OTHER}:800:${OLD}:600`]],
   [
     'no-copy',
-    ['down_for_ms:0', 'last_in_sync_ago_ms:1', 'keys:5', 'sampled_ago_ms:50', `history:${OLD}:500`],
+    ['down_for_ms:0', 'has_synced:1', 'keys:5', 'sampled_ago_ms:50', `history:${OLD}:500`],
   ],
   [
     'stale',
-    [
-      'down_for_ms:0',
-      'last_in_sync_ago_ms:1',
-      'keys:5',
-      'sampled_ago_ms:900',
-      `history:${OLD}:500`,
-    ],
+    ['down_for_ms:0', 'has_synced:1', 'keys:5', 'sampled_ago_ms:900', `history:${OLD}:500`],
   ],
   // It diverged before the snapshot, so each has writes that the other lacks.
-  ['copy', ['down_for_ms:0', 'last_in_sync_ago_ms:1', 'keys:5', `history:${OTHER}:800:${OLD}:400`]],
-  ['stale', ['down_for_ms:0', 'last_in_sync_ago_ms:-1', 'keys:-1', 'loading:1']],
+  ['copy', ['down_for_ms:0', 'has_synced:1', 'keys:5', `history:${OTHER}:800:${OLD}:400`]],
+  ['stale', ['down_for_ms:0', 'keys:-1', 'loading:1']],
   // It also started from a snapshot, of a history unrelated to the master's.
-  [
-    'rival',
-    ['down_for_ms:0', 'last_in_sync_ago_ms:-1', 'keys:5', `history:${OTHER}:800:${NEW}:800`],
-  ],
+  ['rival', ['down_for_ms:0', 'keys:5', `history:${OTHER}:800:${NEW}:800`]],
+  // The broker has recorded it as in sync, but it has not followed this master yet.
+  ['copy', ['down_for_ms:0', 'run_id:recorded', 'keys:5', 'sampled_ago_ms:900']],
   ['untold', []],
 ])('classifies the replica of a master first seen 100 ms ago as %s given %s', (expected, lines) => {
   const contents = { keyCount: 3, isLoading: false, history: SNAPSHOT };
@@ -74,7 +58,7 @@ test.each([
 });
 
 test('a replica that was never in sync is ahead of an empty master', () => {
-  const lines = ['down_for_ms:0', 'last_in_sync_ago_ms:-1', 'keys:5', 'sampled_ago_ms:900'];
+  const lines = ['down_for_ms:0', 'keys:5', 'sampled_ago_ms:900'];
   expect(classify(lines, { keyCount: 0, isLoading: false, history: null })).toBe('ahead');
 });
 
@@ -95,5 +79,6 @@ test('parses the replication history from INFO', () => {
 
 function classify(lines: readonly string[], contents: ServerContents): ReplicaState {
   if (master === undefined || replica === undefined) throw new Error('no addresses');
-  return classifyReplica(createReplicaReply(...lines), { master, replica, contents, seenMs: 100 });
+  const info = findBackendInfo(createReplicaReply(...lines), replica);
+  return classifyReplica(info, { master, syncedRunId: 'recorded', contents, seenMs: 100 });
 }
