@@ -69,7 +69,7 @@ export const BROKER_SETTINGS = {
     default: 0,
     min: 0,
     unit: 'milliseconds',
-    doc: 'Maximum age of cached metadata that is served with `http` or `etcd` storage. With 0, every request queries the storage, so reads are never stale.',
+    doc: 'Maximum age of cached metadata that is served with `http` or `etcd` storage. With 0, every request queries the storage, so reads are never stale. Coordinators always get the latest cluster and proxy documents.',
   },
   meta_filename: {
     type: 'string',

@@ -40,6 +40,7 @@ export {
   metaStoreSchema,
   metaStoreToJson,
   getMetaStoreVersion,
+  restoreQuerySchema,
   UNTRACKED_SHARDS,
 } from './payloads/meta-store.ts';
 export type {
@@ -83,7 +84,6 @@ export type {
   BlockedFailover,
   BlockedReason,
   BlockedReasonCode,
-  BlockedShard,
   FailoverQuery,
 } from './payloads/failovers.ts';
 export { syncRequestsSchema, syncResultSchema } from './payloads/shard-sync.ts';

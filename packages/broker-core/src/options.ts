@@ -62,7 +62,7 @@ export interface BrokerOptions {
   readonly advertiseAddress?: string;
   /**
    * Maximum staleness of reads from a shared storage, in milliseconds. Defaults to 0, which checks the storage
-   * before every response.
+   * before every response. Coordinators always get the latest cluster and proxy documents.
    */
   readonly readAgeMsMax?: number;
   /** With etcd storage, the maximum time that a mutation waits for a leader to accept it. Defaults to 5000. */

@@ -1,9 +1,10 @@
-import type { ClusterName, NodeAddress } from '@undermoon/cluster-meta';
+import type { ClusterName, NodeAddress, SyncRequest } from '@undermoon/cluster-meta';
 import fc from 'fast-check';
 import type { StoreCommand } from '../src/core/state/command.ts';
 import type { BackendStatus } from '../src/core/state/proxy-status.ts';
 import type { StoreState } from '../src/core/state/model.ts';
 import { clusterMigrations } from '../src/core/state/query.ts';
+import { listShards } from '../src/core/state/shard.ts';
 import {
   addProxyCommand,
   address,
@@ -11,6 +12,7 @@ import {
   epoch,
   proxyAt,
   buildStatuses,
+  buildSyncRequest,
 } from './store-fixture.ts';
 
 /** Number of proxies that random commands refer to. They are numbered from 1. */
@@ -23,6 +25,9 @@ export type StoreAction =
   | { readonly kind: 'pass'; readonly seconds: number }
   /** Commits one of the migrations that exist at that point. */
   | { readonly kind: 'commit-some'; readonly choice: number }
+  /** Sends a request for one of the shards that exist at that point, or fails over only that shard. */
+  | { readonly kind: 'sync-some'; readonly choice: number; readonly change: SyncRequest['kind'] }
+  | { readonly kind: 'fail-over-shard'; readonly choice: number; readonly scenario: Scenario }
   /** Like the corresponding commands, with proxy statuses generated from the current state. */
   | { readonly kind: 'fail-over'; readonly address: NodeAddress; readonly scenario: Scenario }
   | { readonly kind: 'drain-now'; readonly address: NodeAddress; readonly scenario: Scenario }
@@ -36,19 +41,15 @@ export type Scenario =
   | 'by 0.6'
   | 'nothing'
   | 'replicas are down'
-  | 'replicas are unconfirmed'
-  | 'replicas lag'
-  | 'replicas follow another master'
+  | 'replicas restarted'
   | 'forced';
 
 const OVERRIDES: Readonly<Record<Exclude<Scenario, 'forced'>, StatusOverride>> = {
   all: () => ({}),
-  'by 0.6': () => ({ reportsHealth: false, lastInSyncAgoMs: null }),
+  'by 0.6': () => ({ isManaged: false, runId: null }),
   nothing: () => null,
-  'replicas are down': () => ({ downForMs: 10, isFollowing: false }),
-  'replicas are unconfirmed': () => ({ lastInSyncAgoMs: null, isFollowing: false }),
-  'replicas lag': () => ({ lastInSyncAgoMs: 500_000, isFollowing: false }),
-  'replicas follow another master': () => ({ master: address('10.9.9.9:7001') }),
+  'replicas are down': () => ({ isUp: false, isLinked: false }),
+  'replicas restarted': () => ({ runId: 'restarted', hasSynced: false, isLinked: false }),
 };
 
 /** Checks whether replicas may be promoted in this scenario. */
@@ -58,8 +59,7 @@ export function allowsPromotion(scenario: Scenario): boolean {
 
 const scenario = fc.constantFrom<Scenario[]>(
   ...(['all', 'all', 'all', 'all', 'forced', 'by 0.6'] as const),
-  ...(['nothing', 'replicas are down', 'replicas are unconfirmed'] as const),
-  ...(['replicas lag', 'replicas follow another master'] as const),
+  ...(['nothing', 'replicas are down', 'replicas restarted'] as const),
 );
 
 const proxyNumber = fc.integer({ min: 1, max: PROXIES });
@@ -153,6 +153,18 @@ export const storeAction: fc.Arbitrary<StoreAction> = fc.oneof(
       ),
   },
   {
+    weight: 12,
+    arbitrary: fc
+      .tuple(fc.nat({ max: 1000 }), fc.constantFrom('expand', 'expand', 'shrink'))
+      .map(([choice, change]) => ({ kind: 'sync-some', choice, change }) as const),
+  },
+  {
+    weight: 5,
+    arbitrary: fc
+      .tuple(fc.nat({ max: 1000 }), scenario)
+      .map(([choice, chosen]) => ({ kind: 'fail-over-shard', choice, scenario: chosen }) as const),
+  },
+  {
     weight: 3,
     arbitrary: fc
       .tuple(proxyNumber, scenario)
@@ -191,16 +203,26 @@ export const storeAction: fc.Arbitrary<StoreAction> = fc.oneof(
 export function toCommand(action: StoreAction, state: StoreState): StoreCommand | null {
   if (action.kind === 'pass') return null;
   if (action.kind === 'drain-now') {
-    const statuses =
-      action.scenario === 'forced' ? [] : buildStatuses(state, OVERRIDES[action.scenario]);
-    return { kind: 'drain', address: action.address, statuses };
+    return { kind: 'drain', address: action.address, statuses: toInput(action, state).statuses };
   }
-  if (action.kind === 'fail-over' || action.kind === 'balance-masters') {
-    const statuses =
-      action.scenario === 'forced' ? null : buildStatuses(state, OVERRIDES[action.scenario]);
-    return action.kind === 'fail-over'
-      ? { kind: 'failover', address: action.address, statuses }
-      : { kind: 'balance', name: action.name, statuses };
+  if (action.kind === 'fail-over') {
+    return { kind: 'failover', address: action.address, node: null, ...toInput(action, state) };
+  }
+  if (action.kind === 'balance-masters') {
+    return { kind: 'balance', name: action.name, ...toInput(action, state) };
+  }
+  if (action.kind === 'sync-some' || action.kind === 'fail-over-shard') {
+    const shards = [...state.clusters.values()].flatMap(({ chunks }) => chunks.flatMap(listShards));
+    const shard = shards[action.choice % Math.max(1, shards.length)];
+    if (shard === undefined) return null;
+    return action.kind === 'sync-some'
+      ? { kind: 'sync-shards', requests: [buildSyncRequest(shard, action.change)] }
+      : {
+          kind: 'failover',
+          address: shard.masterProxy,
+          node: shard.master,
+          ...toInput(action, state),
+        };
   }
   if (action.kind !== 'commit-some') return action;
   const migrations = [...state.clusters.values()].flatMap(
@@ -208,6 +230,11 @@ export function toCommand(action: StoreAction, state: StoreState): StoreCommand 
   );
   const chosen = migrations[action.choice % Math.max(1, migrations.length)];
   return chosen === undefined ? null : { kind: 'commit-migration', task: chosen.task };
+}
+
+function toInput({ scenario: chosen }: { readonly scenario: Scenario }, state: StoreState) {
+  const isForced = chosen === 'forced';
+  return { isForced, statuses: isForced ? [] : buildStatuses(state, OVERRIDES[chosen]) };
 }
 
 function onCluster<K extends StoreCommand['kind']>(kind: K) {

@@ -159,11 +159,11 @@ describe('responses', () => {
 describe('balancing', () => {
   test('LIM-10: checks that the replicas are in sync unless forced', async () => {
     const asked: unknown[] = [];
-    let isFollowing = false;
+    let isLinked = false;
     const { ask, client, broker } = await startBroker({
       fetchStatus: (proxy) => {
         asked.push(proxy);
-        const statuses = buildStatuses(broker.state(), () => ({ isFollowing }));
+        const statuses = buildStatuses(broker.state(), () => ({ isLinked }));
         return Promise.resolve(statuses.find((status) => status.proxy === proxy)?.servers ?? null);
       },
     });
@@ -178,11 +178,11 @@ describe('balancing', () => {
     const wrong = await ask('PUT', `${path}?force=maybe`);
     expect([wrong.status, wrong.json]).toMatchObject([400, { error: 'INVALID_QUERY' }]);
     const epoch = await client.epoch();
-    isFollowing = true;
+    isLinked = true;
     expect((await ask('PUT', path)).status).toBe(200);
     expect(await client.epoch()).toBe(epoch + 1);
     await client.failover('10.0.0.2:6001' as never).catch(() => undefined);
-    isFollowing = false;
+    isLinked = false;
     asked.length = 0;
     expect((await ask('PUT', `${path}?force=true`)).status).toBe(200);
     expect(asked).toEqual([]);

@@ -14,6 +14,7 @@ import {
   proxyAt,
   storeWithCluster,
   buildRoleReports,
+  forceFailover,
 } from './store-fixture.ts';
 
 const directory = mkdtempSync(path.join(tmpdir(), 'undermoon-recovery-'));
@@ -36,7 +37,7 @@ async function restoredBroker(
 ): Promise<RunningBroker & { readonly now: StoreState }> {
   const store = storeWithCluster(3, 4);
   const backup = store.state;
-  store.must({ kind: 'failover', address: proxyAt(1), statuses: null });
+  store.must(forceFailover(proxyAt(1)));
   const changes = [['durability', 'replicated']] as const;
   store.must({ kind: 'change-config', name: DEMO, changes });
   const file = path.join(directory, 'metadata');

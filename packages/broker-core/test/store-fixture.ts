@@ -9,6 +9,7 @@ import {
   type ClusterName,
   type Epoch,
   type NodeAddress,
+  type SyncRequest,
 } from '@undermoon/cluster-meta';
 import { unionRanges, type SlotRanges } from '@undermoon/slots';
 import { apply } from '../src/core/operations/apply.ts';
@@ -20,6 +21,7 @@ import type {
 } from '../src/core/state/command.ts';
 import { storeViolations, transitionViolations } from '../src/core/state/invariants.ts';
 import type { ReportedRoles, RoleReport } from '../src/core/state/reported-roles.ts';
+import type { Shard } from '../src/core/state/shard.ts';
 import { proxyView } from '../src/core/state/query.ts';
 import type { ProxyStatus, BackendStatus } from '../src/core/state/proxy-status.ts';
 import {
@@ -38,7 +40,6 @@ export const CONTEXT: ApplyContext = {
   failureTtlSeconds: 60,
   failureQuorum: 1,
   reporters: null,
-  copyGapMs: 10_000,
   migrationLimit: 0,
   hostMigrationLimit: 0,
   defaultClusterConfig: DEFAULT_CLUSTER_CONFIG,
@@ -91,9 +92,40 @@ export function proxyAt(n: number): NodeAddress {
   return address(`10.0.0.${n}:6001`);
 }
 
+/** Builds a forced failover of a whole proxy, with no reply from its partner. */
+export function forceFailover(proxy: NodeAddress): StoreCommand {
+  return { kind: 'failover', address: proxy, node: null, statuses: [], isForced: true };
+}
+
+export function forceBalance(name: ClusterName): StoreCommand {
+  return { kind: 'balance', name, statuses: [], isForced: true };
+}
+
+/** Returns the run ID of a server that has never restarted. */
+export function getRunId(node: NodeAddress): string {
+  return `run-${node.replaceAll(/\W/g, '-')}`;
+}
+
+/** Builds the request that the master of a shard would send for its current record. */
+export function buildSyncRequest(shard: Shard, kind: SyncRequest['kind']): SyncRequest {
+  const { masterProxy: proxy, master, replica } = shard;
+  const { version } = shard.sync;
+  const isExpand = kind === 'expand';
+  return {
+    id: `${kind}-${version}`,
+    kind,
+    proxy,
+    master,
+    replica,
+    version,
+    masterRunId: isExpand ? getRunId(master) : null,
+    replicaRunId: isExpand ? getRunId(replica) : null,
+  };
+}
+
 /**
- * Builds healthy statuses for all cluster members, with replicas last in sync one second ago. `change` overrides
- * fields, or returns `null` to make the proxy unreachable.
+ * Builds healthy statuses for all cluster members. `change` overrides fields, or returns `null` to make the proxy
+ * unreachable.
  */
 export function buildStatuses(
   state: StoreState,
@@ -107,14 +139,12 @@ export function buildStatuses(
           const status: BackendStatus = {
             node: chunk.nodeAddresses[node],
             master: isMaster ? null : chunk.nodeAddresses[getPeerIndex(node)],
-            reportsHealth: true,
-            downForMs: 0,
-            lastInSyncAgoMs: 1000,
-            isFollowing: true,
-            lastContactAgoMs: null,
+            isManaged: true,
+            isUp: true,
+            runId: getRunId(chunk.nodeAddresses[node]),
+            hasSynced: !isMaster,
+            isLinked: !isMaster,
             keyCount: null,
-            restartedEmpty: false,
-            isBehindReplica: false,
           };
           const changed = change(status);
           return changed === null ? null : { ...status, ...changed };
@@ -151,11 +181,12 @@ export function buildRoleReports(
           .filter(({ tag }) => tag.kind !== 'none')
           .map((slots) => ({ clusterName: view.clusterName ?? DEMO, slots })),
       ),
-      servers: view.nodes.map(({ address: node, role, peers, slots }) => {
+      servers: view.nodes.map(({ address: node, role, peers, slots, sync }) => {
         const [peer] = peers;
         return {
           node,
           role,
+          isManaged: sync !== undefined,
           peer: peer === undefined ? null : { node: peer.nodeAddress, proxy: peer.proxyAddress },
           slots: slots
             .filter(({ tag }) => tag.kind !== 'importing')

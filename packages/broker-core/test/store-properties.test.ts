@@ -5,7 +5,6 @@ import { getAddressHost, type NodeAddress } from '@undermoon/cluster-meta';
 import fc from 'fast-check';
 import { test } from 'vitest';
 import { allocateChunks } from '../src/core/placement/allocate.ts';
-import { promotionsAwayFrom } from '../src/core/placement/promotion.ts';
 import { apply } from '../src/core/operations/apply.ts';
 import {
   commandToJson,
@@ -15,19 +14,12 @@ import {
 } from '../src/core/state/command-codec.ts';
 import { isReported } from '../src/core/state/failure-reports.ts';
 import { placementViolations, storeViolations } from '../src/core/state/invariants.ts';
-import { emptyStore, findMember, type StoreState } from '../src/core/state/model.ts';
+import { emptyStore, findMember, hostsMaster, type StoreState } from '../src/core/state/model.ts';
 import { clusterView } from '../src/core/state/query.ts';
 import { parseDump } from '../src/core/state/restore.ts';
 import { isFree } from '../src/core/operations/scale-ops.ts';
 import { metaStoreToJson } from '@undermoon/broker-api';
-import {
-  toCommand,
-  HOSTS,
-  allowsPromotion,
-  PROXIES,
-  storeAction,
-  type StoreAction,
-} from './command-arbitrary.ts';
+import { toCommand, HOSTS, PROXIES, storeAction, type StoreAction } from './command-arbitrary.ts';
 import {
   address,
   addProxyCommand,
@@ -35,6 +27,7 @@ import {
   clusterName,
   EXPANDING_DUMP,
 } from './store-fixture.ts';
+import { checkShardRecords } from './shard-properties.ts';
 
 function listMembers(state: StoreState): Map<NodeAddress, string> {
   const members = new Map<NodeAddress, string>();
@@ -63,22 +56,6 @@ function checkReplacements(before: StoreState, store: CheckedStore): void {
   }
 }
 
-// A replica is promoted only on request, and only if it is in sync or the request is forced.
-function checkPromotions(before: StoreState, store: CheckedStore, action: StoreAction): void {
-  const isAllowed =
-    ((action.kind === 'fail-over' || action.kind === 'balance-masters') &&
-      allowsPromotion(action.scenario)) ||
-    (action.kind === 'drain-now' &&
-      action.scenario !== 'forced' &&
-      allowsPromotion(action.scenario));
-  if (isAllowed) return;
-  const then = getRoles(before);
-  for (const [node, role] of getRoles(store.state)) {
-    const isPromoted = role === 'master' && then.get(node) === 'replica';
-    assert(!isPromoted, `${node} became a master by ${JSON.stringify(action)}`);
-  }
-}
-
 /** Memoizes by state, since each state is inspected both after and before a step. */
 function memoize<T>(find: (state: StoreState) => T): (state: StoreState) => T {
   const known = new WeakMap<StoreState, { readonly value: T }>();
@@ -93,22 +70,11 @@ const getViews = memoize((state) =>
   [...state.clusters.values()].map((cluster) => clusterView(state, cluster, 0)),
 );
 
-const getRoles = memoize((state): ReadonlyMap<NodeAddress, string> => {
-  const nodes = getViews(state).flatMap((view) => view.nodes);
-  // The proxies of a chunk without slots can be reused for another chunk immediately.
-  return new Map(
-    nodes.map(({ address: node, role, slots }) => {
-      return [node, role === 'master' && slots.length === 0 ? 'empty' : role];
-    }),
-  );
-});
-
 // A failed member will be replaced by an empty proxy, so it must not host any master.
 function checkFailedMembers({ state }: CheckedStore): void {
   for (const failed of state.failedProxies) {
     const place = findMember(state, failed);
-    const promotions = place === null ? [] : promotionsAwayFrom(place.chunk, place.half);
-    assert.deepEqual(promotions, [], `${failed} is failed and has masters`);
+    assert(place === null || !hostsMaster(place), `${failed} is failed and has masters`);
   }
 }
 
@@ -132,7 +98,7 @@ const getMigrations = memoize((state): ReadonlyMap<string, string> => {
   return migrations;
 });
 
-// A replacement may be pending only if the survivor is down or no free proxy is suitable.
+// A replacement may be pending only if the survivor is down, a promotion is unconfirmed, or no free proxy is suitable.
 function checkPendingReplacements(store: CheckedStore): void {
   const { state } = store;
   if (state.enableOrderedProxy) return;
@@ -141,6 +107,7 @@ function checkPendingReplacements(store: CheckedStore): void {
     if (place === null) continue;
     const survivor = place.chunk.proxyAddresses[place.half === 0 ? 1 : 0];
     if (state.failedProxies.has(survivor) || isReported(state, survivor, store.context)) continue;
+    if (place.chunk.shards.some(({ sync }) => sync.state === 'promoting')) continue;
     const survivorHost = place.chunk.hosts[place.half === 0 ? 1 : 0];
     const fitting = [...state.proxies.values()].filter(
       (proxy) =>
@@ -176,7 +143,7 @@ function runAll(store: CheckedStore, actions: readonly StoreAction[]): StoreStat
     store.step(command);
     if (frozen !== null) assert.equal(serialize(before), frozen, 'the old state was changed');
     checkReplacements(before, store);
-    checkPromotions(before, store, action);
+    checkShardRecords(before, store.state, action);
     checkFailedMembers(store);
     checkMigrations(before, store);
     checkPendingReplacements(store);

@@ -8,6 +8,9 @@ import {
   type ClusterMeta,
   type ClusterName,
   type Epoch,
+  type Heartbeat,
+  type ShardSync,
+  type SyncRequest,
   type ListedReplica,
   type MigrationMeta,
   type MigrationTask,
@@ -45,6 +48,43 @@ const nodeAddress: fc.Arbitrary<NodeAddress> = fc
 const clusterName: fc.Arbitrary<ClusterName> = fc
   .oneof(fc.stringMatching(/^[A-Za-z0-9@_-]{1,31}$/), fc.constantFrom('PEER', 'CONFIG', 'v2'))
   .map((text) => present(parseClusterName(text)));
+
+const id = fc.stringMatching(/^[\w-]{1,40}$/);
+
+const shardSync: fc.Arbitrary<ShardSync> = fc.record({
+  state: fc.constantFrom('in-sync', 'promoting', 'out-of-sync', 'untracked'),
+  version: epoch,
+  requestId: fc.option(id),
+  masterRunId: fc.option(id),
+  replicaRunId: fc.option(id),
+});
+
+const syncRequest: fc.Arbitrary<SyncRequest> = fc.record({
+  id,
+  kind: fc.constantFrom('shrink', 'expand'),
+  proxy: nodeAddress,
+  master: nodeAddress,
+  replica: nodeAddress,
+  version: epoch,
+  masterRunId: fc.option(id),
+  replicaRunId: fc.option(id),
+});
+
+export const heartbeat: fc.Arbitrary<Heartbeat> = fc.record({
+  bootId: id,
+  leaseEpoch: epoch,
+  isTakingOver: fc.boolean(),
+  requests: fc.array(syncRequest, { maxLength: 2 }),
+  servers: fc.array(
+    fc.record({
+      node: nodeAddress,
+      problem: fc.constantFrom('down', 'unresponsive', 'data-loss', null),
+      downForMs: fc.nat(),
+      hasSynced: fc.boolean(),
+    }),
+    { maxLength: 2 },
+  ),
+});
 
 const slot = fc.nat(16_383);
 
@@ -101,6 +141,7 @@ export const setCluster: fc.Arbitrary<SetCluster> = fc.record({
   epoch,
   force: fc.boolean(),
   recipient: fc.option(nodeAddress, { nil: undefined }),
+  bootId: fc.option(id, { nil: undefined }),
   clusterName: fc.option(clusterName),
   local: addressSlots,
   peers: addressSlots,
@@ -130,12 +171,20 @@ export const setRepl: fc.Arbitrary<SetRepl> = fc.record({
   entries: fc.uniqueArray(replEntry, { maxLength: 4, selector: (entry) => entry.nodeAddress }),
 });
 
+export const setReplWithLease: fc.Arbitrary<SetRepl> = fc
+  .tuple(setRepl, id, fc.integer({ min: 1, max: 600_000 }), shardSync)
+  .map(([command, bootId, leaseMs, sync]) => {
+    const entries = command.entries.map((entry) => ({ ...entry, sync }));
+    return { ...command, bootId, leaseMs, entries };
+  });
+
 const nodeMeta: fc.Arbitrary<NodeMeta> = fc.record({
   address: nodeAddress,
   proxyAddress: nodeAddress,
   slots: slotsOfOne,
   role,
   peers: replPeers,
+  sync: fc.option(shardSync, { nil: undefined }),
 });
 
 export const proxyMeta: fc.Arbitrary<ProxyMeta> = fc.record({

@@ -45,8 +45,11 @@ export interface BrokerCalls {
   metadata(): Promise<unknown>;
   /** Returns the complete metadata, parsed: all proxies, clusters and failure reports. */
   store(): Promise<MetaStore>;
-  /** Replaces the broker's entire state with a dump. */
-  restoreMetadata(dump: unknown): Promise<void>;
+  /**
+   * Replaces the broker's entire state with a dump. No replica counts as in sync afterwards. If the dump has tracked
+   * shards, the broker then runs `recoverEpochs`, unless `isStandby` marks the call as a push to a standby broker.
+   */
+  restoreMetadata(dump: unknown, options?: { readonly isStandby?: boolean }): Promise<void>;
   setEpoch(epoch: Epoch): Promise<void>;
   /**
    * Recovers a broker with stale metadata: adopts the newer roles from its proxies and raises its epoch above

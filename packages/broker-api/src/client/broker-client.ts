@@ -79,7 +79,11 @@ function brokerCalls(api: Requests): BrokerCalls {
     epoch: () => api.read('epoch', epochPayloadSchema),
     metadata: () => api.read('metadata', z.unknown()),
     store: () => api.read('metadata', metaStoreSchema),
-    restoreMetadata: (dump) => api.execute('restoreMetadata', { body: dump }),
+    restoreMetadata: (dump, options) =>
+      api.execute('restoreMetadata', {
+        body: dump,
+        query: options?.isStandby === true ? { standby: 'true' } : {},
+      }),
     setEpoch: (epoch) => api.execute('setEpoch', { params: { epoch } }),
     recoverEpochs: (options) =>
       api.read('recoverEpochs', epochRecoverySchema, { query: forceQuery(options) }),

@@ -5,7 +5,7 @@ import { brokerConfigSchema } from '../payloads/broker-config.ts';
 import { clusterInfoSchema, clusterSchema, configChangesSchema } from '../payloads/cluster.ts';
 import { epochPayloadSchema, epochRecoverySchema } from '../payloads/epoch.ts';
 import { addressesSchema, clusterNamesSchema, pageSchema } from '../payloads/listing.ts';
-import { META_STORE_VERSION, metaStoreSchema } from '../payloads/meta-store.ts';
+import { META_STORE_VERSION, metaStoreSchema, restoreQuerySchema } from '../payloads/meta-store.ts';
 import { clusterMigrationsSchema, migrationTaskSchema } from '../payloads/migration.ts';
 import { addProxySchema, proxySchema } from '../payloads/proxy.ts';
 import { clusterMemorySchema } from '../payloads/cluster-memory.ts';
@@ -115,6 +115,7 @@ export const ROUTE_DOCS: Readonly<Record<BrokerRouteName, RouteDoc>> = {
   restoreMetadata: {
     tag: 'broker',
     summary: 'Replaces all metadata with a dump.',
+    query: restoreQuerySchema,
     body: dumpSchema,
     codes: ['INVALID_META_VERSION', 'EPOCH_SMALLER_THAN_CURRENT'],
   },

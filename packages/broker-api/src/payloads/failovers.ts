@@ -1,6 +1,6 @@
-import type { ClusterName, Epoch, NodeAddress } from '@undermoon/cluster-meta';
+import type { ClusterName, NodeAddress } from '@undermoon/cluster-meta';
 import { z } from 'zod';
-import { clusterNameSchema, countSchema, epochSchema, nodeAddressSchema } from './primitives.ts';
+import { clusterNameSchema, countSchema, nodeAddressSchema } from './primitives.ts';
 import { toWire } from './wire-names.ts';
 
 /**
@@ -39,11 +39,6 @@ export interface BlockedReason {
   readonly command: string;
   /** Time at which the failover was first blocked for this reason, in Unix seconds. */
   readonly since: number;
-}
-
-/** The stored form of a `BlockedReason`. It applies only while the shard's record has this version. */
-export interface BlockedShard extends BlockedReason {
-  readonly version: Epoch;
 }
 
 /** A shard whose master is down but keeps its slots. */
@@ -93,10 +88,7 @@ const reasonShape = {
   since: countSchema.meta({ description: 'Unix seconds.' }),
 };
 
-export const blockedShardSchema: z.ZodType<BlockedShard> = z.object({
-  ...reasonShape,
-  version: epochSchema,
-});
+export const blockedReasonSchema: z.ZodType<BlockedReason> = z.object(reasonShape);
 
 /** Parses the `force` and `node` query parameters of the failover route. */
 export const failoverQuerySchema: z.ZodType<FailoverQuery> = z

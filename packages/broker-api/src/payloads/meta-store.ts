@@ -16,7 +16,7 @@ import {
 import { normalizeRanges, SLOT_COUNT, type SlotRange, type SlotRanges } from '@undermoon/slots';
 import { z } from 'zod';
 import { fromDocumentParser, createMapSchema } from './parse-payload.ts';
-import { blockedShardSchema, type BlockedShard } from './failovers.ts';
+import { blockedReasonSchema, type BlockedReason } from './failovers.ts';
 import {
   clusterNameSchema,
   countSchema,
@@ -121,7 +121,7 @@ export interface ReportedFailure {
   /** The time of each reporter's most recent report, in Unix seconds. */
   readonly reports: ReadonlyMap<string, number>;
   /** The proxy's shards whose failover was blocked. Not in the 0.6.2 dump; written only if there are any. */
-  readonly blocked: readonly BlockedShard[];
+  readonly blocked: readonly BlockedReason[];
 }
 
 /** The weight of a proxy that was registered without one. */
@@ -247,7 +247,7 @@ export const metaStoreSchema: z.ZodType<MetaStore> = z
     blocked_failovers: createMapSchema(
       parseNodeAddress,
       'a proxy address',
-      z.array(blockedShardSchema).max(2),
+      z.array(blockedReasonSchema).max(2),
     ).optional(),
     enable_ordered_proxy: z.boolean(),
   })
@@ -264,6 +264,11 @@ export const metaStoreSchema: z.ZodType<MetaStore> = z
     ),
     enableOrderedProxy: dump.enable_ordered_proxy,
   }));
+
+/** Parses the `standby` query parameter of `PUT /metadata`, which marks a periodic push to a standby broker. */
+export const restoreQuerySchema: z.ZodType<{ readonly isStandby: boolean }> = z
+  .object({ standby: z.literal('true').optional() })
+  .transform(({ standby }) => ({ isStandby: standby !== undefined }));
 
 /** Returns the `version` field of a dump, or `null` if it is missing. */
 export function getMetaStoreVersion(dump: unknown): string | null {

@@ -242,8 +242,8 @@ describe('metadata dump', () => {
     const address = parseNodeAddress('b:1');
     assert(address !== null);
     expect([...(parsed.value.failures.get(address)?.reports ?? [])]).toEqual([
-      ['__proto__', { at: 5, since: 5 }],
-      ['constructor', { at: 6, since: 6 }],
+      ['__proto__', 5],
+      ['constructor', 6],
     ]);
     // Map keys are sorted.
     expect(JSON.stringify(metaStoreToJson(parsed.value))).toBe(
@@ -252,17 +252,19 @@ describe('metadata dump', () => {
     );
   });
 
-  test('includes failure start times and blocked failovers', () => {
-    const reason = { reason: 'COPY_OLD', message: 'because', since: 7 };
-    const failures = { failures: { 'a:1': { r1: 9, r2: 9 } }, down_since: { 'a:1': { r1: 5 } } };
-    const dump = { ...EMPTY_DUMP, ...failures, blocked_failovers: { 'a:1': reason } };
+  test('includes blocked failovers', () => {
+    const texts = { message: 'why', loss: 'what', command: 'how' };
+    const blocked = [{ node: 'a:2', reason: 'REPLICA_OUT_OF_SYNC', ...texts, since: 7 }];
+    const dump = {
+      ...EMPTY_DUMP,
+      failures: { 'a:1': { r1: 9 } },
+      blocked_failovers: { 'a:1': blocked },
+    };
     const parsed = parsePayload(metaStoreSchema, dump);
     assert(parsed.ok, JSON.stringify(parsed));
-    const reports = new Map([
-      ['r1', { at: 9, since: 5 }],
-      ['r2', { at: 9, since: 9 }],
+    expect([...parsed.value.failures.values()]).toEqual([
+      { reports: new Map([['r1', 9]]), blocked },
     ]);
-    expect([...parsed.value.failures.values()]).toEqual([{ reports, blocked: reason }]);
     expect(metaStoreToJson(parsed.value)).toEqual(dump);
   });
 

@@ -3,13 +3,19 @@
 import { createHash } from 'node:crypto';
 import { metaStoreToJson } from '@undermoon/broker-api';
 import { expect, test } from 'vitest';
-import { addProxyCommand, clusterName, CONTEXT, proxyAt } from '../../test/store-fixture.ts';
+import {
+  addProxyCommand,
+  clusterName,
+  CONTEXT,
+  proxyAt,
+  forceBalance,
+} from '../../test/store-fixture.ts';
 import { apply, APPLY_VERSION } from './operations/apply.ts';
 import type { StoreCommand } from './state/command.ts';
 import { emptyStore } from './state/model.ts';
 
 const STATE_OF_VERSION: Readonly<Record<number, string>> = {
-  4: '257e45035607de06',
+  5: 'a522333c23b64d11',
 };
 
 test('APPLY_VERSION is bumped whenever the rules produce a different state', () => {
@@ -43,12 +49,14 @@ function fixedCommands(count: number): StoreCommand[] {
     () => ({ kind: 'create-cluster', name: cluster(), nodeNumber: 4 * (1 + int(2)) }),
     () => ({ kind: 'scale', name: cluster(), nodeNumber: 4 * (1 + int(4)) }),
     () => ({ kind: 'expand', name: cluster() }),
-    () => ({ kind: 'balance', name: cluster(), statuses: null }),
+    () => forceBalance(cluster()),
     () => ({ kind: 'rebalance', name: cluster() }),
     () => ({
       kind: 'failover',
       address: proxyAt(1 + int(40)),
-      statuses: int(3) === 0 ? [] : null,
+      node: null,
+      statuses: [],
+      isForced: int(3) > 0,
     }),
     () => ({ kind: 'report-failure', address: proxyAt(1 + int(40)), reporterId: `r${int(3)}` }),
     () => ({ kind: 'purge-failures' }),

@@ -75,7 +75,8 @@ export class Forwarding {
     app.addHook('preHandler', async (request, reply) => {
       const { storage, readAgeMsMax } = this.#options;
       const access = classifyAccess(request);
-      if (access === 'read' || access === 'timed') await storage.refresh(readAgeMsMax);
+      const ageMsMax = isDocumentForProxies(request) ? 0 : readAgeMsMax;
+      if (access === 'read' || access === 'timed') await storage.refresh(ageMsMax);
       if (storage.writer.kind === 'self') return;
       if (access === 'timed') return this.#readFromLeader(request, reply, storage.writer);
       if (access === 'write') return this.#forward(request, reply);
@@ -207,6 +208,16 @@ const TIMED_PATHS: ReadonlySet<string> = new Set([
   BROKER_ROUTES.failures.path,
   BROKER_ROUTES.failovers.path,
 ]);
+
+const DOCUMENT_PATHS: ReadonlySet<string> = new Set([
+  BROKER_ROUTES.cluster.path,
+  BROKER_ROUTES.proxy.path,
+]);
+
+// A coordinator initializes a restarted proxy with what it reads, and stale roles could then cause split brain.
+function isDocumentForProxies({ headers, routeOptions }: FastifyRequest): boolean {
+  return headers[REPORTER_HEADER] !== undefined && DOCUMENT_PATHS.has(routeOptions.url ?? '');
+}
 
 function classifyAccess(request: FastifyRequest): Access {
   const path = request.routeOptions.url ?? '';

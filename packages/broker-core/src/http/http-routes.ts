@@ -16,6 +16,7 @@ import {
   parsePayload,
   proxyPayloadToJson,
   resourceCheckToJson,
+  restoreQuerySchema,
   syncRequestsSchema,
 } from '@undermoon/broker-api';
 import {
@@ -111,9 +112,16 @@ function dumpMetadata(runner: StoreRunner): RouteReply {
   return document(new JsonDocument(metaStoreToJson(runner.state)));
 }
 
-function restoreMetadata(context: RouteContext, call: RouteCall): RouteReply | Promise<RouteReply> {
+async function restoreMetadata(context: RouteContext, call: RouteCall): Promise<RouteReply> {
+  const { isStandby } = parseQuery(call, restoreQuerySchema);
   const store = parseDump(call.body);
-  return store.ok ? mutate(context, { kind: 'restore', store: store.value }) : store;
+  if (!store.ok) return store;
+  const command = { kind: 'restore', store: store.value } as const;
+  const { outcome, events } = await context.runner.run(command, context.origin);
+  if (!outcome.ok) return outcome;
+  // A standby must not raise its epoch above the primary's.
+  if (!isStandby && events.length > 0) await context.recovery.afterRestore();
+  return EMPTY;
 }
 
 function clusterNames({ runner }: RouteContext, call: RouteCall): RouteReply {

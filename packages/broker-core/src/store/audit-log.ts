@@ -25,6 +25,8 @@ const REPEAT_MS = 60_000;
 
 const REPEATED = 'repeated';
 
+type Subject = Pick<AuditEntry, 'cluster' | 'proxy' | 'reporter' | 'detail'>;
+
 interface LoggedBlock {
   readonly reason: BlockedReasonCode | undefined;
   readonly at: number;
@@ -38,7 +40,7 @@ export class AuditLog {
   /** Oldest first. */
   #entries: AuditEntry[] = [];
   #nextId = 1;
-  /** The last logged blocked failover of each proxy. */
+  /** The last logged blocked failover of each proxy or master. */
   readonly #blockedFailovers = new Map<NodeAddress, LoggedBlock>();
 
   constructor(options: AuditLogOptions) {
@@ -55,17 +57,33 @@ export class AuditLog {
 
   /** Records a mutation without waiting for the file write. */
   add(mutation: Mutation): void {
-    const { command, origin, outcome, epochBefore, epochAfter } = mutation;
-    const { clock, entriesMax, file } = this.#options;
+    const { command, events = [] } = mutation;
+    // Every coordinator relays the same requests until they are confirmed, so only the applied ones are logged.
+    if (command.kind === 'sync-shards') {
+      for (const event of events) {
+        if (event.kind !== 'replica-in-sync' && event.kind !== 'replica-out-of-sync') continue;
+        const { name: cluster, address: proxy, master, replica } = event;
+        const change = event.kind === 'replica-in-sync' ? 'expand' : 'shrink';
+        const detail = `change=${change} master=${master} replica=${replica}`;
+        this.#append(mutation, { cluster, proxy, reporter: null, detail });
+      }
+      return;
+    }
     const subject = getSubject(command);
-    const blockedDetail = this.#describeBlockedFailover(mutation);
-    if (blockedDetail === REPEATED) return;
+    const blocked = this.#describeBlockedFailover(mutation);
+    if (blocked === REPEATED) return;
+    const details = [subject.detail, blocked].filter((detail) => detail !== null);
+    this.#append(mutation, { ...subject, detail: details.length === 0 ? null : details.join(' ') });
+  }
+
+  #append({ command, origin, outcome, epochBefore, epochAfter }: Mutation, subject: Subject): void {
+    const { clock, entriesMax, file } = this.#options;
     const entry: AuditEntry = {
       id: this.#nextId++,
       time: clock.now(),
       command: command.kind,
       ...subject,
-      detail: blockedDetail ?? subject.detail,
+      detail: subject.detail?.slice(0, AUDIT_TEXT_LENGTH_MAX) ?? null,
       outcome,
       epochBefore,
       epochAfter,
@@ -87,7 +105,7 @@ export class AuditLog {
    */
   #describeBlockedFailover({ command, outcome, reason }: Mutation): string | null {
     if (command.kind !== 'failover') return null;
-    const { address } = command;
+    const address = command.node ?? command.address;
     const previous = this.#blockedFailovers.get(address);
     if (outcome !== 'FAILOVER_BLOCKED') {
       this.#blockedFailovers.delete(address);
@@ -141,15 +159,13 @@ function matches(entry: AuditEntry, query: AuditQuery): boolean {
 }
 
 // Relies on all commands using the same field names for their subjects.
-function getSubject(
-  command: AuditedCommand,
-): Pick<AuditEntry, 'cluster' | 'proxy' | 'reporter' | 'detail'> {
+function getSubject(command: AuditedCommand): Subject {
   const task = 'task' in command ? command.task.clusterName : null;
   return {
     cluster: 'name' in command ? command.name : task,
     proxy: 'address' in command ? command.address : null,
     reporter: 'reporterId' in command ? command.reporterId : null,
-    detail: formatDetail(command)?.slice(0, AUDIT_TEXT_LENGTH_MAX) ?? null,
+    detail: formatDetail(command),
   };
 }
 
@@ -161,6 +177,10 @@ function formatDetail(command: AuditedCommand): string | null {
       return command.changes.map(([key, value]) => `${key}=${value}`).join(' ');
     case 'set-config':
       return `replica_addresses=${command.replicaAddresses.join(',')}`;
+    case 'failover': {
+      const node = command.node === null ? [] : [`node=${command.node}`];
+      return [...node, ...(command.isForced ? ['force=true'] : [])].join(' ') || null;
+    }
     case 'set-epoch':
       return `epoch=${command.epoch}`;
     default:

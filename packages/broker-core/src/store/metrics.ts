@@ -1,7 +1,8 @@
 import { monitorEventLoopDelay, type IntervalHistogram } from 'node:perf_hooks';
 import { Counter, Gauge, Histogram, Registry } from 'prom-client';
 import { listBlockedFailovers } from '../core/operations/failover-ops.ts';
-import { countMigrations, countProxies } from '../core/state/counts.ts';
+import type { StoreEvent } from '../core/state/command.ts';
+import { countMigrations, countProxies, countShards } from '../core/state/counts.ts';
 import type { StoreState } from '../core/state/model.ts';
 import type { Mutation } from './mutation.ts';
 
@@ -21,12 +22,19 @@ const SAVE_BUCKETS = [0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.5,
 const DELAY_RESOLUTION_MS = 20;
 const NANOSECONDS = 1e9;
 
+const SHARD_CHANGES: ReadonlyMap<StoreEvent['kind'], string> = new Map([
+  ['replica-out-of-sync', 'shrink'],
+  ['replica-in-sync', 'expand'],
+  ['replica-promoted', 'promotion'],
+]);
+
 /** The Prometheus metrics of one broker, in their own registry. */
 export class BrokerMetrics {
   readonly #registry = new Registry();
   readonly #requests: Histogram<'method' | 'route' | 'code'>;
   readonly #saves: Histogram<'outcome'>;
   readonly #mutations: Counter<'command' | 'outcome'>;
+  readonly #shardChanges: Counter<'change'>;
   readonly #delay: IntervalHistogram;
 
   constructor(sources: MetricSources) {
@@ -51,6 +59,13 @@ export class BrokerMetrics {
       labelNames: ['command', 'outcome'],
       registers,
     });
+    this.#shardChanges = new Counter({
+      name: `${PREFIX}shard_changes_total`,
+      help: 'Changes of shards: shrink (replica out of sync), expand (back in sync) or promotion.',
+      labelNames: ['change'],
+      registers,
+    });
+    for (const change of SHARD_CHANGES.values()) this.#shardChanges.inc({ change }, 0);
     this.#delay = monitorEventLoopDelay({ resolution: DELAY_RESOLUTION_MS });
     this.#addStoreGauges(sources);
     this.#addProcessGauges();
@@ -77,8 +92,12 @@ export class BrokerMetrics {
     this.#requests.observe(labels, seconds);
   }
 
-  observeMutation({ command, outcome }: Mutation): void {
+  observeMutation({ command, outcome, events = [] }: Mutation): void {
     this.#mutations.inc({ command: command.kind, outcome });
+    for (const { kind } of events) {
+      const change = SHARD_CHANGES.get(kind);
+      if (change !== undefined) this.#shardChanges.inc({ change });
+    }
   }
 
   /** Runs a save and records its duration and outcome. */
@@ -107,7 +126,7 @@ export class BrokerMetrics {
     );
     this.#gauge(
       'failovers_blocked',
-      'Number of failovers blocked because no replica is known to be in sync.',
+      'Number of shards whose master is down and whose replica cannot be promoted.',
       () => listBlockedFailovers(state()).length,
     );
     this.#gauge('queue_length', 'Number of queued mutations.', sources.queueLength);
@@ -121,16 +140,24 @@ export class BrokerMetrics {
       () => Number(sources.hasDifferingRoles()),
     );
     this.#gauge('connections', 'Number of open connections.', sources.connectionCount);
-    const proxies = new Gauge({
-      name: `${PREFIX}proxies`,
-      help: 'Number of proxies by state: member, free or failed.',
+    this.#gaugeByState('proxies', 'Number of proxies by state: member, free or failed.', () =>
+      Object.entries(countProxies(state())),
+    );
+    this.#gaugeByState(
+      'shards',
+      'Number of shards by state: in-sync, promoting, out-of-sync or untracked.',
+      () => Object.entries(countShards(state())),
+    );
+  }
+
+  #gaugeByState(name: string, help: string, read: () => readonly [string, number][]): void {
+    const gauge: Gauge = new Gauge({
+      name: `${PREFIX}${name}`,
+      help,
       labelNames: ['state'],
       registers: [this.#registry],
       collect: () => {
-        const counts = countProxies(state());
-        proxies.set({ state: 'member' }, counts.member);
-        proxies.set({ state: 'free' }, counts.free);
-        proxies.set({ state: 'failed' }, counts.failed);
+        for (const [state, count] of read()) gauge.set({ state }, count);
       },
     });
   }

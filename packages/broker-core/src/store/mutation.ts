@@ -1,6 +1,6 @@
 import type { BlockedReasonCode } from '@undermoon/broker-api';
 import type { Epoch, NodeAddress } from '@undermoon/cluster-meta';
-import type { StoreCommand } from '../core/state/command.ts';
+import type { StoreCommand, StoreEvent } from '../core/state/command.ts';
 import type { BrokerFailureCode } from '../errors.ts';
 
 /** The caller of a mutation. Everything except the socket address is supplied by the client and cannot be trusted. */
@@ -24,6 +24,8 @@ export interface Mutation {
   /** Equal to `epochBefore` if the mutation changed nothing or could not be saved. */
   readonly epochAfter: Epoch;
   readonly outcome: 'ok' | BrokerFailureCode;
+  /** The events of the mutation, if it was applied. */
+  readonly events?: readonly StoreEvent[];
   /** Set only for FAILOVER_BLOCKED. */
   readonly reason?: BlockedReasonCode | undefined;
 }

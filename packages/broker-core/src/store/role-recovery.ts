@@ -3,6 +3,7 @@ import type { CancelTimer, Clock, Logger } from '@undermoon/runtime';
 import { isAllowedWhileBehind, isInconclusive } from '../core/operations/adopt-roles.ts';
 import { isAhead } from '../core/placement/reported-pairs.ts';
 import type { StoreCommand, StoreOutcome } from '../core/state/command.ts';
+import { countShards } from '../core/state/counts.ts';
 import type { RoleReport } from '../core/state/reported-roles.ts';
 import { BrokerError } from '../errors.ts';
 import { collectRoleReports, type FetchRoles } from '../proxies/fetch-roles.ts';
@@ -87,6 +88,11 @@ export class RoleRecovery {
   /** Retries the recovery, since the new proxy may have been the last one missing. */
   async afterRegistration(proxy: NodeAddress): Promise<void> {
     if (this.#needsRecovery(proxy)) await this.#tryRecover();
+  }
+
+  /** Raises the epochs of a restored state, so that masters learn that their replicas no longer count as in sync. */
+  async afterRestore(): Promise<void> {
+    if (countShards(this.#options.runner.state)['out-of-sync'] > 0) await this.#tryRecover();
   }
 
   /** Adopts the roles reported by the proxies and raises all epochs above theirs. */

@@ -54,7 +54,7 @@ export class Replicator {
   async #push(replica: NodeAddress, dump: unknown): Promise<void> {
     const client = createBrokerClient({ ...this.#options, brokers: [replica] });
     try {
-      await client.restoreMetadata(dump);
+      await client.restoreMetadata(dump, { isStandby: true });
     } catch (error) {
       this.#options.logger.warn({ replica, error }, 'failed to push metadata to a standby broker');
     } finally {

@@ -55,6 +55,12 @@ const BATCH_MAX = 256;
 // Maximum attempts for a batch when other brokers keep changing the shared state.
 const ATTEMPTS_MAX = 5;
 
+const WARNINGS: ReadonlySet<StoreEvent['kind']> = new Set([
+  'failover-blocked',
+  'replacement-pending',
+  'replica-out-of-sync',
+]);
+
 /**
  * The only writer of the state. It applies mutations in order, saves the result, and only then publishes it and
  * responds, so callers always read their own writes.
@@ -163,7 +169,8 @@ export class StoreRunner {
       const epochAfter = lost === null ? step.state.globalEpoch : before.globalEpoch;
       const outcome = lost?.code ?? getOutcomeCode(step);
       const reason = step.outcome.ok ? undefined : step.outcome.reason;
-      this.#reportMutation(pending, { epochBefore, epochAfter, outcome, reason });
+      const events = lost === null ? step.events : [];
+      this.#reportMutation(pending, { epochBefore, epochAfter, outcome, reason, events });
       epochBefore = epochAfter;
       if (lost !== null) {
         pending.reject(lost);
@@ -262,7 +269,7 @@ export class StoreRunner {
 
   #log(events: readonly StoreEvent[]): void {
     for (const { kind, ...fields } of events) {
-      const level = kind === 'failover-blocked' || kind === 'replacement-pending' ? 'warn' : 'info';
+      const level = WARNINGS.has(kind) ? 'warn' : 'info';
       this.#options.logger[level]({ event: kind, ...fields }, kind.replaceAll('-', ' '));
     }
   }

@@ -12,8 +12,9 @@ const STATUS = [
   'offset:500',
   'state:ok',
   'down_for_ms:1',
-  'last_in_sync_ago_ms:2',
-  'last_contact_ago_ms:3',
+  'mode:replica',
+  'run_id:abc',
+  'has_synced:1',
   'keys:4',
   'sampled_ago_ms:-1',
   `history:${NEW}:500:${OLD}:400`,
@@ -21,7 +22,6 @@ const STATUS = [
 const FLAGS = [
   ['loading:1', 'isLoading'],
   ['data_loss:1', 'hasDataLoss'],
-  ['behind_replica:1', 'isBehindReplica'],
   ['unresponsive:1', 'isUnresponsive'],
 ] as const;
 
@@ -58,13 +58,19 @@ test.each(FLAGS)('round-trips a status with %s', (line, flag) => {
     offset: 500,
     state: 'ok',
     downForMs: 1,
-    lastInSyncAgoMs: 2,
-    lastContactAgoMs: 3,
+    mode: 'replica',
+    runId: 'abc',
+    hasSynced: true,
     keyCount: 4,
     sampledAgoMs: null,
     history: { id: NEW, offset: 500, older: { id: OLD, offset: 400 } },
     ...Object.fromEntries(FLAGS.map(([, name]) => [name, name === flag])),
   });
+});
+
+test('does not mistake an unknown mode for a proxy without leases', () => {
+  const reply = createReply([...REPLICA, 'down_for_ms:0', 'mode:added-later']);
+  expect(findBackendInfo(reply, parseNodeAddress('a:2')!)?.status?.mode).toBe('waiting');
 });
 
 test('finds a server, ignoring unknown fields', () => {

@@ -1,6 +1,6 @@
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { setRepl } from '../../test/arbitraries.ts';
+import { setRepl, setReplWithLease } from '../../test/arbitraries.ts';
 import { expectError, unwrap } from '../../test/outcomes.ts';
 import {
   FREE_PROXY,
@@ -25,7 +25,7 @@ describe('encodeSetRepl', () => {
 describe('parseSetRepl', () => {
   it('round-trips any command', () => {
     fc.assert(
-      fc.property(setRepl, (command) => {
+      fc.property(fc.oneof(setRepl, setReplWithLease), (command) => {
         expect(unwrap(parseSetRepl(encodeSetRepl(command)))).toEqual(command);
       }),
     );
@@ -68,6 +68,8 @@ describe('parseSetRepl', () => {
       '1 NOFLAG master c h:1 0 replica c h:1 0',
       'InvalidArgs: entries[1]: node h:1 is listed twice',
     ],
+    ['1 LEASE=1000 master c h:1 0', 'InvalidArgs: entries[0]: sync: missing'],
+    ['1 LEASE=1000 master c h:1 0 {', 'InvalidArgs: entries[0]: sync: not JSON'],
     ['1 NOFLAG master c h:1 0 p:1', 'InvalidArgs: entries[1]: role "p:1": not master or replica'],
   ])('rejects %j: %s', (text, error) => {
     expect(expectError(parseSetRepl(splitArgs(text)))).toBe(error);

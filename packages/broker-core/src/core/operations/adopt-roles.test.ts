@@ -11,6 +11,8 @@ import {
   proxyAt,
   storeWithCluster,
   buildRoleReports,
+  forceFailover,
+  forceBalance,
 } from '../../../test/store-fixture.ts';
 import { isAhead } from '../placement/reported-pairs.ts';
 import { commandToJson, parseCommand } from '../state/command-codec.ts';
@@ -44,7 +46,7 @@ function rolesIn(state: StoreState): unknown {
   return views.map((view) => [
     view?.address,
     view?.clusterName,
-    view?.nodes.map(({ slots, ...node }) => [
+    view?.nodes.map(({ slots, sync: _, ...node }) => [
       node,
       slots.map((each) => JSON.stringify(each)).toSorted(),
     ]),
@@ -57,8 +59,8 @@ const rolesText = (state: StoreState): string => JSON.stringify(rolesIn(state));
 function afterReplacement(): { readonly backup: StoreState; readonly now: CheckedStore } {
   const now = storeWithCluster(5, 8);
   const backup = now.state;
-  now.must({ kind: 'failover', address: proxyAt(1), statuses: null });
-  now.must({ kind: 'balance', name: DEMO, statuses: null });
+  now.must(forceFailover(proxyAt(1)));
+  now.must(forceBalance(DEMO));
   expect(now.state.proxies.get(proxyAt(5))?.cluster).toBe(DEMO);
   return { backup, now };
 }

@@ -19,7 +19,12 @@ function drain(store: CheckedStore, n: number, change?: Parameters<typeof buildS
 }
 
 function balance(store: CheckedStore): void {
-  store.must({ kind: 'balance', name: DEMO, statuses: buildStatuses(store.state) });
+  store.must({
+    kind: 'balance',
+    name: DEMO,
+    statuses: buildStatuses(store.state),
+    isForced: false,
+  });
 }
 
 test('a drained proxy has no masters until it is undrained and its cluster balanced', () => {
@@ -39,9 +44,9 @@ test('a drained proxy has no masters until it is undrained and its cluster balan
 });
 
 test.each([
-  ['is behind', { isFollowing: false }],
-  ['was never complete', { lastInSyncAgoMs: null }],
-  ['is out of reach', { downForMs: 5 }],
+  ['is disconnected', { isLinked: false }],
+  ['has never synced', { hasSynced: false }],
+  ['is down', { isUp: false }],
 ])('changes nothing while the replica %s', (_, change) => {
   const store = storeWithCluster(2, 4);
   const { state } = store;
@@ -66,10 +71,10 @@ test('replaces a drained proxy only when forced', () => {
   expect(drain(store, 1)).toBeNull();
   store.report(1);
   const { state } = store;
-  const failover = { kind: 'failover', address: proxyAt(1) } as const;
-  expect(store.run({ ...failover, statuses: [] })).toMatchObject({ reason: 'DRAINED' });
+  const failover = { kind: 'failover', address: proxyAt(1), node: null, statuses: [] } as const;
+  expect(store.run({ ...failover, isForced: false })).toMatchObject({ reason: 'DRAINED' });
   expect(store.state).toBe(state);
-  expect(store.run({ ...failover, statuses: null })).toEqual({ ok: true, value: proxyAt(3) });
+  expect(store.run({ ...failover, isForced: true })).toEqual({ ok: true, value: proxyAt(3) });
 });
 
 test('does not allocate a drained proxy to a chunk', () => {

@@ -10,6 +10,8 @@ import {
   buildStatuses,
   storeWithCluster,
   withRoles,
+  forceFailover,
+  forceBalance,
 } from '../../../test/store-fixture.ts';
 import type { BackendStatus } from '../state/proxy-status.ts';
 import type { StoreCommand } from '../state/command.ts';
@@ -19,7 +21,7 @@ import { listBlockedFailovers } from './failover-ops.ts';
 
 /** Builds a forced failover command. */
 function forcedFailover(n: number): StoreCommand {
-  return { kind: 'failover', address: proxyAt(n), statuses: null };
+  return forceFailover(proxyAt(n));
 }
 
 /** Returns the statuses of all proxies except the failed one. */
@@ -38,7 +40,13 @@ function runFailover(
   change?: Parameters<typeof buildStatuses>[1],
 ): string | null {
   const statuses = statusesWithout(store, n, change);
-  return store.code({ kind: 'failover', address: proxyAt(n), statuses });
+  return store.code({
+    kind: 'failover',
+    address: proxyAt(n),
+    node: null,
+    statuses,
+    isForced: false,
+  });
 }
 
 /** Returns a store with a running expansion on the proxies 10.0.1.1 to 10.0.1.4. */
@@ -77,7 +85,7 @@ describe('failover of a member', () => {
     expect(store.state.proxies.get(proxyAt(1))?.cluster).toBeNull();
     expect(store.state.proxies.get(proxyAt(3))?.cluster).toBe(DEMO);
     expect(step.events.map((event) => event.kind)).toEqual([
-      'roles-flipped',
+      'replica-promoted',
       'proxy-failed',
       'proxy-replaced',
     ]);
@@ -140,181 +148,6 @@ describe('failover of a member', () => {
   });
 });
 
-describe('a failover', () => {
-  const NODE = '10.0.0.2:7002';
-
-  test.each<[string, Partial<BackendStatus> | null, string | null]>([
-    ['a complete copy', { lastInSyncAgoMs: 4000 }, null],
-    ['a proxy of 0.6.2', { reportsHealth: false, lastInSyncAgoMs: null }, null],
-    ['no answer', null, 'PARTNER_DOWN'],
-    ['a replica that is down', { downForMs: 1 }, 'REPLICA_DOWN'],
-    ['a replica that still copies', { lastInSyncAgoMs: null }, 'COPY_UNKNOWN'],
-    ['a replica of another master', { master: address('10.9.9.9:7001') }, 'COPY_UNKNOWN'],
-    ['a copy that lacks writes', { lastInSyncAgoMs: 4001 }, 'COPY_OLD'],
-    ['an old copy', { lastInSyncAgoMs: 10_001 }, 'COPY_OLD'],
-  ])('to %s', (_, reported, reason) => {
-    const store = storeWithCluster(3, 4);
-    store.report(1);
-    const { state } = store;
-    const statuses = statusesWithout(store, 1, ({ node }) => (node === NODE ? reported : {}));
-    const step = store.step({ kind: 'failover', address: proxyAt(1), statuses });
-    if (reason === null) {
-      expect(step.outcome).toEqual({ ok: true, value: proxyAt(3) });
-      return;
-    }
-    expect(step.outcome).toMatchObject({ ok: false, code: 'FAILOVER_BLOCKED', reason });
-    expect(step.outcome).toMatchObject({
-      message: expect.stringContaining(
-        'would lose the writes that exist only on 10.0.0.1:7001',
-      ) as string,
-    });
-    expect(store.state.clusters).toBe(state.clusters);
-    expect(store.state.failedProxies).toBe(state.failedProxies);
-    expect(listBlockedFailovers(store.state)).toMatchObject([
-      { address: proxyAt(1), cluster: DEMO, survivor: proxyAt(2), reason },
-    ]);
-  });
-
-  test.each([true, false])(
-    'to an unconfirmed replica that is ahead of its master: %s',
-    (isBehindReplica) => {
-      const store = storeWithCluster(3, 4);
-      store.report(1);
-      const statuses = buildStatuses(store.state, ({ node }) => {
-        if (node === '10.0.0.1:7001') return { isBehindReplica };
-        return node === NODE ? { lastInSyncAgoMs: null } : {};
-      });
-      const { outcome } = store.step({ kind: 'failover', address: proxyAt(1), statuses });
-      expect(outcome.ok).toBe(isBehindReplica);
-    },
-  );
-
-  test.each<[string, Partial<BackendStatus>, number, string]>([
-    ['its replica has everything', {}, 1000, 'NO_AVAILABLE_RESOURCE'],
-    ['its replica was cut off from it', {}, 5000, 'FAILOVER_BLOCKED'],
-    ['but its Redis server does not', { downForMs: 2000 }, 5000, 'NO_AVAILABLE_RESOURCE'],
-  ])('of a proxy that is reachable again: %s', (_, master, lastInSyncAgoMs, code) => {
-    const store = storeWithCluster(2, 4);
-    store.report(1);
-    const statuses = buildStatuses(store.state, ({ node }) => {
-      if (node === NODE) return { lastInSyncAgoMs };
-      return node === '10.0.0.1:7001' ? master : {};
-    });
-    expect(store.code({ kind: 'failover', address: proxyAt(1), statuses })).toBe(code);
-  });
-
-  test('of nodes without slots needs no manual action, since no data can be lost', () => {
-    const store = storeWithCluster(4, 4);
-    store.must({ kind: 'add-nodes', name: DEMO, nodeNumber: 4 });
-    store.report(3);
-    const command = { kind: 'failover', address: proxyAt(3), statuses: [] } as const;
-    expect(store.step(command).outcome).toMatchObject({
-      code: 'FAILOVER_BLOCKED',
-      message: expect.stringMatching(
-        /forcing the failover loses nothing, because these nodes have no slots$/,
-      ) as string,
-    });
-    expect(listBlockedFailovers(store.state)).toEqual([]);
-  });
-
-  test('needs an in-sync replica of every master, including live ones', () => {
-    const store = storeWithCluster(2, 4);
-    store.run(forcedFailover(1));
-    store.run(addProxyCommand(1));
-    const oneIsOld = ({ node }: BackendStatus) =>
-      node === '10.0.0.1:7002' ? { lastInSyncAgoMs: null } : {};
-    expect(runFailover(store, 2, oneIsOld)).toBe('FAILOVER_BLOCKED');
-    expect(runFailover(store, 2)).toBe('NO_AVAILABLE_RESOURCE');
-    expect(store.chunk().rolePosition).toBe('FirstChunkMaster');
-  });
-
-  test.each([
-    // `behindMs` is the replication lag; `seconds` is the delay before the replica is promoted.
-    { behindMs: 4000, seconds: 0 },
-    { behindMs: 5000, seconds: 60 },
-    { behindMs: 10_000, seconds: 60 },
-    { behindMs: 10_001, seconds: Infinity },
-  ])(
-    'to a replica that is $behindMs ms behind waits $seconds s for the master to return',
-    (row) => {
-      const store = storeWithCluster(2, 4);
-      store.report(1);
-      for (let passed = 0; passed <= 120; passed += 5) {
-        const copied = () => ({ lastInSyncAgoMs: row.behindMs + passed * 1000 });
-        const hasWaited = passed >= row.seconds;
-        const expected = hasWaited ? 'NO_AVAILABLE_RESOURCE' : 'FAILOVER_BLOCKED';
-        expect(runFailover(store, 1, copied), `after ${passed} s`).toBe(expected);
-        if (hasWaited) break;
-        store.pass(5);
-        store.report(1);
-      }
-      const isMoved = row.seconds < Infinity;
-      expect(store.chunk().rolePosition).toBe(isMoved ? 'SecondChunkMaster' : 'Normal');
-    },
-  );
-
-  test('without a report measures lag from the last contact with the proxy or its master', () => {
-    const old = { lastInSyncAgoMs: 60_000 };
-    const ask = (
-      owner: Partial<BackendStatus> | null,
-      lastContactAgoMs: number | null,
-    ): string | null => {
-      const store = storeWithCluster(2, 4);
-      const statuses = buildStatuses(store.state, ({ node }) =>
-        node === '10.0.0.1:7001' ? (owner ?? {}) : { ...old, lastContactAgoMs },
-      );
-      const known = statuses.filter(({ proxy }) => owner !== null || proxy !== proxyAt(1));
-      return store.code({ kind: 'failover', address: proxyAt(1), statuses: known });
-    };
-    expect(ask(null, null)).toBe('FAILOVER_BLOCKED');
-    expect(ask(null, 59_000)).toBe('NO_AVAILABLE_RESOURCE');
-    expect(ask(null, 40_000)).toBe('FAILOVER_BLOCKED');
-    expect(ask({ downForMs: 59_000 }, 100)).toBe('NO_AVAILABLE_RESOURCE');
-    expect(ask({ downForMs: 40_000 }, 59_000)).toBe('FAILOVER_BLOCKED');
-    expect(ask({ downForMs: 0 }, 59_000)).toBe('FAILOVER_BLOCKED');
-  });
-
-  test('that is blocked reports the keys at risk', () => {
-    const store = storeWithCluster(2, 4);
-    const statuses = buildStatuses(store.state, ({ node }) =>
-      node === '10.0.0.1:7001'
-        ? { keyCount: 3, restartedEmpty: true, downForMs: 9 }
-        : { keyCount: 1000, lastInSyncAgoMs: null },
-    );
-    const { outcome } = store.step({ kind: 'failover', address: proxyAt(1), statuses });
-    expect(outcome).toMatchObject({
-      message: expect.stringContaining(
-        'only on 10.0.0.1:7001 (10.0.0.1:7001 restarted without its data, 10.0.0.1:7001 has 3 keys, ' +
-          `${NODE} has 1000 keys)`,
-      ) as string,
-    });
-  });
-
-  test('uses the down time that the reporter observed before reporting', () => {
-    const store = storeWithCluster(2, 4);
-    const report = { kind: 'report-failure', address: proxyAt(1), reporterId: 'r1' } as const;
-    store.must({ ...report, downMs: 30_000 });
-    expect(runFailover(store, 1, () => ({ lastInSyncAgoMs: 32_000 }))).toBe(
-      'NO_AVAILABLE_RESOURCE',
-    );
-  });
-
-  test('that is blocked is logged once and cleared when the proxy returns', () => {
-    const store = storeWithCluster(2, 4);
-    store.report(1);
-    const ask = () =>
-      store
-        .step({ kind: 'failover', address: proxyAt(1), statuses: [] })
-        .events.map(({ kind }) => kind);
-    expect(ask()).toEqual(['failover-blocked']);
-    const { state } = store;
-    expect(ask()).toEqual([]);
-    expect(store.state).toBe(state);
-    store.must({ kind: 'withdraw-report', address: proxyAt(1), reporterId: 'r1' });
-    expect(listBlockedFailovers(store.state)).toEqual([]);
-  });
-});
-
 describe('BUG-9: both halves down', () => {
   test('keeps the roles, whichever half is failed over', () => {
     const store = storeWithCluster(4, 4);
@@ -333,8 +166,8 @@ describe('BUG-9: both halves down', () => {
     store.report(1);
     store.report(2);
     expect(runFailover(store, 1, () => null)).toBe('FAILOVER_BLOCKED');
-    // Its proxy has restarted and has not yet seen the replica in sync.
-    expect(runFailover(store, 1, () => ({ lastInSyncAgoMs: null }))).toBe('FAILOVER_BLOCKED');
+    // Its proxy has restarted and has not yet seen the replica sync.
+    expect(runFailover(store, 1, () => ({ hasSynced: false }))).toBe('FAILOVER_BLOCKED');
     expect(store.code(addProxyCommand(2))).toBe('ALREADY_EXISTED');
     expect(store.chunk().rolePosition).toBe('Normal');
     expect(runFailover(store, 1)).toBe('NO_AVAILABLE_RESOURCE');
@@ -438,8 +271,7 @@ describe('LIM-3: pending replacements', () => {
   test('are processed in address order', () => {
     const store = storeWithCluster(4, 8);
     const [first, second] = [store.chunk(0).proxyAddresses[0], store.chunk(1).proxyAddresses[0]];
-    for (const failed of [second, first])
-      store.run({ kind: 'failover', address: failed, statuses: null });
+    for (const failed of [second, first]) store.run(forceFailover(failed));
     expect(store.state.failedProxies.size).toBe(2);
     store.must(addProxyCommand(5));
     expect(store.state.proxies.get(first)?.cluster).toBeNull();
@@ -502,7 +334,7 @@ describe('ordered mode', () => {
 
   test('does not switch roles without an in-sync replica', () => {
     const store = orderedStore();
-    expect(runFailover(store, 1, () => ({ lastInSyncAgoMs: null }))).toBe('FAILOVER_BLOCKED');
+    expect(runFailover(store, 1, () => ({ hasSynced: false }))).toBe('FAILOVER_BLOCKED');
     expect(store.chunk().rolePosition).toBe('Normal');
     expect(runFailover(store, 1)).toBeNull();
     expect(store.chunk().rolePosition).toBe('SecondChunkMaster');
@@ -515,39 +347,39 @@ describe('running migrations', () => {
 
   test('get a new epoch only if their master changed', () => {
     const store = expandingStore();
-    store.run({ kind: 'failover', address: first, statuses: null });
+    store.run(forceFailover(first));
     expect(store.epochs).toEqual([8, 8]);
     expect(taskEpochs(store)).toEqual([8, 7]);
   });
 
   test('also get a new epoch if the destination changed', () => {
     const store = expandingStore();
-    store.run({ kind: 'failover', address: address('10.0.1.4:6001'), statuses: null });
+    store.run(forceFailover(address('10.0.1.4:6001')));
     expect(taskEpochs(store)).toEqual([7, 8]);
   });
 
   test('BUG-3: get a new epoch in both parts when the masters change sides', () => {
     const store = expandingStore();
-    store.run({ kind: 'failover', address: first, statuses: null });
+    store.run(forceFailover(first));
     expect(store.code({ ...addProxyCommand(1), address: first } as StoreCommand)).toBe(
       'ALREADY_EXISTED',
     );
-    store.run({ kind: 'failover', address: second, statuses: null });
+    store.run(forceFailover(second));
     expect(store.chunk(0).rolePosition).toBe('FirstChunkMaster');
     expect(taskEpochs(store)).toEqual([10, 10]);
   });
 
   test('do not restart with a repeated failover', () => {
     const store = expandingStore();
-    store.run({ kind: 'failover', address: first, statuses: null });
-    store.run({ kind: 'failover', address: first, statuses: null });
+    store.run(forceFailover(first));
+    store.run(forceFailover(first));
     expect(taskEpochs(store)).toEqual([8, 7]);
   });
 
   test('BUG-3: get a new epoch when masters are balanced', () => {
     const store = expandingStore();
     store.state = withRoles(store.state, 0, 'SecondChunkMaster');
-    store.must({ kind: 'balance', name: DEMO, statuses: null });
+    store.must(forceBalance(DEMO));
     expect(store.chunk(0).rolePosition).toBe('Normal');
     expect(taskEpochs(store)).toEqual([8, 7]);
   });
@@ -558,14 +390,14 @@ test('does not replace the proxy that has the only copy of an unreachable master
   store.report(1);
   // The partner has an in-sync replica of proxy 1's master, but cannot reach its own master.
   const missed = (status: BackendStatus) =>
-    status.master === null && status.node.startsWith('10.0.0.2') ? { downForMs: 900 } : {};
+    status.master === null && status.node.startsWith('10.0.0.2') ? { isUp: false } : {};
   expect(runFailover(store, 1, missed)).toBeNull();
   expect(store.chunk()).toMatchObject({
     rolePosition: 'SecondChunkMaster',
     proxyAddresses: [proxyAt(1), proxyAt(2)],
   });
   const { state } = store;
-  const again = { kind: 'failover', address: proxyAt(1) } as const;
+  const again = { kind: 'failover', address: proxyAt(1), node: null, isForced: false } as const;
   expect(store.run({ ...again, statuses: buildStatuses(state, missed) })).toMatchObject({
     reason: 'ONLY_COPY',
   });
@@ -577,7 +409,8 @@ test('does not replace the proxy that has the only copy of an unreachable master
 });
 
 describe('balance', () => {
-  const balance: StoreCommand = { kind: 'balance', name: DEMO, statuses: null };
+  const balance = forceBalance(DEMO);
+  const checked = { kind: 'balance', name: DEMO, isForced: false } as const;
 
   test('puts masters on both halves again', () => {
     const store = storeWithCluster(3, 4);
@@ -613,18 +446,15 @@ describe('balance', () => {
     const { state } = store;
     const [promoted] = moved.nodeAddresses;
     const behind = buildStatuses(state, ({ node }) =>
-      node === promoted ? { isFollowing: false } : {},
+      node === promoted ? { isLinked: false } : {},
     );
-    expect(store.run({ ...balance, statuses: behind })).toMatchObject({
+    expect(store.run({ ...checked, statuses: behind })).toMatchObject({
       ok: false,
       code: 'PROXY_NOT_SYNC',
       message: expect.stringContaining(promoted) as string,
     });
     expect(store.state).toBe(state);
-    const [master] = moved.nodeAddresses.slice(3);
-    const gone = buildStatuses(state, ({ node }) => (node === master ? null : {}));
-    expect(store.code({ ...balance, statuses: gone })).toBe('PROXY_NOT_SYNC');
-    store.must({ ...balance, statuses: buildStatuses(state) });
+    store.must({ ...checked, statuses: buildStatuses(state) });
     expect(store.chunk(0).rolePosition).toBe('Normal');
     expect(store.chunk(1).rolePosition).toBe('Normal');
   });

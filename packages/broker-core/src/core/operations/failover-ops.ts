@@ -14,7 +14,7 @@ import {
   DEFAULT_WEIGHT,
   type BlockedFailover,
   type BlockedReasonCode,
-  type BlockedShard,
+  type BlockedReason,
   type Chunk,
 } from '@undermoon/broker-api';
 import { nextEpoch, type NodeAddress } from '@undermoon/cluster-meta';
@@ -95,18 +95,15 @@ export function listProxiesToCheckForFailover(
   return member === null ? [] : [getPartner(member)];
 }
 
-/**
- * Lists the blocked failovers, sorted by master. A reason is outdated once the shard's record or roles have changed.
- * Shards without slots are omitted, as they need no manual action.
- */
+/** Lists the blocked failovers, sorted by master. */
 export function listBlockedFailovers(state: StoreState): BlockedFailover[] {
   const failovers: BlockedFailover[] = [];
   for (const [address, { blocked }] of state.failures) {
     const member = blocked.length === 0 ? null : findMember(state, address);
     if (member === null) continue;
-    for (const { version, ...reason } of blocked) {
+    for (const reason of blocked) {
       const shard = listMasterShards(member).find(({ master }) => master === reason.node);
-      if (shard?.sync.version !== version || !shard.hasSlots) continue;
+      if (shard === undefined) continue;
       const cluster = member.cluster.name;
       failovers.push({ address, cluster, survivor: shard.replicaProxy, ...reason });
     }
@@ -153,11 +150,11 @@ function promoteReplicas(
   const { cluster, chunk, chunkIndex } = member;
   const { name } = cluster;
   const promoted: Shard[] = [];
-  const blocked: BlockedShard[] = [];
+  const blocked: BlockedReason[] = [];
   const events: StoreEvent[] = [];
   let next = state;
   for (const shard of listMasterShards(member)) {
-    const { master, replica, sync } = shard;
+    const { master, replica } = shard;
     if (node !== null && master !== node) continue;
     const blocker = isForced ? null : findPromotionBlocker(shard, statuses);
     if (blocker === null) {
@@ -167,8 +164,10 @@ function promoteReplicas(
       continue;
     }
     const explanation = { ...blocker, node: master, command: formatForceCommand(command) };
-    const entry = { ...explanation, since: context.nowSeconds, version: sync.version };
+    const entry = { ...explanation, since: context.nowSeconds };
     blocked.push(entry);
+    // A shard without slots needs no manual action.
+    if (!shard.hasSlots) continue;
     const marked = markBlocked(next, address, master, entry);
     // Coordinators keep retrying, so emit the event only when the reason changes.
     if (marked !== next || !state.failures.has(address)) {

@@ -10,6 +10,7 @@ import {
   clusterName,
   DEMO,
   storeWithCluster,
+  forceFailover,
 } from '../../../test/store-fixture.ts';
 import type { ApplyContext } from '../state/command.ts';
 import { emptyStore } from '../state/model.ts';
@@ -186,7 +187,7 @@ describe('LIM-12: a running migration', () => {
     const store = expanding({ migrationLimit: 0 });
     const agreed = shown(store).slice(0, 1);
     store.must(addProxyCommand(7));
-    store.must({ kind: 'failover', address: store.chunk(0).proxyAddresses[0], statuses: null });
+    store.must(forceFailover(store.chunk(0).proxyAddresses[0]));
     expect(shown(store)[0]).not.toEqual(agreed[0]);
     const { state } = store;
     expect(store.code({ ...CANCEL, agreed })).toBe('MIGRATION_RUNNING');
@@ -277,8 +278,7 @@ describe('LIM-12: a running migration', () => {
       store.run({ ...CANCEL, agreed });
     }
     const proxy = pick([...store.state.proxies.keys()]);
-    if (kind === 'failover' && proxy !== undefined)
-      store.run({ kind: 'failover', address: proxy, statuses: null });
+    if (kind === 'failover' && proxy !== undefined) store.run(forceFailover(proxy));
     if (kind === 'register') store.run(addProxyCommand(1 + (picked % 9)));
     if (kind === 'expand') store.run({ kind: 'expand', name: DEMO });
     if (kind === 'shrink') store.run({ kind: 'shrink', name: DEMO, nodeNumber: 4 });

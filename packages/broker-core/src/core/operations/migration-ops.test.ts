@@ -1,7 +1,13 @@
 import assert from 'node:assert/strict';
 import { parseMigrationTaskJson, type MigrationTask } from '@undermoon/cluster-meta';
 import { describe, expect, test } from 'vitest';
-import { address, CheckedStore, DEMO, EXPANDING_DUMP } from '../../../test/store-fixture.ts';
+import {
+  address,
+  CheckedStore,
+  DEMO,
+  EXPANDING_DUMP,
+  forceFailover,
+} from '../../../test/store-fixture.ts';
 import { parseDump } from '../state/restore.ts';
 
 function expandingStore(): CheckedStore {
@@ -75,7 +81,7 @@ describe('commitMigration', () => {
 
   test('rejects a task with the addresses from before a failover', () => {
     const store = expandingStore();
-    store.run({ kind: 'failover', address: address('10.0.1.3:6001'), statuses: null });
+    store.run(forceFailover(address('10.0.1.3:6001')));
     expect(store.code({ kind: 'commit-migration', task: task() })).toBe('MIGRATION_TASK_NOT_FOUND');
     store.must({ kind: 'commit-migration', task: task({ epoch: 8 }) });
     expect(store.state.clusters.get(DEMO)?.epoch).toBe(9);

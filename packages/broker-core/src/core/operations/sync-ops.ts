@@ -2,6 +2,7 @@ import type { StoredShard } from '@undermoon/broker-api';
 import { nextEpoch, type Epoch, type SyncRequest } from '@undermoon/cluster-meta';
 import { done, type ApplyContext, type StoreEvent, type StoreStep } from '../state/command.ts';
 import { bumpCluster } from '../state/epoch.ts';
+import { markBlocked } from '../state/failure-reports.ts';
 import { findMember, withChunk, withCluster, withEntry, type StoreState } from '../state/model.ts';
 import { listMasterShards, type Shard } from '../state/shard.ts';
 
@@ -31,6 +32,8 @@ export function syncShards(
     next = isBumped ? withCluster(next, cluster.name, changed) : bumpCluster(next, changed);
     const kind = request.kind === 'shrink' ? 'replica-out-of-sync' : 'replica-in-sync';
     const { proxy: address, master, replica } = request;
+    // The master is alive, so the reason for which its failover was blocked is outdated.
+    next = markBlocked(next, address, master, null);
     events.push({ kind, name: cluster.name, address, master, replica });
   }
   return done(next, events);

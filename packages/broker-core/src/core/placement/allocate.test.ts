@@ -8,6 +8,7 @@ import {
   DEMO,
   proxyAt,
   storeWithHosts,
+  forceFailover,
 } from '../../../test/store-fixture.ts';
 import { countSlots } from '@undermoon/slots';
 import { allocateChunks, type ProxyPair } from './allocate.ts';
@@ -56,7 +57,7 @@ describe('allocateChunks', () => {
   test('skips failed and reported proxies', () => {
     const store = storeWithHosts([2, 1]);
     store.report(1);
-    store.must({ kind: 'failover', address: proxyAt(1), statuses: null });
+    store.must(forceFailover(proxyAt(1)));
     store.report(3);
     expect(allocateHosts(store, 1)).toBe('NO_AVAILABLE_RESOURCE');
     store.pass(60);

@@ -11,6 +11,7 @@ import {
   DEMO,
   proxyAt,
   storeWithCluster,
+  forceFailover,
 } from '../../../test/store-fixture.ts';
 import { apply } from '../operations/apply.ts';
 import { emptyStore, type StoreState } from '../state/model.ts';
@@ -51,7 +52,7 @@ describe('checkResources', () => {
 
   test('a half whose partner is down must not fail, regardless of spares', () => {
     const store = storeWithCluster(2, 4);
-    store.run({ kind: 'failover', address: proxyAt(1), statuses: null });
+    store.run(forceFailover(proxyAt(1)));
     expect(check(store).clusters).toEqual([
       {
         name: DEMO,
@@ -101,7 +102,7 @@ function failHost(state: StoreState, host: string, order: readonly number[]): bo
   let next = reported;
   const addresses: NodeAddress[] = shuffled.map((proxy) => proxy.proxyAddress);
   return addresses.every((address) => {
-    const step = apply(next, { kind: 'failover', address, statuses: null }, CONTEXT);
+    const step = apply(next, forceFailover(address), CONTEXT);
     next = step.state;
     return step.outcome.ok;
   });

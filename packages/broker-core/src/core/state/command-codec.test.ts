@@ -1,8 +1,16 @@
 import { parseMigrationTask, type MigrationTask } from '@undermoon/cluster-meta';
 import { expect, test } from 'vitest';
-import { address, DEMO } from '../../../test/store-fixture.ts';
+import {
+  address,
+  buildStatuses,
+  buildSyncRequest,
+  storeWithCluster,
+  DEMO,
+  forceBalance,
+} from '../../../test/store-fixture.ts';
 import { commandToJson, parseCommand } from './command-codec.ts';
 import type { StoreCommand } from './command.ts';
+import { listShards } from './shard.ts';
 
 function task(text: string): MigrationTask {
   const parsed = parseMigrationTask(text);
@@ -11,16 +19,30 @@ function task(text: string): MigrationTask {
 }
 
 const AGREED = task('demo MIGRATING 2 0-99 200-299 7 a:1 a:2 b:1 b:2');
+const STORE = storeWithCluster(2, 4);
+const SHARD = listShards(STORE.chunk())[0]!;
 
 test.each<StoreCommand>([
   { kind: 'cancel-migrations', name: DEMO },
   { kind: 'cancel-migrations', name: DEMO, agreed: [] },
   { kind: 'cancel-migrations', name: DEMO, agreed: [AGREED] },
-  { kind: 'balance', name: DEMO, statuses: null },
+  forceBalance(DEMO),
   {
     kind: 'balance',
     name: DEMO,
     statuses: [{ proxy: address('10.0.0.1:6001'), servers: null }],
+    isForced: false,
+  },
+  {
+    kind: 'failover',
+    address: SHARD.masterProxy,
+    node: SHARD.master,
+    statuses: buildStatuses(STORE.state),
+    isForced: false,
+  },
+  {
+    kind: 'sync-shards',
+    requests: [buildSyncRequest(SHARD, 'shrink'), buildSyncRequest(SHARD, 'expand')],
   },
   { kind: 'commit-migration', task: AGREED },
 ])('round-trips %j', (command) => {

@@ -1,3 +1,4 @@
+import type { SyncState } from '@undermoon/cluster-meta';
 import type { StoreState } from './model.ts';
 
 /** Counts queued and running migrations. */
@@ -25,4 +26,13 @@ export function countProxies(state: StoreState): {
     else if (cluster !== null) member += 1;
   }
   return { member, failed, free: state.proxies.size - member - failed };
+}
+
+/** Counts the shards of all clusters by the state of their record. */
+export function countShards(state: StoreState): Readonly<Record<SyncState, number>> {
+  const counts = { 'in-sync': 0, promoting: 0, 'out-of-sync': 0, untracked: 0 };
+  for (const { chunks } of state.clusters.values()) {
+    for (const { sync } of chunks.flatMap(({ shards }) => shards)) counts[sync.state]++;
+  }
+  return counts;
 }

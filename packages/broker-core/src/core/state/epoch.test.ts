@@ -7,6 +7,8 @@ import {
   epoch,
   proxyAt,
   storeWithCluster,
+  forceFailover,
+  forceBalance,
 } from '../../../test/store-fixture.ts';
 import type { StoreCommand } from './command.ts';
 import { FORCED_EPOCH_MAX } from './epoch.ts';
@@ -68,33 +70,33 @@ const ROWS: readonly Row[] = [
   {
     operation: 'a failover of a free proxy',
     before: [report(3, 'r1')],
-    command: { kind: 'failover', address: proxyAt(3), statuses: null },
+    command: forceFailover(proxyAt(3)),
     global: 0,
     cluster: null,
   },
   {
     operation: 'a failover with a replacement',
-    command: { kind: 'failover', address: proxyAt(1), statuses: null },
+    command: forceFailover(proxyAt(1)),
     global: 2,
     cluster: 2,
   },
   {
     operation: 'a failover without one',
     before: [report(3, 'r1'), report(4, 'r1')],
-    command: { kind: 'failover', address: proxyAt(1), statuses: null },
+    command: forceFailover(proxyAt(1)),
     global: 1,
     cluster: 1,
   },
   {
     operation: 'a balance that does something',
-    before: [{ kind: 'failover', address: proxyAt(1), statuses: null }],
-    command: { kind: 'balance', name: DEMO, statuses: null },
+    before: [forceFailover(proxyAt(1))],
+    command: forceBalance(DEMO),
     global: 1,
     cluster: 1,
   },
   {
     operation: 'a balance that does nothing',
-    command: { kind: 'balance', name: DEMO, statuses: null },
+    command: forceBalance(DEMO),
     global: 0,
     cluster: null,
   },

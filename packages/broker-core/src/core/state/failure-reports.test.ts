@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { addProxyCommand, CheckedStore, proxyAt } from '../../../test/store-fixture.ts';
-import { downSince, REPORTERS_MAX, reportedProxies } from './failure-reports.ts';
+import { REPORTERS_MAX, reportedProxies } from './failure-reports.ts';
 import { emptyStore } from './model.ts';
 
 function createStore(proxyCount: number, failureQuorum = 1): CheckedStore {
@@ -76,23 +76,6 @@ describe('failure reports', () => {
     expect(listed(store)).toEqual([proxyAt(1), proxyAt(2)]);
     store.context = { ...store.context, reporters: ['r1', 'r2'] };
     expect(listed(store)).toEqual([proxyAt(1)]);
-  });
-
-  test('date the failure from when the quorum was reached', () => {
-    const store = createStore(1, 2);
-    const { nowSeconds } = store.context;
-    const since = () => downSince(store.state, proxyAt(1), store.context);
-    store.must({ ...createReport(1, 'r1'), downMs: 600_000 });
-    expect(since()).toBeNull();
-    store.must({ ...createReport(1, 'r2'), downMs: 4000 });
-    expect(since()).toBe(nowSeconds - 4);
-    store.pass(5);
-    store.must(createReport(1, 'r2'));
-    expect(since()).toBe(nowSeconds - 4);
-    // After a gap in the reports, the proxy may have been up in between.
-    store.pass(16);
-    store.must(createReport(1, 'r2'));
-    expect(since()).toBe(nowSeconds + 21);
   });
 
   test('BUG-6: about unknown addresses are rejected and change nothing', () => {

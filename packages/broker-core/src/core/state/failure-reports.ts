@@ -1,4 +1,4 @@
-import type { BlockedShard, ReportedFailure } from '@undermoon/broker-api';
+import type { BlockedReason, ReportedFailure } from '@undermoon/broker-api';
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { done, rejected, type ApplyContext, type StoreCommand, type StoreStep } from './command.ts';
 import { bumpGlobal } from './epoch.ts';
@@ -103,14 +103,13 @@ export function markBlocked(
   state: StoreState,
   address: NodeAddress,
   node: NodeAddress,
-  entry: BlockedShard | null,
+  entry: BlockedReason | null,
 ): StoreState {
   const failure = state.failures.get(address);
   if (failure === undefined) return state;
   const before = failure.blocked.find((each) => each.node === node);
   // Skip the write if only the message changed, for example the key count in it.
-  const keys = ['reason', 'version', 'command'] as const;
-  if (keys.every((key) => before?.[key] === entry?.[key])) return state;
+  if (before?.reason === entry?.reason && before?.command === entry?.command) return state;
   const others = failure.blocked.filter((each) => each !== before);
   const blocked = entry === null ? others : [...others, entry];
   return { ...state, failures: withKey(state.failures, address, { ...failure, blocked }) };

@@ -5,6 +5,8 @@ import {
   DEMO,
   proxyAt,
   withRoles,
+  forceFailover,
+  forceBalance,
 } from '../../../test/store-fixture.ts';
 import type { StoreState } from './model.ts';
 import { proxyView } from './query.ts';
@@ -62,9 +64,7 @@ describe('listed replicas', () => {
   test('omit a failed half until it is replaced or registers again', () => {
     const store = listedStore(2, 4);
     store.report(1);
-    expect(store.code({ kind: 'failover', address: proxyAt(1), statuses: null })).toBe(
-      'NO_AVAILABLE_RESOURCE',
-    );
+    expect(store.code(forceFailover(proxyAt(1)))).toBe('NO_AVAILABLE_RESOURCE');
     expect(listReplicas(store.state, 2)).toEqual([]);
     const failed = store.epochs;
     expect(store.code(registration(1))).toBe('ALREADY_EXISTED');
@@ -73,7 +73,7 @@ describe('listed replicas', () => {
     // It hosts no master now, so only the list changes.
     store.report(1);
     const before = store.epochs;
-    store.code({ kind: 'failover', address: proxyAt(1), statuses: null });
+    store.code(forceFailover(proxyAt(1)));
     expect(listReplicas(store.state, 2)).toEqual([]);
     expect(store.epochs[1]).toBeGreaterThan(before[1] ?? 0);
     store.must(registration(3));
@@ -83,9 +83,9 @@ describe('listed replicas', () => {
   test("use the replacement's own address after a failover", () => {
     const store = listedStore(3, 4);
     store.report(1);
-    store.must({ kind: 'failover', address: proxyAt(1), statuses: null });
+    store.must(forceFailover(proxyAt(1)));
     expect(listReplicas(store.state, 2)).toEqual(['2:6001 < 3:6001']);
-    store.must({ kind: 'balance', name: DEMO, statuses: null });
+    store.must(forceBalance(DEMO));
     expect(listReplicas(store.state, 2)).toEqual(['3:6001 < 2:6002', '2:6001 < 3:6002']);
   });
 });

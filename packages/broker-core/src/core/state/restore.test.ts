@@ -190,7 +190,8 @@ test('restoring the same state changes nothing', () => {
   assert(dump.ok && again.ok);
   const store = new CheckedStore();
   store.must({ kind: 'restore', store: dump.value });
+  const { state } = store;
   const step = store.step({ kind: 'restore', store: again.value });
-  expect(step.state).toBe(dump.value);
+  expect(step.state).toBe(state);
   expect(step.events).toEqual([]);
 });

@@ -12,6 +12,8 @@ import {
   epoch,
   EXPANDING_DUMP,
   proxyAt,
+  forceFailover,
+  forceBalance,
 } from '../../../test/store-fixture.ts';
 import { apply, APPLY_VERSION } from '../../core/operations/apply.ts';
 import { commandToJson, parseCommand, parseContext } from '../../core/state/command-codec.ts';
@@ -43,7 +45,7 @@ const command: fc.Arbitrary<StoreCommand> = fc.oneof(
   },
   {
     weight: 1,
-    arbitrary: name.map((cluster) => ({ kind: 'balance', name: cluster, statuses: null }) as const),
+    arbitrary: name.map((cluster) => forceBalance(cluster)),
   },
   {
     weight: 1,
@@ -66,9 +68,7 @@ const command: fc.Arbitrary<StoreCommand> = fc.oneof(
   },
   {
     weight: 5,
-    arbitrary: proxyNumber.map(
-      (n) => ({ kind: 'failover', address: proxyAt(n), statuses: null }) as const,
-    ),
+    arbitrary: proxyNumber.map((n) => forceFailover(proxyAt(n))),
   },
 );
 
@@ -143,7 +143,7 @@ test('every command survives serialization', () => {
     { kind: 'create-cluster', name: DEMO, nodeNumber: 4 },
     { kind: 'delete-cluster', name: DEMO },
     { kind: 'change-config', name: DEMO, changes: [['compression_strategy', 'allow_all']] },
-    { kind: 'balance', name: DEMO, statuses: null },
+    forceBalance(DEMO),
     { kind: 'add-nodes', name: DEMO, nodeNumber: 4 },
     { kind: 'add-nodes-up-to', name: DEMO, nodeNumber: 8 },
     { kind: 'delete-free-nodes', name: DEMO },
@@ -157,7 +157,7 @@ test('every command survives serialization', () => {
     { kind: 'commit-migration', task: task.value },
     { kind: 'report-failure', address: proxyAt(1), reporterId: 'r' },
     { kind: 'purge-failures' },
-    { kind: 'failover', address: proxyAt(1), statuses: null },
+    forceFailover(proxyAt(1)),
     { kind: 'set-epoch', epoch: epoch(9) },
     { kind: 'recover-epoch', proxyEpochMax: epoch(10) },
     { kind: 'restore', store: dump.value },
@@ -171,7 +171,7 @@ test('every command survives serialization', () => {
 test('rejects an invalid command or context and names the field', () => {
   expect(parseCommand({ kind: 'toString' })).toMatchObject({ ok: false, field: 'kind' });
   expect(parseCommand(null)).toMatchObject({ ok: false, field: 'kind' });
-  expect(parseCommand({ kind: 'failover', address: 1, statuses: null })).toMatchObject({
+  expect(parseCommand({ ...forceFailover(proxyAt(1)), address: 1 })).toMatchObject({
     field: 'address',
   });
   expect(parseContext({ nowSeconds: 'x' })).toMatchObject({ ok: false, field: 'nowSeconds' });

@@ -129,10 +129,10 @@ function summarize(
       : 'waiting for pods to start';
     return { phase: 'Degraded', message: problem ?? `${waiting}${errorSuffix}` };
   }
-  const blocked = [...store.failures].find(([, failure]) => failure.blocked !== null);
+  const blocked = [...store.failures].find(([, failure]) => failure.blocked.length > 0);
   if (blocked !== undefined) {
     const [address, failure] = blocked;
-    const message = `failover blocked for ${address} (${failure.blocked?.reason})`;
+    const message = `failover blocked for ${address} (${failure.blocked[0]?.reason})`;
     return { phase: 'Degraded', message };
   }
   if (problem !== null) return { phase: 'Degraded', message: problem };

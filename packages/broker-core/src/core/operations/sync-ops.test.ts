@@ -1,0 +1,453 @@
+// The broker's side of the failover protocol, as scenarios. Host 1 has the master A1 and the replica of B1, and host 2
+// has B1 and the replica of A1. Proxy 3 is a spare.
+import assert from 'node:assert/strict';
+import { metaStoreToJson } from '@undermoon/broker-api';
+import { getAddressHost, type NodeAddress, type SyncRequest } from '@undermoon/cluster-meta';
+import { describe, expect, test } from 'vitest';
+import {
+  address,
+  addProxyCommand,
+  buildRoleReports,
+  buildStatuses,
+  buildSyncRequest,
+  CheckedStore,
+  DEMO,
+  getRunId,
+  proxyAt,
+  storeWithCluster,
+} from '../../../test/store-fixture.ts';
+import type { StoreCommand, StoreOutcome } from '../state/command.ts';
+import { emptyStore } from '../state/model.ts';
+import type { BackendStatus } from '../state/proxy-status.ts';
+import { clusterMigrations, proxyView } from '../state/query.ts';
+import { parseDump } from '../state/restore.ts';
+import { listShards, type Shard } from '../state/shard.ts';
+import { listBlockedFailovers } from './failover-ops.ts';
+
+const A1 = address('10.0.0.1:7001');
+const A2 = address('10.0.0.2:7002');
+const B1 = address('10.0.0.2:7001');
+const B2 = address('10.0.0.1:7002');
+
+const NOT_REPLACED = { ok: true, value: null };
+const REPLACED = { ok: true, value: proxyAt(3) };
+
+/** Overrides of the healthy status by server. `null` makes its proxy unreachable. */
+type Faults = Readonly<Record<string, Partial<BackendStatus> | null>>;
+
+class Scenario {
+  readonly store: CheckedStore;
+
+  constructor(store = storeWithCluster(3, 4)) {
+    this.store = store;
+  }
+
+  get shards(): Shard[] {
+    return this.store.state.clusters.get(DEMO)?.chunks.flatMap(listShards) ?? [];
+  }
+
+  /** The master and state of each shard. */
+  get summary(): string[][] {
+    return this.shards.map(({ master, sync }) => [master, sync.state]);
+  }
+
+  get blocked(): ReturnType<typeof listBlockedFailovers> {
+    return listBlockedFailovers(this.store.state);
+  }
+
+  shard(master: NodeAddress): Shard {
+    const shard = this.shards.find((each) => each.master === master);
+    assert(shard !== undefined, `${master} is not a master`);
+    return shard;
+  }
+
+  /** Relays requests and returns the number that were applied. */
+  relay(...requests: SyncRequest[]): number {
+    return this.store.step({ kind: 'sync-shards', requests }).events.length;
+  }
+
+  shrink(master: NodeAddress): void {
+    this.relay(buildSyncRequest(this.shard(master), 'shrink'));
+  }
+
+  expandAll(): this {
+    this.relay(...this.shards.map((shard) => buildSyncRequest(shard, 'expand')));
+    return this;
+  }
+
+  statuses(faults: Faults = {}): ReturnType<typeof buildStatuses> {
+    return buildStatuses(this.store.state, ({ node }) =>
+      node in faults ? (faults[node] ?? null) : {},
+    );
+  }
+
+  /** Builds the failover of a proxy, given by number, or of a master, with the statuses as they are now. */
+  prepare(target: number | NodeAddress, faults?: Faults, isForced = false): StoreCommand {
+    const isProxy = typeof target === 'number';
+    const proxy = isProxy ? proxyAt(target) : address(`${getAddressHost(target)}:6001`);
+    const statuses = this.statuses(faults).filter((status) => status.proxy !== proxy);
+    return { kind: 'failover', address: proxy, node: isProxy ? null : target, statuses, isForced };
+  }
+
+  failover(target: number | NodeAddress, faults?: Faults): StoreOutcome {
+    return this.store.run(this.prepare(target, faults));
+  }
+
+  balance(faults?: Faults): string | null {
+    const statuses = this.statuses(faults);
+    return this.store.code({ kind: 'balance', name: DEMO, statuses, isForced: false });
+  }
+
+  drain(n: number, faults?: Faults): string | null {
+    return this.store.code({ kind: 'drain', address: proxyAt(n), statuses: this.statuses(faults) });
+  }
+}
+
+const startInSync = (store?: CheckedStore): Scenario => new Scenario(store).expandAll();
+
+describe('shrink and expand', () => {
+  test('a batch raises the epoch once, and both proxies get the record', () => {
+    const scenario = new Scenario();
+    const { store } = scenario;
+    expect(JSON.stringify(metaStoreToJson(store.state))).not.toContain('shards');
+    expect(proxyView(store.state, proxyAt(1), 0)?.nodes[0]).not.toHaveProperty('sync');
+    scenario.expandAll();
+    expect(store.epochs).toEqual([5, 5]);
+    const sync = {
+      state: 'in-sync',
+      version: 5,
+      requestId: 'expand-0',
+      masterRunId: getRunId(A1),
+      replicaRunId: getRunId(A2),
+    };
+    expect(proxyView(store.state, proxyAt(1), 0)?.nodes[0]).toMatchObject({ address: A1, sync });
+    expect(proxyView(store.state, proxyAt(2), 0)?.nodes[1]).toMatchObject({ address: A2, sync });
+  });
+
+  test('a request counts only once, and only from the current master for the current replica', () => {
+    const scenario = startInSync();
+    const request = buildSyncRequest(scenario.shard(A1), 'shrink');
+    const { state } = scenario.store;
+    scenario.relay(
+      { ...request, proxy: proxyAt(2) },
+      { ...request, proxy: proxyAt(9) },
+      { ...request, replica: B1 },
+      { ...request, proxy: proxyAt(2), master: A2, replica: A1 },
+    );
+    expect(scenario.store.state).toBe(state);
+    expect(scenario.relay(request, request)).toBe(1);
+    expect(scenario.relay(request)).toBe(0);
+  });
+
+  test('a delayed expand cannot mark the replica of a solo master as in sync', () => {
+    const scenario = startInSync();
+    scenario.shrink(A1);
+    const delayed = buildSyncRequest(scenario.shard(A1), 'expand');
+    scenario.shrink(A1);
+    expect(scenario.relay(delayed)).toBe(0);
+  });
+
+  test('they are accepted from reported and drained proxies, and do not restart migrations', () => {
+    const store = storeWithCluster(4, 4);
+    store.must({ kind: 'add-nodes', name: DEMO, nodeNumber: 4 });
+    store.must({ kind: 'expand', name: DEMO });
+    const scenario = new Scenario(store);
+    scenario.drain(1);
+    scenario.failover(2);
+    store.report(1);
+    const listMigrations = () => clusterMigrations(store.state.clusters.get(DEMO)!, 0).migrations;
+    const before = listMigrations();
+    expect(scenario.relay(...scenario.shards.map((each) => buildSyncRequest(each, 'shrink')))).toBe(
+      4,
+    );
+    expect(listMigrations()).toEqual(before);
+    store.must({ kind: 'commit-migration', task: before[0]!.task });
+  });
+});
+
+describe('a host is lost', () => {
+  test('its replica is promoted, and it is replaced once the new master has reported', () => {
+    const scenario = startInSync();
+    scenario.store.report(1);
+    expect(scenario.failover(1)).toEqual(NOT_REPLACED);
+    expect(scenario.shard(A2).sync).toEqual({
+      state: 'promoting',
+      version: scenario.store.epochs[1],
+      requestId: null,
+      masterRunId: getRunId(A2),
+      replicaRunId: getRunId(A1),
+    });
+    const { state } = scenario.store;
+    expect(scenario.failover(1)).toEqual(NOT_REPLACED);
+    expect(scenario.store.state).toBe(state);
+
+    scenario.shrink(A2);
+    const { requestId, version } = scenario.shard(A2).sync;
+    expect(scenario.failover(1)).toEqual(REPLACED);
+    expect(scenario.summary).toEqual([
+      [A2, 'out-of-sync'],
+      [B1, 'out-of-sync'],
+    ]);
+    expect(scenario.shard(A2).sync.requestId).toBe(requestId);
+    expect(scenario.shard(A2).sync.version).toBeGreaterThan(version);
+    expect(scenario.shard(B1).sync.requestId).toBeNull();
+  });
+
+  test('the replica is still promoted if the broker returns a day later', () => {
+    const scenario = startInSync();
+    scenario.store.pass(86_400);
+    expect(scenario.failover(1, { [A2]: { isLinked: false, hasSynced: false } }).ok).toBe(true);
+  });
+
+  test('a shrink that arrives first wins, even over a status that was fetched before it', () => {
+    const scenario = startInSync();
+    const failover = scenario.prepare(1);
+    scenario.shrink(A1);
+    expect(scenario.store.run(failover)).toMatchObject({ reason: 'REPLICA_OUT_OF_SYNC' });
+  });
+
+  test('a promotion that arrives first wins', () => {
+    const scenario = startInSync();
+    const shrink = buildSyncRequest(scenario.shard(A1), 'shrink');
+    scenario.failover(1);
+    expect(scenario.relay(shrink)).toBe(0);
+    // Not even after the roles have been swapped back.
+    scenario.failover(A2);
+    expect(scenario.relay(shrink)).toBe(0);
+  });
+
+  test.each<[string, Partial<BackendStatus> | null]>([
+    ['PARTNER_DOWN', null],
+    ['REPLICA_DOWN', { isUp: false }],
+    ['REPLICA_DOWN', { runId: null }],
+    ['REPLICA_RESTARTED', { runId: 'restarted' }],
+  ])('the failover is blocked with %s if the replica reports %j', (reason, fault) => {
+    const scenario = startInSync();
+    const { clusters } = scenario.store.state;
+    expect(scenario.failover(1, { [A2]: fault })).toMatchObject({
+      code: 'FAILOVER_BLOCKED',
+      reason,
+    });
+    expect(scenario.store.state.clusters).toBe(clusters);
+  });
+
+  test('of two masters, the one with an in-sync replica is failed over', () => {
+    const scenario = startInSync();
+    scenario.drain(2);
+    scenario.expandAll().shrink(B2);
+    expect(scenario.failover(1)).toMatchObject({ reason: 'REPLICA_OUT_OF_SYNC' });
+    expect(scenario.summary).toEqual([
+      [A2, 'promoting'],
+      [B2, 'out-of-sync'],
+    ]);
+  });
+
+  test('it is not replaced while its partner does not confirm that both masters are up', () => {
+    const scenario = startInSync();
+    scenario.failover(1);
+    scenario.shrink(A2);
+    expect(scenario.failover(1, { [B1]: { isUp: false } })).toMatchObject({ reason: 'ONLY_COPY' });
+    expect(scenario.failover(1, { [B1]: null })).toMatchObject({ reason: 'ONLY_COPY' });
+  });
+
+  test('a spare that arrives later waits for the new master to report', () => {
+    const scenario = startInSync(storeWithCluster(2, 4));
+    expect(scenario.store.code(scenario.prepare(1, {}, true))).toBe('NO_AVAILABLE_RESOURCE');
+    scenario.store.must(addProxyCommand(3));
+    expect(scenario.shard(A2).replicaProxy).toBe(proxyAt(1));
+    scenario.shrink(A2);
+    expect(scenario.shard(A2).replicaProxy).toBe(proxyAt(3));
+  });
+
+  test('in ordered mode it keeps its place', () => {
+    const store = new CheckedStore(emptyStore(true));
+    for (let n = 1; n <= 3; n++) store.must(addProxyCommand(n, `pod-${n}`, n - 1));
+    store.must({ kind: 'create-cluster', name: DEMO, nodeNumber: 4 });
+    const scenario = startInSync(store);
+    scenario.failover(1);
+    scenario.shrink(A2);
+    expect(scenario.failover(1)).toEqual(NOT_REPLACED);
+    expect(scenario.shard(A2).replica).toBe(A1);
+  });
+
+  test('a chunk without slots is failed over and replaced in any state', () => {
+    const store = storeWithCluster(5, 4);
+    store.must({ kind: 'add-nodes', name: DEMO, nodeNumber: 4 });
+    const scenario = startInSync(store);
+    scenario.shrink(address('10.0.0.3:7001'));
+    expect(scenario.failover(3)).toEqual({ ok: true, value: proxyAt(5) });
+  });
+});
+
+describe('a Redis master is lost', () => {
+  test('both shards can fail over in opposite directions, and balance undoes that', () => {
+    const scenario = startInSync();
+    const faults = { [A1]: { isUp: false }, [B1]: { isUp: false } };
+    for (const n of [1, 2]) scenario.store.report(n);
+    expect(scenario.failover(A1, faults)).toEqual(NOT_REPLACED);
+    expect(scenario.failover(B1, faults)).toEqual(NOT_REPLACED);
+    expect(scenario.summary).toEqual([
+      [A2, 'promoting'],
+      [B2, 'promoting'],
+    ]);
+    const { state } = scenario.store;
+    expect(state.failedProxies.size).toBe(0);
+    expect(parseDump(JSON.parse(JSON.stringify(metaStoreToJson(state))))).toMatchObject({
+      value: { clusters: new Map(state.clusters) },
+    });
+
+    scenario.store.pass(60);
+    expect(scenario.balance()).toBe('PROXY_NOT_SYNC');
+    scenario.expandAll();
+    expect(scenario.balance({ [A1]: { isLinked: false } })).toBe('PROXY_NOT_SYNC');
+    expect(scenario.store.chunk().rolePosition).toBe('Swapped');
+    expect(scenario.balance()).toBeNull();
+    expect(scenario.summary).toEqual([
+      [A1, 'promoting'],
+      [B1, 'promoting'],
+    ]);
+  });
+
+  test('a second coordinator that asks for the same failover changes nothing', () => {
+    const scenario = startInSync();
+    const failover = scenario.prepare(A1);
+    scenario.store.must(failover);
+    const { state } = scenario.store;
+    expect(scenario.store.run(failover)).toEqual(NOT_REPLACED);
+    expect(scenario.store.state).toBe(state);
+  });
+
+  test('the promotion is reversed if the new master dies before it has reported', () => {
+    const scenario = startInSync();
+    scenario.failover(A1);
+    expect(scenario.failover(A2, { [A1]: { runId: 'restarted' } })).toMatchObject({
+      reason: 'REPLICA_RESTARTED',
+    });
+    expect(scenario.failover(A2, { [A1]: { master: null, hasSynced: false } }).ok).toBe(true);
+    expect(scenario.shard(A1).sync).toMatchObject({
+      state: 'promoting',
+      masterRunId: getRunId(A1),
+    });
+  });
+
+  test('a master that restarted with less data hands over and cannot be promoted again', () => {
+    const scenario = startInSync();
+    scenario.shrink(A1);
+    scenario.relay({ ...buildSyncRequest(scenario.shard(A1), 'expand'), masterRunId: null });
+    expect(scenario.failover(A1).ok).toBe(true);
+    expect(scenario.failover(A2)).toMatchObject({ reason: 'REPLICA_RESTARTED' });
+  });
+});
+
+describe('a blocked failover', () => {
+  function block(): Scenario {
+    const scenario = startInSync();
+    scenario.shrink(A1);
+    scenario.store.pass(30);
+    scenario.shrink(A1);
+    scenario.store.report(1);
+    scenario.failover(A1, { [A2]: { keyCount: 7 } });
+    return scenario;
+  }
+
+  test('states the reason, the loss and the command, which then works', () => {
+    const scenario = block();
+    expect(scenario.blocked).toEqual([
+      {
+        address: proxyAt(1),
+        cluster: DEMO,
+        survivor: proxyAt(2),
+        node: A1,
+        reason: 'REPLICA_OUT_OF_SYNC',
+        message: `the replica ${A2} is not in sync with ${A1} (it has 7 keys)`,
+        loss: `the writes that ${A1} has acknowledged since about 1970-01-12T13:46:40Z`,
+        command: `undermoon proxy failover 10.0.0.1:6001 --node ${A1} --force`,
+        since: 1_000_030,
+      },
+    ]);
+    scenario.store.must(scenario.prepare(A1, {}, true));
+    expect(scenario.shard(A2).sync).toMatchObject({ state: 'out-of-sync', masterRunId: null });
+    expect(scenario.blocked).toEqual([]);
+  });
+
+  test('is stored and logged once', () => {
+    const scenario = block();
+    const { state } = scenario.store;
+    expect(scenario.store.step(scenario.prepare(A1)).events).toEqual([]);
+    expect(scenario.store.state).toBe(state);
+  });
+
+  test.each<[string, (scenario: Scenario) => unknown]>([
+    ['shrinks', (scenario) => scenario.shrink(A1)],
+    ['expands', (scenario) => scenario.expandAll()],
+    [
+      'is no longer reported',
+      ({ store }) => store.must({ kind: 'withdraw-report', address: proxyAt(1), reporterId: 'r1' }),
+    ],
+  ])('is no longer listed once the master %s', (_, recover) => {
+    const scenario = block();
+    recover(scenario);
+    expect(scenario.blocked).toEqual([]);
+  });
+});
+
+describe('without leases', () => {
+  test.each<Partial<BackendStatus>>([{ hasSynced: false }, { master: B1 }])(
+    'an untracked replica that reports %j is not promoted',
+    (fault) => {
+      expect(new Scenario().failover(1, { [A2]: fault })).toMatchObject({
+        reason: 'REPLICA_OUT_OF_SYNC',
+      });
+    },
+  );
+
+  test('one call promotes and replaces, and the dump keeps the 0.6.2 format', () => {
+    const scenario = new Scenario();
+    expect(scenario.failover(1)).toEqual(REPLACED);
+    expect(JSON.stringify(metaStoreToJson(scenario.store.state))).not.toContain('shards');
+  });
+
+  test('a replica whose proxy grants none is promoted although its master is solo', () => {
+    const scenario = new Scenario();
+    scenario.shrink(A1);
+    const { version } = scenario.shard(A1).sync;
+    expect(scenario.failover(A1, { [A2]: { isManaged: false, runId: null } }).ok).toBe(true);
+    expect(scenario.shard(A2).sync.state).toBe('untracked');
+    expect(scenario.shard(A2).sync.version).toBeGreaterThan(version);
+  });
+});
+
+describe('a broker that is restored from a backup', () => {
+  test('promotes no replica until its master has expanded again', () => {
+    const primary = startInSync();
+    const backup = primary.store.state;
+    const delayed = buildSyncRequest(primary.shard(A1), 'expand');
+    primary.shrink(A1);
+
+    const restored = new Scenario(new CheckedStore());
+    restored.store.must({ kind: 'restore', store: backup });
+    expect(restored.store.state.globalEpoch).toBe(backup.globalEpoch);
+    expect(restored.store.step({ kind: 'restore', store: backup }).events).toEqual([]);
+    expect(restored.failover(A1)).toMatchObject({ reason: 'REPLICA_OUT_OF_SYNC' });
+
+    const reports = buildRoleReports(primary.store.state);
+    restored.store.must({ kind: 'adopt-roles', reports, isForced: false });
+    expect(restored.relay(delayed)).toBe(0);
+    expect(restored.failover(A1)).toMatchObject({ reason: 'REPLICA_OUT_OF_SYNC' });
+    expect(restored.expandAll().failover(A1).ok).toBe(true);
+  });
+
+  test('adopts swapped roles, and tracks the shards that its backup did not', () => {
+    const primary = new Scenario();
+    const restored = new Scenario(new CheckedStore(primary.store.state));
+    primary.expandAll();
+    for (const master of [A1, B1]) primary.failover(master);
+    const reports = buildRoleReports(primary.store.state);
+    restored.store.must({ kind: 'adopt-roles', reports, isForced: false });
+    expect(restored.summary).toEqual([
+      [A2, 'out-of-sync'],
+      [B2, 'out-of-sync'],
+    ]);
+    expect(restored.store.chunk().stableSlots).toEqual(primary.store.chunk().stableSlots);
+  });
+});

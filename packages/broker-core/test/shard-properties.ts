@@ -1,0 +1,46 @@
+import assert from 'node:assert/strict';
+import type { StoreState } from '../src/core/state/model.ts';
+import { listShards, type Shard } from '../src/core/state/shard.ts';
+import { allowsPromotion, type StoreAction } from './command-arbitrary.ts';
+
+/** Checks what one action did to the roles and records of the shards that have slots. */
+export function checkShardRecords(
+  before: StoreState,
+  after: StoreState,
+  action: StoreAction,
+): void {
+  for (const [name, cluster] of after.clusters) {
+    const old = before.clusters.get(name);
+    if (old === undefined || old === cluster) continue;
+    const shards = cluster.chunks.flatMap(listShards);
+    for (const was of old.chunks.flatMap(listShards).filter(({ hasSlots }) => hasSlots)) {
+      const now = shards.find(({ master }) => master === was.master || master === was.replica);
+      assert(now !== undefined, `the shard of ${was.master} has lost both servers`);
+      checkShard(was, now, action);
+    }
+  }
+}
+
+function checkShard(was: Shard, now: Shard, action: StoreAction): void {
+  const where = `${was.master} (${was.sync.state}) after ${JSON.stringify(action)}`;
+  const scenario = 'scenario' in action ? action.scenario : null;
+  const isForced = scenario === 'forced' && action.kind !== 'drain-now';
+  const isPromoted = now.master !== was.master;
+  if (isPromoted && !isForced) {
+    assert(scenario !== null && allowsPromotion(scenario), `promoted: ${where}`);
+    assert(scenario === 'by 0.6' || was.sync.state !== 'out-of-sync', `out of sync: ${where}`);
+  }
+  const isReplaced = now.replica !== (isPromoted ? was.master : was.replica);
+  if (isReplaced) {
+    assert(['out-of-sync', 'untracked'].includes(now.sync.state), `empty replica: ${where}`);
+    const isKept = was.sync.state === 'promoting' && !isPromoted && !isForced;
+    assert(!isKept, `the old master was replaced: ${where}`);
+  }
+  if (now.sync.state === 'in-sync' && now.sync !== was.sync) {
+    assert.equal(action.kind, 'sync-some', `in sync without a request: ${where}`);
+  }
+  const isChanged = isPromoted || isReplaced || now.sync !== was.sync;
+  if (isChanged && was.sync.state !== 'untracked') {
+    assert(now.sync.version > was.sync.version, `same version: ${where}`);
+  }
+}

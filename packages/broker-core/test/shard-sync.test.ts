@@ -1,0 +1,79 @@
+import assert from 'node:assert/strict';
+import { expect, test } from 'vitest';
+import type { BrokerOptions } from '../src/options.ts';
+import { listShards } from '../src/core/state/shard.ts';
+import { addProxies, startBroker, type RunningBroker } from './http-fixture.ts';
+import { buildRoleReports, buildSyncRequest, DEMO, proxyAt } from './store-fixture.ts';
+
+function getShard({ broker }: RunningBroker) {
+  const [shard] = broker.state().clusters.get(DEMO)?.chunks.flatMap(listShards) ?? [];
+  assert(shard !== undefined);
+  return shard;
+}
+
+async function startInSync(options?: BrokerOptions): Promise<RunningBroker> {
+  const running = await startBroker(options);
+  await addProxies(running.client, 3);
+  await running.client.createCluster(DEMO, 4);
+  await running.client.syncShards([buildSyncRequest(getShard(running), 'expand')]);
+  return running;
+}
+
+test('a shrink reaches the documents, the audit log and the metrics once', async () => {
+  const running = await startInSync();
+  const { client, ask } = running;
+  const request = buildSyncRequest(getShard(running), 'shrink');
+  expect(await client.syncShards([request])).toEqual([DEMO]);
+  expect(await client.syncShards([request])).toEqual([]);
+  expect(await client.syncShards([])).toEqual([]);
+  const node = (await client.proxy(proxyAt(1)))?.nodes[0];
+  expect(node?.sync).toMatchObject({ state: 'out-of-sync', requestId: request.id });
+  const shard = `master=${request.master} replica=${request.replica}`;
+  expect((await ask('GET', '/api/v3/audit?command=sync-shards')).json).toMatchObject({
+    entries: [
+      { cluster: DEMO, proxy: proxyAt(1), detail: `change=shrink ${shard}` },
+      { detail: `change=expand ${shard}` },
+    ],
+  });
+  const { text } = await ask('GET', '/metrics');
+  expect(text).toContain('undermoon_broker_shard_changes_total{change="shrink"} 1');
+  expect(text).toContain('undermoon_broker_shards{state="out-of-sync"} 1');
+});
+
+test('a shrink does not wait for a failover that is querying the partner', async () => {
+  const queried: string[] = [];
+  let reply = (): void => undefined;
+  const running = await startInSync({
+    fetchStatus: (proxy) => {
+      queried.push(proxy);
+      return new Promise((resolve) => (reply = () => resolve(null)));
+    },
+  });
+  const { client } = running;
+  const { master, masterProxy } = getShard(running);
+  await client.reportFailure(masterProxy, 'r1');
+  const failover = client.failover(masterProxy, { node: master });
+  await expect.poll(() => queried).toEqual([proxyAt(2)]);
+  expect(await client.syncShards([buildSyncRequest(getShard(running), 'shrink')])).toEqual([DEMO]);
+  reply();
+  const command = `undermoon proxy failover ${masterProxy} --node ${master} --force`;
+  await expect(failover).rejects.toThrow(command);
+  expect((await client.failovers()).blocked).toMatchObject([{ reason: 'PARTNER_DOWN', command }]);
+  expect(queried).toEqual([proxyAt(2)]);
+});
+
+test.each([
+  { isStandby: false, isRaised: true },
+  { isStandby: true, isRaised: false },
+])('a restore raises the epoch unless it is a push to a standby: %j', async (row) => {
+  const primary = await startInSync();
+  const reports = buildRoleReports(primary.broker.state());
+  const restored = await startBroker({
+    fetchRoles: (proxy) =>
+      Promise.resolve(reports.find((each) => each.proxy === proxy)?.metadata ?? null),
+  });
+  await restored.client.restoreMetadata((await primary.ask('GET', '/api/v3/metadata')).json, row);
+  const { state, version } = getShard(restored).sync;
+  expect(state).toBe('out-of-sync');
+  expect(version > primary.broker.state().globalEpoch).toBe(row.isRaised);
+});
