@@ -31,6 +31,7 @@ const logger = new RecordingLogger();
 const { startProxy } = useReplicated({
   replicationCheckIntervalMs: 100,
   backendWaitMs: 300,
+  replicaAckTimeoutMs: 1000,
   logger,
 });
 const servers: RedisServer[] = [];

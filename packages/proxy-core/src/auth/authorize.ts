@@ -33,7 +33,6 @@ const UMCTL_PERMISSIONS: ReadonlyMap<string, number> = new Map([
   ['nodeslots', STATUS],
   ['ready', STATUS],
   ['stats', STATUS],
-  ['witness', STATUS],
   ['slowlog', DATA],
   ['clients', PEER],
   ['pubsub', PEER],

@@ -3,7 +3,7 @@ import { getReplyText } from '@undermoon/resp';
 import type { ControlCredentials } from '@undermoon/resp/node';
 import type { CancelTimer, Clock } from '@undermoon/runtime';
 import { getPeerAddresses, type RoutingTable } from '../routing/routing-table.ts';
-import { ProxyCalls } from '../node/replication/proxy-calls.ts';
+import { ProxyCalls } from '../node/lease/proxy-calls.ts';
 
 const CHECK_INTERVAL_MS = 1000;
 /** Failed polls after which the cluster is considered deleted. A restarted member receives its metadata much sooner. */

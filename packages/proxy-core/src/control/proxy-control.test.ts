@@ -291,7 +291,7 @@ describe('UMCTL SETREPL', () => {
       'offset:-1\n',
       'state:unknown\n',
       'down_for_ms:0\n',
-      'last_in_sync_ago_ms:-1\n',
+      'mode:unmanaged\n',
     ];
     const keys = ['keys:-1\n', 'sampled_ago_ms:-1\n'];
     const master = bulks(
@@ -308,10 +308,9 @@ describe('UMCTL SETREPL', () => {
       'node_address:127.0.0.1:7002\n',
       'master:127.0.0.1:7003@127.0.0.1:5300\n',
       ...observed,
-      'last_contact_ago_ms:-1\n',
       ...keys,
     );
-    expect(ask('UMCTL INFOREPL')).toBe(`*2\r\n*12\r\n${master}*13\r\n${replica}`);
+    expect(ask('UMCTL INFOREPL')).toBe(`*2\r\n*12\r\n${master}*12\r\n${replica}`);
   });
 
   test.each([
@@ -576,7 +575,7 @@ describe('INFO', () => {
       'cluster_state:ok',
       'epoch:4',
       'replication_epoch:6',
-      'node0:address=127.0.0.1:6379,role=master,observed_role=unknown,link=none,offset=-1,state=unknown',
+      'node0:address=127.0.0.1:6379,role=master,observed_role=unknown,link=none,offset=-1,state=unknown,mode=unmanaged,sync=untracked',
       'backend0:address=127.0.0.1:6379,state=up,connections=2,pending=0',
     ]) {
       expect(lines).toContain(line);

@@ -7,6 +7,7 @@ const proxy = createProxyServer({
   threads,
   balanceClients: 'at-once',
   backendWaitMs: 200,
+  replicaAckTimeoutMs: 200,
 });
 await proxy.listen();
 process.stdout.write(`${proxy.address}\n`);

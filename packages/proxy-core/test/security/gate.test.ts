@@ -80,10 +80,10 @@ const ROUTES: readonly Route[] = [
 ];
 
 const UMCTL: Readonly<Record<Exclude<Right, 'none' | 'internal'>, string>> = {
-  data: 'GETEPOCH READY INFO INFOREPL INFOMGR WITNESS MIGRATIONS NODESLOTS LISTCLUSTER STATS SLOWLOG',
+  data: 'GETEPOCH READY INFO INFOREPL INFOMGR MIGRATIONS NODESLOTS LISTCLUSTER STATS SLOWLOG',
   peer: 'SCRIPT PUBSUB TRANSACTION REDIRECT',
   control:
-    'SETCLUSTER SETREPL REPLUSER SERVE LEASE LEAVE YIELD FETCH SHUTDOWN CANCELMGR PRECHECK PRESWITCH FINALSWITCH NOSUCH',
+    'SETCLUSTER SETREPL REPLUSER SERVE HEARTBEAT LEASE YIELD FETCH SHUTDOWN CANCELMGR PRECHECK PRESWITCH FINALSWITCH NOSUCH',
 };
 
 /** Commands whose keys or channels a server does not report for the generated arguments. */
@@ -288,13 +288,20 @@ describe('single commands', () => {
   });
 
   test('a queued command is authorized again at EXEC', async () => {
-    const lines = ['MULTI', 'UMCTL LEAVE', 'AUTH client', 'UMCTL LEAVE', 'EXEC'];
+    const lines = ['MULTI', 'UMCTL HEARTBEAT', 'AUTH client', 'UMCTL HEARTBEAT', 'EXEC'];
     const replies = await converse(proxy.address, 'AUTH undermoon control', ...lines);
     expect(replies.at(-1)).toMatch(/^\[OK OK NOAUTH .*control_password/);
   });
 
   test('a denied command aborts the transaction', async () => {
-    const lines = ['AUTH client', 'MULTI', 'SET aborted 1', 'UMCTL LEAVE', 'EXEC', 'GET aborted'];
+    const lines = [
+      'AUTH client',
+      'MULTI',
+      'SET aborted 1',
+      'UMCTL HEARTBEAT',
+      'EXEC',
+      'GET aborted',
+    ];
     expect((await converse(proxy.address, ...lines)).slice(-2)).toEqual([
       expect.stringMatching(/^EXECABORT/),
       'null',

@@ -34,7 +34,9 @@ export class ShardLog {
     if (mode === previous) return;
     this.#mode = mode;
     if (mode === 'solo') {
-      logger.warn(fields, 'replica is out of sync; serving solo until it has caught up');
+      // Every new shard starts like this.
+      const level = syncBefore === 'untracked' ? 'info' : 'warn';
+      logger[level](fields, 'replica is out of sync; serving solo until it has caught up');
     } else if (mode === 'waiting' && previous === 'lease') {
       logger.warn(fields, 'lease expired; clients wait for the replica or the broker');
     } else if (mode === 'lease' && this.#isExpired) logger.info(fields, 'lease restored');

@@ -2,7 +2,7 @@ import { randomBytes } from 'node:crypto';
 import type { Epoch, NodeAddress } from '@undermoon/cluster-meta';
 import type { ControlCredentials } from '@undermoon/resp/node';
 import { type CancelTimer, type Clock, type Logger, unreachable } from '@undermoon/runtime';
-import { ProxyCalls } from '../replication/proxy-calls.ts';
+import { ProxyCalls } from './proxy-calls.ts';
 import { parseLeaseReply, parseYieldReply } from './peer-replies.ts';
 import { ServerProbe, type ServerProbeOptions } from './server-probe.ts';
 import {

@@ -71,7 +71,9 @@ const GRACE_FRACTION = 0.3;
 const REJOIN_LAG_FRACTION = 0.5;
 /** The grantor waits this much longer than the lease, which covers clocks that run at different rates. */
 const DRIFT_FACTOR = 1.05;
-/** Intervals while clients are waiting for a takeover. */
+/** Limits the interval between samples and renewals, so that a long lease does not delay an expand. */
+const INTERVAL_MS_MAX = 200;
+/** Intervals while clients are waiting for a takeover. The one for leases also applies just before an expand. */
 const TAKEOVER_POLL_MS = { sample: 5, lease: 20, yield: 50 } as const;
 const CALL_KINDS = ['sample', 'lease', 'yield'] as const;
 
@@ -337,7 +339,10 @@ function getDueAt(state: ShardState, kind: CallKind, at: number): number {
     return sentAt + TAKEOVER_POLL_MS[kind];
   if (!needsReplica && sentAt > -Infinity) return Infinity;
   const leaseMs = getLeaseMs(state);
-  const dueAt = sentAt + leaseMs * RENEWAL_FRACTION;
+  const isExpanding =
+    at < state.leaseUntil && replica.runId !== null && replica.caughtUpRunId === null;
+  if (kind === 'lease' && isExpanding) return sentAt + TAKEOVER_POLL_MS.lease;
+  const dueAt = sentAt + Math.min(leaseMs * RENEWAL_FRACTION, INTERVAL_MS_MAX);
   // Sample as soon as the grace period ends, because the shrink waits for that.
   const graceEndsAt = (replica.unansweredSince ?? Infinity) + leaseMs * GRACE_FRACTION;
   return kind === 'sample' && sentAt < graceEndsAt ? Math.min(dueAt, graceEndsAt) : dueAt;

@@ -1,7 +1,7 @@
 import type { Epoch, NodeAddress } from '@undermoon/cluster-meta';
 import type { Clock, Logger } from '@undermoon/runtime';
 import type { LoopResponse, LoopRequest } from '../../session/loop-request.ts';
-import type { MasterPosition } from '../replication/replication-runner.ts';
+import type { MasterPosition } from './position.ts';
 
 export interface YieldedMastersOptions {
   readonly clock: Clock;
@@ -12,7 +12,7 @@ export interface YieldedMastersOptions {
   readonly onChange: () => void;
 }
 
-/** Time to wait for in-flight commands before abandoning their replies. Much shorter than a lease. */
+/** Time to wait for in-flight commands before abandoning their replies. */
 const DRAIN_MS = 1000;
 const POLL_INTERVAL_MS = 2;
 /** After this time the reply is 'busy', and the other proxy retries. */

@@ -9,7 +9,7 @@ import { getReplyText } from '@undermoon/resp';
 import { RedisControlClient, type ControlResult } from '@undermoon/resp/node';
 import type { CancelTimer } from '@undermoon/runtime';
 import type { ServerPermits } from '../../event-loop/server-permits.ts';
-import type { Position } from '../lease/position.ts';
+import type { MasterPosition } from '../lease/position.ts';
 import { parseReading } from '../lease/server-sample.ts';
 import { ShardRunner, type ShardRunnerOptions, type ShardServer } from '../lease/shard-runner.ts';
 import { getServingMode, isWrongRun, mayPromote } from '../lease/shard-state.ts';
@@ -49,9 +49,6 @@ export interface ReplicationStatus extends BackendStatus, Pick<ServerHealth, 'pr
   readonly desired: ReplEntry;
   readonly observed: ObservedRole;
 }
-
-/** A master's replication position: `null` if it is down or not a master, `busy` if it did not reply in time. */
-export type MasterPosition = Position | null | 'busy';
 
 /** Multiple of the command timeout after which the connection is closed. */
 const BUSY_TIMEOUT_FACTOR = 5;

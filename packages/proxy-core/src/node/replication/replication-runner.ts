@@ -2,19 +2,15 @@ import type { Durability, Heartbeat, NodeAddress, ReplEntry } from '@undermoon/c
 import type { CancelTimer } from '@undermoon/runtime';
 import { LOCAL_NODES_MAX } from '../../event-loop/server-permits.ts';
 import { elapsedMs, passTime, startElapsed } from '../lease/elapsed-time.ts';
+import type { MasterPosition } from '../lease/position.ts';
 import { isTakingOver } from '../lease/shard.ts';
 import { getPermit, type LeaseGrant } from '../lease/shard-state.ts';
-import {
-  type MasterPosition,
-  NodeWorker,
-  type NodeWorkerOptions,
-  type ReplicationStatus,
-} from './node-worker.ts';
+import { NodeWorker, type NodeWorkerOptions, type ReplicationStatus } from './node-worker.ts';
 import { UNKNOWN_CONTENTS } from './history.ts';
 import type { ReplicationUser } from './partner-link.ts';
 import { getHealth, getMaster, NOT_OBSERVED } from './replication.ts';
 
-export type { MasterPosition, ReplicationStatus };
+export type { ReplicationStatus };
 export type ReplicationRunnerOptions = Omit<NodeWorkerOptions, 'now'>;
 
 /** Time for the event loops to adopt a routing table and fail the replies that a former master still holds back. */
