@@ -103,7 +103,9 @@ it('previews, adds, rebalances, pauses and cancels', { timeout: 240_000 }, async
   expect(refused).toMatchObject({ code: 1, stdout: '' });
   expect(refused.stderr).toContain('MIGRATION_RUNNING: a slot migration is in progress. ');
   // No Redis server is running.
-  expect((await run('check')).stdout).toMatch(/^MUST NOT FAIL .*\n10\.0\.0\.1 +demo +last copy\n/);
+  expect((await run('check')).stdout).toMatch(
+    /^MUST NOT FAIL .*\n10\.0\.0\.1 +demo +last copy\n.*warning  only one broker /s,
+  );
 });
 
 it(

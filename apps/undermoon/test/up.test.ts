@@ -1,3 +1,5 @@
+import { once } from 'node:events';
+import { createServer, type AddressInfo } from 'node:net';
 import path from 'node:path';
 
 import { freeClusterPort, type RunningProgram } from '@undermoon/testkit';
@@ -125,7 +127,8 @@ describe('a running cluster', () => {
     const json = await cli('status', '--json');
     expect(json).toMatchObject({ code: 0, stderr: '' });
     expect(JSON.parse(json.stdout)).toMatchObject({
-      broker: { url: sandbox.broker },
+      broker: { url: sandbox.broker, isAvailable: true, running: [{ address: at(20) }] },
+      warnings: [],
       clusters: [{ name: 'demo', isHealthy: true, problems: [] }],
       proxies: [
         {
@@ -156,6 +159,42 @@ describe('a running cluster', () => {
         ),
       ),
     );
+  });
+
+  it('is shown by status from one seed proxy if the broker is unreachable', async () => {
+    const status = (...argv: string[]) => sandbox.run(['status', '--broker', at(19), ...argv]);
+    // The seed has another name than the one that the proxy announces.
+    const json = await status('--proxy', `localhost:${PORT + 1}`, '--json');
+    expect(json).toMatchObject({ code: 3, stderr: '' });
+    expect(JSON.parse(json.stdout)).toMatchObject({
+      broker: { isAvailable: false },
+      proxyReports: [
+        {
+          address: at(0),
+          cluster: 'demo',
+          health: 'ok',
+          nodes: [
+            { address: at(1000), role: 'master', slots: '0-8191', state: 'ok' },
+            { address: at(1001), role: 'replica', peer: at(1002), slots: '', state: 'ok' },
+          ],
+        },
+        { address: at(1), nodes: [{ slots: '8192-16383' }, { role: 'replica' }] },
+      ],
+    });
+    const { stdout } = await status('--proxy', `${at(18)},${at(0)}`);
+    expect(stdout).toContain(`broker   http://${at(19)} is unreachable\n`);
+    expect(stdout).toMatch(/ demo +\d+ +ok +\S+ +master +ok +8192-16383\n/);
+    expect(stdout).toMatch(new RegExp(`${at(18)} +- +- +unreachable`));
+  });
+
+  it('uses the next broker of a list if the first does not respond', async () => {
+    const frozen = createServer((socket) => socket.resume().on('error', () => undefined));
+    await once(frozen.listen(0, '127.0.0.1'), 'listening');
+    const brokers = `127.0.0.1:${(frozen.address() as AddressInfo).port},${sandbox.broker}`;
+    // A change, which the client does not send to another broker after a timeout.
+    const end = await sandbox.run(['proxy', 'undrain', at(0), '--broker', brokers]);
+    frozen.close();
+    expect(end).toMatchObject({ code: 0, stderr: '' });
   });
 
   it('creates and deletes a second cluster', async () => {
@@ -302,5 +341,6 @@ describe('a running cluster', () => {
     const status = await sandbox.run(['status', '--broker', sandbox.broker]);
     expect(status).toMatchObject({ code: 1, stdout: '' });
     expect(status.stderr).toContain(`cannot reach the broker at ${sandbox.broker} (from --broker)`);
+    expect(status.stderr).toContain('"undermoon status --proxy <host:port>"');
   });
 });

@@ -1,4 +1,9 @@
-import { createBrokerClient, type BrokerClient } from '@undermoon/broker-api/client';
+import {
+  BrokerClientError,
+  createBrokerClient,
+  isBrokerUnavailable,
+  type BrokerClient,
+} from '@undermoon/broker-api/client';
 import {
   parseClusterName,
   parseNodeAddress,
@@ -19,7 +24,10 @@ export interface ClusterCredentials {
 
 /** Options that every operation accepts. */
 export interface AdminOptions {
-  /** The broker's URL, such as `http://127.0.0.1:7799`, or a client, which is left open. */
+  /**
+   * The broker's URL, such as `http://127.0.0.1:7799`, or a client, which is left open. For replicated brokers,
+   * separate their URLs with commas.
+   */
   readonly broker: string | BrokerClient;
   /** The broker's token. Only used if `broker` is a URL. */
   readonly token?: string | null | undefined;
@@ -64,15 +72,13 @@ export async function runOperation<Options extends AdminOptions, Result>(
   ownOptions: readonly (keyof Options & string)[],
   operation: (context: Context) => Promise<Result>,
 ): Promise<Result> {
-  const known = new Set([...COMMON_OPTIONS, ...ownOptions]);
-  const unknown = Object.keys(options).find((name) => !known.has(name));
-  if (unknown !== undefined) throw new AdminError('INVALID_ARGUMENT', `${unknown}: unknown option`);
+  checkOptionNames(options, [...COMMON_OPTIONS, ...ownOptions]);
   const { signal = new AbortController().signal, token = null } = options;
   const { proxies = null, servers = null } = options.credentials ?? {};
   throwIfAborted(signal);
   const broker =
     typeof options.broker === 'string'
-      ? createBrokerClient({ brokers: [parseBrokerUrl(options.broker)], token })
+      ? await connectToBrokers(parseBrokerUrls(options.broker), token)
       : options.broker;
   try {
     return await operation({ broker, credentials: { proxies, servers }, signal });
@@ -92,15 +98,62 @@ export function runAbortable<Options extends AdminOptions, Result>(
   );
 }
 
+/** @throws AdminError INVALID_ARGUMENT if `options` has a key that is not in `names` */
+export function checkOptionNames(options: object, names: readonly string[]): void {
+  const unknown = Object.keys(options).find((name) => !names.includes(name));
+  if (unknown !== undefined) throw new AdminError('INVALID_ARGUMENT', `${unknown}: unknown option`);
+}
+
 /**
- * Returns the `host:port` of a broker URL. The scheme is optional.
+ * Returns the `host:port` of each broker in a comma-separated list of URLs. The scheme is optional.
  * @param label Names the value in the error message.
  * @throws AdminError INVALID_ARGUMENT
  */
-export function parseBrokerUrl(url: string, label = 'broker'): NodeAddress {
-  const address = parseNodeAddress(url.replace(/^http:\/\//, '').replace(/\/$/, ''));
-  if (address === null) throw invalidArgument(label, 'http://host:port', url);
-  return address;
+export function parseBrokerUrls(urls: string, label = 'broker'): NodeAddress[] {
+  return urls.split(',').map((url) => {
+    const address = parseNodeAddress(
+      url
+        .trim()
+        .replace(/^http:\/\//, '')
+        .replace(/\/$/, ''),
+    );
+    if (address === null) throw invalidArgument(label, 'http://host:port', url);
+    return address;
+  });
+}
+
+const BROKER_PROBE_TIMEOUT_MS = 1000;
+
+/**
+ * Creates a client that starts with the first broker that responds. A change that times out is never sent again, so
+ * without this check every change would fail while the first broker's host is down. The caller closes the client.
+ */
+export async function connectToBrokers(
+  brokers: readonly NodeAddress[],
+  token: string | null,
+): Promise<BrokerClient> {
+  const first = brokers.length > 1 ? await findResponsiveBroker(brokers) : 0;
+  return createBrokerClient({
+    brokers: [...brokers.slice(first), ...brokers.slice(0, first)],
+    token,
+  });
+}
+
+async function findResponsiveBroker(brokers: readonly NodeAddress[]): Promise<number> {
+  for (const [index, broker] of brokers.entries()) {
+    const probe = createBrokerClient({ brokers: [broker], timeoutMs: BROKER_PROBE_TIMEOUT_MS });
+    try {
+      // Unlike the health check, this also needs the broker's storage.
+      await probe.epoch();
+      return index;
+    } catch (error) {
+      if (!(error instanceof BrokerClientError)) throw error;
+      if (!isBrokerUnavailable(error)) return index;
+    } finally {
+      await probe.close();
+    }
+  }
+  return 0;
 }
 
 /**

@@ -14,7 +14,7 @@ export type {
 } from './clusters/scale-cluster.ts';
 export { upgradeCluster } from './clusters/upgrade-cluster.ts';
 export type { UpgradeEvent, UpgradeOptions } from './clusters/upgrade-cluster.ts';
-export { parseBrokerUrl, toAddress, toClusterName } from './context.ts';
+export { connectToBrokers, parseBrokerUrls, toAddress, toClusterName } from './context.ts';
 export type { AdminOptions, ClusterCredentials, ClusterOptions, ProxyOptions } from './context.ts';
 export { AdminError } from './errors.ts';
 export type { AdminErrorCode } from './errors.ts';
@@ -47,6 +47,7 @@ export {
 } from './slot-ranges.ts';
 export type { NodeMigration } from './slot-ranges.ts';
 export { checkHosts } from './status/check-hosts.ts';
+export type { HostCheck } from './status/check-hosts.ts';
 export type { ClusterEvent } from './status/cluster-events.ts';
 export { getStatus } from './status/get-status.ts';
 export type { ClusterStatus, Status } from './status/get-status.ts';
@@ -67,5 +68,8 @@ export type {
   RunningMigration,
   Snapshot,
 } from './status/snapshot.ts';
+export type { RedundancyWarning } from './status/redundancy.ts';
+export { surveyProxies } from './status/survey-proxies.ts';
+export type { SurveyedProxy, SurveyedServer, SurveyOptions } from './status/survey-proxies.ts';
 export { watchCluster } from './status/watch-cluster.ts';
 export type { WatchClusterOptions } from './status/watch-cluster.ts';

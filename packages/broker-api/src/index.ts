@@ -20,6 +20,8 @@ export {
 export type { BrokerMethod, BrokerRoute, BrokerRouteName } from './routes.ts';
 export { brokerConfigSchema, brokerConfigToJson } from './payloads/broker-config.ts';
 export type { BrokerConfig } from './payloads/broker-config.ts';
+export { brokersToJson } from './payloads/brokers.ts';
+export type { RunningBroker } from './payloads/brokers.ts';
 export {
   clusterInfoSchema,
   clusterInfoToJson,

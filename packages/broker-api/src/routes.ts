@@ -29,6 +29,7 @@ export const BROKER_ROUTES = {
   metrics: { method: 'GET', path: '/metrics' },
   openApi: { method: 'GET', path: '/api/v3/openapi.json' },
   version: { method: 'GET', path: '/api/v3/version' },
+  brokers: { method: 'GET', path: '/api/v3/brokers' },
   metadata: { method: 'GET', path: '/api/v3/metadata' },
   restoreMetadata: { method: 'PUT', path: '/api/v3/metadata' },
   clusterNames: { method: 'GET', path: '/api/v3/clusters/names' },

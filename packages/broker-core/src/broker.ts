@@ -77,6 +77,10 @@ class HttpBroker implements Broker {
     return `${host.includes(':') ? `[${host}]` : host}:${this.#port}`;
   }
 
+  get #advertisedAddress(): string {
+    return this.#options.advertiseAddress ?? this.address;
+  }
+
   state(): MetaStore {
     if (this.#running === null) throw new BrokerError('NOT_RUNNING', 'the broker is not running');
     return this.#running.runner.state;
@@ -105,8 +109,7 @@ class HttpBroker implements Broker {
     this.#running = running;
     running.replicator.start();
     running.metrics.start();
-    const advertised = this.#options.advertiseAddress ?? this.address;
-    if (isShared(storage)) storage.announce(`http://${advertised}`);
+    if (isShared(storage)) storage.announce(`http://${this.#advertisedAddress}`);
     logger.info({ address: this.address, epoch: running.runner.state.globalEpoch }, 'broker ready');
   }
 
@@ -241,6 +244,7 @@ class HttpBroker implements Broker {
       apiDocument,
       applyContext,
       onMutation,
+      getAdvertisedAddress: () => this.#advertisedAddress,
       isStopping: () => this.#stopping !== null,
     };
     const app: FastifyInstance = createHttpServer({ ...context, origin: null }, { hub, api });

@@ -82,6 +82,25 @@ describe.skipIf(findEtcd() === null)(
       expect(await second.client.epoch()).toBe(2);
     });
 
+    test('list the running brokers and their leader', async () => {
+      const etcd = await createEtcd();
+      const first = await start(etcd);
+      await add(first.client, 1);
+      const second = await start(etcd);
+      const list = async ({ client }: Started): Promise<Set<unknown>> =>
+        new Set(await client.runningBrokers());
+      const both = new Set([
+        { address: first.broker.address, isLeader: true },
+        { address: second.broker.address, isLeader: false },
+      ]);
+      await expect.poll(() => list(first), { timeout: 10_000 }).toEqual(both);
+      expect(await list(second)).toEqual(both);
+      await first.broker.close();
+      await expect
+        .poll(() => list(second), { timeout: 10_000 })
+        .toEqual(new Set([{ address: second.broker.address, isLeader: true }]));
+    });
+
     test('apply concurrent changes through all brokers exactly once', async () => {
       const etcd = await createEtcd();
       const all = [await start(etcd), await start(etcd), await start(etcd)];

@@ -73,6 +73,7 @@ const proxyBody = (n: number): object => ({
 const CALLS: readonly Call[] = [
   ['health', 200],
   ['ready', 200],
+  ['brokers', 200],
   ['metrics', 200],
   ['version', 200],
   ['openApi', 200],

@@ -45,11 +45,12 @@ export async function explainBrokerErrors<T>(
     return await run();
   } catch (error) {
     if (!(error instanceof BrokerClientError)) throw error;
-    throw explain(target, error);
+    throw explainBrokerError(target, error);
   }
 }
 
-function explain(target: BrokerTarget, error: BrokerClientError): CommandError {
+/** Describes a failed broker request and what to do about it. */
+export function explainBrokerError(target: BrokerTarget, error: BrokerClientError): CommandError {
   const { url, chosenBy } = target;
   switch (error.code) {
     case 'BROKER_UNREACHABLE':

@@ -1,8 +1,8 @@
 import path from 'node:path';
 
-import { parseBrokerUrl } from '@undermoon/admin';
+import { connectToBrokers, parseBrokerUrls } from '@undermoon/admin';
 import { readRunFile } from '@undermoon/local-cluster';
-import { createBrokerClient, type BrokerClient } from '@undermoon/broker-api/client';
+import type { BrokerClient } from '@undermoon/broker-api/client';
 import type { NodeAddress } from '@undermoon/cluster-meta';
 
 import type { Flag, Invocation } from '../command-line.ts';
@@ -10,7 +10,7 @@ import type { Flag, Invocation } from '../command-line.ts';
 const BROKER_FLAG: Flag = {
   name: 'broker',
   value: 'url',
-  doc: 'Broker URL (default: $UNDERMOON_BROKER, then the broker of "undermoon up" in ./.undermoon, then http://127.0.0.1:7799)',
+  doc: 'Broker URL, or several separated by commas (default: $UNDERMOON_BROKER, then the broker of "undermoon up" in ./.undermoon, then http://127.0.0.1:7799)',
 };
 
 /** Flags of every command that connects to a broker. */
@@ -19,9 +19,10 @@ export const BROKER_FLAGS: readonly Flag[] = [
   { name: 'json', doc: 'Print JSON, one object per line' },
 ];
 
-/** The broker to connect to, and the source of its URL. */
+/** The brokers to connect to, and the source of their URLs. */
 export interface BrokerTarget {
-  readonly address: NodeAddress;
+  readonly addresses: readonly NodeAddress[];
+  /** The URLs of all of them, separated by commas. */
   readonly url: string;
   readonly chosenBy: string;
   /** The bearer token for requests that modify metadata. */
@@ -55,7 +56,7 @@ export async function withBroker<T>(
   target: BrokerTarget,
   callback: (broker: BrokerClient) => Promise<T>,
 ): Promise<T> {
-  const broker = createBrokerClient({ brokers: [target.address], token: target.token });
+  const broker = await connectToBrokers(target.addresses, target.token);
   try {
     return await callback(broker);
   } finally {
@@ -64,6 +65,6 @@ export async function withBroker<T>(
 }
 
 function parseTarget(text: string, chosenBy: string): Omit<BrokerTarget, 'token'> {
-  const address = parseBrokerUrl(text, chosenBy);
-  return { address, url: `http://${address}`, chosenBy };
+  const addresses = parseBrokerUrls(text, chosenBy);
+  return { addresses, url: addresses.map((address) => `http://${address}`).join(','), chosenBy };
 }

@@ -19,7 +19,7 @@ import type { ClusterName, MigrationTask } from '@undermoon/cluster-meta';
 
 import { readInteger, usage, type Command, type Invocation } from '../command-line.ts';
 import { CommandError } from '../errors.ts';
-import { printJson, printText } from '../output/print.ts';
+import { formatWarning, printJson, printText } from '../output/print.ts';
 import { ScalingPrinter } from '../output/scaling-printer.ts';
 import { formatTable } from '../output/status-table.ts';
 import { withStopSignals } from '../stop-signals.ts';
@@ -122,7 +122,9 @@ export const SCALE_COMMANDS: readonly Command[] = [
     name: 'check',
     args: [],
     summary: 'List the hosts whose failure a cluster could not tolerate right now.',
-    details: 'Checks that a spare proxy could replace each host and that every replica is in sync.',
+    details:
+      'Checks that a spare proxy could replace each host and that every replica is in sync.\n' +
+      'Warns if the brokers would not survive the loss of a host, or if both proxies of a chunk are in one zone.',
     flags: BROKER_FLAGS,
     examples: ['undermoon check'],
     run: (invocation) => runWithBroker(invocation, check),
@@ -335,11 +337,13 @@ async function describeIdleCluster(broker: BrokerClient, name: ClusterName): Pro
 }
 
 async function check({ admin, invocation }: Call): Promise<void> {
-  const { hostsCannotFail, clusters } = await checkHosts(admin);
-  if (invocation.has('json')) printJson({ hostsCannotFail, clusters });
-  else if (hostsCannotFail.length === 0)
-    printText('the failure of any single host can be tolerated');
-  else {
+  const { hostsCannotFail, clusters, warnings } = await checkHosts(admin);
+  if (invocation.has('json')) return printJson({ hostsCannotFail, clusters, warnings });
+  if (hostsCannotFail.length === 0) {
+    const isBrokerAtRisk = warnings.some(({ code }) => code !== 'CHUNK_IN_ONE_ZONE');
+    const exception = isBrokerAtRisk ? ", except for the broker's" : '';
+    printText(`the failure of any single host can be tolerated${exception}`);
+  } else {
     const reasonLabels = { NO_REPLACEMENT: 'no free proxy to replace it', LAST_COPY: 'last copy' };
     const rows = clusters.flatMap(({ name, hosts }) =>
       hosts.map(({ host, reason }) => [host, name, reasonLabels[reason]]),
@@ -347,6 +351,7 @@ async function check({ admin, invocation }: Call): Promise<void> {
     const bare = clusters.length === 0 ? hostsCannotFail.map((host) => [host, '', '']) : rows;
     printText(formatTable(['MUST NOT FAIL', 'CLUSTER', 'REASON'], bare));
   }
+  for (const warning of warnings) printText(formatWarning(warning));
 }
 
 async function preview(

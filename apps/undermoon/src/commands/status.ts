@@ -9,12 +9,21 @@ import {
   type ClusterStatus,
   type Status,
 } from '@undermoon/admin';
+import { BrokerClientError, isBrokerUnavailable } from '@undermoon/broker-api/client';
 
 import type { Command, Invocation } from '../command-line.ts';
-import { hasColor, NO_CLUSTERS, NO_PROXIES, printJson, printText } from '../output/print.ts';
+import {
+  formatWarning,
+  hasColor,
+  NO_CLUSTERS,
+  NO_PROXIES,
+  printJson,
+  printText,
+} from '../output/print.ts';
 import { formatStatusTable } from '../output/status-table.ts';
-import { runWithBroker } from './broker-call.ts';
+import { runWithBroker, type Call } from './broker-call.ts';
 import { BROKER_FLAGS } from './broker-target.ts';
+import { printStatusWithoutBroker, PROXY_FLAG, readSeeds } from './status-without-broker.ts';
 
 /** The exit code when an administrator must act, for example because a failover could lose data. */
 const EXIT_NEEDS_ATTENTION = 3;
@@ -28,22 +37,43 @@ export const STATUS_COMMAND: Command = {
     'Queries the broker, every proxy and every Redis server, and lists shards, roles, slots and health.\n' +
     'Exits with code 3 if manual action is required: a failover is blocked because it could lose data,\n' +
     'no coordinator is running, failover is suspended because most proxies failed at once,\n' +
-    'or the broker has outdated metadata or cannot persist it.',
-  flags: BROKER_FLAGS,
-  examples: ['undermoon status', 'undermoon status --broker http://10.0.0.5:7799 --json'],
-  run: (invocation) =>
-    runWithBroker(invocation, async ({ admin, brokerUrl }) => {
-      const status = await getStatus(admin);
-      if (invocation.has('json')) printJson(toStatusJson(brokerUrl, status));
-      else printText(formatStatus(brokerUrl, status, invocation));
-      return status.needsAttention ? EXIT_NEEDS_ATTENTION : 0;
-    }),
+    'or the broker has outdated metadata or cannot persist it.\n' +
+    'If no broker is available, --proxy shows what the proxies know, and also exits with code 3.',
+  flags: [PROXY_FLAG, ...BROKER_FLAGS],
+  examples: [
+    'undermoon status',
+    'undermoon status --broker http://10.0.0.5:7799 --json',
+    'undermoon status --proxy 10.0.1.1:6001',
+  ],
+  run: (invocation) => runWithBroker(invocation, showStatus),
 };
+
+async function showStatus(call: Call): Promise<number> {
+  const { admin, brokerUrl, invocation } = call;
+  const seeds = readSeeds(invocation);
+  try {
+    const status = await getStatus(admin);
+    if (invocation.has('json')) printJson(toStatusJson(brokerUrl, status));
+    else printText(formatStatus(brokerUrl, status, invocation));
+    return status.needsAttention ? EXIT_NEEDS_ATTENTION : 0;
+  } catch (error) {
+    if (!(error instanceof BrokerClientError) || !isBrokerUnavailable(error)) throw error;
+    await printStatusWithoutBroker(call, seeds, error);
+    return EXIT_NEEDS_ATTENTION;
+  }
+}
 
 function toStatusJson(url: string, status: Status): unknown {
   const { epoch, massFailures, blocked, proxies } = status.snapshot;
   return {
-    broker: { url, version: status.brokerVersion, problem: status.brokerProblem },
+    broker: {
+      url,
+      isAvailable: true,
+      version: status.brokerVersion,
+      problem: status.brokerProblem,
+      running: status.brokers,
+    },
+    warnings: status.warnings,
     coordinators: { problem: status.coordinatorProblem, massFailures },
     epoch,
     clusters: status.clusters,
@@ -54,7 +84,11 @@ function toStatusJson(url: string, status: Status): unknown {
 
 function formatStatus(url: string, status: Status, invocation: Invocation): string {
   const { snapshot, brokerVersion, brokerProblem, coordinatorProblem } = status;
-  const lines = [`broker   ${url} (API version ${brokerVersion})`, `epoch    ${snapshot.epoch}`];
+  const lines = [
+    `broker   ${url} (API version ${brokerVersion})`,
+    ...formatBrokers(status),
+    `epoch    ${snapshot.epoch}`,
+  ];
   if (brokerProblem !== null) lines.push(`         ${brokerProblem}`);
   if (coordinatorProblem !== null) lines.push(`failover ${coordinatorProblem}`);
   for (const problem of status.massFailureProblems) lines.push(`failover ${problem}`);
@@ -71,10 +105,19 @@ function formatStatus(url: string, status: Status, invocation: Invocation): stri
     }
     if (isFailed) lines.push(`failed   ${address}: ${describeFailedProxy(proxy)}`);
   }
+  lines.push(...status.warnings.map(formatWarning));
   if (snapshot.proxies.length > 0) {
     lines.push('', formatStatusTable(snapshot, { hasColor: hasColor(invocation.env) }));
   } else if (isComplete) lines.push(NO_PROXIES);
   return lines.join('\n');
+}
+
+function formatBrokers({ brokers }: Status): string[] {
+  if (brokers === null || brokers.length < 2) return [];
+  const names = brokers.map(({ address, isLeader }) =>
+    isLeader ? `${address} (leader)` : address,
+  );
+  return [`         ${brokers.length} running: ${names.join(', ')}`];
 }
 
 function formatCluster({ name, problems, migrations }: ClusterStatus): string[] {

@@ -1,9 +1,16 @@
+import type { RedundancyWarning } from '@undermoon/admin';
+
 /** Printed instead of an empty cluster list. */
 export const NO_CLUSTERS = 'no clusters yet: undermoon cluster create NAME --nodes 4';
 
 /** Printed instead of an empty proxy list. */
 export const NO_PROXIES =
   'no proxies yet: undermoon proxy add HOST:PORT --redis HOST:PORT,HOST:PORT';
+
+/** Formats a warning for `status` and `check`. */
+export function formatWarning({ message }: RedundancyWarning): string {
+  return `warning  ${message}`;
+}
 
 /** Prints one JSON document on stdout. */
 export function printJson(value: unknown): void {

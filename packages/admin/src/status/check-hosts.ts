@@ -4,20 +4,36 @@ import { runAbortable, type AdminOptions } from '../context.ts';
 import { AdminError } from '../errors.ts';
 import { addLastCopyRisks } from './host-risks.ts';
 import { takeSnapshot } from './inspector.ts';
+import {
+  fetchRunningBrokers,
+  findRedundancyWarnings,
+  type RedundancyWarning,
+} from './redundancy.ts';
 import { describeMetadataConflicts, type Snapshot } from './snapshot.ts';
+
+/** The result of `checkHosts`. */
+export interface HostCheck extends ResourceCheck {
+  /** Single points of failure among the brokers and zones. */
+  readonly warnings: readonly RedundancyWarning[];
+}
 
 /**
  * Finds the hosts that must not fail now, because no spare proxy could replace them or because
  * they hold the only complete copy of some keys.
  * @throws AdminError REFUSED if that cannot be determined
  */
-export function checkHosts(options: AdminOptions): Promise<ResourceCheck> {
+export function checkHosts(options: AdminOptions): Promise<HostCheck> {
   return runAbortable(options, [], async ({ broker, credentials }) => {
     const snapshot = await takeSnapshot(broker, credentials);
     checkConclusive(snapshot);
-    const [resources, store] = await Promise.all([broker.checkResources(), broker.store()]);
+    const [resources, store, brokers] = await Promise.all([
+      broker.checkResources(),
+      broker.store(),
+      fetchRunningBrokers(broker),
+    ]);
     const hosts = new Map([...store.proxies].map(([address, { host }]) => [address, host]));
-    return addLastCopyRisks(resources, snapshot, hosts);
+    const warnings = findRedundancyWarnings(store, brokers);
+    return { ...addLastCopyRisks(resources, snapshot, hosts), warnings };
   });
 }
 

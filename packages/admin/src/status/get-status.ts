@@ -1,7 +1,13 @@
+import type { RunningBroker } from '@undermoon/broker-api/client';
 import type { ClusterName } from '@undermoon/cluster-meta';
 
 import { runAbortable, type AdminOptions } from '../context.ts';
 import { takeSnapshot } from './inspector.ts';
+import {
+  fetchRunningBrokers,
+  findRedundancyWarnings,
+  type RedundancyWarning,
+} from './redundancy.ts';
 import {
   describeMassFailures,
   findBrokerProblem,
@@ -24,6 +30,10 @@ export interface ClusterStatus {
 /** The result of `getStatus`. */
 export interface Status {
   readonly brokerVersion: string;
+  /** The running brokers, or `null` if their storage does not track them. */
+  readonly brokers: readonly RunningBroker[] | null;
+  /** Single points of failure. They affect neither `isHealthy` nor `needsAttention`. */
+  readonly warnings: readonly RedundancyWarning[];
   /** Why the broker cannot make changes, or `null`. */
   readonly brokerProblem: string | null;
   /** Set if no coordinator appears to be running. */
@@ -39,12 +49,14 @@ export interface Status {
 
 /**
  * Queries the broker, every proxy and every Redis server. A server that does not reply is
- * reported in the result; only a failed broker request throws.
+ * reported in the result; only a failed broker request throws. Without a broker, use `surveyProxies`.
  */
 export function getStatus(options: AdminOptions): Promise<Status> {
   return runAbortable(options, [], async ({ broker, credentials }) => {
-    const [brokerVersion, snapshot] = await Promise.all([
+    const [brokerVersion, brokers, store, snapshot] = await Promise.all([
       broker.version(),
+      fetchRunningBrokers(broker),
+      broker.store(),
       takeSnapshot(broker, credentials),
     ]);
     const clusters = snapshot.clusters.map((name) => {
@@ -62,6 +74,8 @@ export function getStatus(options: AdminOptions): Promise<Status> {
       brokerProblem !== null;
     return {
       brokerVersion,
+      brokers,
+      warnings: findRedundancyWarnings(store, brokers),
       brokerProblem,
       coordinatorProblem,
       massFailureProblems,

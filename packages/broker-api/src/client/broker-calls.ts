@@ -8,6 +8,7 @@ import type {
   ProxyMeta,
 } from '@undermoon/cluster-meta';
 import type { BrokerConfig } from '../payloads/broker-config.ts';
+import type { RunningBroker } from '../payloads/brokers.ts';
 import type { ClusterInfo, ConfigChanges } from '../payloads/cluster.ts';
 import type { EpochRecovery } from '../payloads/epoch.ts';
 import type { MetaStore } from '../payloads/meta-store.ts';
@@ -39,6 +40,11 @@ export interface BrokerCalls {
   health(): Promise<boolean>;
   /** Returns the reason the broker cannot currently persist changes, or `null` if it is ready. */
   unreadiness(): Promise<string | null>;
+  /**
+   * Lists the running brokers that share this broker's metadata, including itself, or returns `null` if its storage
+   * does not track them. A 0.6 broker responds with METHOD_NOT_ALLOWED or ROUTE_NOT_FOUND.
+   */
+  runningBrokers(): Promise<readonly RunningBroker[] | null>;
   epoch(): Promise<Epoch>;
   /** Returns the complete metadata dump as unvalidated JSON. */
   metadata(): Promise<unknown>;

@@ -1,6 +1,7 @@
 import { migrationTaskToJson } from '@undermoon/cluster-meta';
 import { z } from 'zod';
 import { brokerConfigSchema, brokerConfigToJson } from '../payloads/broker-config.ts';
+import { brokersSchema } from '../payloads/brokers.ts';
 import { clusterInfoSchema, clusterSchema } from '../payloads/cluster.ts';
 import { clusterMemorySchema } from '../payloads/cluster-memory.ts';
 import { epochPayloadSchema, epochRecoverySchema } from '../payloads/epoch.ts';
@@ -74,6 +75,7 @@ function brokerCalls(api: Requests): BrokerCalls {
         throw error;
       }
     },
+    runningBrokers: async () => (await api.read('brokers', brokersSchema)).brokers,
     epoch: () => api.read('epoch', epochPayloadSchema),
     metadata: () => api.read('metadata', z.unknown()),
     store: () => api.read('metadata', metaStoreSchema),

@@ -60,8 +60,8 @@ export class BrokerList {
   }
 }
 
-// EXTERNAL and EXTERNAL_TIMEOUT mean that this broker cannot reach the shared storage. Another one might.
-function isBrokerUnavailable({ code }: BrokerClientError): boolean {
+/** Checks whether a request failed because the broker is unreachable, or cannot reach its shared storage. */
+export function isBrokerUnavailable({ code }: BrokerClientError): boolean {
   return (
     code === 'BROKER_UNREACHABLE' ||
     code === 'BROKER_TIMEOUT' ||

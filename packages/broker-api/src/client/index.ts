@@ -1,6 +1,8 @@
 export { createBrokerClient } from './broker-client.ts';
 export type { BrokerClient, WatchOptions } from './broker-calls.ts';
 export type { ClusterChange } from './cluster-change.ts';
+export { isBrokerUnavailable } from './broker-list.ts';
+export type { RunningBroker } from '../payloads/brokers.ts';
 export { fitsInMemory } from '../payloads/cluster-memory.ts';
 export type { MetaStore, StoredProxy } from '../payloads/meta-store.ts';
 export type { ResourceCheck } from '../payloads/resource-check.ts';

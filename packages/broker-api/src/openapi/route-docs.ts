@@ -2,6 +2,7 @@ import { z } from 'zod';
 import type { BrokerErrorCode } from '../codes.ts';
 import { auditPayloadSchema, auditQuerySchema } from '../payloads/audit.ts';
 import { brokerConfigSchema } from '../payloads/broker-config.ts';
+import { brokersSchema } from '../payloads/brokers.ts';
 import { clusterInfoSchema, clusterSchema, configChangesSchema } from '../payloads/cluster.ts';
 import { epochPayloadSchema, epochRecoverySchema } from '../payloads/epoch.ts';
 import {
@@ -92,6 +93,12 @@ export const ROUTE_DOCS: Readonly<Record<BrokerRouteName, RouteDoc>> = {
       'Readiness check: the broker is not shutting down, its storage works, and a leader exists.',
     response: json(statusSchema),
     codes: ['NOT_READY', 'SHUTTING_DOWN'],
+  },
+  brokers: {
+    tag: 'broker',
+    summary:
+      'Lists the running brokers that share this metadata, or null if the storage does not track them.',
+    response: json(brokersSchema),
   },
   metrics: {
     tag: 'broker',

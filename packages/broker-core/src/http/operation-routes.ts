@@ -1,4 +1,5 @@
-import { auditEntryToJson, auditQuerySchema } from '@undermoon/broker-api';
+import { auditEntryToJson, auditQuerySchema, brokersToJson } from '@undermoon/broker-api';
+import { parseNodeAddress } from '@undermoon/cluster-meta';
 import { BrokerError } from '../errors.ts';
 import { isShared } from '../persistence/meta-storage.ts';
 import {
@@ -11,9 +12,10 @@ import {
   type RouteDefinition,
 } from './route-definition.ts';
 
-/** Routes for operating a broker: readiness, metrics, the audit log and the API description. */
+/** Routes for operating a broker: readiness, the list of brokers, metrics, the audit log and the API description. */
 export const OPERATION_ROUTES: readonly RouteDefinition[] = [
   { route: 'ready', handle: readiness },
+  { route: 'brokers', handle: listBrokers },
   { route: 'metrics', handle: metrics },
   { route: 'audit', handle: audit },
   { route: 'openApi', handle: ({ apiDocument }) => document(apiDocument) },
@@ -47,6 +49,22 @@ function formatSaveFailure({ message, cause }: BrokerError): string {
 
 function notReady(message: string): RouteReply {
   return { ok: false, code: 'NOT_READY', message };
+}
+
+async function listBrokers({ options, getAdvertisedAddress }: RouteContext): Promise<RouteReply> {
+  const { storage } = options;
+  const self = `http://${getAdvertisedAddress()}`;
+  const urls = isShared(storage) ? await storage.listBrokers?.() : [];
+  if (urls === undefined) return json(brokersToJson({ brokers: null }));
+  const writer = isShared(storage) ? storage.writer : null;
+  // A broker that has just started may not have registered itself yet.
+  const brokers = [...new Set([self, ...urls])].toSorted().flatMap((url) => {
+    const address = parseNodeAddress(url.replace('http://', ''));
+    const isLeader =
+      writer?.kind === 'other' ? url === writer.url : url === self && writer?.kind !== 'none';
+    return address === null ? [] : [{ address, isLeader }];
+  });
+  return json(brokersToJson({ brokers }));
 }
 
 async function metrics({ metrics: registry }: RouteContext): Promise<RouteReply> {

@@ -35,6 +35,8 @@ export interface RouteContext {
   readonly apiDocument: JsonDocument;
   /** The sender of the request, for the audit log, or `null` for the broker's own actions. */
   readonly origin: Origin | null;
+  /** Returns the `host:port` at which other brokers reach this one. */
+  readonly getAdvertisedAddress: () => string;
   /** Returns true once shutdown has started. */
   readonly isStopping: () => boolean;
   /** Records a mutation that did not go through the runner. */

@@ -56,6 +56,11 @@ export interface SharedStorage extends MetaStorage {
   onChange(listener: (before: MetaStore | null, after: MetaStore) => void): void;
   /** Called once the broker is reachable at `url`. From then on it may become the writer. */
   announce(url: string): void;
+  /**
+   * Lists the URLs that the running brokers have announced. Omit it if the storage does not track them. Rejects
+   * with EXTERNAL or EXTERNAL_TIMEOUT.
+   */
+  listBrokers?(): Promise<readonly string[]>;
 }
 
 /** Checks whether a storage can be changed by other brokers. */

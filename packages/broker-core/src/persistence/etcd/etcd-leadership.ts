@@ -3,7 +3,7 @@ import { z } from 'zod';
 import { parsePayloadText } from '@undermoon/broker-api';
 import { BrokerError } from '../../errors.ts';
 import type { EtcdClient } from './etcd-client.ts';
-import { base64, type EtcdEntry } from './etcd-wire.ts';
+import { base64, endOfPrefix, type EtcdEntry } from './etcd-wire.ts';
 import type { Writer } from '../meta-storage.ts';
 
 // Leader election is a single loop, woken by a timer and by the watch:
@@ -12,6 +12,8 @@ import type { Writer } from '../meta-storage.ts';
 //
 // The leader key is attached to the lease and expires with it. Acting on the last value read is safe, because every
 // write uses the key's create revision as a fencing token.
+//
+// Every broker also attaches the key `brokers/<url>` to its lease, so these keys list the running brokers.
 
 /** Options for `EtcdLeadership`. */
 export interface EtcdLeadershipOptions {
@@ -35,6 +37,7 @@ interface Leader {
 }
 
 const TICKS_PER_TTL = 4;
+const BROKERS_PREFIX = 'brokers/';
 const STOP_MS_MAX = 1000;
 const NONE: Writer = { kind: 'none' };
 const SELF: Writer = { kind: 'self' };
@@ -53,6 +56,8 @@ export class EtcdLeadership {
   #leader: Leader | null = null;
   #writer: Writer = NONE;
   #lease: string | null = null;
+  /** The lease to which this broker's own key is attached. */
+  #registeredLease: string | null = null;
   #renewedAt = Number.NEGATIVE_INFINITY;
   #wake: () => void = () => undefined;
   #watched: { readonly endpoint: string; readonly controller: AbortController } | null = null;
@@ -94,6 +99,17 @@ export class EtcdLeadership {
       signal.addEventListener('abort', settle);
       this.#waiters.add(settle);
     });
+  }
+
+  /** Lists the URLs of the brokers whose lease has not expired. */
+  async listBrokers(): Promise<readonly string[]> {
+    const prefix = `${this.#options.prefix}${BROKERS_PREFIX}`;
+    const { reads } = await this.#options.client.transaction({
+      compare: [],
+      success: [{ request_range: { key: base64(prefix), range_end: base64(endOfPrefix(prefix)) } }],
+      failure: [],
+    });
+    return reads.flat().map(({ key }) => key.slice(prefix.length));
   }
 
   start(url: string): void {
@@ -153,6 +169,17 @@ export class EtcdLeadership {
       await this.#campaign(url, this.#lease);
       await this.#options.refresh();
     }
+    await this.#register(url);
+  }
+
+  async #register(url: string): Promise<void> {
+    const { client, prefix } = this.#options;
+    const lease = this.#lease;
+    if (lease === null || lease === this.#registeredLease || this.#stopping.signal.aborted) return;
+    const key = base64(`${prefix}${BROKERS_PREFIX}${url}`);
+    const success = [{ request_put: { key, value: '', lease } }];
+    await client.transaction({ compare: [], success, failure: [] });
+    this.#registeredLease = lease;
   }
 
   async #renew(): Promise<void> {

@@ -149,6 +149,10 @@ class EtcdStorage implements SharedStorage {
     if (!this.#isClosed) this.#leadership.start(url);
   }
 
+  listBrokers(): Promise<readonly string[]> {
+    return this.#leadership.listBrokers();
+  }
+
   async close(): Promise<void> {
     if (this.#isClosed) return;
     this.#isClosed = true;

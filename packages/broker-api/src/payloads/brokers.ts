@@ -1,0 +1,28 @@
+import type { NodeAddress } from '@undermoon/cluster-meta';
+import { z } from 'zod';
+import { nodeAddressSchema } from './primitives.ts';
+import { toWire, wireObject } from './wire-names.ts';
+
+/** A running broker. */
+export interface RunningBroker {
+  /** Its `advertise_address`, or its listen address if that is not set. */
+  readonly address: NodeAddress;
+  /** It applies all changes. A broker that does not share its storage is always the leader. */
+  readonly isLeader: boolean;
+}
+
+/** Response of `GET /brokers`. */
+export interface BrokersPayload {
+  /** Sorted by address, or `null` if the storage (HTTP or Kubernetes) does not track the brokers that share it. */
+  readonly brokers: readonly RunningBroker[] | null;
+}
+
+/** Parses `{"brokers": [{"address": "10.0.0.1:7799", "is_leader": true}]}`. */
+export const brokersSchema: z.ZodType<BrokersPayload> = z.object({
+  brokers: z.array(wireObject({ address: nodeAddressSchema, is_leader: z.boolean() })).nullable(),
+});
+
+/** Converts a `BrokersPayload` to its JSON form. */
+export function brokersToJson({ brokers }: BrokersPayload): unknown {
+  return { brokers: brokers?.map(toWire) ?? null };
+}
