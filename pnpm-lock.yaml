@@ -670,6 +670,9 @@ importers:
 
   tools/bench:
     dependencies:
+      '@undermoon/admin':
+        specifier: workspace:*
+        version: link:../../packages/admin
       '@undermoon/cluster-meta':
         specifier: workspace:*
         version: link:../../packages/cluster-meta
@@ -754,6 +757,9 @@ importers:
 
   tools/e2e:
     dependencies:
+      '@undermoon/admin':
+        specifier: workspace:*
+        version: link:../../packages/admin
       '@undermoon/broker-api':
         specifier: workspace:*
         version: link:../../packages/broker-api
@@ -763,6 +769,9 @@ importers:
       '@undermoon/cluster-meta':
         specifier: workspace:*
         version: link:../../packages/cluster-meta
+      '@undermoon/failover':
+        specifier: workspace:*
+        version: link:../../packages/failover
       '@undermoon/kubernetes-client':
         specifier: workspace:*
         version: link:../../packages/kubernetes-client

@@ -1,3 +1,4 @@
+import { isInLab } from '@undermoon/e2e/chaos/enter-lab';
 import { runAllocation } from './allocation/run-allocation.ts';
 import { parseCommandLine, USAGE } from './command-line.ts';
 import { runDurability } from './durability/run-durability.ts';
@@ -11,6 +12,8 @@ import { runProxy } from './run-proxy.ts';
 const USAGE_ERROR = 2;
 
 process.exitCode = await main(process.argv.slice(2));
+// A lab listens for the exit of its parent, so it would not end by itself.
+if (isInLab()) process.exit();
 
 async function main(argv: readonly string[]): Promise<number> {
   try {

@@ -27,6 +27,12 @@ export type BenchCommand =
       readonly isWritten: boolean;
       readonly rounds: number;
       readonly only: readonly string[];
+      /** Number of clusters that run rounds concurrently, or `null` for the default of each subject. */
+      readonly clusters: number | null;
+      /** Duration of the `overload` row, or `null` to omit it. */
+      readonly overloadMinutes: number | null;
+      /** Duration of the `control-plane-down` row, or `null` to omit it. */
+      readonly controlPlaneDownMinutes: number | null;
     }
   | {
       readonly kind: 'durability';
@@ -69,11 +75,17 @@ pnpm bench proxy [--json] [--quick] [--rounds N] [--only NAME]... [--write] [--n
   --no-build   measure the existing apps/undermoon-proxy/dist
   Exits with 0 if all measured goals are met, 1 if any is missed, and 3 if none is missed but some are inconclusive.
 
-pnpm bench failover [--json] [--rounds N] [--only NAME]... [--write] [--no-build]
+pnpm bench failover [--json] [--rounds N] [--only NAME]... [--clusters N] [--write] [--no-build]
+                    [--overload MINUTES] [--control-plane-down MINUTES]
   Measures the write outage after a fault and the impact of a planned switchover, compared with Redis Cluster.
-  The default 30 rounds per fault take about 40 minutes. Exits with 1 if a goal is missed.
-  --only NAME  undermoon, redis-2000 or redis-15000 (repeatable)
-  --write      update the table in docs/operations/reliability.md
+  The default is 30 rounds per row. Exits with 1 if a goal is missed, and 77 without network namespaces.
+  --only NAME   a subject (undermoon, redis-2000, or redis-15000, which runs only on request) or a row (host-killed,
+                host-frozen, host-partitioned, redis-killed, replica-lost, planned); repeatable
+  --clusters N  clusters that run rounds concurrently (default: 3 of undermoon, 6 of Redis Cluster)
+  --overload MINUTES            write while 10 busy loops per core run
+  --control-plane-down MINUTES  write while the broker and the coordinators are down
+                With either of these two, other rows run only if --only names them.
+  --write       update the table in docs/operations/reliability.md
 
 pnpm bench durability [--json] [--quick] [--rounds N] [--write] [--no-build]
   Measures the cost of acknowledging writes only after they are replicated. Exits with 1 if the goal is missed.
@@ -114,6 +126,9 @@ const OPTIONS = {
   write: { type: 'boolean', default: false },
   'no-build': { type: 'boolean', default: false },
   base: { type: 'string' },
+  clusters: { type: 'string' },
+  overload: { type: 'string' },
+  'control-plane-down': { type: 'string' },
   where: { type: 'boolean', default: false },
   help: { type: 'boolean', short: 'h', default: false },
 } as const;
@@ -152,7 +167,17 @@ export function parseCommandLine(argv: readonly string[]): BenchCommand {
     const { isJson, isBuilt, only } = shared;
     const rounds =
       values.rounds === undefined ? FAILOVER_ROUNDS : parseRounds(values.rounds, false);
-    return { kind, isJson, isBuilt, only, rounds, isWritten: values.write };
+    return {
+      kind,
+      isJson,
+      isBuilt,
+      only,
+      rounds,
+      isWritten: values.write,
+      clusters: parsePositive('clusters', values.clusters),
+      overloadMinutes: parsePositive('overload', values.overload),
+      controlPlaneDownMinutes: parsePositive('control-plane-down', values['control-plane-down']),
+    };
   }
   if (kind === 'durability') {
     const { isJson, isQuick, isBuilt } = shared;
@@ -182,4 +207,10 @@ function parseRounds(text: string | undefined, isQuick: boolean): number {
     throw new Error(`--rounds must be an integer from 1 to ${ROUNDS_MAX}`);
   }
   return rounds;
+}
+
+function parsePositive(name: string, text: string | undefined): number | null {
+  if (text === undefined) return null;
+  if (!(Number(text) > 0)) throw new Error(`--${name} must be a number above 0`);
+  return Number(text);
 }

@@ -1,104 +1,111 @@
-import { stringKeySlot } from '@undermoon/slots';
-import {
-  RawClient,
-  type RedisCluster,
-  type RedisServer,
-  startRedisCluster,
-} from '@undermoon/testkit';
-import type { FailoverSubject, FaultKind } from './subject.ts';
-import type { AffectedKey } from './outage.ts';
+import { LabRedis } from '@undermoon/e2e/chaos/data-host';
+import type { Host, Network } from '@undermoon/e2e/chaos/network';
+import { queryFields, queryText } from '@undermoon/e2e/query-node';
+import { keySlot, until } from '@undermoon/testkit';
+import type { FailoverSubject } from './subject.ts';
 
-const SLOTS = [
+const PORT = 7001;
+const READY = { timeoutMs: 120_000, intervalMs: 200 };
+const SLOT_RANGES = [
   [0, 5460],
   [5461, 10_922],
   [10_923, 16_383],
-];
+] as const;
 
-/** Starts a Redis Cluster with three masters and three replicas. */
-export async function startRedisSubject(nodeTimeoutMs: number): Promise<FailoverSubject> {
-  const args = ['--cluster-node-timeout', `${nodeTimeoutMs}`];
-  const cluster = await startRedisCluster({ slots: SLOTS, hasReplicas: true, args });
-  return new RedisSubject(`Redis Cluster, node timeout ${nodeTimeoutMs} ms`, cluster);
+interface Node {
+  readonly host: Host;
+  readonly server: LabRedis;
 }
 
-class RedisSubject implements FailoverSubject {
-  readonly #cluster: RedisCluster;
-  readonly name: string;
-  readonly #servers: readonly RedisServer[];
-  #failed: RedisServer | null = null;
-  #isFrozen = false;
+interface Shard {
+  readonly range: readonly [number, number];
+  readonly nodes: readonly [Node, Node];
+}
 
-  constructor(name: string, cluster: RedisCluster) {
-    this.name = name;
-    this.#cluster = cluster;
-    this.#servers = cluster.nodes;
-  }
+/** Starts a Redis Cluster with three masters and three replicas, each on its own host. */
+export async function startRedisSubject(
+  network: Network,
+  prefix: string,
+  nodeTimeoutMs: number,
+): Promise<FailoverSubject> {
+  const flags = ['--cluster-enabled', 'yes', '--cluster-node-timeout', `${nodeTimeoutMs}`];
+  const startNode = (name: string): Node => {
+    const host = network.host(`${prefix}${name}`);
+    const server = new LabRedis(network, host, PORT, flags);
+    server.start();
+    return { host, server };
+  };
+  const shards = SLOT_RANGES.map((range, index): Shard => ({
+    range,
+    nodes: [startNode(`a${index}`), startNode(`b${index}`)],
+  }));
+  const servers = shards.flatMap(({ nodes }) => nodes.map(({ server }) => server));
+  const addresses = servers.map(({ address }) => address);
+  const untilHealthy = async (): Promise<void> => {
+    await until('Redis Cluster is healthy', () => isHealthy(addresses), READY);
+  };
+  await formCluster(shards);
+  await untilHealthy();
+  return {
+    nodes: addresses,
+    untilHealthy,
+    setDurability: () => Promise.resolve(),
+    async prepareFault(kind, key) {
+      const [master, replica] = await locate(shards, key);
+      if (kind === 'host-frozen') return () => master.server.freeze();
+      if (kind === 'host-partitioned') return () => network.isolate([master.host]);
+      if (kind === 'replica-lost') return () => network.isolate([replica.host]);
+      return () => master.server.crash();
+    },
+    async switchOver(key) {
+      const [, replica] = await locate(shards, key);
+      await queryText(replica.server.address, 'CLUSTER', 'FAILOVER');
+      await until('the replica is promoted', () => isMaster(replica), READY);
+      await untilHealthy();
+    },
+    killControlPlane: () => Promise.resolve(() => undefined),
+    stop: async () => void (await Promise.all(servers.map((server) => server.kill()))),
+  };
+}
 
-  async injectFault(kind: FaultKind): Promise<AffectedKey> {
-    const { server, key } = await this.#pickMaster();
-    this.#failed = server;
-    this.#isFrozen = kind === 'host-frozen';
-    await server.kill(this.#isFrozen ? 'SIGSTOP' : 'SIGKILL');
-    return { key, addresses: this.#others(server) };
+async function formCluster(shards: readonly Shard[]): Promise<void> {
+  const send = ({ server }: Node, ...args: readonly (string | number)[]): Promise<string> =>
+    until(
+      `CLUSTER ${args.join(' ')}`,
+      () => queryText(server.address, 'CLUSTER', ...args.map(String)),
+      READY,
+    );
+  const all = shards.flatMap(({ nodes }) => nodes);
+  // With equal epochs, nodes would resolve the collision at an arbitrary later time.
+  for (const [index, node] of all.entries()) await send(node, 'SET-CONFIG-EPOCH', index + 1);
+  for (const { range, nodes } of shards) await send(nodes[0], 'ADDSLOTSRANGE', ...range);
+  for (const [index, node] of all.entries()) {
+    for (const { host } of all.slice(0, index)) await send(node, 'MEET', host.ip, PORT);
   }
+  for (const { nodes } of shards) await send(nodes[1], 'REPLICATE', await send(nodes[0], 'MYID'));
+}
 
-  async heal(): Promise<void> {
-    const failed = this.#failed;
-    this.#failed = null;
-    if (failed !== null && this.#isFrozen) await failed.kill('SIGCONT');
-    else if (failed !== null) await failed.restart();
-    await this.#cluster.waitUntilHealthy();
-  }
+/** Returns the master and the replica of a key. */
+async function locate(shards: readonly Shard[], key: string): Promise<readonly [Node, Node]> {
+  const shard = shards.find(({ range }) => keySlot(key) <= range[1]);
+  if (shard === undefined) throw new Error(`no shard owns ${key}`);
+  const [first, second] = shard.nodes;
+  return (await isMaster(first)) ? [first, second] : [second, first];
+}
 
-  get addresses(): readonly string[] {
-    return this.#servers.map(({ address }) => address);
-  }
+async function isMaster({ server }: Node): Promise<boolean> {
+  return (await queryFields(server.address, 'INFO', 'replication')).get('role') === 'master';
+}
 
-  async switchOver(): Promise<void> {
-    const { key } = await this.#pickMaster();
-    const slot = stringKeySlot(key);
-    for (const server of this.#servers) {
-      const [first, second] = await this.#getOwners(server, slot);
-      if (server.address !== second || first === undefined) continue;
-      await using client = await RawClient.connect(server.address);
-      await client.command('CLUSTER', 'FAILOVER');
-      break;
-    }
-    await this.heal();
+async function isHealthy(addresses: readonly string[]): Promise<boolean> {
+  let connectedReplicas = 0;
+  for (const address of addresses) {
+    if ((await queryFields(address, 'CLUSTER', 'INFO')).get('cluster_state') !== 'ok') return false;
+    const view = await queryText(address, 'CLUSTER', 'NODES');
+    if (/fail|disconnected/.test(view) || view.match(/\bslave\b/g)?.length !== SLOT_RANGES.length)
+      return false;
+    if ((await queryFields(address, 'INFO', 'replication')).get('master_link_status') === 'up')
+      connectedReplicas += 1;
   }
-
-  async stop(): Promise<void> {
-    await this.#cluster.stop();
-  }
-
-  #others(failed: RedisServer): readonly string[] {
-    return this.#servers.filter((server) => server !== failed).map(({ address }) => address);
-  }
-
-  async #pickMaster(): Promise<{ readonly server: RedisServer; readonly key: string }> {
-    for (let number = 0; ; number++) {
-      const key = `failover:${number}`;
-      const [owner] = await this.#getOwners(this.#servers[0], stringKeySlot(key));
-      const server = this.#servers.find(({ address }) => address === owner);
-      // The first node serves the topology queries, so it must not be the one that fails.
-      if (server !== undefined && server !== this.#servers[0]) return { server, key };
-    }
-  }
-
-  /** Returns the addresses that serve a slot, master first. */
-  async #getOwners(server: RedisServer | undefined, slot: number): Promise<readonly string[]> {
-    await using client = await RawClient.connect(server?.address ?? '');
-    const reply = await client.command('CLUSTER', 'SLOTS');
-    const rows = reply.type === 'array' ? reply.items : [];
-    for (const row of rows) {
-      const [from, to, ...nodes] = row.type === 'array' ? row.items : [];
-      if (from?.type !== 'integer' || to?.type !== 'integer') continue;
-      if (slot < Number(from.value) || slot > Number(to.value)) continue;
-      return nodes.map((node) => {
-        const [, port] = node.type === 'array' ? node.items : [];
-        return `127.0.0.1:${port?.type === 'integer' ? port.value : 0}`;
-      });
-    }
-    return [];
-  }
+  return connectedReplicas === SLOT_RANGES.length;
 }

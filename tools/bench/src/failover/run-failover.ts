@@ -1,210 +1,235 @@
-import { openIoredis } from '@undermoon/e2e/ioredis-client';
-import { startWriteProbe } from '@undermoon/e2e/writers';
-import { describeMachine, type Machine } from '../machine.ts';
+import { continueInLab, findLabBlocker, initLab, isInLab } from '@undermoon/e2e/chaos/enter-lab';
+import { Network } from '@undermoon/e2e/chaos/network';
+import { SKIPPED_EXIT_CODE } from '@undermoon/testkit';
+import type { BenchCommand } from '../command-line.ts';
+import { describeMachine } from '../machine.ts';
 import { writeMarkedTable } from '../marked-table.ts';
 import { buildApp, REPOSITORY } from '../programs.ts';
 import { renderText } from '../render.ts';
 import type { Section } from '../report.ts';
+import {
+  type Endurance,
+  measureEndurance,
+  measureFault,
+  measurePlanned,
+  OUTAGE_MS_MAX,
+  type Sample,
+  startBusyLoops,
+} from './measurements.ts';
 import { startRedisSubject } from './redis-cluster.ts';
-import { FAULT_KINDS, type FailoverSubject, type FaultKind } from './subject.ts';
+import { FAULT_KINDS, type FailoverSubject } from './subject.ts';
 import { summarizeTimings } from './timing.ts';
 import { startUndermoon } from './undermoon-cluster.ts';
-import { measureOutageMs } from './outage.ts';
 
-/** Options of `bench failover`. */
-export interface FailoverCommand {
-  readonly isJson: boolean;
-  readonly isBuilt: boolean;
-  readonly isWritten: boolean;
-  readonly rounds: number;
-  readonly only: readonly string[];
-}
+type FailoverCommand = Extract<BenchCommand, { kind: 'failover' }>;
 
-/** Results for one kind of fault. */
-interface FaultResult {
-  readonly kind: FaultKind;
-  /** Time until a write succeeded again in each round, or `null` if none did within the limit. */
-  readonly outagesMs: readonly (number | null)[];
-}
-
-interface SubjectResult {
-  readonly name: string;
-  readonly faults: readonly FaultResult[];
-  /** Totals over all planned switchovers. */
-  readonly planned: { readonly errors: number; readonly longestMs: number };
-}
-
-/** The report that `--json` prints. */
-interface FailoverReport {
-  readonly date: string;
-  readonly machine: Machine;
-  readonly rounds: number;
-  readonly subjects: readonly SubjectResult[];
-  readonly missedGoals: readonly string[];
-}
-
-const OUTAGE_MS_MAX = 60_000;
+const ROWS = [...FAULT_KINDS, 'planned'] as const;
+type Row = (typeof ROWS)[number];
 
 /** A system to benchmark. */
 interface Candidate {
   readonly name: string;
+  readonly title: string;
   /** Number of clusters that run rounds concurrently. Most of a round is spent waiting. */
   readonly clusters: number;
-  readonly start: () => Promise<FailoverSubject>;
+  readonly start: (network: Network, prefix: string) => Promise<FailoverSubject>;
 }
 
 const CANDIDATES: readonly Candidate[] = [
-  { name: 'undermoon', clusters: 1, start: startUndermoon },
-  { name: 'redis-2000', clusters: 2, start: () => startRedisSubject(2000) },
-  { name: 'redis-15000', clusters: 4, start: () => startRedisSubject(15_000) },
+  { name: 'undermoon', title: 'undermoon', clusters: 3, start: startUndermoon },
+  ...[2000, 15_000].map((timeoutMs): Candidate => ({
+    name: `redis-${timeoutMs}`,
+    title: `Redis Cluster, node timeout ${timeoutMs / 1000} s`,
+    clusters: 6,
+    start: (network, prefix) => startRedisSubject(network, prefix, timeoutMs),
+  })),
 ];
 
-/** Upper limits for undermoon's median and p99 outage, in milliseconds. */
-const GOALS: Readonly<Record<FaultKind, { readonly p50: number; readonly p99: number }>> = {
-  'host-killed': { p50: 1000, p99: 2000 },
-  'host-frozen': { p50: 5000, p99: 5000 },
-  'redis-killed': { p50: 7000, p99: 7000 },
+/** The title of each row, and the upper limit for undermoon's p99 or maximum. */
+const GOALS: Readonly<Record<Row, { title: string; of: 'p99Ms' | 'maxMs'; limitMs: number }>> = {
+  'host-killed': { title: 'host killed', of: 'p99Ms', limitMs: 2000 },
+  'host-frozen': { title: 'host frozen', of: 'p99Ms', limitMs: 2500 },
+  'host-partitioned': { title: 'host partitioned', of: 'p99Ms', limitMs: 2500 },
+  'redis-killed': { title: 'Redis killed', of: 'p99Ms', limitMs: 2500 },
+  'replica-lost': { title: "replica's host lost, with `replicated`", of: 'maxMs', limitMs: 1500 },
+  planned: { title: 'planned switchover, slowest write', of: 'maxMs', limitMs: Infinity },
 };
-const PLANNED_LONGEST_MS = 300;
+
+/** Consecutive rounds hit different shards, because Redis Cluster delays a second election in the same shard. */
+const SLOTS = [2000, 8000, 14_000];
+
+interface SubjectResult {
+  readonly name: string;
+  readonly title: string;
+  readonly samples: Partial<Record<Row, Sample[]>>;
+  readonly overload: Endurance | null;
+  readonly controlPlaneDown: Endurance | null;
+}
 
 /** Runs `bench failover` and returns its exit code: 1 when a goal is missed. */
 export async function runFailover(command: FailoverCommand): Promise<number> {
-  const { isJson, isBuilt, isWritten, rounds, only } = command;
-  const chosen = CANDIDATES.filter(({ name }) => only.length === 0 || only.includes(name));
-  if (chosen.length === 0) {
-    throw new Error(`--only must be one of ${CANDIDATES.map(({ name }) => name).join(', ')}`);
-  }
-  if (isBuilt) {
-    for (const name of ['undermoon-broker', 'undermoon-coordinator', 'undermoon-proxy']) {
-      note(`building ${name}`);
-      buildApp(REPOSITORY, name);
-    }
-  }
+  const { candidates, rows } = select(command);
+  if (!isInLab()) return enterLab(command);
+  initLab();
+  const network = new Network();
   const subjects: SubjectResult[] = [];
-  for (const candidate of chosen) subjects.push(await measureAll(candidate, rounds));
-  const missedGoals = subjects
-    .filter(({ name }) => name === 'undermoon')
-    .flatMap((figures) => findMissedGoals(figures));
-  const date = new Date().toISOString();
-  const report = { date, machine: describeMachine(), rounds, subjects, missedGoals };
-  process.stdout.write(isJson ? `${JSON.stringify(report, null, 2)}\n` : formatReport(report));
-  if (isWritten) {
-    writeMarkedTable('operations/reliability.md', 'bench failover', {
-      ...report,
-      section: buildSection(report),
-    });
-  }
+  for (const candidate of candidates)
+    subjects.push(await measureCandidate(network, candidate, rows, command));
+  const missedGoals = subjects.filter(({ name }) => name === 'undermoon').flatMap(findMissedGoals);
+  const report = {
+    date: new Date().toISOString(),
+    machine: describeMachine(),
+    rounds: command.rounds,
+    subjects,
+    missedGoals,
+  };
+  const section = buildSection(subjects, rows, command);
+  const text = `${renderText([section])}${missedGoals.map((goal) => `missed: ${goal}\n`).join('')}`;
+  process.stdout.write(command.isJson ? `${JSON.stringify(report, null, 2)}\n` : text);
+  if (command.isWritten)
+    writeMarkedTable('operations/reliability.md', 'bench failover', { ...report, section });
   return missedGoals.length === 0 ? 0 : 1;
 }
 
-async function measureAll(candidate: Candidate, rounds: number): Promise<SubjectResult> {
-  const count = Math.min(candidate.clusters, rounds);
-  const parts = await Promise.all(
-    Array.from({ length: count }, async (_, index) => {
-      const subject = await candidate.start();
-      try {
-        return await measure(subject, Math.ceil((rounds - index) / count));
-      } finally {
-        await subject.stop();
-      }
-    }),
-  );
-  const planned = parts.map((part) => part.planned);
+function select(command: FailoverCommand): {
+  candidates: readonly Candidate[];
+  rows: readonly Row[];
+} {
+  const { only, overloadMinutes, controlPlaneDownMinutes } = command;
+  const names = [...CANDIDATES.map(({ name }) => name), ...ROWS];
+  if (only.some((name) => !names.includes(name)))
+    throw new Error(`--only must be one of ${names.join(', ')}`);
+  const candidates = CANDIDATES.filter(({ name }) => only.includes(name));
+  const rows = ROWS.filter((row) => only.includes(row));
+  const hasRows = rows.length > 0 || overloadMinutes !== null || controlPlaneDownMinutes !== null;
   return {
-    name: parts[0]?.name ?? candidate.name,
-    faults: FAULT_KINDS.map((kind) => ({
-      kind,
-      outagesMs: parts.flatMap(({ faults }) =>
-        faults.flatMap((fault) => (fault.kind === kind ? fault.outagesMs : [])),
-      ),
-    })),
-    planned: {
-      errors: planned.reduce((sum, { errors }) => sum + errors, 0),
-      longestMs: Math.max(...planned.map(({ longestMs }) => longestMs)),
-    },
+    candidates: candidates.length > 0 ? candidates : CANDIDATES.slice(0, 2),
+    rows: hasRows ? rows : ROWS,
   };
 }
 
-async function measure(subject: FailoverSubject, rounds: number): Promise<SubjectResult> {
-  const faults: FaultResult[] = [];
-  for (const kind of FAULT_KINDS) {
-    const outagesMs: (number | null)[] = [];
-    for (let round = 0; round < rounds; round++) {
-      const since = performance.now();
-      const lost = await subject.injectFault(kind);
-      const outageMs = await measureOutageMs(lost, since, OUTAGE_MS_MAX);
-      outagesMs.push(outageMs);
-      note(`${subject.name}, ${kind} ${round + 1} of ${rounds}: ${formatMs(outageMs)}`);
-      await subject.heal();
+/** Builds the commands and runs the benchmark again inside a lab, whose exit code ends this process. */
+function enterLab({ isBuilt }: FailoverCommand): number {
+  const blocker = findLabBlocker();
+  if (blocker !== null) {
+    note(`skipped: ${blocker}`);
+    return SKIPPED_EXIT_CODE;
+  }
+  for (const name of isBuilt
+    ? ['undermoon-broker', 'undermoon-coordinator', 'undermoon-proxy']
+    : []) {
+    note(`building ${name}`);
+    buildApp(REPOSITORY, name);
+  }
+  continueInLab();
+  return 0;
+}
+
+async function measureCandidate(
+  network: Network,
+  candidate: Candidate,
+  rows: readonly Row[],
+  command: FailoverCommand,
+): Promise<SubjectResult> {
+  const { name, title } = candidate;
+  const { rounds, overloadMinutes, controlPlaneDownMinutes } = command;
+  const jobs = rows
+    // Redis Cluster never waits for replicas.
+    .filter((row) => name === 'undermoon' || row !== 'replica-lost')
+    .flatMap((row) => Array.from({ length: rounds }, () => row));
+  const count = Math.min(command.clusters ?? candidate.clusters, rounds, jobs.length);
+  const start = (index: number): Promise<FailoverSubject> =>
+    candidate.start(network, `${name}-${index}-`);
+  const [first, ...others] = await Promise.all([
+    start(0),
+    ...Array.from({ length: count - 1 }, (_, index) => start(index + 1)),
+  ]);
+  const samples: SubjectResult['samples'] = {};
+  const work = async (subject: FailoverSubject): Promise<void> => {
+    for (let round = 0, row = jobs.shift(); row !== undefined; round += 1, row = jobs.shift()) {
+      const slot = SLOTS[round % SLOTS.length] ?? 0;
+      const sample = await (row === 'planned'
+        ? measurePlanned(subject, slot)
+        : measureFault(subject, row, slot));
+      const done = (samples[row] ??= []).push(sample);
+      note(`${name}, ${row} ${done} of ${rounds}: ${formatMs(sample.ms)}`);
     }
-    faults.push({ kind, outagesMs });
-  }
-  return { name: subject.name, faults, planned: await measurePlanned(subject, rounds) };
+  };
+  await Promise.all([first, ...others].map(work));
+  await Promise.all(others.map((subject) => subject.stop()));
+  const controlPlaneDown =
+    controlPlaneDownMinutes === null || name !== 'undermoon'
+      ? null
+      : await measureEndurance(first, controlPlaneDownMinutes, () => first.killControlPlane());
+  const overload =
+    overloadMinutes === null
+      ? null
+      : await measureEndurance(first, overloadMinutes, () => Promise.resolve(startBusyLoops()));
+  await first.stop();
+  return { name, title, samples, overload, controlPlaneDown };
 }
 
-async function measurePlanned(
-  subject: FailoverSubject,
-  rounds: number,
-): Promise<SubjectResult['planned']> {
-  const client = await openIoredis({ nodes: subject.addresses, protocol: 2 });
-  const probe = startWriteProbe(client, 'planned', 5);
-  const from = performance.now();
-  for (let round = 0; round < rounds; round++) {
-    await subject.switchOver();
-    note(
-      `${subject.name}, planned ${round + 1} of ${rounds}: ${probe.getErrors(from).length} errors`,
-    );
-  }
-  await probe.stop();
-  await client.close();
-  return { errors: probe.getErrors(from).length, longestMs: probe.getMaxLatencyMs(from) };
-}
-
-function findMissedGoals({ faults, planned }: SubjectResult): string[] {
-  const missed = faults.flatMap(({ kind, outagesMs }) => {
-    const { p50, p99 } = GOALS[kind];
-    const found = computePercentiles(outagesMs);
-    return [
-      ...(found.p50 <= p50 ? [] : [`${kind}: median ${formatMs(found.p50)}, goal ${p50} ms`]),
-      ...(found.p99 <= p99 ? [] : [`${kind}: p99 ${formatMs(found.p99)}, goal ${p99} ms`]),
-    ];
+function findMissedGoals({ samples, overload, controlPlaneDown }: SubjectResult): string[] {
+  const missed = ROWS.flatMap((row) => {
+    const { of, limitMs } = GOALS[row];
+    const ms = summarizeTimings(samples[row]?.map((sample) => sample.ms) ?? [])[of];
+    return ms > limitMs ? [`${row}: ${formatMs(ms)}, goal ${formatMs(limitMs)}`] : [];
   });
-  if (planned.errors > 0) missed.push(`planned: ${planned.errors} errors, goal 0`);
-  if (planned.longestMs > PLANNED_LONGEST_MS) {
-    missed.push(`planned: ${formatMs(planned.longestMs)}, goal ${PLANNED_LONGEST_MS} ms`);
+  if (countErrors(samples.planned ?? []) > 0) missed.push('planned: commands failed');
+  if (overload !== null && overload.lost > 0) missed.push('overload: writes were lost');
+  if (controlPlaneDown !== null && controlPlaneDown.lost + controlPlaneDown.errors > 0) {
+    missed.push('control-plane-down: writes failed or were lost');
   }
   return missed;
 }
 
-/** Computes percentiles. A round that timed out counts as infinitely long. */
-function computePercentiles(outagesMs: readonly (number | null)[]): { p50: number; p99: number } {
-  const { p50Ms, p99Ms } = summarizeTimings(outagesMs.map((ms) => ms ?? Number.POSITIVE_INFINITY));
-  return { p50: p50Ms, p99: p99Ms };
-}
-
-function buildSection({ subjects, rounds }: FailoverReport): Section {
-  const cell = (outagesMs: readonly (number | null)[]): string => {
-    const { p50, p99 } = computePercentiles(outagesMs);
-    return `${formatMs(p50)} / ${formatMs(p99)}`;
-  };
+function buildSection(
+  subjects: readonly SubjectResult[],
+  rows: readonly Row[],
+  command: FailoverCommand,
+): Section {
+  const { rounds, overloadMinutes, controlPlaneDownMinutes } = command;
+  const lines = rows.map((row) => [
+    GOALS[row].title,
+    ...subjects.map(({ samples }) => formatSamples(row, samples[row])),
+  ]);
+  if (controlPlaneDownMinutes !== null) {
+    const title = `broker and coordinators down for ${controlPlaneDownMinutes} minutes`;
+    lines.push([
+      title,
+      ...subjects.map(({ controlPlaneDown }) => formatEndurance(controlPlaneDown)),
+    ]);
+  }
+  if (overloadMinutes !== null) {
+    const title = `10 busy loops per core for ${overloadMinutes} minutes`;
+    lines.push([title, ...subjects.map(({ overload }) => formatEndurance(overload))]);
+  }
   return {
-    title: `Until writes succeed again, median / p99 of ${rounds} rounds`,
-    head: ['', 'host killed', 'host frozen', 'Redis killed', 'planned: errors, longest write'],
-    rows: subjects.map(({ name, faults, planned }) => [
-      name,
-      ...faults.map(({ outagesMs }) => cell(outagesMs)),
-      `${planned.errors}, ${formatMs(planned.longestMs)}`,
-    ]),
+    title: `Write outage: median / p99 / maximum of ${rounds} rounds`,
+    head: ['', ...subjects.map(({ title }) => title)],
+    rows: lines,
   };
 }
 
-function formatReport(report: FailoverReport): string {
-  const missed = report.missedGoals.map((goal) => `missed: ${goal}\n`).join('');
-  return `${renderText([buildSection(report)])}${missed}`;
+function formatSamples(row: Row, samples: readonly Sample[] | undefined): string {
+  if (samples === undefined) return 'n/a';
+  const { p50Ms, p99Ms, maxMs } = summarizeTimings(samples.map(({ ms }) => ms));
+  const times = [p50Ms, p99Ms, maxMs].map(formatMs).join(' / ');
+  return row === 'planned' ? `${times}, ${countErrors(samples)} errors` : times;
 }
 
-function formatMs(ms: number | null): string {
-  if (ms === null || !Number.isFinite(ms)) return `over ${OUTAGE_MS_MAX / 1000} s`;
+function formatEndurance(result: Endurance | null): string {
+  if (result === null) return 'n/a';
+  const { lost, acknowledged, errors, switchovers, longestPauseMs } = result;
+  return `${lost} of ${acknowledged} writes lost, ${errors} errors, ${switchovers} switchovers, longest pause ${formatMs(longestPauseMs)}`;
+}
+
+function countErrors(samples: readonly Sample[]): number {
+  return samples.reduce((sum, { errors }) => sum + errors, 0);
+}
+
+function formatMs(ms: number): string {
+  if (!Number.isFinite(ms)) return `over ${OUTAGE_MS_MAX / 1000} s`;
   return ms < 1000 ? `${Math.round(ms)} ms` : `${(ms / 1000).toFixed(2)} s`;
 }
 

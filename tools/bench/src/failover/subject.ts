@@ -1,21 +1,32 @@
-import type { AffectedKey } from './outage.ts';
+import type { Heal } from '@undermoon/e2e/chaos/network';
 
-/** The fault to inject: kill or freeze all processes of a host, or kill a single Redis master. */
-export type FaultKind = 'host-killed' | 'host-frozen' | 'redis-killed';
+/** The faults, in table order. All but the last hit the master of a key. */
+export const FAULT_KINDS = [
+  'host-killed',
+  'host-frozen',
+  'host-partitioned',
+  'redis-killed',
+  'replica-lost',
+] as const;
 
-/** All fault kinds, in table order. */
-export const FAULT_KINDS: readonly FaultKind[] = ['host-killed', 'host-frozen', 'redis-killed'];
+export type FaultKind = (typeof FAULT_KINDS)[number];
 
-/** A running cluster under test, in which every master has one replica. */
+/** Injects a fault without further delay. */
+export type Inject = () => Heal | Promise<Heal>;
+
+/** A running cluster under test on simulated hosts, in which every master has one replica. */
 export interface FailoverSubject {
-  readonly name: string;
-  /** Makes a master fail and returns one of its keys. */
-  injectFault(kind: FaultKind): Promise<AffectedKey>;
-  /** Restores the failed processes and waits until the cluster is healthy. */
-  heal(): Promise<void>;
-  /** Seed addresses for clients. */
-  readonly addresses: readonly string[];
-  /** Performs a planned switchover of one master, which clients should not notice. */
-  switchOver(): Promise<void>;
+  /** The addresses that clients connect to. */
+  readonly nodes: readonly string[];
+  /** Selects whether writes wait for the replica. Redis Cluster has no such mode and ignores it. */
+  setDurability(durability: 'async' | 'replicated'): Promise<void>;
+  /** Looks up the master and the replica of a key, so that the lookup is not part of a measurement. */
+  prepareFault(kind: FaultKind, key: string): Promise<Inject>;
+  /** Waits until every master is ready to fail over again. */
+  untilHealthy(): Promise<void>;
+  /** Performs a planned switchover of the master of a key, which clients should not notice. */
+  switchOver(key: string): Promise<void>;
+  /** Kills the broker and the coordinators, if there are any. */
+  killControlPlane(): Promise<Heal>;
   stop(): Promise<void>;
 }

@@ -1,4 +1,5 @@
 import { parseArgs } from 'node:util';
+import { DURABILITIES } from '@undermoon/admin';
 import {
   chooseSeed,
   numberArgument,
@@ -6,82 +7,57 @@ import {
   exitWithUsage,
   SKIPPED_EXIT_CODE,
 } from '@undermoon/testkit';
-import { SCENARIOS } from './all-scenarios.ts';
 import { continueInLab, isInLab, findLabBlocker, initLab } from './enter-lab.ts';
-import { combineScenarios } from './pairs.ts';
-import { runChaos } from './run-chaos.ts';
-import { publish, summaryTable } from './report.ts';
-import type { Scenario } from './scenario.ts';
+import { runChaos, runScenario } from './run-chaos.ts';
+import { SCENARIOS } from './scenarios.ts';
 
-const USAGE =
-  'usage: chaos [--list] [--only NAME,NAME+NAME,…] [--rounds N] [--minutes N] [--replicated] [--seed N] [--json] [--write]';
+const USAGE = `\
+usage: chaos [--faults N] [--durability ${DURABILITIES.join('|')}] [--seed N] [--max-loss-ms N] [--bail]
+       chaos --scenario NAME
+       chaos --list`;
 
 const { values } = parseToolArguments(USAGE, (args) =>
   parseArgs({
     args,
     options: {
-      list: { type: 'boolean', default: false },
-      only: { type: 'string', default: '' },
-      rounds: { type: 'string', default: '1' },
-      minutes: { type: 'string', default: '' },
-      replicated: { type: 'boolean', default: false },
+      faults: { type: 'string', default: '300' },
+      durability: { type: 'string', default: 'replicated' },
       seed: { type: 'string', default: String(chooseSeed(process.env['E2E_SEED'])) },
-      json: { type: 'boolean', default: false },
-      write: { type: 'boolean', default: false },
+      'max-loss-ms': { type: 'string', default: '2500' },
+      bail: { type: 'boolean', default: false },
+      scenario: { type: 'string' },
+      list: { type: 'boolean', default: false },
     },
   }),
 );
 
-const rounds = numberArgument(USAGE, 'rounds', values.rounds, { isInteger: true, min: 1 });
+const { durability, bail } = values;
+const faults = numberArgument(USAGE, 'faults', values.faults, { isInteger: true, min: 1 });
 const seed = numberArgument(USAGE, 'seed', values.seed, { isInteger: true, min: 0 });
-const minutes =
-  values.minutes === ''
-    ? 0
-    : numberArgument(USAGE, 'minutes', values.minutes, { isInteger: false, min: 0 });
-const scenarios = values.only === '' ? SCENARIOS : values.only.split(',').map(parseScenario);
+const maxLossMs = numberArgument(USAGE, 'max-loss-ms', values['max-loss-ms'], {
+  isInteger: true,
+  min: 0,
+});
+if (!DURABILITIES.includes(durability))
+  exitWithUsage(USAGE, `--durability: unknown mode ${durability}`);
+const scenario = SCENARIOS.find(({ name }) => name === values.scenario);
+if (values.scenario !== undefined && scenario === undefined) {
+  exitWithUsage(USAGE, `--scenario: unknown scenario ${values.scenario}; see --list`);
+}
 
 if (values.list) {
-  for (const { name, title, allowance } of SCENARIOS) {
-    console.info(`${name}\n  ${title}\n  allowed data loss: ${allowance.why}`);
-  }
+  for (const { name, title } of SCENARIOS) console.info(`${name}\n  ${title}`);
 } else if (isInLab()) {
-  await runInLab();
+  initLab();
+  const hasPassed = await (scenario === undefined
+    ? runChaos({ faults, durability, seed, maxLossMs, bail })
+    : runScenario(scenario, maxLossMs));
+  process.exit(hasPassed ? 0 : 1);
 } else {
   const skipReason = findLabBlocker();
   if (skipReason === null) continueInLab();
   else {
-    console.info(values.json ? JSON.stringify({ skipped: skipReason }) : `skipped: ${skipReason}`);
+    console.info(`skipped: ${skipReason}`);
     process.exitCode = SKIPPED_EXIT_CODE;
   }
-}
-
-async function runInLab(): Promise<never> {
-  initLab();
-  const note = (line: string): void => {
-    if (!values.json) console.info(line);
-  };
-  const results = await runChaos({
-    scenarios,
-    rounds,
-    minutes,
-    isReplicated: values.replicated,
-    seed,
-    note,
-  });
-  note(`\n${summaryTable(results)}`);
-  if (values.write) publish(results, values.replicated ? 'replicated' : 'async');
-  if (values.json) console.info(JSON.stringify({ seed, rounds: results }));
-  process.exit(results.every(({ failures }) => failures.length === 0) ? 0 : 1);
-}
-
-/** Parses a scenario name, or two names joined by `+` to run both at once. */
-function parseScenario(name: string): Scenario {
-  const [first, second, ...more] = name.split('+').map((part) => {
-    const found = SCENARIOS.find((scenario) => scenario.name === part);
-    return found ?? exitWithUsage(USAGE, `--only: unknown scenario ${part}; see --list`);
-  });
-  if (first === undefined || more.length > 0) {
-    return exitWithUsage(USAGE, `--only: at most two scenarios can be combined, got ${name}`);
-  }
-  return second === undefined ? first : combineScenarios(first, second);
 }

@@ -1,80 +1,109 @@
 import { existsSync, mkdirSync, readdirSync, rmSync, symlinkSync } from 'node:fs';
 import path from 'node:path';
-import { findEngine, until } from '@undermoon/testkit';
-import { queryText } from '../query-node.ts';
-import { programFile } from '../programs.ts';
-import { LAB_DIR } from './enter-lab.ts';
+import { findEngine } from '@undermoon/testkit';
+import { programFile, type ProgramName } from '../programs.ts';
+import { LAB_DIR, logEvent } from './enter-lab.ts';
 import { HostProcess } from './host-process.ts';
-import type { Host, Network } from './network.ts';
+import type { Heal, Host, Network } from './network.ts';
 
 const PROXY_PORT = 6001;
 const SERVER_PORTS = [7001, 7002];
+
+/** A Redis server with an append-only file, so that a crash loses no write unless `wipe` is called. */
+export class LabRedis extends HostProcess {
+  readonly address: string;
+  readonly #dir: string;
+
+  constructor(network: Network, host: Host, port: number, flags: readonly string[] = []) {
+    const name = `${host.name}-redis-${port}`;
+    const cwd = path.join(LAB_DIR, name);
+    const settings = `--port ${port} --bind ${host.ip} --protected-mode no --appendonly yes --appendfsync always --repl-diskless-sync-delay 0`;
+    const args = [
+      ...network.on(host),
+      serverFile(),
+      ...settings.split(' '),
+      '--save',
+      '',
+      ...flags,
+    ];
+    super({ name, cwd, args });
+    mkdirSync(cwd, { recursive: true });
+    this.address = `${host.ip}:${port}`;
+    this.#dir = cwd;
+  }
+
+  /** Deletes the server's files. It must not be running. */
+  wipe(): void {
+    logEvent(`wipe ${this.name}`);
+    for (const file of readdirSync(this.#dir)) {
+      rmSync(path.join(this.#dir, file), { recursive: true, force: true });
+    }
+  }
+}
 
 /** A host with a proxy and its two Redis servers. */
 export class DataHost {
   readonly host: Host;
   readonly proxyAddress: string;
-  readonly serverAddresses: readonly string[];
   readonly proxy: HostProcess;
-  readonly servers: readonly HostProcess[];
+  readonly servers: readonly LabRedis[];
+  readonly processes: readonly HostProcess[];
+  readonly #network: Network;
 
   constructor(network: Network, host: Host) {
+    this.#network = network;
     this.host = host;
     this.proxyAddress = `${host.ip}:${PROXY_PORT}`;
-    this.serverAddresses = SERVER_PORTS.map((port) => `${host.ip}:${port}`);
-    const flags = ['--address', this.proxyAddress, '--exit-with-parent'];
-    const args = [...network.on(host), process.execPath, programFile('undermoon-proxy'), ...flags];
-    this.proxy = new HostProcess({ name: `${host.name}-proxy`, args });
-    this.servers = SERVER_PORTS.map((port) => {
-      const name = `${host.name}-redis-${port}`;
-      const cwd = path.join(LAB_DIR, name);
-      mkdirSync(cwd);
-      const settings = ['--port', `${port}`, '--bind', host.ip, '--protected-mode', 'no'];
-      return new HostProcess({
-        name,
-        cwd,
-        args: [...network.on(host), serverFile(), ...settings],
-      });
-    });
+    this.proxy = createProgram(network, host, 'undermoon-proxy', ['--address', this.proxyAddress]);
+    this.servers = SERVER_PORTS.map((port) => new LabRedis(network, host, port));
+    this.processes = [...this.servers, this.proxy];
   }
 
-  get processes(): readonly HostProcess[] {
-    return [...this.servers, this.proxy];
+  /** Cuts the power: all processes die, and their peers get no reset. Files are kept. */
+  async powerOff(): Promise<Heal> {
+    const reconnect = this.#network.isolate([this.host]);
+    return combineHeals([reconnect, await crashAll(this.processes)]);
   }
 
-  /** Starts any process that is not running. */
-  start(): void {
-    for (const process_ of this.processes) process_.start();
+  /** Cuts the power and destroys the disk. The host comes back empty. */
+  async destroy(): Promise<Heal> {
+    const heal = await this.powerOff();
+    for (const server of this.servers) server.wipe();
+    return heal;
   }
 
-  /** Kills all processes at once, as in a power failure. Files are kept. */
-  async kill(): Promise<void> {
-    await Promise.all(this.processes.map((process_) => process_.kill()));
+  /** Delays the replication streams that this host's Redis servers send. See `Network.delay`. */
+  delayReplication(intervalMs: number): Heal {
+    return this.#network.delay(this.host, SERVER_PORTS, intervalMs);
   }
+}
 
-  /** Deletes the files of the Redis servers, which must be stopped. */
-  loseData(): void {
-    for (const { name } of this.servers) {
-      const dir = path.join(LAB_DIR, name);
-      for (const file of readdirSync(dir)) rmSync(path.join(dir, file), { recursive: true });
-    }
-  }
+/** Creates the process for one of undermoon's commands, without starting it. */
+export function createProgram(
+  network: Network,
+  host: Host,
+  program: ProgramName,
+  flags: readonly string[],
+): HostProcess {
+  const args = [...network.on(host), process.execPath, programFile(program), ...flags];
+  const name = program === 'undermoon-proxy' ? `${host.name}-proxy` : host.name;
+  return new HostProcess({ name, args: [...args, '--exit-with-parent'] });
+}
 
-  /** Kills the Redis servers and deletes their data. `isDurable` enables the append-only file for their next start. */
-  async emptyServers(isDurable: boolean): Promise<void> {
-    for (const server of this.servers) {
-      await server.kill();
-      await server.use(isDurable ? ['--appendonly', 'yes'] : []);
-    }
-    this.loseData();
-  }
+/** Kills processes at the same time. */
+export async function crashAll(processes: readonly HostProcess[]): Promise<Heal> {
+  return combineHeals(await Promise.all(processes.map((process_) => process_.crash())));
+}
 
-  async untilResponsive(timeoutMs: number): Promise<void> {
-    for (const address of [...this.serverAddresses, this.proxyAddress]) {
-      const responds = async (): Promise<boolean> => (await queryText(address, 'PING')) === 'PONG';
-      await until(`${address} responds`, responds, { timeoutMs });
-    }
-  }
+/** Freezes processes at the same time. */
+export function freezeAll(processes: readonly HostProcess[]): Heal {
+  return combineHeals(processes.map((process_) => process_.freeze()));
+}
+
+function combineHeals(heals: readonly Heal[]): Heal {
+  return () => {
+    for (const heal of heals) heal();
+  };
 }
 
 /** Returns a symlink to the server binary, named so that it runs as a server. */

@@ -1,13 +1,14 @@
 // The lab is a set of Linux namespaces (mount, network, PID) tied to the process that created them. Its processes,
 // network and files disappear however that process exits, and the machine's own network is never modified.
+// Names and addresses are private to a lab, so any number of labs can run side by side.
 import { execFileSync, spawn, spawnSync } from 'node:child_process';
-import { mkdirSync } from 'node:fs';
+import { appendFileSync, mkdirSync } from 'node:fs';
 import { constants } from 'node:os';
 
 const FLAGS = ['--mount', '--net', '--pid', '--fork', '--kill-child=KILL', '--mount-proc'];
 const MARK = 'UNDERMOON_CHAOS_LAB';
 const TRIAL = `mount -t tmpfs tmpfs /run && mkdir /run/netns && ip netns add umc-trial &&
-  ip link add umc-trial type bridge && ip netns exec umc-trial nft add table bridge trial`;
+  ip link add umc-trial type bridge && ip netns exec umc-trial nft add table netdev trial`;
 
 /** Logs and data of the processes under test. Exists only inside the lab. */
 export const LAB_DIR = '/run/undermoon-chaos';
@@ -54,6 +55,11 @@ export function initLab(): void {
   mkdirSync('/run/netns');
   mkdirSync(LAB_DIR);
   process.stdin.on('end', () => process.exit(1)).resume();
+}
+
+/** Appends a line to the lab's `timeline.log`. */
+export function logEvent(text: string): void {
+  appendFileSync(`${LAB_DIR}/timeline.log`, `${new Date().toISOString()} ${text}\n`);
 }
 
 function flags(): readonly string[] {

@@ -1,12 +1,13 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { closeSync, existsSync, openSync, readFileSync, statSync } from 'node:fs';
+import { closeSync, existsSync, openSync, readFileSync } from 'node:fs';
 import path from 'node:path';
-import { LAB_DIR } from './enter-lab.ts';
+import { LAB_DIR, logEvent } from './enter-lab.ts';
+import type { Heal } from './network.ts';
 
 export interface HostProgram {
   readonly name: string;
-  /** The fixed part of the command line, including the prefix that enters the host's namespace. */
+  /** The command line, including the prefix that enters the host's namespace. */
   readonly args: readonly string[];
   /** Defaults to the lab directory. */
   readonly cwd?: string;
@@ -17,9 +18,9 @@ export class HostProcess {
   readonly name: string;
   readonly #program: HostProgram;
   readonly #logFile: string;
-  #flags: readonly string[] = [];
   #child: ChildProcess | null = null;
-  #logStart = 0;
+  readonly #crashes = new Set<Heal>();
+  readonly #freezes = new Set<Heal>();
 
   constructor(program: HostProgram) {
     this.name = program.name;
@@ -27,31 +28,19 @@ export class HostProcess {
     this.#logFile = path.join(LAB_DIR, `${program.name}.log`);
   }
 
-  /** Output since the last `forgetLog`. */
   get log(): string {
-    return existsSync(this.#logFile)
-      ? readFileSync(this.#logFile, 'utf8').slice(this.#logStart)
-      : '';
-  }
-
-  forgetLog(): void {
-    this.#logStart = existsSync(this.#logFile) ? statSync(this.#logFile).size : 0;
-  }
-
-  /** Sets the flags for the next start. Kills the process if it is running with different flags. */
-  async use(flags: readonly string[]): Promise<void> {
-    if (flags.join(' ') !== this.#flags.join(' ')) await this.kill();
-    this.#flags = flags;
+    return existsSync(this.#logFile) ? readFileSync(this.#logFile, 'utf8') : '';
   }
 
   /** Starts the process unless it is already running. */
   start(): void {
     if (this.#child !== null) return;
+    logEvent(`start ${this.name}`);
     const { args, cwd = LAB_DIR } = this.#program;
     const [command = '', ...rest] = args;
     const { PATH, HOME } = process.env;
     const log = openSync(this.#logFile, 'a');
-    const child = spawn(command, [...rest, ...this.#flags], {
+    const child = spawn(command, rest, {
       cwd,
       env: { PATH, HOME },
       stdio: ['pipe', log, log],
@@ -68,8 +57,37 @@ export class HostProcess {
   async kill(): Promise<void> {
     const child = this.#child;
     if (child === null) return;
+    logEvent(`kill ${this.name}`);
     const ended = once(child, 'exit');
     child.kill('SIGKILL');
     await ended;
+  }
+
+  /** Kills the process. It restarts when all overlapping crashes are healed. */
+  async crash(): Promise<Heal> {
+    const heal = (): void => {
+      if (this.#crashes.delete(heal) && this.#crashes.size === 0) this.start();
+    };
+    this.#crashes.add(heal);
+    await this.kill();
+    return heal;
+  }
+
+  /** Stops the process with SIGSTOP. It resumes when all overlapping freezes are healed. */
+  freeze(): Heal {
+    const heal = (): void => {
+      if (!this.#freezes.delete(heal) || this.#freezes.size > 0) return;
+      logEvent(`resume ${this.name}`);
+      this.#child?.kill('SIGCONT');
+    };
+    this.#freezes.add(heal);
+    logEvent(`freeze ${this.name}`);
+    this.#child?.kill('SIGSTOP');
+    return heal;
+  }
+
+  /** Ends all crashes and freezes. */
+  healAll(): void {
+    for (const heal of [...this.#freezes, ...this.#crashes]) heal();
   }
 }

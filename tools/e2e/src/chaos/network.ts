@@ -1,19 +1,36 @@
 import { execFileSync } from 'node:child_process';
+import { logEvent } from './enter-lab.ts';
 
 const SWITCH = 'umc-switch';
 const SUBNET = '10.66.0';
 const CLIENT_NUMBER = 200;
 
-// A single rule drops the address pairs in the set `cut`. The bridge sees all traffic between hosts, but none
-// within a host.
+// Each set holds pairs of "client . server" addresses. Ports from 32768 are ephemeral, so the port tells which end
+// opened a connection. The switch sees all traffic between hosts, but none within a host.
 const RULES = `
-table bridge umc {
-  set cut { type ipv4_addr . ipv4_addr; }
-  chain forward {
-    type filter hook forward priority 0;
-    ip saddr . ip daddr @cut drop
+table netdev umc {
+  set drop-requests { type ipv4_addr . ipv4_addr; }
+  set drop-replies { type ipv4_addr . ipv4_addr; }
+  set reset-both { type ipv4_addr . ipv4_addr; }
+  chain faults {
+    tcp dport < 32768 ip saddr . ip daddr @drop-requests drop
+    tcp sport < 32768 ip daddr . ip saddr @drop-replies drop
+    tcp dport < 32768 ip saddr . ip daddr @reset-both tcp flags & rst == 0 reject with tcp reset
+    tcp sport < 32768 ip daddr . ip saddr @reset-both tcp flags & rst == 0 reject with tcp reset
   }
 }`;
+
+const SETS = {
+  drop: ['drop-requests', 'drop-replies'],
+  'drop-replies': ['drop-replies'],
+  reject: ['reset-both'],
+} as const;
+
+/** The cost that the traffic shaper adds to each packet, so that its real size hardly matters. */
+const PACKET_OVERHEAD_BYTES = 60_000;
+
+/** How a blocked connection fails: all packets are lost, only the server's are lost, or a firewall resets it. */
+export type BlockMode = keyof typeof SETS;
 
 /** A simulated machine in the lab network. */
 export interface Host {
@@ -21,10 +38,11 @@ export interface Host {
   readonly ip: string;
 }
 
-/** Heals one partition. Links that another partition also cuts stay down. */
+/** Ends one fault. Whatever an overlapping fault also affects stays broken. Idempotent. */
 export type Heal = () => void;
 
-type DirectedLink = readonly [from: Host, to: Host];
+/** The connections that one host opens to another. Those in the other direction are a separate link. */
+export type Link = readonly [from: Host, to: Host];
 
 /**
  * A network of hosts, each a network namespace, connected by a bridge in its own namespace. This process is the
@@ -33,8 +51,9 @@ type DirectedLink = readonly [from: Host, to: Host];
 export class Network {
   readonly client: Host = { name: 'client', ip: `${SUBNET}.${CLIENT_NUMBER}` };
   readonly #hosts: Host[] = [this.client];
-  /** Number of active partitions per directed link. */
-  readonly #cuts = new Map<string, number>();
+  /** The set elements of each active partition. */
+  readonly #partitions = new Map<Heal, readonly string[]>();
+  readonly #delays = new Map<Host, Heal>();
 
   constructor() {
     ip('netns', 'add', SWITCH);
@@ -45,7 +64,7 @@ export class Network {
     ip('link', 'add', 'eth0', 'type', 'veth', 'peer', 'name', 'client', 'netns', SWITCH);
     ip('address', 'add', `${this.client.ip}/24`, 'dev', 'eth0');
     ip('link', 'set', 'eth0', 'up');
-    inside(SWITCH, 'ip', ['link', 'set', 'client', 'master', 'br0', 'up']);
+    connectPort('client');
   }
 
   /** Returns the host with this name, creating it on first use. */
@@ -54,14 +73,16 @@ export class Network {
     if (existing !== undefined) return existing;
     const host = { name, ip: `${SUBNET}.${this.#hosts.length}` };
     const namespace = getNamespace(host);
-    const link = ['link', 'add', name, 'type', 'veth', 'peer', 'name', 'eth0', 'netns', namespace];
+    const port = `port${this.#hosts.length}`;
+    const link = ['link', 'add', port, 'type', 'veth', 'peer', 'name', 'eth0', 'netns', namespace];
     ip('netns', 'add', namespace);
     inside(SWITCH, 'ip', link);
-    inside(SWITCH, 'ip', ['link', 'set', name, 'master', 'br0', 'up']);
+    connectPort(port);
     inside(namespace, 'ip', ['link', 'set', 'lo', 'up']);
     inside(namespace, 'ip', ['address', 'add', `${host.ip}/24`, 'dev', 'eth0']);
     inside(namespace, 'ip', ['link', 'set', 'eth0', 'up']);
     this.#hosts.push(host);
+    logEvent(`${name} is ${host.ip}`);
     return host;
   }
 
@@ -70,59 +91,93 @@ export class Network {
     return host === this.client ? [] : ['nsenter', `--net=/run/netns/${getNamespace(host)}`, '--'];
   }
 
-  /** Drops packets from one host to another. The reverse direction stays open. */
-  cutOneWay(from: Host, to: Host): Heal {
-    return this.#cut([[from, to]]);
-  }
-
-  /** Drops packets between two hosts in both directions. */
-  cut(one: Host, other: Host): Heal {
-    return this.#cut([
-      [one, other],
-      [other, one],
-    ]);
-  }
-
-  /** Partitions `hosts` from each other and from all other hosts, except those in `but`. */
-  isolate(hosts: readonly Host[], but: readonly Host[] = []): Heal {
-    const links = hosts.flatMap((host) =>
-      this.#hosts
-        .filter((other) => other !== host && !but.includes(other))
-        .flatMap((other): DirectedLink[] => [
-          [host, other],
-          [other, host],
-        ]),
-    );
-    return this.#cut(links);
-  }
-
-  /** Heals all partitions. */
-  healAll(): void {
-    this.#cuts.clear();
-    inside(SWITCH, 'nft', ['flush', 'set', 'bridge', 'umc', 'cut']);
-  }
-
-  #cut(links: readonly DirectedLink[]): Heal {
-    const elements = [...new Set(links.map(([from, to]) => `${from.ip} . ${to.ip}`))];
-    this.#change('add', elements, 1);
-    let isCut = true;
-    return () => {
-      if (isCut) this.#change('delete', elements, -1);
-      isCut = false;
+  /** Blocks new and established connections on the given links. */
+  block(links: readonly Link[], mode: BlockMode = 'drop'): Heal {
+    const description = `${mode} ${links.map(([from, to]) => `${from.name}>${to.name}`).join(' ')}`;
+    const heal = (): void => {
+      if (!this.#partitions.delete(heal)) return;
+      this.#applyPartitions();
+      logEvent(`heal ${description}`);
     };
+    const elements = SETS[mode].flatMap((set) =>
+      links.map(([from, to]) => `${set} { ${from.ip} . ${to.ip} }`),
+    );
+    this.#partitions.set(heal, elements);
+    this.#applyPartitions();
+    logEvent(description);
+    return heal;
   }
 
-  #change(what: 'add' | 'delete', elements: readonly string[], by: 1 | -1): void {
-    const changed = elements.filter((element) => {
-      const before = this.#cuts.get(element) ?? 0;
-      const after = Math.max(0, before + by);
-      this.#cuts.set(element, after);
-      return (before === 0) !== (after === 0);
-    });
-    if (changed.length === 0) return;
-    const list = `{ ${changed.join(', ')} }`;
-    inside(SWITCH, 'nft', [what, 'element', 'bridge', 'umc', 'cut', list]);
+  /** Blocks all connections between two groups of hosts. */
+  split(group: readonly Host[], others: readonly Host[], mode: BlockMode = 'drop'): Heal {
+    const links = group.flatMap((host) =>
+      others.flatMap((other): Link[] => [
+        [host, other],
+        [other, host],
+      ]),
+    );
+    return this.block(links, mode);
   }
+
+  /** Disconnects `hosts` from all other hosts, including the client. */
+  isolate(hosts: readonly Host[]): Heal {
+    return this.split(
+      hosts,
+      this.#hosts.filter((other) => !hosts.includes(other)),
+    );
+  }
+
+  /**
+   * Delays what a host sends from `ports` to other servers, replacing any earlier delay. It lets one packet through
+   * every `intervalMs`, so a busy connection lags by a small multiple of that. Many kernels lack netem, which would
+   * add a constant delay.
+   */
+  delay(host: Host, ports: readonly number[], intervalMs: number): Heal {
+    this.#delays.get(host)?.();
+    const rate = Math.round((PACKET_OVERHEAD_BYTES * 8000) / intervalMs);
+    const filter = 'filter add dev eth0 parent 1: protocol ip';
+    const commands = [
+      'qdisc add dev eth0 root handle 1: htb',
+      `class add dev eth0 parent 1: classid 1:1 htb rate ${rate}bit burst 1 cburst 1 quantum 1500 overhead ${PACKET_OVERHEAD_BYTES}`,
+      `${filter} prio 1 u32 match ip dst ${this.client.ip} flowid 1:0`,
+      ...ports.map((port) => `${filter} prio 2 u32 match ip sport ${port} 0xffff flowid 1:1`),
+    ];
+    inside(getNamespace(host), 'tc', ['-batch', '-'], `${commands.join('\n')}\n`);
+    logEvent(`delay ${host.name} by ${intervalMs} ms per packet`);
+    const heal = (): void => {
+      if (this.#delays.get(host) !== heal) return;
+      this.#delays.delete(host);
+      inside(getNamespace(host), 'tc', ['qdisc', 'delete', 'dev', 'eth0', 'root']);
+      logEvent(`heal delay ${host.name}`);
+    };
+    this.#delays.set(host, heal);
+    return heal;
+  }
+
+  /** Ends all partitions and delays. */
+  healAll(): void {
+    for (const heal of [...this.#partitions.keys(), ...this.#delays.values()]) heal();
+  }
+
+  /** Replaces the contents of all sets in one transaction. */
+  #applyPartitions(): void {
+    const commands = [
+      ...new Set(
+        Object.values(SETS).flatMap((sets) => sets.map((set) => `flush set netdev umc ${set}`)),
+      ),
+      ...new Set(
+        [...this.#partitions.values()].flat().map((element) => `add element netdev umc ${element}`),
+      ),
+    ];
+    inside(SWITCH, 'nft', ['-f', '-'], `${commands.join('\n')}\n`);
+  }
+}
+
+/** Adds a port to the switch and filters the packets that arrive on it. */
+function connectPort(port: string): void {
+  inside(SWITCH, 'ip', ['link', 'set', port, 'master', 'br0', 'up']);
+  const chain = `chain ${port} { type filter hook ingress device ${port} priority 0; jump faults; }`;
+  inside(SWITCH, 'nft', ['-f', '-'], `table netdev umc {\n${chain}\n}\n`);
 }
 
 function getNamespace({ name }: Host): string {

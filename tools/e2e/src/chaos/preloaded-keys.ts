@@ -22,8 +22,8 @@ export class PreloadedKeys {
   #version = 0;
 
   /** `round` is part of every key name, as in `startHostFaultWriter`. */
-  constructor(proxies: readonly string[], round: number) {
-    this.#keys = Array.from({ length: KEYS }, (_, index) => `stock:${round}:${index}`);
+  constructor(proxies: readonly string[], round: number, count: number = KEYS) {
+    this.#keys = Array.from({ length: count }, (_, index) => `stock:${round}:${index}`);
     this.#client = new ClusterClient({ seeds: proxies, timeoutMs: TIMEOUT_MS });
   }
 
@@ -32,8 +32,8 @@ export class PreloadedKeys {
     this.#version += 1;
     const value = `${this.#version}`;
     const replies = await this.#each((key) => ['SET', key, value], timeoutMs);
-    if (replies.length < KEYS)
-      throw new Error(`only ${replies.length} of ${KEYS} keys were written`);
+    if (replies.length < this.#keys.length)
+      throw new Error(`only ${replies.length} of ${this.#keys.length} keys were written`);
   }
 
   /** Reads every key. */
@@ -42,7 +42,7 @@ export class PreloadedKeys {
     const texts = replies.map(getReplyText);
     const lost = texts.filter((text) => text === null).length;
     const stale = texts.filter((text) => text !== `${this.#version}`).length - lost;
-    return { lost, stale, unreadable: KEYS - replies.length };
+    return { lost, stale, unreadable: this.#keys.length - replies.length };
   }
 
   /** Throws unless every key has its latest value. */
@@ -63,13 +63,13 @@ export class PreloadedKeys {
   ): Promise<readonly RespValue[]> {
     const replies = new Map<string, RespValue>();
     const deadline = performance.now() + timeoutMs;
-    while (replies.size < KEYS && performance.now() < deadline) {
+    while (replies.size < this.#keys.length && performance.now() < deadline) {
       const open = this.#keys.filter((key) => !replies.has(key));
       const batch = await this.#client.pipeline(open.map(buildCommand)).catch(() => []);
       for (const [index, reply] of batch.entries()) {
         if (reply.type !== 'error') replies.set(open[index] ?? '', reply);
       }
-      if (replies.size + open.length === KEYS) await wait(RETRY_MS);
+      if (replies.size + open.length === this.#keys.length) await wait(RETRY_MS);
     }
     return [...replies.values()];
   }

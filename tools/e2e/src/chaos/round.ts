@@ -1,176 +1,156 @@
-import {
-  type CheckedWriter,
-  seededRandom,
-  slotTags,
-  until,
-  type Violation,
-} from '@undermoon/testkit';
-import { queryNode } from '../query-node.ts';
-import { startHostFaultWriter } from '../writers.ts';
+import { copyFileSync, mkdtempSync, readdirSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import path from 'node:path';
+import { requestBroker } from '../broker-http.ts';
 import type { ChaosCluster } from './chaos-cluster.ts';
-import { type Allowance, NOTHING, type Scenario, type Stage } from './scenario.ts';
-import { PreloadedKeys, type PreloadedKeyCounts } from './preloaded-keys.ts';
+import { Clients } from './clients.ts';
+import { LAB_DIR, logEvent } from './enter-lab.ts';
+import { checkHistory, type Operation } from './history.ts';
+import type { PreloadedKeys } from './preloaded-keys.ts';
 
-/** Time that the writers run before the first fault. */
-const WARMUP_MS = 500;
-const FILL_MS = 20_000;
-const SETTLE_MS = 40_000;
-const READ_MS = 20_000;
-/** Time that a new master waits for a missing replica: the default of `replica_ack_timeout`. */
-const REPLICA_ACK_MS = 3000;
-/** Maximum delay between recording a fault and the fault taking effect. */
-const INJECTION_MS = 200;
+/** Time in which the cluster must recover after all faults are healed. */
+const RECOVERY_MS = 60_000;
+const READ_MS = 10_000;
+
+/** A broken guarantee: a `Violation` of the history, a failed recovery, or an unmet expectation of a scenario. */
+export interface Failure {
+  readonly kind: string;
+  readonly message: string;
+  readonly key?: string;
+  readonly evidence?: readonly Operation[];
+}
 
 export interface RoundResult {
-  readonly scenario: string;
-  readonly seed: number;
-  readonly seconds: number;
-  /** State of the keys that were loaded before the fault. */
-  readonly keys: PreloadedKeyCounts;
   readonly acknowledged: number;
-  /** Number of lost acknowledged writes, including those within the allowance. */
   readonly lost: number;
-  /** Number of lost acknowledged writes beyond the allowance. */
-  readonly lostBeyondAllowance: number;
-  /**
-   * Acknowledgement times of the earliest and latest lost write, in milliseconds relative to the nearest fault, or
-   * `null` if none was lost.
-   */
-  readonly lostAges: readonly [number, number] | null;
-  readonly duplicated: number;
-  readonly staleReads: number;
-  readonly outageMs: number;
-  /** Violated guarantees. Empty if the round passed. */
-  readonly failures: readonly string[];
+  /** The largest `lossMs` of any list. */
+  readonly lossMs: number;
+  /** Summed over the lists. A round without any has tested no failover. */
+  readonly masterChanges: number;
+  /** Time from healing all faults until the cluster was healthy, or `null` if it did not recover. */
+  readonly recoveryMs: number | null;
+  readonly failures: readonly Failure[];
+  /** The directory with the logs and the history, or `null` if the round passed. */
+  readonly evidenceDir: string | null;
 }
 
-/** Runs a scenario once on a fresh cluster. */
-export async function runRound(options: {
-  readonly scenario: Scenario;
-  readonly seed: number;
+export interface RoundOptions {
+  /** A healthy cluster. */
   readonly cluster: ChaosCluster;
-  readonly isReplicated: boolean;
-}): Promise<RoundResult> {
-  const { seed, cluster, isReplicated } = options;
-  const { allowance } = options.scenario;
-  const outageMsMax = options.scenario.outageMsMax + (isReplicated ? REPLICA_ACK_MS : 0);
-  const scenario = {
-    ...options.scenario,
-    allowance: isReplicated ? NOTHING : allowance,
-    outageMsMax,
-  };
-  const startedAt = performance.now();
-  const random = seededRandom(seed);
-  const faults: number[] = [];
-  const failures: string[] = [];
-  await cluster.renew({ ...scenario.cluster?.(random.fork('cluster')), isReplicated });
-  const proxies = cluster.dataHosts.map((host) => host.proxyAddress);
-  await using preloaded = new PreloadedKeys(proxies, seed);
-  await preloaded.fill(FILL_MS);
-  await using writers = startHostFaultWriter(proxies, seed);
-  await writers.waitForWrites(performance.now() + WARMUP_MS, FILL_MS);
-  const stage: Stage = {
-    cluster,
-    random,
-    preloaded,
-    writers,
-    fault: () => {
-      faults.push(performance.now());
-      return faults.at(-1) ?? 0;
-    },
-    lose: async (host) => {
-      await host.kill();
-      if (!scenario.keepsData) host.loseData();
-    },
-    expect: (isMet, description) => void (isMet || failures.push(description)),
-  };
-  await scenario.inject(stage).catch((error: unknown) => void failures.push(String(error)));
-  await recover(cluster, writers, failures);
-  const result = await review({ scenario, preloaded, writers, faults, failures });
-  const seconds = (performance.now() - startedAt) / 1000;
-  return { scenario: scenario.name, seed, seconds, ...result };
-}
-
-/** Removes all faults and waits for the cluster to recover. */
-async function recover(
-  cluster: ChaosCluster,
-  writers: CheckedWriter,
-  failures: string[],
-): Promise<void> {
-  cluster.network.healAll();
-  cluster.start();
-  await cluster.configureServers('rdb-key-save-delay', '0');
-  const keep = (error: unknown): void => void failures.push(String(error));
-  await writers.waitForWrites(performance.now(), SETTLE_MS).catch(keep);
-  await cluster.untilReplicasSynced(SETTLE_MS).catch(keep);
-  await until('only cluster members serve slots', () => isAlone(cluster), {
-    timeoutMs: SETTLE_MS,
-  }).catch(keep);
-}
-
-/** Checks that no proxy outside the cluster still serves keys, as a former owner with stale metadata would. */
-async function isAlone(cluster: ChaosCluster): Promise<boolean> {
-  const members = await cluster.members();
-  const tags = slotTags();
-  for (const host of cluster.dataHosts.filter((one) => !members.includes(one))) {
-    for (const tag of [tags.at(0), tags.at(-1)]) {
-      const reply = await queryNode(host.proxyAddress, 'EXISTS', `{${tag}}`);
-      if (reply.type !== 'error') return false;
-    }
-  }
-  return true;
-}
-
-async function review(options: {
-  readonly scenario: Scenario;
+  /** See `checkHistory`. Applies only to `async` durability. */
+  readonly maxLossMs: number;
+  /** Keys that must all be intact afterwards. */
   readonly preloaded: PreloadedKeys;
-  readonly writers: CheckedWriter;
-  readonly faults: readonly number[];
-  readonly failures: readonly string[];
-}): Promise<Omit<RoundResult, 'scenario' | 'seed' | 'seconds'>> {
-  const { scenario, preloaded, writers, faults } = options;
-  const outageMs = writers.getLongestPauseMs(faults[0] ?? 0);
-  const violations = await writers.findViolations(READ_MS);
-  const keys = await preloaded.count(READ_MS);
-  const count = (kind: Violation['kind']): number =>
-    violations.filter((one) => one.kind === kind).length;
-  const lostAt = violations.filter(({ kind }) => kind === 'lost').map(({ at }) => at);
-  const ages = lostAt
-    .map((at) => getOffsetFromFault(at, faults))
-    .toSorted((left, right) => left - right);
-  const duplicated = count('duplicate');
-  const lostBeyondAllowance = lostAt.filter(
-    (at) => !isAllowed(at, faults, scenario.allowance),
-  ).length;
-  const failures = [...options.failures];
-  if (keys.unreadable + count('unreadable') > 0) failures.push('keys cannot be read');
-  if (keys.lost > 0) failures.push('preloaded keys are missing');
-  if (keys.stale > 0) failures.push('preloaded keys have stale values');
-  if (lostBeyondAllowance > 0) failures.push('acknowledged writes were lost beyond the allowance');
-  if (duplicated > 0) failures.push('writes were duplicated');
-  if (count('reordered') > 0) failures.push('writes were reordered');
-  if (count('phantom') > 0) failures.push('rejected or unknown values were written');
-  if (outageMs > scenario.outageMsMax) failures.push('writes did not recover in time');
-  return {
-    keys,
-    acknowledged: writers.acknowledged,
-    lost: lostAt.length,
-    lostBeyondAllowance,
-    lostAges: ages.length === 0 ? null : [ages[0] ?? 0, ages.at(-1) ?? 0],
-    duplicated,
-    staleReads: count('stale'),
-    outageMs,
-    failures,
+  /** Injects faults while clients run. It need not heal them. An exception fails the round. */
+  readonly inject: (clients: Clients) => Promise<void>;
+}
+
+/** Injects faults under load, heals them, waits for the cluster to recover, and checks what the clients observed. */
+export async function runRound(options: RoundOptions): Promise<RoundResult> {
+  const { cluster, preloaded, inject } = options;
+  const maxLossMs = cluster.options.durability === 'async' ? options.maxLossMs : null;
+  const failures: Failure[] = [];
+  const attempt = async (kind: string, step: () => Promise<void>): Promise<boolean> => {
+    try {
+      await step();
+      return true;
+    } catch (error) {
+      failures.push({ kind, message: error instanceof Error ? error.message : String(error) });
+      return false;
+    }
   };
+  const clients = new Clients({ nodes: cluster.proxyAddresses });
+  await attempt('expectation', async () => {
+    await clients.untilWritable(RECOVERY_MS);
+    await inject(clients);
+  });
+  cluster.healAll();
+  logEvent('all faults are healed');
+  const healedAt = performance.now();
+  const isRecovered = await attempt('no-recovery', async () => {
+    await cluster.untilHealthy(RECOVERY_MS);
+    await clients.untilWritable(READ_MS);
+  });
+  const recoveryMs = isRecovered ? performance.now() - healedAt : null;
+  await clients.stop();
+  const totals = { acknowledged: 0, lost: 0, lossMs: 0, masterChanges: 0 };
+  const lists = new Map<string, readonly string[]>();
+  const check = async (key: string, history: readonly Operation[]): Promise<void> => {
+    const list = await clients.readList(key, READ_MS);
+    const report = checkHistory(history, list, maxLossMs);
+    lists.set(key, list);
+    totals.acknowledged += report.acknowledged;
+    totals.masterChanges += report.masterChanges;
+    totals.lost += report.lost;
+    totals.lossMs = Math.max(totals.lossMs, report.lossMs);
+    failures.push(...report.violations.map((violation) => ({ key, ...violation })));
+  };
+  await Promise.all(
+    [...clients.histories].map(([key, history]) =>
+      attempt('unreadable', () => check(key, history)),
+    ),
+  );
+  if (isRecovered) await attempt('damaged-keys', () => preloaded.verify(RECOVERY_MS));
+  const evidenceDir =
+    failures.length === 0 ? null : await saveEvidence(cluster, clients, lists, failures);
+  return { ...totals, recoveryMs, failures, evidenceDir };
 }
 
-/** Returns the milliseconds from the nearest fault to `at`, negative if `at` is earlier. */
-function getOffsetFromFault(at: number, faults: readonly number[]): number {
-  const ages = faults.map((fault) => at - fault);
-  return ages.toSorted((left, right) => Math.abs(left) - Math.abs(right))[0] ?? 0;
+/** Formats the totals of a round, and the first failure of each kind. */
+export function describeRound(result: RoundResult): string {
+  const { acknowledged, lost, lossMs, recoveryMs, failures, evidenceDir } = result;
+  const age = lost === 0 ? '' : ` (the oldest by ${lossMs} ms)`;
+  const recovery =
+    recoveryMs === null ? 'did not recover' : `recovered in ${(recoveryMs / 1000).toFixed(1)} s`;
+  const lines = [
+    `${lost} of ${acknowledged} acknowledged writes lost${age}, ${result.masterChanges} master changes, ${recovery}`,
+  ];
+  for (const kind of new Set(failures.map((failure) => failure.kind))) {
+    const same = failures.filter((failure) => failure.kind === kind);
+    lines.push(`  FAILED ${kind} (${same.length}): ${same[0]?.key ?? ''} ${same[0]?.message}`);
+  }
+  if (evidenceDir !== null) lines.push(`  logs, timeline and history: ${evidenceDir}`);
+  return lines.join('\n');
 }
 
-function isAllowed(at: number, faults: readonly number[], allowance: Allowance): boolean {
-  const { beforeMs, afterMs } = allowance;
-  return faults.some((fault) => at >= fault - beforeMs && at <= fault + afterMs + INJECTION_MS);
+async function saveEvidence(
+  cluster: ChaosCluster,
+  clients: Clients,
+  lists: ReadonlyMap<string, readonly string[]>,
+  failures: readonly Failure[],
+): Promise<string> {
+  const dir = mkdtempSync(path.join(tmpdir(), 'undermoon-chaos-'));
+  const save = (file: string, lines: readonly string[]): void =>
+    writeFileSync(path.join(dir, file), `${lines.join('\n')}\n`);
+  const status = await cluster.runStatus().then(({ stdout, stderr }) => stdout + stderr, String);
+  save('status.txt', [status]);
+  const metadata = await requestBroker(cluster.brokerUrl, 'GET', '/metadata').then(
+    ({ text }) => text,
+    String,
+  );
+  save('metadata.json', [metadata]);
+  save(
+    'failures.txt',
+    failures.flatMap(({ kind, key = '', message, evidence = [] }) => [
+      `${kind}: ${key} ${message}`,
+      ...evidence.map((operation) => `  ${formatOperation(operation)}`),
+    ]),
+  );
+  for (const [key, history] of clients.histories) {
+    const list = lists.get(key)?.join(' ') ?? 'unreadable';
+    save(`history-${key.replaceAll(/\W+/g, '-').slice(1)}.txt`, [
+      ...history.map(formatOperation),
+      `${key}: ${list}`,
+    ]);
+  }
+  for (const file of readdirSync(LAB_DIR).filter((name) => name.endsWith('.log'))) {
+    copyFileSync(path.join(LAB_DIR, file), path.join(dir, file));
+  }
+  return dir;
+}
+
+function formatOperation({ node, value, startedAt, endedAt, length, error }: Operation): string {
+  const time = new Date(performance.timeOrigin + startedAt).toISOString();
+  const command = value === null ? 'LLEN' : `RPUSH ${value}`;
+  return `${time} +${Math.round(endedAt - startedAt)} ms ${node} ${command} -> ${length ?? error}`;
 }

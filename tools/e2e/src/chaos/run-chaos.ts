@@ -1,84 +1,115 @@
-import { mkdirSync, mkdtempSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import path from 'node:path';
+import { removeFreeNodes } from '@undermoon/admin';
 import { seededRandom } from '@undermoon/testkit';
-import { SCENARIOS } from './all-scenarios.ts';
 import { ChaosCluster } from './chaos-cluster.ts';
+import { logEvent } from './enter-lab.ts';
+import { DATA_HOSTS, type FaultType, planFaults } from './fault-plan.ts';
+import { injectFaults } from './inject-faults.ts';
 import { Network } from './network.ts';
-import { pickPair } from './pairs.ts';
-import { describeRound } from './report.ts';
-import { runRound, type RoundResult } from './round.ts';
-import type { Scenario } from './scenario.ts';
+import { PreloadedKeys } from './preloaded-keys.ts';
+import { describeRound, type RoundResult, runRound } from './round.ts';
+import type { Scenario } from './scenarios.ts';
+
+const FAULTS_PER_ROUND = 40;
+const PRELOADED_KEYS = 2000;
+const FILL_MS = 60_000;
 
 export interface ChaosOptions {
-  readonly scenarios: readonly Scenario[];
-  /** Rounds per scenario. */
-  readonly rounds: number;
-  /** Minimum total run time. Time left after the scenarios is filled with random pairs of faults. */
-  readonly minutes: number;
-  /** Uses `replicated` durability. */
-  readonly isReplicated: boolean;
+  /** Number of faults that must take effect. */
+  readonly faults: number;
+  readonly durability: string;
   /** Seed of the first round. It is incremented for each further round. */
   readonly seed: number;
-  /** Prints a progress message. */
-  readonly note: (line: string) => void;
+  /** See `checkHistory`. */
+  readonly maxLossMs: number;
+  /** Stops after the first round that fails. */
+  readonly bail: boolean;
 }
 
-/** Runs scenarios sequentially. Must be called inside the lab. */
-export async function runChaos(options: ChaosOptions): Promise<readonly RoundResult[]> {
-  const { scenarios, rounds, minutes, isReplicated, seed, note } = options;
-  const endsAt = performance.now() + minutes * 60_000;
-  const cluster = new ChaosCluster(new Network());
-  const logs = new KeptLogs(cluster);
+/** Injects random faults and prints the results. Must be called inside the lab. Returns whether all rounds passed. */
+export async function runChaos(options: ChaosOptions): Promise<boolean> {
+  const { faults, durability, maxLossMs, bail } = options;
+  const cluster = new ChaosCluster(new Network(), {
+    chunks: 2,
+    spares: DATA_HOSTS - 4,
+    durability,
+  });
+  const preloaded = new PreloadedKeys(cluster.proxyAddresses, 0, PRELOADED_KEYS);
+  const applied: FaultType[] = [];
   const results: RoundResult[] = [];
-  const runNext = async (scenario: Scenario): Promise<void> => {
-    const result = await runRound({
-      scenario,
-      seed: seed + results.length,
-      cluster,
-      isReplicated,
-    });
-    results.push(result);
-    note(describeRound(result));
-    const folder = logs.keep(result);
-    if (folder !== null) note(`  logs: ${folder}`);
-  };
-  for (const scenario of scenarios) {
-    note(
-      `${scenario.name}: ${scenario.title}\n  allowed data loss: ${isReplicated ? 'nothing' : scenario.allowance.why}`,
+  for (let seed = options.seed; applied.length < faults; seed += 1) {
+    const previous = results.at(-1);
+    if (previous === undefined || previous.failures.length > 0) {
+      if (previous !== undefined && bail) break;
+      await cluster.start();
+      await preloaded.fill(FILL_MS);
+    }
+    // This completes a scale-in. It is rejected if every node has slots.
+    await removeFreeNodes({ ...cluster.admin(), cluster: cluster.name }).catch(() => undefined);
+    logEvent(`ROUND with seed ${seed}`);
+    const plan = planFaults(
+      seededRandom(seed),
+      Math.min(FAULTS_PER_ROUND, faults - applied.length),
     );
-    for (let round = 0; round < rounds; round += 1) await runNext(scenario);
+    const countBefore = applied.length;
+    const inject = async (): Promise<void> =>
+      void applied.push(...(await injectFaults(cluster, plan)));
+    const result = await runRound({ cluster, maxLossMs, preloaded, inject });
+    results.push(result);
+    console.info(`seed ${seed}, ${applied.length} of ${faults} faults: ${describeRound(result)}`);
+    // Without this, a round that cannot inject anything would repeat forever.
+    if (applied.length === countBefore && result.failures.length > 0) break;
   }
-  const random = seededRandom(seed).fork('pairs');
-  while (performance.now() < endsAt) await runNext(pickPair(SCENARIOS, random));
-  await cluster.end();
-  return results;
+  console.info(`\n${summarize(options, applied, results)}`);
+  return results.every(({ failures }) => failures.length === 0);
 }
 
-/** Saves the logs of the first round that shows each distinct failure. */
-class KeptLogs {
-  readonly #cluster: ChaosCluster;
-  readonly #seen = new Set<string>();
-  #root: string | null = null;
+/** Runs a scripted scenario and prints the result. Must be called inside the lab. Returns whether it passed. */
+export async function runScenario(scenario: Scenario, maxLossMs: number): Promise<boolean> {
+  const cluster = new ChaosCluster(new Network(), scenario.cluster);
+  await scenario.beforeStart?.(cluster);
+  await cluster.start();
+  const preloaded = new PreloadedKeys(cluster.proxyAddresses, 0, PRELOADED_KEYS);
+  await preloaded.fill(FILL_MS);
+  await cluster.untilHealthy(FILL_MS);
+  const result = await runRound({
+    cluster,
+    maxLossMs,
+    preloaded,
+    inject: async (clients) => {
+      const [key] = clients.keys;
+      await scenario.inject({ cluster, clients, preloaded, key, ...(await cluster.locate(key)) });
+    },
+  });
+  console.info(`${scenario.name}: ${describeRound(result)}`);
+  return result.failures.length === 0;
+}
 
-  constructor(cluster: ChaosCluster) {
-    this.#cluster = cluster;
-  }
+function summarize(
+  options: ChaosOptions,
+  applied: readonly FaultType[],
+  results: readonly RoundResult[],
+): string {
+  const sum = (field: 'acknowledged' | 'lost' | 'masterChanges'): number =>
+    results.reduce((total, result) => total + result[field], 0);
+  const failed = results.filter(({ failures }) => failures.length > 0);
+  const failedKinds = failed.flatMap(({ failures }) => [
+    ...new Set(failures.map(({ kind }) => kind)),
+  ]);
+  const lossMs = Math.max(...results.map((result) => result.lossMs));
+  const recoveryMs = Math.max(...results.map((result) => result.recoveryMs ?? 0));
+  return [
+    `${applied.length} faults with ${options.durability} durability in ${(performance.now() / 60_000).toFixed(1)} minutes (--seed ${options.seed})`,
+    ...formatCounts(applied),
+    `${sum('lost')} of ${sum('acknowledged')} acknowledged writes lost${sum('lost') === 0 ? '' : ` (the oldest by ${lossMs} ms)`}`,
+    `${sum('masterChanges')} master changes, summed over the lists`,
+    `slowest recovery: ${(recoveryMs / 1000).toFixed(1)} s`,
+    `${failed.length} of ${results.length} rounds failed`,
+    ...formatCounts(failedKinds),
+  ].join('\n');
+}
 
-  /**
-   * Saves the logs of the last round. Returns the directory, or `null` if the round passed or the failure was seen
-   * before.
-   */
-  keep({ scenario, seed, failures }: RoundResult): string | null {
-    const kind = `${scenario}: ${failures.join()}`;
-    if (failures.length === 0 || this.#seen.has(kind)) return null;
-    this.#seen.add(kind);
-    this.#root ??= mkdtempSync(path.join(tmpdir(), 'undermoon-chaos-'));
-    const folder = path.join(this.#root, `${scenario}-${seed}`);
-    mkdirSync(folder);
-    for (const { name, log } of this.#cluster.processes) {
-      writeFileSync(path.join(folder, `${name}.log`), log);
-    }
-    return folder;
-  }
+function formatCounts(names: readonly string[]): string[] {
+  return [...new Set(names)]
+    .toSorted()
+    .map((name) => `${String(names.filter((other) => other === name).length).padStart(6)} ${name}`);
 }

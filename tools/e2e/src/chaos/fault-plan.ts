@@ -1,0 +1,112 @@
+// Chooses random faults. A plan refers to hosts by their role at the time of the fault, so that it keeps hitting
+// members after spares have replaced them.
+import type { SeededRandom } from '@undermoon/testkit';
+
+/** Two chunks, two hosts for scaling out, and one that is always spare. */
+export const DATA_HOSTS = 7;
+const MEMBERS = 4;
+/** The data hosts are followed by the broker and two coordinators. */
+const HOSTS = Array.from({ length: DATA_HOSTS + 3 }, (_, index) => index);
+const MIN_DURATION_MS = 300;
+const MAX_DURATION_MS = 5000;
+/** Faults come in bursts. Without pauses, replicas would rarely be in sync, and there would be few failovers to test. */
+const MAX_GAP_MS = 600;
+const PAUSE_MS = 3000;
+const PAUSE_PROBABILITY = 0.25;
+
+/** The relative frequency of each fault. */
+const WEIGHTS = {
+  'partition-drop': 5,
+  'partition-drop-replies': 2,
+  'partition-reject': 4,
+  'delay-replication': 4,
+  'crash-redis': 3,
+  'crash-proxy': 2,
+  'crash-host': 3,
+  'crash-broker': 1,
+  'crash-coordinator': 1,
+  'freeze-redis': 2,
+  'freeze-proxy': 2,
+  'freeze-host': 2,
+  'freeze-broker': 1,
+  'freeze-coordinator': 1,
+  drain: 3,
+  scale: 2,
+} as const;
+
+/** `wipe-…` is a crash after which Redis restarts empty. */
+export type FaultType = keyof typeof WEIGHTS | 'wipe-redis' | 'wipe-host';
+
+export interface Fault {
+  readonly type: FaultType;
+  /** Time since the start of the round. */
+  readonly atMs: number;
+  readonly durationMs: number;
+  /** Index into the members in chunk order, followed by the spares. */
+  readonly host: number;
+  /** Selects one of two Redis servers or coordinators. */
+  readonly instance: number;
+  /** For `delay-replication`. */
+  readonly delayMs: number;
+  /** For partitions: the blocked links, as pairs of host indexes. */
+  readonly links: readonly (readonly [from: number, to: number])[];
+}
+
+/**
+ * Plans one round of overlapping faults. No plan destroys the last copy of a write: a master may run without its
+ * replica at any time, so data is wiped only by the first fault, while the cluster is healthy. No other Redis server
+ * crashes in such a round, because a restarted replica is no longer known to be in sync.
+ */
+export function planFaults(random: SeededRandom, count: number): Fault[] {
+  const hasWipe = random.chance(1 / 3);
+  const types = (Object.keys(WEIGHTS) as (keyof typeof WEIGHTS)[])
+    .filter((type) => !hasWipe || (type !== 'crash-redis' && type !== 'crash-host'))
+    .flatMap((type) => Array.from({ length: WEIGHTS[type] }, () => type));
+  let nextAtMs = 0;
+  return Array.from({ length: count }, (_, index) => {
+    const isWipe = hasWipe && index === 0;
+    const type = random.pick<FaultType>(isWipe ? ['wipe-redis', 'wipe-host'] : types);
+    const host = random.int(random.chance(0.75) ? MEMBERS : DATA_HOSTS);
+    const atMs = nextAtMs;
+    nextAtMs += random.int(MAX_GAP_MS) + (random.chance(PAUSE_PROBABILITY) ? PAUSE_MS : 0);
+    // Most faults end at about the time at which the cluster reacts to them.
+    const extraMs = Math.min(
+      random.int(MAX_DURATION_MS - MIN_DURATION_MS),
+      random.int(MAX_DURATION_MS),
+    );
+    return {
+      type,
+      atMs,
+      durationMs: MIN_DURATION_MS + extraMs,
+      host,
+      instance: random.int(2),
+      delayMs: random.pick([20, 50, 100, 200, 500]),
+      links: type.startsWith('partition') ? planLinks(random, host) : [],
+    };
+  });
+}
+
+/** Chooses a partition matrix. It always separates `host` from its partner in at least one direction. */
+function planLinks(random: SeededRandom, host: number): Fault['links'] {
+  const partner = host % 2 === 0 ? host + 1 : host - 1;
+  const side = new Set(
+    HOSTS.filter((other) => other === host || (other !== partner && random.chance(0.4))),
+  );
+  const density = random.pick([0.1, 0.3, 0.6]);
+  const isBlocked = random.pick<(from: number, to: number) => boolean>([
+    // Two zones.
+    (from, to) => side.has(from) !== side.has(to),
+    // Two zones, of which only one can open connections to the other.
+    (from, to) => side.has(from) && !side.has(to),
+    // One host that reaches only some of the others.
+    (from, to) => (from === host && !side.has(to)) || (to === host && !side.has(from)),
+    // One host that loses its partner and the control plane.
+    (from, to) =>
+      [from, to].includes(host) && [from, to].some((end) => end === partner || end >= DATA_HOSTS),
+    // Arbitrary links.
+    (from, to) => (from === host && to === partner) || random.chance(density),
+  ]);
+  return HOSTS.flatMap((from) =>
+    HOSTS.filter((to) => from !== to && isBlocked(from, to)).map((to) => [from, to] as const),
+  );
+}

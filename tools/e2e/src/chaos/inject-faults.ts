@@ -1,0 +1,141 @@
+import { setTimeout as wait } from 'node:timers/promises';
+import { drainProxy, scaleCluster, undrainProxy } from '@undermoon/admin';
+import { until } from '@undermoon/testkit';
+import { clusterDocument } from '../broker-http.ts';
+import type { ChaosCluster } from './chaos-cluster.ts';
+import { type DataHost, freezeAll } from './data-host.ts';
+import { logEvent } from './enter-lab.ts';
+import type { Fault, FaultType } from './fault-plan.ts';
+import type { Heal, Link } from './network.ts';
+
+const OPERATOR_INTERVAL_MS = 1000;
+const DRAIN_WAIT_MS = 3000;
+const RETRY = { timeoutMs: 60_000, intervalMs: 200 };
+
+/**
+ * Executes a plan, and resolves when all its faults have ended. Meanwhile, failed proxies are registered again, so that
+ * the cluster does not run out of spares and replicas.
+ * @returns The faults that took effect. The broker may reject a drain or a scaling request.
+ */
+export async function injectFaults(
+  cluster: ChaosCluster,
+  plan: readonly Fault[],
+): Promise<FaultType[]> {
+  let hosts = await cluster.fetchHostsByRole();
+  const stopped = new AbortController();
+  const operate = async (): Promise<void> => {
+    while (!stopped.signal.aborted) {
+      await wait(OPERATOR_INTERVAL_MS);
+      // These fail while the broker is down.
+      hosts = await cluster.fetchHostsByRole().catch(() => hosts);
+      await cluster.registerFailedProxies().catch(() => undefined);
+    }
+  };
+  // A wipe is safe only if all replicas are in sync at that moment.
+  await cluster.untilHealthy(RETRY.timeoutMs);
+  const operator = operate();
+  const applied: FaultType[] = [];
+  const outcomes = await Promise.allSettled(
+    plan.map(async (fault) => {
+      await wait(fault.atMs);
+      logEvent(`FAULT ${fault.type} for ${fault.durationMs} ms`);
+      if (await runFault(cluster, hosts, fault)) applied.push(fault.type);
+    }),
+  );
+  stopped.abort();
+  await operator;
+  for (const outcome of outcomes) if (outcome.status === 'rejected') throw outcome.reason;
+  return applied;
+}
+
+async function runFault(
+  cluster: ChaosCluster,
+  hosts: readonly DataHost[],
+  fault: Fault,
+): Promise<boolean> {
+  if (fault.type === 'scale') return scale(cluster, fault);
+  if (fault.type === 'drain') return drain(cluster, getItem(hosts, fault.host), fault);
+  const heal = await breakSomething(cluster, hosts, fault.type, fault);
+  await wait(fault.durationMs);
+  heal();
+  return true;
+}
+
+async function breakSomething(
+  cluster: ChaosCluster,
+  hosts: readonly DataHost[],
+  type: Exclude<FaultType, 'scale' | 'drain'>,
+  fault: Fault,
+): Promise<Heal> {
+  const { network, broker } = cluster;
+  const host = getItem(hosts, fault.host);
+  const server = getItem(host.servers, fault.instance);
+  const coordinator = getItem(cluster.coordinators, fault.instance);
+  const ends = [...hosts.map((one) => one.host), ...cluster.controlHosts];
+  const links = fault.links.map(([from, to]): Link => [getItem(ends, from), getItem(ends, to)]);
+  const actions: Record<typeof type, () => Heal | Promise<Heal>> = {
+    'partition-drop': () => network.block(links, 'drop'),
+    'partition-drop-replies': () => network.block(links, 'drop-replies'),
+    'partition-reject': () => network.block(links, 'reject'),
+    'delay-replication': () => host.delayReplication(fault.delayMs),
+    'crash-redis': () => server.crash(),
+    'crash-proxy': () => host.proxy.crash(),
+    'crash-host': () => host.powerOff(),
+    'crash-broker': () => broker.crash(),
+    'crash-coordinator': () => coordinator.crash(),
+    'freeze-redis': () => server.freeze(),
+    'freeze-proxy': () => host.proxy.freeze(),
+    'freeze-host': () => freezeAll(host.processes),
+    'freeze-broker': () => broker.freeze(),
+    'freeze-coordinator': () => coordinator.freeze(),
+    'wipe-redis': () => server.crash().finally(() => server.wipe()),
+    'wipe-host': () => host.destroy(),
+  };
+  return actions[type]();
+}
+
+async function drain(
+  cluster: ChaosCluster,
+  { proxyAddress: address }: DataHost,
+  fault: Fault,
+): Promise<boolean> {
+  const request = drainProxy({ ...cluster.admin(), address, waitMs: DRAIN_WAIT_MS });
+  const isDrained = await logOutcome(`drain ${address}`, request);
+  if (isDrained) await wait(fault.durationMs);
+  // A request that failed may still have been applied.
+  const undrain = (): Promise<boolean> =>
+    undrainProxy({ ...cluster.admin(), address }).then(() => true);
+  await until(`${address} is undrained`, undrain, RETRY);
+  logEvent(`undrain ${address}`);
+  return isDrained;
+}
+
+/** Scales from two chunks to three, or back. The slot migrations continue during the following faults. */
+function scale(cluster: ChaosCluster, { durationMs }: Fault): Promise<boolean> {
+  const request = async (): Promise<void> => {
+    const document = await clusterDocument(cluster.brokerUrl, cluster.name);
+    const shards = document.nodes.filter(({ slots }) => slots.length > 0).length;
+    const nodes = shards > 4 ? 8 : 12;
+    logEvent(`scaling from ${2 * shards} to ${nodes} nodes`);
+    await scaleCluster({
+      ...cluster.admin(durationMs + 2000),
+      cluster: cluster.name,
+      nodes,
+      detach: true,
+    });
+  };
+  return logOutcome('scale', request());
+}
+
+async function logOutcome(action: string, request: Promise<void>): Promise<boolean> {
+  const error = await request.then(() => null, String);
+  logEvent(`${action}: ${error ?? 'accepted'}`);
+  return error === null;
+}
+
+function getItem<T>(list: readonly T[], index: number): T {
+  const item = list[index];
+  if (item === undefined)
+    throw new RangeError(`the plan refers to item ${index} of ${list.length}`);
+  return item;
+}
