@@ -8,9 +8,22 @@ const shared: Options = {
   treeshake: true,
 };
 
-/** Builds a library as ES modules with type declarations. */
-export const lib = (options: Options = {}): ReturnType<typeof defineConfig> =>
-  defineConfig({ ...shared, entry: ['src/index.ts'], format: ['esm'], dts: true, ...options });
+// With `isolatedDeclarations`, the declarations of a file follow from its syntax alone, so the compiler need not load
+// or check anything else. `pnpm typecheck` checks the types.
+const compilerOptions = { noCheck: true, noResolve: true, noLib: true, lib: undefined, types: [] };
+
+/** Builds a library as ES modules with type declarations for `dtsEntry`, by default for every entry. */
+export const lib = (
+  options: Options = {},
+  dtsEntry?: string[],
+): ReturnType<typeof defineConfig> =>
+  defineConfig({
+    ...shared,
+    entry: ['src/index.ts'],
+    format: ['esm'],
+    dts: { compilerOptions, ...(dtsEntry && { entry: dtsEntry }) },
+    ...options,
+  });
 
 /**
  * Builds a CLI as one file that bundles the workspace packages, so that its tarball is self-contained. They are
