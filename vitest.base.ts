@@ -3,12 +3,10 @@ import { existsSync, mkdirSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { build } from 'esbuild';
 import { defineConfig, type Plugin, type ViteUserConfig } from 'vitest/config';
-import { selectedTiers, selectTestFiles } from './vitest.tiers.ts';
+import { selectTestFiles } from './vitest.tiers.ts';
 
 // Tests import the workspace's packages from src, so they need no build.
 const conditions = ['@undermoon/source', 'module', 'node', 'development|production'];
-
-const isUnitOnly = selectedTiers.every((tier) => tier === 'unit');
 
 /**
  * Creates the vitest configuration of one workspace package.
@@ -21,8 +19,9 @@ export function defineTests(projectDir: string, test: ViteUserConfig['test'] = {
     test: {
       ...selectTestFiles(projectDir),
       pool: 'forks',
-      // Unit tests keep no global state, so the files of a package can share a process and its modules.
-      isolate: !isUnitOnly,
+      // The files of a package share processes, so modules are loaded and optimized once instead of once per file.
+      isolate: false,
+      unstubEnvs: true,
       // These only stop a test that hangs. A test that cares about speed asserts it.
       testTimeout: 60_000,
       hookTimeout: 60_000,

@@ -1,9 +1,9 @@
-// Assigns every test file to exactly one tier. See "Tests" in CONTRIBUTING.md.
+// Assigns every test file to a tier. See "Tests" in CONTRIBUTING.md.
 //
 //   unit    src/**/*.test.ts: no Redis server                  pnpm test:unit, npm test
 //   smoke   the files in SMOKE_TESTS                           npm test
 //   full    every other file in test/                          npm run test:full
-//   long    the files in LONG_TESTS                            npm run test:long
+//   long    the files in LONG_TESTS and RANDOMIZED_TESTS       npm run test:long
 import { existsSync } from 'node:fs';
 import path from 'node:path';
 
@@ -55,11 +55,17 @@ const LONG_TESTS = [
   'tools/e2e/test/soak.test.ts',
 ];
 
+/** Files of the full tier that the long tier runs again with more iterations. See `sizeForTier` in the testkit. */
+const RANDOMIZED_TESTS = [
+  'packages/broker-core/test/store-properties.test.ts',
+  'packages/migration/test/slot-transfer.test.ts',
+  'packages/proxy-core/test/threads/standalone-swap.test.ts',
+];
+
 const TIERS = ['unit', 'smoke', 'full', 'long'];
 
 /** The tiers named by UNDERMOON_TEST_TIERS (comma-separated). Defaults to all, so that any file can be run by name. */
-export const selectedTiers: readonly string[] =
-  process.env['UNDERMOON_TEST_TIERS']?.split(',') ?? TIERS;
+const selectedTiers: readonly string[] = process.env['UNDERMOON_TEST_TIERS']?.split(',') ?? TIERS;
 
 for (const tier of selectedTiers) {
   if (!TIERS.includes(tier)) {
@@ -77,12 +83,16 @@ export function selectTestFiles(projectDir: string): { include: string[]; exclud
   if (selectedTiers.includes('unit')) include.push('src/**/*.test.ts');
   if (selectedTiers.includes('full')) include.push('test/**/*.test.ts');
   for (const [tier, files] of Object.entries({ smoke: SMOKE_TESTS, long: LONG_TESTS })) {
-    const ownFiles = files
-      .map((file) => path.relative(projectDir, resolveTestFile(file)))
-      .filter((file) => !file.startsWith('..'));
-    (selectedTiers.includes(tier) ? include : exclude).push(...ownFiles);
+    (selectedTiers.includes(tier) ? include : exclude).push(...filterOwnFiles(projectDir, files));
   }
+  if (selectedTiers.includes('long')) include.push(...filterOwnFiles(projectDir, RANDOMIZED_TESTS));
   return { include, exclude };
+}
+
+function filterOwnFiles(projectDir: string, files: readonly string[]): string[] {
+  return files
+    .map((file) => path.relative(projectDir, resolveTestFile(file)))
+    .filter((file) => !file.startsWith('..'));
 }
 
 function resolveTestFile(file: string): string {

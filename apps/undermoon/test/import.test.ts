@@ -3,11 +3,12 @@ import {
   findOpenssl,
   freeClusterPort,
   freePort,
+  RawClient,
   startRedis,
   type RunningProgram,
 } from '@undermoon/testkit';
 import { Cluster, Redis } from 'ioredis';
-import { afterAll, beforeAll, expect, it } from 'vitest';
+import { afterAll, afterEach, beforeAll, expect, it } from 'vitest';
 
 import { writeUntilRejected, readWrittenNumbers } from './import-writes.ts';
 import { Sandbox, waitForReady, until } from './running-up.ts';
@@ -16,6 +17,13 @@ const KEYS = 20_000;
 const sandbox = new Sandbox(await freeClusterPort());
 beforeAll(async () => void (await waitForReady(sandbox.up('--json', '--spare', '0'))));
 afterAll(() => sandbox.dispose());
+// An import requires an empty target.
+afterEach(async () => {
+  for (const port of [sandbox.port, sandbox.port + 1]) {
+    await using proxy = await RawClient.connect(`127.0.0.1:${port}`);
+    expect(await proxy.command('FLUSHALL')).toEqual({ type: 'simple', value: 'OK' });
+  }
+});
 
 const FILL = `for i = 1, ${KEYS} do
   redis.call('SET', 'text:' .. i, i, 'PX', 3600000 + i)
@@ -78,8 +86,6 @@ it(
     });
     const source = new Redis({ host: server.host, port: server.port });
     try {
-      await cluster.ping();
-      await Promise.all(cluster.nodes('master').map((node) => node.flushall()));
       await source.eval(FILL, 0);
       const args = ['import', 'demo', `rediss://127.0.0.1:${port}`, '--broker', sandbox.broker];
       const distrusting = await sandbox.run(args);
@@ -107,10 +113,6 @@ it(
 
 it('exits on a second Ctrl-C if the source is frozen', async () => {
   await using server = await startRedis();
-  const cluster = new Cluster([{ host: '127.0.0.1', port: sandbox.port }]);
-  await cluster.ping();
-  await Promise.all(cluster.nodes('master').map((node) => node.flushall()));
-  cluster.disconnect();
   const args = ['import', 'demo', `redis://${server.address}`, '--broker', sandbox.broker];
   await using program = sandbox.start([...args, '--json']);
   await waitUntilInSync(program);
@@ -135,7 +137,6 @@ it('reports evictions when importing into a smaller cache', async () => {
     Promise.all(cluster.nodes('master').map(run));
   try {
     await cluster.ping();
-    await onAllMasters((node) => node.flushall());
     await onAllMasters((node) => node.config('SET', 'maxmemory-policy', 'allkeys-lru'));
     await onAllMasters((node) => node.config('SET', 'maxmemory', '6mb'));
     await source.eval(FILL.replace("i, 'PX'", "string.rep('v', 1000), 'PX'"), 0);
@@ -145,6 +146,7 @@ it('reports evictions when importing into a smaller cache', async () => {
     expect(stdout).toMatch(/has all writes, but evicted \d+ keys because it ran out of memory\. /);
   } finally {
     await onAllMasters((node) => node.config('SET', 'maxmemory', '0'));
+    await onAllMasters((node) => node.config('SET', 'maxmemory-policy', 'noeviction'));
     cluster.disconnect();
     source.disconnect();
   }
@@ -155,7 +157,6 @@ it(
   { timeout: 180_000 },
   async () => {
     const old = new Sandbox(await freeClusterPort());
-    const next = new Sandbox(await freeClusterPort());
     const clients: Cluster[] = [];
     const clientAt = (port: number): Cluster => {
       const client = new Cluster([{ host: '127.0.0.1', port }]);
@@ -164,14 +165,13 @@ it(
     };
     try {
       const { proxies } = await waitForReady(old.up('--json', '--spare', '0', '--nodes', '8'));
-      await waitForReady(next.up('--json', '--spare', '0'));
-      const [source, target] = [clientAt(old.port), clientAt(next.port)];
+      const [source, target] = [clientAt(old.port), clientAt(sandbox.port)];
       const keys = Array.from({ length: 2000 }, (_, i) => `key:${i}`);
       await Promise.all(keys.map((key) => source.set(key, key)));
       const writing = writeUntilRejected(source);
       const url = `${old.broker}/demo`;
-      const { code, stderr } = await next.run(['import', 'demo', url, '--cut-over'], {
-        UNDERMOON_BROKER: next.broker,
+      const { code, stderr } = await sandbox.run(['import', 'demo', url, '--cut-over'], {
+        UNDERMOON_BROKER: sandbox.broker,
       });
       expect([code, stderr]).toEqual([0, '']);
       const { written, rejection } = await writing;
@@ -194,30 +194,24 @@ it(
       }
     } finally {
       for (const client of clients) client.disconnect();
-      await Promise.all([old.dispose(), next.dispose()]);
+      await old.dispose();
     }
   },
 );
 
 it('fails if the source dies, and keeps the imported keys', { timeout: 120_000 }, async () => {
-  const other = new Sandbox(await freeClusterPort());
-  try {
-    await waitForReady(other.up('--json', '--spare', '0'));
-    await using server = await startRedis();
-    const source = new Redis({ host: server.host, port: server.port, lazyConnect: true });
-    source.on('error', () => undefined);
-    await source.set('only', 'copy');
-    source.disconnect();
-    const args = ['import', 'demo', `redis://${server.address}`, '--broker', other.broker];
-    const program = other.start([...args, '--json']);
-    await waitUntilInSync(program);
-    await server.kill();
-    const { code, stderr } = await program.ended;
-    expect([code, stderr]).toEqual([1, expect.stringMatching(/failed|did not reply/)]);
-    const cluster = new Cluster([{ host: '127.0.0.1', port: other.port }]);
-    expect(await cluster.get('only')).toBe('copy');
-    cluster.disconnect();
-  } finally {
-    await other.dispose();
-  }
+  await using server = await startRedis();
+  const source = new Redis({ host: server.host, port: server.port, lazyConnect: true });
+  source.on('error', () => undefined);
+  await source.set('only', 'copy');
+  source.disconnect();
+  const args = ['import', 'demo', `redis://${server.address}`, '--broker', sandbox.broker];
+  const program = sandbox.start([...args, '--json']);
+  await waitUntilInSync(program);
+  await server.kill();
+  const { code, stderr } = await program.ended;
+  expect([code, stderr]).toEqual([1, expect.stringMatching(/failed|did not reply/)]);
+  const cluster = new Cluster([{ host: '127.0.0.1', port: sandbox.port }]);
+  expect(await cluster.get('only')).toBe('copy');
+  cluster.disconnect();
 });

@@ -36,27 +36,6 @@ describe('undermoon up', () => {
     expect(end.stdout).toMatch(/\n\d\d:\d\d:\d\d {2}stopping \(SIGINT\)\n$/);
   });
 
-  it('prints only the ready line with --quiet', async () => {
-    const program = sandbox.up(...SMALL, '--quiet');
-    const line = await program.firstLine;
-    expect(line).toBe(`ready: cluster demo at ${PROXIES}, broker ${sandbox.broker}`);
-    program.kill('SIGTERM');
-    expect(await program.ended).toMatchObject({ code: 0, stdout: `${line}\n`, stderr: '' });
-  });
-
-  it('leaves no child processes when it is killed', async () => {
-    const program = sandbox.up(...SMALL, '--json', '--quiet');
-    const info = await waitForReady(program);
-    program.kill('SIGKILL');
-    await program.ended;
-    await until('the end of all processes', () => filterRunning(listPids(info)).length === 0);
-    const next = sandbox.up(...SMALL, '--json');
-    await waitForReady(next);
-    expect(next.stderr).toContain(
-      `cleaning up: the previous run (pid ${program.pid}) was killed; none of its processes are still running\n`,
-    );
-  });
-
   it('cleans up after a run that was killed together with its watchdog', async () => {
     const program = sandbox.up(...SMALL, '--json', '--quiet');
     const info = await waitForReady(program);
@@ -92,18 +71,12 @@ describe('undermoon up', () => {
     );
     expect(end.stderr).toMatch(/full log: \S+\/\.undermoon\/logs\/redis-\d+\.log\n$/);
     expect(sandbox.recorded()).toEqual(new Map());
-    const free = sandbox.up(...SMALL, '--quiet');
-    expect(await free.firstLine).toContain('ready:');
-  });
-
-  it('leaves no processes when it is interrupted during startup', async () => {
-    const program = sandbox.up(...SMALL, '--json');
-    await until('the first processes', () => sandbox.recorded().size > 3);
-    const pids = [...sandbox.recorded().values()];
-    program.kill('SIGINT');
-    expect(await program.ended).toMatchObject({ code: 0, stdout: '' });
-    expect(filterRunning(pids)).toEqual([]);
-    expect(sandbox.recorded()).toEqual(new Map());
+    // The ports and the directory are free again. With --quiet, the ready line is the only output.
+    const next = sandbox.up(...SMALL, '--quiet');
+    const line = await next.firstLine;
+    expect(line).toBe(`ready: cluster demo at ${PROXIES}, broker ${sandbox.broker}`);
+    next.kill('SIGTERM');
+    expect(await next.ended).toMatchObject({ code: 0, stdout: `${line}\n`, stderr: '' });
   });
 
   it('keeps running and reports it when the broker dies', async () => {

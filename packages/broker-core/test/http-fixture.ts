@@ -1,7 +1,7 @@
 import { createBrokerClient, type BrokerClient } from '@undermoon/broker-api/client';
 import type { CancelTimer, Millis } from '@undermoon/runtime';
 import { systemClock } from '@undermoon/runtime/node';
-import { afterEach } from 'vitest';
+import { onTestFinished } from 'vitest';
 import type { BrokerOptions } from '../src/options.ts';
 import { createBroker, type Broker } from '../src/broker.ts';
 import { address, buildStatuses } from './store-fixture.ts';
@@ -39,17 +39,6 @@ export interface RunningBroker {
   ) => Promise<TestResponse>;
 }
 
-const running: RunningBroker[] = [];
-
-afterEach(async () => {
-  await Promise.all(
-    running.splice(0).map(async ({ broker, client }) => {
-      await client.close();
-      await broker.close({ drainTimeoutMs: 0 });
-    }),
-  );
-});
-
 /** Starts a broker and a client. Both are closed after the test. */
 export async function startBroker(options: BrokerOptions = {}): Promise<RunningBroker> {
   const clock = new TestClock();
@@ -75,9 +64,11 @@ export async function startBroker(options: BrokerOptions = {}): Promise<RunningB
     });
     return readResponse(response);
   };
-  const entry = { broker, client, clock, ask };
-  running.push(entry);
-  return entry;
+  onTestFinished(async () => {
+    await client.close();
+    await broker.close({ drainTimeoutMs: 0 });
+  });
+  return { broker, client, clock, ask };
 }
 
 async function readResponse(response: Response): Promise<TestResponse> {

@@ -2,6 +2,7 @@
 // and epochs; this file checks the remaining invariants.
 import assert from 'node:assert/strict';
 import { getAddressHost, type NodeAddress } from '@undermoon/cluster-meta';
+import { sizeForTier } from '@undermoon/testkit';
 import fc from 'fast-check';
 import { test } from 'vitest';
 import { allocateChunks } from '../src/core/placement/allocate.ts';
@@ -208,8 +209,10 @@ const settings = fc.record({
   hostMigrationLimit: fc.constantFrom(0, 0, 1, 2),
 });
 
+const SCALE = sizeForTier({ full: 1, long: 10 });
+
 // Split into parts, so that each stays within the test timeout on a busy machine.
-test.each(Array.from({ length: 15 }, (_, part) => part + 1))(
+test.each(Array.from({ length: 2 * SCALE }, (_, part) => part + 1))(
   'every mutation sequence preserves the invariants and replays to the same state: part %i',
   () => {
     const input = fc.record({
@@ -238,7 +241,7 @@ test('the invariants hold in ordered mode', () => {
       const state = runAll(store, run);
       assert(state.clusters.size <= 1 && state.failedProxies.size <= PROXIES);
     }),
-    { numRuns: 100, endOnFailure: true },
+    { numRuns: 20 * SCALE, endOnFailure: true },
   );
 });
 
@@ -274,12 +277,12 @@ test('the invariants hold during an expansion', () => {
     fc.property(fc.array(onMember, { minLength: 40, maxLength: 100, size: 'max' }), (actions) => {
       runAll(new CheckedStore(start), actions);
     }),
-    { numRuns: 120 },
+    { numRuns: 25 * SCALE },
   );
 });
 
 test('the properties ran for enough steps', () => {
-  assert(stepCount >= 100_000, `${stepCount} steps`);
+  assert(stepCount >= 14_000 * SCALE, `${stepCount} steps`);
 });
 
 test('allocation does not depend on the order of registration', () => {

@@ -9,6 +9,7 @@ import {
   freePort,
   RawClient,
   seededRandom,
+  sizeForTier,
   startRedis,
   type SeededRandom,
 } from '@undermoon/testkit';
@@ -20,6 +21,9 @@ import { RandomWriter, randomLargeWrite, randomWrite } from './random-writes.ts'
 
 const seed = chooseSeed(process.env['TRANSFER_SEED']);
 console.log(`slot-transfer.test.ts: TRANSFER_SEED=${seed}`);
+
+/** Multiplies the number of random writes that fill the source. */
+const SCALE = sizeForTier({ full: 1, long: 4 });
 
 const transferredKey = Array.from({ length: 100 }, (_, i) => `key:${i}`).find(isMoving) ?? '';
 
@@ -59,16 +63,21 @@ describe('a transfer with two concurrent writers', () => {
     const request = ['SWAPDB', '0', '0'];
     const next = (random: SeededRandom): string[] =>
       random.chance(0.02) ? request : randomWrite(random, 10_000, false);
-    const transfer = await transferUnderWrites(fixture, 200_000, next);
+    const transfer = await transferUnderWrites(fixture, 50_000 * SCALE, next);
     expect(transfer.progress).toMatchObject({ phase: 'following', restarts: 0 });
     expect(transfer.progress.recopies).toBeGreaterThan(0);
   }, 60_000);
 
   it.each([
-    ['of all types', 30_000, {}, (random: SeededRandom) => randomWrite(random, 3000, false)],
+    [
+      'of all types',
+      10_000 * SCALE,
+      {},
+      (random: SeededRandom) => randomWrite(random, 3000, false),
+    ],
     [
       'in parts',
-      10_000,
+      5000 * SCALE,
       { valueBytesMax: 10_000 },
       (random: SeededRandom) => randomLargeWrite(random, 12),
     ],
@@ -100,7 +109,9 @@ describe('a transfer with two concurrent writers', () => {
 
   it('is exact with large values that are copied in parts', async () => {
     const next = (random: SeededRandom): string[] => randomLargeWrite(random, 12);
-    const transfer = await transferUnderWrites(fixture, 20_000, next, { valueBytesMax: 10_000 });
+    const transfer = await transferUnderWrites(fixture, 5000 * SCALE, next, {
+      valueBytesMax: 10_000,
+    });
     expect(transfer.progress.largeValues).toBeGreaterThan(10);
   }, 60_000);
 });
@@ -110,7 +121,7 @@ describe('a transfer from a Redis Cluster node', () => {
 
   it('is exact under random writes', async () => {
     const next = (random: SeededRandom): string[] => randomWrite(random, 2000, false);
-    const transfer = await transferUnderWrites(fixture, 50_000, next);
+    const transfer = await transferUnderWrites(fixture, 12_500 * SCALE, next);
     expect(transfer.progress.restarts).toBe(0);
   }, 60_000);
 });
@@ -120,7 +131,7 @@ describe('a transfer that falls back to client tracking', () => {
 
   it('is exact under random writes', async () => {
     const next = (random: SeededRandom): string[] => randomWrite(random, 10_000, false);
-    const transfer = await transferUnderWrites(fixture, 100_000, next);
+    const transfer = await transferUnderWrites(fixture, 25_000 * SCALE, next);
     expect(transfer.progress).toMatchObject({ follows: 'keys', restarts: 0 });
   }, 60_000);
 
@@ -193,7 +204,7 @@ describe.skipIf(valkey === null)('a transfer between Valkey servers', () => {
 
   it('is exact when hash fields expire', async () => {
     const next = (random: SeededRandom): string[] => randomWrite(random, 1000, true);
-    const transfer = await transferUnderWrites(fixture, 50_000, next);
+    const transfer = await transferUnderWrites(fixture, 12_500 * SCALE, next);
     expect(transfer.progress.restarts).toBe(0);
   }, 60_000);
 

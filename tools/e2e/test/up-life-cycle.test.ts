@@ -1,3 +1,5 @@
+// Checks against the system's process list that `undermoon up` leaves nothing behind. The tests of apps/undermoon
+// cover its output and its handling of each signal.
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { createServer, type Server } from 'node:net';
@@ -50,15 +52,6 @@ async function hold(port: number): Promise<Server> {
 }
 
 describe('undermoon up', { timeout: 90_000 }, () => {
-  it.each(['SIGINT', 'SIGTERM', 'SIGHUP'] as const)('stops all processes on %s', async (signal) => {
-    const pids = await startedTree();
-    const { code, stderr } = await cluster.end(signal);
-    expect(code).toBe(0);
-    expect(stderr).not.toMatch(/error/i);
-    expect(cluster.events.at(-1)).toMatchObject({ event: 'stopping', reason: signal });
-    await expectNothingLeft(pids);
-  });
-
   it('stops all processes when killed, and the next run reports the leftover state it removes', async () => {
     const pids = await startedTree();
     const killedPid = cluster.ready.pid;
@@ -67,7 +60,9 @@ describe('undermoon up', { timeout: 90_000 }, () => {
     expect(await ownProcesses()).toEqual([]);
     const next = cluster.launch();
     await within('the next one is ready', next.firstLine, READY_MS_MAX);
-    expect(next.stderr).toMatch(new RegExp(`clean.*${killedPid}`, 'i'));
+    expect(next.stderr).toContain(
+      `cleaning up: the previous run (pid ${killedPid}) was killed; none of its processes are still running\n`,
+    );
     await cluster.end('SIGINT');
     expect(await ownProcesses()).toEqual([]);
   });
@@ -95,9 +90,9 @@ describe('undermoon up', { timeout: 90_000 }, () => {
       intervalMs: 10,
     });
     const pids = (await processTree(program.pid)).map(({ pid }) => pid);
-    const { stdout } = await cluster.end('SIGINT');
-    expect(stdout).toBe('');
+    expect(await cluster.end('SIGINT')).toMatchObject({ code: 0, stdout: '' });
     await expectNothingLeft(pids);
+    expect(existsSync(path.join(cluster.cwd, '.undermoon', 'run.json'))).toBe(false);
   });
 
   it('leaves no process running when a server cannot start', async () => {

@@ -3,7 +3,7 @@
 import { type ClusterConfig, DEFAULT_CLUSTER_CONFIG } from '@undermoon/cluster-meta';
 import { encodeCommand, type RespValue } from '@undermoon/resp';
 import { stringKeySlot } from '@undermoon/slots';
-import { RawClient, type RedisServer, startRedis } from '@undermoon/testkit';
+import { RawClient, type RedisServer, sizeForTier, startRedis } from '@undermoon/testkit';
 import { expect, test } from 'vitest';
 import type { ProxyServer, ProxyServerOptions } from '../../src/index.ts';
 import { createProxyServer } from '../program-proxy.ts';
@@ -14,7 +14,7 @@ import { assignHalves, buildHalfMetadata } from './metadata.ts';
 // Counters start at different values, so each reply identifies the server that executed the command.
 const SECOND_BASE = 1_000_000_000;
 const CLIENTS = 10;
-const FLIPS = 150;
+const FLIPS = sizeForTier({ full: 40, long: 300 });
 /** Keys with the same constant value on both servers. */
 const FIXED = Array.from({ length: 8 }, (_, i) => `fixed:${i}`);
 
