@@ -1,5 +1,8 @@
+/** Keys that the commands write on every log line. A field of the same name would be a duplicate JSON key. */
+type ReservedLogKey = 'level' | 'time' | 'pid' | 'hostname' | 'program' | 'msg';
+
 /** Structured fields of a log message. They must never contain secrets or user data. */
-export type LogFields = Readonly<Record<string, unknown>>;
+export type LogFields = Readonly<Record<string, unknown> & Partial<Record<ReservedLogKey, never>>>;
 
 /** A structured logger, compatible with pino. Messages are constant strings; variable data goes into the fields. */
 export interface Logger {

@@ -32,7 +32,7 @@ describe('a running program', () => {
     expect(code).toBe(0);
     const [warning = '', ...others] = stderr.split('\n');
     expect(JSON.parse(warning)).toMatchObject({
-      name: 'echo',
+      program: 'echo',
       level: 'warn',
       code: 'UNKNOWN_VARIABLE',
       msg: 'unknown variable UNDERMOON_ODD',

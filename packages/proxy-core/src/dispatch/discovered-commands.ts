@@ -119,7 +119,7 @@ export class DiscoveredCommands implements ServerCommands {
     if (command !== null && !this.#hasLoggedFull) {
       this.#hasLoggedFull = true;
       this.#logger.warn(
-        { name, max: this.#max },
+        { command: name, max: this.#max },
         'too many discovered commands; treating command as unknown',
       );
     }

@@ -1,3 +1,5 @@
+import { hostname } from 'node:os';
+
 import { type Logger, unreachable } from '@undermoon/runtime';
 import { destination, pino, stdTimeFunctions } from 'pino';
 
@@ -78,7 +80,8 @@ async function run<D extends SettingDefinitions>(
 ): Promise<number> {
   const logger = pino(
     {
-      name,
+      // Not pino's `name`, because many events have a field of that name.
+      base: { pid: process.pid, hostname: hostname(), program: name },
       level: settings.values.log_level,
       timestamp: stdTimeFunctions.isoTime,
       formatters: { level: (label) => ({ level: label }) },

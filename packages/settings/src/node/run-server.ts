@@ -45,7 +45,7 @@ export async function runServer(options: RunOptions): Promise<number> {
     const failure = await listen(options, stops.first);
     if (failure !== null) return failure;
     printReady(options);
-    logger.info({ address: server.address, pid: process.pid }, 'listening');
+    logger.info({ address: server.address }, 'listening');
     const reason = await stops.first.catch((error: unknown) => {
       logger.error({ err: error }, 'server failed');
       return null;
