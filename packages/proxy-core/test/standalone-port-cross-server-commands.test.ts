@@ -1,40 +1,17 @@
 // Commands that move data between keys on different servers, compared with a single Redis server.
-import { RawClient, type RedisServer, startRedis } from '@undermoon/testkit';
-import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from 'vitest';
+import { expect, test } from 'vitest';
 import { replyToString, replyToStrings } from './standalone-fixture.ts';
-import { TextClient, keysIn, Shards, TWO_EACH } from './shards.ts';
+import { type TextClient, keysIn, type Shards, TWO_EACH } from './shards.ts';
+import { useComparison } from './use-comparison.ts';
 
 const [[a = ''] = [], [b = ''] = [], [c = ''] = [], [d = ''] = []] = TWO_EACH.map(([range]) =>
   keysIn(range, 1),
 );
 
-let redis: RedisServer;
 let shards: Shards;
 let client: TextClient;
 let direct: TextClient;
-
-beforeAll(async () => {
-  redis = await startRedis();
-  shards = await Shards.start(4);
-  await shards.sendMetadata(TWO_EACH);
-});
-
-beforeEach(async () => {
-  client = await shards.connect();
-  direct = new TextClient(await RawClient.connect(redis.address));
-  await direct.query('FLUSHALL');
-});
-
-afterEach(async () => {
-  await direct.client.close();
-  await shards.closeClients();
-  await shards.flush();
-});
-
-afterAll(async () => {
-  await shards.stop();
-  await redis.stop();
-});
+useComparison({}, (current) => ({ shards, client, direct } = current));
 
 const all = [a, b, c, d];
 const SETS = [`SADD ${a} 1 2 3`, `SADD ${c} 3`] as const;

@@ -1,42 +1,20 @@
 // Transactions on the standalone port whose keys span several servers, compared with a single Redis server.
-import { RawClient, type RedisServer, startRedis } from '@undermoon/testkit';
-import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from 'vitest';
-import { TextClient, keysIn, Shards, TWO_EACH } from './shards.ts';
+import { RawClient } from '@undermoon/testkit';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { type TextClient, keysIn, Shards, TWO_EACH } from './shards.ts';
+import { useComparison } from './use-comparison.ts';
 
 const [[a = '', a2 = ''] = [], [b = ''] = [], [c = '', c2 = ''] = [], [d = '', d2 = ''] = []] =
   TWO_EACH.map(([range]) => keysIn(range, 5));
-
-let redis: RedisServer;
-
-beforeAll(async () => {
-  redis = await startRedis();
-});
-
-afterAll(() => redis.stop());
 
 describe.each([1, 2])('%i event loops', (threads) => {
   let shards: Shards;
   let client: TextClient;
   let direct: TextClient;
-
-  beforeAll(async () => {
-    shards = await Shards.start(4, { threads, balanceClients: 'at-once' });
-    await shards.sendMetadata(TWO_EACH);
-  });
-
-  beforeEach(async () => {
-    client = await shards.connect();
-    direct = new TextClient(await RawClient.connect(redis.address));
-    await direct.query('FLUSHALL');
-  });
-
-  afterEach(async () => {
-    await direct.client.close();
-    await shards.closeClients();
-    await shards.flush();
-  });
-
-  afterAll(() => shards.stop());
+  useComparison(
+    { threads, balanceClients: 'at-once' },
+    (current) => ({ shards, client, direct } = current),
+  );
 
   test.each([
     [
