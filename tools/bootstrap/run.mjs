@@ -4,8 +4,9 @@
 // sure that there is a Redis server, and then builds and runs. Later runs reuse these downloads.
 //
 // Uses only Node.js built-ins, because it runs before anything is installed.
-import { spawnSync } from 'node:child_process';
+import { execFile, spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
+import { availableParallelism } from 'node:os';
 import path from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { installNetworkTools } from './apt.mjs';
@@ -13,7 +14,7 @@ import { fetchFromConda } from './conda.mjs';
 import { fetchEtcd } from './etcd.mjs';
 import { ensureRedisServer } from './redis-server.mjs';
 import { runInPlace } from './run-child.mjs';
-import { FULL_STEPS, LONG_STEPS, QUICK_STEPS, SKIPPED_EXIT_CODE } from './tiers.mjs';
+import { FULL_STEPS, LONG_STEPS, QUICK_STEPS, SKIPPED_EXIT_CODE, STATIC_CHECKS } from './tiers.mjs';
 import { fetchTool } from './tools.mjs';
 
 const root = path.dirname(path.dirname(path.dirname(fileURLToPath(import.meta.url))));
@@ -66,25 +67,59 @@ function buildCommands(env) {
   runQuietly('pnpm', args, env, 'the build failed');
 }
 
+/** @typedef {import('./tiers.mjs').Step} Step */
+
 /**
  * Runs the steps of a test tier. A failed step does not stop the rest, so one run reports every problem.
- * @param {readonly import('./tiers.mjs').Step[]} steps @param {NodeJS.ProcessEnv} env
+ * @param {readonly Step[]} steps @param {NodeJS.ProcessEnv} env
+ * @param {readonly Step[]} checks Steps to run first, one per core.
  */
-function runSteps(steps, env) {
+async function runSteps(steps, env, checks = []) {
+  /** @type {string[]} */
   const summary = [];
-  for (const { title, args, tier } of steps) {
-    note(title);
-    const stepEnv = { ...env, UNDERMOON_TEST_BUILT: '1', UNDERMOON_TEST_TIERS: tier };
-    const status = run('pnpm', ['--silent', ...args], stepEnv);
+  /** @param {Step} step @param {number} status */
+  const record = ({ title, args, tier }, status) => {
     if (status === SKIPPED_EXIT_CODE) summary.push(`skipped: ${title}`);
     else if (status !== 0) {
       const variable = tier === undefined ? '' : `UNDERMOON_TEST_TIERS=${tier} `;
       summary.push(`FAILED: ${title} (to rerun: ${variable}pnpm ${args.join(' ')})`);
       process.exitCode = 1;
     }
+  };
+  const queue = checks.values();
+  const runChecks = async () => {
+    for (const check of queue) {
+      note(check.title);
+      record(check, await runBuffered('pnpm', ['--silent', ...check.args], env));
+    }
+  };
+  await Promise.all(Array.from({ length: availableParallelism() }, runChecks));
+  for (const step of steps) {
+    note(step.title);
+    const stepEnv = { ...env, UNDERMOON_TEST_BUILT: '1', UNDERMOON_TEST_TIERS: step.tier };
+    record(step, run('pnpm', ['--silent', ...step.args], stepEnv));
   }
   for (const line of summary) note(line);
   note(process.exitCode === 1 ? 'failed' : 'passed');
+}
+
+/**
+ * Runs a command and prints its output when it exits, so that the output of concurrent commands does not interleave.
+ * @param {string} command @param {string[]} args @param {NodeJS.ProcessEnv} env @returns {Promise<number>} exit code
+ */
+function runBuffered(command, args, env) {
+  return new Promise((resolve) => {
+    const child = execFile(
+      command,
+      args,
+      { cwd: root, env, maxBuffer: 1 << 28 },
+      (error, stdout, stderr) => {
+        process.stdout.write(stdout);
+        process.stderr.write(stderr);
+        resolve(error === null ? 0 : child.exitCode || 1);
+      },
+    );
+  });
 }
 
 /** Installs the optional servers and tools of the full and long tiers. @param {NodeJS.ProcessEnv} env */
@@ -168,12 +203,12 @@ else if (script === 'image') image(prepare());
 else if (script === 'test') {
   const env = prepareWithRedis();
   buildCommands(env);
-  runSteps(QUICK_STEPS, env);
+  await runSteps(QUICK_STEPS, env);
 } else if (script === 'test:full' || script === 'test:long') {
   const steps = script === 'test:full' ? FULL_STEPS : selectLongSteps(rest);
   const env = prepareWithRedis();
   installTestTools(env);
   note('building');
   runQuietly('pnpm', ['run', 'build'], env, 'the build failed');
-  runSteps(steps, env);
+  await runSteps(steps, env, script === 'test:full' ? STATIC_CHECKS : []);
 } else fail('usage: node tools/bootstrap/run.mjs start|test|test:full|test:long|image');

@@ -16,16 +16,21 @@ const vitestStep = (tier) => ({ title: `${tier} tests`, args: ['exec', 'vitest',
 /** `npm test`: at most 5 minutes on two cores, set-up included. @type {Step[]} */
 export const QUICK_STEPS = [vitestStep('unit'), vitestStep('smoke')];
 
-/** `npm run test:full`: the target is 20 minutes on two cores. @type {Step[]} */
-export const FULL_STEPS = [
-  { title: 'type check', args: ['run', 'typecheck'] },
+/**
+ * The first part of `npm run test:full`. These steps only read the built workspace, so they run concurrently. The
+ * slowest are listed first. @type {Step[]}
+ */
+export const STATIC_CHECKS = [
   { title: 'lint, import rules and repository checks', args: ['run', 'lint'] },
-  { title: 'format check', args: ['run', 'check:format'] },
-  { title: 'package contents', args: ['run', 'check:packages'] },
-  { title: 'unused files, exports and dependencies', args: ['run', 'check:unused'] },
+  { title: 'package contents', args: ['run', 'check:packages', '--excludeTaskDependencies'] },
+  { title: 'type check', args: ['run', 'typecheck'] },
   { title: 'documentation site', args: ['run', 'docs:build'] },
-  vitestStep('full'),
+  { title: 'unused files, exports and dependencies', args: ['run', 'check:unused'] },
+  { title: 'format check', args: ['run', 'check:format'] },
 ];
+
+/** The rest of `npm run test:full`: at most 20 minutes on two cores in total. @type {Step[]} */
+export const FULL_STEPS = [vitestStep('full')];
 
 /** `npm run test:long [-- NAME...]`: hours. @type {Record<string, Step>} */
 export const LONG_STEPS = {
