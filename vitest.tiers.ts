@@ -60,6 +60,7 @@ const RANDOMIZED_TESTS = [
   'packages/broker-core/test/store-properties.test.ts',
   'packages/migration/test/slot-transfer.test.ts',
   'packages/proxy-core/test/threads/standalone-swap.test.ts',
+  'tools/e2e/test/live-scaling-faults.test.ts',
 ];
 
 const TIERS = ['unit', 'smoke', 'full', 'long'];

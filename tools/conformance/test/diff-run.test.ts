@@ -10,15 +10,14 @@ import { type Servers, startServers } from '../src/diff/servers.ts';
 
 /** The long tier runs `pnpm diff-test` with a new seed every time. */
 const SEED = Number(process.env['DIFF_SEED'] ?? 1);
-const RUN_MS = 30_000;
+const REQUESTS = 4000;
 const COVERED_MIN = 0.95;
 
-async function run(seed: number, port: Port): Promise<DiffResult> {
-  const startedAt = performance.now();
+function run(seed: number, port: Port): Promise<DiffResult> {
   return runDiff({
     seed,
     port,
-    hasMore: () => performance.now() - startedAt < RUN_MS,
+    hasMore: (requests) => requests < REQUESTS,
     differencesMax: 3,
     note: () => undefined,
   });

@@ -1,4 +1,4 @@
-import { RawClient, until } from '@undermoon/testkit';
+import { isLongTier, RawClient, until } from '@undermoon/testkit';
 import { expect, it } from 'vitest';
 import { clusterDocument } from '../src/broker-http.ts';
 import { untilReplicasFresh, untilHealthy } from '../src/cluster-state.ts';
@@ -43,7 +43,10 @@ async function fillMasters(): Promise<true> {
   return true;
 }
 
-it.each(VICTIMS)(
+/** migration-schedules.test.ts also kills these two, so only the long tier repeats them with a complete cluster. */
+const COVERED_BY_SCHEDULES = new Set(["the source's proxy", "the destination's Redis server"]);
+
+it.each(VICTIMS.filter(([name]) => isLongTier() || !COVERED_BY_SCHEDULES.has(name)))(
   'a migration finishes when %s is killed, losing at most unreplicated writes',
   { timeout: 240_000 },
   async (name, pidsOf) => {
@@ -52,6 +55,7 @@ it.each(VICTIMS)(
     const workload = new Workload({
       client,
       seed: printedSeed(name),
+      paceMs: 20,
       label: name.replaceAll(/\W/g, ''),
     });
     workload.start();

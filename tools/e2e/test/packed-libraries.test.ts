@@ -5,7 +5,6 @@ import path from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 
-import { startLocalCluster } from '@undermoon/local-cluster';
 import { installTarballs, startRedis } from '@undermoon/testkit';
 import { expect, it } from 'vitest';
 
@@ -58,16 +57,15 @@ it('examples of all READMEs compile and run with the packed libraries', async ()
 
   await using redis = await startRedis();
   await using destination = await startRedis();
-  await using cluster = await startLocalCluster({ spareProxies: 2, coordinators: 1 });
   const env = {
     ...process.env,
     REDIS_ADDRESS: redis.address,
     REDIS_PORT: redis.address.split(':')[1],
     SOURCE: redis.address,
     DESTINATION: destination.address,
-    UNDERMOON_BROKER: cluster.brokerUrl,
   };
-  for (const example of examples) {
+  // The example of @undermoon/admin scales a running cluster. The tests of @undermoon/local-cluster run it.
+  for (const example of examples.filter((name) => !name.startsWith('admin-'))) {
     await run(process.execPath, [path.join('out', `${example}.js`)], {
       cwd: directory,
       env,

@@ -1,7 +1,9 @@
-/**
- * Chooses the size of a randomized test, such as its number of iterations: `long` in the long tier, otherwise
- * `full`. The file must be listed under RANDOMIZED_TESTS in vitest.tiers.ts.
- */
+/** Checks whether the long tier is running. It repeats the files in RANDOMIZED_TESTS of vitest.tiers.ts. */
+export function isLongTier(): boolean {
+  return process.env['UNDERMOON_TEST_TIERS'] === 'long';
+}
+
+/** Chooses the size of a randomized test, such as its number of iterations, for the tier that is running. */
 export function sizeForTier(sizes: { readonly full: number; readonly long: number }): number {
-  return process.env['UNDERMOON_TEST_TIERS'] === 'long' ? sizes.long : sizes.full;
+  return isLongTier() ? sizes.long : sizes.full;
 }
