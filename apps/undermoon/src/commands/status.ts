@@ -136,7 +136,7 @@ function formatCluster({ name, problems, migrations }: ClusterStatus): string[] 
     if (reports.some(({ state }) => state === 'paused'))
       lines.push(`${indent}migrations are paused; resume them with --resume`);
     for (const migration of reports)
-      if (migration.old !== '') lines.push(indent + describeLegacyPeer(migration));
+      if (migration.legacy !== '') lines.push(indent + describeLegacyPeer(migration));
     for (const migration of reports)
       if (migration.problem !== '') lines.push(indent + describeMigrationProblem(migration));
   }

@@ -73,11 +73,11 @@ export class ScalingPrinter {
     }
     const now = performance.now();
     const rows = migrations.map((migration) => {
-      const { from, to, slots, old, problem } = migration;
+      const { from, to, slots, legacy, problem } = migration;
       const last = this.#previous.find(
         (each) => each.from === from && each.to === to && each.slots === slots,
       );
-      if (old !== '' && old !== last?.old) this.#printLine(describeLegacyPeer(migration));
+      if (legacy !== '' && legacy !== last?.legacy) this.#printLine(describeLegacyPeer(migration));
       if (problem !== '' && problem !== last?.problem)
         this.#printLine(describeMigrationProblem(migration));
       return formatRow(migration, last ?? migration, (now - this.#previousAt) / 1000);
@@ -129,6 +129,6 @@ function formatRow(migration: MigrationStatus, last: MigrationStatus, seconds: n
 }
 
 function toJson(migration: MigrationStatus): unknown {
-  const { from, to, slots, state, done, keys, bytes, lagBytes, old, problem } = migration;
-  return { from, to, slots, state, done, keys, bytes, lagBytes, legacyPeer: old, problem };
+  const { from, to, slots, state, done, keys, bytes, lagBytes, legacy, problem } = migration;
+  return { from, to, slots, state, done, keys, bytes, lagBytes, legacyPeer: legacy, problem };
 }

@@ -44,7 +44,7 @@ export interface ScalingContext extends Context {
 }
 
 const POLL_INTERVAL_MS = 500;
-const NO_PROGRESS = { done: 0, keys: 0, bytes: 0, lagBytes: 0, old: '', problem: '' };
+const NO_PROGRESS = { done: 0, keys: 0, bytes: 0, lagBytes: 0, legacy: '', problem: '' };
 
 /**
  * Reports the progress of a cluster's migrations until none is left.

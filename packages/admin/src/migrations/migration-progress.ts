@@ -12,7 +12,7 @@ export interface MigrationProgress {
   readonly bytes: number;
   readonly lagBytes: number;
   /** `source` or `destination` if that side runs undermoon 0.6; otherwise empty. */
-  readonly old: string;
+  readonly legacy: string;
   /** The latest problem that delayed the migration; usually empty. */
   readonly problem: string;
 }
@@ -43,12 +43,12 @@ export function parseMigrationProgress(line: string): MigrationProgress {
   return {
     from: fields.get('from') ?? '',
     to: fields.get('to') ?? '',
-    state: phase === 'given' ? 'handed over' : phase,
-    done: phase === 'given' ? 1 : copied,
+    state: phase === 'handed-over' ? 'handed over' : phase,
+    done: phase === 'handed-over' ? 1 : copied,
     keys: readNumber('keys'),
     bytes: readNumber('bytes'),
     lagBytes: readNumber('lag'),
-    old: fields.get('old') ?? '',
+    legacy: fields.get('legacy') ?? '',
     problem,
   };
 }
@@ -69,12 +69,12 @@ export function findMigrationProgress(
   to: string,
 ): MigrationProgress | null {
   const own = reports.filter((report) => report.from === from && report.to === to);
-  return own.find(({ old }) => old === 'source') ?? own[0] ?? null;
+  return own.find(({ legacy }) => legacy === 'source') ?? own[0] ?? null;
 }
 
 /** Explains that one side of a migration runs undermoon 0.6. */
-export function describeLegacyPeer({ to, old }: MigrationProgress): string {
-  return old === 'source'
+export function describeLegacyPeer({ to, legacy }: MigrationProgress): string {
+  return legacy === 'source'
     ? `slots for ${to} come from undermoon 0.6, which transfers ownership before the keys; this migration cannot be paused, throttled or cancelled`
     : `slots for ${to} go to undermoon 0.6; the source proxy drives both sides of the migration`;
 }

@@ -259,7 +259,7 @@ it('matches running migrations with the progress that proxies report', () => {
   ]);
   expect(progress).toMatchObject({ state: 'copying', done: 0.25, keys: 12, problem: '' });
   expect(parseMigrationProgress(`${facts} problem=a=b, no room`).problem).toBe('a=b, no room');
-  const arriving = parseMigrationProgress('from=h:11 to=h:31 phase=arriving old=source');
+  const arriving = parseMigrationProgress('from=h:11 to=h:31 phase=arriving legacy=source');
   expect(findMigrationProgress([progress, arriving], 'h:11', 'h:31')).toBe(arriving);
   expect(getCompletedFraction(getRunningMigrations(moving, DEMO))).toBe(0.25);
   expect(getRunningMigrations(withProxy(1, {}, 0, { migrations: [arrival] }), DEMO)).toEqual([]);

@@ -243,7 +243,7 @@ function cancelMigration({ migrator }: ControlState, { args, writer }: ControlCa
   if (task === null || !task.ok) return writeError(writer, 'failed to parse the migration');
   const result = migrator.cancel(task.value);
   if (result === null) writer.error('TASK_NOT_FOUND');
-  else if (result === 'later') writer.error('TRY_AGAIN');
+  else if (result === 'pending') writer.error('TRY_AGAIN');
   else writer.simple(result.toUpperCase());
 }
 

@@ -72,7 +72,7 @@ export class SlotMigrator {
     };
     this.legacy = new LegacyPeers(this.#context, {
       getDestination: (id) => this.#destinations.get(id),
-      isGiven: (id) => this.#sources.get(id)?.owner?.kind === 'proxy',
+      isHandedOver: (id) => this.#sources.get(id)?.owner?.kind === 'proxy',
       table: () => this.#routed,
     });
   }
@@ -157,7 +157,7 @@ export class SlotMigrator {
   statusLines(): readonly string[] {
     const own = [...this.#sources.values()].map(({ line, end, owner, stallReason }) => {
       const peer = this.legacy.destinations.get(end.id);
-      const status = peer?.isOld === true ? `${line} old=destination` : line;
+      const status = peer?.isLegacy === true ? `${line} legacy=destination` : line;
       const problem =
         stallReason ??
         peer?.problem ??
@@ -169,13 +169,13 @@ export class SlotMigrator {
 
   /**
    * Cancels a migration at the broker's request.
-   * @returns 'later' if the slot owner is not known yet, or `null` if this proxy is not the source of such a
+   * @returns 'pending' if the slot owner is not known yet, or `null` if this proxy is not the source of such a
    * migration.
    */
-  cancel(task: MigrationTask): 'cancelled' | 'committed' | 'later' | null {
+  cancel(task: MigrationTask): 'cancelled' | 'committed' | 'pending' | null {
     const end = toTaskEnd(task);
     const source = end?.side === 'source' ? this.#sources.get(end.id) : undefined;
-    return source === undefined ? null : (source.cancel() ?? 'later');
+    return source === undefined ? null : (source.cancel() ?? 'pending');
   }
 
   /**

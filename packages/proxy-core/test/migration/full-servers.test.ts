@@ -83,7 +83,12 @@ test.each(['allkeys-lru', 'allkeys-random'])(
     expect(await fetchMigrations()).toContain('attempt=1 ');
     expect(await atServer(1, 'INFO', 'stats')).toMatch(/evicted_keys:[1-9]/);
     // Delete the source's record explicitly, since eviction is random.
-    await atServer(0, 'EVAL', "redis.call('SELECT', 1) redis.call('DEL', 'undermoon:moves')", '0');
+    await atServer(
+      0,
+      'EVAL',
+      "redis.call('SELECT', 1) redis.call('DEL', 'undermoon:migrations')",
+      '0',
+    );
     await fixture.sendMetadata(['0-8191', '8192-16383']);
     const served = await servedBy(0);
     expect(served).toBeLessThan(0.6 * KEYS);

@@ -25,7 +25,7 @@ test('migrates slots under write load and clears the record', async () => {
   await migration.underLoad(0, async () => {
     await migration.move();
     await migration.waitUntilFinished(0);
-    await migration.waitForStatus(0, /phase=given .* old=destination$/);
+    await migration.waitForStatus(0, /phase=handed-over .* legacy=destination$/);
     await migration.commit([1, 0]);
     await pollUntil(async () => (await migration.record(1, 'GET')) === '');
   });
@@ -58,7 +58,7 @@ test('completes when the source restarts and the destination is upgraded after t
 test('transfers the slots again if the destination loses them after the handover', async () => {
   const migration = await handOver();
   await migration.server(1, 'FLUSHALL');
-  await migration.waitForStatus(0, /phase=given attempt=2/);
+  await migration.waitForStatus(0, /phase=handed-over attempt=2/);
   expect(await migration.server(1, 'DBSIZE')).toBe(KEY_COUNT);
 });
 
@@ -75,7 +75,7 @@ test('waits when the source cannot tell which migration an entry belongs to', as
   await migration.record(1, 'SET', `taken - - ${MOVE.range}`);
   await migration.fixture.restart(0);
   await migration.move();
-  await migration.waitForStatus(0, /phase=asking .* from this migration or an earlier one/);
+  await migration.waitForStatus(0, /phase=resolving .* from this migration or an earlier one/);
   expect(await migration.fixture.finished(0)).toEqual([]);
 });
 

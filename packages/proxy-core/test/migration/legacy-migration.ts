@@ -58,7 +58,7 @@ export class LegacyMigration {
 
   /** Runs GET or SET on a server's migration record. */
   record(index: number, name: string, ...args: string[]): Promise<unknown> {
-    return this.#inDatabase('1', index, [name, 'undermoon:moves', ...args]);
+    return this.#inDatabase('1', index, [name, 'undermoon:migrations', ...args]);
   }
 
   waitUntilFinished(index: number): Promise<void> {

@@ -32,7 +32,7 @@ test('migrates slots under write load with two event loops', async () => {
     await migration.move();
     await migration.waitUntilFinished(0);
     await migration.waitUntilFinished(1);
-    await migration.waitForStatus(1, /phase=given keys=[1-9]\d* old=source$/);
+    await migration.waitForStatus(1, /phase=handed-over keys=[1-9]\d* legacy=source$/);
     await migration.commit();
   });
   expect(await keyCounts(migration)).toEqual([0, KEY_COUNT]);
@@ -157,7 +157,7 @@ test('deletes only keys that the record accounts for, and does not finish while 
   source.expire();
   await migration.waitForStatus(1, /restart its proxy/);
   expect(await migration.proxy(0, 'GET', '{a}1')).toBe('1');
-  await migration.record(1, 'SET', `given - - ${MOVE.range}`);
+  await migration.record(1, 'SET', `handed-over - - ${MOVE.range}`);
   await migration.fixture.restartAsLegacy(0);
   await migration.move([0]);
   await migration.waitUntilFinished(1);
@@ -191,7 +191,7 @@ test('deletes no migrated key when both sides of a running 0.6 migration are upg
   for (const index of [0, 1]) await migration.fixture.restart(index);
   await migration.move();
   await migration.waitForStatus(1, /may have the only copy of keys/);
-  await migration.waitForStatus(0, /phase=asking/);
+  await migration.waitForStatus(0, /phase=resolving/);
   const task = [
     'test',
     'MIGRATING',

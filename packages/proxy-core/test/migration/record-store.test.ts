@@ -11,7 +11,7 @@ import {
 import { RecordStore } from '../../src/node/migration/record-store.ts';
 import { getReplyValue } from './migration-fixture.ts';
 
-const KEY = 'undermoon:moves';
+const KEY = 'undermoon:migrations';
 const ACCESS = {
   clock: systemClock,
   connectTimeoutMs: 10_000,

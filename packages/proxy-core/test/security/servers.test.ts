@@ -10,7 +10,7 @@ import { createProxyServer } from '../program-proxy.ts';
 import { formatReply } from '../use-replicated.ts';
 
 const SECRET = 'hidden-value';
-const RECORD = 'undermoon:moves';
+const RECORD = 'undermoon:migrations';
 const OTHER_KEY = 'undermoon:db:2:k';
 
 /** Lua expressions with which a script tries to get the unchecked `redis.call`. */

@@ -241,7 +241,7 @@ export class MigrationTestbed {
   async fetchRecord(index: number): Promise<string> {
     await using client = await RawClient.connect(this.node(index).redis.address);
     await client.command('SELECT', '1');
-    return textOfReply(await client.command('GET', 'undermoon:moves'));
+    return textOfReply(await client.command('GET', 'undermoon:migrations'));
   }
 
   async kill(index: number): Promise<void> {

@@ -20,7 +20,7 @@ import type { RecordStore } from './record-store.ts';
 export type MigrationVerb = 'claim' | 'prepare' | 'take';
 
 /** A reply to the source. See `PeerStatus`. */
-export type MigrationReply = 'FREE' | 'TAKEN' | `READY ${string}` | 'LATER';
+export type MigrationReply = 'FREE' | 'TAKEN' | `READY ${string}` | 'PENDING';
 
 interface Prepared {
   /** The source's name for this attempt. */
@@ -50,7 +50,7 @@ const FULL_WAIT_MS = 60_000;
  */
 export class MigrationDestination {
   readonly end: TaskEnd;
-  #ownership: 'unknown' | 'guest' | 'owner' = 'unknown';
+  #ownership: 'unknown' | 'non-owner' | 'owner' = 'unknown';
   /** The run ID of the server process that is known to own the slots. */
   #run: string | null | undefined = undefined;
   /** True once a replica has caught up, or if there is none. The source may then delete its keys. */
@@ -114,7 +114,7 @@ export class MigrationDestination {
     const { ranges, meta } = this.end;
     if (this.#ownership === 'owner') return 'TAKEN';
     // The server may have lost its data, in which case only its replica knows who owns the slots.
-    if (this.#context.getRunId(meta.dstNodeAddress) === null) return 'LATER';
+    if (this.#context.getRunId(meta.dstNodeAddress) === null) return 'PENDING';
     if (verb === 'prepare') return this.#prepare(arg);
     if (verb === 'claim') this.#prepared = null;
     const edit =
@@ -124,9 +124,9 @@ export class MigrationDestination {
             withHandover(record, ranges, { attempt: arg, run });
     const witness = verb === 'take' ? this.#witness : null;
     const changed = await this.#store.change(edit, witness);
-    if (!changed.ok || this.#isStopped) return 'LATER';
+    if (!changed.ok || this.#isStopped) return 'PENDING';
     if (!isTaken(changed.value, ranges)) {
-      this.#setOwnership('guest');
+      this.#setOwnership('non-owner');
       return 'FREE';
     }
     this.#becomeOwner();
@@ -165,23 +165,23 @@ export class MigrationDestination {
         () => void this.#loadOwnership(since),
       );
     } else if (isTaken(record.value, this.end.ranges)) this.#becomeOwner();
-    else this.#setOwnership('guest');
+    else this.#setOwnership('non-owner');
   }
 
   /** Prepares the server for a transfer. The source polls until that is done, and checks again before the handover. */
   async #prepare(attempt: string): Promise<MigrationReply> {
-    if (this.#ownership !== 'guest' || attempt === '') return 'LATER';
+    if (this.#ownership !== 'non-owner' || attempt === '') return 'PENDING';
     const existing = this.#prepared;
     if (existing?.attempt === attempt) {
-      if (!existing.isClean) return 'LATER';
+      if (!existing.isClean) return 'PENDING';
       await this.#warmUp(existing.ticket);
-      return this.#prepared === existing ? `READY ${existing.ticket}` : 'LATER';
+      return this.#prepared === existing ? `READY ${existing.ticket}` : 'PENDING';
     }
     const next = { attempt, ticket: randomBytes(8).toString('hex'), isClean: false };
     this.#prepared = next;
     this.#context.onRoutes();
     void this.#makeReady(next);
-    return 'LATER';
+    return 'PENDING';
   }
 
   /** Dry-runs the handover without writing, to warm up the JIT. See `MigrationSource`. */
@@ -286,7 +286,7 @@ export class MigrationDestination {
     });
   }
 
-  #setOwnership(ownership: 'guest' | 'owner'): void {
+  #setOwnership(ownership: 'non-owner' | 'owner'): void {
     if (this.#ownership === ownership || this.#isStopped) return;
     this.#ownership = ownership;
     this.#context.onRoutes();

@@ -87,7 +87,7 @@ export class MigrationSource {
     if (isBlocking(this.#state)) return { kind: this.#isWaitOver ? 'unknown' : 'open' };
     const { dstProxyAddress: address, epoch } = this.end.meta;
     const id = epoch * SLOT_COUNT + (this.end.ranges[0]?.[0] ?? 0);
-    return this.#state.phase === 'given' ? { kind: 'proxy', address, id } : null;
+    return this.#state.phase === 'handed-over' ? { kind: 'proxy', address, id } : null;
   }
 
   /** The migration status as one line of `name=value` pairs. */
@@ -124,7 +124,7 @@ export class MigrationSource {
 
   /** True if the server has keys of slots that are served elsewhere. */
   get hasStrayKeys(): boolean {
-    return this.#state.phase === 'given';
+    return this.#state.phase === 'handed-over';
   }
 
   setSpeed(speed: TransferSpeed): void {
@@ -144,7 +144,7 @@ export class MigrationSource {
   /** True if the destination cannot have taken the slots. */
   get isConfirmedOwner(): boolean {
     const { phase } = this.#state;
-    return phase !== 'asking' && phase !== 'handing' && phase !== 'given';
+    return phase !== 'resolving' && phase !== 'committing' && phase !== 'handed-over';
   }
 
   /** Returns `null` if the slot owner is not known yet. */
@@ -176,13 +176,14 @@ export class MigrationSource {
   }
 
   #onPhase(before: SourceTask): void {
-    const isGiven = this.#state.phase === 'given';
+    const isHandedOver = this.#state.phase === 'handed-over';
     const isBlocked = isBlocking(this.#state);
     this.#cancelTimer();
     if (isBlocked !== isBlocking(before)) this.#limitWait();
     if (isBlocked && !isBlocking(before)) this.#blockedSince = this.#context.clock.monotonicMs();
-    const isOtherRoute = isBlocked !== isBlocking(before) || isGiven !== (before.phase === 'given');
-    if (isOtherRoute) this.#context.onRoutes();
+    const hasRouteChanged =
+      isBlocked !== isBlocking(before) || isHandedOver !== (before.phase === 'handed-over');
+    if (hasRouteChanged) this.#context.onRoutes();
   }
 
   /**
@@ -204,7 +205,7 @@ export class MigrationSource {
     });
     // The destination has already executed everything, so stopping can wait until clients have resumed.
     const transfer = this.#transfer;
-    if (before.phase === 'handing') clock.after(STOP_DELAY_MS, () => void transfer?.stop());
+    if (before.phase === 'committing') clock.after(STOP_DELAY_MS, () => void transfer?.stop());
   }
 
   /** None of these promises reject: remote failures are returned as results. */
@@ -217,7 +218,7 @@ export class MigrationSource {
       case 'pause':
         this.#cancelTimer();
         this.#cancelTimer = this.#context.clock.after(effect.ms, () =>
-          this.#dispatch({ kind: 'due' }),
+          this.#dispatch({ kind: 'timer' }),
         );
         break;
       case 'copy':
@@ -252,14 +253,14 @@ export class MigrationSource {
   async #call(verb: MigrationVerb): Promise<void> {
     const stateAtCall = this.#state;
     const isRecorded = verb !== 'prepare' || (await this.#recordHandover());
-    const { answer, ticket, error } = isRecorded ? await this.#request(verb) : LATER;
+    const { status, ticket, error } = isRecorded ? await this.#request(verb) : PENDING;
     if (error !== '') this.#context.reportStall(this.end, `destination proxy: ${error}`);
     const isAwaited =
       this.#state.phase === stateAtCall.phase && this.#state.attempt === stateAtCall.attempt;
     // The state has changed in the meantime, so this reply is stale.
     if (!isAwaited) return;
-    if (answer === 'ready') this.#ticket = ticket;
-    this.#dispatch({ kind: 'answered', answer });
+    if (status === 'ready') this.#ticket = ticket;
+    this.#dispatch({ kind: 'replied', status });
   }
 
   async #request(verb: MigrationVerb): Promise<PeerReply> {
@@ -278,7 +279,7 @@ export class MigrationSource {
   async #recordHandover(): Promise<boolean> {
     const { ranges, meta } = this.end;
     if (this.#context.getRunId(meta.srcNodeAddress) === null) return false;
-    const entry = { ranges, state: 'given', attempt: '', run: '' } as const;
+    const entry = { ranges, state: 'handed-over', attempt: '', run: '' } as const;
     const store = this.#context.getStore(meta.srcNodeAddress);
     const written = await store.change((record) => withRecordEntry(record, entry));
     if (!written.ok) this.#context.reportStall(this.end, written.message);
@@ -326,19 +327,22 @@ export class MigrationSource {
       await this.#catchUp(transfer, WARMUP_TIMEOUT_MS);
       this.#resumeTransfer(transfer);
       if (this.#isStopped || this.#transfer !== transfer) return;
-      const { answer } = await this.#request('prepare');
+      const { status } = await this.#request('prepare');
       // The real handover will detect and handle the problem.
-      if (this.#isStopped || answer !== 'ready') return;
+      if (this.#isStopped || status !== 'ready') return;
     }
   }
 
   async #finish(transfer: SlotTransfer, ms: number): Promise<void> {
     const { attempt } = this.#state;
     const finished = await this.#catchUp(transfer, ms);
-    const isLate = !finished.ok && finished.code === 'TIMED_OUT';
-    if (isLate) this.#resumeTransfer(transfer);
+    const isTimedOut = !finished.ok && finished.code === 'TIMED_OUT';
+    if (isTimedOut) this.#resumeTransfer(transfer);
     else if (!finished.ok) this.#context.reportStall(this.end, finished.message);
-    this.#dispatch({ kind: finished.ok ? 'finished' : isLate ? 'late' : 'copy-failed', attempt });
+    this.#dispatch({
+      kind: finished.ok ? 'finished' : isTimedOut ? 'timed-out' : 'copy-failed',
+      attempt,
+    });
   }
 
   /** Flushes the writes of all commands sent to the source so far to the destination, then suspends the transfer. */
@@ -361,7 +365,7 @@ export class MigrationSource {
 }
 
 interface PeerReply {
-  readonly answer: PeerStatus;
+  readonly status: PeerStatus;
   /** The ticket if the attempt is ready, otherwise empty. */
   readonly ticket: string;
   /** The error reply of a proxy that cannot accept slots, otherwise empty. */
@@ -369,16 +373,16 @@ interface PeerReply {
 }
 
 const NOTHING = { ticket: '', error: '' } as const;
-const NO_REPLY: PeerReply = { ...NOTHING, answer: 'silent' };
-const LATER: PeerReply = { ...NOTHING, answer: 'later' };
+const NO_REPLY: PeerReply = { ...NOTHING, status: 'no-reply' };
+const PENDING: PeerReply = { ...NOTHING, status: 'pending' };
 
 function parsePeerReply(reply: RespValue): PeerReply {
   if (reply.type === 'error') {
-    const isLater = reply.value.startsWith('NOT_READY_FOR_SWITCHING');
-    return isLater ? LATER : { answer: 'unable', ticket: '', error: reply.value };
+    const isPending = reply.value.startsWith('NOT_READY_FOR_SWITCHING');
+    return isPending ? PENDING : { status: 'unsupported', ticket: '', error: reply.value };
   }
   const [status, ticket = ''] = reply.type === 'simple' ? reply.value.split(' ') : [];
-  if (status === 'READY' && ticket !== '') return { answer: 'ready', ticket, error: '' };
-  if (status === 'FREE') return { ...NOTHING, answer: 'free' };
-  return status === 'TAKEN' ? { ...NOTHING, answer: 'taken' } : LATER;
+  if (status === 'READY' && ticket !== '') return { status: 'ready', ticket, error: '' };
+  if (status === 'FREE') return { ...NOTHING, status: 'free' };
+  return status === 'TAKEN' ? { ...NOTHING, status: 'taken' } : PENDING;
 }

@@ -5,11 +5,11 @@ import { ok, type Clock, type Outcome, err } from '@undermoon/runtime';
 import { type MigrationRecord, parseRecord, formatRecord } from './task-record.ts';
 import { type ObservedRole, parseRoleReply } from '../replication/replication.ts';
 import { CheckedClient, type CheckedFailure } from './checked-client.ts';
-import { readServerRun as processOf } from '../replication/server-queries.ts';
+import { readServerRun } from '../replication/server-queries.ts';
 
 /** Clients only use database 0, so they cannot see the record, and FLUSHDB does not delete it. */
 const DATABASE = '1';
-const KEY = 'undermoon:moves';
+const KEY = 'undermoon:migrations';
 /**
  * A full cache can evict the record and the witness key like any other key. The proxy's cached record then applies,
  * and a count of FLUSHALL and FLUSHDB calls replaces the witness check.
@@ -35,8 +35,8 @@ const REPLACE = `${FUNCTIONS}
   if (redis.call('GET', KEYS[1]) or evicts() and ARGV[1] or '') ~= ARGV[1] then return 0 end
   if KEYS[2] then
     redis.call('SELECT', '0')
-    local isWhole = redis.call('DEL', KEYS[2]) == 1 or evicts() and flushes() == tonumber(ARGV[3])
-    if not isWhole then return 0 end
+    local isIntact = redis.call('DEL', KEYS[2]) == 1 or evicts() and flushes() == tonumber(ARGV[3])
+    if not isIntact then return 0 end
     redis.call('SELECT', '${DATABASE}')
   end
   redis.call('DEL', KEYS[1])
@@ -223,7 +223,7 @@ export class RecordStore {
         `cannot select database ${DATABASE}, which slot migration needs: ${selected.message}`,
       );
     }
-    const run = await processOf(this.#client);
+    const run = await readServerRun(this.#client);
     if (run === null) return err('UNREACHABLE', 'cannot read the run ID of the server');
     const ended = await this.#endPrevious(run.id);
     if (!ended.ok) return ended;

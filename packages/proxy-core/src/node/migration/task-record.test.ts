@@ -29,16 +29,16 @@ describe('handover', () => {
 
 test('a new entry removes its slots from the other entries', () => {
   const taken: MigrationRecord = [{ ranges: [[0, 99]], state: 'taken', attempt: '', run: '' }];
-  const given = withRecordEntry(taken, {
+  const handedOver = withRecordEntry(taken, {
     ranges: [[50, 60]],
-    state: 'given',
+    state: 'handed-over',
     attempt: '',
     run: '',
   });
-  expect(isTaken(given, [[0, 99]])).toBe(false);
-  expect(isTaken(given, [[0, 49]])).toBe(true);
-  expect(findEntry(given, [[50, 60]])?.state).toBe('given');
-  expect(parseRecord(formatRecord(given))).toEqual(given);
+  expect(isTaken(handedOver, [[0, 99]])).toBe(false);
+  expect(isTaken(handedOver, [[0, 49]])).toBe(true);
+  expect(findEntry(handedOver, [[50, 60]])?.state).toBe('handed-over');
+  expect(parseRecord(formatRecord(handedOver))).toEqual(handedOver);
 });
 
 test.each([

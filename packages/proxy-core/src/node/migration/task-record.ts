@@ -18,13 +18,13 @@ export interface RecordEntry {
     /** The server may have keys from an unfinished transfer. */
     | 'staged'
     /** An undermoon 0.6 source may migrate keys here and delete them from its own server. */
-    | 'invited'
+    | 'prepared'
     /** The server owns the slots, but an undermoon 0.6 source may still have some of their keys. */
     | 'arriving'
     /** The server owns the slots, even if the metadata does not say so yet. */
     | 'taken'
     /** The server has handed over the slots, and may still have their keys. */
-    | 'given';
+    | 'handed-over';
   /** The ticket of the transfer that may be handed over, or empty if there is none. */
   readonly attempt: string;
   /** The `run_id` of the process that the transfer wrote to. A later process may have lost the last writes. */
@@ -39,7 +39,7 @@ export const WITNESS_PREFIX = 'undermoon:staged:';
 
 /** A sanity limit for parsing. Entries have disjoint slots, and a server never takes part in this many migrations. */
 const ENTRIES_MAX = 1024;
-const STATES = ['staged', 'invited', 'arriving', 'taken', 'given'] as const;
+const STATES = ['staged', 'prepared', 'arriving', 'taken', 'handed-over'] as const;
 
 /** Finds the entry for exactly these ranges. */
 export function findEntry(record: MigrationRecord, ranges: SlotRanges): RecordEntry | null {
@@ -55,7 +55,7 @@ export function isTaken(record: MigrationRecord, ranges: SlotRanges): boolean {
 /** Checks whether an undermoon 0.6 source may have migrated some, but not all, keys of these slots here. */
 export function isLegacyInProgress(record: MigrationRecord, ranges: SlotRanges): boolean {
   const state = findEntry(record, ranges)?.state;
-  return state === 'invited' || state === 'arriving';
+  return state === 'prepared' || state === 'arriving';
 }
 
 /** Returns the record with this entry replacing all earlier state for its slots. */

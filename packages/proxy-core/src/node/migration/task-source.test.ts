@@ -28,13 +28,13 @@ class MigrationModel {
   /** Requests that the destination has not processed yet, from any incarnation of the source. */
   readonly #requests: {
     verb: string;
-    word: string;
+    arg: string;
     attempt: string;
     process: number;
     phase: string;
   }[] = [];
-  readonly #answers: {
-    answer: PeerStatus;
+  readonly #replies: {
+    status: PeerStatus;
     ticket: string;
     process: number;
     phase: string;
@@ -51,22 +51,22 @@ class MigrationModel {
   }
 
   get isServedBySource(): boolean {
-    return !isBlocking(this.state) && this.state.phase !== 'given';
+    return !isBlocking(this.state) && this.state.phase !== 'handed-over';
   }
 
   /** Performs one possible action, selected by `choice`. */
-  go(choice: number): void {
+  step(choice: number): void {
     const kind = choice % 8;
     const index = choice >> 3;
     if (kind <= 1) this.#read(index);
     else if (kind <= 3) this.#deliver(index);
-    else if (kind === 4) this.#on({ kind: 'answered', answer: 'silent' });
-    else if (kind === 5) this.#goOn(index);
+    else if (kind === 4) this.#on({ kind: 'replied', status: 'no-reply' });
+    else if (kind === 5) this.#advanceTransfer(index);
     else if (kind === 6 && index % 5 === 1) this.#on({ kind: 'paused' });
     else if (kind === 6 && index % 5 >= 3) this.#on({ kind: 'resumed' });
     else if (kind === 6 && index % 5 === 0) this.#restart();
     else if (kind === 6 && index % 11 === 1) this.record = [];
-    else if (this.#isPausing) this.#on({ kind: 'due' });
+    else if (this.#isPausing) this.#on({ kind: 'timer' });
   }
 
   #on(event: SourceEvent): void {
@@ -82,9 +82,9 @@ class MigrationModel {
       if (effect.kind !== 'call') continue;
       const { phase } = this.state;
       const attempt = this.#attempt;
-      const word = effect.verb === 'take' ? this.#ticket : attempt;
-      const asked = { verb: effect.verb, word, attempt, process: this.#process, phase };
-      this.#requests.push(asked);
+      const arg = effect.verb === 'take' ? this.#ticket : attempt;
+      const request = { verb: effect.verb, arg, attempt, process: this.#process, phase };
+      this.#requests.push(request);
     }
   }
 
@@ -94,13 +94,13 @@ class MigrationModel {
 
   /** The destination processes a request, after an arbitrary delay. */
   #read(index: number): void {
-    const [question] = this.#requests.splice(index % Math.max(1, this.#requests.length), 1);
-    if (question === undefined) return;
-    const answer = this.#answerTo(question.verb, question.word);
-    this.#answers.push({ ...question, answer, ticket: `${this.#ticketCount}` });
+    const [request] = this.#requests.splice(index % Math.max(1, this.#requests.length), 1);
+    if (request === undefined) return;
+    const status = this.#handle(request.verb, request.arg);
+    this.#replies.push({ ...request, status, ticket: `${this.#ticketCount}` });
   }
 
-  #answerTo(verb: string, word: string): PeerStatus {
+  #handle(verb: string, arg: string): PeerStatus {
     if (isTaken(this.record, SLOTS)) return 'taken';
     if (verb === 'claim') this.record = withoutAttempt(this.record, SLOTS);
     if (verb === 'prepare') {
@@ -113,23 +113,23 @@ class MigrationModel {
       return 'ready';
     }
     if (verb === 'take') {
-      this.record = withHandover(this.record, SLOTS, { attempt: word, run: 'r' }) ?? this.record;
+      this.record = withHandover(this.record, SLOTS, { attempt: arg, run: 'r' }) ?? this.record;
     }
     return isTaken(this.record, SLOTS) ? 'taken' : 'free';
   }
 
   /** Delivers a reply to the source, if it is still waiting for it. */
   #deliver(index: number): void {
-    const [heard] = this.#answers.splice(index % Math.max(1, this.#answers.length), 1);
-    if (heard === undefined || heard.process !== this.#process) return;
-    if (heard.phase !== this.state.phase || heard.attempt !== this.#attempt) return;
-    if (heard.answer === 'ready') this.#ticket = heard.ticket;
-    this.#on({ kind: 'answered', answer: heard.answer });
+    const [reply] = this.#replies.splice(index % Math.max(1, this.#replies.length), 1);
+    if (reply === undefined || reply.process !== this.#process) return;
+    if (reply.phase !== this.state.phase || reply.attempt !== this.#attempt) return;
+    if (reply.status === 'ready') this.#ticket = reply.ticket;
+    this.#on({ kind: 'replied', status: reply.status });
   }
 
-  #goOn(index: number): void {
+  #advanceTransfer(index: number): void {
     const { attempt } = this.state;
-    const kinds = ['copied', 'finished', 'finished', 'late', 'copy-failed'] as const;
+    const kinds = ['copied', 'finished', 'finished', 'timed-out', 'copy-failed'] as const;
     this.#on({ kind: kinds[index % kinds.length] ?? 'copied', attempt });
   }
 
@@ -142,31 +142,31 @@ class MigrationModel {
 }
 
 test('never has two owners and terminates despite lost messages, delays and restarts', () => {
-  let moved = 0;
+  let handovers = 0;
   fc.assert(
     fc.property(fc.array(fc.nat(10_000), { minLength: 200, maxLength: 200 }), (choices) => {
-      const move = new MigrationModel();
+      const model = new MigrationModel();
       for (const choice of choices) {
-        move.go(choice);
-        if (isTaken(move.record, SLOTS)) expect(move.isServedBySource).toBe(false);
+        model.step(choice);
+        if (isTaken(model.record, SLOTS)) expect(model.isServedBySource).toBe(false);
       }
-      if (move.state.phase === 'given') moved += 1;
+      if (model.state.phase === 'handed-over') handovers += 1;
     }),
     { numRuns: 500 },
   );
-  expect(moved).toBeGreaterThan(20);
+  expect(handovers).toBeGreaterThan(20);
 });
 
 test('returns the slots to the source if the destination restarts empty', () => {
-  const given: SourceTask = { ...beginSource(true).state, phase: 'given' };
-  const asks = stepSource(given, { kind: 'due' });
-  expect(asks.effects).toEqual([{ kind: 'call', verb: 'claim' }]);
-  for (const answer of ['taken', 'later', 'silent', 'unable'] as const) {
-    const { state, effects } = stepSource(asks.state, { kind: 'answered', answer });
-    expect(state.phase).toBe('given');
+  const handedOver: SourceTask = { ...beginSource(true).state, phase: 'handed-over' };
+  const polling = stepSource(handedOver, { kind: 'timer' });
+  expect(polling.effects).toEqual([{ kind: 'call', verb: 'claim' }]);
+  for (const status of ['taken', 'pending', 'no-reply', 'unsupported'] as const) {
+    const { state, effects } = stepSource(polling.state, { kind: 'replied', status });
+    expect(state.phase).toBe('handed-over');
     expect(effects).toMatchObject([{ kind: 'pause' }]);
   }
-  const back = stepSource(asks.state, { kind: 'answered', answer: 'free' });
+  const back = stepSource(polling.state, { kind: 'replied', status: 'free' });
   expect(back.state.phase).toBe('preparing');
 });
 
@@ -176,7 +176,7 @@ test('delays the handover of a complete transfer until migrations are resumed', 
   const copied = stepSource(paused, { kind: 'copied', attempt: paused.attempt });
   expect(copied).toMatchObject({ state: { phase: 'copying' }, effects: [] });
   const resumed = stepSource(copied.state, { kind: 'resumed' });
-  expect(resumed).toMatchObject({ state: { phase: 'holding' }, effects: [{ kind: 'finish' }] });
+  expect(resumed).toMatchObject({ state: { phase: 'blocking' }, effects: [{ kind: 'finish' }] });
 });
 
 test('blocks clients briefly at first, and longer only after repeated timeouts', () => {
@@ -185,9 +185,9 @@ test('blocks clients briefly at first, and longer only after repeated timeouts',
   let step = stepSource(copying, { kind: 'copied', attempt });
   for (const ms of [6, 6, 6, 12, 50, 250, 250]) {
     expect(step.effects).toEqual([{ kind: 'finish', ms }]);
-    const { state } = stepSource(step.state, { kind: 'late', attempt });
+    const { state } = stepSource(step.state, { kind: 'timed-out', attempt });
     expect(state.phase).toBe('copying');
-    step = stepSource(state, { kind: 'due' });
+    step = stepSource(state, { kind: 'timer' });
   }
 });
 
@@ -195,6 +195,6 @@ test('confirms a cancellation only if the source knows that it owns the slots', 
   const { state } = beginSource(true);
   expect(cancelSource(state)).toMatchObject({ isCancelled: true, state: { phase: 'cancelled' } });
   expect(cancelSource(beginSource(false).state)).toBeNull();
-  expect(cancelSource({ ...state, phase: 'handing' })).toBeNull();
-  expect(cancelSource({ ...state, phase: 'given' })).toMatchObject({ isCancelled: false });
+  expect(cancelSource({ ...state, phase: 'committing' })).toBeNull();
+  expect(cancelSource({ ...state, phase: 'handed-over' })).toMatchObject({ isCancelled: false });
 });

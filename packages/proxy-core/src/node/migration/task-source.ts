@@ -2,37 +2,37 @@ import type { Step } from '@undermoon/runtime';
 
 /**
  * The state machine of a migration source. The source owns the slots until the destination has taken them. When it
- * cannot know whether that has happened, it asks the destination before serving them.
+ * cannot know whether that has happened, it queries the destination before serving them.
  *
- * | phase     | event                          | next                                                                |
- * |-----------|--------------------------------|---------------------------------------------------------------------|
- * | asking    | free                           | preparing: no earlier attempt can succeed any more                  |
- * | asking    | taken                          | given                                                               |
- * | asking    | later, silent                  | asking, retried after a delay                                       |
- * | preparing | ready                          | copying: the destination has no keys of these slots                 |
- * | preparing | later, silent, unable          | preparing, retried after a delay                                    |
- * | copying   | copied                         | holding: new commands for the slots are blocked                     |
- * | copying   | failed                         | preparing, after a pause                                            |
- * | holding   | finished                       | handing: the destination has caught up and the transfer has stopped |
- * | holding   | late                           | copying: commands resume; the handover is retried after a delay     |
- * | holding   | failed                         | preparing, after a pause                                            |
- * | handing   | taken                          | given                                                               |
- * | handing   | free, ready                    | preparing: the destination refused                                  |
- * | handing   | later, silent, unable          | asking: it may have taken them                                      |
- * | given     | taken, later, silent, unable   | given, polling until the migration leaves the metadata              |
- * | given     | free                           | preparing: the destination restarted empty, with no synced replica  |
+ * | phase       | event                          | next                                                               |
+ * |-------------|--------------------------------|--------------------------------------------------------------------|
+ * | resolving   | free                           | preparing: no earlier attempt can succeed any more                 |
+ * | resolving   | taken                          | handed-over                                                        |
+ * | resolving   | pending, no-reply              | resolving, retried after a delay                                   |
+ * | preparing   | ready                          | copying: the destination has no keys of these slots                |
+ * | preparing   | pending, no-reply, unsupported | preparing, retried after a delay                                   |
+ * | copying     | copied                         | blocking: new commands for the slots are blocked                   |
+ * | copying     | copy-failed                    | preparing, after a pause                                           |
+ * | blocking    | finished                       | committing: the destination has caught up                          |
+ * | blocking    | timed-out                      | copying: commands resume; the handover is retried later            |
+ * | blocking    | copy-failed                    | preparing, after a pause                                           |
+ * | committing  | taken                          | handed-over                                                        |
+ * | committing  | free, ready                    | preparing: the destination rejected the handover                   |
+ * | committing  | pending, no-reply, unsupported | resolving: the outcome is unknown                                  |
+ * | handed-over | any reply but free             | handed-over, polling until the migration leaves the metadata       |
+ * | handed-over | free                           | preparing: the destination restarted empty, with no synced replica |
  *
- * `unable` in phase `asking`: the destination lacks the protocol, so it cannot have taken the slots. While migrations
- * are paused the phase stays `copying`, but a handover that has already started completes.
+ * `unsupported` in phase `resolving`: the destination lacks the protocol, so it cannot have taken the slots. While
+ * migrations are paused the phase stays `copying`, but a handover that has already started completes.
  */
 export interface SourceTask {
   readonly phase:
-    | 'asking'
+    | 'resolving'
     | 'preparing'
     | 'copying'
-    | 'holding'
-    | 'handing'
-    | 'given'
+    | 'blocking'
+    | 'committing'
+    | 'handed-over'
     /** This proxy has confirmed to the broker that it keeps the slots. */
     | 'cancelled';
   /** The number of the current transfer. Events from earlier transfers are ignored. */
@@ -54,18 +54,18 @@ export type PeerStatus =
   /** The destination server has no keys in these slots. */
   | 'ready'
   /** The destination does not know yet. */
-  | 'later'
+  | 'pending'
   /** The destination does not support this protocol. */
-  | 'unable'
-  | 'silent';
+  | 'unsupported'
+  | 'no-reply';
 
 export type SourceEvent =
-  | { readonly kind: 'answered'; readonly answer: PeerStatus }
+  | { readonly kind: 'replied'; readonly status: PeerStatus }
   /** All keys have been transferred and few writes are pending, or the transfer failed. */
   | { readonly kind: 'copied' | 'copy-failed'; readonly attempt: number }
   /** While commands are blocked: the destination has caught up, or the wait timed out. */
-  | { readonly kind: 'finished' | 'late'; readonly attempt: number }
-  | { readonly kind: 'due' | 'paused' | 'resumed' };
+  | { readonly kind: 'finished' | 'timed-out'; readonly attempt: number }
+  | { readonly kind: 'timer' | 'paused' | 'resumed' };
 
 export type SourceEffect =
   | { readonly kind: 'call'; readonly verb: 'claim' | 'prepare' | 'take' }
@@ -88,9 +88,9 @@ const BLOCK_MS_MAX = 250;
 const PAUSE_MS_MIN = 10;
 const PAUSE_MS_MAX = 2000;
 const PREPARING_PAUSE_MS = 50;
-const GIVEN_PAUSE_MS = 500;
+const HANDED_OVER_PAUSE_MS = 500;
 /** Short, because clients are blocked until the destination replies. */
-const ASKING_PAUSE_MS_MAX = 100;
+const RESOLVING_PAUSE_MS_MAX = 100;
 
 /**
  * `isOwner` means that this proxy has served the slots without interruption, so the destination cannot have taken
@@ -98,7 +98,7 @@ const ASKING_PAUSE_MS_MAX = 100;
  */
 export function beginSource(isOwner: boolean): SourceStep {
   const state: SourceTask = {
-    phase: 'asking',
+    phase: 'resolving',
     attempt: 0,
     failures: 0,
     isPaused: false,
@@ -108,29 +108,32 @@ export function beginSource(isOwner: boolean): SourceStep {
 }
 
 export function isBlocking({ phase }: SourceTask): boolean {
-  return phase === 'asking' || phase === 'holding' || phase === 'handing';
+  return phase === 'resolving' || phase === 'blocking' || phase === 'committing';
 }
 
 export function stepSource(state: SourceTask, event: SourceEvent): SourceStep {
   if ('attempt' in event && event.attempt !== state.attempt) return { state, effects: [] };
   switch (event.kind) {
-    case 'answered':
-      return onReply(state, event.answer);
+    case 'replied':
+      return onReply(state, event.status);
     case 'copied':
       return state.phase === 'copying' ? startHandover(state) : { state, effects: [] };
     case 'copy-failed':
-      if (state.phase !== 'copying' && state.phase !== 'holding') return { state, effects: [] };
+      if (state.phase !== 'copying' && state.phase !== 'blocking') return { state, effects: [] };
       return retry({ ...state, phase: 'preparing', attempt: state.attempt + 1, isCopied: false }, [
         { kind: 'stop-copy' },
       ]);
     case 'finished':
-      if (state.phase !== 'holding') return { state, effects: [] };
-      return { state: { ...state, phase: 'handing' }, effects: [{ kind: 'call', verb: 'take' }] };
-    case 'late':
-      return state.phase === 'holding'
+      if (state.phase !== 'blocking') return { state, effects: [] };
+      return {
+        state: { ...state, phase: 'committing' },
+        effects: [{ kind: 'call', verb: 'take' }],
+      };
+    case 'timed-out':
+      return state.phase === 'blocking'
         ? retry({ ...state, phase: 'copying' })
         : { state, effects: [] };
-    case 'due':
+    case 'timer':
       return onTimer(state);
     case 'paused':
       return { state: { ...state, isPaused: true }, effects: [] };
@@ -148,34 +151,36 @@ export function cancelSource(
   state: SourceTask,
 ): (SourceStep & { readonly isCancelled: boolean }) | null {
   if (isBlocking(state)) return null;
-  if (state.phase === 'given') return { state, effects: [], isCancelled: false };
+  if (state.phase === 'handed-over') return { state, effects: [], isCancelled: false };
   const effects: readonly SourceEffect[] = state.phase === 'copying' ? [{ kind: 'stop-copy' }] : [];
   return { state: { ...state, phase: 'cancelled' }, effects, isCancelled: true };
 }
 
-function onReply(state: SourceTask, answer: PeerStatus): SourceStep {
+function onReply(state: SourceTask, status: PeerStatus): SourceStep {
   const { phase } = state;
-  if (phase === 'copying' || phase === 'holding' || phase === 'cancelled') {
+  if (phase === 'copying' || phase === 'blocking' || phase === 'cancelled') {
     return { state, effects: [] };
   }
-  if (answer === 'taken' || (phase === 'given' && answer !== 'free')) {
-    const next: SourceTask = { ...state, phase: 'given', failures: 0 };
-    return { state: next, effects: [{ kind: 'pause', ms: GIVEN_PAUSE_MS }] };
+  if (status === 'taken' || (phase === 'handed-over' && status !== 'free')) {
+    const next: SourceTask = { ...state, phase: 'handed-over', failures: 0 };
+    return { state: next, effects: [{ kind: 'pause', ms: HANDED_OVER_PAUSE_MS }] };
   }
   if (phase === 'preparing') {
     // The destination is deleting the keys of earlier transfers, which can take a long time.
-    if (answer === 'later') return { state, effects: [{ kind: 'pause', ms: PREPARING_PAUSE_MS }] };
-    if (answer !== 'ready') return retry(state);
+    if (status === 'pending')
+      return { state, effects: [{ kind: 'pause', ms: PREPARING_PAUSE_MS }] };
+    if (status !== 'ready') return retry(state);
     const next: SourceTask = { ...state, phase: 'copying', failures: 0 };
     return { state: next, effects: [{ kind: 'copy' }] };
   }
-  if (answer === 'free' || answer === 'ready') return prepare(state);
-  if (phase === 'asking' && answer === 'unable') return retry({ ...state, phase: 'preparing' });
-  return retry({ ...state, phase: 'asking' });
+  if (status === 'free' || status === 'ready') return prepare(state);
+  if (phase === 'resolving' && status === 'unsupported')
+    return retry({ ...state, phase: 'preparing' });
+  return retry({ ...state, phase: 'resolving' });
 }
 
 function onTimer(state: SourceTask): SourceStep {
-  if (state.phase === 'asking' || state.phase === 'given')
+  if (state.phase === 'resolving' || state.phase === 'handed-over')
     return { state, effects: [{ kind: 'call', verb: 'claim' }] };
   if (state.phase === 'preparing') return { state, effects: [{ kind: 'call', verb: 'prepare' }] };
   return state.phase === 'copying' ? startHandover(state) : { state, effects: [] };
@@ -183,7 +188,7 @@ function onTimer(state: SourceTask): SourceStep {
 
 function startHandover(state: SourceTask): SourceStep {
   if (state.isPaused) return { state: { ...state, isCopied: true }, effects: [] };
-  const next: SourceTask = { ...state, phase: 'holding', isCopied: false };
+  const next: SourceTask = { ...state, phase: 'blocking', isCopied: false };
   return {
     state: next,
     effects: [{ kind: 'finish', ms: BLOCK_TIMEOUTS_MS[state.failures] ?? BLOCK_MS_MAX }],
@@ -197,7 +202,7 @@ function prepare(state: SourceTask): SourceStep {
 
 /** Schedules a retry with exponential backoff. */
 function retry(state: SourceTask, effects: readonly SourceEffect[] = []): SourceStep {
-  const longest = state.phase === 'asking' ? ASKING_PAUSE_MS_MAX : PAUSE_MS_MAX;
+  const longest = state.phase === 'resolving' ? RESOLVING_PAUSE_MS_MAX : PAUSE_MS_MAX;
   const ms = Math.min(PAUSE_MS_MIN * 2 ** state.failures, longest);
   const next = { ...state, failures: Math.min(state.failures + 1, 16) };
   return { state: next, effects: [...effects, { kind: 'pause', ms }] };

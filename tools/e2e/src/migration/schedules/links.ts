@@ -209,7 +209,7 @@ export const LINKS: readonly Schedule[] = [
         'commands are blocked',
         async () => {
           const phase = (await testbed.progress(migration)).get('phase');
-          return phase === 'handing' || phase === 'asking';
+          return phase === 'committing' || phase === 'resolving';
         },
         { timeoutMs: LATE_MS, intervalMs: 5 },
       );

@@ -29,12 +29,12 @@ const OTHER_VERSION = 'switch failed: IncompatibleVersion';
 export class LegacyDestination {
   readonly end: TaskEnd;
   /** True if the destination's last reply came from undermoon 0.6. */
-  isOld = false;
+  isLegacy = false;
   /**
    * True once a destination has prepared for these slots or reported owning them, so that a `taken` entry refers to
    * this migration.
    */
-  isBegun: boolean;
+  hasStarted: boolean;
   /**
    * The run ID of the destination server from which this proxy serves the slots, or `null` if it does not serve
    * them.
@@ -51,9 +51,9 @@ export class LegacyDestination {
   #persistedAttempt = '';
   #isStopped = false;
 
-  constructor(end: TaskEnd, context: MigrationContext, isBegun: boolean) {
+  constructor(end: TaskEnd, context: MigrationContext, hasStarted: boolean) {
     this.end = end;
-    this.isBegun = isBegun;
+    this.hasStarted = hasStarted;
     this.#context = context;
     this.#store = new RecordStore(end.meta.dstNodeAddress, context, () => undefined);
   }
@@ -69,8 +69,8 @@ export class LegacyDestination {
     reply: RespValue | null,
   ): Promise<RespValue | null> {
     if (reply?.type === 'simple') {
-      this.isOld = false;
-      this.isBegun ||= /^(?:READY|TAKEN)/.test(reply.value);
+      this.isLegacy = false;
+      this.hasStarted ||= /^(?:READY|TAKEN)/.test(reply.value);
       this.problem = null;
       this.#stopEmulation();
       if (reply.value === 'TAKEN') this.#serveFrom(null);
@@ -81,9 +81,9 @@ export class LegacyDestination {
       // The migration must not be reported as finished if that server has since lost the data.
       if (this.servedRun !== null) await this.#read();
       // TASK_NOT_FOUND comes from a 0.6 proxy with newer metadata, in which it may own the slots.
-      return error === 'TASK_NOT_FOUND' ? { type: 'simple', value: 'LATER' } : reply;
+      return error === 'TASK_NOT_FOUND' ? { type: 'simple', value: 'PENDING' } : reply;
     }
-    this.isOld = true;
+    this.isLegacy = true;
     const result = await this.#handle(verb, arg);
     return result === null ? null : { type: 'simple', value: result };
   }
@@ -106,7 +106,7 @@ export class LegacyDestination {
     if (record === null || info === null || info.state === null) return null;
     this.#hasReplica = info.hasReplica;
     if (verb === 'claim' && isTaken(record, ranges)) {
-      if (this.isBegun || (await this.#wasBegun())) return this.#emulate(verb, arg);
+      if (this.hasStarted || (await this.#wasBegun())) return this.#emulate(verb, arg);
       return this.#reportStall(
         `${meta.dstNodeAddress} owns the slots, but it is unknown whether from this migration or an earlier one`,
       );
@@ -215,24 +215,24 @@ export class LegacyDestination {
     return null;
   }
 
-  /** Persists `isBegun` on the source server, for any proxy that takes over this migration. */
+  /** Persists `hasStarted` on the source server, for any proxy that takes over this migration. */
   async #persistBegun(attempt: string): Promise<boolean> {
     if (this.#persistedAttempt === attempt) return true;
     const { ranges, meta } = this.end;
-    const entry = { ranges, state: 'given', attempt, run: '' } as const;
+    const entry = { ranges, state: 'handed-over', attempt, run: '' } as const;
     const written = await this.#context
       .getStore(meta.srcNodeAddress)
       .change((record) => withRecordEntry(record, entry));
     if (written.ok) this.#persistedAttempt = attempt;
-    this.isBegun ||= written.ok;
+    this.hasStarted ||= written.ok;
     return written.ok;
   }
 
   async #wasBegun(): Promise<boolean> {
     const record = await this.#context.getStore(this.end.meta.srcNodeAddress).read();
     const entry = record.ok ? findEntry(record.value, this.end.ranges) : null;
-    this.isBegun = entry?.state === 'given' && entry.attempt !== '';
-    return this.isBegun;
+    this.hasStarted = entry?.state === 'handed-over' && entry.attempt !== '';
+    return this.hasStarted;
   }
 
   #serveFrom(run: string | null): void {

@@ -18,7 +18,7 @@ const RETRY_MS = 20;
 interface Migrations {
   readonly getDestination: (id: string) => MigrationDestination | undefined;
   /** Checks whether the local source has handed over the slots. */
-  readonly isGiven: (id: string) => boolean;
+  readonly isHandedOver: (id: string) => boolean;
   /** Returns the routing table that the event loops use. */
   readonly table: () => RoutingTable;
 }
@@ -52,7 +52,7 @@ export class LegacyPeers {
       }
     }
     for (const peer of before) {
-      if (!peer.isOld || this.destinations.has(peer.end.id)) continue;
+      if (!peer.isLegacy || this.destinations.has(peer.end.id)) continue;
       this.#cleanups.push(
         new LegacyCleanup(peer.end, serving.includes(peer) ? peer.servedRun : null, context),
       );
@@ -67,8 +67,10 @@ export class LegacyPeers {
           new LegacySource(end, context, () => this.#migrations.getDestination(id)),
         );
       } else if (side === 'source' && !this.destinations.has(id)) {
-        const isBegun = before.some((peer) => peer.isBegun && equalRanges(peer.end.ranges, ranges));
-        this.destinations.set(id, new LegacyDestination(end, context, isBegun));
+        const hasStarted = before.some(
+          (peer) => peer.hasStarted && equalRanges(peer.end.ranges, ranges),
+        );
+        this.destinations.set(id, new LegacyDestination(end, context, hasStarted));
       }
     }
   }
@@ -162,7 +164,7 @@ export class LegacyPeers {
 
   #serving(): readonly LegacyDestination[] {
     return [...this.destinations.values()].filter(
-      ({ end, servedRun }) => servedRun !== null && this.#migrations.isGiven(end.id),
+      ({ end, servedRun }) => servedRun !== null && this.#migrations.isHandedOver(end.id),
     );
   }
 }

@@ -79,13 +79,13 @@ export function withArriving(record: MigrationRecord, ranges: SlotRanges): Migra
 export function withLegacyEntry(
   record: MigrationRecord,
   ranges: SlotRanges,
-  state: 'invited' | 'arriving' | 'taken',
+  state: 'prepared' | 'arriving' | 'taken',
 ): MigrationRecord {
   return withRecordEntry(record, { ranges, state, attempt: LEGACY_VERSION, run: '' });
 }
 
 function findDuplicateEntries(record: MigrationRecord): MigrationRecord {
-  return record.filter(({ state }) => state === 'staged' || state === 'given');
+  return record.filter(({ state }) => state === 'staged' || state === 'handed-over');
 }
 
 function getItems(value: RespValue | undefined): readonly RespValue[] {

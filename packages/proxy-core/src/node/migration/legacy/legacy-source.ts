@@ -28,7 +28,7 @@ import { sendUmctl, listKeys, findSweepBlocker } from './legacy-access.ts';
 export type LegacyVerb = 'PRECHECK' | 'PRESWITCH' | 'FINALSWITCH';
 
 /** Phases only advance. Those after `none` are states in the server's migration record. */
-const PHASES = ['unread', 'none', 'invited', 'arriving', 'taken'] as const;
+const PHASES = ['unread', 'none', 'prepared', 'arriving', 'taken'] as const;
 type Phase = (typeof PHASES)[number];
 
 /** A source that sends nothing for this long may already have completed its handshake with this proxy's predecessor. */
@@ -42,7 +42,7 @@ export class LegacySource {
   readonly #destination: () => MigrationDestination | undefined;
   #phase: Phase = 'unread';
   /** The version of the source, according to its last request. */
-  #sourceVersion: 'old' | 'new' | null = null;
+  #sourceVersion: 'legacy' | 'current' | null = null;
   #fetcher: KeyFetcher | null = null;
   #problem: string | null = null;
   /** True while a step is running that outlasts the source's request timeout. */
@@ -72,20 +72,21 @@ export class LegacySource {
 
   /** The line for UMCTL MIGRATIONS, or `null` if the source reports this migration. */
   get line(): string | null {
-    const isBegun = this.#phase !== 'unread' && this.#phase !== 'none';
-    if (!isBegun && this.#sourceVersion !== 'old' && !this.#hasUnaccountedKeys) return null;
+    const hasStarted = this.#phase !== 'unread' && this.#phase !== 'none';
+    if (!hasStarted && this.#sourceVersion !== 'legacy' && !this.#hasUnaccountedKeys) return null;
     const { ranges, meta } = this.end;
     const slots = ranges.map((range) => range.join('-')).join(',');
     const serving = this.#fetcher?.isDirect === true ? 'collecting' : 'arriving';
-    const phase = this.#phase === 'taken' ? 'given' : this.fetcher === null ? 'preparing' : serving;
+    const phase =
+      this.#phase === 'taken' ? 'handed-over' : this.fetcher === null ? 'preparing' : serving;
     const problem = this.fetcher?.failure ?? this.#problem;
-    const status = `from=${meta.srcNodeAddress} to=${meta.dstNodeAddress} slots=${slots} phase=${phase} keys=${this.#fetcher?.count ?? 0} old=source`;
+    const status = `from=${meta.srcNodeAddress} to=${meta.dstNodeAddress} slots=${slots} phase=${phase} keys=${this.#fetcher?.count ?? 0} legacy=source`;
     return problem === null ? status : `${status} problem=${problem}`;
   }
 
   /** Handles a request from an undermoon 0.6 source. Resolves to false if the source must retry. */
   async handleLegacy(verb: LegacyVerb): Promise<boolean> {
-    this.#sourceVersion = 'old';
+    this.#sourceVersion = 'legacy';
     if (!(await this.#read())) return false;
     if (this.#phase === 'taken') return true;
     if (verb === 'FINALSWITCH') {
@@ -97,7 +98,7 @@ export class LegacySource {
     if (this.#fetcher !== null) this.#fetcher.isDirect = false;
     if (verb === 'PRESWITCH') return (await this.#serve()) && this.#fetcher?.isPulling !== true;
     if (this.#phase !== 'none') return true;
-    void this.#runStep(() => this.#invite());
+    void this.#runStep(() => this.#prepareImport());
     return false;
   }
 
@@ -106,14 +107,14 @@ export class LegacySource {
    * legacy source or all keys have arrived.
    */
   async handleCurrent(verb: MigrationVerb): Promise<MigrationReply | null> {
-    this.#sourceVersion = 'new';
-    if (!(await this.#read())) return 'LATER';
+    this.#sourceVersion = 'current';
+    if (!(await this.#read())) return 'PENDING';
     if (this.#phase === 'none' && verb === 'claim') {
       this.#isUntouched ??= this.#checkUntouched();
-      if (!(await this.#isUntouched)) return 'LATER';
+      if (!(await this.#isUntouched)) return 'PENDING';
     }
     if (this.#phase === 'none' || this.#phase === 'taken') return null;
-    if (!(await this.#serve())) return 'LATER';
+    if (!(await this.#serve())) return 'PENDING';
     void this.#runStep(() => this.#collect());
     return 'TAKEN';
   }
@@ -172,14 +173,14 @@ export class LegacySource {
    * Clears the slots on the server, as for a regular transfer. The source may migrate keys there as soon as
    * PRECHECK is confirmed.
    */
-  async #invite(): Promise<string | null> {
+  async #prepareImport(): Promise<string | null> {
     const { ranges } = this.end;
     const record = await this.#change((same) => same);
     if (record === null) return this.#problem;
     const blocker = await findSweepBlocker(this.#context, this.end, record);
     if (blocker !== null) return blocker;
     const name = `${LEGACY_VERSION}-${this.#context.clock.monotonicMs()}`;
-    while (!this.#isStopped && this.#phase === 'none' && this.#sourceVersion === 'old') {
+    while (!this.#isStopped && this.#phase === 'none' && this.#sourceVersion === 'legacy') {
       const reply = await this.#destination()?.handle('prepare', name);
       if (reply === 'TAKEN')
         return 'the slots were already handed over, and the source has stale copies of their keys';
@@ -187,7 +188,7 @@ export class LegacySource {
       if (attempt !== undefined) {
         await this.#change(
           (now, run) =>
-            withHandover(now, ranges, { attempt, run }) && withLegacyEntry(now, ranges, 'invited'),
+            withHandover(now, ranges, { attempt, run }) && withLegacyEntry(now, ranges, 'prepared'),
           findWitnessKey(ranges),
         );
         break;
