@@ -78,11 +78,16 @@ function scanLarge(scanner: RequestScanner): void {
   scanner.resume(LARGE, 0, LARGE.length, scanner.argsLeft, scanner.resumeOffset);
 }
 
+/** Compiled code is shared, so further proxies in the same process need no warm-up of their own. */
+let isMetadataWarm = false;
+
 /**
  * Warms up the JIT by parsing synthetic metadata and rendering the CLUSTER replies for it. Without this, the first
  * metadata of a thousand proxies blocks the event loop for 30 ms, and the first CLUSTER SLOTS for 50 ms.
  */
 export function warmUpMetadata(self: NodeAddress): void {
+  if (isMetadataWarm) return;
+  isMetadataWarm = true;
   const args = buildMetadataArgs().map((arg) => Buffer.from(arg));
   for (let round = 0; round < METADATA_ROUNDS; round++) {
     const read = decodeArgs(args, 0);
