@@ -13,10 +13,7 @@ const shared: Options = {
 const compilerOptions = { noCheck: true, noResolve: true, noLib: true, lib: undefined, types: [] };
 
 /** Builds a library as ES modules with type declarations for `dtsEntry`, by default for every entry. */
-export const lib = (
-  options: Options = {},
-  dtsEntry?: string[],
-): ReturnType<typeof defineConfig> =>
+export const lib = (options: Options = {}, dtsEntry?: string[]): ReturnType<typeof defineConfig> =>
   defineConfig({
     ...shared,
     entry: ['src/index.ts'],

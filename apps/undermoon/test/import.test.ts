@@ -1,3 +1,5 @@
+import assert from 'node:assert/strict';
+
 import {
   createAuthority,
   findOpenssl,
@@ -21,7 +23,7 @@ afterAll(() => sandbox.dispose());
 afterEach(async () => {
   for (const port of [sandbox.port, sandbox.port + 1]) {
     await using proxy = await RawClient.connect(`127.0.0.1:${port}`);
-    expect(await proxy.command('FLUSHALL')).toEqual({ type: 'simple', value: 'OK' });
+    assert.deepEqual(await proxy.command('FLUSHALL'), { type: 'simple', value: 'OK' });
   }
 });
 

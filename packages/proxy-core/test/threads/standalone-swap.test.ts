@@ -1,5 +1,6 @@
 // Clients that never see redirections, on several event loops of two proxies that repeatedly swap their halves of
 // the slots.
+import assert from 'node:assert/strict';
 import { type ClusterConfig, DEFAULT_CLUSTER_CONFIG } from '@undermoon/cluster-meta';
 import { encodeCommand, type RespValue } from '@undermoon/resp';
 import { stringKeySlot } from '@undermoon/slots';
@@ -183,14 +184,15 @@ function buildBatch(key: string): readonly (readonly string[])[] {
   ];
 }
 
+// The checks of each batch use `assert`, which is much faster than `expect`.
 function getValues(replies: readonly RespValue[]): number[] {
   const [set, list, exec] = [replies[6], replies[7], replies.at(-1)];
-  expect(replyToString(set)).toBe('OK');
-  expect(replyToStrings(list)).toEqual(FIXED);
+  assert.equal(replyToString(set), 'OK');
+  assert.deepEqual(replyToStrings(list), FIXED);
   const texts = [...replies.slice(0, 6), ...replies.slice(8, 14)]
     .map(replyToString)
     .concat(replyToStrings(exec));
-  for (const text of texts) expect(text).toMatch(/^\d+$/);
+  for (const text of texts) assert.match(text, /^\d+$/);
   return texts.map(Number);
 }
 
@@ -204,9 +206,9 @@ async function splitBatch(client: RawClient): Promise<void> {
     ]).flat(),
   );
   for (let i = 0; i < replies.length; i += 3) {
-    expect(replyToString(replies[i])).toBe('OK');
-    expect(replyToStrings(replies[i + 1])).toEqual(FIXED);
-    expect(replyToString(replies[i + 2])).toBe(`${FIXED.length}`);
+    assert.equal(replyToString(replies[i]), 'OK');
+    assert.deepEqual(replyToStrings(replies[i + 1]), FIXED);
+    assert.equal(replyToString(replies[i + 2]), `${FIXED.length}`);
   }
 }
 
@@ -228,7 +230,7 @@ async function run(
     const replies = client.replies(commands.length);
     void client.send(bytes);
     for (const value of getValues(await replies)) {
-      expect(seen.has(value)).toBe(false);
+      assert(!seen.has(value), `${key} returned ${value} twice`);
       seen.add(value);
       storm.check(key, value, floor);
     }
