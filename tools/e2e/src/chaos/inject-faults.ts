@@ -10,17 +10,20 @@ import type { Heal, Link } from './network.ts';
 
 const OPERATOR_INTERVAL_MS = 1000;
 const DRAIN_WAIT_MS = 3000;
-const RETRY = { timeoutMs: 60_000, intervalMs: 200 };
+/** Scaling needs spares and the broker, which other faults often take away for a moment. */
+const SCALE = { timeoutMs: 8000, intervalMs: 500 };
+const RETRY = { timeoutMs: 120_000, intervalMs: 200 };
 
 /**
  * Executes a plan, and resolves when all its faults have ended. Meanwhile, failed proxies are registered again, so that
  * the cluster does not run out of spares and replicas.
- * @returns The faults that took effect. The broker may reject a drain or a scaling request.
+ * @param onApplied Called for each fault that took effect. The broker may reject a drain or a scaling request.
  */
 export async function injectFaults(
   cluster: ChaosCluster,
   plan: readonly Fault[],
-): Promise<FaultType[]> {
+  onApplied: (type: FaultType) => void,
+): Promise<void> {
   let hosts = await cluster.fetchHostsByRole();
   const stopped = new AbortController();
   const operate = async (): Promise<void> => {
@@ -34,18 +37,16 @@ export async function injectFaults(
   // A wipe is safe only if all replicas are in sync at that moment.
   await cluster.untilHealthy(RETRY.timeoutMs);
   const operator = operate();
-  const applied: FaultType[] = [];
   const outcomes = await Promise.allSettled(
     plan.map(async (fault) => {
       await wait(fault.atMs);
       logEvent(`FAULT ${fault.type} for ${fault.durationMs} ms`);
-      if (await runFault(cluster, hosts, fault)) applied.push(fault.type);
+      if (await runFault(cluster, hosts, fault)) onApplied(fault.type);
     }),
   );
   stopped.abort();
   await operator;
   for (const outcome of outcomes) if (outcome.status === 'rejected') throw outcome.reason;
-  return applied;
 }
 
 async function runFault(
@@ -53,7 +54,7 @@ async function runFault(
   hosts: readonly DataHost[],
   fault: Fault,
 ): Promise<boolean> {
-  if (fault.type === 'scale') return scale(cluster, fault);
+  if (fault.type === 'scale') return scale(cluster);
   if (fault.type === 'drain') return drain(cluster, getItem(hosts, fault.host), fault);
   const heal = await breakSomething(cluster, hosts, fault.type, fault);
   await wait(fault.durationMs);
@@ -111,23 +112,19 @@ async function drain(
 }
 
 /** Scales from two chunks to three, or back. The slot migrations continue during the following faults. */
-function scale(cluster: ChaosCluster, { durationMs }: Fault): Promise<boolean> {
-  const request = async (): Promise<void> => {
+function scale(cluster: ChaosCluster): Promise<boolean> {
+  let nodes: number | undefined;
+  const request = async (): Promise<unknown> => {
     const document = await clusterDocument(cluster.brokerUrl, cluster.name);
-    const shards = document.nodes.filter(({ slots }) => slots.length > 0).length;
-    const nodes = shards > 4 ? 8 : 12;
-    logEvent(`scaling from ${2 * shards} to ${nodes} nodes`);
-    await scaleCluster({
-      ...cluster.admin(durationMs + 2000),
-      cluster: cluster.name,
-      nodes,
-      detach: true,
-    });
+    nodes ??= document.nodes.filter(({ slots }) => slots.length > 0).length > 4 ? 8 : 12;
+    await scaleCluster({ ...cluster.admin(), cluster: cluster.name, nodes, detach: true });
+    logEvent(`scaling to ${nodes} nodes`);
+    return nodes;
   };
-  return logOutcome('scale', request());
+  return logOutcome('scale', until('the broker accepts', request, SCALE));
 }
 
-async function logOutcome(action: string, request: Promise<void>): Promise<boolean> {
+async function logOutcome(action: string, request: Promise<unknown>): Promise<boolean> {
   const error = await request.then(() => null, String);
   logEvent(`${action}: ${error ?? 'accepted'}`);
   return error === null;

@@ -51,8 +51,7 @@ export async function runChaos(options: ChaosOptions): Promise<boolean> {
       Math.min(FAULTS_PER_ROUND, faults - applied.length),
     );
     const countBefore = applied.length;
-    const inject = async (): Promise<void> =>
-      void applied.push(...(await injectFaults(cluster, plan)));
+    const inject = (): Promise<void> => injectFaults(cluster, plan, (type) => applied.push(type));
     const result = await runRound({ cluster, maxLossMs, preloaded, inject });
     results.push(result);
     console.info(`seed ${seed}, ${applied.length} of ${faults} faults: ${describeRound(result)}`);
