@@ -13,7 +13,7 @@ import { crashAll } from './data-host.ts';
 import type { PreloadedKeys } from './preloaded-keys.ts';
 
 /** Generous, because scenarios check safety and not speed. */
-const WAIT = { timeoutMs: 20_000 };
+const WAIT = { timeoutMs: 40_000 };
 /** How long clients get to expose a second master. */
 const OBSERVE_MS = 2000;
 
