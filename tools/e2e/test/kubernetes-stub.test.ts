@@ -4,7 +4,11 @@ import { OBJECTS } from '../src/kubernetes/scenarios/objects.ts';
 import { stubTarget } from '../src/kubernetes/stub/stub-world.ts';
 import { runScenarios } from '../src/kubernetes/suite.ts';
 
-const SHORT = ['invalid specs are rejected', 'metadata is restored'];
+const SHORT = [
+  'invalid specs are rejected',
+  'metadata is restored',
+  'brokers and coordinators start',
+];
 
 test('the operator creates and repairs a cluster on a Kubernetes stub', async () => {
   const target = await stubTarget();

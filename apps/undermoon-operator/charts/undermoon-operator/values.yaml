@@ -16,4 +16,5 @@ resources:
   limits: { memory: 200Mi }
 nodeSelector: {}
 tolerations: []
+# If empty, operator pods prefer different nodes.
 affinity: {}

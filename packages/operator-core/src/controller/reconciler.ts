@@ -26,6 +26,7 @@ import {
   type ObservedState,
 } from '../core/plan/observed-state.ts';
 import { isShrinking, findShrinkBlocker } from '../core/plan/capacity.ts';
+import { listColocatedPods, parseAvailableNode } from '../core/plan/separation.ts';
 import { computeStatus, type UndermoonStatus } from '../core/plan/status.ts';
 import { type ReconcileStep, planSteps, computeStorageReplicas } from '../core/plan/steps.ts';
 import type { Undermoon } from '../core/resource.ts';
@@ -102,11 +103,19 @@ export class Reconciler {
       nodes: await this.#fetchNodeReadiness(
         pods.filter(({ deletionDeadline }) => deletionDeadline !== null),
       ),
+      availableNodes: [],
       hasPasswords: readBrokerToken(owned, resource) !== null,
       memory: null,
     };
     const memory = isShrinking(state) ? await this.#fetchMemory(resource) : null;
-    return { state: { ...state, memory }, owned };
+    const isColocated = listColocatedPods(state).length > 0;
+    const availableNodes = isColocated ? await this.#fetchAvailableNodes(resource) : [];
+    return { state: { ...state, memory, availableNodes }, owned };
+  }
+
+  async #fetchAvailableNodes({ spec }: Undermoon): Promise<ObservedState['availableNodes']> {
+    const { items } = await this.#kubernetes.list(KINDS.node);
+    return items.flatMap((node) => parseAvailableNode(node, spec, Date.parse) ?? []);
   }
 
   async #fetchNodeReadiness(pods: ObservedState['pods']): Promise<ReadonlyMap<string, boolean>> {

@@ -161,7 +161,7 @@ const imageSchemas = (version: string): Schema => ({
 
 const placementSchemas = (): Schema => ({
   brokers: integerField(
-    'Number of broker pods. Brokers manage the metadata; one is enough to operate.',
+    'Number of broker pods. Brokers manage the metadata. At least two are needed to survive the loss of a node.',
     {
       minimum: 1,
       maximum: 9,
@@ -177,7 +177,7 @@ const placementSchemas = (): Schema => ({
     },
   ),
   separateNodes: stringField(
-    'Anti-affinity between the two pods of a chunk. With Preferred they may share a node, and losing that node loses their data.',
+    'With Required, the two pods of a chunk never share a node, and no node gets all brokers or all coordinators. Use Preferred on a single node; losing a shared node loses the data on it.',
     { enum: ['Required', 'Preferred'], default: 'Required' },
   ),
   resources: {

@@ -198,7 +198,7 @@
                   "brokers": {
                     "type": "integer",
                     "format": "int32",
-                    "description": "Number of broker pods. Brokers manage the metadata; one is enough to operate.",
+                    "description": "Number of broker pods. Brokers manage the metadata. At least two are needed to survive the loss of a node.",
                     "minimum": 1,
                     "maximum": 9,
                     "default": 2
@@ -213,7 +213,7 @@
                   },
                   "separateNodes": {
                     "type": "string",
-                    "description": "Anti-affinity between the two pods of a chunk. With Preferred they may share a node, and losing that node loses their data.",
+                    "description": "With Required, the two pods of a chunk never share a node, and no node gets all brokers or all coordinators. Use Preferred on a single node; losing a shared node loses the data on it.",
                     "enum": [
                       "Required",
                       "Preferred"

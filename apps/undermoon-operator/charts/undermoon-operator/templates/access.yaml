@@ -27,9 +27,6 @@ rules:
     resources: [configmaps, secrets, services, serviceaccounts, pods, persistentvolumeclaims]
     verbs: &all [get, list, watch, create, update, patch, delete]
   - apiGroups: ['']
-    resources: [nodes]
-    verbs: [get]
-  - apiGroups: ['']
     resources: [events]
     verbs: [create]
   - apiGroups: [apps]
@@ -57,6 +54,31 @@ roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
   name: {{ $name }}-{{ .Release.Namespace }}
+subjects:
+  - kind: ServiceAccount
+    name: {{ $name }}
+    namespace: {{ .Release.Namespace }}
+---
+# Nodes are not namespaced, so they need a ClusterRoleBinding even with watchNamespace.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: {{ $name }}-{{ .Release.Namespace }}-nodes
+  labels: {{- include "operator.labels" . | nindent 4 }}
+rules:
+  - apiGroups: ['']
+    resources: [nodes]
+    verbs: [get, list]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: {{ $name }}-{{ .Release.Namespace }}-nodes
+  labels: {{- include "operator.labels" . | nindent 4 }}
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: ClusterRole
+  name: {{ $name }}-{{ .Release.Namespace }}-nodes
 subjects:
   - kind: ServiceAccount
     name: {{ $name }}

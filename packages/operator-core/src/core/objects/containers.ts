@@ -88,18 +88,6 @@ export const fieldRef = (fieldPath: string): Json => ({
   fieldRef: { apiVersion: 'v1', fieldPath },
 });
 
-/** Spreads pods across nodes and zones on a best-effort basis. */
-export const spreadOver = (labels: Readonly<Record<string, string>>): Json => ({
-  topologySpreadConstraints: ['kubernetes.io/hostname', 'topology.kubernetes.io/zone'].map(
-    (topologyKey) => ({
-      maxSkew: 1,
-      topologyKey,
-      whenUnsatisfiable: 'ScheduleAnyway',
-      labelSelector: { matchLabels: labels },
-    }),
-  ),
-});
-
 /** Returns the address for listening on all IPv4 interfaces. */
 export const wildcardAddress = (port: number): string => `0.0.0.0:${port}`;
 

@@ -17,10 +17,13 @@ import {
   fieldRef,
   passwordRef,
   buildPodDefaults,
-  spreadOver,
 } from './containers.ts';
 
 type Json = Readonly<Record<string, unknown>>;
+type ControlComponent = 'broker' | 'coordinator';
+
+const HOSTNAME = 'kubernetes.io/hostname';
+const ZONE = 'topology.kubernetes.io/zone';
 
 /** Brokers and coordinators have no local state, so evict them from a failed node quickly. */
 const FAST_EVICTION_TOLERATIONS: readonly Json[] = ['not-ready', 'unreachable'].map((state) => ({
@@ -120,7 +123,7 @@ function buildBrokerSet(resource: Undermoon): KubernetesObject {
       selector: { matchLabels: labels },
       template: {
         metadata: { labels },
-        spec: { ...statelessPod(resource, labels, container), serviceAccountName: broker },
+        spec: { ...statelessPod(resource, 'broker', container), serviceAccountName: broker },
       },
     },
   });
@@ -152,7 +155,7 @@ function buildCoordinatorDeployment(resource: Undermoon): KubernetesObject {
       template: {
         metadata: { labels },
         spec: {
-          ...statelessPod(resource, labels, container),
+          ...statelessPod(resource, 'coordinator', container),
           automountServiceAccountToken: false,
         },
       },
@@ -160,16 +163,42 @@ function buildCoordinatorDeployment(resource: Undermoon): KubernetesObject {
   });
 }
 
-function statelessPod(
-  resource: Undermoon,
-  labels: Readonly<Record<string, string>>,
-  container: Json,
-): Json {
+function statelessPod(resource: Undermoon, component: ControlComponent, container: Json): Json {
   return {
     ...buildPodDefaults(resource),
-    ...spreadOver(labels),
+    ...buildPlacement(resource, component),
     tolerations: [...resource.spec.tolerations, ...FAST_EVICTION_TOLERATIONS],
     terminationGracePeriodSeconds: 10,
     containers: [container],
   };
+}
+
+/**
+ * Spreads the pods of a component over nodes and zones. The preferences use anti-affinity, because the scheduler
+ * skips all soft topology spread constraints for a node that lacks one of their labels, such as the zone.
+ */
+function buildPlacement(resource: Undermoon, component: ControlComponent): Json {
+  const { brokers, coordinators, separateNodes } = resource.spec;
+  const replicas = component === 'broker' ? brokers : coordinators;
+  const labelSelector = { matchLabels: getSelector(resource, component) };
+  const affinity = {
+    podAntiAffinity: {
+      preferredDuringSchedulingIgnoredDuringExecution: [
+        { weight: 100, podAffinityTerm: { labelSelector, topologyKey: HOSTNAME } },
+        { weight: 50, podAffinityTerm: { labelSelector, topologyKey: ZONE } },
+      ],
+    },
+  };
+  if (separateNodes === 'Preferred' || replicas === 1) return { affinity };
+  // No node may have all replicas. Unlike required anti-affinity, this lets three coordinators run on two nodes.
+  const notAllOnOneNode = {
+    maxSkew: replicas - 1,
+    minDomains: 2,
+    topologyKey: HOSTNAME,
+    whenUnsatisfiable: 'DoNotSchedule',
+    labelSelector,
+    // Pods that a rollout is about to remove must not count.
+    ...(component === 'coordinator' ? { matchLabelKeys: ['pod-template-hash'] } : {}),
+  };
+  return { affinity, topologySpreadConstraints: [notAllOnOneNode] };
 }

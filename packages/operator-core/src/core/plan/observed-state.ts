@@ -13,6 +13,8 @@ export interface ObservedPod {
   readonly ordinal: number;
   readonly node: string | null;
   readonly ip: string | null;
+  /** Creation time in Unix milliseconds. */
+  readonly createdAt: number;
   /** True once all containers have passed their startup probes. */
   readonly isRunning: boolean;
   readonly isReady: boolean;
@@ -49,6 +51,13 @@ export interface ObservedClaim {
   readonly node: string | null;
 }
 
+/** A node on which the cluster's pods can be scheduled, provided that it has the capacity. */
+export interface AvailableNode {
+  readonly name: string;
+  /** Time at which it became ready, in Unix milliseconds. */
+  readonly readySince: number;
+}
+
 /** The observed state of a cluster. It is the only input to planning. */
 export interface ObservedState {
   readonly resource: Undermoon;
@@ -59,6 +68,8 @@ export interface ObservedState {
   readonly claims: readonly ObservedClaim[];
   /** Readiness of the nodes that host terminating pods, by node name. */
   readonly nodes: ReadonlyMap<string, boolean>;
+  /** Fetched only while all brokers or all coordinators share a node. */
+  readonly availableNodes: readonly AvailableNode[];
   readonly hasPasswords: boolean;
   /** Broker metadata, fetched before the pods were listed, or `null` if no broker responded. */
   readonly store: MetaStore | null;
@@ -109,7 +120,7 @@ export function parsePod(
   object: KubernetesObject,
   parseTime: (text: string) => number,
 ): ObservedPod {
-  const { name, uid, labels, deletionTimestamp } = object.metadata;
+  const { name, uid, labels, creationTimestamp = null, deletionTimestamp } = object.metadata;
   const { spec, status } = podSchema.parse(object);
   const containers = [...status.initContainerStatuses, ...status.containerStatuses];
   const stuck = containers.find(
@@ -127,6 +138,7 @@ export function parsePod(
     ordinal: parseOrdinal(name),
     node: spec.nodeName ?? null,
     ip: status.podIP ?? null,
+    createdAt: creationTimestamp === null ? 0 : parseTime(creationTimestamp),
     isRunning:
       status.phase === 'Running' &&
       status.containerStatuses.every(({ started }) => started === true),

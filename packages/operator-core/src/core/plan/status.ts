@@ -4,6 +4,7 @@ import { getSelector } from '../names.ts';
 import type { Undermoon } from '../resource.ts';
 import { findCluster, isMigrating, listMembers } from './members.ts';
 import type { ObservedState } from './observed-state.ts';
+import { findRedundancyProblem } from './separation.ts';
 import { isOutdated, wasCreated } from './steps.ts';
 
 /** A standard Kubernetes status condition. */
@@ -74,8 +75,21 @@ export function computeStatus(
     chunkNumber: cluster?.chunks.length ?? (state.store === null ? getLastChunkCount(resource) : 0),
     readyPods: `${ready}/${Math.max(members.length, 2 * resource.spec.chunkNumber)}`,
     created: wasCreated(state) || cluster !== null,
-    conditions: conditions.map(([type, is]) => buildCondition(state, { type, is, time }, summary)),
+    conditions: [
+      ...conditions.map(([type, is]) => buildCondition(state, { type, is, time }, summary)),
+      buildRedundancyCondition(state, time),
+    ],
   };
+}
+
+/** A single point of failure does not affect the phase, so that a single-node cluster becomes ready. */
+function buildRedundancyCondition(state: ObservedState, time: string): Condition {
+  const problem = findRedundancyProblem(state);
+  return buildCondition(
+    state,
+    { type: 'ControlPlaneRedundant', is: problem === null, time },
+    { phase: problem === null ? 'OnSeveralNodes' : 'SinglePointOfFailure', message: problem ?? '' },
+  );
 }
 
 /**

@@ -1,10 +1,12 @@
 import assert from 'node:assert/strict';
 import { metaStoreSchema, type MetaStore } from '@undermoon/broker-api';
 import { describe, expect, test } from 'vitest';
+import { buildControlObjects } from '../objects/control.ts';
 import { buildStorageObjects } from '../objects/storage.ts';
 import { parseUndermoon, type Undermoon } from '../resource.ts';
 import { isShrinking, findShrinkBlocker } from './capacity.ts';
 import { type ObservedPod, parseWorkload, type ObservedState } from './observed-state.ts';
+import { parseAvailableNode } from './separation.ts';
 import { planSteps, computeStorageReplicas } from './steps.ts';
 
 const NOW = 1_000_000_000;
@@ -110,6 +112,7 @@ function createPod(name: string, more: Partial<ObservedPod> = {}): ObservedPod {
     ordinal: Number(name.slice(5)),
     node: 'node1',
     ip: '10.0.0.1',
+    createdAt: NOW - 60_000,
     isRunning: true,
     isReady: true,
     deletionDeadline: null,
@@ -138,6 +141,7 @@ function createState(more: Partial<ObservedState>): ObservedState {
     sets: [set('um-a'), set('um-b'), set('um-broker')],
     claims: [],
     nodes: new Map([['node1', true]]),
+    availableNodes: [],
     hasPasswords: true,
     memory: null,
     store: createStore({ chunks: 1, known: TWO }),
@@ -328,4 +332,60 @@ test('force-deletes a pod on a lost node only after its partner has taken over',
   expect(planStepKinds(createState({ pods, nodes, store: null }))).toEqual([]);
   const answers = new Map([['node2', true]]);
   expect(planStepKinds(createState({ pods, nodes: answers, store: served }))).toEqual([]);
+});
+
+describe('separation of the control plane', () => {
+  const NEW_NODE = { name: 'node2', readySince: NOW - 1000 };
+  const OLD_NODE = { name: 'node2', readySince: 0 };
+  const planWith = (more: Partial<ObservedPod>, nodes = [NEW_NODE]): readonly unknown[] => {
+    const pods = [
+      ...TWO.map((name) => createPod(name)),
+      createPod('um-broker-0', { component: 'broker', createdAt: 0 }),
+      createPod('um-broker-1', { component: 'broker', ...more }),
+    ];
+    const availableNodes = [{ name: 'node1', readySince: NOW }, ...nodes];
+    return planSteps(createState({ pods, availableNodes }));
+  };
+
+  test('moves the newer of two brokers on one node when another node becomes ready', () => {
+    expect(planWith({})).toMatchObject([{ kind: 'delete-pod', name: 'um-broker-1' }]);
+    expect(planWith({}, [])).toEqual([]);
+    expect(planWith({ node: 'node3' })).toEqual([]);
+  });
+
+  test('waits ten minutes if the scheduler has already passed over the other node', () => {
+    expect(planWith({}, [OLD_NODE])).toEqual([]);
+    expect(planWith({ createdAt: NOW - 600_000 }, [OLD_NODE])).toHaveLength(1);
+  });
+
+  test('moves nothing while a pod is starting or terminating', () => {
+    expect(planWith({ isReady: false })).toEqual([]);
+    expect(planWith({ deletionDeadline: NOW })).toEqual([]);
+  });
+
+  const taint = { key: 'dedicated', value: 'redis', effect: 'NoSchedule' };
+  test.each([
+    [{}, {}, true],
+    [{ unschedulable: true }, {}, false],
+    [{ taints: [taint] }, {}, false],
+    [{ taints: [taint] }, { tolerations: [{ key: 'dedicated', value: 'other' }] }, false],
+    [{ taints: [taint] }, { tolerations: [{ key: 'dedicated', value: 'redis' }] }, true],
+    [{ taints: [taint] }, { tolerations: [{ operator: 'Exists' }] }, true],
+    [{}, { nodeSelector: { disk: 'ssd' } }, false],
+  ])('a ready node with %j is available to a cluster with %j: %s', (spec, more, isAvailable) => {
+    const status = { conditions: [{ type: 'Ready', status: 'True' }] };
+    const node = { apiVersion: 'v1', kind: 'Node', metadata: { name: 'node2' }, spec, status };
+    const found = parseAvailableNode(node, { ...createResource(1).spec, ...more }, Date.parse);
+    expect(found).toEqual(isAvailable ? OLD_NODE : null);
+  });
+
+  test('forbids all replicas on one node, unless separate nodes are only preferred', () => {
+    const resource = createResource(1);
+    const listSkews = (separateNodes: 'Required' | 'Preferred'): unknown =>
+      JSON.stringify(
+        buildControlObjects({ ...resource, spec: { ...resource.spec, separateNodes } }),
+      ).match(/(?<="maxSkew":)\d+/g);
+    expect(listSkews('Required')).toEqual(['1', '2']);
+    expect(listSkews('Preferred')).toBeNull();
+  });
 });

@@ -3,6 +3,7 @@ import { storageSetName } from '../names.ts';
 import { findCluster, hasFreeChunks, isMigrating, type Member, listMembers } from './members.ts';
 import { needsMemoryFirst } from './capacity.ts';
 import type { ObservedState } from './observed-state.ts';
+import { planRelocation } from './separation.ts';
 
 /** An action that cannot be expressed as a desired object: a broker request or a deletion. */
 export type ReconcileStep =
@@ -62,7 +63,16 @@ export function planSteps(state: ObservedState): readonly ReconcileStep[] {
   }
   const scaling = planScaling(state, members);
   if (scaling.length > 0) return [...urgent, ...scaling];
-  return [...urgent, ...planCleanup(state, members), ...planUpgrade(state, members)];
+  const steps = [...urgent, ...planCleanup(state, members), ...planUpgrade(state, members)];
+  return steps.length > 0 ? steps : planSeparation(state);
+}
+
+/** Deletes a broker or coordinator that shares its node with all others, so that it is recreated elsewhere. */
+function planSeparation(state: ObservedState): readonly ReconcileStep[] {
+  const relocation = planRelocation(state);
+  if (relocation === null) return [];
+  const { pod, reason } = relocation;
+  return [{ kind: 'delete-pod', name: pod.name, uid: pod.uid, reason }];
 }
 
 /** A proxy that failed before joining the cluster holds no data. Registering it again makes it available. */

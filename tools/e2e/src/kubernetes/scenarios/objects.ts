@@ -148,6 +148,40 @@ export const OBJECTS: readonly Scenario[] = [
     },
   },
   {
+    name: 'brokers and coordinators start on a single node and are separated when a second joins',
+    needs: STUB,
+    run: async (scene) => {
+      const cluster = scene.cluster('separated', { separateNodes: 'Preferred' });
+      const untilRedundancyIs = (expected: string): Promise<void> =>
+        cluster.untilStatus(
+          `ControlPlaneRedundant is ${expected}`,
+          STEP_MS,
+          ({ phase, conditions }) =>
+            phase === 'Ready' &&
+            conditions.some(
+              ({ type, status }) => type === 'ControlPlaneRedundant' && status === expected,
+            ),
+        );
+      await addNode(scene, 'node1');
+      await cluster.apply();
+      await untilRedundancyIs('False');
+      const before = [...(await cluster.pods('broker')), ...(await cluster.pods('coordinator'))];
+      await addNode(scene, 'node2');
+      // The operator does not watch nodes. Any change saves the wait for its next periodic pass.
+      await cluster.apply({ deletionPolicy: 'Delete' });
+      await untilRedundancyIs('True');
+      for (const component of ['broker', 'coordinator']) {
+        const pods = await cluster.pods(component);
+        const moved = pods.filter(({ uid }) => !before.some((old) => old.uid === uid));
+        if (moved.length !== 1 || moved[0]?.node !== 'node2') {
+          throw new Error(`expected one ${component} to move to node2: ${JSON.stringify(pods)}`);
+        }
+      }
+      await removeAll(scene, cluster);
+      for (const node of ['node1', 'node2']) await scene.target.kubernetes.remove(KINDS.node, node);
+    },
+  },
+  {
     name: 'the API server fails every third write and drops watches',
     needs: STUB,
     run: async (scene) => {
@@ -275,6 +309,20 @@ async function withManyClusters(scene: Scene, stub: KubernetesStub): Promise<str
   const most = readMemoryMegabytes(operator.pid, 'VmHWM');
   await removeAll(scene, stuck, ...clusters);
   return `ready after ${seconds} s, the operator uses ${megabytes} MB, peak ${most} MB`;
+}
+
+/** Adds a ready node without a zone label. */
+async function addNode({ target }: Scene, name: string): Promise<void> {
+  // Timestamps have a resolution of one second. Round up, so that the node is newer than every existing pod.
+  const lastTransitionTime = new Date(Date.now() + 1000).toISOString();
+  const node = { apiVersion: 'v1', kind: 'Node', metadata: { name } };
+  const status = { conditions: [{ type: 'Ready', status: 'True', lastTransitionTime }] };
+  await target.kubernetes.create(KINDS.node, node);
+  await target.kubernetes.apply(
+    KINDS.node,
+    { ...node, status },
+    { fieldManager: 'kubelet', subresource: 'status' },
+  );
 }
 
 /** Deletes clusters with their data, and waits until all their objects are gone. */

@@ -180,6 +180,17 @@ export const UNPLANNED: readonly Scenario[] = [
     },
   },
   {
+    name: 'no node has all brokers or all coordinators',
+    needs: NEEDS,
+    run: async (scene) => {
+      const cluster = await scene.shared();
+      for (const component of ['broker', 'coordinator']) {
+        const nodes = new Set((await cluster.pods(component)).map(({ node }) => node));
+        if (nodes.size < 2) throw new Error(`all ${component}s are on ${[...nodes].join()}`);
+      }
+    },
+  },
+  {
     name: 'a node fails and returns',
     needs: [...NEEDS, 'three nodes', 'node power control'],
     run: async (scene) => {

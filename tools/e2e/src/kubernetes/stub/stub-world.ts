@@ -10,6 +10,7 @@ import { type KubernetesStub, type ObjectRef, startKubernetesStub } from '@under
 import { isDeepStrictEqual } from 'node:util';
 import { z } from 'zod';
 import type { Target } from '../target.ts';
+import { schedulePod } from './scheduler.ts';
 import { SimulatedCluster } from './simulated-cluster.ts';
 import { type Workload, expandWorkload } from './workloads.ts';
 
@@ -148,7 +149,7 @@ class StubWorld {
   #fill(kind: Kind, object: KubernetesObject, all: readonly KubernetesObject[]): void {
     const workload = expandWorkload(object);
     for (const claim of workload.claims) this.#make(KINDS.persistentVolumeClaim, claim);
-    for (const pod of workload.pods) this.#make(KINDS.pod, pod);
+    for (const pod of workload.pods) this.#makePod(pod);
     const desired = new Set(workload.pods.map(({ metadata }) => metadata.name));
     for (const pod of all) {
       const isOld = workload.isReplacing && getRevision(pod) !== workload.revision;
@@ -230,6 +231,11 @@ class StubWorld {
     }
     this.#brokers.set(`${namespace}/${name}`, broker);
     return true;
+  }
+
+  #makePod(pod: KubernetesObject): void {
+    if (this.stub.store.get(toRef(KINDS.pod, pod)) !== null) return;
+    this.#make(KINDS.pod, schedulePod(pod, this.#list(KINDS.node), this.#list(KINDS.pod)));
   }
 
   #make(kind: Kind, object: KubernetesObject): void {
