@@ -181,10 +181,12 @@ describe('a running cluster', () => {
         { address: at(1), nodes: [{ slots: '8192-16383' }, { role: 'replica' }] },
       ],
     });
-    const { stdout } = await status('--proxy', `${at(18)},${at(0)}`);
+    const { stdout } = await status('--proxy', [at(18), at(0), at(1000)].join(','));
     expect(stdout).toContain(`broker   http://${at(19)} is unreachable\n`);
     expect(stdout).toMatch(/ demo +\d+ +ok +\S+ +master +ok +8192-16383\n/);
     expect(stdout).toMatch(new RegExp(`${at(18)} +- +- +unreachable`));
+    expect(stdout).toMatch(new RegExp(`${at(1000)} +- +- +not a proxy`));
+    expect(stdout).toContain('0-8191');
   });
 
   it('uses the next broker of a list if the first does not respond', async () => {

@@ -72,9 +72,9 @@ export async function surveyProxies(options: SurveyOptions): Promise<SurveyedPro
     visitAll(seeds, credentials?.proxies ?? null, signal),
   );
   // A seed such as localhost:6001 is found again under its announced address, with the same Redis servers.
-  const unique = new Map(
-    visits.map(({ proxy }) => [proxy.nodes[0]?.address ?? proxy.address, proxy]),
-  );
+  const getIdentity = ({ address, nodes: [first] }: SurveyedProxy): string =>
+    first === undefined ? address : `proxy of ${first.address}`;
+  const unique = new Map(visits.map(({ proxy }) => [getIdentity(proxy), proxy]));
   return [...unique.values()].toSorted((a, b) =>
     a.address.localeCompare(b.address, 'en', { numeric: true }),
   );
