@@ -1,20 +1,47 @@
 # A three-host Redis cluster on one machine. Build the image with `npm run image`, then run: docker compose up --detach
 #
-#   redis-cli -c -p 7001 set a 1                          connect any cluster client to port 7001, 7002 or 7003
-#   docker compose exec broker undermoon status           show the topology and any problems
-#   docker compose kill proxy-a redis-a1 redis-a2         simulate a host failure; `docker compose start` with the same names brings it back
-#   docker compose restart                                data survives this, and also `docker compose down` without --volumes
+#   redis-cli -c -p 7001 set a 1                   connect any cluster client to port 7001, 7002 or 7003
+#   docker compose exec broker-c undermoon status  show the topology and any problems
+#   docker compose kill {proxy,broker,coordinator,etcd}-a redis-a{1,2}
+#                                                  simulate a host failure; `docker compose start` with the same names brings it back
+#   docker compose restart                         data survives this, and also `docker compose down` without --volumes
 #
-# Each "host" is a proxy with two standalone Redis servers. Hosts a and b serve the slots and replicate each other;
-# host c is a spare that replaces a failed host.
+# Each "host" has a proxy with two standalone Redis servers, a broker, a coordinator and an etcd member. Hosts a and b
+# serve the slots and replicate each other; host c is a spare that replaces a failed host.
 
 x-undermoon: &undermoon
   image: ${UNDERMOON_IMAGE:-undermoon/undermoon:0.1}
   restart: unless-stopped
-  read_only: true # Only /var/lib/undermoon is written to.
+  read_only: true
   cap_drop: [ALL]
   environment: &environment
-    UNDERMOON_BROKER: http://broker:7799
+    UNDERMOON_BROKER: http://broker-a:7799,http://broker-b:7799,http://broker-c:7799
+
+# Brokers manage the cluster metadata. They elect a leader, and any of them accepts requests.
+x-broker: &broker
+  <<: *undermoon
+  environment:
+    <<: *environment
+    UNDERMOON_STORAGE_TYPE: etcd
+    UNDERMOON_ETCD_ENDPOINTS: etcd-a:2379,etcd-b:2379,etcd-c:2379
+
+# Stores the metadata, and stays available while two of its three members are running.
+x-etcd: &etcd
+  image: ${ETCD_IMAGE:-quay.io/coreos/etcd:v3.5.21}
+  restart: unless-stopped
+  environment:
+    ETCD_DATA_DIR: /data
+    ETCD_LISTEN_CLIENT_URLS: http://0.0.0.0:2379
+    ETCD_LISTEN_PEER_URLS: http://0.0.0.0:2380
+    ETCD_INITIAL_CLUSTER: a=http://etcd-a:2380,b=http://etcd-b:2380,c=http://etcd-c:2380
+    ETCD_AUTO_COMPACTION_RETENTION: 1h
+
+# Coordinators detect failures and push metadata to the proxies.
+x-coordinator: &coordinator
+  <<: *undermoon
+  environment:
+    <<: *environment
+    UNDERMOON_BROKER_ADDRESS: broker-a:7799,broker-b:7799,broker-c:7799
 
 x-proxy: &proxy
   <<: *undermoon
@@ -31,20 +58,6 @@ x-redis: &redis
   restart: unless-stopped
 
 services:
-  # Stores the cluster metadata. While it is down, the cluster keeps serving but cannot fail over.
-  broker:
-    <<: *undermoon
-    command: undermoon-broker --address 0.0.0.0:7799 --storage-type file --meta-filename /var/lib/undermoon/metadata
-    volumes: [broker:/var/lib/undermoon]
-
-  # Coordinators detect failures and push metadata to the proxies.
-  coordinator-1:
-    <<: *undermoon
-    command: undermoon-coordinator --address 0.0.0.0:6699 --broker-address broker:7799 --reporter-id c1
-  coordinator-2:
-    <<: *undermoon
-    command: undermoon-coordinator --address 0.0.0.0:6699 --broker-address broker:7799 --reporter-id c2
-
   # Registers the proxies and creates the cluster if it does not exist. Writes are acknowledged once two hosts have them.
   setup:
     <<: *undermoon
@@ -70,6 +83,16 @@ services:
   redis-a2:
     <<: *redis
     volumes: [redis-a2:/data]
+  broker-a:
+    <<: *broker
+    command: undermoon-broker --address 0.0.0.0:7799 --advertise-address broker-a:7799
+  coordinator-a:
+    <<: *coordinator
+    command: undermoon-coordinator --address 0.0.0.0:6699 --reporter-id a
+  etcd-a:
+    <<: *etcd
+    command: etcd --name a --advertise-client-urls http://etcd-a:2379 --initial-advertise-peer-urls http://etcd-a:2380
+    volumes: [etcd-a:/data]
 
   proxy-b:
     <<: *proxy
@@ -81,6 +104,16 @@ services:
   redis-b2:
     <<: *redis
     volumes: [redis-b2:/data]
+  broker-b:
+    <<: *broker
+    command: undermoon-broker --address 0.0.0.0:7799 --advertise-address broker-b:7799
+  coordinator-b:
+    <<: *coordinator
+    command: undermoon-coordinator --address 0.0.0.0:6699 --reporter-id b
+  etcd-b:
+    <<: *etcd
+    command: etcd --name b --advertise-client-urls http://etcd-b:2379 --initial-advertise-peer-urls http://etcd-b:2380
+    volumes: [etcd-b:/data]
 
   proxy-c:
     <<: *proxy
@@ -92,9 +125,21 @@ services:
   redis-c2:
     <<: *redis
     volumes: [redis-c2:/data]
+  broker-c:
+    <<: *broker
+    command: undermoon-broker --address 0.0.0.0:7799 --advertise-address broker-c:7799
+  coordinator-c:
+    <<: *coordinator
+    command: undermoon-coordinator --address 0.0.0.0:6699 --reporter-id c
+  etcd-c:
+    <<: *etcd
+    command: etcd --name c --advertise-client-urls http://etcd-c:2379 --initial-advertise-peer-urls http://etcd-c:2380
+    volumes: [etcd-c:/data]
 
 volumes:
-  broker:
+  etcd-a:
+  etcd-b:
+  etcd-c:
   redis-a1:
   redis-a2:
   redis-b1:

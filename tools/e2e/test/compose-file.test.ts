@@ -26,8 +26,8 @@ const { services, volumes } = parse(TEXT, { merge: true }) as ComposeFile;
 
 // The other services of each kind differ only in their names.
 it.each([
-  ['broker', 'undermoon-broker'],
-  ['coordinator-1', 'undermoon-coordinator'],
+  ['broker-a', 'undermoon-broker'],
+  ['coordinator-a', 'undermoon-coordinator'],
   ['proxy-a', 'undermoon-proxy'],
 ] as const)('%s: the program accepts its settings', async (name, program) => {
   const { command, environment } = services[name] ?? {};
@@ -51,6 +51,20 @@ it('each proxy publishes the port it announces and is registered with its server
       `undermoon proxy add ${name}:${port} --redis ${redis}\n`,
     );
     expect(Object.keys(services)).toEqual(expect.arrayContaining(servers));
+  }
+});
+
+it('every host has a broker and an etcd member that all their clients know', () => {
+  const getVariable = (service: string, name: string): string[] | undefined =>
+    services[service]?.environment?.[name]?.split(',');
+  for (const host of ['a', 'b', 'c']) {
+    const [broker, etcd] = [`broker-${host}`, `etcd-${host}`];
+    expect(services[broker]?.command).toContain(`--advertise-address ${broker}:7799`);
+    expect(services[etcd]?.command).toContain(`--initial-advertise-peer-urls http://${etcd}:2380`);
+    expect(getVariable('setup', 'UNDERMOON_BROKER')).toContain(`http://${broker}:7799`);
+    expect(getVariable('coordinator-a', 'UNDERMOON_BROKER_ADDRESS')).toContain(`${broker}:7799`);
+    expect(getVariable('broker-a', 'UNDERMOON_ETCD_ENDPOINTS')).toContain(`${etcd}:2379`);
+    expect(getVariable('etcd-a', 'ETCD_INITIAL_CLUSTER')).toContain(`${host}=http://${etcd}:2380`);
   }
 });
 

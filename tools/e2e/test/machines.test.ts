@@ -1,5 +1,6 @@
 import { createRequire } from 'node:module';
 import { fileURLToPath, pathToFileURL } from 'node:url';
+import { findEtcd } from '@undermoon/testkit';
 import { expect, it } from 'vitest';
 import { findLabBlocker } from '../src/chaos/enter-lab.ts';
 import { runTool } from '../src/run-tool.ts';
@@ -7,7 +8,7 @@ import { runTool } from '../src/run-tool.ts';
 const CLI = fileURLToPath(new URL('../src/machines/cli.ts', import.meta.url));
 const TSX = pathToFileURL(createRequire(import.meta.url).resolve('tsx')).href;
 
-const skipReason = findLabBlocker();
+const skipReason = findEtcd() === null ? 'etcd is not installed' : findLabBlocker();
 if (skipReason !== null) console.info(`machines: skipped: ${skipReason}`);
 
 it.skipIf(skipReason !== null)(

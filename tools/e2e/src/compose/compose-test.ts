@@ -20,6 +20,7 @@ const PROXIES = [1, 2, 3].map((host) => `127.0.0.1:${PORTS}${host}`);
 
 /** The fields of `undermoon status --json` that this test reads. */
 interface Status {
+  readonly broker: { readonly running: readonly unknown[] };
   readonly clusters: readonly {
     readonly isHealthy: boolean;
     readonly problems: readonly string[];
@@ -58,13 +59,13 @@ async function runSteps(project: ComposeProject): Promise<void> {
   await runStep(
     'the image runs as non-root, passes its health check and has the 0.6.2 command names',
     () => {
-      if (project.run('broker', 'id', '-u').trim() === '0')
+      if (project.run('broker-c', 'id', '-u').trim() === '0')
         throw new Error('the container runs as root');
-      for (const service of ['broker', 'coordinator-1', 'proxy-a']) {
+      for (const service of ['broker-a', 'coordinator-a', 'proxy-a']) {
         project.run(service, 'node', '/opt/undermoon/health.mjs');
       }
       for (const name of ['server_proxy', 'mem_broker', 'coordinator']) {
-        project.run('broker', name, '--version');
+        project.run('broker-c', name, '--version');
       }
     },
   );
@@ -87,8 +88,14 @@ async function runSteps(project: ComposeProject): Promise<void> {
   await runStep('the spare host replaces the lost one', healthy);
   await runStep('the lost host rejoins', async () => {
     project.start(host);
-    const isBack = (): boolean => fetchStatus(project).proxies.every(({ isFailed }) => !isFailed);
-    await until('no proxy is failed', isBack, { timeoutMs: START_MS, intervalMs: 1000 });
+    const isBack = (): boolean => {
+      const { broker, proxies } = fetchStatus(project);
+      return broker.running.length === 3 && proxies.every(({ isFailed }) => !isFailed);
+    };
+    await until('all brokers are running and no proxy is failed', isBack, {
+      timeoutMs: START_MS,
+      intervalMs: 1000,
+    });
   });
   await waitForWrites();
   await runStep('no data is lost', async () => {
@@ -123,12 +130,13 @@ function servingHost(project: ComposeProject): readonly string[] {
   const proxy = proxies.find(({ nodes }) => nodes.some(({ slotCount }) => slotCount > 0));
   const letter = /^proxy-(\w):/.exec(proxy?.address ?? '')?.[1];
   if (letter === undefined) throw new Error('no proxy serves slots');
-  return [`proxy-${letter}`, `redis-${letter}1`, `redis-${letter}2`];
+  const programs = ['proxy', 'broker', 'coordinator', 'etcd'].map((name) => `${name}-${letter}`);
+  return [...programs, `redis-${letter}1`, `redis-${letter}2`];
 }
 
 function fetchStatus(project: ComposeProject): Status {
   // The command exits with a non-zero code while the cluster is unhealthy.
-  const text = project.run('broker', 'sh', '-c', 'undermoon status --json || true');
+  const text = project.run('broker-c', 'sh', '-c', 'undermoon status --json || true');
   return JSON.parse(text) as Status;
 }
 

@@ -1,6 +1,6 @@
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
-import { findEngine } from '@undermoon/testkit';
+import { findEngine, findEtcd } from '@undermoon/testkit';
 import { LAB_DIR } from '../chaos/enter-lab.ts';
 import { Network } from '../chaos/network.ts';
 import { untilReplicasFresh, untilHealthy } from '../cluster-state.ts';
@@ -24,8 +24,8 @@ const OUTAGE_MS = 60_000;
 const READ_MS = 60_000;
 
 /**
- * Sets up three machines as described in docs/guides/machines.md, and verifies that losing one of them loses no
- * writes.
+ * Sets up three machines as described in docs/guides/machines.md, and verifies that losing one of them, with its
+ * masters, its broker and its etcd member, loses no writes.
  */
 export async function followGuide(): Promise<void> {
   const network = new Network();
@@ -37,7 +37,7 @@ export async function followGuide(): Promise<void> {
     /\b10\.0\.0\.([123])\b/g,
     (_, number: string) => ips[Number(number) - 1] ?? '',
   );
-  const cluster = { brokerUrl: `http://${ips[0]}:7799`, name: 'demo' };
+  const cluster = { brokerUrl: `http://${ips[2]}:7799`, name: 'demo' };
   const untilReady = async (): Promise<void> => {
     await untilHealthy(cluster, START_MS);
     await untilReplicasFresh(cluster, START_MS);
@@ -71,6 +71,8 @@ async function setUp(
   const client = onFirst.findIndex((line) => line.startsWith('redis-cli '));
   for (const line of onFirst.slice(0, client)) show(machines[0], line);
   await untilReady();
+  const status = machines[0]?.run('undermoon status') ?? '';
+  if (!status.includes('3 running') || status.includes('warning')) throw new Error(status);
   for (const line of onFirst.slice(client)) show(machines[0], line);
 }
 
@@ -78,11 +80,14 @@ function show(machine: Machine | undefined, line: string): void {
   console.info(`# ${line}\n${machine?.run(line)}`);
 }
 
-/** Simulates package installation by adding wrappers for this repository's programs and the Redis server to PATH. */
+/** Simulates package installation by adding wrappers for this repository's programs, Redis and etcd to PATH. */
 function install(names: readonly string[]): void {
   if (existsSync(BIN_DIR)) return;
   const engine = findEngine();
-  const wrappers = new Map([['redis-server', `exec -a redis-server '${engine.path}'`]]);
+  const wrappers = new Map([
+    ['redis-server', `exec -a redis-server '${engine.path}'`],
+    ['etcd', `exec '${findEtcd()}'`],
+  ]);
   for (const program of PROGRAMS) {
     if (!names.includes(program)) throw new Error(`the page does not install ${program}`);
     wrappers.set(program, `exec '${process.execPath}' '${programFile(program)}'`);
@@ -96,17 +101,18 @@ function install(names: readonly string[]): void {
 
 async function loseOne(
   network: Network,
-  [, second, third]: readonly Machine[],
+  [first, second]: readonly Machine[],
   untilReady: () => Promise<void>,
 ): Promise<void> {
-  if (second === undefined || third === undefined) throw new Error('there are no machines');
+  if (first === undefined || second === undefined) throw new Error('there are no machines');
   await using writers = startHostFaultWriter(
-    [second, third].map(({ host }) => `${host.ip}:6001`),
+    [first, second].map(({ host }) => `${host.ip}:6001`),
     0,
   );
   await writers.waitForWrites(performance.now(), OUTAGE_MS);
   const cutAt = performance.now();
-  const heal = network.isolate([second.host]);
+  // Every client of the brokers and of etcd tries the first machine first.
+  const heal = network.isolate([first.host]);
   // Replies already in flight can arrive after the partition, so only writes after the failover prove recovery.
   await untilReady();
   await writers.waitForWrites(performance.now(), OUTAGE_MS);

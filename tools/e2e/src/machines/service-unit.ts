@@ -16,7 +16,7 @@ const IGNORED_DIRECTIVES = ['DynamicUser', 'LimitNOFILE', 'Restart', 'RestartSec
 /** Parses the unit that `systemctl start <name>` would start, expanding `%i` and environment variables. */
 export function parseService(name: string, readFile: ReadFile): Service {
   const [, template = name, instance = ''] = /^(.+@)(.+)$/.exec(name) ?? [];
-  const unit = readFile(`/etc/systemd/system/${template}.service`);
+  const unit = readFile(`/etc/systemd/system/${template}.service`).replaceAll(/ \\\n +/g, ' ');
   const section = /^\[Service\]\n(?<lines>(?:[^[\n].*\n)*)/m.exec(unit)?.groups?.['lines'] ?? '';
   const settings = new Map(section.trimEnd().split('\n').map(parseSetting));
   const fill = (text: string): string => text.replaceAll('%i', instance);
