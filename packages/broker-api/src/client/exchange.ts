@@ -154,9 +154,10 @@ function responseError(
   if (!body.ok || !isBrokerErrorCode(body.value.error)) {
     return fallbackError(broker, context, status);
   }
-  const { error: code, message, field, key, reason, differences } = body.value;
+  const { error: code, message, field, key, reason, command, differences } = body.value;
   const extra = {
     ...(reason === undefined ? {} : { reason }),
+    ...(command === undefined ? {} : { command }),
     ...(differences === undefined ? {} : { differences }),
     ...(message ? { explanation: message } : {}),
   };

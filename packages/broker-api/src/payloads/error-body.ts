@@ -13,6 +13,8 @@ export interface ErrorBody {
   readonly value?: string | undefined;
   /** For FAILOVER_BLOCKED, a `BlockedReasonCode`. */
   readonly reason?: string | undefined;
+  /** For FAILOVER_BLOCKED, the CLI command that forces the failover. */
+  readonly command?: string | undefined;
   /** For ROLES_DIFFER, one sentence per conflict. */
   readonly differences?: readonly string[] | undefined;
 }
@@ -25,5 +27,6 @@ export const errorBodySchema: z.ZodType<ErrorBody> = z.object({
   key: z.string().optional(),
   value: z.string().optional(),
   reason: z.string().optional(),
+  command: z.string().optional(),
   differences: z.array(z.string()).optional(),
 });

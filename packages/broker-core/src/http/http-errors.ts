@@ -7,13 +7,14 @@ import { BrokerError, getErrorCode } from '../errors.ts';
 
 /** Sends an error response with the HTTP status that belongs to its code. */
 export function sendError(reply: FastifyReply, error: StoreError): FastifyReply {
-  const { code, message, field, key, value, reason, differences } = error;
+  const { code, message, field, key, value, reason, command, differences } = error;
   const body = {
     error: code,
     ...(key === undefined ? {} : { key, value }),
     message,
     field,
     reason,
+    command,
     differences,
   };
   return reply

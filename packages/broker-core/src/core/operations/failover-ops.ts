@@ -186,7 +186,7 @@ function promoteReplicas(
   const reasons = [...new Set(blocked.map(({ message }) => message))].join(', and ');
   const loss = blocked.map((each) => each.loss).join(', and ');
   const message = `${reasons}; "${first.command}" would lose ${loss}`;
-  return { ...block(next, first.reason, message), events };
+  return { ...block(next, first.reason, message, first.command), events };
 }
 
 // Marks a half without masters as failed and replaces it.
@@ -202,7 +202,7 @@ function failMember(
   const isDrained = state.proxies.get(address)?.isDrained === true;
   if (isDrained && !isForced && !state.failedProxies.has(address)) {
     const message = `${address} is drained and expected to return; "${force}" replaces it`;
-    return block(state, 'DRAINED', message);
+    return block(state, 'DRAINED', message, force);
   }
   const survivor = getPartner(member);
   if (isDown(state, survivor, context)) {
@@ -213,7 +213,7 @@ function failMember(
   const unavailable = findUnavailableMaster(member.chunk, command);
   if (unavailable !== undefined) {
     const message = `the master ${unavailable.master} is not known to be up, so ${address} may have the only copy of its data; "${force}" would discard that copy`;
-    return block(state, 'ONLY_COPY', message);
+    return block(state, 'ONLY_COPY', message, force);
   }
   return isPromoting(member.chunk) ? done(state, []) : markFailedAndReplace(state, address, []);
 }
@@ -234,8 +234,8 @@ function formatForceCommand({ address, node }: Failover): string {
   return `undermoon proxy failover ${address}${node === null ? '' : ` --node ${node}`} --force`;
 }
 
-function block(state: StoreState, reason: BlockedReasonCode, message: string): StoreStep {
-  return { state, events: [], outcome: { ok: false, code: 'FAILOVER_BLOCKED', message, reason } };
+function block(state: StoreState, reason: BlockedReasonCode, message: string, command: string): StoreStep {
+  return { state, events: [], outcome: { ok: false, code: 'FAILOVER_BLOCKED', message, reason, command } };
 }
 
 function markFailedAndReplace(

@@ -156,6 +156,8 @@ export interface StoreError {
   readonly value?: string;
   /** Set only for FAILOVER_BLOCKED. */
   readonly reason?: BlockedReasonCode;
+  /** For FAILOVER_BLOCKED, the CLI command that forces the failover. */
+  readonly command?: string;
   /** For ROLES_DIFFER, one sentence per conflict. */
   readonly differences?: readonly string[];
 }
