@@ -1,17 +1,28 @@
-import type { ClusterMeta, ClusterName, NodeAddress, ProxyMeta } from '@undermoon/cluster-meta';
+import type {
+  ClusterMeta,
+  ClusterName,
+  NodeAddress,
+  ProxyMeta,
+  ShardSync,
+  SyncRequest,
+} from '@undermoon/cluster-meta';
 import { buildDocuments } from '../src/core/documents.ts';
 import type { ChunkPlan } from './fixtures.ts';
-import { clusterName, createCluster, freeProxy } from './fixtures.ts';
+import { clusterName, createCluster, epoch, freeProxy } from './fixtures.ts';
 
 interface ClusterModel {
   epoch: number;
   chunks: ChunkPlan[];
 }
 
-/** A model of the broker behavior that a coordinator depends on, following undermoon 0.6.2. */
+/** A model of the broker behavior that a coordinator depends on, following undermoon 0.6.2 plus in-sync records. */
 export class BrokerModel {
   epoch = 0;
   isDown = false;
+  /** Hides the routes that undermoon 0.6.2 lacks. */
+  isLegacy = true;
+  /** The records of the shards, by master. */
+  readonly records: Map<NodeAddress, ShardSync> = new Map();
   readonly quorum: number;
   readonly registered: Set<NodeAddress> = new Set();
   readonly failed: Set<NodeAddress> = new Set();
@@ -51,7 +62,31 @@ export class BrokerModel {
 
   cluster(name: ClusterName): ClusterMeta | null {
     const model = this.clusters.get(name);
-    return model === undefined ? null : createCluster(name, model.epoch, model.chunks);
+    if (model === undefined) return null;
+    const cluster = createCluster(name, model.epoch, model.chunks);
+    const nodes = cluster.nodes.map((node) => {
+      const sync = this.records.get(node.address);
+      return sync === undefined ? node : { ...node, sync };
+    });
+    return { ...cluster, nodes };
+  }
+
+  /** Applies each request once, and returns the clusters that changed. */
+  syncShards(requests: readonly SyncRequest[]): ClusterName[] {
+    return requests.flatMap(({ id, kind, proxy, master, masterRunId, replicaRunId }) => {
+      const name = this.clusterOfProxy(proxy);
+      if (name === null || this.records.get(master)?.requestId === id) return [];
+      this.touch(name);
+      const state = kind === 'shrink' ? 'out-of-sync' : 'in-sync';
+      this.records.set(master, {
+        state,
+        version: epoch(this.epoch),
+        requestId: id,
+        masterRunId,
+        replicaRunId,
+      });
+      return [name];
+    });
   }
 
   clusterOfProxy(proxy: NodeAddress): ClusterName | null {

@@ -145,6 +145,9 @@ export class ContractBroker {
         if (this.offersWatch) this.#watch(request.query, response);
         else json({}, 404);
         return;
+      case 'GET failovers/':
+        if (model.isLegacy) break;
+        return json({ blocked: [] });
       case 'GET failures/':
         return json({ addresses: model.failures() });
       case 'PUT clusters/migrations':

@@ -104,7 +104,9 @@ describe('on real sockets', () => {
     )!;
     await spare.until(() => spare.received('UMCTL', 'SETCLUSTER').some((w) => w.includes('demo')));
     expect(broker.model.clusterOfProxy(deadAddress)).toBeNull();
-    await notices.until(() => broker.model.failed.has(deadAddress));
+    expect(broker.model.failed.has(deadAddress)).toBe(true);
+    // Proxies and brokers of undermoon 0.6.2 get neither a boot ID nor a lease.
+    expect(spare.received('UMCTL', 'SETREPL').at(-1)?.[3]).toBe('NOFLAG');
   });
 
   test('pushes a watched change immediately, without polling', async () => {
@@ -182,8 +184,8 @@ describe('on real sockets', () => {
     await notices.until(() => isCurrent(parts));
     const order: string[] = [];
     for (const peer of [source, destination]) {
-      const plain = peer.answer;
-      peer.answer = (args, self) => {
+      const plain = peer.handler;
+      peer.handler = (args, self) => {
         if (args[1] === 'SETREPL') order.push(self.address);
         return plain(args, self);
       };
@@ -219,11 +221,11 @@ describe('on real sockets', () => {
       parts.broker.model.touch('demo');
       await notices.until(() => isCurrent(parts));
       // Each state change is reported once. The timeout is short, so a busy machine may see several.
-      const told = notices.all
+      const changes = notices.all
         .map(({ kind }) => kind)
         .filter((kind) => /^broker-(un)?reachable$/.test(kind));
-      expect(told.length).toBeGreaterThanOrEqual(2);
-      for (const [i, kind] of told.entries()) {
+      expect(changes.length).toBeGreaterThanOrEqual(2);
+      for (const [i, kind] of changes.entries()) {
         expect(kind).toBe(i % 2 === 0 ? 'broker-unreachable' : 'broker-reachable');
       }
       expect(notices.of('failure-reported')).toEqual([]);
@@ -302,9 +304,9 @@ describe('lifetime', () => {
     subject.destroy(new Error('for a test'));
     await subject.close();
     await Promise.all(parts.peers.map((peer) => peer.until(() => peer.connections.size === 0)));
-    const told = notices.all.length;
+    const count = notices.all.length;
     subject.destroy();
-    expect(notices.all).toHaveLength(told);
+    expect(notices.all).toHaveLength(count);
   });
 
   test('can be closed before it starts or while its port is opening', async () => {
@@ -359,8 +361,7 @@ describe('options', () => {
     [{ massFailureMin: 0 }, 'massFailureMin'],
     [{ redisDownMs: -1 }, 'redisDownMs'],
     [{ redisDownMs: 0.5 }, 'redisDownMs'],
-    [{ copyGapMs: 0 }, 'copyGapMs'],
-    [{ missesToReport: -1 }, 'missesToReport'],
+    [{ proxyDownMs: 0 }, 'proxyDownMs'],
     [{ pushesMax: Number.NaN }, 'pushesMax'],
     [{ sessionsMax: 0 }, 'sessionsMax'],
     [{ sessionIdleMs: 0 }, 'sessionIdleMs'],

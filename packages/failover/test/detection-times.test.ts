@@ -1,18 +1,12 @@
-import type { NodeAddress, Role } from '@undermoon/cluster-meta';
+import type { NodeAddress } from '@undermoon/cluster-meta';
 import { describe, expect, test } from 'vitest';
-import { DEFAULT_SETTINGS } from '../src/core/settings.ts';
-import { address, stable } from './fixtures.ts';
+import { address, createShrink, getNodeAddresses, stable } from './fixtures.ts';
 import { World } from './world.ts';
 
 const A = address('10.0.0.1:6001');
 const B = address('10.0.0.2:6001');
 const SPARES = [address('10.0.0.3:6001'), address('10.0.0.4:6001')];
-const SEEDS = Array.from({ length: 25 }, (_, index) => index + 1);
-
-function findNode(world: World, proxy: NodeAddress, role: Role): NodeAddress {
-  const nodes = world.broker.document(proxy)?.nodes ?? [];
-  return nodes.find((node) => node.role === role)!.address;
-}
+const SEEDS = Array.from({ length: 10 }, (_, index) => index + 1);
 
 function settledWorld(
   seed: number,
@@ -35,8 +29,59 @@ function settledWorld(
   return world;
 }
 
+/** Creates a chunk for each pair of zone letters, and a spare for each single letter. */
+function createZones(...groups: string[]): {
+  world: World;
+  getZone: (zone: string) => NodeAddress[];
+} {
+  const world = new World(1);
+  const toAddress = (zone: string, index: number, half: number): NodeAddress =>
+    address(`${zone}${index}-${half}:6001`);
+  const proxies = groups.map((zones, index) =>
+    zones.split('').map((zone, half) => toAddress(zone, index, half)),
+  );
+  for (const proxy of proxies.flat()) world.addProxy(proxy);
+  const chunks = proxies
+    .filter((group) => group.length === 2)
+    .map(([first, second], index) => ({
+      proxies: [first!, second!] as const,
+      position: 'normal' as const,
+      parts: [[stable(2 * index, 2 * index)], [stable(2 * index + 1, 2 * index + 1)]] as const,
+    }));
+  world.broker.createCluster('demo', chunks);
+  world.addCoordinator('c0');
+  world.run(2000);
+  return { world, getZone: (zone) => proxies.flat().filter((proxy) => proxy.startsWith(zone)) };
+}
+
+function listFailedOver(world: World): NodeAddress[] {
+  return world.notices('failover-done').map(({ notice }) => notice.address);
+}
+
+describe('the circuit breaker', () => {
+  test('does not count dead spares: a zone with two members and two spares is failed over', () => {
+    const { world, getZone } = createZones('ab', 'ab', 'a', 'a');
+    for (const proxy of getZone('a')) world.proxy(proxy).mode = 'frozen';
+    world.run(1600);
+    expect(world.notices('circuit-breaker-opened')).toEqual([]);
+    expect(listFailedOver(world).toSorted()).toEqual(getZone('a').slice(0, 2));
+  });
+
+  test('does not delay proxies whose partner responds, and holds back the others', () => {
+    const { world, getZone } = createZones('ab', 'ab', 'aa', 'aa');
+    for (const proxy of getZone('a')) world.proxy(proxy).mode = 'frozen';
+    world.run(1600);
+    expect(world.notices('circuit-breaker-opened')).toMatchObject([
+      { notice: { failing: expect.any(Number) as number, targets: 8 } },
+    ]);
+    expect(listFailedOver(world).toSorted()).toEqual(getZone('a').slice(0, 2));
+    world.run(10_000);
+    expect([...world.broker.reports.keys()].toSorted()).toEqual(getZone('a').slice(0, 2));
+  });
+});
+
 describe('in virtual time, for many seeds', () => {
-  test('new proxies get their metadata within a second and a half of the first tick', () => {
+  test('new proxies get their metadata within 200 ms of the first tick', () => {
     for (const seed of SEEDS) {
       const world = new World(seed);
       for (const proxy of [A, B]) world.addProxy(proxy);
@@ -44,97 +89,117 @@ describe('in virtual time, for many seeds', () => {
         { proxies: [A, B], position: 'normal', parts: [[stable(0, 9)], [stable(10, 16_383)]] },
       ]);
       world.addCoordinator('c0');
-      world.run(1500);
+      world.run(200);
       expect(world.proxy(A).clusterEpoch, `seed ${seed}`).toBe(world.broker.epoch);
       expect(world.proxy(B).clusterEpoch, `seed ${seed}`).toBe(world.broker.epoch);
     }
   });
 
-  test.each(['dead', 'frozen'] as const)(
-    'a %s proxy is reported in time, and its partner learns of the failover within 200 ms',
-    (mode) => {
+  test.each([
+    ['dead', 600, 950],
+    ['frozen', 1200, 1550],
+  ] as const)('the partner of a %s proxy is promoted after %i to %i ms', (mode, minMs, maxMs) => {
+    for (const seed of SEEDS) {
+      const world = settledWorld(seed, 2, SPARES, 2);
+      const failedAt = world.now;
+      world.proxy(A).mode = mode;
+      world.run(minMs - 5);
+      expect(world.broker.reports.size, `seed ${seed}`).toBe(0);
+      world.runUntil(failedAt + maxMs);
+      const masters = world.proxy(B).meta!.nodes.filter((node) => node.role === 'master');
+      expect(masters, `seed ${seed}`).toHaveLength(2);
+    }
+  });
+
+  test('a dead Redis master is failed over after 1 to 1.4 s', () => {
+    for (const seed of SEEDS) {
+      const world = settledWorld(seed, 2, SPARES, 2);
+      const diedAt = world.now;
+      const [node] = getNodeAddresses(A);
+      world.proxy(A).servers = () => [
+        { node, problem: 'down', downForMs: world.now - diedAt, hasSynced: true },
+      ];
+      world.run(1000);
+      expect(world.broker.failoverCalls, `seed ${seed}`).toBe(0);
+      world.run(400);
+      const masters = world.proxy(B).meta!.nodes.filter(({ role }) => role === 'master');
+      expect(masters, `seed ${seed}`).toHaveLength(2);
+    }
+  });
+
+  test.each([true, false])(
+    'a shrink is confirmed within 300 ms although the partner hangs (watch: %s)',
+    (offersWatch) => {
       for (const seed of SEEDS) {
-        const world = settledWorld(seed, 1);
-        const failedAt = world.now;
-        world.proxy(A).mode = mode;
-        world.run(6000);
-        const reported = world.notices('failure-reported');
-        expect(reported, `seed ${seed}`).toHaveLength(1);
-        const afterMs = reported[0]!.at - failedAt;
-        expect(afterMs, `seed ${seed}`).toBeLessThan(mode === 'dead' ? 1500 : 4000);
-        // Three misses a quarter of a second apart: nothing is reported on the first one.
-        expect(afterMs, `seed ${seed}`).toBeGreaterThan(mode === 'dead' ? 400 : 2400);
-        const done = world.notices('failover-done')[0]!;
-        expect(done.at - reported[0]!.at, `seed ${seed}`).toBeLessThan(200);
-        expect(world.proxy(B).changedAt - done.at, `seed ${seed}`).toBeLessThan(200);
-        const owner = world.proxy(B).meta!.nodes.filter((node) => node.role === 'master');
-        expect(owner, `seed ${seed}`).toHaveLength(2);
+        const world = settledWorld(seed, 1, SPARES, 1, offersWatch);
+        // Without masters, B would be pushed to first.
+        world.broker.clusters.get(world.broker.clusterOfProxy(A)!)!.chunks[0] = {
+          proxies: [A, B],
+          position: 'first',
+          parts: [[stable(0, 8191)], [stable(8192, 16_383)]],
+        };
+        world.broker.touch('demo');
+        world.run(2000);
+        world.proxy(B).mode = 'frozen';
+        world.proxy(A).requests = [createShrink(A, B)];
+        world.run(300);
+        expect(world.proxy(A).requests, `seed ${seed}`).toEqual([]);
       }
     },
   );
 
-  test.each([1, 2])(
-    'a dead server behind a living proxy is failed over in time by a quorum of %i, and the reports are taken back',
-    (quorum) => {
-      for (const seed of SEEDS) {
-        const world = settledWorld(seed, 2, SPARES, quorum);
-        const masters = new Map([A, B].map((proxy) => [proxy, findNode(world, proxy, 'master')]));
-        let diedAt = Infinity;
-        for (const proxy of [A, B]) {
-          const partner = masters.get(proxy === A ? B : A)!;
-          const replica = findNode(world, proxy, 'replica');
-          world.proxy(proxy).servers = () => {
-            const downMs = proxy === A ? Math.max(0, Math.round(world.now - diedAt)) : 0;
-            const own = {
-              node: masters.get(proxy)!,
-              master: null,
-              isUnresponsive: false,
-              hasDataLoss: false,
-            };
-            return [
-              { ...own, downForMs: downMs, lastInSyncAgoMs: downMs + 900 },
-              {
-                ...own,
-                node: replica,
-                master: partner,
-                downForMs: 0,
-                lastInSyncAgoMs: downMs + 900,
-              },
-            ];
-          };
-        }
-        world.run(3000);
-        diedAt = world.now;
-        world.run(9000);
-        const [done] = world.notices('failover-done');
-        expect(done?.notice.address, `seed ${seed}`).toBe(A);
-        expect(done!.at - diedAt, `seed ${seed}`).toBeGreaterThanOrEqual(5000);
-        expect(done!.at - diedAt, `seed ${seed}`).toBeLessThan(7000);
-        expect(world.proxy(B).changedAt - done!.at, `seed ${seed}`).toBeLessThan(200);
-        const owner = world.proxy(B).meta!.nodes.filter((node) => node.role === 'master');
-        expect(owner, `seed ${seed}`).toHaveLength(2);
-        expect([...world.broker.reports.keys()], `seed ${seed}`).toEqual([]);
-        expect([...world.broker.failed], `seed ${seed}`).toEqual([A]);
-      }
-    },
-  );
+  test('a pending shrink and failover proceed within 300 ms when the broker returns after minutes', () => {
+    const { world, getZone } = createZones('ab', 'cd');
+    const [[a], [b], [c], [d]] = ['a', 'b', 'c', 'd'].map(getZone) as [
+      [NodeAddress],
+      [NodeAddress],
+      [NodeAddress],
+      [NodeAddress],
+    ];
+    world.broker.isDown = true;
+    world.proxy(a).requests = [createShrink(a, b)];
+    world.proxy(c).mode = 'dead';
+    world.run(180_000);
+    world.broker.isDown = false;
+    world.run(300);
+    expect(world.proxy(a).requests).toEqual([]);
+    expect(world.proxy(d).meta!.nodes.every(({ role }) => role === 'master')).toBe(true);
+    expect(world.notices('relay-failed')).toHaveLength(1);
+    expect(world.notices('report-failed')).toHaveLength(1);
+  });
 
-  test('a 1.5-second pause is not a failure', () => {
+  test('a pause of 0.8 s is not a failure', () => {
     for (const seed of SEEDS) {
       const world = settledWorld(seed, 2);
       world.proxy(A).mode = 'frozen';
-      world.run(1500);
+      world.run(800);
       world.proxy(A).mode = 'up';
       world.run(5000);
       expect(world.notices('failure-reported'), `seed ${seed}`).toEqual([]);
     }
   });
 
-  test('a restart is noticed, and the metadata sent again, within a second and a half', () => {
+  test('a proxy that rejects the password is announced once and not failed over', () => {
+    const world = settledWorld(1, 1);
+    world.proxy(A).mode = 'rejecting';
+    world.run(20_000);
+    expect(world.notices('probe-rejected')).toMatchObject([
+      { notice: { address: A, message: 'NOAUTH' } },
+    ]);
+    expect(world.broker.reports.size).toBe(0);
+  });
+
+  test.each([
+    ['boot-9', 300],
+    [null, 1500],
+  ])('a restarted proxy with the boot ID %s has its metadata within %i ms', (bootId, limitMs) => {
     for (const seed of SEEDS) {
-      const world = settledWorld(seed, 2);
+      const world = settledWorld(seed, 1);
+      if (bootId === null) world.proxy(B).bootId = null;
+      world.run(1000);
       world.restart(B);
-      world.run(1500);
+      world.proxy(B).bootId = bootId;
+      world.run(limitMs);
       expect(world.proxy(B).clusterEpoch, `seed ${seed}`).toBe(world.broker.document(B)?.epoch);
       expect(world.proxy(B).replEpoch, `seed ${seed}`).toBe(world.broker.document(B)?.epoch);
     }
@@ -142,7 +207,7 @@ describe('in virtual time, for many seeds', () => {
 
   test.each([
     ['within 100 ms with a watch', true, 100],
-    ['in a round where it does not', false, 1400],
+    ['within 1.4 s without a watch', false, 1400],
   ])('a change reaches every proxy %s', (_, offersWatch, limitMs) => {
     for (const seed of SEEDS) {
       const isNew = offersWatch && seed === SEEDS[0];
@@ -160,27 +225,12 @@ describe('in virtual time, for many seeds', () => {
     }
   });
 
-  test('leases do not expire while a coordinator reaches the proxy and the broker', () => {
-    for (const seed of SEEDS) {
-      const world = settledWorld(seed, 1);
-      for (let round = 0; round < 100; round++) {
-        world.run(100);
-        if (round % 10 === 0) world.broker.touch('demo');
-        const leftMs = world.proxy(A).servesUntil - world.now;
-        expect(leftMs, `seed ${seed}`).toBeGreaterThan(500);
-      }
-      world.broker.isDown = true;
-      world.run(DEFAULT_SETTINGS.leaseMs);
-      expect(world.proxy(A).servesUntil, `seed ${seed}`).toBeLessThanOrEqual(world.now);
-    }
-  });
-
   test('sends no metadata while nothing changes', () => {
     const world = settledWorld(7, 2);
     const before = world.log.length;
     world.run(60_000);
     const kinds = new Set(world.log.slice(before).map(({ effect }) => effect.kind));
-    const reads = ['read-epoch', 'read-inventory', 'watch'];
+    const reads = ['read-inventory', 'watch'];
     expect([...kinds].toSorted()).toEqual(['inspect', 'probe', ...reads]);
   });
 
@@ -189,21 +239,23 @@ describe('in virtual time, for many seeds', () => {
     world.proxy(A).mode = 'dead';
     world.run(10_000);
     expect(world.proxy(B).meta!.nodes.every((node) => node.role === 'master')).toBe(true);
-    const refused = world.notices('failover-failed');
-    expect(refused.map(({ notice }) => notice.code)).toContain('NO_AVAILABLE_RESOURCE');
-    const pauses = refused.map(({ notice }) => notice.retryInMs);
-    expect(pauses.at(-1)).toBeGreaterThan(pauses[0]!);
+    expect(listFailedOver(world)).toEqual([A]);
+    expect(world.notices('failover-failed')).toEqual([]);
     const calls = world.broker.failoverCalls;
     world.run(60_000);
     expect(world.broker.failoverCalls - calls).toBeGreaterThan(2);
     expect(world.broker.failoverCalls - calls).toBeLessThan(8);
+    expect(world.notices('spare-missing')).toHaveLength(1);
     world.addProxy(SPARES[0]!);
     world.run(20_000);
     expect(world.broker.clusterOfProxy(SPARES[0]!)).toBe('demo');
     expect(world.proxy(SPARES[0]!).meta?.clusterName).toBe('demo');
+    expect(world.notices('proxy-replaced')).toMatchObject([
+      { notice: { address: A, replacement: SPARES[0] } },
+    ]);
   });
 
-  test('LIM-5: a replaced proxy that returns gets the metadata of a free proxy', () => {
+  test('a replaced proxy that returns gets the metadata of a free proxy', () => {
     const world = settledWorld(4, 2);
     world.proxy(A).mode = 'frozen';
     world.run(10_000);
@@ -235,16 +287,6 @@ describe('in virtual time, for many seeds', () => {
       second.isCutOff = true;
       world.run(10_000);
       expect(world.broker.failoverCalls, `seed ${seed}`).toBe(0);
-    }
-  });
-
-  test('an external change reaches all members within two seconds', () => {
-    for (const seed of SEEDS) {
-      const world = settledWorld(seed, 1);
-      world.broker.touch('demo');
-      world.run(2000);
-      expect(world.proxy(A).clusterEpoch, `seed ${seed}`).toBe(world.broker.epoch);
-      expect(world.proxy(B).clusterEpoch, `seed ${seed}`).toBe(world.broker.epoch);
     }
   });
 

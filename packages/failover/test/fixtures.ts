@@ -2,12 +2,14 @@ import type {
   ClusterMeta,
   ClusterName,
   Epoch,
+  Heartbeat,
   MigrationMeta,
   MigrationTask,
   NodeAddress,
   NodeMeta,
   ProxyMeta,
   Role,
+  SyncRequest,
   TaggedSlots,
 } from '@undermoon/cluster-meta';
 import {
@@ -35,8 +37,8 @@ export function clusterName(text: string): ClusterName {
   return parsed;
 }
 
-/** The location of a chunk's masters: one per proxy, or both on the first or the second proxy. */
-export type RolePosition = 'normal' | 'first' | 'second';
+/** The location of a chunk's masters: one per proxy, both on the first or the second proxy, or each on the other one. */
+export type RolePosition = 'normal' | 'first' | 'second' | 'swapped';
 
 export interface ChunkPlan {
   readonly proxies: readonly [NodeAddress, NodeAddress];
@@ -59,7 +61,7 @@ export function tagged(
 }
 
 /** Returns the two Redis servers of a proxy: same host, the proxy's port plus 1000 and 2000. */
-function getNodeAddresses(proxy: NodeAddress): readonly [NodeAddress, NodeAddress] {
+export function getNodeAddresses(proxy: NodeAddress): readonly [NodeAddress, NodeAddress] {
   const colon = proxy.lastIndexOf(':');
   const port = Number(proxy.slice(colon + 1));
   const host = proxy.slice(0, colon);
@@ -67,7 +69,7 @@ function getNodeAddresses(proxy: NodeAddress): readonly [NodeAddress, NodeAddres
 }
 
 const PARTNER = [3, 2, 1, 0] as const;
-const MASTERS = { normal: [0, 2], first: [0, 1], second: [3, 2] } as const;
+const MASTERS = { normal: [0, 2], first: [0, 1], second: [3, 2], swapped: [3, 1] } as const;
 
 export function createCluster(
   name: string,
@@ -94,6 +96,34 @@ export function freeProxy(proxy: NodeAddress, atEpoch: number): ProxyMeta {
     peers: [],
     replicas: null,
     clusterConfig: null,
+  };
+}
+
+export function createHeartbeat(fields: Partial<Heartbeat> = {}): Heartbeat {
+  return {
+    bootId: 'boot-1',
+    leaseEpoch: epoch(0),
+    isTakingOver: false,
+    requests: [],
+    servers: [],
+    ...fields,
+  };
+}
+
+/** Creates the request of a proxy's first server to continue without its replica. */
+export function createShrink(proxy: NodeAddress, partner: NodeAddress): SyncRequest {
+  const shard = {
+    proxy,
+    master: getNodeAddresses(proxy)[0],
+    replica: getNodeAddresses(partner)[1],
+  };
+  return {
+    id: `shrink-${proxy}`.replaceAll(/\W/g, '-'),
+    kind: 'shrink',
+    ...shard,
+    version: epoch(0),
+    masterRunId: null,
+    replicaRunId: null,
   };
 }
 

@@ -16,7 +16,7 @@ export class PeerProxy {
   clusterEpoch = 0;
   finished: string[] = [];
   isFrozen = false;
-  answer: Handler = replyAsProxy;
+  handler: Handler = replyAsProxy;
   readonly #server: Server;
   #waiting: (() => void)[] = [];
 
@@ -80,7 +80,7 @@ export class PeerProxy {
         if (value.type !== 'array') throw new Error(`a ${value.type} as a command`);
         const args = value.items.map((item) => getReplyText(item) ?? '');
         this.commands.push(args);
-        const reply = this.isFrozen ? null : this.answer(args, this);
+        const reply = this.isFrozen ? null : this.handler(args, this);
         if (reply !== null && socket.writable) socket.write(reply);
       }
       this.#changed();

@@ -1,3 +1,4 @@
+import type { Heartbeat } from '@undermoon/cluster-meta';
 import { step } from '../src/core/coordinator.ts';
 import type { CoordinatorEffect } from '../src/core/effect.ts';
 import type { CoordinatorInput } from '../src/core/event.ts';
@@ -31,14 +32,14 @@ export class Story {
     return this;
   }
 
-  /** Delivers a probe reply, with a token if the proxy supports leases. */
-  answer(probe: Probe, token: number | null = null): this {
-    return this.event({ kind: 'probe-succeeded', id: probe.id, address: probe.address, token });
+  /** Delivers a probe reply. Without a heartbeat, it is that of a 0.6.2 proxy. */
+  reply(probe: Probe, heartbeat: Heartbeat | null = null): this {
+    return this.event({ kind: 'probe-succeeded', id: probe.id, address: probe.address, heartbeat });
   }
 
-  /** The probe fails. */
-  miss(probe: Probe): this {
-    return this.event({ kind: 'probe-failed', id: probe.id, address: probe.address });
+  /** The proxy refuses the connection. */
+  miss({ id, address }: Probe): this {
+    return this.event({ kind: 'probe-failed', id, address, code: 'PROXY_UNREACHABLE' });
   }
 
   /** Advances time tick by tick, calling `each` after every tick. */

@@ -1,30 +1,33 @@
-import type { ClusterName, NodeAddress, ProxyMeta } from '@undermoon/cluster-meta';
+import type { NodeAddress, ProxyMeta, ServerHealth, SyncRequest } from '@undermoon/cluster-meta';
 import { EPOCH_ZERO } from '@undermoon/cluster-meta';
-import { step } from '../src/core/coordinator.ts';
+import { getTickDelayMs, step } from '../src/core/coordinator.ts';
 import type { CoordinatorEffect } from '../src/core/effect.ts';
 import type { CoordinatorInput, PushReply } from '../src/core/event.ts';
 import type { CoordinatorNotice } from '../src/core/notice.ts';
-import type { ServerStatus } from '../src/core/server-status.ts';
 import type { CoordinatorSettings } from '../src/core/settings.ts';
 import { DEFAULT_SETTINGS } from '../src/core/settings.ts';
 import { newCoordinatorState } from '../src/core/state.ts';
 import type { CoordinatorState } from '../src/core/state.ts';
 import { createFailureEvent } from '../src/core/failed-effect.ts';
 import { BrokerModel } from './broker-model.ts';
-import { epoch } from './fixtures.ts';
+import { createHeartbeat, epoch } from './fixtures.ts';
 import { SeededRandom } from './seeded-random.ts';
 
 export interface ProxyModel {
-  mode: 'up' | 'dead' | 'frozen';
+  mode: 'up' | 'dead' | 'frozen' | 'rejecting';
+  /** `null` for a proxy of undermoon 0.6.2. */
+  bootId: string | null;
+  /** The epoch of its document at the broker when the process started. */
+  readonly startEpoch: number;
+  leaseEpoch: number;
   replEpoch: number;
   clusterEpoch: number;
   meta: ProxyMeta | null;
   /** When its metadata changed last. */
   changedAt: number;
-  /** The end of its lease in simulation time, ignoring the ALONE flag. */
-  servesUntil: number;
-  /** Returns the status of its servers; `null` for a proxy that reports none. */
-  servers: (() => readonly ServerStatus[]) | null;
+  /** Repeated in heartbeats until metadata confirms them. */
+  requests: readonly SyncRequest[];
+  servers: () => readonly ServerHealth[];
 }
 
 /** Network faults. `drop` and `duplicate` are probabilities from 0 to 1. */
@@ -53,8 +56,8 @@ type EffectOf<K extends CoordinatorEffect['kind']> = Extract<CoordinatorEffect, 
 type Request = Exclude<CoordinatorEffect, { kind: 'notice' | 'forget' }>;
 
 const PROXY_TIMEOUT_MS = 2000;
+const PROBE_TIMEOUT_MS = 900;
 const BROKER_TIMEOUT_MS = 3000;
-const TICK_MS = 50;
 const WATCH_MS = 10_000;
 const WATCH_STEP_MS = 5;
 
@@ -72,22 +75,21 @@ export class World {
   offersWatch = false;
   readonly faults: Faults = { drop: 0, duplicate: 0, delayMs: 5 };
   readonly log: Observation[] = [];
-  /** Epochs of the clusters, and when they had them first. */
-  readonly history: { readonly name: ClusterName; readonly epoch: number; readonly at: number }[] =
-    [];
   /** Called with each effect before it is carried out, and with each event before it is delivered. */
   onEffect: (by: SimulatedCoordinator, effect: CoordinatorEffect) => void = () => undefined;
   onDeliver: (to: SimulatedCoordinator, input: CoordinatorInput) => void = () => undefined;
+  #boots = 0;
   readonly #queue: { at: number; run: () => void }[] = [];
 
   constructor(seed: number, quorum = 1) {
     this.random = new SeededRandom(seed);
     this.broker = new BrokerModel(quorum);
+    this.broker.isLegacy = false;
   }
 
   addProxy(proxy: NodeAddress): void {
     this.broker.register(proxy);
-    this.proxies.set(proxy, newProxy());
+    this.restart(proxy);
   }
 
   addCoordinator(name: string, settings: Partial<CoordinatorSettings> = {}): SimulatedCoordinator {
@@ -97,9 +99,9 @@ export class World {
     const tick = (): void => {
       if (coordinator.isCrashed) return;
       this.#deliver(coordinator, { kind: 'tick' });
-      this.#at(this.now + TICK_MS, tick);
+      this.#at(this.now + getTickDelayMs(coordinator.state), tick);
     };
-    this.#at(this.now + this.random.next() * TICK_MS, tick);
+    this.#at(this.now + this.random.next() * getTickDelayMs(state), tick);
     return coordinator;
   }
 
@@ -108,7 +110,9 @@ export class World {
   }
 
   restart(proxy: NodeAddress): void {
-    this.proxies.set(proxy, newProxy());
+    this.#boots += 1;
+    const startEpoch = this.broker.document(proxy)?.epoch ?? 0;
+    this.proxies.set(proxy, newProxy(`boot-${this.#boots}`, startEpoch));
   }
 
   /** Runs until a point in time. */
@@ -116,7 +120,6 @@ export class World {
     for (let next = this.#next(end); next !== undefined; next = this.#next(end)) {
       this.now = Math.max(this.now, next.at);
       next.run();
-      this.#record();
     }
     this.now = end;
   }
@@ -133,15 +136,6 @@ export class World {
         ? [{ at, by, notice: effect.notice as Extract<CoordinatorNotice, { kind: K }> }]
         : [],
     );
-  }
-
-  #record(): void {
-    for (const [name, cluster] of this.broker.clusters) {
-      const last = this.history.findLast((entry) => entry.name === name);
-      if (last?.epoch !== cluster.epoch) {
-        this.history.push({ name, epoch: cluster.epoch, at: this.now });
-      }
-    }
   }
 
   #next(end: number): { at: number; run: () => void } | undefined {
@@ -181,7 +175,8 @@ export class World {
   #start(by: SimulatedCoordinator, effect: Request): void {
     const isToProxy =
       effect.kind === 'probe' || effect.kind === 'inspect' || effect.kind === 'push';
-    const limitMs = isToProxy ? PROXY_TIMEOUT_MS : BROKER_TIMEOUT_MS;
+    const proxyLimitMs = effect.kind === 'probe' ? PROBE_TIMEOUT_MS : PROXY_TIMEOUT_MS;
+    const limitMs = isToProxy ? proxyLimitMs : BROKER_TIMEOUT_MS;
     const startedAt = this.now;
     const expire = (): void => {
       const code = isToProxy ? 'PROXY_TIMEOUT' : 'BROKER_TIMEOUT';
@@ -262,11 +257,12 @@ export class World {
     if (model.mode === 'frozen') return null;
     const { id, address } = effect;
     if (effect.kind === 'probe') {
-      const { lease } = effect;
-      if (lease.token > 0) {
-        model.servesUntil = Math.max(model.servesUntil, lease.token + lease.leaseMs);
-      }
-      return { kind: 'probe-succeeded', id, address, token: this.now };
+      if (model.mode === 'rejecting')
+        return { kind: 'probe-rejected', id, address, message: 'NOAUTH' };
+      const { bootId, requests } = model;
+      const fields = { leaseEpoch: epoch(model.leaseEpoch), requests, servers: model.servers() };
+      const heartbeat = bootId === null ? null : createHeartbeat({ bootId, ...fields });
+      return { kind: 'probe-succeeded', id, address, heartbeat };
     }
     if (effect.kind === 'inspect') {
       return {
@@ -275,16 +271,21 @@ export class World {
         address,
         epoch: epoch(model.clusterEpoch),
         tasks: [],
-        servers: model.servers?.() ?? null,
         code: null,
       };
     }
-    const { meta, parts } = effect;
+    const { meta, parts, lease } = effect;
+    if (lease !== null && lease.bootId !== model.bootId) {
+      return createFailureEvent(effect, 'PROXY_RESTARTED');
+    }
     let repl: PushReply | null = null;
     let cluster: PushReply | null = null;
     if (parts.repl) {
       repl = { kind: meta.epoch > model.replEpoch ? 'ok' : 'old' };
       model.replEpoch = Math.max(model.replEpoch, meta.epoch);
+      if (lease !== null && meta.epoch === model.replEpoch) model.leaseEpoch = meta.epoch;
+      const confirmed = new Set(meta.nodes.map(({ sync }) => sync?.requestId));
+      model.requests = model.requests.filter((request) => !confirmed.has(request.id));
     }
     if (parts.cluster) {
       cluster = { kind: meta.epoch > model.clusterEpoch ? 'ok' : 'old' };
@@ -309,9 +310,14 @@ export class World {
           addresses: effect.knownEpoch === broker.epoch ? null : [...broker.registered],
           failed: [...broker.failed],
           failures: effect.withFailures ? broker.failures() : null,
+          isLegacy: effect.withVersion ? broker.isLegacy : null,
         };
-      case 'read-epoch':
-        return { kind: 'epoch', id: effect.id, epoch: epoch(broker.epoch) };
+      case 'sync-shards':
+        return {
+          kind: 'shards-synced',
+          id: effect.id,
+          clusters: broker.syncShards(effect.requests),
+        };
       case 'read-failures':
         return { kind: 'failures', addresses: broker.failures() };
       case 'read-documents': {
@@ -332,21 +338,20 @@ export class World {
           first: effect.first,
         };
       case 'read-proxy':
-        return { kind: 'proxy-document', document: broker.document(effect.address) };
+        return { ...effect, kind: 'proxy-document', document: broker.document(effect.address) };
       case 'watch':
         return createFailureEvent(effect, 'ROUTE_NOT_FOUND');
       case 'report-failure':
         broker.report(effect.address, by.name);
-        return { kind: 'report-done', address: effect.address };
+        return { kind: 'report-done', id: effect.id, address: effect.address };
       case 'withdraw-report':
         broker.withdraw(effect.address, by.name);
         return { kind: 'withdrawal-done', id: effect.id, address: effect.address };
       case 'failover': {
         const outcome = broker.failover(effect.address);
-        const { id, address } = effect;
         return 'code' in outcome
-          ? { kind: 'failover-failed', id, address, code: outcome.code, reason: null }
-          : { kind: 'failover-done', id, address, replacement: outcome.replacement };
+          ? createFailureEvent(effect, outcome.code)
+          : { kind: 'failover-done', id: effect.id, address: effect.address };
       }
       case 'commit':
         return { kind: 'commit-done', id: effect.id, key: effect.key };
@@ -362,14 +367,17 @@ export class World {
   }
 }
 
-function newProxy(): ProxyModel {
+function newProxy(bootId: string, startEpoch: number): ProxyModel {
   return {
     mode: 'up',
+    bootId,
+    startEpoch,
+    leaseEpoch: EPOCH_ZERO,
     replEpoch: EPOCH_ZERO,
     clusterEpoch: EPOCH_ZERO,
     meta: null,
     changedAt: -Infinity,
-    servesUntil: -Infinity,
-    servers: null,
+    requests: [],
+    servers: () => [],
   };
 }

@@ -39,6 +39,8 @@ export interface BrokerView {
   readonly clusters: ReadonlyMap<ClusterName, ClusterMeta>;
   readonly members: ReadonlyMap<ClusterName, readonly NodeAddress[]>;
   readonly clusterByProxy: ReadonlyMap<NodeAddress, ClusterName>;
+  /** The other proxy of each member's chunk. */
+  readonly partnerByProxy: ReadonlyMap<NodeAddress, NodeAddress>;
   readonly nextId: number;
 }
 
@@ -84,6 +86,7 @@ export function newBrokerView(): BrokerView {
     clusters: new Map(),
     members: new Map(),
     clusterByProxy: new Map(),
+    partnerByProxy: new Map(),
     nextId: 1,
   };
 }
@@ -336,11 +339,15 @@ function withClusters(
   clusters: ReadonlyMap<ClusterName, ClusterMeta>,
 ): BrokerView {
   const members = new Map<ClusterName, readonly NodeAddress[]>();
-  const clusterOf = new Map<NodeAddress, ClusterName>();
+  const clusterByProxy = new Map<NodeAddress, ClusterName>();
+  const partnerByProxy = new Map<NodeAddress, NodeAddress>();
   for (const [name, cluster] of clusters) {
     const addresses = listMembers(cluster);
     members.set(name, addresses);
-    for (const address of addresses) clusterOf.set(address, name);
+    for (const address of addresses) clusterByProxy.set(address, name);
+    for (const { proxyAddress, peers } of cluster.nodes) {
+      for (const peer of peers) partnerByProxy.set(proxyAddress, peer.proxyAddress);
+    }
   }
-  return { ...view, clusters, members, clusterByProxy: clusterOf };
+  return { ...view, clusters, members, clusterByProxy, partnerByProxy };
 }

@@ -12,7 +12,7 @@ import {
 } from '../../test/fixtures.ts';
 import { Story } from '../../test/story.ts';
 import type { CoordinatorSettings } from './settings.ts';
-import { getStatus } from './state.ts';
+import { getStatus } from './status.ts';
 
 const A = address('10.0.0.1:6001');
 const B = address('10.0.0.2:6001');
@@ -38,6 +38,7 @@ function giveInventory(
     addresses: more.addresses ?? [A, B, FREE],
     failed: more.failed ?? [],
     failures: more.failures ?? [],
+    isLegacy: false,
   });
 }
 
@@ -54,7 +55,7 @@ function giveDocuments(story: Story, atEpoch: number): void {
 function replyToProbes(story: Story, unresponsive: readonly NodeAddress[] = []): void {
   for (const probe of story.take('probe')) {
     if (unresponsive.includes(probe.address)) story.miss(probe);
-    else story.answer(probe);
+    else story.reply(probe);
   }
 }
 
@@ -66,7 +67,6 @@ function replyToInspections(story: Story, at: Readonly<Record<string, number>> =
       address: proxy,
       epoch: epoch(at[proxy] ?? 0),
       tasks: [],
-      servers: null,
       code: null,
     });
   }
@@ -99,6 +99,7 @@ function settled(settings: Partial<CoordinatorSettings> = {}): Story {
   replyToInspections(story);
   giveDocuments(story, 5);
   expect(acceptPushes(story).toSorted()).toEqual([A, B, FREE]);
+  replyToProbes(story);
   story.effects.length = 0;
   return story;
 }
@@ -223,9 +224,9 @@ describe('metadata', () => {
       pauses.push(notice!.retryInMs);
       if (round < 3) story.pass(notice!.retryInMs + 50, () => replyToProbes(story));
     }
-    expect(pauses[0]).toBeLessThan(1200);
-    expect(pauses[3]).toBeGreaterThan(7000);
-    story.pass(1000, () => replyToProbes(story, [A]));
+    expect(pauses[0]).toBeLessThan(250);
+    expect(pauses[3]).toBeGreaterThan(1400);
+    story.pass(400, () => replyToProbes(story, [A]));
     story.take('push');
     story.pass(500, () => {
       replyToProbes(story);
@@ -251,7 +252,7 @@ describe('metadata', () => {
     expect(again!.parts).toEqual({ repl: false, cluster: true });
   });
 
-  test('treats an epoch decrease as a restart and resends all metadata', () => {
+  test('treats an epoch decrease of a 0.6.2 proxy as a restart and resends all metadata', () => {
     const story = settled();
     passSecond(story);
     expect(story.take('push')).toEqual([]);
@@ -259,9 +260,7 @@ describe('metadata', () => {
       replyToProbes(story);
       replyToInspections(story, { [A]: 0, [B]: 5, [FREE]: 5 });
     });
-    expect(story.notices('proxy-restarted')).toEqual([
-      { kind: 'proxy-restarted', address: A, fromEpoch: 5, toEpoch: 0 },
-    ]);
+    expect(story.notices('proxy-restarted')).toEqual([{ kind: 'proxy-restarted', address: A }]);
     const push = story.one('push');
     expect([push.address, push.parts]).toEqual([A, { repl: true, cluster: true }]);
   });
@@ -288,7 +287,6 @@ describe('metadata', () => {
       address: A,
       epoch: epoch(5),
       tasks: [],
-      servers: null,
       code: null,
     });
     expect(story.notices('proxy-restarted')).toEqual([]);
@@ -342,201 +340,6 @@ describe('metadata', () => {
   });
 });
 
-describe('failover', () => {
-  function reportedDead(): Story {
-    const story = settled();
-    const reports: NodeAddress[] = [];
-    for (let round = 0; round < 40 && reports.length === 0; round++) {
-      story.pass(50, () => replyToProbes(story, [A]));
-      reports.push(...story.take('report-failure').map(({ address: dead }) => dead));
-    }
-    expect(reports).toEqual([A]);
-    return story;
-  }
-
-  test('requests a failover only right after a failed probe', () => {
-    const story = reportedDead();
-    story.pass(350);
-    story.event({ kind: 'failures', addresses: [A] });
-    expect(story.take('failover')).toEqual([]);
-    story.pass(1200, () => replyToProbes(story, [A]));
-    const { id } = story.one('failover');
-    story.event({ kind: 'failover-failed', id, address: A, code: 'BROKER_TIMEOUT', reason: null });
-    // The retry becomes due but is skipped, because the proxy may have recovered.
-    const pending: number[] = [];
-    story.pass(3000, () => {
-      for (const probe of story.take('probe')) {
-        if (probe.address === A) pending.push(probe.id);
-        else story.answer(probe);
-      }
-    });
-    expect(story.take('failover')).toEqual([]);
-    story.miss({ id: pending[0] ?? -1, address: A });
-    expect(story.take('failover')).toHaveLength(1);
-  });
-
-  test('reads the failures after a report, fails over, then updates the survivor first', () => {
-    const story = reportedDead();
-    story.event({ kind: 'report-done', address: A });
-    story.one('read-failures');
-    story.event({ kind: 'failures', addresses: [A] });
-    const failover = story.one('failover');
-    expect(failover.address).toBe(A);
-    // Listed twice, but only one failover is requested.
-    story.event({ kind: 'failures', addresses: [A] });
-    expect(story.take('failover')).toEqual([]);
-    story.take('push');
-    story.event({ kind: 'failover-done', id: failover.id, address: A, replacement: null });
-    expect(story.one('read-cluster')).toMatchObject({ name: 'demo', first: [B] });
-    story.event({ kind: 'cluster-document', cluster: demo(7, 'second'), first: [B] });
-    expect(story.one('push')).toMatchObject({ address: B, meta: { epoch: 7 } });
-  });
-
-  test('never fails over a proxy that responds to this coordinator, whatever others report', () => {
-    const story = settled();
-    passSecond(story);
-    story.event({ kind: 'failures', addresses: [A] });
-    passSecond(story);
-    expect(story.take('failover')).toEqual([]);
-  });
-
-  test('does not fail over a proxy that recovered before the failure list arrived', () => {
-    const story = reportedDead();
-    story.event({ kind: 'report-done', address: A });
-    passSecond(story);
-    expect(story.notices('proxy-returned')).toHaveLength(1);
-    story.event({ kind: 'failures', addresses: [A] });
-    expect(story.take('failover')).toEqual([]);
-  });
-
-  test('withdraws a report when the proxy responds, and retries until the broker confirms', () => {
-    const story = reportedDead();
-    passSecond(story);
-    const first = story.one('withdraw-report');
-    expect(first.address).toBe(A);
-    // The report in flight arrives after the withdrawal.
-    story.event({ kind: 'report-done', address: A });
-    const second = story.one('withdraw-report');
-    story.event({ kind: 'withdrawal-done', id: first.id, address: A });
-    story.event({ kind: 'withdrawal-failed', id: second.id, address: A });
-    story.pass(4000, () => replyToProbes(story));
-    expect(story.take('withdraw-report')).toEqual([]);
-    story.pass(1500, () => replyToProbes(story));
-    const { id } = story.one('withdraw-report');
-    story.event({ kind: 'withdrawal-done', id, address: A });
-    story.pass(20_000, () => replyToProbes(story));
-    expect(story.take('withdraw-report')).toEqual([]);
-    expect(story.state.withdrawals.open.size).toBe(0);
-  });
-
-  test('does not withdraw a report if the proxy was reported again or removed', () => {
-    const story = reportedDead();
-    story.event({ kind: 'report-done', address: A });
-    passSecond(story);
-    const { id } = story.one('withdraw-report');
-    story.event({ kind: 'withdrawal-failed', id, address: A });
-    story.pass(3000, () => replyToProbes(story, [A]));
-    expect(story.take('report-failure').map((report) => report.address)).toEqual([A]);
-    story.pass(5000, () => replyToProbes(story, [A]));
-    expect(story.take('withdraw-report')).toEqual([]);
-    expect(story.state.withdrawals.open.size).toBe(0);
-  });
-
-  test('sends other proxies the number of unserved slots, even while the circuit breaker is open', () => {
-    const story = reportedDead();
-    const told = (): unknown => {
-      const counts = new Map<NodeAddress, number>();
-      story.pass(1000, () => {
-        for (const probe of story.take('probe')) {
-          counts.set(probe.address, probe.lease.downSlots);
-          if (probe.address === A) story.miss(probe);
-          else story.answer(probe);
-        }
-      });
-      return Object.fromEntries(counts);
-    };
-    expect(told()).toEqual({ [A]: 0, [B]: 8192, [FREE]: 0 });
-    story.event({ kind: 'cluster-document', cluster: demo(6, 'second'), first: [] });
-    expect(told()).toEqual({ [A]: 0, [B]: 0, [FREE]: 0 });
-    story.event({ kind: 'cluster-document', cluster: demo(7), first: [] });
-    for (let n = 0; n < 5; n++) passSecond(story, [A, B, FREE]);
-    expect(story.notices('circuit-breaker-opened')).toHaveLength(1);
-    story.pass(1000);
-    const probes = story.take('probe');
-    expect(probes.find((probe) => probe.address === A)?.lease.downSlots).toBe(8192);
-  });
-
-  test('does not fail over while the circuit breaker is open', () => {
-    const story = reportedDead();
-    passSecond(story, [A, B, FREE]);
-    story.event({ kind: 'failures', addresses: [A] });
-    expect(story.notices('circuit-breaker-opened')).toHaveLength(1);
-    expect(getStatus(story.state).massFailure).toEqual({ what: 'proxies', failing: 3, targets: 3 });
-    expect(story.take('failover')).toEqual([]);
-  });
-
-  test('neither fails over nor reads the failure list when failover is disabled', () => {
-    const story = settled({ isFailoverDisabled: true });
-    passSecond(story, [A]);
-    passSecond(story, [A]);
-    expect(story.take('report-failure').length).toBeGreaterThan(0);
-    story.event({ kind: 'report-done', address: A });
-    expect(story.take('read-failures')).toEqual([]);
-    story.event({ kind: 'failures', addresses: [A] });
-    expect(story.take('failover')).toEqual([]);
-    expect(story.take('read-inventory').every((effect) => !effect.withFailures)).toBe(true);
-  });
-
-  test('retries a rejected failover while the member is marked failed and not replaced', () => {
-    const story = reportedDead();
-    story.event({ kind: 'failures', addresses: [A] });
-    let failover = story.one('failover');
-    const code = 'NO_AVAILABLE_RESOURCE';
-    story.event({ kind: 'failover-failed', id: failover.id, address: A, code, reason: null });
-    // Roles may have changed despite the error.
-    expect(story.one('read-cluster').first).toEqual([B]);
-    giveInventory(story, 6, { failed: [A], failures: [] });
-    // The retry follows the first failed probe after a one-second backoff.
-    story.pass(2200, () => replyToProbes(story, [A]));
-    failover = story.one('failover');
-    story.event({ kind: 'failover-failed', id: failover.id, address: A, code, reason: null });
-    const pauses = story.notices('failover-failed').map((notice) => notice.retryInMs);
-    expect(pauses[1]).toBeGreaterThan(pauses[0]!);
-    // The proxy recovers before the next retry.
-    story.pass(4000, () => replyToProbes(story));
-    expect(story.take('failover')).toEqual([]);
-    expect(story.notices('proxy-returned')).toEqual([
-      { kind: 'proxy-returned', address: A, isMarkedFailed: true },
-    ]);
-  });
-
-  test('retries a blocked failover every second and reports each reason once', () => {
-    const story = reportedDead();
-    story.event({ kind: 'failures', addresses: [A] });
-    const code = 'FAILOVER_BLOCKED';
-    const reasons = ['COPY_OLD', 'COPY_OLD', 'COPY_OLD', 'PARTNER_DOWN', 'PARTNER_DOWN'];
-    for (const reason of reasons) {
-      const { id } = story.one('failover');
-      story.event({ kind: 'failover-failed', id, address: A, code, reason });
-      expect(getStatus(story.state).blocked).toEqual([{ address: A, what: 'failover', reason }]);
-      story.pass(1700, () => replyToProbes(story, [A]));
-    }
-    expect(story.notices('failover-blocked').map(({ reason }) => reason)).toEqual([
-      'COPY_OLD',
-      'PARTNER_DOWN',
-    ]);
-    expect(story.notices('failover-failed')).toEqual([]);
-  });
-
-  test('ignores responses for failovers that are not in flight', () => {
-    const story = settled();
-    const before = story.state;
-    story.event({ kind: 'failover-done', id: 1, address: A, replacement: null });
-    story.event({ kind: 'failover-failed', id: 1, address: A, code: 'X', reason: null });
-    expect(story.state).toEqual(before);
-  });
-});
-
 describe('migrations', () => {
   const META = {
     epoch: epoch(5),
@@ -555,7 +358,6 @@ describe('migrations', () => {
       address: proxy,
       epoch: epoch(5),
       tasks: [migrationTask('demo', META, [0, 99], kind)],
-      servers: null,
       code: null,
     });
   }
@@ -634,7 +436,6 @@ describe('migrations', () => {
       address: A,
       epoch: epoch(5),
       tasks,
-      servers: null,
       code: null,
     });
     expect(story.state.migrations.tasks.size).toBe(3);
@@ -676,7 +477,7 @@ describe("epochs above the broker's", () => {
     story.pass(1200, () => replyToProbes(story));
     const inventory = story.take('read-inventory')[0]!;
     replyToInspections(story, { [A]: 6, [B]: 6, [FREE]: 5 });
-    const listing = { addresses: null, failed: [], failures: [] };
+    const listing = { addresses: null, failed: [], failures: [], isLegacy: false };
     story.event({ kind: 'inventory', id: inventory.id, epoch: epoch(5), ...listing });
     expect(story.notices('epoch-ahead')).toEqual([]);
   });
@@ -744,7 +545,7 @@ describe("epochs above the broker's", () => {
     story.event({ kind: 'brokers-changed' });
     const fresh = story.one('read-inventory');
     expect(fresh.knownEpoch).toBeNull();
-    const listing = { addresses: [C], failed: [], failures: [] };
+    const listing = { addresses: [C], failed: [], failures: [], isLegacy: false };
     for (const { id } of old) {
       story.event({ kind: 'inventory', id, epoch: epoch(99), ...listing });
     }
@@ -893,7 +694,7 @@ describe('watching the broker', () => {
         for (const { id, knownEpoch } of story.take('read-inventory')) {
           asked.push({ knownEpoch });
           const addresses = knownEpoch === atEpoch ? null : [A, B, FREE];
-          const listing = { addresses, failed: [], failures: [] };
+          const listing = { addresses, failed: [], failures: [], isLegacy: false };
           story.event({ kind: 'inventory', id, epoch: epoch(atEpoch), ...listing });
         }
       });
@@ -964,7 +765,7 @@ describe('watching the broker', () => {
       const change = { ...NOTHING, freeProxies: [freeProxy(C, 7)], removedProxies: [FREE] };
       story.event({ kind: 'watched', id: story.one('watch').id, cursor: at(7), ...change });
       expect(getStatus(story.state)).toMatchObject({ proxies: 3 });
-      const listing = { addresses: [A, B, FREE], failed: [], failures: [] };
+      const listing = { addresses: [A, B, FREE], failed: [], failures: [], isLegacy: false };
       story.event({ kind: 'inventory', id: inventory!.id, epoch: epoch(6), ...listing });
       expect(story.take('forget').map((effect) => effect.address)).toEqual([FREE]);
       expect(getStatus(story.state)).toMatchObject({ proxies: 3 });
@@ -984,7 +785,7 @@ describe('watching the broker', () => {
           replyToProbes(story);
           for (const { id: asked, knownEpoch } of story.take('read-inventory')) {
             expect(knownEpoch).toBe(40);
-            const listing = { addresses: null, failed: [], failures: [] };
+            const listing = { addresses: null, failed: [], failures: [], isLegacy: false };
             story.event({ kind: 'inventory', id: asked, epoch: epoch(40), ...listing });
           }
           replyToInspections(story, { [A]: 5, [B]: 5, [FREE]: 5, [C]: value });
@@ -992,8 +793,9 @@ describe('watching the broker', () => {
       };
       reportEpoch(30);
       expect(story.take('push')).toEqual([]);
-      expect(story.take('read-proxy').at(-1)).toMatchObject({ address: C });
-      story.event({ kind: 'proxy-document', document: freeProxy(C, 40) });
+      const read = story.one('read-proxy');
+      expect(read.address).toBe(C);
+      story.event({ ...read, kind: 'proxy-document', document: freeProxy(C, 40) });
       expect(acceptPushes(story)).toEqual([C]);
       reportEpoch(40);
       // Another coordinator pushes the same metadata.

@@ -25,7 +25,6 @@ import * as migrations from './migration-sync.ts';
 import { onHealing, planHealing } from './plan-healing.ts';
 import {
   lift,
-  listPartners,
   planBrokerReads,
   planCommits,
   planFailovers,
@@ -35,7 +34,6 @@ import {
   planWatch,
   noEffects,
   retargetAll,
-  reviewProxies,
   andThen,
 } from './plan.ts';
 import type { CoordinatorStep } from './plan.ts';
@@ -170,7 +168,15 @@ function onTick(state: CoordinatorState, event: EventOf<'tick'>): CoordinatorSte
   return [
     (from: CoordinatorState) => planBrokerReads(from, event),
     (from: CoordinatorState) => planWatch(from, event.at),
-    (from: CoordinatorState) => reviewProxies(from, event.at, lateMs),
+    (from: CoordinatorState) =>
+      lift(
+        from,
+        'detector',
+        detector.review(from.detector, settings, from.broker.partnerByProxy, {
+          at: event.at,
+          lateMs,
+        }),
+      ),
     (from: CoordinatorState) => planProbes(from, event),
     (from: CoordinatorState) => planInspections(from, event),
     (from: CoordinatorState) => planFailovers(from, event.at),
@@ -329,7 +335,8 @@ function onFailureResult(state: CoordinatorState, event: failures.FailureResult)
   const isRejected = event.kind === 'failover-failed' && state.broker.reach === 'reachable';
   if (event.kind !== 'failover-done' && !isRejected) return planned;
   const name = state.broker.clusterByProxy.get(event.address);
-  const first = listPartners(state, event.address);
+  const partner = state.broker.partnerByProxy.get(event.address);
+  const first = partner === undefined ? [] : [partner];
   const reads: CoordinatorEffect[] =
     name === undefined ? [] : [{ kind: 'read-cluster', name, first }];
   const { broker, watch } = planned.state;

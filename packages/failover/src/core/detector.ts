@@ -47,12 +47,6 @@ export interface DetectorState {
   readonly nextId: number;
 }
 
-/** Inputs from the other state slices. */
-export interface Topology {
-  readonly isMember: (address: NodeAddress) => boolean;
-  readonly getPartners: (address: NodeAddress) => readonly NodeAddress[];
-}
-
 export type ProbeResult = Extract<CoordinatorEvent, { kind: `probe-${string}` }>;
 type DetectorStep = Step<DetectorState, CoordinatorEffect>;
 
@@ -190,12 +184,13 @@ export function applyProbeResult(
 
 /**
  * Updates the health of proxies that have not replied, and the circuit breaker. Called on every tick.
+ * @param partnerByProxy Has an entry for every member of a cluster.
  * @param lateMs How long this process was stalled since the last tick. That time does not count against a proxy.
  */
 export function review(
   state: DetectorState,
   settings: CoordinatorSettings,
-  topology: Topology,
+  partnerByProxy: ReadonlyMap<NodeAddress, NodeAddress>,
   { at, lateMs }: { readonly at: number; readonly lateMs: number },
 ): DetectorStep {
   const aged: [NodeAddress, Target][] = [];
@@ -208,10 +203,14 @@ export function review(
     aged.push([address, { ...target, waitingSince, health, suspendedAt }]);
   }
   const next = withTargets(state, aged);
-  const count = countFailing(next, topology);
+  const count = countFailing(next, partnerByProxy);
   const isOpen = isMassFailure(count, settings);
+  const hasRespondingPartner = (address: NodeAddress): boolean => {
+    const partner = partnerByProxy.get(address);
+    return partner !== undefined && isResponding(next, partner);
+  };
   const suspended = (isOpen ? aged : [])
-    .filter(([address]) => !topology.getPartners(address).some((one) => isResponding(next, one)))
+    .filter(([address]) => !hasRespondingPartner(address))
     .map(([address, target]): [NodeAddress, Target] => [address, { ...target, suspendedAt: at }]);
   const kind = isOpen ? 'circuit-breaker-opened' : 'circuit-breaker-closed';
   return {
@@ -239,14 +238,17 @@ function isFailing({ health }: Target): boolean {
 }
 
 /** Leaves out proxies that the broker has already handled, and dead spares unless no proxy responds at all. */
-function countFailing(state: DetectorState, topology: Topology): FailingCount {
+function countFailing(
+  state: DetectorState,
+  partnerByProxy: ReadonlyMap<NodeAddress, NodeAddress>,
+): FailingCount {
   let others = 0;
   let members = 0;
   let spares = 0;
   for (const [address, target] of state.targets) {
     if (target.isMarkedFailed) continue;
     if (!isFailing(target)) others += 1;
-    else if (topology.isMember(address)) members += 1;
+    else if (partnerByProxy.has(address)) members += 1;
     else spares += 1;
   }
   const failing = others === 0 ? members + spares : members;

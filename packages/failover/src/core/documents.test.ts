@@ -6,7 +6,7 @@ import {
 } from '@undermoon/cluster-meta';
 import { describe, expect, test } from 'vitest';
 import { address, createCluster, epoch, stable, tagged } from '../../test/fixtures.ts';
-import { buildDocuments, listMembers, findPartners } from './documents.ts';
+import { buildDocuments, listMembers } from './documents.ts';
 
 const A = address('10.0.1.1:6001');
 const B = address('10.0.1.2:6001');
@@ -95,11 +95,5 @@ describe('documents of a cluster', () => {
     expect(a!.meta.peers.map((peer) => peer.proxyAddress)).toEqual([B]);
     expect(b!.meta.peers).toEqual([]);
     expect(listMembers(flipped)).toEqual([A, B]);
-  });
-
-  test('the partner holds the other ends of the replication pairs', () => {
-    expect(findPartners(CLUSTER, A)).toEqual([B]);
-    expect(findPartners(CLUSTER, D)).toEqual([C]);
-    expect(findPartners(CLUSTER, address('10.9.9.9:1'))).toEqual([]);
   });
 });

@@ -62,12 +62,6 @@ export function listMembers(cluster: ClusterMeta): readonly NodeAddress[] {
   return [...groupByProxy(cluster).keys()];
 }
 
-/** Returns the proxies at the other ends of this proxy's replication pairs. */
-export function findPartners(cluster: ClusterMeta, address: NodeAddress): readonly NodeAddress[] {
-  const own = cluster.nodes.filter((node) => node.proxyAddress === address);
-  return [...new Set(own.flatMap((node) => node.peers.map((peer) => peer.proxyAddress)))];
-}
-
 /** Counts the slots that a proxy serves from one master, or from all of its masters if `node` is `null`. */
 export function countServedSlots(
   cluster: ClusterMeta,

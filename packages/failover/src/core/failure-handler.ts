@@ -201,8 +201,7 @@ function advance(
   const { at, draw } = event;
   const error = event.kind === 'failover-done' ? null : { code: event.code, reason: event.reason };
   if (error !== null && error.code !== 'NO_AVAILABLE_RESOURCE') {
-    const pauseMs = error.code === 'FAILOVER_BLOCKED' ? settings.tickMs / 2 : settings.retryMs;
-    return { ...progress, error, nextAt: at + jittered(pauseMs, draw) };
+    return { ...progress, error, nextAt: at + jittered(settings.tickMs / 2, draw) };
   }
   const completions = progress.completions + 1;
   const limits = { minMs: settings.backoffMinMs, maxMs: settings.backoffMaxMs };

@@ -76,9 +76,10 @@ function findServerFailures(
   address: NodeAddress,
 ): readonly FailoverScope[] {
   const unhealthy = listUnhealthyServers(state, address);
-  // Before the first read of the documents, every proxy would look like a spare.
-  const document = state.sync.entries.get(address)?.desired ?? null;
-  if (state.settings.redisDownMs === 0 || unhealthy.length === 0 || document === null) return [];
+  if (state.settings.redisDownMs === 0 || unhealthy.length === 0) return [];
+  // While the cluster documents are being read, a member would look like a spare.
+  const clusterName = state.broker.clusterByProxy.get(address) ?? null;
+  if (state.sync.entries.get(address)?.desired?.clusterName !== clusterName) return [];
   const masters = listMasters(state, address);
   if (masters.length === 0) {
     return unhealthy.some((server) => hasLasted(state, server, IDLE_FACTOR)) ? ['proxy'] : [];

@@ -55,7 +55,7 @@ interface Notices {
     /** The CLI command that forces the failover. */
     command: string | null;
   };
-  /** A spare has taken the place of a failed proxy. */
+  /** A spare has taken the place of a proxy, usually one that has failed. */
   'proxy-replaced': { clusterName: ClusterName; address: NodeAddress; replacement: NodeAddress };
   /** A failed proxy cannot be replaced, so the masters on its partner have no replicas. Emitted once. */
   'spare-missing': { address: NodeAddress; message: string | null };

@@ -35,8 +35,9 @@ export function onProbe(state: CoordinatorState, event: detector.ProbeResult): C
     return requests.length === 0 ? handled : andThen(handled, (next) => planPushes(next, at));
   }
   return andThen(handled, (next) => {
-    // This drops an inspection in flight, which may describe the previous process.
-    const inspections = withEntries(next.inspections, [[address, newJob(at)]]);
+    // An inspection in flight is dropped after a restart, because it may describe the previous process.
+    const isDue = isNewProcess || next.inspections.get(address)?.runningId === null;
+    const inspections = withEntries(next.inspections, isDue ? [[address, newJob(at)]] : []);
     const recovered = { ...next, inspections, sync: sync.resetBackoff(next.sync, address) };
     return andThen(planInspections(recovered, event), (last) => planPushes(last, at));
   });

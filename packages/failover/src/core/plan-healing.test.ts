@@ -1,11 +1,18 @@
-import type { NodeAddress } from '@undermoon/cluster-meta';
+import type { NodeAddress, ServerHealth, SyncState } from '@undermoon/cluster-meta';
+import { UNTRACKED } from '@undermoon/cluster-meta';
 import { describe, expect, test } from 'vitest';
-import { address, clusterName, createCluster, epoch, stable } from '../../test/fixtures.ts';
+import {
+  address,
+  clusterName,
+  createCluster,
+  createHeartbeat,
+  epoch,
+  stable,
+} from '../../test/fixtures.ts';
 import type { RolePosition } from '../../test/fixtures.ts';
 import { Story } from '../../test/story.ts';
-import type { ServerStatus } from './server-status.ts';
 import type { CoordinatorSettings } from './settings.ts';
-import { getStatus } from './state.ts';
+import { getStatus } from './status.ts';
 
 const A = address('10.0.0.1:6001');
 const B = address('10.0.0.2:6001');
@@ -13,21 +20,22 @@ const B = address('10.0.0.2:6001');
 /** Two proxies and no spare, so a failover leaves all masters on one of them. */
 class Pair {
   readonly story: Story;
-  readonly silent = new Set<NodeAddress>();
+  readonly unresponsive = new Set<NodeAddress>();
   readonly failed = new Set<NodeAddress>();
   /** Proxies with an unreachable Redis server. */
   readonly degraded = new Set<NodeAddress>();
   readonly registered: { readonly at: number; readonly address: NodeAddress }[] = [];
   readonly balanced: number[] = [];
-  isCopied = true;
+  syncState: SyncState = 'in-sync';
+  readonly isLegacy: boolean;
   /** The error code of the broker's response, if any. */
   registerCode: string | null = null;
   isDrained = false;
   position: RolePosition = 'normal';
   #epoch = 5;
-  #wasWatched = false;
 
-  constructor(settings: Partial<CoordinatorSettings> = {}) {
+  constructor(settings: Partial<CoordinatorSettings> = {}, isLegacy = false) {
+    this.isLegacy = isLegacy;
     this.story = new Story({ massFailureRatio: 1, ...settings });
     this.pass(3000);
   }
@@ -39,13 +47,14 @@ class Pair {
 
   /** A dies, and B takes over. */
   failOver(): this {
-    this.silent.add(A);
+    this.unresponsive.add(A);
     this.failed.add(A);
-    this.#move('second');
+    this.move('second');
     return this.pass(3000);
   }
 
-  #move(position: RolePosition): void {
+  move(position: RolePosition, syncState: SyncState = 'in-sync'): void {
+    this.syncState = syncState;
     this.position = position;
     this.#epoch += 1;
   }
@@ -53,20 +62,16 @@ class Pair {
   #cluster() {
     const parts = [[stable(0, 9)], [stable(10, 99)]] as const;
     const chunk = { proxies: [A, B], position: this.position, parts } as const;
-    return createCluster('demo', this.#epoch, [chunk]);
+    const cluster = createCluster('demo', this.#epoch, [chunk]);
+    const sync = { ...UNTRACKED, state: this.syncState };
+    return { ...cluster, nodes: cluster.nodes.map((node) => ({ ...node, sync })) };
   }
 
-  #statuses(proxy: NodeAddress): readonly ServerStatus[] {
+  #servers(proxy: NodeAddress): readonly ServerHealth[] {
+    const problem = this.degraded.has(proxy) ? 'down' : null;
     return this.#cluster()
       .nodes.filter((node) => node.proxyAddress === proxy)
-      .map(({ address: node, role, peers }) => ({
-        node,
-        master: role === 'master' ? null : peers[0]!.nodeAddress,
-        downForMs: this.degraded.has(proxy) ? 100 : 0,
-        lastInSyncAgoMs: this.isCopied ? 0 : null,
-        isUnresponsive: false,
-        hasDataLoss: false,
-      }));
+      .map(({ address: node }) => ({ node, problem, downForMs: 0, hasSynced: true }));
   }
 
   // One case for each kind of effect.
@@ -74,27 +79,24 @@ class Pair {
     const { story } = this;
     const atEpoch = epoch(this.#epoch);
     for (const { id } of story.take('read-inventory')) {
-      const listing = { addresses: [A, B], failed: [...this.failed], failures: [] };
+      const listing = {
+        addresses: [A, B],
+        failed: [...this.failed],
+        failures: [],
+        isLegacy: this.isLegacy,
+      };
       story.event({ kind: 'inventory', id, epoch: atEpoch, ...listing });
     }
     for (const { id } of story.take('read-documents')) {
       const names = [clusterName('demo')];
       story.event({ kind: 'documents', id, names, clusters: [this.#cluster()], unread: [] });
     }
-    // The watch only returns its starting cursor; polling finds the changes.
-    for (const { id } of this.#wasWatched ? [] : story.take('watch')) {
-      this.#wasWatched = true;
-      const nothing = { clusters: [], removedClusters: [], freeProxies: [], removedProxies: [] };
-      const cursor = { epoch: atEpoch, stream: 's' };
-      story.event({ kind: 'watched', id, cursor, isResync: true, isComplete: true, ...nothing });
-    }
     for (const probe of story.take('probe')) {
-      if (this.silent.has(probe.address)) story.miss(probe);
-      else story.answer(probe);
+      if (this.unresponsive.has(probe.address)) story.miss(probe);
+      else story.reply(probe, createHeartbeat({ servers: this.#servers(probe.address) }));
     }
     for (const { id, address: proxy } of story.take('inspect')) {
-      const told = { epoch: atEpoch, tasks: [], servers: this.#statuses(proxy), code: null };
-      story.event({ kind: 'inspected', id, address: proxy, ...told });
+      story.event({ kind: 'inspected', id, address: proxy, epoch: atEpoch, tasks: [], code: null });
     }
     for (const { id, address: proxy } of story.take('register')) {
       this.registered.push({ at: story.now, address: proxy });
@@ -109,7 +111,7 @@ class Pair {
     }
     for (const { id, name } of story.take('balance')) {
       this.balanced.push(story.now);
-      if (!this.isDrained) this.#move('normal');
+      if (!this.isDrained) this.move('normal');
       story.event({ kind: 'balanced', id, name, code: null });
     }
   }
@@ -119,7 +121,7 @@ describe('a failed proxy that recovers', () => {
   test('is registered again from its document after ten healthy seconds', () => {
     const pair = new Pair().failOver().pass(20_000);
     expect(pair.registered).toEqual([]);
-    pair.silent.delete(A);
+    pair.unresponsive.delete(A);
     const backAt = pair.story.now;
     pair.pass(9500);
     expect(pair.registered).toEqual([]);
@@ -138,16 +140,16 @@ describe('a failed proxy that recovers', () => {
 
   test('is not registered while one of its Redis servers is unreachable or it is flapping', () => {
     const pair = new Pair().failOver();
-    pair.silent.delete(A);
+    pair.unresponsive.delete(A);
     pair.degraded.add(A);
     pair.pass(30_000);
     expect(pair.registered).toEqual([]);
     pair.degraded.delete(A);
     for (let round = 0; round < 5; round++) {
       pair.pass(8000);
-      pair.silent.add(A);
+      pair.unresponsive.add(A);
       pair.pass(1000);
-      pair.silent.delete(A);
+      pair.unresponsive.delete(A);
     }
     expect(pair.registered).toEqual([]);
     pair.pass(12_000);
@@ -159,7 +161,7 @@ describe('a failed proxy that recovers', () => {
     const neededMs: number[] = [];
     for (let round = 0; round < 4; round++) {
       pair.failOver();
-      pair.silent.delete(A);
+      pair.unresponsive.delete(A);
       const backAt = pair.story.now;
       while (pair.registered.length === round) pair.pass(1000);
       neededMs.push(pair.registered.at(-1)!.at - backAt);
@@ -169,10 +171,10 @@ describe('a failed proxy that recovers', () => {
       expect(ms).toBeGreaterThanOrEqual(10_000 * 2 ** index);
       expect(ms).toBeLessThan(10_000 * 2 ** index + 2000);
     }
-    const told = pair.story.notices('rejoin-delayed').map((notice) => notice.neededMs);
-    expect(told).toEqual([20_000, 40_000, 80_000]);
+    const delays = pair.story.notices('rejoin-delayed').map((notice) => notice.neededMs);
+    expect(delays).toEqual([20_000, 40_000, 80_000]);
     pair.pass(600_000).failOver();
-    pair.silent.delete(A);
+    pair.unresponsive.delete(A);
     pair.pass(12_000);
     expect(pair.registered).toHaveLength(5);
   });
@@ -181,7 +183,7 @@ describe('a failed proxy that recovers', () => {
     const pair = new Pair();
     pair.registerCode = 'MISSING_SERVER_PROXY_INDEX';
     pair.failOver();
-    pair.silent.delete(A);
+    pair.unresponsive.delete(A);
     pair.pass(120_000);
     expect(pair.registered.length).toBeGreaterThan(3);
     expect(pair.registered.length).toBeLessThan(10);
@@ -191,17 +193,17 @@ describe('a failed proxy that recovers', () => {
 
   test('can be left for manual registration', () => {
     const pair = new Pair({ returnAfterMs: 0 }).failOver();
-    pair.silent.delete(A);
+    pair.unresponsive.delete(A);
     pair.pass(60_000);
     expect(pair.registered).toEqual([]);
   });
 });
 
-describe('masters that are all on one proxy', () => {
+describe('masters that a failover has moved', () => {
   /** A is back, and B has both masters. */
-  function createUnbalanced(settings: Partial<CoordinatorSettings> = {}): Pair {
-    const pair = new Pair(settings).failOver();
-    pair.silent.delete(A);
+  function createUnbalanced(settings: Partial<CoordinatorSettings> = {}, isLegacy = false): Pair {
+    const pair = new Pair(settings, isLegacy).failOver();
+    pair.unresponsive.delete(A);
     while (pair.registered.length === 0) pair.pass(500);
     return pair;
   }
@@ -221,11 +223,20 @@ describe('masters that are all on one proxy', () => {
 
   test('are not rebalanced without in-sync replicas, or with a legacy broker', () => {
     const pair = createUnbalanced();
-    pair.isCopied = false;
+    pair.move('second', 'out-of-sync');
     pair.pass(60_000);
     expect(pair.balanced).toEqual([]);
-    expect(createUnbalanced({ isWatching: false }).pass(60_000).balanced).toEqual([]);
+    expect(createUnbalanced({}, true).pass(60_000).balanced).toEqual([]);
     expect(createUnbalanced({ isBalancing: false }).pass(60_000).balanced).toEqual([]);
+  });
+
+  test.each([
+    ['swapped', 'in-sync'],
+    ['first', 'untracked'],
+  ] as const)('are also moved back from the position %s if they are %s', (position, syncState) => {
+    const pair = new Pair();
+    pair.move(position, syncState);
+    expect(pair.pass(15_000).position).toBe('normal');
   });
 
   test('are retried with backoff if the broker does not move them', () => {

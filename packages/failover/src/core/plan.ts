@@ -5,7 +5,6 @@ import type { Step } from '@undermoon/runtime';
 import * as view from './broker-view.ts';
 import * as watching from './broker-watch.ts';
 import * as detector from './detector.ts';
-import { findPartners } from './documents.ts';
 import type { CoordinatorEffect } from './effect.ts';
 import * as epochs from './epoch-recovery.ts';
 import type { CoordinatorEvent } from './event.ts';
@@ -60,29 +59,6 @@ export function planProbes(state: CoordinatorState, event: CoordinatorEvent): Co
     (count ??= createDownSlotCounter(state))(address);
   const planned = detector.planProbes(state.detector, state.settings, event, countDownSlots);
   return lift(state, 'detector', planned);
-}
-
-/** Updates the health of the proxies. `lateMs` is how long this process was stalled since the last tick. */
-export function reviewProxies(
-  state: CoordinatorState,
-  at: number,
-  lateMs: number,
-): CoordinatorStep {
-  const topology: detector.Topology = {
-    isMember: (address) => state.broker.clusterByProxy.has(address),
-    getPartners: (address) => listPartners(state, address),
-  };
-  const reviewed = detector.review(state.detector, state.settings, topology, { at, lateMs });
-  return lift(state, 'detector', reviewed);
-}
-
-/** Returns the proxies that share a shard with this one. */
-export function listPartners(
-  state: CoordinatorState,
-  address: NodeAddress,
-): readonly NodeAddress[] {
-  const cluster = view.findCluster(state.broker, address);
-  return cluster === null ? [] : findPartners(cluster, address);
 }
 
 /** Starts the reports, failovers and withdrawals that are due. */

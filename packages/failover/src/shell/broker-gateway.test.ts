@@ -39,7 +39,7 @@ async function setUp(
   return { http, broker: new BrokerGateway(client, () => 'tester') };
 }
 
-const ASK_ALL = { knownEpoch: null, withFailures: true };
+const ASK_ALL = { knownEpoch: null, withFailures: true, withVersion: true };
 
 describe('inventory', () => {
   test('returns the epoch, all address pages, and the failed and reported proxies', async () => {
@@ -53,11 +53,21 @@ describe('inventory', () => {
     expect(http.requests[0]).toBe('GET /epoch');
   });
 
+  test('recognizes a broker of undermoon 0.6.2, but not in an outage', async () => {
+    const { http, broker } = await setUp();
+    expect(await broker.inventory(ASK_ALL)).toMatchObject({ isLegacy: true });
+    http.model.isLegacy = false;
+    expect(await broker.inventory(ASK_ALL)).toMatchObject({ isLegacy: false });
+    http.fault = (_, path) => (path === '/failovers' ? 'error' : null);
+    await expect(broker.inventory(ASK_ALL)).rejects.toMatchObject({ code: 'EXTERNAL' });
+  });
+
   test('skips the addresses if the epoch is unchanged, and the failures if not requested', async () => {
     const { http, broker } = await setUp();
     const inventory = await broker.inventory({
       knownEpoch: epoch(http.model.epoch),
       withFailures: false,
+      withVersion: false,
     });
     expect(inventory).toMatchObject({ addresses: null, failures: null });
     expect(http.requests.toSorted()).toEqual(['GET /epoch', 'GET /proxies/failed/addresses']);
@@ -119,14 +129,14 @@ describe('documents', () => {
 describe('writes', () => {
   test('a report carries the reporter', async () => {
     const { http, broker } = await setUp();
-    await broker.report(A, 700);
+    await broker.report(A);
     expect([...(http.model.reports.get(A) ?? [])]).toEqual(['tester']);
     expect(await broker.failures()).toEqual([A]);
   });
 
   test('withdraws a report, or lets it expire if the broker does not support that', async () => {
     const { http, broker } = await setUp();
-    await broker.report(A, 700);
+    await broker.report(A);
     await broker.withdrawReport(A);
     expect(await broker.failures()).toEqual([A]);
     http.offersWithdrawal = true;
@@ -137,11 +147,11 @@ describe('writes', () => {
     expect(await broker.failures()).toEqual([]);
   });
 
-  test("a failover returns the replacement or fails with the broker's code", async () => {
+  test("a failover succeeds or fails with the broker's code", async () => {
     const { http, broker } = await setUp();
-    expect(await broker.failover(A)).toEqual(http.model.document(FREE));
-    await expect(broker.failover(B)).rejects.toMatchObject({ code: 'NO_AVAILABLE_RESOURCE' });
-    expect(await broker.failover(A)).toBeNull();
+    await broker.failover(A, null);
+    expect(http.model.clusterOfProxy(FREE)).toBe('demo');
+    await expect(broker.failover(B, null)).rejects.toMatchObject({ code: 'NO_AVAILABLE_RESOURCE' });
   });
 
   test('a commit sends the task and succeeds if it was already committed', async () => {

@@ -17,7 +17,7 @@ const LINES: Readonly<Record<CoordinatorNotice['kind'], Line>> = {
   'failover-done': ['warn', 'failover completed'],
   'failover-failed': ['error', 'failover request failed; retrying'],
   'failover-blocked': ['error', 'failover blocked to avoid data loss'],
-  'proxy-replaced': ['info', 'failed proxy replaced with a spare'],
+  'proxy-replaced': ['info', 'proxy replaced with a spare'],
   'spare-missing': ['warn', 'no spare can replace the failed proxy'],
   'rejoin-delayed': ['warn', 'proxy is flapping; delaying its registration'],
   'proxy-registered': ['info', 'proxy recovered; registered it again'],

@@ -1,13 +1,16 @@
-import { spawn } from 'node:child_process';
-import { once } from 'node:events';
-import { connect } from 'node:net';
-import type { Socket } from 'node:net';
 import { gunzipSync } from 'node:zlib';
-import { parseSetCluster, buildSetCluster } from '@undermoon/cluster-meta';
+import { encodeHeartbeat, parseSetCluster, buildSetCluster } from '@undermoon/cluster-meta';
 import { systemClock } from '@undermoon/runtime/node';
 import { RespWriter } from '@undermoon/resp';
 import { afterEach, describe, expect, test } from 'vitest';
-import { address, createCluster, epoch, freeProxy, stable } from '../../test/fixtures.ts';
+import {
+  address,
+  createCluster,
+  createHeartbeat,
+  epoch,
+  freeProxy,
+  stable,
+} from '../../test/fixtures.ts';
 import { replyAsProxy, PeerProxy } from '../../test/peer-proxy.ts';
 import { VirtualClock } from '../../test/virtual-clock.ts';
 import { buildDocuments } from '../core/documents.ts';
@@ -25,13 +28,17 @@ async function peerProxy(): Promise<PeerProxy> {
   return peer;
 }
 
-function gateway(timeoutMs = 2000, compress = false, leaseMs = 0): ProxyGateway {
+function gateway(
+  timeoutMs = 2000,
+  compress = false,
+  controlPassword: string | null = null,
+): ProxyGateway {
   const created = new ProxyGateway({
     clock: systemClock,
     timeoutMs,
     probeTimeoutMs: timeoutMs,
     compress,
-    leaseMs,
+    controlPassword,
   });
   cleanups.push(() => created.destroy());
   return created;
@@ -44,59 +51,67 @@ async function unusedAddress(): Promise<ReturnType<typeof address>> {
   return free;
 }
 
-const LEASE = { token: 0, leaseMs: 2000, epoch: epoch(7), isAlone: false, downSlots: 0 };
-
 describe('a probe', () => {
-  test('offers a lease, treats any reply as alive, and returns a numeric reply as the next token', async () => {
+  test('tells a heartbeat from a 0.6.2 proxy and from other errors', async () => {
     const peer = await peerProxy();
     const proxies = gateway();
-    expect(await proxies.probe(peer.address, LEASE)).toBeNull();
-    peer.answer = () => Buffer.from('-NOAUTH Authentication required\r\n');
-    expect(await proxies.probe(peer.address, LEASE)).toBeNull();
-    peer.answer = () => Buffer.from(':4711\r\n');
-    const alone = { ...LEASE, token: 42, isAlone: true, downSlots: 4096 };
-    expect(await proxies.probe(peer.address, alone)).toBe(4711);
-    expect(peer.commands).toEqual([
-      ['UMCTL', 'LEASE', '0', '2000', '7'],
-      ['UMCTL', 'LEASE', '0', '2000', '7'],
-      ['UMCTL', 'LEASE', '42', '2000', '7', 'ALONE', 'DOWN', '4096'],
+    expect(await proxies.probe(peer.address, 0)).toEqual({ ok: true, value: null });
+    peer.handler = () => Buffer.from('-NOAUTH Authentication required\r\n');
+    expect(await proxies.probe(peer.address, 0)).toMatchObject({
+      ok: false,
+      message: 'NOAUTH Authentication required',
+    });
+    peer.handler = () => Buffer.from('+OK\r\n');
+    expect(await proxies.probe(peer.address, 0)).toMatchObject({ code: 'PROXY_BAD_REPLY' });
+    peer.handler = () => new RespWriter(2).bulk(encodeHeartbeat(createHeartbeat())).take();
+    expect(await proxies.probe(peer.address, 4096)).toEqual({ ok: true, value: createHeartbeat() });
+    expect(peer.commands.slice(2)).toEqual([
+      ['UMCTL', 'HEARTBEAT'],
+      ['UMCTL', 'HEARTBEAT', 'DOWN', '4096'],
     ]);
     expect(peer.connectionCount).toBe(1);
+  });
+
+  test('treats a rejected password as a reply', async () => {
+    const peer = await peerProxy();
+    peer.handler = () => Buffer.from('-WRONGPASS invalid username-password pair\r\n');
+    const reply = await gateway(2000, false, 'wrong').probe(peer.address, 0);
+    expect(reply).toMatchObject({ ok: false, code: 'PROXY_AUTH_FAILED' });
   });
 
   test('a refused connection fails at once, and the next probe tries again', async () => {
     const free = await unusedAddress();
     const proxies = gateway();
-    await expect(proxies.probe(free, LEASE)).rejects.toMatchObject({ code: 'PROXY_UNREACHABLE' });
+    await expect(proxies.probe(free, 0)).rejects.toMatchObject({ code: 'PROXY_UNREACHABLE' });
     const peer = await new PeerProxy().listen(Number(free.split(':')[1]));
     cleanups.push(() => peer.close());
-    await proxies.probe(free, LEASE);
+    await proxies.probe(free, 0);
     expect(proxies.connectionCount).toBe(1);
   });
 
   test('garbage is not a reply', async () => {
     const peer = await peerProxy();
-    peer.answer = () => Buffer.from('HTTP/1.1 400 Bad Request\r\n\r\n');
+    peer.handler = () => Buffer.from('HTTP/1.1 400 Bad Request\r\n\r\n');
     const proxies = gateway(1000);
-    await expect(proxies.probe(peer.address, LEASE)).rejects.toMatchObject({
+    await expect(proxies.probe(peer.address, 0)).rejects.toMatchObject({
       code: expect.stringMatching(/^PROXY_/) as string,
     });
-    peer.answer = replyAsProxy;
-    await proxies.probe(peer.address, LEASE);
+    peer.handler = replyAsProxy;
+    await proxies.probe(peer.address, 0);
   });
 
   test('fails if the connection closes before the reply', async () => {
     const peer = await peerProxy();
-    peer.answer = () => {
+    peer.handler = () => {
       peer.dropConnections();
       return null;
     };
-    await expect(gateway().probe(peer.address, LEASE)).rejects.toMatchObject({
+    await expect(gateway().probe(peer.address, 0)).rejects.toMatchObject({
       code: 'PROXY_CONNECTION_LOST',
     });
   });
 
-  test('times out each probe of a frozen proxy separately and leaks no connection', async () => {
+  test('times out on a frozen proxy and leaks no connection', async () => {
     const peer = await peerProxy();
     const clock = new VirtualClock();
     const proxies = new ProxyGateway({
@@ -104,41 +119,18 @@ describe('a probe', () => {
       timeoutMs: 100,
       probeTimeoutMs: 100,
       compress: false,
-      leaseMs: 0,
     });
     cleanups.push(() => proxies.destroy());
-    await proxies.probe(peer.address, LEASE);
+    await proxies.probe(peer.address, 0);
     peer.isFrozen = true;
-    const first = catchRejection(proxies.probe(peer.address, LEASE));
-    clock.advance(50);
-    const second = catchRejection(proxies.probe(peer.address, LEASE));
-    clock.advance(50);
+    const first = catchRejection(proxies.probe(peer.address, 0));
+    clock.advance(100);
     expect(await first).toMatchObject({ code: 'PROXY_TIMEOUT' });
-    // A new probe opens a new connection instead of queuing behind the pending ones.
-    const third = catchRejection(proxies.probe(peer.address, LEASE));
-    clock.advance(50);
-    expect(await second).toMatchObject({ code: 'PROXY_TIMEOUT' });
-    clock.advance(50);
-    expect(await third).toMatchObject({ code: 'PROXY_TIMEOUT' });
     expect(proxies.connectionCount).toBe(0);
     await peer.until(() => peer.connections.size === 0);
     peer.isFrozen = false;
-    await proxies.probe(peer.address, LEASE);
+    await proxies.probe(peer.address, 0);
     expect(peer.connections.size).toBe(1);
-  });
-
-  test('accepts timely replies to later probes after an earlier one timed out', async () => {
-    const peer = await peerProxy();
-    const proxies = gateway(10_000);
-    const held: Buffer[] = [];
-    peer.answer = () => {
-      held.push(Buffer.from('+PONG\r\n'));
-      return null;
-    };
-    const probes = [proxies.probe(peer.address, LEASE), proxies.probe(peer.address, LEASE)];
-    await peer.until(() => held.length === 2);
-    for (const socket of peer.connections) socket.write(Buffer.concat(held));
-    expect(await Promise.all(probes)).toEqual([null, null]);
   });
 });
 
@@ -150,49 +142,21 @@ describe('inspect', () => {
       'demo MIGRATING 1 4096-8191 7 10.0.1.1:6001 10.0.1.1:7001 10.0.1.3:6001 10.0.1.3:7001',
     ];
     const proxies = gateway();
-    await proxies.probe(peer.address, LEASE);
+    await proxies.probe(peer.address, 0);
     const inspection = await proxies.inspect(peer.address);
     expect(inspection).toMatchObject({ epoch: 7, code: null });
     expect(inspection.tasks[0]?.slots.ranges).toEqual([[4096, 8191]]);
     expect(peer.connectionCount).toBe(2);
   });
 
-  const LINES = [
-    'role:master\n',
-    'node_address:10.0.1.1:7001\n',
-    'down_for_ms:7\n',
-    'last_in_sync_ago_ms:-1\n',
-  ];
-  const servers = [
-    {
-      node: '10.0.1.1:7001',
-      master: null,
-      downForMs: 7,
-      lastInSyncAgoMs: null,
-      isUnresponsive: false,
-      hasDataLoss: false,
-    },
-  ];
-
   test.each([
-    [{ INFOMGR: '-ERR no' }, { epoch: 9, tasks: [], servers, code: 'PROXY_REFUSED' }],
-    [{ INFOMGR: '*1\r\n$2\r\nno' }, { epoch: 9, tasks: [], servers, code: 'PROXY_BAD_REPLY' }],
-    [{ GETEPOCH: '-ERR no' }, { epoch: null, tasks: [], servers, code: 'PROXY_REFUSED' }],
-    // undermoon 0.6.2 reports no status.
-    [
-      { INFOREPL: '*1\r\n*2\r\n+role:master\r\n+node_address:a:1' },
-      { epoch: 9, tasks: [], servers: [], code: null },
-    ],
-    // An error reply to INFOREPL does not fail the inspection.
-    [{ INFOREPL: '-ERR no' }, { epoch: 9, tasks: [], servers: null, code: null }],
-    [{ INFOREPL: ':1' }, { epoch: 9, tasks: [], servers: null, code: 'PROXY_BAD_REPLY' }],
-  ])('an error or invalid reply leaves the other replies usable: %j', async (special, expected) => {
+    [{ INFOMGR: '-ERR no' }, { epoch: 9, tasks: [], code: 'PROXY_REFUSED' }],
+    [{ INFOMGR: '*1\r\n$2\r\nno' }, { epoch: 9, tasks: [], code: 'PROXY_BAD_REPLY' }],
+    [{ GETEPOCH: '-ERR no' }, { epoch: null, tasks: [], code: 'PROXY_REFUSED' }],
+  ])('an error or invalid reply leaves the other reply usable: %j', async (special, expected) => {
     const peer = await peerProxy();
-    const repl = new RespWriter(2).array(1).array(LINES.length);
-    for (const line of LINES) repl.bulk(line);
-    const usual = { GETEPOCH: ':9', INFOMGR: '*0', INFOREPL: repl.take().toString() };
-    const replies = new Map(Object.entries({ ...usual, ...special }));
-    peer.answer = ([, name = '']) => Buffer.from(`${replies.get(name)?.replace(/\r\n$/, '')}\r\n`);
+    const replies = new Map(Object.entries({ GETEPOCH: ':9', INFOMGR: '*0', ...special }));
+    peer.handler = ([, name = '']) => Buffer.from(`${replies.get(name)}\r\n`);
     expect(await gateway().inspect(peer.address)).toEqual(expected);
   });
 
@@ -215,7 +179,7 @@ describe('push', () => {
 
   test("SETREPL, then SETCLUSTER, both with the document's epoch", async () => {
     const peer = await peerProxy();
-    const result = await gateway().push(peer.address, META, BOTH);
+    const result = await gateway().push(peer.address, META, BOTH, null);
     expect(result).toEqual({ repl: { kind: 'ok' }, cluster: { kind: 'ok' }, code: null });
     expect(peer.commands.map((args) => args.slice(1, 4))).toEqual([
       ['SETREPL', '7', 'NOFLAG'],
@@ -225,34 +189,41 @@ describe('push', () => {
     expect(peer.connectionCount).toBe(1);
   });
 
-  test('announces leases before sending roles', async () => {
+  test('names the boot ID in both commands, and reconnects if it is wrong', async () => {
     const peer = await peerProxy();
-    await gateway(2000, false, 1500).push(peer.address, META, BOTH);
-    expect(peer.commands.map((args) => args.slice(1, 4))).toEqual([
-      ['LEASE', '0', '1500'],
-      ['SETREPL', '7', 'NOFLAG'],
-      ['SETCLUSTER', 'v2', '7'],
-    ]);
+    const proxies = gateway();
+    const lease = { bootId: 'b1', leaseMs: 1500 };
+    await proxies.probe(peer.address, 0);
+    await proxies.push(peer.address, META, BOTH, lease);
+    expect(peer.received('UMCTL', 'SETREPL')[0]?.[3]).toBe('BOOT=b1,LEASE=1500');
+    expect(peer.received('UMCTL', 'SETCLUSTER')[0]?.[4]).toBe('BOOT=b1');
+    peer.handler = () => Buffer.from('-WRONG_BOOT_ID\r\n');
+    expect(await proxies.push(peer.address, META, BOTH, lease)).toMatchObject({
+      code: 'PROXY_RESTARTED',
+    });
+    await peer.until(() => peer.connections.size === 0);
   });
 
   test('continues with SETCLUSTER after OLD_EPOCH to SETREPL', async () => {
     const peer = await peerProxy();
     peer.replEpoch = 8;
-    const result = await gateway().push(peer.address, META, BOTH);
+    const result = await gateway().push(peer.address, META, BOTH, null);
     expect(result).toEqual({ repl: { kind: 'old' }, cluster: { kind: 'ok' }, code: null });
-    const only = await gateway().push(peer.address, META, { repl: false, cluster: true });
+    const only = await gateway().push(peer.address, META, { repl: false, cluster: true }, null);
     expect(only).toEqual({ repl: null, cluster: { kind: 'old' }, code: null });
   });
 
   test('stops after a rejected SETREPL, and drops the connection on NOT_MY_META', async () => {
     const peer = await peerProxy();
     const proxies = gateway();
-    peer.answer = () => Buffer.from('-TRY_AGAIN\r\n');
-    expect(await proxies.push(peer.address, META, BOTH)).toMatchObject({ code: 'PROXY_TRY_AGAIN' });
+    peer.handler = () => Buffer.from('-TRY_AGAIN\r\n');
+    expect(await proxies.push(peer.address, META, BOTH, null)).toMatchObject({
+      code: 'PROXY_TRY_AGAIN',
+    });
     expect(peer.commands).toHaveLength(1);
     expect(peer.connections.size).toBe(1);
-    peer.answer = () => Buffer.from('-ERR_NOT_MY_META\r\n');
-    expect(await proxies.push(peer.address, META, BOTH)).toMatchObject({
+    peer.handler = () => Buffer.from('-ERR_NOT_MY_META\r\n');
+    expect(await proxies.push(peer.address, META, BOTH, null)).toMatchObject({
       code: 'PROXY_NOT_MY_META',
       repl: null,
     });
@@ -261,8 +232,8 @@ describe('push', () => {
 
   test('returns the SETREPL result when SETCLUSTER fails', async () => {
     const peer = await peerProxy();
-    peer.answer = (args) => (args[1] === 'SETREPL' ? replyAsProxy(args, peer) : null);
-    expect(await gateway(150).push(peer.address, META, BOTH)).toEqual({
+    peer.handler = (args) => (args[1] === 'SETREPL' ? replyAsProxy(args, peer) : null);
+    expect(await gateway(150).push(peer.address, META, BOTH, null)).toEqual({
       repl: { kind: 'ok' },
       cluster: null,
       code: 'PROXY_TIMEOUT',
@@ -271,15 +242,15 @@ describe('push', () => {
 
   test('treats a warning as success', async () => {
     const peer = await peerProxy();
-    peer.answer = (args) =>
+    peer.handler = (args) =>
       args[1] === 'SETREPL' ? Buffer.from('+OK\r\n') : Buffer.from('+WARNING: config\r\n');
-    const result = await gateway().push(peer.address, META, BOTH);
+    const result = await gateway().push(peer.address, META, BOTH, null);
     expect(result.cluster).toEqual({ kind: 'warning', text: 'WARNING: config' });
   });
 
   test('compressed: one blob, which unpacks to the same metadata', async () => {
     const peer = await peerProxy();
-    await gateway(2000, true).push(peer.address, META, BOTH);
+    await gateway(2000, true).push(peer.address, META, BOTH, null);
     const args = peer.received('UMCTL', 'SETCLUSTER')[0]!;
     expect(args.slice(1, 5)).toEqual(['SETCLUSTER', 'v2', '7', 'COMPRESS']);
     expect(args).toHaveLength(6);
@@ -292,7 +263,7 @@ describe('push', () => {
 
   test('a free proxy gets an empty cluster name', async () => {
     const peer = await peerProxy();
-    await gateway().push(peer.address, freeProxy(A, 8), BOTH);
+    await gateway().push(peer.address, freeProxy(A, 8), BOTH, null);
     expect(peer.commands[0]!.slice(1, 7)).toEqual([
       'SETREPL',
       '8',
@@ -317,7 +288,7 @@ describe('lifetime', () => {
   test('closes the connections of a removed proxy and opens no new ones', async () => {
     const peer = await peerProxy();
     const proxies = gateway();
-    await proxies.probe(peer.address, LEASE);
+    await proxies.probe(peer.address, 0);
     await proxies.inspect(peer.address);
     expect(proxies.connectionCount).toBe(2);
     proxies.forget(peer.address);
@@ -329,47 +300,14 @@ describe('lifetime', () => {
     const peer = await peerProxy();
     peer.isFrozen = true;
     const proxies = gateway(60_000);
-    const probe = catchRejection(proxies.probe(peer.address, LEASE));
+    const probe = catchRejection(proxies.probe(peer.address, 0));
     const inspection = catchRejection(proxies.inspect(peer.address));
-    await peer.until(() => peer.commands.length === 4);
+    await peer.until(() => peer.commands.length === 3);
     proxies.destroy();
     expect(await probe).toMatchObject({ code: expect.any(String) as string });
     expect(await inspection).toMatchObject({ code: expect.any(String) as string });
-    await expect(proxies.probe(peer.address, LEASE)).rejects.toMatchObject({ code: 'CLOSED' });
+    await expect(proxies.probe(peer.address, 0)).rejects.toMatchObject({ code: 'CLOSED' });
     await peer.until(() => peer.connections.size === 0);
-  });
-
-  test('a probe that shares a hanging connection attempt still gets its full timeout', async () => {
-    const target = await hangingAddress();
-    const clock = new VirtualClock();
-    const proxies = new ProxyGateway({
-      clock,
-      timeoutMs: 60_000,
-      probeTimeoutMs: 60_000,
-      compress: false,
-      leaseMs: 0,
-    });
-    cleanups.push(() => proxies.destroy());
-    const outcomes: string[] = [];
-    const probe = async (name: string): Promise<void> => {
-      await expect(proxies.probe(target, LEASE)).rejects.toMatchObject({ code: 'PROXY_TIMEOUT' });
-      outcomes.push(name);
-    };
-    const first = probe('first');
-    clock.advance(30_000);
-    const second = probe('second');
-    clock.advance(30_000);
-    await first;
-    await turns(10);
-    // The first probe abandoned the connection, and the second opened a new one.
-    expect(proxies.connectionCount).toBe(1);
-    clock.advance(29_999);
-    await turns(10);
-    expect(outcomes).toEqual(['first']);
-    clock.advance(1);
-    await second;
-    expect(proxies.connectionCount).toBe(0);
-    expect(clock.timerCount).toBe(0);
   });
 });
 
@@ -379,28 +317,4 @@ function catchRejection(work: Promise<unknown>): Promise<unknown> {
     () => null,
     (error: unknown) => error,
   );
-}
-
-/** Yields to the event loop `count` times. */
-async function turns(count: number): Promise<void> {
-  for (let turn = 0; turn < count; turn++) await new Promise((resolve) => setImmediate(resolve));
-}
-
-/** Returns the address of a stopped process with a full backlog, so that connecting hangs. */
-async function hangingAddress(): Promise<ReturnType<typeof address>> {
-  const script =
-    "const s = require('net').createServer().listen({ port: 0, host: '127.0.0.1', backlog: 1 }, () => console.log(s.address().port))";
-  const child = spawn(process.execPath, ['-e', script], { stdio: ['ignore', 'pipe', 'inherit'] });
-  const fillers: Socket[] = [];
-  cleanups.push(async () => {
-    for (const filler of fillers) filler.destroy();
-    child.kill('SIGKILL');
-    await once(child, 'exit');
-  });
-  const [chunk] = (await once(child.stdout, 'data')) as [Buffer];
-  const port = Number(chunk.toString());
-  child.kill('SIGSTOP');
-  for (let index = 0; index < 4; index++) fillers.push(connect(port, '127.0.0.1'));
-  await Promise.all([once(fillers[0]!, 'connect'), once(fillers[1]!, 'connect')]);
-  return address(`127.0.0.1:${port}`);
 }

@@ -234,8 +234,17 @@ function formatForceCommand({ address, node }: Failover): string {
   return `undermoon proxy failover ${address}${node === null ? '' : ` --node ${node}`} --force`;
 }
 
-function block(state: StoreState, reason: BlockedReasonCode, message: string, command: string): StoreStep {
-  return { state, events: [], outcome: { ok: false, code: 'FAILOVER_BLOCKED', message, reason, command } };
+function block(
+  state: StoreState,
+  reason: BlockedReasonCode,
+  message: string,
+  command: string,
+): StoreStep {
+  return {
+    state,
+    events: [],
+    outcome: { ok: false, code: 'FAILOVER_BLOCKED', message, reason, command },
+  };
 }
 
 function markFailedAndReplace(
