@@ -37,7 +37,13 @@ export {
   recoverMetadata,
   undrainProxy,
 } from './proxies/role-changes.ts';
-export type { DrainOptions, ForceOption, RecoveryResult } from './proxies/role-changes.ts';
+export type {
+  DrainOptions,
+  FailoverOptions,
+  FailoverResult,
+  ForceOption,
+  RecoveryResult,
+} from './proxies/role-changes.ts';
 export {
   countTaggedSlots,
   formatSlots,
@@ -55,7 +61,6 @@ export { Inspector } from './status/inspector.ts';
 export {
   describeFailedProxy,
   findClusterProblems,
-  formatForceCommand,
   getCompletedFraction,
   getProxyHealth,
   isUnresponsive,

@@ -44,8 +44,8 @@ function node({ port, peer, role, slots }: NodeShape): NodeStatus {
     requiresAuth: false,
     hasSaveError: false,
     isFull: false,
-    isSyncUnconfirmed: false,
-    behindMs: 0,
+    isOutOfSync: false,
+    mode: null,
     slotCount: slots === undefined ? 0 : slots[1] - slots[0] + 1,
     replication:
       role === 'master'

@@ -1,7 +1,7 @@
 import type { LocalCluster, LocalProxy } from '@undermoon/local-cluster';
 import { seededRandom, type SeededRandom, until } from '@undermoon/testkit';
 import { clusterDocument, failedProxies } from './broker-http.ts';
-import { memberAddresses, untilReplicasConfirmed, untilHealthy } from './cluster-state.ts';
+import { memberAddresses, untilHealthy } from './cluster-state.ts';
 import { describeReport, FaultDrill, RECOVERY_MS_MAX } from './fault-drill.ts';
 import { openIoredis } from './ioredis-client.ts';
 import { proxyEpoch } from './query-node.ts';
@@ -135,7 +135,7 @@ async function loseMember(
   const document = await clusterDocument(cluster.brokerUrl, cluster.name);
   const address = random.pick(memberAddresses(document));
   const proxy = getProxy(cluster, address);
-  await untilReplicasConfirmed(cluster, REPAIR_MS);
+  await untilHealthy(cluster, REPAIR_MS);
   const report = await drill.survive({ inject: () => hit(proxy), leaving: address });
   if (report.outageMs > RECOVERY_MS_MAX) {
     throw new Error(`writes failed for ${Math.round(report.outageMs)} ms`);

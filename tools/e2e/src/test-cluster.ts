@@ -7,7 +7,7 @@ import {
 } from '@undermoon/local-cluster';
 import { findEngine } from '@undermoon/testkit';
 import { registerProxy } from './broker-http.ts';
-import { untilReplicasConfirmed, untilHealthy } from './cluster-state.ts';
+import { untilHealthy } from './cluster-state.ts';
 
 const START_TIMEOUT_MS = 60_000;
 /** A restarted Redis server loads the RDB file of its last full sync, as it does in production. */
@@ -27,7 +27,6 @@ export async function startTestCluster(options: LocalClusterOptions = {}): Promi
   };
   try {
     await untilHealthy(cluster, START_TIMEOUT_MS);
-    await untilReplicasConfirmed(cluster, START_TIMEOUT_MS);
   } catch (cause) {
     const error = new Error(`${String(cause)}\n${cluster.formatLogTails()}`, { cause });
     await stop();

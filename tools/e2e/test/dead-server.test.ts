@@ -4,7 +4,7 @@ import type { LocalProcess } from '@undermoon/local-cluster';
 import { slotTags, until } from '@undermoon/testkit';
 import { expect, it } from 'vitest';
 import { requestBroker, clusterDocument } from '../src/broker-http.ts';
-import { fetchSyncAges, servingAddresses, untilHealthy } from '../src/cluster-state.ts';
+import { servingAddresses, untilHealthy } from '../src/cluster-state.ts';
 import { openIoredis } from '../src/ioredis-client.ts';
 import { queryNode, queryFields, queryText } from '../src/query-node.ts';
 import {
@@ -56,16 +56,6 @@ function getServer(address: string): LocalProcess {
   return running().processes.find((process) => process.address === address)!;
 }
 
-/** Waits until the proxies confirm that every replica is in sync, which failover requires. */
-async function untilReplicasSynced(): Promise<void> {
-  const proxies = running().proxies.map(({ address }) => address);
-  const isCopied = async (): Promise<boolean> => {
-    const ages = await fetchSyncAges(proxies);
-    return ages.length === 2 * proxies.length && !ages.includes(null);
-  };
-  await until('all replicas are in sync', isCopied, { timeoutMs: HEALTHY_MS });
-}
-
 async function failedProxies(): Promise<string> {
   return (await requestBroker(running().brokerUrl, 'GET', '/proxies/failed/addresses')).text;
 }
@@ -105,7 +95,7 @@ it(
     const probe = startWriteProbe(client, 'dead-server');
     try {
       await probe.waitUntilStable(0, 500, HEALTHY_MS);
-      await untilReplicasSynced();
+      await untilHealthy(running(), HEALTHY_MS);
       const killedAt = await killAll([getServer(victim.master)]);
       const outageMs = (await probe.waitUntilStable(killedAt, 500, HEALTHY_MS)) - killedAt;
       console.info(`${victim.master} killed: writes of all slots again after ${outageMs} ms`);
@@ -173,7 +163,7 @@ it(
     }
     try {
       await probe.waitUntilStable(0, 500, HEALTHY_MS);
-      await untilReplicasSynced();
+      await untilHealthy(running(), HEALTHY_MS);
       const stoppedAt = await pauseAll([master]);
       const outageMs = (await probe.waitUntilStable(stoppedAt, 500, HEALTHY_MS)) - stoppedAt;
       console.info(`${victim.master} stopped: writes of all slots again after ${outageMs} ms`);

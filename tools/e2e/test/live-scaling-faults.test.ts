@@ -1,7 +1,7 @@
 import { isLongTier, RawClient, until } from '@undermoon/testkit';
 import { expect, it } from 'vitest';
 import { clusterDocument } from '../src/broker-http.ts';
-import { untilReplicasFresh, untilHealthy } from '../src/cluster-state.ts';
+import { untilHealthy } from '../src/cluster-state.ts';
 import { openIoredis } from '../src/ioredis-client.ts';
 import {
   requestCluster,
@@ -60,7 +60,7 @@ it.each(VICTIMS.filter(([name]) => isLongTier() || !COVERED_BY_SCHEDULES.has(nam
     });
     workload.start();
     await fill();
-    await untilReplicasFresh(cluster, 60_000);
+    await untilHealthy(cluster, 60_000);
     const ends = await beginScaling(cluster, 8);
     workload.beginFault();
     const faultAt = performance.now();

@@ -7,12 +7,7 @@ import path from 'node:path';
 import { slotTags, until } from '@undermoon/testkit';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { requestBroker, clusterDocument } from '../src/broker-http.ts';
-import {
-  memberAddresses,
-  servingAddresses,
-  untilReplicasConfirmed,
-  untilHealthy,
-} from '../src/cluster-state.ts';
+import { memberAddresses, servingAddresses, untilHealthy } from '../src/cluster-state.ts';
 import { openIoredis } from '../src/ioredis-client.ts';
 import { programFile } from '../src/programs.ts';
 import { runTool, type ToolRun } from '../src/run-tool.ts';
@@ -145,7 +140,7 @@ it('a broker with stale or missing metadata recovers it from the proxies', async
 it('status reports a blocked failover and exits with code 3 until the last owner returns', async () => {
   const cluster = running();
   const { brokerUrl } = cluster;
-  await untilReplicasConfirmed(cluster, HEALTHY_MS);
+  await untilHealthy(cluster, HEALTHY_MS);
   const [first = '', last = ''] = memberAddresses(await clusterDocument(brokerUrl, 'demo'));
   await killHost(getProxy(cluster, first));
   const isAlone = async (): Promise<boolean> =>

@@ -2,12 +2,7 @@ import type { LocalCluster, LocalProxy } from '@undermoon/local-cluster';
 import { RawClient, slotTags, until, within } from '@undermoon/testkit';
 import { describe, expect, it } from 'vitest';
 import { clusterDocument, failedProxies } from '../src/broker-http.ts';
-import {
-  memberAddresses,
-  servingAddresses,
-  untilReplicasConfirmed,
-  untilHealthy,
-} from '../src/cluster-state.ts';
+import { memberAddresses, servingAddresses, untilHealthy } from '../src/cluster-state.ts';
 import { describeReport, FaultDrill, RECOVERY_MS_MAX } from '../src/fault-drill.ts';
 import { openIoredis } from '../src/ioredis-client.ts';
 import { queryNode, queryFields, proxyEpoch } from '../src/query-node.ts';
@@ -53,7 +48,7 @@ async function expectUsableFrom(nodes: readonly string[]): Promise<void> {
 describe('a proxy fails while its Redis servers keep running', { timeout: 120_000 }, () => {
   it('is replaced when killed, and becomes a spare when it returns', async () => {
     const cluster = running();
-    await untilReplicasConfirmed(cluster, 30_000);
+    await untilHealthy(cluster, 30_000);
     const client = await openIoredis({
       nodes: cluster.proxies.map(({ address }) => address),
       protocol: 3,
@@ -97,7 +92,7 @@ describe('a proxy fails while its Redis servers keep running', { timeout: 120_00
 
   it('is replaced when it freezes, and stops serving after it resumes and gets new metadata', async () => {
     const cluster = running();
-    await untilReplicasConfirmed(cluster, 30_000);
+    await untilHealthy(cluster, 30_000);
     // ioredis refreshes its slot map periodically. node-redis only does so when a connection closes, which does not
     // happen here.
     const client = await openIoredis({

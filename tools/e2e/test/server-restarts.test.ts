@@ -2,7 +2,7 @@
 import { slotTags, until } from '@undermoon/testkit';
 import { expect, it } from 'vitest';
 import { requestBroker, clusterDocument } from '../src/broker-http.ts';
-import { servingAddresses, untilReplicasConfirmed, untilHealthy } from '../src/cluster-state.ts';
+import { servingAddresses, untilHealthy } from '../src/cluster-state.ts';
 import { queryText } from '../src/query-node.ts';
 import { getProxy, registerAgain, restartServers, startTestCluster } from '../src/test-cluster.ts';
 import { useCluster } from './use-cluster.ts';
@@ -71,7 +71,7 @@ it(
       await clusterDocument(cluster.brokerUrl, 'demo'),
     );
     const proxy = getProxy(cluster, address);
-    await untilReplicasConfirmed(cluster, HEALTHY_MS);
+    await untilHealthy(cluster, HEALTHY_MS);
     await proxy.kill();
     await until('it is failed over', async () => (await failedProxies()).includes(address), {
       timeoutMs: HEALTHY_MS,
@@ -115,7 +115,7 @@ it(
     await until('its replicas have all of its keys', () => areReplicasComplete(address), {
       timeoutMs: HEALTHY_MS,
     });
-    await untilReplicasConfirmed(cluster, HEALTHY_MS);
+    await untilHealthy(cluster, HEALTHY_MS);
     await restartServers(getProxy(cluster, address));
     const other = cluster.proxies.find((proxy) => proxy.address !== address)!.address;
     await until('the other proxy serves its keys', () => queryText(other, 'GET', key), {

@@ -9,7 +9,7 @@ import {
   until,
   within,
 } from '@undermoon/testkit';
-import { untilReplicasConfirmed } from '../src/cluster-state.ts';
+import { untilHealthy } from '../src/cluster-state.ts';
 import { lastLines } from '../src/last-lines.ts';
 import { programFile } from '../src/programs.ts';
 
@@ -72,7 +72,7 @@ export class UpCommand {
     const program = this.launch();
     const line = await within('undermoon up is ready', program.firstLine, START_TIMEOUT_MS);
     this.#ready = JSON.parse(line) as ReadyObject;
-    await untilReplicasConfirmed(
+    await untilHealthy(
       { brokerUrl: this.#ready.broker, name: this.#ready.cluster },
       START_TIMEOUT_MS,
     );

@@ -22,6 +22,12 @@ const FORCE = {
 
 const YES = { name: 'yes', short: 'y', doc: 'Skip the confirmation prompt of --force' } as const;
 
+const NODE = {
+  name: 'node',
+  value: 'address',
+  doc: 'Fail over only this Redis master, and keep the proxy in service',
+} as const;
+
 const WAIT = {
   name: 'wait',
   value: 'seconds',
@@ -71,10 +77,12 @@ export const MAINTENANCE_COMMANDS: readonly Command[] = [
     details:
       'Coordinators do this automatically if a proxy is unreachable and the replicas are in sync.\n' +
       'Otherwise failover is blocked, because the proxy or its Redis servers may return with all data.\n' +
-      '"undermoon status" shows the reason. --force fails over anyway and discards unreplicated writes.',
-    flags: [FORCE, YES, ...BROKER_FLAGS],
+      '"undermoon status" shows the reason. --force fails over anyway and discards unreplicated writes.\n' +
+      'Before you force it, make sure that the old master is really down: if it is only partitioned, it keeps serving.',
+    flags: [NODE, FORCE, YES, ...BROKER_FLAGS],
     examples: [
       'undermoon proxy failover 10.0.1.1:6001',
+      'undermoon proxy failover 10.0.1.1:6001 --node 10.0.1.1:7001',
       'undermoon proxy failover 10.0.1.1:6001 --force',
     ],
     run: (invocation) => runWithBroker(invocation, failover),
@@ -129,10 +137,14 @@ async function undrain({ admin, invocation }: Call): Promise<void> {
 
 async function failover({ admin, invocation }: Call): Promise<void> {
   const address = readProxyAddress(invocation);
-  const replacement = await runWithForceOption(invocation, (force) =>
-    failOverProxy({ ...admin, address, force }),
+  const node = invocation.text('node') ?? undefined;
+  const result = await runWithForceOption(invocation, (force) =>
+    failOverProxy({ ...admin, address, node, force }),
   );
-  if (invocation.has('json')) printJson({ failedOver: address, replacement });
+  const { isOutOfService, replacement } = result;
+  if (invocation.has('json')) printJson({ failedOver: node ?? address, ...result });
+  else if (node !== undefined) printText(`${node} is no longer a master`);
+  else if (!isOutOfService) printText(`proxy ${address} has no masters; it was not replaced`);
   else if (replacement === null)
     printText(`proxy ${address} is out of service; no replacement is available yet`);
   else printText(`proxy ${address} is out of service; replaced by ${replacement}`);

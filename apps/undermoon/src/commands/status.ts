@@ -2,7 +2,6 @@ import {
   describeFailedProxy,
   describeLegacyPeer,
   describeMigrationProblem,
-  formatForceCommand,
   getCompletedFraction,
   getProxyHealth,
   getStatus,
@@ -77,7 +76,7 @@ function toStatusJson(url: string, status: Status): unknown {
     coordinators: { problem: status.coordinatorProblem, massFailures },
     epoch,
     clusters: status.clusters,
-    blockedFailovers: blocked.map((each) => ({ ...each, override: formatForceCommand(each) })),
+    blockedFailovers: blocked,
     proxies: proxies.map((proxy) => ({ ...proxy, health: getProxyHealth(proxy) })),
   };
 }

@@ -19,8 +19,8 @@ function node(port: number, peer: number, shard: number, slots = ''): NodeStatus
     requiresAuth: false,
     hasSaveError: false,
     isFull: false,
-    isSyncUnconfirmed: false,
-    behindMs: 0,
+    isOutOfSync: false,
+    mode: null,
     replication: { role, masterAddress: address(peer), isLinkUp: true },
   };
 }

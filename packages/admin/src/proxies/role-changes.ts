@@ -24,6 +24,20 @@ export interface DrainOptions extends ProxyOptions {
   readonly waitMs?: number | undefined;
 }
 
+/** Options of `failOverProxy`. */
+export interface FailoverOptions extends ProxyOptions, ForceOption {
+  /** The address of one Redis master of the proxy. Only its shard fails over, and the proxy stays in service. */
+  readonly node?: string | undefined;
+}
+
+/** The result of `failOverProxy`. */
+export interface FailoverResult {
+  /** The proxy was marked as failed. Otherwise it keeps its place in the cluster, for now at least. */
+  readonly isOutOfService: boolean;
+  /** The address of the spare that replaced it, or `null` if there is none. */
+  readonly replacement: string | null;
+}
+
 /** The result of `recoverMetadata`. */
 export interface RecoveryResult {
   readonly epoch: number;
@@ -32,6 +46,9 @@ export interface RecoveryResult {
 }
 
 const RETRY_INTERVAL_MS = 500;
+/** The broker keeps the old masters until their successors have reported, which takes about one lease. */
+const TAKEOVER_WAIT_MS = 10_000;
+const TAKEOVER_POLL_MS = 100;
 const DATA_LOSS_CODES: ReadonlySet<string> = new Set([
   'FAILOVER_BLOCKED',
   'PROXY_NOT_SYNC',
@@ -71,23 +88,40 @@ export function undrainProxy(options: ProxyOptions): Promise<void> {
 }
 
 /**
- * Takes a failed proxy out of service and promotes its partner's replicas.
- * @returns The address of the spare proxy that replaces it, or `null` if there is none.
+ * Promotes the replicas of a proxy's masters. Once the new masters are serving, it takes the proxy out of service
+ * and replaces it with a spare. With `node`, it only promotes the replica of that master.
  * @throws AdminError DATA_LOSS_RISK
  */
-export function failOverProxy(options: ProxyOptions & ForceOption): Promise<string | null> {
-  return runOperation(options, ['address', 'force'], async ({ broker }) => {
+export function failOverProxy(options: FailoverOptions): Promise<FailoverResult> {
+  return runOperation(options, ['address', 'node', 'force'], async ({ broker, signal }) => {
     const address = toAddress(options.address);
-    try {
-      return (
-        (await broker.failover(address, { isForced: options.force === true }))?.address ?? null
-      );
-    } catch (error) {
-      // The partner is promoted even if no spare proxy is available.
-      const hasNoSpare =
-        error instanceof BrokerClientError && error.code === 'NO_AVAILABLE_RESOURCE';
-      if (hasNoSpare && (await broker.failedProxies()).includes(address)) return null;
-      return rethrowRejection(error);
+    const isForced = options.force === true;
+    if (options.node !== undefined) {
+      await broker
+        .failover(address, { isForced, node: toAddress(options.node) })
+        .catch(rethrowRejection);
+      return { isOutOfService: false, replacement: null };
+    }
+    const isMarked = async (): Promise<boolean> => (await broker.failedProxies()).includes(address);
+    const deadline = performance.now() + TAKEOVER_WAIT_MS;
+    for (;;) {
+      const replacement = await broker
+        .failover(address, { isForced })
+        .catch(async (error: unknown) => {
+          const hasNoSpare =
+            error instanceof BrokerClientError && error.code === 'NO_AVAILABLE_RESOURCE';
+          return hasNoSpare && (await isMarked()) ? null : rethrowRejection(error);
+        });
+      if (replacement !== null) return { isOutOfService: true, replacement: replacement.address };
+      if (await isMarked()) return { isOutOfService: true, replacement: null };
+      const { proxies, enableOrderedProxy } = await broker.store();
+      // Free proxies, and those of an ordered cluster, are never replaced.
+      const isReplaceable = !enableOrderedProxy && Boolean(proxies.get(address)?.cluster);
+      if (!isReplaceable || performance.now() >= deadline) {
+        return { isOutOfService: false, replacement: null };
+      }
+      await sleep(TAKEOVER_POLL_MS, signal);
+      throwIfAborted(signal);
     }
   });
 }

@@ -5,6 +5,7 @@ import { runAbortable, type AdminOptions } from '../context.ts';
 import { takeSnapshot } from './inspector.ts';
 import {
   fetchRunningBrokers,
+  findLeaseWarnings,
   findRedundancyWarnings,
   type RedundancyWarning,
 } from './redundancy.ts';
@@ -75,7 +76,7 @@ export function getStatus(options: AdminOptions): Promise<Status> {
     return {
       brokerVersion,
       brokers,
-      warnings: findRedundancyWarnings(store, brokers),
+      warnings: [...findRedundancyWarnings(store, brokers), ...findLeaseWarnings(snapshot)],
       brokerProblem,
       coordinatorProblem,
       massFailureProblems,

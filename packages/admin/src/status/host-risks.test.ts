@@ -46,8 +46,8 @@ describe('addLastCopyRisks', () => {
     expect(checkWith(proxy, node)).toEqual(FIRST_IS_LAST);
   });
 
-  it('reports the host of a master whose replica lags', () => {
-    expect(checkWith({}, { behindMs: 30_000 })).toEqual(FIRST_IS_LAST);
+  it('reports the host of a master whose replica is out of sync', () => {
+    expect(checkWith({}, { isOutOfSync: true })).toEqual(FIRST_IS_LAST);
   });
 
   it('keeps the risks that the broker reports, but prefers LAST_COPY', () => {

@@ -14,11 +14,11 @@ import { NodeProbe, type Credentials } from '../node-probe.ts';
 import { numberShards } from './shards.ts';
 import { getOwnedSlots, countTaggedSlots, getNodeMigrations, formatSlots } from '../slot-ranges.ts';
 import {
-  getReplicaSync,
   hasSaveError,
   isMemoryFull,
+  isOutOfSync,
+  isUnmanaged,
   parseReplication,
-  type ReplicaSyncStatus,
 } from './server-info.ts';
 import type { NodeStatus, ProxyStatus, Snapshot } from './snapshot.ts';
 
@@ -103,11 +103,11 @@ export class Inspector {
 
   async #inspectNode(node: NodeMeta, shards: Shards): Promise<NodeStatus> {
     const probe = this.#getProbe(node.address, this.#credentials.servers);
-    const [replication, saving, memory, copy] = await Promise.all([
+    const [replication, saving, memory, shard] = await Promise.all([
       probe.queryFields('INFO', 'replication'),
       probe.queryFields('INFO', 'persistence'),
       probe.queryFields('INFO', 'memory'),
-      this.#inspectReplica(node),
+      this.#inspectShard(node),
     ]);
     const owned = getOwnedSlots(node.slots);
     return {
@@ -122,23 +122,22 @@ export class Inspector {
       hasSaveError: hasSaveError(saving),
       isFull: isMemoryFull(memory),
       replication: parseReplication(replication),
-      ...copy,
+      ...shard,
     };
   }
 
-  async #inspectReplica({
-    address,
-    role,
-    proxyAddress,
-    peers,
-  }: NodeMeta): Promise<ReplicaSyncStatus> {
-    const [master] = peers;
-    if (role === 'master' || master === undefined) return getReplicaSync(null, null);
-    const [own, masters] = await Promise.all([
-      this.#fetchBackend(address, proxyAddress),
-      this.#fetchBackend(master.nodeAddress, master.proxyAddress),
+  async #inspectShard(node: NodeMeta): Promise<Pick<NodeStatus, 'isOutOfSync' | 'mode'>> {
+    const [peer] = node.peers;
+    if (peer === undefined) return { isOutOfSync: false, mode: null };
+    const isReplica = node.role === 'replica';
+    const [own, master] = await Promise.all([
+      this.#fetchBackend(node.address, node.proxyAddress),
+      isReplica ? this.#fetchBackend(peer.nodeAddress, peer.proxyAddress) : null,
     ]);
-    return getReplicaSync(own, masters);
+    return {
+      isOutOfSync: isReplica && isOutOfSync(node.sync, own, master),
+      mode: isUnmanaged(own) ? 'unmanaged' : (own?.status?.mode ?? null),
+    };
   }
 
   /** Returns `null` if the proxy does not respond or does not know the server. */

@@ -6,9 +6,11 @@ import {
 } from '@undermoon/broker-api/client';
 import { getAddressHost, type NodeAddress } from '@undermoon/cluster-meta';
 
+import type { Snapshot } from './snapshot.ts';
+
 /** A deployment that works now, but would not survive the loss of one host or zone. */
 export interface RedundancyWarning {
-  readonly code: 'SINGLE_BROKER' | 'BROKERS_SHARE_HOST' | 'CHUNK_IN_ONE_ZONE';
+  readonly code: 'SINGLE_BROKER' | 'BROKERS_SHARE_HOST' | 'CHUNK_IN_ONE_ZONE' | 'NO_LEASES';
   /** The risk and how to fix it. The wording may change; branch on `code`. */
   readonly message: string;
 }
@@ -43,6 +45,18 @@ export function findRedundancyWarnings(
   const isLocal = [...store.proxies.keys()].every((proxy) => LOOPBACK.test(getAddressHost(proxy)));
   if (store.clusters.size === 0 || isLocal) return [];
   return [...findBrokerWarnings(brokers ?? []), ...findZoneWarnings(store)];
+}
+
+/** Warns about proxies that use no leases, whose shards can suffer split brain in a network partition. */
+export function findLeaseWarnings({ proxies }: Snapshot): RedundancyWarning[] {
+  const unmanaged = proxies.filter(({ nodes }) => nodes.some(({ mode }) => mode === 'unmanaged'));
+  const [first] = unmanaged;
+  if (first === undefined) return [];
+  const others = unmanaged.length > 1 ? ` and ${unmanaged.length - 1} more` : '';
+  const message =
+    `no leases are used by proxy ${first.address}${others}, so a network partition can cause split brain and lose writes. ` +
+    'Upgrade all proxies, coordinators and brokers from undermoon 0.6, and do not set "lease" to 0';
+  return [{ code: 'NO_LEASES', message }];
 }
 
 function findBrokerWarnings(brokers: readonly RunningBroker[]): RedundancyWarning[] {

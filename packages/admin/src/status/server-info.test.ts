@@ -1,40 +1,36 @@
-import type { BackendInfo, BackendStatus, Role } from '@undermoon/cluster-meta';
+import {
+  type BackendInfo,
+  type BackendStatus,
+  type ShardSync,
+  UNTRACKED,
+} from '@undermoon/cluster-meta';
 import { describe, expect, it } from 'vitest';
 
-import { getReplicaSync, isMemoryFull } from './server-info.ts';
+import { isMemoryFull, isOutOfSync } from './server-info.ts';
 
-const backend = (role: Role, status: Partial<BackendStatus> | null): BackendInfo =>
-  ({ role, status: status && { downForMs: 0, ...status } }) as BackendInfo;
+const backend = (status: Partial<BackendStatus> | null): BackendInfo => ({ status }) as BackendInfo;
 
-describe('getReplicaSync', () => {
+describe('isOutOfSync', () => {
+  const inSync: ShardSync = { ...UNTRACKED, state: 'in-sync', replicaRunId: 'r1' };
+  const replica = backend({ mode: 'replica', runId: 'r1', hasSynced: true });
+  const master = backend({ mode: 'lease' });
+
   it.each([
-    ['in sync', backend('master', { lastInSyncAgoMs: 700 }), 700],
-    ['behind', backend('master', { lastInSyncAgoMs: 22_000 }), 22_000],
+    ['an in-sync replica', inSync, replica, master, false],
+    ['an in-sync replica of an unreachable master', inSync, replica, null, false],
+    ['a replica after a shrink', { ...inSync, state: 'out-of-sync' }, replica, master, true],
+    ['a restarted replica', inSync, backend({ mode: 'replica', runId: 'r2' }), master, true],
+    ['a new shard', undefined, replica, master, true],
+    ['a synced replica of a 0.6 master', undefined, replica, backend(null), false],
     [
-      'in sync when its master died',
-      backend('master', { downForMs: 60_000, lastInSyncAgoMs: 60_500 }),
-      500,
+      'a syncing replica without leases',
+      undefined,
+      backend({ mode: 'unmanaged', hasSynced: false }),
+      master,
+      true,
     ],
-    ['never seen in sync', backend('master', { lastInSyncAgoMs: null }), 0],
-    ['with a proxy of undermoon 0.6', backend('master', null), 0],
-    [
-      'with a master that is still listed as a replica',
-      backend('replica', { lastInSyncAgoMs: 9 }),
-      0,
-    ],
-    ['with an unresponsive proxy', null, 0],
-  ])('%s', (_, master, behindMs) => {
-    const replica = backend('replica', { lastInSyncAgoMs: 200 });
-    expect(getReplicaSync(replica, master)).toEqual({ isSyncUnconfirmed: false, behindMs });
-  });
-
-  it('is unconfirmed until the proxy of the replica has seen it in sync', () => {
-    expect(
-      getReplicaSync(backend('replica', { lastInSyncAgoMs: null }), null).isSyncUnconfirmed,
-    ).toBe(true);
-    expect(
-      getReplicaSync(backend('master', { lastInSyncAgoMs: null }), null).isSyncUnconfirmed,
-    ).toBe(false);
+  ] as const)('judges %s', (_, sync, own, peer, expected) => {
+    expect(isOutOfSync(sync, own, peer)).toBe(expected);
   });
 });
 

@@ -1,8 +1,8 @@
 // Parsers for Redis INFO replies and for the replica status in `UMCTL INFOREPL`.
 
-import type { BackendInfo } from '@undermoon/cluster-meta';
+import type { BackendInfo, ShardSync } from '@undermoon/cluster-meta';
 
-import type { NodeStatus, Replication } from './snapshot.ts';
+import type { Replication } from './snapshot.ts';
 
 type Fields = ReadonlyMap<string, string>;
 
@@ -37,21 +37,21 @@ export function isMemoryFull(info: Fields | null): boolean {
   return limit > 0 && info?.get('maxmemory_policy') === 'noeviction' && used >= limit * FULL_SHARE;
 }
 
-/** The sync state and lag of a replica. */
-export type ReplicaSyncStatus = Pick<NodeStatus, 'isSyncUnconfirmed' | 'behindMs'>;
-
 /**
- * Combines what the proxies of a replica and of its master report. Only the master's proxy always sees what the
- * replica has acknowledged. Proxies of undermoon 0.6 report no status.
+ * Checks whether the broker would reject the promotion of a replica. The arguments are the record of its shard and
+ * what the two proxies report, or `null` for a proxy that did not reply.
  */
-export function getReplicaSync(
+export function isOutOfSync(
+  sync: ShardSync | undefined,
   replica: BackendInfo | null,
   master: BackendInfo | null,
-): ReplicaSyncStatus {
-  const status = master?.role === 'master' ? master.status : null;
-  return {
-    isSyncUnconfirmed: replica?.role === 'replica' && replica.status?.lastInSyncAgoMs === null,
-    // A master that is down accepts no writes, so the replica falls no further behind.
-    behindMs: Math.max(0, (status?.lastInSyncAgoMs ?? 0) - (status?.downForMs ?? 0)),
-  };
+): boolean {
+  if (isUnmanaged(replica) || isUnmanaged(master)) return replica?.status?.hasSynced === false;
+  const runId = replica?.status?.runId ?? sync?.replicaRunId;
+  return sync?.state !== 'in-sync' || runId !== sync.replicaRunId;
+}
+
+/** Checks for a proxy that uses no leases. Those of undermoon 0.6 report no status at all. */
+export function isUnmanaged(info: BackendInfo | null): boolean {
+  return info !== null && (info.status === null || info.status.mode === 'unmanaged');
 }

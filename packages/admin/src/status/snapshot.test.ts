@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest';
 
 import { parseMigrationProgress, findMigrationProgress } from '../migrations/migration-progress.ts';
+import { findLeaseWarnings } from './redundancy.ts';
 import {
   findBrokerProblem,
   findCoordinatorProblem,
@@ -98,21 +99,27 @@ describe('findClusterProblems', () => {
     expect(getProxyHealth(snapshot.proxies[0]!)).toBe('replica out of sync');
   });
 
-  it('reports a replica that cannot be promoted yet', () => {
-    const snapshot = withProxy(0, {}, 1, { isSyncUnconfirmed: true });
+  it('reports a connected replica that the broker would not promote', () => {
+    const snapshot = withProxy(0, {}, 1, { isOutOfSync: true });
     expect(findClusterProblems(snapshot, DEMO)).toEqual([
-      'Redis server h:12 is not confirmed in sync yet and cannot be promoted',
-    ]);
-  });
-
-  it('reports a connected replica that lags', () => {
-    expect(findClusterProblems(withProxy(0, {}, 1, { behindMs: 10_000 }), DEMO)).toEqual([]);
-    const snapshot = withProxy(0, {}, 1, { behindMs: 22_100 });
-    expect(findClusterProblems(snapshot, DEMO)).toEqual([
-      'Redis server h:12 lags behind h:21 by 22 s and cannot be promoted. ' +
-        'Check its load and the network between them',
+      'Redis server h:12 is out of sync with h:21 and cannot be promoted until it has caught up',
     ]);
     expect(getProxyHealth(snapshot.proxies[0]!)).toBe('replica out of sync');
+  });
+
+  it('reports a master that has no lease and is not solo', () => {
+    const snapshot = withProxy(0, {}, 0, { mode: 'waiting' });
+    expect(findClusterProblems(snapshot, DEMO)).toEqual([
+      expect.stringMatching(/^Redis server h:11 is not serving: it has no lease/),
+    ]);
+    expect(getProxyHealth(snapshot.proxies[0]!)).toBe('not serving');
+  });
+
+  it('warns about proxies that use no leases', () => {
+    expect(findLeaseWarnings(healthyCluster())).toEqual([]);
+    expect(findLeaseWarnings(withProxy(0, {}, 0, { mode: 'unmanaged' }))).toEqual([
+      { code: 'NO_LEASES', message: expect.stringContaining('proxy h:1, so a network partition') },
+    ]);
   });
 
   it.each([
@@ -175,34 +182,31 @@ describe('findClusterProblems', () => {
 
   it('reports coordinators that suspended failover after a mass failure', () => {
     expect(describeMassFailures(healthyCluster())).toEqual([]);
-    const massFailures = [
-      { reporter: 'h:9', what: 'proxies', failing: 5, targets: 6 },
-      { reporter: 'h:8', what: 'masters', failing: 4, targets: 4 },
-    ] as const;
-    const [proxies, masters] = describeMassFailures({ ...healthyCluster(), massFailures });
+    const massFailures = [{ reporter: 'h:9', what: 'proxies', failing: 5, targets: 6 }] as const;
+    const [proxies] = describeMassFailures({ ...healthyCluster(), massFailures });
     expect(proxies).toMatch(
       /^coordinator h:9 has suspended failover: 5 of 6 proxies are unreachable, .* Restart the proxies/,
     );
-    expect(masters).toMatch(
-      /^coordinator h:8 has suspended failover: 4 of 4 proxies with masters report a master down/,
-    );
   });
 
-  it('reports a blocked failover with its reason, time and override command', () => {
+  it('reports a blocked failover with its reason, its cost and the command to force it', () => {
     const blocked = {
       address: address('h:1'),
       cluster: DEMO,
       survivor: address('h:2'),
-      reason: 'COPY_OLD',
-      message: 'the replica h:22 lacks 20 s; by force, what only h:11 has would be lost',
+      node: address('h:11'),
+      reason: 'REPLICA_OUT_OF_SYNC',
+      message: 'the replica h:22 is not in sync with h:11',
+      loss: 'the writes since noon',
+      command: 'undermoon proxy failover h:1 --force',
       since: 1_700_000_000,
     } as const;
     expect(
       findClusterProblems({ ...withProxy(0, { epoch: null }), blocked: [blocked] }, DEMO),
     ).toEqual([
-      'failover from h:1 to h:2 blocked since 2023-11-14T22:13:20Z ' +
-        '(COPY_OLD): the replica h:22 lacks 20 s; ' +
-        'by force, what only h:11 has would be lost. Restart h:1 if it still has its data, or run "undermoon proxy failover h:1 --force"',
+      'failover of master h:11 blocked since 2023-11-14T22:13:20Z (REPLICA_OUT_OF_SYNC): ' +
+        'the replica h:22 is not in sync with h:11. Bring h:11 and its proxy back if they still have the data. ' +
+        'Otherwise run "undermoon proxy failover h:1 --force", which loses the writes since noon',
       'proxy h:1 is unreachable',
     ]);
   });

@@ -1,5 +1,5 @@
 import type { SuspendedReporter, BlockedFailover } from '@undermoon/broker-api/client';
-import type { ClusterName, NodeAddress, Role } from '@undermoon/cluster-meta';
+import type { ClusterName, NodeAddress, Role, ServingMode } from '@undermoon/cluster-meta';
 
 import { type MigrationProgress, findMigrationProgress } from '../migrations/migration-progress.ts';
 import type { NodeMigration } from '../slot-ranges.ts';
@@ -31,10 +31,10 @@ export interface NodeStatus {
   readonly hasSaveError: boolean;
   /** It has reached `maxmemory` with the `noeviction` policy. */
   readonly isFull: boolean;
-  /** It is a replica that has not yet been confirmed in sync, so it cannot be promoted. */
-  readonly isSyncUnconfirmed: boolean;
-  /** Replication lag; 0 for a master, and if it is not reported. */
-  readonly behindMs: number;
+  /** It is a replica that the broker would not promote, because it may lack acknowledged writes. */
+  readonly isOutOfSync: boolean;
+  /** How its proxy serves it. `null` if the proxy did not reply or does not know the server. */
+  readonly mode: ServingMode | null;
   /** `null` if the server did not reply. */
   readonly replication: Replication | null;
 }
@@ -127,7 +127,7 @@ function getCondition(proxy: ProxyStatus): ProxyHealth {
   if (proxy.cluster === null) return proxy.nodes.some(isUnresponsive) ? 'Redis down' : 'ok';
   if (proxy.epoch < proxy.desiredEpoch) return 'behind';
   if (proxy.requiresAuth) return 'auth required';
-  if (proxy.coveredSlots !== SLOT_COUNT) return 'not serving';
+  if (proxy.coveredSlots !== SLOT_COUNT || proxy.nodes.some(isWaiting)) return 'not serving';
   if (proxy.isReplicaAddressUp === false) return 'replica port down';
   if (proxy.nodes.some(({ requiresAuth }) => requiresAuth)) return 'auth required';
   if (proxy.nodes.some((node) => findReplicationProblem(node) !== null))
@@ -178,17 +178,11 @@ export function findCoordinatorProblem({ proxies }: Snapshot): string | null {
 
 /** Explains, per coordinator, why it has suspended failover and what to do. */
 export function describeMassFailures({ massFailures }: Snapshot): string[] {
-  return massFailures.map(({ reporter, what, failing, targets }) => {
-    const count = `${failing} of ${targets} proxies`;
-    const cause =
-      what === 'proxies'
-        ? `${count} are unreachable, so the coordinator itself may be partitioned. Restart the proxies or restore connectivity`
-        : `${count} with masters report a master down, which suggests a common cause. Fix it and restart the Redis servers`;
-    return (
-      `coordinator ${reporter} has suspended failover: ${cause}. ` +
-      'If a proxy is permanently lost and its partner is reachable, run "undermoon proxy failover <address>"'
-    );
-  });
+  return massFailures.map(
+    ({ reporter, failing, targets }) =>
+      `coordinator ${reporter} has suspended failover: ${failing} of ${targets} proxies are unreachable, so the coordinator itself may be partitioned. ` +
+      'Restart the proxies or restore connectivity. If a proxy is permanently lost and its partner is reachable, run "undermoon proxy failover <address>"',
+  );
 }
 
 /** Lists the problems of a cluster, one sentence each: availability problems, and masters that are out of memory. */
@@ -225,17 +219,12 @@ export function findAvailabilityProblems(snapshot: Snapshot, cluster: ClusterNam
   ];
 }
 
-/** Returns the command that forces a blocked failover, at the risk of data loss. */
-export function formatForceCommand({ address }: BlockedFailover): string {
-  return `undermoon proxy failover ${address} --force`;
-}
-
 function describeBlockedFailover(failover: BlockedFailover): string {
-  const { address, survivor, reason, message, since } = failover;
+  const { node, reason, message, loss, command, since } = failover;
   const time = new Date(since * 1000).toISOString().replace('.000', '');
   return (
-    `failover from ${address} to ${survivor} blocked since ${time} (${reason}): ${message}. Restart ${address} if it still has its data, or run ` +
-    `"${formatForceCommand(failover)}"`
+    `failover of master ${node} blocked since ${time} (${reason}): ${message}. Bring ${node} and its proxy back if they still have the data. ` +
+    `Otherwise run "${command}", which loses ${loss}`
   );
 }
 
@@ -257,9 +246,21 @@ function findProxyProblems(proxy: ProxyStatus): string[] {
   for (const node of proxy.nodes) {
     const problem = findReplicationProblem(node);
     if (problem !== null) problems.push(`Redis server ${node.address} ${problem}`);
+    else if (isWaiting(node)) problems.push(describeWaitingMaster(node));
     if (node.hasSaveError) problems.push(describeSaveError(proxy, node));
   }
   return problems;
+}
+
+function isWaiting({ mode, replication, slotCount }: NodeStatus): boolean {
+  return mode === 'waiting' && replication?.role === 'master' && slotCount > 0;
+}
+
+function describeWaitingMaster({ address, peer }: NodeStatus): string {
+  return (
+    `Redis server ${address} is not serving: it has no lease from the proxy of its replica ${peer}, and no confirmation from the broker that it may serve solo. ` +
+    'Check that a coordinator can reach its proxy'
+  );
 }
 
 function describeSaveError(proxy: ProxyStatus, { address, slotCount }: NodeStatus): string {
@@ -280,16 +281,10 @@ export function findReplicationProblem(node: NodeStatus): string | null {
     return `replicates from ${actual.masterAddress ?? 'no master'}, expected ${node.peer ?? 'no master'}`;
   }
   if (!actual.isLinkUp) return `is not yet in sync with ${node.peer}`;
-  if (node.isSyncUnconfirmed) return 'is not confirmed in sync yet and cannot be promoted';
-  if (node.behindMs <= MAX_REPLICA_LAG_MS) return null;
-  return (
-    `lags behind ${node.peer} by ${Math.round(node.behindMs / 1000)} s and cannot be promoted. ` +
-    'Check its load and the network between them'
-  );
+  return node.isOutOfSync
+    ? `is out of sync with ${node.peer} and cannot be promoted until it has caught up`
+    : null;
 }
-
-/** The default `redis_copy_gap`. A replica with more lag is not promoted automatically. */
-const MAX_REPLICA_LAG_MS = 10_000;
 
 /** A slot migration in progress. */
 export interface RunningMigration {

@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { setTimeout as wait } from 'node:timers/promises';
 import { requestBroker, clusterDocument } from '@undermoon/e2e/broker-http';
-import { untilReplicasFresh, untilHealthy } from '@undermoon/e2e/cluster-state';
+import { untilHealthy } from '@undermoon/e2e/cluster-state';
 import { startTestCluster } from '@undermoon/e2e/test-cluster';
 import type { LocalCluster } from '@undermoon/local-cluster';
 import { RawClient, slotTags, until } from '@undermoon/testkit';
@@ -151,7 +151,6 @@ async function measure(contents: Contents): Promise<Round> {
   try {
     const owners = await fill(cluster, contents);
     await untilHealthy(cluster, READY_MS);
-    await untilReplicasFresh(cluster, READY_MS);
     const tags = slotTags();
     const randomKey = (): { slot: number; key: string } => {
       const slot = Math.floor(Math.random() * tags.length);

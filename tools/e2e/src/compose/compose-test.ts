@@ -3,7 +3,6 @@ import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { until } from '@undermoon/testkit';
 import { PreloadedKeys } from '../chaos/preloaded-keys.ts';
-import { areReplicasFresh } from '../cluster-state.ts';
 import { openIoredis } from '../ioredis-client.ts';
 import { startHostFaultWriter } from '../writers.ts';
 import { ComposeProject, type ComposeTool } from './compose-project.ts';
@@ -117,9 +116,7 @@ async function untilHealthy(project: ComposeProject): Promise<void> {
     const { clusters, proxies } = fetchStatus(project);
     const problems = clusters.flatMap((cluster) => cluster.problems);
     if (problems.length > 0) throw new Error(problems.join('; '));
-    if (!clusters.some((cluster) => cluster.isHealthy)) return false;
-    const members = proxies.filter(({ cluster }) => cluster !== null);
-    return areReplicasFresh(members.map(({ address }) => `127.0.0.1:${address.split(':')[1]}`));
+    return clusters.some((cluster) => cluster.isHealthy);
   };
   await until('the cluster is healthy', isHealthy, { timeoutMs: START_MS, intervalMs: 500 });
 }

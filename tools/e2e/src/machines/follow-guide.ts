@@ -3,7 +3,7 @@ import path from 'node:path';
 import { findEngine, findEtcd } from '@undermoon/testkit';
 import { LAB_DIR } from '../chaos/enter-lab.ts';
 import { Network } from '../chaos/network.ts';
-import { untilReplicasFresh, untilHealthy } from '../cluster-state.ts';
+import { untilHealthy } from '../cluster-state.ts';
 import { lastLines } from '../last-lines.ts';
 import { programFile, type ProgramName } from '../programs.ts';
 import { startHostFaultWriter } from '../writers.ts';
@@ -40,7 +40,6 @@ export async function followGuide(): Promise<void> {
   const cluster = { brokerUrl: `http://${ips[2]}:7799`, name: 'demo' };
   const untilReady = async (): Promise<void> => {
     await untilHealthy(cluster, START_MS);
-    await untilReplicasFresh(cluster, START_MS);
   };
   try {
     await setUp(readGuide(page), machines, untilReady);

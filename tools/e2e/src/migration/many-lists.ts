@@ -1,7 +1,7 @@
 import type { LocalCluster, LocalProcess, LocalProxy } from '@undermoon/local-cluster';
 import { getReplyText } from '@undermoon/resp';
 import { CheckedWriter, until, within } from '@undermoon/testkit';
-import { untilReplicasFresh, untilHealthy } from '../cluster-state.ts';
+import { untilHealthy } from '../cluster-state.ts';
 import { openIoredis } from '../ioredis-client.ts';
 import { queryNode } from '../query-node.ts';
 import { openNodeRedis } from '../node-redis-client.ts';
@@ -144,5 +144,4 @@ async function untilServed(cluster: LocalCluster, pushers: CheckedWriter): Promi
 
 async function untilRecovered(cluster: LocalCluster): Promise<void> {
   await untilHealthy(cluster, WAIT_MS);
-  await untilReplicasFresh(cluster, WAIT_MS);
 }

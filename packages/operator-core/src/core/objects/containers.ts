@@ -10,12 +10,6 @@ export type Variables = Readonly<Record<string, string | Json>>;
 export const PASSWORD_KEYS = ['broker-token', 'control-password', 'redis-password'] as const;
 
 /**
- * Time for which proxies keep serving without a lease renewal. Broker responses depend on the API server, which can
- * be slow briefly.
- */
-export const LEASE_MS = 5000;
-
-/**
  * Without a CPU request, containers starve on a busy node: proxies miss lease renewals and replicas lag. The
  * request is small because it is also reserved on idle nodes.
  */

@@ -10,7 +10,6 @@ import {
 } from '../names.ts';
 import type { Undermoon } from '../resource.ts';
 import {
-  LEASE_MS,
   buildContainerDefaults,
   buildEnv,
   wildcardAddress,
@@ -141,7 +140,6 @@ function buildCoordinatorDeployment(resource: Undermoon): KubernetesObject {
       UNDERMOON_BROKER_ADDRESS: brokerAddresses(resource).join(','),
       UNDERMOON_REPORTER_ID: fieldRef('metadata.name'),
       UNDERMOON_AUTO_RECOVER_EPOCHS: 'true',
-      UNDERMOON_LEASE: String(LEASE_MS),
       UNDERMOON_BROKER_TOKEN: passwordRef(resource, 'broker-token'),
       UNDERMOON_CONTROL_PASSWORD: passwordRef(resource, 'control-password'),
     }),

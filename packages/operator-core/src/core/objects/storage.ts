@@ -14,7 +14,6 @@ import {
 } from '../names.ts';
 import type { Undermoon } from '../resource.ts';
 import {
-  LEASE_MS,
   buildContainerDefaults,
   buildEnv,
   wildcardAddress,
@@ -145,7 +144,6 @@ function proxyContainer(resource: Undermoon): Json {
       ...(passwordSecret === undefined
         ? {}
         : { UNDERMOON_PASSWORD: { secretKeyRef: { name: passwordSecret, key: 'password' } } }),
-      UNDERMOON_REPLICA_ACK_TIMEOUT: String(LEASE_MS + 1000),
       // Used by the drain command in the preStop hook.
       UNDERMOON_BROKER: `http://${serviceHost(resource, getObjectNames(resource).broker)}:${PORTS.broker}`,
       UNDERMOON_BROKER_TOKEN: passwordRef(resource, 'broker-token'),
