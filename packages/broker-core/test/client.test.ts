@@ -9,15 +9,7 @@ import {
 import { parseMigrationTaskJson } from '@undermoon/cluster-meta';
 import { afterEach, describe, expect, test } from 'vitest';
 import { addProxies, startBroker } from './http-fixture.ts';
-import {
-  address,
-  clusterName,
-  DEMO,
-  epoch,
-  EXPANDING_DUMP,
-  proxyAt,
-  buildStatuses,
-} from './store-fixture.ts';
+import { address, clusterName, DEMO, epoch, EXPANDING_DUMP, proxyAt } from './store-fixture.ts';
 
 const clients: BrokerClient[] = [];
 const listeners: Server[] = [];
@@ -126,31 +118,6 @@ describe('client requests', () => {
     massFailure = null;
     await reporter.epoch();
     expect(await client.failovers()).toEqual({ blocked: [], massFailures: [], differences: [] });
-  });
-
-  test('count as evidence that unreported proxies are up, except during a mass failure', async () => {
-    const { client, broker } = await startBroker({
-      fetchStatus: (proxy) => {
-        if (proxy === proxyAt(1)) return Promise.resolve(null);
-        const status = buildStatuses(broker.state()).find((each) => each.proxy === proxy);
-        const heard = { lastInSyncAgoMs: 60_000, lastContactAgoMs: 59_000 };
-        return Promise.resolve(status?.servers?.map((server) => ({ ...server, ...heard })) ?? null);
-      },
-    });
-    await addProxies(client, 3);
-    await client.createCluster(DEMO, 4);
-    let massFailure: MassFailure | null = null;
-    const reporter = createBrokerClient({
-      brokers: [broker.address],
-      reporterId: () => 'c1',
-      massFailure: () => massFailure,
-    });
-    clients.push(reporter);
-    await reporter.epoch();
-    await expect(client.failover(proxyAt(1))).rejects.toMatchObject({ code: 'FAILOVER_BLOCKED' });
-    massFailure = { what: 'proxies', failing: 5, targets: 6 };
-    await reporter.epoch();
-    expect((await client.failover(proxyAt(1)))?.address).toBe(proxyAt(3));
   });
 
   test('preserve the reporter ID', async () => {

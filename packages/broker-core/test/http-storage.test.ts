@@ -177,12 +177,16 @@ describe('faults', () => {
     expect((await ask('GET', '/api/v3/epoch')).json).toMatchObject({ error: 'EXTERNAL' });
   });
 
-  test('serves reads from memory within readAgeMsMax', async () => {
-    const { client } = await start({ readAgeMsMax: 60_000 });
+  test('serves reads from memory within readAgeMsMax, except documents for coordinators', async () => {
+    const { client, ask } = await start({ readAgeMsMax: 60_000 });
     await addProxies(client, 1);
     const before = store.calls.length;
     for (let n = 0; n < 20; n++) assert.equal(await client.epoch(), 1);
     expect(store.calls.length).toBe(before);
+    await ask('GET', '/api/v3/proxies/meta/10.0.0.1:6001', undefined, {
+      'undermoon-reporter': 'c1',
+    });
+    expect(store.calls.length).toBe(before + 1);
   });
 
   test('reports a store that returns no version', async () => {

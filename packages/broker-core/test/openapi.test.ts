@@ -69,6 +69,17 @@ const proxyBody = (n: number): object => ({
   nodes: [`10.0.0.${n}:7001`, `10.0.0.${n}:7002`],
 });
 
+const EXPAND = {
+  id: 'a-1',
+  kind: 'expand',
+  proxy_address: '10.0.0.1:6001',
+  master: '10.0.0.1:7001',
+  replica: '10.0.0.2:7002',
+  version: 0,
+  master_run_id: 'run-10-0-0-1-7001',
+  replica_run_id: 'run-10-0-0-2-7002',
+};
+
 // Calls every route successfully at least once, and most of them once with an error.
 const CALLS: readonly Call[] = [
   ['health', 200],
@@ -101,6 +112,9 @@ const CALLS: readonly Call[] = [
   ['changeClusterConfig', 400, DEMO, { migration_scan_count: '0' }],
   ['changeClusterConfig', 400, DEMO, { split_commands: 'yes' }],
   ['balanceCluster', 200, DEMO],
+  ['syncShards', 400, {}, { requests: [{}] }],
+  // From here on, the responses include the record of a shard.
+  ['syncShards', 200, {}, { requests: [EXPAND] }],
   ['proxyAddresses', 200],
   ['proxy', 200, { address: '10.0.0.1:6001' }],
   ['proxy', 200, { address: '10.0.0.8:6001' }],
@@ -194,8 +208,8 @@ describe('the OpenAPI document', () => {
   });
 
   test("matches a real broker's responses on every route", async () => {
-    // In the first failover, neither the proxy nor its partner responds.
-    let failuresLeft = 2;
+    // In the first failover, the partner does not respond.
+    let failuresLeft = 1;
     const running: RunningBroker = await startBroker({
       fetchEpoch: () => Promise.resolve(null),
       fetchStatus: (proxy) => {

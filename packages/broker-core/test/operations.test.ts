@@ -198,33 +198,32 @@ describe('the audit log', () => {
   });
 
   test('records a blocked failover once a minute and when its reason changes', async () => {
-    let partner: 'silent' | 'without-copy' = 'silent';
+    let partner: 'unreachable' | 'not-synced' = 'unreachable';
     const running = await startBroker({
       fetchStatus: (proxy) => {
         const status = buildStatuses(running.broker.state()).find((each) => each.proxy === proxy);
-        const servers =
-          status?.servers?.map((server) => ({ ...server, lastInSyncAgoMs: null })) ?? null;
-        return Promise.resolve(partner === 'silent' ? null : servers);
+        const servers = status?.servers?.map((server) => ({ ...server, hasSynced: false })) ?? null;
+        return Promise.resolve(partner === 'unreachable' ? null : servers);
       },
     });
     const { client, clock } = running;
     await addProxies(client, 3);
     await client.createCluster(DEMO, 4);
-    const askFor = async (seconds: number): Promise<void> => {
+    const retryFor = async (seconds: number): Promise<void> => {
       for (let n = 0; n < seconds; n++) {
         const asked = client.failover(proxyAt(1));
         await expect(asked).rejects.toMatchObject({ code: 'FAILOVER_BLOCKED' });
         clock.pass(1);
       }
     };
-    await askFor(70);
-    partner = 'without-copy';
-    await askFor(5);
+    await retryFor(70);
+    partner = 'not-synced';
+    await retryFor(5);
     const entries = (await audit(running, '?command=failover')).toReversed();
     expect(entries).toMatchObject([
       { outcome: 'FAILOVER_BLOCKED', detail: 'reason=PARTNER_DOWN' },
       { outcome: 'FAILOVER_BLOCKED', detail: 'reason=PARTNER_DOWN repeated=59' },
-      { outcome: 'FAILOVER_BLOCKED', detail: 'reason=COPY_UNKNOWN repeated=9' },
+      { outcome: 'FAILOVER_BLOCKED', detail: 'reason=REPLICA_OUT_OF_SYNC repeated=9' },
     ]);
   });
 

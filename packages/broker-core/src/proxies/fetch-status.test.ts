@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { createServer, type Server } from 'node:net';
-import { afterEach, describe, expect, test } from 'vitest';
+import { afterEach, expect, test } from 'vitest';
 import { address } from '../../test/store-fixture.ts';
 import { fetchStatus, collectStatuses } from './fetch-status.ts';
 
@@ -36,64 +36,40 @@ function node(...lines: readonly string[]): string {
 const NODE = address('10.0.0.1:7001');
 const ORIGINAL = ['cluster:demo', 'role:replica', `node_address:${NODE}`, 'master:a:1@b:1'];
 const MASTER = ['cluster:demo', 'role:master', 'node_address:10.0.0.1:7002', 'replica:a:2@b:1'];
-const buildReply = (...reported: readonly string[]): string =>
-  `*2\r\n${node(...MASTER, 'state:ok', 'down_for_ms:7', 'last_in_sync_ago_ms:20')}${node(...ORIGINAL, ...reported)}`;
-const reported = (
-  link: string,
-  state: string,
-  downForMs: number,
-  lastInSyncAgoMs: number,
-): string =>
-  buildReply(
-    `link:${link}`,
-    `state:${state}`,
-    `down_for_ms:${downForMs}`,
-    `last_in_sync_ago_ms:${lastInSyncAgoMs}`,
-  );
+const LINKED = ['link:connected', 'state:ok', 'down_for_ms:0'];
 
 const REPLICA = {
   node: NODE,
   master: 'a:1',
-  reportsHealth: true,
-  downForMs: 0,
-  lastInSyncAgoMs: 12,
+  isManaged: true,
+  isUp: true,
+  runId: null,
+  hasSynced: false,
+  isLinked: true,
+  keyCount: null,
 };
 
 async function fetchFromFake(...parts: readonly string[]): ReturnType<typeof fetchStatus> {
   return fetchStatus(address(await startFakeProxy(...parts)));
 }
 
-describe('the reported status of a replica', () => {
-  test.each([
-    ['that it is in sync', reported('connected', 'ok', 0, 12), { isFollowing: true }],
-    ['that its link is down', reported('down', 'link-down', 0, 12), { isFollowing: false }],
-    ['that it is out of reach', reported('none', 'x', 9, 12), { isFollowing: false, downForMs: 9 }],
-    [
-      'when it last heard of the master, and how much it has',
-      buildReply(
-        'link:down',
-        'state:link-down',
-        'down_for_ms:0',
-        'last_in_sync_ago_ms:12',
-        'last_contact_ago_ms:5',
-        'keys:7',
-      ),
-      { isFollowing: false, lastContactAgoMs: 5, keyCount: 7, restartedEmpty: false },
-    ],
-    ['no copy', reported('connected', 'ok', 0, -1), { isFollowing: true, lastInSyncAgoMs: null }],
-    [
-      'nothing, like one of undermoon 0.6',
-      buildReply(),
-      { isFollowing: true, reportsHealth: false, lastInSyncAgoMs: null },
-    ],
-  ])('%s', async (_, reply, expected) => {
-    const statuses = [
-      { node: '10.0.0.1:7002', master: null, downForMs: 7, lastInSyncAgoMs: 20 },
-      { ...REPLICA, ...expected },
-    ];
-    expect(await fetchFromFake(reply)).toMatchObject(statuses);
-    expect(await fetchFromFake(...reply.split(/(?<=[\r*:])/))).toMatchObject(statuses);
-  });
+test.each([
+  [
+    [...LINKED, 'mode:replica', 'run_id:r', 'has_synced:1', 'keys:7'],
+    { runId: 'r', hasSynced: true, keyCount: 7 },
+  ],
+  [[...LINKED, 'mode:unmanaged'], { isManaged: false }],
+  [[...LINKED, 'loading:1'], { isUp: false }],
+  [['link:down', 'state:link-down', 'down_for_ms:0'], { isLinked: false }],
+  [['down_for_ms:9'], { isLinked: false, isUp: false }],
+  // undermoon 0.6.2 reports no status.
+  [[], { isManaged: false, hasSynced: true }],
+])('converts the status %j', async (lines, expected) => {
+  const reply = `*2\r\n${node(...MASTER)}${node(...ORIGINAL, ...lines)}`;
+  expect(await fetchFromFake(...reply.split(/(?<=[\r*:])/))).toMatchObject([
+    { node: '10.0.0.1:7002', master: null },
+    { ...REPLICA, ...expected },
+  ]);
 });
 
 test('a proxy without metadata has no servers', async () => {
@@ -135,15 +111,15 @@ test('returns null for an unreachable proxy', async () => {
 });
 
 test('queries each proxy once, with limited concurrency', async () => {
-  let [asked, askedMost] = [0, 0];
+  let [inFlight, inFlightMax] = [0, 0];
   const proxies = Array.from({ length: 200 }, (_, n) => address(`10.1.0.${n}:6001`));
   const statuses = await collectStatuses([...proxies, ...proxies], async () => {
-    asked += 1;
-    askedMost = Math.max(askedMost, asked);
+    inFlight += 1;
+    inFlightMax = Math.max(inFlightMax, inFlight);
     await Promise.resolve();
-    asked -= 1;
+    inFlight -= 1;
     return null;
   });
   expect(statuses).toEqual(proxies.map((proxy) => ({ proxy, servers: null })));
-  expect(askedMost).toBeLessThanOrEqual(64);
+  expect(inFlightMax).toBeLessThanOrEqual(64);
 });
