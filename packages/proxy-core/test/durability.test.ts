@@ -1,44 +1,13 @@
-import { DEFAULT_CLUSTER_CONFIG, type Durability } from '@undermoon/cluster-meta';
-import { type LogFields, silentLogger } from '@undermoon/runtime';
+import type { Durability } from '@undermoon/cluster-meta';
 import { RawClient, type RedisServer } from '@undermoon/testkit';
 import { expect, onTestFinished, test } from 'vitest';
-import type { ProxyServer, ProxyServerOptions } from '../src/index.ts';
-import { buildMetadata, type Pair } from './replicated.ts';
-import { query, put, formatReply, useReplicated } from './use-replicated.ts';
+import { ManagedShard } from './lease/managed-shard.ts';
+import { begin, DEMOTED, LEASE, type Shard, SOLO, startShard } from './permits.ts';
+import { query, formatReply, useReplicated } from './use-replicated.ts';
 
-const { servers, startProxy, keep } = useReplicated();
+const replicated = useReplicated({ replicaAckTimeoutMs: 60_000 });
 
-interface Setup {
-  readonly proxy: ProxyServer;
-  readonly replicaProxy: ProxyServer;
-  readonly master: RedisServer;
-  readonly replica: RedisServer;
-  readonly client: RawClient;
-  readonly setDurability: (durability: Durability) => void;
-}
-
-/** Starts a master with a synchronized replica, in a cluster that requires replica acknowledgements. */
-async function startSetup(
-  durability: Durability,
-  options: ProxyServerOptions = {},
-): Promise<Setup> {
-  const [master, replica] = servers;
-  if (master === undefined || replica === undefined) throw new TypeError('there are four servers');
-  const [proxy, replicaProxy] = [await startProxy(options), await startProxy()];
-  const pair: Pair = { master, replica, proxy, replicaProxy, slots: [[0, 16_383]] };
-  let epoch = 0;
-  const setDurability = (mode: Durability): void => {
-    epoch++;
-    for (const each of [proxy, replicaProxy]) {
-      const clusterConfig = { ...DEFAULT_CLUSTER_CONFIG, durability: mode };
-      each.setMetadata({ ...buildMetadata(each, [pair], epoch), clusterConfig });
-    }
-  };
-  setDurability(durability);
-  await put(pair, 'first', '1');
-  const client = keep(await RawClient.connect(proxy.address));
-  return { proxy, replicaProxy, master, replica, client, setDurability };
-}
+const MAYBE_EXECUTED = /may have been executed/;
 
 /**
  * Suspends a server without closing its connections. It resumes when the returned function is called or the test
@@ -51,94 +20,141 @@ function freeze(server: RedisServer): () => void {
   return thaw;
 }
 
-test('acknowledges a write only after the replica has it', async () => {
-  const options = { replicaAckTimeoutMs: 60_000 };
-  const { client, replica, master } = await startSetup('replicated', options);
-  expect(await query(client, 'SET a 1')).toBe('OK');
-  const thaw = freeze(replica);
-  const seen: string[] = [];
-  const write = client.command('INCR', 'a').then((reply) => seen.push(formatReply(reply)));
-  const direct = keep(await RawClient.connect(master.address));
-  // The master has executed the write and is blocked in WAIT.
-  await expect.poll(() => query(direct, 'INFO clients')).toContain('blocked_clients:1\r\n');
-  expect(seen).toEqual([]);
-  thaw();
-  await write;
-  expect(seen).toEqual(['2']);
-});
-
-test('acknowledges writes after a timeout without a replica, and waits again once it is back', async () => {
-  const lines: string[] = [];
-  const logger = {
-    ...silentLogger,
-    info: (_: LogFields, message: string) => void lines.push(message),
-  };
-  const options = { replicaAckTimeoutMs: 200, logger };
-  const { client, replica } = await startSetup('replicated', options);
-  const thaw = freeze(replica);
-  expect(await query(client, 'SET a 1')).toBe('OK');
-  // Later writes do not wait for the timeout again.
-  expect(await query(client, 'SET a 2')).toBe('OK');
-  expect(await query(client, 'INFO undermoon')).toContain('replica_acks_missed:1\r\n');
-  thaw();
-  await expect
-    .poll(() => lines)
-    .toContain('replica recovered; writes wait for its acknowledgement again');
-});
-
-test('does not add up the timeouts of overlapping writes without a replica', async () => {
-  const { client, proxy, replica } = await startSetup('replicated', { replicaAckTimeoutMs: 200 });
-  const other = keep(await RawClient.connect(proxy.address));
-  await replica.kill();
-  const writes = 20;
-  for (let sent = 0; sent < writes; sent++) {
-    await client.send('INCR a\r\n');
-    // Make sure that WAIT is sent for one write before the next write is sent.
-    await query(other, 'GET other');
-    if (sent > 0) expect(formatReply(await client.reply())).toBe(`${sent}`);
-  }
-  expect(formatReply(await client.reply())).toBe(`${writes}`);
-  const missed = /replica_acks_missed:(\d+)/.exec(await query(other, 'INFO undermoon'))?.[1];
-  expect(Number(missed)).toBeLessThan(writes / 2);
-});
-
-test('does not wait for a replica that shut down cleanly', async () => {
-  const options = { replicaAckTimeoutMs: 60_000 };
-  const { client, replica, replicaProxy } = await startSetup('replicated', options);
-  await replicaProxy.close();
-  await replica.kill('SIGTERM');
-  expect(await query(client, 'SET a 1')).toBe('OK');
-  expect(await query(client, 'INFO undermoon')).toContain('replica_acks_missed:1\r\n');
-});
-
-test('waits for a connected replica even if its proxy has stopped', async () => {
-  const options = { replicaAckTimeoutMs: 60_000 };
-  const { client, master, replica, replicaProxy } = await startSetup('replicated', options);
-  await replicaProxy.close();
-  const thaw = freeze(replica);
-  const write = client.command('INCR', 'a');
-  const direct = keep(await RawClient.connect(master.address));
+/** Waits until the proxy has seen a probe fail and has sent another. */
+async function awaitRetry({ direct }: Shard): Promise<void> {
   await direct.command('CONFIG', 'RESETSTAT');
-  // WAIT was sent more than once.
-  await expect.poll(() => query(direct, 'INFO commandstats')).toMatch(/cmdstat_wait:calls=[2-9]/);
+  const twice = /cmdstat_wait:.*calls=(?:[2-9]|\d\d)/;
+  await expect.poll(() => query(direct, 'INFO commandstats'), { timeout: 5000 }).toMatch(twice);
+}
+
+async function countSoloWrites({ client }: Shard): Promise<number> {
+  return Number(/solo_writes:(\d+)/.exec(await query(client, 'INFO undermoon'))?.[1]);
+}
+
+test('acknowledges a write only after the replica has it', async () => {
+  const shard = await startShard(replicated, 'replicated');
+  const thaw = freeze(shard.replica);
+  const write = begin(shard.client, 'INCR a');
+  await awaitRetry(shard);
+  expect(write.replies).toEqual([]);
   thaw();
-  expect(formatReply(await write)).toBe('1');
-  expect(await query(client, 'INFO undermoon')).toContain('replica_acks_missed:0\r\n');
+  expect(await write.done).toBe('1');
+  expect(await countSoloWrites(shard)).toBe(0);
 });
 
-test('acknowledges no write without a replica in strict mode', async () => {
-  const options = { replicaAckTimeoutMs: 200 };
-  const { client, replica } = await startSetup('replicated_strict', options);
+test('acknowledges writes without the replica only while the master is solo', async () => {
+  const shard = await startShard(replicated, 'replicated');
+  const { client, direct, setPermit } = shard;
+  const thaw = freeze(shard.replica);
+  const waiting = begin(client, 'INCR a', 'GET a', 'INCR a');
+  await awaitRetry(shard);
+  setPermit(SOLO);
+  expect(await waiting.done).toBe('2');
+  expect(await query(client, 'INCR a')).toBe('3');
+  expect(await countSoloWrites(shard)).toBe(3);
+  // This write is sent solo, but its reply arrives afterwards.
+  const late = begin(client, 'BLPOP list 0');
+  await expect.poll(() => query(direct, 'CLIENT LIST')).toContain('cmd=blpop');
+  setPermit(LEASE);
+  await query(direct, 'RPUSH list a');
+  await awaitRetry(shard);
+  expect(late.replies).toEqual([]);
+  thaw();
+  expect(await late.done).toBe('[list a]');
+});
+
+test.each([
+  ['replicated', LEASE],
+  ['replicated_strict', SOLO],
+] as const)('fails a write that the replica does not acknowledge in time (%s)', async (durability, permit) => {
+  const { client, replica, setPermit } = await startShard(replicated, durability, { replicaAckTimeoutMs: 200 });
+  setPermit(permit);
   const thaw = freeze(replica);
-  expect(await query(client, 'SET a 1')).toMatch(/may have been executed/);
+  expect(await query(client, 'SET a 1')).toMatch(MAYBE_EXECUTED);
   // Reads are still served.
   expect(await query(client, 'GET a')).toBe('1');
   thaw();
   await expect.poll(() => query(client, 'SET a 2')).toBe('OK');
 });
 
+test.each(['frozen', 'disconnected'])('ignores other replicas while its own is %s', async (fault) => {
+  const shard = await startShard(replicated, 'replicated');
+  const { client, direct, master, replica, setPermit } = shard;
+  expect(await query(client, 'INCR a')).toBe('1');
+  // This one even claims the same port.
+  const other = await shard.connect(replicated.servers[2]!.address);
+  await query(other, `CONFIG SET replica-announce-ip other replica-announce-port ${replica.port}`);
+  await query(other, 'CONFIG SET masteruser default masterauth any');
+  await query(other, `REPLICAOF 127.0.0.1 ${master.port}`);
+  await query(direct, 'INCR b');
+  expect(await query(direct, 'WAIT 2 10000')).toBe('2');
+  expect(await query(client, 'INCR a')).toBe('2');
+  if (fault === 'frozen') freeze(replica);
+  else await replica.kill();
+  const write = begin(client, 'INCR a');
+  await expect.poll(() => query(other, 'GET a')).toBe('3');
+  await awaitRetry(shard);
+  expect(write.replies).toEqual([]);
+  setPermit(SOLO);
+  expect(await write.done).toBe('3');
+});
+
+test.each(['swapdb', 'wait', 'role'])('does not take a denied %s for an acknowledgement', async (command) => {
+  const shard = await startShard(replicated, 'replicated');
+  const thaw = freeze(shard.replica);
+  await query(shard.direct, `ACL SETUSER default -${command}`);
+  const write = begin(shard.client, 'INCR a');
+  await awaitRetry(shard);
+  const early = [...write.replies];
+  await query(shard.direct, `ACL SETUSER default +${command}`);
+  expect(early).toEqual([]);
+  thaw();
+  expect(await write.done).toBe('1');
+});
+
+test.each<[string, (shard: Shard) => unknown]>([
+  ['is demoted', ({ setPermit }) => setPermit(DEMOTED)],
+  ['becomes a replica', ({ direct }) => query(direct, 'REPLICAOF 127.0.0.1 1')],
+  ['dies', ({ master }) => master.kill()],
+])('fails an unreplicated write if the master %s', async (_, fault) => {
+  const shard = await startShard(replicated, 'replicated');
+  freeze(shard.replica);
+  const write = begin(shard.client, 'INCR a');
+  await awaitRetry(shard);
+  await fault(shard);
+  expect(await write.done).toMatch(MAYBE_EXECUTED);
+});
+
+test('keeps waiting for the replica after the master has left the routing table', async () => {
+  const shard = await startShard(replicated, 'replicated');
+  freeze(shard.replica);
+  const write = begin(shard.client, 'INCR a');
+  await awaitRetry(shard);
+  shard.swapRoles(shard.proxy);
+  await awaitRetry(shard);
+  shard.setPermit(DEMOTED);
+  expect(await write.done).toMatch(MAYBE_EXECUTED);
+});
+
+test('fails no write when the replica is lost and the master becomes solo', async () => {
+  const [master, replica] = replicated.servers;
+  const [proxy, replicaProxy] = [await replicated.startProxy(), await replicated.startProxy()];
+  const shard = await ManagedShard.start(
+    { proxy: proxy.address, server: master!.address },
+    { proxy: replicaProxy.address, server: replica!.address },
+    { durability: 'replicated' },
+  );
+  const client = replicated.keep(await RawClient.connect(proxy.address));
+  expect(await query(client, 'INCR a')).toBe('1');
+  freeze(replica!);
+  const t0 = performance.now(); //M
+  expect(await query(client, 'INCR a')).toBe('2');
+  console.log('PAUSE', performance.now() - t0); //M
+  expect(shard.sync.state).toBe('out-of-sync');
+});
+
 test('preserves the order of pipelines, transactions, blocking commands and large replies', async () => {
-  const { client } = await startSetup('replicated');
+  const { client } = await startShard(replicated, 'replicated');
   const large = 'x'.repeat(3_000_000);
   const commands = [
     ['SET', '{t}large', large],
@@ -168,7 +184,7 @@ test('preserves the order of pipelines, transactions, blocking commands and larg
 });
 
 test('can be switched on and off while clients are writing', async () => {
-  const { client, setDurability } = await startSetup('async');
+  const { client, setDurability } = await startShard(replicated, 'async');
   const modes: readonly Durability[] = ['replicated', 'async', 'replicated_strict', 'async'];
   let count = 0;
   for (const mode of modes) {

@@ -17,7 +17,7 @@ import {
 import { ReplyDemux, type ReplyReceiver } from './reply-demux.ts';
 import { Backpressure } from './backpressure.ts';
 import { type ReplyTimeout, getHardTimeoutMs } from './reply-timeout.ts';
-import type { GateWaiter, ServerGate } from './server-gate.ts';
+import type { ConnectionGate, GateWaiter } from './connection-gate.ts';
 import { MAX_BUFFERED_BYTES, UnackedReplies } from './unacked-replies.ts';
 import { type DrainWaiter, DrainWaiters } from './drain-waiters.ts';
 import type { ConnectHandler, ConnectTarget, Transport } from '../sockets/transport.ts';
@@ -75,7 +75,7 @@ export interface BackendOptions extends BackendEndpoint {
   /** Maximum bytes of in-flight commands to retain, so that reads can be resent after a connection loss. */
   readonly resendBytesMax: number;
   /** Enforces the server's permit, or `null` for other proxies and for the proxy's own commands. */
-  readonly gate: ServerGate | null;
+  readonly gate: ConnectionGate | null;
   /** True for a dedicated connection. Its in-flight commands are never resent on a new connection. */
   readonly isDedicated: boolean;
   /** Reading from clients pauses while more than this many bytes are queued for the socket. */

@@ -100,7 +100,9 @@ export class ReplicaAcks implements AckSource, TurnFlush, ReplySink {
   }
 
   countUnreplicated(writeCount: number): void {
-    if (this.#gate.durability !== 'async') this.#options.counters[SOLO_WRITES]! += writeCount;
+    if (this.#gate.durability === 'async') return;
+    const { counters } = this.#options;
+    counters[SOLO_WRITES] = (counters[SOLO_WRITES] ?? 0) + writeCount;
   }
 
   flushTurn(): void {
@@ -199,8 +201,8 @@ export class ReplicaAcks implements AckSource, TurnFlush, ReplySink {
   }
 
   /**
-   * Looks for the shard's replica in a reply to ROLE. A replica with a host name or behind NAT is listed under
-   * another host than in the metadata. In that case, every replica with the right port must have the offset.
+   * Looks for the shard's replica in a reply to ROLE. If its proxy could not set `replica-announce-ip`, it may be
+   * listed under another host than in the metadata. In that case, every replica with the right port must have the offset.
    */
   #hasReplicaReached(role: string, offset: number): boolean {
     let [candidates, reached] = [0, 0];

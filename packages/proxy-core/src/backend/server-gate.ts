@@ -2,6 +2,7 @@ import type { Durability, Epoch, NodeAddress } from '@undermoon/cluster-meta';
 import type { DataLoop } from '../event-loop/data-loop.ts';
 import type { PermitView } from '../event-loop/server-permits.ts';
 import type { RoutingTable } from '../routing/routing-table.ts';
+import type { ConnectionGate, GateWaiter } from './connection-gate.ts';
 import { ReplicaAcks, type ReplicaAcksOptions } from './replica-acks.ts';
 
 /** How often the permit is read while something waits for it. Changes arrive through shared memory, without an event. */
@@ -10,21 +11,11 @@ const POLL_MS = 4;
 /** What the routing table says about a server. */
 type Listing = 'master' | 'replica' | 'none';
 
-/** A connection whose commands or replies wait for the permit. */
-export interface GateWaiter {
-  /** Number of commands that have reached the server, and whose replies have not been delivered. */
-  readonly sentCount: number;
-  /** Sends the held commands and delivers the held replies. */
-  resume(): void;
-  /** Closes the connection. Commands that were never sent are routed again. */
-  abort(loss: 'lost' | 'timeout'): void;
-}
-
 /**
  * Enforces the permit of one local server on one event loop. Every connection that carries client commands asks the
  * gate before it writes a batch and before it delivers replies, and waits here while the gate is closed.
  */
-export class ServerGate {
+export class ServerGate implements ConnectionGate {
   readonly acks: ReplicaAcks;
   durability: Durability = 'async';
   /** True once the wait has run out. Commands then fail immediately until the permit returns. */
@@ -37,6 +28,8 @@ export class ServerGate {
   #epoch = 0;
   /** The master was yielded to another proxy, and must not be used before the table has this epoch. */
   #yieldedUntilEpoch = 0;
+  /** Keeps a former master closed after its permit is deleted, since a slow command may still reply. */
+  #isRetired = false;
   /** When the first connection began to wait, or -1 if the gate has been open since. */
   #closedSinceMs = -1;
   /** The permit's term at the previous poll. */
@@ -52,7 +45,7 @@ export class ServerGate {
 
   /** True if clients may use the server as a master. */
   get isOpen(): boolean {
-    if (this.#epoch < this.#yieldedUntilEpoch) return false;
+    if (this.#isRetired || this.#epoch < this.#yieldedUntilEpoch) return false;
     const { until } = this.#permit;
     return until === Infinity || this.#loop.clock.now() < until;
   }
@@ -82,10 +75,10 @@ export class ServerGate {
   }
 
   useTable({ epoch, config }: RoutingTable, listing: Listing): void {
-    // Replies from a server that has left the table remain subject to its last permit and durability.
+    // Replies from a server that has left the table remain subject to its last durability.
     if (listing !== 'none') {
       this.durability = config.durability;
-      if (epoch !== this.#epoch) this.#permit.acceptDeletion();
+      this.#isRetired = false;
     }
     if (epoch >= this.#yieldedUntilEpoch) this.#yieldedUntilEpoch = 0;
     this.#epoch = epoch;
@@ -93,7 +86,7 @@ export class ServerGate {
   }
 
   tick(): void {
-    this.#permit.refresh();
+    this.#isRetired ||= this.#listing === 'none' && !this.isOpen;
     this.acks.tick(this.#listing === 'master');
   }
 

@@ -69,7 +69,7 @@ export class ServerPermits {
     this.#flush();
   }
 
-  /** Makes the server unrestricted and solo, like every server that is in no shard. See `PermitView.acceptDeletion`. */
+  /** Makes the server unrestricted and solo, like every server that is in no shard. */
   delete(node: NodeAddress): void {
     const record = this.#records.get(node);
     if (record === undefined) return;
@@ -100,8 +100,6 @@ export class ServerPermits {
 export class PermitView {
   readonly #memory: Float64Array;
   readonly #key: number;
-  /** A copy of the record, which outlives its deletion. */
-  readonly #copy = new Float64Array(RECORD_LENGTH);
   #version = -1;
   #record = UNRESTRICTED;
   /** The host hash of a peer that the master has listed under its address in the metadata. */
@@ -110,7 +108,6 @@ export class PermitView {
   constructor(memory: Float64Array, key: number) {
     this.#memory = memory;
     this.#key = key;
-    this.acceptDeletion();
   }
 
   get until(): number {
@@ -144,20 +141,6 @@ export class PermitView {
     return 'exact';
   }
 
-  /** Updates the copy that applies if the permit is deleted. */
-  refresh(): void {
-    for (let field = 0; field < RECORD_LENGTH; field++) this.#read(field);
-  }
-
-  /**
-   * Makes the server unrestricted if its permit has been deleted. Until this call the last permit applies: the roles
-   * arrive before the routing table, so a master that was removed from the cluster may still have clients.
-   */
-  acceptDeletion(): void {
-    this.#copy.set(this.#memory.subarray(UNRESTRICTED, UNRESTRICTED + RECORD_LENGTH));
-    this.refresh();
-  }
-
   #read(field: number): number {
     const memory = this.#memory;
     const version = memory[VERSION] ?? 0;
@@ -165,8 +148,7 @@ export class PermitView {
       this.#version = version;
       this.#record = findRecord(memory, this.#key);
     }
-    if (this.#record !== UNRESTRICTED) this.#copy[field] = memory[this.#record + field] ?? 0;
-    return this.#copy[field] ?? 0;
+    return memory[this.#record + field] ?? 0;
   }
 }
 

@@ -36,7 +36,10 @@ export const CLIENTS_ACTIVE = 15;
 /** Times that the loop slept to batch requests. See `pause-policy.ts`. */
 export const REQUEST_PAUSES = 16;
 
-/** Writes with durability `replicated` that were acknowledged without the replica, because the master was solo. */
+/**
+ * Writes with durability `replicated` that were acknowledged without the replica, because the master was solo. It
+ * can be off by the writes that are in flight when solo mode begins or ends.
+ */
 export const SOLO_WRITES = 17;
 
 const COUNTER_COUNT = 18;

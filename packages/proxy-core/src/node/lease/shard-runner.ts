@@ -2,6 +2,7 @@ import { randomBytes } from 'node:crypto';
 import type { Epoch, NodeAddress } from '@undermoon/cluster-meta';
 import type { ControlCredentials } from '@undermoon/resp/node';
 import { type CancelTimer, type Clock, type Logger, unreachable } from '@undermoon/runtime';
+import type { ServerPermit } from '../../event-loop/server-permits.ts';
 import { ProxyCalls } from './proxy-calls.ts';
 import { parseLeaseReply, parseYieldReply } from './peer-replies.ts';
 import { ServerProbe, type ServerProbeOptions } from './server-probe.ts';
@@ -40,7 +41,7 @@ export interface ShardServer {
   /** Returns what the data guard knows about this process. */
   readonly getTrust: (runId: string) => Pick<ServerSample, 'isTrusted' | 'aheadReplicaRunId'>;
   /** Passes the permit to the data path. `until` is a wall-clock time. */
-  readonly setPermit: (permit: { until: number; isSolo: boolean; isReplica: boolean }) => void;
+  readonly setPermit: (permit: ServerPermit) => void;
   /** Called when REPLICAOF NO ONE may be sent. */
   readonly onPromotable: () => void;
 }
@@ -98,7 +99,8 @@ export class ShardRunner {
     this.#state = state;
     const { until, isSolo } = getPermit(state, at);
     const isReplica = state.assignment.role === 'replica';
-    this.#server.setPermit({ until: wallMs + (until - at), isSolo, isReplica });
+    const peer = state.assignment.peer.nodeAddress;
+    this.#server.setPermit({ until: wallMs + (until - at), isSolo, isReplica, peer });
     // Never rejects: failures of proxies and servers are returned as results.
     for (const effect of effects) void this.#perform(effect).then((next) => this.dispatch(next));
     this.#cancelTimer();

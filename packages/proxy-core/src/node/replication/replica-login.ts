@@ -1,5 +1,5 @@
 import { randomBytes } from 'node:crypto';
-import type { NodeAddress } from '@undermoon/cluster-meta';
+import { getAddressHost, getAddressPort, type NodeAddress } from '@undermoon/cluster-meta';
 import { getReplyText } from '@undermoon/resp';
 import type { RedisControlClient, RedisCredentials } from '@undermoon/resp/node';
 import type { Clock, Logger } from '@undermoon/runtime';
@@ -28,6 +28,7 @@ export class ReplicaLogin {
   /** The server's original credentials, or `null` if unknown. */
   #original: ReplicationUser | null = null;
   #applied = '';
+  #isAnnounced = false;
   #lastReason = '';
 
   constructor(options: ReplicaLoginOptions) {
@@ -40,6 +41,7 @@ export class ReplicaLogin {
     { master, replica }: { readonly master: NodeAddress; readonly replica: NodeAddress },
     partner: PartnerLink,
   ): Promise<boolean> {
+    if (!this.#isAnnounced) await this.#announce(client, replica);
     const reply = await partner.fetchUser(master, replica);
     if (reply.kind === 'user') await this.#setCredentials(client, reply);
     else if (reply.kind === 'none') await this.#restore(client);
@@ -69,6 +71,19 @@ export class ReplicaLogin {
   /** Clears the cached credentials, since a restarted server uses those in its configuration. */
   forget(): void {
     this.#applied = '';
+    this.#isAnnounced = false;
+  }
+
+  /**
+   * Makes the master list the replica under its address in the metadata, even behind NAT. That is how the master's
+   * proxy tells its acknowledgements from those of other replicas. See `ReplicaAcks`.
+   */
+  async #announce(client: RedisControlClient, replica: NodeAddress): Promise<void> {
+    const replies = await Promise.all([
+      client.request(['CONFIG', 'SET', 'replica-announce-ip', getAddressHost(replica)]),
+      client.request(['CONFIG', 'SET', 'replica-announce-port', `${getAddressPort(replica)}`]),
+    ]);
+    this.#isAnnounced = replies.every(({ ok }) => ok);
   }
 
   async #setCredentials(client: RedisControlClient, user: ReplicationUser): Promise<void> {

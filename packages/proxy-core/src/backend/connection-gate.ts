@@ -1,0 +1,23 @@
+import type { Durability } from '@undermoon/cluster-meta';
+import type { AckSource } from './unacked-replies.ts';
+
+/** A connection whose commands or replies wait for the permit. */
+export interface GateWaiter {
+  /** Number of commands that have reached the server, and whose replies have not been delivered. */
+  readonly sentCount: number;
+  /** Sends the held commands and delivers the held replies. */
+  resume(): void;
+  /** Closes the connection. Commands that were never sent are routed again. */
+  abort(loss: 'lost' | 'timeout'): void;
+}
+
+/** The part of `ServerGate` that a connection needs. */
+export interface ConnectionGate {
+  readonly acks: AckSource;
+  readonly durability: Durability;
+  readonly isOpen: boolean;
+  readonly isReplica: boolean;
+  readonly isTimedOut: boolean;
+  wait(waiter: GateWaiter): void;
+  stopWaiting(waiter: GateWaiter): void;
+}
