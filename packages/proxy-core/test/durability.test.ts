@@ -115,6 +115,7 @@ test.each(['swapdb', 'wait', 'role'])('does not take a denied %s for an acknowle
 test.each<[string, (shard: Shard) => unknown]>([
   ['is demoted', ({ setPermit }) => setPermit(DEMOTED)],
   ['becomes a replica', ({ direct }) => query(direct, 'REPLICAOF 127.0.0.1 1')],
+  ['leaves the routing table', ({ swapRoles, proxy }) => swapRoles(proxy)],
   ['dies', ({ master }) => master.kill()],
 ])('fails an unreplicated write if the master %s', async (_, fault) => {
   const shard = await startShard(replicated, 'replicated');
@@ -122,17 +123,6 @@ test.each<[string, (shard: Shard) => unknown]>([
   const write = begin(shard.client, 'INCR a');
   await awaitRetry(shard);
   await fault(shard);
-  expect(await write.done).toMatch(MAYBE_EXECUTED);
-});
-
-test('keeps waiting for the replica after the master has left the routing table', async () => {
-  const shard = await startShard(replicated, 'replicated');
-  freeze(shard.replica);
-  const write = begin(shard.client, 'INCR a');
-  await awaitRetry(shard);
-  shard.swapRoles(shard.proxy);
-  await awaitRetry(shard);
-  shard.setPermit(DEMOTED);
   expect(await write.done).toMatch(MAYBE_EXECUTED);
 });
 
@@ -147,9 +137,7 @@ test('fails no write when the replica is lost and the master becomes solo', asyn
   const client = replicated.keep(await RawClient.connect(proxy.address));
   expect(await query(client, 'INCR a')).toBe('1');
   freeze(replica!);
-  const t0 = performance.now(); //M
   expect(await query(client, 'INCR a')).toBe('2');
-  console.log('PAUSE', performance.now() - t0); //M
   expect(shard.sync.state).toBe('out-of-sync');
 });
 
