@@ -7,6 +7,7 @@ import { ProxyCalls } from './proxy-calls.ts';
 import { parseLeaseReply, parseYieldReply } from './peer-replies.ts';
 import { ServerProbe, type ServerProbeOptions } from './server-probe.ts';
 import {
+  applyClockJump,
   createShard,
   getNextTickAt,
   grantLease,
@@ -31,6 +32,8 @@ export interface ShardRunnerOptions {
   readonly controlCredentials?: ControlCredentials | null;
   /** Reads the clock of the state machine, which starts at 0 with the proxy. See elapsed-time.ts. */
   readonly now: () => number;
+  /** Returns how much of that time consists of jumps of the wall clock. */
+  readonly getJumpedMs: () => number;
   /** Returns the epoch of the newest metadata. */
   readonly getEpoch: () => Epoch;
 }
@@ -59,6 +62,7 @@ export class ShardRunner {
   #leases: { readonly timeoutMs: number; readonly calls: ProxyCalls } | null = null;
   #state: ShardState;
   #cancelTimer: CancelTimer = () => undefined;
+  #jumpedMs = 0;
   #isStopped = false;
 
   /** The permit is published before this returns. */
@@ -90,10 +94,10 @@ export class ShardRunner {
 
   dispatch(event: ShardEvent): void {
     if (this.#isStopped) return;
-    const { clock, now } = this.#options;
+    const { clock } = this.#options;
     // Read first, so that a pause between the two readings shortens the permit rather than extending it.
     const wallMs = clock.now();
-    const at = now();
+    const at = this.#readClock();
     const before = this.#state;
     const { state, effects } = stepShard(before, event, at);
     this.#state = state;
@@ -117,7 +121,8 @@ export class ShardRunner {
   async grant(master: NodeAddress, leaseMs: number): Promise<LeaseGrant | null> {
     const reading = await this.#probe.read();
     if (reading === null || this.#isStopped) return null;
-    const granted = grantLease(this.#state, { master, leaseMs }, reading, this.#options.now());
+    const at = this.#readClock();
+    const granted = grantLease(this.#state, { master, leaseMs }, reading, at);
     if (granted === null) return null;
     this.#state = granted.state;
     return granted.grant;
@@ -129,6 +134,15 @@ export class ShardRunner {
     this.#probe.stop();
     this.#yields.retain([]);
     this.#leases?.calls.retain([]);
+  }
+
+  #readClock(): number {
+    const at = this.#options.now();
+    const jumpedMs = this.#options.getJumpedMs();
+    if (jumpedMs > this.#jumpedMs)
+      this.#state = applyClockJump(this.#state, jumpedMs - this.#jumpedMs);
+    this.#jumpedMs = jumpedMs;
+    return at;
   }
 
   async #perform(effect: ShardEffect): Promise<ShardEvent> {

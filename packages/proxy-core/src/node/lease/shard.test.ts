@@ -14,7 +14,14 @@ import {
   type ShardAssignment,
   type ShardState,
 } from './shard-state.ts';
-import { createShard, getNextTickAt, grantLease, type ShardEvent, stepShard } from './shard.ts';
+import {
+  applyClockJump,
+  createShard,
+  getNextTickAt,
+  grantLease,
+  type ShardEvent,
+  stepShard,
+} from './shard.ts';
 import type { YieldReply } from './takeover.ts';
 
 const NODE = 'a:6000' as NodeAddress;
@@ -227,6 +234,15 @@ describe('a promoted replica', () => {
   it('grants no more leases, and waits for the last one even if connections are refused', () => {
     const shard = promote();
     expect(shard.grant()).toBe(false);
+    expect(mayPromote(shard.wait(LEASE_MS).state)).toBe(false);
+    expect(mayPromote(shard.wait(50).state)).toBe(true);
+  });
+
+  it('does not cut that wait short when the wall clock is set forward', () => {
+    const shard = promote();
+    shard.at += 60_000;
+    shard.state = applyClockJump(shard.state, 60_000);
+    shard.send({ kind: 'tick' });
     expect(mayPromote(shard.wait(LEASE_MS).state)).toBe(false);
     expect(mayPromote(shard.wait(50).state)).toBe(true);
   });

@@ -115,13 +115,21 @@ export function stepShard(state: ShardState, event: ShardEvent, at: number): Sha
 
 /** Returns the time of the next `tick`, or `Infinity` if only another event can change anything. */
 export function getNextTickAt(state: ShardState, at: number): number {
-  const { takeover, grantedUntil, leaseUntil, assignment } = state;
+  const { takeover, grantedUntil, leaseUntil } = state;
   let tickAt = takeover === null ? Infinity : getDeadline(takeover, grantedUntil);
   for (const kind of CALL_KINDS) tickAt = Math.min(tickAt, getDueAt(state, kind, at));
-  // The permit changes at these times.
+  // The permit changes at these times. The data path checks the expiry too, but on a wall clock that may be set back.
   if (state.isSolo && at < grantedUntil) tickAt = Math.min(tickAt, grantedUntil);
-  if (assignment.leaseMs === null && at < leaseUntil) tickAt = Math.min(tickAt, leaseUntil);
+  if (at < leaseUntil) tickAt = Math.min(tickAt, leaseUntil);
   return tickAt;
+}
+
+/**
+ * Accounts for a forward jump of the clock, which is either a suspension or a correction of the wall clock. It
+ * shortens the lease that this server holds, but must not shorten one that it has granted.
+ */
+export function applyClockJump(state: ShardState, jumpMs: number): ShardState {
+  return { ...state, grantedUntil: state.grantedUntil + jumpMs };
 }
 
 /**

@@ -11,7 +11,7 @@ import type { ReplicationUser } from './partner-link.ts';
 import { getHealth, getMaster, NOT_OBSERVED } from './replication.ts';
 
 export type { ReplicationStatus };
-export type ReplicationRunnerOptions = Omit<NodeWorkerOptions, 'now'>;
+export type ReplicationRunnerOptions = Omit<NodeWorkerOptions, 'now' | 'getJumpedMs'>;
 
 /** Time for the event loops to adopt a routing table and fail the replies that a former master still holds back. */
 const RETIRE_MS = 1000;
@@ -40,7 +40,7 @@ export class ReplicationRunner {
       time = passTime(time, clock.monotonicMs(), clock.now());
       return elapsedMs(time) - startedAt;
     };
-    this.#options = { ...options, now };
+    this.#options = { ...options, now, getJumpedMs: () => time.jumpedMs };
   }
 
   /** The lease duration, or `null` if the roles are unmanaged. */
