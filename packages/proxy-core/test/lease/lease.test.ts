@@ -63,6 +63,17 @@ test('a lease can be added to roles that came without one at the same epoch', as
   await ManagedShard.start(master, replica);
 });
 
+test('a master that has been replaced serves nothing, although its routing table still has slots', async () => {
+  const shard = await ManagedShard.start(toSide(await startProxy(), 0), toSide(await startProxy(), 1));
+  shard.pause();
+  const { proxy, server } = shard.master;
+  await using client = await RawClient.connect(proxy);
+  await shard.call({ proxy }, 'UMCTL', 'SETREPL', '99', 'NOFLAG', 'master', '', server, '0');
+  expect(await query(client, 'SET key 1')).toMatch(/^CLUSTERDOWN/);
+  await shard.call({ proxy }, 'UMCTL', 'SETCLUSTER', 'v2', '99', 'NOFLAG', 'other', server, '1', '0-16383');
+  await expect.poll(() => query(client, 'GET key'), POLL).toBe('null');
+});
+
 test('reports the slots that coordinators see as down', async () => {
   const shard = await ManagedShard.start(
     toSide(await startProxy(), 0),

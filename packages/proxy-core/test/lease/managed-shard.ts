@@ -22,7 +22,7 @@ import {
 } from '@undermoon/cluster-meta';
 import { getReplyText, type RespValue } from '@undermoon/resp';
 import { RedisControlClient } from '@undermoon/resp/node';
-import { expect, onTestFinished } from 'vitest';
+import { onTestFinished, vi } from 'vitest';
 
 export const POLL = { timeout: 20_000, interval: 10 };
 
@@ -109,7 +109,7 @@ export class ManagedShard {
       const isCurrent = epoch !== null && getReplyText(epoch) === `${this.epoch}`;
       return isCurrent && heartbeat?.requests.length === 0 ? this.sync.state : 'pending';
     };
-    await expect.poll(getState, POLL).toBe(state);
+    await vi.waitUntil(async () => (await getState()) === state, POLL);
   }
 
   async fetchHeartbeat(side: Pick<Side, 'proxy'>): Promise<Heartbeat | null> {

@@ -290,7 +290,7 @@ describe('single commands', () => {
   test('a queued command is authorized again at EXEC', async () => {
     const lines = ['MULTI', 'UMCTL HEARTBEAT', 'AUTH client', 'UMCTL HEARTBEAT', 'EXEC'];
     const replies = await converse(proxy.address, 'AUTH undermoon control', ...lines);
-    expect(replies.at(-1)).toMatch(/^\[OK OK NOAUTH .*control_password/);
+    expect(replies.at(-1)).toMatch(/^\[\{.*\} OK NOAUTH .*control_password/);
   });
 
   test('a denied command aborts the transaction', async () => {
