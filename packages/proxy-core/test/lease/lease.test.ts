@@ -70,7 +70,7 @@ test('a master that has been replaced serves nothing, although its routing table
   await using client = await RawClient.connect(proxy);
   await shard.call({ proxy }, 'UMCTL', 'SETREPL', '99', 'NOFLAG', 'master', '', server, '0');
   expect(await query(client, 'SET key 1')).toMatch(/^CLUSTERDOWN/);
-  await shard.call({ proxy }, 'UMCTL', 'SETCLUSTER', 'v2', '99', 'NOFLAG', 'other', server, '1', '0-16383');
+  expect(await query(client, `UMCTL SETCLUSTER v2 99 NOFLAG other ${server} 1 0-16383`)).toBe('OK');
   await expect.poll(() => query(client, 'GET key'), POLL).toBe('null');
 });
 

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { encodeSetRepl, parseSetRepl } from '@undermoon/cluster-meta';
 import { stringKeySlot } from '@undermoon/slots';
 import { RawClient } from '@undermoon/testkit';
 import { afterEach, beforeEach, expect, test } from 'vitest';
@@ -88,6 +89,19 @@ test('blocks clients on a source with an unknown outcome until the destination r
   expect(isAnswered).not.toBe(true);
   await fixture.sendMetadata(['0-8191', null], [MOVE], [1]);
   expect(await waiting).toBe(movedTo(1));
+});
+
+test('a destination without a permit does not report on the slots', async () => {
+  await fixture.sendMetadata(['0-8191', null], [MOVE], [1]);
+  const task = ['test', 'MIGRATING', '1', MOVE.range, ...fixture.buildMigrationArgs(MOVE)];
+  const claim = async (): Promise<unknown> =>
+    getReplyValue(await fixture.query(1, 'UMCTL', 'PRECHECK', 'mgr-1.0', ...task, 'attempt'));
+  await expect.poll(claim).toBe('FREE');
+  // Nothing listens at the discard port, so the master gets no lease.
+  const roles = parseSetRepl(`9 NOFLAG master test ${fixture.redis[1]?.address} 1 127.0.0.1:9 127.0.0.1:9`.split(' '));
+  assert(roles.ok);
+  await fixture.query(1, 'UMCTL', 'SETREPL', ...encodeSetRepl({ ...roles.value, leaseMs: 1000 }));
+  expect(await claim()).toBe('PENDING');
 });
 
 test('leaves the slots with the source when the destination has lost its record', async () => {

@@ -129,8 +129,10 @@ function createRecord(state: SyncState, version: number, requestId?: string): Sh
   };
 }
 
+/** Returns a master that has just renewed its lease. */
 function startMaster(): Shard {
-  return new Shard('master').wait(2000);
+  const master = new Shard('master').wait(2000);
+  return master.wait(master.state.calls.lease.sentAt + LEASE_MS / 5 - master.at);
 }
 
 function startSoloMaster(): Shard {
