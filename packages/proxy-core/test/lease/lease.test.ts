@@ -64,7 +64,10 @@ test('a lease can be added to roles that came without one at the same epoch', as
 });
 
 test('a master that has been replaced serves nothing, although its routing table still has slots', async () => {
-  const shard = await ManagedShard.start(toSide(await startProxy(), 0), toSide(await startProxy(), 1));
+  const shard = await ManagedShard.start(
+    toSide(await startProxy(), 0),
+    toSide(await startProxy(), 1),
+  );
   shard.pause();
   const { proxy, server } = shard.master;
   await using client = await RawClient.connect(proxy);

@@ -98,7 +98,9 @@ test('a destination without a permit does not report on the slots', async () => 
     getReplyValue(await fixture.query(1, 'UMCTL', 'PRECHECK', 'mgr-1.0', ...task, 'attempt'));
   await expect.poll(claim).toBe('FREE');
   // Nothing listens at the discard port, so the master gets no lease.
-  const roles = parseSetRepl(`9 NOFLAG master test ${fixture.redis[1]?.address} 1 127.0.0.1:9 127.0.0.1:9`.split(' '));
+  const roles = parseSetRepl(
+    `9 NOFLAG master test ${fixture.redis[1]?.address} 1 127.0.0.1:9 127.0.0.1:9`.split(' '),
+  );
   assert(roles.ok);
   await fixture.query(1, 'UMCTL', 'SETREPL', ...encodeSetRepl({ ...roles.value, leaseMs: 1000 }));
   expect(await claim()).toBe('PENDING');

@@ -106,7 +106,8 @@ export class ShardRunner {
     const peer = state.assignment.peer.nodeAddress;
     this.#server.setPermit({ until: wallMs + (until - at), isSolo, isReplica, peer });
     // Never rejects: failures of proxies and servers are returned as results.
-    for (const effect of effects) void this.#perform(effect).then((result) => this.dispatch(result));
+    for (const effect of effects)
+      void this.#perform(effect).then((result) => this.dispatch(result));
     this.#cancelTimer();
     const delayMs = Math.max(1, Math.ceil(getNextTickAt(state, at) - at));
     if (delayMs < Infinity) {
