@@ -8,8 +8,8 @@ export const PAGE_SIZE = 100;
 export const REPORTER_HEADER = 'undermoon-reporter';
 
 /**
- * Header with which a coordinator announces that it has suspended reporting. The value gives the kind of target and
- * the failing and total counts, such as `proxies 5/6`. See `MassFailure`.
+ * Header with which a coordinator announces that its circuit breaker is open. The value gives the unreachable and the
+ * total number of proxies, such as `5/6`. See `MassFailure`.
  */
 export const MASS_FAILURE_HEADER = 'undermoon-mass-failure';
 

@@ -101,7 +101,7 @@ describe('client requests', () => {
 
   test('announce a mass failure until it is over', async () => {
     const { client, broker } = await startBroker();
-    let massFailure: MassFailure | null = { what: 'proxies', failing: 5, targets: 6 };
+    let massFailure: MassFailure | null = { failing: 5, targets: 6 };
     const reporter = createBrokerClient({
       brokers: [broker.address],
       reporterId: () => 'c1',
@@ -109,7 +109,7 @@ describe('client requests', () => {
     });
     clients.push(reporter);
     await reporter.epoch();
-    const doubtful = [{ reporter: 'c1', what: 'proxies', failing: 5, targets: 6 }];
+    const doubtful = [{ reporter: 'c1', failing: 5, targets: 6 }];
     expect(await client.failovers()).toEqual({
       blocked: [],
       massFailures: doubtful,

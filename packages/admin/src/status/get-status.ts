@@ -39,7 +39,7 @@ export interface Status {
   readonly brokerProblem: string | null;
   /** Set if no coordinator appears to be running. */
   readonly coordinatorProblem: string | null;
-  /** One sentence per coordinator that has suspended failover because most proxies fail at once. */
+  /** One sentence per coordinator that limits failover because most proxies fail at once. */
   readonly massFailureProblems: readonly string[];
   readonly clusters: readonly ClusterStatus[];
   /** Automatic failover is blocked or unavailable until an administrator acts. */

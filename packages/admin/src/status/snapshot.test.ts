@@ -180,13 +180,11 @@ describe('findClusterProblems', () => {
     );
   });
 
-  it('reports coordinators that suspended failover after a mass failure', () => {
+  it('reports coordinators whose circuit breaker is open', () => {
     expect(describeMassFailures(healthyCluster())).toEqual([]);
-    const massFailures = [{ reporter: 'h:9', what: 'proxies', failing: 5, targets: 6 }] as const;
-    const [proxies] = describeMassFailures({ ...healthyCluster(), massFailures });
-    expect(proxies).toMatch(
-      /^coordinator h:9 has suspended failover: 5 of 6 proxies are unreachable, .* Restart the proxies/,
-    );
+    const massFailures = [{ reporter: 'h:9', failing: 5, targets: 6 }];
+    const [problem] = describeMassFailures({ ...healthyCluster(), massFailures });
+    expect(problem).toMatch(/^coordinator h:9 cannot reach 5 of 6 proxies .* Restart the proxies/);
   });
 
   it('reports a blocked failover with its reason, its cost and the command to force it', () => {

@@ -77,7 +77,7 @@ export interface Snapshot {
   readonly proxies: readonly ProxyStatus[];
   /** Failovers that are blocked because they could lose data. */
   readonly blocked: readonly BlockedFailover[];
-  /** Coordinators that have suspended failover because most proxies fail at once. */
+  /** Coordinators that limit failover because most proxies fail at once. */
   readonly massFailures: readonly SuspendedReporter[];
   /** Conflicts with newer metadata on the proxies. While there are any, the broker makes no changes. */
   readonly differences: readonly string[];
@@ -176,12 +176,12 @@ export function findCoordinatorProblem({ proxies }: Snapshot): string | null {
   );
 }
 
-/** Explains, per coordinator, why it has suspended failover and what to do. */
+/** Explains, per coordinator, why it limits failover and what to do. */
 export function describeMassFailures({ massFailures }: Snapshot): string[] {
   return massFailures.map(
     ({ reporter, failing, targets }) =>
-      `coordinator ${reporter} has suspended failover: ${failing} of ${targets} proxies are unreachable, so the coordinator itself may be partitioned. ` +
-      'Restart the proxies or restore connectivity. If a proxy is permanently lost and its partner is reachable, run "undermoon proxy failover <address>"',
+      `coordinator ${reporter} cannot reach ${failing} of ${targets} proxies and may itself be partitioned, so it ` +
+      'fails over only those whose partner responds. Restart the proxies or restore connectivity',
   );
 }
 

@@ -56,17 +56,13 @@ export interface FailoverQuery {
   readonly node: NodeAddress | null;
 }
 
-const FAILURE_KINDS = ['proxies', 'masters'] as const;
-
-/** So many targets appear to be down at once that the observer is more likely at fault. */
+/** The counts that keep a coordinator's circuit breaker open: `failing` of `targets` proxies are unreachable. */
 export interface MassFailure {
-  /** `proxies` counts unreachable proxies; `masters` counts proxies that cannot reach their local masters. */
-  readonly what: (typeof FAILURE_KINDS)[number];
   readonly failing: number;
   readonly targets: number;
 }
 
-/** A coordinator that has suspended failure reports and failovers because of a mass failure. */
+/** A coordinator whose circuit breaker is open. It fails over only proxies whose partner it can reach. */
 export interface SuspendedReporter extends MassFailure {
   readonly reporter: string;
 }
@@ -103,7 +99,6 @@ export const failoverQuerySchema: z.ZodType<FailoverQuery> = z
 
 const suspendedReporterSchema: z.ZodType<SuspendedReporter> = z.object({
   reporter: z.string().meta({ description: 'The coordinator.' }),
-  what: z.enum(FAILURE_KINDS),
   failing: countSchema,
   targets: countSchema,
 });
@@ -132,13 +127,12 @@ export const failoversSchema: z.ZodType<FailoversPayload> = z
 export const failoversToJson: (payload: FailoversPayload) => unknown = toWire;
 
 /** Formats a mass failure as the value of `MASS_FAILURE_HEADER`. */
-export function formatMassFailure({ what, failing, targets }: MassFailure): string {
-  return `${what} ${failing}/${targets}`;
+export function formatMassFailure({ failing, targets }: MassFailure): string {
+  return `${failing}/${targets}`;
 }
 
 /** Parses the value of the mass failure header. Returns `null` if it is malformed. */
 export function parseMassFailure(header: string): MassFailure | null {
-  const [, name, failing, targets] = /^(\w+) (\d{1,9})\/(\d{1,9})$/.exec(header) ?? [];
-  const what = FAILURE_KINDS.find((kind) => kind === name);
-  return what === undefined ? null : { what, failing: Number(failing), targets: Number(targets) };
+  const [, failing, targets] = /^(\d{1,9})\/(\d{1,9})$/.exec(header) ?? [];
+  return failing === undefined ? null : { failing: Number(failing), targets: Number(targets) };
 }

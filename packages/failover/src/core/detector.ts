@@ -8,6 +8,7 @@
 // When most proxies fail at once, this coordinator may be the one that is cut off. The circuit breaker then limits it
 // to proxies whose partner it can reach.
 
+import type { MassFailure } from '@undermoon/broker-api';
 import type { Heartbeat, NodeAddress } from '@undermoon/cluster-meta';
 import type { Step } from '@undermoon/runtime';
 import type { CoordinatorEffect } from './effect.ts';
@@ -34,16 +35,10 @@ export interface Target {
   readonly isMarkedFailed: boolean;
 }
 
-/** The number of failing proxies, and the total number considered. */
-export interface FailingCount {
-  readonly failing: number;
-  readonly targets: number;
-}
-
 export interface DetectorState {
   readonly targets: ReadonlyMap<NodeAddress, Target>;
   /** The counts that keep the circuit breaker open, or `null` while it is closed. */
-  readonly circuitBreaker: FailingCount | null;
+  readonly circuitBreaker: MassFailure | null;
   readonly nextId: number;
 }
 
@@ -241,7 +236,7 @@ function isFailing({ health }: Target): boolean {
 function countFailing(
   state: DetectorState,
   partnerByProxy: ReadonlyMap<NodeAddress, NodeAddress>,
-): FailingCount {
+): MassFailure {
   let others = 0;
   let members = 0;
   let spares = 0;
@@ -257,7 +252,7 @@ function countFailing(
 
 /** In a small deployment most proxies can really be down, so one responding proxy is enough to trust the results. */
 function isMassFailure(
-  { failing, targets }: FailingCount,
+  { failing, targets }: MassFailure,
   { massFailureMin, massFailureRatio }: CoordinatorSettings,
 ): boolean {
   const isMany = failing >= massFailureMin || (failing > 1 && failing === targets);

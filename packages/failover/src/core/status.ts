@@ -60,13 +60,8 @@ export function getStatus(state: CoordinatorState): CoordinatorStatus {
     behind,
     ahead: state.epochs.ahead.size,
     blocked: listBlockedProxies(state),
-    massFailure: getMassFailure(state),
+    massFailure: state.detector.circuitBreaker,
   };
-}
-
-/** Returns the counts that keep the circuit breaker open, or `null` if it is closed. */
-export function getMassFailure({ detector }: CoordinatorState): MassFailure | null {
-  return detector.circuitBreaker && { what: 'proxies', ...detector.circuitBreaker };
 }
 
 function listBlockedProxies({ failures, returns }: CoordinatorState): readonly BlockedProxy[] {

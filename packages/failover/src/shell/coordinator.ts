@@ -1,7 +1,7 @@
 import type { NodeAddress } from '@undermoon/cluster-meta';
 import { createBrokerClient } from '@undermoon/broker-api/client';
 import type { BrokerClient } from '@undermoon/broker-api/client';
-import { getMassFailure, getStatus } from '../core/status.ts';
+import { getStatus } from '../core/status.ts';
 import type { CoordinatorStatus } from '../core/status.ts';
 import { FailoverError } from '../errors.ts';
 import type { CoordinatorOptions, ResolvedOptions } from '../options.ts';
@@ -66,7 +66,7 @@ class CoordinatorServer implements Coordinator {
       token: options.brokerToken,
       acceptGzip: enableCompression,
       reporterId: () => this.reporterId,
-      massFailure: () => getMassFailure(this.#runner.state),
+      massFailure: () => this.#runner.state.detector.circuitBreaker,
     });
     this.#proxies = new ProxyGateway({
       clock,

@@ -30,25 +30,18 @@ export async function perform(
       return { kind: 'inspected', id: effect.id, address: effect.address, ...inspection };
     }
     case 'push': {
-      const { id, address } = effect;
-      const { repl, cluster, code } = await proxies.push(
-        address,
-        effect.meta,
-        effect.parts,
-        effect.lease,
-      );
+      const { id, address, meta, parts, lease } = effect;
+      const { repl, cluster, code } = await proxies.push(address, meta, parts, lease);
       return code === null
         ? { kind: 'pushed', id, address, repl, cluster }
         : { kind: 'push-failed', id, address, repl, code };
     }
     case 'read-inventory':
       return { kind: 'inventory', id: effect.id, ...(await broker.inventory(effect)) };
-    case 'sync-shards':
-      return {
-        kind: 'shards-synced',
-        id: effect.id,
-        clusters: await broker.syncShards(effect.requests),
-      };
+    case 'sync-shards': {
+      const clusters = await broker.syncShards(effect.requests);
+      return { kind: 'shards-synced', id: effect.id, clusters };
+    }
     case 'read-failures':
       return { kind: 'failures', addresses: await broker.failures() };
     case 'read-documents':
