@@ -268,7 +268,7 @@ export const BROKER_SETTINGS = {
     unset: 'a majority of the active coordinators',
     min: 0,
     unit: 'reporters',
-    doc: 'Number of coordinators that must report a proxy before it is considered failed. A coordinator is active if it was seen in the last 3 seconds.',
+    doc: 'Number of coordinators that must report a proxy before it is considered failed. A coordinator is active if it was seen in the last 1.5 seconds.',
   },
   enable_ordered_proxy: {
     type: 'bool',

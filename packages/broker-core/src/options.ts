@@ -41,7 +41,7 @@ export interface BrokerOptions {
   readonly failureTtl?: number;
   /**
    * Number of distinct reporters required for a proxy to count as down. Defaults to a majority of the coordinators
-   * that were active in the last three seconds, in which case reports from others are ignored.
+   * that were active in the last 1.5 seconds, in which case reports from others are ignored.
    */
   readonly failureQuorum?: number | null;
   /** Maximum number of concurrent migrations per cluster, or 0 for no limit. Defaults to 1. */

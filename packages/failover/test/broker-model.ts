@@ -23,7 +23,7 @@ export class BrokerModel {
   isLegacy = true;
   /** The records of the shards, by master. */
   readonly records: Map<NodeAddress, ShardSync> = new Map();
-  readonly quorum: number;
+  quorum: number;
   readonly registered: Set<NodeAddress> = new Set();
   readonly failed: Set<NodeAddress> = new Set();
   readonly reports: Map<NodeAddress, Set<string>> = new Map();

@@ -111,6 +111,18 @@ describe('in virtual time, for many seeds', () => {
     }
   });
 
+  test('a quorum that shrinks after the report is noticed within 300 ms', () => {
+    for (const seed of SEEDS) {
+      const world = settledWorld(seed, 1, SPARES, 2);
+      world.proxy(A).mode = 'dead';
+      world.run(1500);
+      expect(world.broker.failoverCalls, `seed ${seed}`).toBe(0);
+      world.broker.quorum = 1;
+      world.run(300);
+      expect(listFailedOver(world), `seed ${seed}`).toEqual([A]);
+    }
+  });
+
   test('a dead Redis master is failed over after 1 to 1.4 s', () => {
     for (const seed of SEEDS) {
       const world = settledWorld(seed, 2, SPARES, 2);

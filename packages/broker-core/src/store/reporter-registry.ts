@@ -2,8 +2,11 @@ import type { SuspendedReporter, MassFailure } from '@undermoon/broker-api';
 import type { Clock } from '@undermoon/runtime';
 import { REPORTERS_MAX } from '../core/state/failure-reports.ts';
 
-/** A reporter counts as active for this long after its last request. */
-const ACTIVE_MS = 3000;
+/**
+ * A reporter counts as active for this long after its last request. Coordinators poll every second, and one that
+ * fails together with a proxy delays the quorum until this has passed.
+ */
+const ACTIVE_MS = 1500;
 
 /**
  * Tracks the active failure reporters. Coordinators identify themselves in every request, or only in their reports

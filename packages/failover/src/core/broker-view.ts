@@ -110,16 +110,19 @@ function coveredEpoch({ documentsEpoch, watched }: BrokerView): Epoch | null {
   return watched.to > documentsEpoch ? watched.to : documentsEpoch;
 }
 
-/** Starts the reads that are due. */
+/** Starts the reads that are due. With `isUrgent`, the inventory is polled every `retryMs`. */
 export function planReads(
   view: BrokerView,
   settings: CoordinatorSettings,
-  moment: Moment & { readonly isWatching: boolean },
+  moment: Moment & { readonly isWatching: boolean; readonly isUrgent: boolean },
 ): ViewStep {
   const covered = coveredEpoch(view);
   let next = view;
   const effects: CoordinatorEffect[] = [];
-  if (view.inventory.runningId === null && view.inventory.nextAt <= moment.at) {
+  const { runningId, startedAt, nextAt: pollAt } = view.inventory;
+  const isDue =
+    pollAt <= moment.at || (moment.isUrgent && startedAt + settings.retryMs <= moment.at);
+  if (runningId === null && isDue) {
     const id = next.nextId;
     effects.push({
       kind: 'read-inventory',

@@ -19,7 +19,14 @@ export type CoordinatorStep = Step<CoordinatorState, CoordinatorEffect>;
 
 /** Starts the broker reads that are due. */
 export function planBrokerReads(state: CoordinatorState, event: CoordinatorEvent): CoordinatorStep {
-  const moment = { at: event.at, draw: event.draw, isWatching: state.watch.isWatching };
+  const { cases, confirmed } = state.failures;
+  // The quorum can be reached without a new report: it shrinks when another coordinator has failed too.
+  const awaitsQuorum = [...cases].some(
+    ([address, { report }]) =>
+      report === 'done' && !confirmed.has(address) && !state.broker.failed.has(address),
+  );
+  const isUrgent = awaitsQuorum && !state.settings.isFailoverDisabled;
+  const moment = { at: event.at, draw: event.draw, isWatching: state.watch.isWatching, isUrgent };
   return lift(state, 'broker', view.planReads(state.broker, state.settings, moment));
 }
 
