@@ -78,7 +78,7 @@ function create(
         missingMasters: 1,
         behind: 0,
         ahead: 0,
-        blocked: [{ address: address('10.0.0.1:6001'), what: 'failover', reason: 'COPY_OLD' }],
+        blocked: [{ address: address('10.0.0.1:6001'), what: 'failover', reason: 'REPLICA_DOWN' }],
         massFailure: null,
       }),
     },
@@ -214,7 +214,7 @@ describe('commands', () => {
     expect(text).toContain('proxies_suspect:1\r\n');
     expect(text).toContain('proxies_missing_masters:1\r\n');
     expect(text).toContain('circuit_breaker_open:0\r\n');
-    expect(text).toContain('blocked0:address=10.0.0.1:6001,what=failover,reason=COPY_OLD\r\n');
+    expect(text).toContain('blocked0:address=10.0.0.1:6001,what=failover,reason=REPLICA_DOWN\r\n');
   });
 
   test('UMCTL DEBUG FUTURE lists the sessions', async () => {
