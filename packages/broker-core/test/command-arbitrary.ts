@@ -7,7 +7,6 @@ import { clusterMigrations } from '../src/core/state/query.ts';
 import { listShards } from '../src/core/state/shard.ts';
 import {
   addProxyCommand,
-  address,
   clusterName,
   epoch,
   proxyAt,

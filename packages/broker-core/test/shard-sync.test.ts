@@ -52,12 +52,12 @@ test('a shrink does not wait for a failover that is querying the partner', async
   const { client } = running;
   const { master, masterProxy } = getShard(running);
   await client.reportFailure(masterProxy, 'r1');
-  const failover = client.failover(masterProxy, { node: master });
+  const failover = client.failover(masterProxy, { node: master }).catch(String);
   await expect.poll(() => queried).toEqual([proxyAt(2)]);
   expect(await client.syncShards([buildSyncRequest(getShard(running), 'shrink')])).toEqual([DEMO]);
   reply();
   const command = `undermoon proxy failover ${masterProxy} --node ${master} --force`;
-  await expect(failover).rejects.toThrow(command);
+  expect(await failover).toContain(command);
   expect((await client.failovers()).blocked).toMatchObject([{ reason: 'PARTNER_DOWN', command }]);
   expect(queried).toEqual([proxyAt(2)]);
 });

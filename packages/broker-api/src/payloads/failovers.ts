@@ -123,6 +123,12 @@ export const failoversSchema: z.ZodType<FailoversPayload> = z
     differences,
   }));
 
+/** Converts a `BlockedReason` to JSON with a fixed key order, because dumps are compared as text. */
+export function blockedReasonToJson(blocked: BlockedReason): unknown {
+  const { node, reason, message, loss, command, since } = blocked;
+  return { node, reason, message, loss, command, since };
+}
+
 /** Converts a `FailoversPayload` to its JSON form. */
 export const failoversToJson: (payload: FailoversPayload) => unknown = toWire;
 

@@ -16,7 +16,7 @@ import {
 import { normalizeRanges, SLOT_COUNT, type SlotRange, type SlotRanges } from '@undermoon/slots';
 import { z } from 'zod';
 import { fromDocumentParser, createMapSchema } from './parse-payload.ts';
-import { blockedReasonSchema, type BlockedReason } from './failovers.ts';
+import { blockedReasonSchema, blockedReasonToJson, type BlockedReason } from './failovers.ts';
 import {
   clusterNameSchema,
   countSchema,
@@ -288,7 +288,9 @@ export function metaStoreToJson(store: MetaStore): unknown {
     failures: sortedObject(store.failures, ({ reports }) => sortedObject(reports, (at) => at)),
     ...(blocked.size === 0
       ? {}
-      : { blocked_failovers: sortedObject(blocked, (each) => each.blocked) }),
+      : {
+          blocked_failovers: sortedObject(blocked, (each) => each.blocked.map(blockedReasonToJson)),
+        }),
     enable_ordered_proxy: store.enableOrderedProxy,
   };
 }

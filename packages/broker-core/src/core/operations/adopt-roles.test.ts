@@ -46,8 +46,8 @@ function rolesIn(state: StoreState): unknown {
   return views.map((view) => [
     view?.address,
     view?.clusterName,
-    view?.nodes.map(({ slots, sync: _, ...node }) => [
-      node,
+    view?.nodes.map(({ slots, ...node }) => [
+      { ...node, sync: null },
       slots.map((each) => JSON.stringify(each)).toSorted(),
     ]),
   ]);

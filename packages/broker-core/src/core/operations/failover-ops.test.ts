@@ -17,7 +17,6 @@ import type { BackendStatus } from '../state/proxy-status.ts';
 import type { StoreCommand } from '../state/command.ts';
 import { emptyStore } from '../state/model.ts';
 import { parseDump } from '../state/restore.ts';
-import { listBlockedFailovers } from './failover-ops.ts';
 
 /** Builds a forced failover command. */
 function forcedFailover(n: number): StoreCommand {

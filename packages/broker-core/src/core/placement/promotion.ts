@@ -113,6 +113,7 @@ function isRecordValid({ sync }: Shard, replica: BackendStatus): boolean {
 
 function describeMissedWrites({ master, replica, shrunkAt }: Shard): string {
   if (shrunkAt === null) return `all data of ${master} that ${replica} does not have`;
+  // oxlint-disable-next-line no-restricted-globals -- formats a stored time and does not read the clock
   const time = new Date(shrunkAt * 1000).toISOString().replace('.000', '');
   return `the writes that ${master} has acknowledged since about ${time}`;
 }

@@ -9,8 +9,6 @@ function createStore(proxyCount: number, failureQuorum = 1): CheckedStore {
   return store;
 }
 
-const createReport = (n: number, reporterId: string) =>
-  ({ kind: 'report-failure', address: proxyAt(n), reporterId }) as const;
 const listed = (store: CheckedStore): string[] => reportedProxies(store.state, store.context);
 
 describe('failure reports', () => {
