@@ -53,7 +53,7 @@ export class ManagedShard {
   sync: ShardSync = UNTRACKED;
   epoch = 1;
   /** The proxies that the control plane cannot reach. */
-  readonly unreachable = new Set<string>();
+  readonly unreachable: Set<string> = new Set();
   readonly #options: ManagedShardOptions;
   readonly #clients = new Map<string, RedisControlClient>();
   #isStopped = false;
