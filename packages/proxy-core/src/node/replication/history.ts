@@ -31,8 +31,8 @@ export function parseHistory(reply: RespValue): ReplicationHistory | null {
 }
 
 /**
- * Checks whether a server is ahead of the position at which a restarted master began. Returns `null` if the
- * histories are unrelated, for example because the master had none on disk.
+ * Checks whether a server is ahead of the position at which a restarted master began. Returns `null` if that
+ * is unknown, for example because the master had no history on disk.
  */
 export function isAheadOf(server: ReplicationHistory, started: ReplicationHistory): boolean | null {
   // A master that starts from a snapshot continues under a new replication ID.
@@ -40,5 +40,7 @@ export function isAheadOf(server: ReplicationHistory, started: ReplicationHistor
   const isCommon =
     begun.id === server.id ||
     (begun.id === server.older?.id && begun.offset <= server.older.offset);
-  return isCommon ? server.offset > begun.offset : null;
+  if (isCommon) return server.offset > begun.offset;
+  // Offsets continue across promotions, resyncs and snapshots, so a lower one cannot be from a later history.
+  return started.older !== null && server.offset <= begun.offset ? false : null;
 }

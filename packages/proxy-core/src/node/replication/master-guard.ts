@@ -281,8 +281,7 @@ export class MasterGuard {
       contents,
       seenMs: clock.monotonicMs() - since,
     });
-    const isOutOfSync = sync.state === 'out-of-sync';
-    const verdict = decideByReplica(replicaState, { isOutOfSync, keyCount: contents.keyCount });
+    const verdict = decideByReplica(replicaState);
     this.#replicaRunId = verdict === 'lost' ? (info?.status?.runId ?? null) : null;
     return verdict;
   }

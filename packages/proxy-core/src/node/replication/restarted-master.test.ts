@@ -47,14 +47,20 @@ test.each([
   // It diverged before the snapshot, so each has writes that the other lacks.
   ['copy', ['down_for_ms:0', 'has_synced:1', 'keys:5', `history:${OTHER}:800:${OLD}:400`]],
   ['stale', ['down_for_ms:0', 'keys:-1', 'loading:1']],
-  // It also started from a snapshot, of a history unrelated to the master's.
-  ['rival', ['down_for_ms:0', 'keys:5', `history:${OTHER}:800:${NEW}:800`]],
+  // Both started from snapshots, and the histories between the two are forgotten.
+  ['ahead', ['down_for_ms:0', 'keys:5', `history:${OTHER}:800:${NEW}:800`]],
+  ['no-copy', ['down_for_ms:0', 'keys:5', 'sampled_ago_ms:50', `history:${OTHER}:400:${NEW}:400`]],
   // The broker has recorded it as in sync, but it has not followed this master yet.
   ['copy', ['down_for_ms:0', 'run_id:recorded', 'keys:5', 'sampled_ago_ms:900']],
   ['untold', []],
 ])('classifies the replica of a master first seen 100 ms ago as %s given %s', (expected, lines) => {
   const contents = { keyCount: 3, isLoading: false, history: SNAPSHOT };
   expect(classify(lines, contents)).toBe(expected);
+});
+
+test('a replica that is out of sync and further along in an unknown history is a rival', () => {
+  const lines = ['down_for_ms:0', 'keys:5', `history:${OTHER}:800`];
+  expect(classify(lines, { keyCount: 3, isLoading: false, history: SNAPSHOT }, null)).toBe('rival');
 });
 
 test('a replica that was never in sync is ahead of an empty master', () => {
@@ -77,8 +83,12 @@ test('parses the replication history from INFO', () => {
   expect(parseHistory({ type: 'error', value: 'LOADING' })).toBe(null);
 });
 
-function classify(lines: readonly string[], contents: ServerContents): ReplicaState {
+function classify(
+  lines: readonly string[],
+  contents: ServerContents,
+  syncedRunId: string | null = 'recorded',
+): ReplicaState {
   if (master === undefined || replica === undefined) throw new Error('no addresses');
   const info = findBackendInfo(createReplicaReply(...lines), replica);
-  return classifyReplica(info, { master, syncedRunId: 'recorded', contents, seenMs: 100 });
+  return classifyReplica(info, { master, syncedRunId, contents, seenMs: 100 });
 }

@@ -32,7 +32,7 @@ export type ReplicaState =
    * loading.
    */
   | 'stale'
-  /** Both started from snapshots with different histories, so either may have more data. */
+  /** The replica is further along in a history that may continue the master's snapshot, or be left from another use. */
   | 'rival'
   /** The proxy is unresponsive, has different roles, or cannot reach the replica. */
   | 'silent'
@@ -57,19 +57,13 @@ export function decideLocally(master: StartedMaster): 'serve' | null {
 }
 
 /**
- * Decides from the replica's state. Returns `null` if it must be sampled again. `isOutOfSync` means that the
- * broker would not promote the replica. A master with older data is then served, but an
- * empty one waits, because the replica may return with all the data.
+ * Decides from the replica's state. Returns `null` if it must be sampled again. Even a replica that is out of sync
+ * may have much more than an old snapshot, so the master waits for one that is unreachable.
  */
-export function decideByReplica(
-  replica: ReplicaState,
-  { isOutOfSync, keyCount }: { readonly isOutOfSync: boolean; readonly keyCount: number | null },
-): RestartDecision | null {
+export function decideByReplica(replica: ReplicaState): RestartDecision | null {
   if (replica === 'stale') return null;
   if (replica === 'copy' || replica === 'ahead') return 'lost';
-  if (replica === 'rival') return 'unsure';
-  const canServe = isOutOfSync && keyCount !== null && keyCount > 0;
-  return replica === 'silent' && !canServe ? 'unsure' : 'serve';
+  return replica === 'rival' || replica === 'silent' ? 'unsure' : 'serve';
 }
 
 /** A restarted master and the replica that may have its data. */
@@ -104,5 +98,7 @@ export function classifyReplica(
   }
   if (status.hasSynced || (syncedRunId !== null && status.runId === syncedRunId)) return 'copy';
   // Before Redis 7, snapshots do not record their replication history, so the master is served.
-  return replicaHistory?.older && history?.older ? 'rival' : 'no-copy';
+  if (replicaHistory === null || !history?.older) return 'no-copy';
+  // An earlier process of the replica was in sync, so its data cannot be from another use.
+  return syncedRunId === null ? 'rival' : 'ahead';
 }
