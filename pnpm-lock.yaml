@@ -731,12 +731,16 @@ importers:
       '@undermoon/proxy-core':
         specifier: workspace:*
         version: link:../../packages/proxy-core
-      '@undermoon/resp':
-        specifier: workspace:*
-        version: link:../../packages/resp
       '@undermoon/runtime':
         specifier: workspace:*
         version: link:../../packages/runtime
+      '@undermoon/slots':
+        specifier: workspace:*
+        version: link:../../packages/slots
+    devDependencies:
+      esbuild:
+        specifier: 0.28.2
+        version: 0.28.2
 
   tools/codegen: {}
 

@@ -47,9 +47,10 @@ const SMOKE_TESTS = [
   'tools/e2e/test/live-scaling.test.ts',
 ];
 
-/** Benchmarks and randomized fault injection. */
+/** Benchmarks, model checking and randomized fault injection. */
 const LONG_TESTS = [
   'tools/bench/test/smoke.test.ts',
+  'tools/cluster-sim/test/model-check.test.ts',
   'tools/e2e/test/broker-faults.test.ts',
   'tools/e2e/test/chaos.test.ts',
   'tools/e2e/test/soak.test.ts',

@@ -1,150 +1,129 @@
 import { availableParallelism } from 'node:os';
 import { parseArgs } from 'node:util';
-import { ALL_RULES, DEFAULT_RULES, type Rule } from './checks/rule.ts';
-import { EVERYDAY_FAULTS } from './faults/everyday.ts';
 import { planScenario } from './faults/plan.ts';
+import { formatTime } from './format-time.ts';
 import { runSeeds } from './run-seeds.ts';
-import { run } from './run.ts';
-import type { Scenario } from './scenario.ts';
+import { type Count, run } from './run.ts';
 import type { SeedResult } from './seed-worker.ts';
 import { shrink } from './shrink.ts';
-import { formatTime } from './tracer.ts';
 
-const USAGE = `Simulates clusters under faults.
+const USAGE = `Simulates clusters under faults. Every run checks every invariant:
+single-master, durability, failover, self-healing and epochs.
 
   pnpm sim --hours 20000          run many seeds, with about one incident per hour
   pnpm sim --seed 17              run one seed and print its trace
   pnpm sim --seed 17 --shrink     first reduce it to the fewest faults that violate the rule
-  pnpm sim --everyday             run each common fault scenario ten times
-  pnpm sim --everyday power       run matching scenarios; a single match is traced (--seed selects the round)
 
   --first <seed>      first seed (default 1)
-  --rules <list>      invariants to check: all, or any of ${ALL_RULES.join(', ')}
-                      (default ${DEFAULT_RULES.join(', ')})
   --threads <count>   worker threads (default: number of cores)
 `;
 /** Long enough to accumulate history, and short enough for a readable trace. */
 const HOURS_PER_SEED = 10;
 const HOUR_MS = 3_600_000;
-const SHOWN_MAX = 20;
-const EVERYDAY_ROUNDS = 10;
-const PROGRESS_MS = 10_000;
+const PROGRESS_MS = 30_000;
+const DURABILITIES = ['async', 'replicated', 'replicated_strict'] as const;
+const ROWS: readonly (readonly [Count, string])[] = [
+  ['incidents', 'incidents'],
+  ['promotions', 'promotions'],
+  ['shrinks', 'shrinks'],
+  ['replacements', 'replaced hosts'],
+  ['migrations', 'slot migrations'],
+  ['decisions', 'decisions by an operator'],
+  ['acknowledged', 'acknowledged writes'],
+  ['destroyed', 'lost with their last copy'],
+  ['unflushed', 'lost with the end of an AOF'],
+  ['lost', 'lost otherwise'],
+];
 
-const { values, positionals } = parseArgs({
+const { values } = parseArgs({
   options: {
     hours: { type: 'string', default: '1000' },
     first: { type: 'string', default: '1' },
     seed: { type: 'string' },
     shrink: { type: 'boolean', default: false },
-    rules: { type: 'string', default: DEFAULT_RULES.join(',') },
     threads: { type: 'string', default: String(availableParallelism()) },
-    everyday: { type: 'boolean', default: false },
     help: { type: 'boolean', default: false },
   },
-  allowPositionals: true,
 });
 if (values.help) print(USAGE);
-else if (values.everyday)
-  runEveryday(positionals.join(' '), parsePositiveInteger('seed', values.seed ?? '1'));
-else if (values.seed !== undefined) traceSeed(parsePositiveInteger('seed', values.seed));
-else await runMany();
+else if (values.seed === undefined) await runMany();
+else traceSeed(parsePositiveInteger('seed', values.seed));
 
 function traceSeed(seed: number): void {
-  const rules = new Set(parseRules(values.rules));
   let scenario = planScenario(seed, HOURS_PER_SEED);
   if (values.shrink) {
-    const { violation } = run(scenario, { rules });
-    if (violation === null) return print(`seed ${seed} violates none of ${[...rules].join(', ')}`);
+    const { violation } = run(scenario);
+    if (violation === null) return print(`seed ${seed} violates no rule`);
     scenario = shrink(scenario, violation.rule);
   }
-  traceScenario(scenario);
+  if (run(scenario, print).violation !== null) process.exitCode = 1;
   if (values.shrink) print(JSON.stringify(scenario));
-}
-
-function traceScenario(scenario: Scenario): void {
-  const { violation } = run(scenario, { rules: new Set(parseRules(values.rules)), onLine: print });
-  if (violation !== null) process.exitCode = 1;
-}
-
-function runEveryday(filter: string, seed: number): void {
-  const chosen = EVERYDAY_FAULTS.filter(({ name }) => name.includes(filter));
-  const [only] = chosen;
-  if (chosen.length === 1 && only !== undefined) return traceScenario(only.scenario(seed));
-  for (const { name, scenario } of chosen) {
-    const counts = parseRules(values.rules).map((rule) => {
-      const rules = new Set([rule]);
-      const rounds = Array.from({ length: EVERYDAY_ROUNDS }, (_, index) => index + 1);
-      const broken = rounds.filter((round) => run(scenario(round), { rules }).violation !== null);
-      return `${rule} ${EVERYDAY_ROUNDS - broken.length}/${EVERYDAY_ROUNDS}`;
-    });
-    print(`${name}: ${counts.join(', ')}`);
-  }
 }
 
 async function runMany(): Promise<void> {
   const startedAt = performance.now();
   let reportedAt = startedAt;
   const results: SeedResult[] = [];
-  const count = Math.max(
-    1,
-    Math.round(parsePositiveInteger('hours', values.hours) / HOURS_PER_SEED),
-  );
-  await runSeeds(
-    {
-      first: parsePositiveInteger('first', values.first),
-      count,
-      hours: HOURS_PER_SEED,
-      rules: parseRules(values.rules),
-      threads: parsePositiveInteger('threads', values.threads),
-    },
-    (result) => {
-      results.push(result);
-      if (performance.now() - reportedAt >= PROGRESS_MS) {
-        reportedAt = performance.now();
-        const [done, all] = [results.length, count].map((seeds) => seeds * HOURS_PER_SEED);
-        process.stderr.write(`${done} of ${all} hours\n`);
-      }
-      if (result.violation === null) return;
-      if (results.filter(({ violation }) => violation !== null).length > SHOWN_MAX) return;
-      const { rule, message, at } = result.violation;
-      print(`seed ${result.seed}, ${formatTime(at)}: ${rule}: ${message}`);
-    },
-  );
+  const count = Math.ceil(parsePositiveInteger('hours', values.hours) / HOURS_PER_SEED);
+  const first = parsePositiveInteger('first', values.first);
+  const threads = parsePositiveInteger('threads', values.threads);
+  await runSeeds({ first, count, hours: HOURS_PER_SEED, threads }, (result) => {
+    results.push(result);
+    if (performance.now() - reportedAt >= PROGRESS_MS) {
+      reportedAt = performance.now();
+      process.stderr.write(`${results.length} of ${count} seeds\n`);
+    }
+    if (result.violation === null) return;
+    const { rule, message, at } = result.violation;
+    print(`seed ${result.seed} (${result.durability}), ${formatTime(at)}: ${rule}: ${message}`);
+  });
   summarize(results, (performance.now() - startedAt) / 1000);
 }
 
 function summarize(results: readonly SeedResult[], seconds: number): void {
-  const sum = (getValue: (result: SeedResult) => number): number =>
-    results.reduce((total, result) => total + getValue(result), 0);
-  const hours = Math.round(sum(({ simulatedMs }) => simulatedMs) / HOUR_MS);
-  const incidents = sum(({ incidentIndex }) => incidentIndex);
-  print(`${hours} simulated hours in ${Math.round(seconds)} s: ${incidents} incidents,`);
-  const writes = sum((result) => result.writes);
-  print(`${writes} acknowledged writes, ${sum(({ lost }) => lost)} lost`);
-  const broken = results.filter(({ violation }) => violation !== null);
-  if (broken.length === 0) return print('no rule was violated');
-  for (const rule of ALL_RULES) {
-    const seeds = broken.filter(({ violation }) => violation?.rule === rule);
-    if (seeds.length > 0) print(`${rule}: violated by ${seeds.length} of ${results.length} seeds`);
+  const [covered, simulated] = (['coveredMs', 'simulatedMs'] as const).map((name) =>
+    (sum(results.map((result) => result[name])) / HOUR_MS).toFixed(1),
+  );
+  print(
+    `${results.length} seeds in ${Math.round(seconds)} s. Of ${covered} hours, ${simulated} were simulated; the rest was skipped as idle.\n`,
+  );
+  const groups = DURABILITIES.map((name) =>
+    results.filter(({ durability }) => durability === name),
+  );
+  printRow('', DURABILITIES);
+  for (const [name, label] of ROWS) {
+    printRow(
+      label,
+      groups.map((group) => sum(group.map(({ counts }) => counts[name])).toLocaleString('en-US')),
+    );
   }
-  print('for a minimal trace, run: pnpm sim --seed <seed> --shrink');
+  const longest = groups.map((group) =>
+    group.reduce((max, each) => Math.max(max, each.longestLossLeases), 0),
+  );
+  printRow(
+    'longest such loss, in leases',
+    longest.map((leases) => leases.toFixed(2)),
+  );
+  const failed = results.filter(({ violation }) => violation !== null).length;
+  if (failed === 0) return print('\nNo rule was violated.');
+  print(
+    `\n${failed} seeds violated a rule. For a minimal trace, run: pnpm sim --seed <seed> --shrink`,
+  );
   process.exitCode = 1;
 }
 
-function parseRules(text: string): readonly Rule[] {
-  if (text === 'all') return ALL_RULES;
-  return text.split(',').map((name) => {
-    const rule = ALL_RULES.find((known) => known === name);
-    if (rule === undefined)
-      throw new Error(`--rules: ${name} is not one of ${ALL_RULES.join(', ')}`);
-    return rule;
-  });
+function sum(numbers: readonly number[]): number {
+  return numbers.reduce((total, number) => total + number, 0);
 }
 
 function parsePositiveInteger(name: string, text: string): number {
   const value = Number(text);
   if (Number.isSafeInteger(value) && value > 0) return value;
   throw new Error(`--${name}: expected a positive integer, got ${text}`);
+}
+
+function printRow(label: string, cells: readonly string[]): void {
+  print(label.padEnd(30) + cells.map((cell) => cell.padStart(19)).join(''));
 }
 
 function print(line: string): void {

@@ -1,5 +1,4 @@
 import { Worker } from 'node:worker_threads';
-import type { Rule } from './checks/rule.ts';
 import type { SeedJob, SeedResult } from './seed-worker.ts';
 
 /** The seeds to run and their options. */
@@ -8,13 +7,12 @@ export interface SeedRange {
   readonly count: number;
   /** Simulated hours per seed. */
   readonly hours: number;
-  readonly rules: readonly Rule[];
   readonly threads: number;
 }
 
 /** Runs seeds on worker threads and reports each result as it arrives. Rejects if a worker fails. */
 export async function runSeeds(
-  { first, count, hours, rules, threads }: SeedRange,
+  { first, count, hours, threads }: SeedRange,
   onResult: (result: SeedResult) => void,
 ): Promise<void> {
   let next = first;
@@ -26,7 +24,7 @@ export async function runSeeds(
           resolve(worker.terminate().then(() => undefined));
           return;
         }
-        const job: SeedJob = { seed: next++, hours, rules };
+        const job: SeedJob = { seed: next++, hours };
         worker.postMessage(job);
       };
       worker.on('error', reject);

@@ -1,150 +1,169 @@
 // Runs the incidents of a scenario in sequence, each until its faults have ended and the cluster is healthy. Idle
 // time between them is skipped.
 
-import { listBlockedFailovers } from '@undermoon/broker-core/core/operations/failover-ops';
 import type { StoreState } from '@undermoon/broker-core/core/state/model';
-import type { Rule, Violation } from './checks/rule.ts';
-import { markedButAlive, findHealthProblem } from './checks/settled.ts';
+import { FailoverWatch, findHealthProblem } from './checks/health.ts';
+import type { Violation } from './checks/rule.ts';
 import { inject } from './faults/inject.ts';
-import type { Fault, Scenario, Incident } from './scenario.ts';
-import { Tracer } from './tracer.ts';
-import { CLUSTER, KEY_COUNT, World } from './world.ts';
+import type { Fault, Scenario } from './scenario.ts';
+import { World } from './world.ts';
 
-/** The result of a run. */
 export interface RunResult {
   readonly violation: Violation | null;
-  /** Index of the incident with the violation, or the number of incidents if there was none. */
-  readonly incidentIndex: number;
+  /** The counts of the run. `incidents` excludes the one with the violation. */
+  readonly counts: Readonly<Record<Count, number>>;
+  /** The longest period whose acknowledged writes were lost although a copy was left, in leases. */
+  readonly longestLossLeases: number;
+  /** Virtual time with and without the idle time that was skipped. */
+  readonly coveredMs: number;
   readonly simulatedMs: number;
-  readonly events: number;
-  readonly writes: number;
-  readonly lost: number;
 }
 
-export interface RunOptions {
-  readonly rules: ReadonlySet<Rule>;
-  readonly onLine?: (line: string) => void;
-}
+export type Count =
+  | 'incidents'
+  | 'promotions'
+  | 'shrinks'
+  | 'replacements'
+  | 'migrations'
+  | 'decisions'
+  | 'unflushed'
+  | 'acknowledged'
+  | 'destroyed'
+  | 'lost';
 
+const POLL_INTERVAL_MS = 250;
 /** Time for the components to re-establish contact after skipped time. */
-const WAKE_MS = 4000;
-const POLL_INTERVAL_MS = 1000;
-const OPERATOR_INTERVAL_MS = 10_000;
-/** Time allowed for the cluster to recover without an operator. */
-const HEAL_MS = 90_000;
-/** Time before the operator steps in when self-healing is not checked. */
-const WAIT_MS = 20_000;
-const OPERATOR_TIMEOUT_MS = 120_000;
-const CREATE_MS = 60_000;
-const FIRST_WRITES_MS = 6000;
+const WAKE_MS = 750;
+/** Time allowed for the cluster to recover once all faults have ended. */
+const HEAL_MS = 120_000;
+const OPERATOR_MS = 20_000;
 
-/** Runs a scenario until the first violation. */
-export function run(scenario: Scenario, { rules, onLine }: RunOptions): RunResult {
-  const world = new World(scenario, rules, new Tracer(onLine ?? null));
+/** Runs a scenario until the first violation. `onLine` receives a trace. */
+export function run(scenario: Scenario, onLine?: (line: string) => void): RunResult {
+  const world = new World(scenario, onLine);
+  const { broker, ledger, queue } = world;
+  const watch = new FailoverWatch(world);
+  let incidents = 0;
+  let skippedMs = 0;
   world.start();
-  let incidentIndex = 0;
-  if (!settle(world, CREATE_MS))
-    world.fail('convergence', `new cluster: ${findHealthProblem(world)}`);
-  // Write some data long before the first incident, so that a server that restarts empty is detectable.
-  for (const client of world.clients) client.resume();
-  world.queue.runFor(FIRST_WRITES_MS);
-  for (const client of world.clients) client.pause();
-  let oldState = world.broker.state;
-  for (const incident of scenario.incidents) {
+  heal(world, watch);
+  let backup = broker.state;
+  for (const { idleMs, restoresBroker = false, faults } of scenario.incidents) {
     if (world.violation !== null) break;
-    const { state } = world.broker;
-    runIncident(world, incident, oldState);
-    oldState = state;
-    if (world.violation === null) incidentIndex++;
+    world.isWriting = false;
+    advance(world, watch, POLL_INTERVAL_MS);
+    queue.skip(idleMs);
+    skippedMs += idleMs;
+    watch.reset();
+    world.isWriting = true;
+    advance(world, watch, WAKE_MS);
+    const { state } = broker;
+    if (restoresBroker) restoreBroker(world, watch, backup);
+    backup = state;
+    runFaults(world, watch, faults);
+    heal(world, watch);
+    if (world.violation === null) incidents++;
   }
+  heal(world, watch, () => findHealthProblem(world) ?? findFailedProxy(world));
+  const counts = {
+    incidents,
+    promotions: world.counts.get('replica-promoted') ?? 0,
+    shrinks: world.counts.get('replica-out-of-sync') ?? 0,
+    replacements: world.counts.get('proxy-replaced') ?? 0,
+    migrations: world.counts.get('migration-committed') ?? 0,
+    acknowledged: ledger.acknowledged,
+    decisions: world.operatorDecisions,
+    unflushed: ledger.unflushed,
+    destroyed: ledger.destroyed,
+    lost: ledger.lost,
+  };
   return {
     violation: world.violation,
-    incidentIndex,
-    simulatedMs: world.queue.now,
-    events: world.queue.count,
-    writes: world.ledger.count,
-    lost: world.owners.lostCount,
+    counts,
+    longestLossLeases: ledger.longestLossMs / scenario.leaseMs,
+    coveredMs: queue.now,
+    simulatedMs: queue.now - skippedMs,
   };
 }
 
-function runIncident(world: World, { quietMs, faults }: Incident, oldState: StoreState): void {
-  const { queue, clients } = world;
-  queue.skip(quietMs);
-  const isOver = (): boolean => world.violation !== null;
-  for (const client of clients) client.resume();
-  queue.runFor(WAKE_MS, isOver);
-  for (const fault of faults) scheduleFault(world, fault, oldState);
-  queue.runFor(Math.max(0, ...faults.map(({ at, forMs }) => at + forMs)), isOver);
-  world.trace(() => 'all faults are over');
-  if (!settle(world, world.checks('self-healing') ? HEAL_MS : WAIT_MS)) intervene(world);
-  for (const client of clients) client.pause();
-  compareAll(world);
+/** Only the proxies can tell the broker that its state is stale, so the faults start after it has asked them. */
+function restoreBroker(world: World, watch: FailoverWatch, backup: StoreState): void {
+  heal(world, watch);
+  world.trace(() => `FAULT: the broker is restored to epoch ${backup.globalEpoch}`);
+  world.broker.process.kill();
+  world.broker.start(backup);
+  heal(world, watch, () =>
+    world.broker.isListening && !world.broker.isBehind ? null : 'the broker has not recovered',
+  );
 }
 
-function scheduleFault(world: World, fault: Fault, oldState: StoreState): void {
-  const { queue } = world;
-  const { at, forMs, kind, ...details } = fault;
-  queue.after(at, () => {
-    world.trace(() => `FAULT for ${forMs} ms: ${kind} ${JSON.stringify(details)}`);
-    const end = inject(world, fault, oldState);
-    if (end === null) return;
-    queue.after(forMs, () => {
-      world.trace(() => `end of ${kind} ${JSON.stringify(details)}`);
-      end();
+/** Runs until every fault has ended. Those whose transition has not occurred when the cluster is healthy are skipped. */
+function runFaults(world: World, watch: FailoverWatch, faults: readonly Fault[]): void {
+  let running = 0;
+  const schedule = (fault: Fault): void => {
+    running++;
+    world.queue.after(fault.at, () => {
+      world.trace(() => `FAULT: ${JSON.stringify(fault)}`);
+      const revert = inject(world, fault);
+      world.queue.after(fault.forMs, () => {
+        world.trace(() => `END of ${fault.kind}`);
+        revert();
+        running--;
+      });
     });
-  });
-}
-
-/** Runs until the cluster is healthy or a rule is violated. Returns `false` on timeout. */
-function settle(world: World, limitMs: number): boolean {
-  for (let passedMs = 0; passedMs < limitMs; passedMs += POLL_INTERVAL_MS) {
-    world.queue.runFor(POLL_INTERVAL_MS, () => world.violation !== null);
-    if (world.violation !== null) return true;
-    if (findHealthProblem(world) === null && markedButAlive(world).length === 0) return true;
-  }
-  return false;
-}
-
-/**
- * Simulates an operator: recovers the broker's epochs, re-registers failed proxies and forces a failover of masters
- * that restarted empty.
- */
-function intervene(world: World): void {
-  const { broker, hosts } = world;
-  const marked = markedButAlive(world);
-  const reason = findHealthProblem(world) ?? `still marked as failed: ${marked.join(', ')}`;
-  world.fail('self-healing', reason);
-  if (world.violation !== null) return;
-  world.trace(() => `operator intervenes: ${reason}`);
-  broker.recoverEpochs(() => {
-    for (const host of hosts) if (marked.includes(host.proxy.address)) world.register(host);
-  });
-  // Force one failover at a time and check its effect.
-  const forceNextFailover = (): void => {
-    if (findHealthProblem(world) === null) return;
-    const lost = listBlockedFailovers(broker.state).find(({ address }) =>
-      hosts.some(
-        ({ proxy }) =>
-          proxy.address === address && proxy.statuses().some(({ status }) => status?.hasDataLoss),
-      ),
-    );
-    if (lost !== undefined) {
-      broker.run({ kind: 'failover', address: lost.address, statuses: null });
-    }
-    world.queue.after(OPERATOR_INTERVAL_MS, forceNextFailover);
   };
-  world.queue.after(OPERATOR_INTERVAL_MS, forceNextFailover);
-  if (!settle(world, OPERATOR_TIMEOUT_MS))
-    world.fail('convergence', findHealthProblem(world) ?? 'proxies are still marked as failed');
+  let waiting = faults;
+  const trigger = (transition?: Fault['after']): void => {
+    const due = waiting.filter(({ after }) => after === transition);
+    waiting = waiting.filter(({ after }) => after !== transition);
+    for (const fault of due) schedule(fault);
+  };
+  world.onTransition = trigger;
+  trigger();
+  const isRunning = (): boolean => running > 0 && world.violation === null;
+  while (isRunning()) {
+    while (isRunning()) advance(world, watch, POLL_INTERVAL_MS);
+    heal(world, watch, () => (isRunning() ? null : findHealthProblem(world)));
+  }
+  waiting = [];
 }
 
-/** Checks every owner against all acknowledged writes. */
-function compareAll(world: World): void {
-  for (const node of world.broker.cluster(CLUSTER)?.nodes ?? []) {
-    const server = world.serverAt(node.address);
-    if (node.role !== 'master' || server === undefined) continue;
-    for (let key = 0; key < KEY_COUNT; key++) {
-      if (world.isAt(key, node.slots)) world.owners.compare(key, server);
-    }
+function heal(
+  world: World,
+  watch: FailoverWatch,
+  findProblem = (): string | null => findHealthProblem(world),
+): void {
+  for (let passedMs = 0; world.violation === null; passedMs += POLL_INTERVAL_MS) {
+    const problem = findProblem();
+    if (problem === null) return;
+    if (passedMs > 0 && passedMs % OPERATOR_MS === 0) chooseBetweenRivals(world);
+    if (passedMs >= HEAL_MS) world.fail('self-healing', problem);
+    else advance(world, watch, POLL_INTERVAL_MS);
   }
+}
+
+/** The only decision left to an operator. See `GuardModel.needsOperator`. */
+function chooseBetweenRivals(world: World): void {
+  for (const { master, masterProxy, replica } of world.broker.listShards()) {
+    const node = world.getProxy(masterProxy).nodes.get(master);
+    if (node?.guard.needsOperator !== true) continue;
+    const { values } = world.getServer(replica).data;
+    const isReplicaNewer = node.server.data.values.every(
+      (value, key) => value === null || (values[key]?.length ?? 0) >= value.length,
+    );
+    world.trace(() => `the operator chooses ${isReplicaNewer ? replica : master}`);
+    world.operatorDecisions++;
+    if (isReplicaNewer) world.broker.failover(masterProxy, master, () => undefined, true);
+    else node.guard.accept(node.server.runId);
+  }
+}
+
+function advance(world: World, watch: FailoverWatch, durationMs: number): void {
+  world.queue.runFor(durationMs, () => world.violation !== null);
+  watch.check();
+}
+
+function findFailedProxy({ broker }: World): string | null {
+  const [address] = broker.state.failedProxies;
+  return address === undefined ? null : `${address} is still marked as failed`;
 }

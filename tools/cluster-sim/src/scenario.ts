@@ -1,71 +1,87 @@
+import type { Durability } from '@undermoon/cluster-meta';
+import type { LinkFault } from './engine/index.ts';
 import type { Persistence } from './model/redis-server.ts';
 
-/** Selects a host by its role when the fault starts: half of a chunk, or a spare proxy. */
-export type HostRole =
-  | { readonly chunk: number; readonly half: 0 | 1 }
+/** Selects a server, and with it a host, by its role when the fault starts. */
+export type Target =
+  | { readonly chunk: number; readonly part: 0 | 1; readonly role: 'master' | 'replica' }
   | { readonly spare: number };
 
-/** A fault that starts `at` milliseconds into its incident and lasts `forMs`. */
-export type Fault = { readonly at: number; readonly forMs: number } &
-  /** The process is killed and later restarted. */
-  (
-    | { readonly kind: 'proxy-down'; readonly host: HostRole }
-    | { readonly kind: 'redis-down'; readonly host: HostRole; readonly server: 0 | 1 }
-    /** A power loss. Unless `keepsDisk` is set, the host restarts empty. */
-    | { readonly kind: 'host-down'; readonly host: HostRole; readonly keepsDisk: boolean }
-    | { readonly kind: 'proxy-frozen'; readonly host: HostRole }
-    | { readonly kind: 'redis-frozen'; readonly host: HostRole; readonly server: 0 | 1 }
-    /** All processes and the monotonic clock are paused. */
-    | { readonly kind: 'host-suspended'; readonly host: HostRole }
-    | {
-        readonly kind: 'cut';
-        readonly host: HostRole;
-        /**
-         * `control` is the broker and coordinators, `members` is the other proxy hosts, and `all` adds the clients
-         * to both.
-         */
-        readonly from: 'all' | 'control' | 'members';
-        readonly way: 'both' | 'in' | 'out';
-      }
-    /** Both hosts of a chunk are isolated, including from each other. */
-    | { readonly kind: 'switch-down'; readonly chunk: number }
-    | { readonly kind: 'power-cut'; readonly chunk: number }
-    | {
-        readonly kind: 'slow';
-        readonly host: HostRole;
-        readonly delayMs: number;
-        readonly lossRatio: number;
-      }
-    | { readonly kind: 'coordinator-down'; readonly index: number }
-    | {
-        readonly kind: 'coordinator-cut';
-        readonly index: number;
-        readonly way: 'both' | 'in' | 'out';
-      }
-    | { readonly kind: 'broker-down' }
-    /** The broker and all coordinators are down. */
-    | { readonly kind: 'control-down' }
-    /** The broker is restored from a backup taken just before the previous incident. */
-    | { readonly kind: 'broker-restored' }
-    | { readonly kind: 'broker-clock'; readonly byMs: number }
-    /** An operator rebalances the masters. */
-    | { readonly kind: 'balance' }
-  );
+/** A step of the protocol, on any shard, that can trigger a fault. */
+export type Transition =
+  | 'shrink-requested'
+  | 'shrunk'
+  | 'expand-requested'
+  | 'expanded'
+  | 'promoted'
+  /** REPLICAOF NO ONE. */
+  | 'took-over'
+  /** REPLICAOF host port. */
+  | 'followed'
+  | 'replaced'
+  /** The destination of a migration has taken the slots. */
+  | 'handed-over';
+
+export type Direction = 'both' | 'in' | 'out';
+
+export type FaultDetails =
+  /** `down` kills the process and restarts it later. `frozen` stops and continues it. */
+  | {
+      readonly kind: 'proxy-down' | 'proxy-frozen' | 'redis-down' | 'redis-frozen' | 'host-frozen';
+      readonly target: Target;
+    }
+  /** A power loss. */
+  | { readonly kind: 'host-down'; readonly target: Target; readonly keepsDisk: boolean }
+  /** The target's Redis dies, and so does the chunk's other master. */
+  | { readonly kind: 'masters-down'; readonly target: Target }
+  /** Every machine in the target's zone, including brokers and coordinators, loses power. */
+  | { readonly kind: 'zone-down'; readonly target: Target }
+  | {
+      readonly kind: 'link';
+      readonly target: Target;
+      /** `zones` separates the target's whole zone from the others. `control` is the broker and the coordinators. */
+      readonly from: 'all' | 'partner' | 'control' | 'first-coordinator' | 'zones';
+      readonly direction: Direction;
+      readonly fault: LinkFault;
+    }
+  /** Each direction of each link drops, rejects or delays packets with this probability. */
+  | { readonly kind: 'partition'; readonly seed: number; readonly density: number }
+  | { readonly kind: 'coordinator-down' | 'coordinator-frozen'; readonly index: number }
+  /** The coordinator still reaches the proxies, but its cached metadata becomes stale. */
+  | { readonly kind: 'coordinator-stale'; readonly index: number }
+  /** `control-down` includes all coordinators. */
+  | { readonly kind: 'broker-down' | 'control-down' }
+  | { readonly kind: 'broker-clock'; readonly byMs: number }
+  /** Actions of an operator. `drain` is undone when it ends. `scale` migrates slots to or from the last chunk. */
+  | { readonly kind: 'drain'; readonly target: Target }
+  | { readonly kind: 'balance' | 'scale' };
+
+/** It starts `at` milliseconds after the start of its incident or after a transition, and lasts `forMs`. */
+export type Fault = FaultDetails & {
+  readonly after?: Transition;
+  readonly at: number;
+  readonly forMs: number;
+};
 
 /** A set of overlapping faults and the idle time before them. */
 export interface Incident {
-  readonly quietMs: number;
+  readonly idleMs: number;
+  /** True if the broker first restarts with the state that it had before the previous incident. */
+  readonly restoresBroker?: boolean;
   readonly faults: readonly Fault[];
 }
 
 /** The complete input of a run. */
 export interface Scenario {
   readonly seed: number;
+  readonly durability: Durability;
   readonly chunks: number;
   readonly spares: number;
+  readonly zones: number;
   readonly coordinators: number;
-  /** `null` means a majority of the coordinators. */
+  /** `null` means a majority of the live coordinators. */
   readonly failureQuorum: number | null;
+  readonly leaseMs: number;
   readonly persistence: Persistence;
   /** Duration of a full resync. */
   readonly fullSyncMs: number;

@@ -1,26 +1,24 @@
 // A worker thread that runs the seeds sent to it.
 
 import { parentPort } from 'node:worker_threads';
+import type { Durability } from '@undermoon/cluster-meta';
 import { planScenario } from './faults/plan.ts';
 import { run, type RunResult } from './run.ts';
-import type { Rule } from './checks/rule.ts';
 
 /** A request to run one seed. */
 export interface SeedJob {
   readonly seed: number;
   readonly hours: number;
-  readonly rules: readonly Rule[];
 }
 
 /** The result of a SeedJob. */
 export interface SeedResult extends RunResult {
   readonly seed: number;
+  readonly durability: Durability;
 }
 
-parentPort?.on('message', ({ seed, hours, rules }: SeedJob) => {
-  const result: SeedResult = {
-    seed,
-    ...run(planScenario(seed, hours), { rules: new Set(rules) }),
-  };
+parentPort?.on('message', ({ seed, hours }: SeedJob) => {
+  const scenario = planScenario(seed, hours);
+  const result: SeedResult = { seed, durability: scenario.durability, ...run(scenario) };
   parentPort?.postMessage(result);
 });

@@ -4,10 +4,9 @@ import type { Scenario, Incident } from './scenario.ts';
 
 /** Removes incidents and faults that are not needed to violate the same rule. */
 export function shrink(scenario: Scenario, rule: Rule): Scenario {
-  const rules = new Set([rule]);
   const runUntilViolation = (incidents: readonly Incident[]): readonly Incident[] | null => {
-    const { violation, incidentIndex } = run({ ...scenario, incidents }, { rules });
-    return violation === null ? null : incidents.slice(0, incidentIndex + 1);
+    const { violation, counts } = run({ ...scenario, incidents });
+    return violation?.rule === rule ? incidents.slice(0, counts.incidents + 1) : null;
   };
   let best = runUntilViolation(scenario.incidents);
   if (best === null) throw new Error('the scenario violates no rule');

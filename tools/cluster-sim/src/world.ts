@@ -1,41 +1,32 @@
-// Creates and connects the components of a simulated cluster.
+// Creates and connects the components of a simulated cluster, and checks the safety rules.
 
-import type { StoreCommand } from '@undermoon/broker-core/core/state/command';
-import { transitionViolations } from '@undermoon/broker-core/core/state/invariants';
-import type { StoreState } from '@undermoon/broker-core/core/state/model';
-import {
-  parseClusterName,
-  parseNodeAddress,
-  type ClusterName,
-  type NodeAddress,
-  type TaggedSlots,
-} from '@undermoon/cluster-meta';
-import { DEFAULT_SETTINGS } from '@undermoon/failover/core/settings';
-import { EventQueue, Machine, Network, SeededRandom } from './engine/index.ts';
-import { Ledger } from './checks/ledger.ts';
-import { OwnerWatch } from './checks/owner-watch.ts';
+import type { StoreEvent } from '@undermoon/broker-core/core/state/command';
+import { type NodeAddress, parseNodeAddress } from '@undermoon/cluster-meta';
+import { isTaken } from '@undermoon/proxy-core/internal/node/migration/task-record';
+import { type Copy, Ledger } from './checks/ledger.ts';
 import type { Rule, Violation } from './checks/rule.ts';
-import type { Tracer } from './tracer.ts';
-import { BrokerModel } from './model/broker.ts';
-import { ClientModel } from './model/client.ts';
+import { EventQueue, Machine, Network, SeededRandom } from './engine/index.ts';
+import { BrokerModel, CLUSTER } from './model/broker.ts';
 import { CoordinatorModel } from './model/coordinator.ts';
-import { hasSlot, ProxyModel } from './model/proxy.ts';
+import { containsKey, KEYS } from './model/dataset.ts';
+import { ProxyModel } from './model/proxy.ts';
 import { RedisServer } from './model/redis-server.ts';
-import type { Scenario } from './scenario.ts';
+import type { Scenario, Transition } from './scenario.ts';
+import { formatTime } from './format-time.ts';
 
-/** A host with a proxy and its two servers. */
-export interface Host {
-  readonly machine: Machine;
-  readonly proxy: ProxyModel;
-  readonly servers: readonly RedisServer[];
-}
+/** With `async`, a failover may lose the writes of this many leases. */
+const LOSS_LEASES_MAX = 2.5;
+/** Clock rates differ by just under the 5% that the protocol allows. */
+const CLOCK_RATES = [1, 1, 1.02, 1.049];
+const WRITE_INTERVAL_MS = { low: 5, high: 55 };
 
-export const KEY_COUNT = 8;
-export const CLUSTER: ClusterName = parseName('demo');
-const SLOT_COUNT = 16_384;
-const CLIENT_COUNT = 2;
-const PROXIES_PER_CHUNK = 2;
-const NODES_PER_CHUNK = 4;
+const BROKER_TRANSITIONS: Partial<Record<StoreEvent['kind'], Transition>> = {
+  'replica-out-of-sync': 'shrunk',
+  'replica-in-sync': 'expanded',
+  'replica-promoted': 'promoted',
+  'cluster-balanced': 'promoted',
+  'proxy-replaced': 'replaced',
+};
 
 /** The simulated cluster. */
 export class World {
@@ -43,166 +34,152 @@ export class World {
   readonly queue: EventQueue = new EventQueue();
   readonly random: SeededRandom;
   readonly network: Network;
-  readonly tracer: Tracer;
-  readonly ledger: Ledger = new Ledger(KEY_COUNT);
-  readonly owners: OwnerWatch;
-  readonly hosts: readonly Host[];
+  readonly ledger: Ledger;
+  readonly machines: Machine[] = [];
+  readonly proxies: readonly ProxyModel[];
   readonly broker: BrokerModel;
   readonly coordinators: readonly CoordinatorModel[];
-  readonly clients: readonly ClientModel[];
-  readonly #rules: ReadonlySet<Rule>;
+  /** The number of broker events of each kind. */
+  readonly counts: Map<StoreEvent['kind'], number> = new Map();
+  violation: Violation | null = null;
+  operatorDecisions = 0;
+  isWriting = false;
+  onTransition: (transition: Transition) => void = () => undefined;
+  readonly #onLine: ((line: string) => void) | undefined;
   readonly #proxies = new Map<NodeAddress, ProxyModel>();
   readonly #servers = new Map<NodeAddress, RedisServer>();
-  violation: Violation | null = null;
 
-  constructor(scenario: Scenario, rules: ReadonlySet<Rule>, tracer: Tracer) {
+  constructor(scenario: Scenario, onLine?: (line: string) => void) {
     this.scenario = scenario;
-    this.#rules = rules;
-    this.tracer = tracer;
-    tracer.clock = () => this.queue.now;
+    this.#onLine = onLine;
     this.random = new SeededRandom(scenario.seed);
     this.network = new Network(this.queue, this.random.fork());
-    this.owners = new OwnerWatch({
-      ledger: this.ledger,
-      servers: () => this.#servers.values(),
-      now: () => this.queue.now,
-      newestEpoch: () =>
-        Math.max(
-          this.broker.state.globalEpoch,
-          ...this.hosts.map(({ proxy }) => (proxy.process.isRunning ? proxy.newestEpoch : 0)),
-        ),
-      trace: this.trace,
-      fail: (rule, message) => this.fail(rule, message),
+    this.ledger = new Ledger({
+      lossMsMax: scenario.durability === 'async' ? LOSS_LEASES_MAX * scenario.leaseMs : null,
+      listCopies: (key) => this.#listCopies(key),
+      onViolation: (message) => this.fail('durability', message),
     });
-    const proxyCount = scenario.chunks * PROXIES_PER_CHUNK + scenario.spares;
-    this.hosts = Array.from({ length: proxyCount }, (_, index) => this.#createHost(index + 1));
-    this.broker = new BrokerModel(new Machine('broker', this.queue), {
-      network: this.network,
-      failureQuorum: scenario.failureQuorum,
-      proxyAt: this.proxyAt,
-      trace: this.trace,
-      onApply: (before, after, command) => this.#checkStep(before, after, command),
-    });
-    this.coordinators = Array.from({ length: scenario.coordinators }, (_, index) => {
-      const name = `coordinator-${index + 1}`;
-      return new CoordinatorModel(name, new Machine(name, this.queue), {
-        network: this.network,
-        random: this.random,
-        settings: DEFAULT_SETTINGS,
-        broker: this.broker,
-        proxyAt: this.proxyAt,
-        trace: this.trace,
-      });
-    });
-    const proxies = this.hosts.map(({ proxy }) => proxy);
-    const client = { ...this.#shared(), ledger: this.ledger, proxies, proxyAt: this.proxyAt };
-    this.clients = Array.from(
-      { length: CLIENT_COUNT },
-      (_, index) => new ClientModel(`client-${index + 1}`, { ...client, queue: this.queue }),
+    const length = 2 * scenario.chunks + scenario.spares;
+    this.proxies = Array.from({ length }, (_, index) => this.#createHost(`10.0.0.${index + 1}`));
+    this.broker = new BrokerModel(this.#createMachine('broker'), this);
+    this.coordinators = Array.from(
+      { length: scenario.coordinators },
+      (_, index) => new CoordinatorModel(this.#createMachine(`coordinator-${index + 1}`), this),
     );
   }
 
-  readonly proxyAt = (address: NodeAddress): ProxyModel | undefined => this.#proxies.get(address);
-  readonly serverAt = (address: NodeAddress): RedisServer | undefined => this.#servers.get(address);
-  readonly trace = (text: () => string): void => this.tracer.trace(text);
+  /** Logs a line. It is built only if there is a listener. */
+  readonly trace = (text: () => string): void =>
+    this.#onLine?.(`${formatTime(this.queue.now)}  ${text()}`);
+
+  getProxy(address: NodeAddress): ProxyModel {
+    return this.#proxies.get(address) ?? failUnknown(address);
+  }
+
+  getServer(address: NodeAddress): RedisServer {
+    return this.#servers.get(address) ?? failUnknown(address);
+  }
 
   /** Starts everything and creates the cluster. */
   start(): void {
-    for (const host of this.hosts) this.startHost(host);
-    this.broker.start();
-    for (const host of this.hosts) this.register(host);
-    const nodeNumber = this.scenario.chunks * NODES_PER_CHUNK;
-    this.broker.run({ kind: 'create-cluster', name: CLUSTER, nodeNumber });
-    for (const coordinator of this.coordinators) coordinator.start();
-  }
-
-  /** Registers a proxy with the broker, or clears its failure mark. */
-  register({ machine, proxy, servers }: Host): void {
-    const [first, second] = servers;
-    if (first === undefined || second === undefined) throw new Error('two servers expected');
-    this.broker.run({
-      kind: 'add-proxy',
-      address: proxy.address,
-      nodeAddresses: [first.address, second.address],
-      host: machine.name,
-      index: null,
-      zone: null,
-      weight: null,
-      replicaAddress: null,
+    const { broker, scenario } = this;
+    for (const component of [...this.#servers.values(), ...this.proxies, broker]) component.start();
+    for (const proxy of this.proxies) broker.register(proxy.address);
+    broker.run({ kind: 'create-cluster', name: CLUSTER, nodeNumber: 4 * scenario.chunks });
+    broker.run({
+      kind: 'change-config',
+      name: CLUSTER,
+      changes: [['durability', scenario.durability]],
     });
+    for (const coordinator of this.coordinators) coordinator.start();
+    this.#write();
   }
 
-  /** Returns `true` if the key is in one of these slots. */
-  isAt(key: number, slots: readonly TaggedSlots[]): boolean {
-    return hasSlot(slots, slotOf(key));
-  }
-
-  startHost({ proxy, servers }: Host): void {
-    for (const server of servers) server.start();
-    proxy.start();
-  }
-
-  checks(rule: Rule): boolean {
-    return this.#rules.has(rule);
-  }
-
-  /** Records a violation if the rule is being checked. The first violation ends the run. */
+  /** Records a violation. The first one ends the run. */
   fail(rule: Rule, message: string): void {
     this.trace(() => `VIOLATION: ${rule}: ${message}`);
-    if (!this.checks(rule)) return;
     this.violation ??= { rule, message, at: this.queue.now };
   }
 
-  #shared(): { network: Network; random: SeededRandom; keyCount: number } {
-    return { network: this.network, random: this.random, keyCount: KEY_COUNT };
+  notify(transition: Transition): void {
+    this.onTransition(transition);
   }
 
-  #createHost(number: number): Host {
-    const ip = `10.0.0.${number}`;
-    const machine = new Machine(ip, this.queue);
-    const { persistence, fullSyncMs } = this.scenario;
-    const redis = {
-      ...this.#shared(),
-      persistence,
-      fullSyncMs,
-      serverAt: this.serverAt,
-      trace: this.trace,
-      onReplace: (values: readonly number[]) => this.owners.noteReplaced(values),
-    };
-    const servers = [6001, 6002].map(
-      (port) => new RedisServer(parseAddress(`${ip}:${port}`), machine, redis),
+  recordBrokerEvent({ kind, ...fields }: StoreEvent): void {
+    this.trace(() => `broker: ${kind} ${Object.values(fields).join(' ')}`);
+    this.counts.set(kind, (this.counts.get(kind) ?? 0) + 1);
+    const transition = BROKER_TRANSITIONS[kind];
+    if (transition !== undefined) this.notify(transition);
+  }
+
+  /**
+   * Checks every key that a proxy serves. Time alone never makes a proxy serve, so checking each change covers every
+   * instant.
+   */
+  checkMasters(proxy: ProxyModel, keys: readonly number[] = KEYS): void {
+    for (const key of keys) {
+      const server = proxy.findMaster(key)?.server;
+      if (server === undefined) continue;
+      for (const other of this.proxies) {
+        const rival = other === proxy ? undefined : other.findMaster(key)?.server;
+        if (rival !== undefined)
+          this.fail('single-master', `${server.address} and ${rival.address} serve key ${key}`);
+      }
+      this.ledger.verify(key, server.data.values[key] ?? null, server.address);
+    }
+  }
+
+  /** Every host has a client, so no partition keeps writes away from a master. */
+  #write(): void {
+    this.queue.after(this.random.between(WRITE_INTERVAL_MS.low, WRITE_INTERVAL_MS.high), () =>
+      this.#write(),
     );
-    const proxy = new ProxyModel(parseAddress(`${ip}:5299`), machine, servers, {
-      network: this.network,
-      proxyAt: this.proxyAt,
-      slots: Array.from({ length: KEY_COUNT }, (_, key) => slotOf(key)),
-      trace: this.trace,
-      onWrite: (write) => this.owners.check(write),
+    if (!this.isWriting) return;
+    const key = this.random.pick(KEYS);
+    for (const proxy of this.proxies) {
+      this.checkMasters(proxy, [key]);
+      proxy.write(key);
+    }
+  }
+
+  /** What a migration has transferred counts as a copy only after the handover. */
+  #listCopies(key: number): readonly Copy[] {
+    return (this.broker.cluster?.nodes ?? []).flatMap(({ address: master, peers, slots, sync }) => {
+      const owned = slots.find(({ ranges }) => containsKey(ranges, key));
+      if (owned === undefined) return [];
+      const hasAof =
+        this.scenario.persistence === 'everysec' && this.getServer(master).surviving !== null;
+      return [master, ...peers.map(({ nodeAddress }) => nodeAddress)].flatMap((address) => {
+        const { surviving, runId, process } = this.getServer(address);
+        if (surviving === null) return [];
+        if (owned.tag.kind === 'importing' && !isTaken(surviving.record, owned.ranges)) return [];
+        const isInSync = process.isRunning && runId === sync?.replicaRunId;
+        const isComparable = !hasAof || address === master || isInSync;
+        return [{ value: surviving.values[key] ?? null, isComparable }];
+      });
     });
+  }
+
+  #createMachine(name: string): Machine {
+    const machine = new Machine(name, this.queue);
+    machine.zone = `zone-${this.machines.length % this.scenario.zones}`;
+    machine.clockRate = this.random.pick(CLOCK_RATES);
+    this.machines.push(machine);
+    return machine;
+  }
+
+  #createHost(ip: string): ProxyModel {
+    const machine = this.#createMachine(ip);
+    const toAddress = (port: number): NodeAddress =>
+      parseNodeAddress(`${ip}:${port}`) ?? failUnknown(ip);
+    const servers = [6001, 6002].map((port) => new RedisServer(toAddress(port), machine, this));
+    const proxy = new ProxyModel(toAddress(5299), machine, servers, this);
     this.#proxies.set(proxy.address, proxy);
     for (const server of servers) this.#servers.set(server.address, server);
-    return { machine, proxy, servers };
-  }
-
-  #checkStep(before: StoreState, after: StoreState, { kind }: StoreCommand): void {
-    const [violation] = transitionViolations(before, after, 1);
-    if (violation !== undefined) this.fail('epochs', `${kind}: ${violation}`);
+    return proxy;
   }
 }
 
-/** Keys are spread evenly over the slots. */
-function slotOf(key: number): number {
-  return (key * SLOT_COUNT) / KEY_COUNT + 1;
-}
-
-function parseAddress(text: string): NodeAddress {
-  const address = parseNodeAddress(text);
-  if (address === null) throw new Error(`${text} is not a valid address`);
-  return address;
-}
-
-function parseName(text: string): ClusterName {
-  const name = parseClusterName(text);
-  if (name === null) throw new Error(`${text} is not a valid cluster name`);
-  return name;
+function failUnknown(address: string): never {
+  throw new Error(`${address} is not an address in the simulation`);
 }

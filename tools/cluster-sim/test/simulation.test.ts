@@ -1,36 +1,47 @@
+import { mkdtemp, readFile, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import path from 'node:path';
+import { createRequire } from 'node:module';
+import { build, type Plugin } from 'esbuild';
 import { describe, expect, it } from 'vitest';
-import { DEFAULT_RULES, type Rule } from '../src/checks/rule.ts';
 import { planScenario } from '../src/faults/plan.ts';
-import { run } from '../src/run.ts';
+import type { run } from '../src/run.ts';
 import type { Scenario } from '../src/scenario.ts';
+import { MUTANTS, type Patch } from './mutants.ts';
 
-const SEED_COUNT = 10;
-const HOURS_PER_SEED = 5;
-const QUIET: Scenario = {
+const SETUP: Omit<Scenario, 'incidents'> = {
   seed: 1,
+  durability: 'replicated',
   chunks: 1,
   spares: 0,
-  coordinators: 2,
+  zones: 2,
+  coordinators: 1,
   failureQuorum: 1,
-  persistence: 'aof',
-  fullSyncMs: 500,
-  incidents: [{ quietMs: 60_000, faults: [] }],
+  leaseMs: 1000,
+  persistence: 'none',
+  fullSyncMs: 100,
 };
 
-describe('a simulated cluster', () => {
-  it('violates no rule in fifty hours of incidents', () => {
-    const rules = new Set(DEFAULT_RULES);
-    const broken = Array.from({ length: SEED_COUNT }, (_, seed) => ({
-      seed,
-      violation: run(planScenario(seed, HOURS_PER_SEED), { rules }).violation,
-    })).filter(({ violation }) => violation !== null);
-    expect(broken).toEqual([]);
+const runOriginal = await bundle([]);
+
+describe('the simulated cluster', () => {
+  it('violates no rule in fifty random incidents', { timeout: 120_000 }, () => {
+    const results = Array.from({ length: 5 }, (_, index) =>
+      runOriginal(planScenario(index + 1, 10)),
+    );
+    expect(results.map(({ violation }) => violation)).toEqual(results.map(() => null));
+    for (const name of ['promotions', 'shrinks', 'migrations', 'acknowledged'] as const) {
+      expect(
+        results.some(({ counts }) => counts[name] > 0),
+        `no ${name}`,
+      ).toBe(true);
+    }
   });
 
   it('is deterministic for a seed', () => {
     const trace = (): readonly string[] => {
       const lines: string[] = [];
-      run(planScenario(3, 3), { rules: new Set(), onLine: (line) => lines.push(line) });
+      runOriginal(planScenario(3, 3), (line) => lines.push(line));
       return lines;
     };
     const lines = trace();
@@ -38,9 +49,61 @@ describe('a simulated cluster', () => {
     expect(trace()).toEqual(lines);
   });
 
-  it('accepts and keeps writes when nothing fails', () => {
-    const result = run(QUIET, { rules: new Set<Rule>(['convergence']) });
-    expect(result).toMatchObject({ violation: null, lost: 0 });
-    expect(result.writes).toBeGreaterThan(40);
-  });
+  it.each(MUTANTS.map((mutant) => [mutant.name, mutant] as const))(
+    'catches the mutant in which %s',
+    { timeout: 60_000 },
+    async (_, mutant) => {
+      const scenario = {
+        ...SETUP,
+        ...mutant.setup,
+        incidents: [{ idleMs: 0, faults: mutant.faults }],
+      };
+      expect(runOriginal(scenario).violation).toBeNull();
+      const runMutant = await bundle(mutant.patches);
+      expect(runMutant(scenario).violation).toMatchObject({ rule: mutant.violates });
+    },
+  );
 });
+
+/** Bundles the simulator together with the product's source, and patches that on the way. */
+async function bundle(patches: readonly Patch[]): Promise<typeof run> {
+  const applied: Patch[] = [];
+  const plugin: Plugin = {
+    name: 'mutate',
+    setup: (bundler) => {
+      if (patches.length === 0) return;
+      const filter = new RegExp(`(?:${patches.map(({ file }) => file).join('|')})$`);
+      bundler.onLoad({ filter }, async ({ path: source }) => {
+        let contents = await readFile(source, 'utf8');
+        for (const patch of patches.filter(({ file }) => source.endsWith(file))) {
+          const parts = contents.split(patch.from);
+          if (parts.length === 2) applied.push(patch);
+          contents = parts.join(patch.to);
+        }
+        return { contents, loader: 'ts' };
+      });
+    },
+  };
+  const directory = await mkdtemp(path.join(tmpdir(), 'cluster-sim-'));
+  try {
+    const outfile = path.join(directory, 'run.cjs');
+    const entryPoints = [path.join(import.meta.dirname, '../src/run.ts')];
+    const conditions = ['@undermoon/source'];
+    await build({
+      entryPoints,
+      outfile,
+      conditions,
+      bundle: true,
+      platform: 'node',
+      logLevel: 'error',
+      plugins: [plugin],
+    });
+    expect(
+      patches.filter((patch) => !applied.includes(patch)),
+      'patches that no longer match the source',
+    ).toEqual([]);
+    return (createRequire(import.meta.url)(outfile) as { run: typeof run }).run;
+  } finally {
+    await rm(directory, { recursive: true });
+  }
+}

@@ -1,55 +1,92 @@
-// Records acknowledged writes. The values written to a key only increase, so the highest value on a server shows
-// which writes it has.
+// Records acknowledged writes and judges their loss.
 
-/** Acknowledged writes that a server does not have. */
-export interface MissingWrites {
-  readonly key: number;
-  readonly count: number;
-  /** The first missing value. */
-  readonly value: number;
-  /** Time between the first missing write and the key's latest acknowledged write. */
-  readonly lagMs: number;
+import { containsWrite, KEYS, type Value, type Write } from '../model/dataset.ts';
+
+interface Acknowledged {
+  readonly write: Write;
+  readonly at: number;
+  /** The master that acknowledged it. */
+  readonly server: string;
+  /** The reason why a crash may have cost this write. See the fields of the same names in `Ledger`. */
+  fate: 'destroyed' | 'unflushed' | null;
 }
 
-/** All acknowledged writes. */
+/** The value of a key on one of the servers that the broker assigns it to. */
+export interface Copy {
+  readonly value: Value;
+  /** False for a replica that is not known to be in sync, if its master has an AOF and so no offset to compare. */
+  readonly isComparable: boolean;
+}
+
+export interface LedgerOptions {
+  /** The longest period whose writes a failover may lose, or `null` if it may lose none. */
+  readonly lossMsMax: number | null;
+  readonly listCopies: (key: number) => readonly Copy[];
+  readonly onViolation: (message: string) => void;
+}
+
 export class Ledger {
-  readonly #keys: { next: number; acked: { value: number; at: number }[] }[];
-  count = 0;
+  acknowledged = 0;
+  /** Writes that were lost with their last copy. */
+  destroyed = 0;
+  /** Writes that the master had not flushed to its AOF, and that were left only in a copy that is not comparable. */
+  unflushed = 0;
+  /** All other lost writes. */
+  lost = 0;
+  /** The longest period between the first such write and the last one that its master acknowledged. */
+  longestLossMs = 0;
+  readonly #options: LedgerOptions;
+  /** For each key, the writes that must not be lost. Each one's value contains those before it. */
+  readonly #writes: Acknowledged[][] = KEYS.map(() => []);
 
-  constructor(keyCount: number) {
-    this.#keys = Array.from({ length: keyCount }, () => ({ next: 1, acked: [] }));
+  constructor(options: LedgerOptions) {
+    this.#options = options;
   }
 
-  /** Returns the next unused value for a key. */
-  next(key: number): number {
-    const entry = this.#keys[key];
-    return entry === undefined ? 0 : entry.next++;
+  acknowledge(write: Write, server: string, at: number): void {
+    this.verify(write.key, write, server);
+    this.acknowledged++;
+    this.#writes[write.key]?.push({ write, at, server, fate: null });
   }
 
-  acknowledge(key: number, value: number, at: number): void {
-    const acked = this.#keys[key]?.acked;
-    if (acked === undefined) return;
-    this.count++;
-    acked.push({ value, at });
-    // Bound memory use. Keeping the oldest entry is enough to detect the loss of old writes.
-    if (acked.length > 2000) acked.splice(1, 1000);
+  /** Call it after a server has crashed, with the values that it had. */
+  recordCrash(values: readonly Value[]): void {
+    for (const key of KEYS) {
+      const copies = this.#options.listCopies(key);
+      const comparable = copies
+        .filter(({ isComparable }) => isComparable)
+        .map(({ value }) => value);
+      for (const entry of this.#listMissing(key, comparable)) {
+        if (!containsWrite(values[key], entry.write)) continue;
+        entry.fate = copies.some(({ value }) => containsWrite(value, entry.write))
+          ? 'unflushed'
+          : 'destroyed';
+      }
+    }
   }
 
-  /** Returns the acknowledged writes above `present`, or `null` if there are none. */
-  missing(key: number, present: number): MissingWrites | null {
-    const acked = this.#keys[key]?.acked ?? [];
-    const last = acked.at(-1);
-    if (last === undefined) return null;
-    // Replies can be slightly out of order, so the list is not sorted.
-    const lost = acked.filter(({ value }) => value > present);
+  /** Checks the value with which a master serves a key. Each lost write is judged once. */
+  verify(key: number, value: Value, server: string): void {
+    const missing = this.#listMissing(key, [value]);
+    if (missing.length === 0) return;
+    this.#writes[key]?.splice(-missing.length);
+    for (const { fate } of missing) this[fate ?? 'lost']++;
+    const lost = missing.filter(({ fate }) => fate === null);
     const [first] = lost;
-    if (first === undefined) return null;
-    return { key, count: lost.length, value: first.value, lagMs: last.at - first.at };
+    if (first === undefined) return;
+    const lossMs = (lost.at(-1)?.at ?? 0) - first.at;
+    this.longestLossMs = Math.max(this.longestLossMs, lossMs);
+    const { lossMsMax, onViolation } = this.#options;
+    if (lossMsMax !== null && lossMs <= lossMsMax) return;
+    onViolation(
+      `${server} serves key ${key} without ${lost.length} writes that ${first.server} acknowledged over ${Math.round(lossMs)} ms`,
+    );
   }
 
-  /** Drops the writes above `present`, so that a loss is counted only once. */
-  forget(key: number, present: number): void {
-    const entry = this.#keys[key];
-    if (entry !== undefined) entry.acked = entry.acked.filter(({ value }) => value <= present);
+  #listMissing(key: number, values: readonly Value[]): readonly Acknowledged[] {
+    const writes = this.#writes[key] ?? [];
+    const isPresent = ({ write }: Acknowledged): boolean =>
+      values.some((value) => containsWrite(value, write));
+    return writes.slice(writes.findLastIndex(isPresent) + 1);
   }
 }

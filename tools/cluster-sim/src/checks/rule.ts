@@ -1,33 +1,21 @@
-/** An invariant that the simulation checks. Rules are selected by name. */
+/** An invariant. All of them are checked in every run. */
 export type Rule =
-  /** Only one server accepts writes for a key, apart from an overlap of at most one lease. */
-  | 'one-owner'
+  /** At no instant can two servers serve the same slot. */
+  | 'single-master'
   /**
-   * A failover loses no more acknowledged writes than the configured replication lag allows, if another server has
-   * them.
+   * A master has every acknowledged write, unless a crash destroyed its last copy. With `async`, it may also lack
+   * those of the last 2.5 leases.
    */
-  | 'fuller-copy'
-  /** Broker epochs only increase, and increase whenever a document changes. */
-  | 'epochs'
-  /** Once faults stop, the cluster becomes healthy, with operator action if necessary. */
-  | 'convergence'
-  /** Once faults stop, the cluster becomes healthy without operator action. */
-  | 'self-healing';
+  | 'durability'
+  /** A shard is served again soon, as long as its in-sync replica, a coordinator and the broker reach each other. */
+  | 'failover'
+  /** Once all faults have ended, the cluster becomes healthy without an operator. */
+  | 'self-healing'
+  /** Epochs and record versions only increase, and epochs increase whenever a document changes. */
+  | 'epochs';
 
-export const ALL_RULES: readonly Rule[] = [
-  'one-owner',
-  'fuller-copy',
-  'epochs',
-  'convergence',
-  'self-healing',
-];
-
-/** A violated rule. */
 export interface Violation {
   readonly rule: Rule;
   readonly message: string;
   readonly at: number;
 }
-
-/** The rules that undermoon guarantees, which are checked by default. */
-export const DEFAULT_RULES: readonly Rule[] = ['one-owner', 'epochs', 'convergence'];

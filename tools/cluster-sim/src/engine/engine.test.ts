@@ -62,16 +62,25 @@ describe('a call', () => {
   it('times out on a cut link but is still delivered once the link is restored', () => {
     const { queue, network, machines, call } = createTwo();
     const seen: string[] = [];
-    network.cut(machines[0], machines[1]);
+    const restore = network.impair(machines[0], machines[1], { mode: 'drop' });
     call((answer) => {
       seen.push('arrived');
       answer('yes');
     }, seen);
     queue.runFor(2000);
     expect(seen).toEqual(['TIMEOUT']);
-    network.restore(machines[0], machines[1]);
+    restore();
     queue.runFor(10_000);
     expect(seen).toEqual(['TIMEOUT', 'arrived']);
+  });
+
+  it('is refused by a firewall although the process is alive', () => {
+    const { queue, network, machines, call } = createTwo();
+    const seen: string[] = [];
+    network.impair(machines[0], machines[1], { mode: 'reject' });
+    call((answer) => answer('yes'), seen);
+    queue.runFor(10);
+    expect(seen).toEqual(['REFUSED']);
   });
 });
 

@@ -7,10 +7,11 @@ export class Machine {
   readonly queue: EventQueue;
   readonly processes: Process[] = [];
   isUp = true;
+  zone = '';
   /** Offset of the wall clock from true time. */
   wallOffsetMs = 0;
-  /** Total time spent suspended, which the monotonic clock does not count. */
-  suspendedMs = 0;
+  /** Speed of the monotonic clock and of timers, relative to true time. */
+  clockRate = 1;
   /** Time of the last boot, which is the origin of the monotonic clock. */
   bootedAt = 0;
 
@@ -19,19 +20,16 @@ export class Machine {
     this.queue = queue;
   }
 
-  /** Cuts the power. All processes die without notifying their peers. */
-  crash(): void {
-    this.isUp = false;
-    for (const process of this.processes) process.kill();
-  }
-
   /** Powers the machine on. Its processes must be started separately. */
   boot(): void {
+    if (this.isUp) return;
     this.isUp = true;
     this.bootedAt = this.queue.now;
-    this.suspendedMs = 0;
   }
 }
+
+/** Keeps rounding errors from firing a timer early. */
+const TIMER_LATENCY_MS = 0.01;
 
 /** Called when a connection ends because the process at its other end died. */
 export type OnDeath = () => void;
@@ -131,8 +129,8 @@ export class Process implements Clock {
   }
 
   monotonicMs(): number {
-    const { queue, bootedAt, suspendedMs } = this.machine;
-    return queue.now - bootedAt - suspendedMs;
+    const { queue, bootedAt, clockRate } = this.machine;
+    return (queue.now - bootedAt) * clockRate;
   }
 
   after(delayMs: number, callback: () => void): CancelTimer {
@@ -140,9 +138,12 @@ export class Process implements Clock {
     const run = (): void => {
       if (event.run !== null && life === this.#life) callback();
     };
-    const event = this.machine.queue.after(delayMs, () => {
-      if (life === this.#life) this.handle(run);
-    });
+    const event = this.machine.queue.after(
+      delayMs / this.machine.clockRate + TIMER_LATENCY_MS,
+      () => {
+        if (life === this.#life) this.handle(run);
+      },
+    );
     return () => {
       event.run = null;
     };

@@ -2,16 +2,21 @@ import type { EventQueue } from './event-queue.ts';
 import type { Machine, Process } from './machine.ts';
 import type { SeededRandom } from './seeded-random.ts';
 
+/** A fault on one direction of a link. */
+export interface LinkFault {
+  /** `drop` discards packets, `reject` resets connections, and `delay` adds latency. */
+  readonly mode: 'drop' | 'reject' | 'delay';
+  /** For `delay`. Each message takes between half of this and all of it. */
+  readonly delayMs?: number;
+  /** Affects only the connections between Redis servers. */
+  readonly isReplicationOnly?: boolean;
+}
+
 /** One direction between two machines. */
 interface Link {
-  isCut: boolean;
-  cutAt: number;
-  /** Extra latency for every message. */
-  delayMs: number;
-  /** Fraction of messages that are dropped once and arrive late after retransmission. */
-  lossRatio: number;
-  /** Messages sent while the link was cut. */
-  waiting: (() => void)[];
+  readonly faults: Set<LinkFault>;
+  /** Retransmissions of the messages that were dropped. */
+  readonly dropped: (() => void)[];
 }
 
 /** The reason a call failed. */
@@ -22,6 +27,7 @@ export interface Call<T> {
   readonly from: Process;
   readonly to: Process;
   readonly timeoutMs: number;
+  readonly isReplication?: boolean;
   /** Runs in the callee, which may reply later or never. */
   readonly handle: (reply: (value: T) => void) => void;
   /** Runs in the caller, at most once. */
@@ -30,122 +36,105 @@ export interface Call<T> {
 }
 
 const DELAY_MS = { low: 0.1, high: 1 };
-const RESEND_MS = { low: 200, high: 1000 };
 /** Maximum retransmission delay after a link is restored. */
-const RESEND_MAX_MS = 8000;
+const RETRANSMIT_MS_MAX = 2000;
 
 /**
- * Delivers messages like TCP. A message on a cut or lossy link arrives late, even if the sender has timed out by
- * then, and is dropped only if either machine is down. Messages can be reordered, as on separate connections.
+ * Delivers messages like TCP. A message on a link that drops packets arrives once the link is restored, even if the
+ * sender has timed out by then. Messages can be reordered, as on separate connections.
  */
 export class Network {
   readonly #queue: EventQueue;
   readonly #random: SeededRandom;
   readonly #links = new Map<Machine, Map<Machine, Link>>();
-  /** Fraction of calls that are delivered twice, as if an intermediary had retried them. */
-  duplicateRatio = 0;
 
   constructor(queue: EventQueue, random: SeededRandom) {
     this.#queue = queue;
     this.#random = random;
   }
 
-  /** Blocks one direction of a link. */
-  cut(from: Machine, to: Machine): void {
-    const link = this.#link(from, to);
-    if (link.isCut) return;
-    link.isCut = true;
-    link.cutAt = this.#queue.now;
-  }
-
-  /** Restores one direction of a link. Pending messages arrive shortly afterwards. */
-  restore(from: Machine, to: Machine): void {
-    const link = this.#link(from, to);
-    link.delayMs = 0;
-    link.lossRatio = 0;
-    if (!link.isCut) return;
-    link.isCut = false;
-    const pauseMs = Math.min(this.#queue.now - link.cutAt, RESEND_MAX_MS) * this.#random.next();
-    for (const arrive of link.waiting.splice(0)) this.#queue.after(pauseMs, arrive);
-  }
-
-  /** Makes a direction slow and lossy. */
-  disturb(from: Machine, to: Machine, delayMs: number, lossRatio: number): void {
-    Object.assign(this.#link(from, to), { delayMs, lossRatio });
-  }
-
-  isCut(from: Machine, to: Machine): boolean {
-    return from !== to && this.#link(from, to).isCut;
-  }
-
-  /** Delivers a message, unless a machine is down. */
-  send(from: Machine, to: Machine, arrive: () => void): void {
-    const arriveIfUp = (): void => {
-      if (to.isUp) arrive();
+  /** Adds a fault to one direction of a link, and returns a function that removes it. */
+  impair(from: Machine, to: Machine, fault: LinkFault): () => void {
+    const links = this.#links.get(from) ?? new Map<Machine, Link>();
+    const link = links.get(to) ?? { faults: new Set(), dropped: [] };
+    this.#links.set(from, links.set(to, link));
+    const own = { ...fault };
+    const since = this.#queue.now;
+    link.faults.add(own);
+    return () => {
+      link.faults.delete(own);
+      const backoffMs = Math.min(this.#queue.now - since, RETRANSMIT_MS_MAX);
+      for (const retransmit of link.dropped.splice(0))
+        this.#queue.after(backoffMs * this.#random.next(), retransmit);
     };
+  }
+
+  /** Checks whether both directions are free of faults, apart from those that affect only replication. */
+  isClear(left: Machine, right: Machine): boolean {
+    const links = [this.#links.get(left)?.get(right), this.#links.get(right)?.get(left)];
+    return links.every((link) =>
+      [...(link?.faults ?? [])].every((fault) => fault.isReplicationOnly),
+    );
+  }
+
+  /** Sends a message. It is lost if either machine is down. `onReset` is called instead if the link rejects it. */
+  send(
+    from: Machine,
+    to: Machine,
+    isReplication: boolean,
+    arrive: () => void,
+    onReset?: () => void,
+  ): void {
     if (!from.isUp) return;
-    if (from === to) {
-      this.#queue.after(0, arriveIfUp);
-      return;
+    let transitMs = this.#random.between(DELAY_MS.low, DELAY_MS.high);
+    const link = this.#links.get(from)?.get(to);
+    if (link !== undefined && link.faults.size > 0) {
+      for (const { mode, delayMs = 0, isReplicationOnly } of link.faults) {
+        if (isReplicationOnly === true && !isReplication) continue;
+        if (mode === 'drop') {
+          link.dropped.push(() => this.send(from, to, isReplication, arrive, onReset));
+          return;
+        }
+        if (mode === 'reject') {
+          if (onReset !== undefined) this.#queue.after(transitMs, onReset);
+          return;
+        }
+        transitMs += delayMs * this.#random.between(0.5, 1);
+      }
     }
-    const link = this.#link(from, to);
-    if (link.isCut) {
-      link.waiting.push(() => {
-        if (from.isUp) arriveIfUp();
-      });
-      return;
-    }
-    const lateMs =
-      link.lossRatio > 0 && this.#random.chance(link.lossRatio)
-        ? this.#random.between(RESEND_MS.low, RESEND_MS.high)
-        : 0;
-    const transitMs = this.#random.between(DELAY_MS.low, DELAY_MS.high);
-    this.#queue.after(transitMs + link.delayMs + lateMs, arriveIfUp);
+    this.#queue.after(transitMs, () => {
+      if (to.isUp) arrive();
+    });
   }
 
   /** Calls another process and reports the reply or the failure. */
   call<T>(call: Call<T>): void {
-    const { from, to, timeoutMs } = call;
+    const { from, to, timeoutMs, isReplication = false } = call;
+    const { life } = from;
     let isOpen = true;
     const end = (settle: () => void): void => {
-      if (!isOpen) return;
-      isOpen = false;
-      cancelTimeout();
-      settle();
-    };
-    const cancelTimeout = from.after(timeoutMs, () => end(() => call.onFailure('TIMEOUT')));
-    const { life } = from;
-    const back = (settle: () => void): void =>
-      this.send(to.machine, from.machine, () => {
-        if (isOpen && from.life === life) from.handle(() => end(settle));
+      if (!isOpen || from.life !== life) return;
+      from.handle(() => {
+        if (!isOpen) return;
+        isOpen = false;
+        cancelTimeout();
+        settle();
       });
+    };
+    const fail = (failure: CallFailure): void => end(() => call.onFailure(failure));
+    const cancelTimeout = from.after(timeoutMs, () => fail('TIMEOUT'));
+    const sendBack = (settle: () => void): void =>
+      this.send(to.machine, from.machine, isReplication, settle, () => fail('LOST'));
     const arrive = (): void => {
-      if (!to.isRunning) return back(() => call.onFailure('REFUSED'));
-      const disconnect = to.connect(() => back(() => call.onFailure('LOST')));
+      if (!to.isRunning) return sendBack(() => fail('REFUSED'));
+      const disconnect = to.connect(() => sendBack(() => fail('LOST')));
       to.handle(() =>
         call.handle((value) => {
           disconnect();
-          back(() => call.onReply(value));
+          sendBack(() => end(() => call.onReply(value)));
         }),
       );
     };
-    this.send(from.machine, to.machine, arrive);
-    if (this.duplicateRatio > 0 && this.#random.chance(this.duplicateRatio)) {
-      this.send(from.machine, to.machine, arrive);
-    }
-  }
-
-  #link(from: Machine, to: Machine): Link {
-    let links = this.#links.get(from);
-    if (links === undefined) {
-      links = new Map();
-      this.#links.set(from, links);
-    }
-    let link = links.get(to);
-    if (link === undefined) {
-      link = { isCut: false, cutAt: 0, delayMs: 0, lossRatio: 0, waiting: [] };
-      links.set(to, link);
-    }
-    return link;
+    this.send(from.machine, to.machine, isReplication, arrive, () => fail('REFUSED'));
   }
 }

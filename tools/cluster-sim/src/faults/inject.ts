@@ -1,226 +1,201 @@
 // Injects faults and reverts them.
 
-import type { StoreState } from '@undermoon/broker-core/core/state/model';
-import type { Machine } from '../engine/index.ts';
 import { unreachable } from '@undermoon/runtime';
-import type { Fault, HostRole } from '../scenario.ts';
-import { CLUSTER, type Host, type World } from '../world.ts';
+import { type LinkFault, type Machine, type Process, SeededRandom } from '../engine/index.ts';
+import type { ProxyModel } from '../model/proxy.ts';
+import type { RedisServer } from '../model/redis-server.ts';
+import type { Direction, FaultDetails, Target } from '../scenario.ts';
+import type { World } from '../world.ts';
 
-type FaultOf<K extends Fault['kind']> = Extract<Fault, { kind: K }>;
+type Revert = () => void;
+type TargetedFault = Extract<FaultDetails, { target: Target }>;
 
-/** Injects a fault. Returns a function that reverts it, or `null` if its target does not exist. */
-export function inject(world: World, fault: Fault, oldState: StoreState): (() => void) | null {
-  switch (fault.kind) {
-    case 'proxy-down':
-    case 'redis-down':
-    case 'host-down':
-    case 'proxy-frozen':
-    case 'redis-frozen':
-    case 'host-suspended':
-    case 'cut':
-    case 'slow': {
-      const host = findHost(world, fault.host);
-      return host === null ? null : injectHostFault(world, host, fault);
-    }
-    case 'switch-down':
-      return combine(getChunkHosts(world, fault.chunk).map((host) => isolate(world, host.machine)));
-    case 'power-cut':
-      return combine(getChunkHosts(world, fault.chunk).map((host) => powerOff(world, host, true)));
-    default:
-      return injectControlFault(world, fault, oldState);
-  }
+/** A target as it is now. */
+interface Victim {
+  readonly proxy: ProxyModel;
+  readonly server: RedisServer;
+  readonly partner: ProxyModel | null;
+  /** The masters of its chunk. */
+  readonly masters: readonly RedisServer[];
 }
 
-type HostFault = Extract<Fault, { host: HostRole }>;
+const NOTHING: Revert = () => undefined;
 
-function injectHostFault(world: World, host: Host, fault: HostFault): () => void {
-  const { machine, proxy, servers } = host;
-  switch (fault.kind) {
-    case 'proxy-down':
-      proxy.process.kill();
-      return () => proxy.start();
-    case 'redis-down': {
-      const server = servers[fault.server];
-      server?.kill();
-      if (server !== undefined) proxy.process.handle(() => proxy.onServerDeath(server));
-      return () => server?.start();
-    }
-    case 'host-down':
-      return powerOff(world, host, fault.keepsDisk);
-    case 'proxy-frozen':
-      proxy.process.freeze();
-      return () => proxy.process.thaw();
-    case 'redis-frozen': {
-      const server = servers[fault.server];
-      server?.process.freeze();
-      return () => server?.process.thaw();
-    }
-    case 'host-suspended':
-      return suspend(machine);
-    case 'cut':
-      return partition(world, host, fault);
-    case 'slow':
-      return combine(
-        othersThan(world, machine).map((other) => {
-          world.network.disturb(machine, other, fault.delayMs, fault.lossRatio);
-          world.network.disturb(other, machine, fault.delayMs, fault.lossRatio);
-          return () => {
-            world.network.disturb(machine, other, 0, 0);
-            world.network.disturb(other, machine, 0, 0);
-          };
-        }),
-      );
-    default:
-      return unreachable(fault);
+/** Injects a fault, and returns a function that reverts it. */
+export function inject(world: World, fault: FaultDetails): Revert {
+  if ('target' in fault) {
+    const victim = findVictim(world, fault.target);
+    if (victim === null) return NOTHING;
+    world.trace(() => `the target is ${victim.server.address}`);
+    return injectAt(world, victim, fault);
   }
-}
-
-type ControlFault = Exclude<Fault, HostFault | FaultOf<'switch-down' | 'power-cut'>>;
-
-function injectControlFault(
-  world: World,
-  fault: ControlFault,
-  oldState: StoreState,
-): (() => void) | null {
-  const { broker, coordinators, network } = world;
-  const brokerDown = (): (() => void) => {
-    broker.process.kill();
-    return () => broker.start();
-  };
+  const { broker, coordinators } = world;
+  const { machine } = broker.process;
+  const coordinator = coordinators.filter((_, index) => 'index' in fault && index === fault.index);
   switch (fault.kind) {
-    case 'coordinator-down': {
-      const coordinator = coordinators[fault.index];
-      coordinator?.process.kill();
-      return () => coordinator?.start();
-    }
-    case 'coordinator-cut': {
-      const machine = coordinators[fault.index]?.process.machine;
-      if (machine === undefined) return null;
-      return combine(
-        othersThan(world, machine).flatMap((other) => cutLinks(network, machine, other, fault.way)),
+    case 'partition':
+      return partition(world, new SeededRandom(fault.seed), fault.density);
+    case 'coordinator-down':
+      return restart(coordinator);
+    case 'coordinator-frozen':
+      return freeze(coordinator.map(({ process }) => process));
+    case 'coordinator-stale':
+      return impair(
+        world,
+        coordinator.map(({ process }) => process.machine),
+        [machine],
+        'both',
+        { mode: 'drop' },
       );
-    }
     case 'broker-down':
-      return brokerDown();
+      return restart([broker]);
     case 'control-down':
-      for (const coordinator of coordinators) coordinator.process.kill();
-      return combine([
-        brokerDown(),
-        ...coordinators.map((coordinator) => () => coordinator.start()),
-      ]);
-    case 'broker-restored': {
-      const end = brokerDown();
-      return () => {
-        // The end of an overlapping fault may have restarted the broker.
-        broker.process.kill();
-        broker.state = oldState;
-        end();
-      };
-    }
+      return restart([broker, ...coordinators]);
     case 'broker-clock':
-      broker.process.machine.wallOffsetMs += fault.byMs;
-      return () => {
-        broker.process.machine.wallOffsetMs = 0;
-      };
+      machine.wallOffsetMs += fault.byMs;
+      return () => void (machine.wallOffsetMs -= fault.byMs);
     case 'balance':
-      broker.process.handle(() => broker.balance(CLUSTER, () => undefined));
-      return () => undefined;
+      if (broker.isListening) broker.balance(NOTHING);
+      return NOTHING;
+    case 'scale':
+      if (broker.isListening) broker.scale();
+      return NOTHING;
     default:
       return unreachable(fault);
   }
 }
 
-function powerOff(world: World, host: Host, keepsDisk: boolean): () => void {
-  const { machine, proxy, servers } = host;
-  machine.isUp = false;
-  for (const server of servers) {
-    server.kill();
-    if (!keepsDisk) server.loseDisk();
+function injectAt(world: World, victim: Victim, fault: TargetedFault): Revert {
+  const { proxy, server } = victim;
+  const { machine } = proxy.process;
+  switch (fault.kind) {
+    case 'proxy-down':
+      return restart([proxy]);
+    case 'redis-down':
+      return restartServers([server]);
+    case 'masters-down':
+      return restartServers(victim.masters);
+    case 'host-down':
+      return powerOff(world, [machine], fault.keepsDisk);
+    case 'zone-down':
+      return powerOff(
+        world,
+        world.machines.filter(({ zone }) => zone === machine.zone),
+        true,
+      );
+    case 'proxy-frozen':
+      return freeze([proxy.process]);
+    case 'redis-frozen':
+      return freeze([server.process]);
+    case 'host-frozen':
+      return freeze(machine.processes);
+    case 'link': {
+      const inside = world.machines.filter((each) =>
+        fault.from === 'zones' ? each.zone === machine.zone : each === machine,
+      );
+      const outside = {
+        all: world.machines,
+        zones: world.machines,
+        partner: victim.partner === null ? [] : [victim.partner.process.machine],
+        'first-coordinator': world.coordinators.slice(0, 1).map(({ process }) => process.machine),
+        control: [world.broker, ...world.coordinators].map(({ process }) => process.machine),
+      }[fault.from].filter((each) => !inside.includes(each));
+      return impair(world, inside, outside, fault.direction, fault.fault);
+    }
+    case 'drain':
+      if (world.broker.isListening) world.broker.drain(proxy.address);
+      return () => undrain(world, proxy);
+    default:
+      return unreachable(fault);
   }
-  proxy.process.kill();
-  return () => {
-    machine.boot();
-    world.startHost(host);
-  };
 }
 
-function suspend(machine: Machine): () => void {
-  const since = machine.queue.now;
-  for (const process of machine.processes) process.freeze();
-  return () => {
-    machine.suspendedMs += machine.queue.now - since;
-    for (const process of machine.processes) process.thaw();
-  };
+function undrain(world: World, proxy: ProxyModel): void {
+  const isDone =
+    world.broker.isListening && world.broker.run({ kind: 'undrain', address: proxy.address }).ok;
+  if (!isDone) world.queue.after(500, () => undrain(world, proxy));
 }
 
-function partition(world: World, { machine }: Host, { from, way }: FaultOf<'cut'>): () => void {
-  const others = from === 'members' ? [] : controlMachines(world);
-  const members = world.hosts.map((host) => host.machine).filter((other) => other !== machine);
-  if (from !== 'control') others.push(...members);
-  if (from === 'all') others.push(...clientMachines(world));
-  return combine(others.flatMap((other) => cutLinks(world.network, machine, other, way)));
+function restart(components: readonly { readonly process: Process; start(): void }[]): Revert {
+  for (const { process } of components) process.kill();
+  return combine(components.map((component) => () => component.start()));
 }
 
-function isolate(world: World, machine: Machine): () => void {
+function restartServers(servers: readonly RedisServer[]): Revert {
+  for (const server of servers) server.kill();
+  return restart(servers);
+}
+
+function freeze(processes: readonly Process[]): Revert {
+  for (const process of processes) process.freeze();
+  return combine(processes.map((process) => () => process.thaw()));
+}
+
+function powerOff(world: World, machines: readonly Machine[], keepsDisk: boolean): Revert {
+  const { broker, coordinators, proxies } = world;
+  const isAffected = ({ process }: { readonly process: Process }): boolean =>
+    machines.includes(process.machine);
+  const servers = proxies.filter(isAffected).flatMap((proxy) => proxy.servers);
+  for (const machine of machines) machine.isUp = false;
+  const startOthers = restart([broker, ...coordinators, ...proxies].filter(isAffected));
+  for (const server of servers) server.kill({ keepsDisk });
+  return combine([
+    ...machines.map((machine) => () => machine.boot()),
+    restart(servers),
+    startOthers,
+  ]);
+}
+
+function impair(
+  world: World,
+  inside: readonly Machine[],
+  outside: readonly Machine[],
+  direction: Direction,
+  fault: LinkFault,
+): Revert {
+  const reverts: Revert[] = [];
+  for (const machine of inside) {
+    for (const other of outside) {
+      if (direction !== 'in') reverts.push(world.network.impair(machine, other, fault));
+      if (direction !== 'out') reverts.push(world.network.impair(other, machine, fault));
+    }
+  }
+  return combine(reverts);
+}
+
+function partition(world: World, random: SeededRandom, density: number): Revert {
   return combine(
-    othersThan(world, machine).flatMap((other) => cutLinks(world.network, machine, other, 'both')),
+    world.machines.map((machine) => {
+      const others = world.machines.filter((other) => other !== machine && random.chance(density));
+      const mode = random.pick(['drop', 'drop', 'reject', 'delay'] as const);
+      return impair(world, [machine], others, 'out', { mode, delayMs: 600 });
+    }),
   );
 }
 
-function cutLinks(
-  network: World['network'],
-  machine: Machine,
-  other: Machine,
-  way: 'both' | 'in' | 'out',
-): (() => void)[] {
-  const ends: (() => void)[] = [];
-  if (way !== 'in') {
-    network.cut(machine, other);
-    ends.push(() => network.restore(machine, other));
-  }
-  if (way !== 'out') {
-    network.cut(other, machine);
-    ends.push(() => network.restore(other, machine));
-  }
-  return ends;
-}
-
-function othersThan(world: World, machine: Machine): Machine[] {
-  const all = [
-    ...world.hosts.map((host) => host.machine),
-    ...controlMachines(world),
-    ...clientMachines(world),
-  ];
-  return all.filter((other) => other !== machine);
-}
-
-function controlMachines({ broker, coordinators }: World): Machine[] {
-  return [broker, ...coordinators].map(({ process }) => process.machine);
-}
-
-function clientMachines({ clients }: World): Machine[] {
-  return clients.map(({ process }) => process.machine);
-}
-
-function combine(ends: readonly (() => void)[]): () => void {
+function combine(reverts: readonly Revert[]): Revert {
   return () => {
-    for (const end of ends) end();
+    for (const revert of reverts) revert();
   };
 }
 
-function findHost(world: World, role: HostRole): Host | null {
-  if ('chunk' in role) return getChunkHosts(world, role.chunk)[role.half] ?? null;
-  const { proxies } = world.broker.state;
-  const spares = world.hosts.filter(
-    ({ proxy }) => (proxies.get(proxy.address)?.cluster ?? null) === null,
-  );
-  return spares[role.spare] ?? null;
-}
-
-/** Returns the two hosts of a chunk. */
-function getChunkHosts(world: World, chunkIndex: number): Host[] {
-  const chunk = world.broker.state.clusters.get(CLUSTER)?.chunks[chunkIndex];
-  return (chunk?.proxyAddresses ?? []).flatMap(
-    (address) => world.hosts.find(({ proxy }) => proxy.address === address) ?? [],
-  );
+function findVictim(world: World, target: Target): Victim | null {
+  if ('spare' in target) {
+    const spares = world.proxies.filter(
+      ({ address }) => world.broker.state.proxies.get(address)?.cluster === null,
+    );
+    const proxy = spares[target.spare];
+    const server = proxy?.servers[0];
+    return proxy && server ? { proxy, server, partner: null, masters: [] } : null;
+  }
+  const shards = world.broker.listShards().slice(2 * target.chunk, 2 * target.chunk + 2);
+  const shard = shards[target.part];
+  if (shard === undefined) return null;
+  const other = target.role === 'master' ? 'replica' : 'master';
+  return {
+    proxy: world.getProxy(shard[`${target.role}Proxy`]),
+    server: world.getServer(shard[target.role]),
+    partner: world.getProxy(shard[`${other}Proxy`]),
+    masters: shards.map(({ master }) => world.getServer(master)),
+  };
 }

@@ -1,96 +1,110 @@
 // Generates a scenario from a seed.
 
-import { SeededRandom } from '../engine/index.ts';
-import type { Fault, HostRole, Scenario, Incident } from '../scenario.ts';
+import { type LinkFault, SeededRandom } from '../engine/index.ts';
+import type { Fault, FaultDetails, Incident, Scenario, Target, Transition } from '../scenario.ts';
+
+type Setup = Omit<Scenario, 'incidents'>;
 
 const HOUR_MS = 3_600_000;
-const QUIET_MS = { low: 0.5 * HOUR_MS, high: 1.5 * HOUR_MS };
+/** From well below one lease to above every timeout of the protocol. */
+const DURATIONS_MS = [20, 200, 700, 1200, 1200, 2000, 2000, 3000, 3000, 5000, 8000, 14_000, 24_000];
+const TRANSITIONS: readonly Transition[] = [
+  'shrink-requested',
+  'shrunk',
+  'expand-requested',
+  'expanded',
+  'promoted',
+  'promoted',
+  'took-over',
+  'followed',
+  'replaced',
+];
 
 /** Generates a scenario of about `hours` hours with one incident per hour. */
 export function planScenario(seed: number, hours: number): Scenario {
   const random = new SeededRandom(seed);
-  const chunks = random.chance(0.6) ? 1 : 2;
-  const coordinators = random.pick([1, 2, 2, 3]);
-  const base = {
+  const setup: Setup = {
     seed,
-    chunks,
-    spares: random.pick([0, 0, 1, 1, 2]),
-    coordinators,
-    failureQuorum: random.chance(0.6) ? 1 : Math.floor(coordinators / 2) + 1,
-    persistence: random.pick(['aof', 'aof', 'rdb', 'none'] as const),
-    fullSyncMs: random.pick([200, 2000, 12_000]),
+    durability: random.pick([
+      'async',
+      'async',
+      'replicated',
+      'replicated',
+      'replicated_strict',
+    ] as const),
+    chunks: random.pick([1, 1, 1, 2, 2, 3]),
+    spares: random.pick([0, 0, 1, 2]),
+    zones: random.pick([2, 3]),
+    coordinators: random.pick([1, 2, 2, 3]),
+    failureQuorum: random.pick([1, null]),
+    leaseMs: random.pick([1000, 1000, 1000, 4000]),
+    persistence: random.pick(['none', 'rdb', 'everysec', 'always'] as const),
+    fullSyncMs: random.pick([100, 100, 800, 4000]),
   };
-  const incidents = Array.from({ length: Math.round(hours) }, () => planIncident(random, base));
-  return { ...base, incidents };
+  // A backup from before a migration needs an operator.
+  const isScaling = (setup.chunks > 1 || setup.spares > 1) && random.chance(0.6);
+  const incidents = Array.from({ length: hours }, () => planIncident(random, setup, isScaling));
+  return { ...setup, incidents };
 }
 
-type Base = Omit<Scenario, 'incidents'>;
-
-function planIncident(random: SeededRandom, base: Base): Incident {
-  const count = random.pick([1, 1, 2, 2, 3]);
-  // Target one chunk, because overlapping faults there are the most likely to expose bugs.
-  const chunk = random.below(base.chunks);
-  const faults = Array.from({ length: count }, () => planFault(random, base, chunk));
-  return { quietMs: Math.round(random.between(QUIET_MS.low, QUIET_MS.high)), faults };
+function planIncident(random: SeededRandom, setup: Setup, isScaling: boolean): Incident {
+  // Most faults hit one shard, because overlapping faults there are the most likely to expose bugs.
+  const [chunk, part] = [random.below(setup.chunks), random.pick([0, 1] as const)];
+  const pickTarget = (): Target => {
+    const role = random.pick(['master', 'replica'] as const);
+    if (random.chance(0.8)) return { chunk, part, role };
+    if (setup.spares > 0 && random.chance(0.3)) return { spare: random.below(setup.spares) };
+    return { chunk: random.below(setup.chunks), part: random.pick([0, 1] as const), role };
+  };
+  const hasMigration = isScaling && random.chance(0.5);
+  const faults = Array.from({ length: random.pick([1, 2, 3, 3, 4, 5]) }, (_, index): Fault => {
+    const details = planFault(random, setup, pickTarget());
+    const forMs = Math.round(random.pick(DURATIONS_MS) * random.between(0.7, 1.3));
+    if (index === 0 || random.chance(0.4)) return { ...details, at: random.below(2000), forMs };
+    const after = hasMigration && random.chance(0.5) ? 'handed-over' : random.pick(TRANSITIONS);
+    return { ...details, after, at: random.pick([0, 0, 2, 10, 100, 500]), forMs };
+  });
+  if (hasMigration) faults.push({ kind: 'scale', at: random.below(1000), forMs: 0 });
+  const idleMs = Math.round(random.between(0.5, 1.5) * HOUR_MS);
+  return { idleMs, restoresBroker: !isScaling && random.chance(0.1), faults };
 }
 
-function planFault(random: SeededRandom, base: Base, chunk: number): Fault {
-  const at = random.below(12_000);
-  // Durations range from well below the failure detection time to well above it.
-  const forMs = random.pick([300, 1500, 3000, 5000, 10_000, 25_000]) + random.below(1000);
-  const time = { at, forMs };
-  const isSpare = base.spares > 0 && random.chance(0.1);
-  const host: HostRole = isSpare
-    ? { spare: random.below(base.spares) }
-    : { chunk, half: random.chance(0.5) ? 0 : 1 };
-  return random.chance(0.75)
-    ? planHostFault(random, base, { ...time, host })
-    : planControlFault(random, base, time);
-}
-
-interface FaultTime {
-  readonly at: number;
-  readonly forMs: number;
-}
-
-function planHostFault(
-  random: SeededRandom,
-  { persistence }: Base,
-  base: FaultTime & { readonly host: HostRole },
-): Fault {
-  const server = random.chance(0.5) ? 0 : 1;
-  const way = random.pick(['both', 'both', 'in', 'out'] as const);
-  const chunk = 'chunk' in base.host ? base.host.chunk : 0;
-  const { at, forMs } = base;
-  const faults: readonly Fault[] = [
-    { ...base, kind: 'proxy-down' },
-    { ...base, kind: 'redis-down', server },
-    { ...base, kind: 'host-down', keepsDisk: persistence !== 'none' },
-    { ...base, kind: 'host-down', keepsDisk: persistence !== 'none' },
-    { ...base, kind: 'proxy-frozen' },
-    { ...base, kind: 'redis-frozen', server },
-    { ...base, kind: 'host-suspended' },
-    { ...base, kind: 'cut', from: 'all', way },
-    { ...base, kind: 'cut', from: 'control', way },
-    { ...base, kind: 'cut', from: 'members', way },
-    { ...base, kind: 'slow', delayMs: random.below(400), lossRatio: random.between(0, 0.3) },
-    { at, forMs, kind: 'switch-down', chunk },
-    ...(persistence === 'aof' ? [{ at, forMs, kind: 'power-cut', chunk } as const] : []),
+function planFault(random: SeededRandom, setup: Setup, target: Target): FaultDetails {
+  const index = random.below(setup.coordinators);
+  const direction = random.pick(['both', 'both', 'in', 'out'] as const);
+  const mode = random.pick(['drop', 'drop', 'reject', 'reject', 'delay'] as const);
+  const fault: LinkFault =
+    mode === 'delay' ? { mode, delayMs: random.pick([50, 300, 1500]) } : { mode };
+  const link = { kind: 'link', target, direction, fault } as const;
+  const weighted: readonly (readonly [weight: number, FaultDetails])[] = [
+    [4, { kind: 'proxy-down', target }],
+    [4, { kind: 'redis-down', target }],
+    [4, { kind: 'host-down', target, keepsDisk: random.chance(0.8) }],
+    [1, { kind: 'masters-down', target }],
+    [1, { kind: 'zone-down', target }],
+    [1, { kind: 'proxy-frozen', target }],
+    [1, { kind: 'redis-frozen', target }],
+    [1, { kind: 'host-frozen', target }],
+    [3, { ...link, from: 'all' }],
+    [3, { ...link, from: 'partner' }],
+    [3, { ...link, from: 'partner', fault: { ...fault, isReplicationOnly: true } }],
+    [2, { ...link, from: 'control' }],
+    [1, { ...link, from: 'first-coordinator' }],
+    [1, { ...link, from: 'zones' }],
+    [3, { kind: 'partition', seed: random.below(2 ** 30), density: random.pick([0.1, 0.3, 0.5]) }],
+    [1, { kind: random.pick(['coordinator-down', 'coordinator-frozen'] as const), index }],
+    [2, { kind: 'coordinator-stale', index }],
+    [2, { kind: random.pick(['broker-down', 'control-down'] as const) }],
+    [
+      1,
+      random.pick<FaultDetails>([
+        { kind: 'balance' },
+        { kind: 'broker-clock', byMs: random.below(400_000) - 200_000 },
+      ]),
+    ],
+    [3, { kind: 'drain', target }],
   ];
-  return random.pick(faults);
-}
-
-function planControlFault(random: SeededRandom, base: Base, time: FaultTime): Fault {
-  const index = random.below(base.coordinators);
-  const way = random.pick(['both', 'in', 'out'] as const);
-  const faults: readonly Fault[] = [
-    { ...time, kind: 'coordinator-down', index },
-    { ...time, kind: 'coordinator-cut', index, way },
-    { ...time, kind: 'broker-down' },
-    { ...time, kind: 'control-down' },
-    { ...time, kind: 'broker-restored' },
-    { ...time, kind: 'broker-clock', byMs: random.pick([-1, 1]) * random.below(200_000) },
-    { ...time, kind: 'balance' },
-  ];
-  return random.pick(faults);
+  return random.pick(
+    weighted.flatMap(([weight, details]) => Array.from({ length: weight }, () => details)),
+  );
 }

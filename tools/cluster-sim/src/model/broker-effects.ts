@@ -3,10 +3,13 @@
 import type { StoreOutcome } from '@undermoon/broker-core/core/state/command';
 import type { CoordinatorInput } from '@undermoon/failover/core/event';
 import { createFailureEvent, type RequestEffect } from '@undermoon/failover/core/failed-effect';
-import type { BrokerModel } from './broker.ts';
+import { unreachable } from '@undermoon/runtime';
+import { type BrokerModel, CLUSTER } from './broker.ts';
 
 /** An effect that goes to the broker. */
 export type BrokerEffect = Exclude<RequestEffect, { kind: 'probe' | 'inspect' | 'push' }>;
+
+type ReadEffect = Extract<BrokerEffect, { kind: `read-${string}` }>;
 
 /** Runs an effect on the broker, which may respond asynchronously. */
 export function handleBrokerEffect(
@@ -15,59 +18,63 @@ export function handleBrokerEffect(
   effect: BrokerEffect,
   respond: (input: CoordinatorInput) => void,
 ): void {
-  if (!broker.isListening) return;
-  broker.hear(reporterId);
-  const settle =
-    (input: CoordinatorInput) =>
-    (outcome: StoreOutcome): void =>
-      respond(outcome.ok ? input : createFailureEvent(effect, outcome.code));
+  if (!broker.isListening) return respond(createFailureEvent(effect, 'BROKER_UNREACHABLE'));
+  broker.markActive(reporterId);
+  const settle = (input: CoordinatorInput, outcome: StoreOutcome): void => {
+    if (outcome.ok) return respond(input);
+    const { code, reason = null, message } = outcome;
+    respond(createFailureEvent(effect, code, { reason, message, command: null }));
+  };
   switch (effect.kind) {
     case 'watch':
       return broker.watch(effect.since, (changes) =>
         respond({ kind: 'watched', id: effect.id, ...changes }),
       );
-    case 'report-failure': {
-      const { address, downMs } = effect;
-      const outcome = broker.run({ kind: 'report-failure', address, reporterId, downMs });
-      return settle({ kind: 'report-done', address })(outcome);
+    case 'sync-shards': {
+      const before = broker.state.globalEpoch;
+      const outcome = broker.run({ kind: 'sync-shards', requests: effect.requests });
+      const clusters = broker.state.globalEpoch > before ? [CLUSTER] : [];
+      return settle({ kind: 'shards-synced', id: effect.id, clusters }, outcome);
     }
+    case 'report-failure':
     case 'withdraw-report': {
-      const { id, address } = effect;
-      broker.run({ kind: 'withdraw-report', address, reporterId });
-      return respond({ kind: 'withdrawal-done', id, address });
+      const { kind, id, address } = effect;
+      const outcome = broker.run({ kind, address, reporterId });
+      return settle(
+        { kind: kind === 'report-failure' ? 'report-done' : 'withdrawal-done', id, address },
+        outcome,
+      );
     }
     case 'failover': {
-      const { id, address } = effect;
-      return broker.failover(address, (outcome) => {
-        const replacement =
-          outcome.ok && outcome.value !== null ? broker.proxy(outcome.value) : null;
-        settle({ kind: 'failover-done', id, address, replacement })(outcome);
-      });
+      const { id, address, node } = effect;
+      return broker.failover(address, node, (outcome) =>
+        settle({ kind: 'failover-done', id, address }, outcome),
+      );
     }
-    case 'commit':
-      return respond({ kind: 'commit-done', id: effect.id, key: effect.key });
-    case 'register': {
-      const { id, address } = effect;
-      const proxy = broker.state.proxies.get(address);
-      if (proxy === undefined) return respond(createFailureEvent(effect, 'PROXY_NOT_FOUND'));
+    case 'commit': {
+      const outcome = broker.run({ kind: 'commit-migration', task: effect.task });
+      const done = { kind: 'commit-done', id: effect.id, key: effect.key } as const;
+      return !outcome.ok && outcome.code.endsWith('NOT_FOUND')
+        ? respond(done)
+        : settle(done, outcome);
+    }
+    case 'register':
       // Registering an existing proxy fails, but still clears its failure marks.
-      broker.run({ ...proxy, kind: 'add-proxy', address });
-      return respond({ kind: 'registered', id, address });
-    }
-    case 'balance': {
-      const { id, name } = effect;
-      return broker.balance(name, settle({ kind: 'balanced', id, name, code: null }));
-    }
+      broker.register(effect.address);
+      return respond({ kind: 'registered', id: effect.id, address: effect.address });
+    case 'balance':
+      return broker.balance((outcome) =>
+        settle({ kind: 'balanced', id: effect.id, name: effect.name, code: null }, outcome),
+      );
     case 'recover-epochs':
-      return broker.recoverEpochs(settle({ kind: 'recovery-done', code: null }));
+      return broker.recover((outcome) => settle({ kind: 'recovery-done', code: null }, outcome));
     default:
-      // Reject unmodelled effects as an older broker would.
-      return respond(readFrom(broker, effect) ?? createFailureEvent(effect, 'ROUTE_NOT_FOUND'));
+      return respond(read(broker, effect));
   }
 }
 
-function readFrom(broker: BrokerModel, effect: BrokerEffect): CoordinatorInput | null {
-  const { state } = broker;
+function read(broker: BrokerModel, effect: ReadEffect): CoordinatorInput {
+  const { state, cluster } = broker;
   switch (effect.kind) {
     case 'read-inventory':
       return {
@@ -76,35 +83,33 @@ function readFrom(broker: BrokerModel, effect: BrokerEffect): CoordinatorInput |
         epoch: state.globalEpoch,
         addresses: state.globalEpoch === effect.knownEpoch ? null : [...state.proxies.keys()],
         failed: [...state.failedProxies],
-        failures: effect.withFailures ? broker.failures() : null,
+        failures: effect.withFailures ? broker.listFailures() : null,
+        isLegacy: effect.withVersion ? false : null,
       };
-    case 'read-epoch':
-      return { kind: 'epoch', id: effect.id, epoch: state.globalEpoch };
     case 'read-failures':
-      return { kind: 'failures', addresses: broker.failures() };
-    case 'read-documents': {
-      const names = [...state.clusters.keys()];
+      return { kind: 'failures', addresses: broker.listFailures() };
+    case 'read-documents':
       return {
         kind: 'documents',
         id: effect.id,
-        names,
-        clusters: broker.clusters(),
+        names: [CLUSTER],
+        clusters: cluster === null ? [] : [cluster],
         unread: [],
       };
-    }
     case 'read-free-documents': {
-      const documents = effect.addresses.flatMap((address) => broker.proxy(address) ?? []);
+      const documents = effect.addresses.flatMap((address) => broker.findProxy(address) ?? []);
       return { kind: 'free-documents', id: effect.id, documents, unread: [] };
     }
     case 'read-cluster':
-      return {
-        kind: 'cluster-document',
-        cluster: broker.cluster(effect.name),
-        first: effect.first,
-      };
+      return { kind: 'cluster-document', cluster, first: effect.first };
     case 'read-proxy':
-      return { kind: 'proxy-document', document: broker.proxy(effect.address) };
+      return {
+        kind: 'proxy-document',
+        id: effect.id,
+        address: effect.address,
+        document: broker.findProxy(effect.address),
+      };
     default:
-      return null;
+      return unreachable(effect);
   }
 }

@@ -1,212 +1,219 @@
 // The broker model: the real state machine behind a simplified HTTP server.
 
+import {
+  isAllowedWhileBehind,
+  isInconclusive,
+} from '@undermoon/broker-core/core/operations/adopt-roles';
 import { apply } from '@undermoon/broker-core/core/operations/apply';
+import {
+  listProxiesToCheckForBalance,
+  listProxiesToCheckForDrain,
+} from '@undermoon/broker-core/core/operations/drain-ops';
+import { listProxiesToCheckForFailover } from '@undermoon/broker-core/core/operations/failover-ops';
+import { isAhead } from '@undermoon/broker-core/core/placement/reported-pairs';
+import { diffStates, type StoreChanges } from '@undermoon/broker-core/core/state/changes';
 import type {
   ApplyContext,
   StoreCommand,
   StoreOutcome,
 } from '@undermoon/broker-core/core/state/command';
-import { emptyStore, type StoreState } from '@undermoon/broker-core/core/state/model';
-import { clusterView, proxyView } from '@undermoon/broker-core/core/state/query';
-import { promotedInCluster } from '@undermoon/broker-core/core/placement/promotion';
-import {
-  toBackendStatus,
-  type ProxyStatus,
-  type BackendStatus,
-} from '@undermoon/broker-core/core/state/proxy-status';
-import { diffStates, type StoreChanges } from '@undermoon/broker-core/core/state/changes';
 import {
   hasExpiredReports,
   reportedProxies,
 } from '@undermoon/broker-core/core/state/failure-reports';
-import {
-  isAllowedWhileBehind,
-  isInconclusive,
-} from '@undermoon/broker-core/core/operations/adopt-roles';
-import { isAhead } from '@undermoon/broker-core/core/placement/reported-pairs';
+import { transitionViolations } from '@undermoon/broker-core/core/state/invariants';
+import { emptyStore, type StoreState } from '@undermoon/broker-core/core/state/model';
+import { type ProxyStatus, toBackendStatus } from '@undermoon/broker-core/core/state/proxy-status';
+import { clusterView, proxyView } from '@undermoon/broker-core/core/state/query';
 import type { RoleReport } from '@undermoon/broker-core/core/state/reported-roles';
-import { listProxiesToCheckForFailover } from '@undermoon/broker-core/core/operations/failover-ops';
-import type { ClusterMeta, ClusterName, NodeAddress, ProxyMeta } from '@undermoon/cluster-meta';
-import { DEFAULT_CLUSTER_CONFIG, EPOCH_ZERO } from '@undermoon/cluster-meta';
-import type { CoordinatorInput } from '@undermoon/failover/core/event';
+import { listShards, type Shard } from '@undermoon/broker-core/core/state/shard';
+import {
+  type ClusterMeta,
+  type ClusterName,
+  DEFAULT_CLUSTER_CONFIG,
+  EPOCH_ZERO,
+  type NodeAddress,
+  type ProxyMeta,
+} from '@undermoon/cluster-meta';
 import type { BrokerCursor } from '@undermoon/failover/core/broker-cursor';
-import { Process, type Machine, type Network } from '../engine/index.ts';
+import type { CoordinatorInput } from '@undermoon/failover/core/event';
+import { type Machine, Process } from '../engine/index.ts';
+import type { World } from '../world.ts';
 import type { ProxyModel } from './proxy.ts';
 
-type Watched = Extract<CoordinatorInput, { kind: 'watched' }>;
-/** The response to a watch request. */
-export type WatchResponse = Omit<Watched, 'kind' | 'id'>;
-
-export interface BrokerWorld {
-  readonly network: Network;
-  /** `null` means a majority of the live coordinators. */
-  readonly failureQuorum: number | null;
-  readonly proxyAt: (address: NodeAddress) => ProxyModel | undefined;
-  readonly trace: (text: () => string) => void;
-  /** Called after each mutation. */
-  readonly onApply: (before: StoreState, after: StoreState, command: StoreCommand) => void;
-}
+type WatchResponse = Omit<Extract<CoordinatorInput, { kind: 'watched' }>, 'kind' | 'id'>;
+type Respond = (outcome: StoreOutcome) => void;
 
 interface Watcher {
   readonly since: BrokerCursor;
-  readonly answer: (answer: WatchResponse) => void;
+  readonly respond: (response: WatchResponse) => void;
 }
+
+/** The only cluster. */
+export const CLUSTER = 'demo' as ClusterName;
 
 const FAILURE_TTL_SECONDS = 60;
 const WATCH_WAIT_MS = 10_000;
 const HISTORY_MAX = 64;
 const REQUEST_TIMEOUT_MS = 1000;
 /** A coordinator counts as live for this long after its last request. */
-const PRESENT_MS = 3000;
-const COPY_GAP_MS = 10_000;
-const ADOPT_AGAIN_MS = 5000;
+const ACTIVE_MS = 3000;
+const RECOVERY_RETRY_MS = 5000;
 
 /** A broker that persists its state before it responds. */
 export class BrokerModel {
   readonly process: Process;
-  readonly #world: BrokerWorld;
+  state: StoreState = emptyStore(false);
+  cluster: ClusterMeta | null = null;
+  /** True while proxies have newer metadata that could not be adopted. */
+  isBehind = false;
+  readonly #world: World;
   /** Time of each coordinator's last request. */
   readonly #lastSeenAt = new Map<string, number>();
-  state: StoreState = emptyStore(false);
+  #shards: readonly Shard[] = [];
+  #isStarted = false;
   #stream = 0;
   #changes: StoreChanges[] = [];
   #baseEpoch: number = EPOCH_ZERO;
   #watchers = new Set<Watcher>();
-  readonly #views = new WeakMap<object, ClusterMeta>();
-  /** `false` until the broker has checked at startup whether its state is stale. */
-  isListening = false;
-  /** Proxies have newer metadata that could not be adopted. */
-  #isBehind = false;
 
-  constructor(machine: Machine, world: BrokerWorld) {
+  constructor(machine: Machine, world: World) {
     this.process = new Process('broker', machine);
     this.#world = world;
   }
 
-  /** Starts with the persisted state, or with `stored` to simulate a restore. */
-  start(stored: StoreState = this.state): void {
-    if (!this.process.start()) return;
-    this.state = stored;
-    this.#lastSeenAt.clear();
-    this.#restartChanges();
-    this.isListening = false;
-    this.#isBehind = false;
-    this.#fetchRoles((reports) => {
-      if (reports.some((each) => isAhead(this.state, each))) this.#adopt(reports);
-      this.isListening = true;
-    });
+  /** False until the broker has checked at startup whether its state is stale. */
+  get isListening(): boolean {
+    return this.#isStarted && this.process.isActive;
   }
 
-  /** Records a request from a coordinator. */
-  hear(reporterId: string): void {
+  /** Starts with the persisted state, or with a backup. */
+  start(stored: StoreState = this.state): void {
+    if (!this.process.start()) return;
+    this.#setState(stored);
+    this.#lastSeenAt.clear();
+    this.#restartChanges();
+    this.#isStarted = this.isBehind = false;
+    const listen = (): void => void (this.#isStarted = true);
+    this.#fetchRoles((reports) =>
+      reports.some((each) => isAhead(this.state, each)) ? this.recover(listen) : listen(),
+    );
+  }
+
+  /** Lists the shards by chunk and part. */
+  listShards(): readonly Shard[] {
+    return this.#shards;
+  }
+
+  markActive(reporterId: string): void {
     this.#lastSeenAt.set(reporterId, this.process.monotonicMs());
   }
 
   /** Applies a mutation. */
   run(command: StoreCommand): StoreOutcome {
-    if (this.#isBehind && !isAllowedWhileBehind(command)) {
+    if (this.isBehind && !isAllowedWhileBehind(command)) {
       return { ok: false, code: 'ROLES_DIFFER', message: 'the state is stale' };
     }
-    const before = this.state;
-    const { state, events, outcome } = apply(before, command, this.#context());
-    this.state = state;
-    for (const { kind, ...fields } of events) {
-      this.#world.trace(() => `broker: ${kind} ${Object.values(fields).join(' ')}`);
-    }
+    const [before, shards] = [this.state, this.#shards];
+    const { state, events, outcome } = apply(before, command, this.#getContext());
+    this.#setState(state);
+    for (const event of events) this.#world.recordBrokerEvent(event);
     if (state === before) return outcome;
-    this.#world.onApply(before, state, command);
+    const violations = transitionViolations(before, state, 1);
+    const hasOlderRecord = this.#shards.some(
+      ({ sync }, index) => sync.version < (shards[index]?.sync.version ?? 0),
+    );
+    if (hasOlderRecord) violations.push('the version of a shard decreased');
+    for (const violation of violations) this.#world.fail('epochs', `${command.kind}: ${violation}`);
     this.#publish(before, state);
     return outcome;
   }
 
-  cluster(name: ClusterName): ClusterMeta | null {
-    const stored = this.state.clusters.get(name);
-    if (stored === undefined) return null;
-    let view = this.#views.get(stored);
-    if (view === undefined) {
-      view = clusterView(this.state, stored, 1);
-      this.#views.set(stored, view);
-    }
-    return view;
-  }
-
-  clusters(): readonly ClusterMeta[] {
-    return [...this.state.clusters.keys()].flatMap((name) => this.cluster(name) ?? []);
-  }
-
-  proxy(address: NodeAddress): ProxyMeta | null {
+  findProxy(address: NodeAddress): ProxyMeta | null {
     return proxyView(this.state, address, 1);
   }
 
   /** Returns the proxies that a quorum of coordinators reports as down. */
-  failures(): readonly NodeAddress[] {
-    const context = this.#context();
+  listFailures(): readonly NodeAddress[] {
+    const context = this.#getContext();
     if (hasExpiredReports(this.state, context)) this.run({ kind: 'purge-failures' });
     return reportedProxies(this.state, context);
   }
 
-  /** PUT /clusters/balance. First queries the proxies for which replicas are in sync. */
-  balance(name: ClusterName, answer: (outcome: StoreOutcome) => void): void {
-    const proxies = promotedInCluster(this.state, name).flatMap((promotion) => [
-      promotion.proxyAddress,
-      promotion.masterProxyAddress,
-    ]);
-    this.#fetchStatuses(proxies, (statuses) =>
-      answer(this.run({ kind: 'balance', name, statuses })),
+  /** Registers a proxy, or clears its failure mark. */
+  register(address: NodeAddress): void {
+    const { servers, process } = this.#world.getProxy(address);
+    const [first, second] = servers;
+    if (first === undefined || second === undefined) throw new Error('a proxy needs two servers');
+    const { name: host, zone } = process.machine;
+    const nodeAddresses = [first.address, second.address] as const;
+    this.run({
+      kind: 'add-proxy',
+      address,
+      nodeAddresses,
+      host,
+      zone,
+      index: null,
+      weight: null,
+      replicaAddress: null,
+    });
+  }
+
+  balance(respond: Respond): void {
+    this.#fetchStatuses(listProxiesToCheckForBalance(this.state, CLUSTER), (statuses) =>
+      respond(this.run({ kind: 'balance', name: CLUSTER, statuses, isForced: false })),
     );
   }
 
-  /** POST /failover. First queries the status of the reported proxy and its partner. */
-  failover(address: NodeAddress, answer: (outcome: StoreOutcome) => void): void {
-    this.#fetchStatuses(
-      [...listProxiesToCheckForFailover(this.state, address), address],
-      (statuses) => answer(this.run({ kind: 'failover', address, statuses })),
+  drain(address: NodeAddress): void {
+    this.#fetchStatuses(listProxiesToCheckForDrain(this.state, address), (statuses) =>
+      this.run({ kind: 'drain', address, statuses }),
     );
   }
 
-  /** PUT /epoch/recovery. Adopts newer roles from the proxies and advances past their epochs. */
-  recoverEpochs(answer: (outcome: StoreOutcome) => void): void {
-    this.#fetchRoles((reports) => answer(this.#adopt(reports)));
-  }
-
-  #adopt(reports: readonly RoleReport[]): StoreOutcome {
-    const isOpen = isInconclusive(this.state, reports);
-    const outcome = this.run({ kind: 'adopt-roles', reports, isForced: false });
-    this.#isBehind = !outcome.ok || (isOpen && this.#isBehind);
-    if (this.#isBehind) {
-      const { code, message } = outcome.ok ? { code: 'silent', message: '' } : outcome;
-      this.#world.trace(() => `broker: ${code}: ${message}`);
-      // Retry later, when unreachable proxies may be back.
-      this.process.after(ADOPT_AGAIN_MS, () => {
-        if (this.#isBehind) this.recoverEpochs(() => undefined);
-      });
-    }
-    return outcome;
-  }
-
-  #fetchRoles(onReports: (reports: readonly RoleReport[]) => void): void {
-    const reports: RoleReport[] = [];
-    this.#queryAll(
-      [...this.state.proxies.keys()],
-      (proxy) => proxy.reportedRoles(),
-      (proxy, metadata) => reports.push({ proxy, metadata, isNew: false }),
-      () => onReports(reports),
+  failover(
+    address: NodeAddress,
+    node: NodeAddress | null,
+    respond: Respond,
+    isForced = false,
+  ): void {
+    this.#fetchStatuses(listProxiesToCheckForFailover(this.state, address), (statuses) =>
+      respond(this.run({ kind: 'failover', address, node, statuses, isForced })),
     );
+  }
+
+  /** Migrates slots to the last chunk if it has none, and otherwise away from it. A single chunk first gets a second. */
+  scale(): void {
+    if (this.#shards.length === 2) this.run({ kind: 'add-nodes', name: CLUSTER, nodeNumber: 4 });
+    if (this.#shards.at(-1)?.hasSlots === false) this.run({ kind: 'expand', name: CLUSTER });
+    else this.run({ kind: 'shrink', name: CLUSTER, nodeNumber: 2 * this.#shards.length - 4 });
+  }
+
+  /** Adopts newer roles from the proxies and advances past their epochs. */
+  recover(respond: Respond): void {
+    this.#fetchRoles((reports) => {
+      const isUndecided = isInconclusive(this.state, reports);
+      const outcome = this.run({ kind: 'adopt-roles', reports, isForced: false });
+      this.isBehind = !outcome.ok || (isUndecided && this.isBehind);
+      if (!outcome.ok) this.#world.trace(() => `broker: ${outcome.message}`);
+      if (this.isBehind) this.process.after(RECOVERY_RETRY_MS, () => this.recover(() => undefined));
+      respond(outcome);
+    });
   }
 
   /** GET /watch. Responds on the next change or after a timeout. */
-  watch(since: BrokerCursor | null, answer: (answer: WatchResponse) => void): void {
+  watch(since: BrokerCursor | null, respond: (response: WatchResponse) => void): void {
     const isCovered =
       since !== null &&
       since.stream === this.#streamName &&
       since.epoch >= this.#baseEpoch &&
       since.epoch <= this.state.globalEpoch;
-    if (!isCovered) return answer(this.#buildWatchResponse(null));
-    if (since.epoch < this.state.globalEpoch) return answer(this.#buildWatchResponse(since));
-    const watcher = { since, answer };
+    if (!isCovered) return respond(this.#buildWatchResponse(null));
+    if (since.epoch < this.state.globalEpoch) return respond(this.#buildWatchResponse(since));
+    const watcher = { since, respond };
     this.#watchers.add(watcher);
     this.process.after(WATCH_WAIT_MS, () => {
-      if (this.#watchers.delete(watcher)) answer(this.#buildWatchResponse(since));
+      if (this.#watchers.delete(watcher)) respond(this.#buildWatchResponse(since));
     });
   }
 
@@ -214,16 +221,15 @@ export class BrokerModel {
     return String(this.#stream);
   }
 
-  #context(): ApplyContext {
-    const { failureQuorum } = this.#world;
-    const since = this.process.monotonicMs() - PRESENT_MS;
+  #getContext(): ApplyContext {
+    const { failureQuorum } = this.#world.scenario;
+    const since = this.process.monotonicMs() - ACTIVE_MS;
     const reporters = [...this.#lastSeenAt].flatMap(([id, at]) => (at > since ? [id] : []));
     return {
       nowSeconds: Math.floor(this.process.now() / 1000),
       failureTtlSeconds: FAILURE_TTL_SECONDS,
       failureQuorum: failureQuorum ?? Math.floor(reporters.length / 2) + 1,
       reporters: failureQuorum === null ? reporters : null,
-      copyGapMs: COPY_GAP_MS,
       defaultClusterConfig: DEFAULT_CLUSTER_CONFIG,
       migrationLimit: 1,
       hostMigrationLimit: 0,
@@ -246,7 +252,7 @@ export class BrokerModel {
     }
     const watchers = [...this.#watchers];
     this.#watchers.clear();
-    for (const { since, answer } of watchers) answer(this.#buildWatchResponse(since));
+    for (const { since, respond } of watchers) respond(this.#buildWatchResponse(since));
   }
 
   /** Builds a response with the changes after `since`, or one that demands a resync if `since` is `null`. */
@@ -259,60 +265,66 @@ export class BrokerModel {
       cursor: { epoch: this.state.globalEpoch, stream: this.#streamName },
       isResync: since === null,
       isComplete: true,
-      clusters: [...names].flatMap((name) => this.cluster(name) ?? []),
+      clusters: names.has(CLUSTER) && this.cluster !== null ? [this.cluster] : [],
       removedClusters: later.flatMap(({ removedClusters }) => removedClusters),
       freeProxies: [...addresses].flatMap((address) => {
-        const document = this.proxy(address);
+        const document = this.findProxy(address);
         return document === null || document.clusterName !== null ? [] : [document];
       }),
       removedProxies: [...removed].filter((address) => !this.state.proxies.has(address)),
     };
   }
 
-  /** Fetches the backend status from the given proxies. */
+  #setState(state: StoreState): void {
+    const stored = state.clusters.get(CLUSTER);
+    if (stored !== this.state.clusters.get(CLUSTER)) {
+      this.cluster = stored === undefined ? null : clusterView(state, stored, 1);
+      this.#shards = stored?.chunks.flatMap(listShards) ?? [];
+    }
+    this.state = state;
+  }
+
+  #fetchRoles(onReports: (reports: readonly RoleReport[]) => void): void {
+    this.#queryAll(
+      [...this.state.proxies.keys()],
+      (proxy) => proxy.getReportedRoles(),
+      (replies) =>
+        onReports(replies.map(([proxy, metadata]) => ({ proxy, metadata, isNew: false }))),
+    );
+  }
+
   #fetchStatuses(
     addresses: readonly NodeAddress[],
     onStatuses: (statuses: readonly ProxyStatus[]) => void,
   ): void {
-    const statuses: ProxyStatus[] = [];
     this.#queryAll(
       [...new Set(addresses)],
-      getBackendStatuses,
-      (proxy, servers) => statuses.push({ proxy, servers }),
-      () => onStatuses(statuses),
+      ({ nodes }) => [...nodes.values()].map(({ info }) => toBackendStatus(info)),
+      (replies) => onStatuses(replies.map(([proxy, servers]) => ({ proxy, servers }))),
     );
   }
 
+  /** Queries proxies in parallel. The value is `null` for those that do not reply. */
   #queryAll<T>(
     addresses: readonly NodeAddress[],
     query: (proxy: ProxyModel) => T,
-    onReply: (address: NodeAddress, value: T | null) => void,
-    onEnd: () => void,
+    onReplies: (replies: readonly (readonly [NodeAddress, T | null])[]) => void,
   ): void {
-    let open = addresses.length;
-    if (open === 0) return onEnd();
-    const settle = (address: NodeAddress, value: T | null): void => {
-      onReply(address, value);
-      if (--open === 0) onEnd();
-    };
+    const replies: (readonly [NodeAddress, T | null])[] = [];
+    if (addresses.length === 0) return onReplies(replies);
     for (const address of addresses) {
-      const proxy = this.#world.proxyAt(address);
-      if (proxy === undefined) {
-        settle(address, null);
-        continue;
-      }
+      const proxy = this.#world.getProxy(address);
+      const settle = (value: T | null): void => {
+        if (replies.push([address, value]) === addresses.length) onReplies(replies);
+      };
       this.#world.network.call<T>({
         from: this.process,
         to: proxy.process,
         timeoutMs: REQUEST_TIMEOUT_MS,
-        handle: (answer) => answer(query(proxy)),
-        onReply: (value) => settle(address, value),
-        onFailure: () => settle(address, null),
+        handle: (reply) => reply(query(proxy)),
+        onReply: settle,
+        onFailure: () => settle(null),
       });
     }
   }
-}
-
-function getBackendStatuses(proxy: ProxyModel): readonly BackendStatus[] {
-  return proxy.statuses().map(toBackendStatus);
 }

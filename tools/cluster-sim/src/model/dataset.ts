@@ -1,87 +1,106 @@
-/** A position in a replication history. */
-export interface ReplicationPosition {
-  readonly historyId: number;
-  readonly offset: number;
+import type { ReplicationHistory } from '@undermoon/cluster-meta';
+import type { Position } from '@undermoon/proxy-core/internal/node/lease/position';
+import type { MigrationRecord } from '@undermoon/proxy-core/internal/node/migration/task-record';
+import { SLOT_COUNT, type SlotRanges } from '@undermoon/slots';
+
+/** The keys that clients write. They are spread evenly over the slots. */
+export const KEYS: readonly number[] = Array.from({ length: 12 }, (_, key) => key);
+
+export function containsKey(ranges: SlotRanges, key: number): boolean {
+  const slot = Math.floor(((key + 0.5) * SLOT_COUNT) / KEYS.length);
+  return ranges.some(([start, end]) => start <= slot && slot <= end);
+}
+
+/** A write appends to the value of its key, so a value shows exactly which writes a server has. */
+export interface Write {
+  readonly key: number;
+  readonly previous: Value;
+  readonly length: number;
+}
+
+/** The last write to a key, or `null` if the key does not exist. */
+export type Value = Write | null;
+
+export function containsWrite(value: Value | undefined, write: Write): boolean {
+  let ancestor = value ?? null;
+  while (ancestor !== null && ancestor.length > write.length) ancestor = ancestor.previous;
+  return ancestor === write;
+}
+
+/** An entry of the replication stream. One without fields is a ping. */
+export interface Entry {
+  readonly key?: number;
+  readonly value?: Value;
+  readonly record?: MigrationRecord;
 }
 
 /** A server's data at one point in time. */
-export interface Snapshot extends ReplicationPosition {
-  readonly values: readonly number[];
+export interface Snapshot {
+  readonly values: readonly Value[];
+  readonly record: MigrationRecord;
+  readonly position: Position;
 }
 
-const BACKLOG_MAX = 4096;
-const VALUE_STEP = 64;
-/** An entry that only advances the offset. */
-export const PING = -1;
+const BACKLOG_MAX = 256;
 
-/**
- * A server's data and replication backlog. The values of a key only increase, so the highest value shows which
- * writes the server has.
- */
+/** A server's data and replication backlog. */
 export class Dataset {
-  /** Highest value of each key, or 0 if it was never written. */
-  values: number[];
-  historyId: number;
-  offset = 0;
-  #older: ReplicationPosition | null = null;
-  /** The latest entries, each as `value * VALUE_STEP + key`. */
-  #log: number[] = [];
-
-  constructor(keyCount: number, historyId: number) {
-    this.values = Array.from({ length: keyCount }, () => 0);
-    this.historyId = historyId;
-  }
-
-  /** Applies a client write and returns the entry to replicate. */
-  write(key: number, value: number): number {
-    const entry = value * VALUE_STEP + key;
-    this.apply(entry);
-    return entry;
-  }
-
-  /** Applies an entry from the replication stream. */
-  apply(entry: number): void {
-    this.offset++;
-    this.#log.push(entry);
-    if (this.#log.length > BACKLOG_MAX) this.#log.splice(0, BACKLOG_MAX / 2);
-    if (entry === PING) return;
-    const key = entry % VALUE_STEP;
-    this.values[key] = Math.max(this.values[key] ?? 0, (entry - key) / VALUE_STEP);
-  }
-
-  /** Starts a new history ID and remembers the previous one, as Redis does on promotion. */
-  branch(historyId: number): void {
-    this.#older = { historyId: this.historyId, offset: this.offset };
-    this.historyId = historyId;
-  }
-
+  readonly values: Value[];
+  record: MigrationRecord;
+  position: Position;
   /** The previous history and the offset at which this one branched from it. */
-  get older(): ReplicationPosition | null {
-    return this.#older;
+  #older: Position | null = null;
+  readonly #backlog: Entry[] = [];
+
+  constructor({ values, record, position }: Snapshot) {
+    this.values = [...values];
+    this.record = record;
+    this.position = position;
+  }
+
+  static createEmpty(history: string): Dataset {
+    return new Dataset({
+      values: KEYS.map(() => null),
+      record: [],
+      position: { history, offset: 0 },
+    });
+  }
+
+  get keyCount(): number {
+    return this.values.reduce((count, value) => count + (value === null ? 0 : 1), 0);
+  }
+
+  /** As in INFO replication. */
+  get history(): ReplicationHistory {
+    const older = this.#older && { id: this.#older.history, offset: this.#older.offset };
+    return { id: this.position.history, offset: this.position.offset, older };
+  }
+
+  apply(entry: Entry): void {
+    this.position = { history: this.position.history, offset: this.position.offset + 1 };
+    if (this.#backlog.push(entry) > BACKLOG_MAX) this.#backlog.splice(0, BACKLOG_MAX / 2);
+    if (entry.key !== undefined) this.values[entry.key] = entry.value ?? null;
+    this.record = entry.record ?? this.record;
+  }
+
+  /** Continues under another replication ID and remembers the previous one, as Redis does on promotion. */
+  branch(history: string): void {
+    if (history === this.position.history) return;
+    this.#older = this.position;
+    this.position = { history, offset: this.position.offset };
   }
 
   /** Returns the entries after a position, or `null` if a partial resync from there is impossible. */
-  since({ historyId, offset }: ReplicationPosition): readonly number[] | null {
+  listSince({ history, offset }: Position): Entry[] | null {
     const older = this.#older;
-    const isOurs =
-      historyId === this.historyId ||
-      (older !== null && historyId === older.historyId && offset <= older.offset);
-    const missing = this.offset - offset;
-    if (!isOurs || missing < 0 || missing > this.#log.length) return null;
-    return missing === 0 ? [] : this.#log.slice(-missing);
+    const isKnown =
+      history === this.position.history || (history === older?.history && offset <= older.offset);
+    const missing = this.position.offset - offset;
+    if (!isKnown || missing < 0 || missing > this.#backlog.length) return null;
+    return this.#backlog.slice(this.#backlog.length - missing);
   }
 
-  snapshot(): Snapshot {
-    const { historyId, offset } = this;
-    return { values: [...this.values], historyId, offset };
-  }
-
-  /** Replaces all data with a snapshot. */
-  load({ values, historyId, offset }: Snapshot): void {
-    this.values = [...values];
-    this.historyId = historyId;
-    this.offset = offset;
-    this.#older = null;
-    this.#log = [];
+  takeSnapshot(): Snapshot {
+    return { values: [...this.values], record: this.record, position: this.position };
   }
 }

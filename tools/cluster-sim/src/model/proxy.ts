@@ -1,308 +1,339 @@
-// A server proxy without its data path: metadata validation, backend roles, the lease and routing.
+// A proxy: its UMCTL commands, and a data path that is reduced to routing, permits and acknowledgements.
 
-import type {
-  BackendInfo,
-  Epoch,
-  NodeAddress,
-  ProxyMeta,
-  TaggedSlots,
+import {
+  buildSetRepl,
+  type Epoch,
+  EPOCH_ZERO,
+  type Heartbeat,
+  type NodeAddress,
+  type ProxyMeta,
+  type SetRepl,
 } from '@undermoon/cluster-meta';
-import { EPOCH_ZERO, buildSetRepl, writeInfoRepl } from '@undermoon/cluster-meta';
 import type { ReportedRoles } from '@undermoon/broker-core/core/state/reported-roles';
-import { listPartners } from '@undermoon/proxy-core/internal/node/replication/witness';
-import { checkMetadata } from '@undermoon/proxy-core/internal/routing/metadata-epoch';
-import { RespWriter, ValueDecoder, type RespValue } from '@undermoon/resp';
-import { Process, type Machine, type Network } from '../engine/index.ts';
-import { ProxyLease } from './proxy-lease.ts';
+import { isTakingOver } from '@undermoon/proxy-core/internal/node/lease/shard';
+import type { LeaseGrant } from '@undermoon/proxy-core/internal/node/lease/shard-state';
+import type { YieldReply } from '@undermoon/proxy-core/internal/node/lease/takeover';
+import { getMaster } from '@undermoon/proxy-core/internal/node/replication/replication';
+import {
+  checkMetadata,
+  type MetadataRejection,
+} from '@undermoon/proxy-core/internal/routing/metadata-epoch';
+import { type CallFailure, type Machine, Process } from '../engine/index.ts';
+import type { World } from '../world.ts';
+import { containsKey, KEYS, type Write } from './dataset.ts';
+import { Migrations } from './migrations.ts';
+import { NodeModel } from './node.ts';
 import type { RedisServer } from './redis-server.ts';
-import { ServerWatch, type PartnerProxy } from './server-watch.ts';
-import { TakeoverModel } from './takeover-model.ts';
 
-const WRITER = new RespWriter();
-const DECODER = new ValueDecoder();
+/** The options of UMCTL SETREPL and SETCLUSTER. */
+export type PushOptions = Pick<SetRepl, 'bootId' | 'leaseMs'>;
 
-/** The route of a key: a local server, another proxy or none. */
-type Route = RedisServer | NodeAddress | null;
-
-/** The reply to a client write. */
-export type WriteReply =
-  | { readonly kind: 'ok' }
-  | { readonly kind: 'moved'; readonly to: NodeAddress }
-  | { readonly kind: 'error' };
-
-export interface ProxyWorld {
-  readonly network: Network;
-  readonly slots: readonly number[];
-  readonly proxyAt: (address: NodeAddress) => ProxyModel | undefined;
-  readonly trace: (text: () => string) => void;
-  /** Called just before a write is acknowledged. */
-  readonly onWrite: (write: AcceptedWrite) => void;
+/** A write that was executed and whose reply is held back. */
+interface PendingWrite {
+  readonly node: NodeModel;
+  readonly write: Write;
+  readonly offset: number;
 }
 
-/** A write that a server accepted. */
-export interface AcceptedWrite {
-  readonly key: number;
-  readonly proxy: ProxyModel;
-  readonly server: RedisServer;
-  readonly epoch: Epoch;
-}
-
-const REQUEST_TIMEOUT_MS = 1000;
-const OK: WriteReply = { kind: 'ok' };
-const ERROR: WriteReply = { kind: 'error' };
-
-/** A proxy and the monitors of its two local servers. */
 export class ProxyModel {
   readonly address: NodeAddress;
   readonly process: Process;
   readonly servers: readonly RedisServer[];
-  readonly #world: ProxyWorld;
-  clusterEpoch: Epoch = EPOCH_ZERO;
-  lease: ProxyLease;
-  #replEpoch: Epoch = EPOCH_ZERO;
-  #routes: Route[] = [];
-  #nodes: ProxyMeta['nodes'] = [];
-  #peers: readonly NodeAddress[] = [];
-  #watches: ServerWatch[] = [];
-  #takeovers = new Map<NodeAddress, TakeoverModel>();
-  /** Masters that were handed over, with the epoch that assigns them to another proxy. */
-  #yielded = new Map<NodeAddress, Epoch>();
+  readonly nodes: Map<NodeAddress, NodeModel> = new Map();
+  migrations: Migrations;
+  /** The metadata of the last UMCTL SETCLUSTER. */
+  meta: ProxyMeta | null = null;
+  /** The start of the process, on its own clock and in true time. */
+  startedAt = 0;
+  startedAtTrueMs = 0;
+  readonly #world: World;
+  #bootId = '';
+  #roles: SetRepl | null = null;
+  /** The local master of each key according to the metadata. */
+  #routes: readonly (NodeAddress | undefined)[] = [];
+  /** Masters that have been handed over, with the epoch that assigns them to another proxy. */
+  readonly #yielded = new Map<NodeAddress, Epoch>();
+  #pending: PendingWrite[] = [];
 
   constructor(
     address: NodeAddress,
     machine: Machine,
     servers: readonly RedisServer[],
-    world: ProxyWorld,
+    world: World,
   ) {
     this.address = address;
     this.process = new Process(`proxy ${address}`, machine);
     this.servers = servers;
     this.#world = world;
-    this.lease = this.#newLease();
+    this.migrations = new Migrations(this, world);
+    for (const server of servers) {
+      server.onAck = () => this.#releaseReplies();
+      server.onExit = () => {
+        this.#dropReplies(server.address);
+        this.process.handle(() => this.nodes.get(server.address)?.onDown());
+      };
+    }
   }
 
-  get trace(): ProxyWorld['trace'] {
-    return this.#world.trace;
+  get epoch(): Epoch {
+    return this.meta?.epoch ?? EPOCH_ZERO;
   }
 
-  /** UMCTL WITNESS. */
   get newestEpoch(): Epoch {
-    return this.#replEpoch > this.clusterEpoch ? this.#replEpoch : this.clusterEpoch;
-  }
-
-  /** Other proxies of the cluster. */
-  get peers(): readonly NodeAddress[] {
-    return this.#peers;
+    return this.#roles !== null && this.#roles.epoch > this.epoch ? this.#roles.epoch : this.epoch;
   }
 
   /** Starts the proxy without any metadata. */
   start(): void {
     if (!this.process.start()) return;
-    this.clusterEpoch = EPOCH_ZERO;
-    this.#replEpoch = EPOCH_ZERO;
+    this.#bootId = this.#world.random.hex(6);
+    this.startedAt = this.process.monotonicMs();
+    this.startedAtTrueMs = this.#world.queue.now;
+    this.meta = this.#roles = null;
     this.#routes = [];
-    this.#nodes = [];
-    this.#peers = [];
-    this.#watches = [];
-    this.#takeovers = new Map();
-    this.#yielded = new Map();
-    this.lease = this.#newLease();
+    this.#pending = [];
+    this.nodes.clear();
+    this.#yielded.clear();
+    this.migrations = new Migrations(this, this.#world);
   }
 
-  /** UMCTL SETREPL. Returns `false` if the epoch is not newer than the current one. */
-  setRoles(meta: ProxyMeta): boolean {
-    const { epoch, force, entries } = buildSetRepl(meta);
-    const localAddresses = entries.map(({ nodeAddress }) => nodeAddress);
-    const current = { epoch: this.#replEpoch, announceAddress: this.address };
-    if (checkMetadata({ epoch, force, localAddresses }, current) !== null) return false;
-    this.#replEpoch = epoch;
-    this.#takeovers = new Map();
-    this.#watches = entries.flatMap((entry) => {
-      const existing = this.#watches.find(
-        ({ desired }) => desired.nodeAddress === entry.nodeAddress,
+  /** UMCTL SETREPL. */
+  setRoles(meta: ProxyMeta, options: PushOptions): MetadataRejection | null {
+    const roles = buildSetRepl(meta, options);
+    const rejection = this.#checkMetadata(meta, options, this.#roles?.epoch ?? EPOCH_ZERO);
+    if (rejection !== null) return rejection;
+    this.#roles = roles;
+    this.#world.trace(() => {
+      const entries = roles.entries.map(
+        ({ role, sync }) => `${role} ${sync?.state} ${sync?.version}`,
       );
-      const server = this.servers.find(({ address }) => address === entry.nodeAddress);
-      if (server === undefined) return [];
-      const watch = existing ?? new ServerWatch(this, server, entry);
-      watch.setDesired(entry);
-      return [watch];
+      return `${this.address} has epoch ${meta.epoch}: ${meta.clusterName === null ? 'free' : entries.join(', ')}`;
     });
-    return true;
+    this.#applyRoles();
+    return null;
   }
 
-  /** UMCTL SETCLUSTER. Returns `false` if the epoch is not newer than the current one. */
-  setCluster(meta: ProxyMeta): boolean {
-    const { epoch } = meta;
-    const current = { epoch: this.clusterEpoch, announceAddress: this.address };
-    if (checkMetadata({ epoch, force: false, localAddresses: [] }, current) !== null) return false;
-    this.clusterEpoch = epoch;
-    this.#nodes = meta.nodes;
-    this.#routes = this.#world.slots.map((slot) => this.#findRoute(meta, slot));
-    this.#peers = meta.peers.map(({ proxyAddress }) => proxyAddress);
-    this.lease.onMetadata(epoch);
-    return true;
+  /** UMCTL SETCLUSTER. */
+  setCluster(meta: ProxyMeta, options: PushOptions): MetadataRejection | null {
+    const rejection = this.#checkMetadata(meta, options, this.epoch);
+    if (rejection !== null) return rejection;
+    const isOtherDurability =
+      meta.clusterConfig?.durability !== this.meta?.clusterConfig?.durability;
+    this.migrations.setMetadata(meta);
+    this.meta = meta;
+    this.#routes = KEYS.map(
+      (key) =>
+        meta.nodes.find(
+          ({ role, slots }) =>
+            role === 'master' &&
+            slots.some(({ ranges, tag }) => tag.kind !== 'importing' && containsKey(ranges, key)),
+        )?.address,
+    );
+    if (isOtherDurability) this.#applyRoles();
+    this.onServingChange();
+    return null;
   }
 
-  /** Returns the data that INFOREPL reports. */
-  statuses(): readonly BackendInfo[] {
-    return this.#watches.map((watch) => watch.status());
-  }
-
-  /** Returns the data that GETEPOCH, INFOREPL and NODESLOTS report. */
-  reportedRoles(): ReportedRoles {
+  /** UMCTL HEARTBEAT. */
+  getHeartbeat(): Heartbeat {
+    const nodes = [...this.nodes.values()];
+    const shards = nodes.flatMap(({ shard }) => shard?.state ?? []);
     return {
-      epoch: this.clusterEpoch,
-      cluster: this.#watches[0]?.desired.clusterName ?? null,
+      bootId: this.#bootId,
+      leaseEpoch: this.#roles?.leaseMs === undefined ? EPOCH_ZERO : this.#roles.epoch,
+      isTakingOver: shards.some((shard) => isTakingOver(shard, this.process.monotonicMs())),
+      requests: shards.flatMap(({ request }) => request ?? []),
+      servers: nodes.map(({ health }) => health),
+    };
+  }
+
+  /** UMCTL GETEPOCH, INFOREPL and NODESLOTS. */
+  getReportedRoles(): ReportedRoles {
+    const nodes = [...this.nodes.values()];
+    return {
+      epoch: this.epoch,
+      cluster: nodes[0]?.desired.clusterName ?? null,
       moves: [],
-      servers: this.#watches.map(({ desired: { nodeAddress: node, role, peers } }) => {
-        const [peer] = peers;
-        const slots = this.#nodes.find(({ address }) => address === node)?.slots ?? [];
-        return {
+      servers: nodes.map(
+        ({
+          shard,
+          desired: {
+            nodeAddress: node,
+            role,
+            peers: [peer],
+          },
+        }) => ({
           node,
           role,
+          isManaged: shard !== null,
           peer: peer === undefined ? null : { node: peer.nodeAddress, proxy: peer.proxyAddress },
-          slots: slots.flatMap(({ ranges }) => ranges),
-        };
-      }),
+          slots:
+            this.meta?.nodes
+              .find(({ address }) => address === node)
+              ?.slots.flatMap(({ ranges }) => ranges) ?? [],
+        }),
+      ),
       config: null,
     };
   }
 
-  infoRepl(): RespValue {
-    DECODER.push(writeInfoRepl(WRITER, this.statuses()).take());
-    return DECODER.next() ?? { type: 'null' };
-  }
-
-  /** UMCTL REPLUSER. Returns the replication password for a master. */
-  passwordFor(master: NodeAddress): number | 'later' {
-    const watch = this.#findWatch(master);
-    if (watch === undefined) return 'later';
-    const { server } = watch;
-    const yielded = this.#yielded.get(master);
-    const isYielded =
-      yielded !== undefined && (watch.desired.clusterName === null || yielded >= this.newestEpoch);
-    if (isYielded && server.isMaster && server.mark === 'on') {
-      server.letIn();
-      return server.password ?? 'later';
-    }
-    if (watch.desired.role !== 'master') return 'later';
-    watch.reconcile();
-    return (watch.isServed ? watch.server.password : null) ?? 'later';
-  }
-
-  /**
-   * UMCTL YIELD. Permanently hands over a master for the given epoch.
-   * @returns The server if it is a live master, `newer` if this proxy has newer metadata, and otherwise `null`.
-   */
-  yieldMaster(epoch: Epoch, master: NodeAddress): RedisServer | null | 'newer' {
-    // Metadata for free servers has a later epoch than the cluster they left.
-    if (this.newestEpoch > epoch && this.#findWatch(master)?.desired.clusterName !== null) {
-      return 'newer';
-    }
-    this.#yielded.set(master, epoch);
-    const server = this.servers.find(({ address }) => address === master);
-    const isLost = this.#findWatch(master)?.hasDataLoss === true || server?.mark === 'off';
-    return server?.process.isRunning === true && server.isMaster && !isLost ? server : null;
-  }
-
-  /** Returns `true` once the old master has stopped serving and the replica has caught up. */
-  mayPromote(watch: ServerWatch): boolean {
-    const { nodeAddress, peers } = watch.desired;
-    if (!this.lease.isArmed || peers.length === 0) return true;
-    let takeover = this.#takeovers.get(nodeAddress);
-    if (takeover === undefined) {
-      const { network, proxyAt } = this.#world;
-      const epoch = this.#replEpoch;
-      const peer = watch.source;
-      takeover = new TakeoverModel({ network, proxyAt, proxy: this, watch, peer, epoch });
-      this.#takeovers.set(nodeAddress, takeover);
-    }
-    return takeover.isDone;
-  }
-
-  /** Handles the death of a local server, which the proxy notices immediately as a closed connection. */
-  onServerDeath(server: RedisServer): void {
-    for (const watch of this.#watches) if (watch.server === server) watch.onDown();
-  }
-
-  peerAt(address: NodeAddress): ProxyModel | undefined {
-    return this.#world.proxyAt(address);
-  }
-
-  /** Sends a request to another proxy. */
-  ask<T>(
-    proxy: PartnerProxy,
-    query: () => T,
-    onReply: (value: T) => void,
-    onFailure: () => void,
+  /** UMCTL LEASE. */
+  grantLease(
+    master: NodeAddress,
+    leaseMs: number,
+    reply: (grant: LeaseGrant | null) => void,
   ): void {
+    for (const { desired, shard } of this.nodes.values()) {
+      if (shard !== null && getMaster(desired)?.nodeAddress === master)
+        return shard.grant({ master, leaseMs }, reply);
+    }
+    reply(null);
+  }
+
+  /** UMCTL YIELD. */
+  yieldMaster(master: NodeAddress, epoch: Epoch, reply: (reply: YieldReply) => void): void {
+    const node = this.nodes.get(master);
+    if (node === undefined) return reply({ kind: 'unavailable' });
+    const { server, desired, guard } = node;
+    const ownEpoch = desired.clusterName === null ? epoch : this.newestEpoch;
+    if (ownEpoch > epoch && desired.role === 'master') return reply({ kind: 'busy' });
+    this.#yielded.set(master, Math.max(epoch, ownEpoch, this.#yielded.get(master) ?? 0) as Epoch);
+    this.#dropReplies(master);
+    if (desired.role === 'replica') node.check();
+    const isGone = guard.isLost || !server.process.isRunning;
+    if (!isGone && server.process.isFrozen) return reply({ kind: 'busy' });
+    if (isGone || server.master !== null || server.mark === 'off')
+      return reply({ kind: 'yielded', position: null });
+    reply(
+      server.mark === null ? { kind: 'busy' } : { kind: 'yielded', position: server.data.position },
+    );
+  }
+
+  /** UMCTL REPLUSER. Returns `null` if the master cannot be replicated yet. */
+  getPassword(master: NodeAddress, replica: NodeAddress): string | null {
+    const node = this.nodes.get(master);
+    if (node === undefined) return null;
+    const { desired, guard } = node;
+    const yieldedAt = this.#yielded.get(master);
+    const isYielded =
+      yieldedAt !== undefined && (desired.clusterName === null || yieldedAt >= this.newestEpoch);
+    if ((desired.peers[0]?.nodeAddress ?? (isYielded ? replica : null)) !== replica) return null;
+    node.hasSuccessor ||= isYielded;
+    const password = desired.role === 'master' || node.hasSuccessor ? guard.password : null;
+    if (password === null) {
+      guard.isReplicaAwaited = true;
+      node.check();
+    }
+    return password;
+  }
+
+  /** Sends a command to another proxy. `toReply` turns a failure into a reply. */
+  callPeer<T>(
+    address: NodeAddress,
+    timeoutMs: number,
+    handle: (proxy: ProxyModel, reply: (value: T) => void) => void,
+    onReply: (value: T) => void,
+    toReply: (failure: CallFailure) => T,
+  ): void {
+    const peer = this.#world.getProxy(address);
     this.#world.network.call<T>({
       from: this.process,
-      to: proxy.process,
-      timeoutMs: REQUEST_TIMEOUT_MS,
-      handle: (respond) => respond(query()),
+      to: peer.process,
+      timeoutMs,
+      handle: (reply) => handle(peer, reply),
       onReply,
-      onFailure,
+      onFailure: (failure) => onReply(toReply(failure)),
     });
   }
 
-  /** Handles a client write. There is no reply while the local server is frozen. */
-  write(key: number, value: number, respond: (reply: WriteReply) => void): void {
-    const route = this.#routes[key] ?? null;
-    if (route === null) return respond(ERROR);
-    if (typeof route === 'string') return respond({ kind: 'moved', to: route });
-    if (!route.process.isRunning || !this.#serves(route)) return respond(ERROR);
-    const { clusterEpoch: epoch, process } = this;
-    const { life } = process;
-    route.process.handle(() => {
-      if (!route.isMaster) return respond(ERROR);
-      // Do not acknowledge if the lease expired or the master was handed over in the meantime.
-      const isHandedOver = (this.#yielded.get(route.address) ?? 0) > epoch;
-      // A dead proxy cannot acknowledge either, although the server may still execute the write.
-      const isProxyAlive = process.isActive && process.life === life;
-      const isAcknowledged = !isHandedOver && this.#serves(route) && isProxyAlive;
-      if (isAcknowledged) this.#world.onWrite({ key, proxy: this, server: route, epoch });
-      route.write(key, value);
-      respond(isAcknowledged ? OK : ERROR);
+  /** Checks whether a local server has a permit and has not been handed over. */
+  hasPermit(node: NodeModel): boolean {
+    const isYielded = (this.#yielded.get(node.server.address) ?? 0) > this.epoch;
+    return node.desired.role === 'master' && node.shard?.hasPermit === true && !isYielded;
+  }
+
+  /** Returns the local server that would execute a command for a key, now or when a frozen process resumes. */
+  findMaster(key: number): NodeModel | null {
+    if (!this.process.isRunning) return null;
+    const address = this.migrations.route(key, this.#routes[key]);
+    const node = address && this.nodes.get(address);
+    return node && this.hasPermit(node) && node.isTrusted && node.server.isWritable ? node : null;
+  }
+
+  /** Called whenever this proxy may have started to serve a key. */
+  onServingChange(): void {
+    this.migrations.checkRunIds();
+    this.#world.checkMasters(this);
+    this.#releaseReplies();
+  }
+
+  /** Handles a client's write if this proxy serves the key. */
+  write(key: number): void {
+    const node = this.process.isActive ? this.findMaster(key) : null;
+    if (node === null) return;
+    const { server, shard } = node;
+    if (node.desired.durability === 'replicated_strict' && shard?.permit.isSolo === true) return;
+    const { life } = this.process;
+    server.process.handle(() => {
+      if (!server.isWritable) return;
+      const previous = server.data.values[key] ?? null;
+      const write = { key, previous, length: (previous?.length ?? 0) + 1 };
+      server.execute({ key, value: write });
+      if (this.process.life !== life || this.findMaster(key) !== node) return;
+      this.#pending.push({ node, write, offset: server.data.position.offset });
+      this.#releaseReplies();
     });
   }
 
-  #serves(server: RedisServer): boolean {
-    const yielded = this.#yielded.get(server.address);
-    if (yielded !== undefined && this.clusterEpoch < yielded) return false;
-    return !this.lease.isOver && this.#findWatch(server.address)?.isServed === true;
+  hasPendingWrites(node: NodeModel): boolean {
+    return this.#pending.some((pending) => pending.node === node);
   }
 
-  #findWatch(node: NodeAddress): ServerWatch | undefined {
-    return this.#watches.find(({ desired }) => desired.nodeAddress === node);
-  }
-
-  #newLease(): ProxyLease {
-    const masters = (): readonly ServerWatch[] =>
-      this.#watches.filter(({ desired }) => desired.role === 'master');
-    return new ProxyLease({
-      network: this.#world.network,
-      process: this.process,
-      proxyAt: this.#world.proxyAt,
-      partners: () => listPartners(masters().map(({ desired }) => desired)),
-      others: () => this.#peers,
-      hasReplica: () => masters().some(({ isFollowed }) => isFollowed),
+  #releaseReplies(): void {
+    if (this.#pending.length === 0 || !this.process.isActive) return;
+    this.#pending = this.#pending.filter(({ node, write, offset }) => {
+      const { shard, server, desired } = node;
+      if (shard === null || !shard.hasPermit) return true;
+      const isSafe =
+        desired.durability === 'async' ||
+        (desired.durability === 'replicated' && shard.permit.isSolo) ||
+        server.feeds.some(
+          ({ replica, ackedOffset }) =>
+            ackedOffset >= offset && replica.address === desired.peers[0]?.nodeAddress,
+        );
+      if (isSafe) this.#world.ledger.acknowledge(write, server.address, this.#world.queue.now);
+      return !isSafe;
     });
   }
 
-  #findRoute({ nodes, peers }: ProxyMeta, slot: number): Route {
-    for (const node of nodes) {
-      if (node.role !== 'master' || !hasSlot(node.slots, slot)) continue;
-      return this.servers.find(({ address }) => address === node.address) ?? null;
+  /** Fails the writes whose replies are held back. */
+  #dropReplies(server: NodeAddress): void {
+    this.#pending = this.#pending.filter(({ node }) => node.server.address !== server);
+  }
+
+  #checkMetadata(
+    { epoch, address }: ProxyMeta,
+    { bootId }: PushOptions,
+    current: Epoch,
+  ): MetadataRejection | null {
+    return checkMetadata(
+      { epoch, force: false, recipient: address, bootId, localAddresses: [] },
+      { epoch: current, announceAddress: this.address, bootId: this.#bootId },
+    );
+  }
+
+  #applyRoles(): void {
+    const leaseMs = this.#roles?.leaseMs ?? null;
+    const durability = this.meta?.clusterConfig?.durability ?? null;
+    for (const entry of this.#roles?.entries ?? []) {
+      const { nodeAddress: address } = entry;
+      const desired = { ...entry, leaseMs, durability };
+      const node =
+        this.nodes.get(address) ??
+        new NodeModel(this, this.#world.getServer(address), desired, this.#world);
+      this.nodes.set(address, node);
+      if (entry.role === 'replica' || entry.peers.length === 0) this.#dropReplies(address);
+      node.setDesired(desired);
     }
-    return peers.find((peer) => hasSlot(peer.slots, slot))?.proxyAddress ?? null;
   }
-}
-
-/** Returns `true` if `slots` contains the slot, ignoring ranges that are being imported. */
-export function hasSlot(slots: readonly TaggedSlots[], slot: number): boolean {
-  return slots.some(
-    ({ ranges, tag }) =>
-      tag.kind !== 'importing' && ranges.some(([start, end]) => start <= slot && slot <= end),
-  );
 }

@@ -1,348 +1,305 @@
-// Models Redis replication: partial and full resyncs, broken links, persistence and restarts.
+// Models a Redis server: partial and full resyncs, broken links, persistence and restarts.
 
-import {
-  getAddressHost,
-  getAddressPort,
-  type NodeAddress,
-  type ReplicationHistory,
-} from '@undermoon/cluster-meta';
-import { Process, type Machine, type Network, type SeededRandom } from '../engine/index.ts';
-import { Dataset, PING, type ReplicationPosition, type Snapshot } from './dataset.ts';
-import { ReplicaFeeds, type Feed, type Replica } from './replica-feeds.ts';
+import type { NodeAddress } from '@undermoon/cluster-meta';
+import type { Position } from '@undermoon/proxy-core/internal/node/lease/position';
+import { type Machine, Process } from '../engine/index.ts';
+import type { World } from '../world.ts';
+import { Dataset, type Entry, type Snapshot } from './dataset.ts';
 
-/** The data that survives a restart: nothing (`none`), the latest snapshot (`rdb`) or everything (`aof`). */
-export type Persistence = 'none' | 'rdb' | 'aof';
+/**
+ * What survives a restart: nothing, a periodic snapshot, or an AOF with that `appendfsync` policy. With `everysec`, a
+ * power loss takes up to a second of writes with it.
+ */
+export type Persistence = 'none' | 'rdb' | 'everysec' | 'always';
 
-/** The state of a replica's link, as reported by ROLE. */
-export type LinkState = 'connect' | 'sync' | 'connected';
+/** A replication connection. Each end learns separately that it is closed. */
+interface Feed {
+  readonly master: RedisServer;
+  readonly replica: RedisServer;
+  ackedOffset: number;
+  ackedAt: number;
+  /** Entries behind a message in flight or the initial sync, or `null` if the connection is idle. */
+  queued: Entry[] | null;
+}
 
-/** The environment shared by all servers. */
-export interface RedisWorld {
-  readonly network: Network;
-  readonly random: SeededRandom;
-  readonly serverAt: (address: NodeAddress) => RedisServer | undefined;
-  readonly keyCount: number;
-  readonly persistence: Persistence;
-  /** Duration of a full resync. */
-  readonly fullSyncMs: number;
-  readonly trace: (text: () => string) => void;
-  /** Called just before a full resync overwrites a server's data. */
-  readonly onReplace: (values: readonly number[]) => void;
+/** A master's reply to PSYNC. `snapshot` is `null` for a partial resync. */
+interface SyncReply {
+  readonly feed: Feed;
+  readonly history: string;
+  readonly snapshot: Snapshot | null;
 }
 
 const CRON_MS = 1000;
 const PING_MS = 10_000;
 const REPL_TIMEOUT_MS = 60_000;
-const SNAPSHOT_MS = 60_000;
+const CONNECT_TIMEOUT_MS = 3000;
+const SNAPSHOT_MS = 15_000;
+/** The time to load a data set, as a fraction of the time to transfer it. */
+const LOAD_FRACTION = 0.3;
 
-/** A Redis server with its own simulated process. */
-export class RedisServer implements Replica {
+export class RedisServer {
   readonly address: NodeAddress;
-  readonly host: string;
-  readonly port: number;
   readonly process: Process;
-  master: RedisServer | null = null;
-  link: LinkState = 'connect';
-  /** Incremented on every start, full resync and promotion. */
-  dataGeneration = 0;
+  runId = '';
   startedAt = 0;
-  /** State of the in-memory replication ACL user, or `null` if it does not exist. */
+  data: Dataset = Dataset.createEmpty('');
+  isLoading = false;
+  master: RedisServer | null = null;
+  /** The state of a replica's link, as reported by ROLE. */
+  link: 'connect' | 'sync' | 'connected' = 'connect';
+  /** The state of the ACL user that marks a trusted process, or `null` if it does not exist. */
   mark: 'on' | 'off' | null = null;
-  #password: number | null = null;
-  /** The password used to authenticate to the master, or `null` for the default user. */
-  login: number | null = null;
-  readonly #world: RedisWorld;
-  #data: Dataset;
-  readonly #feeds: ReplicaFeeds;
-  /** The connection to the master, if this server is a replica. */
+  /** That user's password, and the one that this server sends to its master. */
+  password: string | null = null;
+  login: string | null = null;
+  /** The connected replicas. */
+  feeds: Feed[] = [];
+  /** Notifications for the local proxy. */
+  onAck: () => void = () => undefined;
+  onExit: () => void = () => undefined;
+  readonly #world: World;
   #source: Feed | null = null;
-  #attempt = 0;
-  #isConnecting = false;
-  #lastInputAt = 0;
-  #lastPingAt = 0;
+  /** Identifies the connection attempt in progress. */
+  #attempt: object | null = null;
+  #heardAt = 0;
+  #pingedAt = 0;
   #disk: Snapshot | null = null;
   #savedAt = 0;
 
-  constructor(address: NodeAddress, machine: Machine, world: RedisWorld) {
+  constructor(address: NodeAddress, machine: Machine, world: World) {
     this.address = address;
-    this.host = getAddressHost(address);
-    this.port = getAddressPort(address);
     this.process = new Process(`redis ${address}`, machine);
     this.#world = world;
-    this.#data = this.#newData();
-    this.#feeds = new ReplicaFeeds(this.process, world.network);
   }
 
-  /** Highest value of each key. */
-  get values(): readonly number[] {
-    return this.#data.values;
+  /** True if it would execute a write, now or when it resumes. */
+  get isWritable(): boolean {
+    return this.process.isRunning && this.master === null && !this.isLoading;
   }
 
-  get offset(): number {
-    return this.#data.offset;
-  }
-
-  get position(): ReplicationPosition {
-    const { historyId, offset } = this.#data;
-    return { historyId, offset };
-  }
-
-  /** The replication history, as in INFO replication. */
-  get history(): ReplicationHistory {
-    const { older } = this.#data;
-    return {
-      ...toHistoryPosition(this.position),
-      older: older === null ? null : toHistoryPosition(older),
-    };
-  }
-
-  get isPersistent(): boolean {
-    return this.#world.persistence === 'aof';
-  }
-
-  get keyCount(): number {
-    return this.values.filter((value) => value > 0).length;
-  }
-
-  /** The replication password, or `null` if none is set, as while the replica is connected. */
-  get password(): number | null {
-    return this.#password;
-  }
-
-  get isMaster(): boolean {
-    return this.master === null;
-  }
-
-  /** The connected replicas and their acknowledged offsets. */
-  get replicas(): readonly Feed[] {
-    return this.#feeds.open;
-  }
-
-  /** Returns the highest value of a key in memory, or on disk if the server is down. */
-  valueLeft(key: number): number {
-    if (this.process.isRunning) return this.values[key] ?? 0;
-    return this.#disk?.values[key] ?? 0;
+  /** The data in memory, or on disk if the server is down. */
+  get surviving(): Snapshot | null {
+    return this.process.isRunning ? this.data : this.#disk;
   }
 
   start(): void {
     if (!this.process.start()) return;
-    this.#data = this.#newData();
-    if (this.#disk !== null) this.#data.load(this.#disk);
-    // An RDB file stores the replication offset, which allows a partial resync. An AOF does not.
-    if (this.#world.persistence === 'aof') this.#data.offset = 0;
-    this.#data.branch(this.#newHistoryId());
-    this.#feeds.forgetAll();
-    this.#source = null;
-    this.master = null;
-    this.dataGeneration++;
-    this.mark = null;
-    this.#password = null;
-    this.login = null;
-    this.startedAt = this.process.machine.queue.now;
-    this.#isConnecting = false;
-    this.#lastPingAt = this.process.monotonicMs();
-    this.process.after(this.#world.random.between(0, CRON_MS), () => this.#cron());
+    const { random, scenario, queue } = this.#world;
+    this.runId = random.hex(20);
+    this.startedAt = queue.now;
+    const history = random.hex(20);
+    this.data = this.#disk === null ? Dataset.createEmpty(history) : new Dataset(this.#disk);
+    // An RDB file stores the replication offset. An AOF does not.
+    if (scenario.persistence === 'rdb') this.data.branch(history);
+    else this.data.position = { history, offset: 0 };
+    this.master = this.mark = this.password = this.login = null;
+    this.isLoading = false;
+    if (this.#disk !== null) this.#load(() => undefined);
+    this.#savedAt = this.#pingedAt = this.process.monotonicMs();
+    this.process.after(random.between(0, CRON_MS), () => this.#runCron());
   }
 
-  /** Kills the process. Replication peers are notified if the machine is still up. */
-  kill(): void {
-    if (!this.process.isRunning) return;
-    const { isUp } = this.process.machine;
-    // The latest writes are in the page cache and are lost only if the machine goes down.
-    if (this.#world.persistence === 'aof' && isUp) this.#save();
-    this.process.kill();
-    if (!isUp) return;
-    this.#feeds.endAll();
-    if (this.#source !== null) this.#source.isOpen = false;
+  /** Kills the process. Its peers are notified if the machine is still up. */
+  kill({ keepsDisk = true }: { readonly keepsDisk?: boolean } = {}): void {
+    const { persistence } = this.#world.scenario;
+    const values = this.surviving?.values ?? [];
+    if (this.process.isRunning) {
+      // The latest writes are in the page cache, which only a power loss destroys.
+      const isOnDisk = persistence === 'everysec' && this.process.machine.isUp;
+      if (isOnDisk || persistence === 'always') this.#save();
+      this.disconnectReplicas();
+      this.#disconnect();
+      this.process.kill();
+      this.onExit();
+    }
+    if (!keepsDisk) this.#disk = null;
+    this.#world.ledger.recordCrash(values);
   }
 
-  /** Discards the persisted data. */
-  loseDisk(): void {
-    this.#disk = null;
-  }
-
-  /** Applies a client write. Must only be called on a master. */
-  write(key: number, value: number): void {
-    this.#feeds.passOn(this.#data.write(key, value));
-  }
-
-  /** Enables the replication user. It has a password only while no replica is connected. */
-  letIn(): void {
-    this.mark = 'on';
-    if (this.#feeds.open.length > 0) this.#password = null;
-    else this.#password ??= this.#newHistoryId();
+  /** Executes a command on a master. */
+  execute(entry: Entry): void {
+    this.data.apply(entry);
+    for (const feed of this.feeds) this.#send(feed, [entry]);
   }
 
   /** REPLICAOF NO ONE. */
   promote(): void {
-    if (this.master === null) return;
-    this.#leaveMaster();
+    this.#disconnect();
+    this.disconnectReplicas();
     this.master = null;
-    this.#data.branch(this.#newHistoryId());
-    this.dataGeneration++;
-    this.#feeds.endAll();
+    this.data.branch(this.#world.random.hex(20));
   }
 
   /** REPLICAOF host port. */
-  follow(address: NodeAddress): void {
-    const master = this.#world.serverAt(address) ?? null;
-    if (master === null || master === this || this.master === master) return;
-    this.#leaveMaster();
-    this.#feeds.endAll();
+  follow(master: RedisServer): void {
+    this.#disconnect();
+    this.disconnectReplicas();
     this.master = master;
-    this.link = 'connect';
     this.#connect();
   }
 
-  take(feed: Feed, entries: readonly number[]): void {
-    if (this.#source !== feed || !feed.isOpen) return;
-    this.#lastInputAt = this.process.monotonicMs();
-    for (const entry of entries) {
-      this.#data.apply(entry);
-      this.#feeds.passOn(entry);
-    }
+  disconnectReplicas(): void {
+    for (const feed of this.feeds) this.#close(feed);
   }
 
-  onFeedEnd(feed: Feed): void {
-    feed.isOpen = false;
-    if (this.#source !== feed) return;
-    this.#source = null;
-    this.link = 'connect';
-  }
-
-  #newData(): Dataset {
-    return new Dataset(this.#world.keyCount, this.#newHistoryId());
-  }
-
-  #newHistoryId(): number {
-    return this.#world.random.below(2 ** 30) + 1;
-  }
-
-  #cron(): void {
+  #runCron(): void {
+    this.process.after(CRON_MS, () => this.#runCron());
+    if (this.isLoading) return;
     const now = this.process.monotonicMs();
-    this.process.after(CRON_MS, () => this.#cron());
-    const { persistence } = this.#world;
-    const isOld = this.#disk === null || now - this.#savedAt > SNAPSHOT_MS;
-    if (persistence === 'aof' || (persistence === 'rdb' && isOld)) this.#save();
-    if (this.master !== null) {
-      if (this.#source !== null) this.#acknowledge(this.#source, now);
-      else this.#connect();
-      return;
-    }
-    this.#feeds.expire(REPL_TIMEOUT_MS);
-    if (now - this.#lastPingAt < PING_MS || this.#feeds.open.length === 0) return;
-    this.#lastPingAt = now;
-    this.#data.apply(PING);
-    this.#feeds.passOn(PING);
+    const { persistence } = this.#world.scenario;
+    if (persistence === 'everysec' || now - this.#savedAt > SNAPSHOT_MS) this.#save();
+    for (const feed of this.feeds) if (now - feed.ackedAt > REPL_TIMEOUT_MS) this.#close(feed);
+    if (this.#source === null) this.#connect();
+    else if (now - this.#heardAt > REPL_TIMEOUT_MS) this.#disconnect();
+    else this.#acknowledge(this.#source);
+    if (this.master !== null || this.feeds.length === 0 || now - this.#pingedAt < PING_MS) return;
+    this.#pingedAt = now;
+    this.execute({});
   }
 
   #save(): void {
-    this.#disk = this.#data.snapshot();
+    if (this.#world.scenario.persistence === 'none') return;
+    this.#disk = this.data.takeSnapshot();
     this.#savedAt = this.process.monotonicMs();
   }
 
-  #acknowledge(feed: Feed, now: number): void {
-    if (now - this.#lastInputAt > REPL_TIMEOUT_MS || !feed.isOpen) {
-      this.onFeedEnd(feed);
-      return;
-    }
-    const { master, offset } = this;
-    if (master === null) return;
-    this.#world.network.send(this.process.machine, master.process.machine, () =>
-      master.#feeds.acknowledge(feed, offset),
-    );
+  #load(onLoaded: () => void): void {
+    this.isLoading = true;
+    this.process.after(this.#world.scenario.fullSyncMs * LOAD_FRACTION, () => {
+      this.isLoading = false;
+      onLoaded();
+    });
   }
 
   #connect(): void {
-    const { master } = this;
-    if (master === null || this.#isConnecting) return;
-    const attempt = ++this.#attempt;
-    this.#isConnecting = true;
-    const { login, position } = this;
-    const fail = (): void => {
-      if (attempt === this.#attempt) this.#isConnecting = false;
-    };
+    const { master, login } = this;
+    if (master === null || this.#attempt !== null) return;
+    const attempt = {};
+    const { position } = this.data;
+    this.#attempt = attempt;
     this.#world.network.call<SyncReply | null>({
       from: this.process,
       to: master.process,
-      timeoutMs: REPL_TIMEOUT_MS,
-      handle: (respond) => respond(master.#serve(this, position, login)),
+      timeoutMs: CONNECT_TIMEOUT_MS,
+      isReplication: true,
+      handle: (reply) =>
+        reply(this.#attempt === attempt ? master.#accept(this, position, login) : null),
       onReply: (sync) => {
-        if (attempt !== this.#attempt) {
-          if (sync !== null) master.#feeds.end(sync.feed);
-          return;
-        }
-        this.#isConnecting = false;
-        if (sync !== null) this.#begin(master, sync);
+        if (this.#attempt !== attempt) return;
+        this.#attempt = null;
+        if (sync !== null) this.#startSync(sync);
       },
-      onFailure: fail,
+      onFailure: () => {
+        if (this.#attempt === attempt) this.#attempt = null;
+      },
     });
   }
 
-  /** PSYNC. Starts a partial resync if possible and a full one otherwise. Returns `null` if the request is rejected. */
-  #serve(replica: RedisServer, from: ReplicationPosition, login: number | null): SyncReply | null {
-    if (login !== null && login !== this.#password) return null;
-    // A replica whose own link is down does not serve other replicas.
+  /** Handles PSYNC. Returns `null` if it is rejected. */
+  #accept(replica: RedisServer, from: Position, login: string | null): SyncReply | null {
+    if (login === null || login !== this.password || this.isLoading) return null;
     if (this.master !== null && this.link !== 'connected') return null;
-    const feed = this.#feeds.create(replica);
-    const entries = this.#data.since(from);
-    if (entries === null) return { kind: 'full', feed, snapshot: this.#data.snapshot() };
-    feed.ackedOffset = from.offset;
-    return { kind: 'partial', feed, historyId: this.#data.historyId, entries };
+    const entries = this.data.listSince(from);
+    const ackedAt = this.process.monotonicMs();
+    const feed = { master: this, replica, ackedOffset: 0, ackedAt, queued: entries ?? [] };
+    this.feeds = [...this.feeds.filter((other) => other.replica !== replica), feed];
+    const snapshot = entries === null ? this.data.takeSnapshot() : null;
+    return { feed, history: this.data.position.history, snapshot };
   }
 
-  #begin(master: RedisServer, sync: SyncReply): void {
-    const { feed } = sync;
-    this.#source = feed;
-    this.#lastInputAt = this.process.monotonicMs();
-    if (sync.kind === 'partial') {
-      this.#data.historyId = sync.historyId;
+  #startSync({ feed, history, snapshot }: SyncReply): void {
+    const { master } = feed;
+    const resume = (): void => {
+      if (this.#source !== feed) return;
       this.link = 'connected';
-      this.take(feed, sync.entries);
-      master.#feeds.resume(feed);
+      this.#heardAt = this.process.monotonicMs();
+      if (master.feeds.includes(feed)) master.#flush(feed);
+    };
+    this.#source = feed;
+    this.#heardAt = this.process.monotonicMs();
+    if (snapshot === null) {
+      this.data.branch(history);
+      resume();
       return;
     }
     this.link = 'sync';
-    const { random, fullSyncMs, trace } = this.#world;
-    // The old data is kept until the transfer completes.
-    this.process.after(fullSyncMs * random.between(0.7, 1.3), () => {
-      if (this.#source !== feed || !feed.isOpen) return;
-      if (this.#world.network.isCut(master.process.machine, this.process.machine)) {
-        this.onFeedEnd(feed);
-        return;
-      }
-      trace(() => `${this.address} completed a full resync from ${master.address}`);
-      this.#world.onReplace(this.values);
-      this.#data.load(sync.snapshot);
-      this.dataGeneration++;
-      this.link = 'connected';
-      this.#lastInputAt = this.process.monotonicMs();
-      this.#feeds.endAll();
-      master.#feeds.resume(feed);
+    const { random, scenario, trace } = this.#world;
+    // The old data is kept until the transfer is complete.
+    const onTransferred = (): void => {
+      if (this.#source !== feed) return;
+      if (!master.feeds.includes(feed)) return this.#disconnect();
+      trace(() => `${this.address} loads a snapshot from ${master.address}`);
+      this.disconnectReplicas();
+      this.data = new Dataset(snapshot);
+      this.#save();
+      this.#load(resume);
+    };
+    this.process.after(scenario.fullSyncMs * random.between(0.7, 1.3), () =>
+      master.#transmit(feed, this, onTransferred),
+    );
+  }
+
+  #send(feed: Feed, entries: Entry[]): void {
+    if (feed.queued !== null) {
+      feed.queued.push(...entries);
+      return;
+    }
+    const { replica } = feed;
+    feed.queued = [];
+    this.#transmit(feed, replica, () => {
+      if (replica.#source !== feed) return this.#close(feed);
+      replica.#heardAt = replica.process.monotonicMs();
+      for (const entry of entries) replica.execute(entry);
+      if (this.#world.scenario.durability !== 'async') replica.#acknowledge(feed);
+      if (this.feeds.includes(feed)) this.#flush(feed);
     });
   }
 
-  #leaveMaster(): void {
-    this.#attempt++;
-    this.#isConnecting = false;
-    if (this.#source !== null) this.onFeedEnd(this.#source);
+  #flush(feed: Feed): void {
+    const entries = feed.queued ?? [];
+    feed.queued = null;
+    if (entries.length > 0) this.#send(feed, entries);
+  }
+
+  #acknowledge(feed: Feed): void {
+    const { master } = feed;
+    const offset = this.link === 'connected' ? this.data.position.offset : 0;
+    this.#transmit(feed, master, () => {
+      // A master that has restarted resets the connection.
+      if (!master.feeds.includes(feed)) return master.#close(feed);
+      feed.ackedOffset = Math.max(feed.ackedOffset, offset);
+      feed.ackedAt = master.process.monotonicMs();
+      master.onAck();
+    });
+  }
+
+  /** Sends a message on a connection. If it is reset, both ends notice. */
+  #transmit(feed: Feed, to: RedisServer, receive: () => void): void {
+    const { master, replica } = feed;
+    const reset = (): void => {
+      master.feeds = master.feeds.filter((other) => other !== feed);
+      if (replica.#source === feed) replica.#disconnect();
+    };
+    const arrive = (): void => (to.process.isRunning ? to.process.handle(receive) : reset());
+    this.#world.network.send(this.process.machine, to.process.machine, true, arrive, reset);
+  }
+
+  /** Closes the master's end of a connection. */
+  #close(feed: Feed): void {
+    this.feeds = this.feeds.filter((other) => other !== feed);
+    this.#transmit(feed, feed.replica, () => {
+      if (feed.replica.#source === feed) feed.replica.#disconnect();
+    });
+  }
+
+  /** Closes the replica's end of its connection. */
+  #disconnect(): void {
+    const feed = this.#source;
+    this.#source = this.#attempt = null;
     this.link = 'connect';
+    if (feed === null) return;
+    this.#transmit(feed, feed.master, () => {
+      feed.master.feeds = feed.master.feeds.filter((other) => other !== feed);
+    });
   }
 }
-
-function toHistoryPosition({
-  historyId,
-  offset,
-}: ReplicationPosition): Omit<ReplicationHistory, 'older'> {
-  return { id: historyId.toString(16).padStart(40, '0'), offset };
-}
-
-/** A master's reply to PSYNC. */
-type SyncReply =
-  | {
-      readonly kind: 'partial';
-      readonly feed: Feed;
-      readonly historyId: number;
-      readonly entries: readonly number[];
-    }
-  | { readonly kind: 'full'; readonly feed: Feed; readonly snapshot: Snapshot };

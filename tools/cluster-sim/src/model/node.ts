@@ -1,0 +1,337 @@
+// Keeps one Redis server in its assigned role and reports its status. It models `NodeWorker`.
+
+import {
+  type BackendInfo,
+  type BackendStatus,
+  getAddressHost,
+  getAddressPort,
+  type ReplPeer,
+  type ServerHealth,
+  UNTRACKED,
+} from '@undermoon/cluster-meta';
+import {
+  getServingMode,
+  isWrongRun,
+  mayPromote,
+} from '@undermoon/proxy-core/internal/node/lease/shard-state';
+import {
+  type ServerContents,
+  UNKNOWN_CONTENTS,
+} from '@undermoon/proxy-core/internal/node/replication/history';
+import {
+  getHealth,
+  getMaster,
+  nextAction,
+  type NodeAssignment,
+  NOT_OBSERVED,
+  type ObservedRole,
+  type ReplicationHealth,
+} from '@undermoon/proxy-core/internal/node/replication/replication';
+import type { CancelTimer } from '@undermoon/runtime';
+import type { World } from '../world.ts';
+import { GuardModel } from './guard.ts';
+import type { ProxyModel } from './proxy.ts';
+import type { RedisServer } from './redis-server.ts';
+import { ShardDriver } from './shard-driver.ts';
+
+const CHECK_MS = 1000;
+/** The real interval starts at 25 ms and backs off. */
+const RETRY_MS = { min: 25, max: 400 };
+const COMMAND_TIMEOUT_MS = 1000;
+const UNREACHABLE: ObservedRole = { kind: 'unreachable', reason: 'no reply' };
+
+export class NodeModel {
+  readonly proxy: ProxyModel;
+  readonly server: RedisServer;
+  readonly guard: GuardModel;
+  desired: NodeAssignment;
+  /** `null` while the server is free. */
+  shard: ShardDriver | null = null;
+  /** True if another proxy has taken over this master and its replica has asked for a password since. */
+  hasSuccessor = false;
+  readonly #world: World;
+  #observed: ObservedRole = NOT_OBSERVED;
+  #contents: ServerContents = UNKNOWN_CONTENTS;
+  #runId: string | null = null;
+  #sampledAt: number | null = null;
+  #downSince: number | null = null;
+  #isAccepting = false;
+  #isSynced = false;
+  /** True for a free server that has joined as a master, which starts empty. */
+  #mustEmpty = false;
+  #lastTrust = '';
+  #isBusy = false;
+  #isStale = false;
+  #retryMs = RETRY_MS.min;
+  #cancelTimer: CancelTimer = () => undefined;
+
+  /** Follow it with `setDesired`. */
+  constructor(proxy: ProxyModel, server: RedisServer, desired: NodeAssignment, world: World) {
+    this.proxy = proxy;
+    this.server = server;
+    this.desired = desired;
+    this.#world = world;
+    this.guard = new GuardModel(this, world);
+  }
+
+  /** The server's entry in UMCTL INFOREPL. */
+  get info(): BackendInfo & { readonly status: BackendStatus } {
+    const [observed, state, { problem, downForMs, hasSynced }] = [
+      this.#observed,
+      this.#state,
+      this.health,
+    ];
+    const now = this.proxy.process.monotonicMs();
+    const status = {
+      ...this.#contents,
+      observedRole: observed.kind,
+      link: observed.kind === 'replica' ? observed.link : 'none',
+      offset: null,
+      state,
+      downForMs,
+      runId: observed.kind === 'unreachable' ? null : this.#runId,
+      hasSynced,
+      mode: this.shard ? getServingMode(this.shard.state, now) : 'unmanaged',
+      sampledAgoMs: this.#sampledAt === null ? null : Math.round(now - this.#sampledAt),
+      hasDataLoss: state === 'data-loss',
+      isUnresponsive: problem === 'unresponsive',
+    };
+    return { ...this.desired, status };
+  }
+
+  /** The server's entry in UMCTL HEARTBEAT. */
+  get health(): ServerHealth {
+    const [observed, state] = [this.#observed, this.#state];
+    const now = this.proxy.process.monotonicMs();
+    const problem = this.#findProblem(state);
+    const isFollowing =
+      state === 'ok' ||
+      (state === 'link-down' && observed.kind === 'replica' && observed.link !== 'sync');
+    return {
+      node: this.server.address,
+      problem,
+      downForMs: problem === null ? 0 : Math.max(1, Math.round(now - (this.#downSince ?? now))),
+      hasSynced: this.#isSynced && this.desired.role === 'replica' && isFollowing,
+    };
+  }
+
+  /** True if the data path may send commands to the current process. */
+  get isTrusted(): boolean {
+    return this.guard.accepted === this.server.runId && this.server.process.isRunning;
+  }
+
+  get #state(): ReplicationHealth {
+    const isLost = this.guard.isLost && this.desired.clusterName !== null;
+    if (isLost || (this.shard !== null && isWrongRun(this.shard.state))) return 'data-loss';
+    return getHealth(this.desired, this.#observed);
+  }
+
+  setDesired(desired: NodeAssignment): void {
+    const { desired: before, guard } = this;
+    const { role, peers, leaseMs, sync = UNTRACKED, durability } = desired;
+    const [peer] = peers;
+    this.desired = desired;
+    this.hasSuccessor = false;
+    this.#mustEmpty = role === 'master' && (this.#mustEmpty || before.clusterName === null);
+    if (peer === undefined) {
+      this.shard?.stop();
+      this.shard = null;
+    } else {
+      const assignment = { role, peer, leaseMs, sync, durability: durability ?? 'async' };
+      this.shard ??= new ShardDriver(this, assignment, this.#world);
+      this.shard.dispatch({ kind: 'assigned', assignment });
+    }
+    if (role !== before.role) {
+      const isChosen = sync.state !== 'promoting' || sync.masterRunId === this.#runId;
+      guard.accept(null);
+      if (role === 'master' && this.#observed.kind === 'replica' && isChosen)
+        guard.accept(this.#runId);
+    }
+    if (peer?.nodeAddress !== before.peers[0]?.nodeAddress) {
+      guard.password = null;
+      guard.isReplicaAwaited = true;
+    }
+    if (role === 'replica' && peer?.nodeAddress !== getMaster(before)?.nodeAddress)
+      this.#isSynced = false;
+    this.#publishTrust();
+    this.#retryMs = RETRY_MS.min;
+    this.check();
+  }
+
+  /** Handles the loss of the connection to the server. */
+  onDown(): void {
+    this.#isAccepting = false;
+    this.#setObserved(UNREACHABLE);
+    this.shard?.dispatch({ kind: 'server-changed' });
+    this.check();
+  }
+
+  /** Runs a check soon, or after the one in progress. */
+  check(): void {
+    if (this.#isBusy) this.#isStale = true;
+    else this.#schedule(0);
+  }
+
+  /** Fetches the other server's entry in its proxy's UMCTL INFOREPL. */
+  fetchPeerInfo(onInfo: (info: BackendInfo | null) => void): void {
+    const [peer] = this.desired.peers;
+    if (peer === undefined) return onInfo(null);
+    this.proxy.callPeer<BackendInfo | null>(
+      peer.proxyAddress,
+      COMMAND_TIMEOUT_MS,
+      (other, reply) => reply(other.nodes.get(peer.nodeAddress)?.info ?? null),
+      onInfo,
+      () => null,
+    );
+  }
+
+  #schedule(delayMs: number): void {
+    this.#cancelTimer();
+    this.#cancelTimer = this.proxy.process.after(delayMs, () => {
+      this.#isBusy = true;
+      this.#isStale = false;
+      this.#observe(() =>
+        this.#act(() => {
+          this.#isBusy = false;
+          const isSettled =
+            this.#state === 'ok' &&
+            (this.desired.role === 'replica' || this.shard === null || this.isTrusted);
+          this.#schedule(this.#isStale ? 0 : isSettled ? CHECK_MS : this.#retryMs);
+          this.#retryMs = isSettled ? RETRY_MS.min : Math.min(this.#retryMs * 1.5, RETRY_MS.max);
+        }),
+      );
+    });
+  }
+
+  #observe(onEnd: () => void, waitedMs = 0): void {
+    const { server, desired, guard, proxy } = this;
+    this.#isAccepting = server.process.isRunning;
+    if (server.process.isFrozen) {
+      if (waitedMs >= COMMAND_TIMEOUT_MS) this.#setObserved(UNREACHABLE);
+      proxy.process.after(100, () => this.#observe(onEnd, waitedMs + 100));
+      return;
+    }
+    if (!server.process.isRunning) {
+      this.#setObserved(UNREACHABLE);
+      return onEnd();
+    }
+    const { runId, isLoading, data } = server;
+    const observed = readRole(server);
+    this.#runId = runId;
+    this.#contents = {
+      keyCount: isLoading ? null : data.keyCount,
+      isLoading,
+      history: data.history,
+    };
+    this.#sampledAt = isLoading ? null : proxy.process.monotonicMs();
+    const sample = this.shard?.state.server ?? null;
+    if (sample === null || (sample.following === null) !== (observed.kind === 'master'))
+      this.shard?.dispatch({ kind: 'server-changed' });
+    const end = (): void => {
+      this.#publishTrust();
+      if (this.#isConnected) this.#setObserved(observed);
+      onEnd();
+    };
+    if (desired.role === 'replica' || desired.clusterName === null) {
+      if (this.hasSuccessor && observed.kind === 'master' && server.mark === 'on')
+        guard.issuePassword();
+      return end();
+    }
+    if (this.#mustEmpty) {
+      if (!server.isWritable) return end();
+      for (const key of data.values.keys()) server.execute({ key, value: null, record: [] });
+      this.#mustEmpty = false;
+      guard.accept(runId);
+    }
+    guard.check(desired, end);
+  }
+
+  get #isConnected(): boolean {
+    return this.server.process.isRunning && this.server.runId === this.#runId;
+  }
+
+  #act(onEnd: () => void): void {
+    const { server, desired, shard } = this;
+    const observed = this.#observed;
+    const action = nextAction(desired, observed);
+    const master = getMaster(desired);
+    const isDisconnected = observed.kind === 'replica' && observed.link === 'connect';
+    const changeRole = (change: () => void): void => {
+      if (this.#isStale || !this.#isConnected || server.process.isFrozen || server.isLoading)
+        return onEnd();
+      change();
+      this.#world.trace(() => `${server.address} REPLICAOF ${server.master?.address ?? 'NO ONE'}`);
+      this.#world.notify(server.master === null ? 'took-over' : 'followed');
+      this.proxy.onServingChange();
+      this.#observe(onEnd);
+    };
+    if (action.kind === 'promote') {
+      if (shard === null || mayPromote(shard.state)) return changeRole(() => server.promote());
+      const source = shard.state.takeover?.source ?? null;
+      // The promotion does not wait for this request.
+      if (source !== null && isDisconnected) this.#logIn(source, () => undefined);
+      return onEnd();
+    }
+    if (master === null) return onEnd();
+    if (action.kind === 'none') return isDisconnected ? this.#logIn(master, onEnd) : onEnd();
+    const follow = (): void =>
+      this.#logIn(master, (isReady) =>
+        isReady
+          ? changeRole(() => server.follow(this.#world.getServer(master.nodeAddress)))
+          : onEnd(),
+      );
+    if (observed.kind === 'replica') return follow();
+    this.fetchPeerInfo((successor) =>
+      successor?.role === 'master' && successor.status?.state === 'ok' ? follow() : onEnd(),
+    );
+  }
+
+  /** Fetches the replication password with UMCTL REPLUSER and applies it. */
+  #logIn(master: ReplPeer, onEnd: (isReady: boolean) => void): void {
+    const { server } = this;
+    this.proxy.callPeer<string | null>(
+      master.proxyAddress,
+      COMMAND_TIMEOUT_MS,
+      (other, reply) => reply(other.getPassword(master.nodeAddress, server.address)),
+      (password) => {
+        if (password !== null && this.#isConnected) server.login = password;
+        onEnd(password !== null);
+      },
+      () => null,
+    );
+  }
+
+  #publishTrust(): void {
+    const { accepted } = this.guard;
+    const trust = `${accepted} ${this.guard.getTrust(this.#runId ?? '').aheadReplicaRunId}`;
+    if (trust === this.#lastTrust) return;
+    this.#lastTrust = trust;
+    if (accepted !== null) this.shard?.dispatch({ kind: 'run-accepted', runId: accepted });
+    this.shard?.dispatch({ kind: 'server-changed' });
+    this.proxy.onServingChange();
+  }
+
+  #findProblem(state: ReplicationHealth): ServerHealth['problem'] {
+    if (state === 'data-loss') return state;
+    if (state === 'unreachable') return this.#isAccepting ? 'unresponsive' : 'down';
+    return this.#contents.isLoading && this.desired.role === 'master' ? 'down' : null;
+  }
+
+  #setObserved(observed: ObservedRole): void {
+    this.#observed = observed;
+    const state = this.#state;
+    this.#downSince =
+      this.#findProblem(state) === null
+        ? null
+        : (this.#downSince ?? this.proxy.process.monotonicMs());
+    if (observed.kind === 'unreachable') this.#isSynced = false;
+    else if (state === 'ok' && this.desired.role === 'replica') this.#isSynced = true;
+  }
+}
+
+function readRole({ master, link, data }: RedisServer): ObservedRole {
+  const { offset } = data.position;
+  if (master === null) return { kind: 'master', offset, replicas: [] };
+  const [masterHost, masterPort] = [getAddressHost(master.address), getAddressPort(master.address)];
+  return { kind: 'replica', masterHost, masterPort, link, offset };
+}

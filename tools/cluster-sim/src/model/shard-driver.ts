@@ -1,0 +1,177 @@
+// Runs the real shard state machine over the simulated network, as `ShardRunner` does over sockets.
+
+import {
+  createShard,
+  getNextTickAt,
+  grantLease,
+  type ShardEffect,
+  type ShardEvent,
+  stepShard,
+} from '@undermoon/proxy-core/internal/node/lease/shard';
+import {
+  getPermit,
+  getServingMode,
+  type LeaseGrant,
+  mayPromote,
+  type Permit,
+  type ServerSample,
+  type ShardAssignment,
+  type ShardState,
+} from '@undermoon/proxy-core/internal/node/lease/shard-state';
+import type { YieldReply } from '@undermoon/proxy-core/internal/node/lease/takeover';
+import { type CancelTimer, unreachable } from '@undermoon/runtime';
+import type { World } from '../world.ts';
+import type { NodeModel } from './node.ts';
+
+const YIELD_TIMEOUT_MS = 1000;
+const SAMPLE_TIMEOUT_MS = 5000;
+const LOOPBACK_MS = 0.3;
+
+export class ShardDriver {
+  state: ShardState;
+  /** The permit that the data path has. */
+  permit: Permit = { until: -Infinity, isSolo: false };
+  readonly #node: NodeModel;
+  readonly #world: World;
+  #cancelTimer: CancelTimer = () => undefined;
+  #tickAt = Infinity;
+  #isStopped = false;
+
+  /** Follow it with a `tick`. */
+  constructor(node: NodeModel, assignment: ShardAssignment, world: World) {
+    this.#node = node;
+    this.#world = world;
+    const { server, proxy } = node;
+    const identity = {
+      node: server.address,
+      proxy: proxy.address,
+      instanceId: world.random.hex(6),
+    };
+    this.state = createShard(identity, assignment, proxy.startedAt);
+  }
+
+  get hasPermit(): boolean {
+    return this.#node.proxy.process.monotonicMs() < this.permit.until;
+  }
+
+  dispatch(event: ShardEvent): void {
+    if (this.#isStopped) return;
+    const node = this.#node;
+    const at = node.proxy.process.monotonicMs();
+    const { state: before, permit } = this;
+    const { state, effects } = stepShard(before, event, at);
+    this.state = state;
+    this.permit = getPermit(state, at);
+    for (const effect of effects) this.#perform(effect);
+    this.#schedule(getNextTickAt(state, at), at);
+    const { request, takeover } = state;
+    if (request !== null && request !== before.request) {
+      this.#world.trace(
+        () => `${state.node} requests ${request.kind} at version ${request.version}`,
+      );
+      this.#world.notify(`${request.kind}-requested`);
+    }
+    if (takeover !== null && takeover.phase !== before.takeover?.phase) {
+      const { phase } = takeover;
+      this.#world.trace(
+        () => `${state.node} takeover: ${phase === 'done' ? takeover.outcome : phase}`,
+      );
+    }
+    if (at < permit.until !== this.hasPermit || permit.isSolo !== this.permit.isSolo) {
+      this.#world.trace(() => `${state.node} mode: ${getServingMode(state, at)}`);
+      node.proxy.onServingChange();
+    }
+    if (mayPromote(state) && !mayPromote(before)) node.check();
+  }
+
+  /** Handles UMCTL LEASE. */
+  grant(
+    request: Parameters<typeof grantLease>[1],
+    reply: (grant: LeaseGrant | null) => void,
+  ): void {
+    this.#sample((sample) => {
+      const at = this.#node.proxy.process.monotonicMs();
+      const granted =
+        sample && !this.#isStopped ? grantLease(this.state, request, sample, at) : null;
+      this.state = granted?.state ?? this.state;
+      reply(granted?.grant ?? null);
+    });
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.#cancelTimer();
+  }
+
+  #schedule(tickAt: number, at: number): void {
+    if (tickAt === this.#tickAt) return;
+    this.#cancelTimer();
+    this.#tickAt = tickAt;
+    if (tickAt === Infinity) return;
+    this.#cancelTimer = this.#node.proxy.process.after(Math.max(1, tickAt - at), () => {
+      this.#tickAt = Infinity;
+      this.dispatch({ kind: 'tick' });
+    });
+  }
+
+  #perform(effect: ShardEffect): void {
+    const { id } = effect;
+    const { proxy, server } = this.#node;
+    switch (effect.kind) {
+      case 'sample':
+        return this.#sample((sample) => this.dispatch({ kind: 'sampled', id, sample }));
+      case 'lease': {
+        const { peer, leaseMs } = effect;
+        return proxy.callPeer<LeaseGrant | null>(
+          peer.proxyAddress,
+          leaseMs,
+          (other, reply) => other.grantLease(server.address, leaseMs, reply),
+          (grant) => this.dispatch({ kind: 'lease-replied', id, grant }),
+          () => null,
+        );
+      }
+      case 'yield': {
+        const { source } = effect;
+        const { newestEpoch } = proxy;
+        return proxy.callPeer<YieldReply>(
+          source.proxyAddress,
+          YIELD_TIMEOUT_MS,
+          (other, reply) => other.yieldMaster(source.nodeAddress, newestEpoch, reply),
+          (reply) => this.dispatch({ kind: 'yield-replied', id, reply }),
+          (failure) => ({ kind: failure === 'REFUSED' ? 'unavailable' : 'timeout' }),
+        );
+      }
+      default:
+        return unreachable(effect);
+    }
+  }
+
+  #sample(onSample: (sample: ServerSample | null) => void): void {
+    const { proxy, server, guard } = this.#node;
+    const read = (): Omit<ServerSample, 'isTrusted' | 'aheadReplicaRunId'> | null =>
+      server.process.isRunning && !server.isLoading
+        ? {
+            runId: server.runId,
+            following: server.master?.address ?? null,
+            isLinked: server.link === 'connected',
+            isResyncing: server.link === 'sync',
+            position: server.data.position,
+          }
+        : null;
+    const deliver = (reading: ReturnType<typeof read>): void =>
+      onSample(reading && Object.assign(reading, guard.getTrust(reading.runId)));
+    if (server.process.isFrozen) {
+      this.#world.network.call({
+        from: proxy.process,
+        to: server.process,
+        timeoutMs: SAMPLE_TIMEOUT_MS,
+        handle: (reply) => reply(read()),
+        onReply: deliver,
+        onFailure: () => onSample(null),
+      });
+      return;
+    }
+    const reading = read();
+    proxy.process.after(LOOPBACK_MS, () => deliver(reading));
+  }
+}
