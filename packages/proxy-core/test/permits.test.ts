@@ -1,5 +1,4 @@
 // Every route to a local master must wait while the master has no permit.
-import { setTimeout as delay } from 'node:timers/promises';
 import { expect, test } from 'vitest';
 import { begin, DEMOTED, LAPSED, LEASE, type Shard, SOLO, startShard } from './permits.ts';
 import { connectReadOnly } from './replicated.ts';
@@ -7,8 +6,6 @@ import { query, useReplicated } from './use-replicated.ts';
 
 const replicated = useReplicated({ standaloneAddress: '127.0.0.1:0', balanceClients: 'at-once' });
 
-/** Long enough for a command that is not held to complete. The absence of a reply cannot be awaited. */
-const QUIET_MS = 100;
 const MAYBE_EXECUTED = /may have been executed/;
 const MOVED = /^MOVED /;
 const DOWN = /^CLUSTERDOWN .* cannot confirm/;
@@ -39,11 +36,19 @@ const ROUTES: Readonly<Record<string, Route>> = {
   standalone: { commands: ['MSET $ 1 $2 2'], reply: 'OK', isStandalone: true, demoted: /^OK$/ },
 };
 
+/** Makes round trips to the master that need no permit. A command that is not held completes in fewer of them. */
+async function overtake({ connect }: Shard): Promise<void> {
+  const client = await connect();
+  for (let i = 0; i < 20; i++) await query(client, 'SCRIPT KILL');
+}
+
 /** Connects one client per route. The returned function sends their commands. */
 async function prepareRoutes({ connect, proxy }: Shard) {
   const routes = await Promise.all(
     Object.entries(ROUTES).map(async ([name, route], i) => {
-      const client = await connect(route.isStandalone === true ? proxy.standaloneAddress! : proxy.address);
+      const client = await connect(
+        route.isStandalone === true ? proxy.standaloneAddress! : proxy.address,
+      );
       const fill = (line: string): string => line.replaceAll('$', `key${i}`);
       if (route.before !== undefined) await query(client, fill(route.before));
       return { name, route, send: () => begin(client, ...route.commands.map(fill)) };
@@ -53,8 +58,12 @@ async function prepareRoutes({ connect, proxy }: Shard) {
     const sent = routes.map(({ send, ...rest }) => ({ ...rest, ...send() }));
     return {
       listFinished: () =>
-        sent.filter(({ route, replies }) => replies.length === route.commands.length).map(({ name }) => name),
-      replies: Promise.all(sent.map(async ({ name, done }) => [name, await done])).then(Object.fromEntries),
+        sent
+          .filter(({ route, replies }) => replies.length === route.commands.length)
+          .map(({ name }) => name),
+      replies: Promise.all(sent.map(async ({ name, done }) => [name, await done])).then(
+        Object.fromEntries,
+      ),
     };
   };
 }
@@ -64,14 +73,13 @@ function mapRoutes(pick: (route: Route) => unknown): Record<string, unknown> {
 }
 
 test.each([1, 2])('holds commands until the permit returns (%i threads)', async (threads) => {
-  // The backend timeout is shorter than the wait, and must not end it.
-  const shard = await startShard(replicated, 'async', { threads, backendTimeoutMs: 100 });
+  const shard = await startShard(replicated, 'async', { threads });
   const send = await prepareRoutes(shard);
   const keyCount = await query(shard.direct, 'DBSIZE');
   shard.setPermit(LAPSED);
   const { listFinished, replies } = send();
   const read = begin(shard.client, 'GET first');
-  await delay(7 * QUIET_MS);
+  await overtake(shard);
   expect([...listFinished(), ...read.replies]).toEqual([]);
   expect(await query(shard.direct, 'DBSIZE')).toBe(keyCount);
   shard.setPermit(LEASE);
@@ -85,7 +93,7 @@ test('holds the replies of all routes until the replica has the writes', async (
   await shard.replica.kill();
   const { listFinished, replies } = send();
   await expect.poll(() => query(shard.direct, 'GET key0')).toBe('1');
-  await delay(QUIET_MS);
+  await overtake(shard);
   expect(listFinished()).toEqual([]);
   shard.setPermit(SOLO);
   expect(await replies).toEqual(mapRoutes(({ reply }) => reply));
@@ -97,10 +105,10 @@ test('redirects held commands after a demotion, without sending them', async () 
   const keyCount = await query(shard.direct, 'DBSIZE');
   shard.setPermit(LAPSED);
   const { listFinished, replies } = send();
-  await delay(QUIET_MS);
+  await overtake(shard);
   // The roles arrive before the table, which alone says where the commands should go.
   shard.setPermit(DEMOTED);
-  await delay(QUIET_MS);
+  await overtake(shard);
   expect(listFinished()).toEqual([]);
   expect(await query(shard.direct, 'DBSIZE')).toBe(keyCount);
   shard.swapRoles(shard.proxy, shard.replicaProxy);
@@ -109,46 +117,52 @@ test('redirects held commands after a demotion, without sending them', async () 
 
 /** Makes the reply to a write arrive after the permit has changed. */
 async function replyAfter(shard: Shard, change: () => void) {
-  await query(shard.direct, 'DEL done');
-  const pop = begin(await shard.connect(), 'BLMOVE {done} done LEFT LEFT 0');
+  await query(shard.direct, 'CLIENT PAUSE 60000 WRITE');
+  const write = begin(await shard.connect(), 'SET late 1');
   await expect.poll(() => query(shard.direct, 'INFO clients')).toContain('blocked_clients:1\r\n');
   change();
-  await query(shard.direct, 'RPUSH {done} a');
-  return pop;
+  await query(shard.direct, 'CLIENT UNPAUSE');
+  return write;
 }
 
 test('holds a reply that arrives after the lapse, and fails it only after a demotion', async () => {
   const shard = await startShard(replicated, 'async', { replicaAckTimeoutMs: 60_000 });
   for (const [permit, reply] of [
-    [SOLO, /^a$/],
+    [SOLO, /^OK$/],
     [DEMOTED, MAYBE_EXECUTED],
   ] as const) {
-    const pop = await replyAfter(shard, () => shard.setPermit(LAPSED));
-    await delay(QUIET_MS);
-    expect(pop.replies).toEqual([]);
+    const write = await replyAfter(shard, () => shard.setPermit(LAPSED));
+    await overtake(shard);
+    expect(write.replies).toEqual([]);
     shard.setPermit(permit);
-    expect(await pop.done).toMatch(reply);
+    expect(await write.done).toMatch(reply);
   }
 });
 
 test('delivers the replies of a demoted master for the rest of its lease', async () => {
   const shard = await startShard(replicated, 'replicated');
-  const pop = await replyAfter(shard, () => shard.setPermit({ ...LEASE, isReplica: true }));
-  expect(await pop.done).toBe('a');
+  const write = await replyAfter(shard, () => shard.setPermit({ ...LEASE, isReplica: true }));
+  expect(await write.done).toBe('OK');
 });
 
 test('fails commands once the wait has run out, until the permit returns', async () => {
-  const shard = await startShard(replicated, 'async', { replicaAckTimeoutMs: 300 });
-  const pop = await replyAfter(shard, () => shard.setPermit(LAPSED));
-  expect(await query(shard.client, 'INCR n')).toMatch(DOWN);
-  expect(await pop.done).toMatch(MAYBE_EXECUTED);
+  // The backend timeout would close the connection after one second, but does not apply to held replies.
+  const options = { replicaAckTimeoutMs: 1600, backendTimeoutMs: 200 };
+  const shard = await startShard(replicated, 'async', options);
+  const write = await replyAfter(shard, () => shard.setPermit(LAPSED));
+  const startMs = performance.now();
+  const unsent = begin(shard.client, 'INCR n');
+  expect(await write.done).toMatch(MAYBE_EXECUTED);
+  expect(performance.now() - startMs).toBeGreaterThan(1200);
+  expect(await unsent.done).toMatch(DOWN);
   expect(await query(shard.client, 'INCR n')).toMatch(DOWN);
   shard.setPermit(LEASE);
   await expect.poll(() => query(shard.client, 'INCR n')).toBe('1');
 });
 
 test('reads a replica without a permit only while its role is replica', async () => {
-  const { replica, replicaProxy, setPermit } = await startShard(replicated, 'replicated_strict');
+  const shard = await startShard(replicated, 'replicated_strict');
+  const { replica, replicaProxy, setPermit } = shard;
   setPermit(DEMOTED, replica);
   const reader = replicated.keep(await connectReadOnly(replicaProxy, 'first'));
   const script = "EVAL return(redis.call('GET',KEYS[1])) 1 first";
@@ -156,7 +170,7 @@ test('reads a replica without a permit only while its role is replica', async ()
   // After a promotion the script could write, although the table still lists the server as a replica.
   setPermit(LAPSED, replica);
   const call = begin(reader, script);
-  await delay(QUIET_MS);
+  await overtake(shard);
   expect(call.replies).toEqual([]);
   setPermit(DEMOTED, replica);
   expect(await call.done).toMatch(MOVED);
