@@ -12,11 +12,16 @@ export interface Gateways {
   readonly broker: BrokerGateway;
 }
 
+type ProxyEffect = Extract<RequestEffect, { kind: 'probe' | 'inspect' | 'push' }>;
+
 /** Runs an effect and returns its result event. If it rejects, use `createFailureEvent` to build the event. */
-export async function perform(
-  effect: RequestEffect,
-  { proxies, broker }: Gateways,
-): Promise<CoordinatorInput> {
+export function perform(effect: RequestEffect, gateways: Gateways): Promise<CoordinatorInput> {
+  return effect.kind === 'probe' || effect.kind === 'inspect' || effect.kind === 'push'
+    ? callProxy(effect, gateways.proxies)
+    : callBroker(effect, gateways.broker);
+}
+
+async function callProxy(effect: ProxyEffect, proxies: ProxyGateway): Promise<CoordinatorInput> {
   switch (effect.kind) {
     case 'probe': {
       const { id, address } = effect;
@@ -36,6 +41,16 @@ export async function perform(
         ? { kind: 'pushed', id, address, repl, cluster }
         : { kind: 'push-failed', id, address, repl, code };
     }
+    default:
+      return unreachable(effect);
+  }
+}
+
+async function callBroker(
+  effect: Exclude<RequestEffect, ProxyEffect>,
+  broker: BrokerGateway,
+): Promise<CoordinatorInput> {
+  switch (effect.kind) {
     case 'read-inventory':
       return { kind: 'inventory', id: effect.id, ...(await broker.inventory(effect)) };
     case 'sync-shards': {
