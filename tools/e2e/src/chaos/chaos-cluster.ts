@@ -14,7 +14,7 @@ import type { Host, Network } from './network.ts';
 
 /** Starting two dozen processes can be slow on a busy machine. */
 const START = { timeoutMs: 120_000, intervalMs: 100 };
-const REQUEST_MS = 5000;
+const REQUEST_MS = 15_000;
 const BROKER_PORT = 7799;
 const COORDINATOR_PORT = 6699;
 

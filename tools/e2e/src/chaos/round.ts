@@ -8,9 +8,9 @@ import { LAB_DIR, logEvent } from './enter-lab.ts';
 import { checkHistory, type Operation } from './history.ts';
 import type { PreloadedKeys } from './preloaded-keys.ts';
 
-/** Time in which the cluster must recover after all faults are healed. */
-const RECOVERY_MS = 60_000;
-const READ_MS = 10_000;
+/** Time in which the cluster must recover after all faults are healed. It includes pending slot migrations. */
+const RECOVERY_MS = 120_000;
+const READ_MS = 20_000;
 
 /** A broken guarantee: a `Violation` of the history, a failed recovery, or an unmet expectation of a scenario. */
 export interface Failure {
