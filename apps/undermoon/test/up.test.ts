@@ -312,7 +312,6 @@ describe('a running cluster', () => {
       promoted: [at(1003)],
     });
     expect(byName('proxy-replaced')).toMatchObject([{ removed: at(0) }]);
-    expect(byName('epoch-changed').length).toBeGreaterThan(0);
     for (const { time } of events) expect(time).toMatch(/^\d{4}-\d\d-\d\dT/);
     const status = await cli('status', '--json');
     expect(JSON.parse(status.stdout)).toMatchObject({

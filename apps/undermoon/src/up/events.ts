@@ -49,8 +49,6 @@ export function formatEvent(event: UpEvent): string {
       return `${event.cluster} was deleted; its processes keep running`;
     case 'cluster-created':
       return `${event.cluster} was recreated`;
-    case 'epoch-changed':
-      return `metadata of ${event.cluster}: epoch ${event.previous} -> ${event.epoch}`;
     case 'failover':
       return `failover in ${event.cluster}: slots of proxy ${event.failed} are now served by ${event.promoted.join(', ')}`;
     case 'proxy-replaced':

@@ -10,9 +10,22 @@ describe('diffMetadata', () => {
 
   it('reports a failover and the replacement', () => {
     expect(diffMetadata(healthyCluster(), failedOver(), DEMO)).toEqual([
-      { event: 'epoch-changed', cluster: 'demo', epoch: 9, previous: 5 },
       { event: 'failover', cluster: 'demo', failed: 'h:1', promoted: ['h:22'] },
       { event: 'proxy-replaced', cluster: 'demo', removed: 'h:1', added: 'h:3' },
+    ]);
+  });
+
+  it('reports the failover of one shard while its proxy keeps another master', () => {
+    const whole = healthyCluster();
+    const [first, second, spare] = whole.proxies;
+    const bothOnSecond = [{ ...first!, nodes: [] }, failedOver().proxies[1]!, spare!];
+    const events = diffMetadata(
+      { ...whole, proxies: bothOnSecond },
+      whole,
+      DEMO,
+    );
+    expect(events).toEqual([
+      { event: 'failover', cluster: 'demo', failed: second!.address, promoted: ['h:11'] },
     ]);
   });
 
@@ -28,10 +41,10 @@ describe('diffMetadata', () => {
       ...healthyCluster(),
       proxies: [failed, { ...second!, desiredEpoch: 6, nodes: roles }, spare!],
     };
-    expect(diffMetadata(healthyCluster(), flipped, DEMO).slice(1)).toEqual([
+    expect(diffMetadata(healthyCluster(), flipped, DEMO)).toEqual([
       { event: 'failover', cluster: 'demo', failed: 'h:1', promoted: ['h:22'] },
     ]);
-    expect(diffMetadata(flipped, failedOver(), DEMO).slice(1)).toEqual([
+    expect(diffMetadata(flipped, failedOver(), DEMO)).toEqual([
       { event: 'proxy-replaced', cluster: 'demo', removed: 'h:1', added: 'h:3' },
     ]);
   });

@@ -1,7 +1,7 @@
 import type { ClusterName, NodeAddress } from '@undermoon/cluster-meta';
 import type { Variants } from '@undermoon/runtime';
 
-import { findClusterProblems, type Snapshot } from './snapshot.ts';
+import { findClusterProblems, type NodeStatus, type ProxyStatus, type Snapshot } from './snapshot.ts';
 
 /** A change that `watchCluster` observed. */
 export type ClusterEvent = Variants<ClusterEvents, 'event'>;
@@ -12,8 +12,7 @@ interface ClusterEvents {
   /** The cluster was deleted, or one with the same name was created. */
   'cluster-deleted': { cluster: string };
   'cluster-created': { cluster: string };
-  'epoch-changed': { cluster: string; epoch: number; previous: number };
-  /** The replicas of a proxy's masters were promoted. */
+  /** One or both masters of the proxy `failed` were replaced by their replicas, after a failure or as planned. */
   failover: { cluster: string; failed: string; promoted: readonly string[] };
   /** A spare proxy replaced a member of the cluster. */
   'proxy-replaced': { cluster: string; removed: string; added: string };
@@ -32,17 +31,13 @@ export function diffMetadata(
   const [existed, exists] = [before, after].map((seen) => getMembers(seen, cluster).length > 0);
   if (existed && !exists) return [{ event: 'cluster-deleted', cluster }];
   if (!existed) return exists ? [{ event: 'cluster-created', cluster }] : [];
-  const previous = getEpoch(before, cluster);
-  const epoch = getEpoch(after, cluster);
-  if (epoch !== previous) events.push({ event: 'epoch-changed', cluster, epoch, previous });
-  const mastersBefore = getMasters(before, cluster);
-  const mastersAfter = getMasters(after, cluster);
-  for (const [failed] of mastersBefore) {
-    if (mastersAfter.has(failed)) continue;
-    const previousMasters = new Set([...mastersBefore.values()].flat());
-    const promoted = [...mastersAfter.values()].flat().filter((node) => !previousMasters.has(node));
-    // In a slot migration, unlike a failover, the new owners already had slots.
-    if (promoted.length > 0) events.push({ event: 'failover', cluster, failed, promoted });
+  const masters = new Set(listMasters(after.proxies, cluster).map(({ address }) => address));
+  for (const proxy of before.proxies) {
+    const promoted = listMasters([proxy], cluster).flatMap(({ peer }) =>
+      peer !== null && masters.has(peer) ? [peer] : [],
+    );
+    if (promoted.length > 0)
+      events.push({ event: 'failover', cluster, failed: proxy.address, promoted });
   }
   const members = getMembers(before, cluster);
   const membersNow = getMembers(after, cluster);
@@ -85,25 +80,15 @@ export class HealthTracker {
   }
 }
 
-function getEpoch(snapshot: Snapshot, cluster: ClusterName): number {
-  return snapshot.proxies.find((proxy) => proxy.cluster === cluster)?.desiredEpoch ?? 0;
-}
-
 function getMembers(snapshot: Snapshot, cluster: ClusterName): NodeAddress[] {
   return snapshot.proxies
     .filter((proxy) => proxy.cluster === cluster)
     .map(({ address }) => address);
 }
 
-/** Groups the Redis servers that own slots by proxy. Proxies without such servers are omitted. */
-function getMasters(snapshot: Snapshot, cluster: ClusterName): Map<NodeAddress, NodeAddress[]> {
-  const masters = new Map<NodeAddress, NodeAddress[]>();
-  for (const proxy of snapshot.proxies) {
-    if (proxy.cluster !== cluster) continue;
-    const owners = proxy.nodes
-      .filter(({ slotCount }) => slotCount > 0)
-      .map(({ address }) => address);
-    if (owners.length > 0) masters.set(proxy.address, owners);
-  }
-  return masters;
+/** Lists the Redis servers of these proxies that own slots of the cluster. */
+function listMasters(proxies: readonly ProxyStatus[], cluster: ClusterName): NodeStatus[] {
+  return proxies
+    .filter((proxy) => proxy.cluster === cluster)
+    .flatMap(({ nodes }) => nodes.filter(({ slotCount }) => slotCount > 0));
 }
