@@ -36,6 +36,14 @@ export async function untilHealthy(
   );
 }
 
+/** Waits until a proxy has received metadata that makes it a member of no cluster. */
+export async function untilDismissed(address: string, timeoutMs: number): Promise<void> {
+  const isDismissed = async (): Promise<boolean> =>
+    (await proxyEpoch(address)) > 0 &&
+    (await queryFields(address, 'CLUSTER', 'INFO')).get('cluster_slots_assigned') === '0';
+  await until(`${address} knows that it was replaced`, isDismissed, { timeoutMs });
+}
+
 async function checkProxy(address: string, epoch: number): Promise<void> {
   const info = await queryFields(address, 'CLUSTER', 'INFO');
   if (info.get('cluster_state') !== 'ok') throw new Error(`${address} does not serve all slots`);

@@ -1,10 +1,9 @@
 import type { LocalCluster, LocalProxy } from '@undermoon/local-cluster';
-import { seededRandom, type SeededRandom, until } from '@undermoon/testkit';
+import { seededRandom, type SeededRandom } from '@undermoon/testkit';
 import { clusterDocument, failedProxies } from './broker-http.ts';
-import { memberAddresses, untilHealthy } from './cluster-state.ts';
+import { memberAddresses, untilDismissed, untilHealthy } from './cluster-state.ts';
 import { describeReport, FaultDrill, RECOVERY_MS_MAX } from './fault-drill.ts';
 import { openIoredis } from './ioredis-client.ts';
-import { proxyEpoch } from './query-node.ts';
 import { openNodeRedis } from './node-redis-client.ts';
 import {
   getProxy,
@@ -148,10 +147,7 @@ async function loseMember(
 async function repair(cluster: LocalCluster, proxy: LocalProxy): Promise<void> {
   const { address } = proxy;
   await reviveAll([...proxy.redis, proxy]);
-  const { epoch } = await clusterDocument(cluster.brokerUrl, cluster.name);
-  await until(`${address} has metadata`, async () => (await proxyEpoch(address)) >= epoch, {
-    timeoutMs: REPAIR_MS,
-  });
+  await untilDismissed(address, REPAIR_MS);
   await registerAgain(cluster, proxy);
   const failed = await failedProxies(cluster.brokerUrl);
   if (failed.includes(address))

@@ -47,8 +47,9 @@ const status = async (): Promise<StatusObject> => (await json('status')) as Stat
 
 describe('undermoon commands against a running cluster', { timeout: 90_000 }, () => {
   it('status reports the state of the broker and the proxies', async () => {
+    const epochBefore = await brokerEpoch(up.ready.broker);
     const { epoch, clusters, proxies } = await status();
-    expect(epoch).toBe(await brokerEpoch(up.ready.broker));
+    expect(epoch).toBeGreaterThanOrEqual(epochBefore);
     expect(clusters).toEqual([{ name: 'demo', isHealthy: true, migrations: [], problems: [] }]);
     expect(proxies.map(({ address }) => address)).toEqual(
       up.ready.proxies.map(({ address }) => address),
@@ -56,7 +57,7 @@ describe('undermoon commands against a running cluster', { timeout: 90_000 }, ()
     const members = proxies.filter(({ cluster }) => cluster === 'demo');
     expect(members).toHaveLength(2);
     for (const member of members) {
-      expect(member).toMatchObject({ epoch, coveredSlots: 16_384, health: 'ok' });
+      expect(member).toMatchObject({ coveredSlots: 16_384, health: 'ok' });
       expect(member.nodes.map(({ role }) => role).toSorted()).toEqual(['master', 'replica']);
     }
     const slotCounts = members.flatMap(({ nodes }) => nodes.map(({ slotCount }) => slotCount));

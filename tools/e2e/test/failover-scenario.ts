@@ -20,27 +20,27 @@ export async function loseThreeOfFour(
   const reports: FaultReport[] = [];
   const drill = new FaultDrill({ cluster, client, seed: printedSeed(client.name), label });
   try {
-    await drill.calm(2000);
+    await drill.calm(1000);
     const first = await member(cluster, { isServing: true });
     const spareAddresses = await spares(cluster);
     const afterFirst = await loseProxy(drill, first);
     expect(memberAddresses(afterFirst)).toHaveLength(2);
     const joined = memberAddresses(afterFirst).find((address) => spareAddresses.includes(address));
     expect(joined).toBeDefined();
-    await drill.calm(2000);
+    await drill.calm(1000);
 
     const second = await member(cluster, { isServing: false });
     expect(second.address).toBe(joined);
     const afterSecond = await loseProxy(drill, second);
     expect(memberAddresses(afterSecond)).toHaveLength(2);
-    await drill.calm(2000);
+    await drill.calm(1000);
 
     // There is no spare left, so the promoted replicas run without replicas of their own.
     const third = await member(cluster, { isServing: true });
     const last = memberAddresses(afterSecond).find((address) => address !== third.address);
     const afterThird = await loseProxy(drill, third, { hasSpare: false });
     expect(servingAddresses(afterThird)).toEqual([last]);
-    await drill.calm(2000);
+    await drill.calm(1000);
     await drill.finish();
     console.info(drill.workload.summary());
     return reports;

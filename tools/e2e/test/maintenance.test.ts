@@ -120,8 +120,12 @@ it('a broker with stale or missing metadata recovers it from the proxies', async
   const { nodes } = await untilHealthy(cluster, HEALTHY_MS);
   await write('since');
 
+  // Sync records are not compared: a recovery resets them, and the masters then report their replicas again.
+  const rolesOf = (all: typeof nodes): unknown =>
+    new Map(all.map(({ address, repl, slots }) => [address, [repl.role, repl.peers, slots]]));
+
   await restartBroker((file) => writeFileSync(file, backup));
-  expect((await clusterDocument(brokerUrl, 'demo')).nodes).toEqual(nodes);
+  expect(rolesOf((await clusterDocument(brokerUrl, 'demo')).nodes)).toEqual(rolesOf(nodes));
   await untilHealthy(cluster, HEALTHY_MS);
   expect(await missing('since')).toEqual([]);
 
@@ -129,8 +133,6 @@ it('a broker with stale or missing metadata recovers it from the proxies', async
   for (const proxy of cluster.proxies) {
     if (proxy.address !== owner) await registerAgain(cluster, proxy);
   }
-  const rolesOf = (all: typeof nodes): unknown =>
-    new Map(all.map(({ address, repl, slots }) => [address, [repl, slots]]));
   expect(rolesOf((await clusterDocument(brokerUrl, 'demo')).nodes)).toEqual(rolesOf(nodes));
   await untilHealthy(cluster, HEALTHY_MS);
   expect(await missing('since')).toEqual([]);
@@ -148,20 +150,19 @@ it('status reports a blocked failover and exits with code 3 until the last owner
   await until('its partner has all slots', isAlone, { timeoutMs: HEALTHY_MS });
   await getProxy(cluster, last).kill();
   const isBlocked = async (): Promise<boolean> =>
-    (await requestBroker(brokerUrl, 'GET', '/failovers')).text.includes(last);
+    (await requestBroker(brokerUrl, 'GET', '/failovers')).text.includes(`failover ${last} --force`);
   await until('the failover is blocked', isBlocked, { timeoutMs: HEALTHY_MS });
   const end = await undermoon('status', '--json');
   expect(end.code).toBe(3);
-  expect(JSON.parse(end.stdout)).toMatchObject({
-    blockedFailovers: [
-      {
-        address: last,
-        survivor: first,
-        reason: 'PARTNER_DOWN',
-        override: `undermoon proxy failover ${last} --force`,
-      },
-    ],
-  });
+  const blocked = {
+    address: last,
+    survivor: first,
+    reason: 'PARTNER_DOWN',
+    loss: expect.stringMatching(/^all data of /) as string,
+    command: `undermoon proxy failover ${last} --force`,
+  };
+  // There is one entry per shard.
+  expect(JSON.parse(end.stdout)).toMatchObject({ blockedFailovers: [blocked, blocked] });
   await getProxy(cluster, last).start();
   const areAllThere = async (): Promise<boolean> => (await missing('since')).length === 0;
   await until('all keys are served again', areAllThere, { timeoutMs: HEALTHY_MS });

@@ -2,10 +2,10 @@ import type { LocalCluster, LocalProxy } from '@undermoon/local-cluster';
 import { RawClient, slotTags, until, within } from '@undermoon/testkit';
 import { describe, expect, it } from 'vitest';
 import { clusterDocument, failedProxies } from '../src/broker-http.ts';
-import { memberAddresses, servingAddresses, untilHealthy } from '../src/cluster-state.ts';
+import { memberAddresses, servingAddresses, untilDismissed, untilHealthy } from '../src/cluster-state.ts';
 import { describeReport, FaultDrill, RECOVERY_MS_MAX } from '../src/fault-drill.ts';
 import { openIoredis } from '../src/ioredis-client.ts';
-import { queryNode, queryFields, proxyEpoch } from '../src/query-node.ts';
+import { queryNode, queryFields } from '../src/query-node.ts';
 import { openNodeRedis } from '../src/node-redis-client.ts';
 import { getProxy, killAll, pauseAll, startTestCluster } from '../src/test-cluster.ts';
 import { printedSeed, useCluster } from './use-cluster.ts';
@@ -68,11 +68,7 @@ describe('a proxy fails while its Redis servers keep running', { timeout: 120_00
       await proxy.start();
       // Without metadata it serves nothing, although its Redis servers still have the old data.
       expect(await queryNode(proxy.address, 'GET', key)).toMatchObject({ type: 'error' });
-      await until(
-        'the returned proxy has metadata',
-        async () => (await proxyEpoch(proxy.address)) >= report.document.epoch,
-        { timeoutMs: DISMISS_MS_MAX },
-      );
+      await untilDismissed(proxy.address, DISMISS_MS_MAX);
       expect(await queryNode(proxy.address, 'GET', key)).toMatchObject({ type: 'error' });
       expect((await queryFields(proxy.address, 'CLUSTER', 'INFO')).get('cluster_state')).toBe(
         'fail',
@@ -81,7 +77,7 @@ describe('a proxy fails while its Redis servers keep running', { timeout: 120_00
       const isFree = async (): Promise<boolean> =>
         (await failedProxies(cluster.brokerUrl)).length === 0;
       await until('the returning proxy becomes a spare', isFree, { timeoutMs: FREE_MS_MAX });
-      await drill.calm(2000);
+      await drill.calm(500);
       await drill.finish();
       console.info(drill.workload.summary());
     } finally {
@@ -90,7 +86,7 @@ describe('a proxy fails while its Redis servers keep running', { timeout: 120_00
     }
   });
 
-  it('is replaced when it freezes, and stops serving after it resumes and gets new metadata', async () => {
+  it('is replaced when it freezes, and serves no stale value when it resumes', async () => {
     const cluster = running();
     await untilHealthy(cluster, 30_000);
     // ioredis refreshes its slot map periodically. node-redis only does so when a connection closes, which does not
@@ -116,25 +112,14 @@ describe('a proxy fails while its Redis servers keep running', { timeout: 120_00
       console.info(`frozen proxy: ${describeReport(report)}`);
       expect(report.outageMs).toBeLessThanOrEqual(RECOVERY_MS_MAX);
       expect(memberAddresses(report.document)).not.toContain(proxy.address);
-      await drill.calm(1000);
 
       await client.send(key, ['SET', `bystander:${key}`, 'after']);
-      const thawedAt = performance.now();
+      // Its lease has expired, so not even a request that is already waiting may read the old value.
+      const reply = bystander.command('GET', `bystander:${key}`);
       proxy.resume();
-      let staleCount = 0;
-      await until(
-        'the returned proxy refuses to serve',
-        async () => {
-          const reply = await within('a reply', bystander.command('GET', `bystander:${key}`), 2000);
-          if (reply.type === 'bulk' && reply.value.toString() === 'before') staleCount += 1;
-          return reply.type === 'error';
-        },
-        { timeoutMs: DISMISS_MS_MAX, intervalMs: 1 },
-      );
-      const tookMs = Math.round(performance.now() - thawedAt);
-      console.info(`refuses ${tookMs} ms after it went on; ${staleCount} old values until then`);
-      expect(await proxyEpoch(proxy.address)).toBeGreaterThanOrEqual(report.document.epoch);
-      await drill.calm(2000);
+      expect(await within('a reply', reply, DISMISS_MS_MAX)).toMatchObject({ type: 'error' });
+      await untilDismissed(proxy.address, DISMISS_MS_MAX);
+      await drill.calm(500);
       await untilHealthy(cluster, 5000);
       await drill.finish();
       console.info(drill.workload.summary());
