@@ -18,14 +18,11 @@ describe('diffMetadata', () => {
   it('reports the failover of one shard while its proxy keeps another master', () => {
     const whole = healthyCluster();
     const [first, second, spare] = whole.proxies;
-    const bothOnSecond = [{ ...first!, nodes: [] }, failedOver().proxies[1]!, spare!];
-    const events = diffMetadata(
-      { ...whole, proxies: bothOnSecond },
-      whole,
-      DEMO,
-    );
+    const nodes = second!.nodes.map((node) => ({ ...node, slotCount: 8192 }));
+    const proxies = [{ ...first!, nodes: [] }, { ...second!, nodes }, spare!];
+    const events = diffMetadata({ ...whole, proxies }, whole, DEMO);
     expect(events).toEqual([
-      { event: 'failover', cluster: 'demo', failed: second!.address, promoted: ['h:11'] },
+      { event: 'failover', cluster: 'demo', failed: 'h:2', promoted: ['h:11'] },
     ]);
   });
 
