@@ -1,10 +1,20 @@
 import { once } from 'node:events';
-import { Cluster } from 'ioredis';
+import { Cluster, type Redis } from 'ioredis';
 import type { StockClient, StockClientOptions } from './stock-client.ts';
 
 // ioredis documents a slot refresh every 5 s, but 6.0.0 refreshes only if this is set. Without it, the client never
 // leaves a frozen node and only discovers new nodes through redirects.
 const SLOTS_REFRESH_MS = 2000;
+
+/**
+ * ioredis follows a redirect even for a command that has already timed out. When a frozen proxy resumes and replies
+ * MOVED, such commands would overwrite newer values, which the workloads would blame on the cluster.
+ */
+function dropTimedOutCommands(node: Redis): void {
+  const send = node.sendCommand.bind(node);
+  node.sendCommand = (command, stream) =>
+    command.isSettled ? command.promise : send(command, stream);
+}
 
 /** Connects an ioredis Cluster client with default options, apart from the slot refresh. */
 export async function openIoredis(options: StockClientOptions): Promise<StockClient> {
@@ -20,6 +30,7 @@ export async function openIoredis(options: StockClientOptions): Promise<StockCli
       },
     },
   );
+  if (commandTimeoutMs !== undefined) cluster.on('+node', dropTimedOutCommands);
   const connectionErrors: string[] = [];
   const keep = (error: Error): void => void connectionErrors.push(error.message);
   cluster.on('error', keep);

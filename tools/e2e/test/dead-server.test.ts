@@ -57,7 +57,10 @@ async function listMasters(): Promise<readonly string[]> {
 }
 
 /** Fails the master under load, checks that only its replica is promoted, and returns the outage in milliseconds. */
-async function failMaster({ master, replica, other, keys }: Victim, inject: typeof killAll): Promise<number> {
+async function failMaster(
+  { master, replica, other, keys }: Victim,
+  inject: typeof killAll,
+): Promise<number> {
   const expected = (await listMasters()).map((node) => (node === master.address ? replica : node));
   const client = await openIoredis({ nodes: startNodes(running()), protocol: 3 });
   const probe = startWriteProbe(client, master.address);

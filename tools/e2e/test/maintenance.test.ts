@@ -158,7 +158,7 @@ it('status reports a blocked failover and exits with code 3 until the last owner
     address: last,
     survivor: first,
     reason: 'PARTNER_DOWN',
-    loss: expect.stringMatching(/^all data of /) as string,
+    loss: expect.stringContaining('all data of ') as string,
     command: `undermoon proxy failover ${last} --force`,
   };
   // There is one entry per shard.

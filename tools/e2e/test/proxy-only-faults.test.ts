@@ -2,7 +2,12 @@ import type { LocalCluster, LocalProxy } from '@undermoon/local-cluster';
 import { RawClient, slotTags, until, within } from '@undermoon/testkit';
 import { describe, expect, it } from 'vitest';
 import { clusterDocument, failedProxies } from '../src/broker-http.ts';
-import { memberAddresses, servingAddresses, untilDismissed, untilHealthy } from '../src/cluster-state.ts';
+import {
+  memberAddresses,
+  servingAddresses,
+  untilDismissed,
+  untilHealthy,
+} from '../src/cluster-state.ts';
 import { describeReport, FaultDrill, RECOVERY_MS_MAX } from '../src/fault-drill.ts';
 import { openIoredis } from '../src/ioredis-client.ts';
 import { queryNode, queryFields } from '../src/query-node.ts';
