@@ -56,7 +56,7 @@ async function listMasters(): Promise<readonly string[]> {
   return nodes.filter(({ slots }) => slots.length > 0).map(({ address }) => address);
 }
 
-/** Fails the master under load, checks that only its replica is promoted, and returns the outage in milliseconds. */
+/** Fails the master under load, checks that only its replica is promoted, and returns after how many milliseconds. */
 async function failMaster(
   { master, replica, other, keys }: Victim,
   inject: typeof killAll,
@@ -68,11 +68,16 @@ async function failMaster(
     await probe.waitUntilStable(0, 500, HEALTHY_MS);
     await untilHealthy(running(), HEALTHY_MS);
     const failedAt = await inject([master]);
-    const outageMs = (await probe.waitUntilStable(failedAt, 500, HEALTHY_MS)) - failedAt;
-    console.info(`${master.address} failed: writes recovered after ${Math.round(outageMs)} ms`);
+    const isPromoted = async (): Promise<boolean> => (await listMasters()).includes(replica);
+    await until('the replica is promoted', isPromoted, { timeoutMs: HEALTHY_MS });
+    const promotedAt = performance.now();
+    await probe.waitUntilStable(promotedAt, 500, HEALTHY_MS);
+    const promotedMs = Math.round(promotedAt - failedAt);
+    const slowestMs = Math.round(probe.getMaxLatencyMs(failedAt));
+    console.info(`promoted after ${promotedMs} ms; the slowest write took ${slowestMs} ms`);
     expect(new Set(await listMasters())).toEqual(new Set(expected));
     for (const key of keys) expect(await queryText(other, 'GET', key)).toBe('v');
-    return outageMs;
+    return promotedMs;
   } finally {
     await probe.stop();
     await client.close();
@@ -110,6 +115,6 @@ it('fails over only the shard of a dead server, and keeps its proxy in service',
 
 it('waits longer for a server that hangs, and makes it a replica when it resumes', async () => {
   const victim = await prepareVictim();
-  expect(await failMaster(victim, pauseAll)).toBeGreaterThan(5 * DOWN_MS);
+  expect(await failMaster(victim, pauseAll)).toBeGreaterThan(10 * DOWN_MS);
   await reviveMaster(victim);
 }, 120_000);
