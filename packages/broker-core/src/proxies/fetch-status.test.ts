@@ -72,6 +72,14 @@ test.each([
   ]);
 });
 
+test.each([
+  ['solo', true],
+  ['waiting', false],
+])('a reachable master in mode %s is up: %s', async (mode, isUp) => {
+  const reply = `*1\r\n${node(...MASTER, 'down_for_ms:0', `mode:${mode}`)}`;
+  expect(await fetchFromFake(reply)).toMatchObject([{ isUp }]);
+});
+
 test('a proxy without metadata has no servers', async () => {
   expect(await fetchFromFake('*0\r\n')).toEqual([]);
 });

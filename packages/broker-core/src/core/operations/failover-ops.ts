@@ -210,12 +210,13 @@ function failMember(
     return rejected(state, 'NO_AVAILABLE_RESOURCE', message);
   }
   if (isForced) return markFailedAndReplace(state, address, []);
+  if (isPromoting(member.chunk)) return done(state, []);
   const unavailable = findUnavailableMaster(member.chunk, command);
   if (unavailable !== undefined) {
     const message = `the master ${unavailable.master} is not known to be up, so ${address} may have the only copy of its data; "${force}" would discard that copy`;
     return block(state, 'ONLY_COPY', message, force);
   }
-  return isPromoting(member.chunk) ? done(state, []) : markFailedAndReplace(state, address, []);
+  return markFailedAndReplace(state, address, []);
 }
 
 /** Until a new master has reported, the old one may have the only copy, and the promotion can be reversed. */

@@ -10,7 +10,10 @@ export interface BackendStatus {
   readonly master: NodeAddress | null;
   /** False if the proxy does not take part in the lease protocol: it runs 0.6.2, or got its roles without a lease. */
   readonly isManaged: boolean;
-  /** False if the server is unreachable, loading, or a master that restarted without its data. */
+  /**
+   * False if the server is unreachable or loading, or a master that is not serving. Such a master may have restarted
+   * without its data, even if its proxy has not found that out yet.
+   */
   readonly isUp: boolean;
   /** The `run_id` of the Redis process, or `null` if unknown. */
   readonly runId: string | null;
@@ -34,11 +37,12 @@ export function toBackendStatus({ nodeAddress, role, peers, status }: BackendInf
   const master = role === 'replica' ? (peers[0]?.nodeAddress ?? null) : null;
   if (status === null) return { node: nodeAddress, master, ...UNMONITORED };
   const { downForMs, isLoading, isUnresponsive, hasDataLoss } = status;
+  const isWaiting = role === 'master' && status.mode === 'waiting';
   return {
     node: nodeAddress,
     master,
     isManaged: status.mode !== 'unmanaged',
-    isUp: downForMs === 0 && !isLoading && !isUnresponsive && !hasDataLoss,
+    isUp: downForMs === 0 && !isLoading && !isUnresponsive && !hasDataLoss && !isWaiting,
     runId: status.runId,
     hasSynced: status.hasSynced,
     isLinked: status.state === 'ok' && status.link === 'connected',

@@ -379,7 +379,8 @@ export class NodeWorker {
     if (observed.kind !== 'unreachable') {
       const sample = this.shard?.state.server ?? null;
       const sampledKind = sample?.following === null ? 'master' : 'replica';
-      if (sample === null || sampledKind !== observed.kind) {
+      const isOtherRun = sample?.runId !== (this.guard.processId ?? sample?.runId);
+      if (sample === null || sampledKind !== observed.kind || isOtherRun) {
         this.shard?.dispatch({ kind: 'server-changed' });
       }
       await this.guard.check({ observed, contents, partner: this.#partner });
