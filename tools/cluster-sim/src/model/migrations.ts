@@ -6,6 +6,7 @@ import {
   isTaken,
   withHandover,
   withoutAttempt,
+  withoutSlots,
   withRecordEntry,
 } from '@undermoon/proxy-core/internal/node/migration/task-record';
 import {
@@ -18,7 +19,7 @@ import {
   stepSource,
 } from '@undermoon/proxy-core/internal/node/migration/task-source';
 import { type CancelTimer, unreachable } from '@undermoon/runtime';
-import { equalRanges, type SlotRanges } from '@undermoon/slots';
+import { equalRanges, intersectRanges, type SlotRanges } from '@undermoon/slots';
 import type { World } from '../world.ts';
 import { containsKey, KEYS } from './dataset.ts';
 import type { NodeModel } from './node.ts';
@@ -115,6 +116,20 @@ export class Migrations {
     }
   }
 
+  /** Removes the entries for slots that the metadata assigns to the same server without a migration. */
+  forgetCommitted(): void {
+    for (const { address, slots } of this.#proxy.meta?.nodes ?? []) {
+      const server = this.#findUsable({ address })?.server;
+      if (server === undefined || server.data.record.length === 0) continue;
+      const settled = slots
+        .filter(({ tag }) => tag.kind === 'none')
+        .flatMap(({ ranges }) => ranges);
+      const { record } = server.data;
+      if (record.some(({ ranges }) => intersectRanges(ranges, settled).length > 0))
+        server.execute({ record: withoutSlots(record, settled) });
+    }
+  }
+
   /** UMCTL INFOMGR: lists the migrations that the broker can commit. */
   listFinished(): readonly MigrationTask[] {
     const isFinished = (destination: Destination): boolean => {
@@ -161,7 +176,7 @@ export class Migrations {
   }
 
   /** Returns the node of a migration if its record can be read and written. */
-  #findUsable({ address }: End): NodeModel | undefined {
+  #findUsable({ address }: Pick<End, 'address'>): NodeModel | undefined {
     const node = this.#proxy.nodes.get(address);
     return node?.isTrusted === true && node.server.isWritable && node.server.process.isActive
       ? node

@@ -225,7 +225,7 @@ export class NodeModel {
     };
     this.#sampledAt = isLoading ? null : proxy.process.monotonicMs();
     const sample = this.shard?.state.server ?? null;
-    if (sample === null || (sample.following === null) !== (observed.kind === 'master'))
+    if (sample?.runId !== runId || (sample.following === null) !== (observed.kind === 'master'))
       this.shard?.dispatch({ kind: 'server-changed' });
     const end = (): void => {
       this.#publishTrust();
