@@ -30,6 +30,9 @@ catalogs:
     cli-table3:
       specifier: 0.6.5
       version: 0.6.5
+    esbuild:
+      specifier: 0.28.2
+      version: 0.28.2
     fast-check:
       specifier: 4.10.2
       version: 4.10.2
@@ -739,7 +742,7 @@ importers:
         version: link:../../packages/slots
     devDependencies:
       esbuild:
-        specifier: 0.28.2
+        specifier: 'catalog:'
         version: 0.28.2
 
   tools/codegen: {}

@@ -13,6 +13,7 @@ catalog:
   bullmq: 6.7.0
   cac: 7.1.0
   cli-table3: 0.6.5
+  esbuild: 0.28.2
   fast-check: 4.10.2
   fastest-levenshtein: 1.0.16
   fastify: 5.12.8
