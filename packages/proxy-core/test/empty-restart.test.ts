@@ -254,6 +254,23 @@ describe('a restarted master', () => {
     },
   );
 
+  test(
+    'is not mistaken for a promoted replica if its configuration file has replicaof',
+    { timeout: 60_000 },
+    async () => {
+      const args: string[] = [];
+      const pair = await startPair({ args });
+      await write(pair);
+      // CONFIG REWRITE leaves this line in the file of a server that is a replica at the time.
+      args.push('--replicaof', `127.0.0.1 ${pair.replica.port}`);
+      await pair.master.restart();
+      await expect.poll(() => isLost(pair), POLL).toBe(true);
+      const next = promote(pair);
+      await next.shard.waitFor('in-sync');
+      expect([await size(next.master), await size(next.replica)]).toEqual([KEYS, KEYS]);
+    },
+  );
+
   test('keeps serving if its replica also restarted empty', { timeout: 60_000 }, async () => {
     const pair = await startPair();
     await write(pair);

@@ -102,16 +102,15 @@ export class GuardModel {
     if (server.isLoading) return onDecision(null);
     const { sync = UNTRACKED, peers, durability } = desired;
     const { persistence } = this.#world.scenario;
-    const isFirstSeen =
-      server.mark !== 'off' && this.accepted === null && sync.masterRunId === null;
     const isCopied = sync.state === 'in-sync' && durability !== 'async';
     const contents = { keyCount: data.keyCount, isLoading: false, history: data.history };
     const own = decideLocally({
       isWatched: desired.leaseMs !== null,
-      isWrongRun: sync.state === 'promoting',
-      isPromoted: server.master !== null,
+      sync,
+      isFirstSeen: server.mark !== 'off' && this.accepted === null,
+      isReplica: server.master !== null,
       isFollowed: server.feeds.some(({ replica }) => replica.address === peers[0]?.nodeAddress),
-      isOld: isFirstSeen && proxy.startedAtTrueMs - server.startedAt >= OLDER_MS_MIN,
+      isOld: proxy.startedAtTrueMs - server.startedAt >= OLDER_MS_MIN,
       isPersistent: persistence === 'always' || (persistence === 'everysec' && !isCopied),
       keyCount: contents.keyCount,
     });

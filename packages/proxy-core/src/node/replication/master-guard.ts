@@ -260,13 +260,13 @@ export class MasterGuard {
     if (!persistence.ok) return null;
     const { sync = UNTRACKED } = desired;
     const ranBeforeMs = run.uptimeMs - (clock.monotonicMs() - this.#startedAt);
-    const isFirstSeen = !wasRefused && this.#accepted === null && sync.masterRunId === null;
     const own = decideLocally({
       isWatched: desired.leaseMs !== null,
-      isWrongRun: sync.state === 'promoting',
-      isPromoted: observed.kind === 'replica',
+      sync,
+      isFirstSeen: !wasRefused && this.#accepted === null,
+      isReplica: observed.kind === 'replica',
       isFollowed: isExpectedReplicaAttached(desired, peer.nodeAddress, observed),
-      isOld: isFirstSeen && ranBeforeMs >= OLDER_MS_MIN,
+      isOld: ranBeforeMs >= OLDER_MS_MIN,
       isPersistent: isPersistent(
         persistence.value,
         sync.state === 'in-sync' && desired.durability !== 'async',

@@ -1,9 +1,9 @@
 import { Buffer } from 'node:buffer';
-import { findBackendInfo, parseNodeAddress } from '@undermoon/cluster-meta';
+import { findBackendInfo, parseNodeAddress, UNTRACKED } from '@undermoon/cluster-meta';
 import type { RespValue } from '@undermoon/resp';
 import { expect, test } from 'vitest';
 import { parseHistory, type ServerContents } from './history.ts';
-import { type ReplicaState, classifyReplica } from './restarted-master.ts';
+import { type ReplicaState, classifyReplica, decideLocally } from './restarted-master.ts';
 
 const [master, replica] = ['10.0.0.1:7001', '10.0.0.2:7002'].map((text) => {
   const address = parseNodeAddress(text);
@@ -67,6 +67,17 @@ test('a replica that was never in sync is ahead of an empty master', () => {
   const lines = ['down_for_ms:0', 'keys:5', 'sampled_ago_ms:900'];
   expect(classify(lines, { keyCount: 0, isLoading: false, history: null })).toBe('ahead');
 });
+
+test.each([{ isReplica: true }, { isOld: true }])(
+  'a new proxy trusts a master with %o only if no master has reported for the shard',
+  (fields) => {
+    const usual = { isWatched: true, isFirstSeen: true, isFollowed: false, isPersistent: false };
+    const started = { ...usual, isReplica: false, isOld: false, keyCount: 0, ...fields };
+    expect(decideLocally({ ...started, sync: UNTRACKED })).toBe('serve');
+    const sync = { ...UNTRACKED, state: 'out-of-sync', requestId: 'shrink' } as const;
+    expect(decideLocally({ ...started, sync })).toBe(null);
+  },
+);
 
 test('parses the replication history from INFO', () => {
   const told = (lines: readonly string[]): RespValue => ({

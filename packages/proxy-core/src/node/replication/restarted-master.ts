@@ -1,14 +1,16 @@
-import type { BackendInfo, NodeAddress } from '@undermoon/cluster-meta';
+import type { BackendInfo, NodeAddress, ShardSync } from '@undermoon/cluster-meta';
 import { isAheadOf, type ServerContents } from './history.ts';
 
 /** The state of a master that has restarted, or that this proxy sees for the first time. */
 export interface StartedMaster {
   /** True if a coordinator would fail it over when it is not served. */
   readonly isWatched: boolean;
-  /** True if the broker promoted another process of this server, so that nothing is known about its data. */
-  readonly isWrongRun: boolean;
-  /** True if it is a replica that is being promoted. That decision already took its data into account. */
-  readonly isPromoted: boolean;
+  /** The broker's record of its shard, which does not name this process as the master. */
+  readonly sync: ShardSync;
+  /** True if the proxy has neither trusted an earlier process as the master nor rejected this one. */
+  readonly isFirstSeen: boolean;
+  /** True if Redis runs as a replica: it is being promoted, or has restarted with `replicaof` in its configuration. */
+  readonly isReplica: boolean;
   /** True if its replica is already connected, and therefore has the same data. */
   readonly isFollowed: boolean;
   /** True if it was running long before this proxy started. */
@@ -49,9 +51,13 @@ export type RestartDecision =
 
 /** Decides from local information alone. Returns `null` if the replica's proxy must be asked. */
 export function decideLocally(master: StartedMaster): 'serve' | null {
-  const { isWatched, isPromoted, isFollowed, isOld, isPersistent, keyCount } = master;
-  if (master.isWrongRun) return null;
-  if (!isWatched || isPromoted || isFollowed || isOld) return 'serve';
+  const { isWatched, sync, isReplica, isFollowed, isOld, isPersistent, keyCount } = master;
+  // The broker promoted another process, so nothing is known about the data of this one.
+  if (sync.state === 'promoting') return null;
+  if (!isWatched || isFollowed) return 'serve';
+  // If an earlier process has been the master, this one has restarted, whatever its role or age.
+  const isFirstMaster = master.isFirstSeen && sync.requestId === null && sync.masterRunId === null;
+  if (isFirstMaster && (isReplica || isOld)) return 'serve';
   // A persistent master without keys has probably lost its disk.
   return isPersistent && keyCount !== 0 ? 'serve' : null;
 }
