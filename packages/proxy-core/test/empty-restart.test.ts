@@ -346,6 +346,17 @@ test(
 );
 
 describe('operator-managed ACLs', () => {
+  test('recreates the replication user after ACL LOAD', { timeout: 60_000 }, async () => {
+    const folder = mkdtempSync(path.join(tmpdir(), 'undermoon-users-'));
+    const file = path.join(folder, 'users.acl');
+    writeFileSync(file, '');
+    const pair = await startPair({ args: ['--aclfile', file] });
+    await using client = await direct(pair.master);
+    expect(await query(client, 'ACL LOAD')).toBe('OK');
+    await write(pair);
+    rmSync(folder, { recursive: true });
+  });
+
   test(
     'supports custom passwords and keeps them out of logs and INFO',
     { timeout: 60_000 },

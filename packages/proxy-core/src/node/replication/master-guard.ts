@@ -188,8 +188,11 @@ export class MasterGuard {
     if (run.id === desired.sync?.masterRunId) this.accept(run.id);
     if (this.#accepted !== run.id) await this.#judge(desired, name, { ...master, run });
     if (this.#accepted !== run.id || this.#isUnsupported) return;
-    if (!this.#isMarked) {
-      const marked = await client.request(['ACL', 'SETUSER', name, 'on', ...REPLICA_PERMISSIONS]);
+    // Repeated while the replica is missing, because ACL LOAD deletes the user and closes its connection.
+    if (!this.#isMarked || !isAttached(desired, peer.nodeAddress, observed)) {
+      const password = this.#user === null ? [] : [`>${this.#user.password}`];
+      const rules = ['on', ...REPLICA_PERMISSIONS, ...password];
+      const marked = await client.request(['ACL', 'SETUSER', name, ...rules]);
       if (!marked.ok) return;
       this.#isMarked = marked.value.type !== 'error';
       if (marked.value.type === 'error') this.#disableGuard(desired, marked.value.value);
