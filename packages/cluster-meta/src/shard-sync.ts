@@ -18,7 +18,10 @@ export interface ShardSync {
   readonly version: Epoch;
   /** The ID of the request that led to this state, or `null`. It is how a master recognizes the broker's confirmation. */
   readonly requestId: string | null;
-  /** The `run_id` of the Redis processes that have every acknowledged write, or `null` if unknown. */
+  /**
+   * The `run_id` of the Redis processes that have every acknowledged write, or `null` if unknown. After a forced
+   * failover, `masterRunId` is the process whose data the administrator has accepted.
+   */
   readonly masterRunId: string | null;
   readonly replicaRunId: string | null;
 }

@@ -365,8 +365,8 @@ describe('a blocked failover', () => {
         since: 1_000_030,
       },
     ]);
-    scenario.store.must(scenario.prepare(A1, {}, true));
-    expect(scenario.shard(A2).sync).toMatchObject({ state: 'out-of-sync', masterRunId: null });
+    scenario.store.must(scenario.prepare(A1, { [A2]: { runId: 'chosen' } }, true));
+    expect(scenario.shard(A2).sync).toMatchObject({ state: 'out-of-sync', masterRunId: 'chosen' });
     expect(scenario.blocked).toEqual([]);
   });
 

@@ -98,7 +98,9 @@ function createPromotedRecord(
   if (status?.isManaged === false) return { sync: { ...UNTRACKED, version }, shrunkAt: null };
   // A shard without slots is promoted in any state, so check the rule as if it had some.
   if (findPromotionBlocker({ ...shard, hasSlots: true }, statuses) !== null) {
-    return createOutOfSync(version);
+    // Naming the process makes its proxy serve it, instead of waiting to compare it with the old master.
+    const { sync } = createOutOfSync(version);
+    return { sync: { ...sync, masterRunId: status?.runId ?? null }, shrunkAt: null };
   }
   const { masterRunId: replicaRunId, replicaRunId: masterRunId } = shard.sync;
   return {

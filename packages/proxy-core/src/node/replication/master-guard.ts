@@ -184,7 +184,7 @@ export class MasterGuard {
       return;
     }
     const name = `undermoon-${run.id}`;
-    // The broker has recorded this very process as having every acknowledged write.
+    // The broker has recorded this very process as the one with the shard's data.
     if (run.id === desired.sync?.masterRunId) this.accept(run.id);
     if (this.#accepted !== run.id) await this.#judge(desired, name, { ...master, run });
     if (this.#accepted !== run.id || this.#isUnsupported) return;
