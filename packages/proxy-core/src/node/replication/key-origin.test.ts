@@ -4,6 +4,7 @@ import {
   parseSetRepl,
   type Epoch,
   type ReplEntry,
+  UNTRACKED,
 } from '@undermoon/cluster-meta';
 import { expect, test } from 'vitest';
 import { getMasterUse, updateOrigin, resolveOrigin, type KeyOrigin } from './key-origin.ts';
@@ -25,6 +26,7 @@ const FREE = createEntry('master', '');
 const MASTER = createEntry('master', 'db');
 const REPLICA = createEntry('replica', 'db');
 const OTHER = createEntry('master', 'other');
+const RESTORED: ReplEntry = { ...MASTER, sync: { ...UNTRACKED, state: 'out-of-sync' } };
 
 test.each([
   ['a free server becomes a master', [FREE, MASTER], true],
@@ -33,6 +35,8 @@ test.each([
   ['a free server becomes a replica, and is promoted later', [FREE, REPLICA, MASTER], false],
   ['it was to be emptied, but became a replica first', [FREE, MASTER, REPLICA, MASTER], false],
   ['it was to be emptied, but is free again', [FREE, MASTER, FREE], false],
+  ['it was free until the metadata of its cluster was restored', [FREE, RESTORED], false],
+  ['it was used by another cluster before that', [OTHER, FREE, RESTORED], true],
   ['it is back where it was', [MASTER, FREE, MASTER], false],
   ['it goes from one cluster to another', [MASTER, FREE, OTHER], true],
 ] as const)('%s', (_, entries, mustEmpty) => {

@@ -43,6 +43,10 @@ export function updateOrigin(
   const isMaster = to.clusterName !== null && to.role === 'master';
   if (to.clusterName === null) return { cluster, mustEmpty: false, freeUntil: null };
   if (from.clusterName === null && isMaster) {
+    // A new shard is untracked. One that a master has already reported for comes from restored metadata, and its
+    // keys are the shard's own although the proxy, which has restarted since, does not remember that.
+    const isRestored = cluster === null && (to.sync?.state ?? 'untracked') !== 'untracked';
+    if (isRestored) return { cluster: to.clusterName, mustEmpty: false, freeUntil: null };
     const isOther = to.clusterName !== cluster;
     return { cluster, mustEmpty: isOther, freeUntil: isOther ? null : lastEpoch };
   }
