@@ -45,6 +45,7 @@ function node({ port, peer, role, slots }: NodeShape): NodeStatus {
     hasSaveError: false,
     isFull: false,
     isOutOfSync: false,
+    hasDataLoss: false,
     mode: null,
     slotCount: slots === undefined ? 0 : slots[1] - slots[0] + 1,
     replication:

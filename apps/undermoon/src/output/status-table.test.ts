@@ -20,6 +20,7 @@ function node(port: number, peer: number, shard: number, slots = ''): NodeStatus
     hasSaveError: false,
     isFull: false,
     isOutOfSync: false,
+    hasDataLoss: false,
     mode: null,
     replication: { role, masterAddress: address(peer), isLinkUp: true },
   };

@@ -126,9 +126,9 @@ export class Inspector {
     };
   }
 
-  async #inspectShard(node: NodeMeta): Promise<Pick<NodeStatus, 'isOutOfSync' | 'mode'>> {
+  async #inspectShard(node: NodeMeta): Promise<Pick<NodeStatus, 'isOutOfSync' | 'hasDataLoss' | 'mode'>> {
     const [peer] = node.peers;
-    if (peer === undefined) return { isOutOfSync: false, mode: null };
+    if (peer === undefined) return { isOutOfSync: false, hasDataLoss: false, mode: null };
     const isReplica = node.role === 'replica';
     const [own, master] = await Promise.all([
       this.#fetchBackend(node.address, node.proxyAddress),
@@ -136,6 +136,7 @@ export class Inspector {
     ]);
     return {
       isOutOfSync: isReplica && isOutOfSync(node.sync, own, master),
+      hasDataLoss: own?.status?.hasDataLoss ?? false,
       mode: isUnmanaged(own) ? 'unmanaged' : (own?.status?.mode ?? null),
     };
   }

@@ -115,6 +115,13 @@ describe('findClusterProblems', () => {
     expect(getProxyHealth(snapshot.proxies[0]!)).toBe('not serving');
   });
 
+  it('names the command that serves a restarted master', () => {
+    const snapshot = withProxy(0, {}, 0, { mode: 'waiting', hasDataLoss: true });
+    expect(findClusterProblems(snapshot, DEMO)).toEqual([
+      expect.stringMatching(/^Redis server h:11 .* has restarted .* "UMCTL SERVE h:11"/),
+    ]);
+  });
+
   it('warns about proxies that use no leases', () => {
     expect(findLeaseWarnings(healthyCluster())).toEqual([]);
     expect(findLeaseWarnings(withProxy(0, {}, 0, { mode: 'unmanaged' }))).toEqual([

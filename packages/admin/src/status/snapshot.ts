@@ -33,6 +33,8 @@ export interface NodeStatus {
   readonly isFull: boolean;
   /** It is a replica that the broker would not promote, because it may lack acknowledged writes. */
   readonly isOutOfSync: boolean;
+  /** It is a master that is not served, because it has restarted and may have less data than its replica. */
+  readonly hasDataLoss: boolean;
   /** How its proxy serves it. `null` if the proxy did not reply or does not know the server. */
   readonly mode: ServingMode | null;
   /** `null` if the server did not reply. */
@@ -246,6 +248,7 @@ function findProxyProblems(proxy: ProxyStatus): string[] {
   for (const node of proxy.nodes) {
     const problem = findReplicationProblem(node);
     if (problem !== null) problems.push(`Redis server ${node.address} ${problem}`);
+    else if (node.hasDataLoss) problems.push(describeRestartedMaster(proxy, node));
     else if (isWaiting(node)) problems.push(describeWaitingMaster(node));
     if (node.hasSaveError) problems.push(describeSaveError(proxy, node));
   }
@@ -254,6 +257,13 @@ function findProxyProblems(proxy: ProxyStatus): string[] {
 
 function isWaiting({ mode, replication, slotCount }: NodeStatus): boolean {
   return mode === 'waiting' && replication?.role === 'master' && slotCount > 0;
+}
+
+function describeRestartedMaster(proxy: ProxyStatus, { address, peer }: NodeStatus): string {
+  return (
+    `Redis server ${address} is not serving: it has restarted and may have less data than its replica ${peer}. Start the replica and its proxy if they are down. ` +
+    `Otherwise send "UMCTL SERVE ${address}" to proxy ${proxy.address}, which loses the writes that only the replica has`
+  );
 }
 
 function describeWaitingMaster({ address, peer }: NodeStatus): string {
