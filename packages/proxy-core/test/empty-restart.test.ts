@@ -345,6 +345,25 @@ test(
   },
 );
 
+test('keeps protecting the replica after the master was busy', { timeout: 60_000 }, async () => {
+  const pair = await startPair({ args: ['--lua-time-limit', '1'] });
+  await using client = await direct(pair.master);
+  const script = client.command('EVAL', 'while true do end', '0');
+  await using killer = await direct(pair.master);
+  await expect.poll(() => query(killer, 'PING'), POLL).toMatch(/^BUSY/);
+  pair.proxy.destroy();
+  const from = logger.lines.length;
+  const proxy = await startProxy({ address: pair.proxy.address });
+  await expect
+    .poll(() => logger.lines.slice(from).map(({ fields }) => JSON.stringify(fields)).join(), POLL)
+    .toContain('BUSY');
+  expect(await query(killer, 'SCRIPT KILL')).toBe('OK');
+  await script;
+  await using admin = await connectClient(proxy);
+  const command = `UMCTL REPLUSER ${pair.master.address} ${pair.replica.address}`;
+  await expect.poll(() => query(admin, command), POLL).toContain('undermoon-');
+});
+
 describe('operator-managed ACLs', () => {
   test('recreates the replication user after ACL LOAD', { timeout: 60_000 }, async () => {
     const folder = mkdtempSync(path.join(tmpdir(), 'undermoon-users-'));

@@ -33,8 +33,8 @@ export class DataGuard {
   #desired: NodeAssignment;
   #origin: KeyOrigin;
   #epoch: Epoch;
-  /** The connected server process, or `null` if it does not report its run ID. */
-  #process: ServerRun | null = null;
+  /** The connected server process: `null` if it does not report its run ID, `busy` if it has not replied yet. */
+  #process: ServerRun | null | 'busy' = 'busy';
   #lastTrust: string;
   /** True if another proxy has taken over this master and its replica has requested credentials since. */
   #hasSuccessor = false;
@@ -67,7 +67,7 @@ export class DataGuard {
 
   /** The run ID of the process that was last connected, or `null` if it is unknown. */
   get processId(): string | null {
-    return this.#process?.id ?? null;
+    return this.#process === 'busy' ? null : (this.#process?.id ?? null);
   }
 
   /** Returns what is known about the data of this process. Trust in one process never extends to the next. */
@@ -95,8 +95,8 @@ export class DataGuard {
    * Checks whether the current process is trusted, regardless of its assigned role. Resolves to `null` if it has
    * not been checked yet.
    */
-  isCounted(): Promise<boolean | null> {
-    return this.#guard.isCounted(this.#client, this.#process);
+  async isCounted(): Promise<boolean | null> {
+    return this.#process === 'busy' ? null : this.#guard.isCounted(this.#client, this.#process);
   }
 
   /** Keeps issuing credentials to the replica of a yielded master, regardless of the master's assigned role. */
@@ -140,8 +140,10 @@ export class DataGuard {
 
   /** Checks a master for data loss, and deletes the old keys of one that is joining a cluster. */
   async check({ observed, ...input }: CheckInput): Promise<void> {
+    if (this.#process === 'busy') this.#process = await readServerRun(this.#client);
     const desired = this.#desired;
     const [client, run] = [this.#client, this.#process];
+    if (run === 'busy') return;
     if (desired.role !== 'master' || desired.clusterName === null) {
       const isLeft = this.#hasSuccessor && observed.kind === 'master' && run !== null;
       if (isLeft) await this.#guard.letSuccessorIn(desired, client, run);

@@ -19,6 +19,7 @@ import { findObservedReplica } from '../../stats/proxy-role.ts';
 import type { ServerContents } from './history.ts';
 import type { NodeAssignment, ObservedRole } from './replication.ts';
 import type { PartnerLink, ReplicationUser } from './partner-link.ts';
+import { queryServer } from './server-queries.ts';
 
 /** A server that started at least this long before the proxy was not restarted together with it. */
 const OLDER_MS_MIN = 60_000;
@@ -145,7 +146,7 @@ export class MasterGuard {
    */
   async isCounted(client: RedisControlClient, run: ServerRun | null): Promise<boolean | null> {
     if (run === null || this.#isUnsupported) return true;
-    const userReply = await client.request(['ACL', 'GETUSER', `undermoon-${run.id}`]);
+    const userReply = await queryServer(client, ['ACL', 'GETUSER', `undermoon-${run.id}`]);
     if (!userReply.ok) return null;
     if (userReply.value.type === 'error') return true;
     const mark = parseUserState(userReply.value);
@@ -164,7 +165,7 @@ export class MasterGuard {
     const name = `undermoon-${run.id}`;
     if (this.#user?.username === name) return;
     this.#user = null;
-    const reply = await client.request(['ACL', 'GETUSER', name]);
+    const reply = await queryServer(client, ['ACL', 'GETUSER', name]);
     if (!reply.ok) return;
     if (reply.value.type === 'error') this.#disableGuard(desired, reply.value.value);
     else if (parseUserState(reply.value) === 'on') await this.#updatePassword(client, name, false);
@@ -192,7 +193,7 @@ export class MasterGuard {
     if (!this.#isMarked || !isAttached(desired, peer.nodeAddress, observed)) {
       const password = this.#user === null ? [] : [`>${this.#user.password}`];
       const rules = ['on', ...REPLICA_PERMISSIONS, ...password];
-      const marked = await client.request(['ACL', 'SETUSER', name, ...rules]);
+      const marked = await queryServer(client, ['ACL', 'SETUSER', name, ...rules]);
       if (!marked.ok) return;
       this.#isMarked = marked.value.type !== 'error';
       if (marked.value.type === 'error') this.#disableGuard(desired, marked.value.value);
@@ -208,7 +209,7 @@ export class MasterGuard {
   ): Promise<void> {
     const { client, run, observed } = master;
     this.#user = null;
-    const userReply = await client.request(['ACL', 'GETUSER', name]);
+    const userReply = await queryServer(client, ['ACL', 'GETUSER', name]);
     if (!userReply.ok) return;
     if (userReply.value.type === 'error') {
       this.#disableGuard(desired, userReply.value.value);
@@ -232,7 +233,7 @@ export class MasterGuard {
       return;
     }
     // The disabled user tells a later proxy that this process was rejected, regardless of its uptime by then.
-    if (mark === null) await client.request(['ACL', 'SETUSER', name, 'off']);
+    if (mark === null) await queryServer(client, ['ACL', 'SETUSER', name, 'off']);
     if (verdict !== this.#verdict) {
       const fields = { node, role: observed.kind, partner: desired.peers[0]?.proxyAddress };
       logger.warn(fields, verdict === 'lost' ? DATA_LOSS_MESSAGE : POSSIBLE_DATA_LOSS_MESSAGE);
@@ -259,7 +260,7 @@ export class MasterGuard {
       return 'serve';
     }
     if (contents.isLoading) return null;
-    const persistence = await client.request(['CONFIG', 'GET', 'append*']);
+    const persistence = await queryServer(client, ['CONFIG', 'GET', 'append*']);
     if (!persistence.ok) return null;
     const { sync = UNTRACKED } = desired;
     const ranBeforeMs = run.uptimeMs - (clock.monotonicMs() - this.#startedAt);
@@ -297,18 +298,18 @@ export class MasterGuard {
   ): Promise<void> {
     if (!isConnected && this.#user !== null) this.#isAwaited = false;
     if (isConnected && !this.#isClosed) {
-      const closed = await client.request(['ACL', 'SETUSER', name, 'resetpass']);
+      const closed = await queryServer(client, ['ACL', 'SETUSER', name, 'resetpass']);
       this.#isClosed = closed.ok;
       if (closed.ok) this.#user = null;
     } else if (!isConnected && this.#user === null) {
       // There is only one replica, so a full sync need not wait for others. If CONFIG SET is denied, the default
       // delay of five seconds applies.
-      await client.request(['CONFIG', 'SET', 'repl-diskless-sync-delay', '0']);
+      await queryServer(client, ['CONFIG', 'SET', 'repl-diskless-sync-delay', '0']);
       const password = randomBytes(24).toString('hex');
-      const opened = await client.request(['ACL', 'SETUSER', name, 'resetpass', `>${password}`]);
+      const opened = await queryServer(client, ['ACL', 'SETUSER', name, 'resetpass', `>${password}`]);
       if (!opened.ok || opened.value.type === 'error') return;
       // Any connection that is left used a revoked password, so it cannot come back.
-      const dropped = await client.request(['CLIENT', 'KILL', 'TYPE', 'replica', 'USER', name]);
+      const dropped = await queryServer(client, ['CLIENT', 'KILL', 'TYPE', 'replica', 'USER', name]);
       if (!dropped.ok) return;
       this.#isClosed = false;
       this.#isAwaited = false;

@@ -1,15 +1,33 @@
 import { type RespValue, getReplyText } from '@undermoon/resp';
 import type { RedisControlClient } from '@undermoon/resp/node';
-import type { Logger, Outcome } from '@undermoon/runtime';
+import { err, type Logger, type Outcome } from '@undermoon/runtime';
 import { parseHistory, type ServerContents } from './history.ts';
 import type { ServerRun } from './master-guard.ts';
 
-/** Reads the run ID and uptime of a server, or `null` if that fails. */
-export async function readServerRun(client: {
+interface ServerClient {
   request(args: readonly string[]): Promise<Outcome<RespValue, string>>;
-}): Promise<ServerRun | null> {
-  const reply = await client.request(['INFO', 'server']);
-  const text = reply.ok ? (getReplyText(reply.value) ?? '') : '';
+}
+
+const TEMPORARY_ERROR = /^(?:BUSY|LOADING|MASTERDOWN|ERR max number of clients)/;
+
+/**
+ * Sends a command, and treats an error that depends only on the server's momentary state like a missing reply. Any
+ * error reply that is returned therefore means that the server does not support or allow the command.
+ */
+export async function queryServer(
+  client: ServerClient,
+  args: readonly string[],
+): Promise<Outcome<RespValue, string>> {
+  const reply = await client.request(args);
+  const error = reply.ok && reply.value.type === 'error' ? reply.value.value : '';
+  return TEMPORARY_ERROR.test(error) ? err('BUSY', error) : reply;
+}
+
+/** Reads the run ID and uptime of a server: `null` if it does not report them, `busy` if it must be asked again. */
+export async function readServerRun(client: ServerClient): Promise<ServerRun | null | 'busy'> {
+  const reply = await queryServer(client, ['INFO', 'server']);
+  if (!reply.ok) return 'busy';
+  const text = getReplyText(reply.value) ?? '';
   const id = /^run_id:([0-9a-f]{40})\r?$/m.exec(text)?.[1];
   const uptime = /^uptime_in_seconds:(\d{1,12})\r?$/m.exec(text)?.[1];
   return id === undefined ? null : { id, uptimeMs: Number(uptime ?? 0) * 1000 };
@@ -37,7 +55,7 @@ export async function emptyServer(
   logger: Logger,
 ): Promise<boolean> {
   // The keys are invisible once the reply arrives; their memory is freed in the background.
-  const reply = await client.request(['FLUSHALL', 'ASYNC']);
+  const reply = await queryServer(client, ['FLUSHALL', 'ASYNC']);
   if (!reply.ok) return false;
   const fields = { node: client.address, keys: keyCount };
   if (reply.value.type === 'error') {
