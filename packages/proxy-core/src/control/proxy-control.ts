@@ -224,6 +224,7 @@ function createMigrator(
         .filter(({ desired }) => desired.role === 'master')
         .map(({ desired }) => desired.nodeAddress),
     hasReplica: (server) => (findDesiredRole(server)?.peers.length ?? 0) > 0,
+    getReplica: (server) => findDesiredRole(server)?.peers[0]?.nodeAddress ?? null,
     isServing: (server) => replication.getPermit(server).isServing && !isYielded(server),
     isSolo: (server) => replication.getPermit(server).isSolo,
     getPartners: (server) =>

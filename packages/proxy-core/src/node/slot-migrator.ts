@@ -31,6 +31,7 @@ export interface SlotMigratorOptions extends ServerAccess {
   readonly masters: () => readonly NodeAddress[];
   /** Checks whether this server is configured to have a replica. */
   readonly hasReplica: (server: NodeAddress) => boolean;
+  readonly getReplica: MigrationContext['getReplica'];
   readonly isServing: MigrationContext['isServing'];
   readonly isSolo: MigrationContext['isSolo'];
   readonly getPartners: MigrationContext['getPartners'];

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { encodeSetRepl, parseSetRepl } from '@undermoon/cluster-meta';
 import { stringKeySlot } from '@undermoon/slots';
-import { RawClient } from '@undermoon/testkit';
+import { RawClient, startRedis } from '@undermoon/testkit';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import {
   MigrationFixture,
@@ -104,6 +104,35 @@ test('a destination without a permit does not report on the slots', async () => 
   assert(roles.ok);
   await fixture.query(1, 'UMCTL', 'SETREPL', ...encodeSetRepl({ ...roles.value, leaseMs: 1000 }));
   expect(await claim()).toBe('PENDING');
+});
+
+test("finishes only when the destination's own replica has the keys", async () => {
+  const { address, port } = fixture.redis[1]!;
+  await using own = await startRedis({ replicaOf: { port } });
+  await using _other = await startRedis({ replicaOf: { port } });
+  await using server = await RawClient.connect(address);
+  const waitForReplicas = async (count: number): Promise<void> => {
+    await server.command('SWAPDB', '0', '0');
+    await server.command('WAIT', `${count}`, '0');
+  };
+  const countChecks = async (): Promise<number> => {
+    const stats = String(getReplyValue(await server.command('INFO', 'commandstats')));
+    return Number(/cmdstat_role:calls=(\d+)/.exec(stats)?.[1]);
+  };
+  await waitForReplicas(2);
+  await own.kill('SIGSTOP');
+  await fixture.sendMetadata(['0-8191', null], [MOVE], [1]);
+  const roles = `9 NOFLAG master test ${address} 1 ${own.address} 127.0.0.1:9`;
+  await fixture.query(1, 'UMCTL', 'SETREPL', ...roles.split(' '));
+  await fixture.sendMetadata(['0-8191', null], [MOVE], [0]);
+  await pollUntil(async () => (await get(1)) === 'old');
+  await waitForReplicas(1);
+  const checks = await countChecks();
+  const isFinished = async (): Promise<boolean> => (await fixture.finished(1)).length > 0;
+  await pollUntil(async () => (await isFinished()) || (await countChecks()) > checks + 3);
+  expect(await isFinished()).toBe(false);
+  await own.kill('SIGCONT');
+  await pollUntil(isFinished);
 });
 
 test('leaves the slots with the source when the destination has lost its record', async () => {

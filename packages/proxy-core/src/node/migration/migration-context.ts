@@ -33,6 +33,8 @@ export interface MigrationContext extends ServerAccess {
   readonly controlCredentials?: ControlCredentials | null;
   /** Checks whether this server is configured to have a replica. */
   hasReplica(server: NodeAddress): boolean;
+  /** Returns the replica of a local master, or `null` if it has none or is not local. */
+  getReplica(server: NodeAddress): NodeAddress | null;
   /** Checks whether this master has a permit to serve. Without one, another server may have taken its place. */
   isServing(server: NodeAddress): boolean;
   /** Checks whether this master may acknowledge writes that its replica does not have. */

@@ -1,4 +1,5 @@
 import { randomBytes } from 'node:crypto';
+import { getAddressPort } from '@undermoon/cluster-meta';
 import type { CancelTimer, Logger } from '@undermoon/runtime';
 import { stringKeySlot, type SlotRanges } from '@undermoon/slots';
 import type { MovedSlots } from './task-routes.ts';
@@ -291,7 +292,7 @@ export class MigrationDestination {
     this.#context.onRoutes();
   }
 
-  /** Polls until a replica reaches `offset`. If `offset` is `null`, the master's current offset is used. */
+  /** Polls until the replica reaches `offset`. If `offset` is `null`, the master's current offset is used. */
   async #watchReplicas(offset: number | null): Promise<void> {
     const run = this.#run;
     const role = await this.#store.role();
@@ -299,10 +300,12 @@ export class MigrationDestination {
     const { clock } = this.#context;
     const target = offset ?? (role.kind === 'master' ? role.offset : null);
     if (role.kind === 'master' && target !== null) {
-      const { replicas } = role;
-      const isReplicated = replicas.some((replica) => replica.offset >= target);
-      const isSolo = replicas.length === 0 && this.#context.isSolo(this.end.meta.dstNodeAddress);
-      if (isReplicated || isSolo) {
+      const server = this.end.meta.dstNodeAddress;
+      const own = this.#context.getReplica(server);
+      // Other replicas, such as change data capture tools, cannot be promoted. The host may be listed by another name.
+      const replicas = role.replicas.filter(({ port }) => own === null || port === getAddressPort(own));
+      const isReplicated = replicas.every((replica) => replica.offset >= target);
+      if (replicas.length === 0 ? this.#context.isSolo(server) : isReplicated) {
         this.#isSafe = true;
         return;
       }
