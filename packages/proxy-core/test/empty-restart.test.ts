@@ -168,7 +168,8 @@ describe(
       expect(await query(client, 'GET key:0')).toMatch(/^CLUSTERDOWN/);
       expect(await query(client, `UMCTL SERVE ${pair.master.address}`)).toBe('OK');
       await pair.shard.waitFor('in-sync');
-      expect(await query(client, 'SET key:0 new')).toBe('OK');
+      // The data path reconnects on its own schedule.
+      await expect.poll(() => query(client, 'SET key:0 new'), POLL).toBe('OK');
     });
   },
 );
