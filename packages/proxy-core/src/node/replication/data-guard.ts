@@ -4,10 +4,10 @@ import type { ServerSample } from '../lease/shard-state.ts';
 import type { ServerContents } from './history.ts';
 import { type KeyOrigin, type MasterUse, updateOrigin, resolveOrigin } from './key-origin.ts';
 import type { NodeAssignment, ObservedRole } from './replication.ts';
-import { MasterGuard, type MasterGuardOptions, type ServerRun } from './master-guard.ts';
+import { MasterGuard, type MasterGuardOptions } from './master-guard.ts';
 import type { PartnerLink, ReplicationUser } from './partner-link.ts';
 import { ReplicaLogin, type ReplicaLoginOptions } from './replica-login.ts';
-import { emptyServer, readServerRun } from './server-queries.ts';
+import { emptyServer, readServerRun, type ServerRun } from './server-queries.ts';
 
 export interface DataGuardOptions extends MasterGuardOptions, ReplicaLoginOptions {
   /** Returns the epoch of the newest metadata. */

@@ -19,7 +19,7 @@ import { findObservedReplica } from '../../stats/proxy-role.ts';
 import type { ServerContents } from './history.ts';
 import type { NodeAssignment, ObservedRole } from './replication.ts';
 import type { PartnerLink, ReplicationUser } from './partner-link.ts';
-import { queryServer } from './server-queries.ts';
+import { queryServer, type ServerRun } from './server-queries.ts';
 
 /** A server that started at least this long before the proxy was not restarted together with it. */
 const OLDER_MS_MIN = 60_000;
@@ -29,11 +29,6 @@ const REPLICA_PERMISSIONS = ['+psync', '+replconf', '+ping'] as const;
 export interface MasterGuardOptions {
   readonly clock: Clock;
   readonly logger: Logger;
-}
-
-export interface ServerRun {
-  readonly id: string;
-  readonly uptimeMs: number;
 }
 
 /** A server process that is being checked for data loss. */

@@ -2,7 +2,11 @@ import { type RespValue, getReplyText } from '@undermoon/resp';
 import type { RedisControlClient } from '@undermoon/resp/node';
 import { err, type Logger, type Outcome } from '@undermoon/runtime';
 import { parseHistory, type ServerContents } from './history.ts';
-import type { ServerRun } from './master-guard.ts';
+
+export interface ServerRun {
+  readonly id: string;
+  readonly uptimeMs: number;
+}
 
 interface ServerClient {
   request(args: readonly string[]): Promise<Outcome<RespValue, string>>;
