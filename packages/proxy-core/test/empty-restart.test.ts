@@ -356,7 +356,14 @@ test('keeps protecting the replica after the master was busy', { timeout: 60_000
   const from = logger.lines.length;
   const proxy = await startProxy({ address: pair.proxy.address });
   await expect
-    .poll(() => logger.lines.slice(from).map(({ fields }) => JSON.stringify(fields)).join(), POLL)
+    .poll(
+      () =>
+        logger.lines
+          .slice(from)
+          .map(({ fields }) => JSON.stringify(fields))
+          .join(),
+      POLL,
+    )
     .toContain('BUSY');
   expect(await query(killer, 'SCRIPT KILL')).toBe('OK');
   await script;

@@ -100,7 +100,11 @@ export const MUTANTS: readonly Mutant[] = [
     patches: [
       { file: 'placement/promotion.ts', from: 'status.runId !== sync.replicaRunId', to: 'false' },
       { file: SHARD_STATE, from: 'server.runId !== sync.masterRunId', to: 'false' },
-      { file: 'replication/restarted-master.ts', from: 'if (sync.state === \'promoting\')', to: 'if (false)' },
+      {
+        file: 'replication/restarted-master.ts',
+        from: "'promoting') return null",
+        to: "'promoting') return 'serve'",
+      },
     ],
     violates: 'durability',
     // The replica restarts empty, and follows its master again without getting any data.

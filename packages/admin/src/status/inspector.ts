@@ -126,7 +126,9 @@ export class Inspector {
     };
   }
 
-  async #inspectShard(node: NodeMeta): Promise<Pick<NodeStatus, 'isOutOfSync' | 'hasDataLoss' | 'mode'>> {
+  async #inspectShard(
+    node: NodeMeta,
+  ): Promise<Pick<NodeStatus, 'isOutOfSync' | 'hasDataLoss' | 'mode'>> {
     const [peer] = node.peers;
     if (peer === undefined) return { isOutOfSync: false, hasDataLoss: false, mode: null };
     const isReplica = node.role === 'replica';

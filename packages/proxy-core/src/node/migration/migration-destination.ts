@@ -303,7 +303,9 @@ export class MigrationDestination {
       const server = this.end.meta.dstNodeAddress;
       const own = this.#context.getReplica(server);
       // Other replicas, such as change data capture tools, cannot be promoted. The host may be listed by another name.
-      const replicas = role.replicas.filter(({ port }) => own === null || port === getAddressPort(own));
+      const replicas = role.replicas.filter(
+        ({ port }) => own === null || port === getAddressPort(own),
+      );
       const isReplicated = replicas.every((replica) => replica.offset >= target);
       if (replicas.length === 0 ? this.#context.isSolo(server) : isReplicated) {
         this.#isSafe = true;

@@ -224,7 +224,8 @@ export class RecordStore {
       );
     }
     const run = await readServerRun(this.#client);
-    if (run === null || run === 'busy') return err('UNREACHABLE', 'cannot read the run ID of the server');
+    if (run === null || run === 'busy')
+      return err('UNREACHABLE', 'cannot read the run ID of the server');
     const ended = await this.#endPrevious(run.id);
     if (!ended.ok) return ended;
     this.#run = run.id;

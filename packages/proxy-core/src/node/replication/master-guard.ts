@@ -301,10 +301,23 @@ export class MasterGuard {
       // delay of five seconds applies.
       await queryServer(client, ['CONFIG', 'SET', 'repl-diskless-sync-delay', '0']);
       const password = randomBytes(24).toString('hex');
-      const opened = await queryServer(client, ['ACL', 'SETUSER', name, 'resetpass', `>${password}`]);
+      const opened = await queryServer(client, [
+        'ACL',
+        'SETUSER',
+        name,
+        'resetpass',
+        `>${password}`,
+      ]);
       if (!opened.ok || opened.value.type === 'error') return;
       // Any connection that is left used a revoked password, so it cannot come back.
-      const dropped = await queryServer(client, ['CLIENT', 'KILL', 'TYPE', 'replica', 'USER', name]);
+      const dropped = await queryServer(client, [
+        'CLIENT',
+        'KILL',
+        'TYPE',
+        'replica',
+        'USER',
+        name,
+      ]);
       if (!dropped.ok) return;
       this.#isClosed = false;
       this.#isAwaited = false;
