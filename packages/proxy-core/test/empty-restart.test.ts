@@ -302,6 +302,14 @@ describe('a restarted master', () => {
     },
   );
 
+  test('is not covered by an earlier UMCTL SERVE', { timeout: 60_000 }, async () => {
+    const pair = await startPair();
+    await write(pair);
+    await pair.shard.call(pair.shard.master, 'UMCTL', 'SERVE', pair.master.address);
+    await pair.master.restart();
+    await expect.poll(() => isLost(pair), POLL).toBe(true);
+  });
+
   test('is detected as empty by a newly started proxy', { timeout: 60_000 }, async () => {
     const pair = await startPair();
     await write(pair);

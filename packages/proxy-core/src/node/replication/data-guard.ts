@@ -110,7 +110,7 @@ export class DataGuard {
 
   /** Accepts the server's current data on an administrator's request. */
   force(): void {
-    this.#guard.force();
+    this.#guard.force(this.processId);
   }
 
   /** Sets the desired role. `observed` is the last observed role. */

@@ -60,7 +60,8 @@ export class MasterGuard {
   /** The run ID of the trusted process, or `null` if none is known. */
   #accepted: string | null = null;
   #isMarked = false;
-  #isForced = false;
+  /** The process whose data an administrator has accepted. */
+  #forcedRunId: string | null = null;
   /** True if the server has no ACL support or does not let the proxy create users. */
   #isUnsupported = false;
   #verdict: RestartDecision = 'serve';
@@ -123,9 +124,9 @@ export class MasterGuard {
     this.#isAwaited = true;
   }
 
-  /** Accepts the master's current data on an administrator's request. */
-  force(): void {
-    this.#isForced = true;
+  /** Accepts the data of this process, but of no later one, on an administrator's request. */
+  force(runId: string | null): void {
+    this.#forcedRunId = runId;
   }
 
   /** Resets the state after the server's role has changed. */
@@ -250,10 +251,7 @@ export class MasterGuard {
     }
     const { since } = this.#judged;
     const [peer] = desired.peers;
-    if (this.#isForced || peer === undefined) {
-      this.#isForced = false;
-      return 'serve';
-    }
+    if (run.id === this.#forcedRunId || peer === undefined) return 'serve';
     if (contents.isLoading) return null;
     const persistence = await queryServer(client, ['CONFIG', 'GET', 'append*']);
     if (!persistence.ok) return null;
