@@ -431,10 +431,19 @@ describe('operator-managed ACLs', () => {
       writeFileSync(file, '');
       const pair = await startPair({ args: ['--aclfile', file] });
       // Both servers use the same ACL file, and the master saves last.
-      await write(pair);
       await using client = await direct(pair.master);
+      // The file gets a valid password if it is saved while the replica is about to reconnect.
+      await pair.replica.kill('SIGSTOP');
+      await client.command('CLIENT', 'KILL', 'TYPE', 'replica');
+      await expect.poll(() => query(client, 'ACL LIST'), POLL).toMatch(/ #[0-9a-f]{64} /);
       expect(await query(client, 'ACL SAVE')).toBe('OK');
       expect(readFileSync(file, 'utf8')).toContain('user undermoon-');
+      await pair.replica.kill('SIGCONT');
+      await write(pair);
+      const { shard } = pair;
+      await expect
+        .poll(() => shard.fetchStatus(shard.replica), POLL)
+        .toMatchObject({ link: 'connected', keyCount: KEYS });
       await pair.master.restart();
       await expect.poll(() => isLost(pair), POLL).toBe(true);
       // The replica retries once per second.

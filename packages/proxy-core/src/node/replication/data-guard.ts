@@ -171,6 +171,9 @@ export class DataGuard {
     { observed, partner }: Pick<CheckInput, 'observed' | 'partner'>,
     { master, isNew }: { readonly master: NodeAddress | null; readonly isNew: boolean },
   ): Promise<boolean> {
+    if (!isNew && observed.kind === 'replica' && observed.link === 'connected') {
+      await this.#login.discard(this.#client);
+    }
     // Changing the credentials would interrupt a connection attempt.
     const isDisconnected =
       observed.kind === 'replica' && ['connect', 'none'].includes(observed.link);

@@ -51,7 +51,7 @@ export interface GuardedMaster {
  * Prevents a replica from syncing from a master that restarted without its data. The replica authenticates as an
  * ACL user that exists only in the master's memory. A restarted master does not have that user and rejects the
  * replica, which therefore keeps its data. The user name contains the run ID, so it also marks the process whose
- * data is trusted; only that process serves clients. The user has a password only until the replica has connected,
+ * data is trusted; only that process serves clients. Both servers forget the password once the replica has connected,
  * so a saved ACL file is useless.
  */
 export class MasterGuard {

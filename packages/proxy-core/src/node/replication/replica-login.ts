@@ -58,14 +58,19 @@ export class ReplicaLogin {
     partner: PartnerLink,
   ): Promise<void> {
     for (let attempt = 1; !(await this.prepare(client, pair, partner)); attempt++) {
-      if (attempt === ATTEMPTS) {
-        const password = randomBytes(24).toString('hex');
-        return this.#setCredentials(client, { username: INVALID_USER, password });
-      }
+      if (attempt === ATTEMPTS) return this.#lockOut(client);
       await new Promise<void>((resolve) => {
         this.#options.clock.after(ATTEMPT_PAUSE_MS, resolve);
       });
     }
+  }
+
+  /**
+   * Discards the credentials of a replica that has connected. Its master may have saved them with ACL SAVE or
+   * CONFIG REWRITE in the meantime, and would then accept them after a restart.
+   */
+  async discard(client: RedisControlClient): Promise<void> {
+    if (this.#applied !== '' && !this.#applied.startsWith(INVALID_USER)) await this.#lockOut(client);
   }
 
   /** Clears the cached credentials, since a restarted server uses those in its configuration. */
@@ -84,6 +89,11 @@ export class ReplicaLogin {
       client.request(['CONFIG', 'SET', 'replica-announce-port', `${getAddressPort(replica)}`]),
     ]);
     this.#isAnnounced = replies.every(({ ok }) => ok);
+  }
+
+  #lockOut(client: RedisControlClient): Promise<void> {
+    const password = randomBytes(24).toString('hex');
+    return this.#setCredentials(client, { username: INVALID_USER, password });
   }
 
   async #setCredentials(client: RedisControlClient, user: ReplicationUser): Promise<void> {
