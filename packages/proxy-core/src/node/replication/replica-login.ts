@@ -70,7 +70,8 @@ export class ReplicaLogin {
    * CONFIG REWRITE in the meantime, and would then accept them after a restart.
    */
   async discard(client: RedisControlClient): Promise<void> {
-    if (this.#applied !== '' && !this.#applied.startsWith(INVALID_USER)) await this.#lockOut(client);
+    if (this.#applied !== '' && !this.#applied.startsWith(INVALID_USER))
+      await this.#lockOut(client);
   }
 
   /** Clears the cached credentials, since a restarted server uses those in its configuration. */

@@ -57,7 +57,7 @@ export function decideLocally(master: StartedMaster): 'serve' | null {
   if (!isWatched || isFollowed) return 'serve';
   // If an earlier process has been the master, this one has restarted, whatever its role or age.
   const isFirstMaster = master.isFirstSeen && sync.requestId === null && sync.masterRunId === null;
-  if (isFirstMaster && (isReplica || isOld)) return 'serve';
+  if (isFirstMaster && (isReplica || (isOld && sync.state === 'untracked'))) return 'serve';
   // A persistent master without keys has probably lost its disk.
   return isPersistent && keyCount !== 0 ? 'serve' : null;
 }
