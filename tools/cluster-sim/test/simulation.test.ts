@@ -6,7 +6,7 @@ import { build, type Plugin } from 'esbuild';
 import { describe, expect, it } from 'vitest';
 import { planScenario } from '../src/faults/plan.ts';
 import type { run } from '../src/run.ts';
-import type { Scenario } from '../src/scenario.ts';
+import type { Fault, Scenario } from '../src/scenario.ts';
 import { MUTANTS, type Patch } from './mutants.ts';
 
 const SETUP: Omit<Scenario, 'incidents'> = {
@@ -48,6 +48,29 @@ describe('the simulated cluster', () => {
     expect(lines.length).toBeGreaterThan(50);
     expect(trace()).toEqual(lines);
   });
+
+  // See "Known violation" in the README. Once that is fixed, this test must expect no violation.
+  it(
+    'has two masters if a migration is committed after its solo destination has lost the slots',
+    { timeout: 60_000 },
+    () => {
+      const target = { chunk: 1, part: 0, role: 'master' } as const;
+      const fault = { mode: 'reject', isReplicationOnly: true } as const;
+      const faults: Fault[] = [
+        { kind: 'scale', at: 0, forMs: 0 },
+        { kind: 'link', target, from: 'partner', direction: 'both', fault, at: 1, forMs: 25_000 },
+        { kind: 'coordinator-stale', index: 0, after: 'handed-over', at: 0, forMs: 1900 },
+        { kind: 'redis-down', target, after: 'handed-over', at: 1500, forMs: 20 },
+      ];
+      const scenario = { ...SETUP, spares: 2, incidents: [{ idleMs: 0, faults }] };
+      const seeds = Array.from({ length: 12 }, (_, index) => index + 1);
+      expect(
+        seeds.some(
+          (seed) => runOriginal({ ...scenario, seed }).violation?.rule === 'single-master',
+        ),
+      ).toBe(true);
+    },
+  );
 
   it.each(MUTANTS.map((mutant) => [mutant.name, mutant] as const))(
     'catches the mutant in which %s',
