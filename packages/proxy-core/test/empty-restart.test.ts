@@ -206,25 +206,7 @@ describe('a restarted master', () => {
   });
 
   test(
-    'lacks writes that a busy disk delayed, while its replica has all acknowledged writes',
-    { timeout: 60_000 },
-    async () => {
-      const pair = await startPair({ args: ['--appendonly', 'yes'] }, 'replicated');
-      await write(pair, 1);
-      await pair.master.kill();
-      // Redis postpones AOF writes while an earlier fsync is still running.
-      const file = getAofPath(pair.master);
-      truncateSync(file, statSync(file).size - 100);
-      await pair.master.restart();
-      await expect.poll(() => isLost(pair), POLL).toBe(true);
-      const next = promote(pair);
-      await using client = await connectClient(next.proxy);
-      await expect.poll(() => query(client, `GET key:${KEYS - 1}`), POLL).toBe('1');
-    },
-  );
-
-  test(
-    'keeps serving if it syncs every write to disk, even when writes also wait for the replica',
+    'is not trusted with an outdated AOF while its replica has all acknowledged writes',
     { timeout: 60_000 },
     async () => {
       const pair = await startPair(
@@ -232,10 +214,14 @@ describe('a restarted master', () => {
         'replicated',
       );
       await write(pair, 1);
+      await pair.master.kill();
+      const file = getAofPath(pair.master);
+      truncateSync(file, statSync(file).size - 100);
       await pair.master.restart();
-      await using client = await connectClient(pair.proxy);
-      await expect.poll(() => query(client, 'GET key:0'), POLL).toBe('1');
-      expect(await isLost(pair)).toBe(false);
+      await expect.poll(() => isLost(pair), POLL).toBe(true);
+      const next = promote(pair);
+      await using client = await connectClient(next.proxy);
+      await expect.poll(() => query(client, `GET key:${KEYS - 1}`), POLL).toBe('1');
     },
   );
 
@@ -461,9 +447,10 @@ test(
   async () => {
     const pair = await startUnassigned();
     applyMetadata([pair], 1);
+    await using client = await connectClient(pair.proxy);
+    await expect.poll(() => query(client, 'SET key:0 old'), POLL).toBe('OK');
     await write(pair);
     await pair.master.restart();
-    await using client = await connectClient(pair.proxy);
     await expect.poll(() => query(client, 'SET key:0 new'), POLL).toBe('OK');
     await expect.poll(() => size(pair.replica), POLL).toBe(1);
   },

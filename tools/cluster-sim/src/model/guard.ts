@@ -111,7 +111,7 @@ export class GuardModel {
       isReplica: server.master !== null,
       isFollowed: server.feeds.some(({ replica }) => replica.address === peers[0]?.nodeAddress),
       isOld: proxy.startedAtTrueMs - server.startedAt >= OLDER_MS_MIN,
-      isPersistent: persistence === 'always' || (persistence === 'everysec' && !isCopied),
+      isPersistent: (persistence === 'always' || persistence === 'everysec') && !isCopied,
       keyCount: contents.keyCount,
     });
     if (own !== null) return onDecision(own);

@@ -253,7 +253,7 @@ export class MasterGuard {
     const [peer] = desired.peers;
     if (run.id === this.#forcedRunId || peer === undefined) return 'serve';
     if (contents.isLoading) return null;
-    const persistence = await queryServer(client, ['CONFIG', 'GET', 'append*']);
+    const persistence = await queryServer(client, ['CONFIG', 'GET', 'appendonly']);
     if (!persistence.ok) return null;
     const { sync = UNTRACKED } = desired;
     const ranBeforeMs = run.uptimeMs - (clock.monotonicMs() - this.#startedAt);
@@ -264,10 +264,9 @@ export class MasterGuard {
       isReplica: observed.kind === 'replica',
       isFollowed: isExpectedReplicaAttached(desired, peer.nodeAddress, observed),
       isOld: ranBeforeMs >= OLDER_MS_MIN,
-      isPersistent: isPersistent(
-        persistence.value,
-        sync.state === 'in-sync' && desired.durability !== 'async',
-      ),
+      // An AOF can lack writes, for example after a busy disk delayed them. This replica is known to have them all.
+      isPersistent:
+        hasAof(persistence.value) && (sync.state !== 'in-sync' || desired.durability === 'async'),
       keyCount: contents.keyCount,
     });
     if (own !== null) return own;
@@ -362,15 +361,7 @@ function parseUserState(reply: RespValue): 'on' | 'off' | null {
   return flags.items.some((flag) => getReplyText(flag) === 'on') ? 'on' : 'off';
 }
 
-/**
- * Checks from the CONFIG GET reply whether the AOF of a restarted master can be trusted. Unless `appendfsync` is
- * `always`, Redis delays AOF writes while the disk is busy, so it may lack writes that were acknowledged as
- * replicated (`isReplicated`).
- */
-function isPersistent(reply: RespValue, isReplicated: boolean): boolean {
-  const items = reply.type === 'array' ? reply.items.map(getReplyText) : [];
-  const readValue = (name: string): string | null | undefined => items[items.indexOf(name) + 1];
-  return (
-    readValue('appendonly') === 'yes' && (!isReplicated || readValue('appendfsync') === 'always')
-  );
+function hasAof(reply: RespValue): boolean {
+  const [, value] = reply.type === 'array' ? reply.items.map(getReplyText) : [];
+  return value === 'yes';
 }
