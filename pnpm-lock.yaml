@@ -773,9 +773,6 @@ importers:
       '@undermoon/broker-core':
         specifier: workspace:*
         version: link:../../packages/broker-core
-      '@undermoon/cluster-meta':
-        specifier: workspace:*
-        version: link:../../packages/cluster-meta
       '@undermoon/failover':
         specifier: workspace:*
         version: link:../../packages/failover

@@ -66,51 +66,65 @@ test('acknowledges writes without the replica only while the master is solo', as
 test.each([
   ['replicated', LEASE],
   ['replicated_strict', SOLO],
-] as const)('fails a write that the replica does not acknowledge in time (%s)', async (durability, permit) => {
-  const { client, replica, setPermit } = await startShard(replicated, durability, { replicaAckTimeoutMs: 200 });
-  setPermit(permit);
-  const thaw = freeze(replica);
-  expect(await query(client, 'SET a 1')).toMatch(MAYBE_EXECUTED);
-  // Reads are still served.
-  expect(await query(client, 'GET a')).toBe('1');
-  thaw();
-  await expect.poll(() => query(client, 'SET a 2')).toBe('OK');
-});
+] as const)(
+  'fails a write that the replica does not acknowledge in time (%s)',
+  async (durability, permit) => {
+    const { client, replica, setPermit } = await startShard(replicated, durability, {
+      replicaAckTimeoutMs: 200,
+    });
+    setPermit(permit);
+    const thaw = freeze(replica);
+    expect(await query(client, 'SET a 1')).toMatch(MAYBE_EXECUTED);
+    // Reads are still served.
+    expect(await query(client, 'GET a')).toBe('1');
+    thaw();
+    await expect.poll(() => query(client, 'SET a 2')).toBe('OK');
+  },
+);
 
-test.each(['frozen', 'disconnected'])('ignores other replicas while its own is %s', async (fault) => {
-  const shard = await startShard(replicated, 'replicated');
-  const { client, direct, master, replica, setPermit } = shard;
-  expect(await query(client, 'INCR a')).toBe('1');
-  // This one even claims the same port.
-  const other = await shard.connect(replicated.servers[2]!.address);
-  await query(other, `CONFIG SET replica-announce-ip other replica-announce-port ${replica.port}`);
-  await query(other, 'CONFIG SET masteruser default masterauth any');
-  await query(other, `REPLICAOF 127.0.0.1 ${master.port}`);
-  await query(direct, 'INCR b');
-  expect(await query(direct, 'WAIT 2 10000')).toBe('2');
-  expect(await query(client, 'INCR a')).toBe('2');
-  if (fault === 'frozen') freeze(replica);
-  else await replica.kill();
-  const write = begin(client, 'INCR a');
-  await expect.poll(() => query(other, 'GET a')).toBe('3');
-  await awaitRetry(shard);
-  expect(write.replies).toEqual([]);
-  setPermit(SOLO);
-  expect(await write.done).toBe('3');
-});
+test.each(['frozen', 'disconnected'])(
+  'ignores other replicas while its own is %s',
+  async (fault) => {
+    const shard = await startShard(replicated, 'replicated');
+    const { client, direct, master, replica, setPermit } = shard;
+    expect(await query(client, 'INCR a')).toBe('1');
+    // This one even claims the same port.
+    const other = await shard.connect(replicated.servers[2]!.address);
+    await query(
+      other,
+      `CONFIG SET replica-announce-ip other replica-announce-port ${replica.port}`,
+    );
+    await query(other, 'CONFIG SET masteruser default masterauth any');
+    await query(other, `REPLICAOF 127.0.0.1 ${master.port}`);
+    await query(direct, 'INCR b');
+    expect(await query(direct, 'WAIT 2 10000')).toBe('2');
+    expect(await query(client, 'INCR a')).toBe('2');
+    if (fault === 'frozen') freeze(replica);
+    else await replica.kill();
+    const write = begin(client, 'INCR a');
+    await expect.poll(() => query(other, 'GET a')).toBe('3');
+    await awaitRetry(shard);
+    expect(write.replies).toEqual([]);
+    setPermit(SOLO);
+    expect(await write.done).toBe('3');
+  },
+);
 
-test.each(['swapdb', 'wait', 'role'])('does not take a denied %s for an acknowledgement', async (command) => {
-  const shard = await startShard(replicated, 'replicated');
-  const thaw = freeze(shard.replica);
-  await query(shard.direct, `ACL SETUSER default -${command}`);
-  const write = begin(shard.client, 'INCR a');
-  await awaitRetry(shard);
-  const early = [...write.replies];
-  await query(shard.direct, `ACL SETUSER default +${command}`);
-  expect(early).toEqual([]);
-  thaw();
-  expect(await write.done).toBe('1');
-});
+test.each(['swapdb', 'wait', 'role'])(
+  'does not take a denied %s for an acknowledgement',
+  async (command) => {
+    const shard = await startShard(replicated, 'replicated');
+    const thaw = freeze(shard.replica);
+    await query(shard.direct, `ACL SETUSER default -${command}`);
+    const write = begin(shard.client, 'INCR a');
+    await awaitRetry(shard);
+    const early = [...write.replies];
+    await query(shard.direct, `ACL SETUSER default +${command}`);
+    expect(early).toEqual([]);
+    thaw();
+    expect(await write.done).toBe('1');
+  },
+);
 
 test.each<[string, (shard: Shard) => unknown]>([
   ['is demoted', ({ setPermit }) => setPermit(DEMOTED)],

@@ -43,9 +43,16 @@ export async function startShard(
       each.setMetadata({ ...buildMetadata(each, [pair], epoch), clusterConfig });
   };
   const swapRoles = (...proxies: readonly ProxyServer[]): void => {
-    const swapped = { ...pair, master: replica, replica: master, proxy: replicaProxy, replicaProxy: proxy };
+    const swapped = {
+      ...pair,
+      master: replica,
+      replica: master,
+      proxy: replicaProxy,
+      replicaProxy: proxy,
+    };
     epoch++;
-    for (const each of proxies) each.setMetadata({ ...buildMetadata(each, [swapped], epoch), clusterConfig });
+    for (const each of proxies)
+      each.setMetadata({ ...buildMetadata(each, [swapped], epoch), clusterConfig });
   };
   const setPermit = (permit: ServerPermit, server = master): void => overrides(server, permit);
   const connect = async (address = proxy.address) => keep(await RawClient.connect(address));
@@ -76,7 +83,10 @@ function overridePermits(): (server: RedisServer, permit: ServerPermit) => void 
 }
 
 /** Sends commands in one pipeline. `replies` fills as they arrive, and `done` resolves to the last one. */
-export function begin(client: RawClient, ...lines: readonly string[]): { readonly replies: readonly string[]; readonly done: Promise<string | undefined> } {
+export function begin(
+  client: RawClient,
+  ...lines: readonly string[]
+): { readonly replies: readonly string[]; readonly done: Promise<string | undefined> } {
   const replies: string[] = [];
   const pending = lines.map(async (line) => {
     const reply = await query(client, line);

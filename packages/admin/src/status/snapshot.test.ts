@@ -124,9 +124,9 @@ describe('findClusterProblems', () => {
 
   it('warns about proxies that use no leases', () => {
     expect(findLeaseWarnings(healthyCluster())).toEqual([]);
-    expect(findLeaseWarnings(withProxy(0, {}, 0, { mode: 'unmanaged' }))).toEqual([
-      { code: 'NO_LEASES', message: expect.stringContaining('proxy h:1, so a network partition') },
-    ]);
+    const [warning] = findLeaseWarnings(withProxy(0, {}, 0, { mode: 'unmanaged' }));
+    expect(warning?.code).toBe('NO_LEASES');
+    expect(warning?.message).toContain('proxy h:1, so a network partition');
   });
 
   it.each([

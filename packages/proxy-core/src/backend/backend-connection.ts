@@ -151,7 +151,8 @@ export class BackendConnection implements ConnectHandler, TurnFlush, GateWaiter 
 
   /** True if a reply is pending and the server has sent nothing for `UNRESPONSIVE_AFTER_MS`. */
   get isUnresponsive(): boolean {
-    const isPending = this.#state === 'ready' && !this.#isHeld && this.pending > this.#output.gatedCount;
+    const isPending =
+      this.#state === 'ready' && !this.#isHeld && this.pending > this.#output.gatedCount;
     return isPending && this.#loop.runningMs - this.#progressMs >= UNRESPONSIVE_AFTER_MS;
   }
 

@@ -137,7 +137,7 @@ export class UnackedReplies {
   /** Counts the writes among the commands, and returns whether any command may write. */
   #scanForWrites(bytes: Buffer, start: number, end: number): boolean {
     let mayWrite = false;
-    for (let position = start; position < end; ) {
+    for (let position = start; position < end;) {
       position = this.#scanner.scan(bytes, position, end);
       if (position < 0) return true;
       const id = resolveCommand(bytes, this.#scanner);

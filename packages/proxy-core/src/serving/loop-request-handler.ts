@@ -55,7 +55,11 @@ export class LoopRequestHandler implements AllLoops {
       case 'leave':
         callback({
           ...EMPTY_RESPONSE,
-          count: releaseMaster(this.#gates.get(request.master), this.#getConnections(request.master), request),
+          count: releaseMaster(
+            this.#gates.get(request.master),
+            this.#getConnections(request.master),
+            request,
+          ),
         });
         break;
       default:
@@ -154,7 +158,8 @@ function releaseMaster(
   if (isNow) gate.closeUntil(epoch);
   // Commands that wait for the permit have not reached the master, and are redirected with the next table.
   const busy = connections.filter(
-    ({ state, isHeld, sentCount, pending }) => state === 'ready' && (isHeld ? sentCount : pending) > 0,
+    ({ state, isHeld, sentCount, pending }) =>
+      state === 'ready' && (isHeld ? sentCount : pending) > 0,
   );
   const count = busy.reduce((sum, { pending }) => sum + pending, 0);
   if (isNow) for (const connection of busy) connection.abort('lost');

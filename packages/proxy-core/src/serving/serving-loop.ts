@@ -167,14 +167,25 @@ export class ServingLoop {
       counters,
       logger,
     };
-    const probe = { protocol: 2, gate: null, isDedicated: true, waitMs: 0, resendBytesMax: 0 } as const;
+    const probe = {
+      protocol: 2,
+      gate: null,
+      isDedicated: true,
+      waitMs: 0,
+      resendBytesMax: 0,
+    } as const;
     const gates = new ServerGates(loop, (address) => ({
       address,
       timeoutMs: options.replicaAckTimeoutMs,
       counters,
       logger,
       connect: () =>
-        new BackendConnection(loop, { ...backend, ...backend.getEndpoint(address), ...probe, address }),
+        new BackendConnection(loop, {
+          ...backend,
+          ...backend.getEndpoint(address),
+          ...probe,
+          address,
+        }),
     }));
     return { ...backend, gates };
   }

@@ -113,7 +113,7 @@ async function runStep(what: string, attempt: () => Promise<void> | void): Promi
 /** Waits until the cluster is healthy and its replicas are in sync, so that it can survive losing a host. */
 async function untilHealthy(project: ComposeProject): Promise<void> {
   const isHealthy = async (): Promise<boolean> => {
-    const { clusters, proxies } = fetchStatus(project);
+    const { clusters } = fetchStatus(project);
     const problems = clusters.flatMap((cluster) => cluster.problems);
     if (problems.length > 0) throw new Error(problems.join('; '));
     return clusters.some((cluster) => cluster.isHealthy);
